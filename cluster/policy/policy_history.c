@@ -135,15 +135,21 @@ static err_t restore_anchor(struct policy_cursor *cursor, struct anchor_record a
     return reverse_item(cursor, RESTORE, POLICY_ANCHOR, &anchor);
 }
 
-static err_t apply_undo_command(struct policy_cursor *cursor, const struct command *command)
+static err_t apply_group_deletion(void *context, const struct command *command)
+{
+    struct policy_cursor *cursor = context;
+    for (size_t i = 0; command->type == CMD_GROUP_DELETE && i < cursor->counts[POLICY_GROUP]; i++)
+        if (strcmp(cursor->items[POLICY_GROUP][i].group->name, command->u.group_delete.name) == 0)
+            return reverse_item(cursor, REMOVE, POLICY_GROUP, cursor->items[POLICY_GROUP][i].group);
+    return E_OK;
+}
+
+static err_t apply_other_command(void *cursor, const struct command *command)
 {
     switch (command->type) {
     case CMD_GROUP_SET:
         return reverse_item(cursor, RESTORE, POLICY_GROUP, command->u.group_set.config);
     case CMD_GROUP_DELETE:
-        for (size_t i = 0; i < cursor->counts[POLICY_GROUP]; i++)
-            if (strcmp(cursor->items[POLICY_GROUP][i].group->name, command->u.group_delete.name) == 0)
-                return reverse_item(cursor, REMOVE, POLICY_GROUP, cursor->items[POLICY_GROUP][i].group);
         return E_OK;
     case CMD_PSK_SET: {
         struct policy_psk psk = {.peer = command->u.psk_set.psk.peer, .psk = command->u.psk_set.psk.psk};
@@ -189,23 +195,6 @@ err_t policy_history_begin(struct policy_cursor *out, const struct policy *start
     return err;
 }
 
-/* Applies either the commands that delete groups, or all the others. */
-static err_t apply_undo_commands(struct policy_cursor *cursor, struct bytes commands, bool group_deletions)
-{
-    struct command *command = malloc(sizeof(*command));
-    err_t err = command != NULL ? E_OK : E_NO_MEMORY;
-    for (struct reader r = reader_over(commands); err == E_OK && reader_left(&r) > 0;) {
-        err = command_decode(&r, command);
-        if (err != E_OK)
-            break;
-        if ((command->type == CMD_GROUP_DELETE) == group_deletions)
-            err = apply_undo_command(cursor, command);
-        command_close(command);
-    }
-    free(command);
-    return err;
-}
-
 err_t policy_history_record(struct store_txn *txn, uint64_t revision, struct revision_record *out)
 {
     struct row_key key = revision_row_key(revision);
@@ -222,8 +211,8 @@ err_t policy_history_step_back(struct policy_cursor *cursor, struct store_txn *t
     if (err != E_OK)
         return err;
     /* Groups are deleted by name, so that must happen before a restored group takes its name back. */
-    err = apply_undo_commands(cursor, record.undo, true);
-    return err == E_OK ? apply_undo_commands(cursor, record.undo, false) : err;
+    err = command_each(record.undo, apply_group_deletion, cursor);
+    return err == E_OK ? command_each(record.undo, apply_other_command, cursor) : err;
 }
 
 void policy_history_close(struct policy_cursor *cursor)

@@ -22,7 +22,9 @@ static struct identity identity_of(const char *text)
 
 static void set_groups(struct ks *ks, const struct group_config *groups, size_t count)
 {
-    assert_ok(act(ks, &(struct policy_spec){.has_groups = true, .groups = groups, .group_count = count}).err);
+    assert_ok(
+        change_policy(ks, &(struct policy_spec){.has_groups = true, .groups = groups, .group_count = count})
+            .err);
 }
 
 static uint32_t id_of(const struct ks *ks, const char *group)
@@ -85,7 +87,7 @@ static int setup_level_3(void **state)
         return -1;
     struct group_config blue = test_config("blue", 1);
     assert_ok(ks_raise_level(*state, BRANCH_LEVEL));
-    key_all(*state);
+    add_shared_key(*state);
     set_groups(*state, &blue, 1);
     assert_ok(new_keys(*state, 1));
     return 0;
@@ -129,7 +131,7 @@ static const char *name_of(const struct slot *slot, char out[GROUP_NAME_MAX])
 
 static unsigned inherited_evictions;
 
-/* act() compares the evictions with those of the dry run. */
+/* change_policy() compares the evictions with those of the dry run. */
 static void apply_model(struct ks *ks, const struct model *m)
 {
     static struct group_config configs[GROUPS];
@@ -387,7 +389,7 @@ static void a_removal_covers_the_address_of_the_router_but_not_its_successor(voi
     const struct policy_psk_spec psks[] = {
         {{addr_v4(10, 2, 2, 3), 32}, bytes_of_text("one"), "vault.example.net"},
         {{addr_v4(10, 2, 2, 4), 32}, bytes_of_text("two"), "*.example.net"}};
-    assert_ok(act(ks, &(struct policy_spec){.has_psks = true, .psks = psks, .psk_count = 2}).err);
+    assert_ok(change_policy(ks, &(struct policy_spec){.has_psks = true, .psks = psks, .psk_count = 2}).err);
     add_and_remove_branch(ks, "vault.example.net"); /* It has never registered. */
     assert_true(address_is_excluded(ks, addr_v4(10, 2, 2, 3)));
     assert_false(address_is_excluded(ks, addr_v4(10, 2, 2, 4)));
@@ -450,7 +452,7 @@ static void groups_are_refused_before_the_bars_of_a_deleted_one_are_forgotten(vo
         assert_true(barred < FORMER_GROUP_MAX);
         snprintf(name, sizeof(name), "G%u", barred);
         group = test_config(name, number++);
-        answer = act(ks, &wanted);
+        answer = change_policy(ks, &wanted);
         if (answer.err == E_OK)
             assert_ok(bar(ks, name, "10.2.2.1"));
     }

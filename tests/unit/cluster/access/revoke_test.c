@@ -294,7 +294,7 @@ static void follow_deleted_keys(const bool *was_listed)
 }
 
 /* Commits this many random edits as one revision, and checks property 1. */
-static void change_policy(unsigned edits)
+static void edit_policy(unsigned edits)
 {
     struct policy_port port = port_of(world.ks);
     struct policy_result answer = {.err = E_INTERNAL};
@@ -309,7 +309,7 @@ static void change_policy(unsigned edits)
     struct eviction_counts hits =
         policy_preview(&world.ks->state, policy, world.ks->now_ms, on_previewed, &world.previewed);
     struct policy_submission ask = {.origin = POLICY_BY_KSCTL, .author = "test", .policy = policy};
-    assert_ok(policy_submit(&port, &ask, keep_answer, &answer));
+    assert_ok(policy_submit(&port, &ask, save_policy_result, &answer));
     assert_ok(answer.err);
     policy_free(policy);
     assert_memory_equal(&answer.evictions, &hits, sizeof(hits));
@@ -400,7 +400,7 @@ static void step(void)
     else if (action == 3)
         edit_branch(site);
     else if (action < 8)
-        change_policy(1 + draw_below(&world.d, 3));
+        edit_policy(1 + draw_below(&world.d, 3));
     else
         register_site(site);
     mark_replaced_keys();
@@ -420,7 +420,7 @@ static void run_history(uint64_t seed)
     draw_init(&world.d, seed);
     assert_ok(apply(
         ks, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = HOLDERS_LEVEL}));
-    change_policy(0);
+    edit_policy(0);
     for (unsigned i = 0; i < STEPS; i++) {
         step();
         check_holders();
@@ -454,7 +454,7 @@ static void a_dry_run_and_the_change_evict_the_same_holders(void **state)
 static int setup_one_member(void **state)
 {
     assert_int_equal(keys_setup(state), 0);
-    key_all(*state);
+    add_shared_key(*state);
     assert_ok(join(*state, 1, 1));
     world = (struct world){.ks = *state};
     return apply(

@@ -359,11 +359,11 @@ static void revisions_restart_after_the_last_number(void **state)
     assert_ok(apply(ks, &c));
     c = (struct command){.type = CMD_MEMBER_BARRED, .u.member_barred = {.group_id = 1, .identity = barred}};
     assert_ok(apply(ks, &c));
-    assert_ok(act(ks, &red_only).err);
+    assert_ok(change_policy(ks, &red_only).err);
     uint32_t seq = ks->state.policy.removed[0]->record.seq;
     restore(ks);
     assert_int_equal(ks_revision_now(&ks->state), 3);
-    struct policy_result answer = act(ks, &both);
+    struct policy_result answer = change_policy(ks, &both);
     assert_ok(answer.err);
     assert_int_equal(answer.revision, 4);
     assert_true(bars_has_identity(&ks->state, 1, &barred));

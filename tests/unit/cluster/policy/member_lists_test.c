@@ -1,4 +1,4 @@
-/* The sorted indexes of member lists give the same answers as comparing every pair. */
+/* The sorted indexes in member_set.c and policy_names.c give the same answers as comparing every pair. */
 #include <stdio.h>
 #include <string.h>
 
@@ -40,7 +40,7 @@ static struct group_config *random_group(void)
     return &group;
 }
 
-static void a_rule_set_has_exactly_the_rules_of_its_list(void **state)
+static void a_member_set_has_exactly_the_entries_of_its_list(void **state)
 {
     (void)state;
     for (size_t round = 0; round < ROUNDS; round++) {
@@ -55,14 +55,14 @@ static void a_rule_set_has_exactly_the_rules_of_its_list(void **state)
     }
 }
 
-static bool mark(void *reported, const struct group_config *group, const struct identity *name)
+static bool mark_reported(void *reported, const struct group_config *group, const struct identity *name)
 {
     for (size_t i = 0; i < group->rule_count; i++)
         ((bool *)reported)[i] |= name == &group->rules[i].identity;
     return true;
 }
 
-static void a_name_is_unproven_if_no_key_authorizes_it(void **state)
+static void a_name_is_reported_if_no_key_authorizes_it(void **state)
 {
     (void)state;
     for (size_t round = 0; round < ROUNDS; round++) {
@@ -72,8 +72,9 @@ static void a_name_is_unproven_if_no_key_authorizes_it(void **state)
         for (size_t i = 0; i < KEYS; i++)
             snprintf(keys[i].names, sizeof(keys[i].names), "%s %s", random_name(first), random_name(second));
         const struct policy policy = {.groups = random_group(), .group_count = 1},
-                            now = {.psks = keys, .psk_count = KEYS - 1};
-        assert_ok(policy_names_find_unauthorized(&policy, &now, keys[KEYS - 1].names, mark, reported));
+                            current = {.psks = keys, .psk_count = KEYS - 1};
+        assert_ok(
+            policy_names_find_unauthorized(&policy, &current, keys[KEYS - 1].names, mark_reported, reported));
         for (size_t i = 0; i < policy.groups->rule_count; i++) {
             const struct member_rule *rule = &policy.groups->rules[i];
             bool expected = !rule->is_prefix && rule->identity.data[0] != '*';
@@ -87,8 +88,8 @@ static void a_name_is_unproven_if_no_key_authorizes_it(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(a_rule_set_has_exactly_the_rules_of_its_list, seeded_setup),
-        cmocka_unit_test_setup(a_name_is_unproven_if_no_key_authorizes_it, seeded_setup),
+        cmocka_unit_test_setup(a_member_set_has_exactly_the_entries_of_its_list, seeded_setup),
+        cmocka_unit_test_setup(a_name_is_reported_if_no_key_authorizes_it, seeded_setup),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,8 +1,9 @@
-/* policy_fixture.h - acts on the state of ks_fixture.h: what is proposed is applied at once. */
+/* policy_fixture.h - policy changes on the state of ks_fixture.h. Each proposal is applied immediately. */
 #ifndef TESTS_UNIT_CLUSTER_POLICY_POLICY_FIXTURE_H
 #define TESTS_UNIT_CLUSTER_POLICY_POLICY_FIXTURE_H
 
 #include "cluster/policy/policy_preview.h"
+#include "cluster/policy/policy_text.h"
 #include "cluster/state/ks_parts.h"
 #include "cluster/state/ks_psk.h"
 #include "tests/lib/policy_submit.h"
@@ -50,87 +51,128 @@ static inline struct policy_maker maker_of(struct ks *ks)
     return (struct policy_maker){&ks->state, &ks->wrap, &ks->rng};
 }
 
-static inline void keep_result(void *context, const struct apply_result *result)
+static inline void save_apply_result(void *context, const struct apply_result *result)
 {
     ((struct ks *)context)->result = *result;
 }
 
-static inline void keep_answer(void *context, const struct policy_result *answer)
+static inline void save_policy_result(void *context, const struct policy_result *result)
 {
-    *(struct policy_result *)context = *answer;
+    *(struct policy_result *)context = *result;
 }
 
-/* Proposes for that revision, 0: the present one, under that id, 0: a fresh one. */
-static inline struct policy_result act_as(struct ks *ks, const struct policy_spec *wanted, uint64_t revision,
-                                          uint8_t id)
+/* Proposes a change, and checks its dry run. Revision 0 means the current one, and ID 0 a random one. */
+static inline struct policy_result change_policy_with_id(struct ks *ks, const struct policy_spec *spec,
+                                                         uint64_t revision, uint8_t id)
 {
     struct policy_port port = port_of(ks);
     struct policy_maker maker = maker_of(ks);
     struct policy *policy;
-    struct policy_result answer = {.err = E_INTERNAL};
-    assert_ok(policy_make(&maker, wanted, &policy));
-    struct eviction_counts ahead = policy_preview(&ks->state, policy, ks->now_ms, NULL, NULL);
+    struct policy_result result = {.err = E_INTERNAL};
+    assert_ok(policy_make(&maker, spec, &policy));
+    struct eviction_counts predicted = policy_preview(&ks->state, policy, ks->now_ms, NULL, NULL);
     unsigned removed = ks->removed;
-    struct policy_submission ask = {
+    struct policy_submission submission = {
         .id = {id}, .revision = revision, .origin = POLICY_BY_KSCTL, .author = "ada", .policy = policy};
-    assert_ok(policy_submit(&port, &ask, keep_answer, &answer));
+    assert_ok(policy_submit(&port, &submission, save_policy_result, &result));
     policy_free(policy);
-    if (answer.err != E_OK || !answer.changed || id != 0)
-        return answer;
+    if (result.err != E_OK || !result.changed || id != 0)
+        return result;
     /* The dry run predicts the evictions at every level, but older levels store an estimate. */
-    assert_int_equal(answer.evictions.by_group, ahead.by_group);
+    assert_int_equal(result.evictions.by_group, predicted.by_group);
     if (ks->state.level >= HOLDERS_LEVEL)
-        assert_memory_equal(&answer.evictions, &ahead, sizeof(ahead));
+        assert_memory_equal(&result.evictions, &predicted, sizeof(predicted));
     else
-        assert_int_equal(ks->removed - removed, ahead.by_list + ahead.by_key);
-    return answer;
+        assert_int_equal(ks->removed - removed, predicted.by_list + predicted.by_key);
+    return result;
 }
 
-static inline struct policy_result act_for(struct ks *ks, const struct policy_spec *wanted, uint64_t revision)
+static inline struct policy_result change_policy_from(struct ks *ks, const struct policy_spec *spec,
+                                                      uint64_t revision)
 {
-    return act_as(ks, wanted, revision, 0);
+    return change_policy_with_id(ks, spec, revision, 0);
 }
 
-static inline struct policy_result act(struct ks *ks, const struct policy_spec *wanted)
+static inline struct policy_result change_policy(struct ks *ks, const struct policy_spec *spec)
 {
-    return act_as(ks, wanted, 0, 0);
+    return change_policy_with_id(ks, spec, 0, 0);
 }
 
-/* What is due for that group is made; if nothing is, a fresh key as soon as there may be one. */
+/* Commits the rekey that is due. If none is, it requests one and advances the time until that is due. */
 static inline err_t new_keys(struct ks *ks, uint32_t group_id)
 {
     struct rekey_due due;
-    struct command c = {.type = CMD_KEYS_ASKED, .u.keys_asked = {group_id, REQUEST_REKEY}};
+    struct command command = {.type = CMD_KEYS_ASKED, .u.keys_asked = {group_id, REQUEST_REKEY}};
     if (group_of(ks, group_id)->pushing)
         assert_ok(push_done(ks, group_id, group_of(ks, group_id)->record.seq, NULL, 0));
     uint64_t at_ms = schedule_group(&ks->state, group_of(ks, group_id), ks->now_ms, &due);
     if (at_ms > ks->now_ms) {
-        assert_ok(apply(ks, &c));
+        assert_ok(apply(ks, &command));
         at_ms = schedule_group(&ks->state, group_of(ks, group_id), ks->now_ms, &due);
     }
     if (at_ms > ks->now_ms) {
         ks->now_ms = at_ms;
         assert_int_equal(schedule_group(&ks->state, group_of(ks, group_id), ks->now_ms, &due), at_ms);
     }
-    return keys_make_as(ks, &due, &c);
+    return keys_make_as(ks, &due, &command);
 }
 
-/* A key for all members, from before revisions: an act drops whom nothing proves. */
-static inline void key_all(struct ks *ks)
+/* Adds a key for all members without creating a revision. A change evicts members that have no key. */
+static inline void add_shared_key(struct ks *ks)
 {
     struct prefix peer = {addr_v4(10, 2, 0, 0), 16};
-    struct command c = {.type = CMD_PSK_SET};
-    assert_ok(ks_psk_seal(&ks->state, &ks->wrap, &ks->rng, &peer, bytes_of_text("all"), &c.u.psk_set.psk));
-    assert_ok(apply(ks, &c));
+    struct command command = {.type = CMD_PSK_SET};
+    assert_ok(
+        ks_psk_seal(&ks->state, &ks->wrap, &ks->rng, &peer, bytes_of_text("all"), &command.u.psk_set.psk));
+    assert_ok(apply(ks, &command));
 }
 
-/* A cluster of level 2, named, with a primary and a signing key. */
+static inline struct policy *policy_with_groups(struct ks *ks, const struct group_config *groups,
+                                                size_t count)
+{
+    struct policy_maker maker = maker_of(ks);
+    struct policy_spec spec = {
+        .has_groups = true, .groups = groups, .group_count = count, .has_psks = true, .has_anchors = true};
+    struct policy *policy;
+    assert_ok(policy_make(&maker, &spec, &policy));
+    return policy;
+}
+
+static inline void add_member_subnet(struct group_config *group, uint8_t subnet)
+{
+    group->rules[group->rule_count++] =
+        (struct member_rule){.is_prefix = true, .prefix = {addr_v4(10, 2, subnet, 0), 24}};
+}
+
+static inline struct policy_text *describe_grants(const struct policy *from, const struct policy *to)
+{
+    struct policy_diff diff;
+    struct policy_text *text;
+    assert_ok(policy_diff_init(&diff, from, to));
+    assert_ok(policy_text_grants(&diff, &text));
+    policy_diff_close(&diff);
+    return text;
+}
+
+static inline struct policy_result commit_and_free(struct ks *ks, struct policy *policy)
+{
+    struct policy_port port = port_of(ks);
+    struct policy_result result = {.err = E_INTERNAL};
+    assert_ok(
+        policy_submit(&port, &(struct policy_submission){.policy = policy}, save_policy_result, &result));
+    policy_free(policy);
+    return result;
+}
+
+/* Sets up a cluster of level 2 that has a primary and a signing key. */
 static inline int policy_setup(void **state)
 {
     if (ks_setup_ready(state) != 0)
         return -1;
-    struct command c = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = 2};
-    return apply(*state, &c) == E_OK ? 0 : -1;
+    struct command command = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = 2};
+    return apply(*state, &command) == E_OK ? 0 : -1;
 }
+
+#define POLICY_TEST(test) cmocka_unit_test_setup_teardown(test, policy_setup, ks_teardown)
 
 #endif

@@ -1,5 +1,5 @@
-/* Random acts from two sides against a plain model: the state is what the last accepted act said, and every revision that is kept can be
- * told from its successors. */
+/* Two authors make random changes, which are checked against a model. The state is that of the last accepted
+ * change, and every revision in the history can be rebuilt. */
 #include "cluster/access/access.h"
 #include "cluster/policy/policy_history.h"
 #include "cluster/state/ks_anchor.h"
@@ -7,56 +7,54 @@
 #include "tests/unit/cluster/policy/policy_fixture.h"
 #include "tests/unit/storage/random_record.h"
 
-enum { NAMES = 6, PEERS = 12, ANCHORS = 4, STEPS = 250, SEEDS = 2 };
+enum { GROUPS = 6, PEERS = 12, ANCHORS = 4, STEPS = 250, SEEDS = 2 };
 
-/* A policy in small: numbers that 0 takes out. */
+/* Each number stands for the value of an item, and 0 means that the item is absent. */
 struct model {
-    uint32_t groups[NAMES]; /* by identity: its setting */
-    uint8_t labels[NAMES];  /* its name */
+    uint32_t groups[GROUPS]; /* indexed by identity */
+    uint8_t group_names[GROUPS];
     uint32_t psks[PEERS];
     uint32_t anchors[ANCHORS];
-    uint32_t signing; /* thousands of bits */
+    uint32_t signing; /* the RSA key length, in units of 1,024 bits */
 };
 
-struct words {
-    struct group_config groups[NAMES];
+/* A specification and everything that it points to. */
+struct storage {
+    struct group_config groups[GROUPS];
     struct policy_psk_spec psks[PEERS];
     char secrets[PEERS][16];
     struct anchor_record anchors[ANCHORS];
     uint8_t certs[ANCHORS][4];
-    struct policy_spec wanted;
+    struct policy_spec spec;
 };
 
-static void say_anchors(const struct model *model, struct words *out)
+static void add_anchors(const struct model *model, struct storage *out)
 {
     for (uint32_t i = 0; i < ANCHORS; i++) {
         if (model->anchors[i] == 0)
             continue;
-        size_t at = out->wanted.anchor_count++;
+        size_t at = out->spec.anchor_count++;
         memcpy(out->certs[at], &model->anchors[i], 4);
         out->anchors[at] = (struct anchor_record){.cert = BYTES_OF(out->certs[at])};
         snprintf(out->anchors[at].name, ANCHOR_NAME_MAX, "anchor-%u", i);
     }
 }
 
-static const struct policy_spec *say(const struct model *model, struct words *out)
+static const struct policy_spec *spec_of(const struct model *model, struct storage *out)
 {
-    out->wanted = (struct policy_spec){true,
-                                       true,
-                                       true,
-                                       true,
-                                       out->groups,
-                                       0,
-                                       out->psks,
-                                       0,
-                                       out->anchors,
-                                       0,
-                                       {SIGN_RSA, (uint16_t)(model->signing * 1024)}};
-    for (uint32_t i = 0; i < NAMES; i++) {
-        char name[8] = {(char)('a' + model->labels[i]), '\0'};
+    out->spec = (struct policy_spec){.has_groups = true,
+                                     .has_psks = true,
+                                     .has_anchors = true,
+                                     .has_signing = true,
+                                     .groups = out->groups,
+                                     .psks = out->psks,
+                                     .anchors = out->anchors,
+                                     .signing = {SIGN_RSA, (uint16_t)(model->signing * 1024)}};
+    for (uint32_t i = 0; i < GROUPS; i++) {
+        char name[8] = {(char)('a' + model->group_names[i]), '\0'};
         if (model->groups[i] == 0)
             continue;
-        struct group_config *group = &out->groups[out->wanted.group_count++];
+        struct group_config *group = &out->groups[out->spec.group_count++];
         *group = test_config(name, 100 + i);
         group->tek_lifetime_s = 3600 + model->groups[i];
         group->rule_count = model->groups[i] % 3;
@@ -67,25 +65,25 @@ static const struct policy_spec *say(const struct model *model, struct words *ou
     for (uint8_t i = 0; i < PEERS; i++) {
         if (model->psks[i] == 0)
             continue;
-        size_t at = out->wanted.psk_count++;
+        size_t at = out->spec.psk_count++;
         snprintf(out->secrets[at], sizeof(out->secrets[at]), "key-%u", model->psks[i] / 2);
         static const char *const names[] = {NULL, "one.example.net", "one.example.net two.example.net"};
         out->psks[at] = (struct policy_psk_spec){
             {addr_v4(10, 2, 2, i), 32}, bytes_of_text(out->secrets[at]), names[model->psks[i] % 3]};
     }
-    say_anchors(model, out);
-    return &out->wanted;
+    add_anchors(model, out);
+    return &out->spec;
 }
 
-static void touch(struct draw *d, struct model *model)
+static void edit_randomly(struct draw *draw, struct model *model)
 {
-    uint32_t value = draw_below(d, 3) == 0 ? 0 : 1 + draw_below(d, 9), at = draw_below(d, NAMES),
-             other = draw_below(d, NAMES);
-    switch (draw_below(d, 6)) {
-    case 0: { /* two groups change names */
-        uint8_t label = model->labels[at];
-        model->labels[at] = model->labels[other];
-        model->labels[other] = label;
+    uint32_t value = draw_below(draw, 3) == 0 ? 0 : 1 + draw_below(draw, 9), at = draw_below(draw, GROUPS),
+             other = draw_below(draw, GROUPS);
+    switch (draw_below(draw, 6)) {
+    case 0: { /* Two groups swap their names. */
+        uint8_t name = model->group_names[at];
+        model->group_names[at] = model->group_names[other];
+        model->group_names[other] = name;
         return;
     }
     case 1:
@@ -93,41 +91,41 @@ static void touch(struct draw *d, struct model *model)
         model->groups[at] = value;
         return;
     case 3:
-        model->psks[draw_below(d, PEERS)] = value;
+        model->psks[draw_below(draw, PEERS)] = value;
         return;
     case 4:
-        model->signing = 2 + draw_below(d, 3);
+        model->signing = 2 + draw_below(draw, 3);
         return;
     default:
-        model->anchors[draw_below(d, ANCHORS)] = value;
+        model->anchors[draw_below(draw, ANCHORS)] = value;
         return;
     }
 }
 
-static void assert_same(struct ks *ks, const struct model *model, const struct policy *is)
+static void assert_matches_model(struct ks *ks, const struct model *model, const struct policy *actual)
 {
-    static struct words words;
+    static struct storage storage;
     struct policy_maker maker = maker_of(ks);
-    struct policy *should;
+    struct policy *expected;
     struct policy_text *changes;
-    assert_ok(policy_make(&maker, say(model, &words), &should));
-    assert_ok(policy_text_compare(is, should, POLICY_CHANGE_MAX, &changes));
+    assert_ok(policy_make(&maker, spec_of(model, &storage), &expected));
+    assert_ok(policy_text_compare(actual, expected, POLICY_CHANGE_MAX, &changes));
     if (changes->count > 0)
         fail_msg("%zu differences: %s", changes->count, changes->lines[0]);
     free(changes);
-    policy_free(should);
+    policy_free(expected);
 }
 
-static void assert_now(struct ks *ks, const struct model *model)
+static void assert_current_policy(struct ks *ks, const struct model *model)
 {
     struct policy_maker maker = maker_of(ks);
-    struct policy *now;
-    assert_ok(policy_make_current(&maker, &now));
-    assert_same(ks, model, now);
-    policy_free(now);
+    struct policy *current;
+    assert_ok(policy_make_current(&maker, &current));
+    assert_matches_model(ks, model, current);
+    policy_free(current);
 }
 
-static void assert_past(struct ks *ks, const struct model *models)
+static void assert_history(struct ks *ks, const struct model *models)
 {
     struct policy_maker maker = maker_of(ks);
     const struct ks_policy *policy = &ks->state.policy;
@@ -136,7 +134,7 @@ static void assert_past(struct ks *ks, const struct model *models)
     assert_ok(store_begin_read(ks->store, &txn));
     for (size_t i = 0; i < policy->revision_count; i++) {
         assert_ok(policy_history_read(&maker, txn, policy->revisions[i].number, &past));
-        assert_same(ks, &models[policy->revisions[i].number], past);
+        assert_matches_model(ks, &models[policy->revisions[i].number], past);
         policy_free(past);
     }
     assert_err(policy_history_read(&maker, txn, policy->revisions[0].number - 1, &past), E_NOT_FOUND);
@@ -144,7 +142,6 @@ static void assert_past(struct ks *ks, const struct model *models)
     store_abort(txn);
 }
 
-/* What goes on meanwhile: groups get keys and members, and time passes. */
 /* MEMBER_REGISTERED does not authorize the member, so its proposer must. */
 static void join_if_authorized(struct ks *ks, const struct ks_group *group, uint8_t n)
 {
@@ -156,157 +153,175 @@ static void join_if_authorized(struct ks *ks, const struct ks_group *group, uint
         assert_ok(join(ks, group->record.id, n));
 }
 
-static void live(struct ks *ks, struct draw *d)
+/* Between changes, groups receive keys and members, and time passes. */
+static void simulate_activity(struct ks *ks, struct draw *draw)
 {
     for (size_t i = 0; i < ks->state.group_count; i++) {
-        const struct group_record *r = &ks->state.groups[i]->record;
-        bool live = r->has_kek && r->kek.created_ms + r->kek.lifetime_s * 1000ull > ks->now_ms;
-        if (!live && draw_below(d, 3) == 0 && !ks->state.groups[i]->pushing)
-            assert_ok(new_keys(ks, r->id));
-        else if (live && draw_below(d, 3) == 0)
-            join_if_authorized(ks, ks->state.groups[i], (uint8_t)draw_below(d, PEERS));
+        const struct group_record *record = &ks->state.groups[i]->record;
+        bool has_keys =
+            record->has_kek && record->kek.created_ms + record->kek.lifetime_s * 1000ull > ks->now_ms;
+        if (!has_keys && draw_below(draw, 3) == 0 && !ks->state.groups[i]->pushing)
+            assert_ok(new_keys(ks, record->id));
+        else if (has_keys && draw_below(draw, 3) == 0)
+            join_if_authorized(ks, ks->state.groups[i], (uint8_t)draw_below(draw, PEERS));
     }
-    ks->now_ms += draw_below(d, 20) == 0 ? 90000000 : draw_below(d, 5000);
+    ks->now_ms += draw_below(draw, 20) == 0 ? 90000000 : draw_below(draw, 5000);
 }
 
-struct side {
+/* An author's copy of the policy, and the revision on which it is based. */
+struct author {
     struct model model;
     uint64_t revision;
 };
 
-static void random_acts_from_two_sides(struct ks *ks, uint64_t seed)
+static void run_two_authors(struct ks *ks, uint64_t seed)
 {
     static struct model models[STEPS + 2];
-    static struct words words;
-    struct side sides[2] = {{.revision = 1}, {.revision = 1}};
-    struct draw d;
-    unsigned refused = 0;
-    draw_init(&d, seed);
+    static struct storage storage;
+    struct author authors[2] = {{.revision = 1}, {.revision = 1}};
+    struct draw draw;
+    unsigned rejected = 0;
+    draw_init(&draw, seed);
     memset(models, 0, sizeof(models));
-    sides[0].model.signing = sides[1].model.signing = models[1].signing = 2;
-    for (uint8_t i = 0; i < NAMES; i++)
-        sides[0].model.labels[i] = sides[1].model.labels[i] = models[1].labels[i] = i;
+    authors[0].model.signing = authors[1].model.signing = models[1].signing = 2;
+    for (uint8_t i = 0; i < GROUPS; i++)
+        authors[0].model.group_names[i] = authors[1].model.group_names[i] = models[1].group_names[i] = i;
     for (int step = 0; step < STEPS; step++) {
-        uint64_t now = ks_revision_now(&ks->state);
-        struct side *side = &sides[draw_below(&d, 2)];
-        if (draw_below(&d, 3) != 0) {
-            side->model = models[now];
-            side->revision = now;
+        uint64_t current = ks_revision_now(&ks->state);
+        struct author *author = &authors[draw_below(&draw, 2)];
+        if (draw_below(&draw, 3) != 0) {
+            author->model = models[current];
+            author->revision = current;
         }
-        for (uint32_t i = 1 + draw_below(&d, 4); i > 0; i--)
-            touch(&d, &side->model);
-        struct policy_result answer = act_for(ks, say(&side->model, &words), side->revision);
-        refused += answer.err != E_OK;
-        if (side->revision != now) {
-            assert_err(answer.err, E_STALE);
-            assert_int_equal(answer.revision, now);
+        for (uint32_t i = 1 + draw_below(&draw, 4); i > 0; i--)
+            edit_randomly(&draw, &author->model);
+        struct policy_result result =
+            change_policy_from(ks, spec_of(&author->model, &storage), author->revision);
+        rejected += result.err != E_OK;
+        if (author->revision != current) {
+            assert_err(result.err, E_STALE);
+            assert_int_equal(result.revision, current);
         } else {
-            assert_ok(answer.err);
-            assert_int_equal(answer.revision, now + (answer.changed ? 1 : 0));
-            models[answer.revision] = side->model;
-            side->revision = answer.revision;
+            assert_ok(result.err);
+            assert_int_equal(result.revision, current + (result.changed ? 1 : 0));
+            models[result.revision] = author->model;
+            author->revision = result.revision;
         }
-        assert_now(ks, &models[ks_revision_now(&ks->state)]);
-        live(ks, &d);
+        assert_current_policy(ks, &models[ks_revision_now(&ks->state)]);
+        simulate_activity(ks, &draw);
         if (step % 50 == 49)
-            assert_past(ks, models);
+            assert_history(ks, models);
     }
-    assert_true(refused > STEPS / 20);
-    assert_true(ks->state.policy.revision_count < ks_revision_now(&ks->state)); /* old ones have left */
+    assert_true(rejected > STEPS / 20);
+    assert_true(ks->state.policy.revision_count < ks_revision_now(&ks->state)); /* Some have expired. */
 }
 
-static void the_state_is_what_the_last_accepted_act_said(void **state)
+static void the_state_and_the_history_match_the_accepted_changes(void **state)
 {
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-        random_acts_from_two_sides(*state, seed);
+        run_two_authors(*state, seed);
         ks_teardown(state);
         assert_int_equal(policy_setup(state), 0);
     }
 }
 
-static void the_last_64_revisions_stay_and_1024_of_a_day(void **state)
+static void the_history_keeps_64_revisions_or_up_to_1024_of_the_last_day(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_spec wanted = {.has_groups = true, .groups = &blue, .group_count = 1};
+    struct policy_spec spec = {.has_groups = true, .groups = &blue, .group_count = 1};
     ks->quick = true;
     for (uint32_t i = 0; i < REVISION_MAX + 10; i++) {
         blue.tek_lifetime_s = 3600 + i;
-        assert_ok(act(ks, &wanted).err);
+        assert_ok(change_policy(ks, &spec).err);
     }
     assert_int_equal(ks->state.policy.revision_count, REVISION_MAX);
     ks->quick = false;
     ks->now_ms += REVISION_DAY_MS;
     blue.tek_lifetime_s = 300;
-    assert_ok(act(ks, &wanted).err);
+    assert_ok(change_policy(ks, &spec).err);
     assert_int_equal(ks->state.policy.revision_count, REVISION_KEPT);
     assert_int_equal(ks_revision_now(&ks->state), REVISION_MAX + 12);
 }
 
-static struct policy_result bring_back(struct ks *ks, uint64_t revision)
+static struct policy_result roll_back_to(struct ks *ks, uint64_t revision)
 {
     struct policy_port port = port_of(ks);
     struct policy_maker maker = maker_of(ks);
-    struct policy_result answer = {.err = E_INTERNAL};
+    struct policy_result result = {.err = E_INTERNAL};
     struct store_txn *txn;
     struct policy *past;
     assert_ok(store_begin_read(ks->store, &txn));
     assert_ok(policy_history_read(&maker, txn, revision, &past));
     store_abort(txn);
-    struct policy_submission ask = {.origin = POLICY_BY_ROLLBACK, .author = "ada", .policy = past};
-    assert_ok(policy_submit(&port, &ask, keep_answer, &answer));
+    struct policy_submission submission = {.origin = POLICY_BY_ROLLBACK, .author = "ada", .policy = past};
+    assert_ok(policy_submit(&port, &submission, save_policy_result, &result));
     policy_free(past);
-    return answer;
+    return result;
 }
 
-static void a_rollback_brings_no_older_revocation_list(void **state)
+static void a_rollback_never_restores_an_older_crl(void **state)
 {
     struct ks *ks = *state;
     static const uint8_t cert[] = "cert", first[] = "nobody", second[] = "bob", third[] = "bob, eve";
     struct anchor_record anchor = {.name = "root", .cert = BYTES_OF(cert), .crl = BYTES_OF(first)};
-    struct policy_spec wanted = {.has_anchors = true, .anchors = &anchor, .anchor_count = 1},
+    struct policy_spec spec = {.has_anchors = true, .anchors = &anchor, .anchor_count = 1},
                        none = {.has_anchors = true};
-    uint64_t before = act(ks, &wanted).revision;
+    uint64_t before = change_policy(ks, &spec).revision;
     anchor.crl = BYTES_OF(second);
-    assert_ok(act(ks, &wanted).err);
-    assert_false(bring_back(ks, before).changed);
-    assert_ok(act(ks, &none).err);
-    assert_true(bring_back(ks, before).changed);
+    assert_ok(change_policy(ks, &spec).err);
+    assert_false(roll_back_to(ks, before).changed);
+    assert_ok(change_policy(ks, &none).err);
+    assert_true(roll_back_to(ks, before).changed);
     assert_true(bytes_equal(ks_anchor_find(&ks->state, "root")->crl, BYTES_OF(second)));
-    /* Nor where it went with its old list, and came back with a new one. */
-    assert_ok(act(ks, &none).err);
+    /* The same holds if the anchor was deleted and then added with a newer CRL. */
+    assert_ok(change_policy(ks, &none).err);
     anchor.crl = BYTES_OF(third);
-    assert_ok(act(ks, &wanted).err);
-    assert_false(bring_back(ks, before).changed);
+    assert_ok(change_policy(ks, &spec).err);
+    assert_false(roll_back_to(ks, before).changed);
     assert_true(bytes_equal(ks_anchor_find(&ks->state, "root")->crl, BYTES_OF(third)));
 }
 
-static void a_rollback_leaves_the_keys_of_a_living_group(void **state)
+static void a_full_list_of_anchors_can_be_rolled_back(void **state)
+{
+    struct ks *ks = *state;
+    struct anchor_record anchors[ANCHOR_MAX];
+    struct policy_spec spec = {.has_anchors = true, .anchors = anchors, .anchor_count = ANCHOR_MAX};
+    for (size_t i = 0; i < ANCHOR_MAX; i++)
+        anchors[i] = (struct anchor_record){.name = {(char)('a' + i)}, .cert = bytes_of_text("cert")};
+    uint64_t before = change_policy(ks, &spec).revision;
+    anchors[0].name[0] = 'z';
+    assert_ok(change_policy(ks, &spec).err);
+    assert_true(roll_back_to(ks, before).changed);
+    assert_non_null(ks_anchor_find(&ks->state, "a"));
+}
+
+static void a_rollback_keeps_the_keys_of_an_existing_group(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_spec wanted = {.has_groups = true, .groups = &blue, .group_count = 1};
-    uint64_t before = act(ks, &wanted).revision;
+    struct policy_spec spec = {.has_groups = true, .groups = &blue, .group_count = 1};
+    uint64_t before = change_policy(ks, &spec).revision;
     assert_ok(new_keys(ks, 1));
     blue.tek_lifetime_s = 7200;
-    assert_ok(act(ks, &wanted).err);
+    assert_ok(change_policy(ks, &spec).err);
     assert_ok(new_keys(ks, 1));
     uint32_t generation = group_of(ks, 1)->record.generation;
-    struct policy_result answer = bring_back(ks, before);
-    assert_ok(answer.err);
-    assert_int_equal(answer.revision, before + 2);
+    struct policy_result result = roll_back_to(ks, before);
+    assert_ok(result.err);
+    assert_int_equal(result.revision, before + 2);
     assert_int_equal(group_of(ks, 1)->record.config.tek_lifetime_s, 3600);
     assert_int_equal(group_of(ks, 1)->record.generation, generation);
 }
 
-/* ---- a snapshot in the middle of an act ---- */
+/* ---- A snapshot in the middle of a change ---- */
 
 struct stream {
     uint8_t *data;
     size_t len;
 };
 
-static err_t collect(void *context, struct bytes chunk)
+static err_t append_chunk(void *context, struct bytes chunk)
 {
     struct stream *stream = context;
     stream->data = realloc(stream->data, stream->len + chunk.len);
@@ -320,7 +335,7 @@ static void copy_by_snapshot(struct ks *from, struct ks *to)
     struct stream stream = {0};
     struct store_txn *txn;
     assert_ok(store_begin_read(from->store, &txn));
-    assert_ok(store_dump(txn, collect, &stream));
+    assert_ok(store_dump(txn, append_chunk, &stream));
     store_abort(txn);
     assert_ok(store_restore(to->store, (struct bytes){stream.data, stream.len}));
     free(stream.data);
@@ -332,51 +347,51 @@ static void copy_by_snapshot(struct ks *from, struct ks *to)
     to->now_ms = from->now_ms;
 }
 
-static void an_act_that_was_under_way_in_a_snapshot_comes_true_alike(void **state)
+static void a_change_that_is_staged_in_a_snapshot_commits_identically(void **state)
 {
-    struct ks *a = *state, *b;
+    struct ks *original = *state, *copy;
     static uint8_t blob[POLICY_BLOB_MAX];
-    uint8_t ours[32], theirs[32];
-    assert_int_equal(policy_setup((void **)&b), 0);
+    uint8_t original_hash[32], copy_hash[32];
+    assert_int_equal(policy_setup((void **)&copy), 0);
     struct group_config blue = test_config("blue", 1);
-    struct policy_spec wanted = {.has_groups = true, .groups = &blue, .group_count = 1},
+    struct policy_spec spec = {.has_groups = true, .groups = &blue, .group_count = 1},
                        none = {.has_groups = true};
-    key_all(a);
-    assert_ok(act(a, &wanted).err);
-    assert_ok(new_keys(a, 1));
-    assert_ok(join(a, 1, 4));
-    assert_ok(act(a, &none).err); /* it rests */
+    add_shared_key(original);
+    assert_ok(change_policy(original, &spec).err);
+    assert_ok(new_keys(original, 1));
+    assert_ok(join(original, 1, 4));
+    assert_ok(change_policy(original, &none).err); /* The removed group keeps its keys and members. */
     struct command part = {.type = CMD_POLICY_PART},
-                   sub = {.type = CMD_GROUP_SET, .u.group_set.config = &blue};
+                   set_blue = {.type = CMD_GROUP_SET, .u.group_set.config = &blue};
     struct writer w = writer_over(blob, sizeof(blob));
-    assert_ok(command_encode(&w, &sub, CLUSTER_LEVEL));
+    assert_ok(command_encode(&w, &set_blue, CLUSTER_LEVEL));
     part.u.policy_part = (struct cmd_policy_part){.change_id = {5}, .blob = writer_bytes(&w)};
-    assert_ok(apply(a, &part));
-    copy_by_snapshot(a, b);
-    struct command all = {.type = CMD_POLICY_COMMIT,
-                          .u.policy_commit = {.change_id = {5},
-                                              .part_count = 1,
-                                              .part_digest = ks_parts_digest(0, writer_bytes(&w)),
-                                              .revision = ks_revision_now(&a->state),
-                                              .author = "ada"}};
-    assert_ok(apply(a, &all));
-    assert_ok(apply(b, &all));
-    assert_non_null(member_of(b, 1, 4));
-    assert_ok(ks_state_hash(&a->state, ours));
-    assert_ok(ks_state_hash(&b->state, theirs));
-    assert_memory_equal(ours, theirs, sizeof(ours));
-    ks_teardown((void **)&b);
+    assert_ok(apply(original, &part));
+    copy_by_snapshot(original, copy);
+    struct command commit = {.type = CMD_POLICY_COMMIT,
+                             .u.policy_commit = {.change_id = {5},
+                                                 .part_count = 1,
+                                                 .part_digest = ks_parts_digest(0, writer_bytes(&w)),
+                                                 .revision = ks_revision_now(&original->state),
+                                                 .author = "ada"}};
+    assert_ok(apply(original, &commit));
+    assert_ok(apply(copy, &commit));
+    assert_non_null(member_of(copy, 1, 4));
+    assert_ok(ks_state_hash(&original->state, original_hash));
+    assert_ok(ks_state_hash(&copy->state, copy_hash));
+    assert_memory_equal(original_hash, copy_hash, sizeof(original_hash));
+    ks_teardown((void **)&copy);
 }
 
 int main(void)
 {
-#define CASE(test) cmocka_unit_test_setup_teardown(test, policy_setup, ks_teardown)
     const struct CMUnitTest tests[] = {
-        CASE(the_state_is_what_the_last_accepted_act_said),
-        CASE(the_last_64_revisions_stay_and_1024_of_a_day),
-        CASE(a_rollback_brings_no_older_revocation_list),
-        CASE(a_rollback_leaves_the_keys_of_a_living_group),
-        CASE(an_act_that_was_under_way_in_a_snapshot_comes_true_alike),
+        POLICY_TEST(the_state_and_the_history_match_the_accepted_changes),
+        POLICY_TEST(the_history_keeps_64_revisions_or_up_to_1024_of_the_last_day),
+        POLICY_TEST(a_rollback_never_restores_an_older_crl),
+        POLICY_TEST(a_full_list_of_anchors_can_be_rolled_back),
+        POLICY_TEST(a_rollback_keeps_the_keys_of_an_existing_group),
+        POLICY_TEST(a_change_that_is_staged_in_a_snapshot_commits_identically),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

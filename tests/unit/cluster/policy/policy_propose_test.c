@@ -24,14 +24,14 @@ static void a_change_creates_one_revision(void **state)
     spec.psks = &psk;
     spec.psk_count = 1;
     assert_int_equal(ks_revision_now(&ks->state), 1);
-    struct policy_result result = act(ks, &spec);
+    struct policy_result result = change_policy(ks, &spec);
     assert_ok(result.err);
     assert_true(result.changed);
     assert_int_equal(result.revision, 2);
     assert_int_equal(ks->state.group_count, 2);
     struct addr member = addr_v4(10, 2, 3, 4);
     assert_non_null(ks_psk_for_peer(&ks->state, &member));
-    result = act(ks, &spec);
+    result = change_policy(ks, &spec);
     assert_ok(result.err);
     assert_false(result.changed);
     assert_int_equal(result.revision, 2);
@@ -42,13 +42,13 @@ static void an_omitted_section_is_kept_and_an_empty_one_is_cleared(void **state)
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
     struct policy_spec spec = groups_of(&blue, 1);
-    assert_ok(act(ks, &spec).err);
+    assert_ok(change_policy(ks, &spec).err);
     struct policy_psk_spec psk = {{addr_v4(10, 2, 0, 0), 16}, bytes_of_text("secret"), NULL};
     spec = (struct policy_spec){.has_psks = true, .psks = &psk, .psk_count = 1};
-    assert_ok(act(ks, &spec).err);
+    assert_ok(change_policy(ks, &spec).err);
     assert_int_equal(ks->state.group_count, 1);
     spec = groups_of(NULL, 0);
-    assert_ok(act(ks, &spec).err);
+    assert_ok(change_policy(ks, &spec).err);
     assert_int_equal(ks->state.group_count, 0);
     assert_int_equal(ks->state.psks.count, 1);
 }
@@ -58,14 +58,14 @@ static void an_outdated_change_is_rejected_with_the_current_revision(void **stat
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
     struct policy_spec spec = groups_of(&blue, 1);
-    assert_int_equal(act_for(ks, &spec, 1).revision, 2);
+    assert_int_equal(change_policy_from(ks, &spec, 1).revision, 2);
     blue.tek_lifetime_s = 7200;
-    struct policy_result result = act_for(ks, &spec, 1);
+    struct policy_result result = change_policy_from(ks, &spec, 1);
     assert_err(result.err, E_STALE);
     assert_int_equal(result.revision, 2);
     assert_non_null(strstr(result.why, "revision is 2"));
     assert_int_equal(find_group(ks, "blue")->record.config.tek_lifetime_s, 3600);
-    assert_err(act_for(ks, &spec, 3).err, E_NO_QUORUM); /* This server has not seen revision 3. */
+    assert_err(change_policy_from(ks, &spec, 3).err, E_NO_QUORUM); /* This server has not seen revision 3. */
 }
 
 /* Another change can be committed between the proposer's check and apply. */
@@ -74,7 +74,7 @@ static void apply_also_rejects_an_outdated_or_incomplete_change(void **state)
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
     struct policy_spec spec = groups_of(&blue, 1);
-    assert_ok(act(ks, &spec).err);
+    assert_ok(change_policy(ks, &spec).err);
     struct command command = {.type = CMD_POLICY_COMMIT,
                               .u.policy_commit = {.change_id = {1}, .revision = 1, .author = "eve"}};
     assert_err(apply(ks, &command), E_STALE);
@@ -90,9 +90,9 @@ static void a_repeated_change_returns_the_first_result(void **state)
     struct ks *ks = *state;
     struct group_config groups[] = {test_config("blue", 1), test_config("red", 2)};
     struct policy_spec spec = groups_of(groups, 1), other = groups_of(groups, 2);
-    struct policy_result first = act_as(ks, &spec, 1, 77);
-    assert_ok(act(ks, &other).err);
-    struct policy_result repeated = act_as(ks, &spec, 1, 77);
+    struct policy_result first = change_policy_with_id(ks, &spec, 1, 77);
+    assert_ok(change_policy(ks, &other).err);
+    struct policy_result repeated = change_policy_with_id(ks, &spec, 1, 77);
     assert_ok(repeated.err);
     assert_int_equal(repeated.revision, first.revision);
     assert_true(repeated.changed);
@@ -104,12 +104,12 @@ static void no_part_of_an_invalid_change_is_applied(void **state)
     struct ks *ks = *state;
     struct group_config groups[] = {test_config("blue", 1), test_config("red", 2), test_config("red", 3)};
     struct policy_spec spec = groups_of(groups, 3);
-    struct policy_result result = act(ks, &spec);
+    struct policy_result result = change_policy(ks, &spec);
     assert_err(result.err, E_EXISTS);
     assert_string_equal(result.why, "duplicate group name red");
     strcpy(groups[2].name, "green");
     groups[2].identity = groups[0].identity;
-    result = act(ks, &spec);
+    result = change_policy(ks, &spec);
     assert_err(result.err, E_EXISTS);
     assert_string_equal(result.why, "groups blue and green have the same identity");
     assert_int_equal(ks->state.group_count, 0);
@@ -185,13 +185,13 @@ static void a_renamed_group_keeps_its_keys_and_members(void **state)
     struct ks *ks = *state;
     struct group_config groups[] = {test_config("blue", 1), test_config("red", 2)};
     struct policy_spec spec = groups_of(groups, 2);
-    key_all(ks);
-    assert_ok(act(ks, &spec).err);
+    add_shared_key(ks);
+    assert_ok(change_policy(ks, &spec).err);
     assert_ok(new_keys(ks, 1));
     assert_ok(join(ks, 1, 7));
     strcpy(groups[0].name, "red");
     strcpy(groups[1].name, "blue");
-    assert_ok(act(ks, &spec).err);
+    assert_ok(change_policy(ks, &spec).err);
     assert_int_equal(find_group(ks, "red")->record.id, 1);
     assert_int_equal(find_group(ks, "blue")->record.id, 2);
     assert_true(find_group(ks, "red")->record.has_kek);
@@ -204,11 +204,11 @@ static void a_group_can_take_the_name_of_one_that_is_deleted(void **state)
     struct ks *ks = *state;
     struct group_config groups[] = {test_config("blue", 1), test_config("red", 2)};
     struct policy_spec spec = groups_of(groups, 2);
-    assert_ok(act(ks, &spec).err);
+    assert_ok(change_policy(ks, &spec).err);
     assert_ok(new_keys(ks, 2));
     struct group_config blue = test_config("blue", 2); /* Group 1 is deleted and group 2 renamed. */
     spec = groups_of(&blue, 1);
-    assert_ok(act(ks, &spec).err);
+    assert_ok(change_policy(ks, &spec).err);
     assert_int_equal(ks->state.group_count, 1);
     assert_int_equal(find_group(ks, "blue")->record.id, 2);
     assert_true(find_group(ks, "blue")->record.has_kek);
@@ -219,19 +219,19 @@ static void a_restored_group_resumes_with_its_keys_and_members(void **state)
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
     struct policy_spec spec = groups_of(&blue, 1), none = groups_of(NULL, 0);
-    key_all(ks);
-    assert_ok(act(ks, &spec).err);
+    add_shared_key(ks);
+    assert_ok(change_policy(ks, &spec).err);
     assert_ok(new_keys(ks, 1));
     assert_ok(join(ks, 1, 7));
     assert_ok(new_keys(ks, 1)); /* The rekey is still being sent. */
     struct group_record before = group_of(ks, 1)->record;
-    struct policy_result result = act(ks, &none);
+    struct policy_result result = change_policy(ks, &none);
     assert_int_equal(result.evictions.by_group, 1);
     assert_null(ks_state_group_by_identity(&ks->state, &blue.identity));
     assert_int_equal(ks->state.policy.removed_count, 1);
     ks->now_ms += 60000;
     strcpy(blue.name, "azure");
-    assert_ok(act(ks, &spec).err);
+    assert_ok(change_policy(ks, &spec).err);
     const struct ks_group *after = find_group(ks, "azure");
     assert_int_equal(after->record.id, 1);
     assert_int_equal(after->record.seq, before.seq);
@@ -251,18 +251,18 @@ static void a_restored_group_still_has_the_signing_key_of_its_kek(void **state)
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
     struct policy_spec spec = groups_of(&blue, 1), none = groups_of(NULL, 0);
-    key_all(ks);
-    assert_ok(act(ks, &spec).err);
+    add_shared_key(ks);
+    assert_ok(change_policy(ks, &spec).err);
     assert_ok(new_keys(ks, 1));
     uint32_t version = ks->state.signing.version;
     assert_ok(set_signing(ks, version + 1));
     assert_err(set_signing(ks, version + 2), E_STATE);
-    assert_ok(act(ks, &none).err);
+    assert_ok(change_policy(ks, &none).err);
     assert_non_null(ks_signing_of(&ks->state, version));
-    assert_ok(act(ks, &spec).err);
+    assert_ok(change_policy(ks, &spec).err);
     assert_int_equal(group_of(ks, 1)->record.kek.signing_version, version);
     assert_non_null(ks_signing_of(&ks->state, version));
-    assert_ok(act(ks, &none).err);
+    assert_ok(change_policy(ks, &none).err);
     assert_ok(set_signing(ks, version + 2)); /* A deleted group does not delay a rotation. */
 }
 
@@ -271,19 +271,19 @@ static void a_deleted_group_is_discarded_when_its_last_key_expires(void **state)
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
     struct policy_spec spec = groups_of(&blue, 1), none = groups_of(NULL, 0);
-    assert_ok(act(ks, &spec).err);
+    assert_ok(change_policy(ks, &spec).err);
     assert_ok(new_keys(ks, 1));
     assert_ok(join(ks, 1, 7));
     assert_ok(new_keys(ks, 1));
     uint32_t seq = group_of(ks, 1)->record.seq;
-    assert_ok(act(ks, &none).err);
+    assert_ok(change_policy(ks, &none).err);
     ks->now_ms = kek_end_ms(&ks->state.policy.removed[0]->record.kek) - 1;
     assert_ok(elect(ks, 2));
     assert_int_equal(ks->state.policy.removed_count, 1);
     ks->now_ms += 1;
     assert_ok(elect(ks, 3));
     assert_int_equal(ks->state.policy.removed_count, 0);
-    assert_ok(act(ks, &spec).err);
+    assert_ok(change_policy(ks, &spec).err);
     assert_int_equal(find_group(ks, "blue")->record.id, 2);
     assert_false(find_group(ks, "blue")->record.has_kek);
     assert_int_equal(find_group(ks, "blue")->record.seq, seq); /* The sequence numbers continue. */
@@ -294,8 +294,8 @@ static void a_deleted_group_without_keys_is_discarded_at_once(void **state)
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
     struct policy_spec spec = groups_of(&blue, 1), none = groups_of(NULL, 0);
-    assert_ok(act(ks, &spec).err);
-    assert_ok(act(ks, &none).err);
+    assert_ok(change_policy(ks, &spec).err);
+    assert_ok(change_policy(ks, &none).err);
     assert_int_equal(ks->state.policy.removed_count, 0);
 }
 
@@ -309,15 +309,15 @@ static void the_result_counts_the_members_that_lose_access(void **state)
     spec.has_psks = true;
     spec.psks = psks;
     spec.psk_count = 2;
-    assert_ok(act(ks, &spec).err);
+    assert_ok(change_policy(ks, &spec).err);
     assert_ok(new_keys(ks, 1));
     for (uint8_t n = 5; n < 10; n++)
         assert_ok(join(ks, 1, n));
     spec.psk_count = 1; /* Member 7 falls back to the key of the /24. */
-    assert_int_equal(act(ks, &spec).evictions.by_key, 1);
+    assert_int_equal(change_policy(ks, &spec).evictions.by_key, 1);
     blue.rules[0] = (struct member_rule){.is_prefix = true, .prefix = {addr_v4(10, 2, 2, 8), 31}};
     blue.rule_count = 1; /* It admits members 8 and 9. */
-    struct policy_result result = act(ks, &spec);
+    struct policy_result result = change_policy(ks, &spec);
     assert_int_equal(result.evictions.by_list, 3);
     assert_int_equal(result.evictions.by_key, 0);
 }
@@ -333,14 +333,14 @@ static void a_change_evicts_the_members_that_lose_access(void **state)
     spec.has_psks = true;
     spec.psks = psks;
     spec.psk_count = 3;
-    assert_ok(act(ks, &spec).err);
+    assert_ok(change_policy(ks, &spec).err);
     assert_ok(new_keys(ks, 1));
     for (uint8_t n = 5; n < 8; n++)
         assert_ok(join(ks, 1, n));
     spec.psk_count = 2;
     blue.rules[0] = (struct member_rule){.is_prefix = true, .prefix = {addr_v4(10, 2, 2, 6), 31}};
     blue.rule_count = 1; /* It admits members 6 and 7. */
-    assert_ok(act(ks, &spec).err);
+    assert_ok(change_policy(ks, &spec).err);
     assert_null(member_of(ks, 1, 5));
     assert_non_null(member_of(ks, 1, 6));
     assert_null(member_of(ks, 1, 7));
@@ -352,18 +352,18 @@ static void a_bar_survives_deleting_and_restoring_its_group(void **state)
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
     struct policy_spec spec = groups_of(&blue, 1), none = groups_of(NULL, 0);
-    key_all(ks);
-    assert_ok(act(ks, &spec).err);
+    add_shared_key(ks);
+    assert_ok(change_policy(ks, &spec).err);
     assert_ok(new_keys(ks, 1));
     assert_ok(join(ks, 1, 4));
     assert_ok(join(ks, 1, 5));
     struct command command = {.type = CMD_MEMBER_BARRED,
                               .u.member_barred = {.group_id = 1, .identity = member_id(4)}};
     assert_ok(apply(ks, &command));
-    assert_ok(act(ks, &none).err);
+    assert_ok(change_policy(ks, &none).err);
     ks->now_ms += 40 * 86400000ull;
     assert_ok(elect(ks, 2));
-    assert_ok(act(ks, &spec).err);
+    assert_ok(change_policy(ks, &spec).err);
     const struct ks_group *group = find_group(ks, "blue");
     struct identity barred = member_id(4);
     assert_true(bars_has_identity(&ks->state, group->record.id, &barred));
@@ -379,13 +379,13 @@ static void the_signing_key_type_is_part_of_the_policy(void **state)
     assert_int_equal(ks_signing_kind(&ks->state).alg, SIGN_RSA); /* the type of the existing key */
     spec.has_signing = true;
     spec.signing = (struct signing_kind){SIGN_ECDSA_384, 0};
-    struct policy_result result = act(ks, &spec);
+    struct policy_result result = change_policy(ks, &spec);
     assert_err(result.err, E_CONFIG);
     assert_non_null(strstr(result.why, "group blue: kek.hash"));
     spec.signing.alg = SIGN_ECDSA_256;
-    assert_ok(act(ks, &spec).err);
+    assert_ok(change_policy(ks, &spec).err);
     assert_int_equal(ks_signing_kind(&ks->state).alg, SIGN_ECDSA_256);
-    assert_false(act(ks, &spec).changed);
+    assert_false(change_policy(ks, &spec).changed);
     struct command command = {.type = CMD_SIGNING_KIND, .u.signing_kind.kind = {SIGN_RSA, 4096}};
     assert_err(apply(ks, &command), E_STATE);
 }
@@ -397,7 +397,7 @@ static void level_1_policy_commands_are_rejected_after_the_first_revision(void *
     struct policy_spec spec = groups_of(&blue, 1);
     assert_ok(set_group(ks, &blue));
     blue.tek_lifetime_s = 7200;
-    assert_ok(act(ks, &spec).err);
+    assert_ok(change_policy(ks, &spec).err);
     ks->now_ms += 1000; /* Even a rejected command advances the stored cluster time. */
     assert_err(set_group(ks, &blue), E_STATE);
     struct command command = {.type = CMD_GROUP_DELETE, .u.group_delete.name = "blue"};
@@ -409,7 +409,7 @@ static void revisions_require_cluster_level_2(void **state)
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
     struct policy_spec spec = groups_of(&blue, 1);
-    struct policy_result result = act(ks, &spec);
+    struct policy_result result = change_policy(ks, &spec);
     assert_err(result.err, E_UNSUPPORTED);
     assert_int_equal(result.revision, 0);
     assert_int_equal(ks->state.group_count, 0);

@@ -265,7 +265,7 @@ static uint64_t read_at(struct rig *rig)
     return policy_file_read_at(ks_revision_file_of(&rig->state, rig->node_id));
 }
 
-/* An edit on disk is checked against the revisions after read_at (cluster/policy/policy_stale.h). */
+/* An edit on disk is checked against the revisions after read_at (cluster/policy/policy_outdated.h). */
 static void read_at_advances_only_when_the_file_is_read(void **state)
 {
     (void)state;
