@@ -8,8 +8,8 @@
 #include "cluster/state/ks_revision.h"
 #include "storage/record_copy.h"
 
-/* A step restores removed keys and anchors before it drops added ones, so it needs capacity for both. */
-static const size_t capacities[POLICY_SECTION_COUNT] = {GROUP_MAX, 2UL * PSK_MAX, 2UL * ANCHOR_MAX, 1};
+/* A step restores removed items before it drops added ones, and a merged policy can exceed the limits. */
+static const size_t capacities[POLICY_SECTION_COUNT] = {2UL * GROUP_MAX, 2UL * PSK_MAX, 2UL * ANCHOR_MAX, 1};
 
 union policy_item policy_history_find(const struct policy_cursor *cursor, enum policy_part section,
                                       union policy_item item, size_t *index)
@@ -135,22 +135,27 @@ static err_t restore_anchor(struct policy_cursor *cursor, struct anchor_record a
     return reverse_item(cursor, RESTORE, POLICY_ANCHOR, &anchor);
 }
 
-static err_t apply_group_deletion(void *context, const struct command *command)
+/* A group that this step has already restored may have the same name, and is not the one to remove. */
+static err_t remove_group(struct policy_cursor *cursor, const char *name)
 {
-    struct policy_cursor *cursor = context;
-    for (size_t i = 0; command->type == CMD_GROUP_DELETE && i < cursor->counts[POLICY_GROUP]; i++)
-        if (strcmp(cursor->items[POLICY_GROUP][i].group->name, command->u.group_delete.name) == 0)
-            return reverse_item(cursor, REMOVE, POLICY_GROUP, cursor->items[POLICY_GROUP][i].group);
+    for (size_t i = 0; i < cursor->counts[POLICY_GROUP]; i++) {
+        const struct group_config *group = cursor->items[POLICY_GROUP][i].group;
+        bool matches = strcmp(group->name, name) == 0;
+        for (size_t j = 0; matches && j < cursor->reversed.edit_count; j++)
+            matches = cursor->reversed.edits[j].before.group != group;
+        if (matches)
+            return reverse_item(cursor, REMOVE, POLICY_GROUP, group);
+    }
     return E_OK;
 }
 
-static err_t apply_other_command(void *cursor, const struct command *command)
+static err_t apply_undo_command(void *cursor, const struct command *command)
 {
     switch (command->type) {
     case CMD_GROUP_SET:
         return reverse_item(cursor, RESTORE, POLICY_GROUP, command->u.group_set.config);
     case CMD_GROUP_DELETE:
-        return E_OK;
+        return remove_group(cursor, command->u.group_delete.name);
     case CMD_PSK_SET: {
         struct policy_psk psk = {.peer = command->u.psk_set.psk.peer, .psk = command->u.psk_set.psk.psk};
         memcpy(psk.names, command->u.psk_set.psk.names, sizeof(psk.names));
@@ -208,11 +213,7 @@ err_t policy_history_step_back(struct policy_cursor *cursor, struct store_txn *t
     struct revision_record record;
     release_reversed(cursor);
     err_t err = policy_history_record(txn, cursor->revision--, &record);
-    if (err != E_OK)
-        return err;
-    /* Groups are deleted by name, so that must happen before a restored group takes its name back. */
-    err = command_each(record.undo, apply_group_deletion, cursor);
-    return err == E_OK ? command_each(record.undo, apply_other_command, cursor) : err;
+    return err == E_OK ? command_each(record.undo, apply_undo_command, cursor) : err;
 }
 
 void policy_history_close(struct policy_cursor *cursor)
@@ -233,6 +234,8 @@ static err_t copy_document(const struct policy_maker *maker, const struct policy
 {
     const size_t *counts = cursor->counts;
     size_t der_size = 0;
+    if (counts[POLICY_GROUP] > GROUP_MAX || counts[POLICY_ANCHOR] > ANCHOR_MAX)
+        return E_CORRUPT;
     for (size_t i = 0; i < counts[POLICY_ANCHOR]; i++)
         der_size += policy_der_size(cursor->items[POLICY_ANCHOR][i].anchor, 1);
     struct policy *policy = *out =

@@ -130,8 +130,13 @@ static err_t check_later_revisions(struct undo *undo, const struct policy_histor
     while (err == E_OK && cursor.revision > revision) {
         undo->later = cursor.revision;
         err = policy_history_step_back(&cursor, txn);
+        const struct policy_edit *edits = cursor.reversed.edits;
+        /* A conflict with an added group is reported in preference to others. */
         for (size_t i = 0; err == E_OK && i < cursor.reversed.edit_count; i++)
-            err = check_later_edit(undo, &cursor.reversed.edits[i]);
+            if (edits[i].part == POLICY_GROUP && edits[i].before.group == NULL)
+                err = check_later_edit(undo, &edits[i]);
+        for (size_t i = 0; err == E_OK && i < cursor.reversed.edit_count; i++)
+            err = check_later_edit(undo, &edits[i]);
     }
     policy_history_close(&cursor);
     return err;
