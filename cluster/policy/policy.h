@@ -21,7 +21,7 @@
  *   differences   policy_diff, policy_grants, policy_text, policy_commands
  *   checks        policy_crl, policy_verify, policy_names, policy_preview
  *   merging       policy_fingerprint, policy_merge
- *   history       policy_history, policy_undo, policy_outdated
+ *   history       policy_history, policy_undo, policy_readmit, policy_outdated
  *   replication   policy_propose, policy_file */
 #ifndef CLUSTER_POLICY_POLICY_H
 #define CLUSTER_POLICY_POLICY_H

@@ -52,9 +52,8 @@ static bool admits_everyone(const struct group_config *group)
     return group->rule_count == 0 && !group->branches_only;
 }
 
-static void add_dropped_restrictions(struct policy_grants *grants, const struct policy_edit *edit)
+bool policy_grants_drops(enum grant_kind kind, const struct group_config *from, const struct group_config *to)
 {
-    const struct group_config *from = edit->before.group, *to = edit->after.group;
     const bool applies[] = {
         [GRANT_UNLISTED] = from->rule_count != 0 && admits_everyone(to),
         [GRANT_NON_BRANCHES] = from->branches_only && !to->branches_only,
@@ -63,16 +62,15 @@ static void add_dropped_restrictions(struct policy_grants *grants, const struct 
         [GRANT_GDOI] = from->protocol == GROUP_PROTOCOL_GIKEV2 && to->protocol != from->protocol,
         [GRANT_GIKEV2] = from->protocol == GROUP_PROTOCOL_GDOI && to->protocol != from->protocol,
     };
-    for (unsigned kind = GRANT_UNLISTED; kind < ARRAY_LEN(applies); kind++)
-        if (applies[kind])
-            add(grants, (struct policy_grant){kind, .edit = edit});
+    return applies[kind];
 }
 
 static void add_group_grants(struct policy_grants *grants, const struct policy_edit *edit)
 {
-    if (policy_diff_is_heading(edit))
-        add_dropped_restrictions(grants, edit);
-    else if (edit->part == POLICY_GROUP && edit->after.group != NULL)
+    for (unsigned kind = GRANT_UNLISTED; policy_diff_is_heading(edit) && kind <= GRANT_GIKEV2; kind++)
+        if (policy_grants_drops(kind, edit->before.group, edit->after.group))
+            add(grants, (struct policy_grant){kind, .edit = edit});
+    if (edit->part == POLICY_GROUP && edit->before.group == NULL)
         add(grants, (struct policy_grant){GRANT_GROUP, .edit = edit});
     else if (edit->part == POLICY_MEMBER && edit->after.member != NULL &&
              !admits_everyone(edit->group_before))

@@ -37,5 +37,8 @@ struct policy_grants {
 
 /* Lists the grants of keys first, then those of anchors and of groups. E_NO_MEMORY. */
 err_t policy_grants_list(const struct policy_diff *diff, struct policy_grants *out) MUST_USE;
+/* Whether a change of a group drops this restriction. */
+bool policy_grants_drops(enum grant_kind kind, const struct group_config *from,
+                         const struct group_config *to);
 
 #endif

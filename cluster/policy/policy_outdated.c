@@ -2,13 +2,11 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "cluster/policy/policy_crl.h"
-#include "cluster/policy/policy_history.h"
+#include "cluster/policy/policy_readmit.h"
 #include "cluster/policy/policy_text.h"
 #include "cluster/state/ks_revision.h"
-#include "storage/record_part.h"
 
 typedef err_t (*visit_fn)(void *context, const struct policy_cursor *past, const struct policy_edit *edit);
 
@@ -40,93 +38,25 @@ struct check {
     const struct policy_maker *maker;
     struct policy_diff diff; /* from the current policy to the proposed one */
     struct policy_grants grants;
+    struct readmit_search *search;
     char *why;
 };
-
-static err_t reject(const struct check *check, const struct policy_cursor *past,
-                    const struct policy_grant *grant)
-{
-    char text[POLICY_TEXT_MAX];
-    policy_text_grant(grant, text);
-    snprintf(check->why, POLICY_TEXT_MAX, "it would restore access that revision %llu withdrew: %.180s",
-             (unsigned long long)past->revision + 1, text);
-    return E_CONFIG;
-}
-
-static bool grants_equal(const struct policy_grant *a, const struct policy_grant *b)
-{
-    return a->kind == b->kind && bytes_equal(a->name, b->name) &&
-           (a->kind != GRANT_MEMBER || member_rule_equal(a->edit->after.member, b->edit->after.member));
-}
-
-static struct policy document_with(enum policy_part part, union policy_item item)
-{
-    if (part == POLICY_GROUP)
-        return (struct policy){
-            .has_groups = true, .groups = (void *)item.any, .group_count = item.any != NULL};
-    return (struct policy){.has_psks = true, .psks = (void *)item.any, .psk_count = item.any != NULL};
-}
-
-/* Fails if the proposed and the old version of a key or group share a grant over the current version. */
-static err_t check_shared_grants(const struct check *check, const struct policy_cursor *past,
-                                 enum policy_part part, union policy_item old)
-{
-    const struct policy current = document_with(part, policy_find(&check->diff.from, part, old));
-    const struct policy versions[] = {document_with(part, policy_find(&check->diff.to, part, old)),
-                                      document_with(part, old)};
-    struct policy_diff diffs[2] = {0};
-    struct policy_grants grants[2] = {0};
-    err_t err = E_OK;
-    for (size_t i = 0; i < 2 && err == E_OK; i++) {
-        err = policy_diff_init(&diffs[i], &current, &versions[i]);
-        if (err == E_OK)
-            err = policy_grants_list(&diffs[i], &grants[i]);
-    }
-    for (size_t i = 0; i < grants[0].count; i++)
-        for (size_t j = 0; j < grants[1].count && err == E_OK; j++)
-            if (grants_equal(&grants[0].items[i], &grants[1].items[j]))
-                err = reject(check, past, &grants[0].items[i]);
-    for (size_t i = 0; i < 2; i++) {
-        policy_diff_close(&diffs[i]);
-        free(grants[i].items);
-    }
-    return err;
-}
-
-static err_t check_psk(const struct check *check, const struct policy_cursor *past, struct policy_psk old)
-{
-    struct policy_edit edit = {POLICY_PSK, .before.psk = policy_find_psk(&check->diff.from, &old.peer),
-                               .after.psk = policy_find_psk(&check->diff.to, &old.peer)};
-    if (edit.after.psk == NULL || policy_diff_is_unchanged(&edit))
-        return E_OK;
-    err_t err = policy_make_psk_mac(check->maker, &old, &old.peer, old.mac);
-    if (err != E_OK ||
-        (memcmp(old.mac, edit.after.psk->mac, POLICY_MAC_LEN) != 0 && !policy_diff_keeps_secret(&edit)))
-        return err; /* Nobody who lost access knows a new secret. */
-    return check_shared_grants(check, past, POLICY_PSK, POLICY_ITEM(&old));
-}
-
-static const struct anchor_record *find_ca(const struct policy *policy, const struct anchor_record *ca)
-{
-    for (size_t i = 0; i < policy->anchor_count; i++)
-        if (policy_crl_same_ca(&policy->anchors[i], ca))
-            return &policy->anchors[i];
-    return NULL;
-}
 
 static err_t check_edit(void *context, const struct policy_cursor *past, const struct policy_edit *edit)
 {
     const struct check *check = context;
-    if (edit->before.any == NULL || edit->part == POLICY_SIGNING)
-        return E_OK;
-    if (edit->part == POLICY_PSK)
-        return check_psk(check, past, *edit->before.psk);
-    if (edit->part == POLICY_GROUP)
-        return check_shared_grants(check, past, POLICY_GROUP, edit->before);
-    struct policy_edit added = {POLICY_ANCHOR, .after.anchor = find_ca(&check->diff.to, edit->before.anchor)};
-    if (added.after.anchor == NULL || find_ca(&check->diff.from, edit->before.anchor) != NULL)
-        return E_OK;
-    return reject(check, past, &(struct policy_grant){GRANT_ANCHOR, .edit = &added});
+    struct policy_grant grant;
+    char text[POLICY_TEXT_MAX];
+    err_t err = policy_readmit_check(check->search, past, edit, &grant);
+    if (err == E_CONFIG) {
+        policy_text_grant(&grant, text);
+        snprintf(check->why, POLICY_TEXT_MAX, "it would restore access that revision %llu withdrew: %.180s",
+                 (unsigned long long)past->revision + 1, text);
+    } else if (err == E_LIMIT) {
+        snprintf(check->why, POLICY_TEXT_MAX,
+                 "its change is too large to check for access that was withdrawn");
+    }
+    return err == E_LIMIT ? E_CONFIG : err;
 }
 
 static err_t check_age(const struct check *check, const struct policy_candidate *candidate)
@@ -153,9 +83,12 @@ err_t policy_outdated_check(const struct policy_maker *maker, struct store *stor
     if (err == E_OK)
         err = policy_grants_list(&check.diff, &check.grants);
     if (err == E_OK && check.grants.count > 0)
+        err = policy_readmit_open(maker, &check.diff, &check.grants, &check.search);
+    if (err == E_OK && check.grants.count > 0)
         err = visit_history(state, store, candidate->current, candidate->known_revision, check_edit, &check);
     if (err == E_OK && check.grants.count > 0)
         err = check_age(&check, candidate);
+    policy_readmit_free(check.search);
     free(check.grants.items);
     policy_diff_close(&check.diff);
     return err;

@@ -124,9 +124,130 @@ static void a_deleted_anchor_returns_only_deliberately_and_with_its_last_crl(voi
     pki_close(&ca);
 }
 
+/* Builds a policy from words. "PREFIX=SECRET" and "PREFIX=SECRET,NAME" are keys, and any other word is an
+ * entry of the only group's member list. */
+static struct policy *parse_policy(struct ks *ks, const char *text)
+{
+    static struct group_config group;
+    struct policy_psk_spec keys[4];
+    struct policy_spec spec = {
+        .has_groups = true, .groups = &group, .group_count = 1, .has_psks = true, .psks = keys};
+    char copy[POLICY_TEXT_MAX], *rest = copy;
+    snprintf(copy, sizeof(copy), "%s", text);
+    group = test_config("blue", 1);
+    for (char *word; (word = strsep(&rest, " ")) != NULL && *word != '\0';) {
+        struct member_rule entry = {0};
+        bool is_subject = x509_pattern_parse(&entry.dn, bytes_of_text(word));
+        const char *first = strsep(&word, is_subject ? "" : "="), *secret = strsep(&word, ",");
+        entry.is_prefix = prefix_parse(&entry.prefix, first) == E_OK;
+        entry.identity.type = is_subject ? MEMBER_RULE_DN : ID_FQDN;
+        entry.identity.len = (uint8_t)strlen(first);
+        memcpy(entry.identity.data, first, entry.identity.len);
+        if (secret != NULL)
+            keys[spec.psk_count++] = (struct policy_psk_spec){entry.prefix, bytes_of_text(secret), word};
+        else
+            group.rules[group.rule_count++] = entry;
+    }
+    struct policy_maker maker = maker_of(ks);
+    struct policy *policy;
+    assert_ok(policy_make(&maker, &spec, &policy));
+    return policy;
+}
+
+/* Commits 'past' and then 'current', and checks a document whose author knew only 'past'. Frees all three. */
+static err_t check_after_change(struct ks *ks, struct policy *past, struct policy *current,
+                                struct policy *proposed)
+{
+    struct policy_maker maker = maker_of(ks);
+    struct policy_result known = commit_and_free(ks, past);
+    assert_ok(known.err);
+    assert_true(commit_and_free(ks, current).changed);
+    assert_ok(policy_make_current(&maker, &current));
+    const struct policy_candidate candidate = {current, proposed, known.revision, 0};
+    err_t err = policy_outdated_check(&maker, ks->store, &candidate, why);
+    policy_free(current);
+    policy_free(proposed);
+    return err;
+}
+
+static void a_grant_is_rejected_only_if_it_readmits_a_peer(void **state)
+{
+    static const struct {
+        const char *past, *current, *proposed;
+        const char *cause; /* a part of the error message; NULL: the document is accepted */
+    } rows[] = {
+        /* Prefixes, and a missing list, which admits everyone. */
+        {"10.0.0.0/24", "10.9.0.1", "10.9.0.1 10.0.0.2", "member 10.0.0.2"},
+        {"10.0.0.2", "10.9.0.1", "10.0.0.0/8", "member 10.0.0.0/8"},
+        {"10.0.0.0/24", "10.9.0.1", "10.0.1.0/24 ::/0", NULL},
+        {"10.0.0.0/24", "10.0.0.0/25 10.0.0.128/25", "10.0.0.0/8", NULL},
+        {"10.0.0.0/24", "10.0.0.0/25 10.0.0.192/26", "10.0.0.0/8", "member 10.0.0.0/8"},
+        {"10.0.0.2", "10.0.0.0/24", "10.0.0.0/24 10.0.0.2", NULL},
+        {"", "10.9.0.1", "10.9.0.1 10.0.0.2", "member 10.0.0.2"},
+        {"10.0.0.2", "10.9.0.1", "", "member list removed"},
+        /* Names and subjects. */
+        {"*.x.net", "a.x.net", "B.x.net", "member B.x.net"},
+        {"*.a.x.net", "b.a.x.net", "*.x.net", "member *.x.net"},
+        {"a.x.net", "A.x.net", "*.x.net", NULL},
+        {"*.x.net", "a.x.net", "x.net *.y.net", NULL},
+        {"dn:OU=a", "10.9.0.1", "dn:O=b", "member dn:O=b"},
+        {"dn:OU=a,O=b", "dn:OU=a", "dn:O=b", NULL},
+        /* A name and an address are the same peer only if a key connects them. */
+        {"a.net 10.0.0.2=s,a.net", "b.net 10.0.0.2=s,a.net", "10.0.0.0/8 10.0.0.2=s,a.net", "10.0.0.0/8"},
+        {"a.net 10.0.0.2=s,a.net", "b.net 10.0.0.2=s,a.net", "10.0.0.3 10.0.0.2=s,a.net", NULL},
+        {"a.net 10.0.0.2=s,a.net", "a.net 10.0.0.2=s", "10.0.0.2 10.0.0.2=s", "member 10.0.0.2"},
+        {"10.0.0.2 10.0.0.2=s", "a.net 10.0.0.2=s", "a.net 10.0.0.2=s,*.net", "name *.net"},
+        /* Keys, of which the one with the longest prefix applies. */
+        {"10.0.0.2=s", "", "9.0.0.1=s 10.0.0.0/8=s 11.0.0.1=s", "key for 10.0.0.0/8"},
+        {"10.0.0.2=s", "", "10.0.0.0/8=s 10.0.0.2=t", NULL},
+        {"10.0.0.2=s", "10.0.0.0/8=s", "10.0.0.2=s", NULL},
+        {"10.0.0.0/8=s", "10.0.0.0/8=s 10.0.0.2=t", "10.0.0.0/8=s", "use by 10.0.0.2"},
+        {"10.0.0.2=s,*.net", "10.0.0.2=s", "10.0.0.2=s,a.net", "name a.net"},
+        {"10.0.0.2=s", "10.0.0.2=s,a.net", "10.0.0.2=s", "use by a.net under its address"},
+        {"10.0.0.2=s,a.net", "10.0.0.2=s", "10.0.0.2=t,a.net", NULL},
+    };
+    struct ks *ks = *state;
+    assert_ok(apply(ks, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = 4}));
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+        err_t err = check_after_change(ks, parse_policy(ks, rows[i].past), parse_policy(ks, rows[i].current),
+                                       parse_policy(ks, rows[i].proposed));
+        if (rows[i].cause != NULL ? err != E_CONFIG || strstr(why, rows[i].cause) == NULL : err != E_OK)
+            fail_msg("row %zu: %s: %s", i, err_text(err), why);
+    }
+}
+
+static struct policy *policy_with_full_list(struct ks *ks, bool has_names, uint8_t network)
+{
+    static struct group_config group;
+    char name[16];
+    group = test_config("blue", 1);
+    for (unsigned i = 0; i < GROUP_RULE_MAX; i++) {
+        struct member_rule *entry = &group.rules[group.rule_count++];
+        entry->is_prefix = !has_names;
+        entry->prefix = (struct prefix){addr_v4(network, (uint8_t)(i >> 8), (uint8_t)i, 0), 24};
+        snprintf(name, sizeof(name), "n%u.net", i);
+        assert_ok(identity_from_text(&entry->identity, ID_FQDN, name));
+    }
+    return policy_with_groups(ks, &group, 1);
+}
+
+/* Any name may overlap any prefix, so comparing two full lists of those exceeds the limit. */
+static void full_lists_are_checked_or_rejected_as_too_large(void **state)
+{
+    struct ks *ks = *state;
+    assert_ok(check_after_change(ks, policy_with_full_list(ks, false, 10),
+                                 policy_with_full_list(ks, false, 11), policy_with_full_list(ks, false, 12)));
+    assert_err(check_after_change(ks, policy_with_full_list(ks, true, 0),
+                                  policy_with_full_list(ks, false, 11), policy_with_full_list(ks, false, 12)),
+               E_CONFIG);
+    assert_non_null(strstr(why, "too large"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        POLICY_TEST(a_grant_is_rejected_only_if_it_readmits_a_peer),
+        POLICY_TEST(full_lists_are_checked_or_rejected_as_too_large),
         POLICY_TEST(an_outdated_document_never_restores_withdrawn_access),
         POLICY_TEST(a_document_older_than_the_history_grants_nothing),
         POLICY_TEST(a_deleted_anchor_returns_only_deliberately_and_with_its_last_crl),
