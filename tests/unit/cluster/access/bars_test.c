@@ -447,18 +447,18 @@ static void groups_are_refused_before_the_bars_of_a_deleted_one_are_forgotten(vo
         group = test_config("blue", number);
         set_groups(ks, &group, 1);
     }
-    struct policy_result answer = {0};
-    for (uint32_t barred = 0; answer.err == E_OK; barred++) {
+    struct policy_result result = {0};
+    for (uint32_t barred = 0; result.err == E_OK; barred++) {
         assert_true(barred < FORMER_GROUP_MAX);
         snprintf(name, sizeof(name), "G%u", barred);
         group = test_config(name, number++);
-        answer = change_policy(ks, &wanted);
-        if (answer.err == E_OK)
+        result = change_policy(ks, &wanted);
+        if (result.err == E_OK)
             assert_ok(bar(ks, name, "10.2.2.1"));
     }
-    assert_err(answer.err, E_FULL);
+    assert_err(result.err, E_FULL);
     ks->quick = false;
-    assert_non_null(strstr(answer.why, "too many deleted groups"));
+    assert_non_null(strstr(result.why, "too many deleted groups"));
     group = test_config("G0", FORMER_GROUP_MAX + 1);
     set_groups(ks, &group, 1);
     assert_true(is_excluded(ks, "G0", "10.2.2.1"));

@@ -297,7 +297,7 @@ static void follow_deleted_keys(const bool *was_listed)
 static void edit_policy(unsigned edits)
 {
     struct policy_port port = port_of(world.ks);
-    struct policy_result answer = {.err = E_INTERNAL};
+    struct policy_result result = {.err = E_INTERNAL};
     bool was_listed[KEYS];
     for (int key = 0; key < KEYS; key++)
         was_listed[key] = world.keys[key].listed;
@@ -306,13 +306,13 @@ static void edit_policy(unsigned edits)
     follow_deleted_keys(was_listed);
     struct policy *policy = make_policy();
     world.previewed.count = 0;
-    struct eviction_counts hits =
+    struct eviction_counts counts =
         policy_preview(&world.ks->state, policy, world.ks->now_ms, on_previewed, &world.previewed);
-    struct policy_submission ask = {.origin = POLICY_BY_KSCTL, .author = "test", .policy = policy};
-    assert_ok(policy_submit(&port, &ask, save_policy_result, &answer));
-    assert_ok(answer.err);
+    struct policy_submission submission = {.origin = POLICY_BY_KSCTL, .author = "test", .policy = policy};
+    assert_ok(policy_submit(&port, &submission, save_policy_result, &result));
+    assert_ok(result.err);
     policy_free(policy);
-    assert_memory_equal(&answer.evictions, &hits, sizeof(hits));
+    assert_memory_equal(&result.evictions, &counts, sizeof(counts));
     assert_int_equal(world.evicted.count, world.previewed.count);
     qsort(world.previewed.lines, world.previewed.count, sizeof(world.previewed.lines[0]), compare_lines);
     qsort(world.evicted.lines, world.evicted.count, sizeof(world.evicted.lines[0]), compare_lines);

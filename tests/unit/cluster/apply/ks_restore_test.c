@@ -363,9 +363,9 @@ static void revisions_restart_after_the_last_number(void **state)
     uint32_t seq = ks->state.policy.removed[0]->record.seq;
     restore(ks);
     assert_int_equal(ks_revision_now(&ks->state), 3);
-    struct policy_result answer = change_policy(ks, &both);
-    assert_ok(answer.err);
-    assert_int_equal(answer.revision, 4);
+    struct policy_result result = change_policy(ks, &both);
+    assert_ok(result.err);
+    assert_int_equal(result.revision, 4);
     assert_true(bars_has_identity(&ks->state, 1, &barred));
     assert_int_equal(group_of(ks, 1)->record.seq, seq + RESTORE_SEQ_JUMP);
     struct kek kek = {0};
