@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.." || exit
 . tests/lib/check.sh
 finish() { check_end; }
 programs=(unit_base_{event,event_ring}_test unit_server_{crypto_pool,server}_test unit_api_{mailbox,http,rekey,policy,remote}_test
-          unit_cluster_{cluster,three}_test unit_gm-agent_{datapath_lanes,iv_log_lanes}_test)
+          unit_cluster_{cluster,driver_three}_test unit_gm-agent_{datapath_lanes,iv_log_lanes}_test)
 dir=build/tsan-unity
 
 # Some tests replace product functions, which a unity build links together with the rest of their batch. The test's definition comes first.
