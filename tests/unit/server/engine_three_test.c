@@ -1,6 +1,7 @@
 /* engine_three_test.c - three servers, core and cluster each, in one process: a rekey engine that is stuck costs the
  * primary its role, and the next one makes the rekeys. A server that is absent or restarts may have served
  * keys that nobody has recorded. */
+#include "cluster/services/services.h"
 #include "server/core/core.h"
 #include "server/group/group_internal.h"
 #include "tests/unit/cluster/node/three_fixture.h"
@@ -127,7 +128,7 @@ static bool above_healthy(void *context)
     return core_engine_fault(((struct upper *)context)->core) == NULL;
 }
 
-static const struct ks_above above = {above_ready, above_applied, above_healthy};
+static const struct ks_hooks above = {above_ready, above_applied, above_healthy};
 
 static void on_turn(uv_timer_t *timer)
 {
@@ -150,8 +151,8 @@ static void on_turn(uv_timer_t *timer)
 static void upper_configure(struct upper *u)
 {
     u->config = (struct ksd_config){.path = "ksd.conf",
-                                    .listen = {own_host(), GDOI_PORT},
-                                    .cluster = {own_host(), u->ks->port},
+                                    .listen = {lab_address(), GDOI_PORT},
+                                    .cluster = {lab_address(), u->ks->port},
                                     .half_open_max = 64,
                                     .rate_per_s = 20,
                                     .rate_burst = 60,
@@ -164,7 +165,7 @@ static void upper_configure(struct upper *u)
     assert_ok(prefix_parse(&u->group.selectors[0].dst, "10.0.0.0/8"));
     u->group.kek_lifetime_s = 3600;
     u->group.tek_lifetime_s = 6;
-    if (u->ks == &u->ks->all->ks[0]) {
+    if (u->ks == &u->ks->lab->ks[0]) {
         u->config.groups = &u->group;
         u->config.group_count = 1;
         u->config.has_groups = true;
@@ -193,9 +194,9 @@ static void upper_open(struct upper *u, struct ks *ks)
                                              .state_age_ms = port_state_age_ms,
                                              .contact = port_contact}};
     assert_ok(core_open(&u->core, &options));
-    ks->above = &above;
-    ks->above_context = u;
-    uv_timer_init(&ks->all->loop, &u->turn);
+    ks->hooks = &above;
+    ks->hooks_context = u;
+    uv_timer_init(&ks->lab->loop, &u->turn);
     u->turn.data = u;
     uv_timer_start(&u->turn, on_turn, TURN_MS, TURN_MS);
 }
@@ -216,38 +217,38 @@ static uint32_t seq_at(const struct ks *ks)
     return group != NULL ? group->record.seq : 0;
 }
 
-static void form(struct three *t, struct upper u[SERVERS])
+static void form(struct lab *t, struct upper u[SERVERS])
 {
     for (size_t i = 0; i < SERVERS; i++)
         upper_open(&u[i], &t->ks[i]);
-    three_form(t);
+    lab_form_cluster(t);
     for (size_t i = 0; i < SERVERS; i++)
-        until(t, row_of(&t->ks[0], &t->ks[i])->priority == 100 - i * 10);
-    until(t, cluster_is_primary(t->ks[0].cluster) && seq_at(&t->ks[0]) > 0);
+        wait_until(t, row_of(&t->ks[0], &t->ks[i])->priority == 100 - i * 10);
+    wait_until(t, cluster_is_primary(t->ks[0].cluster) && seq_at(&t->ks[0]) > 0);
     assert_int_equal(epoch_of(&t->ks[0]), 1);
 }
 
 /* The second takes over and makes rekeys; the first still serves, and has the role no more. */
-static void the_second_makes_rekeys(struct three *t)
+static void the_second_makes_rekeys(struct lab *t)
 {
-    until(t, cluster_is_primary(t->ks[1].cluster));
+    wait_until(t, cluster_is_primary(t->ks[1].cluster));
     assert_int_equal(epoch_of(&t->ks[1]), 2);
     uint32_t seq = seq_at(&t->ks[1]);
-    until(t, seq_at(&t->ks[1]) > seq + 1 && seq_at(&t->ks[0]) > seq + 1);
-    assert_int_equal(primaries(t), 1);
+    wait_until(t, seq_at(&t->ks[1]) > seq + 1 && seq_at(&t->ks[0]) > seq + 1);
+    assert_int_equal(primary_count(t), 1);
     assert_true(t->ks[0].ready);
 }
 
 static void a_primary_whose_rekeys_are_not_made_loses_the_role(void **state)
 {
-    struct three *t = *state;
+    struct lab *t = *state;
     struct upper u[SERVERS];
     form(t, u);
     u[0].refuses = true;
-    until(t, core_engine_fault(u[0].core) != NULL);
+    wait_until(t, core_engine_fault(u[0].core) != NULL);
     the_second_makes_rekeys(t);
     u[0].refuses = false;
-    until(t, core_engine_fault(u[0].core) == NULL); /* it has rested; no pre-emption */
+    wait_until(t, core_engine_fault(u[0].core) == NULL); /* it has rested; no pre-emption */
     assert_int_equal(epoch_of(&t->ks[0]), 2);
     for (size_t i = SERVERS; i > 0; i--)
         upper_close(&u[i - 1]);
@@ -255,65 +256,65 @@ static void a_primary_whose_rekeys_are_not_made_loses_the_role(void **state)
 
 static void a_primary_whose_threads_do_not_answer_loses_the_role(void **state)
 {
-    struct three *t = *state;
+    struct lab *t = *state;
     struct upper u[SERVERS];
     form(t, u);
     u[0].hangs = true;
-    until(t, core_engine_fault(u[0].core) == engine_fault_worker);
+    wait_until(t, core_engine_fault(u[0].core) == engine_fault_worker);
     the_second_makes_rekeys(t);
     assert_string_equal(condition_text(readiness_of(core_conditions(u[0].core)).cause), engine_fault_worker);
     u[0].hangs = false;
-    until(t, core_engine_fault(u[0].core) == NULL);
+    wait_until(t, core_engine_fault(u[0].core) == NULL);
     for (size_t i = SERVERS; i > 0; i--)
         upper_close(&u[i - 1]);
 }
 
-static const struct ks_group *g1(const struct three *t)
+static const struct ks_group *g1(const struct lab *t)
 {
     return ks_state_group_by_name(cluster_state(t->ks[0].cluster), "G1");
 }
 
 /* Bars an identity that holds no keys, and returns the number of the last reset before that. */
-static uint32_t withdraw(struct three *t, uint32_t n)
+static uint32_t withdraw(struct lab *t, uint32_t n)
 {
     struct ks *by = &t->ks[0];
     uint32_t reset_seq = g1(t)->keys.reset_seq;
     struct command bar = {.type = CMD_MEMBER_BARRED,
                           .u.member_barred = {g1(t)->record.id, identity_from_number(n), ""}};
-    repeat(by, (bar.time_ms = cluster_now_ms(by->cluster),
-                cluster_propose(by->cluster, &bar, on_ending, &ending)));
+    retry_until_ok(by, (bar.time_ms = cluster_now_ms(by->cluster),
+                cluster_propose(by->cluster, &bar, on_completion, &completion)));
     return reset_seq;
 }
 
 static void only_a_withdrawal_that_an_absent_server_missed_resets_the_group(void **state)
 {
-    struct three *t = *state;
+    struct lab *t = *state;
     struct upper u[SERVERS];
     form(t, u);
     const struct unrecorded *watch = &t->ks[0].cluster->services->unrecorded;
     uint32_t reset_seq = withdraw(t, 1);
-    until(t, watch->confirmed_ms > g1(t)->holders.withdrawn_ms);
+    wait_until(t, watch->confirmed_ms > g1(t)->holders.withdrawn_ms);
     ks_close(&t->ks[2]);
     uint32_t seq = seq_at(&t->ks[0]);
-    until(t, watch->settled_mono_ms > clock_mono_ms(&clock_system) && seq_at(&t->ks[0]) > seq);
+    wait_until(t, watch->settled_mono_ms > clock_mono_ms(&clock_system) && seq_at(&t->ks[0]) > seq);
     assert_false(watch->reporting_absence || g1(t)->holders.unknown);
     assert_int_equal(withdraw(t, 2), reset_seq);
-    until(t, g1(t)->keys.reset_seq > reset_seq && !g1(t)->holders.unknown);
+    wait_until(t, g1(t)->keys.reset_seq > reset_seq && !g1(t)->holders.unknown);
     for (size_t i = SERVERS; i > 0; i--)
         upper_close(&u[i - 1]);
 }
 
 static void removing_an_absent_server_makes_the_holders_unknown(void **state)
 {
-    struct three *t = *state;
+    struct lab *t = *state;
     struct upper u[SERVERS];
     uint8_t id[NODE_ID_LEN];
     form(t, u);
     memcpy(id, cluster_node_id(t->ks[2].cluster), NODE_ID_LEN);
     ks_close(&t->ks[2]);
-    until(t, cluster_contact(t->ks[0].cluster) == CONTACT_SPLIT);
+    wait_until(t, cluster_contact(t->ks[0].cluster) == CONTACT_SPLIT);
     assert_false(g1(t)->holders.unknown);
-    repeat(&t->ks[0], cluster_node_remove(t->ks[0].cluster, id, on_ending, &ending));
+    retry_until_ok(&t->ks[0], cluster_node_remove(t->ks[0].cluster, id, on_completion, &completion));
     assert_true(g1(t)->holders.unknown);
     for (size_t i = SERVERS; i > 0; i--)
         upper_close(&u[i - 1]);
@@ -321,7 +322,7 @@ static void removing_an_absent_server_makes_the_holders_unknown(void **state)
 
 static void a_restart_is_reported_only_if_registrations_were_uncommitted(void **state)
 {
-    struct three *t = *state;
+    struct lab *t = *state;
     struct upper u[SERVERS];
     struct ks *third = &t->ks[2];
     char marker[DISK_PATH_MAX];
@@ -329,19 +330,19 @@ static void a_restart_is_reported_only_if_registrations_were_uncommitted(void **
     assert_ok(disk_path(marker, third->dir, UNRECORDED_FILE));
     for (int restarts = 0; restarts <= 1; restarts++) {
         assert_false(g1(t)->holders.unknown);
-        ks_cut_off(third);
+        ks_isolate(third);
         assert_false(cluster_unrecorded_begin(third->cluster));
-        until(t, cluster_unrecorded_begin(third->cluster));
+        wait_until(t, cluster_unrecorded_begin(third->cluster));
         assert_int_equal(access(marker, F_OK), 0);
         if (restarts) {
             ks_close(third);
             assert_ok(ks_open(third, NULL, NULL));
         } else {
-            ks_rejoined(third);
+            ks_reconnect(third);
         }
-        until(t, access(marker, F_OK) != 0);
+        wait_until(t, access(marker, F_OK) != 0);
     }
-    until(t, g1(t)->holders.unknown);
+    wait_until(t, g1(t)->holders.unknown);
     for (size_t i = SERVERS; i > 0; i--)
         upper_close(&u[i - 1]);
 }
@@ -351,13 +352,13 @@ int main(int argc, char **argv)
     bool loud = argc > 1 && strcmp(argv[1], "-v") == 0;
     if (loud && event_add_sink(event_sink_stderr, NULL) != E_OK)
         return 1;
-#define THREE(test) cmocka_unit_test_setup_teardown(test, three_setup, three_teardown)
+#define LAB_TEST(test) cmocka_unit_test_setup_teardown(test, lab_setup, lab_teardown)
     const struct CMUnitTest tests[] = {
-        THREE(a_primary_whose_rekeys_are_not_made_loses_the_role),
-        THREE(a_primary_whose_threads_do_not_answer_loses_the_role),
-        THREE(only_a_withdrawal_that_an_absent_server_missed_resets_the_group),
-        THREE(removing_an_absent_server_makes_the_holders_unknown),
-        THREE(a_restart_is_reported_only_if_registrations_were_uncommitted),
+        LAB_TEST(a_primary_whose_rekeys_are_not_made_loses_the_role),
+        LAB_TEST(a_primary_whose_threads_do_not_answer_loses_the_role),
+        LAB_TEST(only_a_withdrawal_that_an_absent_server_missed_resets_the_group),
+        LAB_TEST(removing_an_absent_server_makes_the_holders_unknown),
+        LAB_TEST(a_restart_is_reported_only_if_registrations_were_uncommitted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,112 +1,114 @@
-/* Key servers of different builds in one cluster. */
-#include "base/event.h"
-#include "cluster/node/node.h"
+/* Servers of different releases share a cluster, whose level rises once all of them support it. */
 #include "cluster/services/services.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
-enum { OWN = CLUSTER_LEVEL };
+enum { OWN_LEVEL = CLUSTER_LEVEL };
 
-static const struct peer *peer_at(const struct ks *by, const struct ks *of)
+static const struct peer *peer_of(const struct ks *observer, const struct ks *subject)
 {
-    return peers_find(by->cluster, of->cluster->node_id);
+    return peers_find(observer->cluster, subject->cluster->node_id);
 }
 
-/* A build of that level, with a command that comes with level 2: which one it is does not matter. It outlives the test, as the servers do. */
+/* Returns a build of that level, in which an arbitrary command requires level 2. It is static, because the
+ * servers use it until the teardown. */
 static const struct level_build *build_of(uint32_t level)
 {
-    static struct level_build builds[OWN + 2];
+    static struct level_build builds[OWN_LEVEL + 2];
     builds[level] = level_own;
     builds[level].level = level;
     builds[level].of_command[CMD_NODE_PRIORITY] = 2;
     return &builds[level];
 }
 
-static void each_server_tells_the_level_of_its_build(void **state)
+static void each_server_reports_the_level_of_its_build(void **state)
 {
-    struct three *t = *state;
+    struct lab *lab = *state;
     struct cluster_peer_status peers[KS_NODE_MAX];
-    t->ks[1].build = build_of(OWN + 1);
-    three_form(t);
-    until(t, peer_at(&t->ks[0], &t->ks[1])->level == OWN + 1 && peer_at(&t->ks[0], &t->ks[2])->level == OWN);
-    assert_int_equal(cluster_peers(t->ks[0].cluster, peers), 3);
+    lab->ks[1].build = build_of(OWN_LEVEL + 1);
+    lab_form_cluster(lab);
+    wait_until(lab, peer_of(&lab->ks[0], &lab->ks[1])->level == OWN_LEVEL + 1 &&
+                        peer_of(&lab->ks[0], &lab->ks[2])->level == OWN_LEVEL);
+    assert_int_equal(cluster_peers(lab->ks[0].cluster, peers), 3);
     for (size_t i = 0; i < 3; i++)
-        assert_int_equal(peers[i].level, memcmp(peers[i].node.id, t->ks[1].cluster->node_id, NODE_ID_LEN) == 0
-                                             ? OWN + 1
-                                             : OWN);
-    /* Gone, its level is no longer known: it may come back as another build. */
-    ks_close(&t->ks[1]);
-    t->ks[1].build = NULL;
-    assert_ok(ks_open(&t->ks[1], NULL, NULL));
-    until(t, peer_at(&t->ks[0], &t->ks[1])->level == OWN);
+        assert_int_equal(peers[i].level,
+                         memcmp(peers[i].node.id, lab->ks[1].cluster->node_id, NODE_ID_LEN) == 0
+                             ? OWN_LEVEL + 1
+                             : OWN_LEVEL);
+    /* A server can return with another build, so its level is learned again. */
+    ks_close(&lab->ks[1]);
+    lab->ks[1].build = NULL;
+    ks_start(&lab->ks[1]);
+    wait_until(lab, peer_of(&lab->ks[0], &lab->ks[1])->level == OWN_LEVEL);
 }
 
-/* Server 1 gives server 0 this sign of life. Its next true one may be read right behind, before anybody looks: it is given again then. */
-static bool hears(const struct three *t, const struct writer *sign, uint64_t applied)
+/* Sends the heartbeat from server 1 to server 0, unless its applied index has arrived. The caller repeats
+ * this, because a real heartbeat can overwrite the values before the test sees them. */
+static bool deliver_heartbeat(const struct lab *lab, const struct writer *heartbeat, uint64_t applied)
 {
-    if (peer_at(&t->ks[0], &t->ks[1])->applied_index == applied)
+    if (peer_of(&lab->ks[0], &lab->ks[1])->applied_index == applied)
         return true;
-    IGNORE(raft_transport_send(t->ks[1].cluster->transport, t->ks[0].cluster->node_id, MSG_HEARTBEAT,
-                               writer_bytes(sign)));
+    IGNORE(raft_transport_send(lab->ks[1].cluster->transport, lab->ks[0].cluster->node_id, MSG_HEARTBEAT,
+                               writer_bytes(heartbeat)));
     return false;
 }
 
-/* As builds of before levels send it. */
-static void an_old_sign_of_life_is_of_level_1(void **state)
+/* Heartbeat versions 1 and 2 predate cluster levels. */
+static void a_heartbeat_without_a_level_means_level_1(void **state)
 {
-    struct three *t = *state;
+    struct lab *lab = *state;
     uint8_t buf[80];
-    t->ks[1].build = build_of(OWN + 1);
-    three_form(t);
-    until(t, peer_at(&t->ks[0], &t->ks[1])->level == OWN + 1);
-    uint64_t heard = peer_at(&t->ks[0], &t->ks[1])->applied_index;
+    lab->ks[1].build = build_of(OWN_LEVEL + 1);
+    lab_form_cluster(lab);
+    wait_until(lab, peer_of(&lab->ks[0], &lab->ks[1])->level == OWN_LEVEL + 1);
+    uint64_t applied = peer_of(&lab->ks[0], &lab->ks[1])->applied_index;
     for (uint8_t version = 1; version <= 2; version++) {
         struct writer w = writer_over(buf, sizeof(buf));
         write_u8(&w, version);
-        write_u8(&w, 1);
-        write_u64(&w, heard + 1000 + version);
-        write_zeros(&w, 8 + 8 + 32);
+        write_u8(&w, 1);                         /* flags */
+        write_u64(&w, applied + 1000 + version); /* the applied index */
+        write_zeros(&w, 8 + 8 + 32);             /* the commit index and the state mark */
         if (version == 2)
-            write_u64(&w, cluster_now_ms(t->ks[1].cluster));
-        until(t, hears(t, &w, heard + 1000 + version));
-        assert_int_equal(peer_at(&t->ks[0], &t->ks[1])->level, 1);
-        until(t, peer_at(&t->ks[0], &t->ks[1])->level == OWN + 1); /* the next one */
+            write_u64(&w, cluster_now_ms(lab->ks[1].cluster));
+        wait_until(lab, deliver_heartbeat(lab, &w, applied + 1000 + version));
+        assert_int_equal(peer_of(&lab->ks[0], &lab->ks[1])->level, 1);
+        wait_until(lab, peer_of(&lab->ks[0], &lab->ks[1])->level == OWN_LEVEL + 1); /* the next real one */
     }
 }
 
-/* Older builds go on in a rolling upgrade: what a newer one tells beyond what they know is passed over. */
-static void a_newer_sign_of_life_is_still_understood(void **state)
+/* During a rolling upgrade, an older server ignores the fields that it does not know. */
+static void a_heartbeat_of_a_later_version_is_accepted(void **state)
 {
-    struct three *t = *state;
+    struct lab *lab = *state;
     uint8_t buf[200];
-    three_form(t);
-    uint64_t heard = peer_at(&t->ks[0], &t->ks[1])->applied_index;
+    lab_form_cluster(lab);
+    uint64_t applied = peer_of(&lab->ks[0], &lab->ks[1])->applied_index;
     struct writer w = writer_over(buf, sizeof(buf));
-    write_u8(&w, 77);
-    write_u8(&w, 1);
-    write_u64(&w, heard + 1000);
-    write_zeros(&w, 8 + 8 + 32);
-    write_u64(&w, cluster_now_ms(t->ks[1].cluster));
-    write_u32(&w, 9);
-    write_u32(&w, 1);
+    write_u8(&w, 77);              /* the version */
+    write_u8(&w, 1);               /* flags */
+    write_u64(&w, applied + 1000); /* the applied index */
+    write_zeros(&w, 8 + 8 + 32);   /* the commit index and the state mark */
+    write_u64(&w, cluster_now_ms(lab->ks[1].cluster));
+    write_u32(&w, 9); /* the build's level */
+    write_u32(&w, 1); /* the cluster level */
     write_zeros(&w, 2 * PROMISE_LEN);
-    write_zeros(&w, 40);
-    until(t, hears(t, &w, heard + 1000));
-    assert_int_equal(peer_at(&t->ks[0], &t->ks[1])->level, 9);
+    write_zeros(&w, 40); /* later fields */
+    wait_until(lab, deliver_heartbeat(lab, &w, applied + 1000));
+    assert_int_equal(peer_of(&lab->ks[0], &lab->ks[1])->level, 9);
 }
 
-static err_t set_priority(struct ks *by, const struct ks *of, struct ending *ending)
+static err_t set_priority(struct ks *via, const struct ks *subject, struct completion *completion)
 {
-    *ending = (struct ending){0};
-    return cluster_priority(by->cluster, of->cluster->node_id, 70, on_ending, ending);
+    *completion = (struct completion){0};
+    return cluster_priority(via->cluster, subject->cluster->node_id, 70, on_completion, completion);
 }
 
-static void assert_waits_for_level_2(struct ks *by)
+static void assert_level_2_command_refused(struct ks *via)
 {
-    struct ending ending;
+    struct completion completion;
     struct cluster_status status;
-    until(by->all, by->ready);
-    assert_err(set_priority(by, by, &ending), E_UNSUPPORTED);
-    cluster_status(by->cluster, &status);
+    wait_until(via->lab, via->ready);
+    assert_err(set_priority(via, via, &completion), E_UNSUPPORTED);
+    cluster_status(via->cluster, &status);
     assert_int_equal(status.level, 1);
     assert_int_equal(status.level_refused, 2);
 }
@@ -115,178 +117,176 @@ static void upgrade(struct ks *ks, const struct level_build *build)
 {
     ks_close(ks);
     ks->build = build;
-    assert_ok(ks_open(ks, NULL, NULL));
-    until(ks->all, ks->ready);
+    ks_start(ks);
+    wait_until(ks->lab, ks->ready);
 }
 
-static bool all_at(const struct three *t, uint32_t level)
+static bool all_at_level(const struct lab *lab, uint32_t level)
 {
     bool all = true;
     for (size_t i = 0; i < SERVERS; i++)
-        all &= cluster_state(t->ks[i].cluster)->level == level;
+        all &= cluster_state(lab->ks[i].cluster)->level == level;
     return all;
 }
 
-static void form_of(struct three *t, const struct level_build *build)
+static void form_with_build(struct lab *lab, const struct level_build *build)
 {
     for (size_t i = 0; i < SERVERS; i++)
-        t->ks[i].build = build;
-    three_form(t);
+        lab->ks[i].build = build;
+    lab_form_cluster(lab);
 }
 
 static void the_level_rises_when_the_last_server_is_upgraded(void **state)
 {
-    struct three *t = *state;
-    const struct level_build *old = build_of(1), *next = build_of(2);
-    form_of(t, old);
-    assert_waits_for_level_2(&t->ks[0]);
-    upgrade(&t->ks[2], next);
-    upgrade(&t->ks[1], next);
-    assert_waits_for_level_2(leader_of(t));
-    assert_waits_for_level_2(&t->ks[1]);
-    assert_true(all_at(t, 1));
-    uint64_t told = event_count(EV_CLUSTER_LEVEL);
-    upgrade(&t->ks[0], next);
-    until(t, all_at(t, 2));
-    assert_true(event_count(EV_CLUSTER_LEVEL) > told);
-    until(t, same_state(t));
+    struct lab *lab = *state;
+    const struct level_build *old_build = build_of(1), *new_build = build_of(2);
+    form_with_build(lab, old_build);
+    assert_level_2_command_refused(&lab->ks[0]);
+    upgrade(&lab->ks[2], new_build);
+    upgrade(&lab->ks[1], new_build);
+    assert_level_2_command_refused(leader_of(lab));
+    assert_level_2_command_refused(&lab->ks[1]);
+    assert_true(all_at_level(lab, 1));
+    uint64_t logged = event_count(EV_CLUSTER_LEVEL);
+    upgrade(&lab->ks[0], new_build);
+    wait_until(lab, all_at_level(lab, 2));
+    assert_true(event_count(EV_CLUSTER_LEVEL) > logged);
+    wait_until(lab, states_agree(lab));
     for (size_t i = 0; i < SERVERS; i++)
-        repeat(&t->ks[i], set_priority(&t->ks[i], &t->ks[i], &ending));
-    until(t, row_of(&t->ks[0], &t->ks[2])->priority == 70);
-    /* It stays over a restart: the row of it is in the store. */
-    upgrade(&t->ks[1], next);
-    assert_int_equal(cluster_state(t->ks[1].cluster)->level, 2);
-    until(t, same_state(t));
+        retry_until_ok(&lab->ks[i], set_priority(&lab->ks[i], &lab->ks[i], &completion));
+    wait_until(lab, row_of(&lab->ks[0], &lab->ks[2])->priority == 70);
+    /* The level is in the store, so it survives a restart. */
+    upgrade(&lab->ks[1], new_build);
+    assert_int_equal(cluster_state(lab->ks[1].cluster)->level, 2);
+    wait_until(lab, states_agree(lab));
 }
 
-/* Somebody who is away has not been asked. */
+/* The leader cannot know which build an absent server runs. */
 static void the_level_waits_for_a_server_that_is_down(void **state)
 {
-    struct three *t = *state;
-    const struct level_build *old = build_of(1), *next = build_of(2);
-    form_of(t, old);
-    ks_close(&t->ks[2]);
-    upgrade(&t->ks[1], next);
-    upgrade(&t->ks[0], next);
-    struct ks *leader = leader_of(t);
-    uint64_t end = applied_of(leader) + 20;
-    while (applied_of(leader) < end) {
+    struct lab *lab = *state;
+    const struct level_build *old_build = build_of(1), *new_build = build_of(2);
+    form_with_build(lab, old_build);
+    ks_close(&lab->ks[2]);
+    upgrade(&lab->ks[1], new_build);
+    upgrade(&lab->ks[0], new_build);
+    struct ks *leader = leader_of(lab);
+    uint64_t end = applied_index_of(leader) + 20;
+    while (applied_index_of(leader) < end) {
         struct group_config busy = group_named("busy", 5);
-        busy.tek_lifetime_s = 3600 + (uint32_t)applied_of(leader) % 1000;
+        busy.tek_lifetime_s = 3600 + (uint32_t)applied_index_of(leader) % 1000;
         set_group(leader, &busy);
-        leader = leader_of(t) != NULL ? leader_of(t) : leader;
+        leader = leader_of(lab) != NULL ? leader_of(lab) : leader;
     }
-    assert_int_equal(cluster_state(t->ks[0].cluster)->level, 1);
-    t->ks[2].build = next;
-    assert_ok(ks_open(&t->ks[2], NULL, NULL));
-    until(t, all_at(t, 2));
+    assert_int_equal(cluster_state(lab->ks[0].cluster)->level, 1);
+    lab->ks[2].build = new_build;
+    ks_start(&lab->ks[2]);
+    wait_until(lab, all_at_level(lab, 2));
 }
 
-/* At level 1 a key server tells of its certificate when it has it already: the level may rise before it does, and then the link may break. */
-static void a_certificate_that_was_not_told_before_the_level_rose_is_believed(void **state)
+/* At level 1, a server records its certificate only after it has started to use it. The level can rise in
+ * between, and the server must still be able to reconnect. */
+static void a_certificate_that_was_unrecorded_when_the_level_rose_is_accepted(void **state)
 {
-    struct three *t = *state;
-    const struct level_build *old = build_of(1), *next = build_of(2);
-    form_of(t, old);
-    until(t, t->ks[2].ready && row_of(&t->ks[0], &t->ks[2])->cert.not_after_s != 0);
-    struct own_cert *own = &t->ks[2].cluster->services->cert;
-    struct node_cert first = own->presented;
-    t->ks[2].cluster->services->renewal.proposed = true; /* it does not come to tell it */
-    assert_ok(cluster_cert_renew(t->ks[2].cluster, NULL));
-    until(t, memcmp(own->presented.fingerprint, first.fingerprint, NODE_FINGERPRINT_LEN) != 0);
-    upgrade(&t->ks[1], next);
-    upgrade(&t->ks[0], next);
-    ks_close(&t->ks[2]);
-    t->ks[2].build = next;
-    assert_ok(ks_open(&t->ks[2], NULL, NULL));
-    own = &t->ks[2].cluster->services->cert;
-    t->ks[2].cluster->services->renewal.proposed = true;
-    t->ks[2].cluster->services->renewal.retry_ms = UINT64_MAX; /* nor to ask for a new one */
-    until(t, all_at(t, 2));
-    ks_cut_off(&t->ks[2]);
-    t->ks[2].cluster->services->renewal.proposed = false;
-    ks_rejoined(&t->ks[2]);
-    until(t, t->ks[2].ready && same_state(t));
-    until(t, memcmp(row_of(&t->ks[0], &t->ks[2])->cert.fingerprint, own->presented.fingerprint,
-                    NODE_FINGERPRINT_LEN) == 0);
+    struct lab *lab = *state;
+    const struct level_build *old_build = build_of(1), *new_build = build_of(2);
+    form_with_build(lab, old_build);
+    wait_until(lab, lab->ks[2].ready && row_of(&lab->ks[0], &lab->ks[2])->cert.not_after_s != 0);
+    struct services *services = lab->ks[2].cluster->services;
+    struct node_cert first = services->cert.presented;
+    services->renewal.proposed = true; /* This keeps it from recording the new certificate. */
+    assert_ok(cluster_cert_renew(lab->ks[2].cluster, NULL));
+    wait_until(lab,
+               memcmp(services->cert.presented.fingerprint, first.fingerprint, NODE_FINGERPRINT_LEN) != 0);
+    upgrade(&lab->ks[1], new_build);
+    upgrade(&lab->ks[0], new_build);
+    ks_close(&lab->ks[2]);
+    lab->ks[2].build = new_build;
+    ks_start(&lab->ks[2]);
+    services = lab->ks[2].cluster->services;
+    services->renewal.proposed = true;
+    services->renewal.retry_ms = UINT64_MAX; /* It must not request another one either. */
+    wait_until(lab, all_at_level(lab, 2));
+    ks_isolate(&lab->ks[2]);
+    services->renewal.proposed = false;
+    ks_reconnect(&lab->ks[2]);
+    wait_until(lab, lab->ks[2].ready && states_agree(lab));
+    wait_until(lab, memcmp(row_of(&lab->ks[0], &lab->ks[2])->cert.fingerprint,
+                           services->cert.presented.fingerprint, NODE_FINGERPRINT_LEN) == 0);
 }
 
 static void a_build_below_the_level_does_not_start(void **state)
 {
-    struct three *t = *state;
-    const struct level_build *old = build_of(1), *next = build_of(2);
-    form_of(t, next);
-    until(t, all_at(t, 2)); /* the founder alone was, then all who joined */
-    ks_close(&t->ks[2]);
-    t->ks[2].build = old;
-    uint64_t told = event_count(EV_BUILD_TOO_OLD);
-    assert_err(ks_open(&t->ks[2], NULL, NULL), E_OLD_BUILD);
-    assert_int_equal(event_count(EV_BUILD_TOO_OLD), told + 1);
-    t->ks[2].build = next; /* nothing was lost by trying */
-    assert_ok(ks_open(&t->ks[2], NULL, NULL));
-    until(t, t->ks[2].ready && same_state(t));
+    struct lab *lab = *state;
+    const struct level_build *old_build = build_of(1), *new_build = build_of(2);
+    form_with_build(lab, new_build);
+    wait_until(lab, all_at_level(lab, 2));
+    ks_close(&lab->ks[2]);
+    lab->ks[2].build = old_build;
+    uint64_t logged = event_count(EV_BUILD_TOO_OLD);
+    assert_err(ks_open(&lab->ks[2], NULL, NULL), E_OLD_BUILD);
+    assert_int_equal(event_count(EV_BUILD_TOO_OLD), logged + 1);
+    lab->ks[2].build = new_build; /* The failed start has not damaged the data. */
+    ks_start(&lab->ks[2]);
+    wait_until(lab, lab->ks[2].ready && states_agree(lab));
 }
 
-/* As it would be if a build were exchanged for an older one while the leader asked: it learns of it from the
- * log or from a sign of life, whichever comes first. */
-static void a_server_that_falls_below_the_level_ends_and_says_why(void **state)
+/* This happens if a server is downgraded just as the leader raises the level. It learns the new level from
+ * the log or from a heartbeat, whichever comes first. */
+static void a_server_below_the_new_level_stops_and_logs_the_reason(void **state)
 {
-    struct three *t = *state;
-    const struct level_build *old = build_of(1), *next = build_of(2);
+    struct lab *lab = *state;
+    const struct level_build *old_build = build_of(1), *new_build = build_of(2);
     struct command command = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = 2};
     struct cmd_cluster_level_set *set = &command.u.cluster_level_set;
-    form_of(t, old);
-    upgrade(&t->ks[1], next);
-    upgrade(&t->ks[0], next);
+    form_with_build(lab, old_build);
+    upgrade(&lab->ks[1], new_build);
+    upgrade(&lab->ks[0], new_build);
     for (size_t i = 0; i < SERVERS; i++)
-        memcpy(set->servers[set->server_count++], t->ks[i].cluster->node_id, NODE_ID_LEN);
-    uint64_t told = event_count(EV_BUILD_TOO_OLD), failed = event_count(EV_STORAGE_FAILED);
-    repeat(&t->ks[0], (command.time_ms = cluster_now_ms(t->ks[0].cluster),
-                       cluster_propose(t->ks[0].cluster, &command, on_ending, &ending)));
-    until(t, t->ks[2].fatal == E_OLD_BUILD);
-    assert_int_equal(event_count(EV_BUILD_TOO_OLD), told + 1);
+        memcpy(set->servers[set->server_count++], lab->ks[i].cluster->node_id, NODE_ID_LEN);
+    uint64_t logged = event_count(EV_BUILD_TOO_OLD), failed = event_count(EV_STORAGE_FAILED);
+    retry_until_ok(&lab->ks[0], (command.time_ms = cluster_now_ms(lab->ks[0].cluster),
+                                 cluster_propose(lab->ks[0].cluster, &command, on_completion, &completion)));
+    wait_until(lab, lab->ks[2].fatal == E_OLD_BUILD);
+    assert_int_equal(event_count(EV_BUILD_TOO_OLD), logged + 1);
     assert_int_equal(event_count(EV_STORAGE_FAILED), failed);
-    upgrade(&t->ks[2], next);
-    until(t, all_at(t, 2) && same_state(t));
-    repeat(&t->ks[0], set_priority(&t->ks[0], &t->ks[0], &ending));
+    upgrade(&lab->ks[2], new_build);
+    wait_until(lab, all_at_level(lab, 2) && states_agree(lab));
+    retry_until_ok(&lab->ks[0], set_priority(&lab->ks[0], &lab->ks[0], &completion));
 }
 
 static void a_build_below_the_level_cannot_join(void **state)
 {
-    struct three *t = *state;
-    const struct level_build *old = build_of(1), *next = build_of(2);
+    struct lab *lab = *state;
+    const struct level_build *old_build = build_of(1), *new_build = build_of(2);
     struct cluster_status status;
-    t->ks[0].build = next;
-    assert_ok(ks_open(&t->ks[0], NULL, NULL));
-    until(t, t->ks[0].ready && cluster_state(t->ks[0].cluster)->node_count == 1);
-    until(t, cluster_state(t->ks[0].cluster)->level == 2);
-    make_token(&t->ks[0], t->ks[1].token);
-    t->ks[1].build = old;
-    assert_err(ks_open(&t->ks[1], &t->ks[0], t->ks[1].token), E_OLD_BUILD);
-    cluster_status(t->ks[0].cluster, &status);
+    lab->ks[0].build = new_build;
+    ks_create_cluster(&lab->ks[0]);
+    wait_until(lab, cluster_state(lab->ks[0].cluster)->level == 2);
+    make_token(&lab->ks[0], lab->ks[1].token);
+    lab->ks[1].build = old_build;
+    assert_err(ks_open(&lab->ks[1], &lab->ks[0], lab->ks[1].token), E_OLD_BUILD);
+    cluster_status(lab->ks[0].cluster, &status);
     assert_int_equal(status.join_refused, 1);
-    assert_int_equal(cluster_state(t->ks[0].cluster)->node_count, 1);
-    t->ks[1].build = next; /* the token is still good */
-    assert_ok(ks_open(&t->ks[1], &t->ks[0], t->ks[1].token));
-    until(t, t->ks[1].ready);
-    assert_int_equal(cluster_state(t->ks[1].cluster)->level, 2);
+    assert_int_equal(cluster_state(lab->ks[0].cluster)->node_count, 1);
+    lab->ks[1].build = new_build; /* The token is still valid. */
+    assert_ok(ks_open(&lab->ks[1], &lab->ks[0], lab->ks[1].token));
+    wait_until(lab, lab->ks[1].ready);
+    assert_int_equal(cluster_state(lab->ks[1].cluster)->level, 2);
 }
 
 int main(int argc, char **argv)
 {
-    if (!three_arguments(argc, argv))
-        return 1;
-#define TEST(name) cmocka_unit_test_setup_teardown(name, three_setup, three_teardown)
     const struct CMUnitTest tests[] = {
-        TEST(each_server_tells_the_level_of_its_build),
-        TEST(an_old_sign_of_life_is_of_level_1),
-        TEST(a_newer_sign_of_life_is_still_understood),
-        TEST(the_level_rises_when_the_last_server_is_upgraded),
-        TEST(the_level_waits_for_a_server_that_is_down),
-        TEST(a_certificate_that_was_not_told_before_the_level_rose_is_believed),
-        TEST(a_build_below_the_level_does_not_start),
-        TEST(a_server_that_falls_below_the_level_ends_and_says_why),
-        TEST(a_build_below_the_level_cannot_join),
+        LAB_TEST(each_server_reports_the_level_of_its_build),
+        LAB_TEST(a_heartbeat_without_a_level_means_level_1),
+        LAB_TEST(a_heartbeat_of_a_later_version_is_accepted),
+        LAB_TEST(the_level_rises_when_the_last_server_is_upgraded),
+        LAB_TEST(the_level_waits_for_a_server_that_is_down),
+        LAB_TEST(a_certificate_that_was_unrecorded_when_the_level_rose_is_accepted),
+        LAB_TEST(a_build_below_the_level_does_not_start),
+        LAB_TEST(a_server_below_the_new_level_stops_and_logs_the_reason),
+        LAB_TEST(a_build_below_the_level_cannot_join),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }

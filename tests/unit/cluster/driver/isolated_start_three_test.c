@@ -1,20 +1,18 @@
-/* three_alone_test.c - a server that is started while the others are out of reach: does it hold a state that it may
- * serve from? */
+/* A server starts while its peers are unreachable. It serves from its stored state only if that is sound. */
 #include "tests/unit/cluster/node/three_fixture.h"
 
-/* All three stop; the first comes back alone. */
-static void form_and_stop(struct three *t)
+static void form_and_stop(struct lab *lab)
 {
     struct group_config config = group_named("one", 1);
-    three_form(t);
-    set_group(&t->ks[0], &config);
-    until(t, same_state(t));
-    assert_int_equal(cluster_contact(t->ks[0].cluster), CONTACT_WHOLE);
+    lab_form_cluster(lab);
+    set_group(&lab->ks[0], &config);
+    wait_until(lab, states_agree(lab));
+    assert_int_equal(cluster_contact(lab->ks[0].cluster), CONTACT_WHOLE);
     for (size_t i = 0; i < SERVERS; i++)
-        ks_close(&t->ks[i]);
+        ks_close(&lab->ks[i]);
 }
 
-static void damage(const struct ks *ks, const char *name, const char *text)
+static void overwrite_file(const struct ks *ks, const char *name, const char *text)
 {
     char path[160];
     snprintf(path, sizeof(path), "%s/%s", ks->dir, name);
@@ -24,23 +22,25 @@ static void damage(const struct ks *ks, const char *name, const char *text)
     fclose(file);
 }
 
-static void a_process_that_is_started_alone_has_the_state_that_it_left(void **state)
+static void a_server_that_restarts_alone_can_serve_its_committed_state(void **state)
 {
-    struct three *t = *state;
-    form_and_stop(t);
-    assert_ok(ks_open(&t->ks[0], NULL, NULL));
-    assert_int_not_equal(readiness_of(cluster_conditions(t->ks[0].cluster)).service, SERVE_NONE);
-    assert_int_equal(cluster_contact(t->ks[0].cluster), CONTACT_MINORITY);
-    assert_non_null(ks_state_group_by_name(cluster_state(t->ks[0].cluster), "one"));
-    uint64_t behind_ms = cluster_now_ms(t->ks[0].cluster) - cluster_state(t->ks[0].cluster)->cluster.time_ms;
-    assert_in_range(behind_ms, 0, DEADLINE_MS); /* its clock went on meanwhile */
-    assert_false(t->ks[0].ready);
-    assert_int_equal(primaries(t), 0);
-    struct command command = {.type = CMD_GROUP_SET, .u.group_set.config = (struct group_config[]){group_named("two", 2)}};
-    assert_err(cluster_propose(t->ks[0].cluster, &command, on_ending, &(struct ending){0}), E_STATE);
-    assert_ok(ks_open(&t->ks[1], NULL, NULL));
-    until(t, t->ks[0].ready && t->ks[1].ready);
-    assert_int_equal(cluster_contact(t->ks[0].cluster), CONTACT_SPLIT);
+    struct lab *lab = *state;
+    form_and_stop(lab);
+    ks_start(&lab->ks[0]);
+    assert_int_not_equal(readiness_of(cluster_conditions(lab->ks[0].cluster)).service, SERVE_NONE);
+    assert_int_equal(cluster_contact(lab->ks[0].cluster), CONTACT_MINORITY);
+    assert_non_null(ks_state_group_by_name(cluster_state(lab->ks[0].cluster), "one"));
+    uint64_t age_ms = cluster_now_ms(lab->ks[0].cluster) - cluster_state(lab->ks[0].cluster)->cluster.time_ms;
+    assert_in_range(age_ms, 0, DEADLINE_MS); /* Cluster time continued during the restart. */
+    assert_false(lab->ks[0].ready);
+    assert_int_equal(primary_count(lab), 0);
+    struct command command = {.type = CMD_GROUP_SET,
+                              .u.group_set.config = (struct group_config[]){group_named("two", 2)}};
+    assert_err(cluster_propose(lab->ks[0].cluster, &command, on_completion, &(struct completion){0}),
+               E_STATE);
+    ks_start(&lab->ks[1]);
+    wait_until(lab, lab->ks[0].ready && lab->ks[1].ready);
+    assert_int_equal(cluster_contact(lab->ks[0].cluster), CONTACT_SPLIT);
 }
 
 /* Leadership can move to the primary at any time, so the heartbeat itself must say that its sender leads. */
@@ -53,86 +53,83 @@ static bool has_heard_a_leader(const struct ks *ks)
     return false;
 }
 
-static void who_hears_a_leader_serves_nobody_from_the_past(void **state)
+static void minority_service_ends_when_a_leader_is_heard(void **state)
 {
-    struct three *t = *state;
+    struct lab *lab = *state;
     struct group_config config = group_named("two", 2);
-    form_and_stop(t);
-    assert_ok(ks_open(&t->ks[0], NULL, NULL));
-    assert_ok(ks_open(&t->ks[1], NULL, NULL));
-    set_group(&t->ks[0], &config);
-    until(t, leader_of(t) != NULL && leader_of(t)->ready);
-    assert_ok(ks_open(&t->ks[2], NULL, NULL));
-    assert_int_equal(cluster_contact(t->ks[2].cluster), CONTACT_MINORITY);
-    until(t, has_heard_a_leader(&t->ks[2]));
-    assert_int_not_equal(cluster_contact(t->ks[2].cluster), CONTACT_MINORITY);
-    until(t, cluster_contact(t->ks[2].cluster) == CONTACT_WHOLE);
-    assert_non_null(ks_state_group_by_name(cluster_state(t->ks[2].cluster), "two"));
+    form_and_stop(lab);
+    ks_start(&lab->ks[0]);
+    ks_start(&lab->ks[1]);
+    set_group(&lab->ks[0], &config);
+    wait_until(lab, leader_of(lab) != NULL && leader_of(lab)->ready);
+    ks_start(&lab->ks[2]);
+    assert_int_equal(cluster_contact(lab->ks[2].cluster), CONTACT_MINORITY);
+    wait_until(lab, has_heard_a_leader(&lab->ks[2]));
+    assert_int_not_equal(cluster_contact(lab->ks[2].cluster), CONTACT_MINORITY);
+    wait_until(lab, cluster_contact(lab->ks[2].cluster) == CONTACT_WHOLE);
+    assert_non_null(ks_state_group_by_name(cluster_state(lab->ks[2].cluster), "two"));
 }
 
-static void without_a_mark_of_this_boot_its_age_is_not_sure(void **state)
+static void without_a_clock_mark_from_this_boot_there_is_no_minority_service(void **state)
 {
-    struct three *t = *state;
-    form_and_stop(t);
-    damage(&t->ks[0], "clock", "");
-    assert_ok(ks_open(&t->ks[0], NULL, NULL));
-    assert_int_equal(cluster_contact(t->ks[0].cluster), CONTACT_NONE);
-    assert_int_equal(readiness_of(cluster_conditions(t->ks[0].cluster)).cause, CONDITION_REBOOTED);
-    assert_ok(ks_open(&t->ks[1], NULL, NULL));
-    until(t, t->ks[0].ready);
-    assert_int_not_equal(readiness_of(cluster_conditions(t->ks[0].cluster)).service, SERVE_NONE);
-    ks_close(&t->ks[1]);
-    until(t, cluster_contact(t->ks[0].cluster) == CONTACT_MINORITY); /* now it knows */
+    struct lab *lab = *state;
+    form_and_stop(lab);
+    overwrite_file(&lab->ks[0], "clock", "");
+    ks_start(&lab->ks[0]);
+    assert_int_equal(cluster_contact(lab->ks[0].cluster), CONTACT_NONE);
+    assert_int_equal(readiness_of(cluster_conditions(lab->ks[0].cluster)).cause, CONDITION_REBOOTED);
+    ks_start(&lab->ks[1]);
+    wait_until(lab, lab->ks[0].ready);
+    assert_int_not_equal(readiness_of(cluster_conditions(lab->ks[0].cluster)).service, SERVE_NONE);
+    ks_close(&lab->ks[1]);
+    wait_until(lab, cluster_contact(lab->ks[0].cluster) == CONTACT_MINORITY); /* Its age is known now. */
 }
 
-static void a_store_of_another_boot_is_not_sure(void **state)
+static void with_a_rebuilt_store_there_is_no_minority_service(void **state)
 {
-    struct three *t = *state;
-    form_and_stop(t);
-    damage(&t->ks[0], "store/open-in-boot", "another boot");
-    assert_ok(ks_open(&t->ks[0], NULL, NULL));
-    assert_int_equal(cluster_contact(t->ks[0].cluster), CONTACT_NONE);
-    assert_int_equal(readiness_of(cluster_conditions(t->ks[0].cluster)).service, SERVE_NONE);
+    struct lab *lab = *state;
+    form_and_stop(lab);
+    overwrite_file(&lab->ks[0], "store/open-in-boot", "another boot");
+    ks_start(&lab->ks[0]);
+    assert_int_equal(cluster_contact(lab->ks[0].cluster), CONTACT_NONE);
+    assert_int_equal(readiness_of(cluster_conditions(lab->ks[0].cluster)).service, SERVE_NONE);
 }
 
-static void a_server_that_has_only_joined_has_nothing(void **state)
+static void a_server_that_has_just_joined_has_no_state_to_serve(void **state)
 {
-    struct three *t = *state;
+    struct lab *lab = *state;
     char token[JOIN_TOKEN_TEXT_MAX];
-    assert_ok(ks_open(&t->ks[0], NULL, NULL));
-    until(t, t->ks[0].ready && cluster_state(t->ks[0].cluster)->node_count == 1);
-    make_token(&t->ks[0], token);
-    assert_ok(ks_open(&t->ks[1], &t->ks[0], token));
-    assert_int_equal(cluster_contact(t->ks[1].cluster), CONTACT_NONE);
-    ks_close(&t->ks[1]);
-    assert_ok(ks_open(&t->ks[1], NULL, NULL));
-    assert_int_equal(cluster_contact(t->ks[1].cluster), CONTACT_NONE);
-    assert_int_equal(readiness_of(cluster_conditions(t->ks[1].cluster)).cause, CONDITION_NO_STATE);
+    ks_create_cluster(&lab->ks[0]);
+    make_token(&lab->ks[0], token);
+    assert_ok(ks_open(&lab->ks[1], &lab->ks[0], token));
+    assert_int_equal(cluster_contact(lab->ks[1].cluster), CONTACT_NONE);
+    ks_close(&lab->ks[1]);
+    ks_start(&lab->ks[1]);
+    assert_int_equal(cluster_contact(lab->ks[1].cluster), CONTACT_NONE);
+    assert_int_equal(readiness_of(cluster_conditions(lab->ks[1].cluster)).cause, CONDITION_NO_STATE);
 }
 
 /* A reload frees the configuration that the cluster was opened with. */
 static void the_paths_in_the_options_need_not_outlive_the_call(void **state)
 {
-    struct three *t = *state;
-    struct ks *ks = &t->ks[0];
+    struct lab *lab = *state;
+    struct ks *ks = &lab->ks[0];
     static struct web_certificate web;
-    assert_ok(ks_open(ks, NULL, NULL));
-    until(t, ks->ready && cluster_state(ks->cluster)->ca.cert_len != 0);
+    ks_start(ks);
+    wait_until(lab, ks->ready && cluster_state(ks->cluster)->ca.cert_len != 0);
     memset(ks->key, 0, sizeof(ks->key));
     assert_ok(cluster_web_certificate(ks->cluster, "DNS:localhost", &web));
 }
 
 int main(int argc, char **argv)
 {
-    if (argc > 1)
-        cmocka_set_test_filter(argv[1]);
     const struct CMUnitTest tests[] = {
-        THREE(a_process_that_is_started_alone_has_the_state_that_it_left),
-        THREE(who_hears_a_leader_serves_nobody_from_the_past),
-        THREE(without_a_mark_of_this_boot_its_age_is_not_sure),
-        THREE(a_store_of_another_boot_is_not_sure),
-        THREE(a_server_that_has_only_joined_has_nothing),
-        THREE(the_paths_in_the_options_need_not_outlive_the_call),
+        LAB_TEST(a_server_that_restarts_alone_can_serve_its_committed_state),
+        LAB_TEST(minority_service_ends_when_a_leader_is_heard),
+        LAB_TEST(without_a_clock_mark_from_this_boot_there_is_no_minority_service),
+        LAB_TEST(with_a_rebuilt_store_there_is_no_minority_service),
+        LAB_TEST(a_server_that_has_just_joined_has_no_state_to_serve),
+        LAB_TEST(the_paths_in_the_options_need_not_outlive_the_call),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }

@@ -1,4 +1,4 @@
-/* node_fixture.h - a real cluster of one voter on a real directory and a real loop. */
+/* node_fixture.h - a standalone key server's cluster, with a real data directory and event loop. */
 #ifndef TESTS_UNIT_CLUSTER_NODE_NODE_FIXTURE_H
 #define TESTS_UNIT_CLUSTER_NODE_NODE_FIXTURE_H
 
@@ -22,137 +22,144 @@ struct node {
     char dir[64];
     char key[96];
     bool ready;
-    bool failed;
-    err_t fatal;
-    unsigned applied;
+    bool timed_out;   /* The test's deadline has passed. */
+    err_t fatal;      /* as reported to on_fatal */
+    unsigned applied; /* commands since the last start */
     bool stopped;
+    /* A test may set these options before it starts the server. */
     const struct disk *disk;
-    const struct level_build *build; /* NULL: this one */
+    const struct level_build *build; /* NULL selects level_own. */
     uint64_t snapshot_entries;
     uint64_t segment_len;
-    const char *data_dir, *mark_dir; /* NULL: dir; none */
-    unsigned doubted;                /* ROLLBACK_SUSPECTED since the start */
-    uint32_t unknown_s;
+    const char *data_dir; /* NULL selects dir. */
+    const char *mark_dir; /* NULL disables rollback detection. */
+
+    unsigned rollbacks_suspected; /* such commands that were applied before the server was ready */
+    uint32_t unknown_s;           /* from the last of them */
 };
 
 static inline void on_ready(void *context, bool ready, const char *reason)
 {
-    struct node *n = context;
+    struct node *node = context;
     (void)reason;
-    n->ready = ready;
+    node->ready = ready;
 }
 
 static inline void on_applied(void *context, const struct command *command, const struct apply_result *result)
 {
-    struct node *n = context;
+    struct node *node = context;
     (void)result;
-    n->doubted += command->type == CMD_ROLLBACK_SUSPECTED && !n->ready;
+    node->rollbacks_suspected += command->type == CMD_ROLLBACK_SUSPECTED && !node->ready;
     if (command->type == CMD_ROLLBACK_SUSPECTED)
-        n->unknown_s = command->u.rollback_suspected.unknown_s;
-    n->applied += command->type != CMD_CLUSTER_LEVEL_SET; /* comes by itself, once */
+        node->unknown_s = command->u.rollback_suspected.unknown_s;
+    node->applied += command->type != CMD_CLUSTER_LEVEL_SET; /* The leader proposes that automatically. */
 }
 
 static inline void on_fatal(void *context, err_t err, const char *reason)
 {
-    struct node *n = context;
+    struct node *node = context;
     (void)reason;
-    n->fatal = err;
+    node->fatal = err;
 }
 
 static inline void on_stopped(void *context)
 {
-    struct node *n = context;
-    n->stopped = true;
+    struct node *node = context;
+    node->stopped = true;
 }
 
 static inline void on_deadline(uv_timer_t *timer)
 {
-    struct node *n = timer->data;
-    n->failed = true;
+    struct node *node = timer->data;
+    node->timed_out = true;
 }
 
-static inline err_t node_open(struct node *n)
+static inline err_t node_open(struct node *node)
 {
     struct cluster_options options = {
-        .data_dir = n->data_dir != NULL ? n->data_dir : n->dir,
-        .mark_dir = n->mark_dir,
-        .node_key_file = n->key,
+        .data_dir = node->data_dir != NULL ? node->data_dir : node->dir,
+        .mark_dir = node->mark_dir,
+        .node_key_file = node->key,
         .clock = &clock_system,
         .rng = &rng_system,
-        .loop = &n->loop,
-        .context = n,
+        .loop = &node->loop,
+        .context = node,
         .on_applied = on_applied,
         .on_ready = on_ready,
         .on_fatal = on_fatal,
-        .disk = n->disk,
-        .build = n->build,
-        .snapshot_entries = n->snapshot_entries,
-        .wal_segment_len = n->segment_len,
+        .disk = node->disk,
+        .build = node->build,
+        .snapshot_entries = node->snapshot_entries,
+        .wal_segment_len = node->segment_len,
     };
-    n->ready = n->failed = n->stopped = false;
-    n->applied = 0;
-    uv_loop_init(&n->loop);
-    uv_timer_init(&n->loop, &n->deadline);
-    n->deadline.data = n;
-    uv_timer_start(&n->deadline, on_deadline, 120000, 0); /* as with three of them */
-    return cluster_open(&n->cluster, &options);
+    node->ready = node->timed_out = node->stopped = false;
+    node->applied = 0;
+    uv_loop_init(&node->loop);
+    uv_timer_init(&node->loop, &node->deadline);
+    node->deadline.data = node;
+    uv_timer_start(&node->deadline, on_deadline, 120000, 0);
+    return cluster_open(&node->cluster, &options);
 }
 
-static inline void run_until(struct node *n, const bool *flag)
+static inline void run_until(struct node *node, const bool *flag)
 {
-    while (!*flag && !n->failed)
-        uv_run(&n->loop, UV_RUN_ONCE);
+    while (!*flag && !node->timed_out)
+        uv_run(&node->loop, UV_RUN_ONCE);
     assert_true(*flag);
 }
 
-#define run_until_true(n, condition)                                                                         \
+#define run_until_true(node, condition)                                                                      \
     do {                                                                                                     \
-        while (!(condition) && !(n)->failed)                                                                 \
-            uv_run(&(n)->loop, UV_RUN_ONCE);                                                                 \
+        while (!(condition) && !(node)->timed_out)                                                           \
+            uv_run(&(node)->loop, UV_RUN_ONCE);                                                              \
         assert_true(condition);                                                                              \
     } while (0)
 
-static inline void node_start(struct node *n)
+/* Returns when the server is ready and the cluster has reached the level of its build. */
+static inline void node_start(struct node *node)
 {
-    assert_ok(node_open(n));
-    assert_ok(cluster_start(n->cluster));
-    run_until(n, &n->ready);
-    run_until_true(n, cluster_state(n->cluster)->level >= (n->build != NULL ? n->build : &level_own)->level);
+    assert_ok(node_open(node));
+    assert_ok(cluster_start(node->cluster));
+    run_until(node, &node->ready);
+    run_until_true(node, cluster_state(node->cluster)->level >=
+                             (node->build != NULL ? node->build : &level_own)->level);
 }
 
-static inline void node_close_loop(struct node *n)
+static inline void node_close_loop(struct node *node)
 {
-    uv_close((uv_handle_t *)&n->deadline, NULL);
-    uv_run(&n->loop, UV_RUN_DEFAULT);
-    assert_int_equal(uv_loop_close(&n->loop), 0);
+    uv_close((uv_handle_t *)&node->deadline, NULL);
+    uv_run(&node->loop, UV_RUN_DEFAULT);
+    assert_int_equal(uv_loop_close(&node->loop), 0);
 }
 
-static inline void node_stop(struct node *n)
+static inline void node_stop(struct node *node)
 {
-    cluster_stop(n->cluster, on_stopped, n);
-    run_until(n, &n->stopped);
-    cluster_free(n->cluster);
-    node_close_loop(n);
+    cluster_stop(node->cluster, on_stopped, node);
+    run_until(node, &node->stopped);
+    cluster_free(node->cluster);
+    node_close_loop(node);
 }
 
-static inline int setup(void **state)
+static inline int node_setup(void **state)
 {
-    struct node *n = calloc(1, sizeof(*n));
-    strcpy(n->dir, "/tmp/cluster-test-XXXXXX");
-    if (mkdtemp(n->dir) == NULL)
+    struct node *node = calloc(1, sizeof(*node));
+    strcpy(node->dir, "/tmp/cluster-test-XXXXXX");
+    if (mkdtemp(node->dir) == NULL)
         return -1;
-    snprintf(n->key, sizeof(n->key), "%s/node.key", n->dir);
-    *state = n;
+    snprintf(node->key, sizeof(node->key), "%s/node.key", node->dir);
+    *state = node;
     return 0;
 }
 
-static inline int teardown(void **state)
+static inline int node_teardown(void **state)
 {
-    struct node *n = *state;
-    test_remove_tree(n->dir);
-    free(n);
+    struct node *node = *state;
+    test_remove_tree(node->dir);
+    free(node);
     return 0;
 }
+
+#define NODE_TEST(test) cmocka_unit_test_setup_teardown(test, node_setup, node_teardown)
 
 static inline struct group_config group_named(const char *name, uint32_t number)
 {
@@ -172,6 +179,7 @@ static inline struct group_config group_named(const char *name, uint32_t number)
     return config;
 }
 
+/* The result of a command. Pass it as the context of on_outcome. */
 struct outcome {
     bool done;
     struct apply_result result;
@@ -179,17 +187,18 @@ struct outcome {
 
 static inline void on_outcome(void *context, const struct apply_result *result)
 {
-    struct outcome *o = context;
-    o->done = true;
-    o->result = *result;
+    struct outcome *outcome = context;
+    outcome->done = true;
+    outcome->result = *result;
 }
 
-static inline void propose_group(struct node *n, const char *name, uint32_t number, struct outcome *outcome)
+static inline void propose_group(struct node *node, const char *name, uint32_t number,
+                                 struct outcome *outcome)
 {
     *outcome = (struct outcome){0};
-    struct command command = {.type = CMD_GROUP_SET, .time_ms = cluster_now_ms(n->cluster)};
+    struct command command = {.type = CMD_GROUP_SET, .time_ms = cluster_now_ms(node->cluster)};
     command.u.group_set.config = (struct group_config[]){group_named(name, number)};
-    assert_ok(cluster_propose(n->cluster, &command, on_outcome, outcome));
+    assert_ok(cluster_propose(node->cluster, &command, on_outcome, outcome));
 }
 
 #endif

@@ -1,4 +1,7 @@
-/* three_fixture.h - key servers with real disks and real TLS between them, in one process on one loop. */
+/* three_fixture.h - a lab of three key servers with real disks and TLS, which share one event loop.
+ *
+ * Servers 0, 1 and 2 have the priorities 100, 90 and 80. They make progress only while a test runs the loop,
+ * usually in wait_until. Programs named *_three_test take longest, so CTest starts them first. */
 #ifndef TESTS_UNIT_CLUSTER_NODE_THREE_FIXTURE_H
 #define TESTS_UNIT_CLUSTER_NODE_THREE_FIXTURE_H
 
@@ -13,11 +16,10 @@
 #include "tests/unit/cluster/node/node_fixture.h"
 
 enum { SERVERS = 3, PORT_FIRST = 21000, PORT_STEP = 2, DEADLINE_MS = 120000 };
-/* The three share a loop with each other and the machine with other tests: what a busy disk does to it must
- * not look like death. Tests of time-outs set their own. */
-enum { ELECTION_CALM_MS = 1000, DEAD_CALM_MS = 3000 };
+/* These timeouts are long, so that a busy machine does not look like a failed server. */
+enum { LAB_ELECTION_MS = 1000, LAB_DEAD_MS = 3000 };
 
-/* The tests' join blocks, so it runs beside the loop that answers it. */
+/* Joining blocks, so a server is opened on a thread while the loop answers its request. */
 struct opening {
     struct cluster_options options;
     struct test_join join;
@@ -29,100 +31,101 @@ struct opening {
 };
 
 struct ks {
-    struct three *all;
+    struct lab *lab;
     struct opening opening;
     struct cluster *cluster;
     char dir[80], key[96];
     uint16_t port;
-    struct addr
-        elsewhere; /* If set, it listens there but advertises its usual address, as a clone behind NAT does. */
-    bool ready, stopped, open, unwell;
+    struct addr nat_address; /* If set, it listens here but advertises its usual address, as if behind NAT. */
+    bool ready, stopped, open;
+    bool unhealthy; /* It reports that it is unfit to be the primary. */
     const struct disk *disk;
-    const struct level_build *build; /* NULL: this one */
-    const struct secret *bootstrap_secret; /* set: joins as a reserved server */
-    err_t fatal;
+    const struct level_build *build;       /* NULL selects level_own. */
+    const struct secret *bootstrap_secret; /* If set, it joins as a reserved server. */
+    err_t fatal;                           /* as reported to on_fatal */
     char token[JOIN_TOKEN_TEXT_MAX];
-    const struct ks_above *above; /* NULL: nothing */
-    void *above_context;
+    const struct ks_hooks *hooks; /* may be NULL */
+    void *hooks_context;
 };
 
-/* What a test puts on top of a server's cluster. */
-struct ks_above {
+/* Callbacks with which a test stands in for the layers above the cluster. */
+struct ks_hooks {
     void (*ready)(void *context, bool ready);
     void (*applied)(void *context, const struct command *command, const struct apply_result *result);
     bool (*healthy)(void *context);
 };
 
-struct three {
+struct lab {
     uv_loop_t loop;
     uv_timer_t deadline;
-    bool late;
+    bool timed_out; /* DEADLINE_MS has passed. */
     char dir[64];
-    const struct clock *clock; /* NULL: the system's */
+    const struct clock *clock; /* NULL selects the system clock. */
     uint64_t snapshot_entries;
-    unsigned election_ms, dead_ms, mark_ms, disk_slow_ms, cert_life_s; /* 0: calm, or the default */
+    unsigned election_ms, dead_ms, mark_ms, disk_slow_ms, cert_life_s; /* 0 selects the default. */
     struct ks ks[SERVERS];
 };
 
-static inline void ks_ready(void *context, bool ready, const char *reason)
+static inline void ks_on_ready(void *context, bool ready, const char *reason)
 {
     struct ks *ks = context;
     (void)reason;
     ks->ready = ready;
-    if (ks->above != NULL)
-        ks->above->ready(ks->above_context, ready);
+    if (ks->hooks != NULL)
+        ks->hooks->ready(ks->hooks_context, ready);
 }
 
-static inline void ks_applied(void *context, const struct command *command, const struct apply_result *result)
+static inline void ks_on_applied(void *context, const struct command *command,
+                                 const struct apply_result *result)
 {
     struct ks *ks = context;
-    if (ks->above != NULL)
-        ks->above->applied(ks->above_context, command, result);
+    if (ks->hooks != NULL)
+        ks->hooks->applied(ks->hooks_context, command, result);
 }
 
-static inline bool ks_healthy(void *context)
+static inline bool ks_is_healthy(void *context)
 {
     struct ks *ks = context;
-    return !ks->unwell && (ks->above == NULL || ks->above->healthy(ks->above_context));
+    return !ks->unhealthy && (ks->hooks == NULL || ks->hooks->healthy(ks->hooks_context));
 }
 
-static inline void ks_fatal(void *context, err_t err, const char *reason)
+static inline void ks_on_fatal(void *context, err_t err, const char *reason)
 {
     (void)reason;
     ((struct ks *)context)->fatal = err;
 }
 
-static inline void ks_stopped(void *context)
+static inline void ks_on_stopped(void *context)
 {
     ((struct ks *)context)->stopped = true;
 }
 
-static inline void three_late(uv_timer_t *timer)
+static inline void lab_on_deadline(uv_timer_t *timer)
 {
-    ((struct three *)timer->data)->late = true;
+    ((struct lab *)timer->data)->timed_out = true;
 }
 
-/* A loopback address of this process alone: tests that run side by side meet at no port. */
-static inline struct addr own_host(void)
+/* Returns a loopback address unique to this process, so that parallel tests do not compete for ports. */
+static inline struct addr lab_address(void)
 {
     unsigned pid = (unsigned)getpid();
     return addr_v4(127, (uint8_t)(1 + (pid >> 16) % 254), (uint8_t)(pid >> 8), (uint8_t)pid);
 }
 
-/* Two ports in a row for each server, free now: the test before this one may have left some in TIME_WAIT. */
-static inline uint16_t free_ports(void)
+/* Finds consecutive peer and join ports for all servers. Earlier ones may still be in TIME_WAIT. */
+static inline uint16_t find_free_ports(void)
 {
-    struct addr host = own_host();
+    struct addr host = lab_address();
     for (uint16_t port = PORT_FIRST; port < 65000; port = (uint16_t)(port + SERVERS * PORT_STEP)) {
-        bool free = true;
-        for (uint16_t i = 0; i < SERVERS * PORT_STEP && free; i++) {
+        bool is_free = true;
+        for (uint16_t i = 0; i < SERVERS * PORT_STEP && is_free; i++) {
             struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons((uint16_t)(port + i))};
             memcpy(&at.sin_addr, host.bytes, sizeof(at.sin_addr));
             int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-            free = bind(fd, (struct sockaddr *)&at, sizeof(at)) == 0;
+            is_free = bind(fd, (struct sockaddr *)&at, sizeof(at)) == 0;
             close(fd);
         }
-        if (free)
+        if (is_free)
             return port;
     }
     return 0;
@@ -130,9 +133,9 @@ static inline uint16_t free_ports(void)
 
 static inline void opening_run(void *context)
 {
-    struct opening *o = context;
-    o->err = test_open_or_join(&o->cluster, &o->options, o->join);
-    uv_async_send(&o->async);
+    struct opening *opening = context;
+    opening->err = test_open_or_join(&opening->cluster, &opening->options, opening->join);
+    uv_async_send(&opening->async);
 }
 
 static inline void opening_done(uv_async_t *async)
@@ -140,11 +143,18 @@ static inline void opening_done(uv_async_t *async)
     ((struct opening *)async->data)->done = true;
 }
 
-/* What each of them thinks, for whoever reads why a test was late. */
-static inline void three_tell(const struct three *t)
+static inline struct cluster_status status_of(const struct ks *ks)
+{
+    struct cluster_status status;
+    cluster_status(ks->cluster, &status);
+    return status;
+}
+
+/* Helps to diagnose a test that has timed out. */
+static inline void lab_print_status(const struct lab *lab)
 {
     for (size_t i = 0; i < SERVERS; i++) {
-        const struct ks *ks = &t->ks[i];
+        const struct ks *ks = &lab->ks[i];
         struct cluster_peer_status peers[KS_NODE_MAX];
         struct cluster_status status;
         if (!ks->open)
@@ -165,17 +175,17 @@ static inline void three_tell(const struct three *t)
     }
 }
 
-/* Turns the loop until the condition holds. */
-#define until(three, condition)                                                                              \
+/* Runs the event loop until the condition holds, and fails the test at the deadline. */
+#define wait_until(lab, condition)                                                                           \
     do {                                                                                                     \
-        while (!(condition) && !(three)->late)                                                               \
-            uv_run(&(three)->loop, UV_RUN_ONCE);                                                             \
-        if ((three)->late)                                                                                   \
-            three_tell(three);                                                                               \
+        while (!(condition) && !(lab)->timed_out)                                                            \
+            uv_run(&(lab)->loop, UV_RUN_ONCE);                                                               \
+        if ((lab)->timed_out)                                                                                \
+            lab_print_status(lab);                                                                           \
         assert_true(condition);                                                                              \
     } while (0)
 
-/* Waits for the thread: it asks for so long at most. */
+/* Waits for the thread, which the join's own timeout bounds. */
 static inline void opening_end(struct ks *ks)
 {
     if (!ks->opening.running)
@@ -186,169 +196,186 @@ static inline void opening_end(struct ks *ks)
     ks->cluster = ks->opening.cluster;
 }
 
-static inline err_t ks_open(struct ks *ks, const struct ks *by, const char *token)
+/* Opens and starts a server. Without data, it joins through via, or creates a cluster if via is NULL. */
+static inline err_t ks_open(struct ks *ks, const struct ks *via, const char *token)
 {
-    struct opening *o = &ks->opening;
-    *o = (struct opening){
+    struct opening *opening = &ks->opening;
+    *opening = (struct opening){
         .options = {
             .data_dir = ks->dir,
             .node_key_file = ks->key,
-            .clock = ks->all->clock != NULL ? ks->all->clock : &clock_system,
+            .clock = ks->lab->clock != NULL ? ks->lab->clock : &clock_system,
             .rng = &rng_system,
-            .loop = &ks->all->loop,
-            .listen = {own_host(), ks->port},
-            .priority = (uint8_t)(100 - (ks - ks->all->ks) * 10),
-            .snapshot_entries = ks->all->snapshot_entries,
+            .loop = &ks->lab->loop,
+            .listen = {lab_address(), ks->port},
+            .priority = (uint8_t)(100 - (ks - ks->lab->ks) * 10),
+            .snapshot_entries = ks->lab->snapshot_entries,
             .context = ks,
-            .on_ready = ks_ready,
-            .on_applied = ks_applied,
-            .on_fatal = ks_fatal,
-            .is_healthy = ks_healthy,
+            .on_ready = ks_on_ready,
+            .on_applied = ks_on_applied,
+            .on_fatal = ks_on_fatal,
+            .is_healthy = ks_is_healthy,
             .disk = ks->disk,
             .build = ks->build,
-            .election_ms = ks->all->election_ms != 0 ? ks->all->election_ms : ELECTION_CALM_MS,
-            .dead_ms = ks->all->dead_ms != 0 ? ks->all->dead_ms : DEAD_CALM_MS,
-            .state_mark_ms = ks->all->mark_ms,
-            .disk_slow_ms = ks->all->disk_slow_ms,
-            .cert_life_s = ks->all->cert_life_s,
-            .create = by == NULL,
+            .election_ms = ks->lab->election_ms != 0 ? ks->lab->election_ms : LAB_ELECTION_MS,
+            .dead_ms = ks->lab->dead_ms != 0 ? ks->lab->dead_ms : LAB_DEAD_MS,
+            .state_mark_ms = ks->lab->mark_ms,
+            .disk_slow_ms = ks->lab->disk_slow_ms,
+            .cert_life_s = ks->lab->cert_life_s,
+            .create = via == NULL,
             .bootstrap_secret = ks->bootstrap_secret,
         }};
-    if (ks->elsewhere.family != 0) {
-        o->options.advertise = own_host();
-        o->options.listen.addr = ks->elsewhere;
+    if (ks->nat_address.family != 0) {
+        opening->options.advertise = lab_address();
+        opening->options.listen.addr = ks->nat_address;
     }
-    o->join = (struct test_join){.token = token, .reserved = ks->bootstrap_secret != NULL};
-    if (by != NULL)
-        o->join.at = (struct endpoint){own_host(), (uint16_t)(by->port + 1)};
+    opening->join = (struct test_join){.token = token, .reserved = ks->bootstrap_secret != NULL};
+    if (via != NULL)
+        opening->join.at = (struct endpoint){lab_address(), (uint16_t)(via->port + 1)};
     ks->ready = ks->stopped = false;
     ks->fatal = E_OK;
-    uv_async_init(&ks->all->loop, &o->async, opening_done);
-    o->async.data = o;
-    assert_int_equal(uv_thread_create(&o->thread, opening_run, o), 0);
-    o->running = true;
-    until(ks->all, o->done);
+    uv_async_init(&ks->lab->loop, &opening->async, opening_done);
+    opening->async.data = opening;
+    assert_int_equal(uv_thread_create(&opening->thread, opening_run, opening), 0);
+    opening->running = true;
+    wait_until(ks->lab, opening->done);
     opening_end(ks);
-    uv_run(&ks->all->loop, UV_RUN_NOWAIT);
-    err_t err = o->err == E_OK ? cluster_start(ks->cluster) : o->err;
+    uv_run(&ks->lab->loop, UV_RUN_NOWAIT);
+    err_t err = opening->err == E_OK ? cluster_start(ks->cluster) : opening->err;
     ks->open = err == E_OK;
     return err;
 }
 
+static inline void ks_start(struct ks *ks)
+{
+    err_t err = ks_open(ks, NULL, NULL);
+    assert_ok(err);
+}
+
+/* Starts the first node, and waits until it has its row in the node table. */
+static inline void ks_create_cluster(struct ks *ks)
+{
+    ks_start(ks);
+    wait_until(ks->lab, ks->ready && cluster_state(ks->cluster)->node_count == 1);
+}
+
 static inline void ks_close(struct ks *ks)
 {
-    cluster_stop(ks->cluster, ks_stopped, ks);
-    until(ks->all, ks->stopped);
+    cluster_stop(ks->cluster, ks_on_stopped, ks);
+    wait_until(ks->lab, ks->stopped);
     cluster_free(ks->cluster);
     ks->cluster = NULL;
     ks->open = false;
 }
 
-/* How something that was asked for ended. */
-struct ending {
+/* The result of an asynchronous call. Pass it as the context of on_completion. */
+struct completion {
     bool done;
     err_t err;
 };
 
-static inline void on_ending(void *context, const struct apply_result *result)
+static inline void on_completion(void *context, const struct apply_result *result)
 {
-    *(struct ending *)context = (struct ending){true, result->err};
+    *(struct completion *)context = (struct completion){true, result->err};
 }
 
-/* As a client does it: while a leader is being elected nothing is accepted, and what was may be lost; then
- * again. */
-#define repeat(ks, call)                                                                                     \
+/* Retries a call through elections, as a client would, and asserts that it succeeds. The call must pass
+ * on_completion and &completion, which this macro declares. */
+#define retry_until_ok(ks, call)                                                                             \
     do {                                                                                                     \
-        struct ending ending = {.err = E_STATE};                                                             \
-        while (ending.err == E_STATE || ending.err == E_NO_QUORUM || ending.err == E_FULL) {                 \
-            until((ks)->all, (ks)->ready);                                                                   \
-            ending.done = false;                                                                             \
-            ending.err = (call);                                                                             \
-            if (ending.err == E_OK)                                                                          \
-                until((ks)->all, ending.done);                                                               \
-            assert_false((ks)->all->late);                                                                   \
-            uv_run(&(ks)->all->loop, UV_RUN_NOWAIT);                                                         \
+        struct completion completion = {.err = E_STATE};                                                     \
+        while (completion.err == E_STATE || completion.err == E_NO_QUORUM || completion.err == E_FULL) {     \
+            wait_until((ks)->lab, (ks)->ready);                                                              \
+            completion.done = false;                                                                         \
+            completion.err = (call);                                                                         \
+            if (completion.err == E_OK)                                                                      \
+                wait_until((ks)->lab, completion.done);                                                      \
+            assert_false((ks)->lab->timed_out);                                                              \
+            uv_run(&(ks)->lab->loop, UV_RUN_NOWAIT);                                                         \
         }                                                                                                    \
-        assert_ok(ending.err);                                                                               \
+        assert_ok(completion.err);                                                                           \
     } while (0)
 
-/* From all others, without a word of it to its own cluster, until ks_rejoined. */
-static inline void ks_cut_off(struct ks *ks)
+/* Cuts all connections of a running server until ks_reconnect, as a network partition would. */
+static inline void ks_isolate(struct ks *ks)
 {
-    hub_stop(ks->cluster->transport->hub, uv_now(&ks->all->loop));
-    until(ks->all, !ks->ready);
+    hub_stop(ks->cluster->transport->hub, uv_now(&ks->lab->loop));
+    wait_until(ks->lab, !ks->ready);
 }
 
-static inline void ks_rejoined(struct ks *ks)
+static inline void ks_reconnect(struct ks *ks)
 {
     ks->cluster->transport->hub->stopping = false;
 }
 
-static inline unsigned voters(const struct ks *ks)
+static inline unsigned voter_count(const struct ks *ks)
 {
-    struct cluster_status status;
-    cluster_status(ks->cluster, &status);
-    return status.voters;
+    return status_of(ks).voters;
 }
 
-static inline uint64_t applied_of(const struct ks *ks)
+static inline uint64_t applied_index_of(const struct ks *ks)
 {
-    struct cluster_status status;
-    cluster_status(ks->cluster, &status);
-    return status.applied_index;
+    return status_of(ks).applied_index;
 }
 
-static inline bool same_state(const struct three *t)
+static inline bool is_suspended(const struct ks *ks)
+{
+    return status_of(ks).raft_suspended;
+}
+
+/* True if all running servers have the same state hash. */
+static inline bool states_agree(const struct lab *lab)
 {
     uint8_t first[32], other[32];
-    bool have = false;
+    bool has_first = false;
     for (size_t i = 0; i < SERVERS; i++) {
-        if (!t->ks[i].open)
+        if (!lab->ks[i].open)
             continue;
-        assert_ok(ks_state_hash(cluster_state(t->ks[i].cluster), have ? other : first));
-        if (have && memcmp(first, other, sizeof(first)) != 0)
+        assert_ok(ks_state_hash(cluster_state(lab->ks[i].cluster), has_first ? other : first));
+        if (has_first && memcmp(first, other, sizeof(first)) != 0)
             return false;
-        have = true;
+        has_first = true;
     }
     return true;
 }
 
-static inline void make_token_for(struct ks *by, enum join_role role, char out[JOIN_TOKEN_TEXT_MAX])
+static inline void make_token_for(struct ks *via, enum join_role role, char out[JOIN_TOKEN_TEXT_MAX])
 {
-    repeat(by, cluster_token_make(by->cluster, role, out, on_ending, &ending));
+    retry_until_ok(via, cluster_token_make(via->cluster, role, out, on_completion, &completion));
 }
 
-static inline void make_token(struct ks *by, char out[JOIN_TOKEN_TEXT_MAX])
+static inline void make_token(struct ks *via, char out[JOIN_TOKEN_TEXT_MAX])
 {
-    make_token_for(by, JOIN_VOTER, out);
+    make_token_for(via, JOIN_VOTER, out);
 }
 
-static inline void set_group(struct ks *by, const struct group_config *config)
+static inline void set_group(struct ks *via, const struct group_config *config)
 {
     struct command command = {.type = CMD_GROUP_SET};
     command.u.group_set.config = config;
-    repeat(by, (command.time_ms = cluster_now_ms(by->cluster),
-                cluster_propose(by->cluster, &command, on_ending, &ending)));
+    retry_until_ok(via, (command.time_ms = cluster_now_ms(via->cluster),
+                         cluster_propose(via->cluster, &command, on_completion, &completion)));
 }
 
-static inline struct ks *leader_of(struct three *t)
+static inline void set_named_group(struct ks *via, const char *name, uint32_t number)
 {
-    struct cluster_status status;
-    for (size_t i = 0; i < SERVERS; i++) {
-        if (!t->ks[i].open)
-            continue;
-        cluster_status(t->ks[i].cluster, &status);
-        if (strcmp(status.role, "leader") == 0)
-            return &t->ks[i];
-    }
+    struct group_config config = group_named(name, number);
+    set_group(via, &config);
+}
+
+static inline struct ks *leader_of(struct lab *lab)
+{
+    for (size_t i = 0; i < SERVERS; i++)
+        if (lab->ks[i].open && strcmp(status_of(&lab->ks[i]).role, "leader") == 0)
+            return &lab->ks[i];
     return NULL;
 }
 
-static inline unsigned primaries(struct three *t)
+static inline unsigned primary_count(struct lab *lab)
 {
     unsigned count = 0;
     for (size_t i = 0; i < SERVERS; i++)
-        count += t->ks[i].open && cluster_is_primary(t->ks[i].cluster);
+        count += lab->ks[i].open && cluster_is_primary(lab->ks[i].cluster);
     return count;
 }
 
@@ -357,78 +384,86 @@ static inline uint32_t epoch_of(const struct ks *ks)
     return cluster_state(ks->cluster)->cluster.coop_epoch;
 }
 
-static inline const struct node_record *row_of(const struct ks *by, const struct ks *of)
+/* Returns the subject's row in the observer's node table, or NULL. */
+static inline const struct node_record *row_of(const struct ks *observer, const struct ks *subject)
 {
-    return ks_state_node(cluster_state(by->cluster), cluster_node_id(of->cluster));
+    return ks_state_node(cluster_state(observer->cluster), cluster_node_id(subject->cluster));
 }
 
-static inline void ks_join(struct ks *ks, struct ks *by)
+static inline void ks_join(struct ks *ks, struct ks *via)
 {
-    make_token(by, ks->token);
-    assert_ok(ks_open(ks, by, ks->token));
-    until(ks->all, ks->ready);
+    make_token(via, ks->token);
+    assert_ok(ks_open(ks, via, ks->token));
+    wait_until(ks->lab, ks->ready);
 }
 
-/* Three voters that are ready. */
-static inline void three_form(struct three *t)
+/* Forms a cluster of three voters, in which server 0 is the first node. */
+static inline void lab_form_cluster(struct lab *lab)
 {
-    assert_ok(ks_open(&t->ks[0], NULL, NULL));
-    until(t, t->ks[0].ready && cluster_state(t->ks[0].cluster)->node_count == 1);
-    ks_join(&t->ks[1], &t->ks[0]);
-    ks_join(&t->ks[2], &t->ks[1]); /* by one that does not lead */
-    until(t, voters(&t->ks[0]) == 3 && voters(&t->ks[1]) == 3 && voters(&t->ks[2]) == 3);
+    ks_create_cluster(&lab->ks[0]);
+    ks_join(&lab->ks[1], &lab->ks[0]);
+    ks_join(&lab->ks[2], &lab->ks[1]); /* through a follower */
+    wait_until(lab, voter_count(&lab->ks[0]) == 3 && voter_count(&lab->ks[1]) == 3 &&
+                        voter_count(&lab->ks[2]) == 3);
 }
 
-static inline int three_setup(void **state)
+/* A server joins with priority 1, and commits its configured priority later. */
+static inline void wait_for_priorities(struct lab *lab)
 {
-    struct three *t = calloc(1, sizeof(*t));
-    strcpy(t->dir, "/tmp/three-test-XXXXXX");
-    if (mkdtemp(t->dir) == NULL)
+    for (size_t index = 0; index < SERVERS; index++)
+        wait_until(lab, row_of(&lab->ks[0], &lab->ks[index])->priority == 100 - index * 10);
+}
+
+static inline int lab_setup(void **state)
+{
+    struct lab *lab = calloc(1, sizeof(*lab));
+    strcpy(lab->dir, "/tmp/three-test-XXXXXX");
+    if (mkdtemp(lab->dir) == NULL)
         return -1;
-    uv_loop_init(&t->loop);
-    uv_timer_init(&t->loop, &t->deadline);
-    t->deadline.data = t;
-    uv_timer_start(&t->deadline, three_late, DEADLINE_MS, 0);
-    uint16_t port = free_ports();
+    uv_loop_init(&lab->loop);
+    uv_timer_init(&lab->loop, &lab->deadline);
+    lab->deadline.data = lab;
+    uv_timer_start(&lab->deadline, lab_on_deadline, DEADLINE_MS, 0);
+    uint16_t port = find_free_ports();
     for (size_t i = 0; i < SERVERS; i++) {
-        struct ks *ks = &t->ks[i];
-        ks->all = t;
+        struct ks *ks = &lab->ks[i];
+        ks->lab = lab;
         ks->port = (uint16_t)(port + i * PORT_STEP);
-        snprintf(ks->dir, sizeof(ks->dir), "%s/%zu", t->dir, i);
+        snprintf(ks->dir, sizeof(ks->dir), "%s/%zu", lab->dir, i);
         snprintf(ks->key, sizeof(ks->key), "%s/node.key", ks->dir);
     }
-    *state = t;
+    *state = lab;
     return 0;
 }
 
-static inline int three_teardown(void **state)
+static inline int lab_teardown(void **state)
 {
-    struct three *t = *state;
-    t->late = false; /* a test that was late is cleaned up after as well */
-    uv_timer_start(&t->deadline, three_late, DEADLINE_MS, 0);
+    struct lab *lab = *state;
+    lab->timed_out = false; /* The cleanup gets a deadline of its own. */
+    uv_timer_start(&lab->deadline, lab_on_deadline, DEADLINE_MS, 0);
     for (size_t i = 0; i < SERVERS; i++) {
-        opening_end(&t->ks[i]); /* in case that the test gave up on it */
-        if (t->ks[i].cluster != NULL)
-            ks_close(&t->ks[i]);
+        opening_end(&lab->ks[i]); /* The test may have failed while it was opening. */
+        if (lab->ks[i].cluster != NULL)
+            ks_close(&lab->ks[i]);
     }
-    uv_close((uv_handle_t *)&t->deadline, NULL);
-    uv_run(&t->loop, UV_RUN_DEFAULT);
-    uv_loop_close(&t->loop);
-    test_remove_tree(t->dir);
-    free(t);
+    uv_close((uv_handle_t *)&lab->deadline, NULL);
+    uv_run(&lab->loop, UV_RUN_DEFAULT);
+    uv_loop_close(&lab->loop);
+    test_remove_tree(lab->dir);
+    free(lab);
     return 0;
 }
 
-#define THREE(test) cmocka_unit_test_setup_teardown(test, three_setup, three_teardown)
+#define LAB_TEST(test) cmocka_unit_test_setup_teardown(test, lab_setup, lab_teardown)
 
-/* [-v] [PATTERN]: with their events on stderr, and only the tests whose names match. */
-static inline bool three_arguments(int argc, char **argv)
+/* Parses [-v] [PATTERN]. -v logs the servers' events to stderr, and PATTERN selects tests by name. */
+static inline bool lab_parse_arguments(int argc, char **argv)
 {
-    bool loud = argc > 1 && strcmp(argv[1], "-v") == 0;
-    if (loud && event_add_sink(event_sink_stderr, NULL) != E_OK)
+    bool verbose = argc > 1 && strcmp(argv[1], "-v") == 0;
+    if (verbose && event_add_sink(event_sink_stderr, NULL) != E_OK)
         return false;
-    if (argc > 1 + loud)
-        cmocka_set_test_filter(argv[1 + loud]);
+    if (argc > 1 + verbose)
+        cmocka_set_test_filter(argv[1 + verbose]);
     return true;
 }
 

@@ -11,7 +11,11 @@
 
 static void commit_recovery(const struct ks *ks)
 {
-    struct restore_options options = {ks->dir, ks->key, &disk_real, &rng_system, NULL, NULL, &clock_system};
+    struct restore_options options = {.data_dir = ks->dir,
+                                      .node_key_file = ks->key,
+                                      .disk = &disk_real,
+                                      .rng = &rng_system,
+                                      .clock = &clock_system};
     struct recovery_summary summary;
     struct restore_report report;
     struct recovery *recovery;
@@ -21,24 +25,25 @@ static void commit_recovery(const struct ks *ks)
     recovery_free(recovery);
 }
 
-static err_t finish(const struct ks *ks)
+static err_t finish_swap(const struct ks *ks)
 {
     char archive[DISK_PATH_MAX];
     return data_swap_finish(ks->dir, (const char *[]){ks->key, NULL}, archive);
 }
 
-static void start(struct ks *ks)
+static void start_and_wait(struct ks *ks)
 {
-    assert_ok(ks_open(ks, NULL, NULL));
-    until(ks->all, ks->ready && ks->cluster->transport != NULL);
+    ks_start(ks);
+    wait_until(ks->lab, ks->ready && ks->cluster->transport != NULL);
 }
 
+/* Turns a stopped server into a new cluster, starts it, and returns the record that fences the old one. */
 static void recover(struct ks *ks, struct fence_record *record)
 {
     struct store_txn *txn;
     commit_recovery(ks);
-    assert_ok(finish(ks));
-    start(ks);
+    assert_ok(finish_swap(ks));
+    start_and_wait(ks);
     assert_ok(store_begin_read(cluster_store(ks->cluster), &txn));
     assert_ok(fence_record_get(txn, 0, record));
     store_abort(txn);
@@ -49,7 +54,7 @@ static void on_reply(void *context, struct bytes reply)
     *(enum fence_verdict *)context = fence_reply_decode(reply).verdict;
 }
 
-static enum fence_verdict deliver(struct ks *to, const struct fence_record *record)
+static enum fence_verdict deliver_fence(struct ks *to, const struct fence_record *record)
 {
     enum fence_verdict verdict = FENCE_UNSUPPORTED;
     removed_on_fence_request(to->cluster, (struct bytes){record->notice, record->notice_len}, on_reply,
@@ -59,48 +64,48 @@ static enum fence_verdict deliver(struct ks *to, const struct fence_record *reco
 
 static void a_fence_needs_a_valid_signature_and_survives_a_restart(void **state)
 {
-    struct three *t = *state;
+    struct lab *lab = *state;
     struct fence_record record, altered;
-    struct ks *old = &t->ks[1];
-    three_form(t);
-    ks_close(&t->ks[2]);
-    recover(&t->ks[2], &record);
+    struct ks *old = &lab->ks[1];
+    lab_form_cluster(lab);
+    ks_close(&lab->ks[2]);
+    recover(&lab->ks[2], &record);
     assert_int_equal(record.target_count, SERVERS);
-    assert_int_equal(deliver(&t->ks[2], &record), FENCE_ABSENT);
+    assert_int_equal(deliver_fence(&lab->ks[2], &record), FENCE_ABSENT);
     altered = record;
     altered.notice[8 + CLUSTER_ID_LEN] ^= 1;
-    assert_int_equal(deliver(old, &altered), FENCE_REJECTED);
+    assert_int_equal(deliver_fence(old, &altered), FENCE_REJECTED);
     const uint8_t *id = cluster_state(old->cluster)->cluster.cluster_id;
     assert_ok(fence_notice_make(&altered, id, id, NULL, NULL));
-    assert_int_equal(deliver(old, &altered), FENCE_REJECTED);
+    assert_int_equal(deliver_fence(old, &altered), FENCE_REJECTED);
 
-    assert_int_equal(deliver(old, &record), FENCE_ACCEPTED);
+    assert_int_equal(deliver_fence(old, &record), FENCE_ACCEPTED);
     assert_int_equal(cluster_contact(old->cluster), CONTACT_NONE);
-    until(t, !t->ks[0].ready); /* It no longer completes a quorum. */
+    wait_until(lab, !lab->ks[0].ready); /* The fenced server no longer completes its quorum. */
     ks_close(old);
-    assert_ok(ks_open(old, NULL, NULL));
+    ks_start(old);
     assert_int_equal(cluster_contact(old->cluster), CONTACT_NONE);
     assert_int_equal(old->cluster->peers.count, 0);
 }
 
 static void a_removed_server_cannot_fence_its_cluster(void **state)
 {
-    struct three *t = *state;
+    struct lab *lab = *state;
     struct fence_record record;
     uint8_t id[NODE_ID_LEN];
-    three_form(t);
-    memcpy(id, cluster_node_id(t->ks[2].cluster), sizeof(id));
-    ks_close(&t->ks[2]);
-    repeat(&t->ks[0], cluster_node_remove(t->ks[0].cluster, id, on_ending, &ending));
-    recover(&t->ks[2], &record);
-    assert_int_equal(deliver(&t->ks[0], &record), FENCE_REJECTED);
+    lab_form_cluster(lab);
+    memcpy(id, cluster_node_id(lab->ks[2].cluster), sizeof(id));
+    ks_close(&lab->ks[2]);
+    retry_until_ok(&lab->ks[0], cluster_node_remove(lab->ks[0].cluster, id, on_completion, &completion));
+    recover(&lab->ks[2], &record);
+    assert_int_equal(deliver_fence(&lab->ks[0], &record), FENCE_REJECTED);
 }
 
 static void an_interrupted_swap_is_resumed(void **state)
 {
-    struct ks *ks = &((struct three *)*state)->ks[0];
+    struct ks *ks = &((struct lab *)*state)->ks[0];
     char path[DISK_PATH_MAX];
-    start(ks);
+    start_and_wait(ks);
     ks_close(ks);
     commit_recovery(ks);
     /* A directory in the way of one file stops the move midway. */
@@ -108,12 +113,12 @@ static void an_interrupted_swap_is_resumed(void **state)
     assert_ok(disk_make_dir(path));
     assert_ok(disk_path(path, ks->dir, ".recovery-old/node.id"));
     assert_ok(disk_make_dir(path));
-    assert_int_not_equal(finish(ks), E_OK);
+    assert_int_not_equal(finish_swap(ks), E_OK);
     assert_true(data_swap_is_pending(ks->dir));
     assert_int_equal(rmdir(path), 0);
-    assert_ok(finish(ks));
+    assert_ok(finish_swap(ks));
     assert_false(data_swap_is_pending(ks->dir));
-    start(ks);
+    start_and_wait(ks);
     assert_true(epoch_of(ks) > RESTORE_EPOCH_JUMP);
     assert_ok(disk_path(path, ks->dir, "before-recovery-1/wal/raft.meta"));
     assert_int_equal(access(path, F_OK), 0);
@@ -134,10 +139,10 @@ static void a_later_restore_of_the_same_data_uses_other_sequence_numbers(void **
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        THREE(a_fence_needs_a_valid_signature_and_survives_a_restart),
-        THREE(a_removed_server_cannot_fence_its_cluster),
-        THREE(an_interrupted_swap_is_resumed),
+        LAB_TEST(a_fence_needs_a_valid_signature_and_survives_a_restart),
+        LAB_TEST(a_removed_server_cannot_fence_its_cluster),
+        LAB_TEST(an_interrupted_swap_is_resumed),
         cmocka_unit_test(a_later_restore_of_the_same_data_uses_other_sequence_numbers),
     };
-    return three_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
+    return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }

@@ -1,10 +1,10 @@
-/* Acts in a cluster of three, from servers that do not lead. */
+/* Policy changes are replicated from any server, are atomic, and are refused if stale or without quorum. */
 #include "tests/lib/policy_submit.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
-struct answer {
+struct reply {
     bool done;
-    struct policy_result got;
+    struct policy_result result;
 };
 
 static err_t port_propose(void *context, const struct command *command, cluster_done_fn done,
@@ -33,162 +33,162 @@ static const uint8_t *port_node_id(void *context)
     return cluster_node_id(context);
 }
 
-static void on_answer(void *context, const struct policy_result *answer)
+static void on_reply(void *context, const struct policy_result *result)
 {
-    *(struct answer *)context = (struct answer){true, *answer};
+    *(struct reply *)context = (struct reply){true, *result};
 }
 
-static void propose(struct ks *by, const struct policy_spec *wanted, uint64_t revision, struct answer *out)
+static void propose(struct ks *via, const struct policy_spec *spec, uint64_t revision, struct reply *out)
 {
-    struct policy_port port = {by->cluster, port_propose, port_state, port_wrap_key,
-                               port_now_ms, port_node_id, &rng_system};
+    struct policy_port port = {via->cluster, port_propose, port_state, port_wrap_key,
+                               port_now_ms,  port_node_id, &rng_system};
     struct policy_maker maker = policy_port_maker(&port);
     struct policy *policy;
-    assert_ok(policy_make(&maker, wanted, &policy));
-    struct policy_submission ask = {
+    assert_ok(policy_make(&maker, spec, &policy));
+    struct policy_submission submission = {
         .revision = revision, .origin = POLICY_BY_REST, .author = "ada", .policy = policy};
     out->done = false;
-    assert_ok(policy_submit(&port, &ask, on_answer, out));
+    assert_ok(policy_submit(&port, &submission, on_reply, out));
     policy_free(policy);
 }
 
-static struct policy_result act(struct ks *by, const struct policy_spec *wanted, uint64_t revision)
+static struct policy_result commit_policy(struct ks *via, const struct policy_spec *spec, uint64_t revision)
 {
-    struct answer answer;
-    propose(by, wanted, revision, &answer);
-    until(by->all, answer.done);
-    return answer.got;
+    struct reply reply;
+    propose(via, spec, revision, &reply);
+    wait_until(via->lab, reply.done);
+    return reply.result;
 }
 
-static bool all_know_level(struct three *t)
+static bool all_support_revisions(struct lab *lab)
 {
     for (size_t i = 0; i < SERVERS; i++)
-        if (t->ks[i].open && cluster_state(t->ks[i].cluster)->level < 2)
+        if (lab->ks[i].open && cluster_state(lab->ks[i].cluster)->level < 2)
             return false;
     return true;
 }
 
-struct heard {
-    unsigned set, deleted, acts;
+/* The commands that a server has reported to the layers above. */
+struct applied_counts {
+    unsigned groups_set, groups_deleted, revisions;
 };
 
-static void on_heard(void *context, const struct command *command, const struct apply_result *result)
+static void count_applied(void *context, const struct command *command, const struct apply_result *result)
 {
-    struct heard *heard = context;
+    struct applied_counts *counts = context;
     if (result->err != E_OK)
         return;
-    heard->acts += command->type == CMD_POLICY_COMMIT;
-    heard->set += command->type == CMD_GROUP_SET && result->group != NULL;
-    heard->deleted += command->type == CMD_GROUP_DELETE && result->group_id != 0;
+    counts->revisions += command->type == CMD_POLICY_COMMIT;
+    counts->groups_set += command->type == CMD_GROUP_SET && result->group != NULL;
+    counts->groups_deleted += command->type == CMD_GROUP_DELETE && result->group_id != 0;
 }
 
-static void no_ready(void *context, bool ready)
+static void ignore_readiness(void *context, bool ready)
 {
     (void)context;
     (void)ready;
 }
 
-static bool is_well(void *context)
+static bool always_healthy(void *context)
 {
     (void)context;
     return true;
 }
 
-static const struct ks_above ears = {no_ready, on_heard, is_well};
+static const struct ks_hooks counting_hooks = {ignore_readiness, count_applied, always_healthy};
 
-static void any_server_takes_an_act_and_all_hear_of_it(void **state)
+static void any_server_accepts_a_change_and_all_apply_it(void **state)
 {
-    struct three *t = *state;
-    struct heard heard[SERVERS] = {0};
+    struct lab *lab = *state;
+    struct applied_counts counts[SERVERS] = {0};
     for (size_t i = 0; i < SERVERS; i++) {
-        t->ks[i].above = &ears;
-        t->ks[i].above_context = &heard[i];
+        lab->ks[i].hooks = &counting_hooks;
+        lab->ks[i].hooks_context = &counts[i];
     }
-    three_form(t);
-    until(t, all_know_level(t));
+    lab_form_cluster(lab);
+    wait_until(lab, all_support_revisions(lab));
     struct group_config groups[] = {group_named("one", 1), group_named("two", 2)};
-    struct policy_spec wanted = {.has_groups = true, .groups = groups, .group_count = 2};
-    struct ks *leader = leader_of(t), *by = leader == &t->ks[2] ? &t->ks[1] : &t->ks[2];
-    struct policy_result answer = act(by, &wanted, 1);
-    assert_ok(answer.err);
-    assert_int_equal(answer.revision, 2);
-    assert_non_null(ks_state_group_by_name(cluster_state(by->cluster), "two")); /* here, when the answer is */
-    wanted.group_count = 1;
-    assert_err(act(leader, &wanted, 1).err, E_STALE);
-    assert_int_equal(act(leader, &wanted, 2).revision, 3);
-    until(t, same_state(t));
+    struct policy_spec spec = {.has_groups = true, .groups = groups, .group_count = 2};
+    struct ks *leader = leader_of(lab), *via = leader == &lab->ks[2] ? &lab->ks[1] : &lab->ks[2];
+    struct policy_result result = commit_policy(via, &spec, 1);
+    assert_ok(result.err);
+    assert_int_equal(result.revision, 2);
+    assert_non_null(ks_state_group_by_name(cluster_state(via->cluster), "two")); /* already applied */
+    spec.group_count = 1;
+    assert_err(commit_policy(leader, &spec, 1).err, E_STALE);
+    assert_int_equal(commit_policy(leader, &spec, 2).revision, 3);
+    wait_until(lab, states_agree(lab));
     for (size_t i = 0; i < SERVERS; i++) {
-        assert_int_equal(heard[i].acts, 2);
-        assert_int_equal(heard[i].set, 2);
-        assert_int_equal(heard[i].deleted, 1);
+        assert_int_equal(counts[i].revisions, 2);
+        assert_int_equal(counts[i].groups_set, 2);
+        assert_int_equal(counts[i].groups_deleted, 1);
     }
 }
 
-/* One wins, the other is told the revision that it has to look at. */
-static void of_two_acts_at_once_one_is_refused(void **state)
+/* The refused change reports the revision that the other one created. */
+static void one_of_two_concurrent_changes_is_refused(void **state)
 {
-    struct three *t = *state;
-    three_form(t);
-    until(t, all_know_level(t));
+    struct lab *lab = *state;
+    lab_form_cluster(lab);
+    wait_until(lab, all_support_revisions(lab));
     struct group_config one = group_named("one", 1), two = group_named("two", 2);
     struct policy_spec first = {.has_groups = true, .groups = &one, .group_count = 1}, second = first;
-    struct answer a, b;
+    struct reply first_reply, second_reply;
     second.groups = &two;
-    propose(&t->ks[1], &first, 1, &a);
-    propose(&t->ks[2], &second, 1, &b);
-    until(t, a.done && b.done);
-    struct policy_result *lost = a.got.err == E_OK ? &b.got : &a.got, *won = lost == &a.got ? &b.got : &a.got;
+    propose(&lab->ks[1], &first, 1, &first_reply);
+    propose(&lab->ks[2], &second, 1, &second_reply);
+    wait_until(lab, first_reply.done && second_reply.done);
+    struct policy_result *lost = first_reply.result.err == E_OK ? &second_reply.result : &first_reply.result,
+                         *won = lost == &first_reply.result ? &second_reply.result : &first_reply.result;
     assert_ok(won->err);
     assert_err(lost->err, E_STALE);
     assert_int_equal(lost->revision, won->revision);
-    until(t, same_state(t));
-    assert_int_equal(cluster_state(t->ks[0].cluster)->group_count, 1);
+    wait_until(lab, states_agree(lab));
+    assert_int_equal(cluster_state(lab->ks[0].cluster)->group_count, 1);
 }
 
-enum { MANY = 8000 };
+enum { PSK_COUNT = 8000 };
 
-static void a_policy_larger_than_an_entry_of_the_log_is_one_act(void **state)
+static void a_policy_larger_than_a_log_entry_is_one_change(void **state)
 {
-    struct three *t = *state;
-    struct policy_psk_spec *psks = calloc(MANY, sizeof(*psks));
-    for (uint32_t i = 0; i < MANY; i++)
+    struct lab *lab = *state;
+    struct policy_psk_spec *psks = calloc(PSK_COUNT, sizeof(*psks));
+    for (uint32_t i = 0; i < PSK_COUNT; i++)
         psks[i] = (struct policy_psk_spec){
             {addr_v4(10, 9, (uint8_t)(i >> 8), (uint8_t)i), 32}, bytes_of_text("a key of some length"), NULL};
-    struct policy_spec wanted = {.has_psks = true, .psks = psks, .psk_count = MANY};
-    three_form(t);
-    until(t, all_know_level(t));
-    struct policy_result answer = act(&t->ks[2], &wanted, 0);
-    assert_ok(answer.err);
-    until(t, same_state(t));
-    assert_int_equal(cluster_state(t->ks[1].cluster)->psks.count, MANY);
-    assert_null(cluster_state(t->ks[1].cluster)->policy.parts);
+    struct policy_spec spec = {.has_psks = true, .psks = psks, .psk_count = PSK_COUNT};
+    lab_form_cluster(lab);
+    wait_until(lab, all_support_revisions(lab));
+    struct policy_result result = commit_policy(&lab->ks[2], &spec, 0);
+    assert_ok(result.err);
+    wait_until(lab, states_agree(lab));
+    assert_int_equal(cluster_state(lab->ks[1].cluster)->psks.count, PSK_COUNT);
+    assert_null(cluster_state(lab->ks[1].cluster)->policy.parts);
     free(psks);
 }
 
-static void without_a_quorum_an_act_is_refused_with_that_reason(void **state)
+static void without_quorum_a_change_is_refused_with_that_reason(void **state)
 {
-    struct three *t = *state;
+    struct lab *lab = *state;
     struct group_config one = group_named("one", 1);
-    struct policy_spec wanted = {.has_groups = true, .groups = &one, .group_count = 1};
-    three_form(t);
-    until(t, all_know_level(t));
-    ks_close(&t->ks[0]);
-    ks_close(&t->ks[1]);
-    until(t, cluster_contact(t->ks[2].cluster) == CONTACT_MINORITY);
-    struct policy_result answer = act(&t->ks[2], &wanted, 0);
-    assert_err(answer.err, E_NO_QUORUM);
-    assert_string_equal(answer.why, "no quorum of key servers");
+    struct policy_spec spec = {.has_groups = true, .groups = &one, .group_count = 1};
+    lab_form_cluster(lab);
+    wait_until(lab, all_support_revisions(lab));
+    ks_close(&lab->ks[0]);
+    ks_close(&lab->ks[1]);
+    wait_until(lab, cluster_contact(lab->ks[2].cluster) == CONTACT_MINORITY);
+    struct policy_result result = commit_policy(&lab->ks[2], &spec, 0);
+    assert_err(result.err, E_NO_QUORUM);
+    assert_string_equal(result.why, "no quorum of key servers");
 }
 
 int main(int argc, char **argv)
 {
-    if (argc > 1)
-        cmocka_set_test_filter(argv[1]);
     const struct CMUnitTest tests[] = {
-        THREE(any_server_takes_an_act_and_all_hear_of_it),
-        THREE(of_two_acts_at_once_one_is_refused),
-        THREE(a_policy_larger_than_an_entry_of_the_log_is_one_act),
-        THREE(without_a_quorum_an_act_is_refused_with_that_reason),
+        LAB_TEST(any_server_accepts_a_change_and_all_apply_it),
+        LAB_TEST(one_of_two_concurrent_changes_is_refused),
+        LAB_TEST(a_policy_larger_than_a_log_entry_is_one_change),
+        LAB_TEST(without_quorum_a_change_is_refused_with_that_reason),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }

@@ -5,81 +5,85 @@
 #include "tests/unit/cluster/node/three_fixture.h"
 
 static const int64_t day_ms = 86400000;
-static _Atomic int64_t shift_days;
+static _Atomic int64_t shift_days; /* added to the wall clock of every server */
 
-static uint64_t mono(void *context)
+static uint64_t real_mono_ms(void *context)
 {
     (void)context;
     return clock_mono_ms(&clock_system);
 }
 
-static uint64_t wall(void *context)
+static uint64_t shifted_wall_ms(void *context)
 {
     (void)context;
     return clock_wall_ms(&clock_system) + (uint64_t)(shift_days * day_ms);
 }
 
-static struct three *form(void **state)
+static struct lab *form_with_shifted_clock(void **state)
 {
-    static const struct clock shifted = {mono, wall, NULL};
-    struct three *t = *state;
+    static const struct clock shifted = {real_mono_ms, shifted_wall_ms, NULL};
+    struct lab *lab = *state;
     shift_days = 0;
-    t->clock = &shifted;
-    three_form(t);
-    return t;
+    lab->clock = &shifted;
+    lab_form_cluster(lab);
+    return lab;
 }
 
-static bool all(const struct three *t, bool (*holds)(struct cluster *c))
+static bool holds_on_all(const struct lab *lab, bool (*holds)(struct cluster *c))
 {
     for (size_t i = 0; i < SERVERS; i++)
-        if (t->ks[i].open && !(t->ks[i].ready && holds(t->ks[i].cluster)))
+        if (lab->ks[i].open && !(lab->ks[i].ready && holds(lab->ks[i].cluster)))
             return false;
     return true;
 }
 
+/* True if the server's calendar and certificate agree with the wall clock. */
 static bool is_up_to_date(struct cluster *c)
 {
-    uint64_t now_ms = wall(NULL);
+    uint64_t now_ms = shifted_wall_ms(NULL);
     return llabs((int64_t)(cluster_calendar_ms(c) - now_ms)) < 60000 &&
-           c->services->cert.presented.not_before_s < now_ms / 1000 && c->services->cert.presented.not_after_s > now_ms / 1000;
+           c->services->cert.presented.not_before_s < now_ms / 1000 &&
+           c->services->cert.presented.not_after_s > now_ms / 1000;
 }
 
+/* A complete rotation has three steps. */
 static bool has_rotated(struct cluster *c)
 {
     return c->state.rollover.step == 3 && c->services->ca_rotation.saved_step == 3 && own_cert_is_current(c);
 }
 
-static void restart(struct three *t, size_t count, int64_t days)
+/* Stops all servers, sets the wall clock that many days ahead, and starts the first count of them. */
+static void restart_on_day(struct lab *lab, size_t count, int64_t days)
 {
     for (size_t i = 0; i < SERVERS; i++)
-        if (t->ks[i].open)
-            ks_close(&t->ks[i]);
+        if (lab->ks[i].open)
+            ks_close(&lab->ks[i]);
     shift_days = days;
     for (size_t i = 0; i < count; i++)
-        assert_ok(ks_open(&t->ks[i], NULL, NULL));
-    until(t, all(t, is_up_to_date));
+        ks_start(&lab->ks[i]);
+    wait_until(lab, holds_on_all(lab, is_up_to_date));
 }
 
 static void a_cluster_restarts_after_its_certificates_and_its_ca_expired(void **state)
 {
-    struct three *t = form(state);
+    struct lab *lab = form_with_shifted_clock(state);
     struct cert *first_ca = NULL, *cert = NULL;
     struct cert_key *key = NULL;
-    assert_ok(authority_cert(t->ks[0].cluster, &first_ca));
-    restart(t, 2, 400);
-    assert_ok(ks_open(&t->ks[2], NULL, NULL)); /* after the others have renewed */
-    until(t, all(t, is_up_to_date));
-    assert_int_equal(cluster_state(t->ks[0].cluster)->rollover.step, 0);
-    restart(t, SERVERS, 3700);
-    assert_int_equal(cluster_state(t->ks[0].cluster)->rollover.step, 1);
+    assert_ok(authority_cert(lab->ks[0].cluster, &first_ca));
+    restart_on_day(lab, 2, 400);
+    ks_start(&lab->ks[2]); /* after the others have renewed */
+    wait_until(lab, holds_on_all(lab, is_up_to_date));
+    assert_int_equal(cluster_state(lab->ks[0].cluster)->rollover.step, 0);
+    restart_on_day(lab, SERVERS, 3700);
+    assert_int_equal(cluster_state(lab->ks[0].cluster)->rollover.step, 1);
 
-    /* If that date was an error, nothing of it remains. */
-    uint64_t key_ms = cluster_now_ms(t->ks[0].cluster);
+    /* If the date was wrong, correcting it restores the calendar and certificates. Cluster time continues. */
+    uint64_t cluster_ms = cluster_now_ms(lab->ks[0].cluster);
     shift_days = 0;
-    until(t, all(t, is_up_to_date) && same_state(t));
-    assert_in_range(cluster_now_ms(t->ks[0].cluster), key_ms, key_ms + DEADLINE_MS);
-    assert_ok(own_cert_load(t->ks[0].cluster, &cert, &key));
-    assert_ok(cert_verify(cert, first_ca, wall(NULL) / 1000));
+    wait_until(lab, holds_on_all(lab, is_up_to_date) && states_agree(lab));
+    assert_in_range(cluster_now_ms(lab->ks[0].cluster), cluster_ms, cluster_ms + DEADLINE_MS);
+    assert_ok(own_cert_load(lab->ks[0].cluster, &cert, &key));
+    assert_ok(cert_verify(cert, first_ca, shifted_wall_ms(NULL) / 1000));
     cert_key_free(key);
     cert_free(cert);
     cert_free(first_ca);
@@ -87,61 +91,62 @@ static void a_cluster_restarts_after_its_certificates_and_its_ca_expired(void **
 
 static void the_ca_is_renewed_before_it_expires(void **state)
 {
-    struct three *t = form(state);
+    struct lab *lab = form_with_shifted_clock(state);
     struct cert *ca = NULL;
     shift_days = CERT_CA_DAYS - CERT_WEB_DAYS + 1;
-    until(t, cluster_state(t->ks[1].cluster)->rollover.step == 1);
-    assert_ok(authority_cert(t->ks[1].cluster, &ca));
-    assert_in_range(cert_seconds_left(ca, wall(NULL) / 1000) / 86400, CERT_CA_DAYS - 2, CERT_CA_DAYS);
+    wait_until(lab, cluster_state(lab->ks[1].cluster)->rollover.step == 1);
+    assert_ok(authority_cert(lab->ks[1].cluster, &ca));
+    assert_in_range(cert_seconds_left(ca, shifted_wall_ms(NULL) / 1000) / 86400, CERT_CA_DAYS - 2,
+                    CERT_CA_DAYS);
     cert_free(ca);
 }
 
-static void rotate_without_third(struct three *t)
+static void rotate_without_third(struct lab *lab)
 {
-    struct ending again = {0};
-    struct cluster *c = t->ks[1].cluster;
-    ks_close(&t->ks[2]);
-    repeat(&t->ks[1], cluster_ca_rotate(c, on_ending, &ending));
-    until(t, c->state.rollover.confirmed_count == 2 && cluster_ready(c));
+    struct completion again = {0};
+    struct cluster *c = lab->ks[1].cluster;
+    ks_close(&lab->ks[2]);
+    retry_until_ok(&lab->ks[1], cluster_ca_rotate(c, on_completion, &completion));
+    wait_until(lab, c->state.rollover.confirmed_count == 2 && cluster_ready(c));
     assert_int_equal(c->state.rollover.phase, CA_DISTRIBUTING);
-    assert_ok(cluster_ca_rotate(c, on_ending, &again));
-    until(t, again.done);
+    assert_ok(cluster_ca_rotate(c, on_completion, &again));
+    wait_until(lab, again.done);
     assert_err(again.err, E_EXISTS);
 }
 
 static void a_rotation_waits_for_every_server_and_survives_restarts(void **state)
 {
-    struct three *t = form(state);
-    rotate_without_third(t);
-    restart(t, SERVERS, 0);
-    until(t, t->ks[0].cluster->state.rollover.step >= 2 && own_cert_is_current(t->ks[0].cluster));
-    restart(t, SERVERS, 0);
-    until(t, all(t, has_rotated) && same_state(t));
-    restart(t, SERVERS, 0);
+    struct lab *lab = form_with_shifted_clock(state);
+    rotate_without_third(lab);
+    restart_on_day(lab, SERVERS, 0);
+    wait_until(lab, lab->ks[0].cluster->state.rollover.step >= 2 && own_cert_is_current(lab->ks[0].cluster));
+    restart_on_day(lab, SERVERS, 0);
+    wait_until(lab, holds_on_all(lab, has_rotated) && states_agree(lab));
+    restart_on_day(lab, SERVERS, 0);
 }
 
 static void after_a_rotation_the_previous_ca_is_not_trusted(void **state)
 {
-    struct three *t = form(state);
+    struct lab *lab = form_with_shifted_clock(state);
     struct cert *old = NULL, *trusted[CERT_CA_COUNT_MAX];
     struct cert_key *key = NULL;
     char path[DISK_PATH_MAX];
     uint8_t id[NODE_ID_LEN];
     size_t count;
-    memcpy(id, cluster_node_id(t->ks[2].cluster), sizeof(id));
-    assert_ok(own_cert_load(t->ks[2].cluster, &old, &key));
-    rotate_without_third(t);
-    repeat(&t->ks[0], cluster_node_remove(t->ks[0].cluster, id, on_ending, &ending));
-    until(t, all(t, has_rotated));
-    assert_ok(disk_path(path, t->ks[0].dir, CLUSTER_CA_FILE));
+    memcpy(id, cluster_node_id(lab->ks[2].cluster), sizeof(id));
+    assert_ok(own_cert_load(lab->ks[2].cluster, &old, &key));
+    rotate_without_third(lab);
+    retry_until_ok(&lab->ks[0], cluster_node_remove(lab->ks[0].cluster, id, on_completion, &completion));
+    wait_until(lab, holds_on_all(lab, has_rotated));
+    assert_ok(disk_path(path, lab->ks[0].dir, CLUSTER_CA_FILE));
     assert_ok(cert_load_all(path, trusted, &count));
     assert_int_equal(count, 1);
-    assert_err(cert_verify(old, trusted[0], wall(NULL) / 1000), E_AUTH);
+    assert_err(cert_verify(old, trusted[0], shifted_wall_ms(NULL) / 1000), E_AUTH);
     cert_free(trusted[0]);
     cert_free(old);
     cert_key_free(key);
-    test_remove_tree(t->ks[2].dir);
-    ks_join(&t->ks[2], &t->ks[0]);
+    test_remove_tree(lab->ks[2].dir);
+    ks_join(&lab->ks[2], &lab->ks[0]);
 }
 
 static void the_calendar_follows_the_majority_of_the_clocks_that_are_set(void **state)
@@ -157,12 +162,12 @@ static void the_calendar_follows_the_majority_of_the_clocks_that_are_set(void **
     assert_int_equal(calendar_correction_ms(1000, (uint64_t[]){now}, 1), now - 1000);
 }
 
-/* To a server whose monotonic clock stood still, a pause is a jump of the wall clock and then of the cluster's. */
+/* If the monotonic clock stood still, a pause is a jump of the wall clock and then of cluster time. */
 static void a_backup_after_a_pause_is_dated_before_it(void **state)
 {
-    struct three *t = form(state);
-    struct cluster *c = t->ks[1].cluster;
-    until(t, confirmed_is_current(c) && c->services->confirmed.at_ms != 0);
+    struct lab *lab = form_with_shifted_clock(state);
+    struct cluster *c = lab->ks[1].cluster;
+    wait_until(lab, confirmed_is_current(c) && c->services->confirmed.at_ms != 0);
     struct backup_head before = backup_describe(c);
     shift_days = 1;
     for (int has_heard_a_peer = 0; has_heard_a_peer <= 1; has_heard_a_peer++) {
@@ -173,18 +178,18 @@ static void a_backup_after_a_pause_is_dated_before_it(void **state)
         assert_in_range(after.cluster_ms, before.cluster_ms - 1000, before.cluster_ms + 1000);
     }
     c->time.clock.base_ms -= (uint64_t)day_ms;
-    until(t, backup_describe(c).wall_ms > before.wall_ms + (uint64_t)day_ms);
+    wait_until(lab, backup_describe(c).wall_ms > before.wall_ms + (uint64_t)day_ms);
 }
 
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_calendar_follows_the_majority_of_the_clocks_that_are_set),
-        THREE(a_cluster_restarts_after_its_certificates_and_its_ca_expired),
-        THREE(a_backup_after_a_pause_is_dated_before_it),
-        THREE(the_ca_is_renewed_before_it_expires),
-        THREE(a_rotation_waits_for_every_server_and_survives_restarts),
-        THREE(after_a_rotation_the_previous_ca_is_not_trusted),
+        LAB_TEST(a_cluster_restarts_after_its_certificates_and_its_ca_expired),
+        LAB_TEST(a_backup_after_a_pause_is_dated_before_it),
+        LAB_TEST(the_ca_is_renewed_before_it_expires),
+        LAB_TEST(a_rotation_waits_for_every_server_and_survives_restarts),
+        LAB_TEST(after_a_rotation_the_previous_ca_is_not_trusted),
     };
-    return three_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
+    return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }

@@ -1,35 +1,35 @@
-/* Certificates of key servers: told to all, renewed while they run, worth nothing once the server was
- * removed. */
+/* The servers' certificates are recorded in the node table and renewed without a restart. A removed server, a
+ * copied data directory and a forged certificate are all refused. */
 #include "cluster/certs/node_key.h"
-#include "cluster/node/node.h"
 #include "cluster/raft/first_word.h"
 #include "cluster/state/ks_ca.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
-static const struct node_cert *cert_of(const struct ks *by, const struct ks *of)
+static const struct node_cert *cert_of(const struct ks *observer, const struct ks *subject)
 {
-    return &row_of(by, of)->cert;
+    return &row_of(observer, subject)->cert;
 }
 
-static bool all_known(struct three *t)
+static bool all_recorded(struct lab *lab)
 {
     for (size_t i = 0; i < SERVERS; i++) {
-        if (cert_of(&t->ks[0], &t->ks[i])->not_after_s == 0)
+        if (cert_of(&lab->ks[0], &lab->ks[i])->not_after_s == 0)
             return false;
     }
     return true;
 }
 
-static void certificates_stand_in_the_rows_of_their_servers(void **state)
+static void certificates_are_recorded_in_the_node_table(void **state)
 {
-    struct three *t = *state;
-    three_form(t);
-    until(t, all_known(t) && same_state(t));
-    const struct node_cert *a = cert_of(&t->ks[0], &t->ks[0]), *b = cert_of(&t->ks[0], &t->ks[1]);
+    struct lab *lab = *state;
+    lab_form_cluster(lab);
+    wait_until(lab, all_recorded(lab) && states_agree(lab));
+    const struct node_cert *first = cert_of(&lab->ks[0], &lab->ks[0]),
+                           *second = cert_of(&lab->ks[0], &lab->ks[1]);
     uint64_t now_s = clock_wall_ms(&clock_system) / 1000;
-    assert_memory_not_equal(a->serial, b->serial, NODE_SERIAL_LEN);
-    assert_memory_not_equal(a->fingerprint, b->fingerprint, NODE_FINGERPRINT_LEN);
-    assert_true(a->not_before_s < now_s && a->not_after_s > now_s + 300 * 86400);
+    assert_memory_not_equal(first->serial, second->serial, NODE_SERIAL_LEN);
+    assert_memory_not_equal(first->fingerprint, second->fingerprint, NODE_FINGERPRINT_LEN);
+    assert_true(first->not_before_s < now_s && first->not_after_s > now_s + 300 * 86400);
 }
 
 static bool reaches_all(const struct ks *ks)
@@ -41,87 +41,88 @@ static bool reaches_all(const struct ks *ks)
     return connected == SERVERS;
 }
 
-static bool is_another(const struct ks *by, const struct ks *of, const struct node_cert *old)
+static bool is_renewed(const struct ks *observer, const struct ks *subject, const struct node_cert *old)
 {
-    return memcmp(cert_of(by, of)->fingerprint, old->fingerprint, NODE_FINGERPRINT_LEN) != 0;
+    return memcmp(cert_of(observer, subject)->fingerprint, old->fingerprint, NODE_FINGERPRINT_LEN) != 0;
 }
 
-static void each_renews_on_an_operators_word_without_losing_a_connection(void **state)
+static void a_requested_renewal_loses_no_connection(void **state)
 {
-    struct three *t = *state;
+    struct lab *lab = *state;
     struct node_cert old[SERVERS];
     struct cluster_peer_status peers[KS_NODE_MAX];
-    uint8_t nobody[NODE_ID_LEN] = {9};
-    three_form(t);
-    until(t, all_known(t) && leader_of(t) != NULL);
+    uint8_t unknown_id[NODE_ID_LEN] = {9};
+    lab_form_cluster(lab);
+    wait_until(lab, all_recorded(lab) && leader_of(lab) != NULL);
     for (size_t i = 0; i < SERVERS; i++)
-        old[i] = *cert_of(&t->ks[0], &t->ks[i]);
-    until(t, t->ks[1].ready && reaches_all(&t->ks[1]));
-    assert_ok(cluster_cert_renew(t->ks[1].cluster, NULL));
-    assert_ok(cluster_cert_renew(t->ks[1].cluster, cluster_node_id(t->ks[0].cluster)));
-    assert_ok(cluster_cert_renew(t->ks[1].cluster, cluster_node_id(t->ks[2].cluster)));
-    assert_err(cluster_cert_renew(t->ks[1].cluster, nobody), E_NOT_FOUND);
+        old[i] = *cert_of(&lab->ks[0], &lab->ks[i]);
+    wait_until(lab, lab->ks[1].ready && reaches_all(&lab->ks[1]));
+    assert_ok(cluster_cert_renew(lab->ks[1].cluster, NULL));
+    assert_ok(cluster_cert_renew(lab->ks[1].cluster, cluster_node_id(lab->ks[0].cluster)));
+    assert_ok(cluster_cert_renew(lab->ks[1].cluster, cluster_node_id(lab->ks[2].cluster)));
+    assert_err(cluster_cert_renew(lab->ks[1].cluster, unknown_id), E_NOT_FOUND);
     for (size_t i = 0; i < SERVERS; i++)
-        until(t, is_another(&t->ks[1], &t->ks[i], &old[i]));
-    size_t count = cluster_peers(t->ks[1].cluster, peers);
+        wait_until(lab, is_renewed(&lab->ks[1], &lab->ks[i], &old[i]));
+    size_t count = cluster_peers(lab->ks[1].cluster, peers);
     for (size_t i = 0; i < count; i++)
         assert_true(peers[i].connected);
-    /* What is on disk fits together, and the others believe it. */
-    ks_close(&t->ks[2]);
-    assert_ok(ks_open(&t->ks[2], NULL, NULL));
-    until(t, t->ks[2].ready && same_state(t));
-    assert_true(is_another(&t->ks[2], &t->ks[2], &old[2]));
+    /* The saved key and certificate match, and the peers accept them after a restart. */
+    ks_close(&lab->ks[2]);
+    ks_start(&lab->ks[2]);
+    wait_until(lab, lab->ks[2].ready && states_agree(lab));
+    assert_true(is_renewed(&lab->ks[2], &lab->ks[2], &old[2]));
 }
 
-/* All others have certificates then that it has not heard of, and from nobody else can it hear of them. */
-static void who_was_cut_off_while_the_others_renewed_comes_back(void **state)
+/* All of its peers then have certificates that it does not know, and only those peers can update it. */
+static void a_server_that_was_isolated_during_the_renewals_reconnects(void **state)
 {
-    struct three *t = *state;
+    struct lab *lab = *state;
     struct node_cert old[SERVERS];
-    three_form(t);
-    until(t, all_known(t) && same_state(t) && t->ks[2].ready);
-    ks_cut_off(&t->ks[2]);
+    lab_form_cluster(lab);
+    wait_until(lab, all_recorded(lab) && states_agree(lab) && lab->ks[2].ready);
+    ks_isolate(&lab->ks[2]);
     for (size_t i = 0; i < 2; i++) {
-        until(t, t->ks[i].ready);
-        old[i] = *cert_of(&t->ks[0], &t->ks[i]);
-        assert_ok(cluster_cert_renew(t->ks[i].cluster, NULL));
-        until(t, is_another(&t->ks[0], &t->ks[i], &old[i]));
+        wait_until(lab, lab->ks[i].ready);
+        old[i] = *cert_of(&lab->ks[0], &lab->ks[i]);
+        assert_ok(cluster_cert_renew(lab->ks[i].cluster, NULL));
+        wait_until(lab, is_renewed(&lab->ks[0], &lab->ks[i], &old[i]));
     }
-    assert_false(is_another(&t->ks[2], &t->ks[0], &old[0]));
-    ks_rejoined(&t->ks[2]);
-    until(t, t->ks[2].ready && same_state(t));
-    assert_true(is_another(&t->ks[2], &t->ks[0], &old[0]) && is_another(&t->ks[2], &t->ks[1], &old[1]));
+    assert_false(is_renewed(&lab->ks[2], &lab->ks[0], &old[0]));
+    ks_reconnect(&lab->ks[2]);
+    wait_until(lab, lab->ks[2].ready && states_agree(lab));
+    assert_true(is_renewed(&lab->ks[2], &lab->ks[0], &old[0]) &&
+                is_renewed(&lab->ks[2], &lab->ks[1], &old[1]));
 }
 
-static void a_certificate_is_renewed_at_two_thirds_of_its_life(void **state)
+static void a_certificate_is_renewed_after_two_thirds_of_its_lifetime(void **state)
 {
-    struct three *t = *state;
-    t->cert_life_s = 12;
-    three_form(t);
-    until(t, all_known(t));
-    struct node_cert first = *cert_of(&t->ks[0], &t->ks[1]);
-    until(t, is_another(&t->ks[0], &t->ks[1], &first));
+    struct lab *lab = *state;
+    lab->cert_life_s = 12;
+    lab_form_cluster(lab);
+    wait_until(lab, all_recorded(lab));
+    struct node_cert first = *cert_of(&lab->ks[0], &lab->ks[1]);
+    wait_until(lab, is_renewed(&lab->ks[0], &lab->ks[1], &first));
     assert_true(clock_wall_ms(&clock_system) / 1000 >= first.not_after_s - 12 / 3 - 1);
-    assert_true(t->ks[1].open && t->ks[1].fatal == E_OK);
+    assert_true(lab->ks[1].open && lab->ks[1].fatal == E_OK);
 }
 
-/* Its certificate is valid for a year still: the node table decides. */
-static void a_removed_server_is_disconnected_at_once_and_for_good(void **state)
+/* Its certificate is still valid for a year, but it is no longer in the node table. */
+static void a_removed_server_is_disconnected_at_once_and_permanently(void **state)
 {
-    struct three *t = *state;
+    struct lab *lab = *state;
     struct cluster_peer_status peers[KS_NODE_MAX];
     uint8_t id[NODE_ID_LEN];
-    three_form(t);
-    memcpy(id, cluster_node_id(t->ks[2].cluster), NODE_ID_LEN);
-    repeat(&t->ks[0], cluster_node_remove(t->ks[0].cluster, id, on_ending, &ending));
-    until(t, !t->ks[2].ready);
-    assert_int_equal(cluster_peers(t->ks[0].cluster, peers), 2);
-    ks_close(&t->ks[2]);
-    assert_ok(ks_open(&t->ks[2], NULL, NULL)); /* it tries again with what it has */
-    uint64_t end = clock_mono_ms(&clock_system) + 3000;
-    until(t, t->ks[2].ready || clock_mono_ms(&clock_system) > end);
-    assert_false(t->ks[2].ready);
-    for (size_t i = 0; i < cluster_peers(t->ks[2].cluster, peers); i++)
+    lab_form_cluster(lab);
+    memcpy(id, cluster_node_id(lab->ks[2].cluster), NODE_ID_LEN);
+    retry_until_ok(&lab->ks[0], cluster_node_remove(lab->ks[0].cluster, id, on_completion, &completion));
+    wait_until(lab, !lab->ks[2].ready);
+    assert_int_equal(cluster_peers(lab->ks[0].cluster, peers), 2);
+    ks_close(&lab->ks[2]);
+    ks_start(&lab->ks[2]); /* It tries again with its old data. */
+    uint64_t end_ms = clock_mono_ms(&clock_system) + 3000;
+    wait_until(lab, lab->ks[2].ready || clock_mono_ms(&clock_system) > end_ms);
+    assert_false(lab->ks[2].ready);
+    for (size_t i = 0; i < cluster_peers(lab->ks[2].cluster, peers); i++)
         assert_true(peers[i].self || !peers[i].connected);
 }
 
@@ -130,7 +131,7 @@ static void path_in(const struct ks *ks, const char *name, char out[DISK_PATH_MA
     assert_ok(disk_path(out, ks->dir, name));
 }
 
-static bool is_pem(const struct ks *ks)
+static bool has_plain_key(const struct ks *ks)
 {
     char path[DISK_PATH_MAX];
     uint8_t *data;
@@ -142,21 +143,21 @@ static bool is_pem(const struct ks *ks)
     return found;
 }
 
-static void assert_does_not_start(struct ks *ks, err_t why)
+static void assert_does_not_start(struct ks *ks, err_t expected)
 {
-    assert_err(ks_open(ks, NULL, NULL), why);
+    assert_err(ks_open(ks, NULL, NULL), expected);
     if (ks->cluster != NULL)
         ks_close(ks);
 }
 
-/* A copy of that server's data directory with a node key of the copier's own, and without the data key, which that does not open.
- * ks stands for the copy from now on. */
-static void become_copy(struct ks *ks, char original[sizeof(ks->dir)])
+/* Points ks at a copy of its data directory. The copy has another node key, and lacks the data key, which
+ * that node key could not decrypt. original receives the previous path. */
+static void switch_to_copy(struct ks *ks, char original[sizeof(ks->dir)])
 {
     char path[DISK_PATH_MAX], copy[sizeof(ks->dir)];
     struct secret other = {0};
     strcpy(original, ks->dir);
-    snprintf(copy, sizeof(copy), "%s/copy", ks->all->dir);
+    snprintf(copy, sizeof(copy), "%s/copy", ks->lab->dir);
     if (access(copy, F_OK) != 0)
         test_snapshot_tree(original, copy);
     strcpy(ks->dir, copy);
@@ -168,43 +169,43 @@ static void become_copy(struct ks *ks, char original[sizeof(ks->dir)])
     secret_close(&other);
 }
 
-static void become_original(struct ks *ks, const char *original)
+static void switch_to_original(struct ks *ks, const char *original)
 {
     strcpy(ks->dir, original);
     snprintf(ks->key, sizeof(ks->key), "%s/node.key", original);
 }
 
-static bool others_ready(const struct three *t, const struct ks *ks)
+static bool others_ready(const struct lab *lab, const struct ks *ks)
 {
     for (size_t i = 0; i < SERVERS; i++)
-        if (&t->ks[i] != ks && !t->ks[i].ready)
+        if (&lab->ks[i] != ks && !lab->ks[i].ready)
             return false;
     return true;
 }
 
 /* Waits for a refusal and two more seconds. Returns false as soon as another server is not ready. */
-static bool watch_refusal(struct three *t, const struct ks *ks)
+static bool watch_refusal(struct lab *lab, const struct ks *ks)
 {
     uint64_t refused = event_count(EV_PEER_REFUSED);
-    until(t, !others_ready(t, ks) || event_count(EV_PEER_REFUSED) > refused);
-    uint64_t end = clock_mono_ms(&clock_system) + 2000;
-    until(t, !others_ready(t, ks) || ks->ready || clock_mono_ms(&clock_system) > end);
+    wait_until(lab, !others_ready(lab, ks) || event_count(EV_PEER_REFUSED) > refused);
+    uint64_t end_ms = clock_mono_ms(&clock_system) + 2000;
+    wait_until(lab, !others_ready(lab, ks) || ks->ready || clock_mono_ms(&clock_system) > end_ms);
     assert_false(ks->ready);
-    return others_ready(t, ks);
+    return others_ready(lab, ks);
 }
 
-/* It starts, calls and is called, and is given nothing. */
-static void assert_refused(struct three *t, struct ks *ks)
+/* Starts the server, and asserts that it obtains neither a connection nor the data key. */
+static void assert_refused(struct lab *lab, struct ks *ks)
 {
     char path[DISK_PATH_MAX];
     struct cluster_peer_status peers[KS_NODE_MAX];
-    assert_ok(ks_open(ks, NULL, NULL));
+    ks_start(ks);
     /* A busy machine can cause an election. Without a quorum, servers rely on the CA alone: they would record
      * the copy's term and vote, and the original would then count as rolled back. */
-    while (!watch_refusal(t, ks)) {
-        ks_cut_off(ks);
-        until(t, others_ready(t, ks));
-        ks_rejoined(ks);
+    while (!watch_refusal(lab, ks)) {
+        ks_isolate(ks);
+        wait_until(lab, others_ready(lab, ks));
+        ks_reconnect(ks);
     }
     for (size_t i = 0; i < cluster_peers(ks->cluster, peers); i++)
         assert_true(peers[i].self || !peers[i].connected);
@@ -213,91 +214,93 @@ static void assert_refused(struct three *t, struct ks *ks)
     ks_close(ks);
 }
 
-/* Without data.key a server that joined asks the others for it; they give it to whoever has the certificate's key. */
+/* Peers send the data key to any holder of the certificate's key, so the node key must protect that too. */
 static void a_copied_data_directory_without_its_node_key_gets_no_data_key(void **state)
 {
-    struct three *t = *state;
-    char path[DISK_PATH_MAX], copy[sizeof(t->ks[1].dir)], original[sizeof(t->ks[1].dir)];
+    struct lab *lab = *state;
+    char path[DISK_PATH_MAX], copy[sizeof(lab->ks[1].dir)], original[sizeof(lab->ks[1].dir)];
     struct secret other = {0};
-    three_form(t);
+    lab_form_cluster(lab);
     for (size_t i = 0; i < SERVERS; i++)
-        assert_false(is_pem(&t->ks[i]));
-    ks_close(&t->ks[1]);
-    strcpy(original, t->ks[1].dir);
-    snprintf(copy, sizeof(copy), "%s/copy", t->dir);
+        assert_false(has_plain_key(&lab->ks[i]));
+    ks_close(&lab->ks[1]);
+    strcpy(original, lab->ks[1].dir);
+    snprintf(copy, sizeof(copy), "%s/copy", lab->dir);
     test_snapshot_tree(original, copy);
-    strcpy(t->ks[1].dir, copy);
-    path_in(&t->ks[1], "node.key", path);
+    strcpy(lab->ks[1].dir, copy);
+    path_in(&lab->ks[1], "node.key", path);
     assert_int_equal(unlink(path), 0);
-    snprintf(t->ks[1].key, sizeof(t->ks[1].key), "%s/node.key", copy);
-    assert_does_not_start(&t->ks[1], E_CORRUPT);
-    assert_ok(node_key_open(path, &disk_real, &rng_system, true, &other)); /* one of the copier's own */
+    snprintf(lab->ks[1].key, sizeof(lab->ks[1].key), "%s/node.key", copy);
+    assert_does_not_start(&lab->ks[1], E_CORRUPT);
+    assert_ok(node_key_open(path, &disk_real, &rng_system, true, &other)); /* a different node key */
     secret_close(&other);
-    assert_does_not_start(&t->ks[1], E_CORRUPT);
-    path_in(&t->ks[1], "data.key", path);
+    assert_does_not_start(&lab->ks[1], E_CORRUPT);
+    path_in(&lab->ks[1], "data.key", path);
     assert_int_equal(unlink(path), 0);
-    assert_does_not_start(&t->ks[1], E_BAD_KEY);
+    assert_does_not_start(&lab->ks[1], E_BAD_KEY);
     assert_err(disk_read(path, 1024, &(uint8_t *){NULL}, &(size_t){0}), E_NOT_FOUND);
-    /* The original has all that it needs. */
-    strcpy(t->ks[1].dir, original);
-    snprintf(t->ks[1].key, sizeof(t->ks[1].key), "%s/node.key", original);
-    assert_ok(ks_open(&t->ks[1], NULL, NULL));
-    until(t, t->ks[1].ready && same_state(t));
+    /* The original directory still works. */
+    strcpy(lab->ks[1].dir, original);
+    snprintf(lab->ks[1].key, sizeof(lab->ks[1].key), "%s/node.key", original);
+    ks_start(&lab->ks[1]);
+    wait_until(lab, lab->ks[1].ready && states_agree(lab));
 }
 
-/* As long as the older build can be put back it finds the key as it wrote it; then nobody does, and a copy from before is worth nothing. */
-static void a_key_of_the_first_release_is_sealed_when_the_level_rises(void **state)
+/* The key stays unencrypted while a downgrade is possible. Replacing it then makes old copies useless. */
+static void an_unencrypted_key_is_replaced_when_the_level_rises(void **state)
 {
-    struct three *t = *state;
+    struct lab *lab = *state;
     struct level_build old = level_own;
     old.level = 1;
     for (size_t i = 0; i < SERVERS; i++)
-        t->ks[i].build = &old;
-    three_form(t);
-    char copy[sizeof(t->ks[1].dir)], original[sizeof(t->ks[1].dir)];
-    until(t, is_pem(&t->ks[0]) && is_pem(&t->ks[1]) && is_pem(&t->ks[2]));
-    snprintf(copy, sizeof(copy), "%s/copy", t->dir);
-    test_snapshot_tree(t->ks[1].dir, copy);
-    struct node_cert first = *cert_of(&t->ks[0], &t->ks[1]);
+        lab->ks[i].build = &old;
+    lab_form_cluster(lab);
+    char copy[sizeof(lab->ks[1].dir)], original[sizeof(lab->ks[1].dir)];
+    wait_until(lab, has_plain_key(&lab->ks[0]) && has_plain_key(&lab->ks[1]) && has_plain_key(&lab->ks[2]));
+    snprintf(copy, sizeof(copy), "%s/copy", lab->dir);
+    test_snapshot_tree(lab->ks[1].dir, copy);
+    struct node_cert first = *cert_of(&lab->ks[0], &lab->ks[1]);
     for (size_t i = 0; i < SERVERS; i++) {
-        ks_close(&t->ks[i]);
-        t->ks[i].build = NULL;
-        assert_true(is_pem(&t->ks[i]));
-        assert_ok(ks_open(&t->ks[i], NULL, NULL));
-        until(t, t->ks[i].ready);
+        ks_close(&lab->ks[i]);
+        lab->ks[i].build = NULL;
+        assert_true(has_plain_key(&lab->ks[i]));
+        ks_start(&lab->ks[i]);
+        wait_until(lab, lab->ks[i].ready);
     }
-    until(t, !is_pem(&t->ks[0]) && !is_pem(&t->ks[1]) && !is_pem(&t->ks[2]));
-    until(t, is_another(&t->ks[0], &t->ks[1], &first) && is_another(&t->ks[2], &t->ks[1], &first));
-    ks_close(&t->ks[1]);
-    become_copy(&t->ks[1], original);
-    assert_refused(t, &t->ks[1]);
-    become_original(&t->ks[1], original);
-    assert_ok(ks_open(&t->ks[1], NULL, NULL));
-    until(t, t->ks[1].ready && same_state(t));
+    wait_until(lab,
+               !has_plain_key(&lab->ks[0]) && !has_plain_key(&lab->ks[1]) && !has_plain_key(&lab->ks[2]));
+    wait_until(lab,
+               is_renewed(&lab->ks[0], &lab->ks[1], &first) && is_renewed(&lab->ks[2], &lab->ks[1], &first));
+    ks_close(&lab->ks[1]);
+    switch_to_copy(&lab->ks[1], original);
+    assert_refused(lab, &lab->ks[1]);
+    switch_to_original(&lab->ks[1], original);
+    ks_start(&lab->ks[1]);
+    wait_until(lab, lab->ks[1].ready && states_agree(lab));
 }
 
-static bool all_shown(struct three *t)
+static bool all_renewals_complete(struct lab *lab)
 {
     static const uint8_t none[NODE_FINGERPRINT_LEN];
     for (size_t i = 0; i < SERVERS; i++) {
-        const struct node_record *row = row_of(&t->ks[0], &t->ks[i]);
+        const struct node_record *row = row_of(&lab->ks[0], &lab->ks[i]);
         if (row->cert.not_after_s == 0 || memcmp(row->next_cert, none, sizeof(none)) != 0)
             return false;
     }
     return true;
 }
 
-/* Who held the authority's key, as each server does, makes a living server's certificate with a key of his own. */
-static void forge_certificate(const struct ks *by, const struct ks *of)
+/* Every server has the CA's key, and can sign a certificate for another server's name and a new key. */
+static void forge_certificate(const struct ks *forger, const struct ks *subject)
 {
-    const struct cluster *c = by->cluster;
+    const struct cluster *c = forger->cluster;
     struct cert_name name;
     struct cert_key *key, *ca_key;
     struct cert *ca, *cert;
     uint8_t pkcs8[CERT_KEY_MAX], csr[CERT_DER_MAX];
     size_t len;
     memcpy(name.cluster_id, c->state.cluster.cluster_id, CLUSTER_ID_LEN);
-    assert_ok(node_id_open(of->dir, &disk_real, &rng_system, false, name.node_id));
+    assert_ok(node_id_open(subject->dir, &disk_real, &rng_system, false, name.node_id));
     assert_ok(ks_ca_open(&c->state, c->data_key, pkcs8, &len));
     assert_ok(cert_key_open((struct bytes){pkcs8, len}, &ca_key));
     assert_ok(cert_open((struct bytes){c->state.ca.cert, c->state.ca.cert_len}, &ca));
@@ -305,72 +308,70 @@ static void forge_certificate(const struct ks *by, const struct ks *of)
     assert_ok(cert_request_make(key, &name, csr, &len));
     assert_ok(cert_issue(ca_key, ca, (struct bytes){csr, len}, &name, &rng_system,
                          clock_wall_ms(&clock_system) / 1000, 30, &cert));
-    assert_ok(cert_key_store(key, &disk_real, of->dir, "cluster.key"));
-    assert_ok(cert_store(cert, &disk_real, of->dir, "cluster.crt"));
+    assert_ok(cert_key_store(key, &disk_real, subject->dir, "cluster.key"));
+    assert_ok(cert_store(cert, &disk_real, subject->dir, "cluster.crt"));
     cert_key_free(key);
     cert_key_free(ca_key);
     cert_free(ca);
     cert_free(cert);
 }
 
-static void assert_forgery_refused(struct three *t)
+static void assert_forgery_refused(struct lab *lab)
 {
-    char original[sizeof(t->ks[1].dir)];
-    become_copy(&t->ks[1], original);
-    forge_certificate(&t->ks[2], &t->ks[1]);
-    assert_refused(t, &t->ks[1]);
-    become_original(&t->ks[1], original);
-    assert_ok(ks_open(&t->ks[1], NULL, NULL));
-    until(t, t->ks[1].ready && same_state(t));
+    char original[sizeof(lab->ks[1].dir)];
+    switch_to_copy(&lab->ks[1], original);
+    forge_certificate(&lab->ks[2], &lab->ks[1]);
+    assert_refused(lab, &lab->ks[1]);
+    switch_to_original(&lab->ks[1], original);
+    ks_start(&lab->ks[1]);
+    wait_until(lab, lab->ks[1].ready && states_agree(lab));
 }
 
-static void the_authoritys_key_makes_nobody_another_server(void **state)
+static void the_ca_key_cannot_impersonate_another_server(void **state)
 {
-    struct three *t = *state;
-    three_form(t);
-    until(t, all_shown(t) && same_state(t) && t->ks[0].ready && t->ks[2].ready);
-    ks_close(&t->ks[1]);
-    assert_forgery_refused(t);
+    struct lab *lab = *state;
+    lab_form_cluster(lab);
+    wait_until(lab, all_renewals_complete(lab) && states_agree(lab) && lab->ks[0].ready && lab->ks[2].ready);
+    ks_close(&lab->ks[1]);
+    assert_forgery_refused(lab);
 }
 
 static void end_outage(uv_timer_t *timer)
 {
     struct ks *ks = timer->data;
     if (ks->open)
-        ks_rejoined(ks);
+        ks_reconnect(ks);
     uv_close((uv_handle_t *)timer, NULL);
 }
 
 static void a_forged_certificate_is_refused_once_the_quorum_returns(void **state)
 {
-    enum { OUTAGE_MS = FIRST_WORD_MS + 2 * ELECTION_CALM_MS }; /* long enough for a connected copy to vote */
+    enum { OUTAGE_MS = FIRST_WORD_MS + 2 * LAB_ELECTION_MS }; /* long enough for a connected copy to vote */
     static uv_timer_t outage;
-    struct three *t = *state;
-    three_form(t);
-    until(t, all_shown(t) && same_state(t));
-    ks_close(&t->ks[1]);
-    ks_cut_off(&t->ks[2]);
-    until(t, !t->ks[0].ready);
-    uv_timer_init(&t->loop, &outage);
-    outage.data = &t->ks[2];
+    struct lab *lab = *state;
+    lab_form_cluster(lab);
+    wait_until(lab, all_renewals_complete(lab) && states_agree(lab));
+    ks_close(&lab->ks[1]);
+    ks_isolate(&lab->ks[2]);
+    wait_until(lab, !lab->ks[0].ready);
+    uv_timer_init(&lab->loop, &outage);
+    outage.data = &lab->ks[2];
     uv_timer_start(&outage, end_outage, OUTAGE_MS, 0);
-    assert_forgery_refused(t);
+    assert_forgery_refused(lab);
 }
 
 int main(int argc, char **argv)
 {
-    if (!three_arguments(argc, argv))
-        return 1;
     const struct CMUnitTest tests[] = {
-        THREE(certificates_stand_in_the_rows_of_their_servers),
-        THREE(each_renews_on_an_operators_word_without_losing_a_connection),
-        THREE(who_was_cut_off_while_the_others_renewed_comes_back),
-        THREE(a_certificate_is_renewed_at_two_thirds_of_its_life),
-        THREE(a_removed_server_is_disconnected_at_once_and_for_good),
-        THREE(a_copied_data_directory_without_its_node_key_gets_no_data_key),
-        THREE(a_key_of_the_first_release_is_sealed_when_the_level_rises),
-        THREE(the_authoritys_key_makes_nobody_another_server),
-        THREE(a_forged_certificate_is_refused_once_the_quorum_returns),
+        LAB_TEST(certificates_are_recorded_in_the_node_table),
+        LAB_TEST(a_requested_renewal_loses_no_connection),
+        LAB_TEST(a_server_that_was_isolated_during_the_renewals_reconnects),
+        LAB_TEST(a_certificate_is_renewed_after_two_thirds_of_its_lifetime),
+        LAB_TEST(a_removed_server_is_disconnected_at_once_and_permanently),
+        LAB_TEST(a_copied_data_directory_without_its_node_key_gets_no_data_key),
+        LAB_TEST(an_unencrypted_key_is_replaced_when_the_level_rises),
+        LAB_TEST(the_ca_key_cannot_impersonate_another_server),
+        LAB_TEST(a_forged_certificate_is_refused_once_the_quorum_returns),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }

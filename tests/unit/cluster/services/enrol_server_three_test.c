@@ -1,6 +1,4 @@
-/* enrol_test.c - a member enrols at a cluster of three: by any of them, once, and again only with the very
- * same request. */
-#include "cluster/node/node.h"
+/* A member can enrol through any key server. Its token works once, but the same request may be repeated. */
 #include "cluster/services/enrol_server.h"
 #include "cluster/state/ks_psk.h"
 #include "tests/unit/cluster/node/three_fixture.h"
@@ -34,138 +32,139 @@ struct member {
     uint8_t request[ENROL_REQUEST_MAX];
 };
 
-static void on_reply(void *context, struct bytes answer)
+static void on_reply(void *context, struct bytes encoded)
 {
     struct reply *reply = context;
-    reply->len = answer.len;
-    assert_true(answer.len <= sizeof(reply->data));
-    memcpy(reply->data, answer.data, answer.len);
+    reply->len = encoded.len;
+    assert_true(encoded.len <= sizeof(reply->data));
+    memcpy(reply->data, encoded.data, encoded.len);
     reply->done = true;
 }
 
-static void member_make(struct member *m, struct ks *by, const struct addr *address)
+static void member_prepare_request(struct member *member, struct ks *via, const struct addr *address)
 {
     char text[ENROL_TOKEN_TEXT_MAX];
-    repeat(by, cluster_enrol_token(by->cluster, "G1", address, false, text, on_ending, &ending));
-    assert_ok(enrol_token_parse(&m->token, bytes_of_text(text)));
-    assert_ok(enrol_request_make(&m->token, &rng_system, &m->dh, m->request, &m->len));
+    retry_until_ok(via,
+                   cluster_enrol_token(via->cluster, "G1", address, false, text, on_completion, &completion));
+    assert_ok(enrol_token_parse(&member->token, bytes_of_text(text)));
+    assert_ok(enrol_request_make(&member->token, &rng_system, &member->dh, member->request, &member->len));
 }
 
-static void member_close(struct member *m)
+static void member_close(struct member *member)
 {
-    dh_key_free(m->dh);
-    enrol_token_close(&m->token);
+    dh_key_free(member->dh);
+    enrol_token_close(&member->token);
 }
 
-/* Through that server; E_OK: grant is filled. */
-static err_t ask(struct member *m, struct ks *ks, struct enrol_grant *grant)
+/* Sends the member's request to that server, and returns the grant or the reason for the refusal. */
+static err_t enrol(struct member *member, struct ks *ks, struct enrol_grant *grant)
 {
     struct reply reply = {0};
     err_t reason = E_OK;
-    enrol_server_on_request(ks->cluster, (struct bytes){m->request, m->len}, "a test", on_reply, &reply);
-    until(ks->all, reply.done);
-    err_t err = enrol_answer_open(grant, &m->token, m->dh, (struct bytes){m->request, m->len},
-                                  (struct bytes){reply.data, reply.len}, &reason);
+    enrol_server_on_request(ks->cluster, (struct bytes){member->request, member->len}, "a test", on_reply,
+                            &reply);
+    wait_until(ks->lab, reply.done);
+    err_t err =
+        enrol_answer_open(grant, &member->token, member->dh, (struct bytes){member->request, member->len},
+                          (struct bytes){reply.data, reply.len}, &reason);
     return err == E_REFUSED ? reason : err;
 }
 
-static err_t ask_until_quorum(struct member *m, struct ks *ks, struct enrol_grant *grant)
+static err_t enrol_with_retry(struct member *member, struct ks *ks, struct enrol_grant *grant)
 {
     err_t err = E_NO_QUORUM;
-    while (err == E_NO_QUORUM && !ks->all->late)
-        err = ask(m, ks, grant);
+    while (err == E_NO_QUORUM && !ks->lab->timed_out)
+        err = enrol(member, ks, grant);
     return err;
 }
 
-static void a_member_enrols_by_any_server_and_once(void **state)
+static void a_member_enrols_once_through_any_server(void **state)
 {
-    struct three *t = *state;
+    struct lab *lab = *state;
     struct addr address = addr_v4(10, 1, 13, 2);
     struct group_config config = group_g1();
-    struct member m, thief;
+    struct member member, thief;
     struct enrol_grant first, again;
-    struct secret kept = {0};
-    three_form(t);
-    set_group(&t->ks[0], &config);
-    member_make(&m, &t->ks[0], &address);
-    until(t, ks_psk_enrolled(cluster_state(t->ks[1].cluster), &address) != NULL);
-    assert_ok(ask_until_quorum(&m, &t->ks[1], &first)); /* which does not lead */
+    struct secret stored = {0};
+    lab_form_cluster(lab);
+    set_group(&lab->ks[0], &config);
+    member_prepare_request(&member, &lab->ks[0], &address);
+    wait_until(lab, ks_psk_enrolled(cluster_state(lab->ks[1].cluster), &address) != NULL);
+    assert_ok(enrol_with_retry(&member, &lab->ks[1], &first)); /* through a follower */
     assert_string_equal(first.group, "G1");
     assert_int_equal(first.server_count, 3);
     assert_int_equal(first.psk.len, ENROL_PSK_LEN);
-    assert_ok(ask_until_quorum(&m, &t->ks[0], &again)); /* its answer got lost */
+    assert_ok(enrol_with_retry(&member, &lab->ks[0], &again)); /* as if the first reply had been lost */
     assert_true(secret_equal(secret_view(&first.psk), secret_view(&again.psk)));
 
-    const struct ks_state *s = cluster_state(t->ks[1].cluster);
-    until(t, ks_psk_for_peer(s, &address) != NULL);
-    assert_ok(ks_psk_open(s, cluster_wrap_key(t->ks[1].cluster), ks_psk_for_peer(s, &address), &kept));
-    assert_true(secret_equal(secret_view(&kept), secret_view(&first.psk)));
-    until(t, same_state(t));
+    const struct ks_state *replicated = cluster_state(lab->ks[1].cluster);
+    wait_until(lab, ks_psk_for_peer(replicated, &address) != NULL);
+    assert_ok(ks_psk_open(replicated, cluster_wrap_key(lab->ks[1].cluster),
+                          ks_psk_for_peer(replicated, &address), &stored));
+    assert_true(secret_equal(secret_view(&stored), secret_view(&first.psk)));
+    wait_until(lab, states_agree(lab));
 
-    thief = m; /* the token was read by somebody else, who comes later */
-    assert_ok(enrol_request_make(&m.token, &rng_system, &thief.dh, thief.request, &thief.len));
-    assert_err(ask_until_quorum(&thief, &t->ks[0], &again), E_REPLAY);
+    thief = member; /* Another host has obtained the token, and uses it later. */
+    assert_ok(enrol_request_make(&member.token, &rng_system, &thief.dh, thief.request, &thief.len));
+    assert_err(enrol_with_retry(&thief, &lab->ks[0], &again), E_REPLAY);
     assert_int_equal(again.psk.len, 0);
     dh_key_free(thief.dh);
-    secret_close(&kept);
+    secret_close(&stored);
     enrol_grant_close(&first);
-    member_close(&m);
+    member_close(&member);
 }
 
-static void who_may_not_enrol_is_refused_at_the_token(void **state)
+static void a_token_requires_a_known_group_and_an_authorized_member(void **state)
 {
-    struct three *t = *state;
-    struct ks *ks = &t->ks[0];
+    struct lab *lab = *state;
+    struct ks *ks = &lab->ks[0];
     struct group_config config = group_g1();
     struct addr inside = addr_v4(10, 1, 13, 2), outside = addr_v4(172, 16, 0, 1);
     char text[ENROL_TOKEN_TEXT_MAX];
-    assert_ok(ks_open(ks, NULL, NULL));
-    until(t, ks->ready && cluster_state(ks->cluster)->node_count == 1);
+    ks_create_cluster(ks);
     config.rule_count = 1;
     config.rules[0] = (struct member_rule){.is_prefix = true, .prefix = {addr_v4(10, 0, 0, 0), 8}};
     set_group(ks, &config);
     assert_err(cluster_enrol_token(ks->cluster, "G2", &inside, false, text, NULL, NULL), E_UNKNOWN_GROUP);
     assert_err(cluster_enrol_token(ks->cluster, "G1", &outside, false, text, NULL, NULL), E_NOT_AUTHORIZED);
     assert_err(cluster_enrol_revoke(ks->cluster, &inside, NULL, NULL), E_NOT_FOUND);
-    repeat(ks, cluster_enrol_token(ks->cluster, "G1", &inside, false, text, on_ending, &ending));
-    repeat(ks, cluster_enrol_revoke(ks->cluster, &inside, on_ending, &ending));
+    retry_until_ok(ks,
+                   cluster_enrol_token(ks->cluster, "G1", &inside, false, text, on_completion, &completion));
+    retry_until_ok(ks, cluster_enrol_revoke(ks->cluster, &inside, on_completion, &completion));
     assert_null(ks_psk_enrolled(cluster_state(ks->cluster), &inside));
 }
 
-/* It keeps the log for the quorum, and members have no business with it. */
-static void a_witness_hands_out_no_keys(void **state)
+/* A witness stores the log for the quorum, but does not serve members. */
+static void a_witness_distributes_no_keys(void **state)
 {
-    struct three *t = *state;
-    struct ks *first = &t->ks[0], *witness = &t->ks[1];
+    struct lab *lab = *state;
+    struct ks *first = &lab->ks[0], *witness = &lab->ks[1];
     struct addr address = addr_v4(10, 1, 13, 2);
     struct group_config config = group_g1();
-    struct member m;
+    struct member member;
     struct enrol_grant grant;
-    assert_ok(ks_open(first, NULL, NULL));
-    until(t, first->ready && cluster_state(first->cluster)->node_count == 1);
+    ks_create_cluster(first);
     make_token_for(first, JOIN_WITNESS, witness->token);
     assert_ok(ks_open(witness, first, witness->token));
-    until(t, witness->ready && row_of(witness, witness) != NULL);
+    wait_until(lab, witness->ready && row_of(witness, witness) != NULL);
     set_group(first, &config);
-    member_make(&m, first, &address);
-    until(t, ks_psk_enrolled(cluster_state(witness->cluster), &address) != NULL);
-    assert_err(ask_until_quorum(&m, witness, &grant), E_NOT_PRIMARY); /* the member asks the next one */
+    member_prepare_request(&member, first, &address);
+    wait_until(lab, ks_psk_enrolled(cluster_state(witness->cluster), &address) != NULL);
+    assert_err(enrol_with_retry(&member, witness, &grant), E_NOT_PRIMARY); /* Try another server. */
     assert_int_equal(grant.psk.len, 0);
-    assert_ok(ask_until_quorum(&m, first, &grant)); /* the token is good yet */
+    assert_ok(enrol_with_retry(&member, first, &grant)); /* The token is still valid. */
     assert_int_equal(grant.server_count, 1);
-    assert_err(ask_until_quorum(&m, witness, &grant), E_NOT_PRIMARY); /* nor does it repeat the answer */
+    assert_err(enrol_with_retry(&member, witness, &grant), E_NOT_PRIMARY); /* A repetition is refused too. */
     enrol_grant_close(&grant);
-    member_close(&m);
+    member_close(&member);
 }
 
-#define READY(test) cmocka_unit_test_setup_teardown(test, three_setup, three_teardown)
-
-int main(void)
+int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        READY(a_member_enrols_by_any_server_and_once),
-        READY(a_witness_hands_out_no_keys),
-        READY(who_may_not_enrol_is_refused_at_the_token),
+        LAB_TEST(a_member_enrols_once_through_any_server),
+        LAB_TEST(a_witness_distributes_no_keys),
+        LAB_TEST(a_token_requires_a_known_group_and_an_authorized_member),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }

@@ -1,166 +1,165 @@
-/* Leadership and the primary's role, by themselves and by command. */
+/* The roles of leader and primary move automatically and at an operator's request. */
 #include "cluster/services/leadership.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
-/* Whoever is asked to let the first step down takes the best of those that told it that they are well. */
-static bool all_heard(const struct three *t)
+/* A step-down chooses among the servers that have recently reported that they are healthy. */
+static bool all_report_healthy(const struct lab *lab)
 {
     for (size_t i = 0; i < SERVERS; i++) {
-        const struct cluster *c = t->ks[i].cluster;
+        const struct cluster *c = lab->ks[i].cluster;
         const uint64_t now_ms = node_mono_ms(c);
-        struct coop_server signs[KS_NODE_MAX + 1];
-        if (leadership_candidates(c, now_ms, signs) != SERVERS)
+        struct coop_server servers[KS_NODE_MAX + 1];
+        if (leadership_candidates(c, now_ms, servers) != SERVERS)
             return false;
         for (size_t j = 0; j < SERVERS; j++)
-            if (!signs[j].connected || signs[j].healthy_ms == 0 ||
-                now_ms - signs[j].healthy_ms > timing_dead_ms(c) / 2)
+            if (!servers[j].connected || servers[j].healthy_ms == 0 ||
+                now_ms - servers[j].healthy_ms > timing_dead_ms(c) / 2)
                 return false;
     }
     return true;
 }
 
-/* Three whose rows say what their configuration says, the first of them primary and leader. */
-static void form_settled(struct three *t)
+/* Server 0 is the leader and the primary, and all priorities are committed. */
+static void form_settled(struct lab *lab)
 {
-    three_form(t);
-    for (size_t i = 0; i < SERVERS; i++)
-        until(t, row_of(&t->ks[0], &t->ks[i])->priority == 100 - i * 10);
-    until(t, leader_of(t) == &t->ks[0] && cluster_is_primary(t->ks[0].cluster) && all_heard(t));
+    lab_form_cluster(lab);
+    wait_for_priorities(lab);
+    wait_until(lab, leader_of(lab) == &lab->ks[0] && cluster_is_primary(lab->ks[0].cluster) &&
+                        all_report_healthy(lab));
 }
 
-static void transfer(struct ks *by, const struct ks *to)
+static void transfer(struct ks *via, const struct ks *to)
 {
-    repeat(by, cluster_transfer(by->cluster, to != NULL ? cluster_node_id(to->cluster) : NULL, on_ending,
-                                &ending));
+    retry_until_ok(via, cluster_transfer(via->cluster, to != NULL ? cluster_node_id(to->cluster) : NULL,
+                                         on_completion, &completion));
 }
 
-/* Whether it was done is not known when there is no quorum for a moment: a second time would move the role on. */
-static void step_down(struct ks *by)
+/* After E_NO_QUORUM the outcome is unknown, so the epoch is checked before a retry moves the role again. */
+static void step_down(struct ks *via)
 {
-    uint64_t before = epoch_of(by);
-    struct ending ending = {.err = E_NO_QUORUM};
-    while (ending.err == E_STATE || ending.err == E_NO_QUORUM || ending.err == E_FULL) {
-        until(by->all, by->ready);
-        if (epoch_of(by) != before)
+    uint64_t before = epoch_of(via);
+    struct completion completion = {.err = E_NO_QUORUM};
+    while (completion.err == E_STATE || completion.err == E_NO_QUORUM || completion.err == E_FULL) {
+        wait_until(via->lab, via->ready);
+        if (epoch_of(via) != before)
             return;
-        ending.done = false;
-        ending.err = cluster_step_down(by->cluster, on_ending, &ending);
-        if (ending.err == E_OK)
-            until(by->all, ending.done);
-        assert_false(by->all->late);
-        uv_run(&by->all->loop, UV_RUN_NOWAIT);
+        completion.done = false;
+        completion.err = cluster_step_down(via->cluster, on_completion, &completion);
+        if (completion.err == E_OK)
+            wait_until(via->lab, completion.done);
+        assert_false(via->lab->timed_out);
+        uv_run(&via->lab->loop, UV_RUN_NOWAIT);
     }
-    assert_ok(ending.err);
+    assert_ok(completion.err);
 }
 
-static void leadership_goes_where_an_operator_wants_it(void **state)
+static void an_operator_can_transfer_leadership(void **state)
 {
-    struct three *t = *state;
-    form_settled(t);
-    transfer(&t->ks[0], &t->ks[2]); /* by the leader */
-    until(t, leader_of(t) == &t->ks[2]);
-    until(t, cluster_is_primary(t->ks[0].cluster)); /* that is another matter */
-    transfer(&t->ks[0], &t->ks[1]);                 /* by one that does not lead */
-    until(t, leader_of(t) == &t->ks[1]);
-    transfer(&t->ks[2], NULL); /* to the primary */
-    until(t, leader_of(t) == &t->ks[0]);
-    assert_int_equal(epoch_of(&t->ks[0]), 1);
-    uint8_t nobody[NODE_ID_LEN] = {9};
-    assert_err(cluster_transfer(t->ks[0].cluster, nobody, on_ending, &(struct ending){0}), E_NOT_FOUND);
+    struct lab *lab = *state;
+    form_settled(lab);
+    transfer(&lab->ks[0], &lab->ks[2]); /* through the leader */
+    wait_until(lab, leader_of(lab) == &lab->ks[2]);
+    wait_until(lab, cluster_is_primary(lab->ks[0].cluster)); /* The primary does not change. */
+    transfer(&lab->ks[0], &lab->ks[1]);                      /* through a follower */
+    wait_until(lab, leader_of(lab) == &lab->ks[1]);
+    transfer(&lab->ks[2], NULL); /* to the primary */
+    wait_until(lab, leader_of(lab) == &lab->ks[0]);
+    assert_int_equal(epoch_of(&lab->ks[0]), 1);
+    uint8_t unknown_id[NODE_ID_LEN] = {9};
+    assert_err(cluster_transfer(lab->ks[0].cluster, unknown_id, on_completion, &(struct completion){0}),
+               E_NOT_FOUND);
 }
 
-static void the_primarys_role_goes_to_the_next_and_leadership_follows(void **state)
+static void a_step_down_elects_the_successor_and_leadership_follows(void **state)
 {
-    struct three *t = *state;
-    form_settled(t);
-    step_down(&t->ks[2]); /* any server may be asked */
-    until(t, cluster_is_primary(t->ks[1].cluster));
-    assert_int_equal(epoch_of(&t->ks[1]), 2);
-    until(t, leader_of(t) == &t->ks[1]);
-    /* No pre-emption: the first is well and better, and stays secondary; it is the next one again. */
-    assert_int_equal(primaries(t), 1);
-    step_down(&t->ks[1]);
-    until(t, cluster_is_primary(t->ks[0].cluster));
-    assert_int_equal(epoch_of(&t->ks[0]), 3);
+    struct lab *lab = *state;
+    form_settled(lab);
+    step_down(&lab->ks[2]); /* Any server accepts the request. */
+    wait_until(lab, cluster_is_primary(lab->ks[1].cluster));
+    assert_int_equal(epoch_of(&lab->ks[1]), 2);
+    wait_until(lab, leader_of(lab) == &lab->ks[1]);
+    /* There is no preemption. Server 0 stays secondary despite its priority, but is the next successor. */
+    assert_int_equal(primary_count(lab), 1);
+    step_down(&lab->ks[1]);
+    wait_until(lab, cluster_is_primary(lab->ks[0].cluster));
+    assert_int_equal(epoch_of(&lab->ks[0]), 3);
 }
 
-/* All have heard a moment ago that the second is well, and it is not any more. */
-static void the_role_goes_to_nobody_who_was_lost_just_now(void **state)
+/* The last heartbeat of server 1 still reported it as healthy. */
+static void a_step_down_skips_a_server_that_has_just_failed(void **state)
 {
-    struct three *t = *state;
-    form_settled(t);
-    t->ks[1].unwell = true;
-    step_down(&t->ks[0]);
-    until(t, cluster_is_primary(t->ks[2].cluster));
-    assert_int_equal(epoch_of(&t->ks[2]), 2);
+    struct lab *lab = *state;
+    form_settled(lab);
+    lab->ks[1].unhealthy = true;
+    step_down(&lab->ks[0]);
+    wait_until(lab, cluster_is_primary(lab->ks[2].cluster));
+    assert_int_equal(epoch_of(&lab->ks[2]), 2);
 }
 
-static void alone_nobody_can_step_down(void **state)
+static void a_single_server_cannot_step_down(void **state)
 {
-    struct three *t = *state;
-    struct ending ending = {0};
-    assert_ok(ks_open(&t->ks[0], NULL, NULL));
-    until(t, t->ks[0].ready && cluster_state(t->ks[0].cluster)->node_count == 1);
-    assert_err(cluster_step_down(t->ks[0].cluster, on_ending, &ending), E_STATE);
+    struct lab *lab = *state;
+    struct completion completion = {0};
+    ks_create_cluster(&lab->ks[0]);
+    assert_err(cluster_step_down(lab->ks[0].cluster, on_completion, &completion), E_STATE);
 }
 
-static void a_priority_set_by_command_decides_the_next_election_and_outlives_a_restart(void **state)
+static void a_priority_override_decides_the_next_election_and_survives_a_restart(void **state)
 {
-    struct three *t = *state;
-    form_settled(t);
-    repeat(&t->ks[1],
-           cluster_priority(t->ks[1].cluster, cluster_node_id(t->ks[2].cluster), 200, on_ending, &ending));
-    until(t, row_of(&t->ks[0], &t->ks[2])->priority == 200);
-    assert_true(cluster_is_primary(t->ks[0].cluster));
-    ks_close(&t->ks[2]);
-    assert_ok(ks_open(&t->ks[2], NULL, NULL));
-    until(t, t->ks[2].ready && same_state(t));
-    assert_int_equal(row_of(&t->ks[2], &t->ks[2])->priority, 200);
-    step_down(&t->ks[0]);
-    until(t, cluster_is_primary(t->ks[2].cluster));
-    repeat(&t->ks[0],
-           cluster_priority(t->ks[0].cluster, cluster_node_id(t->ks[2].cluster), 0, on_ending, &ending));
-    until(t, row_of(&t->ks[0], &t->ks[2])->priority == 80); /* its configuration counts again */
+    struct lab *lab = *state;
+    form_settled(lab);
+    retry_until_ok(&lab->ks[1], cluster_priority(lab->ks[1].cluster, cluster_node_id(lab->ks[2].cluster), 200,
+                                                 on_completion, &completion));
+    wait_until(lab, row_of(&lab->ks[0], &lab->ks[2])->priority == 200);
+    assert_true(cluster_is_primary(lab->ks[0].cluster));
+    ks_close(&lab->ks[2]);
+    ks_start(&lab->ks[2]);
+    wait_until(lab, lab->ks[2].ready && states_agree(lab));
+    assert_int_equal(row_of(&lab->ks[2], &lab->ks[2])->priority, 200);
+    step_down(&lab->ks[0]);
+    wait_until(lab, cluster_is_primary(lab->ks[2].cluster));
+    retry_until_ok(&lab->ks[0], cluster_priority(lab->ks[0].cluster, cluster_node_id(lab->ks[2].cluster), 0,
+                                                 on_completion, &completion));
+    wait_until(lab, row_of(&lab->ks[0], &lab->ks[2])->priority == 80); /* as configured */
 }
 
-/* Its silence would count only after ten minutes: what is seen is the end of its connections. */
-static void a_primary_whose_process_ends_is_followed_without_waiting_for_silence(void **state)
+/* The dead time is ten minutes, so only the closed connections can cause this election. */
+static void a_primary_that_exits_is_replaced_before_the_dead_time(void **state)
 {
-    struct three *t = *state;
-    t->dead_ms = 600000;
-    form_settled(t);
-    uint64_t start = clock_mono_ms(&clock_system);
-    ks_close(&t->ks[0]);
-    until(t, cluster_is_primary(t->ks[1].cluster));
-    print_message("new primary after %llu ms\n", (unsigned long long)(clock_mono_ms(&clock_system) - start));
-    until(t, leader_of(t) == &t->ks[1]);
-    assert_int_equal(epoch_of(&t->ks[1]), 2);
+    struct lab *lab = *state;
+    lab->dead_ms = 600000;
+    form_settled(lab);
+    uint64_t start_ms = clock_mono_ms(&clock_system);
+    ks_close(&lab->ks[0]);
+    wait_until(lab, cluster_is_primary(lab->ks[1].cluster));
+    print_message("new primary after %llu ms\n",
+                  (unsigned long long)(clock_mono_ms(&clock_system) - start_ms));
+    wait_until(lab, leader_of(lab) == &lab->ks[1]);
+    assert_int_equal(epoch_of(&lab->ks[1]), 2);
 }
 
-static void a_primary_that_is_not_well_is_followed_though_it_leads(void **state)
+static void an_unhealthy_primary_is_replaced_even_if_it_leads(void **state)
 {
-    struct three *t = *state;
-    form_settled(t);
-    t->ks[0].unwell = true;
-    until(t, cluster_is_primary(t->ks[1].cluster));
-    assert_int_equal(epoch_of(&t->ks[1]), 2);
-    until(t, leader_of(t) == &t->ks[1]);
-    t->ks[0].unwell = false;
-    until(t, t->ks[0].ready); /* it serves members all the same */
+    struct lab *lab = *state;
+    form_settled(lab);
+    lab->ks[0].unhealthy = true;
+    wait_until(lab, cluster_is_primary(lab->ks[1].cluster));
+    assert_int_equal(epoch_of(&lab->ks[1]), 2);
+    wait_until(lab, leader_of(lab) == &lab->ks[1]);
+    lab->ks[0].unhealthy = false;
+    wait_until(lab, lab->ks[0].ready); /* It still serves members. */
 }
 
 int main(int argc, char **argv)
 {
-    if (!three_arguments(argc, argv))
-        return 1;
     const struct CMUnitTest tests[] = {
-        THREE(leadership_goes_where_an_operator_wants_it),
-        THREE(the_primarys_role_goes_to_the_next_and_leadership_follows),
-        THREE(the_role_goes_to_nobody_who_was_lost_just_now),
-        THREE(alone_nobody_can_step_down),
-        THREE(a_priority_set_by_command_decides_the_next_election_and_outlives_a_restart),
-        THREE(a_primary_whose_process_ends_is_followed_without_waiting_for_silence),
-        THREE(a_primary_that_is_not_well_is_followed_though_it_leads),
+        LAB_TEST(an_operator_can_transfer_leadership),
+        LAB_TEST(a_step_down_elects_the_successor_and_leadership_follows),
+        LAB_TEST(a_step_down_skips_a_server_that_has_just_failed),
+        LAB_TEST(a_single_server_cannot_step_down),
+        LAB_TEST(a_priority_override_decides_the_next_election_and_survives_a_restart),
+        LAB_TEST(a_primary_that_exits_is_replaced_before_the_dead_time),
+        LAB_TEST(an_unhealthy_primary_is_replaced_even_if_it_leads),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }

@@ -1,92 +1,82 @@
-/* three_replace_test.c - a server is lost with its disk, and a new one takes its place: also under a leader
- * that found the last change of the configuration in its log when it started. */
+/* A server is lost with its disk, and a new server replaces it. */
 #include "tests/unit/cluster/node/three_fixture.h"
 
-static bool leads(struct three *t, struct ks *ks)
+static void make_leader(struct lab *lab, const struct ks *ks)
 {
-    return leader_of(t) == ks;
+    while (leader_of(lab) != ks && !lab->timed_out) {
+        struct ks *leader = leader_of(lab);
+        if (leader != NULL)
+            retry_until_ok(leader, cluster_transfer(leader->cluster, cluster_node_id(ks->cluster),
+                                                    on_completion, &completion));
+        uv_run(&lab->loop, UV_RUN_NOWAIT);
+    }
 }
 
+/* This leader knows the last membership change only from the log that it loaded at startup. */
 static void a_leader_that_was_restarted_replaces_a_lost_server(void **state)
 {
-    struct three *t = *state;
-    struct ks *first = &t->ks[0], *lost = &t->ks[2];
+    struct lab *lab = *state;
+    struct ks *first = &lab->ks[0], *lost = &lab->ks[2];
     uint8_t id[NODE_ID_LEN];
-    char dir[sizeof(lost->dir)];
-    three_form(t);
+    lab_form_cluster(lab);
     ks_close(first);
-    until(t, leader_of(t) != NULL && leader_of(t)->ready);
-    assert_ok(ks_open(first, NULL, NULL));
-    until(t, first->ready && t->ks[1].ready && lost->ready && same_state(t));
-    while (!leads(t, first) && !t->late) {
-        struct ks *leader = leader_of(t);
-        if (leader != NULL)
-            repeat(leader,
-                   cluster_transfer(leader->cluster, cluster_node_id(first->cluster), on_ending, &ending));
-        uv_run(&t->loop, UV_RUN_NOWAIT);
-    }
-    until(t, first->ready && primaries(t) == 1);
+    wait_until(lab, leader_of(lab) != NULL && leader_of(lab)->ready);
+    ks_start(first);
+    wait_until(lab, first->ready && lab->ks[1].ready && lost->ready && states_agree(lab));
+    make_leader(lab, first);
+    wait_until(lab, first->ready && primary_count(lab) == 1);
     memcpy(id, cluster_node_id(lost->cluster), NODE_ID_LEN);
     assert_memory_not_equal(cluster_state(first->cluster)->cluster.primary_id, id, NODE_ID_LEN);
     ks_close(lost);
-    repeat(first, cluster_node_remove(first->cluster, id, on_ending, &ending));
-    until(t, voters(first) == 2);
-    snprintf(dir, sizeof(dir), "%s", lost->dir);
-    assert_int_equal(test_remove_tree(dir), 0);
+    retry_until_ok(first, cluster_node_remove(first->cluster, id, on_completion, &completion));
+    wait_until(lab, voter_count(first) == 2);
+    assert_int_equal(test_remove_tree(lost->dir), 0);
     ks_join(lost, first);
-    until(t, voters(first) == 3 && voters(lost) == 3 && same_state(t));
+    wait_until(lab, voter_count(first) == 3 && voter_count(lost) == 3 && states_agree(lab));
 }
 
-/* Its store is not trusted after a power failure, so it begins at its last snapshot: of a time when the leader was not there yet. */
-static void a_leader_that_came_after_the_last_snapshot_is_let_in(void **state)
+/* After a power failure, a server restarts from its last snapshot, whose node table lacks the new leader. */
+static void a_leader_that_joined_after_the_last_snapshot_is_accepted(void **state)
 {
-    struct three *t = *state;
-    struct ks *first = &t->ks[0], *lost = &t->ks[2];
+    struct lab *lab = *state;
+    struct ks *first = &lab->ks[0], *lost = &lab->ks[2];
     uint8_t id[NODE_ID_LEN];
-    char dir[sizeof(lost->dir) + 8];
-    t->snapshot_entries = 12;
-    three_form(t);
+    char store_dir[sizeof(lost->dir) + 8];
+    lab->snapshot_entries = 12;
+    lab_form_cluster(lab);
     struct cluster_status status = {0};
-    for (uint32_t life = 3600; status.snapshot_index == 0 && !t->late; life++) {
+    for (uint32_t lifetime_s = 3600; status.snapshot_index == 0 && !lab->timed_out; lifetime_s++) {
         struct group_config busy = group_named("busy", 5);
-        busy.tek_lifetime_s = life;
+        busy.tek_lifetime_s = lifetime_s;
         set_group(first, &busy);
         cluster_status(first->cluster, &status);
     }
     ks_close(first);
-    t->snapshot_entries = 0; /* and no other one */
-    assert_ok(ks_open(first, NULL, NULL));
-    until(t, first->ready && t->ks[1].ready && lost->ready);
+    lab->snapshot_entries = 0; /* With the default interval, no further snapshot is taken. */
+    ks_start(first);
+    wait_until(lab, first->ready && lab->ks[1].ready && lost->ready);
     memcpy(id, cluster_node_id(lost->cluster), NODE_ID_LEN);
     ks_close(lost);
-    until(t, leader_of(t) != NULL && leader_of(t)->ready);
-    repeat(leader_of(t), cluster_node_remove(leader_of(t)->cluster, id, on_ending, &ending));
-    until(t, voters(first) == 2 && voters(&t->ks[1]) == 2);
-    snprintf(dir, sizeof(dir), "%s", lost->dir);
-    assert_int_equal(test_remove_tree(dir), 0);
+    wait_until(lab, leader_of(lab) != NULL && leader_of(lab)->ready);
+    retry_until_ok(leader_of(lab),
+                   cluster_node_remove(leader_of(lab)->cluster, id, on_completion, &completion));
+    wait_until(lab, voter_count(first) == 2 && voter_count(&lab->ks[1]) == 2);
+    assert_int_equal(test_remove_tree(lost->dir), 0);
     ks_join(lost, first);
-    until(t, voters(first) == 3 && voters(lost) == 3 && same_state(t));
-    while (!leads(t, lost) && !t->late) {
-        struct ks *leader = leader_of(t);
-        if (leader != NULL)
-            repeat(leader,
-                   cluster_transfer(leader->cluster, cluster_node_id(lost->cluster), on_ending, &ending));
-        uv_run(&t->loop, UV_RUN_NOWAIT);
-    }
+    wait_until(lab, voter_count(first) == 3 && voter_count(lost) == 3 && states_agree(lab));
+    make_leader(lab, lost);
     ks_close(first);
-    snprintf(dir, sizeof(dir), "%s/store", first->dir);
-    assert_int_equal(test_remove_tree(dir), 0);
-    assert_ok(ks_open(first, NULL, NULL));
-    until(t, first->ready && same_state(t));
+    snprintf(store_dir, sizeof(store_dir), "%s/store", first->dir);
+    assert_int_equal(test_remove_tree(store_dir), 0);
+    ks_start(first);
+    wait_until(lab, first->ready && states_agree(lab));
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_leader_that_was_restarted_replaces_a_lost_server, three_setup,
-                                        three_teardown),
-        cmocka_unit_test_setup_teardown(a_leader_that_came_after_the_last_snapshot_is_let_in, three_setup,
-                                        three_teardown),
+        LAB_TEST(a_leader_that_was_restarted_replaces_a_lost_server),
+        LAB_TEST(a_leader_that_joined_after_the_last_snapshot_is_accepted),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }

@@ -1,22 +1,24 @@
-/* three_membership_test.c - no removal costs the cluster its quorum, whatever else happens at the same time. */
+/* Membership changes keep the quorum, even if they overlap, are interrupted or involve older releases. */
 #include "cluster/node/conditions.h"
 #include "cluster/services/join_server.h"
 #include "cluster/services/membership.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
 /* Server 0 is the leader and the primary. */
-static void form(struct three *t)
+static void form_settled(struct lab *lab)
 {
-    three_form(t);
-    until(t, same_state(t) && leader_of(t) == &t->ks[0] && cluster_is_primary(t->ks[0].cluster) &&
-                 t->ks[1].ready && t->ks[2].ready && !raft_node_is_changing(t->ks[0].cluster->raft));
-    for (size_t i = 0; i < SERVERS; i++) /* Each has heard both others, so it could do without itself. */
-        until(t, membership_keeps_quorum(t->ks[i].cluster, t->ks[i].cluster->raft_id, MEMBER_NONE));
+    lab_form_cluster(lab);
+    wait_until(lab, states_agree(lab) && leader_of(lab) == &lab->ks[0] &&
+                        cluster_is_primary(lab->ks[0].cluster) && lab->ks[1].ready && lab->ks[2].ready &&
+                        !raft_node_is_changing(lab->ks[0].cluster->raft));
+    for (size_t i = 0; i < SERVERS; i++) /* Each must have heard both peers before it can remove itself. */
+        wait_until(lab,
+                   membership_keeps_quorum(lab->ks[i].cluster, lab->ks[i].cluster->raft_id, MEMBER_NONE));
 }
 
-static void request_removal(struct ks *by, const struct ks *target, struct ending *ending)
+static void request_removal(struct ks *via, const struct ks *target, struct completion *completion)
 {
-    assert_ok(cluster_node_remove(by->cluster, cluster_node_id(target->cluster), on_ending, ending));
+    assert_ok(cluster_node_remove(via->cluster, cluster_node_id(target->cluster), on_completion, completion));
 }
 
 static struct command removal_of(const struct ks *target)
@@ -37,105 +39,108 @@ static bool voters_have_rows(const struct ks *ks)
     return true;
 }
 
-static void await_ending(struct three *t, const struct ending *ending)
+/* Also checks in every loop iteration that each voter has a row. */
+static void await_completion(struct lab *lab, const struct completion *completion)
 {
-    until(t, ending->done || !voters_have_rows(&t->ks[0]));
-    assert_true(voters_have_rows(&t->ks[0]));
+    wait_until(lab, completion->done || !voters_have_rows(&lab->ks[0]));
+    assert_true(voters_have_rows(&lab->ks[0]));
 }
 
+/* Waits until the cluster has that many servers, and asserts that it can still commit. */
 static void assert_commits(struct ks *ks, unsigned server_count)
 {
     struct group_config config = group_named("one", 1);
-    until(ks->all, voters(ks) == server_count && cluster_state(ks->cluster)->node_count == server_count);
+    wait_until(ks->lab,
+               voter_count(ks) == server_count && cluster_state(ks->cluster)->node_count == server_count);
     set_group(ks, &config);
 }
 
 static void two_removals_at_once_leave_a_working_server(void **state)
 {
-    struct three *t = *state;
-    struct ending first = {0};
-    struct ending second = {0};
-    form(t);
-    request_removal(&t->ks[0], &t->ks[1], &first);
-    request_removal(&t->ks[0], &t->ks[2], &second);
-    await_ending(t, &second);
+    struct lab *lab = *state;
+    struct completion first = {0};
+    struct completion second = {0};
+    form_settled(lab);
+    request_removal(&lab->ks[0], &lab->ks[1], &first);
+    request_removal(&lab->ks[0], &lab->ks[2], &second);
+    await_completion(lab, &second);
     assert_true(first.done);
     assert_ok(first.err);
     assert_ok(second.err);
-    assert_commits(&t->ks[0], 1);
+    assert_commits(&lab->ks[0], 1);
 }
 
 static void two_servers_that_remove_themselves_learn_the_outcome(void **state)
 {
-    struct three *t = *state;
-    struct ending first = {0};
-    struct ending second = {0};
-    form(t);
-    request_removal(&t->ks[1], &t->ks[1], &first);
-    request_removal(&t->ks[2], &t->ks[2], &second);
-    await_ending(t, &first);
-    await_ending(t, &second);
+    struct lab *lab = *state;
+    struct completion first = {0};
+    struct completion second = {0};
+    form_settled(lab);
+    request_removal(&lab->ks[1], &lab->ks[1], &first);
+    request_removal(&lab->ks[2], &lab->ks[2], &second);
+    await_completion(lab, &first);
+    await_completion(lab, &second);
     assert_ok(first.err);
     assert_ok(second.err);
-    assert_commits(&t->ks[0], 1);
+    assert_commits(&lab->ks[0], 1);
 }
 
 /* Its heartbeats are recent, so only the probe shows that the third server no longer takes part. */
 static void a_removal_that_depends_on_a_server_that_has_just_failed_is_refused(void **state)
 {
-    struct three *t = *state;
-    struct ending ending = {0};
-    form(t);
-    raft_node_silence(t->ks[2].cluster->raft, true);
-    request_removal(&t->ks[1], &t->ks[1], &ending);
-    await_ending(t, &ending);
-    assert_err(ending.err, E_NO_QUORUM);
-    assert_commits(&t->ks[0], 3);
+    struct lab *lab = *state;
+    struct completion completion = {0};
+    form_settled(lab);
+    raft_node_silence(lab->ks[2].cluster->raft, true);
+    request_removal(&lab->ks[1], &lab->ks[1], &completion);
+    await_completion(lab, &completion);
+    assert_err(completion.err, E_NO_QUORUM);
+    assert_commits(&lab->ks[0], 3);
 }
 
 static void the_next_leader_restores_a_server_whose_removal_was_interrupted(void **state)
 {
-    struct three *t = *state;
-    struct ending ending = {0};
-    form(t);
-    request_removal(&t->ks[0], &t->ks[2], &ending);
-    until(t, voters(&t->ks[0]) == 2);
-    assert_non_null(row_of(&t->ks[0], &t->ks[2]));
-    ks_close(&t->ks[0]);
-    assert_err(ending.err, E_CANCELED);
-    assert_ok(ks_open(&t->ks[0], NULL, NULL));
-    until(t, t->ks[0].ready && t->ks[2].ready);
-    assert_commits(&t->ks[0], 3);
+    struct lab *lab = *state;
+    struct completion completion = {0};
+    form_settled(lab);
+    request_removal(&lab->ks[0], &lab->ks[2], &completion);
+    wait_until(lab, voter_count(&lab->ks[0]) == 2);
+    assert_non_null(row_of(&lab->ks[0], &lab->ks[2]));
+    ks_close(&lab->ks[0]);
+    assert_err(completion.err, E_CANCELED);
+    ks_start(&lab->ks[0]);
+    wait_until(lab, lab->ks[0].ready && lab->ks[2].ready);
+    assert_commits(&lab->ks[0], 3);
 }
 
 /* Builds below level 4 forward the command instead of asking the leader. */
-static void forwarded_removals_take_the_same_path(void **state)
+static void forwarded_removals_are_checked_like_requested_ones(void **state)
 {
-    struct three *t = *state;
-    struct ending first = {0};
-    struct ending second = {0};
-    form(t);
-    struct command command = removal_of(&t->ks[2]);
-    assert_ok(cluster_propose(t->ks[1].cluster, &command, on_ending, &first));
-    await_ending(t, &first);
+    struct lab *lab = *state;
+    struct completion first = {0};
+    struct completion second = {0};
+    form_settled(lab);
+    struct command command = removal_of(&lab->ks[2]);
+    assert_ok(cluster_propose(lab->ks[1].cluster, &command, on_completion, &first));
+    await_completion(lab, &first);
     assert_ok(first.err);
-    command = removal_of(&t->ks[1]);
-    assert_ok(cluster_propose(t->ks[1].cluster, &command, on_ending, &second));
-    assert_commits(&t->ks[0], 1);
-    ks_close(&t->ks[1]);
+    command = removal_of(&lab->ks[1]);
+    assert_ok(cluster_propose(lab->ks[1].cluster, &command, on_completion, &second));
+    assert_commits(&lab->ks[0], 1);
+    ks_close(&lab->ks[1]);
 }
 
 static void apply_refuses_to_remove_a_voter(void **state)
 {
-    struct three *t = *state;
-    struct ending ending = {0};
-    form(t);
-    struct command command = removal_of(&t->ks[2]);
-    assert_ok(cluster_propose(t->ks[0].cluster, &command, on_ending, &ending));
-    await_ending(t, &ending);
-    assert_err(ending.err, E_STATE);
-    assert_commits(&t->ks[0], 3);
-    until(t, same_state(t));
+    struct lab *lab = *state;
+    struct completion completion = {0};
+    form_settled(lab);
+    struct command command = removal_of(&lab->ks[2]);
+    assert_ok(cluster_propose(lab->ks[0].cluster, &command, on_completion, &completion));
+    await_completion(lab, &completion);
+    assert_err(completion.err, E_STATE);
+    assert_commits(&lab->ks[0], 3);
+    wait_until(lab, states_agree(lab));
 }
 
 static const struct level_build *older_build(void)
@@ -146,92 +151,91 @@ static const struct level_build *older_build(void)
     return &older;
 }
 
-static void form_below_level_4(struct three *t)
+static void form_with_older_leader(struct lab *lab)
 {
-    t->ks[0].build = older_build();
-    form(t);
+    lab->ks[0].build = older_build();
+    form_settled(lab);
 }
 
 static void an_older_leader_hands_over_before_a_removal(void **state)
 {
-    struct three *t = *state;
-    struct ending ending = {0};
-    form_below_level_4(t);
-    request_removal(&t->ks[1], &t->ks[2], &ending);
-    await_ending(t, &ending);
-    assert_ok(ending.err);
-    assert_ptr_equal(leader_of(t), &t->ks[1]);
-    assert_commits(&t->ks[0], 2);
+    struct lab *lab = *state;
+    struct completion completion = {0};
+    form_with_older_leader(lab);
+    request_removal(&lab->ks[1], &lab->ks[2], &completion);
+    await_completion(lab, &completion);
+    assert_ok(completion.err);
+    assert_ptr_equal(leader_of(lab), &lab->ks[1]);
+    assert_commits(&lab->ks[0], 2);
 }
 
 static void an_older_leader_gets_the_command_if_no_newer_server_can_lead(void **state)
 {
-    struct three *t = *state;
-    struct ending ending = {0};
-    t->ks[1].build = older_build();
-    form_below_level_4(t);
-    request_removal(&t->ks[1], &t->ks[2], &ending);
-    await_ending(t, &ending);
-    assert_ok(ending.err);
-    assert_commits(&t->ks[0], 2);
+    struct lab *lab = *state;
+    struct completion completion = {0};
+    lab->ks[1].build = older_build();
+    form_with_older_leader(lab);
+    request_removal(&lab->ks[1], &lab->ks[2], &completion);
+    await_completion(lab, &completion);
+    assert_ok(completion.err);
+    assert_commits(&lab->ks[0], 2);
 }
 
 static void a_voter_whose_row_an_older_leader_removed_is_dropped(void **state)
 {
-    struct three *t = *state;
-    form_below_level_4(t);
-    struct command command = removal_of(&t->ks[2]);
-    repeat(&t->ks[0], cluster_propose(t->ks[0].cluster, &command, on_ending, &ending));
-    assert_false(voters_have_rows(&t->ks[0]));
-    assert_commits(&t->ks[0], 2);
+    struct lab *lab = *state;
+    form_with_older_leader(lab);
+    struct command command = removal_of(&lab->ks[2]);
+    retry_until_ok(&lab->ks[0], cluster_propose(lab->ks[0].cluster, &command, on_completion, &completion));
+    assert_false(voters_have_rows(&lab->ks[0]));
+    assert_commits(&lab->ks[0], 2);
 }
 
 static void a_server_that_has_missed_a_join_follows_the_new_server(void **state)
 {
-    struct three *t = *state;
-    struct ks *first = &t->ks[0];
-    struct ks *absent = &t->ks[1];
-    struct ks *newest = &t->ks[2];
-    assert_ok(ks_open(first, NULL, NULL));
-    until(t, first->ready && cluster_state(first->cluster)->node_count == 1);
+    struct lab *lab = *state;
+    struct ks *first = &lab->ks[0];
+    struct ks *absent = &lab->ks[1];
+    struct ks *newest = &lab->ks[2];
+    ks_create_cluster(first);
     make_token_for(first, JOIN_STANDBY, absent->token);
     assert_ok(ks_open(absent, first, absent->token));
-    until(t, absent->ready);
+    wait_until(lab, absent->ready);
     ks_close(absent);
     ks_join(newest, first);
-    until(t, voters(first) == 2 && voters(newest) == 2);
-    repeat(first, cluster_transfer(first->cluster, cluster_node_id(newest->cluster), on_ending, &ending));
-    assert_ok(ks_open(absent, NULL, NULL));
-    until(t, absent->ready);
-    assert_ptr_equal(leader_of(t), newest);
+    wait_until(lab, voter_count(first) == 2 && voter_count(newest) == 2);
+    retry_until_ok(first, cluster_transfer(first->cluster, cluster_node_id(newest->cluster), on_completion,
+                                           &completion));
+    ks_start(absent);
+    wait_until(lab, absent->ready);
+    assert_ptr_equal(leader_of(lab), newest);
     assert_false(CLUSTER_IS(newest->cluster, REMOVED));
 }
 
-static void on_lost_answer(void *context, struct bytes answer)
+static void drop_reply(void *context, struct bytes reply)
 {
-    (void)answer;
+    (void)reply;
     *(bool *)context = true;
 }
 
 /* The first attempt stops after the cluster has consumed the token. */
 static void an_interrupted_join_resumes_with_the_same_token(void **state)
 {
-    struct three *t = *state;
-    struct ks *first = &t->ks[0];
-    struct ks *second = &t->ks[1];
+    struct lab *lab = *state;
+    struct ks *first = &lab->ks[0];
+    struct ks *second = &lab->ks[1];
     struct joiner joiner;
-    bool answered = false;
-    assert_ok(ks_open(first, NULL, NULL));
-    until(t, first->ready && cluster_state(first->cluster)->node_count == 1);
+    bool has_reply = false;
+    ks_create_cluster(first);
     make_token(first, second->token);
     assert_err(ks_open(second, first, NULL), E_NO_CLUSTER);
     assert_ok(joiner_init(&joiner, &second->opening.options, second->token, false));
     join_server_on_request(first->cluster, (struct bytes){joiner.request, joiner.request_len}, "127.0.0.1",
-                           on_lost_answer, &answered);
-    until(t, answered);
+                           drop_reply, &has_reply);
+    wait_until(lab, has_reply);
     joiner_close(&joiner);
     assert_int_equal(cluster_state(first->cluster)->node_count, 2);
-    assert_int_equal(voters(first), 1);
+    assert_int_equal(voter_count(first), 1);
     assert_ok(ks_open(second, first, second->token));
     assert_commits(first, 2);
     assert_false(disk_exists(second->dir, "join.key"));
@@ -240,17 +244,17 @@ static void an_interrupted_join_resumes_with_the_same_token(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        THREE(two_removals_at_once_leave_a_working_server),
-        THREE(two_servers_that_remove_themselves_learn_the_outcome),
-        THREE(a_removal_that_depends_on_a_server_that_has_just_failed_is_refused),
-        THREE(the_next_leader_restores_a_server_whose_removal_was_interrupted),
-        THREE(forwarded_removals_take_the_same_path),
-        THREE(apply_refuses_to_remove_a_voter),
-        THREE(an_older_leader_hands_over_before_a_removal),
-        THREE(an_older_leader_gets_the_command_if_no_newer_server_can_lead),
-        THREE(a_voter_whose_row_an_older_leader_removed_is_dropped),
-        THREE(a_server_that_has_missed_a_join_follows_the_new_server),
-        THREE(an_interrupted_join_resumes_with_the_same_token),
+        LAB_TEST(two_removals_at_once_leave_a_working_server),
+        LAB_TEST(two_servers_that_remove_themselves_learn_the_outcome),
+        LAB_TEST(a_removal_that_depends_on_a_server_that_has_just_failed_is_refused),
+        LAB_TEST(the_next_leader_restores_a_server_whose_removal_was_interrupted),
+        LAB_TEST(forwarded_removals_are_checked_like_requested_ones),
+        LAB_TEST(apply_refuses_to_remove_a_voter),
+        LAB_TEST(an_older_leader_hands_over_before_a_removal),
+        LAB_TEST(an_older_leader_gets_the_command_if_no_newer_server_can_lead),
+        LAB_TEST(a_voter_whose_row_an_older_leader_removed_is_dropped),
+        LAB_TEST(a_server_that_has_missed_a_join_follows_the_new_server),
+        LAB_TEST(an_interrupted_join_resumes_with_the_same_token),
     };
-    return three_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
+    return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }

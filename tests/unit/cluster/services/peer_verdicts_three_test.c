@@ -1,23 +1,24 @@
-/* Verdicts and names between three key servers that share one address. */
+/* The exchange of verdicts, and the names of three key servers that share one address. */
 #include "cluster/driver/heartbeat.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
-static const char *configured[SERVERS];
+static const char *configured_names[SERVERS];
 
-static void judge(void *context, struct verdict *verdict, struct observations *observations)
+static void make_verdict(void *context, struct verdict *verdict, struct observations *observations)
 {
     const struct ks *ks = context;
     cluster_verdict_begin(ks->cluster, verdict);
-    snprintf(verdict->name, sizeof(verdict->name), "%s", configured[ks - ks->all->ks]);
+    snprintf(verdict->name, sizeof(verdict->name), "%s", configured_names[ks - ks->lab->ks]);
     if (observations != NULL)
         observations->list[observations->count++] = (struct observation){.text = "seen"};
 }
 
-static bool has_name(const struct ks *at, const uint8_t id[NODE_ID_LEN], const char *prefix)
+/* True if the observer's name for that server starts with prefix. Also asserts that all names are unique. */
+static bool has_name(const struct ks *observer, const uint8_t id[NODE_ID_LEN], const char *prefix)
 {
     char names[KS_NODE_MAX][SERVER_LABEL_MAX];
-    const struct ks_state *state = cluster_state(at->cluster);
-    cluster_server_names(at->cluster, configured[at - at->all->ks], names);
+    const struct ks_state *state = cluster_state(observer->cluster);
+    cluster_server_names(observer->cluster, configured_names[observer - observer->lab->ks], names);
     for (size_t i = 0; i < state->node_count; i++)
         for (size_t j = 0; j < i; j++)
             assert_string_not_equal(names[i], names[j]);
@@ -29,34 +30,34 @@ static bool has_name(const struct ks *at, const uint8_t id[NODE_ID_LEN], const c
 
 static void names_are_unique_and_known_for_a_server_that_is_down(void **state)
 {
-    struct three *t = *state;
-    uint8_t third[NODE_ID_LEN];
-    configured[0] = configured[1] = configured[2] = "";
-    three_form(t);
-    memcpy(third, cluster_node_id(t->ks[2].cluster), NODE_ID_LEN);
-    assert_true(has_name(&t->ks[0], third, "127."));
-    t->ks[1].cluster->options.judge = t->ks[2].cluster->options.judge = judge;
-    configured[1] = configured[2] = "twin";
-    until(t, has_name(&t->ks[0], third, "twin/"));
-    configured[2] = "leeds";
-    until(t, has_name(&t->ks[0], third, "leeds"));
-    until(t, cluster_peer_verdict(t->ks[0].cluster, third)->observations.count == 1);
+    struct lab *lab = *state;
+    uint8_t third_id[NODE_ID_LEN];
+    configured_names[0] = configured_names[1] = configured_names[2] = "";
+    lab_form_cluster(lab);
+    memcpy(third_id, cluster_node_id(lab->ks[2].cluster), NODE_ID_LEN);
+    assert_true(has_name(&lab->ks[0], third_id, "127."));
+    lab->ks[1].cluster->options.judge = lab->ks[2].cluster->options.judge = make_verdict;
+    configured_names[1] = configured_names[2] = "twin";
+    wait_until(lab, has_name(&lab->ks[0], third_id, "twin/"));
+    configured_names[2] = "leeds";
+    wait_until(lab, has_name(&lab->ks[0], third_id, "leeds"));
+    wait_until(lab, cluster_peer_verdict(lab->ks[0].cluster, third_id)->observations.count == 1);
 
-    ks_close(&t->ks[2]);
-    until(t, cluster_peer_verdict(t->ks[0].cluster, third) == NULL);
-    ks_close(&t->ks[0]);
-    assert_ok(ks_open(&t->ks[0], NULL, NULL));
-    until(t, t->ks[0].ready);
-    assert_true(has_name(&t->ks[0], third, "leeds"));
+    ks_close(&lab->ks[2]);
+    wait_until(lab, cluster_peer_verdict(lab->ks[0].cluster, third_id) == NULL);
+    ks_close(&lab->ks[0]);
+    ks_start(&lab->ks[0]);
+    wait_until(lab, lab->ks[0].ready);
+    assert_true(has_name(&lab->ks[0], third_id, "leeds"));
 }
 
 static void a_message_adds_the_node_id_only_to_a_shared_address(void **state)
 {
-    struct three *t = *state;
+    struct lab *lab = *state;
     char text[KS_NODE_TEXT_MAX], expected[KS_NODE_TEXT_MAX], address[ADDR_TEXT_MAX];
-    three_form(t);
-    const struct ks_state *replicated = cluster_state(t->ks[0].cluster);
-    const uint8_t *id = cluster_node_id(t->ks[2].cluster);
+    lab_form_cluster(lab);
+    const struct ks_state *replicated = cluster_state(lab->ks[0].cluster);
+    const uint8_t *id = cluster_node_id(lab->ks[2].cluster);
     const struct addr *shared = &ks_state_node(replicated, id)->cluster.addr;
     struct addr unique = addr_v4(192, 0, 2, 1);
     snprintf(expected, sizeof(expected), "%.15s/%02x%02x%02x%02x", addr_format(shared, address), id[0], id[1],
@@ -67,12 +68,12 @@ static void a_message_adds_the_node_id_only_to_a_shared_address(void **state)
 
 static void the_heartbeat_of_an_older_release_has_no_verdict(void **state)
 {
-    struct three *t = *state;
+    struct lab *lab = *state;
     uint8_t heartbeat[2 + 8 + 8 + 8 + 32] = {1};
-    three_form(t);
-    struct cluster *c = t->ks[0].cluster;
-    const uint8_t *id = cluster_node_id(t->ks[2].cluster);
-    until(t, cluster_peer_verdict(c, id) != NULL && cluster_peer_verdict(c, id)->verdict.ready);
+    lab_form_cluster(lab);
+    struct cluster *c = lab->ks[0].cluster;
+    const uint8_t *id = cluster_node_id(lab->ks[2].cluster);
+    wait_until(lab, cluster_peer_verdict(c, id) != NULL && cluster_peer_verdict(c, id)->verdict.ready);
     assert_int_equal(cluster_peer_verdict(c, id)->source, VERDICT_RECEIVED);
     heartbeat_on_message(c, peers_find(c, id), BYTES_OF(heartbeat));
     assert_int_equal(cluster_peer_verdict(c, id)->source, VERDICT_UNSUPPORTED);
@@ -80,12 +81,10 @@ static void the_heartbeat_of_an_older_release_has_no_verdict(void **state)
 
 int main(int argc, char **argv)
 {
-    if (!three_arguments(argc, argv))
-        return 1;
     const struct CMUnitTest tests[] = {
-        THREE(names_are_unique_and_known_for_a_server_that_is_down),
-        THREE(a_message_adds_the_node_id_only_to_a_shared_address),
-        THREE(the_heartbeat_of_an_older_release_has_no_verdict),
+        LAB_TEST(names_are_unique_and_known_for_a_server_that_is_down),
+        LAB_TEST(a_message_adds_the_node_id_only_to_a_shared_address),
+        LAB_TEST(the_heartbeat_of_an_older_release_has_no_verdict),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }

@@ -64,7 +64,8 @@ static const condition_set outranked_by[CONDITION_NONE + 1] = {
     [CONDITION_WAIT_ADDRESS] = C(STOPPING),
 };
 
-static void check(condition_set set)
+/* Derives the expected readiness from the rules, and compares it with the table's. */
+static void assert_follows_rules(condition_set set)
 {
     bool no_service = (set & (UNUSABLE | C(POLICY_PENDING) | C(WITNESS))) != 0;
     bool quorum = (set & (OUT_OF_QUORUM | IN_MINORITY)) == 0;
@@ -73,21 +74,21 @@ static void check(condition_set set)
     bool complete = (set & (C(POLICY_PENDING) | GROUP_FAULT)) == 0;
     enum service service = no_service ? SERVE_NONE : quorum ? SERVE_ALL : SERVE_COMMITTED;
 
-    struct readiness got = readiness_of(set);
-    bool cause_holds = got.cause == CONDITION_NONE || (set >> got.cause & 1) != 0;
-    if (got.service != service || got.ready != (!broken && (minority || (quorum && complete))) ||
-        got.accepts_registrations != (!no_service && (quorum || minority)) || !cause_holds ||
-        (set & outranked_by[got.cause]) != 0)
+    struct readiness actual = readiness_of(set);
+    bool cause_holds = actual.cause == CONDITION_NONE || (set >> actual.cause & 1) != 0;
+    if (actual.service != service || actual.ready != (!broken && (minority || (quorum && complete))) ||
+        actual.accepts_registrations != (!no_service && (quorum || minority)) || !cause_holds ||
+        (set & outranked_by[actual.cause]) != 0)
         fail_msg("conditions %#llx: service %d, ready %d, accepts %d, \"%s\"", (unsigned long long)set,
-                 got.service, got.ready, got.accepts_registrations, condition_text(got.cause));
+                 actual.service, actual.ready, actual.accepts_registrations, condition_text(actual.cause));
 }
 
 /* Visits every subset of varied, together with fixed. */
-static void check_subsets(condition_set varied, condition_set fixed)
+static void assert_subsets_follow_rules(condition_set varied, condition_set fixed)
 {
     condition_set subset = 0;
     do {
-        check(subset | fixed);
+        assert_follows_rules(subset | fixed);
         subset = (subset - varied) & varied;
     } while (subset != 0);
 }
@@ -103,7 +104,7 @@ static void the_rules_name_every_condition(void **state)
 static void every_combination_follows_the_rules(void **state)
 {
     (void)state;
-    check_subsets(every_condition, 0);
+    assert_subsets_follow_rules(every_condition, 0);
 }
 
 /* One UNUSABLE condition decides the result, so the two halves need not be multiplied in full. */
@@ -111,12 +112,12 @@ static void every_combination_within_each_half_follows_the_rules(void **state)
 {
     (void)state;
     const condition_set others = every_condition & ~UNUSABLE;
-    check_subsets(UNUSABLE, 0);
-    check_subsets(UNUSABLE, others);
-    check_subsets(others, 0);
+    assert_subsets_follow_rules(UNUSABLE, 0);
+    assert_subsets_follow_rules(UNUSABLE, others);
+    assert_subsets_follow_rules(others, 0);
     for (condition_set one = 1; one <= UNUSABLE; one <<= 1) {
-        check_subsets(others & ~NOTE, one & UNUSABLE);
-        check_subsets(NOTE, one & UNUSABLE);
+        assert_subsets_follow_rules(others & ~NOTE, one & UNUSABLE);
+        assert_subsets_follow_rules(NOTE, one & UNUSABLE);
     }
 }
 
