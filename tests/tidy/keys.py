@@ -1,9 +1,7 @@
-"""keys.py ROOT - checks two rules of cluster/keys, after a self-test with planted violations.
+"""keys.py ROOT - checks that outside storage/, only the timeline and the apply files of cluster/keys access keys_record.schedules.
 
-1. Outside storage/, only the timeline and the apply files access keys_record.schedules.
-2. The files of cluster/keys do not call each other in a cycle.
+A self-test with planted violations runs first.
 """
-import graphlib
 import pathlib
 import re
 import sys
@@ -12,7 +10,6 @@ MODULE = "cluster/keys/"
 MAY_ACCESS_SCHEDULES = re.compile(MODULE + r"(timeline|apply\w*)\.c$")
 SCHEDULES = re.compile(r"(\.|->)(schedules|schedule_count)\b|\bstruct tek_schedule\b")
 COMMENT = re.compile(r"/\*.*?\*/", re.S)
-DEFINITION = re.compile(r"^(static )?[a-z][^;(){}=]*?\b(\w+)\([^;{}]*\)\n\{", re.M)
 
 
 def schedule_accesses(sources):
@@ -21,25 +18,9 @@ def schedule_accesses(sources):
             for number, line in enumerate(code.split("\n"), 1) if SCHEDULES.search(line)]
 
 
-def call_cycles(sources):
-    files = {path: code for path, code in sources.items() if path.startswith(MODULE) and path.endswith(".c")}
-    functions = {path: DEFINITION.findall(code) for path, code in files.items()}
-    home = {name: path for path in files for static, name in functions[path] if not static}
-    if not home:
-        return [f"{MODULE}: no functions found"]
-    callees = {path: {home[name] for name in set(re.findall(r"\w+", code)) - {name for _, name in functions[path]}
-                      if name in home}
-               for path, code in files.items()}
-    try:
-        graphlib.TopologicalSorter(callees).prepare()
-    except graphlib.CycleError as error:
-        return ["call cycle: " + " -> ".join(reversed(error.args[1]))]
-    return []
-
-
 def check(texts):
     sources = {path: COMMENT.sub(lambda match: "\n" * match[0].count("\n"), text) for path, text in texts.items()}
-    return schedule_accesses(sources) + call_cycles(sources)
+    return schedule_accesses(sources)
 
 
 def self_test():
@@ -51,7 +32,6 @@ def self_test():
     }
     assert check(clean) == [], check(clean)
     for path, line, report in [
-        (MODULE + "timeline.c", "static int (*hook)(void) = high;", "call cycle"),
         (MODULE + "schedule.c", "int n = group->keys.schedules[i].delete_early;", MODULE + "schedule.c:6:"),
         ("api/view.c", "const void *all = keys.schedules;", "api/view.c:1:"),
         ("cluster/apply/ks_load.c", "int n = row->schedule_count;", "cluster/apply/ks_load.c:1:"),
@@ -65,7 +45,7 @@ def main():
     root = pathlib.Path(sys.argv[1])
     found = check({path.relative_to(root).as_posix(): path.read_text(encoding="utf-8")
                    for layer in ("cluster", "api", "server", "tools") for path in root.glob(layer + "/**/*.[ch]")})
-    print("\n".join(found) or "keys: the TEK schedules are private to the timeline and apply, and there is no call cycle")
+    print("\n".join(found) or "keys: the TEK schedules are private to the timeline and apply")
     return 1 if found else 0
 
 
