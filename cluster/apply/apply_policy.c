@@ -1,6 +1,6 @@
 /* apply_policy.c - turns a policy change into a revision (docs/design/decisions/0020-revisions.md).
  *
- * The proposer (cluster/policy) encodes the change as commands, stages them with POLICY_PART (ks_parts.h),
+ * The proposer (cluster/policy) encodes the change as commands, stages them with POLICY_PART (ks_staging.h),
  * and then proposes POLICY_COMMIT. Every server handles that command in these steps:
  *
  *   1. If a revision has this change ID, the proposer is repeating the command, and gets the same result.
@@ -23,10 +23,10 @@
 #include "cluster/apply/removed_groups.h"
 #include "cluster/apply/revision_plan.h"
 #include "cluster/state/ks_anchor.h"
-#include "cluster/state/ks_parts.h"
 #include "cluster/state/ks_psk.h"
 #include "cluster/state/ks_revision.h"
 #include "cluster/state/ks_signing.h"
+#include "cluster/state/ks_staging.h"
 
 struct change {
     struct ks_apply *a;
@@ -278,6 +278,6 @@ err_t ks_apply_policy_commit(struct ks_apply *a, const struct cmd_policy_commit 
             (struct apply_result){.changed = true, .revision = done->number, .evictions = done->evictions};
     else
         err = create_revision(a, c);
-    ks_parts_drop(a, c->change_id);
+    ks_staging_drop(a, c->change_id);
     return err;
 }

@@ -6,8 +6,8 @@
 #include "cluster/access/removals.h"
 #include "cluster/access/revoke.h"
 #include "cluster/apply/handlers.h"
-#include "cluster/state/ks_parts.h"
 #include "cluster/state/ks_psk.h"
+#include "cluster/state/ks_staging.h"
 
 struct change {
     struct ks_apply *a;
@@ -212,7 +212,7 @@ static err_t each_edit(struct change *change, const struct cmd_branch_change *c,
 err_t ks_apply_branch_change(struct ks_apply *a, const struct cmd_branch_change *c)
 {
     struct change change = {.a = a};
-    err_t err = ks_parts_find(a->state, c->id, c->part_count, c->part_digest, &change.parts);
+    err_t err = ks_staging_find(a->state, c->id, c->part_count, c->part_digest, &change.parts);
     if (err == E_OK)
         err = each_edit(&change, c, check_edit);
     if (err == E_OK)
@@ -220,6 +220,6 @@ err_t ks_apply_branch_change(struct ks_apply *a, const struct cmd_branch_change 
     if (err == E_OK && a->state->level < HOLDERS_LEVEL)
         err = each_edit(&change, c, evict_at_level3);
     level3_branch_end(&change.level3, a);
-    ks_parts_drop(a, c->id);
+    ks_staging_drop(a, c->id);
     return err;
 }

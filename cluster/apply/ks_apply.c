@@ -16,10 +16,10 @@
 #include "cluster/state/ks_audit.h"
 #include "cluster/state/ks_ca.h"
 #include "cluster/state/ks_node.h"
-#include "cluster/state/ks_parts.h"
 #include "cluster/state/ks_psk.h"
 #include "cluster/state/ks_revision.h"
 #include "cluster/state/ks_signing.h"
+#include "cluster/state/ks_staging.h"
 
 static err_t call_handler(struct ks_apply *a, const struct command *command)
 {

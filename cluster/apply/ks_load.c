@@ -12,9 +12,9 @@
 #include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_departure.h"
 #include "cluster/state/ks_operation.h"
-#include "cluster/state/ks_parts.h"
 #include "cluster/state/ks_psk.h"
 #include "cluster/state/ks_revision.h"
+#include "cluster/state/ks_staging.h"
 #include "storage/record_copy.h"
 
 static err_t get_row(struct store_txn *txn, enum store_table table, struct row_key key, struct bytes *out)

@@ -4,7 +4,7 @@
 
 #include "cluster/state/ks_anchor.h"
 #include "cluster/state/ks_branch.h"
-#include "cluster/state/ks_parts.h"
+#include "cluster/state/ks_staging.h"
 
 enum stage { STAGE_DELETE, STAGE_GROUP, STAGE_PSK, STAGE_ANCHOR, STAGE_SIGNING };
 
@@ -179,10 +179,10 @@ err_t revision_plan_check(const struct ks_state *state, const struct cmd_policy_
 {
     const struct ks_part *parts;
     size_t len;
-    err_t err = ks_parts_find(state, c->change_id, c->part_count, c->part_digest, &parts);
+    err_t err = ks_staging_find(state, c->change_id, c->part_count, c->part_digest, &parts);
     if (err != E_OK)
         return err;
-    out->joined = ks_parts_join(parts, c->part_count, &len);
+    out->joined = ks_staging_join(parts, c->part_count, &len);
     if (out->joined == NULL)
         return E_NO_MEMORY;
     struct check check = {.state = state,

@@ -44,7 +44,7 @@ struct cmd_policy_part {
 struct cmd_policy_commit {
     uint8_t change_id[POLICY_CHANGE_ID_LEN];
     uint16_t part_count;
-    uint64_t part_digest; /* of all parts: ks_parts_digest */
+    uint64_t part_digest; /* of all parts: ks_staging_digest */
     uint64_t revision;    /* on which the change is based */
     uint8_t node_id[NODE_ID_LEN];
     enum revision_origin origin;

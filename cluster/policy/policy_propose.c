@@ -9,8 +9,8 @@
 #include "cluster/access/bars.h"
 #include "cluster/policy/policy_commands.h"
 #include "cluster/policy/policy_verify.h"
-#include "cluster/state/ks_parts.h"
 #include "cluster/state/ks_revision.h"
+#include "cluster/state/ks_staging.h"
 
 enum { ATTEMPTS_MAX = 2 };
 
@@ -109,7 +109,7 @@ static err_t complete_commit(struct pending_change *change, const struct policy_
     commit->summary.data = memcpy(change->summary, commit->summary.data, commit->summary.len);
     commit->part_count = (uint16_t)change->parts.count;
     for (size_t i = 0; i < change->parts.count; i++)
-        commit->part_digest = ks_parts_digest(commit->part_digest, change->parts.blobs[i]);
+        commit->part_digest = ks_staging_digest(commit->part_digest, change->parts.blobs[i]);
     if (maker.state->policy_psk_count > POLICY_PSK_MANY || diff->to.psk_count > POLICY_PSK_MANY)
         return err; /* The policy digests are only diagnostic, and the documents may be excerpts. */
     if (err == E_OK && maker.state->policy.revision_count == 0)

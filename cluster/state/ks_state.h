@@ -11,7 +11,7 @@
  *   rows          ks_write: the command that is being applied, and writing to the store
  *   credentials   ks_psk, ks_anchor, ks_claim: an authenticated peer; ks_branch
  *   cluster       ks_node: key servers and join tokens; ks_ca, ks_signing
- *   policy        ks_parts: staged changes; ks_revision: the history
+ *   policy        ks_staging: staged changes; ks_revision: the history
  *   API           ks_api_token, ks_operation, ks_audit, ks_departure: members that have left
  *   comparison    ks_state_hash
  *
@@ -91,7 +91,7 @@ struct ks_revision {
     uint64_t checksum; /* of the row, for the state hash */
 };
 
-/* A staged part of a change (ks_parts.h). */
+/* A staged part of a change (ks_staging.h). */
 struct ks_part {
     struct ks_part *next; /* sorted by change ID, then by index */
     uint64_t time_ms;

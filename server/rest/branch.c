@@ -11,8 +11,8 @@
 #include "cluster/cluster_replication.h"
 #include "cluster/policy/policy.h"
 #include "cluster/state/ks_branch.h"
-#include "cluster/state/ks_parts.h"
 #include "cluster/state/ks_psk.h"
+#include "cluster/state/ks_staging.h"
 #include "server/rest/branch_input.h"
 #include "server/rest/branch_members.h"
 #include "server/rest/branch_removal.h"
@@ -453,7 +453,7 @@ static void propose_next(void *context, const struct apply_result *previous)
         command.type = CMD_POLICY_PART;
         command.u.policy_part = (struct cmd_policy_part){.index = r->command.part_count++, .blob = edits};
         memcpy(command.u.policy_part.change_id, r->command.id, sizeof(r->command.id));
-        r->command.part_digest = ks_parts_digest(r->command.part_digest, edits);
+        r->command.part_digest = ks_staging_digest(r->command.part_digest, edits);
     }
     err_t err = cluster_propose(op->cluster, &command, last ? on_committed : propose_next, op);
     if (err != E_OK)

@@ -669,7 +669,7 @@ static void edit_branch(const char *name, enum branch_credential credential, boo
     branch_edit_encode(&w, &edit);
     if (credential == BRANCH_ENROLMENT) { /* A large import is staged like this. */
         ACCEPT(POLICY_PART, policy_part, {0xee, 0xee, 2}, 0, writer_bytes(&w));
-        ACCEPT(BRANCH_CHANGE, branch_change, {0xee, 0xee, 2}, 1, ks_parts_digest(0, writer_bytes(&w)));
+        ACCEPT(BRANCH_CHANGE, branch_change, {0xee, 0xee, 2}, 1, ks_staging_digest(0, writer_bytes(&w)));
     } else {
         ACCEPT(BRANCH_CHANGE, branch_change, {0xb1}, .edits = writer_bytes(&w));
     }

@@ -1,7 +1,7 @@
 /* At level 3, a member survives the deletion of its key only if the same change adds one for its address. */
 #include "cluster/state/ks_claim.h"
-#include "cluster/state/ks_parts.h"
 #include "cluster/state/ks_revision.h"
+#include "cluster/state/ks_staging.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
 static const struct prefix host = {{AF_INET, {10, 2, 2, 1}}, 32}, subnet = {{AF_INET, {10, 2, 2, 0}}, 24};
@@ -18,7 +18,7 @@ static void commit_revision(struct ks *ks, const struct command *commands, size_
     for (size_t i = 0; i < count; i++)
         assert_ok(command_encode(&w, &commands[i], ks->state.level));
     struct cmd_policy_commit commit = {.part_count = 1,
-                                       .part_digest = ks_parts_digest(0, writer_bytes(&w)),
+                                       .part_digest = ks_staging_digest(0, writer_bytes(&w)),
                                        .revision = ks_revision_now(&ks->state),
                                        .author = "test"};
     assert_ok(apply(ks, &(struct command){.type = CMD_POLICY_PART, .u.policy_part.blob = writer_bytes(&w)}));

@@ -4,8 +4,8 @@
 
 #include "cluster/policy/policy_preview.h"
 #include "cluster/policy/policy_text.h"
-#include "cluster/state/ks_parts.h"
 #include "cluster/state/ks_psk.h"
+#include "cluster/state/ks_staging.h"
 #include "tests/lib/policy_submit.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
 

@@ -371,7 +371,7 @@ static void a_change_that_is_staged_in_a_snapshot_commits_identically(void **sta
     struct command commit = {.type = CMD_POLICY_COMMIT,
                              .u.policy_commit = {.change_id = {5},
                                                  .part_count = 1,
-                                                 .part_digest = ks_parts_digest(0, writer_bytes(&w)),
+                                                 .part_digest = ks_staging_digest(0, writer_bytes(&w)),
                                                  .revision = ks_revision_now(&original->state),
                                                  .author = "ada"}};
     assert_ok(apply(original, &commit));

@@ -129,7 +129,7 @@ static err_t apply_as_change(struct ks *ks, struct command *commands, size_t cou
     command = (struct command){.type = CMD_POLICY_COMMIT,
                                .u.policy_commit = {.change_id = {9},
                                                    .part_count = 1,
-                                                   .part_digest = ks_parts_digest(0, writer_bytes(&writer)),
+                                                   .part_digest = ks_staging_digest(0, writer_bytes(&writer)),
                                                    .revision = ks_revision_now(&ks->state),
                                                    .author = "eve"}};
     return apply(ks, &command);

@@ -6,8 +6,8 @@
 #include "cluster/policy/policy_fingerprint.h"
 #include "cluster/policy/policy_merge.h"
 #include "cluster/policy/policy_undo.h"
-#include "cluster/state/ks_parts.h"
 #include "cluster/state/ks_revision.h"
+#include "cluster/state/ks_staging.h"
 #include "storage/crc32c.h"
 #include "tests/unit/cluster/policy/policy_generator.h"
 
@@ -120,7 +120,7 @@ static bool commit_commands(struct run *run, const struct policy_commands *comma
         record(run, COMMANDS, commands->blobs[i]);
         part.u.policy_part.index = commit->part_count++;
         part.u.policy_part.blob = commands->blobs[i];
-        commit->part_digest = ks_parts_digest(commit->part_digest, commands->blobs[i]);
+        commit->part_digest = ks_staging_digest(commit->part_digest, commands->blobs[i]);
         assert_ok(apply(run->ks, &part));
     }
     err_t err = commands->count > 0 ? apply(run->ks, &last) : E_OK;

@@ -1,11 +1,11 @@
-#include "cluster/state/ks_parts.h"
+#include "cluster/state/ks_staging.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 /* The digest only prevents mixing two attempts at one change. It need not resist forgery, since any proposer
  * may change the policy, so it avoids the cryptographic library, which could fail on one server alone. */
-uint64_t ks_parts_digest(uint64_t before, struct bytes blob)
+uint64_t ks_staging_digest(uint64_t before, struct bytes blob)
 {
     const uint64_t seed[2] = {0x706f6c6963792061 ^ before, 0x6374207061727473};
     return map_hash(seed, blob);
@@ -36,7 +36,7 @@ static void drop(struct ks_apply *a, struct ks_part **at)
     free(part);
 }
 
-void ks_parts_drop(struct ks_apply *a, const uint8_t change_id[POLICY_CHANGE_ID_LEN])
+void ks_staging_drop(struct ks_apply *a, const uint8_t change_id[POLICY_CHANGE_ID_LEN])
 {
     struct ks_part **at = locate(a->state, change_id, 0);
     while (*at != NULL && memcmp((*at)->change_id, change_id, POLICY_CHANGE_ID_LEN) == 0)
@@ -82,7 +82,7 @@ err_t ks_apply_policy_part(struct ks_apply *a, const struct cmd_policy_part *c)
     return err;
 }
 
-err_t ks_parts_load(struct ks_state *state, struct bytes key, struct bytes value)
+err_t ks_staging_load(struct ks_state *state, struct bytes key, struct bytes value)
 {
     struct reader key_reader = reader_over(key), row = reader_over(value);
     struct cmd_policy_part part;
@@ -96,8 +96,8 @@ err_t ks_parts_load(struct ks_state *state, struct bytes key, struct bytes value
     return insert(state, &part, time_ms);
 }
 
-err_t ks_parts_find(const struct ks_state *state, const uint8_t change_id[POLICY_CHANGE_ID_LEN],
-                    uint16_t count, uint64_t digest, const struct ks_part **first)
+err_t ks_staging_find(const struct ks_state *state, const uint8_t change_id[POLICY_CHANGE_ID_LEN],
+                      uint16_t count, uint64_t digest, const struct ks_part **first)
 {
     const struct ks_part *part = state->policy.parts;
     while (part != NULL && compare(part, change_id, 0) < 0)
@@ -107,13 +107,13 @@ err_t ks_parts_find(const struct ks_state *state, const uint8_t change_id[POLICY
     for (uint16_t i = 0; i < count; i++) {
         if (part == NULL || compare(part, change_id, i) != 0)
             return E_MISSING;
-        actual = ks_parts_digest(actual, (struct bytes){part->blob, part->len});
+        actual = ks_staging_digest(actual, (struct bytes){part->blob, part->len});
         part = part->next;
     }
     return actual == digest ? E_OK : E_MISSING;
 }
 
-uint8_t *ks_parts_join(const struct ks_part *first, uint16_t count, size_t *len)
+uint8_t *ks_staging_join(const struct ks_part *first, uint16_t count, size_t *len)
 {
     const struct ks_part *part = first;
     *len = 0;
