@@ -79,18 +79,16 @@ static err_t reverse_item(struct policy_cursor *cursor, enum action action, enum
     size_t removed = edit.after.any != NULL, inserted = action == RESTORE;
     if (*count + inserted - removed > capacities[section])
         return E_CORRUPT;
-    void *copy = copy_item(section, POLICY_ITEM(item));
-    if (copy == NULL)
-        return E_NO_MEMORY;
-    if (action == RESTORE)
-        edit.before.any = copy;
-    else if (edit.after.any == NULL)
-        edit.after.any = copy; /* The item is already missing, but the edit must still identify it. */
-    policy_diff_append(&cursor->reversed, edit);
-    if (cursor->reversed.err != E_OK || removed > inserted)
-        free(copy);
+    policy_diff_append(&cursor->reversed, (struct policy_edit){.part = section}); /* It is filled in below. */
     if (cursor->reversed.err != E_OK)
         return cursor->reversed.err;
+    /* If the item to remove is already missing, a copy must still identify it in the edit. */
+    union policy_item *side = action == RESTORE ? &edit.before : &edit.after;
+    if (side->any == NULL)
+        side->any = copy_item(section, POLICY_ITEM(item));
+    if (side->any == NULL)
+        return E_NO_MEMORY;
+    cursor->reversed.edits[cursor->reversed.edit_count - 1] = edit;
     union policy_item *slot = &cursor->items[section][index];
     if (inserted != removed)
         memmove(slot + inserted, slot + removed, (*count - index - removed) * sizeof(*slot));

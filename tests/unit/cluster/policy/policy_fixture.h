@@ -102,7 +102,8 @@ static inline struct policy_result change_policy(struct ks *ks, const struct pol
 static inline err_t new_keys(struct ks *ks, uint32_t group_id)
 {
     struct rekey_due due;
-    struct command command = {.type = CMD_KEYS_ASKED, .u.keys_asked = {group_id, REQUEST_REKEY}};
+    struct command command = {.type = CMD_KEYS_ASKED,
+                              .u.keys_asked = {.group_id = group_id, .kind = REQUEST_REKEY}};
     if (group_of(ks, group_id)->pushing)
         assert_ok(push_done(ks, group_id, group_of(ks, group_id)->record.seq, NULL, 0));
     uint64_t at_ms = schedule_group(&ks->state, group_of(ks, group_id), ks->now_ms, &due);

@@ -62,7 +62,7 @@ static const struct policy_spec *spec_of(const struct model *model, struct stora
             group->rules[j] =
                 (struct member_rule){.is_prefix = true, .prefix = {addr_v4(10, 2, 2, (uint8_t)(j * 4)), 30}};
     }
-    for (uint8_t i = 0; i < PEERS; i++) {
+    for (uint8_t i = 0; i < (uint8_t)PEERS; i++) {
         if (model->psks[i] == 0)
             continue;
         size_t at = out->spec.psk_count++;
@@ -184,7 +184,7 @@ static void run_two_authors(struct ks *ks, uint64_t seed)
     draw_init(&draw, seed);
     memset(models, 0, sizeof(models));
     authors[0].model.signing = authors[1].model.signing = models[1].signing = 2;
-    for (uint8_t i = 0; i < GROUPS; i++)
+    for (uint8_t i = 0; i < (uint8_t)GROUPS; i++)
         authors[0].model.group_names[i] = authors[1].model.group_names[i] = models[1].group_names[i] = i;
     for (int step = 0; step < STEPS; step++) {
         uint64_t current = ks_revision_now(&ks->state);
@@ -218,10 +218,13 @@ static void run_two_authors(struct ks *ks, uint64_t seed)
 
 static void the_state_and_the_history_match_the_accepted_changes(void **state)
 {
+    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-        run_two_authors(*state, seed);
-        ks_teardown(state);
-        assert_int_equal(policy_setup(state), 0);
+        void *ks = NULL;
+        if (policy_setup(&ks) != 0)
+            abort();
+        run_two_authors(ks, seed);
+        ks_teardown(&ks);
     }
 }
 
@@ -386,7 +389,7 @@ static void a_change_that_is_staged_in_a_snapshot_commits_identically(void **sta
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        POLICY_TEST(the_state_and_the_history_match_the_accepted_changes),
+        cmocka_unit_test(the_state_and_the_history_match_the_accepted_changes),
         POLICY_TEST(the_history_keeps_64_revisions_or_up_to_1024_of_the_last_day),
         POLICY_TEST(a_rollback_never_restores_an_older_crl),
         POLICY_TEST(a_full_list_of_anchors_can_be_rolled_back),

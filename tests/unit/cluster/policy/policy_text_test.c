@@ -72,8 +72,8 @@ static void a_key_that_replaces_another_is_described_with_a_warning(void **state
     struct policy_text *changes;
     static const char *const expected[] = {
         "pre-shared key for 10.2.0.0/16 changed; those members need the new key to register",
-        "pre-shared key for 10.2.255.0/24 added; those members must use it instead of the key for "
-        "10.2.0.0/16",
+        ("pre-shared key for 10.2.255.0/24 added; those members must use it instead of the key for "
+         "10.2.0.0/16"),
         "pre-shared key for 10.3.0.0/16 added",
     };
     assert_ok(policy_make(&maker, &old, &from));

@@ -47,7 +47,7 @@ static err_t propose_after_branch(void *context, const struct command *command, 
 static void assert_branch_wins(struct ks *ks, const struct model *model, unsigned host, bool enrols)
 {
     struct policy_port port = port_of(ks);
-    struct policy_result result;
+    struct policy_result result = {.err = E_INTERNAL};
     struct policy *policy = build_policy(ks, model);
     struct prefix peer = host_entry(host).prefix;
     struct psk_record own = {0};
