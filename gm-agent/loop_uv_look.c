@@ -39,7 +39,7 @@ void loop_router_look(struct gm_loop *loop)
         if (router_has_line(&loop->router, now.lines[i]))
             continue;
         event(GM_ROUTER, now.lines[i]);
-        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_ROUTER_FAULT, .why = now.lines[i]});
+        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_REPORT, .why = now.lines[i]});
     }
     memcpy(&loop->router, &now, sizeof(now));
 }

@@ -34,7 +34,6 @@ void agent_close(struct agent *agent)
     gm_ike_close_sa(&agent->ike);
     gsa_receiver_close(&agent->rekey.gsa);
     rekey_listen_close(&agent->keys.listen);
-    tek_table_clear(&agent->keys.teks);
     secret_wipe(agent, sizeof(*agent));
 }
 
@@ -58,8 +57,11 @@ static void on_liveness_hint(struct agent *agent, const struct addr *from)
         gm_servers_note_hint(&agent->servers, server);
         gm_schedule_on_liveness_hint(&agent->schedule);
     }
-    if (gm_ike_has_sa(&agent->ike))
-        gm_reports_on_liveness_hint(&agent->reports);
+    if (gm_ike_has_sa(&agent->ike) && agent->reports.supported) {
+        /* A server without quorum cannot rule out a key with this SPI, and so does not answer. */
+        agent->reports.unknown_spi = GM_REPORT_URGENT_SPI;
+        gm_reports_request(&agent->reports, agent->env.now_ms);
+    }
     gm_ike_limit_timeout(&agent->ike);
 }
 
@@ -257,10 +259,6 @@ static void dispatch(struct agent *agent, const struct agent_event *event)
     case AGENT_EVENT_ADDRESS_READY:
         on_address_ready(agent, event->moved);
         break;
-    case AGENT_EVENT_ROUTER_FAULT:
-        gm_env_note_failure(&agent->env, "%s", event->why);
-        gm_reports_on_status_change(&agent->reports);
-        break;
     case AGENT_EVENT_UNKNOWN_SPI:
         gm_time_on_key_used(&agent->time, event->spi);
         gm_reporter_on_unknown_key(agent, event->spi, "received packets with an unknown SPI");
@@ -272,6 +270,8 @@ static void dispatch(struct agent *agent, const struct agent_event *event)
         gm_schedule_request(&agent->schedule, GM_REASON_SIDS_LOW, "sequence numbers are running out");
         break;
     case AGENT_EVENT_REPORT:
+        if (event->why != NULL)
+            gm_env_note_failure(&agent->env, "%s", event->why);
         gm_reports_on_status_change(&agent->reports);
         break;
     case AGENT_EVENT_CLEAR:

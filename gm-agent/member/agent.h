@@ -31,7 +31,7 @@ enum {
 /* The result of applying the keys and policy to the data path. */
 struct agent_datapath {
     bool failed;
-    bool sids_exhausted; /* It failed because all sender IDs were used. */
+    bool sids_exhausted; /* The update failed because all sender IDs were used. */
     char why[AGENT_WHY_MAX];
     uint64_t retry_ms;
     const char *obstacle;        /* why the router does not forward although it has the keys, or NULL */

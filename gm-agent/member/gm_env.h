@@ -17,19 +17,18 @@ enum {
 /* The fields of agent_event that each kind uses are in parentheses. */
 enum agent_event_kind {
     AGENT_EVENT_START,
-    AGENT_EVENT_TIMER,         /* (now_s) */
-    AGENT_EVENT_DATAGRAM,      /* (from, group, datagram, now_s) */
+    AGENT_EVENT_TIMER,         /* The time in effects.wake_at_ms has come (now_s). */
+    AGENT_EVENT_DATAGRAM,      /* A datagram has arrived (from, group, datagram, now_s). */
     AGENT_EVENT_JOB_DONE,      /* The agent consumes the job (job, job_id). */
     AGENT_EVENT_APPLIED,       /* The data path was updated or repaired (err, why, obstacle, sids_lost). */
     AGENT_EVENT_SERVERS,       /* The name of a key server has resolved to a new address. */
     AGENT_EVENT_NETWORK,       /* Interfaces, addresses or routes have changed. */
     AGENT_EVENT_ADDRESS_LOST,  /* The host no longer has the member's address. */
     AGENT_EVENT_ADDRESS_READY, /* The member's address, or a server's, has become available (moved). */
-    AGENT_EVENT_ROUTER_FAULT,  /* A setting of this host obstructs group traffic (why). */
     AGENT_EVENT_UNKNOWN_SPI,   /* ESP arrived under a key that is not installed (spi, or 0 if unknown). */
     AGENT_EVENT_TIME_REJECTED, /* Time-based anti-replay has rejected authentic packets. */
-    AGENT_EVENT_NEEDS_SIDS,    /* See datapath_ops.needs_sids. */
-    AGENT_EVENT_REPORT,        /* A status report is wanted now. */
+    AGENT_EVENT_NEEDS_SIDS,    /* The data path will soon have used all its sender IDs (SIDs). */
+    AGENT_EVENT_REPORT,        /* A status report is wanted now (why: a fault of this host, or NULL). */
     AGENT_EVENT_CLEAR,         /* The operator wants the member to drop its keys and register again. */
     AGENT_EVENT_STOP,
 };

@@ -1,7 +1,8 @@
 /* gm_ike.h - the protocol adapters for GDOI and G-IKEv2, which alone touch IKE sessions.
  *
- * A member has at most one attempt in progress, and one current IKE SA, which the latest successful attempt
- * left. An adapter runs their exchanges and returns an outcome. Its caller decides what happens next. */
+ * An attempt is the exchange with one key server, and an offer is the policy and keys that it fetches. A
+ * member has at most one attempt in progress, and one current IKE SA, from the latest successful attempt.
+ * An adapter runs the exchanges of both and returns an outcome. Its caller decides what happens next. */
 #ifndef GM_AGENT_MEMBER_GM_IKE_H
 #define GM_AGENT_MEMBER_GM_IKE_H
 
@@ -13,14 +14,14 @@
 enum gm_outcome_kind {
     GM_OUTCOME_NONE,
     /* These end the attempt: */
-    GM_OUTCOME_CONNECTED, /* It has created an IKE SA without fetching keys. */
-    GM_OUTCOME_OFFER,     /* It has fetched the policy and keys (policy, seq). */
+    GM_OUTCOME_CONNECTED, /* The attempt has created an IKE SA without fetching keys. */
+    GM_OUTCOME_OFFER,     /* The attempt has fetched the policy and keys (policy, seq). */
     GM_OUTCOME_REPLACED,  /* Its server belongs to a cluster that a restore or recovery has replaced. */
     GM_OUTCOME_FAILED,    /* (err, stuck, in_main_mode, server_down, why) */
-    /* These leave it running: */
+    /* These do not affect the attempt: */
     GM_OUTCOME_REKEY,         /* A rekey has arrived, and is still encrypted with the KEK (data). */
     GM_OUTCOME_ANSWER,        /* The server has answered a report (data). */
-    GM_OUTCOME_IN_BAND_REKEY, /* It requires gm_ike_reply (rekey, err). */
+    GM_OUTCOME_IN_BAND_REKEY, /* A rekey under the IKE SA awaits gm_ike_reply (rekey, err). */
     GM_OUTCOME_LIVENESS_HINT, /* The primary lacks an acknowledgement, so the IKE SA's server may be dead. */
     GM_OUTCOME_SESSION_DELETED, /* The server has deleted the G-IKEv2 session (server_down, why). */
     GM_OUTCOME_SESSION_FAILED,  /* The server has lost that session or does not respond (server_down, why). */
@@ -39,7 +40,7 @@ struct gm_outcome {
     char why[160];
 };
 
-/* Private notifications to a key server. The last is sent under the attempt's IKE SA. */
+/* Private notifications to a key server. The refusal of an offer is sent under the attempt's IKE SA. */
 enum gm_notice { GM_NOTICE_REPORT, GM_NOTICE_REKEY_REFUSED, GM_NOTICE_OFFER_REFUSED };
 
 struct gm_session {
@@ -62,7 +63,7 @@ struct gm_ike {
     uint32_t in_band_seq;   /* of the latest G-IKEv2 registration or in-band rekey */
 
     /* The remaining fields are private to the adapters. */
-    uint64_t job_id; /* the latest that was issued */
+    uint64_t job_id; /* the latest ID that was given to a job */
     struct registration gdoi_attempt;
     struct isakmp_sa gdoi_sa;
     uint64_t gdoi_sa_expires_ms;
@@ -81,7 +82,7 @@ struct gm_protocol {
     struct gm_outcome (*on_attempt_timer)(struct gm_ike *ike);
     uint64_t (*wake_ms)(const struct gm_ike *ike);
     /* Replaces the current IKE SA with that of the successful attempt. */
-    void (*adopt_sa)(struct gm_ike *ike, uint32_t seq);
+    void (*adopt_sa)(struct gm_ike *ike);
     /* Deletes the current IKE SA, if there is one, and informs its server. */
     void (*delete_sa)(struct gm_ike *ike);
     /* Does nothing if the IKE SA is busy or absent. */
@@ -108,14 +109,14 @@ bool gm_ike_is_busy(const struct gm_ike *ike);
 void gm_ike_send_refusal(struct gm_ike *ike, enum gm_notice notice, const char *why);
 /* Retransmits the attempt's request by at_ms. */
 void gm_ike_retransmit_at(struct gm_ike *ike, uint64_t at_ms);
-/* These three send nothing. */
+/* These three discard state without informing the server. */
 void gm_ike_expire_sa(struct gm_ike *ike);
 void gm_ike_close_sa(struct gm_ike *ike);
 void gm_ike_close_attempt(struct gm_ike *ike);
 
 /* The remaining functions concern the current G-IKEv2 session. The first two do nothing without one. */
 struct gm_outcome gm_ike_on_session_timer(struct gm_ike *ike);
-/* Sends the keepalive, liveness check or IKE SA rekey that is due. The last requires may_compute. */
+/* Sends the keepalive, liveness check or IKE SA rekey that is due. A rekey requires may_compute. */
 struct gm_outcome gm_ike_maintain_session(struct gm_ike *ike, bool may_compute);
 /* Acknowledges an in-band rekey if refusal is NULL, and otherwise refuses it. */
 void gm_ike_reply(struct gm_ike *ike, const char *refusal);

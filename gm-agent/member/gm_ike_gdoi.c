@@ -144,9 +144,8 @@ static void delete_sa(struct gm_ike *ike)
     isakmp_sa_close(sa);
 }
 
-static void adopt_sa(struct gm_ike *ike, uint32_t seq)
+static void adopt_sa(struct gm_ike *ike)
 {
-    (void)seq;
     delete_sa(ike);
     ike->gdoi_sa = ike->gdoi_attempt.sa;
     ike->gdoi_sa_expires_ms = ike->env->now_ms + 1000 * (uint64_t)ike->gdoi_sa.lifetime_s;

@@ -8,10 +8,10 @@
 #include "proto/group/rekey_bundle.h"
 
 enum {
-    LIVENESS_MS = 45000, /* of silence before a check, plus up to a fifth */
+    LIVENESS_MS = 45000, /* of silence before a check, plus up to 20% of jitter */
     URGENT_TIMEOUT_MS = 4000,
     KEEPALIVE_MS = 20000,
-    SA_REKEY_PERCENT = 80, /* of ike.lifetime_s, minus up to 10 */
+    SA_REKEY_PERCENT = 80, /* of ike.lifetime_s, minus up to 10 percentage points of jitter */
     SA_REKEY_RETRY_MS = 30000,
     SA_REKEY_POSTPONE_MS = 1000,
     NOTIFY_BODY_MAX = 32 + REPORT_LEN_MAX + QUARANTINE_LEN_MAX,
@@ -100,8 +100,8 @@ static void send_request(struct gm_ike *ike, struct gm_session *s, uint16_t type
     struct bytes send;
     if (type != 0)
         ike2_notify_put(&chain, type, data);
-    if (ike2_session_request(&s->ike, prepare(&call, ike, s), IKE2_INFORMATIONAL, writer_bytes(&w), &send) !=
-        E_OK)
+    const struct ike2_context *context = prepare(&call, ike, s);
+    if (ike2_session_request(&s->ike, context, IKE2_INFORMATIONAL, writer_bytes(&w), &send) != E_OK)
         return;
     if (s == &ike->gikev2_session)
         gm_ike_limit_timeout(ike);
@@ -152,7 +152,7 @@ static void plan_sa_rekey(struct gm_session *s, const struct gm_env *env)
     s->rekey_ms = env->now_ms + SA_REKEY_PERCENT * percent_ms - gm_env_random(env, 10 * percent_ms + 1);
 }
 
-static void adopt_sa(struct gm_ike *ike, uint32_t seq)
+static void adopt_sa(struct gm_ike *ike)
 {
     struct gm_session *s = &ike->gikev2_session;
     delete_sa(ike);
@@ -161,7 +161,6 @@ static void adopt_sa(struct gm_ike *ike, uint32_t seq)
     plan_liveness_check(s, ike->env);
     plan_sa_rekey(s, ike->env);
     s->keepalive_ms = s->ike.behind_nat ? ike->env->now_ms + KEEPALIVE_MS : TIME_NEVER;
-    ike->in_band_seq = seq;
     ike->server = s->server;
     ike->server_level = s->build.level;
     ike->rto_ms = s->ike.rto_ms;

@@ -4,8 +4,9 @@
 #include <sys/param.h>
 
 enum {
-    REPORTS_PER_REGISTRATION = 8, /* their approximate relative cost to a key server */
+    REPORTS_PER_REGISTRATION = 8, /* A registration costs a key server about as much as this many reports. */
     ROUTER_SWITCH_S = 30,         /* Routers switch to a new TEK this long before the previous one expires. */
+    DEFAULT_KEEP_MS = 1000 * TEK_DELETED_KEEP_S,
 };
 
 enum group_mode gm_keys_mode(const struct gm_keys *keys)
@@ -45,7 +46,7 @@ uint64_t gm_keys_draw_report_ms(const struct gm_keys *keys)
 
 void gm_keys_report_soon(struct gm_keys *keys)
 {
-    gm_reports_ignore_answer(keys->reports);
+    keys->reports->awaited = 0; /* The answer to an earlier report must not cancel this one. */
     gm_reports_expedite(keys->reports, gm_keys_draw_report_ms(keys));
 }
 
@@ -101,7 +102,7 @@ void gm_keys_install_policy(struct gm_keys *keys, const struct group_policy *pol
      * outdated, the answer to the report asks for a new registration. */
     bool partial = is_rekey && policy->standard_form && keys->server_checks_terms;
     if (is_rekey && policy->selector_count != 0 && (partial || policy->mode != keys->group_mode)) {
-        gm_reports_ignore_answer(keys->reports);
+        keys->reports->awaited = 0; /* The answer to an earlier report must not cancel this one. */
         gm_reports_request(keys->reports, env->now_ms + gm_env_random(env, GM_REPORT_GAP_MS));
     }
     if (policy->selector_count != 0 && !partial) {
@@ -118,17 +119,12 @@ void gm_keys_install_policy(struct gm_keys *keys, const struct group_policy *pol
         install_transport(keys, policy);
 }
 
-static uint64_t deleted_keep_ms(const struct gm_keys *keys)
-{
-    return keys->deleted_keep_ms != 0 ? keys->deleted_keep_ms : 1000 * (uint64_t)TEK_DELETED_KEEP_S;
-}
-
 /* Records when the server last listed each TEK, so that only a newer list can withdraw it. */
 static void note_listed_teks(struct gm_keys *keys, const struct group_policy *policy)
 {
     if (policy->tek_count == 0)
         return;
-    keys->deleted_keep_ms = keys->server_lists_teks ? tek_deleted_keep_ms(policy) : 0;
+    keys->deleted_keep_ms = keys->server_lists_teks ? tek_deleted_keep_ms(policy) : DEFAULT_KEEP_MS;
     tek_table_note_seq(&keys->teks, policy, keys->server_lists_teks ? keys->seq : TEK_SEQ_UNKNOWN);
 }
 
@@ -145,7 +141,7 @@ void gm_keys_install_registration(struct gm_keys *keys, const struct group_polic
     tek_table_register(&keys->teks, policy, now_ms);
     note_listed_teks(keys, policy);
     if (policy->tek_count != 0 && policy->tek_count < POLICY_TEK_MAX) /* A full list may be truncated. */
-        tek_table_retire_unlisted(&keys->teks, seq, deleted_keep_ms(keys), now_ms);
+        tek_table_retire_unlisted(&keys->teks, seq, keys->deleted_keep_ms, now_ms);
     if (server_level < PEER_CONFIRMS)
         keys->reset_spread_ms = 0;
     else if (policy->tek_count > 1) /* A key replacement may be waiting for this member. */
@@ -161,8 +157,8 @@ void gm_keys_supply_delays(const struct gm_keys *keys, struct push_received *rek
     const struct tek_entry *previous = tek_table_longest(&keys->teks, keys->env->now_ms);
     if (policy->has_delays || policy->tek_count == 0 || !keys->server_lists_teks || previous == NULL)
         return;
-    uint64_t left_s = (previous->expires_ms - keys->env->now_ms) / 1000,
-             keep_s = deleted_keep_ms(keys) / 1000;
+    uint64_t left_s = (previous->expires_ms - keys->env->now_ms) / 1000;
+    uint64_t keep_s = keys->deleted_keep_ms / 1000;
     rekey->confirm = true;
     policy->has_delays = true;
     policy->activation_s = (uint16_t)MIN(left_s - MIN(left_s / 4, ROUTER_SWITCH_S), UINT16_MAX - keep_s);
@@ -178,7 +174,7 @@ void gm_keys_delete_teks(struct gm_keys *keys, const struct push_received *rekey
         if (deletion->protocol == SAT_ESP && deletion->all)
             tek_table_clear(&keys->teks);
         else if (deletion->protocol == SAT_ESP)
-            tek_table_retire(&keys->teks, deletion->tek_spi, deleted_keep_ms(keys), keys->env->now_ms);
+            tek_table_retire(&keys->teks, deletion->tek_spi, keys->deleted_keep_ms, keys->env->now_ms);
     }
 }
 

@@ -17,7 +17,7 @@ struct gm_keys {
     struct gm_reports *reports;
     gm_policy_check *check;
 
-    bool registered; /* It stays set when the keys expire. */
+    bool registered; /* A registration has succeeded, although its keys may have expired since. */
     struct endpoint registered_with;
     uint64_t registered_ms;
     bool server_checks_terms; /* That server compares the ACL and mode in reports with its own. */
@@ -29,7 +29,7 @@ struct gm_keys {
     struct addr rekey_source;
     struct endpoint rekey_group; /* family 0 for unicast */
     struct tek_table teks;
-    uint64_t deleted_keep_ms; /* how long a deleted TEK is still accepted; 0 means TEK_DELETED_KEEP_S */
+    uint64_t deleted_keep_ms; /* how long a deleted TEK is still accepted */
     uint32_t reset_spread_ms; /* the period in which the group registers after a reset; 0 if unknown */
     uint16_t sid_bits;
     uint32_t sids[POLICY_SID_MAX];
@@ -50,7 +50,7 @@ bool gm_keys_use_legacy(const struct gm_keys *keys);
 bool gm_keys_lack_sid(const struct gm_keys *keys);
 /* Returns a random time for a report that the whole group may send at once. */
 uint64_t gm_keys_draw_report_ms(const struct gm_keys *keys);
-/* Expedites a report to such a time. */
+/* Brings the next report forward to such a random time. */
 void gm_keys_report_soon(struct gm_keys *keys);
 
 /* Returns NULL if the policy is supported. Otherwise it returns the reason, and blocks IPv6 if the policy

@@ -37,21 +37,21 @@ static void queue_ack(struct agent *agent, const struct agent_event *event, bool
     state->ack_ms = agent->env.now_ms + (jitter_ms != 0 ? gm_env_random(&agent->env, jitter_ms + 1) : 0);
 }
 
-/* Counts a log message in the current second. Anybody who has seen the KEK's SPI can cause one. */
-static unsigned count_log_message(struct gm_rekey *state, uint64_t now_ms)
+/* Limits the rate of log messages, because anybody who has seen the KEK's SPI can cause them. */
+static bool admit_log_message(struct gm_rekey *state, uint64_t now_ms)
 {
     if (now_ms - state->log_second_ms >= 1000) {
         state->log_second_ms = now_ms;
         state->log_count = 0;
     }
-    return ++state->log_count;
+    return state->log_count++ < GM_REFUSAL_LOG_MAX;
 }
 
 static void refuse(struct agent *agent, const struct endpoint *from, const char *why)
 {
     char source[ADDR_TEXT_MAX], self[ADDR_TEXT_MAX];
     agent->stats.refused++;
-    if (count_log_message(&agent->rekey, agent->env.now_ms) > GM_REFUSAL_LOG_MAX)
+    if (!admit_log_message(&agent->rekey, agent->env.now_ms))
         return;
     trail(REKEY, ERROR, "REKEY_REFUSED", &from->addr, agent->config->group_name, "%s", why);
     event(GDOI_REKEY_FAILURE, addr_format(&agent->config->local.addr, self), agent->config->group_name,
@@ -193,7 +193,7 @@ static void on_repeated(struct agent *agent, const struct agent_event *event)
     gm_rekey_send_ack(agent, agent->env.now_ms);
 }
 
-/* Every rekey has fresh keys, so a member that holds them, and none that it deletes, has that rekey. */
+/* Keys are never reused, so a rekey is installed if its new keys are present and its deleted keys gone. */
 static bool is_installed(const struct gm_keys *keys, const struct push_received *rekey)
 {
     const uint8_t *kek_spi = keys->listen.member.kek.spi;
@@ -247,14 +247,14 @@ void gm_rekey_on_datagram(struct agent *agent, const struct agent_event *event, 
         agent->stats.replayed++;
         agent->stats.replayed_ms = agent->env.now_ms;
         agent->stats.replayed_from = *from;
-        if (count_log_message(&agent->rekey, agent->env.now_ms) <= GM_REFUSAL_LOG_MAX)
+        if (admit_log_message(&agent->rekey, agent->env.now_ms))
             trail(REKEY, ERROR, "REKEY_REPLAYED", from, group, "seq no %u, the last was %u", rekey.seq,
                   listen->member.last_seq);
         event(GDOI_REKEY_SEQ_FAILURE, rekey.seq, group, listen->member.last_seq);
         break;
     case REKEY_BAD:
-        if (err == E_AGAIN)
-            break;                    /* More fragments follow. */
+        if (err == E_AGAIN) /* More fragments follow. */
+            break;
         if (rekey.refusal[0] != '\0') /* It is set only if the signature is valid. */
             refuse_unsupported(agent, &event->from, rekey.refusal);
         else

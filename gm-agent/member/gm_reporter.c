@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "gm-agent/member/gm_round.h"
 
@@ -35,13 +36,15 @@ static void send_report(struct agent *agent)
 {
     static const char *const backends[] = {
         [GM_BACKEND_USER] = "user", [GM_BACKEND_NONE] = "none", [GM_BACKEND_XFRM] = "xfrm"};
+    struct gm_reports *reports = &agent->reports;
+    const uint64_t wait_ms = MAX(agent->ike.rto_ms, GM_REPORT_WAIT_MS);
     const uint64_t lead_us = gm_time_lead_us(&agent->time);
     const char *why;
     struct member_report report = {.number = gm_env_random_id(&agent->env),
                                    .group = agent->config->group,
                                    .build = vendor_build_read(vendor_id_bytes(VENDOR_QUORATE_BUILD)),
                                    .datapath = agent_datapath_report(agent, &why),
-                                   .interval_s = (uint16_t)(gm_reports_interval_ms(&agent->reports) / 1000),
+                                   .interval_s = (uint16_t)(gm_reports_interval_ms(reports) / 1000),
                                    .time.needs_key = lead_us != 0,
                                    .wall_s = agent->env.wall_s};
     describe_keys(agent, &report);
@@ -57,7 +60,10 @@ static void send_report(struct agent *agent)
     member_report_encode(&w, &report);
     if (writer_end(&w) == E_OK)
         agent->ike.protocol->notify(&agent->ike, GM_NOTICE_REPORT, writer_bytes(&w));
-    gm_reports_on_sent(&agent->reports, report.number, agent->ike.rto_ms);
+    reports->awaited = report.number;
+    reports->status_changed = false;
+    reports->sent_ms = agent->env.now_ms;
+    reports->due_ms = reports->sent_ms + (wait_ms << reports->tries++);
 }
 
 /* The IKE SA has ended, or its server has lost it or is unreachable. Reports resume with a new one. */
@@ -71,7 +77,7 @@ static void reconnect(struct agent *agent)
                             "no key server confirms that the keys are current");
     else if (possible)
         gm_round_connect(agent, 0);
-    gm_reports_postpone(&agent->reports, possible ? TIME_NEVER : agent->env.now_ms + GM_REPORT_GAP_MS);
+    agent->reports.due_ms = possible ? TIME_NEVER : agent->env.now_ms + GM_REPORT_GAP_MS;
 }
 
 void gm_reporter_on_timer(struct agent *agent)
@@ -79,7 +85,7 @@ void gm_reporter_on_timer(struct agent *agent)
     if (agent->env.now_ms < agent->reports.due_ms)
         return;
     if (gm_ike_is_busy(&agent->ike)) /* The session retransmits its own request. */
-        gm_reports_postpone(&agent->reports, agent->env.now_ms + GM_REPORT_WAIT_MS);
+        agent->reports.due_ms = agent->env.now_ms + GM_REPORT_WAIT_MS;
     else if (gm_ike_has_sa(&agent->ike) && agent->reports.tries < GM_REPORT_TRIES)
         send_report(agent);
     else
@@ -168,7 +174,11 @@ void gm_reporter_on_unknown_key(struct agent *agent, uint32_t spi, const char *w
     if ((reports->hint_ms != 0 && agent->env.now_ms - reports->hint_ms < gap_ms) ||
         (!reports->supported && agent->env.now_ms - agent->keys.registered_ms < GM_HINT_GRACE_MS))
         return;
-    gm_reports_on_unknown_key(reports, spi);
-    if (!reports->supported)
+    reports->hint_ms = agent->env.now_ms;
+    if (reports->supported) {
+        reports->unknown_spi = spi;
+        gm_reports_request(reports, agent->env.now_ms + gm_env_random(&agent->env, GM_REPORT_SPREAD_MS));
+    } else {
         gm_schedule_request(&agent->schedule, GM_REASON_UNKNOWN_KEY, why);
+    }
 }

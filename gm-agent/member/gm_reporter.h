@@ -6,7 +6,7 @@
 #include "gm-agent/member/agent.h"
 
 /* Anybody can forge a packet or a rekey under an unknown key. Such a hint therefore causes only a report. If
- * the server accepts none, it causes a registration, but rarely, because each one uses up a sender ID. */
+ * the server accepts no reports, the member registers instead, but rarely, as that uses up a sender ID. */
 enum {
     GM_HINT_REPORT_GAP_MS = 30000,
     GM_HINT_REGISTER_GAP_MS = 600000,

@@ -2,8 +2,6 @@
 
 #include <sys/param.h>
 
-enum { JITTER_MS = 1000 };
-
 uint64_t gm_reports_interval_ms(const struct gm_reports *reports)
 {
     uint64_t interval_s = reports->env->config->report_interval_s;
@@ -23,16 +21,6 @@ void gm_reports_expedite(struct gm_reports *reports, uint64_t at_ms)
     reports->due_ms = MIN(reports->due_ms, at_ms);
 }
 
-void gm_reports_postpone(struct gm_reports *reports, uint64_t at_ms)
-{
-    reports->due_ms = at_ms;
-}
-
-void gm_reports_ignore_answer(struct gm_reports *reports)
-{
-    reports->awaited = 0;
-}
-
 void gm_reports_on_status_change(struct gm_reports *reports)
 {
     reports->status_changed = true;
@@ -44,23 +32,10 @@ void gm_reports_on_new_sa(struct gm_reports *reports, uint8_t server_level)
     const struct gm_env *env = reports->env;
     reports->supported = server_level >= PEER_REPORTS;
     reports->awaited = reports->tries = reports->failed_rounds = 0;
-    reports->due_ms = reports->supported ? env->now_ms + gm_env_random(env, JITTER_MS) : TIME_NEVER;
+    reports->due_ms = reports->supported ? env->now_ms + gm_env_random(env, GM_REPORT_SPREAD_MS) : TIME_NEVER;
     /* A data path blocks the Raft traffic of servers behind it until the first answer has listed them. */
     if (reports->supported && env->config->datapath.wan[0] != '\0' && env->learned->clusters[0].count == 0)
         reports->due_ms = env->now_ms;
-}
-
-void gm_reports_on_failed_round(struct gm_reports *reports)
-{
-    reports->due_ms = gm_env_back_off(reports->env, &reports->failed_rounds, 0);
-}
-
-void gm_reports_on_sent(struct gm_reports *reports, uint32_t number, uint32_t rto_ms)
-{
-    reports->awaited = number;
-    reports->status_changed = false;
-    reports->sent_ms = reports->env->now_ms;
-    reports->due_ms = reports->sent_ms + ((uint64_t)MAX(rto_ms, GM_REPORT_WAIT_MS) << reports->tries++);
 }
 
 void gm_reports_on_answer(struct gm_reports *reports, const struct report_answer *answer)
@@ -75,20 +50,4 @@ void gm_reports_on_answer(struct gm_reports *reports, const struct report_answer
     reports->due_ms = env->now_ms + interval_ms / 2 + gm_env_random(env, interval_ms);
     if (reports->status_changed)
         gm_reports_request(reports, env->now_ms);
-}
-
-void gm_reports_on_unknown_key(struct gm_reports *reports, uint32_t spi)
-{
-    reports->hint_ms = reports->env->now_ms;
-    if (!reports->supported)
-        return;
-    reports->unknown_spi = spi;
-    gm_reports_request(reports, reports->env->now_ms + gm_env_random(reports->env, JITTER_MS));
-}
-
-void gm_reports_on_liveness_hint(struct gm_reports *reports)
-{
-    if (reports->supported)
-        reports->unknown_spi = GM_REPORT_URGENT_SPI;
-    gm_reports_request(reports, reports->env->now_ms);
 }

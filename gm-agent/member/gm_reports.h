@@ -6,22 +6,23 @@
 #include "proto/group/member_report.h"
 
 enum {
-    GM_REPORT_GAP_MS = 5000,   /* the minimum time between reports, except retries and expedited ones */
-    GM_REPORT_WAIT_MS = 1000,  /* the time allowed for an answer, doubled with each try */
-    GM_REPORT_TRIES = 3,       /* before the member looks for another key server */
-    GM_REPORT_SOON_MS = 30000, /* the interval while the key server has yet to record or act on a report */
-    GM_REPORT_URGENT_SPI = 1,  /* See gm_reports_on_liveness_hint. */
+    GM_REPORT_GAP_MS = 5000,    /* the minimum time between reports, except retries and expedited ones */
+    GM_REPORT_WAIT_MS = 1000,   /* the time allowed for an answer, doubled with each try */
+    GM_REPORT_TRIES = 3,        /* before the member looks for another key server */
+    GM_REPORT_SOON_MS = 30000,  /* the interval while the key server has yet to record or act on a report */
+    GM_REPORT_URGENT_SPI = 1,   /* a reserved SPI that the member asks about after a liveness hint */
+    GM_REPORT_SPREAD_MS = 1000, /* the maximum random delay after a new IKE SA or an unknown key */
 };
 
 struct gm_reports {
     const struct gm_env *env;
     bool supported;           /* The server of the latest IKE SA accepts reports. */
     bool status_changed;      /* since the latest report */
-    uint64_t due_ms, sent_ms; /* the next report, and the latest or 0 */
+    uint64_t due_ms, sent_ms; /* when the next report is due, and when the latest was sent or 0 */
     uint32_t awaited;         /* the number of the report whose answer is awaited, or 0 */
     unsigned tries;           /* unanswered reports in a row */
     unsigned failed_rounds;   /* consecutive rounds in GM_CONNECTING that found no server */
-    uint32_t unknown_spi;     /* to ask the server about, or 0 */
+    uint32_t unknown_spi;     /* the SPI that the next report asks about, or 0 */
     uint64_t hint_ms;         /* when the member last acted on a sign of an unknown key, or 0 */
     bool clock_known;         /* The latest answer had the server's wall-clock time. */
     int64_t ahead_s;          /* how far the member's wall clock is ahead of that; 0 if unknown */
@@ -30,19 +31,11 @@ struct gm_reports {
 uint64_t gm_reports_interval_ms(const struct gm_reports *reports);
 /* Brings the next report forward to at_ms, as far as GM_REPORT_GAP_MS allows, if reports are supported. */
 void gm_reports_request(struct gm_reports *reports, uint64_t at_ms);
-/* Brings it forward unconditionally. */
+/* Brings the next report forward to at_ms unconditionally. */
 void gm_reports_expedite(struct gm_reports *reports, uint64_t at_ms);
-void gm_reports_postpone(struct gm_reports *reports, uint64_t at_ms);
-/* Ignores the answer to the latest report, so that it cannot cancel the next one. */
-void gm_reports_ignore_answer(struct gm_reports *reports);
 
 void gm_reports_on_status_change(struct gm_reports *reports);
 void gm_reports_on_new_sa(struct gm_reports *reports, uint8_t server_level);
-void gm_reports_on_failed_round(struct gm_reports *reports);
-void gm_reports_on_sent(struct gm_reports *reports, uint32_t number, uint32_t rto_ms);
 void gm_reports_on_answer(struct gm_reports *reports, const struct report_answer *answer);
-void gm_reports_on_unknown_key(struct gm_reports *reports, uint32_t spi);
-/* Asks about a reserved SPI. A server without quorum cannot rule out such a key, and so does not answer. */
-void gm_reports_on_liveness_hint(struct gm_reports *reports);
 
 #endif

@@ -12,9 +12,9 @@ void gm_round_end(struct agent *agent)
 void gm_round_abort(struct agent *agent)
 {
     if (agent->phase == GM_CONNECTING)
-        gm_reports_on_failed_round(&agent->reports);
+        agent->reports.due_ms = gm_env_back_off(&agent->env, &agent->reports.failed_rounds, 0);
     else if (agent->phase == GM_REGISTERING)
-        gm_schedule_on_round_aborted(&agent->schedule);
+        gm_schedule_on_round_due(&agent->schedule, false); /* The round is deferred. */
     gm_round_end(agent);
 }
 
@@ -56,7 +56,7 @@ static void fail_attempt(struct agent *agent, const struct gm_outcome *failure)
     trail_step();
     record_failure(agent, failure);
     if (failure->err == E_UNSUPPORTED) {
-        const char *colon = strstr(failure->why, ": "); /* The text before it is only for the local log. */
+        const char *colon = strstr(failure->why, ": "); /* The prefix is only for the local log. */
         gm_ike_send_refusal(&agent->ike, GM_NOTICE_OFFER_REFUSED, colon != NULL ? colon + 2 : failure->why);
         gm_schedule_on_unsupported_policy(&agent->schedule);
     }
@@ -64,13 +64,13 @@ static void fail_attempt(struct agent *agent, const struct gm_outcome *failure)
     if (gm_servers_advance(&agent->servers, agent->phase))
         return;
     if (agent->phase == GM_CONNECTING)
-        gm_reports_on_failed_round(&agent->reports);
+        agent->reports.due_ms = gm_env_back_off(&agent->env, &agent->reports.failed_rounds, 0);
     else
         gm_schedule_request(&agent->schedule, GM_REASON_ROUND_FAILED, NULL);
     gm_round_end(agent);
 }
 
-/* Returns when an attempt is in progress or the round has ended. */
+/* Tries one server after another until an attempt is in progress or the round has ended. */
 static void start_attempt(struct agent *agent)
 {
     const struct gm_servers *servers = &agent->servers;
@@ -86,27 +86,22 @@ static void start_attempt(struct agent *agent)
     }
 }
 
-/* Returns false if the phase forbids the round, or if no server's name has been resolved. */
-static bool begin(struct agent *agent, enum gm_phase_event event, uint32_t excluded)
-{
-    if (gm_servers_best(&agent->servers, excluded) == GM_NO_SERVER || !gm_phase_advance(&agent->phase, event))
-        return false;
-    gm_servers_start_round(&agent->servers, excluded);
-    return true;
-}
-
 void gm_round_register(struct agent *agent)
 {
-    bool started = begin(agent, GM_ON_REGISTER, 0);
+    bool has_server = gm_servers_best(&agent->servers, 0) != GM_NO_SERVER;
+    bool started = has_server && gm_phase_advance(&agent->phase, GM_ON_REGISTER);
     gm_schedule_on_round_due(&agent->schedule, started);
-    if (started)
-        start_attempt(agent);
+    if (!started)
+        return;
+    gm_servers_start_round(&agent->servers, 0);
+    start_attempt(agent);
 }
 
 void gm_round_connect(struct agent *agent, uint32_t excluded_servers)
 {
-    if (begin(agent, GM_ON_CONNECT, excluded_servers))
-        start_attempt(agent);
+    gm_phase_advance(&agent->phase, GM_ON_CONNECT);
+    gm_servers_start_round(&agent->servers, excluded_servers);
+    start_attempt(agent);
 }
 
 /* True if the offer is known to come from the same cluster as the latest registration. */
@@ -145,7 +140,8 @@ static const char *why_outdated(const struct agent *agent, const struct group_po
 static void adopt_sa(struct agent *agent, uint32_t seq)
 {
     agent->servers.silent_ms[agent->servers.current] = 0;
-    agent->ike.protocol->adopt_sa(&agent->ike, seq);
+    agent->ike.protocol->adopt_sa(&agent->ike);
+    agent->ike.in_band_seq = seq;
     gm_reports_on_new_sa(&agent->reports, agent->ike.server_level);
 }
 

@@ -1,4 +1,4 @@
-/* gm_round.h - tries one key server after another, and installs the first acceptable offer. */
+/* gm_round.h - tries one key server after another, and installs the first acceptable policy and keys. */
 #ifndef GM_AGENT_MEMBER_GM_ROUND_H
 #define GM_AGENT_MEMBER_GM_ROUND_H
 
@@ -6,13 +6,14 @@
 
 /* Starts a round in GM_REGISTERING, or defers it until the member and a server have addresses. */
 void gm_round_register(struct agent *agent);
-/* Starts a round in GM_CONNECTING. The keys and the IKE SA stay in use until another server responds. */
+/* Starts a round in GM_CONNECTING. The member must be idle, and must know a server that is not excluded.
+ * The keys and the IKE SA stay in use until another server responds. */
 void gm_round_connect(struct agent *agent, uint32_t excluded_servers);
 /* Handles an outcome that ends an attempt. */
 void gm_round_on_outcome(struct agent *agent, struct gm_outcome outcome);
 /* Ends the round, if there is one, without counting a failure against its server. */
 void gm_round_end(struct agent *agent);
-/* The same, but the round is repeated later. */
+/* Ends the round in the same way, and arranges for it to be repeated later. */
 void gm_round_abort(struct agent *agent);
 
 #endif

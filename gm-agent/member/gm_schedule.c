@@ -198,11 +198,6 @@ void gm_schedule_on_round_due(struct gm_schedule *schedule, bool started)
     }
 }
 
-void gm_schedule_on_round_aborted(struct gm_schedule *schedule)
-{
-    schedule->deferred = true;
-}
-
 void gm_schedule_on_unsupported_policy(struct gm_schedule *schedule)
 {
     schedule->unsupported_policy = true;

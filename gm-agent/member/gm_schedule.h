@@ -13,17 +13,17 @@ enum gm_reason {
     GM_REASON_ADDRESS,       /* The member's address has changed, or a deferred round can now start. */
     GM_REASON_CLEARED,       /* The operator has cleared the keys. */
     /* The others make a registration required, because no later rekey would supply what is missing. */
-    GM_REASON_BEHIND, /* The answer to a report shows a missing KEK or rekey. That rekey cancels it. */
+    GM_REASON_BEHIND, /* The answer to a report shows a missing KEK or rekey. Only that rekey cancels it. */
     GM_REASON_SERVER_REQUEST,  /* The answer to a report asks for a registration. */
     GM_REASON_TIME_BEHIND,     /* The member's clock stood still, so its key lifetimes are wrong. */
-    GM_REASON_UNKNOWN_KEY,     /* Others seem to use another key, and the server accepts no reports. */
+    GM_REASON_UNKNOWN_KEY,     /* Other members seem to use a new key, and reports are unsupported. */
     GM_REASON_REKEY_GAP,       /* A rekey has skipped a sequence number. */
     GM_REASON_REKEY_CONFLICT,  /* A rekey has repeated a sequence number with different keys. */
     GM_REASON_KEK_DELETED,     /* A rekey has deleted the KEK, as in a group reset. */
     GM_REASON_NO_TEK,          /* A rekey has left no TEK to send with. */
     GM_REASON_NO_SID,          /* A new TEK needs a sender ID, which no rekey carries (RFC 6407 5.6.4.4). */
     GM_REASON_SIDS_LOW,        /* The data path will soon have used all its sender IDs. */
-    GM_REASON_SIDS_EXHAUSTED,  /* It has used them all. */
+    GM_REASON_SIDS_EXHAUSTED,  /* The data path has used all its sender IDs. */
     GM_REASON_SUCCESSOR,       /* A server says that its cluster has replaced the member's. */
     GM_REASON_SESSION_DELETED, /* The server has deleted the G-IKEv2 session. */
     GM_REASON_SESSION_FAILED,  /* The server has lost that session or does not respond. */
@@ -33,13 +33,13 @@ enum gm_reason {
 
 enum {
     GM_ROUND_GAP_MS = 1000,     /* the minimum time between the starts of two rounds */
-    GM_SHORT_SPREAD_MS = 1000,  /* the maximum random delay if members find the reason one by one */
-    GM_SPREAD_MS = 5000,        /* the same if the reason may affect the whole group */
-    GM_GROUP_SPREAD_MS = 30000, /* the same if it affects all at the same instant, and they can still send */
+    GM_SHORT_SPREAD_MS = 1000,  /* the maximum random delay for a reason that members find one by one */
+    GM_SPREAD_MS = 5000,        /* for a reason that may affect the whole group */
+    GM_GROUP_SPREAD_MS = 30000, /* for a reason that reaches all members at once while they can send */
     GM_REKEY_WAIT_MS = 2000,    /* for a missing rekey that may still be in transit */
     GM_REPEAT_MS = 10000,       /* between required registrations, doubled each time */
     GM_REPEAT_MS_MAX = 600000,
-    GM_REPEAT_RESET_MS = 1800000,     /* The doubling starts over after this long without one. */
+    GM_REPEAT_RESET_MS = 1800000,     /* The doubling starts over if none was required for this long. */
     GM_UNSUPPORTED_RETRY_MS = 600000, /* the back-off after an unsupported policy */
 };
 
@@ -52,7 +52,7 @@ struct gm_schedule {
     uint64_t refresh_ms;    /* when GM_REASON_KEYS_EXPIRING arises, or TIME_NEVER */
     uint64_t round_started_ms;
     unsigned failed_rounds;  /* in a row */
-    bool unsupported_policy; /* A server has offered one since the latest round started. */
+    bool unsupported_policy; /* The latest round was offered a policy that the member does not support. */
     bool deferred;           /* A round is waiting for the member's address or for DNS. */
     uint64_t required_ms;    /* A registration that starts at or after this time is required; 0 if none is. */
     char why[AGENT_WHY_MAX]; /* why it is required */
@@ -64,7 +64,7 @@ struct gm_schedule {
 
 /* why is logged if the reason makes a registration required, and is otherwise unused. */
 void gm_schedule_request(struct gm_schedule *schedule, enum gm_reason reason, const char *why);
-/* The same for GM_REASON_BEHIND, with the sequence number of the missing rekey, or 0. */
+/* Requests a registration for GM_REASON_BEHIND. seq identifies the missing rekey, or is 0. */
 void gm_schedule_await_rekey(struct gm_schedule *schedule, uint32_t seq, const char *why);
 /* Drops the requirement to register if the awaited rekey has been installed. */
 void gm_schedule_review(struct gm_schedule *schedule);
@@ -77,7 +77,6 @@ uint64_t gm_schedule_due_ms(const struct gm_schedule *schedule); /* or TIME_NEVE
 void gm_schedule_on_timer(struct gm_schedule *schedule);
 /* A round that was due has started, or is deferred. */
 void gm_schedule_on_round_due(struct gm_schedule *schedule, bool started);
-void gm_schedule_on_round_aborted(struct gm_schedule *schedule);
 void gm_schedule_on_unsupported_policy(struct gm_schedule *schedule);
 /* started_ms is the start of the successful attempt, or 0 if a rekey overtook its offer. */
 void gm_schedule_on_registered(struct gm_schedule *schedule, uint64_t started_ms);

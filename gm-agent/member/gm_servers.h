@@ -1,8 +1,8 @@
 /* gm_servers.h - which key server a round tries next. Servers are identified by their position in
  * config->servers, and sets have one bit for each.
  *
- * A server without quorum may offer keys that the others have deleted. A member that is connected to one
- * therefore searches for another, and accepts an outdated offer only if the round finds no newer one. */
+ * A server without quorum may offer keys that the others have deleted. A member of such a server therefore
+ * searches for another server, and accepts an outdated offer only if the round finds no newer offer. */
 #ifndef GM_AGENT_MEMBER_GM_SERVERS_H
 #define GM_AGENT_MEMBER_GM_SERVERS_H
 
@@ -12,7 +12,7 @@ enum {
     GM_NO_SERVER = GM_SERVER_MAX,
     GM_SERVER_RECENT_MS = 60000,    /* how long a timeout, hint or rekey affects the order of servers */
     GM_SEARCH_RETRY_MS = 30000,     /* after a search for a server with quorum that reached no server */
-    GM_NO_QUORUM_RETRY_MS = 120000, /* after one in which every server lacked a quorum */
+    GM_NO_QUORUM_RETRY_MS = 120000, /* after a search in which every server lacked a quorum */
 };
 
 struct gm_servers {
@@ -26,7 +26,7 @@ struct gm_servers {
     uint64_t silent_ms[GM_SERVER_MAX]; /* when each last failed to respond; 0 if it has responded since */
     struct addr hint_from;             /* the unauthenticated source of the latest liveness hint */
     uint64_t hint_ms;
-    uint32_t without_quorum; /* the servers that said so during the current search */
+    uint32_t without_quorum; /* the servers that have reported no quorum during the current search */
     uint64_t next_search_ms; /* No search starts earlier. */
     /* The fallback is the least outdated server of this round. */
     enum { FALLBACK_NONE, FALLBACK_KNOWN, FALLBACK_IN_USE } fallback;

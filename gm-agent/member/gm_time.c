@@ -17,10 +17,16 @@ static int64_t set_clock(struct gm_time *time, uint64_t server_us, bool is_lower
 {
     const struct gm_env *env = time->env;
     uint64_t before_us = group_clock_us(&time->clock, env->now_ms);
-    uint64_t tolerance_us = report_time_tolerance_us(time->window_ms);
-    int64_t step_us = is_lower_bound ? key_times_push(&time->key_times, &time->clock, server_us, env->now_ms)
-                                     : key_times_pull(&time->key_times, &time->clock, server_us, tolerance_us,
-                                                      requested_ms, env->now_ms);
+    int64_t step_us = is_lower_bound ? group_clock_push(&time->clock, server_us, env->now_ms)
+                                     : group_clock_pull(&time->clock, server_us, requested_ms, env->now_ms);
+    /* A clock that is only slightly ahead slows down instead of stepping back. */
+    bool slews = step_us < 0 && step_us >= -(int64_t)report_time_tolerance_us(time->window_ms);
+    if (step_us < 0 && !slews) {
+        /* The earliest possible time is the safe choice, because new keys can still move forward from it. */
+        time->clock = (struct group_clock){.set = true, .base_us = server_us, .base_ms = env->now_ms};
+        step_us = (int64_t)(server_us - before_us);
+    }
+    key_times_absorb_step(&time->key_times, slews ? 0 : step_us);
     trail(REPLAY, EVENT, "PSEUDOTIME", NULL, env->config->group_name,
           "%s by the key server, local offset was %lld us, window %u ms", is_lower_bound ? "pushed" : "sent",
           (long long)step_us, time->window_ms);
@@ -47,13 +53,14 @@ void gm_time_on_policy(struct gm_time *time, const struct group_policy *policy, 
      * its keys are held back: a key that has been used can no longer follow the clock backwards. */
     bool can_verify = source == GM_FROM_REKEY && time->reports->supported;
     uint64_t age_us = group_clock_us(&time->clock, time->env->now_ms) - server->pseudotime_us;
-    bool hold = enabled && can_verify && age_us > report_time_tolerance_us(time->window_ms), held = false;
+    bool hold = enabled && can_verify && age_us > report_time_tolerance_us(time->window_ms);
+    bool held = false;
     for (size_t i = 0; i < time->keys->teks.count; i++)
         key_times_note(&time->key_times, time->keys->teks.entries[i].tek.spi, false);
     for (size_t i = 0; i < policy->tek_count; i++)
         held |= key_times_note(&time->key_times, policy->teks[i].spi, hold);
     time->holds_key |= held;
-    /* If the outbound key is ahead, this is probably its replacement, which confirmations speed up. */
+    /* If the outbound key is ahead, this rekey probably replaces it, and a report speeds that up. */
     if (held || (can_verify && gm_time_lead_us(time) != 0))
         gm_keys_report_soon(time->keys);
 }

@@ -23,7 +23,7 @@ struct learned {
     struct selector acl[POLICY_SELECTOR_MAX];
     size_t acl_count;
     uint64_t server_time_s;   /* a recent reading of a key server's wall clock; 0: none */
-    struct lineage successor; /* the newest restored or recovered cluster with which it has registered */
+    struct lineage successor; /* the newest restored or recovered cluster that the member has used */
     uint8_t replaced[LEARNED_REPLACED_MAX][LINEAGE_ID_LEN]; /* the predecessors of all such clusters */
     size_t replaced_count;
     uint32_t signing_key_sum; /* of the first successor, which inherits it from its predecessor; 0: none */
@@ -32,7 +32,7 @@ struct learned {
 
 /* Records a registration with a cluster. Returns true if that is a successor which was not known yet. */
 bool learned_set_lineage(struct learned *learned, const struct group_policy *policy);
-/* True if the policy is from a predecessor. One of an older release is known only by its signing key. */
+/* True if the policy is from a replaced cluster. Older releases are recognized by their signing key. */
 bool learned_is_replaced(const struct learned *learned, const struct group_policy *policy);
 
 /* Records a cluster's current server list. Returns true if anything has changed. */

@@ -1,13 +1,12 @@
 #include "gm-agent/member/path_probe.h"
 
-#include <string.h>
+#include <sys/param.h>
 
 #include "base/event.h"
 
 void path_probe_init(struct path_probe *p, const struct gm_datapath_config *config, uint64_t now_ms)
 {
-    memset(p, 0, sizeof(*p));
-    p->count = config->probe_count;
+    *p = (struct path_probe){.count = config->probe_count};
     for (size_t i = 0; i < p->count; i++) {
         p->targets[i].addr = config->probe[i];
         p->targets[i].due_ms = now_ms + PATH_PROBE_STAGGER_MS * (uint64_t)(i + 1);
@@ -25,7 +24,7 @@ static void try_length(struct path_target *t, int phase, uint32_t len)
     t->phase = phase;
     t->len = len;
     t->tries = 0;
-    t->unsent = true;
+    t->due_ms = 0;
 }
 
 /* Ends the round, and logs a black hole that has appeared, changed or disappeared. */
@@ -42,7 +41,6 @@ static void conclude(struct path_target *t, enum path_verdict verdict, uint32_t 
     t->verdict = verdict;
     t->passes = passes;
     t->phase = PROBE_IDLE;
-    t->unsent = false;
     t->due_ms = now_ms + PATH_PROBE_ROUND_MS;
 }
 
@@ -57,12 +55,10 @@ static void try_full(struct path_probe *p, struct path_target *t, uint64_t now_m
 
 static void bisect(struct path_probe *p, struct path_target *t, uint64_t now_ms)
 {
-    if (t->high - t->low > PATH_PROBE_STEP) {
+    if (t->high - t->low > PATH_PROBE_STEP)
         try_length(t, PROBE_BISECT, t->low + (t->high - t->low) / 2);
-        return;
-    }
-    if (p->fits(p->context, (size_t)(t - p->targets)) < t->full) /* An ICMP error has lowered the MTU. */
-        try_full(p, t, now_ms);
+    else if (p->fits(p->context, (size_t)(t - p->targets)) < t->full)
+        try_full(p, t, now_ms); /* An ICMP error has lowered the MTU. */
     else
         conclude(t, PATH_BLACK_HOLE, t->low, now_ms);
 }
@@ -81,32 +77,19 @@ static void on_timeout(struct path_probe *p, struct path_target *t, uint64_t now
     }
 }
 
-/* Handles a timeout. Returns true if a packet must be sent to the host now. */
-static bool advance(struct path_probe *p, struct path_target *t, uint64_t now_ms)
-{
-    if (!t->unsent && now_ms >= t->due_ms) {
-        if (t->phase == PROBE_IDLE || t->tries >= PATH_PROBE_TRIES)
-            on_timeout(p, t, now_ms);
-        else
-            t->unsent = true;
-    }
-    if (!t->unsent)
-        return false;
-    t->unsent = false;
-    t->tries++;
-    t->seq++;
-    t->due_ms = now_ms + PATH_PROBE_WAIT_MS;
-    return true;
-}
-
 bool path_probe_next(struct path_probe *p, uint64_t now_ms, size_t *target, uint32_t *len, uint16_t *seq)
 {
     for (size_t i = 0; i < p->count; i++) {
-        if (!advance(p, &p->targets[i], now_ms))
+        struct path_target *t = &p->targets[i];
+        if (now_ms >= t->due_ms && (t->phase == PROBE_IDLE || t->tries >= PATH_PROBE_TRIES))
+            on_timeout(p, t, now_ms);
+        if (now_ms < t->due_ms)
             continue;
+        t->tries++;
+        t->due_ms = now_ms + PATH_PROBE_WAIT_MS;
         *target = i;
-        *len = p->targets[i].len;
-        *seq = p->targets[i].seq;
+        *len = t->len;
+        *seq = ++t->seq;
         return true;
     }
     return false;
@@ -129,10 +112,8 @@ void path_probe_answer(struct path_probe *p, size_t target, uint16_t seq, uint32
 
 uint64_t path_probe_wake_ms(const struct path_probe *p)
 {
-    uint64_t at = UINT64_MAX;
-    for (size_t i = 0; i < p->count; i++) {
-        uint64_t due = p->targets[i].unsent ? 0 : p->targets[i].due_ms;
-        at = due < at ? due : at;
-    }
-    return at;
+    uint64_t at_ms = UINT64_MAX;
+    for (size_t i = 0; i < p->count; i++)
+        at_ms = MIN(at_ms, p->targets[i].due_ms);
+    return at_ms;
 }

@@ -15,7 +15,6 @@ enum {
     PATH_PROBE_TRIES = 4,        /* for each length */
     PATH_PROBE_SHORT = 68,       /* bytes that every path must carry (RFC 791 3.2) */
     PATH_PROBE_STEP = 8,         /* bytes; the precision of the search */
-    PATH_PROBE_HEADERS = 28,     /* bytes of the IP and ICMP headers */
 };
 
 enum path_verdict { PATH_UNKNOWN, PATH_SILENT /* no reply at all */, PATH_CLEAR, PATH_BLACK_HOLE };
@@ -24,15 +23,14 @@ struct path_target {
     struct addr addr;
     enum path_verdict verdict;
     uint64_t since_ms; /* when the verdict last changed; 0 before the first */
-    uint32_t full;     /* the path MTU that this host knows */
+    uint32_t full;     /* the path MTU that this router knows */
     uint32_t passes;   /* the measured MTU of a black hole */
     enum { PROBE_IDLE, PROBE_SHORT, PROBE_FULL, PROBE_RECHECK, PROBE_BISECT } phase;
     uint32_t len;       /* of the packet that is being tried */
     uint32_t low, high; /* During the search, low is known to pass and high to be dropped. */
     unsigned tries;     /* with that length */
     uint16_t seq;       /* of the latest packet */
-    bool unsent;        /* A packet is waiting to be sent. */
-    uint64_t due_ms;    /* the next timeout or round */
+    uint64_t due_ms;    /* the time of the next packet, timeout or round */
 };
 
 struct path_probe {

@@ -12,13 +12,14 @@ static bool differ(uint64_t a_us, uint64_t b_us)
 static bool is_outdated(const struct time_mark *mark, const struct group_clock *clock,
                         const struct key_times *keys, uint64_t now_ms)
 {
-    bool outdated = !mark->clock.set || mark->keys.rebooted != keys->rebooted ||
-                    now_ms - mark->taken_ms >= AGE_MS_MAX ||
-                    differ(group_clock_us(&mark->clock, now_ms), group_clock_us(clock, now_ms));
-    for (const struct key_time *key = keys->keys; key < keys->keys + keys->count && !outdated; key++)
-        outdated = !key->held && (!key_times_has(&mark->keys, key->spi) ||
-                                  differ(key_times_get(&mark->keys, key->spi).lead_us, key->lead_us));
-    return outdated;
+    for (const struct key_time *key = keys->keys; key < keys->keys + keys->count; key++) {
+        const struct key_time stored = key_times_get(&mark->keys, key->spi);
+        if (!key->held && (stored.spi != key->spi || differ(stored.lead_us, key->lead_us)))
+            return true;
+    }
+    return !mark->clock.set || mark->keys.rebooted != keys->rebooted ||
+           now_ms - mark->taken_ms >= AGE_MS_MAX ||
+           differ(group_clock_us(&mark->clock, now_ms), group_clock_us(clock, now_ms));
 }
 
 void time_mark_update(struct time_mark *mark, const struct group_clock *clock, const struct key_times *keys,
@@ -28,8 +29,7 @@ void time_mark_update(struct time_mark *mark, const struct group_clock *clock, c
         return;
     mark->clock = *clock;
     mark->taken_ms = now_ms;
-    mark->keys.count = 0;
-    mark->keys.rebooted = keys->rebooted;
+    mark->keys = (struct key_times){.rebooted = keys->rebooted};
     for (size_t i = 0; i < keys->count; i++)
         if (!keys->keys[i].held)
             mark->keys.keys[mark->keys.count++] = keys->keys[i];

@@ -1,8 +1,9 @@
-/* time_mark.h - the pseudotime in the state file, which keeps a restart from turning it back under a TEK. */
+/* time_mark.h - the pseudotime in the state file, so that a restart never turns back a TEK's time. */
 #ifndef GM_AGENT_MEMBER_TIME_MARK_H
 #define GM_AGENT_MEMBER_TIME_MARK_H
 
 #include "base/wire.h"
+#include "gm-agent/datapath/packet/group_clock.h"
 #include "gm-agent/member/key_times.h"
 
 enum {

@@ -1,6 +1,6 @@
 /* group_clock.h - the group's pseudotime as a member keeps it. It is driven by the monotonic clock alone, and
  * these functions never turn it back: a clock that is ahead runs slower. A rekey may have been delayed, so its
- * pseudotime is only a lower bound, whereas an answer is no older than its request. gm-agent/member/key_times.h
+ * pseudotime is only a lower bound, whereas an answer is no older than its request. gm-agent/member/gm_time.h
  * handles a clock that is far ahead. Pure. */
 #ifndef GM_AGENT_DATAPATH_PACKET_GROUP_CLOCK_H
 #define GM_AGENT_DATAPATH_PACKET_GROUP_CLOCK_H

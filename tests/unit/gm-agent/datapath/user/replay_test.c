@@ -156,7 +156,7 @@ static void a_registration_that_finds_it_ahead_slows_it_down_and_never_turns_it_
     assert_int_equal(group_clock_us(&clock, 40000), 9210000 + 30000000); /* caught up */
     /* within the journey nothing is changed */
     assert_int_equal(group_clock_pull(&clock, 39205000, 39990, 40000), 0);
-    /* Only key_times_pull turns it back. */
+    /* Only gm_time.c turns it back. */
     assert_true(group_clock_pull(&clock, 5000000, 40000, 40000) < 0);
     assert_int_equal(group_clock_us(&clock, 40000), 39210000);
 }
