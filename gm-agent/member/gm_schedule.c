@@ -208,6 +208,7 @@ void gm_schedule_on_registered(struct gm_schedule *schedule, uint64_t started_ms
     const uint64_t now_ms = schedule->env->now_ms;
     schedule->next_round_ms = TIME_NEVER;
     schedule->failed_rounds = 0;
+    schedule->moved = false;
     if (schedule->required_ms != 0 && started_ms != 0) {
         bool is_repeat = schedule->satisfied_ms != 0 && now_ms - schedule->satisfied_ms < GM_REPEAT_RESET_MS;
         schedule->repeats = is_repeat ? MIN(schedule->repeats + 1, GM_DOUBLINGS_MAX) : 0;
@@ -229,7 +230,8 @@ void gm_schedule_on_rekey(struct gm_schedule *schedule, bool needs_kek, bool mul
         require(schedule, &rules[GM_REASON_NO_TEK], multicast, 0, "no outbound key is left");
     else if (gm_keys_lack_sid(schedule->keys))
         require(schedule, &rules[GM_REASON_NO_SID], multicast, 0, "a key requires a sender ID");
-    if (schedule->required_ms == 0) {
+    /* A multicast rekey arrives even if the server still has the member's old address. */
+    if (schedule->required_ms == 0 && !schedule->moved) {
         schedule->next_round_ms = TIME_NEVER;
         schedule->failed_rounds = 0;
     }
@@ -240,6 +242,7 @@ void gm_schedule_on_address(struct gm_schedule *schedule, bool moved)
     if (schedule->deferred || moved)
         gm_schedule_request(schedule, GM_REASON_ADDRESS, NULL);
     schedule->deferred = false;
+    schedule->moved |= moved;
 }
 
 void gm_schedule_on_sids_restored(struct gm_schedule *schedule)

@@ -7,7 +7,7 @@
 #include "gm-agent/member/gm_keys.h"
 
 enum gm_reason {
-    /* A rekey that leaves the member with usable keys cancels these. */
+    /* A rekey that leaves the member with usable keys cancels these, unless its address has changed. */
     GM_REASON_KEYS_EXPIRING, /* No rekey has replaced the last TEK, or the KEK, in time. */
     GM_REASON_ROUND_FAILED,  /* No server supplied usable keys. */
     GM_REASON_ADDRESS,       /* The member's address has changed, or a deferred round can now start. */
@@ -54,6 +54,7 @@ struct gm_schedule {
     unsigned failed_rounds;  /* in a row */
     bool unsupported_policy; /* The latest round was offered a policy that the member does not support. */
     bool deferred;           /* A round is waiting for the member's address or for DNS. */
+    bool moved;              /* The member has yet to register from its new address. */
     uint64_t required_ms;    /* A registration that starts at or after this time is required; 0 if none is. */
     char why[AGENT_WHY_MAX]; /* why it is required */
     uint32_t awaited_seq;    /* the rekey that would make it unnecessary, or 0 */

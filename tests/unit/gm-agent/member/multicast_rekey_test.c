@@ -99,6 +99,38 @@ static void acknowledgements_of_a_multicast_rekey_are_spread_out(void **state)
     assert_true(latest_ms - earliest_ms > GM_ACK_JITTER_MS / 2);
 }
 
+/* Multicast reaches a member at any address, so a rekey does not show that the server knows the new one. */
+static void a_rekey_does_not_cancel_the_registration_from_a_new_address(void **state)
+{
+    (void)state;
+    /* The rekey arrives before the first round, or during the back-off after that round has timed out. */
+    static const uint64_t outages_ms[] = {0, 10500};
+    for (size_t i = 0; i < ARRAY_LEN(outages_ms); i++) {
+        struct world *w = registered_for_multicast(4);
+        struct tek next = world_tek(w, 0x1002, 3600);
+        w->config.local.addr = addr_v4(10, 1, 20, 3);
+        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_ADDRESS_READY, .moved = true});
+        w->ks[0].dead = true;
+        if (outages_ms[i] != 0)
+            world_run(w, outages_ms[i]);
+        w->ks[0].dead = false;
+        assert_int_not_equal(w->agent.phase, GM_REGISTERING);
+        assert_int_equal(w->agent.schedule.failed_rounds, i);
+        world_multicast(w, world_rekey(w, &next, push_buffer));
+        assert_true(world_receives(w, 0x1002));
+        world_run(w, 60000);
+        assert_int_equal(w->ks[0].registered, 2);
+
+        /* Once the server has the address, a rekey cancels a retry as usual. */
+        gm_schedule_request(&w->agent.schedule, GM_REASON_ROUND_FAILED, NULL);
+        next = world_tek(w, 0x1003, 3600);
+        world_multicast(w, world_rekey(w, &next, push_buffer));
+        world_run(w, 60000);
+        assert_int_equal(w->ks[0].registered, 2);
+        world_close(w);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -106,6 +138,7 @@ int main(void)
         cmocka_unit_test(the_transport_changes_with_a_kek_and_without_a_registration),
         cmocka_unit_test(without_a_kek_there_is_no_group_to_listen_to),
         cmocka_unit_test(acknowledgements_of_a_multicast_rekey_are_spread_out),
+        cmocka_unit_test(a_rekey_does_not_cancel_the_registration_from_a_new_address),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
