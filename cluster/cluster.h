@@ -71,14 +71,15 @@ struct cluster_options {
     /* Creates a cluster if the data directory is empty. Without it, a server that has a port for peers gets
      * E_NO_CLUSTER, because it may have lost its disk (docs/design/decisions/0018). */
     bool create;
+    bool offline; /* Only loads existing data, for recovery. The cluster cannot be started. */
     const struct secret *bootstrap_secret; /* borrowed, may be empty; NULL disables symmetric bootstrap */
     bool *error_logged; /* If not NULL, cluster_open stores whether it has logged the cause of its error. */
 
     /* Any callback may be NULL. */
     void *context;
     bool (*is_healthy)(void *context); /* Returns false if this server is unfit to be the primary. */
-    /* Gives the verdict for a heartbeat, and the observations unless that is NULL. Without this callback, the
-     * verdict covers only cluster_conditions. */
+    /* Assesses this server's health for a heartbeat (status/verdict.h); observations may be NULL. Without
+     * this callback, the verdict covers only cluster_conditions. */
     void (*judge)(void *context, struct verdict *verdict, struct observations *observations);
     /* Runs on every server for each applied command, in log order and after the proposer's callback. This
      * includes the commands that are replayed at startup, before the server is ready. */

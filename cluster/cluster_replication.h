@@ -44,7 +44,7 @@ uint64_t cluster_calendar_ms(const struct cluster *cluster); /* for dates (node/
 /* Must return true before keys are served without quorum. The first call starts to save a marker
  * (services/unrecorded.h), and the result is false until that is durable. */
 bool cluster_unrecorded_begin(struct cluster *cluster);
-/* Reports that all such registrations are committed. If some never will be, lost is the static reason. */
+/* Call this once those registrations are committed. lost is NULL, or static text on why some cannot be. */
 void cluster_unrecorded_end(struct cluster *cluster, const char *lost);
 
 #endif

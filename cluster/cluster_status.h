@@ -11,7 +11,7 @@
 
 struct cluster;
 
-/* Returns the cluster's share of status/condition.def. */
+/* Returns the conditions (status/condition.def) that currently hold, among those that cluster/ detects. */
 condition_set cluster_conditions(const struct cluster *cluster);
 /* True if this server is up to date and in contact with a quorum, so that it may propose commands. */
 bool cluster_ready(const struct cluster *cluster);
@@ -25,7 +25,7 @@ bool cluster_role(const struct cluster *cluster, enum node_role *out);
 /* Returns how much of the cluster is reachable. CONTACT_MINORITY means that no leader is, but that this
  * server holds committed state of a known age: it was ready earlier, or restarted with its state intact. */
 enum ks_contact cluster_contact(const struct cluster *cluster);
-/* True for this server too. */
+/* True if that server is connected to this one, or is this one. */
 bool cluster_is_connected(const struct cluster *cluster, const uint8_t node_id[NODE_ID_LEN]);
 /* Returns the cluster time at which a quorum last confirmed this server's state, which contains every change
  * committed before then. With a quorum, it trails cluster_now_ms by about one heartbeat. After a restart
@@ -47,8 +47,7 @@ struct cluster_status {
     uint64_t commit_index, applied_index, last_index, snapshot_index;
     uint64_t wal_bytes;
     uint32_t voters;
-    uint32_t coop_epoch; /* increases with each election of a primary */
-    bool accepts_joins;
+    uint32_t coop_epoch;   /* increases with each election of a primary */
     uint64_t join_refused; /* rejected requests on the join port */
     struct state_mark mark;
     uint64_t divergences; /* how often a peer's mark has differed */
@@ -101,7 +100,7 @@ struct peer_verdict {
     uint8_t id[NODE_ID_LEN];
     enum verdict_source source;
     uint64_t made_ms, observed_ms; /* The peer sent the verdict and the observations no earlier than this. */
-    struct verdict verdict;        /* Its name outlasts the connection and the process. */
+    struct verdict verdict;        /* Its name field is kept across disconnections and restarts. */
     struct observations observations;
 };
 

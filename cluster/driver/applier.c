@@ -1,16 +1,10 @@
 #include "cluster/driver/applier.h"
 
-#include <sys/param.h>
-
 #include "cluster/apply/ks_apply.h"
+#include "cluster/driver/driver.h"
 #include "cluster/driver/side_effects.h"
-#include "cluster/node/node.h"
 #include "cluster/replication/batch.h"
 #include "cluster/replication/forwarding.h"
-#include "cluster/replication/raft_update.h"
-#include "cluster/replication/replication.h"
-#include "cluster/rollback/history.h"
-#include "cluster/services/state_check.h"
 #include "cluster/state/ks_node.h"
 
 enum { TRANSACTION_ENTRIES_MAX = 512 };

@@ -1,17 +1,11 @@
 #include "cluster/driver/connections.h"
 
 #include "base/trail/trail.h"
+#include "cluster/driver/driver.h"
 #include "cluster/driver/forwarded.h"
-#include "cluster/driver/heartbeat.h"
 #include "cluster/join/bootstrap.h"
 #include "cluster/join/fence.h"
-#include "cluster/node/location.h"
-#include "cluster/node/node.h"
-#include "cluster/replication/raft_update.h"
-#include "cluster/rollback/clone.h"
-#include "cluster/rollback/promises.h"
 #include "cluster/services/authority.h"
-#include "cluster/services/cert_renewal.h"
 #include "cluster/services/enrol_server.h"
 #include "cluster/services/introductions.h"
 #include "cluster/services/key_transfer.h"
@@ -19,7 +13,6 @@
 #include "cluster/services/removal_request.h"
 #include "cluster/services/removed.h"
 #include "cluster/services/reservations.h"
-#include "cluster/services/services.h"
 
 void connections_watch_leader(struct cluster *c)
 {
@@ -113,10 +106,9 @@ static void on_message(void *context, const uint8_t id[NODE_ID_LEN], uint8_t kin
     }
 }
 
-static void on_snapshot(void *context, const uint8_t id[NODE_ID_LEN], uint64_t index, struct bytes message,
+static void on_snapshot(void *c, const uint8_t id[NODE_ID_LEN], uint64_t index, struct bytes message,
                         struct bytes snapshot)
 {
-    struct cluster *c = context;
     struct peer *peer = peers_find(c, id);
     (void)index; /* The message contains it too. */
     if (peer != NULL && !node_is_shutting_down(c))
@@ -146,7 +138,17 @@ static void on_connected(void *context, const uint8_t id[NODE_ID_LEN])
         clone_on_accepted(c, peer);
         heartbeat_send(c, peer); /* This must precede any Raft message. */
     }
-    c->peers.heartbeat_due_ms = c->services->key_request_due_ms = 0;
+    peers_request_heartbeat(c);
+    c->services->key_request_due_ms = 0;
+}
+
+static void on_refused(void *c, const uint8_t id[NODE_ID_LEN], enum transport_reason reason)
+{
+    const struct peer *peer = peers_find(c, id);
+    if (peer == NULL)
+        return;
+    removed_on_rejected(c, peer, reason);
+    clone_on_rejected(c, peer, reason);
 }
 
 static void on_disconnected(void *context, const uint8_t id[NODE_ID_LEN], enum transport_reason reason)
@@ -160,21 +162,10 @@ static void on_disconnected(void *context, const uint8_t id[NODE_ID_LEN], enum t
     peer->stopped = reason == REASON_STOPPED;
     if (reason == REASON_REMOVED)
         removal_request_on_dropped(c);
-    removed_on_rejected(c, peer, reason);
-    clone_on_rejected(c, peer, reason);
+    on_refused(c, id, reason);
     /* These reasons suggest that the process has exited. A slow or isolated one causes a timeout instead. */
     if (reason == REASON_HUNG_UP || reason == REASON_NETWORK || reason == REASON_STOPPED)
         leadership_on_peer_closed(c, peer);
-}
-
-static void on_refused(void *context, const uint8_t id[NODE_ID_LEN], enum transport_reason reason)
-{
-    struct cluster *c = context;
-    const struct peer *peer = peers_find(c, id);
-    if (peer == NULL)
-        return;
-    removed_on_rejected(c, peer, reason);
-    clone_on_rejected(c, peer, reason);
 }
 
 /* True if a second process with this node ID may displace the one that is connected. */

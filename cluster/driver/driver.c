@@ -1,34 +1,20 @@
 #include "cluster/driver/driver.h"
 
-#include <sys/param.h>
-
 #include "cluster/driver/applier.h"
 #include "cluster/driver/connections.h"
 #include "cluster/driver/forwarded.h"
 #include "cluster/driver/maintenance.h"
-#include "cluster/node/node.h"
-#include "cluster/replication/proposals.h"
-#include "cluster/replication/raft_update.h"
-#include "cluster/replication/replication.h"
-#include "cluster/rollback/history.h"
-#include "cluster/rollback/promises.h"
-#include "cluster/services/cert_renewal.h"
-#include "cluster/services/clock_check.h"
-#include "cluster/services/confirmed.h"
+#include "cluster/replication/forwarding.h"
 #include "cluster/services/introductions.h"
 #include "cluster/services/key_transfer.h"
-#include "cluster/services/leadership.h"
 #include "cluster/services/peer_list.h"
-#include "cluster/services/rejoin.h"
 #include "cluster/services/removed.h"
-#include "cluster/services/state_check.h"
-#include "cluster/services/unrecorded.h"
 
 /* True if this server has everything that it needs to serve, and has applied all that is committed. */
 static bool has_caught_up(const struct cluster *c)
 {
     if (!c->has_data_key || !c->state.initialised || !node_knows_primary(c) ||
-        c->replication->snapshots.installing || (node_has_peer_port(c) && c->transport == NULL))
+        c->replication->updates.installing || (node_has_peer_port(c) && c->transport == NULL))
         return false;
     if (node_is_leader(c))
         return c->applied_index >= c->term_start_index && c->time.clock.trust == CLOCK_SET &&
@@ -57,7 +43,7 @@ static void arm_timer(struct cluster *c)
         return;
     uint64_t now_ms = node_mono_ms(c), deadline_ms = raft_node_deadline(c->raft);
     if (c->transport != NULL)
-        deadline_ms = MIN(deadline_ms, c->peers.heartbeat_due_ms);
+        deadline_ms = MIN(deadline_ms, c->heartbeat_due_ms);
     if (deadline_ms != c->driver->armed_ms)
         cluster_loop_arm(c->loop, deadline_ms > now_ms ? deadline_ms - now_ms : 0);
     c->driver->armed_ms = deadline_ms;
@@ -74,9 +60,9 @@ static void on_loop_closed(void *context)
 /* A server that has failed abandons its queued log writes. */
 static bool has_disk_work(const struct cluster *c)
 {
-    const struct log_writer *log = &c->replication->log;
-    return log->job.running || (log->count > 0 && !node_has_failed(c)) || c->files.count > 0 ||
-           c->replication->snapshots.worker_busy;
+    return cluster_loop_is_busy(c->loop, DISK_WORKER_LOG) ||
+           cluster_loop_is_busy(c->loop, DISK_WORKER_SNAPSHOT) || c->files.count > 0 ||
+           (c->replication->updates.write_count > 0 && !node_has_failed(c));
 }
 
 /* The order matters. The state is brought up to date first, so that maintenance decides from it. Maintenance
@@ -89,8 +75,10 @@ static void step_components(struct cluster *c)
         snapshots_install(c);
     }
     applier_run(c);
-    if (leadership_note_leader(c))
-        forwarded_on_new_leader(c);
+    if (leadership_note_leader(c)) {
+        forwarding_on_new_leader(c);
+        forwarded_tick(c, node_mono_ms(c));
+    }
     leadership_step(c);
     if (c->phase == NODE_RUNNING)
         maintenance_step(c);
@@ -103,7 +91,7 @@ static void step_components(struct cluster *c)
 
 void driver_step(struct cluster *c)
 {
-    if (c->phase != NODE_OPENED && !node_has_failed(c))
+    if ((c->phase == NODE_RUNNING || c->phase == NODE_STOPPING) && !node_has_failed(c))
         step_components(c);
     if (c->phase == NODE_STOPPING && c->driver->closing_ports == 0 && !has_disk_work(c)) {
         c->phase = NODE_CLOSED;
@@ -112,22 +100,22 @@ void driver_step(struct cluster *c)
     }
 }
 
-void driver_on_iteration(void *cluster)
+void driver_on_iteration(struct cluster *c)
 {
-    proposals_flush(cluster);
-    driver_step(cluster);
+    proposals_flush(c);
+    driver_step(c);
 }
 
 /* A new leader is announced early, because followers cannot become ready without its heartbeat. */
 static bool is_tick_due(const struct cluster *c)
 {
-    return node_mono_ms(c) >= c->peers.heartbeat_due_ms ||
+    return node_mono_ms(c) >= c->heartbeat_due_ms ||
            c->driver->heartbeats.sent_as_leader != node_is_established_leader(c);
 }
 
 static void tick_components(struct cluster *c, uint64_t now_ms)
 {
-    c->peers.heartbeat_due_ms = now_ms + PEER_HEARTBEAT_MS;
+    c->heartbeat_due_ms = now_ms + PEER_HEARTBEAT_MS;
     heartbeat_send(c, NULL);
     own_address_save(c);
     promises_update_vote(c);
@@ -146,9 +134,8 @@ static void tick_components(struct cluster *c, uint64_t now_ms)
     unrecorded_tick(c, now_ms);
 }
 
-void driver_on_timer(void *cluster)
+void driver_on_timer(struct cluster *c)
 {
-    struct cluster *c = cluster;
     struct raft_node_update update;
     if (node_has_failed(c))
         return;

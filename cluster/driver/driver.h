@@ -17,6 +17,9 @@
 #define CLUSTER_DRIVER_DRIVER_H
 
 #include "cluster/driver/heartbeat.h"
+#include "cluster/replication/replication.h"
+#include "cluster/rollback/rollback.h"
+#include "cluster/services/services.h"
 
 struct driver {
     uint64_t armed_ms;     /* the timer's deadline, or UINT64_MAX */
@@ -30,7 +33,7 @@ struct driver {
 /* Does all the work that earlier events have made possible. */
 void driver_step(struct cluster *c);
 /* The callbacks of node/cluster_loop.h. */
-void driver_on_iteration(void *cluster);
-void driver_on_timer(void *cluster);
+void driver_on_iteration(struct cluster *c);
+void driver_on_timer(struct cluster *c);
 
 #endif

@@ -47,17 +47,8 @@ void forwarded_tick(struct cluster *c, uint64_t now_ms)
     err_t err = E_OK;
     for (size_t i = 0; i < queue->count && err == E_OK; i++) {
         struct forward *forward = pending_forward(c, i);
+        forwarding_retransmit(c, forward, now_ms);
         if (node_is_leader(c))
             err = accept_command(c, c->node_id, (struct bytes){forward->message, forward->len});
-        else
-            forwarding_send(c, forward, now_ms);
-        forward->sent_ms = now_ms;
     }
-}
-
-void forwarded_on_new_leader(struct cluster *c)
-{
-    if (c->pending.forwards.count > 0)
-        pending_forward(c, 0)->sent_ms = 0;
-    forwarded_tick(c, node_mono_ms(c));
 }

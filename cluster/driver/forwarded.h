@@ -8,6 +8,5 @@
 
 void forwarded_on_message(struct cluster *c, const uint8_t from[NODE_ID_LEN], struct bytes body);
 void forwarded_tick(struct cluster *c, uint64_t now_ms);
-void forwarded_on_new_leader(struct cluster *c); /* retransmits at once */
 
 #endif

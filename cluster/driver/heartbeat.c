@@ -1,16 +1,10 @@
 #include "cluster/driver/heartbeat.h"
 
 #include <string.h>
-#include <sys/param.h>
 
 #include "base/event.h"
 #include "base/version.h"
 #include "cluster/driver/driver.h"
-#include "cluster/node/location.h"
-#include "cluster/node/node.h"
-#include "cluster/replication/term_gate.h"
-#include "cluster/rollback/promises.h"
-#include "cluster/services/services.h"
 
 enum {
     /* Each version appends fields, as decode shows, and a receiver ignores those that it does not know. */

@@ -6,7 +6,7 @@
 #include "cluster/node/peers.h"
 
 struct heartbeats {
-    bool sent_as_leader; /* node_is_established_leader in the last heartbeat */
+    bool sent_as_leader; /* The last heartbeat announced this server as an established leader. */
     /* The last two samples of the leader's commit index. A server below the older one is shown as lagging. */
     uint64_t old_commit, recent_commit;
     uint64_t sampled_ms;

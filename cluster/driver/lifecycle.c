@@ -1,18 +1,11 @@
-#include "cluster/driver/lifecycle.h"
-
+/* lifecycle.c - implements the calls in cluster.h that move a server through its phases (node/node.h). */
 #include <stdlib.h>
 
 #include "cluster/driver/connections.h"
 #include "cluster/driver/driver.h"
 #include "cluster/driver/loader.h"
 #include "cluster/node/key_page.h"
-#include "cluster/node/node.h"
-#include "cluster/replication/proposals.h"
-#include "cluster/replication/raft_update.h"
-#include "cluster/replication/replication.h"
-#include "cluster/rollback/rollback.h"
 #include "cluster/services/removed.h"
-#include "cluster/services/services.h"
 
 /* One allocation holds the state of all modules. The cluster comes first, so freeing it frees them all. */
 struct allocation {
@@ -23,41 +16,9 @@ struct allocation {
     struct driver driver;
 };
 
-static err_t open_with(struct cluster **out, const struct cluster_options *options,
-                       err_t (*load)(struct cluster *c))
+static err_t open_components(struct cluster *c)
 {
-    *out = NULL;
-    struct allocation *all = calloc(1, sizeof(*all));
-    if (all == NULL)
-        return E_NO_MEMORY;
-    struct cluster *c = &all->cluster;
-    c->replication = &all->replication;
-    c->rollback = &all->rollback;
-    c->services = &all->services;
-    c->driver = &all->driver;
-    c->options = *options;
-    c->disk = options->disk != NULL ? options->disk : &disk_real;
-    c->build = options->build != NULL ? options->build : &level_own;
-    c->conditions = CONDITION_BIT(NO_QUORUM);
-    c->driver->armed_ms = UINT64_MAX;
-    wal_batch_init(&c->replication->log.job.batch);
-    c->data_key = key_page_alloc();
-    err_t err = c->data_key != NULL ? load(c) : E_NO_MEMORY;
-    if (options->error_logged != NULL)
-        *options->error_logged = c->open_error_logged;
-    if (err == E_OK)
-        *out = c;
-    else
-        cluster_free(c);
-    return err;
-}
-
-static err_t load_for_running(struct cluster *c)
-{
-    struct cluster_loop_callbacks callbacks = {driver_on_iteration, driver_on_timer, c};
-    err_t err = loader_load(c);
-    if (err == E_OK)
-        err = cluster_loop_open(&c->loop, c->options.loop, &callbacks);
+    err_t err = cluster_loop_open(&c->loop, c->options.loop, c, driver_on_iteration, driver_on_timer);
     if (err != E_OK)
         return err;
     timekeeper_open(c);
@@ -76,12 +37,32 @@ static err_t load_for_running(struct cluster *c)
 
 err_t cluster_open(struct cluster **out, const struct cluster_options *options)
 {
-    return open_with(out, options, load_for_running);
-}
-
-err_t lifecycle_open_offline(struct cluster **out, const struct cluster_options *options)
-{
-    return open_with(out, options, loader_load_offline);
+    *out = NULL;
+    struct allocation *all = calloc(1, sizeof(*all));
+    if (all == NULL)
+        return E_NO_MEMORY;
+    struct cluster *c = &all->cluster;
+    c->replication = &all->replication;
+    c->rollback = &all->rollback;
+    c->services = &all->services;
+    c->driver = &all->driver;
+    c->options = *options;
+    c->disk = options->disk != NULL ? options->disk : &disk_real;
+    c->build = options->build != NULL ? options->build : &level_own;
+    c->conditions = CONDITION_BIT(NO_QUORUM);
+    c->driver->armed_ms = UINT64_MAX;
+    wal_batch_init(&c->replication->log.job.batch);
+    c->data_key = key_page_alloc();
+    err_t err = c->data_key != NULL ? loader_load(c) : E_NO_MEMORY;
+    if (err == E_OK && !options->offline)
+        err = open_components(c);
+    if (options->error_logged != NULL)
+        *options->error_logged = c->open_error_logged;
+    if (err == E_OK)
+        *out = c;
+    else
+        cluster_free(c);
+    return err;
 }
 
 static err_t start_raft(struct cluster *c, struct raft_node_update *update)
@@ -91,10 +72,7 @@ static err_t start_raft(struct cluster *c, struct raft_node_update *update)
     bool log_is_obsolete; /* The snapshot has replaced it. */
     err_t err = raft_node_start(c->raft, node_mono_ms(c), r->meta.term, r->meta.vote, snapshot,
                                 &log_is_obsolete, update);
-    if (err != E_OK || !log_is_obsolete)
-        return err;
-    err = wal_batch_reset(&r->log.job.batch, r->loaded_snapshot.index + 1);
-    return err == E_OK ? wal_append(r->wal, &r->log.job.batch) : err;
+    return err == E_OK && log_is_obsolete ? log_writer_reset(c, r->loaded_snapshot.index) : err;
 }
 
 err_t cluster_start(struct cluster *c)
@@ -168,7 +146,7 @@ void cluster_free(struct cluster *c)
     cert_key_free(c->services->renewal.next_key);
     log_mark_close(c->rollback->history.mark);
     files_close(c);
-    term_gate_close(c);
+    term_gate_discard(c);
     free(c->pending.proposals.waiting);
     free(c);
 }

@@ -6,7 +6,6 @@
 #include "base/event.h"
 #include "base/secret_path.h"
 #include "cluster/certs/node_key.h"
-#include "cluster/node/node.h"
 #include "cluster/node/peers_file.h"
 #include "cluster/replication/replication.h"
 #include "cluster/services/own_cert.h"
@@ -85,21 +84,23 @@ static err_t load_peers(struct cluster *c, bool is_first_start)
     return err == E_NOT_FOUND ? E_OK : err;
 }
 
+static err_t open_node_key(struct cluster *c, bool is_first_start, struct secret *out)
+{
+    char why[KEY_FILE_WHY_MAX];
+    const char *path = c->options.node_key_file;
+    err_t err = node_key_open(path, c->disk, c->options.rng, is_first_start, out);
+    c->open_error_logged = err != E_OK;
+    if (err != E_OK)
+        event(NODE_KEY_FAILED, secret_path_text(path), key_file_why(path, err, why));
+    return err;
+}
+
 static err_t open_keys(struct cluster *c, bool is_first_start)
 {
     struct secret node_key = {0};
-    const struct rng *rng = c->options.rng;
-    err_t err = node_id_open(c->data_dir, c->disk, rng, is_first_start, c->node_id);
-    if (err == E_OK) {
-        err = node_key_open(c->options.node_key_file, c->disk, rng, is_first_start, &node_key);
-        if (err != E_OK) {
-            char why[KEY_FILE_WHY_MAX];
-            event(NODE_KEY_FAILED, secret_path_text(c->options.node_key_file),
-                  key_file_why(c->options.node_key_file, err, why));
-            c->open_error_logged = true;
-            return err == E_NOT_FOUND ? E_CORRUPT : err;
-        }
-    }
+    err_t err = node_id_open(c->data_dir, c->disk, c->options.rng, is_first_start, c->node_id);
+    if (err == E_OK)
+        err = open_node_key(c, is_first_start, &node_key);
     if (err == E_OK)
         err = load_peers(c, is_first_start);
     if (err == E_OK)
@@ -110,23 +111,20 @@ static err_t open_keys(struct cluster *c, bool is_first_start)
 }
 
 /* These three callbacks replay the records of the log files into the Raft core. */
-static err_t on_entry(void *context, const struct wal_entry *entry)
+static err_t on_entry(void *raft, const struct wal_entry *entry)
 {
-    struct cluster *c = context;
     struct raft_node_entry copy = {entry->term, entry->type, entry->data};
-    return raft_node_load(c->raft, entry->index, &copy);
+    return raft_node_load(raft, entry->index, &copy);
 }
 
-static err_t on_reset(void *context, uint64_t next_index)
+static err_t on_reset(void *raft, uint64_t next_index)
 {
-    struct cluster *c = context;
-    return raft_node_load_reset(c->raft, next_index);
+    return raft_node_load_reset(raft, next_index);
 }
 
-static err_t on_truncate(void *context, uint64_t index)
+static err_t on_truncate(void *raft, uint64_t index)
 {
-    struct cluster *c = context;
-    return raft_node_load_truncate(c->raft, index);
+    return raft_node_load_truncate(raft, index);
 }
 
 static err_t open_log(struct cluster *c, bool is_first_start)
@@ -136,7 +134,7 @@ static err_t open_log(struct cluster *c, bool is_first_start)
                                   .node_id = c->node_id,
                                   .segment_len = c->options.wal_segment_len,
                                   .first = is_first_start};
-    struct wal_reader reader = {c, on_entry, on_reset, on_truncate};
+    struct wal_reader reader = {c->raft, on_entry, on_reset, on_truncate};
     struct wal_report report;
     err_t err = wal_open(&c->replication->wal, &options, &reader, &report);
     c->open_error_logged = err == E_CORRUPT;
@@ -161,7 +159,7 @@ static err_t write_first_entry(struct cluster *c)
     if (err == E_OK)
         err = wal_append(c->replication->wal, &c->replication->log.job.batch);
     if (err == E_OK)
-        err = on_entry(c, &entry);
+        err = on_entry(c->raft, &entry);
     free(configuration);
     return err;
 }
@@ -248,7 +246,7 @@ static err_t load_log_and_store(struct cluster *c, bool is_first_start)
 {
     struct raft_node_options options = {.id = c->raft_id};
     if (node_has_peer_port(c)) {
-        options.election_ms = c->options.election_ms != 0 ? c->options.election_ms : CLUSTER_ELECTION_MS;
+        options.election_ms = timing_election_ms(c);
         options.heartbeat_ms = options.election_ms / 5;
     }
     err_t err = rng_fill(c->options.rng, (uint8_t *)&options.seed, sizeof(options.seed));
@@ -268,17 +266,32 @@ static err_t load_log_and_store(struct cluster *c, bool is_first_start)
     c->open_error_logged = err == E_CORRUPT;
     if (err == E_CORRUPT)
         event(WAL_DAMAGED, file, 0ull, "the snapshot failed verification");
-    if (err == E_NOT_FOUND)
-        err = E_OK;
-    if (err == E_OK)
+    if (err == E_OK || err == E_NOT_FOUND) /* A short log has no snapshot yet. */
         err = load_store(c, dump);
     free(data);
     c->replication->snapshots.index = c->replication->loaded_snapshot.index;
     return err;
 }
 
+/* Creates nothing in a directory that has no node ID. */
+static err_t load_offline(struct cluster *c)
+{
+    bool is_first_start = false;
+    uint8_t id[NODE_ID_LEN];
+    if (node_id_open(c->options.data_dir, c->disk, c->options.rng, false, id) == E_NOT_FOUND)
+        return E_NO_CLUSTER;
+    err_t err = make_dirs(c);
+    if (err == E_OK)
+        err = detect_first_start(c, &is_first_start);
+    if (err == E_OK)
+        err = is_first_start ? E_NO_CLUSTER : open_keys(c, false);
+    return err == E_OK ? load_log_and_store(c, false) : err;
+}
+
 err_t loader_load(struct cluster *c)
 {
+    if (c->options.offline)
+        return load_offline(c);
     bool is_first_start = false;
     err_t err = make_dirs(c);
     if (err == E_OK)
@@ -301,18 +314,4 @@ err_t loader_load(struct cluster *c)
     if (err == E_OLD_BUILD)
         fatal_log_old_build(c);
     return err;
-}
-
-err_t loader_load_offline(struct cluster *c)
-{
-    bool is_first_start = false;
-    uint8_t id[NODE_ID_LEN];
-    if (node_id_open(c->options.data_dir, c->disk, c->options.rng, false, id) == E_NOT_FOUND)
-        return E_NO_CLUSTER;
-    err_t err = make_dirs(c);
-    if (err == E_OK)
-        err = detect_first_start(c, &is_first_start);
-    if (err == E_OK)
-        err = is_first_start ? E_NO_CLUSTER : open_keys(c, false);
-    return err == E_OK ? load_log_and_store(c, false) : err;
 }

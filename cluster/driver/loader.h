@@ -7,7 +7,6 @@
 
 #include "cluster/cluster.h"
 
-err_t loader_load(struct cluster *c) MUST_USE;         /* initializes an empty directory */
-err_t loader_load_offline(struct cluster *c) MUST_USE; /* returns E_NO_CLUSTER for one */
+err_t loader_load(struct cluster *c) MUST_USE; /* initializes an empty directory, unless offline */
 
 #endif

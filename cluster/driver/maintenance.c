@@ -1,21 +1,9 @@
 #include "cluster/driver/maintenance.h"
 
 #include <string.h>
-#include <sys/param.h>
 
 #include "cluster/driver/connections.h"
 #include "cluster/driver/driver.h"
-#include "cluster/node/location.h"
-#include "cluster/node/node.h"
-#include "cluster/replication/proposals.h"
-#include "cluster/replication/replication.h"
-#include "cluster/rollback/rollback.h"
-#include "cluster/services/ca_rotation.h"
-#include "cluster/services/cert_renewal.h"
-#include "cluster/services/clock_check.h"
-#include "cluster/services/leadership.h"
-#include "cluster/services/membership.h"
-#include "cluster/services/own_cert.h"
 #include "cluster/services/peer_list.h"
 #include "cluster/services/removal_request.h"
 #include "cluster/services/reservations.h"
@@ -29,10 +17,10 @@ static bool next_primary(struct cluster *c, uint8_t out[NODE_ID_LEN])
         return !node_is_self(c, cluster->primary_id) && raft_node_voters(c->raft) == 1;
     if (!node_knows_primary(c))
         return true; /* The first leader has no other candidates. */
-    struct coop_server signs[KS_NODE_MAX + 1];
+    struct coop_server servers[KS_NODE_MAX + 1];
     uint64_t now_ms = node_mono_ms(c);
-    size_t count = leadership_candidates(c, now_ms, signs);
-    return coop_elect(&c->state, signs, count, c->replication->leader_since_ms, now_ms, timing_dead_ms(c),
+    size_t count = leadership_candidates(c, now_ms, servers);
+    return coop_elect(&c->state, servers, count, c->replication->leader_since_ms, now_ms, timing_dead_ms(c),
                       out);
 }
 
@@ -80,13 +68,6 @@ static void open_first_ports(struct cluster *c)
         fatal_stop(c, err, "cannot open the cluster port");
 }
 
-static void on_own_row_applied(void *context, const struct apply_result *result)
-{
-    struct cluster *c = context;
-    (void)result; /* The next step compares the row again. */
-    c->driver->own_row_proposed = false;
-}
-
 /* Only the first node may add its own row, so a removed server cannot add itself again. */
 static void update_own_row(struct cluster *c)
 {
@@ -98,7 +79,8 @@ static void update_own_row(struct cluster *c)
     if (first_node && !reservations_propose(c))
         return;
     struct command command = {.type = CMD_NODE_SET, .time_ms = cluster_now_ms(c), .u.node_set.node = row};
-    c->driver->own_row_proposed = cluster_propose(c, &command, on_own_row_applied, c) == E_OK;
+    c->driver->own_row_proposed =
+        cluster_propose(c, &command, services_clear_flag, &c->driver->own_row_proposed) == E_OK;
 }
 
 /* Raises the cluster level to the highest that all servers support, once each has reported to this leader. */

@@ -1,13 +1,8 @@
 #include "cluster/driver/side_effects.h"
 
 #include "base/event.h"
-#include "cluster/node/node.h"
-#include "cluster/rollback/history.h"
-#include "cluster/services/ca_rotation.h"
-#include "cluster/services/clock_check.h"
+#include "cluster/driver/driver.h"
 #include "cluster/services/removed.h"
-#include "cluster/services/state_check.h"
-#include "cluster/services/unrecorded.h"
 
 static const char *server_text(const struct cluster *c, const uint8_t id[NODE_ID_LEN],
                                char out[KS_NODE_TEXT_MAX])

@@ -1,14 +1,8 @@
 /* status_view.c - implements cluster_status and cluster_peers, which read the state of every module. */
 #include <string.h>
-#include <sys/param.h>
 
 #include "base/version.h"
 #include "cluster/driver/driver.h"
-#include "cluster/node/location.h"
-#include "cluster/node/node.h"
-#include "cluster/replication/replication.h"
-#include "cluster/rollback/rollback.h"
-#include "cluster/services/services.h"
 
 void cluster_status(const struct cluster *c, struct cluster_status *out)
 {
@@ -24,7 +18,6 @@ void cluster_status(const struct cluster *c, struct cluster_status *out)
         .wal_bytes = c->replication->log.wal_bytes,
         .voters = raft_node_voters(c->raft),
         .coop_epoch = c->state.cluster.coop_epoch,
-        .accepts_joins = c->transport != NULL,
         .join_refused = c->services->join_server.refused,
         .mark = c->services->state_check.own,
         .divergences = c->services->state_check.divergences,

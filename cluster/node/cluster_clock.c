@@ -59,8 +59,6 @@ void cluster_clock_follow(struct cluster_clock *clock, uint64_t source, uint64_t
         clock->sample_count = 0;
     clock->source = source;
     clock->samples[clock->sample_count++ % CLOCK_SAMPLES] = (int64_t)(time_ms - mono_ms);
-    if (clock->sample_count == 2 * CLOCK_SAMPLES) /* This keeps the counter from overflowing. */
-        clock->sample_count = CLOCK_SAMPLES;
     int64_t lag_ms = (int64_t)((uint64_t)best_sample(clock) - clock->base_ms);
     bool must_step =
         lag_ms >= CLOCK_STEP_MS || clock->trust == CLOCK_GUESS || (clock->trust == CLOCK_KEPT && lag_ms > 0);

@@ -35,7 +35,7 @@ struct cluster_clock {
     enum clock_trust trust;
     uint64_t source;                /* the Raft ID of the server that sent the samples */
     int64_t samples[CLOCK_SAMPLES]; /* candidates for base_ms */
-    unsigned sample_count;
+    uint64_t sample_count;
 };
 
 void cluster_clock_open(struct cluster_clock *clock, uint64_t cluster_ms, uint64_t mono_ms); /* as a guess */

@@ -1,5 +1,5 @@
 /* cluster_loop_uv.c - implements cluster_loop.h with libuv. */
-#include <stdbool.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <uv.h>
 
@@ -7,65 +7,57 @@
 
 enum { HANDLE_COUNT = 4 }; /* timer, prepare, check and job_done */
 
-/* The thread takes job and returns it as finished. It exits when woken without a job. */
 struct worker {
     struct cluster_loop *owner;
     bool running;
     uv_thread_t thread;
     uv_sem_t wake;
-    struct cluster_job *job, *finished;
+    cluster_loop_fn work; /* The thread clears this, and exits if it is woken without work. */
+    cluster_loop_fn done; /* NULL while the worker is idle; only the loop uses it */
+    atomic_bool finished; /* hands the results of the work to the loop */
 };
 
 struct cluster_loop {
     uv_loop_t *loop;
-    struct cluster_loop_callbacks callbacks;
+    struct cluster *cluster;
+    cluster_loop_fn on_iteration, on_timer;
     uv_timer_t timer;
     uv_prepare_t prepare;
     uv_check_t check;
     uv_async_t job_done;
     struct worker workers[DISK_WORKER_COUNT];
-    uv_mutex_t lock; /* guards job and finished */
     int open_handles;
     void (*closed)(void *context);
     void *closed_context;
 };
 
-static void on_timer(uv_timer_t *timer)
+static void on_timeout(uv_timer_t *timer)
 {
     struct cluster_loop *l = timer->data;
-    l->callbacks.timer(l->callbacks.context);
+    l->on_timer(l->cluster);
 }
 
 static void on_prepare(uv_prepare_t *prepare)
 {
     struct cluster_loop *l = prepare->data;
-    l->callbacks.iteration(l->callbacks.context);
+    l->on_iteration(l->cluster);
 }
 
 static void on_check(uv_check_t *check)
 {
     struct cluster_loop *l = check->data;
-    l->callbacks.iteration(l->callbacks.context);
-}
-
-/* Stores the job in a slot that two threads share, and returns the slot's previous content. */
-static struct cluster_job *exchange(struct cluster_loop *l, struct cluster_job **slot,
-                                    struct cluster_job *job)
-{
-    uv_mutex_lock(&l->lock);
-    struct cluster_job *before = *slot;
-    *slot = job;
-    uv_mutex_unlock(&l->lock);
-    return before;
+    l->on_iteration(l->cluster);
 }
 
 static void on_job_done(uv_async_t *async)
 {
     struct cluster_loop *l = async->data;
-    for (int worker = 0; worker < DISK_WORKER_COUNT; worker++) {
-        struct cluster_job *job = exchange(l, &l->workers[worker].finished, NULL);
-        if (job != NULL)
-            job->done(job->context);
+    for (struct worker *w = l->workers; w < l->workers + DISK_WORKER_COUNT; w++) {
+        if (atomic_exchange(&w->finished, false)) {
+            cluster_loop_fn done = w->done;
+            w->done = NULL;
+            done(l->cluster);
+        }
     }
 }
 
@@ -74,11 +66,11 @@ static void worker_run(void *context)
     struct worker *w = context;
     for (;;) {
         uv_sem_wait(&w->wake);
-        struct cluster_job *job = exchange(w->owner, &w->job, NULL);
-        if (job == NULL)
+        if (w->work == NULL)
             return;
-        job->work(job->context);
-        exchange(w->owner, &w->finished, job);
+        w->work(w->owner->cluster);
+        w->work = NULL;
+        atomic_store(&w->finished, true);
         uv_async_send(&w->owner->job_done);
     }
 }
@@ -101,23 +93,15 @@ static void worker_stop(struct worker *w)
     uv_sem_post(&w->wake);
     uv_thread_join(&w->thread);
     uv_sem_destroy(&w->wake);
-    w->running = false;
 }
 
-err_t cluster_loop_open(struct cluster_loop **out, struct uv_loop_s *loop,
-                        const struct cluster_loop_callbacks *callbacks)
+err_t cluster_loop_open(struct cluster_loop **out, struct uv_loop_s *loop, struct cluster *c,
+                        cluster_loop_fn on_iteration, cluster_loop_fn on_timer)
 {
-    *out = NULL;
-    struct cluster_loop *l = calloc(1, sizeof(*l));
-    if (l == NULL)
+    *out = malloc(sizeof(**out));
+    if (*out == NULL)
         return E_NO_MEMORY;
-    l->loop = loop;
-    l->callbacks = *callbacks;
-    if (uv_mutex_init(&l->lock) != 0) {
-        free(l);
-        return E_NO_MEMORY;
-    }
-    *out = l;
+    **out = (struct cluster_loop){loop, c, .on_iteration = on_iteration, .on_timer = on_timer};
     return E_OK;
 }
 
@@ -141,23 +125,27 @@ err_t cluster_loop_start(struct cluster_loop *l)
 void cluster_loop_arm(struct cluster_loop *l, uint64_t delay_ms)
 {
     uv_update_time(l->loop); /* libuv caches the time, and earlier callbacks may have been slow. */
-    uv_timer_start(&l->timer, on_timer, delay_ms, 0);
+    uv_timer_start(&l->timer, on_timeout, delay_ms, 0);
 }
 
-void cluster_loop_run(struct cluster_loop *l, enum cluster_worker worker, struct cluster_job *job)
+void cluster_loop_run(struct cluster_loop *l, enum cluster_worker worker, cluster_loop_fn work,
+                      cluster_loop_fn done)
 {
-    exchange(l, &l->workers[worker].job, job);
+    l->workers[worker].work = work;
+    l->workers[worker].done = done;
     uv_sem_post(&l->workers[worker].wake);
+}
+
+bool cluster_loop_is_busy(const struct cluster_loop *l, enum cluster_worker worker)
+{
+    return l->workers[worker].done != NULL;
 }
 
 static void free_loop(struct cluster_loop *l)
 {
-    void (*closed)(void *context) = l->closed;
-    void *context = l->closed_context;
-    uv_mutex_destroy(&l->lock);
+    if (l->closed != NULL)
+        l->closed(l->closed_context);
     free(l);
-    if (closed != NULL)
-        closed(context);
 }
 
 static void on_closed(uv_handle_t *handle)
@@ -177,8 +165,8 @@ void cluster_loop_close(struct cluster_loop *l, void (*closed)(void *context), v
         free_loop(l); /* The loop was never started. */
         return;
     }
-    uv_handle_t *handles[HANDLE_COUNT] = {(uv_handle_t *)&l->timer, (uv_handle_t *)&l->prepare,
-                                          (uv_handle_t *)&l->check, (uv_handle_t *)&l->job_done};
-    for (int i = 0; i < HANDLE_COUNT; i++)
-        uv_close(handles[i], on_closed);
+    uv_close((uv_handle_t *)&l->timer, on_closed);
+    uv_close((uv_handle_t *)&l->prepare, on_closed);
+    uv_close((uv_handle_t *)&l->check, on_closed);
+    uv_close((uv_handle_t *)&l->job_done, on_closed);
 }

@@ -1,6 +1,5 @@
 #include "cluster/node/conditions.h"
 
-#include "cluster/node/location.h"
 #include "cluster/node/node.h"
 
 bool cluster_is_excluded(const struct cluster *c)

@@ -13,7 +13,7 @@
 #define EXCLUDED (CONDITION_BIT(FENCED) | CONDITION_BIT(REMOVED) | RAFT_SUSPENDED | CONDITION_BIT(DIVERGED))
 #define MUST_REJOIN (CONDITION_BIT(ROLLED_BACK) | CONDITION_BIT(REMOVED))
 
-/* If readiness changes, options.on_ready runs before these return. */
+/* Sets the conditions if hold is true, or clears them. A change of readiness runs options.on_ready. */
 void conditions_set(struct cluster *c, condition_set conditions, bool hold);
 void conditions_replace(struct cluster *c, condition_set conditions); /* only for the driver */
 

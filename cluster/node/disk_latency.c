@@ -1,7 +1,5 @@
 #include "cluster/node/disk_latency.h"
 
-#include <sys/param.h>
-
 #include "base/event.h"
 #include "cluster/node/node.h"
 
@@ -22,9 +20,12 @@ void disk_latency_end(struct cluster *c, uint64_t finished_ms)
 {
     struct disk_latency *latency = &c->latency;
     unsigned ms = (unsigned)ms_per_sync(latency, finished_ms);
-    latency->sync_ms = MAX(ms, (latency->sync_ms + ms) / 2);
-    latency->high_count = ms >= LATENCY_HIGH_MS ? latency->high_count + latency->syncs : 0;
+    unsigned syncs = latency->syncs;
     latency->syncs = 0;
+    if (finished_ms == 0)
+        return;
+    latency->sync_ms = MAX(ms, (latency->sync_ms + ms) / 2);
+    latency->high_count = ms >= LATENCY_HIGH_MS ? latency->high_count + syncs : 0;
     if (!latency->high_logged && latency->high_count >= LATENCY_HIGH_SYNCS) {
         latency->high_logged = true;
         event(DISK_LATENCY_HIGH, c->data_dir, ms);
@@ -32,11 +33,6 @@ void disk_latency_end(struct cluster *c, uint64_t finished_ms)
         latency->high_logged = false;
         event(DISK_LATENCY_NORMAL, c->data_dir, ms);
     }
-}
-
-void disk_latency_discard(struct cluster *c)
-{
-    c->latency.syncs = 0;
 }
 
 unsigned disk_latency_sync_ms(const struct cluster *c)

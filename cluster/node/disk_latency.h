@@ -18,9 +18,8 @@ struct disk_latency {
 };
 
 void disk_latency_begin(struct cluster *c, unsigned syncs);
-void disk_latency_end(struct cluster *c, uint64_t finished_ms);
-void disk_latency_discard(struct cluster *c);           /* ends a measurement that timed no sync */
-unsigned disk_latency_sync_ms(const struct cluster *c); /* includes the write in progress */
+void disk_latency_end(struct cluster *c, uint64_t finished_ms); /* 0 if the job needed no sync after all */
+unsigned disk_latency_sync_ms(const struct cluster *c);         /* includes the write in progress */
 void disk_latency_check_stall(struct cluster *c, uint64_t now_ms);
 
 #endif

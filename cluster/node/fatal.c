@@ -6,8 +6,7 @@
 
 void fatal_log_old_build(const struct cluster *c)
 {
-    uint32_t needed = c->level_heard > c->state.level ? c->level_heard : c->state.level;
-    event(BUILD_TOO_OLD, c->build->level, needed);
+    event(BUILD_TOO_OLD, c->build->level, MAX(c->level_heard, c->state.level));
 }
 
 void cluster_log_failure(const char *object, err_t err)

@@ -11,8 +11,7 @@
 static void batch_close(struct file_batch *batch)
 {
     for (size_t i = 0; i < batch->count; i++) {
-        if (batch->writes[i].data != NULL)
-            secret_wipe(batch->writes[i].data, batch->writes[i].len);
+        secret_wipe(batch->writes[i].data, batch->writes[i].len);
         free(batch->writes[i].data);
     }
     *batch = (struct file_batch){0};
@@ -26,7 +25,7 @@ static err_t batch_add(struct file_batch *batch, const char *name, const struct 
     memcpy(file.name, name, strlen(name) + 1);
     if (content != NULL) {
         file.len = content->len;
-        file.data = malloc(file.len + 1);
+        file.data = malloc(file.len + 1); /* Empty content must not look like a removal. */
         if (file.data == NULL)
             return E_NO_MEMORY;
         if (file.len > 0)
@@ -59,9 +58,8 @@ static err_t remove_file(const char *dir, const char *name)
 }
 
 /* Runs on the file worker. */
-static void write_batch(void *context)
+static void write_batch(struct cluster *c)
 {
-    struct cluster *c = context;
     const struct file_batch *batch = &c->files.batches[0];
     c->files.err = E_OK;
     for (size_t i = 0; i < batch->count && c->files.err == E_OK; i++) {
@@ -72,14 +70,13 @@ static void write_batch(void *context)
     }
 }
 
-static void on_written(void *context)
+static void on_written(struct cluster *c)
 {
-    struct cluster *c = context;
     cluster_saved_fn done = c->files.batches[0].done;
     err_t err = c->files.err;
     dequeue(&c->files, 0);
     if (c->files.count > 0)
-        cluster_loop_run(c->loop, DISK_WORKER_FILES, &c->files.job);
+        cluster_loop_run(c->loop, DISK_WORKER_FILES, write_batch, on_written);
     if (done != NULL)
         done(c, err);
 }
@@ -119,10 +116,8 @@ err_t files_commit(struct cluster *c, err_t err, cluster_saved_fn done)
     }
     queue->batches[queue->count++] = queue->draft;
     queue->draft = (struct file_batch){0};
-    if (queue->count == 1) {
-        queue->job = (struct cluster_job){write_batch, on_written, c};
-        cluster_loop_run(c->loop, DISK_WORKER_FILES, &queue->job);
-    }
+    if (queue->count == 1)
+        cluster_loop_run(c->loop, DISK_WORKER_FILES, write_batch, on_written);
     return E_OK;
 }
 

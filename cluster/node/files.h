@@ -7,7 +7,6 @@
 
 #include "cluster/cluster.h"
 #include "cluster/log/disk.h"
-#include "cluster/node/cluster_loop.h"
 
 /* The names in the data directory that several components use. */
 #define CLUSTER_CA_FILE "ca.crt"
@@ -35,8 +34,7 @@ struct file_queue {
     struct file_batch draft;                   /* the batch between files_begin and files_commit */
     struct file_batch batches[FILE_QUEUE_MAX]; /* The worker is writing the first. */
     size_t count;
-    struct cluster_job job;
-    err_t err;
+    err_t err; /* the result of the first batch */
 };
 
 /* Starts a batch. disk_replace on the returned disk only adds a copy of the content to that batch. */

@@ -74,7 +74,7 @@ bool location_is_suspect(const struct cluster *c, const struct peer *peer)
     return peer->location.unverified && is_enforced(c);
 }
 
-static bool is_connected_voter(const struct cluster *c, const struct peer *peer)
+static bool is_live_voter(const struct cluster *c, const struct peer *peer)
 {
     return raft_node_is_other_voter(c->raft, peer->raft_id) && peers_is_alive(c, peer);
 }
@@ -88,7 +88,7 @@ static bool could_be_elected(const struct cluster *c)
 {
     unsigned votes = 1;
     for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++)
-        votes += is_connected_voter(c, peer) && is_mutually_verified(peer);
+        votes += is_live_voter(c, peer) && is_mutually_verified(peer);
     return !is_enforced(c) || votes > raft_node_voters(c->raft) / 2;
 }
 
@@ -113,7 +113,7 @@ void location_on_heartbeat(struct cluster *c, struct peer *peer, uint8_t report,
 bool location_is_unverified(const struct cluster *c)
 {
     for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++)
-        if (peer->location.self_unverified_ms != 0 && is_connected_voter(c, peer) &&
+        if (peer->location.self_unverified_ms != 0 && is_live_voter(c, peer) &&
             node_mono_ms(c) - peer->location.self_unverified_ms >= CALLBACK_LIMIT_MS)
             return is_needed(c);
     return false;
@@ -122,7 +122,7 @@ bool location_is_unverified(const struct cluster *c)
 bool location_is_pending(const struct cluster *c)
 {
     for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++)
-        if (is_connected_voter(c, peer) && !is_mutually_verified(peer))
+        if (is_live_voter(c, peer) && !is_mutually_verified(peer))
             return is_needed(c);
     return false;
 }

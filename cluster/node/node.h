@@ -10,14 +10,19 @@
  *   outcomes      conditions: whether it is ready; pending: requests that await a result; fatal
  *
  * In this module and the later ones, times are on the monotonic clock unless a comment or name says
- * otherwise, and a time of 0 means that the event has not happened. */
+ * otherwise, and a time of 0 means that the event has not happened. Any component may read another's
+ * struct, but calls it to make a change; tests/tidy/owners.py lists the exceptions. */
 #ifndef CLUSTER_NODE_NODE_H
 #define CLUSTER_NODE_NODE_H
 
+#include <sys/param.h>
+
+#include "cluster/node/cluster_loop.h"
 #include "cluster/node/conditions.h"
 #include "cluster/node/disk_latency.h"
 #include "cluster/node/fatal.h"
 #include "cluster/node/files.h"
+#include "cluster/node/location.h"
 #include "cluster/node/own_address.h"
 #include "cluster/node/peers.h"
 #include "cluster/node/pending.h"
@@ -54,9 +59,10 @@ struct cluster {
     enum node_phase phase;
     const char *failure;              /* the reason given to fatal_stop, or NULL */
     struct raft_transport *transport; /* NULL on a standalone server, and until there is a certificate */
+    uint64_t heartbeat_due_ms;        /* when this server next sends its heartbeats */
 
     struct ks_state state;     /* the replicated state at applied_index */
-    struct store *store;       /* the same in LMDB */
+    struct store *store;       /* a copy of that state in LMDB */
     struct wrap_key *data_key; /* wraps the secrets in the state */
     bool has_data_key;         /* A server that joins receives it from a peer. */
     uint64_t applied_index;

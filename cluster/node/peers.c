@@ -55,7 +55,7 @@ void peers_forget_levels(struct cluster *c)
 
 void peers_request_heartbeat(struct cluster *c)
 {
-    c->peers.heartbeat_due_ms = 0;
+    c->heartbeat_due_ms = 0;
 }
 
 struct transport_peer_stats peers_leader_link(const struct cluster *c)

@@ -72,9 +72,9 @@ struct peer {
     uint64_t heard_ms;   /* the last one */
     uint64_t healthy_ms; /* the last one in which it was fit to be the primary */
     uint64_t applied_index, commit_index;
-    bool leads;       /* node_is_established_leader */
+    bool leads;       /* It is an established leader (node.h). */
     bool rolled_back; /* It has retired this node ID. */
-    uint32_t level;   /* the highest that it supports; 0 after a reconnection or this server's election */
+    uint32_t level;   /* its highest cluster level; reset by a reconnection or this server's election */
     uint8_t version[BUILD_VERSION_LEN];         /* zeros if unknown */
     unsigned sync_ms;                           /* its disk latency */
     uint32_t snapshot_received, snapshot_total; /* bytes of the snapshot that it is receiving */
@@ -88,7 +88,6 @@ struct peers {
     struct peer list[KS_NODE_MAX];
     size_t count;
     bool stale; /* The list must be refreshed from the node table. */
-    uint64_t heartbeat_due_ms;
 };
 
 /* These three return NULL for this server and for an unknown one. */
@@ -107,7 +106,7 @@ struct transport_peer peers_dial_target(const uint8_t id[NODE_ID_LEN], const cha
 /* Ignores errors, so the caller's protocol must tolerate a lost message. */
 void peers_send(struct cluster *c, const uint8_t id[NODE_ID_LEN], enum peer_message kind, struct bytes body);
 void peers_request_heartbeat(struct cluster *c); /* makes this server's next heartbeat due now */
-void peers_mark_stale(struct cluster *c);
+void peers_mark_stale(struct cluster *c);        /* requests a refresh from the node table */
 void peers_forget_levels(struct cluster *c);
 
 #endif

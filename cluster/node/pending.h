@@ -1,7 +1,8 @@
 /* pending.h - the requests whose callers are waiting for a result.
  *
  * Later modules add requests and advance them. They are kept here because a failure anywhere must be able to
- * end them all (fatal.h). Each pending_finish function removes one request and runs its callback. */
+ * end them all (fatal.h). Each kind of request belongs to the component that its comment names, and this file
+ * only ends requests: each pending_finish function removes one and runs its callback. */
 #ifndef CLUSTER_NODE_PENDING_H
 #define CLUSTER_NODE_PENDING_H
 
@@ -51,7 +52,7 @@ struct handover {
     void *context;
 };
 
-/* A call of cluster_step_down, until a successor has reported that it is healthy. */
+/* A call of cluster_step_down (services/leadership.h), until a successor has reported good health. */
 struct step_down {
     uint64_t requested_ms; /* Earlier reports do not qualify. 0 if no step-down is pending. */
     uint32_t epoch;        /* of the primary that steps down */

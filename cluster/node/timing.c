@@ -1,7 +1,5 @@
 #include "cluster/node/timing.h"
 
-#include <sys/param.h>
-
 #include "cluster/cluster_admin.h"
 #include "cluster/node/node.h"
 

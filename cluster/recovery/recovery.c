@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "cluster/driver/applier.h"
-#include "cluster/driver/lifecycle.h"
 #include "cluster/node/node.h"
 #include "cluster/recovery/data_swap.h"
 #include "cluster/replication/snapshots.h"
@@ -47,13 +46,14 @@ err_t recovery_open(struct recovery **out, const struct restore_options *options
                                   .clock = options->clock,
                                   .rng = options->rng,
                                   .disk = options->disk,
-                                  .build = options->build};
+                                  .build = options->build,
+                                  .offline = true};
     struct recovery *recovery = calloc(1, sizeof(*recovery));
     *out = NULL;
     if (recovery == NULL)
         return E_NO_MEMORY;
     recovery->options = options;
-    err_t err = lifecycle_open_offline(&recovery->old, &old);
+    err_t err = cluster_open(&recovery->old, &old);
     if (err == E_OK)
         err = replay(recovery, summary);
     if (err != E_OK) {

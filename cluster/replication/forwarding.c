@@ -2,9 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
-#include "cluster/node/node.h"
 #include "cluster/replication/batch.h"
 #include "cluster/replication/replication.h"
 
@@ -27,13 +25,24 @@ static uint64_t next_request(const struct cluster *c)
     return MAX(last, last_applied_request(c)) + 1;
 }
 
-void forwarding_send(struct cluster *c, struct forward *forward, uint64_t now_ms)
+static bool send_to_leader(struct cluster *c, const struct forward *forward)
 {
     const struct peer *leader = peers_leader(c);
     struct bytes message = {forward->message, forward->len};
-    if (leader != NULL && leader->connected &&
-        raft_transport_send(c->transport, leader->id, MSG_FORWARD, message) == E_OK)
-        forward->sent_ms = now_ms;
+    return leader != NULL && leader->connected &&
+           raft_transport_send(c->transport, leader->id, MSG_FORWARD, message) == E_OK;
+}
+
+void forwarding_retransmit(struct cluster *c, struct forward *forward, uint64_t now_ms)
+{
+    send_to_leader(c, forward);
+    forward->sent_ms = now_ms;
+}
+
+void forwarding_on_new_leader(struct cluster *c)
+{
+    if (c->pending.forwards.count > 0)
+        pending_forward(c, 0)->sent_ms = 0;
 }
 
 err_t forwarding_submit(struct cluster *c, const struct command *command, cluster_done_fn done, void *context)
@@ -61,7 +70,7 @@ err_t forwarding_submit(struct cluster *c, const struct command *command, cluste
     *forward = (struct forward){request, message, w.len, .done = done, .context = context};
     forward->deadline_ms = now_ms + FORWARD_LIMIT_MS;
     queue->last_request = request;
-    forwarding_send(c, forward, now_ms);
+    forward->sent_ms = send_to_leader(c, forward) ? now_ms : 0;
     return E_OK;
 }
 

@@ -11,8 +11,9 @@
 /* The arguments and errors are those of cluster_propose. */
 err_t forwarding_submit(struct cluster *c, const struct command *command, cluster_done_fn done,
                         void *context) MUST_USE;
-/* Does nothing if the leader is unreachable. driver/forwarded.c retransmits. */
-void forwarding_send(struct cluster *c, struct forward *forward, uint64_t now_ms);
+/* Restarts the command's timer, and sends it again if the leader is a connected peer. */
+void forwarding_retransmit(struct cluster *c, struct forward *forward, uint64_t now_ms);
+void forwarding_on_new_leader(struct cluster *c); /* makes the retransmission due (driver/forwarded.h) */
 /* Ends the command with that number, and any that it has overtaken. */
 void forwarding_on_applied(struct cluster *c, uint64_t request, const struct apply_result *result);
 /* Ends the commands that have timed out, or whose numbers an installed snapshot covers. */

@@ -3,10 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/node/node.h"
 #include "cluster/replication/batch.h"
 #include "cluster/replication/forwarding.h"
-#include "cluster/replication/raft_update.h"
 #include "cluster/replication/replication.h"
 
 err_t cluster_propose(struct cluster *c, const struct command *command, cluster_done_fn done, void *context)

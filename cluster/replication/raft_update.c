@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "base/event.h"
-#include "cluster/node/node.h"
 #include "cluster/replication/replication.h"
 
 void raft_update_role(struct cluster *c)
@@ -26,15 +25,15 @@ void raft_update_role(struct cluster *c)
 
 void raft_update_process(struct cluster *c, const struct raft_node_update *update)
 {
-    struct log_writer *log = &c->replication->log;
+    struct raft_updates *updates = &c->replication->updates;
     if (node_has_failed(c))
         return;
     if (update->first_index != 0) /* The Raft core enforces the ring's bound. */
-        log->ring[(log->head + log->count++) % RAFT_PENDING_MAX] =
+        updates->writes[(updates->oldest_write + updates->write_count++) % RAFT_PENDING_MAX] =
             (struct log_write){update->first_index, update->entry_count};
     if (update->install) {
-        c->replication->snapshots.received = *update;
-        c->replication->snapshots.installing = true;
+        updates->received = *update;
+        updates->installing = true;
     }
     term_gate_on_update(c, update);
     if (update->role_changed)
@@ -47,4 +46,33 @@ void raft_update_process_or_fail(struct cluster *c, err_t err, const struct raft
         raft_update_process(c, update);
     else
         fatal_stop(c, err, "internal Raft error");
+}
+
+static err_t complete_oldest_write(struct cluster *c, struct raft_node_update *update)
+{
+    struct raft_updates *updates = &c->replication->updates;
+    updates->oldest_write = (updates->oldest_write + 1) % RAFT_PENDING_MAX;
+    updates->write_count--;
+    return raft_node_persisted(c->raft, node_mono_ms(c), update);
+}
+
+void raft_update_on_written(struct cluster *c)
+{
+    struct raft_node_update update;
+    raft_update_process_or_fail(c, complete_oldest_write(c, &update), &update);
+}
+
+void raft_update_on_installed(struct cluster *c, err_t err)
+{
+    struct raft_node_update update;
+    /* Queued writes belong to the replaced log. Raft expects a report for each, but ignores it. */
+    while (err == E_OK && c->replication->updates.write_count > 0)
+        err = complete_oldest_write(c, &update);
+    if (err == E_OK)
+        err = raft_node_installed(c->raft, node_mono_ms(c), &update);
+    c->replication->updates.installing = false;
+    if (err == E_OK)
+        raft_update_process(c, &update);
+    else
+        fatal_stop(c, err, "cannot install a snapshot");
 }

@@ -32,7 +32,10 @@
 #ifndef CLUSTER_REPLICATION_REPLICATION_H
 #define CLUSTER_REPLICATION_REPLICATION_H
 
+#include "cluster/node/node.h"
 #include "cluster/replication/log_writer.h"
+#include "cluster/replication/proposals.h"
+#include "cluster/replication/raft_update.h"
 #include "cluster/replication/snapshots.h"
 #include "cluster/replication/term_gate.h"
 
@@ -43,6 +46,7 @@ struct replication {
     const char *role;                     /* the Raft role that was last logged */
     uint64_t leader_since_ms;             /* when this server last became the leader */
     struct term_gate term;
+    struct raft_updates updates;
     struct log_writer log;
     struct snapshots snapshots;
     uint8_t scratch[BATCH_LEN_MAX]; /* for encoding one entry or forwarded command */

@@ -2,11 +2,8 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "cluster/apply/ks_load.h"
-#include "cluster/node/node.h"
-#include "cluster/replication/raft_update.h"
 #include "cluster/replication/replication.h"
 
 enum {
@@ -57,26 +54,22 @@ static err_t write_file(const struct cluster *c, const struct snapshot_meta *met
 
 /* Runs on the snapshot worker. LMDB reuses no page while an older reader is open, so the state is copied to
  * memory and the reader is closed before the first access to the file. */
-static void save_own(void *context)
+static void save_own(struct cluster *c)
 {
-    struct cluster *c = context;
     struct snapshots *s = &c->replication->snapshots;
     uint8_t *dump;
     size_t len;
     s->err = snapshots_dump(s->txn, &dump, &len);
     store_abort(s->txn);
-    s->txn = NULL;
     if (s->err == E_OK)
         s->err = write_file(c, &s->meta, (struct bytes){dump, len});
     free(dump);
 }
 
-static void on_own_saved(void *context)
+static void on_own_saved(struct cluster *c)
 {
-    struct cluster *c = context;
     struct snapshots *s = &c->replication->snapshots;
     struct raft_node_update update;
-    s->worker_busy = false;
     if (node_has_failed(c))
         return;
     if (s->err == E_OK)
@@ -86,7 +79,7 @@ static void on_own_saved(void *context)
         return;
     }
     s->index = s->meta.index;
-    c->replication->log.prune_index = s->index > TRAILING_ENTRIES ? s->index - TRAILING_ENTRIES : 1;
+    log_writer_prune(c, s->index > TRAILING_ENTRIES ? s->index - TRAILING_ENTRIES : 1);
     raft_update_process(c, &update);
 }
 
@@ -108,7 +101,8 @@ void snapshots_step(struct cluster *c)
     uint64_t factor = follower_needs_log(c) ? CATCH_UP_FACTOR : 1;
     bool is_due = c->applied_index - s->index >= factor * interval ||
                   raft_node_log_bytes(c->raft) >= factor * LOG_BYTES_MAX;
-    if (!is_due || s->worker_busy || s->installing || node_is_shutting_down(c))
+    if (!is_due || cluster_loop_is_busy(c->loop, DISK_WORKER_SNAPSHOT) ||
+        c->replication->updates.installing || node_is_shutting_down(c))
         return;
     err_t err = raft_node_snapshot_meta(c->raft, c->applied_index, &s->meta);
     if (err == E_STATE)
@@ -119,67 +113,51 @@ void snapshots_step(struct cluster *c)
         fatal_stop(c, err, "cannot start a snapshot");
         return;
     }
-    s->job = (struct cluster_job){save_own, on_own_saved, c};
-    s->worker_busy = true;
-    cluster_loop_run(c->loop, DISK_WORKER_SNAPSHOT, &s->job);
+    cluster_loop_run(c->loop, DISK_WORKER_SNAPSHOT, save_own, on_own_saved);
 }
 
 /* Runs on the log worker, because it also empties the log. */
-static void save_received(void *context)
+static void save_received(struct cluster *c)
 {
-    struct cluster *c = context;
-    struct log_job *job = &c->replication->log.job;
-    const struct raft_node_update *received = &c->replication->snapshots.received;
-    job->err = write_file(c, &received->install_meta, received->install_stream);
-    if (job->err == E_OK)
-        job->err = wal_batch_reset(&job->batch, received->install_meta.index + 1);
-    if (job->err == E_OK)
-        job->err = wal_append(c->replication->wal, &job->batch);
+    const struct raft_node_update *received = &c->replication->updates.received;
+    err_t err = write_file(c, &received->install_meta, received->install_stream);
+    c->replication->snapshots.err = err == E_OK ? log_writer_reset(c, received->install_meta.index) : err;
 }
 
-static void on_received_saved(void *context)
+static void on_received_saved(struct cluster *c)
 {
-    struct cluster *c = context;
-    struct log_job *job = &c->replication->log.job;
-    job->running = false;
-    c->replication->snapshots.install_saved = job->err == E_OK;
-    if (job->err != E_OK)
-        fatal_stop(c, job->err, "cannot install a snapshot");
+    struct snapshots *s = &c->replication->snapshots;
+    s->install_saved = s->err == E_OK;
+    if (s->err != E_OK)
+        fatal_stop(c, s->err, "cannot install a snapshot");
 }
 
 bool snapshots_prepare_install(struct cluster *c)
 {
     const struct snapshots *s = &c->replication->snapshots;
-    bool is_writing = c->replication->log.job.running || s->worker_busy;
-    if (!s->installing || is_writing || node_has_failed(c) || !term_gate_is_open(c))
+    bool is_writing =
+        cluster_loop_is_busy(c->loop, DISK_WORKER_LOG) || cluster_loop_is_busy(c->loop, DISK_WORKER_SNAPSHOT);
+    if (!c->replication->updates.installing || is_writing || node_has_failed(c) || !term_gate_is_open(c))
         return false;
     conditions_set(c, CONDITION_BIT(INSTALLING), true);
     if (!s->install_saved)
-        log_writer_run(c, save_received, on_received_saved, 0);
+        cluster_loop_run(c->loop, DISK_WORKER_LOG, save_received, on_received_saved);
     return s->install_saved;
 }
 
 void snapshots_install(struct cluster *c)
 {
-    struct snapshots *s = &c->replication->snapshots;
-    struct raft_node_update update;
-    err_t err = store_restore(c->store, s->received.install_stream);
+    const struct raft_node_update *received = &c->replication->updates.received;
+    err_t err = store_restore(c->store, received->install_stream);
     if (err == E_OK)
         err = snapshots_load_state(c);
-    /* Queued writes belong to the replaced log. Raft expects a report for each, but ignores it. */
-    while (err == E_OK && c->replication->log.count > 0)
-        err = log_writer_complete(c, &update);
     if (err == E_OK) {
-        c->applied_index = s->index = s->received.install_meta.index;
+        c->applied_index = c->replication->snapshots.index = received->install_meta.index;
         peers_mark_stale(c);
-        err = raft_node_installed(c->raft, node_mono_ms(c), &update);
     }
-    s->installing = s->install_saved = false;
+    c->replication->snapshots.install_saved = false;
     conditions_set(c, CONDITION_BIT(INSTALLING), false);
-    if (err == E_OK)
-        raft_update_process(c, &update);
-    else
-        fatal_stop(c, err, "cannot install a snapshot");
+    raft_update_on_installed(c, err);
 }
 
 err_t snapshots_load_state(struct cluster *c)

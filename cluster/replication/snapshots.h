@@ -4,21 +4,14 @@
 #define CLUSTER_REPLICATION_SNAPSHOTS_H
 
 #include "cluster/cluster.h"
-#include "cluster/node/cluster_loop.h"
-#include "cluster/raft/raft_node.h"
+#include "cluster/log/snapshot_file.h"
 
 struct snapshots {
-    uint64_t index;   /* of the newest snapshot on disk */
-    bool worker_busy; /* The snapshot worker is taking a snapshot, or a backup for services/backup.c. */
-    /* The snapshot that is being taken. */
-    struct cluster_job job;
-    struct snapshot_meta meta;
-    struct store_txn *txn;
-    err_t err;
-    /* The snapshot that is being installed. */
-    bool installing;
-    bool install_saved;               /* It is on disk, and the log has been emptied. */
-    struct raft_node_update received; /* holds its metadata and content */
+    uint64_t index;            /* of the newest snapshot on disk */
+    struct snapshot_meta meta; /* of the snapshot that is being taken */
+    struct store_txn *txn;     /* from which it is read */
+    err_t err;                 /* the result of saving that snapshot or a received one, which never overlap */
+    bool install_saved;        /* The received snapshot is on disk, and the log has been emptied. */
 };
 
 void snapshots_step(struct cluster *c); /* starts taking a snapshot if one is due */

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/node/node.h"
 #include "cluster/replication/replication.h"
 
 /* A snapshot that the transport is sending. */
@@ -107,7 +106,7 @@ void term_gate_on_saved(struct cluster *c, uint64_t change)
     memmove(gate->withheld, gate->withheld + sent, gate->count * sizeof(gate->withheld[0]));
 }
 
-void term_gate_close(struct cluster *c)
+void term_gate_discard(struct cluster *c)
 {
     struct term_gate *gate = &c->replication->term;
     while (gate->count > 0)

@@ -27,6 +27,6 @@ bool term_gate_is_open(const struct cluster *c);
 /* Records the update's term and vote, then sends or withholds its messages. */
 void term_gate_on_update(struct cluster *c, const struct raft_node_update *update);
 void term_gate_on_saved(struct cluster *c, uint64_t change); /* sends the messages that waited for it */
-void term_gate_close(struct cluster *c);                     /* frees the withheld messages */
+void term_gate_discard(struct cluster *c);                   /* frees the withheld messages */
 
 #endif

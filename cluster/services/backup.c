@@ -26,9 +26,8 @@ static struct bytes sign_permit(const struct cluster *c, const struct backup_hea
 }
 
 /* Runs on the snapshot worker. */
-static void write_backup(void *context)
+static void write_backup(struct cluster *c)
 {
-    struct cluster *c = context;
     struct backup_job *job = &c->services->backup;
     uint8_t *dump;
     size_t dump_len;
@@ -49,12 +48,10 @@ static void write_backup(void *context)
     secret_close(&job->data_key.key);
 }
 
-static void on_written(void *context)
+static void on_written(struct cluster *c)
 {
-    struct cluster *c = context;
     struct backup_job *job = &c->services->backup;
     char why[KEY_FILE_WHY_MAX];
-    c->replication->snapshots.worker_busy = false;
     if (job->err == E_OK)
         event(BACKUP_TAKEN, (unsigned long long)job->head.index, (unsigned long long)job->file_len);
     else
@@ -108,7 +105,7 @@ static err_t prepare_job(struct cluster *c, struct backup_job *job, const char *
 {
     if (cluster_backup_refusal(c) != NULL)
         return E_STATE;
-    if (c->replication->snapshots.worker_busy || c->replication->snapshots.installing)
+    if (cluster_loop_is_busy(c->loop, DISK_WORKER_SNAPSHOT) || c->replication->updates.installing)
         return E_AGAIN;
     *job = (struct backup_job){.head = backup_describe(c)};
     if (key_file[0] == '\0')
@@ -131,8 +128,6 @@ err_t cluster_backup(struct cluster *c, const char *key_file, cluster_backup_fn 
     secret_copy(&job->data_key.key, &c->data_key->key);
     job->done = done;
     job->context = context;
-    c->replication->snapshots.worker_busy = true;
-    job->job = (struct cluster_job){write_backup, on_written, c};
-    cluster_loop_run(c->loop, DISK_WORKER_SNAPSHOT, &job->job);
+    cluster_loop_run(c->loop, DISK_WORKER_SNAPSHOT, write_backup, on_written);
     return E_OK;
 }

@@ -5,10 +5,8 @@
 
 #include "cluster/cluster_admin.h"
 #include "cluster/log/backup_file.h"
-#include "cluster/node/cluster_loop.h"
 
 struct backup_job {
-    struct cluster_job job;
     struct backup_head head;
     struct store_txn *txn;
     struct wrap_key data_key;

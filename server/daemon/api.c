@@ -5,8 +5,6 @@
 
 #include "api/http/api_calendar.h"
 #include "base/ignore.h"
-#include "cluster/cluster_replication.h"
-#include "cluster/cluster_status.h"
 #include "server/daemon/server_parts.h"
 #include "server/rest/operations.h"
 

@@ -5,8 +5,6 @@
 #include <string.h>
 
 #include "base/text/time_text.h"
-#include "cluster/cluster_replication.h"
-#include "cluster/cluster_status.h"
 #include "cluster/command/level.h"
 #include "cluster/state/ks_revision.h"
 #include "server/daemon/server_parts.h"

@@ -3,8 +3,6 @@
 #include <string.h>
 
 #include "base/text/hex.h"
-#include "cluster/cluster_replication.h"
-#include "cluster/cluster_status.h"
 #include "server/daemon/server_parts.h"
 #include "server/rest/rest.h"
 

@@ -3,8 +3,6 @@
 #include <string.h>
 
 #include "api/view/conf_text.h"
-#include "cluster/cluster_replication.h"
-#include "cluster/cluster_status.h"
 #include "server/daemon/server_parts.h"
 #include "server/rest/idempotency.h"
 #include "server/rest/rest.h"

@@ -5,7 +5,6 @@
 
 #include "base/loop_uv_poll.h"
 #include "base/sandbox.h"
-#include "cluster/cluster_status.h"
 #include "server/daemon/server_parts.h"
 
 static void on_datagram(void *context, const struct ike_path *path, struct bytes datagram)

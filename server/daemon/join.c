@@ -10,7 +10,6 @@
 #include "base/conf/saved_text.h"
 #include "base/conf/saved_word.h"
 #include "base/err_errno.h"
-#include "cluster/cluster.h"
 #include "cluster/cluster_admin.h"
 #include "server/daemon/server_parts.h"
 #include "server/data_owner.h"

@@ -3,7 +3,6 @@
 #include <systemd/sd-daemon.h>
 
 #include "base/version.h"
-#include "cluster/cluster.h"
 #include "server/daemon/server_parts.h"
 
 static const char *operator_hint(const struct server *server)

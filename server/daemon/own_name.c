@@ -5,8 +5,6 @@
 #include "base/ignore.h"
 #include "base/local_address.h"
 #include "base/loop_uv_lookup.h"
-#include "cluster/cluster.h"
-#include "cluster/cluster_status.h"
 #include "server/daemon/server_parts.h"
 
 enum { REFRESH_MS = 30000 }; /* while the server is ready; otherwise every second */

@@ -4,9 +4,6 @@
 #include <sys/stat.h>
 #include <systemd/sd-daemon.h>
 
-#include "cluster/cluster.h"
-#include "cluster/cluster_replication.h"
-#include "cluster/cluster_status.h"
 #include "server/daemon/server_parts.h"
 #include "server/ike/multicast.h"
 

@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include "base/sandbox.h"
-#include "cluster/cluster.h"
 #include "server/daemon/event_numbers.h"
 #include "server/daemon/server_parts.h"
 #include "server/daemon/signals.h"

@@ -10,6 +10,7 @@
 #include "api/mailbox.h"
 #include "cluster/cluster.h"
 #include "cluster/cluster_replication.h"
+#include "cluster/cluster_status.h"
 #include "cluster/services/joiner.h"
 #include "server/audit_queue.h"
 #include "server/core/core.h"

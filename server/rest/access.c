@@ -2,7 +2,6 @@
 #include <string.h>
 
 #include "base/text/hex.h"
-#include "cluster/cluster_replication.h"
 #include "proto/crypto/prf.h"
 #include "server/rest/rest.h"
 

@@ -8,7 +8,6 @@
 #include "api/view/conf_text.h"
 #include "cluster/access/removals.h"
 #include "cluster/apply/branch_change.h"
-#include "cluster/cluster_replication.h"
 #include "cluster/policy/policy.h"
 #include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_psk.h"

@@ -5,7 +5,6 @@
 #include "api/handlers/lookup.h"
 #include "api/view/view_doc.h"
 #include "cluster/access/bar_table.h"
-#include "cluster/cluster_replication.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_psk.h"

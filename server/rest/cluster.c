@@ -5,7 +5,6 @@
 
 #include "base/text/hex.h"
 #include "cluster/cluster_admin.h"
-#include "cluster/cluster_status.h"
 #include "server/rest/rest.h"
 
 struct invitation {

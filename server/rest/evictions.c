@@ -3,8 +3,6 @@
 #include <sys/param.h>
 
 #include "api/view/view_doc.h"
-#include "cluster/cluster_replication.h"
-#include "cluster/cluster_status.h"
 #include "server/rest/rest.h"
 
 static const struct {

@@ -2,8 +2,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/cluster_replication.h"
-#include "cluster/cluster_status.h"
 #include "server/rest/rest.h"
 
 struct rekey {

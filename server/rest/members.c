@@ -4,7 +4,6 @@
 
 #include "api/handlers/named_member.h"
 #include "cluster/access/bars.h"
-#include "cluster/cluster_replication.h"
 #include "cluster/keys/timeline.h"
 #include "cluster/state/ks_psk.h"
 #include "server/rest/rest.h"

@@ -2,7 +2,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/cluster_replication.h"
 #include "server/rest/probe_view.h"
 #include "server/rest/rest.h"
 

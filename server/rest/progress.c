@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "api/http/api_calendar.h"
-#include "cluster/cluster_replication.h"
 #include "cluster/keys/timeline.h"
 #include "cluster/state/ks_operation.h"
 #include "server/rest/rest.h"

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/text/hex.h"
-#include "cluster/cluster_replication.h"
 #include "cluster/keys/tek_follow.h"
 #include "proto/coop/election.h"
 #include "server/rest/rest.h"

@@ -4,8 +4,6 @@
 #include <string.h>
 
 #include "base/text/time_text.h"
-#include "cluster/cluster_replication.h"
-#include "cluster/cluster_status.h"
 #include "cluster/state/ks_revision.h"
 
 /* ---- the verdict ---- */

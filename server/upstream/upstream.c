@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/cluster_replication.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/keys/timing.h"
 #include "server/upstream/adopt.h"

@@ -407,9 +407,9 @@ static void check_bounds(struct sim *sim, const struct sim_server *s)
     const struct cluster *c = s->cluster;
     SIM_CHECK(sim, "I5",
               c->pending.proposals.count <= PROPOSAL_MAX && c->pending.forwards.count <= FORWARD_MAX &&
-                  c->replication->log.count <= RAFT_PENDING_MAX && c->peers.count <= KS_NODE_MAX,
+                  c->replication->updates.write_count <= RAFT_PENDING_MAX && c->peers.count <= KS_NODE_MAX,
               "server %d: %zu proposals, %zu forwards, %zu writes", s->index, c->pending.proposals.count,
-              c->pending.forwards.count, c->replication->log.count);
+              c->pending.forwards.count, c->replication->updates.write_count);
     SIM_CHECK(sim, "I5",
               core_half_open(s->core) <= s->config.half_open_max && core_sa_count(s->core) <= SA_MAX,
               "server %d: %zu half open, %zu SAs", s->index, core_half_open(s->core), core_sa_count(s->core));

@@ -43,9 +43,10 @@ struct sim_disk {
 
 struct cluster_loop {
     struct sim_server *server;
-    struct cluster_loop_callbacks callbacks;
+    struct cluster *cluster;
+    cluster_loop_fn on_iteration, on_timer;
     uint64_t armed; /* number of the timer that counts */
-    struct cluster_job *pending[DISK_WORKER_COUNT];
+    cluster_loop_fn work[DISK_WORKER_COUNT], done[DISK_WORKER_COUNT]; /* work is NULL for an idle worker. */
     bool started;
 };
 

@@ -54,10 +54,10 @@ void shell_turn(struct sim_server *s)
     enum { ROUNDS = 4 };
     if (!s->up || s->loop == NULL || !s->loop->started)
         return;
-    s->loop->callbacks.iteration(s->loop->callbacks.context);
+    s->loop->on_iteration(s->loop->cluster);
     for (int i = 0; i < ROUNDS && s->up && s->core != NULL && s->loop != NULL && core_wake_ms(s->core) <= server_mono(s); i++) {
         core_tick(s->core);
-        s->loop->callbacks.iteration(s->loop->callbacks.context); /* it may stop in it */
+        s->loop->on_iteration(s->loop->cluster); /* it may stop in it */
     }
     if (s->up && s->core != NULL)
         arm_core(s);
@@ -65,12 +65,12 @@ void shell_turn(struct sim_server *s)
 
 /* ---- cluster_loop.h ---- */
 
-err_t cluster_loop_open(struct cluster_loop **out, struct uv_loop_s *loop,
-                        const struct cluster_loop_callbacks *callbacks)
+err_t cluster_loop_open(struct cluster_loop **out, struct uv_loop_s *loop, struct cluster *c,
+                        cluster_loop_fn iteration, cluster_loop_fn timer)
 {
     struct sim_server *s = (struct sim_server *)(void *)loop;
     *out = s->loop = sim_alloc(sizeof(**out));
-    **out = (struct cluster_loop){.server = s, .callbacks = *callbacks};
+    **out = (struct cluster_loop){.server = s, .cluster = c, .on_iteration = iteration, .on_timer = timer};
     return E_OK;
 }
 
@@ -91,7 +91,7 @@ static void on_timer(struct sim *sim, void *arg, bool live)
     struct cluster_loop *loop = t->server->loop;
     (void)sim;
     if (live && loop != NULL && loop->armed == t->number) {
-        loop->callbacks.timer(loop->callbacks.context);
+        loop->on_timer(loop->cluster);
         shell_turn_soon(t->server);
     }
     free(t);
@@ -118,23 +118,31 @@ static void on_job(struct sim *sim, void *arg, bool live)
     struct sim_lane *l = arg;
     (void)sim;
     if (live) {
-        struct cluster_job *job = l->server->loop->pending[l->lane];
-        l->server->loop->pending[l->lane] = NULL;
+        struct cluster_loop *loop = l->server->loop;
+        cluster_loop_fn work = loop->work[l->lane];
+        loop->work[l->lane] = NULL;
         l->server->disk.on_loop = false;
-        job->work(job->context);
+        work(loop->cluster);
         l->server->disk.on_loop = true;
-        job->done(job->context);
+        loop->done[l->lane](loop->cluster);
         shell_turn_soon(l->server);
     }
     free(l);
 }
 
-void cluster_loop_run(struct cluster_loop *loop, enum cluster_worker lane, struct cluster_job *job)
+bool cluster_loop_is_busy(const struct cluster_loop *loop, enum cluster_worker worker)
+{
+    return loop->work[worker] != NULL;
+}
+
+void cluster_loop_run(struct cluster_loop *loop, enum cluster_worker lane, cluster_loop_fn work,
+                      cluster_loop_fn done)
 {
     struct sim_server *s = loop->server;
     struct sim_lane *l = sim_alloc(sizeof(*l));
     *l = (struct sim_lane){s, lane};
-    loop->pending[lane] = job;
+    loop->work[lane] = work;
+    loop->done[lane] = done;
     unsigned syncs = lane == DISK_WORKER_LOG && s->cluster->latency.syncs != 0 ? s->cluster->latency.syncs : 2;
     uint64_t done_ms = s->sim->now_ms + syncs * s->sync_ms + sim_below(s->sim, s->disk_delay_ms + 1);
     sim_at(s->sim, done_ms, s->index, on_job, l);
@@ -149,13 +157,12 @@ void shell_drop(struct sim_server *s)
         return;
     s->disk.on_loop = false;
     for (int lane = 0; lane < DISK_WORKER_COUNT; lane++) {
-        struct cluster_job *job = loop->pending[lane];
-        if (job == NULL)
+        if (loop->work[lane] == NULL)
             continue;
         if (!s->disk.dead)
             s->disk.crash_after = (int)sim_below(s->sim, 4);
-        job->work(job->context);
-        loop->pending[lane] = NULL;
+        loop->work[lane](loop->cluster);
+        loop->work[lane] = NULL;
     }
     s->disk.dead = true;
 }
