@@ -50,13 +50,6 @@ static void report_result(struct cluster *c, const struct command *command, cons
     ks_apply_report_effects(&c->state, c->options.on_applied, c->options.context);
 }
 
-static void on_member_removed(void *context, const struct ks_group *group, const struct ks_member *member)
-{
-    struct cluster *c = context;
-    if (c->options.on_member_removed != NULL)
-        c->options.on_member_removed(c->options.context, group, member);
-}
-
 /* A voter must keep its row (services/membership.h). Raft's configuration at an index is the same on every
  * server, so the result of a command may depend on it. */
 static bool removes_voter(const struct cluster *c, const struct command *command)
@@ -82,7 +75,8 @@ static err_t apply_command(struct cluster *c, const struct command *command, con
     if (removes_voter(c, command))
         result.err = E_STATE;
     else
-        err = ks_apply_command(&c->state, command, txn, &result, on_member_removed, c);
+        err = ks_apply_command(&c->state, command, txn, &result, c->options.on_member_removed,
+                               c->options.context);
     if (err == E_OK)
         err = store_error(txn);
     if (err != E_OK || c->phase == NODE_OPENED) /* An offline replay has no side effects. */

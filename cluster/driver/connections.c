@@ -7,12 +7,6 @@
 #include "cluster/join/fence.h"
 #include "cluster/services/authority.h"
 #include "cluster/services/enrol_server.h"
-#include "cluster/services/introductions.h"
-#include "cluster/services/key_transfer.h"
-#include "cluster/services/peer_list.h"
-#include "cluster/services/removal_request.h"
-#include "cluster/services/removed.h"
-#include "cluster/services/reservations.h"
 
 void connections_watch_leader(struct cluster *c)
 {
@@ -164,8 +158,10 @@ static void on_disconnected(void *context, const uint8_t id[NODE_ID_LEN], enum t
         removal_request_on_dropped(c);
     on_refused(c, id, reason);
     /* These reasons suggest that the process has exited. A slow or isolated one causes a timeout instead. */
-    if (reason == REASON_HUNG_UP || reason == REASON_NETWORK || reason == REASON_STOPPED)
+    if (reason == REASON_HUNG_UP || reason == REASON_NETWORK || reason == REASON_STOPPED) {
+        peer->closed_ms = node_mono_ms(c);
         leadership_on_peer_closed(c, peer);
+    }
 }
 
 /* True if a second process with this node ID may displace the one that is connected. */

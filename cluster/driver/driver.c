@@ -5,10 +5,6 @@
 #include "cluster/driver/forwarded.h"
 #include "cluster/driver/maintenance.h"
 #include "cluster/replication/forwarding.h"
-#include "cluster/services/introductions.h"
-#include "cluster/services/key_transfer.h"
-#include "cluster/services/peer_list.h"
-#include "cluster/services/removed.h"
 
 /* True if this server has everything that it needs to serve, and has applied all that is committed. */
 static bool has_caught_up(const struct cluster *c)
@@ -139,8 +135,7 @@ void driver_on_timer(struct cluster *c)
     struct raft_node_update update;
     if (node_has_failed(c))
         return;
-    const struct peer *successor = peers_find_by_raft_id(c, raft_node_transferee(c->raft));
-    timing_update_raft(c, leadership_rank(c), successor != NULL ? successor->sync_ms : 0);
+    timing_update_raft(c, leadership_rank(c));
     if (node_mono_ms(c) >= raft_node_deadline(c->raft))
         raft_update_process_or_fail(c, raft_node_timeout(c->raft, node_mono_ms(c), &update), &update);
     disk_latency_check_stall(c, node_mono_ms(c));

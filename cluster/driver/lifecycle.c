@@ -5,7 +5,6 @@
 #include "cluster/driver/driver.h"
 #include "cluster/driver/loader.h"
 #include "cluster/node/key_page.h"
-#include "cluster/services/removed.h"
 
 /* One allocation holds the state of all modules. The cluster comes first, so freeing it frees them all. */
 struct allocation {

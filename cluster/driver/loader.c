@@ -246,7 +246,7 @@ static err_t load_log_and_store(struct cluster *c, bool is_first_start)
 {
     struct raft_node_options options = {.id = c->raft_id};
     if (node_has_peer_port(c)) {
-        options.election_ms = timing_election_ms(c);
+        options.election_ms = c->options.election_ms != 0 ? c->options.election_ms : CLUSTER_ELECTION_MS;
         options.heartbeat_ms = options.election_ms / 5;
     }
     err_t err = rng_fill(c->options.rng, (uint8_t *)&options.seed, sizeof(options.seed));

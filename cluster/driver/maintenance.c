@@ -4,9 +4,6 @@
 
 #include "cluster/driver/connections.h"
 #include "cluster/driver/driver.h"
-#include "cluster/services/peer_list.h"
-#include "cluster/services/removal_request.h"
-#include "cluster/services/reservations.h"
 
 /* Returns true if an election is due, and the new primary in out. */
 static bool next_primary(struct cluster *c, uint8_t out[NODE_ID_LEN])
@@ -33,7 +30,7 @@ static void set_member_address(const struct cluster *c, struct node_record *row)
     if (c->options.member_address.family != 0)
         row->address = c->options.member_address;
     else if (!unresolved || row->address.family == 0) /* Otherwise the last known address stays. */
-        row->address = own_address_current(c);
+        row->address = own_address_endpoint(c).addr;
     if (!named)
         addr_format(&row->address, at.host);
     bool needed = named || (at.port != 0 && at.port != GDOI_PORT);

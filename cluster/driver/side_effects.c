@@ -2,7 +2,6 @@
 
 #include "base/event.h"
 #include "cluster/driver/driver.h"
-#include "cluster/services/removed.h"
 
 static const char *server_text(const struct cluster *c, const uint8_t id[NODE_ID_LEN],
                                char out[KS_NODE_TEXT_MAX])

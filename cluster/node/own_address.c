@@ -11,14 +11,10 @@
 enum { NAME_LOCAL = '+', NAME_TRANSLATED = '-' };
 static const char address_file[] = "address", name_file[] = "name";
 
-struct addr own_address_current(const struct cluster *c)
-{
-    return c->options.advertise.family != 0 ? c->options.advertise : c->options.listen.addr;
-}
-
 struct endpoint own_address_endpoint(const struct cluster *c)
 {
-    return (struct endpoint){own_address_current(c), c->options.listen.port};
+    struct addr addr = c->options.advertise.family != 0 ? c->options.advertise : c->options.listen.addr;
+    return (struct endpoint){addr, c->options.listen.port};
 }
 
 /* Leaves out empty if the file cannot be read; the replicated state then decides. */
@@ -123,7 +119,7 @@ bool own_address_is_suspect(const struct cluster *c)
 
 static bool differs_from_options(const struct cluster *c, const char *name, const struct endpoint *at)
 {
-    struct addr own = own_address_current(c);
+    struct addr own = own_address_endpoint(c).addr;
     return strcmp(name, c->options.name) != 0 || at->port != c->options.listen.port ||
            (name[0] == '\0' && !addr_equal(&at->addr, &own));
 }

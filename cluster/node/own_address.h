@@ -16,8 +16,7 @@ struct own_address {
     bool name_is_local;       /* The name led to this server when it last had a leader. */
 };
 
-struct addr own_address_current(const struct cluster *c); /* as configured or resolved */
-struct endpoint own_address_endpoint(const struct cluster *c);
+struct endpoint own_address_endpoint(const struct cluster *c); /* as configured or resolved */
 void own_address_open(struct cluster *c);
 void own_address_save(struct cluster *c); /* if the committed address or name has changed */
 /* Gives a recovered directory the last address of the old one, so that it too can start without DNS. */

@@ -13,7 +13,7 @@ void clone_on_rejected(struct cluster *c, const struct peer *peer, enum transpor
     struct clone_guard *guard = &c->rollback->clone;
     char id[2 * SHOWN_LEN + 1], original[ADDR_TEXT_MAX] = "?", own[ADDR_TEXT_MAX];
     const struct node_record *row = node_own_row(c);
-    struct addr here = own_address_current(c);
+    struct addr here = own_address_endpoint(c).addr;
     uint64_t now_ms = node_mono_ms(c);
     /* A connected peer hears this very process. Older releases mistake crossed connections for a clone. */
     if (reason != REASON_TWIN || node_is_shutting_down(c) || guard->confirmed || peer->connected)

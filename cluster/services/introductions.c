@@ -1,6 +1,5 @@
 #include "cluster/services/introductions.h"
 
-#include "cluster/services/peer_list.h"
 #include "cluster/services/services.h"
 
 enum { REQUEST_INTERVAL_MS = 1000 };

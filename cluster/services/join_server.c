@@ -7,7 +7,6 @@
 #include "base/event.h"
 #include "base/text/hex.h"
 #include "cluster/services/authority.h"
-#include "cluster/services/reservations.h"
 #include "cluster/services/services.h"
 #include "cluster/state/ks_node.h"
 

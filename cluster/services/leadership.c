@@ -64,13 +64,11 @@ unsigned leadership_rank(const struct cluster *c)
     return rank;
 }
 
-void leadership_on_peer_closed(struct cluster *c, struct peer *peer)
+void leadership_on_peer_closed(struct cluster *c, const struct peer *peer)
 {
-    uint64_t now_ms = node_mono_ms(c);
-    peer->closed_ms = now_ms;
     if (node_is_shutting_down(c) || c->phase == NODE_OPENED)
         return;
-    raft_node_leader_lost(c->raft, now_ms, peer->raft_id,
+    raft_node_leader_lost(c->raft, peer->closed_ms, peer->raft_id,
                           ELECTION_DELAY_MS +
                               (ELECTION_STAGGER_MS + 2 * timing_rtt_ms(c)) * leadership_rank(c));
     peers_request_heartbeat(c); /* This also brings the next timer tick forward. */

@@ -19,7 +19,7 @@ size_t leadership_candidates(const struct cluster *c, uint64_t now_ms,
                              struct coop_server out[KS_NODE_MAX + 1]);
 unsigned leadership_rank(const struct cluster *c); /* how many connected voters precede this server */
 /* If that peer was the leader, the election starts without waiting for the election timeout. */
-void leadership_on_peer_closed(struct cluster *c, struct peer *peer);
+void leadership_on_peer_closed(struct cluster *c, const struct peer *peer);
 /* Asks the leader once to hand over to that server. Builds of every level understand this. */
 void leadership_request_transfer(struct cluster *c, const struct peer *leader, const uint8_t id[NODE_ID_LEN]);
 void leadership_on_message(struct cluster *c, const struct peer *from, struct bytes body);

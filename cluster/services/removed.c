@@ -7,7 +7,6 @@
 #include "base/event.h"
 #include "base/text/hex.h"
 #include "cluster/join/fence.h"
-#include "cluster/services/peer_list.h"
 #include "cluster/services/services.h"
 
 static const char fenced_prefix[] = "replaced by cluster "; /* in REMOVED_FILE */
