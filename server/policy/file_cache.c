@@ -56,9 +56,12 @@ err_t file_cache_take(struct file_cache *cache, struct core *core, struct policy
     return err == E_OK ? policy_make_digest(&maker, *out, cache->digest) : err;
 }
 
-void file_cache_return(struct file_cache *cache, const struct core *core, struct policy *document)
+void file_cache_return(struct file_cache *cache, struct policy_draft *draft)
 {
-    cache->document = document;
-    if (!is_cacheable(core->config))
-        file_cache_clear(cache);
+    if (!is_cacheable(draft->core->config))
+        return;
+    cache->document = draft->document;
+    if (draft->proposed == draft->document)
+        draft->proposed = NULL;
+    draft->document = NULL;
 }

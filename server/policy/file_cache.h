@@ -3,7 +3,7 @@
 #ifndef SERVER_POLICY_FILE_CACHE_H
 #define SERVER_POLICY_FILE_CACHE_H
 
-#include "server/core/context.h"
+#include "server/policy/policy_draft.h"
 
 struct file_cache {
     struct policy *document;        /* or NULL */
@@ -19,7 +19,7 @@ bool file_cache_prepare(struct file_cache *cache, struct core *core);
 /* Hands over the document, building it if necessary, and sets cache->digest. Errors as policy_load_config. */
 err_t file_cache_take(struct file_cache *cache, struct core *core, struct policy **out,
                       char why[POLICY_TEXT_MAX]) MUST_USE;
-/* Takes that document back, and frees it if it cannot be reused. */
-void file_cache_return(struct file_cache *cache, const struct core *core, struct policy *document);
+/* Takes that document back from the draft, if the next comparison can reuse it. */
+void file_cache_return(struct file_cache *cache, struct policy_draft *draft);
 
 #endif

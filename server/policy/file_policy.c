@@ -48,18 +48,14 @@ static err_t compare_file(struct core *core, struct policy_draft *draft)
     struct file_policy *file = core->file_policy;
     const struct policy_file *base = find_base(core);
     const uint8_t *digest = file->cache.digest;
-    struct policy_diff diff = {0};
     struct policy_text *text = NULL;
     err_t err = file_cache_take(&file->cache, core, &draft->document, draft->result.why);
     if (err == E_OK)
-        err = policy_diff_init(&diff, draft->current, draft->document);
-    if (err == E_OK)
-        err = policy_text_changes(&diff, POLICY_CHANGE_MAX, &text);
-    file->comparison.difference_count = diff.change_count;
-    policy_diff_close(&diff);
+        err = policy_text_compare(draft->current, draft->document, POLICY_CHANGE_MAX, &text);
     if (err != E_OK)
         return err;
     file->is_superseded = false;
+    file->comparison.difference_count = text->count;
     file->comparison.read_at =
         file->was_just_read || base == NULL ? draft->revision : policy_file_read_at(base);
     policy_text_join(text, file->comparison.differences, sizeof(file->comparison.differences));
@@ -75,15 +71,6 @@ static err_t compare_file(struct core *core, struct policy_draft *draft)
         .is_reload = file->is_reload};
     free(text);
     return E_OK;
-}
-
-/* Moves the document from the draft back into the cache, for the next comparison. */
-static void return_document(struct core *core, struct policy_draft *draft)
-{
-    file_cache_return(&core->file_policy->cache, core, draft->document);
-    if (draft->proposed == draft->document)
-        draft->proposed = NULL;
-    draft->document = NULL;
 }
 
 /* Differences are logged once for each revision, and after every reload. */
@@ -112,19 +99,20 @@ static void retry_later(struct core *core)
     core_wake(core);
 }
 
-static void save_rejected_digest(struct core *core, bool has_rejected)
+static void forget_rejection(struct core *core)
 {
-    core->file_policy->has_rejected = has_rejected;
-    if (core->ports.refused_write != NULL)
-        core->ports.refused_write(core->ports.context,
-                                  has_rejected ? core->file_policy->rejected_digest : NULL);
+    if (core->file_policy->has_rejected && core->ports.refused_write != NULL)
+        core->ports.refused_write(core->ports.context, NULL);
+    core->file_policy->has_rejected = false;
 }
 
 static void reject(struct core *core, const uint8_t *digest, const char *why)
 {
     event(POLICY_REFUSED, core->config->path, why);
+    core->file_policy->has_rejected = true;
     memcpy(core->file_policy->rejected_digest, digest, POLICY_MAC_LEN);
-    save_rejected_digest(core, true);
+    if (core->ports.refused_write != NULL)
+        core->ports.refused_write(core->ports.context, digest);
     end_evaluation(core);
 }
 
@@ -161,8 +149,8 @@ static void end_without_change(struct core *core, const struct policy_draft *dra
     report_differences(core, draft->revision);
     if (action == FILE_CONFIRM && file->is_reload)
         event(POLICY_SAME, core->config->path, (unsigned long long)draft->revision);
-    if (action == FILE_CONFIRM && file->has_rejected)
-        save_rejected_digest(core, false);
+    if (action == FILE_CONFIRM)
+        forget_rejection(core);
     if (action == FILE_RECORD || (action == FILE_CONFIRM && !is_recorded))
         record_as_base(draft, file->comparison.read_at, action == FILE_RECORD);
     else if (facts->matches_base && file->comparison.read_at > policy_file_read_at(find_base(core)))
@@ -174,7 +162,7 @@ static void end_without_change(struct core *core, const struct policy_draft *dra
 static void reject_draft(struct core *core, const struct policy_draft *draft)
 {
     char text[2 * POLICY_TEXT_MAX] = "";
-    const char *why = draft->result.why[0] != '\0' ? draft->result.why : err_text(draft->result.err);
+    const char *why = draft->result.why;
     if (draft->outcome == DRAFT_CONFLICT || draft->outcome == DRAFT_INVALID_MERGE)
         snprintf(text, sizeof(text),
                  "it is based on revision %llu and conflicts with the current revision %llu: %s",
@@ -201,8 +189,7 @@ static void on_outcome(struct policy_draft *draft)
     if (draft->outcome == DRAFT_INTERRUPTED)
         file->waiting_since_ms = core->now_ms; /* It waited for the worker thread, not for quorum. */
     if (draft->outcome == DRAFT_ACCEPTED && has_changes) {
-        if (file->has_rejected)
-            save_rejected_digest(core, false);
+        forget_rejection(core);
         end_evaluation(core);
         record_as_base(draft, draft->result.revision, draft->base.needs_merge);
     } else if (draft->changes != NULL && !has_changes && !lost_race) {
@@ -217,7 +204,7 @@ static void on_outcome(struct policy_draft *draft)
         file->is_pending = file->was_just_read = true;
         core_wake(core);
     } else if (!has_changes) {
-        return_document(core, draft);
+        file_cache_return(&core->file_policy->cache, draft);
     }
     policy_draft_free(draft);
 }
@@ -270,7 +257,7 @@ static void evaluate(struct core *core)
             return;
         }
         end_without_change(core, draft, action);
-        return_document(core, draft);
+        file_cache_return(&core->file_policy->cache, draft);
     } else if (is_transient(err)) {
         retry_later(core);
     } else {
@@ -295,7 +282,7 @@ static void compare_after_change(struct core *core)
             end_without_change(core, draft, FILE_CONFIRM);
         else
             report_differences(core, draft->revision);
-        return_document(core, draft);
+        file_cache_return(&core->file_policy->cache, draft);
     }
     policy_draft_free(draft);
 }
@@ -351,7 +338,7 @@ void file_policy_request_evaluation(struct core *core, bool is_reload)
     file->retry_ms = 0;
     file->lost_races = 0;
     file_cache_clear(&file->cache);
-    level1_policy_want(&file->level1, core);
+    level1_policy_request(&file->level1, core);
 }
 
 void file_policy_cluster_changed(struct core *core)

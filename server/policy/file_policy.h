@@ -18,18 +18,18 @@ enum { FILE_POLICY_RELOAD_WAIT_MS = 5000, FILE_POLICY_START_WAIT_MS = 300000 }; 
 
 struct file_facts {
     bool matches_cluster;
-    bool is_new_cluster; /* It has no policy, and this server bootstrapped it. */
+    bool is_new_cluster; /* The cluster has no policy, and this server bootstrapped it. */
     bool has_base;
     bool matches_base;           /* The file was not edited. */
     bool base_is_current;        /* No revision was committed since the base was recorded. */
     bool base_was_applied;       /* The base matched the cluster's policy at that time. */
-    bool names_current_revision; /* in its revision setting */
-    bool was_rejected;           /* with exactly this content */
+    bool names_current_revision; /* The file's revision setting is the current revision. */
+    bool was_rejected;           /* A file with exactly this content was rejected. */
     bool is_reload;
 };
 
 enum file_action {
-    FILE_CONFIRM, /* It matches the cluster's policy; record it as the base. */
+    FILE_CONFIRM, /* The file matches the cluster's policy; record it as the base. */
     FILE_IGNORE,  /* Only log how it differs. */
     FILE_RECORD,  /* Log how it differs, and record it as the base. */
     FILE_APPLY,   /* Propose the whole file. */
@@ -39,12 +39,12 @@ enum file_action {
 struct file_policy {
     bool is_pending;      /* The file awaits evaluation. */
     bool is_reload;       /* An operator requested that evaluation. */
-    bool was_just_read;   /* The file was read from disk for it. */
+    bool was_just_read;   /* The file was read from disk for that evaluation. */
     bool in_flight;       /* A change or a new base is being committed. */
     bool is_superseded;   /* Another evaluation was requested since the last comparison. */
     bool cluster_changed; /* The file must be compared again, at compare_ms. */
     uint64_t compare_ms, waiting_since_ms, retry_ms;
-    unsigned lost_races;
+    unsigned lost_races; /* how often another change was committed before this edit */
     bool has_rejected;
     uint8_t rejected_digest[POLICY_MAC_LEN];
     struct file_cache cache;
@@ -56,7 +56,7 @@ struct file_policy {
         char differences[POLICY_REPORT_FILE_TEXT_MAX];
     } comparison;                /* the latest one */
     size_t reported_differences; /* for the server's status */
-    uint64_t logged_revision;    /* for which they were last logged */
+    uint64_t logged_revision;    /* the revision for which the differences were last logged */
 };
 
 enum file_action file_policy_decide(const struct file_facts *facts);

@@ -44,13 +44,7 @@ err_t policy_draft_open(struct policy_draft **out, struct core *core, const stru
     draft->findings = json_array();
     err_t err = peers != NULL ? policy_make_excerpt(&draft->maker, peers, peer_count, &draft->current)
                               : policy_make_current(&draft->maker, &draft->current);
-    if (err == E_OK && peers != NULL)
-        err = copy_omitted_names(draft);
-    if (err != E_OK) {
-        policy_draft_free(draft);
-        *out = NULL;
-    }
-    return err;
+    return err == E_OK && peers != NULL ? copy_omitted_names(draft) : err;
 }
 
 static void free_documents(void *argument)
@@ -95,7 +89,7 @@ void policy_draft_measure(struct policy_draft *draft, const struct policy *polic
 static void run_work(void *argument)
 {
     struct policy_draft *draft = argument;
-    if (draft->work != NULL && draft->outcome == DRAFT_PENDING)
+    if (draft->work != NULL && draft->result.err == E_OK)
         draft->work(draft);
 }
 
@@ -104,9 +98,9 @@ static void resume(void *argument)
 {
     struct policy_draft *draft = argument;
     draft->result.revision = ks_revision_now(draft->maker.state);
-    if (draft->outcome == DRAFT_PENDING && draft->result.revision != draft->revision)
+    if (draft->result.err == E_OK && draft->result.revision != draft->revision)
         policy_draft_require(draft, E_STALE, DRAFT_INTERRUPTED);
-    (draft->outcome == DRAFT_PENDING ? draft->next : draft->done)(draft);
+    (draft->result.err == E_OK ? draft->next : draft->done)(draft);
 }
 
 void policy_draft_step(struct policy_draft *draft, policy_step_fn work, policy_step_fn next)
@@ -114,7 +108,7 @@ void policy_draft_step(struct policy_draft *draft, policy_step_fn work, policy_s
     const struct core_ports *ports = &draft->core->ports;
     draft->work = work;
     draft->next = next;
-    if (ports->offload == NULL || !draft->is_large || draft->outcome != DRAFT_PENDING)
+    if (ports->offload == NULL || !draft->is_large || draft->result.err != E_OK)
         run_work(draft);
     else if (policy_draft_require(draft, ports->offload(ports->context, run_work, resume, draft),
                                   DRAFT_FAILED))
@@ -124,11 +118,13 @@ void policy_draft_step(struct policy_draft *draft, policy_step_fn work, policy_s
 
 bool policy_draft_require(struct policy_draft *draft, err_t err, enum draft_outcome otherwise)
 {
-    if (err != E_OK) {
-        draft->outcome = otherwise;
-        draft->result.err = err;
-    }
-    return err == E_OK;
+    if (err == E_OK)
+        return true;
+    draft->outcome = otherwise;
+    draft->result.err = err;
+    if (draft->result.why[0] == '\0')
+        snprintf(draft->result.why, sizeof(draft->result.why), "%s", err_text(err));
+    return false;
 }
 
 const struct ks_revision *policy_draft_find_earlier(const struct policy_draft *draft)

@@ -21,7 +21,7 @@ struct policy_author {
     enum revision_origin origin;
     char name[POLICY_AUTHOR_MAX];
     bool groups_only;                        /* The author's role may change nothing but groups. */
-    uint8_t change_id[POLICY_CHANGE_ID_LEN]; /* Optional; it makes a repetition harmless. */
+    uint8_t change_id[POLICY_CHANGE_ID_LEN]; /* Optional; a change with this ID commits only once. */
     char summary[POLICY_TEXT_MAX]; /* Optional; it replaces the list of changes in log and history. */
 };
 
@@ -31,7 +31,7 @@ enum draft_outcome {
     DRAFT_UNKNOWN,         /* Quorum was lost, but the change may still commit. */
     DRAFT_OUTDATED,        /* Another change was committed first. */
     DRAFT_INTERRUPTED,     /* The policy changed between two steps. */
-    DRAFT_CONFLICT,        /* result.why lists the conflicts. It is empty if the base has left the history. */
+    DRAFT_CONFLICT,        /* The merge failed. E_NOT_FOUND means that the base has left the history. */
     DRAFT_INVALID_MERGE,   /* The two edits do not combine into a valid policy. */
     DRAFT_RESTORES_ACCESS, /* It would undo a revocation that its author has not seen. */
     DRAFT_FORBIDDEN,       /* result.why names a section that the author may not change. */
@@ -51,13 +51,14 @@ struct policy_draft {
     struct policy *current;
     char *omitted_names; /* for an excerpt: the names that the other keys authorize, space-separated */
 
-    /* The source sets these. */
+    /* The source of the edit (policy_pipeline.h) sets these. */
     struct policy *document;
     struct policy_base base;
     struct policy_author author;
     bool dry_run;
     policy_step_fn done; /* It receives the outcome, and is responsible for freeing the draft. */
     void *context;
+    uint64_t context_id; /* It replaces context for a source that can be freed while the draft runs. */
 
     /* The pipeline sets these. Each is zero until its stage has run. */
     struct policy *proposed;      /* the document itself, or the result of the merge */
@@ -74,19 +75,19 @@ struct policy_draft {
     policy_step_fn work, next; /* of the running step */
 };
 
-/* Takes a snapshot of the current policy. Unless peers is NULL, that is an excerpt with only the pre-shared
- * keys for these peers, so that the cost does not depend on the number of keys. E_NO_MEMORY, E_CRYPTO. */
+/* Takes a snapshot of the current policy. Unless peers is NULL, it is an excerpt with only the pre-shared
+ * keys for these peers. The caller frees *out, also after E_NO_MEMORY or E_CRYPTO. */
 err_t policy_draft_open(struct policy_draft **out, struct core *core, const struct prefix *peers,
                         size_t peer_count) MUST_USE;
 void policy_draft_free(struct policy_draft *draft); /* Accepts NULL. */
 
 /* Marks the draft as large if this policy, or this many bytes of text, would stall the loop. */
 void policy_draft_measure(struct policy_draft *draft, const struct policy *policy, size_t text_len);
-/* Calls work, which may be NULL, and then next. If the draft has an outcome by then, or the policy has
- * changed, done is called instead. For a large draft, work runs on another thread, where it must not use core
- * or maker, and next runs in a later turn of the loop. */
+/* Calls work, which may be NULL, and then next. If the draft has failed by then, or the policy has changed,
+ * done is called instead. For a large draft, work runs on another thread, where it must not use core or
+ * maker, and next runs in a later turn of the loop, possibly after a reload or during shutdown. */
 void policy_draft_step(struct policy_draft *draft, policy_step_fn work, policy_step_fn next);
-/* Sets the outcome unless err is E_OK. Returns true for E_OK. */
+/* Returns true for E_OK. An error fails the draft with this outcome, and result.why defaults to err_text. */
 bool policy_draft_require(struct policy_draft *draft, err_t err, enum draft_outcome otherwise);
 /* Returns the revision that an earlier attempt with this change ID created. NULL for none or a dry run. */
 const struct ks_revision *policy_draft_find_earlier(const struct policy_draft *draft);

@@ -5,6 +5,7 @@
 
 #include "cluster/policy/policy_crl.h"
 #include "cluster/policy/policy_history.h"
+#include "cluster/state/ks_psk.h"
 #include "cluster/state/ks_revision.h"
 
 struct policy_maker policy_load_maker(struct core *core)
@@ -26,7 +27,7 @@ err_t policy_load_revision(struct core *core, uint64_t revision, struct policy *
         return err;
     err = policy_history_read(&maker, txn, revision, out);
     err_t closed = store_commit(txn);
-    return err == E_OK ? closed : err;
+    return policy_finish(out, err == E_OK ? closed : err);
 }
 
 static void explain_missing_key(const struct ks_state *state, const struct ksd_config *config,
@@ -35,8 +36,7 @@ static void explain_missing_key(const struct ks_state *state, const struct ksd_c
     char text[PREFIX_TEXT_MAX];
     for (size_t i = 0; i < config->psk_count && why[0] == '\0'; i++) {
         const struct config_psk *psk = &config->psks[i];
-        struct row_key key = psk_row_key(&psk->peer);
-        const struct ks_psk *committed = map_find(&state->psks, (struct bytes){key.data, key.len});
+        const struct ks_psk *committed = ks_psk_find(state, &psk->peer);
         if (psk->keep && (committed == NULL || !psk_is_policy(&committed->record)))
             snprintf(why, POLICY_TEXT_MAX, "psk %s: keep = true, but the cluster has no such key",
                      prefix_format(&psk->peer, text));

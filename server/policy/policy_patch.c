@@ -4,29 +4,23 @@
 
 #include "base/addr.h"
 
-/* Returns the member, after replacing it with an empty object if it is not one. Returns NULL without
- * memory. */
-static json_t *object_at(json_t *parent, const char *name)
-{
-    if (!json_is_object(json_object_get(parent, name)) &&
-        json_object_set_new(parent, name, json_object()) != 0)
-        return NULL;
-    return json_object_get(parent, name);
-}
-
-/* The recursion is bounded, because body_scan limits the depth of a request. */
-static err_t merge(json_t *to, json_t *patch)
+/* Patches one field of the parent. The recursion is bounded, because body_scan limits a request's depth. */
+static err_t merge(json_t *parent, const char *field, json_t *patch)
 {
     const char *name;
     json_t *value;
-    if (to == NULL)
+    if (json_is_null(patch)) {
+        json_object_del(parent, field);
+        return E_OK;
+    }
+    if (!json_is_object(patch))
+        return json_object_set(parent, field, patch) == 0 ? E_OK : E_NO_MEMORY;
+    if (!json_is_object(json_object_get(parent, field)) &&
+        json_object_set_new(parent, field, json_object()) != 0)
         return E_NO_MEMORY;
     json_object_foreach(patch, name, value)
     {
-        if (json_is_null(value))
-            json_object_del(to, name);
-        else if (json_is_object(value) ? merge(object_at(to, name), value) != E_OK
-                                       : json_object_set(to, name, value) != 0)
+        if (merge(json_object_get(parent, field), name, value) != E_OK)
             return E_NO_MEMORY;
     }
     return E_OK;
@@ -42,7 +36,7 @@ static err_t patch_signing(json_t *document, json_t *patch)
         return E_RANGE;
     if (algorithm != NULL && strcasestr(algorithm, "ecdsa") != NULL)
         json_object_del(json_object_get(document, "signing"), "bits");
-    return json_object_size(patch) > 0 ? merge(object_at(document, "signing"), patch) : E_OK;
+    return json_object_size(patch) > 0 ? merge(document, "signing", patch) : E_OK;
 }
 
 /* "10.1.13.2" and "10.1.13.2/32" are the same peer. */
@@ -56,19 +50,14 @@ static err_t patch_entry(json_t *by_name, const char *key, const char *name, jso
 {
     char buffer[PREFIX_TEXT_MAX];
     const char *canonical = canonical_name(name, buffer);
-    if (json_is_null(patch)) {
-        json_object_del(by_name, canonical);
-        return E_OK;
-    }
-    if (!json_is_object(patch))
+    if (!json_is_object(patch) && !json_is_null(patch))
         return E_RANGE;
     if (json_object_get(by_name, canonical) == NULL &&
         json_object_set_new(by_name, canonical, json_pack("{s:s}", key, name)) != 0)
         return E_NO_MEMORY;
-    json_t *entry = json_object_get(by_name, canonical);
     if (json_object_get(patch, "secret") != NULL || json_object_get(patch, "secret_file") != NULL)
-        json_object_del(entry, "keep"); /* The request supplies a new key. */
-    return merge(entry, patch);
+        json_object_del(json_object_get(by_name, canonical), "keep"); /* The request supplies a new key. */
+    return merge(by_name, canonical, patch);
 }
 
 /* A jansson object keeps the order of insertion, so the list keeps its order. */
@@ -94,23 +83,21 @@ static err_t patch_list(json_t *list, const char *key, json_t *patch)
     return err;
 }
 
-static err_t patch_section(json_t *document, const char *name, json_t *patch)
-{
-    if (strcmp(name, "signing") == 0)
-        return patch_signing(document, patch);
-    if (strcmp(name, "psk") == 0)
-        return patch_list(json_object_get(document, name), "peer", patch);
-    if (strcmp(name, "groups") == 0 || strcmp(name, "trust_anchors") == 0)
-        return patch_list(json_object_get(document, name), "name", patch);
-    return E_RANGE;
-}
-
 err_t policy_patch_apply(json_t *document, json_t *patch)
 {
     const char *name;
     json_t *section;
-    err_t err = E_OK;
-    json_object_foreach(patch, name, section) err =
-        err == E_OK ? patch_section(document, name, section) : err;
-    return err;
+    json_object_foreach(patch, name, section)
+    {
+        err_t err = E_RANGE;
+        if (strcmp(name, "signing") == 0)
+            err = patch_signing(document, section);
+        else if (strcmp(name, "psk") == 0)
+            err = patch_list(json_object_get(document, name), "peer", section);
+        else if (strcmp(name, "groups") == 0 || strcmp(name, "trust_anchors") == 0)
+            err = patch_list(json_object_get(document, name), "name", section);
+        if (err != E_OK)
+            return err;
+    }
+    return E_OK;
 }

@@ -54,7 +54,7 @@ static void reply_with_policy(struct reply *reply, const struct policy_input *in
     policy_reply_set_etag(reply, revision);
 }
 
-static void show_policy(struct core *core, const struct policy_input *input, struct reply *reply)
+void policy_query_show(struct core *core, const struct policy_input *input, struct reply *reply)
 {
     const struct policy_maker maker = policy_load_maker(core);
     uint64_t revision = input->revision != 0 ? input->revision : ks_revision_now(maker.state);
@@ -72,7 +72,7 @@ static void show_policy(struct core *core, const struct policy_input *input, str
 }
 
 /* By default, ksd.conf is compared with the current revision, and anything else with the previous one. */
-static void show_differences(struct core *core, const struct policy_input *input, struct reply *reply)
+void policy_query_diff(struct core *core, const struct policy_input *input, struct reply *reply)
 {
     uint64_t current = ks_revision_now(core_state(core));
     bool from_previous = input->revision == 0 && !input->to_file && current > 1;
@@ -125,7 +125,7 @@ static json_t *describe_revision(const struct ks_state *state, const struct revi
                      policy_reply_eviction_counts(&revision->evictions));
 }
 
-static void show_history(struct core *core, const struct policy_input *input, struct reply *reply)
+void policy_query_history(struct core *core, const struct policy_input *input, struct reply *reply)
 {
     uint64_t current = ks_revision_now(core_state(core));
     struct store_txn *txn = NULL;
@@ -137,23 +137,10 @@ static void show_history(struct core *core, const struct policy_input *input, st
         if (err == E_OK && json_array_append_new(list, describe_revision(core_state(core), &revision)) != 0)
             err = E_NO_MEMORY;
     }
-    if (txn != NULL)
-        store_abort(txn);
+    store_abort(txn);
     if (err == E_OK || err == E_NOT_FOUND) /* The oldest revisions have left the history. */
         reply_json(reply, 200, json_pack("{s:I, s:O}", "revision", (json_int_t)current, "revisions", list));
     else
         reply_error(reply, err, "Policy history");
     json_decref(list);
-}
-
-void policy_query_run(struct core *core, const struct policy_input *input, struct reply *reply)
-{
-    if (!core_state(core)->initialised)
-        reply_error(reply, E_NO_QUORUM, "Policy");
-    else if (input->verb == POLICY_SHOW)
-        show_policy(core, input, reply);
-    else if (input->verb == POLICY_DIFF)
-        show_differences(core, input, reply);
-    else
-        show_history(core, input, reply);
 }

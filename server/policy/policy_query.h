@@ -4,6 +4,9 @@
 
 #include "server/policy/policy_input.h"
 
-void policy_query_run(struct core *core, const struct policy_input *input, struct reply *reply);
+/* The cluster must be bootstrapped. */
+void policy_query_show(struct core *core, const struct policy_input *input, struct reply *reply);
+void policy_query_diff(struct core *core, const struct policy_input *input, struct reply *reply);
+void policy_query_history(struct core *core, const struct policy_input *input, struct reply *reply);
 
 #endif

@@ -185,15 +185,15 @@ void policy_reply_outdated(struct reply *reply, const struct policy_draft *draft
     reply_add(reply, "revision", json_integer((json_int_t)draft->result.revision));
 }
 
-void policy_reply_outcome(struct reply *reply, const struct policy_draft *draft,
-                          const struct rekey_previews *previews)
+void policy_reply_outcome(struct reply *reply, const struct policy_draft *draft, json_t *rekeys)
 {
     char text[2 * POLICY_TEXT_MAX];
     const char *why = draft->result.why;
     unsigned long long base = draft->base.revision, current = draft->revision;
+    bool has_base = draft->result.err != E_NOT_FOUND;
     switch (draft->outcome) {
     case DRAFT_ACCEPTED:
-        reply_accepted(reply, draft, previews->list);
+        reply_accepted(reply, draft, rekeys);
         break;
     case DRAFT_UNKNOWN:
         reply_problem(reply, PROBLEM_OUTCOME_UNKNOWN,
@@ -210,7 +210,7 @@ void policy_reply_outcome(struct reply *reply, const struct policy_draft *draft,
         break;
     case DRAFT_CONFLICT:
         snprintf(text, sizeof(text), "The change is based on revision %llu, but revision %llu %s%s", base,
-                 current, why[0] != '\0' ? "conflicts with it: " : "is current", why);
+                 current, has_base ? "conflicts with it: " : "is current", has_base ? why : "");
         policy_reply_outdated(reply, draft, text);
         break;
     case DRAFT_RESTORES_ACCESS:

@@ -9,14 +9,13 @@
 #define POLICY_REPLY_UPGRADE "Upgrade all key servers to this version before making this policy change"
 
 struct rekey_previews {
-    json_t *list;
+    json_t *list;      /* the rekeys for policy_reply_outcome */
     size_t next_group; /* an index into the proposed groups */
 };
 
 /* Previews the next few groups that need a rekey. previews starts zeroed. Returns false if groups remain. */
 bool policy_reply_preview_rekeys(struct rekey_previews *previews, const struct policy_draft *draft);
-void policy_reply_outcome(struct reply *reply, const struct policy_draft *draft,
-                          const struct rekey_previews *previews);
+void policy_reply_outcome(struct reply *reply, const struct policy_draft *draft, json_t *rekeys);
 /* The problem includes the current revision. */
 void policy_reply_outdated(struct reply *reply, const struct policy_draft *draft, const char *why);
 /* The problem suggests the other key servers. */

@@ -184,9 +184,9 @@ void policy_report_tick(struct core *core)
 {
     for (size_t i = 0; i < UNRESOLVED_MAX; i++) {
         struct change_effects *slot = &core->unresolved_changes->slots[i];
-        const struct ks_revision *revision = slot->coverage != NULL && core_is_ready(core)
-                                                 ? ks_revision_of_change(core_state(core), slot->id)
-                                                 : NULL;
+        if (slot->coverage == NULL || !core_is_ready(core))
+            continue;
+        const struct ks_revision *revision = ks_revision_of_change(core_state(core), slot->id);
         if (revision != NULL) {
             report_effects(core, slot, revision->number);
             clear_slot(slot);

@@ -41,7 +41,7 @@ static void stop_after_problem(struct policy_draft *draft)
 {
     const struct policy_request *request = draft->context;
     if (request->reply->is_problem)
-        draft->outcome = DRAFT_INVALID;
+        policy_draft_require(draft, E_REFUSED, DRAFT_INVALID);
 }
 
 static void finish(struct policy_draft *draft)
@@ -51,7 +51,7 @@ static void finish(struct policy_draft *draft)
     bool lost_race = draft->outcome == DRAFT_INTERRUPTED ||
                      (draft->outcome == DRAFT_OUTDATED && (match == 0 || match == draft->result.revision));
     if (!request->reply->is_problem)
-        policy_reply_outcome(request->reply, draft, &request->previews);
+        policy_reply_outcome(request->reply, draft, request->previews.list);
     json_decref(request->previews.list);
     config_free(request->parsed);
     policy_free(request->patch_base);
@@ -61,24 +61,16 @@ static void finish(struct policy_draft *draft)
     free(request);
 }
 
-static void finish_preview(struct policy_draft *draft)
-{
-    draft->outcome = DRAFT_ACCEPTED;
-    finish(draft);
-}
-
-/* The preview takes further steps, during which the draft is pending again and can be interrupted. */
-static void preview_rekeys(struct policy_draft *draft)
-{
-    struct policy_request *request = draft->context;
-    bool is_complete = policy_reply_preview_rekeys(&request->previews, draft);
-    draft->outcome = DRAFT_PENDING;
-    policy_draft_step(draft, NULL, is_complete ? finish_preview : preview_rekeys);
-}
-
+/* A successful dry run continues with the preview of its rekeys, a few groups in each step. */
 static void on_outcome(struct policy_draft *draft)
 {
-    (draft->dry_run && draft->outcome == DRAFT_ACCEPTED ? preview_rekeys : finish)(draft);
+    struct policy_request *request = draft->context;
+    if (draft->dry_run && draft->outcome == DRAFT_ACCEPTED) {
+        bool is_complete = policy_reply_preview_rekeys(&request->previews, draft);
+        policy_draft_step(draft, NULL, is_complete ? finish : on_outcome);
+    } else {
+        finish(draft);
+    }
 }
 
 /* A document without a base could overwrite changes that its author has not seen. It is accepted only if
@@ -117,8 +109,8 @@ static void submit(struct policy_draft *draft)
     (request->reply->is_problem ? finish : policy_pipeline_run)(draft);
 }
 
-/* Returns false after putting the problem in the reply. */
-static bool check_preconditions(const struct policy_draft *draft)
+/* Returns false after putting the problem in the reply and ending the draft. */
+static bool check_preconditions(struct policy_draft *draft)
 {
     const struct policy_request *request = draft->context;
     uint64_t previewed = request->input->previewed;
@@ -131,21 +123,19 @@ static bool check_preconditions(const struct policy_draft *draft)
     else if (previewed != 0 && previewed != draft->revision && !is_repeated)
         policy_reply_outdated(request->reply, draft,
                               "The policy changed after the preview; preview the change again");
+    stop_after_problem(draft);
     return !request->reply->is_problem;
 }
 
 /* Completes a partial document with the other groups of the revision that it is based on. */
-static err_t add_other_groups(struct policy_draft *draft, uint64_t revision, char why[POLICY_TEXT_MAX])
+static err_t add_other_groups(struct policy_draft *draft, uint64_t revision)
 {
     struct policy *document = draft->document, *base = NULL;
     err_t err = policy_load_revision(draft->core, revision, &base);
     if (err == E_NOT_FOUND) /* The merge will report that as a conflict. */
         err = policy_load_revision(draft->core, 0, &base);
-    if (err != E_OK) {
-        snprintf(why, POLICY_TEXT_MAX, "%s", err_text(err));
-        policy_free(base);
+    if (err != E_OK)
         return err;
-    }
     struct group_config *groups =
         realloc(document->groups, (document->group_count + base->group_count + 1) * sizeof(*groups));
     if (groups != NULL)
@@ -154,7 +144,7 @@ static err_t add_other_groups(struct policy_draft *draft, uint64_t revision, cha
         if (policy_find_group_named(document, base->groups[i].name) == NULL)
             group_config_copy(&groups[document->group_count++], &base->groups[i]);
     policy_free(base);
-    return groups != NULL ? policy_verify_document(document, why) : E_NO_MEMORY;
+    return groups != NULL ? policy_verify_document(document, draft->result.why) : E_NO_MEMORY;
 }
 
 /* Encrypts the next pre-shared keys. After the last one, it sets stated_base and frees the parsed body. */
@@ -170,8 +160,7 @@ static void extend_document(struct policy_draft *draft)
     if (request->stated_base == 0 && (is_patch || parsed->partial))
         request->stated_base = draft->revision;
     if (err == E_OK && parsed->partial && parsed->has_groups)
-        err =
-            add_other_groups(draft, request->input->has_match ? 0 : request->stated_base, draft->result.why);
+        err = add_other_groups(draft, request->input->has_match ? 0 : request->stated_base);
     config_free(request->parsed);
     request->parsed = NULL;
     policy_draft_require(draft, err, err == E_NO_MEMORY ? DRAFT_FAILED : DRAFT_INVALID);
@@ -182,7 +171,6 @@ static void build_document(struct policy_draft *draft)
     const struct policy_request *request = draft->context;
     if (check_preconditions(draft))
         extend_document(draft);
-    stop_after_problem(draft);
     policy_draft_step(draft, NULL, request->parsed != NULL ? build_document : submit);
 }
 
@@ -211,7 +199,6 @@ static void start_reversal(struct policy_draft *draft, struct policy_request *re
     if (check_preconditions(draft))
         policy_draft_require(draft, policy_reversal_open(&request->reversal, draft, request->input),
                              DRAFT_FAILED);
-    stop_after_problem(draft);
     policy_draft_step(draft, reverse, submit);
 }
 
@@ -233,7 +220,7 @@ static void start_edit(struct policy_draft *draft, struct policy_request *reques
     policy_draft_step(draft, parse_body, build_document);
 }
 
-/* With a long key list, a patch works on an excerpt if it names every key that it can change. A dry run
+/* A patch that names every key that it can change needs only an excerpt of a long key list. A dry run
  * counts the affected members and a merge compares revisions, so both need whole documents. */
 static err_t open_draft(struct policy_draft **out, struct core *core, const struct policy_input *input)
 {
@@ -259,14 +246,11 @@ err_t policy_request_run(struct core *core, const struct policy_input *input, st
 {
     struct policy_draft *draft = NULL;
     struct policy_request *request = malloc(sizeof(*request));
-    if (request == NULL)
-        return E_NO_MEMORY;
-    err_t err = core_state(core)->initialised ? open_draft(&draft, core, input) : E_NO_QUORUM;
+    err_t err = request != NULL ? open_draft(&draft, core, input) : E_NO_MEMORY;
     if (err != E_OK) {
+        policy_draft_free(draft);
         free(request);
-        reply_error(reply, err, "Policy");
-        done(context, false);
-        return E_OK;
+        return err;
     }
     *request = (struct policy_request){.input = input, .reply = reply, .done = done, .context = context};
     draft->author = input->author;

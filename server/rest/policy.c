@@ -12,7 +12,7 @@ enum { HISTORY_DEFAULT = 64, HISTORY_MAX = 1024 };
 static const char *const show_names[] = {"as", NULL};
 static const char *const diff_names[] = {"from", "to", NULL};
 static const char *const history_names[] = {"limit", NULL};
-static const char *const act_names[] = {"dry_run", "author", "act", "previewed", NULL};
+static const char *const change_names[] = {"dry_run", "author", "act", "previewed", NULL};
 
 static void read_group(struct op *op, const char *name)
 {
@@ -69,7 +69,7 @@ static void parse_diff(struct op *op, struct call *call)
 static void read_options(const struct call *call, struct reply *reply, struct policy_input *input)
 {
     const char *author = request_parameter(call->request, "author");
-    const char *act = request_parameter(call->request, "act");
+    const char *change_id = request_parameter(call->request, "act");
     input->has_match = call->if_match != NULL;
     if (!handler_if_match(call, &input->match))
         reply_problem(reply, PROBLEM_BAD_REQUEST,
@@ -83,18 +83,16 @@ static void read_options(const struct call *call, struct reply *reply, struct po
     user_attribution(call->user, author, input->author.name);
     input->claims_author = author != NULL && author[0] != '\0';
     input->author.groups_only = !user_may(call->user->role, NEED_CRYPTO_OFFICER);
-    if (act == NULL)
-        memcpy(input->author.change_id, call->mark->key, POLICY_CHANGE_ID_LEN); /* retries are one change */
-    else if (strlen(act) != 2 * sizeof(input->author.change_id) ||
-             !hex_read(input->author.change_id, (const uint8_t *)act, POLICY_CHANGE_ID_LEN))
+    if (change_id == NULL) /* Requests with the same Idempotency-Key are one change. */
+        memcpy(input->author.change_id, call->mark->key, POLICY_CHANGE_ID_LEN);
+    else if (strlen(change_id) != 2 * sizeof(input->author.change_id) ||
+             !hex_read(input->author.change_id, (const uint8_t *)change_id, POLICY_CHANGE_ID_LEN))
         reply_problem(reply, PROBLEM_BAD_REQUEST, "act: expected 32 random hexadecimal digits");
 }
 
 static void read_body(const struct call *call, struct reply *reply, struct policy_input *input)
 {
     json_error_t error;
-    if (reply->is_problem)
-        return;
     input->body = json_loadb((const char *)call->body.data, call->body.len, JSON_REJECT_DUPLICATES, &error);
     if (input->body == NULL)
         reply_problem(reply, PROBLEM_BAD_REQUEST, "The body is not valid JSON: line %d: %s", error.line,
@@ -111,7 +109,7 @@ static void parse_change(struct op *op, struct call *call)
     if (call->body.len > HTTP_BODY_MAX)
         op->large_body = &input->body;
     read_options(call, &op->reply, input);
-    if (call->json == NULL)
+    if (call->json == NULL && !op->reply.is_problem)
         read_body(call, &op->reply, input);
     if (input->dry_run)
         op->flags = (op->flags & ~(OP_QUORUM | OP_SERIAL)) | OP_BACKGROUND;
@@ -205,11 +203,17 @@ static void on_done(void *context, bool lost_race)
 static err_t run(struct op *op)
 {
     const struct policy_input *input = op->data;
-    if (input->verb != POLICY_SHOW && input->verb != POLICY_DIFF && input->verb != POLICY_HISTORY)
+    if (!core_state(op->core)->initialised)
+        reply_error(&op->reply, E_NO_QUORUM, "Policy");
+    else if (input->verb == POLICY_SHOW)
+        policy_query_show(op->core, input, &op->reply);
+    else if (input->verb == POLICY_DIFF)
+        policy_query_diff(op->core, input, &op->reply);
+    else if (input->verb == POLICY_HISTORY)
+        policy_query_history(op->core, input, &op->reply);
+    else
         return policy_request_run(op->core, input, &op->reply, on_done, op);
-    policy_query_run(op->core, input, &op->reply);
-    op_finish(op, E_OK);
-    return E_OK;
+    return op_finish(op, E_OK);
 }
 
 static void close_input(struct op *op)
@@ -219,7 +223,7 @@ static void close_input(struct op *op)
 
 #define POLICY .subject = "Policy", .size = sizeof(struct policy_input), .run = run, .close = close_input
 #define CHANGE                                                                                               \
-    POLICY, .flags = OP_QUORUM | OP_DEDUPLICATES | OP_SECRET_BODY | OP_SERIAL | OP_SLOW, .query = act_names
+    POLICY, .flags = OP_QUORUM | OP_DEDUPLICATES | OP_SECRET_BODY | OP_SERIAL | OP_SLOW, .query = change_names
 
 const struct op_def op_policy_show = {POLICY, .query = show_names, .parse = parse_show};
 const struct op_def op_policy_group = {POLICY, .query = show_names, .parse = parse_group};

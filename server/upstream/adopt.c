@@ -1,6 +1,5 @@
 #include "server/upstream/adopt.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "cluster/keys/timeline.h"
@@ -9,11 +8,6 @@
 #include "server/group/group.h"
 #include "server/policy/policy_pipeline.h"
 #include "server/upstream/take.h"
-
-struct adoption {
-    adopt_done_fn done;
-    uint64_t work_id;
-};
 
 const char *adopt_find_obstacle(const struct group_policy *upstream)
 {
@@ -27,51 +21,35 @@ const char *adopt_find_obstacle(const struct group_policy *upstream)
     return NULL;
 }
 
-static void on_outcome(struct policy_draft *draft)
-{
-    struct adoption *adoption = draft->context;
-    struct core *core = draft->core;
-    err_t err = draft->result.err;
-    core->now_ms = clock_mono_ms(core->clock);
-    core_wake(core);
-    adoption->done(core, adoption->work_id, err, draft->outcome == DRAFT_INVALID ? err_text(err) : NULL);
-    policy_draft_free(draft);
-    free(adoption);
-}
-
-void adopt_acl(struct core *core, const struct ks_group *group, const struct group_policy *upstream,
-               const struct addr *server, adopt_done_fn done, uint64_t work_id)
+err_t adopt_acl(struct core *core, const struct ks_group *group, const struct group_policy *upstream,
+                const struct addr *server, policy_step_fn done, uint64_t work_id)
 {
     char text[ADDR_TEXT_MAX];
     struct policy_draft *draft = NULL;
-    struct adoption *adoption = malloc(sizeof(*adoption));
-    const char *obstacle = adopt_find_obstacle(upstream);
-    err_t err = obstacle != NULL ? E_REFUSED : policy_draft_open(&draft, core, NULL, 0);
+    err_t err = policy_draft_open(&draft, core, NULL, 0);
     if (err == E_OK)
-        err = adoption != NULL ? policy_make_current(&draft->maker, &draft->document) : E_NO_MEMORY;
+        err = policy_make_current(&draft->maker, &draft->document);
     if (err != E_OK) {
         policy_draft_free(draft);
-        free(adoption);
-        done(core, work_id, err, obstacle);
-        return;
+        return err;
     }
+    draft->document->has_anchors = false; /* Unchanged CRLs need no check against the history. */
     struct group_config *config = policy_find_group_named(draft->document, group->record.config.name);
     memcpy(config->selectors, upstream->selectors, sizeof(config->selectors));
     config->selector_count = upstream->selector_count;
     draft->author = (struct policy_author){.origin = POLICY_BY_UPSTREAM, .name = "upstream"};
     snprintf(draft->author.summary, sizeof(draft->author.summary),
              "group %s: adopted the ACL of key server %s", config->name, addr_format(server, text));
-    *adoption = (struct adoption){done, work_id};
-    draft->done = on_outcome;
-    draft->context = adoption;
+    draft->done = done;
+    draft->context_id = work_id;
     policy_pipeline_run(draft);
+    return E_OK;
 }
 
 bool adopt_release_spi(struct core *core, const struct ks_group *group, const struct group_policy *upstream)
 {
-    const struct ks_state *state = core_state(core);
     const struct ks_group *owner =
-        upstream_collides(state, group, upstream, core_wrap_key(core), core_cluster_now(core));
+        upstream_collides(core_state(core), group, upstream, core_wrap_key(core), core_cluster_now(core));
     if (owner == NULL)
         return false;
     if (!timeline_has_request(owner, REQUEST_REPLACE) &&

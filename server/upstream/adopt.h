@@ -3,15 +3,14 @@
 #ifndef SERVER_UPSTREAM_ADOPT_H
 #define SERVER_UPSTREAM_ADOPT_H
 
-#include "server/core/context.h"
+#include "server/policy/policy_draft.h"
 
 /* Returns why the upstream's ACL cannot be adopted, or NULL. */
 const char *adopt_find_obstacle(const struct group_policy *upstream);
-/* After an error, why is NULL if the adoption should simply be tried again. */
-typedef void (*adopt_done_fn)(struct core *core, uint64_t work_id, err_t err, const char *why);
-/* Commits the upstream's ACL as a policy change. Calls done once, possibly before returning. */
-void adopt_acl(struct core *core, const struct ks_group *group, const struct group_policy *upstream,
-               const struct addr *server, adopt_done_fn done, uint64_t work_id);
+/* Commits an ACL that has no obstacle as a policy change. Unless it returns an error, done receives the
+ * draft, with work_id as its context_id, possibly before this function returns. */
+err_t adopt_acl(struct core *core, const struct ks_group *group, const struct group_policy *upstream,
+                const struct addr *server, policy_step_fn done, uint64_t work_id) MUST_USE;
 /* Starts replacing a local key that has the SPI of an upstream key. Returns true if there is one. */
 bool adopt_release_spi(struct core *core, const struct ks_group *group, const struct group_policy *upstream);
 

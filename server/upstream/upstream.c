@@ -96,6 +96,7 @@ static void run_effects(struct core *core, struct upstream_work *w, const struct
 static void taken(struct core *core, struct upstream_work *w, err_t err, const char *why)
 {
     struct follow_effects effects;
+    w->adopted = false;
     follow_taken(&w->follow, err, why, &w->self, core->now_ms, &effects);
     run_effects(core, w, &effects);
 }
@@ -147,7 +148,7 @@ static err_t propose(struct core *core, struct upstream_work *w, const struct co
     return err;
 }
 
-static void on_adopted(struct core *core, uint64_t id, err_t err, const char *why);
+static void on_adopted(struct policy_draft *draft);
 
 static void take(struct core *core, struct upstream_work *w, const struct ks_group *group,
                  const struct group_policy *learned, const struct push_received *push)
@@ -157,11 +158,14 @@ static void take(struct core *core, struct upstream_work *w, const struct ks_gro
                               core_cluster_now(core), &told);
     bool differs = err == E_REFUSED && told.why == upstream_finding_entries;
     if (differs && !w->adopted && group->upstream.source.adopts) {
+        const struct addr *server = &w->follow.source.servers[w->follow.at];
+        const char *obstacle = adopt_find_obstacle(learned);
         w->adopted = true;
-        adopt_acl(core, group, learned, &w->follow.source.servers[w->follow.at], on_adopted, w->id);
+        err = obstacle != NULL ? E_REFUSED : adopt_acl(core, group, learned, server, on_adopted, w->id);
+        if (err != E_OK)
+            taken(core, w, err, obstacle);
         return;
     }
-    w->adopted = false;
     if (err == E_REFUSED)
         adopt_release_spi(core, group, learned);
     if (err != E_OK || !told.changes) {
@@ -173,19 +177,22 @@ static void take(struct core *core, struct upstream_work *w, const struct ks_gro
         taken(core, w, err, NULL);
 }
 
-static void on_adopted(struct core *core, uint64_t id, err_t err, const char *why)
+/* The group may have been deleted, or have stopped following its upstream, since the draft was opened. */
+static void on_adopted(struct policy_draft *draft)
 {
-    struct upstream_work *w = find_work(core, id);
+    struct core *core = draft->core;
+    struct upstream_work *w = find_work(core, draft->context_id);
     const struct ks_group *group = w != NULL ? group_of(core, w) : NULL;
-    if (group == NULL)
-        return; /* given up meanwhile */
-    const struct follow *f = &w->follow;
-    if (err == E_OK)
+    err_t err = draft->result.err;
+    core->now_ms = clock_mono_ms(core->clock);
+    core_wake(core);
+    if (group != NULL && err == E_OK) {
+        const struct follow *f = &w->follow;
         take(core, w, group, f->pulled ? &f->reg.pull.policy : &f->push.policy, f->pulled ? NULL : &f->push);
-    if (err == E_OK)
-        return;
-    w->adopted = false;
-    taken(core, w, err, why);
+    } else if (group != NULL) {
+        taken(core, w, err, draft->outcome == DRAFT_INVALID ? err_text(err) : NULL);
+    }
+    policy_draft_free(draft);
 }
 
 static void on_led(void *context, const struct apply_result *result)

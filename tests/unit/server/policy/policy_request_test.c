@@ -40,7 +40,7 @@ static struct reply *send_input(struct rig *rig, struct policy_input input, cons
         assert_non_null(input.body);
     free(text);
     if (is_query)
-        policy_query_run(rig->core, &input, reply);
+        policy_query_show(rig->core, &input, reply);
     else
         assert_ok(policy_request_run(rig->core, &input, reply, on_done, &done));
     rig_settle(rig);
