@@ -163,7 +163,7 @@ static void reject_draft(struct core *core, const struct policy_draft *draft)
 {
     char text[2 * POLICY_TEXT_MAX] = "";
     const char *why = draft->result.why;
-    if (draft->outcome == DRAFT_CONFLICT || draft->outcome == DRAFT_INVALID_MERGE)
+    if (draft->outcome == DRAFT_CONFLICT)
         snprintf(text, sizeof(text),
                  "it is based on revision %llu and conflicts with the current revision %llu: %s",
                  (unsigned long long)draft->base.revision, (unsigned long long)draft->revision, why);

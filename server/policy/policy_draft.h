@@ -32,7 +32,6 @@ enum draft_outcome {
     DRAFT_OUTDATED,        /* Another change was committed first. */
     DRAFT_INTERRUPTED,     /* The policy changed between two steps. */
     DRAFT_CONFLICT,        /* The merge failed. E_NOT_FOUND means that the base has left the history. */
-    DRAFT_INVALID_MERGE,   /* The two edits do not combine into a valid policy. */
     DRAFT_RESTORES_ACCESS, /* It would undo a revocation that its author has not seen. */
     DRAFT_FORBIDDEN,       /* result.why names a section that the author may not change. */
     DRAFT_INVALID,         /* result.why says why the cluster cannot adopt it. */

@@ -47,9 +47,10 @@ static bool merge(struct policy_draft *draft)
     } else if (draft->proposed == NULL) {
         policy_text_join(conflicts, draft->result.why, sizeof(draft->result.why));
         policy_draft_require(draft, E_STALE, DRAFT_CONFLICT);
-    } else if (policy_draft_find_earlier(draft) == NULL) {
+    } else if (draft->base.file != NULL) {
+        /* A request is verified last instead, because statuses 409 and 403 take precedence over 422. */
         policy_draft_require(draft, policy_verify_document(draft->proposed, draft->result.why),
-                             DRAFT_INVALID_MERGE);
+                             DRAFT_CONFLICT);
     }
     free(conflicts);
     return draft->outcome == DRAFT_PENDING;

@@ -221,7 +221,6 @@ void policy_reply_outcome(struct reply *reply, const struct policy_draft *draft,
         reply_problem(reply, PROBLEM_ROLE, "Changing %s requires crypto-officer", why);
         reply_add(reply, "needs", json_string("crypto-officer"));
         break;
-    case DRAFT_INVALID_MERGE:
     case DRAFT_INVALID:
         if (draft->result.err == E_UNSUPPORTED)
             reply_problem(reply, PROBLEM_CLUSTER_LEVEL, POLICY_REPLY_UPGRADE);

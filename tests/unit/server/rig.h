@@ -62,6 +62,7 @@ struct rig {
     struct config_psk psks[4];
     struct group_config groups[2];
     struct ks_state state;
+    struct store *store; /* Optional; the test owns it, and applied commands are written to it. */
     struct wrap_key wrap;
     uint8_t node_id[NODE_ID_LEN];
     bool primary;
@@ -248,8 +249,13 @@ static inline void rig_apply(struct rig *rig, const struct command *command, clu
                              void *context)
 {
     struct apply_result result;
+    struct store_txn *txn = NULL;
+    if (rig->store != NULL)
+        assert_ok(store_begin_write(rig->store, &txn));
     assert_ok(
-        ks_apply_command(&rig->state, command, NULL, &result, rig->core != NULL ? rig_removed : NULL, rig));
+        ks_apply_command(&rig->state, command, txn, &result, rig->core != NULL ? rig_removed : NULL, rig));
+    if (txn != NULL)
+        assert_ok(store_commit(txn));
     if (result.err == E_OK)
         rig->applied[command->type]++;
     rig_core_enter(rig);

@@ -186,6 +186,44 @@ static void a_change_to_an_older_revision_is_a_conflict(void **state)
     rig_free(rig);
 }
 
+static struct store *store_of(void *rig)
+{
+    return ((struct rig *)rig)->store;
+}
+
+#define ADD_G2(identity)                                                                                     \
+    "'groups': {'G2': {'identity': " #identity                                                               \
+    ", 'server_address': '10.1.11.2', 'policy': [{'src': '10.0.0.0/8'}]}}"
+#define ADD_KEY(peer) "'psk': {'" peer "': {'secret': 'the key of a new site'}}"
+
+static void an_invalid_merge_is_reported_only_if_it_is_neither_outdated_nor_forbidden(void **state)
+{
+    (void)state;
+    char dir[] = "/tmp/policy-request-XXXXXX";
+    struct rig *rig = bootstrap();
+    assert_non_null(mkdtemp(dir));
+    assert_ok(store_open(&rig->store, dir, &(bool){false}));
+    rig->core->ports.store = store_of;
+    expect_reply(send_request(rig, POLICY_PATCH, "", "{" ADD_G2(7) "," ADD_KEY("10.9.0.1") "}"), 200,
+                 "\"revision\": 3");
+    expect_reply(send_request(rig, POLICY_PATCH, "", "{'psk': {'10.9.0.1': null}}"), 200, "\"revision\": 4");
+    /* Each of these patches of revision 2 would result in two groups named G2. */
+    for (int dry_run = 0; dry_run <= 1; dry_run++) {
+        const struct policy_input input = {
+            .verb = POLICY_PATCH, .revision = 2, .author.groups_only = true, .dry_run = dry_run};
+        expect_reply(send_input(rig, input, "{" ADD_G2(8) "," ADD_KEY("10.9.0.1") "}"), 409,
+                     "based on revision 2, and");
+        expect_reply(send_input(rig, input, "{" ADD_G2(8) "," ADD_KEY("10.9.0.2") "}"), 403,
+                     "Changing psk requires crypto-officer");
+        expect_reply(send_input(rig, input, "{" ADD_G2(8) "}"), 422, "duplicate group name G2");
+    }
+    assert_int_equal(revision(rig), 4);
+    struct store *store = rig->store;
+    rig_free(rig);
+    store_close(store);
+    assert_int_equal(test_remove_tree(dir), 0);
+}
+
 static void a_dry_run_lists_changes_without_making_them(void **state)
 {
     (void)state;
@@ -386,6 +424,7 @@ int main(void)
         cmocka_unit_test(a_patch_changes_what_it_names),
         cmocka_unit_test(a_patch_of_a_long_key_list_leaves_the_other_keys_alone),
         cmocka_unit_test(a_change_to_an_older_revision_is_a_conflict),
+        cmocka_unit_test(an_invalid_merge_is_reported_only_if_it_is_neither_outdated_nor_forbidden),
         cmocka_unit_test(a_dry_run_lists_changes_without_making_them),
         cmocka_unit_test(an_error_names_the_invalid_acl_entry),
         cmocka_unit_test(a_dry_run_names_incompatible_members),
