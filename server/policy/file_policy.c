@@ -186,8 +186,8 @@ static void on_outcome(struct policy_draft *draft)
     bool lost_race = draft->outcome == DRAFT_OUTDATED || draft->outcome == DRAFT_INTERRUPTED;
     bool has_changes = draft->diff.change_count > 0;
     file->in_flight = false;
-    if (draft->outcome == DRAFT_INTERRUPTED)
-        file->waiting_since_ms = core->now_ms; /* It waited for the worker thread, not for quorum. */
+    if (draft->is_large && (lost_race || file->is_superseded))
+        file->waiting_since_ms = core->now_ms; /* The file waited for the worker thread, not for quorum. */
     if (draft->outcome == DRAFT_ACCEPTED && has_changes) {
         forget_rejection(core);
         end_evaluation(core);

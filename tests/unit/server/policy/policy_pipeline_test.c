@@ -24,38 +24,43 @@ static void narrow_acl(struct rig *rig, enum revision_origin origin, enum draft_
     policy_pipeline_run(draft);
 }
 
-/* The one task that waits for the worker thread. The test decides when it runs. */
+/* The tasks that wait for the worker thread. The test decides when they run. */
 static struct worker_task {
     core_task_fn work, done;
     void *argument;
-} queued;
+} queue[4];
+static size_t queued_count;
 
 static err_t queue_task(void *context, core_task_fn work, core_task_fn done, void *argument)
 {
     (void)context;
-    assert_null(queued.done);
-    queued = (struct worker_task){work, done, argument};
+    assert_true(queued_count < ARRAY_LEN(queue));
+    queue[queued_count++] = (struct worker_task){work, done, argument};
     return E_OK;
+}
+
+static void run_queued_tasks(void)
+{
+    while (queued_count > 0) {
+        const struct worker_task task = queue[0];
+        memmove(queue, queue + 1, --queued_count * sizeof(queue[0]));
+        task.work(task.argument);
+        task.done(task.argument);
+    }
 }
 
 static void run_worker(struct rig *rig)
 {
-    while (queued.done != NULL) {
-        const struct worker_task task = queued;
-        queued.done = NULL;
-        task.work(task.argument);
-        task.done(task.argument);
-        if (queued.done == NULL)
-            rig_pass(rig, 2000);
+    while (queued_count > 0) {
+        run_queued_tasks();
+        rig_pass(rig, 2000);
     }
 }
 
-static void a_large_file_is_merged_again_if_the_policy_changes_while_the_worker_has_it(void **state)
+/* Reloads a file that gives G1 a long member list, and leaves its draft waiting for the worker thread. */
+static void reload_large_file(struct rig *rig)
 {
-    (void)state;
-    struct rig *rig = bootstrap();
     struct group_config *file = &rig->groups[0];
-    enum draft_outcome outcome;
     rig->core->ports.offload = queue_task;
     file->rule_count = ARRAY_LEN(file->rules);
     for (size_t i = 0; i < file->rule_count; i++)
@@ -64,6 +69,68 @@ static void a_large_file_is_merged_again_if_the_policy_changes_while_the_worker_
     core_configure(rig->core, &rig->config);
     rig_pass(rig, 10000); /* This is longer than a reload waits for quorum. */
     assert_int_equal(revision(rig), 2);
+}
+
+static void a_second_reload_follows_the_file_that_the_worker_has(void **state)
+{
+    (void)state;
+    struct rig *rig = bootstrap();
+    reload_large_file(rig);
+    rig->groups[0].tek_lifetime_s = 3000;
+    core_configure(rig->core, &rig->config);
+    rig_pass(rig, 10000);
+    run_worker(rig);
+    assert_int_equal(events_since(POLICY_REFUSED), 0);
+    assert_int_equal(revision(rig), 4);
+    assert_int_equal(rig_g1(rig)->record.config.tek_lifetime_s, 3000);
+    rig_free(rig);
+}
+
+static void a_file_that_the_worker_has_at_shutdown_is_applied_after_the_restart(void **state)
+{
+    (void)state;
+    struct rig *rig = bootstrap();
+    reload_large_file(rig);
+    rig->propose_error = E_STATE; /* The cluster has stopped, and the core receives no more ticks. */
+    run_queued_tasks();
+    core_free(rig->core);
+    assert_int_equal(revision(rig), 2);
+    rig->propose_error = E_OK;
+    rig_open_core(rig);
+    core_ready(rig->core, true);
+    rig_pass(rig, 2000);
+    assert_int_equal(rig_g1(rig)->record.config.rule_count, rig->groups[0].rule_count);
+    rig_free(rig);
+}
+
+static void a_file_that_the_worker_has_does_not_restore_a_deleted_group(void **state)
+{
+    (void)state;
+    struct rig *rig = bootstrap();
+    struct policy_draft *deletion = NULL;
+    enum draft_outcome outcome = DRAFT_PENDING;
+    reload_large_file(rig);
+    assert_ok(policy_draft_open(&deletion, rig->core, NULL, 0));
+    assert_ok(policy_make(&deletion->maker, &(struct policy_spec){.has_groups = true}, &deletion->document));
+    deletion->author.origin = POLICY_BY_REST;
+    deletion->done = save_outcome;
+    deletion->context = &outcome;
+    policy_pipeline_run(deletion);
+    rig_settle(rig);
+    assert_int_equal(outcome, DRAFT_ACCEPTED);
+    run_worker(rig);
+    assert_int_equal(events_since(POLICY_REFUSED), 1);
+    assert_int_equal(rig->state.group_count, 0);
+    rig_free(rig);
+}
+
+static void a_large_file_is_merged_again_if_the_policy_changes_while_the_worker_has_it(void **state)
+{
+    (void)state;
+    struct rig *rig = bootstrap();
+    const struct group_config *file = &rig->groups[0];
+    enum draft_outcome outcome;
+    reload_large_file(rig);
     narrow_acl(rig, POLICY_BY_REST, &outcome);
     rig_settle(rig);
     assert_int_equal(outcome, DRAFT_ACCEPTED);
@@ -144,6 +211,9 @@ static void a_reload_warns_if_it_changes_the_acl_of_shared_teks(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_second_reload_follows_the_file_that_the_worker_has),
+        cmocka_unit_test(a_file_that_the_worker_has_at_shutdown_is_applied_after_the_restart),
+        cmocka_unit_test(a_file_that_the_worker_has_does_not_restore_a_deleted_group),
         cmocka_unit_test(a_large_file_is_merged_again_if_the_policy_changes_while_the_worker_has_it),
         cmocka_unit_test(a_change_of_unknown_outcome_is_reported_only_if_it_commits),
         cmocka_unit_test(a_reload_warns_if_it_changes_the_acl_of_shared_teks),
