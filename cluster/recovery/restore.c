@@ -215,14 +215,15 @@ static err_t create_log(const struct restore *restore)
 }
 
 /* Keeps the old cluster's offset from the wall clock, so that cluster time and pseudotime continue. */
-static err_t write_clock_mark(const struct restore *restore, const struct backup_head *head)
+static err_t write_clock_mark(const struct restore_options *options, const struct backup_head *head)
 {
     uint8_t buf[CLOCK_MARK_LEN];
     struct clock_mark mark = {.cluster_ms = head->cluster_ms, .wall_ms = head->wall_ms};
     struct writer w = writer_over(buf, sizeof(buf));
     memset(mark.boot, 0xff, sizeof(mark.boot)); /* This matches no real boot ID. */
     clock_mark_encode(&w, &mark);
-    return disk_replace(restore->options->disk, restore->options->data_dir, "clock", writer_bytes(&w));
+    err_t err = writer_end(&w);
+    return err == E_OK ? disk_replace(options->disk, options->data_dir, "clock", writer_bytes(&w)) : err;
 }
 
 static void describe_old_cluster(struct fence_record *record, const struct ks_state *state)
@@ -278,7 +279,7 @@ static err_t write_all(struct restore *restore, struct restore_report *out)
     if (err == E_OK)
         err = write_snapshot(restore);
     if (err == E_OK)
-        err = write_clock_mark(restore, &out->head);
+        err = write_clock_mark(restore->options, &out->head);
     store_close(restore->store);
     struct wal_meta meta = {.term = FIRST_TERM, .bootstrapped = true};
     return err == E_OK ? wal_meta_write(restore->wal_dir, restore->options->disk, restore->node_id, &meta)

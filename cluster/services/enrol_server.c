@@ -67,7 +67,7 @@ err_t cluster_enrol_token(struct cluster *c, const char *name, const struct addr
     set->keeps_removal = !readmit;
     set->enrolment = (struct enrolment){.is_set = true,
                                         .group_id = group->record.id,
-                                        .expires_ms = command.time_ms + ENROL_TOKEN_MINUTES * 60000u};
+                                        .expires_ms = command.time_ms + ENROL_TOKEN_MINUTES * 60000ULL};
     err = seal_token(c, &token, &set->enrolment);
     if (err == E_OK)
         err = cluster_propose(c, &command, done, context);

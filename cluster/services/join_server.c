@@ -27,7 +27,7 @@ err_t cluster_token_make(struct cluster *c, enum join_role role, char out[JOIN_T
         err = join_token_make(&token, ca, c->options.rng);
     if (err == E_OK)
         err = join_record_make(&command.u.join_token_set.token, &token, role,
-                               command.time_ms + JOIN_TOKEN_MINUTES * 60000u, c->data_key, c->options.rng);
+                               command.time_ms + JOIN_TOKEN_MINUTES * 60000ULL, c->data_key, c->options.rng);
     if (err == E_OK)
         err = cluster_propose(c, &command, done, context);
     if (err == E_OK) {

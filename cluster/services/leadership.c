@@ -125,7 +125,7 @@ err_t cluster_transfer(struct cluster *c, const uint8_t *id, cluster_done_fn don
         row->role != NODE_VOTER)
         return E_STATE;
     c->pending.handover = (struct handover){.to = node_raft_id(to), .done = done, .context = context};
-    c->pending.handover.deadline_ms = node_mono_ms(c) + HANDOVER_LIMIT_MS + 2 * timing_commit_ms(c);
+    c->pending.handover.deadline_ms = node_mono_ms(c) + HANDOVER_LIMIT_MS + 2ULL * timing_commit_ms(c);
     memcpy(c->pending.handover.id, to, NODE_ID_LEN);
     advance_handover(c);
     return E_OK;
@@ -231,7 +231,7 @@ static void follow_primary(struct cluster *c, uint64_t now_ms)
         return;
     if (to == NULL && c->latency.stalled)
         to = find_live_voter(c);
-    if (to == NULL || !peers_is_alive(c, to) || now_ms - to->healthy_ms > 2 * PEER_HEARTBEAT_MS ||
+    if (to == NULL || !peers_is_alive(c, to) || now_ms - to->healthy_ms > 2ULL * PEER_HEARTBEAT_MS ||
         !location_can_lead(c, to) || to->applied_index + FOLLOW_LAG_MAX < raft_node_commit(c->raft))
         return;
     leadership->follow_due_ms = now_ms + FOLLOW_RETRY_MS;

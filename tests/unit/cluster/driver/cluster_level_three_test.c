@@ -90,7 +90,7 @@ static void a_heartbeat_of_a_later_version_is_accepted(void **state)
     write_u64(&w, cluster_now_ms(lab->ks[1].cluster));
     write_u32(&w, 9); /* the build's level */
     write_u32(&w, 1); /* the cluster level */
-    write_zeros(&w, 2 * PROMISE_LEN);
+    write_zeros(&w, 2 * (size_t)PROMISE_LEN);
     write_zeros(&w, 40); /* later fields */
     wait_until(lab, deliver_heartbeat(lab, &w, applied + 1000));
     assert_int_equal(peer_of(&lab->ks[0], &lab->ks[1])->level, 9);

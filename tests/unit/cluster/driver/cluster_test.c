@@ -208,13 +208,13 @@ static void snapshots_compact_the_log_and_restore_the_state(void **state)
     struct cluster_status status;
     uint8_t before[32], after[32];
     node->snapshot_entries = 100;
-    node->segment_len = 32 * 1024;
+    node->segment_len = 32ULL * 1024;
     node_start(node);
     for (unsigned i = 0; i < 1500; i++)
         commit_many(node, i, 1);
     cluster_status(node->cluster, &status);
     assert_true(status.snapshot_index > 1000);
-    assert_true(status.wal_bytes < 20 * 32 * 1024);
+    assert_true(status.wal_bytes < 20 * node->segment_len);
     assert_ok(ks_state_hash(cluster_state(node->cluster), before));
     node_stop(node);
     assert_true(count_log_files(node, "snapshot-") <= 2); /* The older one may remain until the next write. */
@@ -470,7 +470,7 @@ static void cluster_time_does_not_follow_the_wall_clock_backwards(void **state)
     struct node *node = *state;
     struct outcome outcome;
     node_start(node);
-    struct command command = {.type = CMD_GROUP_SET, .time_ms = cluster_now_ms(node->cluster) + 3600 * 1000};
+    struct command command = {.type = CMD_GROUP_SET, .time_ms = cluster_now_ms(node->cluster) + 3600000};
     command.u.group_set.config = (struct group_config[]){group_named("blue", 1)};
     outcome = (struct outcome){0};
     assert_ok(cluster_propose(node->cluster, &command, on_outcome, &outcome));

@@ -47,7 +47,7 @@ static void propose(struct ks *via, const struct policy_spec *spec, uint64_t rev
     assert_ok(policy_make(&maker, spec, &policy));
     struct policy_submission submission = {
         .revision = revision, .origin = POLICY_BY_REST, .author = "ada", .policy = policy};
-    out->done = false;
+    *out = (struct reply){0};
     assert_ok(policy_submit(&port, &submission, on_reply, out));
     policy_free(policy);
 }

@@ -29,7 +29,7 @@ static void certificates_are_recorded_in_the_node_table(void **state)
     uint64_t now_s = clock_wall_ms(&clock_system) / 1000;
     assert_memory_not_equal(first->serial, second->serial, NODE_SERIAL_LEN);
     assert_memory_not_equal(first->fingerprint, second->fingerprint, NODE_FINGERPRINT_LEN);
-    assert_true(first->not_before_s < now_s && first->not_after_s > now_s + 300 * 86400);
+    assert_true(first->not_before_s < now_s && first->not_after_s > now_s + 300 * 86400ULL);
 }
 
 static bool reaches_all(const struct ks *ks)
@@ -156,11 +156,11 @@ static void switch_to_copy(struct ks *ks, char original[sizeof(ks->dir)])
 {
     char path[DISK_PATH_MAX], copy[sizeof(ks->dir)];
     struct secret other = {0};
-    strcpy(original, ks->dir);
+    memcpy(original, ks->dir, sizeof(ks->dir));
     snprintf(copy, sizeof(copy), "%s/copy", ks->lab->dir);
     if (access(copy, F_OK) != 0)
         test_snapshot_tree(original, copy);
-    strcpy(ks->dir, copy);
+    snprintf(ks->dir, sizeof(ks->dir), "%s", copy);
     snprintf(ks->key, sizeof(ks->key), "%s/node.key", copy);
     path_in(ks, "data.key", path);
     assert_int_equal(unlink(path), 0);
@@ -171,7 +171,7 @@ static void switch_to_copy(struct ks *ks, char original[sizeof(ks->dir)])
 
 static void switch_to_original(struct ks *ks, const char *original)
 {
-    strcpy(ks->dir, original);
+    snprintf(ks->dir, sizeof(ks->dir), "%s", original);
     snprintf(ks->key, sizeof(ks->key), "%s/node.key", original);
 }
 
@@ -224,10 +224,10 @@ static void a_copied_data_directory_without_its_node_key_gets_no_data_key(void *
     for (size_t i = 0; i < SERVERS; i++)
         assert_false(has_plain_key(&lab->ks[i]));
     ks_close(&lab->ks[1]);
-    strcpy(original, lab->ks[1].dir);
+    memcpy(original, lab->ks[1].dir, sizeof(lab->ks[1].dir));
     snprintf(copy, sizeof(copy), "%s/copy", lab->dir);
     test_snapshot_tree(original, copy);
-    strcpy(lab->ks[1].dir, copy);
+    snprintf(lab->ks[1].dir, sizeof(lab->ks[1].dir), "%s", copy);
     path_in(&lab->ks[1], "node.key", path);
     assert_int_equal(unlink(path), 0);
     snprintf(lab->ks[1].key, sizeof(lab->ks[1].key), "%s/node.key", copy);
@@ -240,7 +240,7 @@ static void a_copied_data_directory_without_its_node_key_gets_no_data_key(void *
     assert_does_not_start(&lab->ks[1], E_BAD_KEY);
     assert_err(disk_read(path, 1024, &(uint8_t *){NULL}, &(size_t){0}), E_NOT_FOUND);
     /* The original directory still works. */
-    strcpy(lab->ks[1].dir, original);
+    snprintf(lab->ks[1].dir, sizeof(lab->ks[1].dir), "%s", original);
     snprintf(lab->ks[1].key, sizeof(lab->ks[1].key), "%s/node.key", original);
     ks_start(&lab->ks[1]);
     wait_until(lab, lab->ks[1].ready && states_agree(lab));

@@ -15,7 +15,7 @@ struct election {
 static struct election make_election(void)
 {
     struct election election = {.state.node_count = NODES, .state.cluster.coop_epoch = 1};
-    for (uint8_t i = 0; i < NODES; i++) {
+    for (int i = 0; i < NODES; i++) {
         election.state.nodes[i] = (struct node_record){.id = {(uint8_t)(i + 1)},
                                                        .role = NODE_VOTER,
                                                        .priority = (uint8_t)(100 - 25 * i),

@@ -72,7 +72,7 @@ static err_t enrol(struct member *member, struct ks *ks, struct enrol_grant *gra
 
 static err_t enrol_with_retry(struct member *member, struct ks *ks, struct enrol_grant *grant)
 {
-    err_t err = E_NO_QUORUM;
+    err_t err = enrol(member, ks, grant);
     while (err == E_NO_QUORUM && !ks->lab->timed_out)
         err = enrol(member, ks, grant);
     return err;
