@@ -32,6 +32,12 @@ struct access_view access_view_of(const struct ks_state *state, const struct ks_
 
 /* ---- Authorization: may this identity join the group? ---- */
 
+static bool is_name(const struct identity *identity)
+{
+    struct addr address;
+    return identity_addr(identity, &address) != E_OK;
+}
+
 enum denial access_check_protocol(const struct group_config *config, struct member_protocol protocol)
 {
     if (config->protocol == (protocol.gikev2 ? GROUP_PROTOCOL_GDOI : GROUP_PROTOCOL_GIKEV2))
@@ -63,8 +69,8 @@ static enum denial check_branch(const struct access_view *view, const struct ks_
     return check_source(&branch->identity, claim->peer);
 }
 
-/* Returns false if the peer is no branch. A certificate is every branch that one of its names identifies,
- * whichever name it presents, and may join the groups that any of them lists. */
+/* Returns false if the peer is not a branch. A certificate represents each branch that one of its names
+ * identifies, whichever name it presents, and may join the groups that any of these branches lists. */
 static bool check_branches(const struct access_view *view, const struct ks_claim *claim,
                            enum access_check check, enum denial *out)
 {
@@ -90,8 +96,7 @@ static bool check_branches(const struct access_view *view, const struct ks_claim
 static enum denial check_member_list(const struct group_config *config, const struct ks_claim *claim)
 {
     static const struct addr nowhere;
-    struct addr claimed;
-    bool by_name = claim->proof == PROOF_CERT && identity_addr(claim->identity, &claimed) != E_OK;
+    bool by_name = claim->proof == PROOF_CERT && is_name(claim->identity);
     if (claim->cert != NULL && claim->cert->router_only && !config->router_certificates)
         return DENIAL_ROUTER_CERTIFICATE;
     err_t err = ks_group_list_allows(config, claim->identity, claim->cert, by_name ? &nowhere : claim->peer);
@@ -155,23 +160,13 @@ struct key_ref access_key_after(const struct access_view *view, const struct ks_
     return (struct key_ref){.known = true, .replaced = replaced, .bits = own.bits};
 }
 
-static bool presents_name(const struct ks_claim *claim)
-{
-    struct addr address;
-    return claim->proof == PROOF_PSK && identity_addr(claim->identity, &address) != E_OK;
-}
-
 static enum denial check_certificate(const struct access_view *view, const struct ks_claim *claim)
 {
     if (view->anchor_count == 0)
         return DENIAL_CERTIFICATE_UNTRUSTED;
     if (view->state->level < HOLDERS_LEVEL && view->proposal == NULL)
         return DENIAL_NONE; /* At these levels the primary checks the rest (server/group/revocation.c). */
-    enum certificate_status status =
-        certificate_status(view->anchors, view->anchor_count, claim->mark, claim->cert);
-    return status == CERTIFICATE_TRUSTED   ? DENIAL_NONE
-           : status == CERTIFICATE_REVOKED ? DENIAL_CERTIFICATE_REVOKED
-                                           : DENIAL_CERTIFICATE_UNTRUSTED;
+    return certificate_status(view->anchors, view->anchor_count, claim->mark, claim->cert);
 }
 
 static enum denial check_credential(const struct access_view *view, const struct ks_claim *claim)
@@ -182,8 +177,8 @@ static enum denial check_credential(const struct access_view *view, const struct
     /* If the key was not recorded, any credential that could authenticate the holder is accepted. */
     if (!(claim->key.known ? find_holder_key(view, claim, &key) : find_current_key(view, claim->peer, &key)))
         return claim->proof != PROOF_PSK && view->anchor_count != 0 ? DENIAL_NONE : DENIAL_KEY_DELETED;
-    bool lost_name = view->state->level >= ADMIT_LEVEL && presents_name(claim) &&
-                     !ks_psk_names_cover(key.names, claim->identity);
+    bool lost_name = view->state->level >= ADMIT_LEVEL && claim->proof == PROOF_PSK &&
+                     is_name(claim->identity) && !ks_psk_names_cover(key.names, claim->identity);
     return lost_name ? DENIAL_NAME_WITHDRAWN : DENIAL_NONE;
 }
 

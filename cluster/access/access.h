@@ -7,7 +7,7 @@
  *   holders   (in cluster/keys) records every credential that has received the keys since the last reset.
  *   revoke    applies the decision to the holders after each command, and replaces the keys if one fails.
  *
- * The decision reads the peer's ks_claim, the bars, the credentials, the branches and the group's settings.
+ * The decision reads the peer's ks_claim, the bars (bars.h), credentials, branches and the group's settings.
  * The module performs no I/O. Each file calls only those listed before it:
  *
  *   inputs        anchor_facts, certificate, bar_table, bars
@@ -43,7 +43,7 @@ bool access_find_committed_key(const struct access_view *view, const struct pref
                                struct access_key *out);
 
 enum access_check {
-    ACCESS_REGISTER, /* It asks for keys, so its credential must be the current one. */
+    ACCESS_REGISTER, /* The peer asks for keys, so its credential must be the current one. */
     ACCESS_HOLD,  /* It has keys. Its credential may have been replaced or have expired, but not withdrawn. */
     ACCESS_ENROL, /* An operator asks for an enrolment token for its address. */
     ACCESS_HOLD_IGNORING_BARS, /* for levels 2 and 3, and for dry runs, which match inherited bars */

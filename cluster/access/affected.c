@@ -1,7 +1,6 @@
 #include "cluster/access/affected.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "cluster/keys/member_index.h"
 
@@ -15,8 +14,7 @@ void affected_close(struct affected *affected)
 
 static int compare_hosts(const void *a, const void *b)
 {
-    const struct addr *x = a, *y = b;
-    return x->family != y->family ? (int)x->family - (int)y->family : memcmp(x->bytes, y->bytes, addr_len(x));
+    return addr_compare(a, b);
 }
 
 /* Without memory, everyone is visited, which gives the same result. */
@@ -118,8 +116,8 @@ static void visit_hosts(const struct affected *affected, const struct ks_group *
         const struct addr *host = &affected->hosts[i];
         if (i > 0 && addr_equal(host, host - 1))
             continue;
-        for (const struct ks_member *next = member_index_next_at(group, host, NULL); next != NULL;) {
-            struct ks_member *member = map_find(&group->members, ks_member_key(next));
+        for (struct ks_member *next = member_index_next_at(group, host, NULL); next != NULL;) {
+            struct ks_member *member = next;
             next = member_index_next_at(group, host, member);
             visit(context, &(struct holder){.member = member, .claim = ks_claim_of(&member->record)});
         }

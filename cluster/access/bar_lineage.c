@@ -13,7 +13,7 @@ enum { FORMER_KEPT = FORMER_GROUP_MAX - 2 * GROUP_MAX };
 
 /* ---- Sources ---- */
 
-/* The following two return 0 if no group is known to have used it. */
+/* These return the ID of the group that has the bars of a name or an identity, or 0 if there is none. */
 static uint32_t owner_of_name(const struct ks_state *state, const char *name)
 {
     const struct ks_group *group = ks_state_group_by_name(state, name);
@@ -70,17 +70,13 @@ bool bar_lineage_match(const struct ks_state *state, const struct bar_lineage *l
 
 /* ---- Capacity ---- */
 
-static bool is_same_group(const struct former_group *former, const struct group_label *label)
-{
-    return strcmp(former->name, label->name) == 0 && identity_equal(&former->identity, &label->identity);
-}
-
-/* Such a group replaces its own entry, so an operator can always bring it back to readmit its members. */
+/* A deleted group replaces its own entry, so an operator can always restore it to readmit its members. */
 static bool was_deleted(const struct ks_state *state, const struct group_label *label)
 {
     for (size_t i = 0; i < state->bars.former_count; i++) {
         const struct former_group *former = &state->bars.former[i];
-        if (is_same_group(former, label) && ks_state_group(state, former->heir_id) == NULL)
+        if (strcmp(former->name, label->name) == 0 && identity_equal(&former->identity, &label->identity) &&
+            ks_state_group(state, former->heir_id) == NULL)
             return true;
     }
     return false;
@@ -182,17 +178,6 @@ static struct ks_group *successor(struct ks_state *state, const struct bar_linea
     return ks_state_edit_group(state, ks_state_group_by_identity(state, &lineage->identity)->record.id);
 }
 
-/* Appends the rows of one group to out, as rows of another, and returns their number. */
-static size_t copy_rows(const struct ks_state *state, uint32_t from_id, uint32_t to_id,
-                        struct barred_record *out)
-{
-    size_t count = 0;
-    for (size_t at = 0;
-         count < bar_table_count(state, from_id) && bar_table_next(state, from_id, &at, &out[count]);)
-        out[count++].group_id = to_id;
-    return count;
-}
-
 /* An operator's bar replaces one that mirrors a peer's. Missing credentials are copied from the other. */
 static err_t add_bar(struct ks_apply *a, const struct barred_record *inherited)
 {
@@ -215,8 +200,7 @@ static void replace_heir(struct ks_apply *a, uint32_t from_id, uint32_t to_id)
 {
     struct ks_bars *bars = &a->state->bars;
     struct barred_record bar;
-    for (size_t at = 0;
-         bar_table_count(a->state, from_id) > 0 && bar_table_next(a->state, from_id, &at, &bar);)
+    for (size_t at = 0; bar_table_next(a->state, from_id, &at, &bar);)
         bar_table_delete(a, from_id, &bar.identity);
     for (struct former_group *former = bars->former; former < bars->former + bars->former_count; former++) {
         if (former->heir_id == from_id) {
@@ -239,7 +223,8 @@ static err_t inherit_bars(struct ks_apply *a, const struct bar_lineage *lineages
         uint32_t id = successor(a->state, l)->record.id;
         for (size_t i = 0; i < l->count; i++)
             if (l->sources[i] != id)
-                row_count += copy_rows(a->state, l->sources[i], id, rows + row_count);
+                for (size_t at = 0; bar_table_next(a->state, l->sources[i], &at, &rows[row_count]);)
+                    rows[row_count++].group_id = id;
     }
     for (const struct bar_lineage *l = lineages; l < lineages + count; l++)
         for (size_t i = 0; i < l->count; i++)

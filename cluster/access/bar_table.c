@@ -24,7 +24,7 @@ static struct bytes tally_key(const uint32_t *group_id)
 
 void bar_table_decode(const struct ks_barred *bar, struct barred_record *out)
 {
-    __attribute__((unused)) err_t err = barred_record_decode(out, ks_barred_row(bar));
+    UNUSED err_t err = barred_record_decode(out, ks_barred_row(bar));
     assert(err == E_OK); /* bar_table_put encoded it. */
 }
 
@@ -71,7 +71,7 @@ static uint32_t hash_field(const struct ks_state *state, enum bar_field field, c
         identity_fold_case(&folded);
         write_bytes(&w, (struct bytes){folded.data, folded.len});
     } else if (field == BAR_BY_ADDRESS && r->addr.family != 0) {
-        write_bytes(&w, (struct bytes){r->addr.bytes, addr_len(&r->addr)});
+        write_bytes(&w, addr_bytes(&r->addr));
     } else if (field == BAR_BY_CERTIFICATE && r->proof_mark != 0) {
         write_u64(&w, r->proof_mark);
     } else {
@@ -174,20 +174,15 @@ static err_t count_row(struct ks_bars *bars, uint32_t group_id)
     return err;
 }
 
-static void uncount_row(struct ks_bars *bars, uint32_t group_id)
-{
-    struct tally *tally = map_find(&bars->tallies, tally_key(&group_id));
-    if (--tally->count == 0)
-        free(map_remove(&bars->tallies, tally_key(&group_id)));
-}
-
 static bool forget(struct ks_state *state, const struct row_key *key)
 {
     struct ks_barred *bar = map_remove(&state->barred, row_key_bytes(key));
     if (bar == NULL)
         return false;
     unlink_bar(&state->bars, bar);
-    uncount_row(&state->bars, bar->group_id);
+    struct tally *tally = map_find(&state->bars.tallies, tally_key(&bar->group_id));
+    if (--tally->count == 0)
+        free(map_remove(&state->bars.tallies, tally_key(&bar->group_id)));
     state->bars.sum -= ks_write_checksum(ks_barred_row(bar));
     free(bar);
     return true;
@@ -241,11 +236,4 @@ bool bar_table_delete(const struct ks_apply *a, uint32_t group_id, const struct 
         return false;
     ks_write_delete(a, TABLE_BARRED, key);
     return true;
-}
-
-void bar_table_write_all(const struct ks_apply *a)
-{
-    const struct ks_barred *bar;
-    for (size_t at = 0; a->txn != NULL && (bar = map_next(&a->state->barred, &at)) != NULL;)
-        store_put(a->txn, TABLE_BARRED, key_of(bar), ks_barred_row(bar));
 }

@@ -31,6 +31,4 @@ err_t bar_table_put(const struct ks_apply *a, const struct barred_record *record
 /* Returns false if there is no such row. */
 bool bar_table_delete(const struct ks_apply *a, uint32_t group_id, const struct identity *identity);
 
-void bar_table_write_all(const struct ks_apply *a);
-
 #endif

@@ -20,8 +20,8 @@ static bool may_be_on_path(const struct anchor_record *anchor, const struct x509
     return false;
 }
 
-enum certificate_status certificate_status(const struct anchor_record *const *anchors, size_t count,
-                                           uint64_t mark, const struct x509_path *path)
+enum denial certificate_status(const struct anchor_record *const *anchors, size_t count, uint64_t mark,
+                               const struct x509_path *path)
 {
     struct x509_serial serials[X509_PATH_SERIAL_MAX];
     size_t serial_count = x509_path_serials(mark, path, serials);
@@ -29,8 +29,8 @@ enum certificate_status certificate_status(const struct anchor_record *const *an
     for (size_t i = 0; i < count; i++) {
         for (size_t k = 0; k < serial_count; k++)
             if (anchor_revokes(anchors[i], serials[k]))
-                return CERTIFICATE_REVOKED;
+                return DENIAL_CERTIFICATE_REVOKED;
         anchored = anchored || may_be_on_path(anchors[i], path);
     }
-    return anchored ? CERTIFICATE_TRUSTED : CERTIFICATE_UNTRUSTED;
+    return anchored ? DENIAL_NONE : DENIAL_CERTIFICATE_UNTRUSTED;
 }

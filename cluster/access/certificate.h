@@ -3,15 +3,13 @@
 #ifndef CLUSTER_ACCESS_CERTIFICATE_H
 #define CLUSTER_ACCESS_CERTIFICATE_H
 
+#include "cluster/state/denial.h"
 #include "storage/record.h"
 
-enum certificate_status { CERTIFICATE_TRUSTED, CERTIFICATE_REVOKED, CERTIFICATE_UNTRUSTED };
-
 /* mark and path are those of x509_seen; path may be NULL or zeroed if it is unknown. Expiry is not
- * considered. CERTIFICATE_REVOKED: a CRL lists the certificate or one of its CAs. CERTIFICATE_UNTRUSTED: none
- * of its CAs is an anchor. An anchor without anchor_facts counts as one of its CAs, and its DER CRL is
- * ignored. */
-enum certificate_status certificate_status(const struct anchor_record *const *anchors, size_t count,
-                                           uint64_t mark, const struct x509_path *path);
+ * considered. The certificate is revoked if a CRL lists it or one of its CAs, and untrusted if none of its
+ * CAs is an anchor. An anchor without anchor_facts counts as one of its CAs, and its DER CRL is ignored. */
+enum denial certificate_status(const struct anchor_record *const *anchors, size_t count, uint64_t mark,
+                               const struct x509_path *path);
 
 #endif

@@ -25,10 +25,8 @@ err_t ks_apply_calendar_set(struct ks_apply *a, const struct cmd_calendar_set *c
 }
 
 /* The command only marks the log index at which every server hashes its state. */
-err_t ks_apply_state_mark(struct ks_apply *a, const struct cmd_state_mark *c)
+err_t ks_apply_state_mark(UNUSED struct ks_apply *a, UNUSED const struct cmd_state_mark *c)
 {
-    (void)a;
-    (void)c;
     return E_OK;
 }
 

@@ -166,7 +166,6 @@ static err_t delete_credential(void *context, const struct command *c)
         return err == E_OK ? ks_apply_psk_delete(change->a, &c->u.psk_delete) : err;
     }
     if (c->type == CMD_ANCHOR_DELETE) {
-        level3_policy_step(&change->level3, c);
         err_t err = note_anchor(change, c->u.anchor_delete.name, NULL);
         return err == E_OK ? ks_apply_anchor_delete(change->a, &c->u.anchor_delete) : err;
     }
@@ -177,7 +176,7 @@ static err_t set_credential(void *context, const struct command *c)
 {
     struct change *change = context;
     if (c->type == CMD_PSK_SET) {
-        level3_policy_step(&change->level3, c);
+        level3_policy_set_key(&change->level3, &c->u.psk_set.psk);
         err_t err = add_psk_undo(change, &c->u.psk_set.psk.peer);
         return err == E_OK ? ks_apply_psk_set(change->a, &c->u.psk_set) : err;
     }

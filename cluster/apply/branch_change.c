@@ -19,16 +19,11 @@ struct change {
 
 /* ---- Checking ---- */
 
-/* Here and in find_conflict, key is the result of ks_branch_key. */
-static bool deletes_key(const struct branch_edit *edit, const struct psk_record *key)
-{
-    return key != NULL && !psk_is_policy(key) &&
-           (edit->remove || edit->branch.credential != (key->of_branch ? BRANCH_PSK : BRANCH_ENROLMENT));
-}
-
 bool branch_change_deletes_key(const struct ks_state *state, const struct branch_edit *edit)
 {
-    return deletes_key(edit, ks_branch_key(state, &edit->branch));
+    const struct psk_record *key = ks_branch_key(state, &edit->branch);
+    return key != NULL && !psk_is_policy(key) &&
+           (edit->remove || edit->branch.credential != (key->of_branch ? BRANCH_PSK : BRANCH_ENROLMENT));
 }
 
 static bool disconnects_member(const struct ks_state *state, const struct branch_record *branch)
@@ -41,10 +36,11 @@ static bool disconnects_member(const struct ks_state *state, const struct branch
     return false;
 }
 
-static const char *find_conflict(const struct ks_state *state, const struct branch_edit *edit,
-                                 const struct psk_record *key)
+const char *branch_change_conflict(const struct ks_state *state, const struct branch_edit *edit)
 {
     const struct branch_record *branch = &edit->branch;
+    const struct psk_record *key = ks_branch_key(state, branch);
+    bool deletes_key = key != NULL && branch_change_deletes_key(state, edit);
     bool own_key = branch->credential == BRANCH_ENROLMENT || edit->psk.len != 0;
     bool is_new = branch->modified_ms == 0;
     struct prefix host;
@@ -59,20 +55,15 @@ static const char *find_conflict(const struct ks_state *state, const struct bran
         return "a branch with its own key must be identified by its address";
     if (own_key && key != NULL && psk_is_policy(key))
         return "the policy has a pre-shared key for this address; use the credential psk without a secret";
-    if (is_new && deletes_key(edit, key))
+    if (is_new && deletes_key)
         return "this address is enrolled; use the credential enrolment, or revoke the enrolment first";
     if (branch->credential == BRANCH_PSK && !own_key && has_address &&
-        (ks_psk_for_peer(state, &host.addr) == NULL || deletes_key(edit, key)))
+        (ks_psk_for_peer(state, &host.addr) == NULL || deletes_key))
         return "secret is required, because no pre-shared key covers this address";
     if (is_new && disconnects_member(state, branch))
         return "this member is registered with another credential or in another group and would be "
                "disconnected; add it with its current credential (such as psk) and groups, then change it";
     return NULL;
-}
-
-const char *branch_change_conflict(const struct ks_state *state, const struct branch_edit *edit)
-{
-    return find_conflict(state, edit, ks_branch_key(state, &edit->branch));
 }
 
 /* Any router can be removed, even without a row. Room is reserved for members and enrolled routers. */
@@ -90,7 +81,6 @@ static err_t check_edit(struct change *change, const struct branch_edit *edit)
     const struct ks_state *state = change->a->state;
     struct branch_record old;
     bool exists = ks_branch_find(state, &edit->branch.identity, &old);
-    const struct psk_record *key = ks_branch_key(state, &edit->branch);
     if (edit->readmit && state->level < REMOVALS_LEVEL)
         return E_RANGE; /* An older server cannot decode the edit. */
     if (change->count++ > 0 && (edit->remove || branch_order(&change->previous, &edit->branch.identity) >= 0))
@@ -98,13 +88,13 @@ static err_t check_edit(struct change *change, const struct branch_edit *edit)
     change->previous = edit->branch.identity;
     if (edit->branch.modified_ms != (exists ? old.modified_ms : 0) ||
         (edit->remove && !exists && !is_removable(state, &edit->branch)) ||
-        find_conflict(state, edit, key) != NULL)
+        branch_change_conflict(state, edit) != NULL)
         return E_STALE;
     for (size_t i = 0; i < edit->branch.group_count; i++)
         if (ks_state_group(state, edit->branch.groups[i]) == NULL)
             return E_STALE;
     change->new_branches += !exists && !edit->remove;
-    change->new_keys += edit->psk.len != 0 && key == NULL;
+    change->new_keys += edit->psk.len != 0 && ks_branch_key(state, &edit->branch) == NULL;
     bool fits = state->branches.count + change->new_branches <= BRANCH_MAX &&
                 state->psks.count + change->new_keys <= PSK_ROW_MAX;
     if (fits && !edit->remove && !exists)

@@ -29,7 +29,7 @@ static err_t allow_missing(err_t err)
 
 /* Defines fetch_NAME(), which replaces *r with the row that has its key, or returns E_NOT_FOUND. */
 #define ROW(name, table, type, codec, bound, key)                                                            \
-    __attribute__((unused)) static err_t fetch_##name(struct store_txn *txn, type *r)                        \
+    UNUSED static err_t fetch_##name(struct store_txn *txn, type *r)                                         \
     {                                                                                                        \
         struct bytes value;                                                                                  \
         err_t err = get_row(txn, TABLE_##table, key, &value);                                                \
@@ -156,13 +156,7 @@ static err_t load_latest_rekey(struct ks_group *group, struct store_txn *txn)
     err = get_row(txn, TABLE_PUSH, rekey_row_key(group->record.id, group->record.seq), &push);
     if (err != E_OK)
         return allow_missing(err);
-    group->push = malloc(push.len);
-    if (group->push == NULL)
-        return E_NO_MEMORY;
-    memcpy(group->push, push.data, push.len);
-    group->push_len = push.len;
-    group->pushing = true;
-    return push.len == rekey.push_len && rekey.done_ms == 0 ? E_OK : E_CORRUPT;
+    return push.len == rekey.push_len && rekey.done_ms == 0 ? ks_group_set_push(group, push) : E_CORRUPT;
 }
 
 static err_t load_rekeys(struct ks_state *state, struct store_txn *txn)
@@ -255,8 +249,7 @@ static err_t scan_table(struct store_txn *txn, enum store_table table, store_row
 
 /* Defines decode_NAME(), which decodes a row into scan->record and checks its key. */
 #define ROW(name, table, type, codec, bound, own_key)                                                        \
-    __attribute__((unused)) static const type *decode_##name(struct scan *scan, struct bytes key,            \
-                                                             struct bytes value)                             \
+    UNUSED static const type *decode_##name(struct scan *scan, struct bytes key, struct bytes value)         \
     {                                                                                                        \
         type *r = scan->record = scan->record != NULL ? scan->record : calloc(1, sizeof(*r));                \
         if (r != NULL && codec##_decode(r, value) == E_OK && row_key_equal(own_key, key))                    \
@@ -304,7 +297,7 @@ err_t ks_load_state(struct ks_state *state, struct store_txn *txn)
     err_t err = E_OK;
 #define TABLE(id, name, number, level, load, hash)                                                           \
     if (err == E_OK) {                                                                                       \
-        __attribute__((unused)) const enum store_table table = TABLE_##id;                                   \
+        UNUSED const enum store_table table = TABLE_##id;                                                    \
         err = RULE_##load;                                                                                   \
     }
 #include "storage/tables.def"

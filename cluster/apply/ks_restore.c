@@ -2,9 +2,7 @@
 
 #include <string.h>
 
-#include "cluster/access/bar_table.h"
 #include "cluster/apply/rollback_guard.h"
-#include "cluster/keys/holders.h"
 #include "cluster/keys/key_material.h"
 #include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_departure.h"
@@ -104,9 +102,9 @@ static err_t restore_signing(const struct rewrap *r, struct signing_record *key)
     uint8_t version[4];
     struct writer w = writer_over(version, sizeof(version));
     write_u32(&w, key->version);
-    return key->version == 0
-               ? E_OK
-               : rewrap(r, 0, WRAP_SIGNING, writer_bytes(&w), key->private_key, key->private_len);
+    if (key->version == 0)
+        return E_OK;
+    return rewrap(r, 0, WRAP_SIGNING, writer_bytes(&w), key->private_key, key->private_len);
 }
 
 /* The new ID must select other SPIs than the old one (key_material.h). */
@@ -138,8 +136,8 @@ err_t ks_restore(struct ks_state *state, const struct wrap_key *old_key, const s
         err = restore_signing(&r, &state->previous_signing);
     memcpy(cluster->cluster_id, r.new_id, CLUSTER_ID_LEN);
     memset(cluster->primary_id, 0, NODE_ID_LEN);
-    bool has_room = cluster->coop_epoch < UINT32_MAX - RESTORE_EPOCH_JUMP;
-    cluster->coop_epoch = has_room ? cluster->coop_epoch + RESTORE_EPOCH_JUMP : cluster->coop_epoch;
+    if (cluster->coop_epoch < UINT32_MAX - RESTORE_EPOCH_JUMP)
+        cluster->coop_epoch += RESTORE_EPOCH_JUMP;
     if (state->policy.seq_floor != 0)
         state->policy.seq_floor += RESTORE_SEQ_JUMP;
     /* Undo commands contain secrets that are wrapped for the old cluster, and no server has loaded a file
@@ -172,7 +170,11 @@ static void write_group(const struct ks_apply *a, struct ks_group *group)
         ks_write_member(a, group, member);
         ks_write_report(a, group, member);
     }
-    holders_put_all(a, group);
+    const struct ks_holder *holder;
+    for (size_t at = 0; (holder = map_next(&group->former, &at)) != NULL;)
+        ks_write_holder(a, &holder->record);
+    if (group->holders.group_id != 0)
+        ks_write_holders(a, &group->holders);
 }
 
 void ks_restore_rows(struct ks_state *state, struct store_txn *txn)
@@ -181,7 +183,9 @@ void ks_restore_rows(struct ks_state *state, struct store_txn *txn)
     struct ks_psk *psk;
     ks_write_cluster(&a, &state->cluster);
     ks_write_level(&a);
-    ks_branch_write_all(&a);
+    const struct ks_branch *branch;
+    for (size_t at = 0; (branch = map_next(&state->branches, &at)) != NULL;)
+        store_put(txn, TABLE_BRANCH, branch->key, branch->row);
     if (state->level >= DEPARTURES_LEVEL)
         ks_departure_set_complete_since(&a, a.now_ms);
     if (state->signing.version != 0)
@@ -191,7 +195,9 @@ void ks_restore_rows(struct ks_state *state, struct store_txn *txn)
         write_group(&a, group);
     if (state->policy.last != 0 || state->policy.seq_floor != 0)
         ks_revision_write_head(&a);
-    bar_table_write_all(&a);
+    const struct ks_barred *bar;
+    for (size_t at = 0; (bar = map_next(&state->barred, &at)) != NULL;)
+        store_put(txn, TABLE_BARRED, (struct bytes){bar->data, bar->key_len}, ks_barred_row(bar));
     for (size_t i = 0; i < state->bars.former_count; i++)
         ks_write_former(&a, &state->bars.former[i]);
     for (size_t at = 0; (psk = map_next(&state->psks, &at)) != NULL;)

@@ -19,15 +19,6 @@ static void skip_ids(struct ks_group *group, uint32_t unknown_s)
         sids->lost = group->record.generation;
 }
 
-/* Members reject a rekey whose number they have seen. They also register again when they notice a gap, so
- * nothing is skipped after an ordinary reboot. */
-static void skip_sequence_numbers(struct ks_group *group)
-{
-    struct group_record *r = &group->record;
-    if (!group->pushing && r->seq <= UINT32_MAX - 2 * (uint32_t)ROLLBACK_SEQ_JUMP)
-        r->seq += ROLLBACK_SEQ_JUMP;
-}
-
 void rollback_guard_replace_keys(const struct ks_state *state, struct ks_group *group)
 {
     struct group_record *r = &group->record;
@@ -56,8 +47,11 @@ static void guard_group(struct ks_apply *a, struct ks_group *group, const struct
     holders_set_unknown(a, group);
     if (c->rolled_back && group->pushing)
         apply_push_abandon(a, group); /* Its sequence number has been used. */
-    if (c->rolled_back || c->unknown_s > ROLLBACK_REBOOT_S)
-        skip_sequence_numbers(group);
+    /* Members reject a rekey whose number they have seen. They also register again when they notice a gap, so
+     * nothing is skipped after an ordinary reboot. */
+    bool may_have_rekeyed = c->rolled_back || c->unknown_s > ROLLBACK_REBOOT_S;
+    if (may_have_rekeyed && !group->pushing && group->record.seq <= UINT32_MAX - 2U * ROLLBACK_SEQ_JUMP)
+        group->record.seq += ROLLBACK_SEQ_JUMP;
     if (c->rolled_back)
         rollback_guard_replace_keys(a->state, group);
     else

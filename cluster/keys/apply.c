@@ -15,27 +15,14 @@ struct ks_group *apply_find_group(struct ks_apply *a, uint32_t group_id)
     return group;
 }
 
-static void drop_tek(struct group_record *r, size_t i)
-{
-    memmove(&r->teks[i], &r->teks[i + 1], (r->tek_count - i - 1) * sizeof(r->teks[0]));
-    r->teks[--r->tek_count] = (struct tek_record){0};
-}
-
 void apply_add_tek(struct group_record *r, const struct tek_record *tek, uint64_t now_ms)
 {
     for (size_t i = r->tek_count; i-- > 0;)
         if (tek_end_ms(&r->teks[i]) + (uint64_t)r->config.deactivation_s * 1000 <= now_ms)
-            drop_tek(r, i);
+            KS_ARRAY_REMOVE(r->teks, r->tek_count, i);
     if (r->tek_count == GROUP_TEK_MAX)
-        drop_tek(r, 0);
+        KS_ARRAY_REMOVE(r->teks, r->tek_count, 0);
     r->teks[r->tek_count++] = *tek;
-}
-
-void apply_delete_tek(struct group_record *r, uint32_t spi)
-{
-    const struct tek_record *tek = timeline_record(r, spi);
-    if (tek != NULL)
-        drop_tek(r, (size_t)(tek - r->teks));
 }
 
 void apply_set_kek(struct ks_apply *a, struct group_record *r, const struct kek_record *kek)
@@ -96,7 +83,7 @@ void apply_upgrade_group(struct ks_apply *a, struct ks_group *group)
     /* Members deleted the TEKs of earlier sender ID epochs when the IDs were reset. */
     for (size_t i = r->tek_count; i-- > 0;)
         if (r->teks[i].sid_bits != 0 && r->teks[i].sid_epoch != r->sid_epoch)
-            drop_tek(r, i);
+            KS_ARRAY_REMOVE(r->teks, r->tek_count, i);
     group->has_keys = true;
     group->keys = (struct keys_record){.group_id = r->id, .sids.next = r->next_sid};
     for (size_t i = 0; i < r->tek_count; i++)

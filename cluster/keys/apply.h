@@ -27,7 +27,6 @@ void apply_upgrade_group(struct ks_apply *a, struct ks_group *group);
 void apply_default_rate(struct ks_apply *a, struct ks_group *group);
 /* Appends a TEK and drops those whose deactivation delay has ended, or the oldest if the array is full. */
 void apply_add_tek(struct group_record *record, const struct tek_record *tek, uint64_t now_ms);
-void apply_delete_tek(struct group_record *record, uint32_t spi);
 void apply_set_kek(struct ks_apply *a, struct group_record *record, const struct kek_record *kek);
 /* Makes keys.schedules[i] describe record.teks[i] again. A new TEK counts as active from its creation. */
 void apply_align_schedules(struct ks_group *group);
@@ -53,9 +52,8 @@ void apply_replacement_deleted(struct ks_apply *a, struct ks_group *group, const
 
 /* ---- apply_push.c: PUSH_TALLY and PUSH_DONE. A push is the sending of one rekey message. ---- */
 
-/* Starts a push. Takes ownership of message, a heap copy of c->push. */
-void apply_push_start(struct ks_apply *a, struct ks_group *group, const struct cmd_rekey *c,
-                      uint8_t *message);
+/* Starts to send a copy of c->push. E_NO_MEMORY. */
+err_t apply_push_start(struct ks_apply *a, struct ks_group *group, const struct cmd_rekey *c) MUST_USE;
 /* Ends the current push without counting acknowledgements. */
 void apply_push_abandon(struct ks_apply *a, struct ks_group *group);
 /* Adds a rekey that has no push to the history. */

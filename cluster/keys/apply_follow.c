@@ -1,4 +1,4 @@
-/* apply_follow.c - changes to the source of a group's TEKs, and the import of upstream TEKs (tek_follow.h). */
+/* apply_follow.c - changes the source of a group's TEKs, and imports upstream TEKs (tek_follow.h). */
 #include <string.h>
 #include <sys/param.h>
 
@@ -34,16 +34,13 @@ bool apply_follow_allows(const struct ks_group *group, const struct cmd_rekey *c
 void apply_follow_forget(struct ks_group *group, uint32_t spi)
 {
     struct upstream_record *up = &group->upstream;
-    size_t kept = 0;
-    for (size_t i = 0; i < up->taken_count; i++) {
-        if (up->taken[i].spi == spi)
+    for (size_t i = up->taken_count; i-- > 0;) {
+        size_t count = up->taken_count;
+        if (up->taken[i].spi != spi)
             continue;
-        up->taken_use_ms[kept] = up->taken_use_ms[i];
-        up->taken[kept++] = up->taken[i];
+        KS_ARRAY_REMOVE(up->taken_use_ms, count, i);
+        KS_ARRAY_REMOVE(up->taken, up->taken_count, i);
     }
-    memset(&up->taken[kept], 0, (up->taken_count - kept) * sizeof(up->taken[0]));
-    memset(&up->taken_use_ms[kept], 0, (up->taken_count - kept) * sizeof(up->taken_use_ms[0]));
-    up->taken_count = kept;
 }
 
 static void forget_all(struct upstream_record *up)
@@ -107,7 +104,7 @@ err_t ks_apply_group_leader(struct ks_apply *a, const struct cmd_group_leader *c
     up->since_ms = a->now_ms;
     if (c->leader != LEADER_OWN) {
         up->source = c->source;
-        memset(group->record.runway, 0, sizeof(group->record.runway)); /* U4 */
+        memset(group->record.runway, 0, sizeof(group->record.runway)); /* U4 in tek_follow.h */
         group->record.runway_count = 0;
     }
     a->result->changed = true;
@@ -174,8 +171,8 @@ static void withdraw(struct ks_group *group, uint32_t spi)
         apply_follow_forget(group, spi); /* It has been deleted here in the meantime. */
 }
 
-/* A deletion makes upstream members switch to the next TEK, however late it was scheduled. Local members switch
- * when they receive the same deletion, which is due as soon as they can all have that TEK. */
+/* A deletion makes upstream members switch to the next TEK, however late it was scheduled. Local members
+ * switch when they receive the same deletion, which is due as soon as they can all have that TEK. */
 static void activate_successor(struct ks_group *group, uint64_t now_ms)
 {
     const struct timeline t = timeline_at(group, now_ms);

@@ -5,21 +5,10 @@
 
 #include "cluster/keys/apply.h"
 #include "cluster/keys/holders.h"
-#include "cluster/keys/member_index.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/tek_limit.h"
 #include "cluster/keys/timing.h"
 #include "cluster/state/ks_operation.h"
-#include "storage/record_part.h"
-
-struct tally {
-    enum kek_ack ack;
-    bool multicast;
-    bool cut_short; /* The push ended before its last retransmission, so silence proves nothing. */
-    uint32_t seq;
-    uint32_t acked;
-    uint32_t silent;
-};
 
 static void open_history_row(const struct ks_apply *a, struct ks_group *group, const struct cmd_rekey *c)
 {
@@ -35,9 +24,8 @@ static void close_history_row(const struct ks_apply *a, struct rekey_record *rek
 {
     rekey->done_ms = a->now_ms;
     ks_write_rekey(a, rekey);
-    if (rekey->seq <= REKEY_HISTORY_MAX)
-        return;
-    ks_write_delete(a, TABLE_REKEY, rekey_row_key(rekey->group_id, rekey->seq - REKEY_HISTORY_MAX));
+    if (rekey->seq > REKEY_HISTORY_MAX)
+        ks_write_delete(a, TABLE_REKEY, rekey_row_key(rekey->group_id, rekey->seq - REKEY_HISTORY_MAX));
 }
 
 void apply_push_skip(struct ks_apply *a, struct ks_group *group, const struct cmd_rekey *c)
@@ -46,25 +34,21 @@ void apply_push_skip(struct ks_apply *a, struct ks_group *group, const struct cm
     close_history_row(a, &group->rekey);
 }
 
-void apply_push_start(struct ks_apply *a, struct ks_group *group, const struct cmd_rekey *c, uint8_t *message)
+err_t apply_push_start(struct ks_apply *a, struct ks_group *group, const struct cmd_rekey *c)
 {
+    struct row_key key = rekey_row_key(c->group_id, c->seq);
     open_history_row(a, group, c);
     group->rekey.push_len = (uint32_t)c->push.len;
-    free(group->push);
-    group->push = message;
-    group->push_len = c->push.len;
-    group->pushing = true;
     group->record.rekeys_sent++;
     ks_write_rekey(a, &group->rekey);
-    ks_write_push(a, group);
+    if (a->txn != NULL)
+        store_put(a->txn, TABLE_PUSH, row_key_bytes(&key), c->push);
+    return ks_group_set_push(group, c->push);
 }
 
-static void end_push(struct ks_apply *a, struct ks_group *group, const struct tally *tally,
-                     uint32_t retransmits)
+static void end_push(struct ks_apply *a, struct ks_group *group, uint32_t retransmits)
 {
     struct rekey_record *rekey = &group->rekey;
-    rekey->acked = tally->acked;
-    rekey->silent = tally->silent;
     rekey->retransmits = retransmits;
     ks_group_free_push(group);
     ks_write_delete(a, TABLE_PUSH, rekey_row_key(group->record.id, rekey->seq));
@@ -74,7 +58,8 @@ static void end_push(struct ks_apply *a, struct ks_group *group, const struct ta
 
 void apply_push_abandon(struct ks_apply *a, struct ks_group *group)
 {
-    end_push(a, group, &(struct tally){0}, 0);
+    group->rekey.acked = group->rekey.silent = 0;
+    end_push(a, group, 0);
 }
 
 /* ---- Acknowledgements ---- */
@@ -87,25 +72,30 @@ static void remember_seq(uint32_t recent[MEMBER_SEQ_SHOWN], uint32_t seq)
 
 /* Returns true if the member is to be removed. One that has never acknowledged a rekey stays, because it
  * may not support that (RFC 8263 6). So does one that misses a multicast, which a whole region can lose. */
-static bool count_response(struct tally *tally, struct ks_member *member, bool silent)
+static bool count_response(struct ks_group *group, struct ks_member *member, bool silent, uint64_t now_ms)
 {
+    const struct group_config *config = &group->record.config;
+    const struct kek_record *kek = ks_group_push_kek(group);
+    bool multicast = kek->group.addr.family != 0;
     struct member_record *r = &member->record;
     r->rekeys_sent++;
-    remember_seq(r->sent_seq, tally->seq);
+    remember_seq(r->sent_seq, group->rekey.seq);
     /* GSA_REKEY is never acknowledged. */
-    if (r->protocol.gikev2 ? tally->multicast : tally->ack == KEK_ACK_NONE)
+    if (r->protocol.gikev2 ? multicast : kek->ack == KEK_ACK_NONE)
         return false;
     if (!silent) {
         r->acks++;
         r->missed_in_row = 0;
         ks_member_end_quarantine(member);
-        remember_seq(r->acked_seq, tally->seq);
-        tally->acked++;
+        remember_seq(r->acked_seq, group->rekey.seq);
+        group->rekey.acked++;
         return false;
     }
     r->missed++;
-    tally->silent++;
-    if (tally->multicast || tally->cut_short)
+    group->rekey.silent++;
+    /* Silence proves nothing if the push ended before its last retransmission. */
+    uint64_t retransmit_ms = 1000 * (uint64_t)config->retransmit_s * config->retransmit_count;
+    if (multicast || (group->has_keys && now_ms < group->rekey.created_ms + retransmit_ms))
         return false;
     if (r->missed_in_row < UINT8_MAX)
         r->missed_in_row++;
@@ -120,17 +110,17 @@ static bool is_unreachable(const struct ks_group *group, const struct ks_member 
 }
 
 /* False if the rekey was not for this member, or PUSH_TALLY has counted it. */
-static bool awaits_count(const struct ks_apply *a, const struct tally *tally, const struct ks_member *member)
+static bool awaits_count(const struct ks_apply *a, const struct ks_group *group,
+                         const struct ks_member *member)
 {
-    return member->record.seq_base < tally->seq &&
-           (a->state->level < LARGE_GROUP_LEVEL || member->record.sent_seq[0] != tally->seq);
+    return member->record.seq_base < group->rekey.seq &&
+           (a->state->level < LARGE_GROUP_LEVEL || member->record.sent_seq[0] != group->rekey.seq);
 }
 
-static void count_member(struct ks_apply *a, struct ks_group *group, struct tally *tally,
-                         struct ks_member *member, bool silent)
+static void count_member(struct ks_apply *a, struct ks_group *group, struct ks_member *member, bool silent)
 {
     bool holds_kek = timeline_holds_kek(group, &member->record);
-    if (holds_kek ? count_response(tally, member, silent) : is_unreachable(group, member))
+    if (holds_kek ? count_response(group, member, silent, a->now_ms) : is_unreachable(group, member))
         holders_drop_member(a, group, &member->record.identity);
     else if (holds_kek)
         ks_write_member(a, group, member);
@@ -141,43 +131,25 @@ static int compare_keys(const void *a, const void *b)
     return row_key_order(row_key_bytes(a), row_key_bytes(b));
 }
 
-static err_t count_remaining_members(struct ks_apply *a, struct ks_group *group, struct tally *tally,
+static err_t count_remaining_members(struct ks_apply *a, struct ks_group *group,
                                      const struct cmd_push_done *c)
 {
-    struct row_key *silent = NULL;
-    if (c->silent_count > 0) {
-        silent = calloc(c->silent_count, sizeof(*silent));
-        if (silent == NULL)
-            return E_NO_MEMORY;
-        for (size_t i = 0; i < c->silent_count; i++)
-            silent[i] = member_row_key(c->group_id, &c->silent[i]);
-        qsort(silent, c->silent_count, sizeof(*silent), compare_keys);
-    }
+    struct row_key *silent = calloc(c->silent_count + 1, sizeof(*silent));
+    if (silent == NULL)
+        return E_NO_MEMORY;
+    for (size_t i = 0; i < c->silent_count; i++)
+        silent[i] = member_row_key(c->group_id, &c->silent[i]);
+    qsort(silent, c->silent_count, sizeof(*silent), compare_keys);
     struct ks_member *member;
     for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
-        if (!awaits_count(a, tally, member))
+        if (!awaits_count(a, group, member))
             continue;
         struct row_key key = member_row_key(group->record.id, &member->record.identity);
-        bool is_silent =
-            silent != NULL && bsearch(&key, silent, c->silent_count, sizeof(*silent), compare_keys) != NULL;
-        count_member(a, group, tally, member, is_silent);
+        bool is_silent = bsearch(&key, silent, c->silent_count, sizeof(*silent), compare_keys) != NULL;
+        count_member(a, group, member, is_silent);
     }
     free(silent);
     return E_OK;
-}
-
-static struct tally tally_so_far(const struct ks_apply *a, const struct ks_group *group)
-{
-    const struct group_config *config = &group->record.config;
-    const struct kek_record *kek = ks_group_push_kek(group);
-    uint64_t last_copy_ms =
-        group->rekey.created_ms + 1000 * (uint64_t)config->retransmit_s * config->retransmit_count;
-    return (struct tally){.ack = kek->ack,
-                          .multicast = kek->group.addr.family != 0,
-                          .cut_short = group->has_keys && a->now_ms < last_copy_ms,
-                          .seq = group->rekey.seq,
-                          .acked = group->rekey.acked,
-                          .silent = group->rekey.silent};
 }
 
 err_t ks_apply_push_tally(struct ks_apply *a, const struct cmd_push_tally *c)
@@ -187,17 +159,14 @@ err_t ks_apply_push_tally(struct ks_apply *a, const struct cmd_push_tally *c)
         return E_UNKNOWN_GROUP;
     if (!group->pushing || c->seq != group->rekey.seq)
         return E_STALE;
-    struct tally tally = tally_so_far(a, group);
     for (struct reader r = reader_over(c->entries); r.err == E_OK && reader_left(&r) > 0;) {
         struct identity identity;
         identity_decode(&r, &identity);
         bool silent = read_u8(&r) != 0;
         struct ks_member *member = ks_group_edit_member(group, &identity);
-        if (member != NULL && awaits_count(a, &tally, member))
-            count_member(a, group, &tally, member, silent);
+        if (member != NULL && awaits_count(a, group, member))
+            count_member(a, group, member, silent);
     }
-    group->rekey.acked = tally.acked;
-    group->rekey.silent = tally.silent;
     ks_write_rekey(a, &group->rekey);
     return E_OK;
 }
@@ -226,12 +195,11 @@ err_t ks_apply_push_done(struct ks_apply *a, const struct cmd_push_done *c)
         return E_UNKNOWN_GROUP;
     if (!group->pushing || c->seq != group->rekey.seq)
         return E_STALE;
-    struct tally tally = tally_so_far(a, group);
-    err_t err = count_remaining_members(a, group, &tally, c);
+    err_t err = count_remaining_members(a, group, c);
     if (err != E_OK)
         return err;
     uint64_t duration_ms = tek_limit_push_duration_ms(group, c->retransmits != 0, a->now_ms);
-    end_push(a, group, &tally, c->retransmits);
+    end_push(a, group, c->retransmits);
     if (c->measured_kbps != 0 && a->state->level >= DELIVERY_LEVEL)
         group->record.delivery_kbps = MAX(c->measured_kbps, KEYS_MIN_KBPS);
     if (group->has_keys) {

@@ -1,12 +1,10 @@
 /* apply_rekey.c - KEYS_MADE, the command that commits a rekey or a group reset from cluster level 2 on. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "cluster/keys/apply.h"
 #include "cluster/keys/holders.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/sender_ids.h"
-#include "cluster/keys/tek_delete.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/keys/tek_limit.h"
 #include "cluster/keys/timing.h"
@@ -42,7 +40,7 @@ static bool sender_ids_match(const struct ks_group *group, const struct cmd_keys
         return true;
     for (const struct tek_record *tek = r->teks; tek < r->teks + r->tek_count; tek++)
         if (tek->sid_bits != 0 && tek->sid_bits != bits && tek_end_ms(tek) > now_ms &&
-            !tek_delete_is_listed(c->deletes, c->delete_count, tek->spi))
+            !timeline_spi_is_listed(c->deletes, c->delete_count, tek->spi))
             return false;
     return needs_registration(&c->rekey) || (group->keys.sids.bits == bits && !sender_ids_are_lost(group));
 }
@@ -77,7 +75,7 @@ static err_t validate(const struct ks_apply *a, const struct ks_group *group, co
 
 /* ---- TEKs ---- */
 
-/* Sets the activation of the TEK that was just added, and marks the older TEKs that must not wait to expire. */
+/* Sets the activation of the new TEK, and marks the older TEKs that must not wait to expire. */
 static void schedule_new_tek(struct ks_group *group, const struct cmd_keys_made *c, uint64_t now_ms)
 {
     const struct group_record *r = &group->record;
@@ -105,7 +103,9 @@ static void update_teks(struct ks_group *group, const struct cmd_keys_made *c, u
     struct group_record *r = &group->record;
     const struct cmd_rekey *rekey = &c->rekey;
     for (size_t i = 0; i < c->delete_count; i++) {
-        apply_delete_tek(r, c->deletes[i]);
+        const struct tek_record *tek = timeline_record(r, c->deletes[i]);
+        if (tek != NULL)
+            KS_ARRAY_REMOVE(r->teks, r->tek_count, (size_t)(tek - r->teks));
         apply_follow_forget(group, c->deletes[i]);
     }
     if (rekey->has_tek) {
@@ -123,12 +123,6 @@ static void update_teks(struct ks_group *group, const struct cmd_keys_made *c, u
 
 /* ---- Group resets and their KEK deletion notices ---- */
 
-static void drop_oldest_notice(struct keys_record *keys)
-{
-    memmove(&keys->notices[0], &keys->notices[1], (KEK_NOTICE_MAX - 1) * sizeof(keys->notices[0]));
-    keys->notices[--keys->notice_count] = (struct kek_notice){0};
-}
-
 static void add_notice(struct ks_group *group, const struct cmd_keys_made *c, uint64_t now_ms)
 {
     struct keys_record *keys = &group->keys;
@@ -137,7 +131,7 @@ static void add_notice(struct ks_group *group, const struct cmd_keys_made *c, ui
         if (keys->notices[i].deadline_ms > now_ms)
             keys->notices[i].deadline_ms = now_ms;
     if (keys->notice_count == KEK_NOTICE_MAX)
-        drop_oldest_notice(keys);
+        KS_ARRAY_REMOVE(keys->notices, keys->notice_count, 0);
     struct kek_notice *notice = &keys->notices[keys->notice_count++];
     const struct kek_record *kek = &group->record.kek;
     *notice = (struct kek_notice){.seq = c->rekey.seq,
@@ -176,14 +170,7 @@ static void request_reset_tek(struct ks_group *group)
         keys->sids.bits = group->record.config.sid_bits;
 }
 
-/* Every holder of a KEK can read the rekey that renews it, so a reset must follow to exclude a stale credential. */
-static void after_kek_renewal(struct ks_apply *a, struct ks_group *group)
-{
-    if (holders_are_stale(a->state, group, a->now_ms))
-        group->keys.requests[REQUEST_RESET] = ++group->keys.asked;
-}
-
-/* The holders of an expired KEK are forgotten, but their TEKs stay in use, even if an eviction was requested. */
+/* The holders of an expired KEK are forgotten, but their TEKs stay in use despite a pending eviction. */
 static void after_kek_expiry(struct ks_apply *a, struct ks_group *group)
 {
     if (a->state->level < HOLDERS_LEVEL || timeline_exposed_spi(group, a->now_ms) == 0)
@@ -203,11 +190,6 @@ err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
     if (err != E_OK)
         return err;
     bool pushes = !needs_registration(rekey);
-    uint8_t *message = pushes ? malloc(rekey->push.len) : NULL;
-    if (pushes && message == NULL)
-        return E_NO_MEMORY;
-    if (pushes)
-        memcpy(message, rekey->push.data, rekey->push.len);
     struct group_record *r = &group->record;
     struct keys_record *keys = &group->keys;
     bool first_keys = !r->has_kek;
@@ -222,22 +204,23 @@ err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
     apply_replacement_deleted(a, group, c);
     if (rekey->has_kek)
         apply_set_kek(a, r, &rekey->kek);
-    if (pushes && rekey->has_kek)
-        after_kek_renewal(a, group);
+    /* All holders of a KEK can read its renewal, so a reset must follow to exclude a stale credential. */
+    if (pushes && rekey->has_kek && holders_are_stale(a->state, group, a->now_ms))
+        keys->requests[REQUEST_RESET] = ++keys->asked;
     if (rekey->kind == REKEY_INITIAL && !first_keys)
         after_kek_expiry(a, group);
     keys->made = c->answers;
     if (c->is_reset && !rekey->has_tek && !tek_follow_is_on(group))
         request_reset_tek(group);
     while (keys->notice_count > 0 && keys->notices[0].until_ms <= a->now_ms)
-        drop_oldest_notice(keys); /* Its KEK has expired. */
+        KS_ARRAY_REMOVE(keys->notices, keys->notice_count, 0); /* Its KEK has expired. */
     if (pushes)
-        apply_push_start(a, group, rekey, message);
+        err = apply_push_start(a, group, rekey);
     else if (!first_keys)
         apply_push_skip(a, group, rekey);
     ks_write_group(a, group);
     ks_operation_keys_made(a, group, c->activate_ms);
     if (!pushes)
         ks_operation_delivered(a, group);
-    return E_OK;
+    return err;
 }

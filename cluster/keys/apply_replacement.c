@@ -8,6 +8,7 @@
 #include "cluster/keys/timing.h"
 #include "cluster/state/ks_operation.h"
 
+/* The kinds of members that a replacement waits for. */
 struct census {
     bool has_foreign, has_old_agent;
     bool has_unswitched; /* A member that holds the KEK has not confirmed that it sends with the new TEK. */
@@ -30,8 +31,8 @@ static struct census take_census(const struct ks_group *group)
     return census;
 }
 
-/* A replacement can start before members have asked about the end of the previous one. Its TEKs therefore stay
- * withdrawn, and reject_ms applies to them until the new replacement sets its own. */
+/* A replacement can start before members have asked about the end of the previous one. Its TEKs therefore
+ * stay withdrawn, and reject_ms applies to them until the new replacement sets its own. */
 static void inherit_withdrawn(struct key_replacement *r, const struct key_replacement *previous)
 {
     r->reject_ms = previous->reject_ms;
@@ -134,8 +135,7 @@ static void confirm(struct ks_apply *a, const struct key_confirmation *c)
     if (group == NULL || group->keys.replacement.seq != c->seq ||
         !replacement_is_confirming(group, a->now_ms))
         return;
-    struct row_key key = member_row_key(c->group_id, &c->identity);
-    struct ks_member *member = map_find(&group->members, row_key_bytes(&key));
+    struct ks_member *member = ks_group_edit_member(group, &c->identity);
     if (member == NULL || member->record.registrations != c->registrations ||
         replacement_confirmed(&group->keys.replacement, &member->record) >= c->step)
         return;

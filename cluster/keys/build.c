@@ -85,7 +85,7 @@ static uint32_t extended_lifetime_s(const struct timeline *t, const struct rekey
      * outlive those that stay, even if the configured lifetime has been shortened. */
     for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++) {
         if (tek->state != TEK_EXPIRED && t->now_ms + 1000 * lifetime_s < tek->expire_ms + 1000 &&
-            !tek_delete_is_listed(made->deletes, made->delete_count, tek->record->spi))
+            !timeline_spi_is_listed(made->deletes, made->delete_count, tek->record->spi))
             lifetime_s = (tek->expire_ms - t->now_ms) / 1000 + 2;
     }
     return (uint32_t)lifetime_s;
@@ -111,23 +111,6 @@ static err_t add_tek(const struct draft_input *in, const struct timeline *t, con
 }
 
 /* ---- The message and the command ---- */
-
-static void fill_terms(const struct draft_input *in, uint64_t delay_s, struct rekey_draft *draft)
-{
-    const struct group_config *config = &in->group->record.config;
-    struct group_policy *policy = &draft->policy;
-    policy->rekey_src = (struct endpoint){rekey_terms_source(in->state, config), GDOI_PORT};
-    policy->rekey_dst = rekey_terms_destination(config, &config->rekey_group);
-    policy->time = rekey_terms_time(&in->group->record, in->now_ms);
-    policy->sid_bits = config->sid_bits;
-    policy->form = group_config_form(config);
-    policy->mode = config->mode;
-    draft->dialect = config->dialect;
-    if (policy->tek_count == 0)
-        return;
-    rekey_terms_set_delays(in->group, delay_s, policy);
-    rekey_terms_set_acl(config, policy);
-}
 
 /* The message of a group reset carries no keys. It deletes the KEK, which makes members register again. */
 static void fill_content(const struct ks_group *group, const struct rekey_due *due, struct rekey_draft *draft)
@@ -165,12 +148,7 @@ static err_t fill_draft(const struct draft_input *in, const struct rekey_due *du
     const struct timeline t = timeline_at(in->group, in->now_ms);
     struct cmd_keys_made *made = &draft->made;
     uint64_t delay_s = activation_delay_s(&t, due);
-    draft->command = (struct cmd_rekey){.group_id = r->id,
-                                        .epoch = in->state->cluster.coop_epoch,
-                                        .generation = r->generation + 1,
-                                        .seq = r->seq + (r->has_kek ? 1 : 0),
-                                        .policy_version = r->policy_version,
-                                        .kind = due->kind};
+    draft->command.seq = r->seq + (r->has_kek ? 1 : 0);
     made->is_reset = due->kind == REKEY_RESET;
     if (made->is_reset)
         draft->command.seq += replacement_seq_skip(in->state, in->group);
@@ -181,7 +159,12 @@ static err_t fill_draft(const struct draft_input *in, const struct rekey_due *du
     err_t err = due->new_kek ? rekey_draft_add_kek(draft, in) : E_OK;
     if (err == E_OK && due->new_tek != NEW_TEK_NONE)
         err = add_tek(in, &t, due, draft);
-    fill_terms(in, delay_s, draft);
+    draft->policy.form = group_config_form(&r->config);
+    draft->policy.mode = r->config.mode;
+    if (draft->policy.tek_count != 0) {
+        rekey_terms_set_delays(in->group, delay_s, &draft->policy);
+        rekey_terms_set_acl(&r->config, &draft->policy);
+    }
     fill_content(in->group, due, draft);
     return err;
 }
@@ -201,6 +184,16 @@ err_t build_rekey(const struct ks_state *state, const struct rekey_due *due, con
     struct rekey_draft *draft = calloc(1, sizeof(*draft));
     if (draft == NULL)
         return E_NO_MEMORY;
+    draft->command = (struct cmd_rekey){.group_id = r->id,
+                                        .epoch = state->cluster.coop_epoch,
+                                        .generation = r->generation + 1,
+                                        .policy_version = r->policy_version,
+                                        .kind = due->kind};
+    draft->policy.rekey_src = (struct endpoint){rekey_terms_source(state, &r->config), GDOI_PORT};
+    draft->policy.rekey_dst = rekey_terms_destination(&r->config, &r->config.rekey_group);
+    draft->policy.time = rekey_terms_time(r, now_ms);
+    draft->policy.sid_bits = r->config.sid_bits;
+    draft->dialect = r->config.dialect;
     draft->push_max = ISAKMP_MESSAGE_MAX;
     draft->needs_push = due->kind != REKEY_INITIAL;
     draft->needs_gsa = r->config.protocol != GROUP_PROTOCOL_GDOI && r->kek.group.addr.family != 0;

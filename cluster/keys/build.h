@@ -7,7 +7,7 @@
 #include "cluster/keys/rekey_due.h"
 
 /* E_STALE: another rekey is being sent; E_STATE: there is no signing key or no KEK to protect the message;
- * E_FOLLOWS: there is no upstream TEK to distribute; E_UNKNOWN_GROUP, E_NO_MEMORY, E_CRYPTO, E_UNSUPPORTED. */
+ * E_FOLLOWS: no upstream TEK is waiting; E_UNKNOWN_GROUP, E_NO_MEMORY, E_CRYPTO, E_UNSUPPORTED. */
 err_t build_rekey(const struct ks_state *state, const struct rekey_due *due, const struct wrap_key *wrap,
                   const struct rng *rng, uint64_t now_ms, struct rekey_draft **out) MUST_USE;
 /* Builds the rekey that would distribute another configuration, to be inspected and discarded. */

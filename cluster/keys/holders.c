@@ -1,6 +1,5 @@
 #include "cluster/keys/holders.h"
 
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -75,15 +74,6 @@ void holders_clear(struct ks_apply *a, struct ks_group *group)
     if (group->holders.group_id != 0)
         ks_write_delete(a, TABLE_HOLDERS, group_row_key(group->record.id));
     group->holders = (struct holders_record){0};
-}
-
-void holders_put_all(const struct ks_apply *a, const struct ks_group *group)
-{
-    const struct ks_holder *holder;
-    for (size_t at = 0; (holder = map_next(&group->former, &at)) != NULL;)
-        ks_write_holder(a, &holder->record);
-    if (group->holders.group_id != 0)
-        ks_write_holders(a, &group->holders);
 }
 
 /* ---- Unknown holders ---- */
@@ -165,23 +155,19 @@ static struct ks_holder *find(const struct ks_group *group, const struct holder_
     return map_find(&group->former, row_key_bytes(&key));
 }
 
-struct period {
-    uint64_t first_ms, last_ms, from_ms;
-};
-
-static void add(struct ks_apply *a, struct ks_group *group, const struct ks_claim *claim,
-                struct period period)
+static void add(struct ks_apply *a, struct ks_group *group, const struct ks_claim *claim, uint64_t first_ms,
+                uint64_t last_ms, uint64_t from_ms)
 {
     struct holder_record record;
     if (!is_recorded(a, group) || group->holders.overflowed)
         return;
     err_t err = describe(&record, group, claim, 0);
     if (err == E_OK && find(group, &record) != NULL) /* The key of that record has been replaced since. */
-        err = describe(&record, group, claim, period.last_ms);
-    record.first_ms = period.first_ms;
-    record.last_ms = period.last_ms;
+        err = describe(&record, group, claim, last_ms);
+    record.first_ms = first_ms;
+    record.last_ms = last_ms;
     record.left_ms = a->now_ms;
-    record.from_ms = period.from_ms;
+    record.from_ms = from_ms;
     if (err == E_OK)
         err = holders_load(group, &record);
     if (err == E_OK)
@@ -196,7 +182,7 @@ static void add(struct ks_apply *a, struct ks_group *group, const struct ks_clai
 
 void holders_add(struct ks_apply *a, struct ks_group *group, const struct ks_claim *claim, uint64_t at_ms)
 {
-    add(a, group, claim, (struct period){at_ms, at_ms, at_ms});
+    add(a, group, claim, at_ms, at_ms, at_ms);
 }
 
 static void retire(struct ks_apply *a, struct ks_group *group, const struct member_record *member,
@@ -204,7 +190,7 @@ static void retire(struct ks_apply *a, struct ks_group *group, const struct memb
 {
     struct ks_claim claim = ks_claim_of(member);
     if (timeline_holds_kek(group, member))
-        add(a, group, &claim, (struct period){member->first_ms, member->last_ms, from_ms});
+        add(a, group, &claim, member->first_ms, member->last_ms, from_ms);
 }
 
 bool holders_drop_member(struct ks_apply *a, struct ks_group *group, const struct identity *identity)

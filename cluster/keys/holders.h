@@ -37,7 +37,6 @@ bool holders_are_stale(const struct ks_state *state, const struct ks_group *grou
 /* Starts the record when the cluster reaches HOLDERS_LEVEL. */
 void holders_upgrade(struct ks_apply *a, struct ks_group *group);
 
-void holders_put_all(const struct ks_apply *a, const struct ks_group *group);
 err_t holders_load(struct ks_group *group, const struct holder_record *record) MUST_USE;
 
 #endif

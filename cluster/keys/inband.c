@@ -32,8 +32,8 @@ static void hold(struct inband_held *held, const struct group_record *r, const s
     add_key(held, (struct inband_key){tek->spi, (uint32_t)(now_ms / 1000) + tek->lifetime_s});
 }
 
-/* A TEK can be deleted while a member registers again for a group reset. A member that keeps the TEKs which its
- * registration omits must still receive that deletion, so they count as held until the next update. */
+/* A TEK can be deleted while a member registers again for a group reset. A member that keeps the TEKs which
+ * its registration omits must still receive that deletion, so they count as held until the next update. */
 static void hold_deleted(struct inband_held *held, const struct ks_group *group)
 {
     const struct key_replacement *r = &group->keys.replacement;

@@ -9,7 +9,6 @@
 #include "cluster/keys/tek_limit.h"
 #include "cluster/keys/tek_runway.h"
 #include "cluster/keys/timing.h"
-#include "proto/wire/vendor_id.h"
 
 /* Copies of the TEKs to deliver, in order of activation. Their lifetimes may be shortened. */
 struct selection {
@@ -51,7 +50,7 @@ static void fit_message(const struct timeline *t, uint8_t peer_level, bool defer
     }
     if (!deferred || s->count == 0 || peer_level == PEER_FOREIGN || tek_limit_fits(t->group, 2))
         return;
-    /* An older agent's only TEK must expire when its successor is activated. Routers switch on its deletion. */
+    /* An older agent's only TEK must expire when the next is activated. Routers switch on its deletion. */
     struct tek_record *last = &s->teks[s->count - 1];
     uint64_t activate_ms = t->teks[t->count - 1].activate_ms;
     if (activate_ms < tek_end_ms(last))
@@ -95,7 +94,7 @@ static void fill_sender_ids(const struct ks_group *group, const struct ks_member
         out->sids[i] = member->record.first_sid + i;
 }
 
-/* After a change to AES-CBC, members still send with the last AES-GCM key until its successor is activated. */
+/* After a change to AES-CBC, members still send with the last AES-GCM key until the next is activated. */
 static bool needs_sender_ids(const struct timeline *t)
 {
     return t->group->record.config.sid_bits != 0 || t->teks[t->count - 1].record->sid_bits != 0 ||
@@ -142,11 +141,4 @@ err_t key_download_build(const struct ks_state *state, const struct ks_group *gr
     if (err != E_OK)
         group_policy_close(out);
     return err;
-}
-
-err_t key_download_standard(const struct ks_state *state, const struct ks_group *group,
-                            const struct wrap_key *wrap, const struct ks_member *member, uint64_t now_ms,
-                            struct group_policy *out)
-{
-    return key_download_build(state, group, wrap, member, PEER_FIRST, CONTACT_WHOLE, now_ms, out);
 }

@@ -13,9 +13,5 @@
 err_t key_download_build(const struct ks_state *state, const struct ks_group *group,
                          const struct wrap_key *wrap, const struct ks_member *member, uint8_t peer_level,
                          enum ks_contact contact, uint64_t now_ms, struct group_policy *out) MUST_USE;
-/* The same for a member without private extensions, from a server that reaches the whole cluster. */
-err_t key_download_standard(const struct ks_state *state, const struct ks_group *group,
-                            const struct wrap_key *wrap, const struct ks_member *member, uint64_t now_ms,
-                            struct group_policy *out) MUST_USE;
 
 #endif

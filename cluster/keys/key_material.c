@@ -7,7 +7,6 @@
 #include "cluster/state/ks_signing.h"
 
 enum {
-    TEK_SPI_FIRST = 256, /* 0..255 are reserved (RFC 4303 2.1) */
     SPI_TRIES = 16,
     SPI_SUFFIX_MASK = 0xf,
 };
@@ -64,7 +63,7 @@ static err_t random_tek_spi(const struct ks_state *state, const struct rng *rng,
         struct reader r = reader_over(BYTES_OF(raw));
         *out =
             (read_u32(&r) & ~(uint32_t)SPI_SUFFIX_MASK) | key_material_spi_suffix(state->cluster.cluster_id);
-        if (*out >= TEK_SPI_FIRST && !key_material_spi_is_used(state, *out))
+        if (*out >= TEK_SPI_MIN && !key_material_spi_is_used(state, *out))
             return E_OK;
     }
     return E_CRYPTO;
@@ -85,24 +84,17 @@ static err_t random_kek_spi(const struct rng *rng, uint8_t out[KEK_SPI_LEN])
 
 /* ---- TEKs ---- */
 
-static struct bytes tek_context(const struct ks_state *state, uint32_t group_id, enum wrap_object object,
-                                uint32_t spi, uint8_t out[WRAP_CONTEXT_MAX])
-{
-    uint8_t name[TEK_SPI_LEN];
-    struct writer w = writer_over(name, sizeof(name));
-    write_u32(&w, spi);
-    return ks_state_wrap_context(state, group_id, object, writer_bytes(&w), out);
-}
-
 err_t key_material_wrap_tek(const struct ks_state *state, uint32_t group_id, const struct wrap_key *wrap,
                             const struct rng *rng, const struct tek *tek, struct tek_record *record)
 {
     uint8_t context[WRAP_CONTEXT_MAX];
-    err_t err = keywrap_seal(wrap, rng, tek_context(state, group_id, WRAP_TEK_KEY, tek->spi, context),
-                             secret_view(&tek->key), &record->key);
+    err_t err =
+        keywrap_seal(wrap, rng, ks_state_numbered_context(state, group_id, WRAP_TEK_KEY, tek->spi, context),
+                     secret_view(&tek->key), &record->key);
     if (err != E_OK || tek->integrity.len == 0)
         return err;
-    return keywrap_seal(wrap, rng, tek_context(state, group_id, WRAP_TEK_INTEGRITY, tek->spi, context),
+    return keywrap_seal(wrap, rng,
+                        ks_state_numbered_context(state, group_id, WRAP_TEK_INTEGRITY, tek->spi, context),
                         secret_view(&tek->integrity), &record->integrity);
 }
 
@@ -117,19 +109,22 @@ err_t key_material_open_tek(const struct ks_state *state, const struct ks_group 
         return E_OK;
     uint8_t context[WRAP_CONTEXT_MAX];
     uint32_t id = group->record.id;
-    err_t err = keywrap_open(wrap, tek_context(state, id, WRAP_TEK_KEY, record->spi, context), &record->key,
-                             &out->key);
+    err_t err = keywrap_open(wrap, ks_state_numbered_context(state, id, WRAP_TEK_KEY, record->spi, context),
+                             &record->key, &out->key);
     if (err != E_OK || record->integrity.len == 0)
         return err;
-    return keywrap_open(wrap, tek_context(state, id, WRAP_TEK_INTEGRITY, record->spi, context),
+    return keywrap_open(wrap, ks_state_numbered_context(state, id, WRAP_TEK_INTEGRITY, record->spi, context),
                         &record->integrity, &out->integrity);
 }
 
-static err_t new_tek(const struct ks_state *state, const struct ks_group *group,
-                     const struct esp_suite *suite, const struct wrap_key *wrap, const struct rng *rng,
-                     struct tek_record *record, struct tek *clear)
+err_t key_material_new_tek(const struct ks_state *state, const struct ks_group *group, bool bridge,
+                           const struct wrap_key *wrap, const struct rng *rng, struct tek_record *record,
+                           struct tek *clear)
 {
+    static const struct esp_suite bridge_suite = {ESP_AES_CBC, 256, AUTH_HMAC_SHA256};
+    const struct esp_suite *suite = bridge ? &bridge_suite : &group->record.config.suite;
     *record = (struct tek_record){.suite = *suite,
+                                  .sid_bits = bridge ? 0 : group->record.config.sid_bits,
                                   .sid_epoch = group->record.sid_epoch,
                                   .lifetime_s = group->record.config.tek_lifetime_s};
     *clear = (struct tek){.suite = *suite, .lifetime_s = record->lifetime_s};
@@ -144,24 +139,6 @@ static err_t new_tek(const struct ks_state *state, const struct ks_group *group,
         return err;
     clear->spi = record->spi;
     return key_material_wrap_tek(state, group->record.id, wrap, rng, clear, record);
-}
-
-err_t key_material_new_tek(const struct ks_state *state, const struct ks_group *group,
-                           const struct wrap_key *wrap, const struct rng *rng, struct tek_record *record,
-                           struct tek *clear)
-{
-    const struct group_config *config = &group->record.config;
-    err_t err = new_tek(state, group, &config->suite, wrap, rng, record, clear);
-    record->sid_bits = config->sid_bits;
-    return err;
-}
-
-err_t key_material_new_bridge(const struct ks_state *state, const struct ks_group *group,
-                              const struct wrap_key *wrap, const struct rng *rng, struct tek_record *record,
-                              struct tek *clear)
-{
-    static const struct esp_suite suite = {ESP_AES_CBC, 256, AUTH_HMAC_SHA256};
-    return new_tek(state, group, &suite, wrap, rng, record, clear);
 }
 
 /* ---- KEKs ---- */

@@ -1,7 +1,5 @@
 #include "cluster/keys/member_index.h"
 
-#include "proto/wire/vendor_id.h"
-
 uint8_t member_index_level(const struct ks_member *member)
 {
     const struct member_record *r = &member->record;
@@ -13,8 +11,8 @@ uint8_t member_index_level(const struct ks_member *member)
 static size_t bucket_of(const struct ks_group *group, enum member_proof proof, uint64_t mark,
                         const struct addr *addr)
 {
-    struct bytes key = proof == PROOF_CERT ? (struct bytes){(const uint8_t *)&mark, sizeof(mark)}
-                                           : (struct bytes){addr->bytes, addr_len(addr)};
+    struct bytes key =
+        proof == PROOF_CERT ? (struct bytes){(const uint8_t *)&mark, sizeof(mark)} : addr_bytes(addr);
     return map_hash(group->members.seed, key) % CREDENTIAL_BUCKETS;
 }
 
@@ -33,12 +31,12 @@ const struct ks_member *member_index_find(const struct ks_group *group, enum mem
     return found;
 }
 
-const struct ks_member *member_index_next_at(const struct ks_group *group, const struct addr *addr,
-                                             const struct ks_member *previous)
+struct ks_member *member_index_next_at(const struct ks_group *group, const struct addr *addr,
+                                       const struct ks_member *previous)
 {
-    const struct ks_member *member =
-        previous != NULL ? LIST_NEXT(previous, bucket)
-                         : LIST_FIRST(&group->by_credential[bucket_of(group, PROOF_PSK, 0, addr)]);
+    struct ks_member *member = previous != NULL
+                                   ? LIST_NEXT(previous, bucket)
+                                   : LIST_FIRST(&group->by_credential[bucket_of(group, PROOF_PSK, 0, addr)]);
     while (member != NULL &&
            (member->record.proof == PROOF_CERT || !addr_equal(&member->record.endpoint.addr, addr)))
         member = LIST_NEXT(member, bucket);

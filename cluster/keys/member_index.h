@@ -17,7 +17,7 @@ uint8_t member_index_level(const struct ks_member *member);
 const struct ks_member *member_index_find(const struct ks_group *group, enum member_proof proof,
                                           uint64_t mark, const struct addr *addr);
 /* Iterates, in no order, over the members at that address without a certificate. previous starts as NULL. */
-const struct ks_member *member_index_next_at(const struct ks_group *group, const struct addr *addr,
-                                             const struct ks_member *previous);
+struct ks_member *member_index_next_at(const struct ks_group *group, const struct addr *addr,
+                                       const struct ks_member *previous);
 
 #endif

@@ -45,8 +45,7 @@ err_t rekey_draft_add_new_tek(struct rekey_draft *draft, const struct draft_inpu
 {
     struct tek_record *record = &draft->command.tek;
     struct tek *clear = &draft->policy.teks[0];
-    err_t err = bridge ? key_material_new_bridge(in->state, in->group, in->wrap, in->rng, record, clear)
-                       : key_material_new_tek(in->state, in->group, in->wrap, in->rng, record, clear);
+    err_t err = key_material_new_tek(in->state, in->group, bridge, in->wrap, in->rng, record, clear);
     complete_tek(draft, in->now_ms);
     return err;
 }

@@ -39,7 +39,7 @@ struct draft_input {
 
 /* Generates a KEK and adds it to the command and the policy. */
 err_t rekey_draft_add_kek(struct rekey_draft *draft, const struct draft_input *in) MUST_USE;
-/* Adds a TEK that is already committed, from the runway or from upstream. Its lifetime starts at created_ms. */
+/* Adds a committed TEK from the runway or from upstream. Its lifetime starts at created_ms. */
 err_t rekey_draft_add_committed_tek(struct rekey_draft *draft, const struct draft_input *in,
                                     const struct tek_record *tek, uint64_t created_ms) MUST_USE;
 /* Generates a TEK, or a bridge key, and adds it. */

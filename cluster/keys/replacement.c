@@ -23,7 +23,7 @@ uint32_t replacement_seq_skip(const struct ks_state *state, const struct ks_grou
 
 bool replacement_withdraws(const struct key_replacement *replacement, uint32_t spi)
 {
-    return tek_delete_is_listed(replacement->withdrawn, replacement->withdrawn_count, spi);
+    return timeline_spi_is_listed(replacement->withdrawn, replacement->withdrawn_count, spi);
 }
 
 bool replacement_awaits(const struct key_replacement *replacement, const struct member_record *member)
@@ -104,7 +104,7 @@ static bool is_exposed(const struct ks_group *group, uint32_t spi)
 
 enum replacement_step replacement_step_of(const struct ks_group *group, const struct key_status *status)
 {
-    if (!tek_delete_is_listed(status->in, status->in_count, group->keys.replacement.spi))
+    if (!timeline_spi_is_listed(status->in, status->in_count, group->keys.replacement.spi))
         return REPLACEMENT_NONE;
     if (status->out == 0 || is_exposed(group, status->out))
         return REPLACEMENT_DISTRIBUTING;
@@ -197,8 +197,9 @@ static void reject_unknown(const struct timeline *t, const struct key_status *st
     }
 }
 
-/* In a group whose rekeys carry no delays, the answers to a member's reports tell it when to switch. A scheduled TEK
- * needs no further report, because the member switches shortly before the previous one expires. */
+/* In a group whose rekeys carry no delays, the answers to a member's reports tell it when to switch. A
+ * scheduled TEK needs no further report, because the member switches shortly before the previous one
+ * expires. */
 static void direct_switch(const struct timeline *t, const struct key_status *status,
                           struct key_directive *directive)
 {
@@ -221,18 +222,16 @@ static void direct_switch(const struct timeline *t, const struct key_status *sta
     }
 }
 
-static struct key_directive direct_replacement(const struct ks_group *group,
-                                               const struct member_record *member,
-                                               const struct key_status *status, bool is_current,
-                                               uint64_t now_ms)
+static struct key_directive direct_replacement(const struct timeline *t, const struct member_record *member,
+                                               const struct key_status *status, bool is_current)
 {
+    const struct ks_group *group = t->group;
     const struct key_replacement *r = &group->keys.replacement;
     struct key_directive directive = {.spread_ms = timing_reset_spread_ms(group)};
     if (r->step == REPLACEMENT_NONE || group->upstream.term != 0)
         return directive;
-    const struct timeline t = timeline_at(group, now_ms);
-    const struct timeline_tek *tek = timeline_find(&t, r->spi);
-    uint64_t at_ms = reject_ms(&t);
+    const struct timeline_tek *tek = timeline_find(t, r->spi);
+    uint64_t at_ms = reject_ms(t);
     if (tek != NULL && tek->state == TEK_ACTIVE &&
         (replacement_withdraws(r, status->out) || (is_current && is_unknown(group, status->out))))
         directive.send_spi = r->spi;
@@ -241,23 +240,22 @@ static struct key_directive direct_replacement(const struct ks_group *group,
         at_ms = r->reject_ms;
     for (size_t i = 0; i < status->in_count && at_ms != NEVER; i++)
         if (replacement_withdraws(r, status->in[i]) &&
-            !(inherited_only && timeline_find(&t, status->in[i]) != NULL))
+            !(inherited_only && timeline_find(t, status->in[i]) != NULL))
             directive.reject[directive.reject_count++] = status->in[i];
     if (directive.reject_count != 0)
-        directive.reject_ms = (uint32_t)(MAX(at_ms, now_ms) - now_ms);
-    directive.report_ms = (uint32_t)MIN(next_report_ms(&t, member), UINT32_MAX);
+        directive.reject_ms = (uint32_t)(MAX(at_ms, t->now_ms) - t->now_ms);
+    directive.report_ms = (uint32_t)MIN(next_report_ms(t, member), UINT32_MAX);
     if (is_current)
-        reject_unknown(&t, status, &directive);
+        reject_unknown(t, status, &directive);
     return directive;
 }
 
 struct key_directive replacement_directive(const struct ks_group *group, const struct member_record *member,
                                            const struct key_status *status, bool is_current, uint64_t now_ms)
 {
-    struct key_directive directive = direct_replacement(group, member, status, is_current, now_ms);
-    if (group->record.config.dialect.omit_gap && !member->protocol.gikev2) {
-        const struct timeline t = timeline_at(group, now_ms);
+    const struct timeline t = timeline_at(group, now_ms);
+    struct key_directive directive = direct_replacement(&t, member, status, is_current);
+    if (group->record.config.dialect.omit_gap && !member->protocol.gikev2)
         direct_switch(&t, status, &directive);
-    }
     return directive;
 }

@@ -1,16 +1,16 @@
 /* replacement.h - the progress of a key replacement: a group reset, or a rekey after which the older TEKs are
  * deleted. It exists from cluster level 4, as struct key_replacement.
  *
- * The times in timeline.h bound every step. If all members can confirm (proto/group/key_status.h), a step also
- * ends as soon as they have:
+ * The times in timeline.h bound every step. If all members can confirm (proto/group/key_status.h), a step
+ * also ends as soon as they have:
  *
  *   Step           Each member confirms that it       Then
  *   DISTRIBUTING   receives with the new TEK          The new TEK is activated.
  *   SWITCHING      sends with it                      The withdrawn TEKs are deleted.
  *   DELETING       rejects the withdrawn TEKs         The replacement is done.
  *
- * The rekey that deletes the withdrawn TEKs may have to wait for an earlier one. Members reject them regardless,
- * so from DELETING on, registrations omit them (timeline_tek.rejected).
+ * The rekey that deletes the withdrawn TEKs may have to wait for an earlier one. Members reject them
+ * regardless, so from DELETING on, registrations omit them (timeline_tek.rejected).
  *
  * TEKs that a member reports and the group has no record of are treated like the withdrawn ones.
  * Confirmations are replicated, so any server can collect them and a new primary continues. */
@@ -26,13 +26,14 @@ enum {
     REPLACEMENT_KEEP_MS_MAX = 60000,
 };
 
-/* How many sequence numbers a group reset may skip. A single server that has rebooted may have forgotten rekeys
- * (cluster/apply/rollback_guard.c), and members would discard a notice that reuses one of their numbers. */
+/* How many sequence numbers a group reset may skip. A single server that has rebooted may have forgotten
+ * rekeys (cluster/apply/rollback_guard.c), and members would discard a notice that reuses one of their
+ * numbers. */
 uint32_t replacement_seq_skip(const struct ks_state *state, const struct ks_group *group);
 /* True if the replacement withdraws that TEK. */
 bool replacement_withdraws(const struct key_replacement *replacement, uint32_t spi);
-/* False for a member that has missed a whole earlier group reset. It holds no live TEK, so it has no traffic to
- * lose and delays nothing. */
+/* False for a member that has missed a whole earlier group reset. It holds no live TEK, so it has no traffic
+ * to lose and delays nothing. */
 bool replacement_awaits(const struct key_replacement *replacement, const struct member_record *member);
 /* The last step of this replacement that the member has confirmed, or REPLACEMENT_NONE. */
 enum replacement_step replacement_confirmed(const struct key_replacement *replacement,
@@ -47,7 +48,7 @@ bool replacement_confirms_push(const struct ks_group *group);
 /* The period over which a server notifies the members of a group reset whose deadline is left_ms away. */
 uint64_t replacement_notice_spread_ms(const struct ks_group *group, uint64_t left_ms);
 
-/* True if the member accepts a TEK from an earlier cluster or another key server, which no replacement has ended. */
+/* True if a member accepts a TEK of an earlier cluster or another server that no replacement has ended. */
 bool replacement_finds_inherited_tek(const struct ks_group *group, const struct member_record *member,
                                      const struct key_status *status, uint64_t now_ms);
 /* The last step that a member's keys satisfy. The caller verifies their proof. */

@@ -36,7 +36,7 @@ static uint64_t rule_no_kek(const struct facts *f, struct rekey_due *due)
     return f->t->now_ms;
 }
 
-/* True if a TEK that cannot wait for a group reset must be a bridge key, as members lack usable sender IDs. */
+/* True if a TEK that cannot wait for a reset must be a bridge key, as members lack usable sender IDs. */
 static bool needs_bridge_now(const struct facts *f)
 {
     return f->sids.state == SID_MISSING || sender_ids_need_bridge(f->t, f->sids.state);
@@ -100,7 +100,8 @@ static bool bridge_is_in_place(const struct timeline *t)
 }
 
 /* Returns when the TEK of the last group reset is active, and every pending TEK that a new one would not
- * overtake. It need not wait for adopted_ms: members that received those late receive the new one late too. */
+ * overtake. It need not wait for adopted_ms: members that received those late receive the new one late
+ * too. */
 static uint64_t wait_for_activations(const struct timeline *t)
 {
     uint64_t at_ms = MAX(t->now_ms, t->reset_activate_ms);
@@ -153,8 +154,8 @@ static uint64_t rule_requested_tek(const struct facts *f, struct rekey_due *due)
 
 /* ---- Rules 6 and 7: renewal, deletion ---- */
 
-/* True if a requested TEK will be active before the newest one must be replaced, so that no renewal is needed.
- * Otherwise the renewals of short-lived TEKs would always come first and starve requests. */
+/* True if a requested TEK will be active before the newest one must be replaced, so that no renewal is
+ * needed. Otherwise the renewals of short-lived TEKs would always come first and starve requests. */
 static bool request_renews_in_time(const struct facts *f)
 {
     const struct ks_group *group = f->t->group;
@@ -198,7 +199,7 @@ static uint64_t rule_deletion(const struct facts *f, struct rekey_due *due)
     uint64_t at_ms = tek_delete_due_ms(t);
     uint64_t replace_ms = t->requested.replace ? rule_requested_tek(f, &requested) : NEVER;
     due->kind = REKEY_DELETE;
-    /* A replacement may serve an eviction, so it must not wait for this push. It carries the deletion instead. */
+    /* A replacement may serve an eviction, so it carries the deletion instead of waiting for this push. */
     return replace_ms <= t->now_ms + timing_activation_ms(t->group) ? MAX(at_ms, replace_ms) : at_ms;
 }
 

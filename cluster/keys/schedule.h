@@ -3,7 +3,7 @@
  *
  * The first rule that is due wins. One that is waiting does not hold up the later ones.
  *
- *   1. No live KEK     A new KEK and TEK are committed without a rekey message, and members register for them.
+ *   1. No live KEK     A new KEK and TEK are committed without a message, and members register for them.
  *   2. No live TEK     A new TEK is distributed, unless an immediate group reset is about to bring one.
  *   3. Excess TEKs     A longer ACL left fewer slots than there are live TEKs, so unused ones are deleted.
  *   4. Group reset     An operator, an eviction or the sender IDs call for one. See schedule_reset.h.

@@ -86,7 +86,7 @@ static bool deletes_pushed_tek(const struct timeline *t, const struct rekey_due 
     size_t count = tek_delete_list(t, next, t->now_ms, spis);
     for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++)
         if (tek->record->generation == t->group->record.generation &&
-            tek_delete_is_listed(spis, count, tek->record->spi))
+            timeline_spi_is_listed(spis, count, tek->record->spi))
             return true;
     return false;
 }

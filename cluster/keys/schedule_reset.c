@@ -32,15 +32,15 @@ static uint64_t wait_for_exposed_teks(const struct timeline *t)
     return at_ms;
 }
 
-/* A removed member can read traffic until the reset, so a reset may use one extra slot if messages allow it. */
+/* A removed member can read traffic until the reset, so a reset may use an extra slot if the TEKs fit. */
 static bool has_tek_slot(const struct timeline *t)
 {
     size_t slots = tek_limit_slots(t->group);
     return t->live_count < (tek_limit_fits(t->group, slots + 1) ? slots + 1 : slots);
 }
 
-/* If an unused TEK can be deleted now, *due becomes that deletion instead of the reset. Otherwise this returns
- * when all members will have switched to the next TEK, which leaves an older one unused. */
+/* If an unused TEK can be deleted now, *due becomes that deletion instead of the reset. Otherwise this
+ * returns when all members will have switched to the next TEK, which leaves an older one unused. */
 static uint64_t wait_for_tek_slot(const struct timeline *t, struct rekey_due *due)
 {
     *due =

@@ -14,11 +14,11 @@
  *   TEK slot         Registrations must be able to carry the new TEK too. If a TEK is unused, a separate
  *                    rekey deletes it first; otherwise the reset waits until one becomes unused.
  *
- * An immediate reset deletes all TEKs, and waits only for a rekey that carries a KEK (schedule_preempts_push).
+ * An immediate reset deletes all TEKs, and waits only for a rekey with a KEK (schedule_preempts_push).
  *
  * So that a member that registers repeatedly cannot force one reset after another, the sender IDs become
- * SID_LOW no sooner than 15 minutes after the last reset (sender_ids_retry_ms), unless they are so scarce that
- * a later reset could not supply every member. */
+ * SID_LOW no sooner than 15 minutes after the last reset (sender_ids_retry_ms), unless they are so scarce
+ * that a later reset could not supply every member. */
 #ifndef CLUSTER_KEYS_SCHEDULE_RESET_H
 #define CLUSTER_KEYS_SCHEDULE_RESET_H
 

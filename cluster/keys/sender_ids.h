@@ -8,9 +8,9 @@
  *   first                      at_reset                      next              first + 2^bits
  *   |--- before the last reset ---|--- since the last reset ---|------ free ------|
  *
- * A rekey cannot carry IDs, and members use one ID length at a time. If the length changes, or no more IDs can
- * be assigned safely for the live TEKs, those TEKs are replaced by a bridge key: a TEK that uses AES-CBC and
- * needs no IDs. A group reset then assigns new IDs and returns to the counter mode. */
+ * A rekey cannot carry IDs, and members use one ID length at a time. If the length changes, or no more IDs
+ * can be assigned safely for the live TEKs, those TEKs are replaced by a bridge key: a TEK that uses AES-CBC
+ * and needs no IDs. A group reset then assigns new IDs and returns to the counter mode. */
 #ifndef CLUSTER_KEYS_SENDER_IDS_H
 #define CLUSTER_KEYS_SENDER_IDS_H
 
@@ -40,7 +40,7 @@ bool sender_ids_block_reset(enum sid_state state);
 /* True if the next TEK must be a bridge key instead of one with the configured transform. */
 bool sender_ids_need_bridge(const struct timeline *t, enum sid_state state);
 
-/* True from a rollback (cluster/apply/rollback_guard.c) until the next group reset. No IDs are assigned meanwhile. */
+/* True from a rollback (rollback_guard.h) until the next group reset. No IDs are assigned meanwhile. */
 bool sender_ids_are_lost(const struct ks_group *group);
 /* True if too few IDs are free for every member to register again under the live TEKs. */
 bool sender_ids_are_exhausted(const struct ks_group *group, uint64_t now_ms);

@@ -16,9 +16,9 @@ static uint64_t shared_tek_adopted_ms(const struct timeline *t)
     return first_ms;
 }
 
-/* Returns from when a TEK may be deleted after a group reset. Members that have yet to register miss the rekey, but a
- * current gm-agent learns from its registration, and an in-band member from inband_init. Only G-IKEv2 needs that,
- * because there a reset can start while an eviction is still in progress. */
+/* Returns from when a TEK may be deleted after a group reset. Members that have yet to register miss the
+ * rekey, but a current gm-agent learns from its registration, and an in-band member from inband_init. Only
+ * G-IKEv2 needs that, because there a reset can start while an eviction is still in progress. */
 static uint64_t deletable_ms(const struct ks_group *group)
 {
     const struct key_replacement *r = &group->keys.replacement;
@@ -35,7 +35,7 @@ uint64_t tek_delete_unused_ms(const struct timeline *t, const struct timeline_te
     return MAX(replaced_ms, deletable_ms(t->group));
 }
 
-/* True if members send with the TEK or are going to. A marked TEK that is still pending will never be used. */
+/* True if members send with the TEK or are going to. A marked TEK that is still pending is never used. */
 static bool is_needed(const struct timeline *t, const struct timeline_tek *tek)
 {
     return tek_delete_unused_ms(t, tek) > t->now_ms || (tek->state == TEK_PENDING && !tek->delete_early);
@@ -55,14 +55,6 @@ static bool is_overtaken(const struct timeline *t, const struct timeline_tek *te
         return false;
     return tek_follow_is_on(t->group) ? tek_delete_yields_to_upstream(t, tek)
                                       : tek->activate_ms > activate_ms;
-}
-
-bool tek_delete_is_listed(const uint32_t *spis, size_t count, uint32_t spi)
-{
-    for (size_t i = 0; i < count; i++)
-        if (spis[i] == spi)
-            return true;
-    return false;
 }
 
 size_t tek_delete_list(const struct timeline *t, const struct rekey_due *due, uint64_t activate_ms,
@@ -90,7 +82,7 @@ size_t tek_delete_list(const struct timeline *t, const struct rekey_due *due, ui
         uint32_t spi = tek->record->spi;
         bool is_upstream = tek_follow_is_on(t->group) && tek_follow_find(t->group, spi) != NULL;
         if (tek->state != TEK_EXPIRED && !is_needed(t, tek) && !is_upstream &&
-            !tek_delete_is_listed(out, count, spi))
+            !timeline_spi_is_listed(out, count, spi))
             out[count++] = spi;
     }
     return count;

@@ -13,7 +13,6 @@
 /* Lists the SPIs that the rekey deletes, and returns their number. activate_ms is that of its new TEK. */
 size_t tek_delete_list(const struct timeline *t, const struct rekey_due *due, uint64_t activate_ms,
                        uint32_t out[GROUP_TEK_MAX]);
-bool tek_delete_is_listed(const uint32_t *spis, size_t count, uint32_t spi);
 /* True if the rekey, which has no new TEK, would delete anything. */
 bool tek_delete_any(const struct timeline *t, const struct rekey_due *due);
 /* Returns the time from which no member sends with the TEK and all can read its deletion, or NEVER. */

@@ -18,7 +18,7 @@ const struct tek_record *tek_follow_find(const struct ks_group *group, uint32_t 
     return NULL;
 }
 
-/* A TEK is skipped if it is about to expire, or would expire before its known successor could be activated. */
+/* A TEK is skipped if it is about to expire, or would expire before its known successor is activated. */
 static bool expires_too_soon(const struct ks_group *group, uint64_t expire_ms, uint64_t now_ms)
 {
     return expire_ms <= now_ms + KEYS_EXPIRING_MS ||

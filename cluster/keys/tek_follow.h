@@ -1,6 +1,6 @@
 /* tek_follow.h - the upstream TEKs of a group that follows key servers outside the cluster
- * (docs/design/decisions/0027-upstream-keys.md). The cluster registers with those upstream servers as a member,
- * and passes their TEKs on to its own members. These invariants hold while a group follows:
+ * (docs/design/decisions/0027-upstream-keys.md). The cluster registers with those upstream servers as a
+ * member, and passes their TEKs on to its own members. These invariants hold while a group follows:
  *
  *   U1  No locally generated TEK is committed.
  *   U2  An upstream TEK is distributed only after it is committed.

@@ -3,7 +3,6 @@
 #include <sys/param.h>
 
 #include "cluster/keys/timing.h"
-#include "proto/wire/vendor_id.h"
 
 void tek_limit_update(struct ks_group *group)
 {

@@ -24,7 +24,7 @@ bool tek_limit_fits(const struct ks_group *group, size_t count);
 
 /* True if a member of that enum peer_level that registers now gets the newest TEK from the open rekey. */
 bool tek_limit_defers_to_push(const struct ks_group *group, uint8_t peer_level, uint64_t now_ms);
-/* True if its registration omits the newest TEK, whose activation is far off, and no open rekey carries it. */
+/* True if its registration omits the newest TEK, whose activation is far off, and no open rekey has it. */
 bool tek_limit_omits_newest(const struct ks_group *group, uint8_t peer_level, uint64_t now_ms);
 /* Returns until when the current rekey stays open even if all have acknowledged it, or 0. */
 uint64_t tek_limit_push_open_ms(const struct ks_group *group, bool retransmitted, uint64_t now_ms);

@@ -85,13 +85,12 @@ static err_t append_new_tek(const struct ks_state *state, const struct ks_group 
 {
     struct tek clear;
     struct tek_record *tek = &c->teks[c->count];
-    err_t err = key_material_new_tek(state, group, wrap, rng, tek, &clear);
+    err_t err = key_material_new_tek(state, group, false, wrap, rng, tek, &clear);
     secret_close(&clear.key);
     secret_close(&clear.integrity);
-    for (size_t i = 0; i < c->count && err == E_OK; i++) {
+    for (size_t i = 0; i < c->count && err == E_OK; i++)
         if (c->teks[i].spi == tek->spi)
             err = E_CRYPTO; /* A repeated SPI suggests a broken random number generator. */
-    }
     c->count++;
     return err;
 }

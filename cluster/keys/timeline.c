@@ -7,15 +7,11 @@ static bool is_requested(const struct keys_record *keys, enum key_request reques
     return keys->requests[request] > keys->made;
 }
 
-/* Once the deletion is committed, a TEK with the same SPI can only be one that an upstream server still uses. */
+/* Once the deletion is committed, a TEK with that SPI can only be one that an upstream server still uses. */
 static bool is_rejected(const struct key_replacement *r, uint32_t spi)
 {
-    if (!r->expedited || r->step < REPLACEMENT_DELETING || r->delete_seq != 0)
-        return false;
-    for (size_t i = 0; i < r->withdrawn_count; i++)
-        if (r->withdrawn[i] == spi)
-            return true;
-    return false;
+    return r->expedited && r->step >= REPLACEMENT_DELETING && r->delete_seq == 0 &&
+           timeline_spi_is_listed(r->withdrawn, r->withdrawn_count, spi);
 }
 
 /* Apply keeps keys->schedules in the order of record->teks (apply_align_schedules). */
@@ -124,6 +120,14 @@ const struct tek_record *timeline_record(const struct group_record *record, uint
         if (record->teks[i].spi == spi)
             return &record->teks[i];
     return NULL;
+}
+
+bool timeline_spi_is_listed(const uint32_t *spis, size_t count, uint32_t spi)
+{
+    for (size_t i = 0; i < count; i++)
+        if (spis[i] == spi)
+            return true;
+    return false;
 }
 
 bool timeline_has_request(const struct ks_group *group, enum key_request request)

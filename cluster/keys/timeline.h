@@ -110,11 +110,12 @@ uint32_t timeline_exposed_spi(const struct ks_group *group, uint64_t now_ms);
 
 /* Returns the distributed TEK with that SPI, expired or not, or NULL. */
 const struct tek_record *timeline_record(const struct group_record *record, uint32_t spi);
+bool timeline_spi_is_listed(const uint32_t *spis, size_t count, uint32_t spi);
 bool timeline_has_request(const struct ks_group *group, enum key_request request);
 /* Returns the end of the period in which members register again after a group reset, or 0. Until then some
  * hold only the previous KEK and cannot read rekeys. */
 uint64_t timeline_reset_end_ms(const struct ks_group *group);
-/* True if no member holds a KEK, because each is rekeyed over its own IKE SA. An eviction then needs no reset. */
+/* True if no member holds a KEK, as each is rekeyed over its own IKE SA. An eviction then needs no reset. */
 bool timeline_rekeys_in_band(const struct ks_group *group);
 /* False if the member has not registered since the last group reset. */
 bool timeline_holds_kek(const struct ks_group *group, const struct member_record *member);
@@ -137,8 +138,8 @@ struct eviction_progress {
     uint64_t deadline_ms;
 };
 
-/* Describes the group reset or TEK replacement that is requested or under way, whatever caused it. While there
- * is one, this visits all members. Below cluster level 4, it ends when the deletion is committed. */
+/* Describes the group reset or TEK replacement that is requested or under way, whatever caused it. While
+ * there is one, this visits all members. Below cluster level 4, it ends when the deletion is committed. */
 struct eviction_progress timeline_eviction_progress(const struct ks_group *group, uint64_t now_ms);
 /* The same without the counts, at a cost that does not depend on the number of members. */
 struct eviction_progress timeline_eviction_step(const struct ks_group *group, uint64_t now_ms);

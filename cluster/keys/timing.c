@@ -2,8 +2,6 @@
 
 #include <sys/param.h>
 
-#include "proto/group/key_status.h"
-
 enum {
     TEK_LEAD_S = 90,
     TEK_LEAD_S_MAX = 43200, /* The activation delay must fit in 16 bits. */
@@ -50,8 +48,9 @@ uint64_t timing_activation_ms(const struct ks_group *group)
     return 1000 * (uint64_t)timing_activation_s(group);
 }
 
-/* Returns how long a requested reset may just have waited for another rekey, which counts towards the deadline of
- * an eviction. Third-party routers need the whole window to register, whereas gm-agent needs only seconds. */
+/* Returns how long a requested reset may just have waited for another rekey, which counts towards the
+ * deadline of an eviction. Third-party routers need the whole window to register, whereas gm-agent needs only
+ * seconds. */
 static uint64_t eviction_delay_ms(const struct ks_group *group, uint64_t now_ms)
 {
     const struct rekey_record *rekey = &group->rekey;
@@ -101,14 +100,9 @@ uint32_t timing_tek_min_lead_s(const struct group_config *config)
     return lead_s(config, TEK_LEAD_S, config->tek_lifetime_s);
 }
 
-uint32_t timing_kek_lead_s(const struct group_config *config)
-{
-    return lead_s(config, KEK_LEAD_S, config->kek_lifetime_s);
-}
-
 uint64_t timing_tek_renewal_ms(const struct group_record *r, const struct tek_record *tek)
 {
-    /* Servers of all releases must compute the same runway, so the tenth applies only from cluster level 3. */
+    /* Servers of all releases must compute the same runway, so the tenth applies only from level 3. */
     uint32_t tenth_s = r->delivery_kbps != 0 ? MIN(tek->lifetime_s / 10, TEK_LEAD_S_MAX) : 0;
     return tek_end_ms(tek) - 1000 * (uint64_t)lead_s(&r->config, MAX(tenth_s, TEK_LEAD_S), tek->lifetime_s);
 }

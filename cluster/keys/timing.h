@@ -42,7 +42,6 @@ uint64_t timing_deletion_ms(const struct ks_group *group);
  * The base is 200 s for a KEK. For a TEK it is a tenth of the lifetime, but between 90 s and 12 h; below
  * cluster level 3, and in timing_tek_min_lead_s, it is always 90 s. */
 uint32_t timing_tek_min_lead_s(const struct group_config *config);
-uint32_t timing_kek_lead_s(const struct group_config *config);
 /* These return the expiry minus the lead time, for the lifetime that the key was created with. The schedule
  * passes the result to timing_before_delivery_ms. */
 uint64_t timing_tek_renewal_ms(const struct group_record *record, const struct tek_record *tek);
@@ -52,7 +51,8 @@ uint64_t timing_kek_renewal_ms(const struct group_record *record);
 uint64_t timing_before_delivery_ms(const struct ks_group *group, uint64_t renewal_ms, uint32_t lifetime_s);
 /* Returns when members switch from a TEK that expires at expire_ms to its scheduled successor: a quarter of
  * the minimum lead time before the expiry, but at most 30 s. That is late enough for members of a partitioned
- * server to fetch the successor (tek_runway.h), and early enough for the last recipients to switch in time. */
+ * server to fetch the successor (tek_runway.h), and early enough for the last recipients to switch in
+ * time. */
 uint64_t timing_switch_ms(const struct group_config *config, uint64_t expire_ms);
 
 /* The remaining lifetime to announce: rounded down, but at least 1, because members reject 0. */

@@ -9,45 +9,41 @@ enum {
     DAY_MS = 86400000,
 };
 
-struct stored {
+/* A search for a stored record, and its result. */
+struct search {
+    uint64_t about;
+    err_t err;
     struct audit_record record;
     struct bytes row; /* valid until the next write */
 };
 
-struct search {
-    uint64_t about;
-    struct stored *out;
-    err_t err;
-};
-
-static bool match_row(void *context, struct bytes key, struct bytes value)
+static bool match_row(void *context, UNUSED struct bytes key, struct bytes value)
 {
     struct search *search = context;
-    (void)key;
-    if (audit_record_decode(&search->out->record, value) != E_OK) {
+    if (audit_record_decode(&search->record, value) != E_OK) {
         search->err = E_CORRUPT;
         return false;
     }
-    if (search->about != 0 && search->out->record.about != search->about)
+    if (search->about != 0 && search->record.about != search->about)
         return true;
-    search->out->row = value;
+    search->row = value;
     search->err = E_OK;
     return false;
 }
 
 /* Finds the first record numbered from or higher; if about is not 0, the first outcome of that request. */
-static err_t find(const struct ks_apply *a, uint64_t from, uint64_t about, struct stored *out)
+static err_t find(const struct ks_apply *a, uint64_t from, uint64_t about, struct search *out)
 {
-    struct search search = {about, out, E_NOT_FOUND};
+    *out = (struct search){.about = about, .err = E_NOT_FOUND};
     struct row_key key = audit_row_key(from);
-    err_t err = store_each(a->txn, TABLE_AUDIT, row_key_bytes(&key), match_row, &search);
-    return err != E_OK ? err : search.err;
+    err_t err = store_each(a->txn, TABLE_AUDIT, row_key_bytes(&key), match_row, out);
+    return err != E_OK ? err : out->err;
 }
 
 /* A request is classified by its outcome. One without an outcome may have taken effect. */
 static bool describes_change(const struct ks_apply *a, const struct audit_record *record)
 {
-    struct stored outcome = {.record = *record};
+    struct search outcome = {.record = *record};
     if (record->kind == AUDIT_ASKED && find(a, record->number + 1, record->number, &outcome) != E_OK)
         return true;
     return outcome.record.sealed ? outcome.record.is_change : outcome.record.kind == AUDIT_DONE;
@@ -58,7 +54,7 @@ static bool describes_change(const struct ks_apply *a, const struct audit_record
 static err_t archive_or_delete(struct ks_apply *a, uint64_t number)
 {
     struct audit_archive *archive = &a->state->audit.archive;
-    struct stored old = {0}, next = {0};
+    struct search old = {0}, next = {0};
     uint8_t hash[ACCESS_HASH_LEN];
     if (find(a, number, 0, &old) != E_OK || find(a, number + 1, 0, &next) != E_OK ||
         audit_row_hash(old.row, hash) != E_OK)
@@ -78,7 +74,7 @@ static err_t expire(struct ks_apply *a)
     struct ks_audit *audit = &a->state->audit;
     struct audit_archive *archive = &audit->archive;
     for (unsigned deleted = 0;; deleted++) {
-        struct stored oldest = {0};
+        struct search oldest = {0};
         err_t err = find(a, 1, 0, &oldest);
         if (err != E_OK)
             return err;

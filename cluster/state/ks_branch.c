@@ -110,10 +110,3 @@ err_t ks_branch_load(struct ks_state *state, struct bytes key, struct bytes row)
     struct branch_record record;
     return branch_record_decode(&record, row) == E_OK ? insert_row(state, key, row) : E_CORRUPT;
 }
-
-void ks_branch_write_all(const struct ks_apply *a)
-{
-    const struct ks_branch *branch;
-    for (size_t at = 0; a->txn != NULL && (branch = map_next(&a->state->branches, &at)) != NULL;)
-        store_put(a->txn, TABLE_BRANCH, branch->key, branch->row);
-}

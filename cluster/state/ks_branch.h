@@ -31,6 +31,5 @@ size_t ks_branch_count(const struct ks_state *state, uint32_t group_id);
 err_t ks_branch_put(const struct ks_apply *a, const struct branch_record *record) MUST_USE; /* or replaces */
 void ks_branch_delete(const struct ks_apply *a, const struct identity *identity);
 err_t ks_branch_load(struct ks_state *state, struct bytes key, struct bytes row) MUST_USE;
-void ks_branch_write_all(const struct ks_apply *a);
 
 #endif

@@ -37,6 +37,18 @@ void ks_group_free_holder(struct ks_holder *holder)
     free(holder);
 }
 
+err_t ks_group_set_push(struct ks_group *group, struct bytes push)
+{
+    ks_group_free_push(group);
+    group->push = malloc(push.len);
+    if (group->push == NULL)
+        return E_NO_MEMORY;
+    memcpy(group->push, push.data, push.len);
+    group->push_len = push.len;
+    group->pushing = true;
+    return E_OK;
+}
+
 void ks_group_free_push(struct ks_group *group)
 {
     free(group->push);

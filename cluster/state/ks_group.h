@@ -54,7 +54,8 @@ struct ks_group {
 struct ks_group *ks_group_new(size_t member_max, const uint64_t map_seed[2]); /* NULL: out of memory */
 void ks_group_free(struct ks_group *group);
 void ks_group_free_holder(struct ks_holder *holder);
-void ks_group_free_push(struct ks_group *group); /* also clears pushing */
+err_t ks_group_set_push(struct ks_group *group, struct bytes push) MUST_USE; /* copies it, and sets pushing */
+void ks_group_free_push(struct ks_group *group);                             /* also clears pushing */
 
 const struct ks_member *ks_group_member(const struct ks_group *group, const struct identity *identity);
 struct ks_member *ks_group_edit_member(struct ks_group *group, const struct identity *identity);

@@ -1,6 +1,5 @@
 #include "cluster/state/ks_member.h"
 
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 

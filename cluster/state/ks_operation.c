@@ -18,19 +18,7 @@ const struct operation *ks_operation_find(const struct ks_state *state, uint64_t
     return at < state->operation_count ? state->operations[at] : NULL;
 }
 
-err_t ks_operation_load(const struct ks_apply *a, const struct operation *operation)
-{
-    if (a->state->operation_count == OPERATION_MAX)
-        return E_CORRUPT;
-    struct operation *copy = malloc(sizeof(*copy));
-    if (copy == NULL)
-        return E_NO_MEMORY;
-    *copy = *operation;
-    a->state->operations[a->state->operation_count++] = copy;
-    return E_OK;
-}
-
-static void drop(struct ks_apply *a, size_t at)
+static void drop(const struct ks_apply *a, size_t at)
 {
     struct ks_state *state = a->state;
     ks_write_delete(a, TABLE_OPERATION, audit_row_key(state->operations[at]->number));
@@ -39,7 +27,7 @@ static void drop(struct ks_apply *a, size_t at)
 }
 
 /* Returns NULL without memory. The oldest operation is dropped if the table is full. */
-static struct operation *add(struct ks_apply *a, uint64_t number)
+static struct operation *add(const struct ks_apply *a, uint64_t number)
 {
     struct ks_state *state = a->state;
     struct operation *op = malloc(sizeof(*op));
@@ -53,6 +41,17 @@ static struct operation *add(struct ks_apply *a, uint64_t number)
         state->operations[at] = state->operations[at - 1];
     state->operations[at] = op;
     return op;
+}
+
+err_t ks_operation_load(const struct ks_apply *a, const struct operation *operation)
+{
+    if (a->state->operation_count == OPERATION_MAX)
+        return E_CORRUPT;
+    struct operation *op = add(a, operation->number);
+    if (op == NULL)
+        return E_NO_MEMORY;
+    *op = *operation;
+    return E_OK;
 }
 
 err_t ks_operation_repeated(struct ks_apply *a, const struct operation_mark *mark)

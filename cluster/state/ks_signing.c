@@ -45,15 +45,6 @@ void ks_signing_prune(struct ks_apply *a)
     ks_write_delete(a, TABLE_SIGNING, previous_row_key());
 }
 
-static struct bytes signing_context(const struct ks_state *state, uint32_t version,
-                                    uint8_t out[WRAP_CONTEXT_MAX])
-{
-    uint8_t name[4];
-    struct writer w = writer_over(name, sizeof(name));
-    write_u32(&w, version);
-    return ks_state_wrap_context(state, 0, WRAP_SIGNING, writer_bytes(&w), out);
-}
-
 err_t ks_signing_seal(const struct ks_state *state, const struct wrap_key *wrap, const struct rng *rng,
                       enum sign_alg alg, uint16_t bits, struct bytes priv, struct bytes pub,
                       struct signing_record *out)
@@ -63,10 +54,10 @@ err_t ks_signing_seal(const struct ks_state *state, const struct wrap_key *wrap,
         return E_LIMIT;
     memcpy(out->public_key, pub.data, pub.len);
     out->public_len = (uint16_t)pub.len;
-    uint8_t context[WRAP_CONTEXT_MAX];
+    uint8_t buf[WRAP_CONTEXT_MAX];
+    struct bytes context = ks_state_numbered_context(state, 0, WRAP_SIGNING, out->version, buf);
     size_t len = 0;
-    err_t err = keywrap_seal_bytes(wrap, rng, signing_context(state, out->version, context), priv,
-                                   out->private_key, &len);
+    err_t err = keywrap_seal_bytes(wrap, rng, context, priv, out->private_key, &len);
     out->private_len = (uint16_t)len;
     return err;
 }
@@ -81,7 +72,7 @@ err_t ks_signing_open(const struct ks_state *state, const struct wrap_key *wrap,
     if (key->private_len > SIGN_PRIVATE_MAX + KEYWRAP_OVERHEAD)
         return E_CORRUPT;
     uint8_t context[WRAP_CONTEXT_MAX];
-    return keywrap_open_bytes(wrap, signing_context(state, key->version, context),
+    return keywrap_open_bytes(wrap, ks_state_numbered_context(state, 0, WRAP_SIGNING, version, context),
                               (struct bytes){key->private_key, key->private_len}, out, out_len);
 }
 

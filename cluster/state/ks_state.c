@@ -185,3 +185,13 @@ struct bytes ks_state_wrap_context(const struct ks_state *state, uint32_t group_
     write_bytes(&w, bytes_slice(name, 0, WRAP_CONTEXT_MAX - w.len));
     return writer_bytes(&w);
 }
+
+struct bytes ks_state_numbered_context(const struct ks_state *state, uint32_t group_id,
+                                       enum wrap_object object, uint32_t number,
+                                       uint8_t out[WRAP_CONTEXT_MAX])
+{
+    uint8_t name[sizeof(number)];
+    struct writer w = writer_over(name, sizeof(name));
+    write_u32(&w, number);
+    return ks_state_wrap_context(state, group_id, object, writer_bytes(&w), out);
+}

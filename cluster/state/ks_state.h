@@ -1,7 +1,7 @@
 /* ks_state.h - the replicated state in memory. Start reading cluster/state here.
  *
- * Every server that applies the same commands holds the same state (invariant I3). Code on the event loop
- * reads it through const pointers, and only commands change it (cluster/apply/ks_apply.h).
+ * Every server that applies the same commands holds the same state (I3 in docs/design/architecture.md).
+ * The event loop reads it through const pointers, and only commands change it (cluster/apply/ks_apply.h).
  *
  * This module holds the tables of storage/tables.def, their lookups, and the handlers of the commands that
  * affect neither group keys nor access. It reads no clock, and its only I/O is to the caller's transaction.
@@ -38,7 +38,7 @@ struct ks_psk {
     LIST_ENTRY(ks_psk) link; /* of ks_state.policy_psks, if listed */
     uint64_t checksum;       /* of its row, as last written */
     uint8_t key[PSK_KEY_MAX], key_len;
-    bool listed;
+    bool listed;         /* It belongs to the policy. */
     bool deleted;        /* scratch space of cluster/access/compat/level3_policy.c */
     uint64_t created_at; /* the value of psk_changes before its first write */
     bool was_added;      /* by the change that last set its secret */
@@ -247,6 +247,9 @@ enum wrap_object {
 enum { WRAP_CONTEXT_MAX = 64 };
 struct bytes ks_state_wrap_context(const struct ks_state *state, uint32_t group_id, enum wrap_object object,
                                    struct bytes name, uint8_t out[WRAP_CONTEXT_MAX]);
+struct bytes ks_state_numbered_context(const struct ks_state *state, uint32_t group_id,
+                                       enum wrap_object object, uint32_t number,
+                                       uint8_t out[WRAP_CONTEXT_MAX]);
 
 /* SHA-256 over all rows in order. Equal states have equal hashes. */
 err_t ks_state_hash(const struct ks_state *state, uint8_t out[32]) MUST_USE;

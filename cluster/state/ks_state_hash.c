@@ -46,7 +46,7 @@ static void add_pair(struct chain *chain, uint64_t first, uint64_t second)
 
 /* Defines add_NAME() for every kind of record. */
 #define ROW(name, table, type, codec, bound, key)                                                            \
-    __attribute__((unused)) static void add_##name(struct chain *chain, const type *r)                       \
+    UNUSED static void add_##name(struct chain *chain, const type *r)                                        \
     {                                                                                                        \
         codec##_encode(&chain->item, r);                                                                     \
         add_item(chain);                                                                                     \
@@ -210,8 +210,7 @@ static void add_departures(struct chain *chain, const struct ks_departures *depa
     for (size_t i = 0; i < (count); i++) {                                                                   \
         add(chain, (pointers)[i]);                                                                           \
     }
-#define RULE_HASH_SUMMED(map, sum, add)                                                                      \
-    (chain->summed && exists ? add_pair(chain, (map).count, sum) : add_map(chain, &(map), add))
+#define RULE_HASH_SUMMED(map, sum, add) RULE_HASH_SUMMED_FROM(table_level, map, sum, add)
 #define RULE_HASH_SUMMED_FROM(first, map, sum, add)                                                          \
     (chain->summed && chain->level >= (first) ? add_pair(chain, (map).count, sum)                            \
                                               : add_map(chain, &(map), add))
@@ -220,7 +219,7 @@ static void add_departures(struct chain *chain, const struct ks_departures *depa
 #define RULE_NOT_HASHED(reason) _Static_assert(sizeof(reason "") > 1, "state why the table is not hashed")
 #define APPLY_RULE(id, name, number, since, load, hash)                                                      \
     {                                                                                                        \
-        __attribute__((unused)) const bool exists = chain->level >= (since);                                 \
+        UNUSED const uint32_t table_level = (since);                                                         \
         RULE_##hash;                                                                                         \
     }
 

@@ -98,13 +98,6 @@ void ks_write_group(const struct ks_apply *a, const struct ks_group *group)
         ks_write_keys(a, &group->keys);
 }
 
-void ks_write_push(const struct ks_apply *a, const struct ks_group *group)
-{
-    struct row_key key = rekey_row_key(group->record.id, group->rekey.seq);
-    if (a->txn != NULL)
-        store_put(a->txn, TABLE_PUSH, row_key_bytes(&key), (struct bytes){group->push, group->push_len});
-}
-
 void ks_write_part(const struct ks_apply *a, const struct ks_part *part)
 {
     struct row_buffer row;

@@ -45,7 +45,6 @@ void ks_write_signing(const struct ks_apply *a); /* the current key, and the pre
 void ks_write_ca(const struct ks_apply *a);      /* the CA, and its rotation if there has been one */
 void ks_write_group(const struct ks_apply *a, const struct ks_group *group); /* with its keys and upstream */
 void ks_write_part(const struct ks_apply *a, const struct ks_part *part);
-void ks_write_push(const struct ks_apply *a, const struct ks_group *group);
 
 /* These also update the running sums (ks_state_hash.c) and indexes, even without a transaction. */
 void ks_write_member(const struct ks_apply *a, struct ks_group *group, struct ks_member *member);

@@ -48,8 +48,8 @@ static err_t add_keys(struct core *core, const struct ks_group *group, struct an
     if (policy == NULL)
         return E_NO_MEMORY;
     const struct ks_state *state = core_state(core);
-    err_t err =
-        key_download_standard(state, group, core_wrap_key(core), NULL, core_cluster_now(core), policy);
+    err_t err = key_download_build(state, group, core_wrap_key(core), NULL, PEER_FIRST, CONTACT_WHOLE,
+                                   core_cluster_now(core), policy);
     policy->has_kek = false;
     size_t start = w->len;
     if (err == E_OK)

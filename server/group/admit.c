@@ -65,21 +65,15 @@ static bool log_denial(struct core *core, const struct group_peer *peer, const s
     return true;
 }
 
-/* A name that is not recorded could not be matched against a later removal. */
-static bool has_too_many_names(struct core *core, const struct group_peer *peer)
-{
-    char text[ID_TEXT_MAX];
-    if (!peer->certificate.path.names.overflow || core_state(core)->level < CERT_BINDING_LEVEL)
-        return false;
-    limited_event(core, KS_GM_CERT_NAMES, identity_format(&peer->identity, text),
-                  (unsigned)X509_NAMES_LEN_MAX);
-    return true;
-}
-
 static bool authorize(struct core *core, const struct group_peer *peer, const struct ks_group *group)
 {
-    if (has_too_many_names(core, peer))
+    char text[ID_TEXT_MAX];
+    /* A name that is not recorded could not be matched against a later removal. */
+    if (peer->certificate.path.names.overflow && core_state(core)->level >= CERT_BINDING_LEVEL) {
+        limited_event(core, KS_GM_CERT_NAMES, identity_format(&peer->identity, text),
+                      (unsigned)X509_NAMES_LEN_MAX);
         return false;
+    }
     struct access_view view = access_view_of(core_state(core), group);
     struct ks_claim claim = {.identity = &peer->identity,
                              .peer = &peer->endpoint.addr,
@@ -239,13 +233,13 @@ static void log_registered(struct core *core, const struct ks_group *group, cons
 {
     char identity[ID_TEXT_MAX];
     char address[ADDR_TEXT_MAX];
+    const char *name = group->record.config.name;
+    const struct endpoint *endpoint = &member->record.endpoint;
+    identity_format(&member->record.identity, identity);
     core_count(core, METRIC_REGISTRATIONS);
-    registration_step(core, &member->record.endpoint.addr, REGISTERED);
-    trail(REGISTRATION, EVENT, "REG_DONE", &member->record.endpoint.addr, group->record.config.name,
-          "%s for the group %s", identity_format(&member->record.identity, identity),
-          group->record.config.name);
-    event(KS_GM_REGISTERED, identity_format(&member->record.identity, identity), group->record.config.name,
-          endpoint_format(&member->record.endpoint, address));
+    registration_step(core, &endpoint->addr, REGISTERED);
+    trail(REGISTRATION, EVENT, "REG_DONE", &endpoint->addr, name, "%s for the group %s", identity, name);
+    event(KS_GM_REGISTERED, identity, name, endpoint_format(endpoint, address));
 }
 
 static void on_committed(void *context, const struct apply_result *result)

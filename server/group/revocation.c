@@ -93,7 +93,7 @@ static bool revoke_members(struct core *core, const struct anchors *anchors, con
     for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
         const struct member_record *r = &member->record;
         if (r->proof_mark == 0 ||
-            certificate_status(anchors->list, anchors->count, r->proof_mark, r->path) == CERTIFICATE_TRUSTED)
+            certificate_status(anchors->list, anchors->count, r->proof_mark, r->path) == DENIAL_NONE)
             continue;
         if (*flight == REVOKED_FLIGHT_MAX)
             return false;

@@ -1,6 +1,5 @@
 #include "cluster/access/compat/level3_policy.h"
 
-#include <stddef.h>
 #include <string.h>
 
 #include "cluster/access/access.h"
@@ -18,8 +17,8 @@ struct in_range {
     const struct level3_policy *p;
     struct ks_group *group;
     bool all;
-    size_t at;                    /* in the members or, if all ranges are hosts, in the ranges */
-    const struct ks_member *next; /* at the current host */
+    size_t at;              /* in the members or, if all ranges are hosts, in the ranges */
+    struct ks_member *next; /* at the current host */
 };
 
 static void add_range(struct level3_policy *p, const struct prefix *range)
@@ -58,7 +57,7 @@ static struct ks_member *next_in_range(struct in_range *it)
         it->next = member_index_next_at(it->group, &it->p->ranges[it->at++].addr, NULL);
     if (it->next == NULL)
         return NULL;
-    member = map_find(&it->group->members, ks_member_key(it->next));
+    member = it->next;
     it->next = member_index_next_at(it->group, &member->record.endpoint.addr, member);
     return member;
 }
@@ -74,6 +73,7 @@ static const struct ks_psk *key_of(const struct ks_state *state, const struct ks
 static err_t mark_key(void *context, const struct command *c)
 {
     struct level3_policy *p = context;
+    p->withdraws |= c->type == CMD_PSK_DELETE || c->type == CMD_ANCHOR_DELETE;
     if (c->type == CMD_ANCHOR_DELETE || p->a->state->level < LARGE_GROUP_LEVEL)
         p->range_count = LEVEL3_RANGE_MAX + 1;
     if (c->type == CMD_PSK_SET)
@@ -81,7 +81,6 @@ static err_t mark_key(void *context, const struct command *c)
     if (c->type == CMD_PSK_DELETE) {
         add_range(p, &c->u.psk_delete.peer);
         ks_psk_find(p->a->state, &c->u.psk_delete.peer)->deleted = true; /* The key is known to exist. */
-        p->withdraws = true;
     }
     return E_OK;
 }
@@ -154,14 +153,10 @@ static void count_unnamed(struct level3_policy *p, const struct psk_record *old,
     }
 }
 
-void level3_policy_step(struct level3_policy *p, const struct command *c)
+void level3_policy_set_key(struct level3_policy *p, const struct psk_record *next)
 {
     if (p->a->state->level >= HOLDERS_LEVEL)
         return;
-    p->withdraws |= c->type == CMD_ANCHOR_DELETE;
-    if (c->type != CMD_PSK_SET)
-        return;
-    const struct psk_record *next = &c->u.psk_set.psk;
     const struct ks_psk *psk = ks_psk_find(p->a->state, &next->peer);
     if (psk == NULL || !psk_is_policy(&psk->record) || psk->record.names[0] == '\0')
         return;

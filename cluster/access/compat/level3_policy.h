@@ -24,8 +24,7 @@ err_t level3_policy_begin(struct level3_policy *p, struct ks_apply *a, struct by
 /* Precedes the change of a group, which is NULL if the change creates it or brings it back. */
 void level3_policy_set_group(struct level3_policy *p, const struct ks_group *group,
                              const struct group_config *config, uint32_t group_id);
-/* Precedes the setting of a key or the deletion of an anchor. */
-void level3_policy_step(struct level3_policy *p, const struct command *command);
-void level3_policy_end(struct level3_policy *p); /* evicts the members */
+void level3_policy_set_key(struct level3_policy *p, const struct psk_record *next); /* precedes PSK_SET */
+void level3_policy_end(struct level3_policy *p);                                    /* evicts the members */
 
 #endif

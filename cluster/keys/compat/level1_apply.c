@@ -1,10 +1,10 @@
 /* level1_apply.c - the REKEY command, which commits a rekey at cluster level 1. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "cluster/keys/apply.h"
+#include "cluster/keys/timeline.h"
 
-static bool kind_fits(const struct group_record *r, const struct cmd_rekey *c)
+static bool is_well_formed(const struct group_record *r, const struct cmd_rekey *c)
 {
     bool needs_kek = c->kind == REKEY_INITIAL || c->kind == REKEY_KEK;
     uint32_t sid_epoch = r->sid_epoch + (c->sid_reset ? 1 : 0);
@@ -14,7 +14,7 @@ static bool kind_fits(const struct group_record *r, const struct cmd_rekey *c)
 }
 
 /* Checks everything that may have changed since the primary generated the keys. */
-static err_t rekey_fits(const struct ks_apply *a, const struct ks_group *group, const struct cmd_rekey *c)
+static err_t validate(const struct ks_apply *a, const struct ks_group *group, const struct cmd_rekey *c)
 {
     const struct group_record *r = &group->record;
     bool initial = c->kind == REKEY_INITIAL;
@@ -26,15 +26,13 @@ static err_t rekey_fits(const struct ks_apply *a, const struct ks_group *group, 
         return E_LIMIT;
     if (c->generation != r->generation + 1 || c->seq != r->seq + (initial ? 0 : 1))
         return E_STALE;
-    if (!kind_fits(r, c))
+    if (!is_well_formed(r, c))
         return E_RANGE;
     bool kek_live = r->has_kek && kek_end_ms(&r->kek) > a->now_ms;
     if (initial ? kek_live : !r->has_kek || memcmp(c->kek_spi, r->kek.spi, KEK_SPI_LEN) != 0)
         return E_STALE;
-    for (size_t i = 0; i < r->tek_count; i++) {
-        if (r->teks[i].spi == c->tek.spi)
-            return E_EXISTS;
-    }
+    if (timeline_record(r, c->tek.spi) != NULL)
+        return E_EXISTS;
     if (c->has_kek && c->kek.signing_version != a->state->signing.version)
         return E_STALE; /* The signing key has been replaced since. */
     return apply_runway_allows(r, &c->tek) ? E_OK : E_EXISTS;
@@ -43,16 +41,9 @@ static err_t rekey_fits(const struct ks_apply *a, const struct ks_group *group, 
 err_t ks_apply_rekey(struct ks_apply *a, const struct cmd_rekey *c)
 {
     struct ks_group *group = apply_find_group(a, c->group_id);
-    err_t err = group != NULL ? rekey_fits(a, group, c) : E_UNKNOWN_GROUP;
+    err_t err = group != NULL ? validate(a, group, c) : E_UNKNOWN_GROUP;
     if (err != E_OK)
         return err;
-    uint8_t *push = NULL;
-    if (c->push.len > 0) {
-        push = malloc(c->push.len);
-        if (push == NULL)
-            return E_NO_MEMORY;
-        memcpy(push, c->push.data, c->push.len);
-    }
     struct group_record *r = &group->record;
     r->generation = c->generation;
     r->seq = c->seq;
@@ -65,8 +56,8 @@ err_t ks_apply_rekey(struct ks_apply *a, const struct cmd_rekey *c)
     apply_add_tek(r, &c->tek, a->now_ms);
     if (c->has_kek)
         apply_set_kek(a, r, &c->kek);
-    if (push != NULL)
-        apply_push_start(a, group, c, push);
+    if (c->push.len > 0)
+        err = apply_push_start(a, group, c);
     ks_write_group(a, group);
-    return E_OK;
+    return err;
 }

@@ -1,31 +1,26 @@
 /* level1_plan.c - the rekey schedule of cluster level 1. */
+#include <sys/param.h>
+
 #include "cluster/keys/compat/level1.h"
-#include "cluster/keys/rekey_due.h"
 #include "cluster/keys/timing.h"
 
 enum { SID_RESET_GAP_S = 60 }; /* Minimum time between resets, capped at a quarter of the TEK lifetime. */
 
-static bool is_counter_mode(const struct group_record *r)
-{
-    return r->config.sid_bits != 0;
-}
-
-/* Returns when sender IDs must be reset; UINT64_MAX while more than an eighth of them is free. */
+/* Returns when sender IDs must be reset; NEVER while more than an eighth of them is free. */
 static uint64_t sid_due_ms(const struct group_record *r)
 {
     const struct tek_record *tek = &r->teks[r->tek_count - 1];
-    if (!is_counter_mode(r) || tek->sid_bits != r->config.sid_bits)
-        return UINT64_MAX;
-    uint32_t room = (uint32_t)1 << r->config.sid_bits;
-    if (r->next_sid < room - room / 8)
-        return UINT64_MAX;
-    uint32_t gap_s = tek->lifetime_s / 4 < SID_RESET_GAP_S ? tek->lifetime_s / 4 : SID_RESET_GAP_S;
-    return tek->created_ms + (uint64_t)gap_s * 1000;
+    if (r->config.sid_bits == 0 || tek->sid_bits != r->config.sid_bits)
+        return NEVER;
+    uint32_t id_count = (uint32_t)1 << r->config.sid_bits;
+    if (r->next_sid < id_count - id_count / 8)
+        return NEVER;
+    return tek->created_ms + 1000 * (uint64_t)MIN(tek->lifetime_s / 4, SID_RESET_GAP_S);
 }
 
 bool level1_resets_sids(const struct group_record *r)
 {
-    if (!is_counter_mode(r) || r->tek_count == 0)
+    if (r->config.sid_bits == 0 || r->tek_count == 0)
         return false;
     const struct tek_record *tek = &r->teks[r->tek_count - 1];
     return tek->sid_bits != r->config.sid_bits || tek->sid_epoch != r->sid_epoch;
@@ -50,8 +45,7 @@ static uint64_t next_due(const struct group_record *r, uint64_t now_ms, struct r
         return now_ms;
     }
     due->kind = REKEY_TEK;
-    uint64_t first = kek_ms < tek_ms ? kek_ms : tek_ms;
-    return sid_ms < first ? sid_ms : first;
+    return MIN(sid_ms, MIN(kek_ms, tek_ms));
 }
 
 uint64_t level1_plan(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms,
@@ -59,7 +53,7 @@ uint64_t level1_plan(const struct ks_state *state, const struct ks_group *group,
 {
     uint64_t at_ms = next_due(&group->record, now_ms, due);
     if (group->pushing)
-        return UINT64_MAX;
+        return NEVER;
     if (at_ms <= now_ms || group->record.kek.signing_version == state->signing.version)
         return at_ms;
     due->kind = REKEY_KEK; /* Only a new KEK can deliver the new signing key. */
@@ -71,12 +65,8 @@ uint16_t level1_activation_s(const struct group_config *config, uint64_t old_end
 {
     if (!split || old_end_ms <= now_ms)
         return config->activation_s;
-    uint32_t margin_s = timing_tek_min_lead_s(config) / 6;
-    if (margin_s > LATE_MARGIN_MAX_S)
-        margin_s = LATE_MARGIN_MAX_S;
+    uint32_t margin_s = MIN(timing_tek_min_lead_s(config) / 6, LATE_MARGIN_MAX_S);
     uint64_t left_s = (old_end_ms - now_ms) / 1000;
-    left_s = left_s > margin_s ? left_s - margin_s : 0;
-    if (left_s < config->activation_s)
-        return config->activation_s;
-    return left_s < UINT16_MAX ? (uint16_t)left_s : UINT16_MAX;
+    left_s -= MIN(left_s, margin_s);
+    return (uint16_t)MAX(config->activation_s, MIN(left_s, UINT16_MAX));
 }

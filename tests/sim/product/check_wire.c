@@ -40,7 +40,8 @@ static void add_runway(struct sim_server *s, const struct ks_group *group)
         write_u32(&w, tek->spi);
         err_t err = keywrap_open(
             cluster_wrap_key(s->cluster),
-            ks_state_wrap_context(state, group->record.id, WRAP_TEK_KEY, writer_bytes(&w), context), &tek->key, &key);
+            ks_state_wrap_context(state, group->record.id, WRAP_TEK_KEY, writer_bytes(&w), context),
+            &tek->key, &key);
         SIM_CHECK(s->sim, "keys", err == E_OK, "a key of the runway cannot be opened: %s", err_text(err));
         secret_add(s->sim, secret_view(&key));
         secret_close(&key);
@@ -58,8 +59,8 @@ void check_commit_secrets(struct sim_server *s, struct bytes encoded)
     if (group != NULL)
         add_runway(s, group);
     if (group != NULL && group->record.generation != sim->secret_generation &&
-        key_download_standard(state, group, cluster_wrap_key(s->cluster), NULL, cluster_now_ms(s->cluster),
-                              &policy) == E_OK) {
+        key_download_build(state, group, cluster_wrap_key(s->cluster), NULL, PEER_FIRST, CONTACT_WHOLE,
+                           cluster_now_ms(s->cluster), &policy) == E_OK) {
         sim->secret_generation = group->record.generation;
         for (size_t i = 0; i < policy.tek_count; i++)
             secret_add(sim, secret_view(&policy.teks[i].key));
@@ -153,8 +154,7 @@ void check_push(struct sim_server *s, int to, uint64_t hash, bool counts)
     /* Who registers has it sent again: to all, where it goes to a group. */
     for (unsigned m = 0; m < sim->member_count; m++)
         for (unsigned i = 0; i < sim->server_count; i++)
-            if ((int)m == to - SIM_SERVER_MAX || sim->group.rekey_group.addr.family != 0 ||
-                sim->op != NULL)
+            if ((int)m == to - SIM_SERVER_MAX || sim->group.rekey_group.addr.family != 0 || sim->op != NULL)
                 registered += sim->registered[i][m];
     *sent += counts;
     SIM_CHECK(sim, "I5", push->calls || *sent <= (SIM_RETRANSMITS + 2) * (push->primaries + registered),

@@ -306,8 +306,8 @@ size_t plant_sending(struct sim_server *s, struct bytes datagram, uint8_t *out, 
     plant_gikev2_sending(s, out, w.len);
     if (s->sim->plant == PLANT_I7 && datagram.len > 18 && datagram.data[18] == EXCHANGE_PULL &&
         group != NULL &&
-        key_download_standard(cluster_state(s->cluster), group, cluster_wrap_key(s->cluster), NULL,
-                              cluster_now_ms(s->cluster), &policy) == E_OK)
+        key_download_build(cluster_state(s->cluster), group, cluster_wrap_key(s->cluster), NULL, PEER_FIRST,
+                           CONTACT_WHOLE, cluster_now_ms(s->cluster), &policy) == E_OK)
         write_bytes(&w, secret_view(&policy.teks[0].key));
     group_policy_close(&policy);
     return w.len;

@@ -112,8 +112,7 @@ static bool is_quiet(const struct sim *sim)
     const struct ks_group *group = ks_state_group_by_name(cluster_state(s->cluster), SIM_GROUP);
     const struct group_record *r = &group->record;
     uint64_t now_ms = cluster_now_ms(s->cluster);
-    uint64_t kek_ms =
-        r->kek.created_ms + (uint64_t)(r->kek.lifetime_s - timing_kek_lead_s(&r->config)) * 1000;
+    uint64_t kek_ms = timing_kek_renewal_ms(r);
     const struct sim_push *last = &sim->pushes[sim->push_count - 1];
     return !tek_runway_is_due(r) && tek_runway_start_ms(r, 0) > now_ms + NOTICED_MS &&
            kek_ms > now_ms + NOTICED_MS && last->at_ms + PUSH_TAKES_MS < sim->now_ms;

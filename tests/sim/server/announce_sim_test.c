@@ -124,7 +124,7 @@ static void tell_early(struct pair *p, struct rig *rig)
         rig->mono_ms % 8000 >= GLANCE_MS)
         return;
     struct tek_record *drawn = &r->teks[r->tek_count];
-    assert_ok(key_material_new_tek(&rig->state, group, &rig->wrap, &rig->rng, drawn, &clear));
+    assert_ok(key_material_new_tek(&rig->state, group, false, &rig->wrap, &rig->rng, drawn, &clear));
     secret_close(&clear.key);
     secret_close(&clear.integrity);
     drawn->created_ms = rig_wall(rig);

@@ -250,7 +250,8 @@ static void renewal_ends_before_routers_register_again(void **state)
     assert_int_equal(w.missing, 0);
     assert_true(w.sent >= 2 * w.s.members);
     struct group_policy policy;
-    assert_ok(key_download_standard(&w.rig->state, group, NULL, NULL, rig_wall(w.rig), &policy));
+    assert_ok(key_download_build(&w.rig->state, group, NULL, NULL, PEER_FIRST, CONTACT_WHOLE, rig_wall(w.rig),
+                                 &policy));
     assert_true(policy.deactivation_s > policy.activation_s + timing_delivery_s(group));
     rig_free(w.rig);
 }

@@ -22,7 +22,7 @@
 #define rekey_plan schedule_rekeys
 #define keys_plan schedule_group
 #define ks_runway_make tek_runway_refill
-#define ks_tek_draw key_material_new_tek
+#define ks_tek_draw(state, group, ...) key_material_new_tek(state, group, false, __VA_ARGS__)
 #define ks_tek_wrap key_material_wrap_tek
 #define key_wish key_request
 #define WISH_REKEY REQUEST_REKEY

@@ -121,7 +121,7 @@ static int allow_missing_crl(int good, X509_STORE_CTX *context)
 }
 
 /* OpenSSL sees only the certificate's own family, so it cannot confuse two CAs. */
-static enum certificate_status openssl_status(const struct family *f, const struct choice *c, X509 *end)
+static enum denial openssl_status(const struct family *f, const struct choice *c, X509 *end)
 {
     X509_STORE *store = X509_STORE_new();
     X509_STORE_CTX *context = X509_STORE_CTX_new();
@@ -138,10 +138,10 @@ static enum certificate_status openssl_status(const struct family *f, const stru
     X509_STORE_CTX_set_flags(context, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
     X509_STORE_CTX_set_time(context, 0, PKI_NOW_S);
     X509_STORE_CTX_set_verify_cb(context, allow_missing_crl);
-    enum certificate_status status = CERTIFICATE_TRUSTED;
+    enum denial status = DENIAL_NONE;
     if (X509_verify_cert(context) != 1)
-        status = X509_STORE_CTX_get_error(context) == X509_V_ERR_CERT_REVOKED ? CERTIFICATE_REVOKED
-                                                                              : CERTIFICATE_UNTRUSTED;
+        status = X509_STORE_CTX_get_error(context) == X509_V_ERR_CERT_REVOKED ? DENIAL_CERTIFICATE_REVOKED
+                                                                              : DENIAL_CERTIFICATE_UNTRUSTED;
     X509_STORE_CTX_free(context);
     X509_STORE_free(store);
     sk_X509_free(presented);
@@ -168,7 +168,9 @@ static struct x509_trust *open_trust(const struct choice *choices, bool as_der)
 
 static void compare(const struct choice *choices, bool released, bool as_der, unsigned *outcomes)
 {
-    static const err_t errors[] = {E_OK, E_CERT_REVOKED, E_CERT_UNKNOWN_CA};
+    static const err_t errors[] = {[DENIAL_NONE] = E_OK,
+                                   [DENIAL_CERTIFICATE_REVOKED] = E_CERT_REVOKED,
+                                   [DENIAL_CERTIFICATE_UNTRUSTED] = E_CERT_UNKNOWN_CA};
     const struct anchor_record *anchors[ROOTS];
     struct x509_trust *trust = open_trust(choices, as_der);
     struct x509_seen again;
@@ -179,16 +181,17 @@ static void compare(const struct choice *choices, bool released, bool as_der, un
     for (int n = 0; n < ROOTS * ENDS; n++) {
         const struct family *f = &families[n / ENDS];
         const struct x509_seen *seen = &f->seen[n % ENDS];
-        enum certificate_status want = openssl_status(f, &choices[n / ENDS], f->ends[n % ENDS].x509);
-        enum certificate_status got = certificate_status(anchors, count, seen->mark, &seen->path);
+        enum denial want = openssl_status(f, &choices[n / ENDS], f->ends[n % ENDS].x509);
+        enum denial got = certificate_status(anchors, count, seen->mark, &seen->path);
         outcomes[want]++;
         assert_int_equal(verify(trust, &f->ends[n % ENDS], &f->ca, &again), errors[want]);
         /* A released index does not identify the key of an intermediate CA, so its CRL applies by name. */
-        if (!released || n % ENDS < 2 || got != CERTIFICATE_REVOKED)
+        if (!released || n % ENDS < 2 || got != DENIAL_CERTIFICATE_REVOKED)
             assert_int_equal(got, want);
         /* A member that registered at level 2 has only a mark. */
-        if (want == CERTIFICATE_REVOKED && n % ENDS < 2)
-            assert_int_equal(certificate_status(anchors, count, seen->mark, NULL), CERTIFICATE_REVOKED);
+        if (want == DENIAL_CERTIFICATE_REVOKED && n % ENDS < 2)
+            assert_int_equal(certificate_status(anchors, count, seen->mark, NULL),
+                             DENIAL_CERTIFICATE_REVOKED);
     }
     x509_trust_free(trust);
 }
@@ -197,7 +200,7 @@ static void every_decision_agrees_with_openssl(void **state)
 {
     (void)state;
     static struct choice choices[ROOTS];
-    unsigned outcomes[CERTIFICATE_UNTRUSTED + 1] = {0};
+    unsigned outcomes[DENIAL_CERTIFICATE_UNTRUSTED + 1] = {0};
     struct draw d;
     draw_init(&d, 37);
     for (int round = 0; round < ROUNDS; round++) {
@@ -211,8 +214,9 @@ static void every_decision_agrees_with_openssl(void **state)
             OPENSSL_free(choices[i].ders[1]);
         }
     }
-    for (size_t i = 0; i < ARRAY_LEN(outcomes); i++)
-        assert_true(outcomes[i] >= ROUNDS);
+    assert_true(outcomes[DENIAL_NONE] >= ROUNDS);
+    assert_true(outcomes[DENIAL_CERTIFICATE_REVOKED] >= ROUNDS);
+    assert_true(outcomes[DENIAL_CERTIFICATE_UNTRUSTED] >= ROUNDS);
 }
 
 static void an_anchor_without_facts_evicts_nobody(void **state)
@@ -221,9 +225,9 @@ static void an_anchor_without_facts_evicts_nobody(void **state)
     const struct x509_seen *seen = &families[0].seen[0];
     struct anchor_record other = {.cert = pki_der(&families[2].root)};
     const struct anchor_record *anchors[] = {&other};
-    assert_int_equal(certificate_status(anchors, 1, seen->mark, &seen->path), CERTIFICATE_TRUSTED);
+    assert_int_equal(certificate_status(anchors, 1, seen->mark, &seen->path), DENIAL_NONE);
     anchor_facts_derive(&other, NULL);
-    assert_int_equal(certificate_status(anchors, 1, seen->mark, &seen->path), CERTIFICATE_UNTRUSTED);
+    assert_int_equal(certificate_status(anchors, 1, seen->mark, &seen->path), DENIAL_CERTIFICATE_UNTRUSTED);
 }
 
 /* The path ends at the intermediate CA, so it must record which root can revoke that. */
@@ -244,7 +248,7 @@ static void only_its_own_root_revokes_an_intermediate_anchor(void **state)
         anchor_facts_derive(&ca, NULL);
         anchor_facts_derive(&root, room);
         assert_int_equal(certificate_status(anchors, 2, seen.mark, &seen.path),
-                         by == 0 ? CERTIFICATE_REVOKED : CERTIFICATE_TRUSTED);
+                         by == 0 ? DENIAL_CERTIFICATE_REVOKED : DENIAL_NONE);
         assert_ok(x509_trust_add_crl(trust, root.crl));
         assert_int_equal(verify(trust, &f->ends[2], &f->ca, &again), by == 0 ? E_CERT_REVOKED : E_OK);
         x509_trust_free(trust);
@@ -265,8 +269,8 @@ static void a_member_that_presents_an_anchor_depends_on_that_anchor(void **state
     const struct anchor_record *anchors[] = {&other, &pinned};
     anchor_facts_derive(&other, NULL);
     anchor_facts_derive(&pinned, NULL);
-    assert_int_equal(certificate_status(anchors, 2, seen.mark, &seen.path), CERTIFICATE_TRUSTED);
-    assert_int_equal(certificate_status(anchors, 1, seen.mark, &seen.path), CERTIFICATE_UNTRUSTED);
+    assert_int_equal(certificate_status(anchors, 2, seen.mark, &seen.path), DENIAL_NONE);
+    assert_int_equal(certificate_status(anchors, 1, seen.mark, &seen.path), DENIAL_CERTIFICATE_UNTRUSTED);
     x509_trust_free(trust);
     pki_close(&own);
 }

@@ -195,7 +195,8 @@ static void a_reset_starts_sender_ids_again_under_a_new_key_only(void **state)
     assert_int_equal(ks->result.member->record.first_sid, 0);
     /* Member 1 still uses the old TEK with sender ID 0, so member 2 must not receive that TEK. */
     struct group_policy policy;
-    assert_ok(key_download_standard(&ks->state, group, &ks->wrap, ks->result.member, ks->now_ms, &policy));
+    assert_ok(key_download_build(&ks->state, group, &ks->wrap, ks->result.member, PEER_FIRST, CONTACT_WHOLE,
+                                 ks->now_ms, &policy));
     assert_int_equal(policy.tek_count, 1);
     assert_int_equal(policy.teks[0].spi, c.u.rekey.tek.spi);
     assert_int_equal(policy.sid_count, 4);

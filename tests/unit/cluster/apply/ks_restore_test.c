@@ -290,12 +290,14 @@ static void sender_ids_start_again_with_a_new_key(void **state)
     restore(ks);
     r = &group_of(ks, 2)->record;
     assert_true(level1_resets_sids(r));
-    assert_err(key_download_standard(&ks->state, group_of(ks, 2), &ks->wrap, NULL, ks->now_ms, &policy),
+    assert_err(key_download_build(&ks->state, group_of(ks, 2), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                  ks->now_ms, &policy),
                E_EXPIRED);
     assert_ok(elect(ks, ks->state.cluster.coop_epoch + 1));
     assert_ok(rekey_with_push(ks, 2, REKEY_KEK, true, &c));
     assert_false(level1_resets_sids(&group_of(ks, 2)->record));
-    assert_ok(key_download_standard(&ks->state, group_of(ks, 2), &ks->wrap, NULL, ks->now_ms, &policy));
+    assert_ok(key_download_build(&ks->state, group_of(ks, 2), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                 ks->now_ms, &policy));
     assert_int_equal(policy.tek_count, 1);
     assert_int_equal(policy.teks[0].spi, c.u.rekey.tek.spi);
     group_policy_close(&policy);
@@ -305,7 +307,7 @@ static uint32_t generate_spi(struct ks *ks)
 {
     struct tek_record record;
     struct tek plain;
-    assert_ok(key_material_new_tek(&ks->state, group_of(ks, 1), &ks->wrap, &ks->rng, &record, &plain));
+    assert_ok(key_material_new_tek(&ks->state, group_of(ks, 1), false, &ks->wrap, &ks->rng, &record, &plain));
     secret_close(&plain.key);
     secret_close(&plain.integrity);
     return record.spi;

@@ -31,7 +31,7 @@ static inline struct tek_record upstream_tek(struct ks *ks, uint32_t spi, uint32
 {
     struct tek clear;
     struct tek_record tek;
-    assert_ok(key_material_new_tek(&ks->state, group_of(ks, 1), &ks->wrap, &ks->rng, &tek, &clear));
+    assert_ok(key_material_new_tek(&ks->state, group_of(ks, 1), false, &ks->wrap, &ks->rng, &tek, &clear));
     tek.spi = clear.spi = spi;
     assert_ok(key_material_wrap_tek(&ks->state, 1, &ks->wrap, &ks->rng, &clear, &tek));
     secret_close(&clear.key);

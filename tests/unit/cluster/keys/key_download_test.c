@@ -7,7 +7,8 @@ static void a_new_member_receives_remaining_lifetimes(void **state)
 {
     struct ks *ks = *state;
     struct group_policy p;
-    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, start_ms + 100500, &p));
+    assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                 start_ms + 100500, &p));
     assert_true(p.has_kek);
     assert_int_equal(p.kek.lifetime_s, 86400 - 101);
     assert_int_equal(p.tek_count, 1);
@@ -26,7 +27,8 @@ static void a_new_member_receives_remaining_lifetimes(void **state)
 static struct addr announced_source(struct ks *ks)
 {
     struct group_policy p;
-    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &p));
+    assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                 ks->now_ms, &p));
     struct addr source = p.rekey_src.addr;
     group_policy_close(&p);
     return source;
@@ -66,15 +68,19 @@ static void expired_keys_are_omitted(void **state)
     struct group_policy p;
     ks->now_ms = start_ms + 3600 * UINT64_C(1000) - 1;
     assert_ok(rekey(ks, 1, REKEY_TEK));
-    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &p));
+    assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                 ks->now_ms, &p));
     assert_int_equal(p.tek_count, 2);
     assert_int_equal(p.teks[0].lifetime_s, 1);
     group_policy_close(&p);
-    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms + 1, &p));
+    assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                 ks->now_ms + 1, &p));
     assert_int_equal(p.tek_count, 1);
     group_policy_close(&p);
     uint64_t end_ms = ks->now_ms + 3600 * UINT64_C(1000);
-    assert_err(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, end_ms, &p), E_EXPIRED);
+    assert_err(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                  end_ms, &p),
+               E_EXPIRED);
 }
 
 static void there_is_no_policy_before_the_first_keys(void **state)
@@ -83,14 +89,17 @@ static void there_is_no_policy_before_the_first_keys(void **state)
     struct group_policy p;
     struct group_config config = test_config("red", 2);
     assert_ok(set_group(ks, &config));
-    assert_err(key_download_standard(&ks->state, group_of(ks, 2), &ks->wrap, NULL, ks->now_ms, &p), E_STATE);
+    assert_err(key_download_build(&ks->state, group_of(ks, 2), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                  ks->now_ms, &p),
+               E_STATE);
 }
 
 static void pseudotime_is_sent_with_time_based_anti_replay(void **state)
 {
     struct ks *ks = *state;
     struct group_policy p;
-    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, start_ms + 100500, &p));
+    assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                 start_ms + 100500, &p));
     assert_int_equal(p.time.attribute, 0);
     group_policy_close(&p);
     struct group_config config = group_of(ks, 1)->record.config;
@@ -99,12 +108,14 @@ static void pseudotime_is_sent_with_time_based_anti_replay(void **state)
     config.replay_window_ms = 4000;
     config.replay_attribute = SAT_ATTR_REPLAY_DEFAULT;
     assert_ok(set_group(ks, &config));
-    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, start_ms + 100500, &p));
+    assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                 start_ms + 100500, &p));
     assert_int_equal(p.time.attribute, SAT_ATTR_REPLAY_DEFAULT);
     assert_int_equal(p.time.window_ms, 4000);
     uint64_t first_us = p.time.pseudotime_us;
     group_policy_close(&p);
-    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, start_ms + 101500, &p));
+    assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                 start_ms + 101500, &p));
     assert_int_equal(p.time.pseudotime_us, first_us + 1000000);
     group_policy_close(&p);
 }
@@ -123,7 +134,8 @@ static void with_many_selectors_the_newest_keys_are_sent(void **state)
         assert_ok(push_done(ks, 1, seq, NULL, 0));
     }
     struct group_policy p;
-    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &p));
+    assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                 ks->now_ms, &p));
     assert_int_equal(p.tek_count, GDOI_SAT_FIRST / 40);
     assert_int_equal(p.teks[p.tek_count - 1].spi, group_of(ks, 1)->record.teks[4].spi);
     group_policy_close(&p);
@@ -140,12 +152,17 @@ static void a_wrapped_key_opens_only_in_its_context(void **state)
     struct tek_record own = red->record.teks[0];
     struct group_policy p;
     red->record.teks[0].key = group_of(ks, 1)->record.teks[0].key;
-    assert_err(key_download_standard(&ks->state, red, &ks->wrap, NULL, ks->now_ms, &p), E_CORRUPT);
+    assert_err(
+        key_download_build(&ks->state, red, &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE, ks->now_ms, &p),
+        E_CORRUPT);
     red->record.teks[0] = own;
     red->record.teks[0].key = own.integrity;
-    assert_err(key_download_standard(&ks->state, red, &ks->wrap, NULL, ks->now_ms, &p), E_CORRUPT);
+    assert_err(
+        key_download_build(&ks->state, red, &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE, ks->now_ms, &p),
+        E_CORRUPT);
     red->record.teks[0] = own;
-    assert_ok(key_download_standard(&ks->state, red, &ks->wrap, NULL, ks->now_ms, &p));
+    assert_ok(
+        key_download_build(&ks->state, red, &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE, ks->now_ms, &p));
     group_policy_close(&p);
 }
 
@@ -170,7 +187,8 @@ static void no_plaintext_key_is_stored(void **state)
     struct group_policy p;
     struct store_txn *txn;
     struct bytes row;
-    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &p));
+    assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                 ks->now_ms, &p));
     struct row_key key = group_row_key(1);
     assert_ok(store_begin_read(ks->store, &txn));
     assert_ok(store_get(txn, TABLE_GROUP, (struct bytes){key.data, key.len}, &row));

@@ -60,7 +60,8 @@ static void a_tek_is_due_exactly_its_lead_time_before_expiry(void **state)
 static void a_kek_is_due_its_lead_time_before_expiry(void **state)
 {
     struct ks *ks = *state;
-    assert_int_equal(timing_kek_lead_s(&group_of(ks, 1)->record.config), 225);
+    const struct group_record *r = &group_of(ks, 1)->record;
+    assert_int_equal(kek_end_ms(&r->kek) - timing_kek_renewal_ms(r), 225000);
     /* The TEK is kept fresh, so that only the KEK becomes due. */
     uint64_t due_ms = start_ms + (86400 - 225) * UINT64_C(1000);
     ks->now_ms = due_ms - 1000;
@@ -78,9 +79,9 @@ static void the_lead_time_is_at_most_half_the_lifetime(void **state)
     (void)state;
     struct group_config config = test_config("short", 1);
     config.tek_lifetime_s = 30;
-    config.kek_lifetime_s = 60;
     assert_int_equal(timing_tek_min_lead_s(&config), 15);
-    assert_int_equal(timing_kek_lead_s(&config), 30);
+    const struct group_record r = {.config = config, .kek.lifetime_s = 60};
+    assert_int_equal(timing_kek_renewal_ms(&r), 30000);
 }
 
 static void a_group_that_is_pushing_is_left_out(void **state)
@@ -224,7 +225,8 @@ static void a_member_opens_the_push_and_finds_the_keys_of_the_command(void **sta
 {
     struct ks *ks = *state;
     struct group_policy before, after;
-    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &before));
+    assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                 ks->now_ms, &before));
     struct push_member member = {0};
     assert_ok(push_member_open(&member, &before.kek, 0, false));
     static const enum rekey_kind kinds[] = {REKEY_TEK, REKEY_KEK, REKEY_TEK};
@@ -243,7 +245,8 @@ static void a_member_opens_the_push_and_finds_the_keys_of_the_command(void **sta
         assert_int_equal(got.policy.kek.public_len, kinds[i] == REKEY_KEK ? before.kek.public_len : 0);
         assert_ok(push_member_accept(&member, &got));
         /* A registration now delivers the same keys as the rekey. */
-        assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &after));
+        assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                     ks->now_ms, &after));
         const struct tek *newest = &after.teks[after.tek_count - 1];
         assert_int_equal(got.policy.teks[0].spi, newest->spi);
         assert_true(secret_equal(secret_view(&got.policy.teks[0].key), secret_view(&newest->key)));
@@ -262,7 +265,8 @@ static void a_member_opens_the_push_and_finds_the_keys_of_the_command(void **sta
 static struct endpoint announced_destination(struct ks *ks)
 {
     struct group_policy policy;
-    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &policy));
+    assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                 ks->now_ms, &policy));
     struct endpoint announced = policy.rekey_dst;
     group_policy_close(&policy);
     return announced;
@@ -276,7 +280,8 @@ static void a_new_transport_comes_with_a_kek_sent_over_the_old_one(void **state)
     struct group_config config = group_of(ks, 1)->record.config;
     struct group_policy policy;
     struct push_member member = {0};
-    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &policy));
+    assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                 ks->now_ms, &policy));
     assert_ok(push_member_open(&member, &policy.kek, 0, false));
     group_policy_close(&policy);
     for (uint32_t i = 1; i < ARRAY_LEN(transports); i++) {
@@ -312,7 +317,8 @@ static void a_sender_id_reset_makes_members_register_again(void **state)
 {
     struct ks *ks = *state;
     struct group_policy before;
-    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &before));
+    assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                 ks->now_ms, &before));
     struct push_member member = {0};
     assert_ok(push_member_open(&member, &before.kek, 0, false));
     struct rekey_draft *draft = sealed(ks, REKEY_TEK, true);

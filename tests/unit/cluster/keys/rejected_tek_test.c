@@ -120,7 +120,8 @@ static void an_in_band_member_still_receives_the_deletion(void **state)
     struct group_policy policy;
     uint32_t old_spi = start_replacement(ks);
     confirm(ks, REPLACEMENT_SWITCHING);
-    assert_ok(key_download_standard(&ks->state, group(ks), &ks->wrap, NULL, ks->now_ms, &policy));
+    assert_ok(key_download_build(&ks->state, group(ks), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                 ks->now_ms, &policy));
     inband_init(&held, group(ks), &policy, group(ks)->record.seq, ks->now_ms);
     group_policy_close(&policy);
     keys_pushed(ks);

@@ -90,7 +90,8 @@ static void check_registration(struct ks *ks, uint8_t n)
     assert_ok(register_as(ks, 1, n, r->generation, r->seq, 1));
     struct identity id = member_id(n);
     const struct ks_member *member = ks_group_member(group_of(ks, 1), &id);
-    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, member, ks->now_ms, &p));
+    assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, member, PEER_FIRST, CONTACT_WHOLE,
+                                 ks->now_ms, &p));
     for (size_t i = 0; i < p.tek_count; i++) {
         delivered = delivered || p.teks[i].spi == sent->spi;
         assert_true(!tek_is_counter_mode(&p.teks[i]) || p.sid_count > 0);

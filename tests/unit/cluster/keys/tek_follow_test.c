@@ -97,12 +97,14 @@ static void an_upstream_tek_is_distributed_once_committed(void **state)
     struct ks *ks = *state;
     struct group_policy policy;
     struct tek_record tek = upstream_tek(ks, FIRST_SPI, 3000);
-    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &policy));
+    assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                 ks->now_ms, &policy));
     assert_int_equal(policy.tek_count, 1);
     group_policy_close(&policy);
     assert_ok(import_teks(ks, &tek, 1));
     keys_make(ks);
-    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &policy));
+    assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                 ks->now_ms, &policy));
     assert_int_equal(policy.tek_count, 2);
     assert_int_equal(policy.teks[1].spi, FIRST_SPI);
     group_policy_close(&policy);

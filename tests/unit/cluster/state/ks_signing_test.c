@@ -31,7 +31,8 @@ static err_t renew_kek(struct ks *ks, uint32_t id)
 static uint8_t downloaded_version(struct ks *ks, uint32_t id)
 {
     struct group_policy policy;
-    assert_ok(key_download_standard(&ks->state, group_of(ks, id), &ks->wrap, NULL, ks->now_ms, &policy));
+    assert_ok(key_download_build(&ks->state, group_of(ks, id), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
+                                 ks->now_ms, &policy));
     assert_true(policy.kek.public_len > 0);
     uint8_t version = policy.kek.public_key[0];
     group_policy_close(&policy);
