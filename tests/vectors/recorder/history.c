@@ -22,7 +22,7 @@
 #define rekey_plan schedule_rekeys
 #define keys_plan schedule_group
 #define ks_runway_make tek_runway_refill
-#define ks_tek_draw(state, group, ...) key_material_new_tek(state, group, false, __VA_ARGS__)
+#define ks_tek_draw key_material_new_tek
 #define ks_tek_wrap key_material_wrap_tek
 #define key_wish key_request
 #define WISH_REKEY REQUEST_REKEY
@@ -669,7 +669,7 @@ static void edit_branch(const char *name, enum branch_credential credential, boo
     branch_edit_encode(&w, &edit);
     if (credential == BRANCH_ENROLMENT) { /* A large import is staged like this. */
         ACCEPT(POLICY_PART, policy_part, {0xee, 0xee, 2}, 0, writer_bytes(&w));
-        ACCEPT(BRANCH_CHANGE, branch_change, {0xee, 0xee, 2}, 1, ks_staging_digest(0, writer_bytes(&w)));
+        ACCEPT(BRANCH_CHANGE, branch_change, {0xee, 0xee, 2}, 1, ks_parts_digest(0, writer_bytes(&w)));
     } else {
         ACCEPT(BRANCH_CHANGE, branch_change, {0xb1}, .edits = writer_bytes(&w));
     }
