@@ -135,7 +135,8 @@ void driver_on_timer(struct cluster *c)
     struct raft_node_update update;
     if (node_has_failed(c))
         return;
-    timing_update_raft(c, leadership_rank(c));
+    const struct peer *successor = peers_find_by_raft_id(c, raft_node_transferee(c->raft));
+    timing_update_raft(c, leadership_rank(c), successor != NULL ? successor->sync_ms : 0);
     if (node_mono_ms(c) >= raft_node_deadline(c->raft))
         raft_update_process_or_fail(c, raft_node_timeout(c->raft, node_mono_ms(c), &update), &update);
     disk_latency_check_stall(c, node_mono_ms(c));

@@ -72,7 +72,7 @@ unsigned timing_commit_ms(const struct cluster *c)
     return 2 * timing_rtt_ms(c) + COMMIT_SYNCS * quorum_sync_ms(c);
 }
 
-void timing_update_raft(struct cluster *c, unsigned rank)
+void timing_update_raft(struct cluster *c, unsigned rank, unsigned successor_sync_ms)
 {
     /* Any peer may be needed, because a failed one can still look connected. A stalled disk is included
      * only if there is no quorum without it. */
@@ -87,8 +87,6 @@ void timing_update_raft(struct cluster *c, unsigned rank)
         .window_ms = RAFT_WINDOW_MS + COMMIT_SYNCS * slowest_ms,
     };
     /* libraft abandons a transfer after one election timeout, and new entries then defeat the successor. */
-    const struct peer *successor = peers_find_by_raft_id(c, raft_node_transferee(c->raft));
-    if (successor != NULL)
-        timing.election_ms += MIN((COMMIT_SYNCS + VOTE_SYNCS) * successor->sync_ms, HANDOVER_LIMIT_MS);
+    timing.election_ms += MIN((COMMIT_SYNCS + VOTE_SYNCS) * successor_sync_ms, HANDOVER_LIMIT_MS);
     raft_node_set_timing(c->raft, &timing);
 }

@@ -27,7 +27,8 @@ unsigned timing_rtt_ms(const struct cluster *c); /* to the farthest connected vo
 unsigned timing_election_ms(const struct cluster *c);
 unsigned timing_dead_ms(const struct cluster *c);
 unsigned timing_commit_ms(const struct cluster *c); /* the latency to allow for one forwarded command */
-/* Call before checking Raft's deadline. rank counts the voters that should stand for election first. */
-void timing_update_raft(struct cluster *c, unsigned rank);
+/* Call this before checking Raft's deadline. rank is the number of voters that should stand for election
+ * before this one. successor_sync_ms is the disk latency of a peer that is taking over leadership, or 0. */
+void timing_update_raft(struct cluster *c, unsigned rank, unsigned successor_sync_ms);
 
 #endif
