@@ -175,6 +175,11 @@ static inline const struct ks_state *rig_state(void *context)
     return &((struct rig *)context)->state;
 }
 
+static inline struct store *rig_store(void *context)
+{
+    return ((struct rig *)context)->store;
+}
+
 static inline const struct wrap_key *rig_wrap(void *context)
 {
     return &((struct rig *)context)->wrap;
@@ -373,6 +378,7 @@ static inline void rig_open_core(struct rig *rig)
                                              .compute = rig_compute,
                                              .propose = rig_propose,
                                              .state = rig_state,
+                                             .store = rig->store != NULL ? rig_store : NULL,
                                              .wrap_key = rig_wrap,
                                              .is_primary = rig_is_primary,
                                              .cluster_now_ms = rig_wall,
