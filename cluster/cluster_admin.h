@@ -45,7 +45,6 @@ err_t cluster_rejoin(struct cluster *cluster, const struct endpoint *at, const c
 /* Reads what cluster_rejoin saved. The caller wipes the token. E_NOT_FOUND, E_CORRUPT. */
 err_t cluster_rejoin_load(const char *data_dir, struct endpoint *at,
                           char token[JOIN_TOKEN_TEXT_MAX]) MUST_USE;
-void cluster_rejoin_forget(const char *data_dir);
 
 /* Transfers Raft leadership to that server, or to the primary if id is NULL. For LEAD_HOLD_MS, leadership
  * then does not follow the primary. E_NOT_FOUND, E_TIMEOUT. E_STATE: the server cannot lead, this one is

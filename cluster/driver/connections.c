@@ -5,8 +5,6 @@
 #include "cluster/driver/forwarded.h"
 #include "cluster/join/bootstrap.h"
 #include "cluster/join/fence.h"
-#include "cluster/services/authority.h"
-#include "cluster/services/enrol_server.h"
 
 void connections_watch_leader(struct cluster *c)
 {
@@ -87,13 +85,13 @@ static void on_message(void *context, const uint8_t id[NODE_ID_LEN], uint8_t kin
         location_on_answer(peer);
         break;
     case MSG_NODE_REQUEST:
-        introductions_on_request(c, peer);
+        peer_list_on_request(c, peer);
         break;
     case MSG_NODE_ROW:
-        introductions_on_row(c, body);
+        peer_list_on_row(c, body);
         break;
     case MSG_REMOVAL:
-        removal_request_on_message(c, peer, body);
+        membership_on_message(c, peer, body);
         break;
     default: /* The sender has a newer build. */
         break;

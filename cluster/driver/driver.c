@@ -125,7 +125,7 @@ static void tick_components(struct cluster *c, uint64_t now_ms)
     cert_renewal_tick(c, now_ms);
     promises_tick(c, now_ms);
     rejoin_tick(c, now_ms);
-    introductions_tick(c, now_ms);
+    peer_list_request_rows(c, now_ms);
     clock_check_tick(c, now_ms);
     unrecorded_tick(c, now_ms);
 }

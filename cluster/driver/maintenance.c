@@ -116,7 +116,8 @@ static bool queue_leader_command(struct cluster *c)
         command.type = CMD_CLUSTER_INIT;
         err = rng_fill(c->options.rng, command.u.cluster_init.cluster_id, CLUSTER_ID_LEN);
     } else if (lacks_ca) {
-        err = ca_rotation_create_first(c, &command);
+        command.type = CMD_CA_SET;
+        err = ca_rotation_make_ca(c, false, &command.u.ca_set.ca);
     } else {
         command.type = CMD_ELECT;
         command.u.elect.epoch = c->state.cluster.coop_epoch + 1;

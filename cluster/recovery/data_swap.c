@@ -96,7 +96,7 @@ err_t data_swap_finish(const char *dir, const char *const *keep, char archive[DI
     if (disk_path(old_path, dir, outgoing) != E_OK || disk_path(new_path, dir, installing) != E_OK)
         return E_LIMIT;
     err_t err = E_OK;
-    if (err == E_OK && exists(dir, committed)) {
+    if (exists(dir, committed)) {
         err = move_entries(dir, old_path, keep);
         if (err == E_OK)
             err = move(dir, committed, dir, installing);

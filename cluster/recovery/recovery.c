@@ -3,12 +3,9 @@
 #include <stdlib.h>
 
 #include "cluster/driver/applier.h"
-#include "cluster/node/node.h"
 #include "cluster/recovery/data_swap.h"
 #include "cluster/replication/snapshots.h"
-#include "cluster/services/backup.h"
-#include "cluster/services/own_cert.h"
-#include "cluster/services/removed.h"
+#include "cluster/services/services.h"
 
 struct recovery {
     const struct restore_options *options;

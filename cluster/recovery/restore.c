@@ -50,7 +50,7 @@ static err_t require_empty(const char *path)
         if (entry->d_type != DT_SOCK)
             err = E_EXISTS;
     closedir(dir);
-    return err == E_OK ? disk_make_dir(path) : err;
+    return err;
 }
 
 static void remove_contents(const char *path)
@@ -222,8 +222,7 @@ static err_t write_clock_mark(const struct restore_options *options, const struc
     struct writer w = writer_over(buf, sizeof(buf));
     memset(mark.boot, 0xff, sizeof(mark.boot)); /* This matches no real boot ID. */
     clock_mark_encode(&w, &mark);
-    err_t err = writer_end(&w);
-    return err == E_OK ? disk_replace(options->disk, options->data_dir, "clock", writer_bytes(&w)) : err;
+    return disk_replace(options->disk, options->data_dir, "clock", writer_bytes(&w));
 }
 
 static void describe_old_cluster(struct fence_record *record, const struct ks_state *state)

@@ -1,10 +1,7 @@
 #include "cluster/rollback/history.h"
 
-#include <sys/param.h>
-
 #include "base/event.h"
 #include "cluster/keys/sender_ids.h"
-#include "cluster/replication/proposals.h"
 #include "cluster/replication/replication.h"
 #include "cluster/rollback/rollback.h"
 

@@ -1,12 +1,10 @@
 #include "cluster/rollback/promises.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/event.h"
 #include "base/text/hex.h"
 #include "cluster/rollback/rollback.h"
-#include "proto/wire/payload.h"
 #include "storage/crc32c.h"
 #include "storage/record_part.h"
 
@@ -37,15 +35,14 @@ static void decode(struct promises *promises, struct bytes file)
 
 void promises_open(struct cluster *c)
 {
-    uint8_t *data = NULL;
-    size_t len = 0;
+    uint8_t buf[FILE_LEN_MAX];
     if (disk_exists(c->data_dir, ROLLED_BACK_FILE)) {
         conditions_set(c, CONDITION_BIT(ROLLED_BACK), true);
         raft_node_silence(c->raft, true);
     }
-    if (disk_read_in(c->data_dir, promises_file, FILE_LEN_MAX, &data, &len) == E_OK && len > 4)
-        decode(&c->rollback->promises, (struct bytes){data, len});
-    free(data);
+    struct reader r = files_read(c->data_dir, promises_file, buf, sizeof(buf));
+    if (reader_left(&r) > 4)
+        decode(&c->rollback->promises, read_rest(&r));
 }
 
 void promises_start(struct cluster *c)

@@ -35,7 +35,6 @@ static void write_backup(struct cluster *c)
     struct fence_record permit = {0};
     job->err = snapshots_dump(job->txn, &dump, &dump_len);
     store_abort(job->txn); /* before the key files are read, which may be slow */
-    job->txn = NULL;
     struct backup_content content = {{dump, dump_len}, sign_permit(c, &job->head, &permit)};
     if (job->err == E_OK)
         job->err = backup_key_open(job->key_file, &key);

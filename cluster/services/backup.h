@@ -18,7 +18,6 @@ struct backup_job {
     void *context;
 };
 
-struct backup_head
-backup_describe(const struct cluster *c); /* the header for a backup of the current state */
+struct backup_head backup_describe(const struct cluster *c); /* for a backup of the current state */
 
 #endif

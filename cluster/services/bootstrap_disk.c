@@ -1,6 +1,5 @@
 #include "cluster/services/bootstrap_disk.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "cluster/certs/node_key.h"
@@ -24,32 +23,26 @@ static err_t check_identity(const struct own_key_place *place)
     return err == E_OK && memcmp(id, place->node_id, NODE_ID_LEN) != 0 ? E_BAD_KEY : err;
 }
 
-static err_t make_identity(struct own_key_place place, uint8_t id[NODE_ID_LEN])
+/* Generates a key and derives the node ID from it. place->node_id must point to id. */
+static err_t make_identity(const struct own_key_place *place, uint8_t id[NODE_ID_LEN])
 {
     struct cert_key *key = NULL;
     err_t err = cert_key_make(&key);
     if (err == E_OK)
         err = cert_key_node_id(key, id);
-    place.node_id = id;
     if (err == E_OK)
-        err = own_key_store(&place, OWN_KEY_FILE, key);
+        err = own_key_store(place, OWN_KEY_FILE, key);
     cert_key_free(key);
-    return err == E_OK ? node_id_store(place.dir, place.disk, id) : err;
+    return err == E_OK ? node_id_store(place->dir, place->disk, id) : err;
 }
 
 static err_t load_pledge(const char *dir, uint8_t out[NODE_ID_LEN])
 {
-    uint8_t *data = NULL;
-    size_t len = 0;
-    err_t err = disk_read_in(dir, pledge_file, NODE_ID_LEN, &data, &len);
-    if (err == E_OK && len != NODE_ID_LEN)
-        err = E_CORRUPT;
-    if (err == E_OK) {
-        memcpy(out, data, NODE_ID_LEN);
-        err = disk_sync_dir(dir); /* The previous process may have died before its rename was durable. */
-    }
-    free(data);
-    return err == E_NOT_FOUND ? E_OK : err;
+    struct reader r = files_read(dir, pledge_file, out, NODE_ID_LEN);
+    if (r.err != E_OK)
+        return r.err == E_NOT_FOUND ? E_OK : r.err;
+    /* The previous process may have died before its rename was durable. */
+    return reader_left(&r) == NODE_ID_LEN ? disk_sync_dir(dir) : E_CORRUPT;
 }
 
 err_t bootstrap_disk_open(struct bootstrap *bootstrap, const char *dir, const char *node_key_file,
@@ -67,7 +60,7 @@ err_t bootstrap_disk_open(struct bootstrap *bootstrap, const char *dir, const ch
         err = check_identity(&place);
     /* An identity that peers rely on is never replaced, for example after a start with the wrong node key. */
     if ((err == E_NOT_FOUND || err == E_BAD_KEY) && !initiated && !bootstrap_has_pledged(bootstrap))
-        err = make_identity(place, bootstrap->id);
+        err = make_identity(&place, bootstrap->id);
     return err;
 }
 
@@ -84,8 +77,7 @@ err_t bootstrap_disk_store_roster(const char *dir, const struct bootstrap_roster
     for (size_t i = 0; i < roster->count; i++) {
         size_t length = write_reserve(&w, 2), start = w.len;
         node_record_encode(&w, &roster->nodes[i]);
-        if (w.err == E_OK)
-            writer_patch_u16(&w, length, (uint16_t)(w.len - start));
+        writer_patch_u16(&w, length, (uint16_t)(w.len - start));
     }
     err_t err = writer_end(&w);
     return err == E_OK ? disk_replace(&disk_real, dir, roster_file, writer_bytes(&w)) : err;
@@ -93,18 +85,14 @@ err_t bootstrap_disk_store_roster(const char *dir, const struct bootstrap_roster
 
 err_t bootstrap_disk_load_roster(const char *dir, struct bootstrap_roster *out)
 {
-    uint8_t *data = NULL;
-    size_t len = 0;
+    uint8_t buf[ROSTER_FILE_MAX];
+    struct reader r = files_read(dir, roster_file, buf, sizeof(buf));
     out->count = 0;
-    err_t err = disk_read_in(dir, roster_file, ROSTER_FILE_MAX, &data, &len);
-    if (err != E_OK)
-        return err == E_NOT_FOUND ? E_OK : err;
-    struct reader r = reader_over((struct bytes){data, len});
-    while (r.err == E_OK && reader_left(&r) > 0 && out->count < ARRAY_LEN(out->nodes)) {
+    if (r.err != E_OK)
+        return r.err == E_NOT_FOUND ? E_OK : r.err;
+    while (reader_left(&r) > 0 && out->count < ARRAY_LEN(out->nodes)) {
         struct bytes row = read_bytes(&r, read_u16(&r));
         reader_require(&r, node_record_decode(&out->nodes[out->count++], row) == E_OK);
     }
-    err = reader_end(&r) == E_OK ? E_OK : E_CORRUPT;
-    free(data);
-    return err;
+    return reader_end(&r) == E_OK ? E_OK : E_CORRUPT;
 }

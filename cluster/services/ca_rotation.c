@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "base/event.h"
-#include "cluster/services/authority.h"
 #include "cluster/services/services.h"
 #include "cluster/state/ks_ca.h"
 
@@ -23,7 +22,7 @@ static const struct node_cert *ca_validity(struct cluster *c)
     return &rotation->validity;
 }
 
-static err_t make_ca(struct cluster *c, bool same_key, struct ca_record *out)
+err_t ca_rotation_make_ca(struct cluster *c, bool same_key, struct ca_record *out)
 {
     struct cert_key *key = NULL;
     struct cert *cert = NULL;
@@ -48,18 +47,12 @@ static err_t make_ca(struct cluster *c, bool same_key, struct ca_record *out)
     return err;
 }
 
-err_t ca_rotation_create_first(struct cluster *c, struct command *command)
-{
-    command->type = CMD_CA_SET;
-    return make_ca(c, false, &command->u.ca_set.ca);
-}
-
 static err_t propose_replacement(struct cluster *c, bool same_key, cluster_done_fn done, void *context)
 {
     struct command command = {.type = CMD_CA_REPLACE,
                               .time_ms = cluster_now_ms(c),
                               .u.ca_replace = {.step = c->state.rollover.step, .same_key = same_key}};
-    err_t err = make_ca(c, same_key, &command.u.ca_replace.next.ca);
+    err_t err = ca_rotation_make_ca(c, same_key, &command.u.ca_replace.next.ca);
     return err == E_OK ? cluster_propose(c, &command, done, context) : err;
 }
 

@@ -14,7 +14,7 @@ struct ca_rotation {
     uint32_t validity_step;
 };
 
-err_t ca_rotation_create_first(struct cluster *c, struct command *command) MUST_USE;
+err_t ca_rotation_make_ca(struct cluster *c, bool same_key, struct ca_record *out) MUST_USE;
 void ca_rotation_step(struct cluster *c);
 void ca_rotation_log(const struct cluster *c, const struct command *applied);
 

@@ -65,8 +65,7 @@ static void compare_clocks(struct cluster *c)
 {
     int64_t ahead_ms[KS_NODE_MAX], offset_ms;
     char label[LABEL_MAX], id[2 * SHOWN_LEN + 1], address[ADDR_TEXT_MAX];
-    bool has_third_clock =
-        collect_offsets(c, ahead_ms) >= 2; /* Of only two clocks, either may be the wrong one. */
+    bool has_third_clock = collect_offsets(c, ahead_ms) >= 2; /* Of only two, either may be wrong. */
     const char *reference = has_third_clock ? "the other key servers" : "this key server";
     for (struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++) {
         snprintf(label, sizeof(label), "key server %s at %s", hex_text(id, peer->id, SHOWN_LEN),

@@ -1,7 +1,5 @@
 #include "cluster/services/confirmed.h"
 
-#include <sys/param.h>
-
 #include "cluster/services/services.h"
 
 enum {
@@ -21,7 +19,7 @@ static uint64_t supported_ms(const struct cluster *c, const struct peer *peer)
 static uint64_t quorum_ms(const struct cluster *c)
 {
     unsigned needed = raft_node_voters(c->raft) / 2;         /* besides this server */
-    uint64_t latest_ms = c->services->confirmed.followed_ms; /* Its term's first commit was after that. */
+    uint64_t latest_ms = c->services->confirmed.followed_ms; /* A quorum committed in this term later. */
     if (!node_is_established_leader(c))
         return 0;
     if (needed == 0)

@@ -2,11 +2,9 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "base/event.h"
 #include "base/text/hex.h"
-#include "cluster/services/authority.h"
 #include "cluster/services/services.h"
 #include "cluster/state/ks_node.h"
 
@@ -116,6 +114,17 @@ static void on_token_consumed(void *context, const struct apply_result *result)
         refuse(call, err);
 }
 
+/* Only a running server occupies its endpoint, so a lost one can be replaced before its row is removed. */
+static bool is_endpoint_in_use(const struct cluster *c, const struct node_record *row)
+{
+    for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++)
+        if (peer->connected && endpoint_equal(&peer->endpoint, &row->cluster) &&
+            memcmp(peer->id, row->id, NODE_ID_LEN) != 0)
+            return true;
+    struct endpoint own = own_address_endpoint(c);
+    return endpoint_equal(&own, &row->cluster);
+}
+
 static err_t consume_token(struct join_call *call, const struct join_request *request)
 {
     struct command command = {.type = CMD_JOIN_TOKEN_USED, .time_ms = cluster_now_ms(call->c)};
@@ -127,22 +136,10 @@ static err_t consume_token(struct join_call *call, const struct join_request *re
     used->node.priority = 1; /* The server commits its configured priority later. */
     used->node.cluster.port = request->port;
     err_t err = addr_parse(&used->node.cluster.addr, request->host);
+    if (err == E_OK && is_endpoint_in_use(call->c, &used->node))
+        return E_DUPLICATE;
     used->node.address = used->node.cluster.addr;
     return err == E_OK ? cluster_propose(call->c, &command, on_token_consumed, call) : err;
-}
-
-/* Only a running server occupies its endpoint, so a lost one can be replaced before its row is removed. */
-static bool is_endpoint_in_use(const struct cluster *c, const struct join_request *request)
-{
-    struct endpoint at = {.port = request->port};
-    if (addr_parse(&at.addr, request->host) != E_OK)
-        return false;
-    for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++)
-        if (peer->connected && endpoint_equal(&peer->endpoint, &at) &&
-            memcmp(peer->id, request->node_id, NODE_ID_LEN) != 0)
-            return true;
-    struct endpoint own = own_address_endpoint(c);
-    return endpoint_equal(&own, &at);
 }
 
 /* E_EXISTS: the server already has its row, from an earlier copy of the request or a symmetric bootstrap. */
@@ -172,7 +169,7 @@ void join_server_on_request(struct cluster *c, struct bytes request, const char 
     if ((err == E_OK || err == E_EXISTS) && call->join.level < c->state.level)
         err = E_OLD_BUILD;
     if (err == E_OK)
-        err = is_endpoint_in_use(c, &call->join) ? E_DUPLICATE : consume_token(call, &call->join);
+        err = consume_token(call, &call->join);
     else if (err == E_EXISTS)
         err = authority_issue(c, call->join.csr, call->join.node_id, on_issued, call);
     if (err != E_OK)

@@ -1,16 +1,15 @@
 #include "cluster/services/joiner.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/event.h"
 #include "cluster/certs/node_key.h"
 #include "cluster/certs/own_key.h"
-#include "cluster/cluster_admin.h"
 #include "cluster/link/wall_clocks.h"
 #include "cluster/node/files.h"
 #include "cluster/node/peers_file.h"
+#include "cluster/services/rejoin.h"
 
 static const char request_file[] = "join.request";
 static const char key_file[] = "join.key";
@@ -21,24 +20,17 @@ static struct own_key_place key_place(const struct joiner *joiner, const struct 
                                   options->data_dir, joiner->node_id, options->node_key_file};
 }
 
-/* Loads the request that an earlier attempt saved, if it has the same token, identity, endpoint and level. */
+/* Loads the request of an earlier attempt. True if it has the same token, identity, endpoint and level. */
 static bool resume_request(struct joiner *joiner, const char *dir, const struct transport_peer *self,
                            uint32_t level)
 {
     struct join_request saved;
-    uint8_t *data = NULL;
-    size_t len = 0;
-    bool same = disk_read_in(dir, request_file, JOIN_REQUEST_MAX, &data, &len) == E_OK &&
-                join_request_decode(&saved, (struct bytes){data, len}) == E_OK &&
-                join_request_uses_token(&saved, &joiner->token) && saved.level == level &&
-                memcmp(saved.node_id, self->id, NODE_ID_LEN) == 0 && strcmp(saved.host, self->host) == 0 &&
-                saved.port == self->port;
-    if (same) {
-        memcpy(joiner->request, data, len);
-        joiner->request_len = len;
-    }
-    free(data);
-    return same;
+    struct reader r = files_read(dir, request_file, joiner->request, sizeof(joiner->request));
+    joiner->request_len = reader_left(&r);
+    return r.err == E_OK && join_request_decode(&saved, read_rest(&r)) == E_OK &&
+           join_request_uses_token(&saved, &joiner->token) && saved.level == level &&
+           memcmp(saved.node_id, self->id, NODE_ID_LEN) == 0 && strcmp(saved.host, self->host) == 0 &&
+           saved.port == self->port;
 }
 
 /* Only the request that consumed a token can be repeated, so it is saved, with its key, before use. */
@@ -130,7 +122,7 @@ err_t joiner_receive(struct joiner *joiner, const struct cluster_options *option
     }
     /* After these results, a restart must not offer the same token again. */
     if (err == E_OK || err == E_AUTH || err == E_EXPIRED || err == E_REPLAY || err == E_OLD_BUILD)
-        cluster_rejoin_forget(options->data_dir);
+        disk_remove_tree(options->data_dir, REJOIN_TOKEN_FILE);
     return err;
 }
 

@@ -1,17 +1,12 @@
 #include "cluster/services/leadership.h"
 
 #include <string.h>
-#include <sys/param.h>
 
-#include "cluster/node/location.h"
-#include "cluster/replication/raft_update.h"
 #include "cluster/replication/replication.h"
 #include "cluster/services/services.h"
 
 enum {
     LEAD_VERSION = 1,
-    LEAD_REQUEST = 1, /* asks the leader to hand over to the named server */
-    LEAD_HOLD = 2,    /* tells the next leader that an operator has chosen it */
     LEAD_LEN = 2 + NODE_ID_LEN,
     FOLLOW_AFTER_MS = 1000,   /* A new leader waits this long, because the primary may be about to change. */
     FOLLOW_RETRY_MS = 5000,   /* after a failed handover */
@@ -74,7 +69,7 @@ void leadership_on_peer_closed(struct cluster *c, const struct peer *peer)
     peers_request_heartbeat(c); /* This also brings the next timer tick forward. */
 }
 
-static void send_lead(struct cluster *c, const struct peer *to, uint8_t kind, const uint8_t id[NODE_ID_LEN])
+void leadership_send(struct cluster *c, const struct peer *to, uint8_t kind, const uint8_t id[NODE_ID_LEN])
 {
     uint8_t buf[LEAD_LEN];
     struct writer w = writer_over(buf, sizeof(buf));
@@ -85,18 +80,13 @@ static void send_lead(struct cluster *c, const struct peer *to, uint8_t kind, co
         peers_send(c, to->id, MSG_LEAD, writer_bytes(&w));
 }
 
-void leadership_request_transfer(struct cluster *c, const struct peer *leader, const uint8_t id[NODE_ID_LEN])
-{
-    send_lead(c, leader, LEAD_REQUEST, id);
-}
-
 static void hand_over(struct cluster *c, const struct peer *to, bool hold)
 {
     struct raft_node_update update;
     if (!peers_is_alive(c, to) || !location_can_lead(c, to) || raft_node_transferee(c->raft) != 0)
         return;
     if (hold) /* This arrives before Raft's own message, because both use one connection. */
-        send_lead(c, to, LEAD_HOLD, to->id);
+        leadership_send(c, to, LEAD_HOLD, to->id);
     err_t err = raft_node_transfer(c->raft, node_mono_ms(c), to->raft_id, &update);
     if (err == E_OK)
         raft_update_process(c, &update);
@@ -112,7 +102,7 @@ static void advance_handover(struct cluster *c)
     if (node_is_leader(c) && to != NULL)
         hand_over(c, to, true);
     else if (leader != NULL)
-        send_lead(c, leader, LEAD_REQUEST, c->pending.handover.id);
+        leadership_send(c, leader, LEAD_REQUEST, c->pending.handover.id);
 }
 
 err_t cluster_transfer(struct cluster *c, const uint8_t *id, cluster_done_fn done, void *context)

@@ -8,6 +8,11 @@
 #include "cluster/node/peers.h"
 #include "cluster/services/coop.h"
 
+enum {
+    LEAD_REQUEST = 1, /* asks the leader to hand over to the named server */
+    LEAD_HOLD = 2,    /* tells the next leader that an operator has chosen it */
+};
+
 struct leadership {
     uint64_t leader, previous_leader; /* Raft IDs, or 0 */
     uint64_t hold_until_ms;           /* An operator chose this server, so it keeps leadership until then. */
@@ -20,8 +25,8 @@ size_t leadership_candidates(const struct cluster *c, uint64_t now_ms,
 unsigned leadership_rank(const struct cluster *c); /* how many connected voters precede this server */
 /* If that peer was the leader, the election starts without waiting for the election timeout. */
 void leadership_on_peer_closed(struct cluster *c, const struct peer *peer);
-/* Asks the leader once to hand over to that server. Builds of every level understand this. */
-void leadership_request_transfer(struct cluster *c, const struct peer *leader, const uint8_t id[NODE_ID_LEN]);
+/* Sends LEAD_REQUEST or LEAD_HOLD once, naming the server id. Builds of every level understand both. */
+void leadership_send(struct cluster *c, const struct peer *to, uint8_t kind, const uint8_t id[NODE_ID_LEN]);
 void leadership_on_message(struct cluster *c, const struct peer *from, struct bytes body);
 bool leadership_note_leader(struct cluster *c); /* true if there is a new leader since the last call */
 void leadership_step(struct cluster *c);

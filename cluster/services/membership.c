@@ -3,17 +3,20 @@
 #include <string.h>
 
 #include "base/ignore.h"
-#include "cluster/node/location.h"
 #include "cluster/replication/proposals.h"
 #include "cluster/replication/raft_update.h"
 #include "cluster/rollback/promises.h"
-#include "cluster/services/removal_message.h"
 #include "cluster/services/services.h"
 
 enum {
     PROMOTION_LAG_MAX = 64, /* entries that a standby may lack when it becomes a voter */
     REMOVE_COMMAND_LEN_MAX = 128,
+    MESSAGE_VERSION = 1,
+    MESSAGE_LEN = 2 + 8 + 8 + NODE_ID_LEN,
 };
+
+/* MSG_REMOVAL carries an index into this table: 0 for a request, or else the reason for a refusal. */
+static const err_t refusals[] = {E_OK, E_STATE, E_NO_QUORUM, E_MISSING};
 
 typedef bool (*evidence_fn)(const struct cluster *c, uint64_t raft_id);
 
@@ -146,8 +149,9 @@ static void enter_term(struct cluster *c)
         c->services->membership = (struct membership){.term = raft_node_term(c->raft)};
 }
 
-void membership_enqueue(struct cluster *c, enum removal_source source, const uint8_t id[NODE_ID_LEN],
-                        const uint8_t requester[NODE_ID_LEN], uint64_t number)
+/* Queues the removal of the server id. If the queue is full, the request is dropped and times out. */
+static void enqueue(struct cluster *c, enum removal_source source, const uint8_t id[NODE_ID_LEN],
+                    const uint8_t requester[NODE_ID_LEN], uint64_t number)
 {
     struct membership *membership = &c->services->membership;
     struct removal removal = {.source = source, .number = number};
@@ -162,6 +166,52 @@ void membership_enqueue(struct cluster *c, enum removal_source source, const uin
         membership->queue[membership->count++] = removal;
 }
 
+static err_t send_message(struct cluster *c, const uint8_t to[NODE_ID_LEN], size_t refusal, uint64_t number,
+                          const uint8_t id[NODE_ID_LEN])
+{
+    uint8_t buf[MESSAGE_LEN];
+    struct writer w = writer_over(buf, sizeof(buf));
+    write_u8(&w, MESSAGE_VERSION);
+    write_u8(&w, (uint8_t)refusal);
+    write_u64(&w, raft_node_term(c->raft));
+    write_u64(&w, number);
+    write_bytes(&w, (struct bytes){id, NODE_ID_LEN});
+    return raft_transport_send(c->transport, to, MSG_REMOVAL, writer_bytes(&w));
+}
+
+err_t membership_submit_removal(struct cluster *c, const uint8_t id[NODE_ID_LEN], uint64_t number)
+{
+    if (!node_is_leader(c))
+        return send_message(c, peers_leader(c)->id, 0, number, id);
+    enqueue(c, REMOVAL_BY_REQUEST, id, c->node_id, number);
+    return E_OK;
+}
+
+static void on_refusal(struct cluster *c, uint64_t number, err_t err)
+{
+    for (size_t i = 0; i < REMOVAL_REQUEST_MAX; i++) {
+        struct removal_request *request = &c->pending.removals[i];
+        if (request->in_use && !request->forwarded && request->number == number)
+            pending_finish_removal(request, err);
+    }
+}
+
+void membership_on_message(struct cluster *c, const struct peer *from, struct bytes body)
+{
+    struct reader r = reader_over(body);
+    reader_require(&r, read_u8(&r) == MESSAGE_VERSION);
+    uint8_t refusal = read_u8(&r);
+    reader_require(&r, read_u64(&r) == raft_node_term(c->raft));
+    uint64_t number = read_u64(&r);
+    struct bytes id = read_bytes(&r, NODE_ID_LEN);
+    if (reader_end(&r) != E_OK || refusal >= ARRAY_LEN(refusals))
+        return;
+    if (refusal != 0 && from->raft_id == raft_node_leader(c->raft))
+        on_refusal(c, number, refusals[refusal]);
+    else if (refusal == 0 && node_is_leader(c) && ks_state_node(&c->state, from->id) != NULL)
+        enqueue(c, REMOVAL_BY_REQUEST, id.data, from->id, number);
+}
+
 static void finish_removal(struct cluster *c, err_t err)
 {
     struct membership *membership = &c->services->membership;
@@ -169,9 +219,15 @@ static void finish_removal(struct cluster *c, err_t err)
     membership->count--;
     memmove(&membership->queue[0], &membership->queue[1], membership->count * sizeof(membership->queue[0]));
     membership->probe.index = 0;
-    /* The requester of a second removal of the same server sees the row disappear, like the first. */
-    if (err != E_OK && err != E_NOT_FOUND && removal.source == REMOVAL_BY_REQUEST)
-        IGNORE(removal_message_send(c, removal.requester, removal.number, removal.id, err));
+    if (err == E_OK || err == E_NOT_FOUND || removal.source != REMOVAL_BY_REQUEST)
+        return; /* A requester needs no message if it sees the row disappear. */
+    if (node_is_self(c, removal.requester)) {
+        on_refusal(c, removal.number, err);
+        return;
+    }
+    for (size_t i = 1; i < ARRAY_LEN(refusals); i++)
+        if (refusals[i] == err) /* If this message is lost, the request times out. */
+            IGNORE(send_message(c, removal.requester, i, removal.number, removal.id));
 }
 
 static void on_row_removed(void *context, const struct apply_result *result)
@@ -182,10 +238,9 @@ static void on_row_removed(void *context, const struct apply_result *result)
         return;
     membership->removing_row = false;
     if (!node_is_leader(c) || c->phase >= NODE_STOPPING)
-        return; /* The requester asks the next leader. */
-    if (result->err == E_REPLAY)
-        membership->queue[0].source =
-            REMOVAL_BY_LEADER; /* A later forwarded command has overtaken this one. */
+        return;                  /* The requester asks the next leader. */
+    if (result->err == E_REPLAY) /* A later forwarded command has overtaken this one. */
+        membership->queue[0].source = REMOVAL_BY_LEADER;
     else
         finish_removal(c, result->err);
 }
@@ -193,9 +248,7 @@ static void on_row_removed(void *context, const struct apply_result *result)
 /* A server that forwarded the command waits for an entry with its request number. */
 static void remove_row(struct cluster *c, const struct removal *removal)
 {
-    struct command command = {.type = CMD_NODE_REMOVE, .time_ms = cluster_now_ms(c)};
-    memcpy(command.u.node_remove.id, removal->id, NODE_ID_LEN);
-    command.u.node_remove.absent_since_ms = unrecorded_absent_since(c, removal->id);
+    struct command command = unrecorded_removal_command(c, removal->id);
     uint8_t encoded[REMOVE_COMMAND_LEN_MAX];
     struct writer w = writer_over(encoded, sizeof(encoded));
     err_t err = removal->source == REMOVAL_BY_FORWARDING ? command_encode(&w, &command, c->state.level)
@@ -231,7 +284,7 @@ bool membership_intercept(struct cluster *c, const uint8_t from[NODE_ID_LEN], ui
         return c->applied_index < c->term_start_index || !location_may_set_row(c, from) ||
                (membership->count > 0 && memcmp(membership->queue[0].id, from, NODE_ID_LEN) == 0);
     if (command->type == CMD_NODE_REMOVE)
-        membership_enqueue(c, REMOVAL_BY_FORWARDING, command->u.node_remove.id, from, request);
+        enqueue(c, REMOVAL_BY_FORWARDING, command->u.node_remove.id, from, request);
     return command->type == CMD_NODE_REMOVE;
 }
 
@@ -252,7 +305,7 @@ static void enqueue_rejoined(struct cluster *c)
         const struct peer *peer = &c->peers.list[i];
         if (has_rejoined(c, peer) && membership_check_removal(c, peer->id) == E_OK &&
             check_change(c, peer->raft_id, MEMBER_NONE, sends_heartbeats) == E_OK)
-            membership_enqueue(c, REMOVAL_BY_LEADER, peer->id, c->node_id, 0);
+            enqueue(c, REMOVAL_BY_LEADER, peer->id, c->node_id, 0);
     }
 }
 

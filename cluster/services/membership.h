@@ -8,7 +8,7 @@
 #ifndef CLUSTER_SERVICES_MEMBERSHIP_H
 #define CLUSTER_SERVICES_MEMBERSHIP_H
 
-#include "cluster/cluster.h"
+#include "cluster/node/peers.h"
 #include "cluster/raft/raft_node.h"
 
 enum { REMOVAL_QUEUE_MAX = 2 * KS_NODE_MAX }; /* requests that wait on the leader */
@@ -46,9 +46,9 @@ bool membership_keeps_quorum(const struct cluster *c, uint64_t raft_id, enum raf
 /* E_NOT_FOUND; E_STATE: the server is the primary or the leader. */
 err_t membership_check_removal(const struct cluster *c, const uint8_t id[NODE_ID_LEN]) MUST_USE;
 unsigned membership_probe_ms(const struct cluster *c); /* how long the voters have to answer a probe */
-/* Queues the removal of the server id. If the queue is full, the request is dropped and times out. */
-void membership_enqueue(struct cluster *c, enum removal_source source, const uint8_t id[NODE_ID_LEN],
-                        const uint8_t requester[NODE_ID_LEN], uint64_t number);
+/* Passes an operator's request to the leader, which must be known and may be this server. */
+err_t membership_submit_removal(struct cluster *c, const uint8_t id[NODE_ID_LEN], uint64_t number) MUST_USE;
+void membership_on_message(struct cluster *c, const struct peer *from, struct bytes body); /* MSG_REMOVAL */
 /* Returns true if the leader must not append this forwarded command itself. */
 bool membership_intercept(struct cluster *c, const uint8_t from[NODE_ID_LEN], uint64_t request,
                           const struct command *command);

@@ -1,6 +1,5 @@
 #include "cluster/services/own_cert.h"
 
-#include "cluster/services/authority.h"
 #include "cluster/services/services.h"
 
 static const char next_key_file[] = "cluster-next.key";

@@ -21,7 +21,7 @@ err_t own_cert_load(struct cluster *c, struct cert **cert, struct cert_key **key
 err_t own_cert_read(const struct cluster *c, struct cert **cert, struct cert_key **key) MUST_USE;
 err_t own_cert_open_tls(struct cluster *c, struct transport_tls **out) MUST_USE;
 err_t own_cert_reload(struct cluster *c) MUST_USE; /* New connections then use the current files. */
-bool own_cert_is_current(const struct cluster *c); /* The current CA has issued it. */
+bool own_cert_is_current(const struct cluster *c); /* The current CA has issued the certificate. */
 err_t own_cert_replace(struct cluster *c, const struct cert *cert, const struct cert_key *key,
                        cluster_saved_fn done) MUST_USE;
 bool own_cert_exists(const struct cluster *c);

@@ -6,6 +6,9 @@
 #include "base/text/hex.h"
 #include "cluster/node/peers_file.h"
 #include "cluster/rollback/rollback.h"
+#include "cluster/services/services.h"
+
+enum { REQUEST_INTERVAL_MS = 1000 };
 
 static void list_dial_targets(const struct cluster *c, struct transport_peer list[KS_NODE_MAX])
 {
@@ -83,18 +86,6 @@ static void reconcile_old_peer(struct cluster *c, const struct peer *old)
     }
 }
 
-void peer_list_introduce(struct cluster *c, const struct node_record *row, uint64_t index)
-{
-    size_t count = c->peers.count;
-    if (peers_find(c, row->id) == NULL)
-        add_peer(c, NULL, 0, row);
-    if (c->peers.count == count)
-        return;
-    c->peers.list[count].row_index = index;
-    save_if_changed(c, c->peers.list, count);
-    peer_list_update_transport(c);
-}
-
 void peer_list_refresh(struct cluster *c)
 {
     struct peer old[KS_NODE_MAX];
@@ -128,4 +119,44 @@ void peer_list_tick(struct cluster *c)
             peers_mark_stale(c);
         }
     }
+}
+
+void peer_list_request_rows(struct cluster *c, uint64_t now_ms)
+{
+    if (peers_has_live_leader(c) || now_ms < c->services->node_request_due_ms)
+        return;
+    c->services->node_request_due_ms = now_ms + REQUEST_INTERVAL_MS;
+    for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++)
+        if (peer->connected && peer->applied_index > c->applied_index)
+            peers_send(c, peer->id, MSG_NODE_REQUEST, (struct bytes){0});
+}
+
+void peer_list_on_request(struct cluster *c, const struct peer *from)
+{
+    for (size_t i = 0; i < c->state.node_count && ks_state_node(&c->state, from->id) != NULL; i++) {
+        uint8_t buf[2 * sizeof(struct node_record)];
+        struct writer w = writer_over(buf, sizeof(buf));
+        write_u64(&w, c->applied_index);
+        node_record_encode(&w, &c->state.nodes[i]);
+        if (writer_end(&w) == E_OK)
+            peers_send(c, from->id, MSG_NODE_ROW, writer_bytes(&w));
+    }
+}
+
+void peer_list_on_row(struct cluster *c, struct bytes body)
+{
+    struct node_record row;
+    struct reader r = reader_over(body);
+    uint64_t index = read_u64(&r);
+    struct bytes encoded = read_rest(&r);
+    if (r.err != E_OK || index <= c->applied_index || peers_has_live_leader(c) ||
+        node_record_decode(&row, encoded) != E_OK || peers_find(c, row.id) != NULL)
+        return;
+    size_t count = c->peers.count;
+    add_peer(c, NULL, 0, &row);
+    if (c->peers.count == count)
+        return;
+    c->peers.list[count].row_index = index;
+    save_if_changed(c, c->peers.list, count);
+    peer_list_update_transport(c);
 }

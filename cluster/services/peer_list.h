@@ -1,14 +1,19 @@
-/* peer_list.h - decides which servers are in the peer table (node/peers.h), and so which ones are dialled. */
+/* peer_list.h - decides which servers are in the peer table (node/peers.h), and so which ones are dialled.
+ *
+ * The peers normally follow the node table. A server that has missed a join would learn the new row only from
+ * the leader, which may be that very server. Without a leader, it therefore asks its more advanced peers to
+ * introduce the servers that they know. Each MSG_NODE_ROW holds the sender's applied index and one row. */
 #ifndef CLUSTER_SERVICES_PEER_LIST_H
 #define CLUSTER_SERVICES_PEER_LIST_H
 
-#include "cluster/cluster.h"
+#include "cluster/node/peers.h"
 
 void peer_list_update_transport(struct cluster *c);
-/* Connects to an unknown server, at least until this server has applied that index. */
-void peer_list_introduce(struct cluster *c, const struct node_record *row, uint64_t index);
 void peer_list_refresh(struct cluster *c); /* from the node table */
 void peer_list_tick(struct cluster *c);
 void peer_list_clear(struct cluster *c); /* disconnects from all peers */
+void peer_list_request_rows(struct cluster *c, uint64_t now_ms);
+void peer_list_on_request(struct cluster *c, const struct peer *from);
+void peer_list_on_row(struct cluster *c, struct bytes body);
 
 #endif

@@ -1,7 +1,6 @@
 #include "cluster/services/peer_verdicts.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/event.h"
@@ -26,7 +25,7 @@ static size_t index_of(const struct peer_verdicts *verdicts, const uint8_t id[NO
     return i;
 }
 
-/* A full table has a row of a former peer, because there are fewer than KS_NODE_MAX others. */
+/* If the table is full, the row of a former peer is reused. There are fewer than KS_NODE_MAX peers. */
 static struct peer_verdict *find_or_add_row(struct cluster *c, const uint8_t id[NODE_ID_LEN])
 {
     struct peer_verdicts *verdicts = &c->services->verdicts;
@@ -46,19 +45,15 @@ static struct peer_verdict *find_or_add_row(struct cluster *c, const uint8_t id[
 /* A missing or damaged file costs only the names of servers that are down. */
 void peer_verdicts_open(struct cluster *c)
 {
-    uint8_t *data = NULL, id[NODE_ID_LEN];
-    size_t len = 0;
+    uint8_t buf[NAMES_FILE_MAX], id[NODE_ID_LEN];
     char name[SERVER_NAME_MAX];
-    if (disk_read_in(c->data_dir, names_file, NAMES_FILE_MAX, &data, &len) != E_OK)
-        return;
-    struct reader r = reader_over((struct bytes){data, len});
+    struct reader r = files_read(c->data_dir, names_file, buf, sizeof(buf));
     for (size_t i = 0; i < KS_NODE_MAX && r.err == E_OK; i++) {
         read_into(&r, id, sizeof(id));
         name_decode(&r, name, sizeof(name));
         if (r.err == E_OK && server_name_is_valid(name))
             memcpy(find_or_add_row(c, id)->verdict.name, name, sizeof(name));
     }
-    free(data);
 }
 
 static void on_names_saved(struct cluster *c, err_t err)
@@ -96,8 +91,8 @@ void peer_verdicts_write(struct cluster *c, struct writer *w, bool is_first)
     struct verdict verdict;
     struct observations observations;
     uint64_t now_ms = node_mono_ms(c);
-    bool is_due = !is_first && now_ms >= c->services->verdicts.observations_due_ms,
-         share = is_first || is_due;
+    bool is_due = !is_first && now_ms >= c->services->verdicts.observations_due_ms;
+    bool share = is_first || is_due;
     observations.count = observations.omitted = 0;
     if (c->options.judge != NULL) {
         c->options.judge(c->options.context, &verdict, share ? &observations : NULL);
@@ -134,10 +129,10 @@ void peer_verdicts_on_heartbeat(struct cluster *c, const struct peer *peer, cons
 const struct peer_verdict *cluster_peer_verdict(const struct cluster *c, const uint8_t id[NODE_ID_LEN])
 {
     const struct peer_verdicts *verdicts = &c->services->verdicts;
-    const struct peer *peer = peers_find_by_raft_id(c, node_raft_id(id));
+    const struct peer *peer = peers_find(c, id);
     size_t i = index_of(verdicts, id);
-    return peer != NULL && peer->connected && peer->has_heartbeat && i < verdicts->count ? &verdicts->list[i]
-                                                                                         : NULL;
+    bool is_heard = peer != NULL && peer->connected && peer->has_heartbeat;
+    return is_heard && i < verdicts->count ? &verdicts->list[i] : NULL;
 }
 
 static const char *configured_name(const struct cluster *c, const struct node_record *node,

@@ -3,7 +3,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 
@@ -18,7 +17,7 @@ enum {
     ISSUE_INTERVAL_MS = 30000, /* between tokens for different servers, so that they rejoin one at a time */
     TOKEN_FILE_MAX = 512,
 };
-static const char token_file[] = "join-anew", aside_dir[] = "set-aside";
+static const char aside_dir[] = "set-aside";
 static const char *const markers[] = {ROLLED_BACK_FILE, REMOVED_FILE}; /* Either retires the node ID. */
 static const uint8_t magic[8] = {'Q', 'R', 'T', 'A', 'N', 'E', 'W', '1'};
 
@@ -43,9 +42,7 @@ err_t cluster_rejoin(struct cluster *c, const struct endpoint *at, const char *t
     write_bytes(&w, addr_bytes(&at->addr));
     write_u16(&w, at->port);
     write_bytes(&w, (struct bytes){(const uint8_t *)token, len});
-    err_t err = writer_end(&w);
-    if (err == E_OK)
-        err = disk_replace(files_begin(c), c->data_dir, token_file, writer_bytes(&w));
+    err_t err = disk_replace(files_begin(c), c->data_dir, REJOIN_TOKEN_FILE, writer_bytes(&w));
     err = files_commit(c, err, on_token_saved);
     secret_wipe(buf, sizeof(buf));
     c->services->rejoin.restart_due = err == E_OK;
@@ -112,12 +109,10 @@ void rejoin_on_request(struct cluster *c, const struct peer *peer)
 
 err_t cluster_rejoin_load(const char *data_dir, struct endpoint *at, char token[JOIN_TOKEN_TEXT_MAX])
 {
-    uint8_t *data = NULL;
-    size_t len = 0;
-    err_t err = disk_read_in(data_dir, token_file, TOKEN_FILE_MAX, &data, &len);
-    if (err != E_OK)
-        return err;
-    struct reader r = reader_over((struct bytes){data, len});
+    uint8_t buf[TOKEN_FILE_MAX];
+    struct reader r = files_read(data_dir, REJOIN_TOKEN_FILE, buf, sizeof(buf));
+    if (r.err != E_OK)
+        return r.err;
     reader_require(&r, bytes_equal(read_bytes(&r, sizeof(magic)), BYTES_OF(magic)));
     struct bytes addr = read_bytes(&r, read_u8(&r));
     at->port = read_u16(&r);
@@ -126,15 +121,14 @@ err_t cluster_rejoin_load(const char *data_dir, struct endpoint *at, char token[
                            addr_from_bytes(&at->addr, addr) == E_OK);
     if (r.err == E_OK)
         snprintf(token, JOIN_TOKEN_TEXT_MAX, "%.*s", (int)text.len, (const char *)text.data);
-    secret_wipe(data, len);
-    free(data);
+    secret_wipe(buf, sizeof(buf));
     return r.err == E_OK ? E_OK : E_CORRUPT;
 }
 
 static bool stays_in_place(const struct cluster *c, const char *name)
 {
     char path[DISK_PATH_MAX];
-    return name[0] == '.' || strcmp(name, token_file) == 0 || strcmp(name, aside_dir) == 0 ||
+    return name[0] == '.' || strcmp(name, REJOIN_TOKEN_FILE) == 0 || strcmp(name, aside_dir) == 0 ||
            strcmp(name, markers[0]) == 0 || strcmp(name, markers[1]) == 0 ||
            strstr(name, DATA_SWAP_ARCHIVE_PREFIX) == name ||
            (disk_path(path, c->data_dir, name) == E_OK && strcmp(path, c->options.node_key_file) == 0);
@@ -189,11 +183,6 @@ err_t rejoin_open(struct cluster *c)
     return err;
 }
 
-void cluster_rejoin_forget(const char *data_dir)
-{
-    disk_remove_tree(data_dir, token_file); /* An ordinary join has no such file. */
-}
-
 /* The old data is kept until the new ID has the role of the old one. */
 static void delete_old_data(struct cluster *c)
 {
@@ -210,7 +199,7 @@ void rejoin_tick(struct cluster *c, uint64_t now_ms)
 {
     struct rejoin *rejoin = &c->services->rejoin;
     delete_old_data(c);
-    if (files_is_pending(c, token_file))
+    if (files_is_pending(c, REJOIN_TOKEN_FILE))
         return;
     if (rejoin->restart_due) {
         fatal_stop(c, E_STALE, "rejoining the cluster as a new node");

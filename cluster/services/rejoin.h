@@ -10,6 +10,8 @@
 #include "cluster/join/join.h"
 #include "cluster/node/peers.h"
 
+#define REJOIN_TOKEN_FILE "join-anew"
+
 struct rejoin {
     uint64_t next_request_ms;
     bool restart_due;  /* The process exits once the token is saved. */
@@ -18,7 +20,7 @@ struct rejoin {
     char token[JOIN_TOKEN_TEXT_MAX];
     uint8_t issued_to[NODE_ID_LEN];
     uint64_t issued_ms;
-    bool issuing; /* It is not committed yet. */
+    bool issuing; /* That token is not committed yet. */
 };
 
 void rejoin_on_token(struct cluster *c, const struct peer *peer, struct bytes body);

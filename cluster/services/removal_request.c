@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "cluster/services/compat/older_leader.h"
-#include "cluster/services/removal_message.h"
 #include "cluster/services/services.h"
 
 err_t cluster_node_remove(struct cluster *c, const uint8_t id[NODE_ID_LEN], cluster_done_fn done,
@@ -39,11 +38,8 @@ static void transmit(struct cluster *c, struct removal_request *request)
     if (c->services->removal_number == 0) /* A restarted server must not reuse earlier numbers. */
         c->services->removal_number = cluster_now_ms(c);
     request->number = ++c->services->removal_number;
-    if (node_is_leader(c)) {
-        membership_enqueue(c, REMOVAL_BY_REQUEST, request->id, c->node_id, request->number);
-        request->term = raft_node_term(c->raft);
-    } else if (leader != NULL && leader->level >= MEMBERSHIP_LEVEL) {
-        if (removal_message_send(c, leader->id, request->number, request->id, E_OK) == E_OK)
+    if (node_is_leader(c) || (leader != NULL && leader->level >= MEMBERSHIP_LEVEL)) {
+        if (membership_submit_removal(c, request->id, request->number) == E_OK)
             request->term = raft_node_term(c->raft);
     } else if (leader != NULL && leader->level != 0) {
         older_leader_request_removal(c, leader, request);
@@ -72,12 +68,4 @@ void removal_request_step(struct cluster *c)
         else if (request->term != raft_node_term(c->raft) && cluster_ready(c))
             transmit(c, request);
     }
-}
-
-void removal_request_on_message(struct cluster *c, const struct peer *from, struct bytes body)
-{
-    uint64_t number;
-    uint8_t id[NODE_ID_LEN];
-    if (removal_message_receive(c, from, body, &number, id))
-        membership_enqueue(c, REMOVAL_BY_REQUEST, id, from->id, number);
 }

@@ -5,10 +5,9 @@
 #ifndef CLUSTER_SERVICES_REMOVAL_REQUEST_H
 #define CLUSTER_SERVICES_REMOVAL_REQUEST_H
 
-#include "cluster/node/peers.h"
+#include "cluster/cluster.h"
 
 void removal_request_on_dropped(struct cluster *c); /* A peer has applied this server's removal. */
 void removal_request_step(struct cluster *c);
-void removal_request_on_message(struct cluster *c, const struct peer *from, struct bytes body);
 
 #endif

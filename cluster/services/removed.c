@@ -1,7 +1,6 @@
 #include "cluster/services/removed.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/event.h"
@@ -16,11 +15,9 @@ enum { FENCED_NOTE_MAX = sizeof(fenced_prefix) + CLUSTER_ID_LEN + CLUSTER_ID_LEN
 
 void removed_open(struct cluster *c)
 {
-    uint8_t *note = NULL;
-    size_t len = 0, prefix_len = strlen(fenced_prefix);
-    bool fenced = disk_read_in(c->data_dir, REMOVED_FILE, FENCED_NOTE_MAX, &note, &len) == E_OK &&
-                  len >= prefix_len && memcmp(note, fenced_prefix, prefix_len) == 0;
-    free(note);
+    uint8_t note[FENCED_NOTE_MAX];
+    struct reader r = files_read(c->data_dir, REMOVED_FILE, note, sizeof(note));
+    bool fenced = bytes_equal(read_bytes(&r, strlen(fenced_prefix)), bytes_of_text(fenced_prefix));
     if (disk_exists(c->data_dir, REMOVED_FILE))
         conditions_set(c, CONDITION_BIT(REMOVED), true);
     c->services->removed_ms = node_mono_ms(c);

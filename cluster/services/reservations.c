@@ -2,9 +2,8 @@
 
 #include <string.h>
 
-#include "cluster/node/node.h"
-#include "cluster/services/authority.h"
 #include "cluster/services/bootstrap_disk.h"
+#include "cluster/services/services.h"
 
 bool reservations_propose(struct cluster *c)
 {

@@ -6,21 +6,22 @@
  * command that was lost. Each file calls only services.c and those listed before it:
  *
  *   monitoring    confirmed, clock_check, state_check, peer_verdicts, unrecorded
- *   peers         peer_list, introductions, key_transfer, removed
+ *   peers         peer_list, key_transfer, removed
  *   certificates  authority, own_cert, cert_renewal, ca_rotation, web_cert; backup, which signs with them
  *   roles         coop, leadership
- *   membership    removal_message, membership, compat/older_leader, removal_request
+ *   membership    membership, compat/older_leader, removal_request
  *   joining       join_port, bootstrap_disk, reservations, join_server, enrol_server, rejoin, joiner */
 #ifndef CLUSTER_SERVICES_SERVICES_H
 #define CLUSTER_SERVICES_SERVICES_H
 
 #include "cluster/node/node.h"
+#include "cluster/services/authority.h"
 #include "cluster/services/backup.h"
 #include "cluster/services/ca_rotation.h"
 #include "cluster/services/cert_renewal.h"
 #include "cluster/services/clock_check.h"
 #include "cluster/services/confirmed.h"
-#include "cluster/services/introductions.h"
+#include "cluster/services/enrol_server.h"
 #include "cluster/services/join_server.h"
 #include "cluster/services/key_transfer.h"
 #include "cluster/services/leadership.h"
@@ -49,13 +50,13 @@ struct services {
     struct membership membership;
     struct join_server join_server;
     struct rejoin rejoin;
-    uint64_t removal_number;                           /* of this server's last removal request */
-    uint64_t introductions_due_ms, key_request_due_ms; /* when those requests may be repeated */
-    uint64_t removed_ms;                               /* when this server learned that it was removed */
+    uint64_t removal_number;                          /* of this server's last removal request */
+    uint64_t node_request_due_ms, key_request_due_ms; /* when those requests may be repeated */
+    uint64_t removed_ms;                              /* when this server learned that it was removed */
 };
 
 /* A cluster_done_fn whose context, unless NULL, is a bool that is true while the command is pending. */
 void services_clear_flag(void *flag, const struct apply_result *result);
-void services_broadcast(struct cluster *c, enum peer_message kind, struct bytes body); /* as peers_send */
+void services_broadcast(struct cluster *c, enum peer_message kind, struct bytes body); /* to all peers */
 
 #endif

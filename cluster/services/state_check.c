@@ -1,7 +1,6 @@
 #include "cluster/services/state_check.h"
 
 #include <string.h>
-#include <sys/param.h>
 
 #include "base/event.h"
 #include "base/text/hex.h"

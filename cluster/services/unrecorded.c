@@ -1,7 +1,6 @@
 #include "cluster/services/unrecorded.h"
 
-#include <stdlib.h>
-#include <sys/param.h>
+#include <string.h>
 
 #include "base/event.h"
 #include "cluster/keys/timeline.h"
@@ -14,27 +13,25 @@ enum {
     SETTLE_MS = 5000,       /* for a returning server to commit its registrations */
 };
 
-static err_t propose_holders_unknown(struct cluster *c, uint64_t since_ms, cluster_done_fn done)
+static void propose_holders_unknown(struct cluster *c, uint64_t since_ms, cluster_done_fn done)
 {
     struct command command = {
         .type = CMD_HOLDERS_UNKNOWN, .time_ms = cluster_now_ms(c), .u.holders_unknown.since_ms = since_ms};
-    return cluster_propose(c, &command, done, c);
+    if (cluster_propose(c, &command, done, &c->services->unrecorded) != E_OK)
+        done(&c->services->unrecorded, &(struct apply_result){.err = E_STATE});
 }
 
 /* An unreadable marker is given the time 0, so that it covers all keys. */
 void unrecorded_open(struct cluster *c)
 {
     struct unrecorded *watch = &c->services->unrecorded;
-    uint8_t *data = NULL;
-    size_t len = 0;
-    err_t err = disk_read_in(c->data_dir, UNRECORDED_FILE, MARKER_LEN, &data, &len);
-    if (err == E_NOT_FOUND)
+    uint8_t buf[MARKER_LEN];
+    struct reader r = files_read(c->data_dir, UNRECORDED_FILE, buf, sizeof(buf));
+    if (r.err == E_NOT_FOUND)
         return;
-    struct reader r = reader_over((struct bytes){data, len});
-    watch->since_ms = err == E_OK && len == MARKER_LEN ? read_u64(&r) : 0;
+    watch->since_ms = read_u64(&r);
     watch->marker = MARKER_SAVED;
     watch->lost = "this server restarted before it had committed them";
-    free(data);
 }
 
 static void on_saved(struct cluster *c, err_t err)
@@ -70,7 +67,7 @@ void cluster_unrecorded_end(struct cluster *c, const char *lost)
 
 static void on_loss_reported(void *context, const struct apply_result *result)
 {
-    struct unrecorded *watch = &((struct cluster *)context)->services->unrecorded;
+    struct unrecorded *watch = context;
     if (result->err == E_OK)
         event(KS_MINORITY_UNRECORDED, watch->reporting);
     else if (watch->lost == NULL)
@@ -83,12 +80,11 @@ static void settle_marker(struct cluster *c)
     struct unrecorded *watch = &c->services->unrecorded;
     if (watch->marker != MARKER_SAVED || watch->reporting != NULL || !cluster_ready(c))
         return;
-    /* Below that level, there is nothing to report to. Reaching it makes the holders unknown anyway. */
+    /* Below HOLDERS_LEVEL, no holders are recorded. Reaching that level makes them unknown anyway. */
     if (watch->lost != NULL && c->state.level >= HOLDERS_LEVEL) {
         watch->reporting = watch->lost;
         watch->lost = NULL;
-        if (propose_holders_unknown(c, watch->since_ms, on_loss_reported) != E_OK)
-            on_loss_reported(c, &(struct apply_result){.err = E_STATE});
+        propose_holders_unknown(c, watch->since_ms, on_loss_reported);
     } else if (!watch->serving) {
         watch->lost = NULL;
         watch->marker = MARKER_ABSENT;
@@ -126,7 +122,7 @@ static void advance_confirmed_time(struct cluster *c)
 
 static void on_absence_reported(void *context, const struct apply_result *result)
 {
-    struct unrecorded *watch = &((struct cluster *)context)->services->unrecorded;
+    struct unrecorded *watch = context;
     watch->reporting_absence = false;
     if (result->err != E_OK)
         watch->reported_ms = 0;
@@ -145,8 +141,7 @@ static void report_absence(struct cluster *c)
         return;
     watch->reporting_absence = true;
     watch->reported_ms = latest_ms;
-    if (propose_holders_unknown(c, watch->confirmed_ms, on_absence_reported) != E_OK)
-        on_absence_reported(c, &(struct apply_result){.err = E_STATE});
+    propose_holders_unknown(c, watch->confirmed_ms, on_absence_reported);
 }
 
 void unrecorded_tick(struct cluster *c, uint64_t now_ms)
@@ -169,11 +164,13 @@ void unrecorded_tick(struct cluster *c, uint64_t now_ms)
         report_absence(c);
 }
 
-uint64_t unrecorded_absent_since(struct cluster *c, const uint8_t id[NODE_ID_LEN])
+struct command unrecorded_removal_command(const struct cluster *c, const uint8_t id[NODE_ID_LEN])
 {
+    struct command command = {.type = CMD_NODE_REMOVE, .time_ms = cluster_now_ms(c)};
+    memcpy(command.u.node_remove.id, id, NODE_ID_LEN);
     const struct peer *peer = peers_find(c, id);
     bool is_present = node_is_self(c, id) || (peer != NULL && peers_is_alive(c, peer));
-    if (!serves_keys(c, id) || (is_present && node_mono_ms(c) >= c->services->unrecorded.settled_mono_ms))
-        return 0;
-    return MAX(c->services->unrecorded.confirmed_ms, 1);
+    if (serves_keys(c, id) && (!is_present || node_mono_ms(c) < c->services->unrecorded.settled_mono_ms))
+        command.u.node_remove.absent_since_ms = MAX(c->services->unrecorded.confirmed_ms, 1);
+    return command;
 }

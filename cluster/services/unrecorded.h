@@ -36,7 +36,7 @@ void unrecorded_open(struct cluster *c);
 /* Must follow each command, with its time, and precede a snapshot, with the state's time. */
 void unrecorded_applied(struct cluster *c, uint64_t time_ms);
 void unrecorded_tick(struct cluster *c, uint64_t now_ms);
-/* Returns the value of cmd_node_remove.absent_since_ms for a server. */
-uint64_t unrecorded_absent_since(struct cluster *c, const uint8_t id[NODE_ID_LEN]);
+/* Returns CMD_NODE_REMOVE for that server, including the report if it is absent. */
+struct command unrecorded_removal_command(const struct cluster *c, const uint8_t id[NODE_ID_LEN]);
 
 #endif

@@ -3,10 +3,7 @@
 #include <string.h>
 
 #include "base/event.h"
-#include "cluster/cluster_admin.h"
-#include "cluster/node/node.h"
-#include "cluster/services/authority.h"
-#include "cluster/services/own_cert.h"
+#include "cluster/services/services.h"
 
 static const char key_file[] = "api.key", cert_file[] = "api.crt";
 

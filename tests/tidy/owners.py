@@ -57,7 +57,7 @@ OWNERS = {
     "replication.meta": "term_gate history",
     "replication.role leader_since_ms": "raft_update",
     "log_position": "log_mark history",
-    "services.introductions_due_ms": "introductions",
+    "services.node_request_due_ms": "peer_list",
     "services.key_request_due_ms": "key_transfer connections",
     "services.removal_number": "removal_request",
     "services.removed_ms": "removed",

@@ -2,10 +2,7 @@
 
 #include <string.h>
 
-#include "cluster/node/node.h"
-#include "cluster/services/leadership.h"
-#include "cluster/services/membership.h"
-#include "cluster/services/unrecorded.h"
+#include "cluster/services/services.h"
 
 enum { REQUEST_INTERVAL_MS = 500 };
 
@@ -31,9 +28,7 @@ static void forward_command(struct cluster *c, struct removal_request *request)
         pending_finish_removal(request, E_NO_QUORUM);
         return;
     }
-    struct command command = {.type = CMD_NODE_REMOVE, .time_ms = cluster_now_ms(c)};
-    memcpy(command.u.node_remove.id, request->id, NODE_ID_LEN);
-    command.u.node_remove.absent_since_ms = unrecorded_absent_since(c, request->id);
+    struct command command = unrecorded_removal_command(c, request->id);
     request->forwarded = cluster_propose(c, &command, on_forwarded, request) == E_OK;
 }
 
@@ -41,7 +36,7 @@ static void forward_command(struct cluster *c, struct removal_request *request)
 static const struct node_record *find_newer_voter(const struct cluster *c, const uint8_t except[NODE_ID_LEN])
 {
     for (const struct node_record *row = c->state.nodes; row < c->state.nodes + c->state.node_count; row++) {
-        const struct peer *peer = peers_find_by_raft_id(c, node_raft_id(row->id));
+        const struct peer *peer = peers_find(c, row->id);
         bool is_newer = node_is_self(c, row->id)
                             ? c->build->level >= MEMBERSHIP_LEVEL
                             : peer != NULL && peers_is_alive(c, peer) && peer->level >= MEMBERSHIP_LEVEL;
@@ -60,6 +55,6 @@ void older_leader_request_removal(struct cluster *c, const struct peer *leader,
         forward_command(c, request);
     } else if (node_mono_ms(c) >= request->next_ask_ms) {
         request->next_ask_ms = node_mono_ms(c) + REQUEST_INTERVAL_MS;
-        leadership_request_transfer(c, leader, newer->id);
+        leadership_send(c, leader, LEAD_REQUEST, newer->id);
     }
 }
