@@ -134,20 +134,11 @@ static int do_delete(struct store_txn *txn, enum store_table table, struct bytes
     return rc == MDB_NOTFOUND ? 0 : rc;
 }
 
-static int do_clear(struct store_txn *txn)
+void store_clear(struct store_txn *txn, enum store_table table)
 {
-    int rc = 0;
-    for (int table = 0; table < STORE_TABLE_COUNT && rc == 0; table++) {
-        close_put_cursor(txn, table);
-        rc = mdb_drop(txn->txn, txn->store->tables[table], 0);
-    }
-    return rc;
-}
-
-void store_clear(struct store_txn *txn)
-{
+    close_put_cursor(txn, table);
     if (txn->err == E_OK)
-        txn->err = store_err(do_clear(txn));
+        txn->err = store_err(mdb_drop(txn->txn, txn->store->tables[table], 0));
 }
 
 void store_fail(struct store_txn *txn, err_t err)

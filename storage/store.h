@@ -44,6 +44,7 @@ void store_abort(struct store_txn *txn);
 void store_fail(struct store_txn *txn, err_t err); /* as if a call had: its row could not be made. Not E_FULL. */
 void store_put(struct store_txn *txn, enum store_table table, struct bytes key, struct bytes value);
 void store_delete(struct store_txn *txn, enum store_table table, struct bytes key); /* absent is fine */
+void store_clear(struct store_txn *txn, enum store_table table); /* deletes all its rows */
 /* A view into the map, valid until the transaction ends (reads) or the next put. E_NOT_FOUND does not stick. */
 err_t store_get(struct store_txn *txn, enum store_table table, struct bytes key, struct bytes *value) MUST_USE;
 err_t store_error(const struct store_txn *txn);

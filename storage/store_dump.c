@@ -131,7 +131,8 @@ static err_t replace_all(struct store *store, struct bytes body)
     err_t err = store_begin_write(store, &txn);
     if (err != E_OK)
         return err;
-    store_clear(txn);
+    for (enum store_table table = 0; table < STORE_TABLE_COUNT; table++)
+        store_clear(txn, table);
     err = walk(body, txn);
     if (err != E_OK) {
         store_abort(txn);

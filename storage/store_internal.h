@@ -37,8 +37,6 @@ const char *store_distrusted(const struct store *store);
 err_t store_trust_begin(
     const struct store *store) MUST_USE;   /* from now on until store_was_read nobody trusts them */
 void store_trust_end(struct store *store); /* they are closed */
-/* Removes every row of every table. */
-void store_clear(struct store_txn *txn);
 /* Opens the tables and checks the schema; on E_CORRUPT the files are to be made anew. */
 err_t store_open_tables(struct store *store) MUST_USE;
 

@@ -1,7 +1,6 @@
 #include "cluster/node/own_address.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/event.h"
@@ -20,12 +19,8 @@ struct endpoint own_address_endpoint(const struct cluster *c)
 /* Leaves out empty if the file cannot be read; the replicated state then decides. */
 static void read_text(const char *dir, const char *name, char *out, size_t size)
 {
-    uint8_t *data = NULL;
-    size_t len = 0;
     memset(out, 0, size);
-    if (disk_read_in(dir, name, size - 1, &data, &len) == E_OK && len > 0)
-        memcpy(out, data, len);
-    free(data);
+    files_read(dir, name, (uint8_t *)out, size - 1);
 }
 
 struct endpoint cluster_last_endpoint(const char *data_dir)

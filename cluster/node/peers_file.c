@@ -1,7 +1,5 @@
 #include "cluster/node/peers_file.h"
 
-#include <stdlib.h>
-
 #include "cluster/node/node.h"
 #include "proto/wire/payload.h"
 #include "storage/record_part.h"
@@ -41,12 +39,10 @@ err_t peers_file_write(const char *dir, const struct disk *disk, const struct tr
 
 err_t peers_file_read(struct cluster *c)
 {
-    uint8_t *data = NULL;
-    size_t len = 0;
-    err_t err = disk_read_in(c->data_dir, PEERS_FILE, PEERS_FILE_MAX, &data, &len);
-    if (err != E_OK)
-        return err;
-    struct reader r = reader_over((struct bytes){data, len});
+    uint8_t buf[PEERS_FILE_MAX];
+    struct reader r = files_read(c->data_dir, PEERS_FILE, buf, sizeof(buf));
+    if (r.err != E_OK)
+        return r.err;
     reader_require(&r, bytes_equal(read_bytes(&r, sizeof(peers_magic)), BYTES_OF(peers_magic)));
     uint8_t count = read_u8(&r);
     reader_require(&r, count <= KS_NODE_MAX);
@@ -64,7 +60,5 @@ err_t peers_file_read(struct cluster *c)
         if (r.err == E_OK)
             c->peers.list[c->peers.count++] = peer;
     }
-    err = reader_end(&r) == E_OK ? E_OK : E_CORRUPT;
-    free(data);
-    return err;
+    return reader_end(&r) == E_OK ? E_OK : E_CORRUPT;
 }

@@ -1,7 +1,6 @@
 #include "cluster/node/timekeeper.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cluster/node/calendar.h"
@@ -54,12 +53,9 @@ void timekeeper_open(struct cluster *c)
     read_boot_id(time->boot);
     memcpy(now.boot, time->boot, CLOCK_BOOT_LEN);
 
-    uint8_t *data = NULL;
-    size_t len = 0;
-    err_t err = disk_read_in(c->data_dir, mark_file, CLOCK_MARK_LEN, &data, &len);
-    if (err == E_OK)
-        err = clock_mark_decode(&time->mark, (struct bytes){data, len});
-    free(data);
+    uint8_t buf[CLOCK_MARK_LEN];
+    struct reader r = files_read(c->data_dir, mark_file, buf, sizeof(buf));
+    err_t err = r.err == E_OK ? clock_mark_decode(&time->mark, read_rest(&r)) : r.err;
     if (err != E_OK && c->joined)
         now.wall_ms = 0; /* The first leader will supply the time. */
     bool has_mark = err == E_OK && time->mark.cluster_ms != 0;

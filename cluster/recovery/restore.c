@@ -109,26 +109,6 @@ static err_t load_state(struct restore *restore)
     return err;
 }
 
-static bool copy_first_key(void *writer, struct bytes key, struct bytes value)
-{
-    (void)value;
-    write_bytes(writer, key);
-    return false;
-}
-
-static void clear_table(struct store_txn *txn, enum store_table table)
-{
-    uint8_t key[ROW_KEY_MAX];
-    while (store_error(txn) == E_OK) {
-        struct writer w = writer_over(key, sizeof(key));
-        if (store_each(txn, table, (struct bytes){0}, copy_first_key, &w) != E_OK || writer_end(&w) != E_OK)
-            store_fail(txn, E_CORRUPT);
-        if (w.len == 0)
-            return;
-        store_delete(txn, table, writer_bytes(&w));
-    }
-}
-
 /* The rows of TABLE_META are overwritten, except for earlier fence records. */
 static err_t rewrite_store(struct restore *restore)
 {
@@ -138,7 +118,7 @@ static err_t rewrite_store(struct restore *restore)
         return err;
     for (enum store_table table = 0; table < STORE_TABLE_COUNT; table++)
         if (table != TABLE_META && !(table == TABLE_AUDIT && restore->source->is_recovery))
-            clear_table(txn, table);
+            store_clear(txn, table);
     fence_record_push(txn, &restore->fence, restore->source->data_key, &restore->new_key,
                       restore->options->rng);
     ks_restore_rows(&restore->state, txn);

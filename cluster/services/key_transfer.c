@@ -1,7 +1,5 @@
 #include "cluster/services/key_transfer.h"
 
-#include <string.h>
-
 #include "cluster/certs/node_key.h"
 #include "cluster/services/services.h"
 
@@ -37,9 +35,9 @@ void key_transfer_on_key(struct cluster *c, struct bytes body)
     if (reader_end(&r) != E_OK || c->has_data_key || files_is_pending(c, "data.key"))
         return;
     c->data_key->version = version;
-    c->data_key->key.len = KEYWRAP_KEY_LEN;
-    memcpy(c->data_key->key.data, key.data, KEYWRAP_KEY_LEN);
-    err_t err = node_key_open(c->options.node_key_file, c->disk, c->options.rng, false, &node_key);
+    err_t err = secret_set(&c->data_key->key, key);
+    if (err == E_OK)
+        err = node_key_open(c->options.node_key_file, c->disk, c->options.rng, false, &node_key);
     if (err == E_OK)
         err = data_key_store(c->data_dir, files_begin(c), c->options.rng, c->node_id, &node_key, c->data_key);
     secret_close(&node_key);
