@@ -112,7 +112,7 @@ struct api_node {
     uint32_t level; /* of its build; 0: not told yet */
     struct api_link link;
     bool unverified;  /* connected, but not found at its committed address */
-    bool rolled_back; /* its disk did: it is silent under this id */
+    bool rolled_back; /* its disk was rolled back, so it takes no part under this ID */
     bool clock_known;
     int64_t clock_ahead_ms;             /* its wall clock, of the others' */
     uint8_t version[BUILD_VERSION_LEN]; /* of its build; zeros: not told */

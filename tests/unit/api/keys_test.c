@@ -39,7 +39,7 @@ static void other_bodies_are_refused(void **state)
     assert_nothing_asked(*state);
 }
 
-struct command {
+struct ksctl_call {
     const struct fixture *f;
     const char *line;
     struct run run;
@@ -47,7 +47,7 @@ struct command {
 
 static void *run_command(void *context)
 {
-    struct command *c = context;
+    struct ksctl_call *c = context;
     c->run = ksctl(c->f, c->line);
     return NULL;
 }
@@ -80,7 +80,7 @@ static void ksctl_says_when(void **state)
     };
     struct fixture *f = *state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        struct command c = {.f = f, .line = rows[i].line};
+        struct ksctl_call c = {.f = f, .line = rows[i].line};
         pthread_t thread;
         assert_int_equal(pthread_create(&thread, NULL, run_command, &c), 0);
         struct op *op = fixture_op(f);

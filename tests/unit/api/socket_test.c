@@ -139,7 +139,7 @@ static void the_port_takes_changes_where_the_file_says_so(void **state)
     assert_status(ask_socket(d, "POST", "/v1/groups/G9/rekey"), 404);
 }
 
-struct command {
+struct ksctl_call {
     const struct doors *d;
     const char *server; /* NULL: the port */
     struct run run;
@@ -148,14 +148,14 @@ struct command {
 
 static void *run_command(void *context)
 {
-    struct command *c = context;
+    struct ksctl_call *c = context;
     c->run = c->server != NULL ? ksctl_at(&c->d->f, c->server, "rekey G1") : ksctl(&c->d->f, "rekey G1");
     return NULL;
 }
 
 static void assert_ksctl_rekeys(const struct doors *d, const char *server)
 {
-    struct command c = {.d = d, .server = server};
+    struct ksctl_call c = {.d = d, .server = server};
     assert_int_equal(pthread_create(&c.thread, NULL, run_command, &c), 0);
     struct op *op = fixture_op(&d->f);
     assert_ptr_equal(op->def, &op_rekey);
