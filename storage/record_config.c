@@ -268,10 +268,15 @@ bool member_rule_equal(const struct member_rule *a, const struct member_rule *b)
     return a->is_prefix ? prefix_equal(&a->prefix, &b->prefix) : identity_equal(&a->identity, &b->identity);
 }
 
-bool group_config_equal(const struct group_config *a, const struct group_config *b)
+bool member_lists_equal(const struct group_config *a, const struct group_config *b)
 {
-    bool equal = a->rule_count == b->rule_count && settings_equal(a, b, 0) && selectors_equal(a, b);
+    bool equal = a->rule_count == b->rule_count;
     for (size_t i = 0; i < a->rule_count && equal; i++)
         equal = member_rule_equal(&a->rules[i], &b->rules[i]);
     return equal;
+}
+
+bool group_config_equal(const struct group_config *a, const struct group_config *b)
+{
+    return settings_equal(a, b, 0) && selectors_equal(a, b) && member_lists_equal(a, b);
 }

@@ -19,6 +19,7 @@ void name_decode(struct reader *r, char *out, size_t cap);
 
 bool suite_equal(const struct esp_suite *a, const struct esp_suite *b);
 bool member_rule_equal(const struct member_rule *a, const struct member_rule *b);
+bool member_lists_equal(const struct group_config *a, const struct group_config *b); /* in the same order */
 bool selectors_equal(const struct group_config *a, const struct group_config *b);
 
 #endif

@@ -5,12 +5,13 @@
 
 #include "api/view/view.h"
 #include "base/text/ip_protocol.h"
+#include "cluster/state/ks_psk.h"
 #include "proto/crypto/crl_index.h"
 #include "storage/group_setting.h"
 
-enum { PEM_LINE = 64 };
+enum { PEM_LINE_BYTES = 48 }; /* These encode to a line of 64 characters. */
 
-/* Takes value; NULL, for an error of before too, sticks. */
+/* Adds the value to the object and consumes both. Returns NULL if either is NULL, so calls can be chained. */
 static json_t *with(json_t *object, const char *name, json_t *value)
 {
     if (json_object_set_new(object, name, value) == 0)
@@ -27,7 +28,7 @@ json_t *view_append(json_t *array, json_t *value)
     return NULL;
 }
 
-/* A single address as people type it. */
+/* A single address is shown without a prefix length. */
 static json_t *prefix_json(const struct prefix *prefix)
 {
     char text[PREFIX_TEXT_MAX];
@@ -35,7 +36,7 @@ static json_t *prefix_json(const struct prefix *prefix)
     return single ? view_addr(&prefix->addr) : json_string(prefix_format(prefix, text));
 }
 
-/* A number stays one: in quotes it would be another identity. */
+/* A group number is exported as a number, because a string would be a different identity. */
 static json_t *identity_json(const struct identity *identity)
 {
     if (identity->type == ID_KEY_ID && identity->len == 4) {
@@ -116,11 +117,11 @@ json_t *view_doc_group(const struct group_config *config)
     return config->rule_count != 0 ? with(group, "members", members_json(config)) : group;
 }
 
-/* RFC 7468. */
+/* Encodes DER as PEM (RFC 7468). */
 static json_t *pem_json(const char *label, struct bytes der)
 {
     static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    size_t cap = 2 * strlen(label) + 64 + der.len / 3 * 4 + der.len / 48 + 8, len;
+    size_t cap = 2 * strlen(label) + 64 + der.len / 3 * 4 + der.len / PEM_LINE_BYTES + 8, len;
     char *text = malloc(cap);
     if (text == NULL)
         return NULL;
@@ -129,12 +130,12 @@ static json_t *pem_json(const char *label, struct bytes der)
         size_t left = der.len - i;
         uint32_t word = (uint32_t)der.data[i] << 16 | (uint32_t)(left > 1 ? der.data[i + 1] : 0) << 8 |
                         (left > 2 ? der.data[i + 2] : 0);
-        if (i % (PEM_LINE / 4 * 3) == 0)
+        if (i % PEM_LINE_BYTES == 0)
             text[len++] = '\n';
         text[len++] = digits[word >> 18];
         text[len++] = digits[word >> 12 & 63];
-        text[len++] = left > 1 ? digits[word >> 6 & 63] : '=';
-        text[len++] = left > 2 ? digits[word & 63] : '=';
+        text[len++] = (char)(left > 1 ? digits[word >> 6 & 63] : '=');
+        text[len++] = (char)(left > 2 ? digits[word & 63] : '=');
     }
     len += (size_t)snprintf(text + len, cap - len, "\n-----END %s-----\n", label);
     json_t *json = json_stringn(text, len);
@@ -154,11 +155,9 @@ static json_t *anchor_json(const struct anchor_record *anchor)
 static json_t *psk_json(const struct policy_psk *psk)
 {
     json_t *json = json_pack("{s:o, s:b}", "peer", prefix_json(&psk->peer), "keep", 1), *names = json_array();
-    size_t len;
-    for (const char *name = psk->names; *name != '\0'; name += len + (name[len] == ' ' ? 1 : 0)) {
-        len = strcspn(name, " ");
-        names = view_append(names, json_stringn(name, len));
-    }
+    struct bytes name;
+    for (const char *rest = psk->names; ks_psk_next_name(&rest, &name);)
+        names = view_append(names, json_stringn((const char *)name.data, name.len));
     if (json_array_size(names) > 0)
         return with(json, "names", names);
     json_decref(names);

@@ -4,7 +4,7 @@
 
 #include "cluster/policy/policy.h"
 
-/* It borrows the group's entries, which must not change while it is used. */
+/* A set borrows the group's entries, which must not change while the set is in use. */
 struct member_set {
     union policy_item sorted[GROUP_RULE_MAX];
     size_t count;

@@ -220,11 +220,3 @@ const struct policy_psk *policy_find_enclosing_psk(const struct policy *policy, 
     }
     return found;
 }
-
-bool policy_next_name(const char **names, struct bytes *out)
-{
-    *names += strspn(*names, " ");
-    *out = (struct bytes){(const uint8_t *)*names, strcspn(*names, " ")};
-    *names += out->len;
-    return out->len > 0;
-}

@@ -26,7 +26,8 @@
 #ifndef CLUSTER_POLICY_POLICY_H
 #define CLUSTER_POLICY_POLICY_H
 
-#include "storage/record.h"
+#include <stdio.h>
+
 #include "storage/record_revision.h"
 
 enum {
@@ -36,13 +37,15 @@ enum {
     POLICY_PSK_ADVISED_MIN = 20,
 };
 #define POLICY_PSK_SHORT "the pre-shared key is short and could be guessed; use at least 20 random characters"
+/* Formats the cause of an error into why, and evaluates to the error. */
+#define POLICY_ERROR(err, why, ...) (snprintf(why, POLICY_TEXT_MAX, __VA_ARGS__), (err))
 
 /* A document holds no secret in cleartext, so keys are compared by their MACs. */
 struct policy_psk {
     struct prefix peer;
     uint8_t mac[POLICY_MAC_LEN]; /* over the prefix and the secret */
     struct wrapped psk;
-    char names[PSK_NAMES_MAX]; /* that its users may claim, separated by spaces */
+    char names[PSK_NAMES_MAX]; /* the names that its users may claim, separated by spaces */
 };
 
 struct policy {
@@ -113,7 +116,5 @@ const struct group_config *policy_find_group(const struct policy *policy, const 
 struct group_config *policy_find_group_named(const struct policy *policy, const char *name);
 const struct policy_psk *policy_find_psk(const struct policy *policy, const struct prefix *peer);
 const struct policy_psk *policy_find_enclosing_psk(const struct policy *policy, const struct prefix *peer);
-/* Takes the next name from a key's list of names. Returns false at the end. */
-bool policy_next_name(const char **names, struct bytes *out);
 
 #endif

@@ -39,8 +39,8 @@ static bool make_command(const struct policy_edit *edit, const uint8_t node_id[N
     return true;
 }
 
-/* Moves the pending commands into a blob. Only a CRL index needs several, and the encoder rejects one below
- * REVOCATION_LEVEL. */
+/* Moves the pending commands into a blob. Only a CRL index spans several blobs, and the encoder rejects an
+ * index below REVOCATION_LEVEL. */
 static err_t flush(struct writer *pending, struct policy_commands *out)
 {
     for (size_t at = 0; at < pending->len; at += POLICY_BLOB_MAX) {
@@ -56,34 +56,28 @@ static err_t flush(struct writer *pending, struct policy_commands *out)
     return E_OK;
 }
 
-/* A trust anchor starts a new blob, because it may need all of one. */
-static err_t pack(struct writer *pending, const struct command *command, uint32_t level,
-                  struct policy_commands *out)
-{
-    err_t err = pending->len >= BLOB_FULL_LEN || command->type == CMD_ANCHOR_SET ? flush(pending, out) : E_OK;
-    if (err != E_OK)
-        return err;
-    err = command_encode(pending, command, level);
-    return err == E_OK || err == E_UNSUPPORTED ? err : E_LIMIT;
-}
-
 err_t policy_commands_encode(const struct policy_diff *diff, uint32_t level,
                              const uint8_t node_id[NODE_ID_LEN], struct policy_commands *out)
 {
     size_t size = POLICY_BLOB_MAX + policy_der_size(diff->to.anchors, diff->to.anchor_count);
     uint8_t *buf = malloc(size);
-    struct command *command = malloc(sizeof(*command));
     struct writer pending = writer_over(buf, buf != NULL ? size : 0);
-    err_t err = buf != NULL && command != NULL ? E_OK : E_NO_MEMORY;
+    err_t err = buf != NULL ? E_OK : E_NO_MEMORY;
     out->count = 0;
-    for (size_t i = 0; i < diff->edit_count && err == E_OK; i++)
-        if (make_command(&diff->edits[i], node_id, command))
-            err = pack(&pending, command, level, out);
+    for (size_t i = 0; i < diff->edit_count && err == E_OK; i++) {
+        struct command command;
+        if (!make_command(&diff->edits[i], node_id, &command))
+            continue;
+        /* A trust anchor starts a new blob, because it may need all of one. */
+        if (pending.len >= BLOB_FULL_LEN || command.type == CMD_ANCHOR_SET)
+            err = flush(&pending, out);
+        if (err == E_OK)
+            err = command_encode(&pending, &command, level);
+    }
     if (err == E_OK)
         err = flush(&pending, out);
     free(buf);
-    free(command);
-    return err;
+    return err == E_OK || err == E_UNSUPPORTED || err == E_NO_MEMORY ? err : E_LIMIT;
 }
 
 void policy_commands_close(struct policy_commands *commands)

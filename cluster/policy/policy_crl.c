@@ -1,6 +1,5 @@
 #include "cluster/policy/policy_crl.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "base/text/hex.h"
@@ -24,9 +23,9 @@ err_t policy_crl_keep(const struct ks_state *state, struct anchor_record *anchor
         anchor_facts_copy_crls(anchor, committed);
         return E_OK;
     }
-    snprintf(why, POLICY_TEXT_MAX, "trust anchor %s: the cluster has no CRL to keep; supply a valid crl_file",
-             anchor->name);
-    return E_NOT_FOUND;
+    return POLICY_ERROR(E_NOT_FOUND, why,
+                        "trust anchor %s: the cluster has no CRL to keep; supply a valid crl_file",
+                        anchor->name);
 }
 
 /* Returns a committed CRL whose successor is older or missing, or NULL. A CRL may be dropped if it revokes
@@ -57,16 +56,14 @@ static err_t check_successor(const struct anchor_record *old, const struct ancho
     if (err == E_OK)
         err = crl_index_init(&proposed, next->cert, next->crl);
     const struct crl_summary *lost = err == E_OK ? find_rollback(&committed, &proposed, now_s) : NULL;
-    if (lost != NULL) {
-        snprintf(
-            why, POLICY_TEXT_MAX,
+    if (lost != NULL)
+        err = POLICY_ERROR(
+            E_CONFIG, why,
             "trust anchor %.24s: the CRL of %.40s is %s; supply the current CRL or set crl_replaces = \"%s\"",
             next->name, lost->issuer,
             crl_index_find(&proposed, lost) != NULL ? "older than the committed one" : "missing", id);
-        err = E_CONFIG;
-    } else if (err != E_OK) {
+    else if (err != E_OK)
         snprintf(why, POLICY_TEXT_MAX, "trust anchor %s: %s", next->name, err_text(err));
-    }
     crl_index_close(&committed);
     crl_index_close(&proposed);
     return err;
@@ -93,19 +90,16 @@ err_t policy_crl_check(const struct ks_state *state, const struct policy *to, ch
     size_t total = 0;
     for (size_t i = 0; i < to->anchor_count; i++) {
         total += to->anchors[i].crl.len;
-        if (crl_is_index(to->anchors[i].crl) && state->level < REVOCATION_LEVEL) {
-            snprintf(why, POLICY_TEXT_MAX,
-                     "trust anchor %s: a CRL above 64 KiB, from an intermediate CA or in several parts needs "
-                     "cluster level %d; upgrade all key servers",
-                     to->anchors[i].name, REVOCATION_LEVEL);
-            return E_CONFIG;
-        }
+        if (crl_is_index(to->anchors[i].crl) && state->level < REVOCATION_LEVEL)
+            return POLICY_ERROR(
+                E_CONFIG, why,
+                "trust anchor %s: a CRL above 64 KiB, from an intermediate CA or in several parts needs "
+                "cluster level %d; upgrade all key servers",
+                to->anchors[i].name, REVOCATION_LEVEL);
     }
-    if (total > POLICY_CRL_TOTAL_MAX) {
-        snprintf(why, POLICY_TEXT_MAX, "the CRLs of all trust anchors exceed %d MiB (8 bytes per entry)",
-                 POLICY_CRL_TOTAL_MAX >> 20);
-        return E_LIMIT;
-    }
+    if (total > POLICY_CRL_TOTAL_MAX)
+        return POLICY_ERROR(E_LIMIT, why, "the CRLs of all trust anchors exceed %d MiB (8 bytes per entry)",
+                            POLICY_CRL_TOTAL_MAX >> 20);
     err_t err = E_OK;
     for (size_t i = 0; i < state->anchor_count && err == E_OK; i++)
         err = policy_crl_check_against(state, &state->anchors[i]->record, to, why);

@@ -157,16 +157,13 @@ void policy_diff_groups(struct policy_diff *diff, const struct group_config *fro
     if (policy_diff_is_unchanged(&groups))
         return;
     policy_diff_append(diff, groups);
-    if (from != NULL && to != NULL) {
-        for (size_t i = 0; i < group_setting_count; i++)
-            if (!setting_equal(&group_settings[i], from, to))
-                append_detail(diff, &groups, POLICY_SETTING, &group_settings[i], &group_settings[i]);
-        if (!selectors_equal(from, to))
-            compare_acls(diff, &groups);
-        compare_members(diff, &groups);
-    } else if (to != NULL) {
+    for (size_t i = 0; has_both_sides(&groups) && i < group_setting_count; i++)
+        if (!setting_equal(&group_settings[i], from, to))
+            append_detail(diff, &groups, POLICY_SETTING, &group_settings[i], &group_settings[i]);
+    if (to != NULL && (from == NULL || !selectors_equal(from, to)))
         compare_acls(diff, &groups);
-    }
+    if (has_both_sides(&groups))
+        compare_members(diff, &groups);
 }
 
 static void compare_psks(struct policy_diff *diff, struct policy_edit pair)

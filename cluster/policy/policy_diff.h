@@ -24,7 +24,7 @@ struct policy_edit {
     const struct group_config *group_before, *group_after; /* for the details of a group */
 };
 
-/* It borrows from both documents. A zeroed struct is an empty list. */
+/* The list borrows from both documents. A zeroed struct is an empty list. */
 struct policy_diff {
     struct policy from, to; /* with all sections */
     struct policy_edit *edits;

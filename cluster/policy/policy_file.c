@@ -27,8 +27,7 @@ uint64_t policy_file_read_at(const struct policy_file *record)
 
 struct bytes policy_file_fingerprint(const struct policy_file *record)
 {
-    struct bytes stored = record->fingerprints;
-    return has_read_at(record) ? (struct bytes){stored.data + ENTRY_LEN, stored.len - ENTRY_LEN} : stored;
+    return bytes_slice(record->fingerprints, has_read_at(record) ? ENTRY_LEN : 0, SIZE_MAX);
 }
 
 /* Sections that the file omits are taken from the cluster. If the operator adds one later, the merge can then

@@ -1,6 +1,5 @@
 #include "cluster/policy/policy_fingerprint.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,9 +7,8 @@
 #include "cluster/policy/policy_text.h"
 #include "storage/group_setting.h"
 
-enum {
-    HASH_LEN = POLICY_FINGERPRINT_LEN / 2
-}; /* The low bytes of a hash are stored, in little-endian order. */
+/* The low bytes of a hash are stored, in little-endian order. */
+enum { HASH_LEN = POLICY_FINGERPRINT_LEN / 2 };
 
 static const uint64_t id_seed[2] = {0x7061727473206f66, 0x206120706f6c6963};
 static const uint64_t value_seed[2] = {0x77686174206f6e65, 0x206f662069742073};
@@ -42,7 +40,7 @@ static void identify(enum policy_part part, const struct group_config *group, un
     struct writer owner = writer_over(owner_buf, sizeof(owner_buf)), w = writer_over(buf, sizeof(buf));
     if (part == POLICY_PSK) {
         struct row_key key = psk_row_key(&item.psk->peer);
-        write_bytes(&owner, (struct bytes){key.data, key.len});
+        write_bytes(&owner, row_key_bytes(&key));
     } else if (part == POLICY_ANCHOR) {
         write_bytes(&owner, bytes_of_text(item.anchor->name));
     } else if (part != POLICY_SIGNING) {

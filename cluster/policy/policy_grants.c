@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "cluster/state/ks_psk.h"
+
 /* Only counts the grant if the array has not been allocated yet. */
 static void add(struct policy_grants *grants, struct policy_grant grant)
 {
@@ -14,10 +16,10 @@ static void add(struct policy_grants *grants, struct policy_grant grant)
 static void add_names(struct policy_grants *grants, struct policy_grant grant, const char *names,
                       const char *except)
 {
-    while (policy_next_name(&names, &grant.name)) {
+    while (ks_psk_next_name(&names, &grant.name)) {
         struct bytes other;
         bool is_shared = false;
-        for (const char *rest = except; !is_shared && policy_next_name(&rest, &other);)
+        for (const char *rest = except; !is_shared && ks_psk_next_name(&rest, &other);)
             is_shared = bytes_equal(grant.name, other);
         if (!is_shared)
             add(grants, grant);

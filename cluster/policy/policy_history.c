@@ -108,10 +108,8 @@ static err_t remember_anchor(struct policy_cursor *cursor, const struct anchor_r
     return E_OK;
 }
 
-/* A certificate that is trusted now keeps the CRLs that it has. Any other receives the last ones that its CA
- * had, under any name or certificate. */
-static const struct anchor_record *find_last_crls(const struct policy_cursor *cursor,
-                                                  const struct anchor_record *anchor)
+const struct anchor_record *policy_history_last_crls(const struct policy_cursor *cursor,
+                                                     const struct anchor_record *anchor)
 {
     const struct anchor_record *seen = cursor->seen_anchors;
     for (size_t i = 0; i < cursor->start->anchor_count; i++)
@@ -125,7 +123,7 @@ static const struct anchor_record *find_last_crls(const struct policy_cursor *cu
 
 static err_t restore_anchor(struct policy_cursor *cursor, struct anchor_record anchor)
 {
-    const struct anchor_record *last = find_last_crls(cursor, &anchor);
+    const struct anchor_record *last = policy_history_last_crls(cursor, &anchor);
     if (last != NULL)
         anchor_facts_copy_crls(&anchor, last);
     else if (remember_anchor(cursor, &anchor) != E_OK)

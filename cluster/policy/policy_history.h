@@ -11,7 +11,6 @@
 
 #include "cluster/policy/policy_diff.h"
 #include "cluster/policy/policy_make.h"
-#include "storage/store.h"
 
 struct policy_history {
     const struct policy_maker *maker;
@@ -49,5 +48,9 @@ void policy_history_close(struct policy_cursor *cursor);
 /* Returns the cursor's version of the item, or NULL. *index is where it is, or where it would be inserted. */
 union policy_item policy_history_find(const struct policy_cursor *cursor, enum policy_part section,
                                       union policy_item item, size_t *index);
+/* Returns the source of the anchor's CRLs among the revisions visited so far, or NULL. A certificate that is
+ * trusted in 'start' keeps its CRLs. Any other receives the last ones of its CA, under any name. */
+const struct anchor_record *policy_history_last_crls(const struct policy_cursor *cursor,
+                                                     const struct anchor_record *anchor);
 
 #endif

@@ -1,10 +1,10 @@
 #include "cluster/policy/policy_make.h"
-#include "cluster/state/ks_psk.h"
-#include "cluster/state/ks_signing.h"
 
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/state/ks_psk.h"
+#include "cluster/state/ks_signing.h"
 #include "proto/crypto/prf.h"
 
 enum { MAC_OF_SECRET = 1, MAC_OF_DOCUMENT };

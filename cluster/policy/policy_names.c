@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "cluster/state/ks_psk.h"
+
 /* A listed name, or a suffix of it that starts at a dot and that a wildcard could authorize. */
 struct suffix {
     struct bytes text;
@@ -52,10 +54,11 @@ static size_t list_suffixes(const struct policy *policy, struct suffix *out)
     for (size_t g = 0; g < policy->group_count; g++) {
         const struct group_config *group = &policy->groups[g];
         for (size_t i = 0; i < group->rule_count; i++)
-            for (struct bytes text = name_of(&group->rules[i]); text.len > 0;
-                 text = next_suffix(text), count++)
+            for (struct bytes text = name_of(&group->rules[i]); text.len > 0; text = next_suffix(text)) {
                 if (out != NULL)
                     out[count].text = text;
+                count++;
+            }
     }
     return count;
 }
@@ -63,7 +66,7 @@ static size_t list_suffixes(const struct policy *policy, struct suffix *out)
 /* Marks the suffixes that a key's names cover. This must agree with name_covers. */
 static void authorize(const struct index *index, const char *names)
 {
-    for (struct bytes name; policy_next_name(&names, &name);) {
+    for (struct bytes name; ks_psk_next_name(&names, &name);) {
         bool is_wildcard = name.len >= 3 && name.data[0] == '*';
         struct suffix *suffix = find_suffix(index, is_wildcard ? bytes_slice(name, 1, name.len) : name);
         if (suffix != NULL)

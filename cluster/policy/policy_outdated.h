@@ -4,7 +4,6 @@
 #define CLUSTER_POLICY_POLICY_OUTDATED_H
 
 #include "cluster/policy/policy_make.h"
-#include "storage/store.h"
 
 struct policy_candidate {
     const struct policy *current; /* with all sections */

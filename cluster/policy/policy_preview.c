@@ -6,6 +6,7 @@
 #include "cluster/access/bar_lineage.h"
 #include "cluster/access/revoke.h"
 #include "cluster/state/ks_anchor.h"
+#include "cluster/state/ks_psk.h"
 
 /* Enrolled keys and those of branches are not part of the policy, so they stay. */
 static bool find_proposed_key(const struct access_view *view, const struct prefix *peer,
@@ -18,14 +19,10 @@ static bool find_proposed_key(const struct access_view *view, const struct prefi
         *out = (struct access_key){.bits = peer->bits, .names = listed->names, .is_added = !exists};
         return true;
     }
-    if (!exists || !to->has_psks)
-        return exists;
-    struct row_key key = psk_row_key(peer);
-    const struct ks_psk *psk = map_find(&view->state->psks, row_key_bytes(&key));
-    return !psk_is_policy(&psk->record);
+    return exists && (!to->has_psks || !psk_is_policy(&ks_psk_find(view->state, peer)->record));
 }
 
-/* Unless its group changes, a holder needs checking only if its key or the trust anchors do. */
+/* In an unchanged group, a holder needs checking only if its key or the trust anchors change. */
 static void add_changed_credentials(struct affected *affected, const struct ks_state *state,
                                     const struct policy *to)
 {
@@ -43,7 +40,7 @@ static void add_changed_credentials(struct affected *affected, const struct ks_s
 struct preview {
     struct access_view view;
     struct bar_lineage lineage;
-    struct eviction_counts hits;
+    struct eviction_counts evictions;
     policy_eviction_fn evicted;
     void *context;
 };
@@ -65,7 +62,7 @@ static void check_holder(void *context, const struct holder *holder)
         denial = DENIAL_CREDENTIAL_CHANGED;
     if (denial == DENIAL_NONE)
         return;
-    revoke_count(&preview->hits, preview->view.group, holder, denial);
+    revoke_count(&preview->evictions, preview->view.group, holder, denial);
     if (preview->evicted != NULL)
         preview->evicted(preview->context,
                          &(struct policy_eviction){preview->view.group, claim.identity, claim.peer, denial,
@@ -108,7 +105,7 @@ static void preview_group(struct preview *preview, struct affected *affected, co
             preview->view.anchors[preview->view.anchor_count++] = &to->anchors[i];
     }
     if (preview->view.config == NULL) {
-        preview->hits.by_group += is_deleted ? 0 : (uint32_t)group->members.count;
+        preview->evictions.by_group += is_deleted ? 0 : (uint32_t)group->members.count;
         return;
     }
     preview->lineage = preview_lineage(&preview->view, to);
@@ -130,5 +127,5 @@ struct eviction_counts policy_preview(const struct ks_state *state, const struct
         if (ks_group_last_key_ms(&state->policy.removed[i]->record) > now_ms)
             preview_group(&preview, &affected, state, state->policy.removed[i], to, true);
     affected_close(&affected);
-    return preview.hits;
+    return preview.evictions;
 }

@@ -1,7 +1,6 @@
 #include "cluster/policy/policy_propose.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,6 +1,5 @@
 /* policy_propose.h - commits a policy change as one atomic revision. Any server may propose one, from cluster
- * level 2 (docs/design/decisions/0020-revisions.md). The key server does so in
- * server/policy/policy_pipeline.c.
+ * level 2 (docs/design/decisions/0020-revisions.md).
  *
  * A change can be larger than one command. POLICY_PART commands therefore stage it, one after the other, and
  * POLICY_COMMIT validates and applies all parts. The change names its base revision, and is rejected if that
@@ -38,7 +37,7 @@ struct policy_result {
 };
 
 typedef void (*policy_done_fn)(void *context, const struct policy_result *result);
-/* diff starts from the current policy. Of commit, the caller sets revision, origin, author, summary and
+/* diff starts from the current policy. In commit, the caller sets revision, origin, author, summary and
  * change_id, for which zeros mean a random ID. Both are borrowed until this returns or calls done, whichever
  * is first. done is called once, except after E_NO_MEMORY. */
 err_t policy_propose(const struct policy_port *port, const struct policy_diff *diff,

@@ -4,13 +4,16 @@
 #include <string.h>
 
 #include "cluster/policy/policy_crl.h"
+#include "cluster/policy/policy_text.h"
 #include "cluster/state/ks_group.h"
 #include "cluster/state/ks_psk.h"
+#include "cluster/state/ks_revision.h"
 
 enum version { PAST, CURRENT, PROPOSED, VERSIONS };
+enum { COMPARISON_MAX = 1 << 26 }; /* The search runs on the event loop, so its work is limited. */
 enum { KEY_LOOKUP_COST = 16, DECRYPTION_COST = 256 }; /* in comparisons */
 
-struct readmit_search {
+struct search {
     const struct policy_maker *maker;
     const struct policy_diff *diff;
     const struct policy_grants *grants;
@@ -19,49 +22,51 @@ struct readmit_search {
      * can have too many groups, which policy_verify reports later. */
     const struct group_config *current_groups[2 * GROUP_MAX];
     bool is_edited[2 * GROUP_MAX];
-    struct policy_cursor current, proposed;
-    const struct policy_cursor *policies[VERSIONS];
-    size_t comparisons;
-    err_t err;                 /* Any error ends the search. */
-    struct policy_grant found; /* after E_CONFIG */
-    struct policy_edit found_edit;
-    bool may_grant_names; /* An edit of a key may let peers claim further names. */
+    bool may_grant_names;      /* An edit of a key may let peers claim further names. */
+    struct prefix *key_ranges; /* where the proposal edits keys; sorted and disjoint */
     size_t key_range_count;
-    struct prefix key_ranges[]; /* where the proposal edits keys; sorted and disjoint */
+    struct policy_cursor policies[VERSIONS];
+    size_t comparisons;
+    err_t err; /* Any error ends the search. */
+    char *why;
 };
 
 /* A sample peer, and what it is tried against. */
 struct sample {
     const struct group_config *groups[VERSIONS]; /* all NULL: it is tried against the keys */
-    const struct policy_grant *grant;            /* that may readmit it; NULL: the grant of its key */
+    const struct policy_grant *grant;            /* the suspected grant; NULL: the grant of its key */
     struct addr addr; /* zero for a certificate that presents a name, which no prefix admits */
-    const struct policy_psk *keys[VERSIONS]; /* for that address */
+    const struct policy_psk *keys[VERSIONS]; /* the keys that apply to that address */
     struct bytes name;
     bool is_router;               /* The name is in its subject, and counts only with router_certificates. */
     const struct x509_path *cert; /* with only its subject; may be NULL */
 };
 
 /* Counts work, and returns whether the search continues. */
-static bool spend(struct readmit_search *search, size_t comparisons)
+static bool spend(struct search *search, size_t comparisons)
 {
     search->comparisons += comparisons;
-    if (search->err == E_OK && search->comparisons > READMIT_COMPARISON_MAX)
-        search->err = E_LIMIT;
+    if (search->err == E_OK && search->comparisons > COMPARISON_MAX)
+        search->err = POLICY_ERROR(E_CONFIG, search->why,
+                                   "its change is too large to check for access that was withdrawn");
     return search->err == E_OK;
 }
 
-static void report(struct readmit_search *search, const struct policy_grant *grant)
+static void report(struct search *search, const struct policy_grant *grant)
 {
+    char text[POLICY_TEXT_MAX];
     if (search->err != E_OK)
         return;
-    search->err = E_CONFIG;
-    search->found = *grant;
+    policy_text_grant(grant, text);
+    search->err =
+        POLICY_ERROR(E_CONFIG, search->why, "it would restore access that revision %llu withdrew: %.180s",
+                     (unsigned long long)search->policies[PAST].revision + 1, text);
 }
 
 /* ---- Trying one sample ---- */
 
 /* Finds the grant that the error message should name. */
-static const struct policy_grant *find_grant(const struct readmit_search *search, const struct sample *sample)
+static const struct policy_grant *find_grant(const struct search *search, const struct sample *sample)
 {
     for (size_t i = 0; sample->grant == NULL && i < search->key_grant_count; i++) {
         const struct policy_grant *grant = &search->grants->items[i];
@@ -83,15 +88,14 @@ static bool is_known_by_name(const struct sample *sample, enum version version)
     if (sample->addr.family == 0)
         return !sample->is_router || sample->groups[version]->router_certificates;
     const char *names = key_names(sample->keys[version]);
-    for (struct bytes name; policy_next_name(&names, &name);)
+    for (struct bytes name; ks_psk_next_name(&names, &name);)
         if (name_covers(name, sample->name))
             return true;
     return false;
 }
 
 /* A key must be decrypted if it has no MAC, as in the history, or if its MAC covers another prefix. */
-static bool has_proposed_secret(struct readmit_search *search, const struct sample *sample,
-                                enum version version)
+static bool has_proposed_secret(struct search *search, const struct sample *sample, enum version version)
 {
     const struct policy_psk *key = sample->keys[version], *proposed = sample->keys[PROPOSED];
     uint8_t mac[POLICY_MAC_LEN];
@@ -104,7 +108,7 @@ static bool has_proposed_secret(struct readmit_search *search, const struct samp
 }
 
 /* A key readmits a peer if it restores the peer's secret, or the identity by which the peer was known. */
-static void try_keys(struct readmit_search *search, struct sample sample)
+static void try_keys(struct search *search, struct sample sample)
 {
     if (sample.keys[PAST] == NULL || sample.keys[PROPOSED] == NULL)
         return;
@@ -114,7 +118,7 @@ static void try_keys(struct readmit_search *search, struct sample sample)
         return; /* Nobody who lost access knows a new secret. */
     }
     for (unsigned version = 0; version < VERSIONS; version++) {
-        for (const char *names = sample.keys[version]->names; policy_next_name(&names, &sample.name);) {
+        for (const char *names = sample.keys[version]->names; ks_psk_next_name(&names, &sample.name);) {
             bool was_named = is_known_by_name(&sample, PAST);
             if (was_named == is_known_by_name(&sample, PROPOSED) &&
                 was_named != is_known_by_name(&sample, CURRENT))
@@ -123,7 +127,7 @@ static void try_keys(struct readmit_search *search, struct sample sample)
     }
 }
 
-static bool is_listed(struct readmit_search *search, const struct sample *sample, enum version version)
+static bool is_listed(struct search *search, const struct sample *sample, enum version version)
 {
     const struct group_config *group = sample->groups[version];
     struct identity identity = {.type = ID_FQDN};
@@ -136,7 +140,7 @@ static bool is_listed(struct readmit_search *search, const struct sample *sample
     return ks_group_list_allows(group, &identity, sample->cert, &sample->addr) == E_OK;
 }
 
-static void try_lists(struct readmit_search *search, const struct sample *sample)
+static void try_lists(struct search *search, const struct sample *sample)
 {
     if (!is_listed(search, sample, CURRENT) && is_listed(search, sample, PROPOSED) &&
         is_listed(search, sample, PAST))
@@ -167,11 +171,11 @@ static bool intersect_ranges(const struct prefix *a, const struct prefix *b, con
 }
 
 /* Tries each name that both the key and the member list of this version allow. */
-static void try_key_names(struct readmit_search *search, struct sample sample, enum version version)
+static void try_key_names(struct search *search, struct sample sample, enum version version)
 {
     const struct group_config *group = sample.groups[version];
     const char *names = key_names(sample.keys[version]);
-    for (struct bytes name; policy_next_name(&names, &name) && spend(search, group->rule_count);)
+    for (struct bytes name; ks_psk_next_name(&names, &name) && spend(search, group->rule_count);)
         for (size_t i = 0; i < group->rule_count; i++)
             if (name_of(&group->rules[i]).len > 0 &&
                 intersect_names(name, name_of(&group->rules[i]), &sample.name))
@@ -179,19 +183,19 @@ static void try_key_names(struct readmit_search *search, struct sample sample, e
 }
 
 /* Returns the key for the address that has the longest prefix of at most max_bits, or NULL. */
-static const struct policy_psk *find_key(struct readmit_search *search, enum version version,
-                                         const struct addr *addr, size_t max_bits)
+static const struct policy_psk *find_key(struct search *search, enum version version, const struct addr *addr,
+                                         size_t max_bits)
 {
     struct policy_psk key;
     const struct policy_psk *found = NULL;
     for (size_t bits = max_bits + 1, index; found == NULL && bits-- > 0 && spend(search, KEY_LOOKUP_COST);) {
         key.peer = ks_psk_prefix(addr, (unsigned)bits);
-        found = policy_history_find(search->policies[version], POLICY_PSK, POLICY_ITEM(&key), &index).psk;
+        found = policy_history_find(&search->policies[version], POLICY_PSK, POLICY_ITEM(&key), &index).psk;
     }
     return found;
 }
 
-static void try_address(struct readmit_search *search, struct sample sample, const struct addr *addr)
+static void try_address(struct search *search, struct sample sample, const struct addr *addr)
 {
     sample.addr = *addr;
     sample.name.len = 0; /* The keys decide which names count here. */
@@ -209,8 +213,8 @@ static void try_address(struct readmit_search *search, struct sample sample, con
 }
 
 /* If 'inner' is a part of the range, this tries its first address and the first one after it. */
-static void try_boundaries(struct readmit_search *search, const struct sample *sample,
-                           const struct prefix *range, const struct prefix *inner)
+static void try_boundaries(struct search *search, const struct sample *sample, const struct prefix *range,
+                           const struct prefix *inner)
 {
     if (inner->bits <= range->bits || !prefix_covers(range, inner))
         return;
@@ -226,21 +230,19 @@ static void try_boundaries(struct readmit_search *search, const struct sample *s
     }
 }
 
-static void search_range(struct readmit_search *search, const struct sample *sample,
-                         const struct prefix *range)
+static void search_range(struct search *search, const struct sample *sample, const struct prefix *range)
 {
     const struct policy_psk first = {.peer = *range};
     try_address(search, *sample, &range->addr);
     for (unsigned version = 0; version < VERSIONS && range->bits < 8 * addr_len(&range->addr); version++) {
-        const struct policy_cursor *policy = search->policies[version];
+        const struct policy_cursor *policy = &search->policies[version];
         const union policy_item *keys = policy->items[POLICY_PSK];
         const struct group_config *group = sample->groups[version];
         size_t at;
         policy_history_find(policy, POLICY_PSK, POLICY_ITEM(&first), &at);
-        for (;
-             at < policy->counts[POLICY_PSK] && prefix_covers(range, &keys[at].psk->peer) && spend(search, 1);
-             at++)
-            try_boundaries(search, sample, range, &keys[at].psk->peer);
+        while (at < policy->counts[POLICY_PSK] && prefix_covers(range, &keys[at].psk->peer) &&
+               spend(search, 1))
+            try_boundaries(search, sample, range, &keys[at++].psk->peer);
         for (size_t i = 0; group != NULL && i < group->rule_count && spend(search, 1); i++)
             if (group->rules[i].is_prefix)
                 try_boundaries(search, sample, range, &group->rules[i].prefix);
@@ -248,8 +250,7 @@ static void search_range(struct readmit_search *search, const struct sample *sam
 }
 
 /* Searches the parts of the range in which the proposal edits keys. */
-static void search_edited_keys(struct readmit_search *search, const struct sample *sample,
-                               const struct prefix *range)
+static void search_edited_keys(struct search *search, const struct sample *sample, const struct prefix *range)
 {
     const struct prefix *edited = search->key_ranges, *shared;
     size_t at = 0;
@@ -260,8 +261,8 @@ static void search_edited_keys(struct readmit_search *search, const struct sampl
         else
             end = middle;
     }
-    for (; at < search->key_range_count && intersect_ranges(&edited[at], range, &shared) && spend(search, 1);
-         at++)
+    while (at < search->key_range_count && intersect_ranges(&edited[at++], range, &shared) &&
+           spend(search, 1))
         search_range(search, sample, shared);
 }
 
@@ -299,7 +300,7 @@ static void add_attributes(struct x509_subject *subject, const struct member_rul
 }
 
 /* Tries the peers that both entries could admit. */
-static void search_overlap(struct readmit_search *search, struct sample sample, const struct member_rule *a,
+static void search_overlap(struct search *search, struct sample sample, const struct member_rule *a,
                            const struct member_rule *b)
 {
     const struct prefix *range;
@@ -320,7 +321,7 @@ static void search_overlap(struct readmit_search *search, struct sample sample, 
 }
 
 /* Compares a withdrawn entry with each grant of the sample's proposed group. */
-static void search_group_grants(struct readmit_search *search, struct sample sample,
+static void search_group_grants(struct search *search, struct sample sample,
                                 const struct member_rule *withdrawn)
 {
     for (size_t i = search->key_grant_count; i < search->grants->count && spend(search, 1); i++) {
@@ -341,7 +342,7 @@ static bool is_same_group(const struct group_config *a, const struct group_confi
 }
 
 /* Starts a sample for a past group and a proposed one. Returns false if they are unrelated. */
-static bool match_groups(const struct readmit_search *search, const struct group_config *past, size_t index,
+static bool match_groups(const struct search *search, const struct group_config *past, size_t index,
                          struct sample *out)
 {
     const struct group_config *proposed = &search->diff->to.groups[index];
@@ -349,20 +350,17 @@ static bool match_groups(const struct readmit_search *search, const struct group
     return is_same_group(past, proposed) || is_same_group(past, out->groups[CURRENT]);
 }
 
-static void check_settings(struct readmit_search *search, const struct group_config *const groups[VERSIONS])
+static void check_settings(struct search *search, const struct group_config *const groups[VERSIONS])
 {
-    for (unsigned kind = GRANT_ROUTER_CERTIFICATES; kind <= GRANT_GIKEV2 && groups[CURRENT] != NULL; kind++) {
-        if (search->err == E_OK && policy_grants_drops(kind, groups[CURRENT], groups[PAST]) &&
-            policy_grants_drops(kind, groups[CURRENT], groups[PROPOSED])) {
-            search->found_edit = (struct policy_edit){POLICY_GROUP, .after.group = groups[PROPOSED]};
-            report(search, &(struct policy_grant){kind, .edit = &search->found_edit});
-        }
-    }
+    const struct policy_edit edit = {POLICY_GROUP, .after.group = groups[PROPOSED]};
+    for (unsigned kind = GRANT_ROUTER_CERTIFICATES; kind <= GRANT_GIKEV2 && groups[CURRENT] != NULL; kind++)
+        if (policy_grants_drops(kind, groups[CURRENT], groups[PAST]) &&
+            policy_grants_drops(kind, groups[CURRENT], groups[PROPOSED]))
+            report(search, &(struct policy_grant){kind, .edit = &edit});
 }
 
 /* What an edit withdrew is what its reversal would grant. */
-static void check_members(struct readmit_search *search, const struct sample *sample,
-                          const struct policy_edit *edit)
+static void check_members(struct search *search, const struct sample *sample, const struct policy_edit *edit)
 {
     struct policy_diff reversal = {0};
     struct policy_grants withdrawn;
@@ -382,7 +380,7 @@ static void check_members(struct readmit_search *search, const struct sample *sa
     policy_diff_close(&reversal);
 }
 
-static void check_group_edit(struct readmit_search *search, const struct policy_edit *edit)
+static void check_group_edit(struct search *search, const struct policy_edit *edit)
 {
     struct sample sample;
     for (size_t i = 0; i < search->diff->to.group_count; i++) {
@@ -395,10 +393,10 @@ static void check_group_edit(struct readmit_search *search, const struct policy_
 }
 
 /* Adding a key withdraws access too, because it hides the key of an enclosing prefix. */
-static void check_key_edit(struct readmit_search *search, const struct policy_edit *edit)
+static void check_key_edit(struct search *search, const struct policy_edit *edit)
 {
     const struct member_rule range = {.is_prefix = true, .prefix = policy_diff_item(edit).psk->peer};
-    const struct policy_cursor *past = search->policies[PAST];
+    const struct policy_cursor *past = &search->policies[PAST];
     struct sample sample = {0};
     search_edited_keys(search, &sample, &range.prefix);
     /* A peer that lost its name could return through an entry for its address. */
@@ -430,7 +428,7 @@ static bool cas_may_overlap(const struct anchor_record *a, const struct anchor_r
     return a_is_root != b_is_root || (!a_is_root && strcmp(x.issuer, y.issuer) != 0);
 }
 
-static void check_anchor_edit(struct readmit_search *search, const struct anchor_record *withdrawn)
+static void check_anchor_edit(struct search *search, const struct anchor_record *withdrawn)
 {
     const struct policy *current = &search->diff->from;
     for (size_t i = search->key_grant_count; i < search->grants->count; i++) {
@@ -442,23 +440,19 @@ static void check_anchor_edit(struct readmit_search *search, const struct anchor
     }
 }
 
-err_t policy_readmit_check(struct readmit_search *search, const struct policy_cursor *past,
-                           const struct policy_edit *edit, struct policy_grant *grant)
+static void check_edit(struct search *search, const struct policy_edit *edit)
 {
-    search->policies[PAST] = past;
     if (edit->part == POLICY_PSK)
         check_key_edit(search, edit);
     else if (edit->part == POLICY_GROUP && edit->before.group != NULL)
         check_group_edit(search, edit);
     else if (edit->part == POLICY_ANCHOR && edit->before.anchor != NULL)
         check_anchor_edit(search, edit->before.anchor);
-    *grant = search->found;
-    return search->err;
 }
 
-/* ---- Preparing a search ---- */
+/* ---- Running a search ---- */
 
-static void index_proposal(struct readmit_search *search)
+static void index_proposal(struct search *search)
 {
     const struct policy_diff *diff = search->diff;
     for (const struct policy_edit *edit = diff->edits; edit < diff->edits + diff->edit_count; edit++) {
@@ -483,27 +477,29 @@ static void index_proposal(struct readmit_search *search)
     }
 }
 
-err_t policy_readmit_open(const struct policy_maker *maker, const struct policy_diff *diff,
-                          const struct policy_grants *grants, struct readmit_search **out)
+err_t policy_readmit_check(const struct policy_maker *maker, struct store_txn *txn, uint64_t since,
+                           const struct policy_diff *diff, const struct policy_grants *grants,
+                           char why[POLICY_TEXT_MAX])
 {
-    struct readmit_search *search = *out = malloc(sizeof(*search) + diff->edit_count * sizeof(struct prefix));
-    if (search == NULL)
+    struct search search = {.maker = maker, .diff = diff, .grants = grants, .why = why};
+    struct policy_cursor *past = &search.policies[PAST];
+    why[0] = '\0';
+    search.key_ranges = calloc(diff->edit_count, sizeof(*search.key_ranges));
+    if (search.key_ranges == NULL)
         return E_NO_MEMORY;
-    *search =
-        (struct readmit_search){maker, diff, grants, .policies = {NULL, &search->current, &search->proposed}};
-    err_t err = policy_history_begin(&search->current, &diff->from, 0);
-    if (err == E_OK)
-        err = policy_history_begin(&search->proposed, &diff->to, 0);
-    if (err == E_OK)
-        index_proposal(search);
-    return err;
-}
-
-void policy_readmit_free(struct readmit_search *search)
-{
-    if (search == NULL)
-        return;
-    policy_history_close(&search->current);
-    policy_history_close(&search->proposed);
-    free(search);
+    for (unsigned version = 0; version < VERSIONS && search.err == E_OK; version++) {
+        const struct policy *start = version == PROPOSED ? &diff->to : &diff->from;
+        search.err = policy_history_begin(&search.policies[version], start, ks_revision_now(maker->state));
+    }
+    if (search.err == E_OK)
+        index_proposal(&search);
+    while (search.err == E_OK && past->revision > since) {
+        search.err = policy_history_step_back(past, txn);
+        for (size_t i = 0; search.err == E_OK && i < past->reversed.edit_count; i++)
+            check_edit(&search, &past->reversed.edits[i]);
+    }
+    for (unsigned version = 0; version < VERSIONS; version++)
+        policy_history_close(&search.policies[version]);
+    free(search.key_ranges);
+    return search.err == E_NOT_FOUND ? E_CORRUPT : search.err;
 }

@@ -1,4 +1,4 @@
-/* policy_readmit.h - finds out whether a proposed policy readmits a peer that a past revision excluded. Pure.
+/* policy_readmit.h - finds out whether a proposed policy readmits a peer that a past revision excluded.
  *
  * Entries cannot simply be compared. A prefix, a name and a subject can all admit the same peer, and another
  * entry may still admit it today. Where a proposed grant overlaps a withdrawn one, the search therefore tries
@@ -15,18 +15,11 @@
 #include "cluster/policy/policy_grants.h"
 #include "cluster/policy/policy_history.h"
 
-enum { READMIT_COMPARISON_MAX = 1 << 26 }; /* The search runs on the event loop, so its work is limited. */
-
-struct readmit_search;
-
-/* 'diff' leads from the current to the proposed policy, and 'grants' lists its grants, at least one. All are
- * borrowed. Free the search after an error too. */
-err_t policy_readmit_open(const struct policy_maker *maker, const struct policy_diff *diff,
-                          const struct policy_grants *grants, struct readmit_search **out) MUST_USE;
-/* Checks one of the edits that 'past' has just reversed.
- * E_CONFIG: *grant readmits a peer that the edit excluded. E_LIMIT: the search needs too many comparisons. */
-err_t policy_readmit_check(struct readmit_search *search, const struct policy_cursor *past,
-                           const struct policy_edit *edit, struct policy_grant *grant) MUST_USE;
-void policy_readmit_free(struct readmit_search *search); /* accepts NULL */
+/* Searches the revisions after 'since', newest first. 'diff' leads from the current to the proposed policy,
+ * and 'grants' lists its grants, at least one.
+ * E_CONFIG: a peer is readmitted, or the search needs too many comparisons. why names the cause. */
+err_t policy_readmit_check(const struct policy_maker *maker, struct store_txn *txn, uint64_t since,
+                           const struct policy_diff *diff, const struct policy_grants *grants,
+                           char why[POLICY_TEXT_MAX]) MUST_USE;
 
 #endif

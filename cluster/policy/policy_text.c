@@ -1,7 +1,6 @@
 #include "cluster/policy/policy_text.h"
 
 #include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,6 +1,5 @@
 #include "cluster/policy/policy_undo.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "cluster/policy/member_set.h"
@@ -15,9 +14,8 @@ struct undo {
     char *why;
 };
 
-#define CONFLICT(undo, ...) (snprintf((undo)->why, POLICY_TEXT_MAX, __VA_ARGS__), E_CONFIG)
 #define CHANGED_LATER(undo, format, ...)                                                                     \
-    CONFLICT(undo, "revision %llu also changed " format, (undo)->later, __VA_ARGS__)
+    POLICY_ERROR(E_CONFIG, (undo)->why, "revision %llu also changed " format, (undo)->later, __VA_ARGS__)
 
 /* Finds what the undone revision did to the item of another edit. Returns false if there is nothing to
  * reverse, which includes a new CRL. */
@@ -31,79 +29,61 @@ static bool find_undone_edit(const struct undo *undo, const struct policy_edit *
            !(out->part == POLICY_ANCHOR && policy_diff_keeps_certificate(out));
 }
 
-/* Whether the lists have the same entries in the same order. */
-static bool member_lists_equal(const struct group_config *a, const struct group_config *b)
-{
-    bool equal = a->rule_count == b->rule_count;
-    for (size_t i = 0; equal && i < a->rule_count; i++)
-        equal = member_rule_equal(&a->rules[i], &b->rules[i]);
-    return equal;
-}
-
 /* ---- Conflicts with later revisions ---- */
 
-/* Returns the first setting or ACL entry that both lists change, or NULL. */
-static union policy_item find_shared_item(const struct policy_diff *a, const struct policy_diff *b,
-                                          enum policy_part part)
+/* Whether the list also changes the setting or the ACL entry that the edit changes. */
+static bool also_changes(const struct policy_diff *diff, const struct policy_edit *edit)
 {
-    for (size_t i = 0; i < a->edit_count; i++) {
-        for (size_t j = 0; a->edits[i].part == part && j < b->edit_count; j++) {
-            union policy_item x = policy_diff_item(&a->edits[i]), y = policy_diff_item(&b->edits[j]);
-            if (b->edits[j].part == part &&
-                (part == POLICY_SETTING ? x.setting == y.setting : selector_equal(x.acl_entry, y.acl_entry)))
-                return x;
-        }
+    for (size_t i = 0; i < diff->edit_count; i++) {
+        union policy_item a = policy_diff_item(&diff->edits[i]), b = policy_diff_item(edit);
+        if (diff->edits[i].part == edit->part &&
+            (edit->part == POLICY_SETTING ? a.setting == b.setting
+                                          : selector_equal(a.acl_entry, b.acl_entry)))
+            return true;
     }
-    return POLICY_ITEM(NULL);
+    return false;
 }
 
-/* The arguments are the details of two changes to one group, each starting with its heading. */
-static err_t check_members(const struct undo *undo, const struct policy_diff *undone,
-                           const struct policy_diff *later)
+/* Whether both edits change a group's member list, and one of them adds or removes the whole list. */
+static bool lists_conflict(const struct policy_edit *a, const struct policy_edit *b)
 {
-    char text[ID_TEXT_MAX];
-    const struct group_config *from = undone->edits[0].before.group, *to = undone->edits[0].after.group;
-    const struct group_config *later_from = later->edits[0].before.group,
-                              *group = later->edits[0].after.group;
-    if (member_lists_equal(from, to) || member_lists_equal(later_from, group))
-        return E_OK;
-    if (from->rule_count == 0 || to->rule_count == 0 || later_from->rule_count == 0 || group->rule_count == 0)
-        return CHANGED_LATER(undo, "the member list of group %s", group->name);
-    struct member_set before, after;
-    member_set_init(&before, from);
-    member_set_init(&after, to);
-    for (size_t i = 0; i < later->edit_count; i++) {
-        const struct member_rule *member = policy_diff_item(&later->edits[i]).member;
-        if (later->edits[i].part == POLICY_MEMBER &&
-            member_set_has(&before, member) != member_set_has(&after, member))
-            return CHANGED_LATER(undo, "member %.100s of group %s", member_rule_format(member, text),
-                                 group->name);
-    }
-    return E_OK;
+    if (member_lists_equal(a->before.group, a->after.group) ||
+        member_lists_equal(b->before.group, b->after.group))
+        return false;
+    return a->before.group->rule_count == 0 || a->after.group->rule_count == 0 ||
+           b->before.group->rule_count == 0 || b->after.group->rule_count == 0;
 }
 
 static err_t check_group(const struct undo *undo, const struct policy_edit *undone,
                          const struct policy_edit *later)
 {
+    char text[ID_TEXT_MAX];
     const char *name = policy_diff_item(later).group->name;
-    if (!policy_diff_is_heading(undone) || !policy_diff_is_heading(later))
+    if (!policy_diff_is_heading(undone) || later->before.group == NULL || later->after.group == NULL)
         return CHANGED_LATER(undo, "group %s", name); /* One of them added or removed the group. */
-    struct policy_diff first = {0}, second = {0};
-    policy_diff_groups(&first, undone->before.group, undone->after.group);
-    policy_diff_groups(&second, later->before.group, later->after.group);
-    const struct group_setting *setting = find_shared_item(&first, &second, POLICY_SETTING).setting;
-    err_t err = E_OK;
-    if (first.err != E_OK || second.err != E_OK)
-        err = E_NO_MEMORY;
-    else if (setting != NULL)
-        err = CHANGED_LATER(undo, "%s of group %s", setting->name, name);
-    else if (find_shared_item(&first, &second, POLICY_ACL_ENTRY).any != NULL)
-        err = CHANGED_LATER(undo, "the same ACL entry of group %s", name);
-    else if (second.edit_count > 0)
-        err = check_members(undo, &first, &second);
-    policy_diff_close(&first);
-    policy_diff_close(&second);
-    return err;
+    struct policy_diff undone_details = {0}, later_details = {0};
+    struct member_set before, after;
+    policy_diff_groups(&undone_details, undone->before.group, undone->after.group);
+    policy_diff_groups(&later_details, later->before.group, later->after.group);
+    member_set_init(&before, undone->before.group);
+    member_set_init(&after, undone->after.group);
+    bool has_list_conflict = lists_conflict(undone, later);
+    err_t err = undone_details.err != E_OK ? undone_details.err : later_details.err;
+    for (size_t i = 0; i < later_details.edit_count && err == E_OK; i++) {
+        const struct policy_edit *edit = &later_details.edits[i];
+        union policy_item item = policy_diff_item(edit);
+        if (edit->part == POLICY_SETTING && also_changes(&undone_details, edit))
+            err = CHANGED_LATER(undo, "%s of group %s", item.setting->name, name);
+        else if (edit->part == POLICY_ACL_ENTRY && also_changes(&undone_details, edit))
+            err = CHANGED_LATER(undo, "the same ACL entry of group %s", name);
+        else if (edit->part == POLICY_MEMBER && !has_list_conflict &&
+                 member_set_has(&before, item.member) != member_set_has(&after, item.member))
+            err =
+                CHANGED_LATER(undo, "member %.100s of group %s", member_rule_format(item.member, text), name);
+    }
+    policy_diff_close(&undone_details);
+    policy_diff_close(&later_details);
+    return err == E_OK && has_list_conflict ? CHANGED_LATER(undo, "the member list of group %s", name) : err;
 }
 
 static err_t check_later_edit(const struct undo *undo, const struct policy_edit *later)
@@ -164,13 +144,14 @@ static err_t reverse_members(const struct undo *undo, const struct group_config 
         if (member_set_has(&after, &from->rules[i]))
             continue;
         if (group->rule_count == GROUP_RULE_MAX)
-            return CONFLICT(undo, "group %s would have more than %d member entries", group->name,
-                            GROUP_RULE_MAX);
+            return POLICY_ERROR(E_CONFIG, undo->why, "group %s would have more than %d member entries",
+                                group->name, GROUP_RULE_MAX);
         group->rules[group->rule_count++] = from->rules[i];
     }
     if (group->rule_count == 0)
-        return CONFLICT(undo, "the member list of group %s would become empty and admit every peer",
-                        group->name);
+        return POLICY_ERROR(E_CONFIG, undo->why,
+                            "the member list of group %s would become empty and admit every peer",
+                            group->name);
     return E_OK;
 }
 
@@ -184,10 +165,10 @@ static err_t reverse_group(const struct undo *undo, const struct policy_edit *ed
             setting_copy(&group_settings[i], group, from);
     const char *conflict = policy_acl_reverse(from, to, group);
     if (conflict != NULL)
-        return CONFLICT(undo, "group %s: %s", group->name, conflict);
+        return POLICY_ERROR(E_CONFIG, undo->why, "group %s: %s", group->name, conflict);
     err_t err = member_lists_equal(from, to) ? E_OK : reverse_members(undo, from, to, group);
     if (err == E_OK && !group_check(group, SIGN_NONE, reason))
-        return CONFLICT(undo, "group %s would become invalid: %s", group->name, reason);
+        return POLICY_ERROR(E_CONFIG, undo->why, "group %s would become invalid: %s", group->name, reason);
     return err;
 }
 

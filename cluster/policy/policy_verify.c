@@ -1,6 +1,5 @@
 #include "cluster/policy/policy_verify.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "cluster/keys/tek_follow.h"
@@ -15,19 +14,17 @@ err_t policy_verify_document(const struct policy *policy, char why[POLICY_TEXT_M
         for (size_t j = 0; j < i; j++) {
             const struct group_config *a = &policy->groups[j], *b = &policy->groups[i];
             if (strcmp(a->name, b->name) == 0)
-                snprintf(why, POLICY_TEXT_MAX, "duplicate group name %s", a->name);
-            else if (identity_equal(&a->identity, &b->identity))
-                snprintf(why, POLICY_TEXT_MAX, "groups %s and %s have the same identity", a->name, b->name);
-            if (why[0] != '\0')
-                return E_EXISTS;
+                return POLICY_ERROR(E_EXISTS, why, "duplicate group name %s", a->name);
+            if (identity_equal(&a->identity, &b->identity))
+                return POLICY_ERROR(E_EXISTS, why, "groups %s and %s have the same identity", a->name,
+                                    b->name);
         }
     }
     if (policy->group_count <= GROUP_MAX && policy->psk_count <= PSK_MAX &&
         policy->anchor_count <= ANCHOR_MAX)
         return E_OK;
-    snprintf(why, POLICY_TEXT_MAX, "more than %d groups, %d pre-shared keys or %d trust anchors", GROUP_MAX,
-             PSK_MAX, ANCHOR_MAX);
-    return E_FULL;
+    return POLICY_ERROR(E_FULL, why, "more than %d groups, %d pre-shared keys or %d trust anchors", GROUP_MAX,
+                        PSK_MAX, ANCHOR_MAX);
 }
 
 /* The coop and upstream sections are stored outside the policy, so its parser may not have seen them. */
@@ -64,12 +61,10 @@ static err_t check_group(const struct ks_state *state, const struct group_config
         if (setting_level(&group_settings[i], to) > state->level)
             setting = group_settings[i].name;
     if (level > state->level)
-        snprintf(why, POLICY_TEXT_MAX,
-                 "group %s: this value of %s requires cluster level %u; upgrade all key servers", to->name,
-                 setting, level);
-    else if (conflict != NULL)
-        snprintf(why, POLICY_TEXT_MAX, "group %s: %s", to->name, conflict);
-    return level > state->level || conflict != NULL ? E_CONFIG : E_OK;
+        return POLICY_ERROR(E_CONFIG, why,
+                            "group %s: this value of %s requires cluster level %u; upgrade all key servers",
+                            to->name, setting, level);
+    return conflict != NULL ? POLICY_ERROR(E_CONFIG, why, "group %s: %s", to->name, conflict) : E_OK;
 }
 
 static err_t check_branches(const struct ks_state *state, const struct policy *policy,
@@ -77,16 +72,14 @@ static err_t check_branches(const struct ks_state *state, const struct policy *p
 {
     for (size_t i = 0; policy->has_groups && i < state->group_count; i++) {
         const struct group_record *group = &state->groups[i]->record;
-        size_t count = policy_find_group(policy, &group->config.identity) == NULL
-                           ? ks_branch_count(state, group->id)
-                           : 0;
-        if (count == 0)
-            continue;
-        snprintf(why, POLICY_TEXT_MAX,
-                 "group %s has %zu branch%s; remove or move them before deleting the group or changing its "
-                 "identity",
-                 group->config.name, count, count == 1 ? "" : "es");
-        return E_CONFIG;
+        bool is_removed = policy_find_group(policy, &group->config.identity) == NULL;
+        size_t count = is_removed ? ks_branch_count(state, group->id) : 0;
+        if (count > 0)
+            return POLICY_ERROR(
+                E_CONFIG, why,
+                "group %s has %zu branch%s; remove or move them before deleting the group or changing its "
+                "identity",
+                group->config.name, count, count == 1 ? "" : "es");
     }
     return E_OK;
 }
@@ -96,15 +89,13 @@ static err_t check_own_keys(const struct ks_state *state, const struct policy *p
                             char why[POLICY_TEXT_MAX])
 {
     char text[ADDR_TEXT_MAX];
-    for (size_t i = 0; i < policy->psk_count; i++) {
-        if (!ks_branch_has_own_key(state, &policy->psks[i].peer))
-            continue;
-        snprintf(why, POLICY_TEXT_MAX,
-                 "psk %s: this address has a branch key or an enrolment, which the policy cannot replace; "
-                 "delete this entry, or remove the branch first",
-                 addr_format(&policy->psks[i].peer.addr, text));
-        return E_CONFIG;
-    }
+    for (size_t i = 0; i < policy->psk_count; i++)
+        if (ks_branch_has_own_key(state, &policy->psks[i].peer))
+            return POLICY_ERROR(
+                E_CONFIG, why,
+                "psk %s: this address has a branch key or an enrolment, which the policy cannot replace; "
+                "delete this entry, or remove the branch first",
+                addr_format(&policy->psks[i].peer.addr, text));
     return E_OK;
 }
 

@@ -55,17 +55,19 @@ const struct psk_record *ks_psk_for_peer(const struct ks_state *state, const str
     return NULL;
 }
 
+bool ks_psk_next_name(const char **names, struct bytes *out)
+{
+    *names += strspn(*names, " ");
+    *out = (struct bytes){(const uint8_t *)*names, strcspn(*names, " ")};
+    *names += out->len;
+    return out->len > 0;
+}
+
 bool ks_psk_names_cover(const char *names, const struct identity *identity)
 {
-    if (identity->type != ID_FQDN)
-        return false;
-    while (*names != '\0') {
-        size_t len = strcspn(names, " ");
-        if (len > 0 && name_covers((struct bytes){(const uint8_t *)names, len},
-                                   (struct bytes){identity->data, identity->len}))
+    for (struct bytes name; identity->type == ID_FQDN && ks_psk_next_name(&names, &name);)
+        if (name_covers(name, (struct bytes){identity->data, identity->len}))
             return true;
-        names += len + (names[len] == ' ' ? 1 : 0);
-    }
     return false;
 }
 

@@ -12,6 +12,8 @@ struct ks_psk *ks_psk_find(const struct ks_state *state, const struct prefix *pe
 err_t ks_psk_find_or_add(struct ks_state *state, const struct prefix *peer, struct ks_psk **out) MUST_USE;
 /* Returns the key that authenticates the address, which is the one with the longest prefix. */
 const struct psk_record *ks_psk_for_peer(const struct ks_state *state, const struct addr *peer);
+/* Takes the next name from psk_record.names. Returns false at the end. */
+bool ks_psk_next_name(const char **names, struct bytes *out);
 /* Whether psk_record.names covers the identity. */
 bool ks_psk_names_cover(const char *names, const struct identity *identity);
 bool ks_psk_is_used_by(const struct ks_state *state, const struct psk_record *psk, const struct ks_member *m);
