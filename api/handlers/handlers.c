@@ -10,11 +10,8 @@
  * because replies also contain remaining lifetimes. */
 static void set_tag(struct call *call, struct reply *reply)
 {
-    struct row_key key = single_row_key();
-    struct bytes row;
     struct cluster_record cluster;
-    if (store_get(call->txn, TABLE_META, (struct bytes){key.data, key.len}, &row) != E_OK ||
-        cluster_record_decode(&cluster, row) != E_OK)
+    if (ks_rows_get_cluster_record(call->txn, TABLE_META, single_row_key(), &cluster) != E_OK)
         return;
     const uint8_t *id = cluster.cluster_id;
     snprintf(reply->tag, sizeof(reply->tag), "W/\"%02x%02x%02x%02x-%" PRIu64 "\"", id[0], id[1], id[2], id[3],

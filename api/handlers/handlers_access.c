@@ -7,6 +7,7 @@
 #include "api/view/view.h"
 #include "base/text/hex.h"
 #include "cluster/certs/certs.h"
+#include "cluster/state/ks_rows.h"
 #include "storage/record_rollover.h"
 
 void handle_user(struct call *call, struct reply *reply)
@@ -21,44 +22,28 @@ void handle_user(struct call *call, struct reply *reply)
                          user->from.family != 0 ? view_addr(&user->from) : json_null()));
 }
 
-struct token_list {
-    json_t *array;
-    uint64_t now_ms;
-    err_t err;
-};
-
-static bool list_token(void *context, struct bytes key, struct bytes value)
-{
-    struct token_list *list = context;
-    struct access_token t;
-    (void)key;
-    if (access_record_decode(&t, value) != E_OK)
-        list->err = E_CORRUPT;
-    else if (json_array_append_new(
-                 list->array, json_pack("{s:o, s:s, s:o, s:o, s:b, s:o}", "name", view_text(t.name), "role",
-                                        access_role_name(t.role), "created", view_date(t.created_ms),
-                                        "expires", view_date(t.expires_ms), "expired",
-                                        t.expires_ms <= list->now_ms, "by", view_text(t.by))) != 0)
-        list->err = E_NO_MEMORY;
-    return list->err == E_OK;
-}
-
 void handle_tokens(struct call *call, struct reply *reply)
 {
     if (handler_refuses_query(call, reply, NULL))
         return;
-    struct token_list list = {.array = json_array(),
-                              .now_ms = api_calendar_ms(call->options->now_ms(call->options->context))};
-    err_t err = list.array != NULL ? call_read(call, reply) : E_NO_MEMORY;
+    struct access_token t;
+    json_t *list = json_array();
+    uint64_t now_ms = api_calendar_ms(call->options->now_ms(call->options->context));
+    err_t err = list != NULL ? call_read(call, reply) : E_NO_MEMORY;
+    struct ks_rows rows = ks_rows_all(call->txn, TABLE_ACCESS, &err);
+    while (ks_rows_next_access_record(&rows, &t)) {
+        json_t *json =
+            json_pack("{s:o, s:s, s:o, s:o, s:b, s:o}", "name", view_text(t.name), "role",
+                      access_role_name(t.role), "created", view_date(t.created_ms), "expires",
+                      view_date(t.expires_ms), "expired", t.expires_ms <= now_ms, "by", view_text(t.by));
+        if (json_array_append_new(list, json) != 0)
+            err = E_NO_MEMORY;
+    }
     if (err == E_OK)
-        err = store_each(call->txn, TABLE_ACCESS, (struct bytes){0}, list_token, &list);
-    if (err == E_OK)
-        err = list.err;
-    if (err == E_OK)
-        reply_json(reply, 200, json_pack("{s:O}", "tokens", list.array));
+        reply_json(reply, 200, json_pack("{s:O}", "tokens", list));
     else
         reply_error(reply, err, "Reading the tokens");
-    json_decref(list.array);
+    json_decref(list);
 }
 
 /* PEM readers skip the fingerprint line. */
@@ -81,17 +66,13 @@ static err_t append_ca(const struct ca_record *ca, char text[CERT_PEM_MAX])
 void handle_cluster_authority(struct call *call, struct reply *reply)
 {
     char text[CERT_PEM_MAX] = "";
-    struct row_key key = single_row_key();
-    struct bytes row;
     struct ca_record ca;
     struct ca_rollover rollover;
     if (handler_refuses_query(call, reply, NULL))
         return;
     err_t err = call_read(call, reply);
     if (err == E_OK)
-        err = store_get(call->txn, TABLE_CA, (struct bytes){key.data, key.len}, &row);
-    if (err == E_OK)
-        err = ca_record_decode(&ca, row);
+        err = ks_rows_get_ca_record(call->txn, TABLE_CA, single_row_key(), &ca);
     if (err == E_OK)
         err = append_ca(&ca, text);
     if (err == E_OK)

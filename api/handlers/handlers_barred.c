@@ -16,7 +16,6 @@ struct page {
     json_t *rows;
     char cursor[2 * ROW_KEY_MAX + 1]; /* the key of the last row, in hexadecimal */
     bool more;
-    err_t err;
 };
 
 static json_t *view_barred(const struct barred_record *bar)
@@ -37,22 +36,22 @@ static bool matches_query(const struct barred_record *bar, const char *query)
             strncasecmp(addr_format(&bar->addr, address), query, strlen(query)) == 0);
 }
 
-static bool add_row(void *context, struct bytes key, struct bytes value)
+static err_t add_rows(struct store_txn *txn, struct page *page, uint32_t group_id,
+                      const struct row_key *after)
 {
-    struct page *page = context;
     struct barred_record bar;
-    if (key.len > ROW_KEY_MAX || barred_record_decode(&bar, value) != E_OK) {
-        page->err = E_CORRUPT;
-        return false;
+    err_t err = E_OK;
+    struct ks_rows rows = ks_rows_of_group(txn, TABLE_BARRED, group_id, after, &err);
+    while (ks_rows_next_barred_record(&rows, &bar)) {
+        if (!barred_record_applies(&bar, page->group_id) || !matches_query(&bar, page->query))
+            continue;
+        page->more = json_array_size(page->rows) == page->limit;
+        if (page->more)
+            break;
+        hex_text(page->cursor, rows.key.data, rows.key.len);
+        err = json_array_append_new(page->rows, view_barred(&bar)) == 0 ? E_OK : E_NO_MEMORY;
     }
-    if (!barred_record_applies(&bar, page->group_id) || !matches_query(&bar, page->query))
-        return true;
-    page->more = json_array_size(page->rows) == page->limit;
-    if (page->more)
-        return false;
-    hex_text(page->cursor, key.data, key.len);
-    page->err = json_array_append_new(page->rows, view_barred(&bar)) == 0 ? E_OK : E_NO_MEMORY;
-    return page->err == E_OK;
+    return err;
 }
 
 static bool starts_with_group(const struct row_key *key, uint32_t group_id)
@@ -77,15 +76,15 @@ static void reply_page(struct call *call, struct reply *reply, struct page *page
     page->rows = json_array();
     err_t err = page->rows != NULL ? E_OK : E_NO_MEMORY;
     if (err == E_OK && !in_removals)
-        err = lookup_rows(call->txn, TABLE_BARRED, page->group_id, after, add_row, page);
-    if (err == E_OK && page->err == E_OK && !page->more)
-        err = lookup_rows(call->txn, TABLE_BARRED, BAR_ALL_GROUPS, in_removals ? after : NULL, add_row, page);
-    if (err == E_OK && page->err == E_OK)
+        err = add_rows(call->txn, page, page->group_id, after);
+    if (err == E_OK && !page->more)
+        err = add_rows(call->txn, page, BAR_ALL_GROUPS, in_removals ? after : NULL);
+    if (err == E_OK)
         reply_json(reply, 200,
                    json_pack("{s:s, s:O, s:s?}", "group", call->params[0], "barred", page->rows, "next",
                              page->more ? page->cursor : NULL));
     else
-        reply_error(reply, err != E_OK ? err : page->err, "Reading the barred members");
+        reply_error(reply, err, "Reading the barred members");
     json_decref(page->rows);
 }
 

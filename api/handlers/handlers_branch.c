@@ -23,25 +23,18 @@ struct listing {
     /* The first limit + 1 matches from the branch table, followed by those from the key table. */
     struct entry *entries;
     size_t count, provisioned_count;
-    err_t err;
 };
-
-static bool add_group(void *context, struct bytes key, struct bytes row)
-{
-    struct listing *list = context;
-    struct group_record *group = malloc(sizeof(*group));
-    (void)key;
-    list->groups[list->group_count++] = group;
-    list->err = group != NULL ? group_record_decode(group, row) : E_NO_MEMORY;
-    return list->err == E_OK && list->group_count < GROUP_MAX;
-}
 
 static err_t listing_init(struct listing *list, struct reply *reply)
 {
     err_t err = call_read(list->call, reply);
-    if (err == E_OK)
-        err = store_each(list->call->txn, TABLE_GROUP, (struct bytes){0}, add_group, list);
-    return err == E_OK ? list->err : err;
+    struct ks_rows rows = ks_rows_all(list->call->txn, TABLE_GROUP, &err);
+    while (list->group_count < GROUP_MAX && ks_rows_next(&rows)) {
+        struct group_record *group = malloc(sizeof(*group));
+        list->groups[list->group_count++] = group;
+        err = group != NULL ? group_record_decode(group, rows.value) : E_NO_MEMORY;
+    }
+    return err;
 }
 
 static void listing_close(struct listing *list)
@@ -49,12 +42,6 @@ static void listing_close(struct listing *list)
     while (list->group_count > 0)
         free(list->groups[--list->group_count]);
     free(list->entries);
-}
-
-static err_t get_row(const struct listing *list, enum store_table table, struct row_key key,
-                     struct bytes *out)
-{
-    return store_get(list->call->txn, table, (struct bytes){key.data, key.len}, out);
 }
 
 static void derive_groups(const struct listing *list, struct branch_record *enrolled)
@@ -78,7 +65,6 @@ static json_t *branch_json(const struct listing *list, const struct entry *entry
     const struct branch_record *branch = &entry->branch;
     json_t *groups = json_array(), *registered = json_array();
     struct psk_record own_key;
-    struct bytes row;
     size_t barred = 0;
     for (size_t i = 0; i < list->group_count; i++) {
         const struct group_record *group = list->groups[i];
@@ -86,7 +72,7 @@ static json_t *branch_json(const struct listing *list, const struct entry *entry
             continue;
         struct row_key key = member_row_key(group->id, &branch->identity);
         json_array_append_new(groups, json_string(group->config.name));
-        if (get_row(list, TABLE_MEMBER, key, &row) == E_OK)
+        if (ks_rows_get(list->call->txn, TABLE_MEMBER, key, NULL) == E_OK)
             json_array_append_new(registered, json_string(group->config.name));
         barred += lookup_barred(list->call->txn, list->groups[i]->id, &branch->identity);
     }
@@ -107,11 +93,11 @@ static json_t *branch_json(const struct listing *list, const struct entry *entry
 static err_t find_entry(const struct listing *list, const struct identity *identity, struct entry *out)
 {
     struct psk_record key;
-    struct bytes row;
-    err_t err = get_row(list, TABLE_BRANCH, branch_row_key(identity), &row);
+    err_t err =
+        ks_rows_get_branch_record(list->call->txn, TABLE_BRANCH, branch_row_key(identity), &out->branch);
     out->provisioned = err == E_OK;
     if (err != E_NOT_FOUND)
-        return err == E_OK ? branch_record_decode(&out->branch, row) : err;
+        return err;
     if (!lookup_own_key(list->call->txn, identity, &key) || !enrolled_branch_from_key(&key, &out->branch))
         return E_NOT_FOUND;
     derive_groups(list, &out->branch);
@@ -158,35 +144,16 @@ static bool matches_text(const struct listing *list, const struct branch_record 
     return strcasestr(text, query) != NULL;
 }
 
-static bool add_provisioned(void *context, struct bytes key, struct bytes row)
+/* Returns false once the page is complete. */
+static bool add_enrolled(struct listing *list, const struct psk_record *psk)
 {
-    struct listing *list = context;
     struct entry *entry = &list->entries[list->count];
-    (void)key;
-    entry->provisioned = true;
-    if (branch_record_decode(&entry->branch, row) != E_OK)
-        list->err = E_CORRUPT;
-    else if (matches_group(list, &entry->branch) && matches_text(list, &entry->branch))
-        list->provisioned_count = ++list->count;
-    return list->err == E_OK && list->count <= list->limit;
-}
-
-static bool add_enrolled(void *context, struct bytes key, struct bytes row)
-{
-    struct listing *list = context;
-    struct entry *entry = &list->entries[list->count];
-    struct psk_record psk;
-    (void)key;
-    if (psk_record_decode(&psk, row) != E_OK) {
-        list->err = E_CORRUPT;
-        return false;
-    }
-    struct identity identity = identity_from_addr(&psk.peer.addr);
+    struct identity identity = identity_from_addr(&psk->peer.addr);
     if (list->provisioned_count > list->limit &&
         branch_order(&identity, &list->entries[list->limit].branch.identity) >= 0)
         return false; /* The remaining keys belong to later pages. */
-    if (!enrolled_branch_from_key(&psk, &entry->branch) || !matches_text(list, &entry->branch) ||
-        get_row(list, TABLE_BRANCH, branch_row_key(&identity), &row) != E_NOT_FOUND)
+    if (!enrolled_branch_from_key(psk, &entry->branch) || !matches_text(list, &entry->branch) ||
+        ks_rows_get(list->call->txn, TABLE_BRANCH, branch_row_key(&identity), NULL) != E_NOT_FOUND)
         return true;
     entry->provisioned = false;
     derive_groups(list, &entry->branch);
@@ -214,17 +181,23 @@ static struct row_key first_key_row(const struct identity *first)
 static err_t collect(struct listing *list, const struct identity *first)
 {
     struct store_txn *txn = list->call->txn;
-    struct row_key start = branch_row_key(first);
+    struct branch_record branch;
+    struct psk_record psk;
     list->entries = malloc(2 * (list->limit + 1) * sizeof(*list->entries));
     if (list->entries == NULL)
         return E_NO_MEMORY;
-    err_t err = store_each(txn, TABLE_BRANCH, (struct bytes){start.data, start.len}, add_provisioned, list);
-    start = first_key_row(first);
-    if (err == E_OK && list->err == E_OK)
-        err = store_each(txn, TABLE_PSK, (struct bytes){start.data, start.len}, add_enrolled, list);
+    err_t err = E_OK;
+    struct ks_rows rows = ks_rows_from(txn, TABLE_BRANCH, branch_row_key(first), &err);
+    while (list->count <= list->limit && ks_rows_next_branch_record(&rows, &branch))
+        if (matches_group(list, &branch) && matches_text(list, &branch))
+            list->entries[list->count++] = (struct entry){branch, .provisioned = true};
+    list->provisioned_count = list->count;
+    rows = ks_rows_from(txn, TABLE_PSK, first_key_row(first), &err);
+    while (ks_rows_next_psk_record(&rows, &psk) && add_enrolled(list, &psk))
+        continue;
     if (list->count > list->provisioned_count)
         qsort(list->entries, list->count, sizeof(*list->entries), by_identity);
-    return err == E_OK ? list->err : err;
+    return err;
 }
 
 static json_t *page_json(const struct listing *list)

@@ -3,6 +3,7 @@
 
 #include "api/handlers/handlers.h"
 #include "api/view/view.h"
+#include "cluster/state/ks_rows.h"
 
 enum { PAGE_DEFAULT = 100, PAGE_MAX = 1000 };
 
@@ -13,18 +14,14 @@ struct listing {
     char next[ADDR_TEXT_MAX];  /* the first address of the next page, or empty */
     struct group_record group; /* the group that was looked up last */
     bool has_group;
-    err_t err;
 };
 
 /* JSON null if the group has been deleted. */
 static json_t *group_name(struct listing *list, uint32_t id)
 {
-    struct row_key key = group_row_key(id);
-    struct bytes row;
     if (!list->has_group || list->group.id != id)
         list->has_group =
-            store_get(list->call->txn, TABLE_GROUP, (struct bytes){key.data, key.len}, &row) == E_OK &&
-            group_record_decode(&list->group, row) == E_OK;
+            ks_rows_get_group_record(list->call->txn, TABLE_GROUP, group_row_key(id), &list->group) == E_OK;
     return list->has_group ? view_text(list->group.config.name) : json_null();
 }
 
@@ -38,20 +35,20 @@ static json_t *enrolment_json(struct listing *list, const struct psk_record *psk
                      e->used ? "used" : unused, "token_expires", view_time(e->used ? 0 : e->expires_ms));
 }
 
-static bool add_row(void *context, struct bytes key, struct bytes value)
+static err_t add_rows(struct listing *list, struct row_key start)
 {
-    struct listing *list = context;
     struct psk_record psk;
-    (void)key;
-    if (psk_record_decode(&psk, value) != E_OK)
-        list->err = E_CORRUPT;
-    else if (!psk.enrolment.is_set)
-        return true;
-    else if (json_array_size(list->rows) == list->limit)
-        addr_format(&psk.peer.addr, list->next);
-    else if (json_array_append_new(list->rows, enrolment_json(list, &psk)) != 0)
-        list->err = E_NO_MEMORY;
-    return list->err == E_OK && list->next[0] == '\0';
+    err_t err = E_OK;
+    struct ks_rows rows = ks_rows_from(list->call->txn, TABLE_PSK, start, &err);
+    while (list->next[0] == '\0' && ks_rows_next_psk_record(&rows, &psk)) {
+        if (!psk.enrolment.is_set)
+            continue;
+        if (json_array_size(list->rows) == list->limit)
+            addr_format(&psk.peer.addr, list->next);
+        else if (json_array_append_new(list->rows, enrolment_json(list, &psk)) != 0)
+            err = E_NO_MEMORY;
+    }
+    return err;
 }
 
 static bool read_query(const struct call *call, struct reply *reply, uint64_t *limit, struct row_key *start)
@@ -86,10 +83,8 @@ void handle_enrolments(struct call *call, struct reply *reply)
         list->limit = limit;
         list->now_ms = call->options->now_ms(call->options->context);
         list->rows = rows;
-        err = store_each(call->txn, TABLE_PSK, (struct bytes){start.data, start.len}, add_row, list);
+        err = add_rows(list, start);
     }
-    if (err == E_OK)
-        err = list->err;
     if (err == E_OK)
         reply_json(
             reply, 200,

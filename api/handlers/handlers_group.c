@@ -9,7 +9,7 @@
 static err_t sender_ids(struct call *call, const struct group_record *group, json_t **out)
 {
     struct keys_record keys;
-    err_t err = lookup_keys(call->txn, group->id, &keys);
+    err_t err = ks_rows_get_keys_record(call->txn, TABLE_KEYS, group_row_key(group->id), &keys);
     bool there = err == E_OK && keys.sids.bits != 0;
     json_int_t of = there ? (json_int_t)1 << keys.sids.bits : 0, next = there ? (json_int_t)keys.sids.next : 0;
     *out = !there ? json_null()
@@ -61,44 +61,28 @@ void handle_group(struct call *call, struct reply *reply)
     free(group);
 }
 
-struct group_list {
-    struct call *call;
-    struct group_record *group;
-    uint8_t node_id[NODE_ID_LEN];
-    json_t *array;
-    err_t err;
-};
-
-static bool list_group(void *context, struct bytes key, struct bytes value)
-{
-    struct group_list *list = context;
-    json_t *json = NULL;
-    (void)key;
-    list->err = group_record_decode(list->group, value) == E_OK ? E_OK : E_CORRUPT;
-    if (list->err == E_OK)
-        list->err = group_json(list->call, list->group, list->node_id, &json);
-    if (list->err == E_OK && json_array_append_new(list->array, json) != 0)
-        list->err = E_NO_MEMORY;
-    return list->err == E_OK;
-}
-
 void handle_groups(struct call *call, struct reply *reply)
 {
     if (handler_refuses_query(call, reply, NULL))
         return;
-    struct group_list list = {.call = call, .group = malloc(sizeof(*list.group)), .array = json_array()};
-    handler_node_id(call, list.node_id);
-    err_t err = list.group != NULL && list.array != NULL ? call_read(call, reply) : E_NO_MEMORY;
+    struct group_record *group = malloc(sizeof(*group));
+    json_t *list = json_array();
+    uint8_t node_id[NODE_ID_LEN];
+    handler_node_id(call, node_id);
+    err_t err = group != NULL && list != NULL ? call_read(call, reply) : E_NO_MEMORY;
+    struct ks_rows rows = ks_rows_all(call->txn, TABLE_GROUP, &err);
+    while (ks_rows_next_group_record(&rows, group)) {
+        json_t *json = NULL;
+        err = group_json(call, group, node_id, &json);
+        if (err == E_OK && json_array_append_new(list, json) != 0)
+            err = E_NO_MEMORY;
+    }
     if (err == E_OK)
-        err = store_each(call->txn, TABLE_GROUP, (struct bytes){0}, list_group, &list);
-    if (err == E_OK)
-        err = list.err;
-    if (err == E_OK)
-        reply_json(reply, 200, json_pack("{s:O}", "groups", list.array));
+        reply_json(reply, 200, json_pack("{s:O}", "groups", list));
     else
         reply_error(reply, err, "Reading the groups");
-    json_decref(list.array);
-    free(list.group);
+    json_decref(list);
+    free(group);
 }
 
 void handle_policy(struct call *call, struct reply *reply)
@@ -120,37 +104,22 @@ void handle_policy(struct call *call, struct reply *reply)
     free(group);
 }
 
-struct rekey_list {
-    json_t *array;
-    err_t err;
-};
-
-static bool list_rekey(void *context, struct bytes key, struct bytes value)
-{
-    struct rekey_list *list = context;
-    struct rekey_record rekey;
-    (void)key;
-    if (rekey_record_decode(&rekey, value) != E_OK)
-        list->err = E_CORRUPT;
-    else if (json_array_insert_new(list->array, 0, view_rekey(&rekey)) != 0)
-        list->err = E_NO_MEMORY;
-    return list->err == E_OK;
-}
-
 void handle_rekeys(struct call *call, struct reply *reply)
 {
     struct group_record *group;
     if (handler_refuses_query(call, reply, NULL) || handler_group(call, reply, &group) != E_OK)
         return;
-    struct rekey_list list = {json_array(), E_OK};
-    err_t err = list.array == NULL ? E_NO_MEMORY
-                                   : lookup_rows(call->txn, TABLE_REKEY, group->id, NULL, list_rekey, &list);
+    struct rekey_record rekey;
+    json_t *list = json_array();
+    err_t err = list != NULL ? E_OK : E_NO_MEMORY;
+    struct ks_rows rows = ks_rows_of_group(call->txn, TABLE_REKEY, group->id, NULL, &err);
+    while (ks_rows_next_rekey_record(&rows, &rekey))
+        if (json_array_insert_new(list, 0, view_rekey(&rekey)) != 0)
+            err = E_NO_MEMORY;
     if (err == E_OK)
-        err = list.err;
-    if (err == E_OK)
-        reply_json(reply, 200, json_pack("{s:s, s:O}", "group", call->params[0], "rekeys", list.array));
+        reply_json(reply, 200, json_pack("{s:s, s:O}", "group", call->params[0], "rekeys", list));
     else
         reply_error(reply, err, "Reading the rekeys");
-    json_decref(list.array);
+    json_decref(list);
     free(group);
 }

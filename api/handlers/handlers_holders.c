@@ -86,37 +86,28 @@ static bool add_left(void *context, struct bytes key, struct bytes value)
                view_holder(&r.identity, &r.addr, r.first_ms, r.last_ms, r.left_ms, r.keys_end_ms));
 }
 
-static bool add_former(void *context, struct bytes key, struct bytes value)
+static void add_former_members(struct store_txn *txn, struct holders *h, const struct row_key *after)
 {
-    struct holders *h = context;
     struct holder_record r;
     struct x509_path path;
-    if (holder_record_decode_path(&r, &path, value) != E_OK) {
-        h->err = E_CORRUPT;
-        return false;
-    }
-    if (r.from_ms > h->at_ms)
-        return true;
-    return !is_full(h, key) &&
-           add(h, 'f', key,
-               with_credential(h, view_holder(&r.identity, &r.addr, r.first_ms, r.last_ms, r.left_ms, 0),
-                               r.key, path.until_s));
+    struct ks_rows rows = ks_rows_of_group(txn, TABLE_HOLDER, h->group_id, after, &h->err);
+    while (!h->more && ks_rows_next(&rows) &&
+           ks_rows_check(&rows, holder_record_decode_path(&r, &path, rows.value)))
+        if (r.from_ms <= h->at_ms && !is_full(h, rows.key))
+            add(h, 'f', rows.key,
+                with_credential(h, view_holder(&r.identity, &r.addr, r.first_ms, r.last_ms, r.left_ms, 0),
+                                r.key, path.until_s));
 }
 
-static bool add_member(void *context, struct bytes key, struct bytes value)
+static void add_members(struct store_txn *txn, struct holders *h, const struct row_key *after)
 {
-    struct holders *h = context;
     struct member_record m;
-    if (member_record_decode(&m, value) != E_OK) {
-        h->err = E_CORRUPT;
-        return false;
-    }
-    if (m.first_ms > h->at_ms)
-        return true;
-    return !is_full(h, key) &&
-           add(h, 'm', key,
-               with_credential(h, view_holder(&m.identity, &m.endpoint.addr, m.first_ms, m.last_ms, 0, 0),
-                               m.key, m.cert_until_s));
+    struct ks_rows rows = ks_rows_of_group(txn, TABLE_MEMBER, h->group_id, after, &h->err);
+    while (!h->more && ks_rows_next_member_record(&rows, &m))
+        if (m.first_ms <= h->at_ms && !is_full(h, rows.key))
+            add(h, 'm', rows.key,
+                with_credential(h, view_holder(&m.identity, &m.endpoint.addr, m.first_ms, m.last_ms, 0, 0),
+                                m.key, m.cert_until_s));
 }
 
 static bool read_cursor(const char *text, char *kind, struct row_key *out)
@@ -146,10 +137,10 @@ static err_t read_rows(struct call *call, struct holders *h, char kind, const st
     err = err == E_NOT_FOUND ? E_OK : err;
     if (err == E_OK && h->err == E_OK && (kind == 0 || kind == 'l'))
         err = store_each(call->txn, TABLE_DEPARTURE, rows, add_left, h);
-    if (err == E_OK && h->err == E_OK && !h->more && h->group_id != 0 && kind != 'm')
-        err = lookup_rows(call->txn, TABLE_HOLDER, h->group_id, kind == 'f' ? from : NULL, add_former, h);
-    if (err == E_OK && h->err == E_OK && !h->more && h->group_id != 0)
-        err = lookup_rows(call->txn, TABLE_MEMBER, h->group_id, kind == 'm' ? from : NULL, add_member, h);
+    if (err == E_OK && h->group_id != 0 && kind != 'm')
+        add_former_members(call->txn, h, kind == 'f' ? from : NULL);
+    if (err == E_OK && h->group_id != 0)
+        add_members(call->txn, h, kind == 'm' ? from : NULL);
     return err != E_OK ? err : h->err;
 }
 
@@ -160,11 +151,10 @@ static err_t find_group(struct call *call, struct holders *h)
     if (err == E_OK)
         h->group_id = group->id;
     free(group);
-    struct row_key key = group_row_key(h->group_id);
     struct holders_record holders;
     struct bytes row;
     if (err == E_OK &&
-        (err = store_get(call->txn, TABLE_HOLDERS, (struct bytes){key.data, key.len}, &row)) == E_OK)
+        (err = ks_rows_get(call->txn, TABLE_HOLDERS, group_row_key(h->group_id), &row)) == E_OK)
         h->unknown = holders_record_decode(&holders, row) != E_OK || holders.unknown;
     return err == E_NOT_FOUND ? E_OK : err;
 }

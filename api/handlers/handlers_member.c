@@ -10,22 +10,17 @@
 enum { PAGE_DEFAULT = 100, PAGE_MAX = 1000, CURSOR_MAX = 2 * ROW_KEY_MAX + 1 };
 
 struct page {
-    struct store_txn *txn;
     uint32_t group_id;
     size_t limit;
-    size_t count;
     json_t *array;
     uint8_t node_id[NODE_ID_LEN];
-    struct row_key last;
-    bool more;
-    err_t err;
 };
 
 /* A cursor is the row key of the last member shown, without the group, in hexadecimal. */
-static void cursor_text(const struct row_key *key, char out[CURSOR_MAX])
+static void cursor_text(struct bytes key, char out[CURSOR_MAX])
 {
     size_t head = group_row_key(0).len;
-    hex_text(out, key->data + head, key->len > head ? (size_t)key->len - head : 0);
+    hex_text(out, key.data + head, key.len - head);
 }
 
 static bool parse_cursor(const char *text, uint32_t group_id, struct row_key *out)
@@ -47,46 +42,30 @@ static json_t *member_view(struct store_txn *txn, const struct member_record *me
                            const uint8_t node_id[NODE_ID_LEN])
 {
     struct status_record row;
-    err_t err = lookup_told(txn, member->group_id, &member->identity, &row);
+    err_t err = ks_rows_get_status_record(txn, TABLE_REPORT,
+                                          member_row_key(member->group_id, &member->identity), &row);
     if (err != E_OK && err != E_NOT_FOUND)
         return NULL;
     return view_member(member, err == E_OK ? &row.status : NULL, node_id);
 }
 
-static bool list_member(void *context, struct bytes key, struct bytes value)
-{
-    struct page *page = context;
-    struct member_record member;
-    if (page->count == page->limit) {
-        page->more = true;
-        return false;
-    }
-    if (key.len > ROW_KEY_MAX || member_record_decode(&member, value) != E_OK)
-        page->err = E_CORRUPT;
-    else if (json_array_append_new(page->array, member_view(page->txn, &member, page->node_id)) != 0)
-        page->err = E_NO_MEMORY;
-    if (page->err != E_OK)
-        return false;
-    page->last.len = (uint16_t)key.len;
-    memcpy(page->last.data, key.data, key.len);
-    page->count++;
-    return true;
-}
-
 static void reply_page(struct call *call, struct reply *reply, struct page *page, const struct row_key *after)
 {
-    char cursor[CURSOR_MAX];
+    char cursor[CURSOR_MAX] = "";
+    struct member_record member;
     page->array = json_array();
-    err_t err = page->array == NULL
-                    ? E_NO_MEMORY
-                    : lookup_rows(call->txn, TABLE_MEMBER, page->group_id, after, list_member, page);
-    if (err == E_OK)
-        err = page->err;
+    err_t err = page->array != NULL ? E_OK : E_NO_MEMORY;
+    struct ks_rows rows = ks_rows_of_group(call->txn, TABLE_MEMBER, page->group_id, after, &err);
+    while (json_array_size(page->array) < page->limit && ks_rows_next_member_record(&rows, &member)) {
+        cursor_text(rows.key, cursor);
+        if (json_array_append_new(page->array, member_view(call->txn, &member, page->node_id)) != 0)
+            err = E_NO_MEMORY;
+    }
+    bool more = ks_rows_next(&rows);
     if (err == E_OK) {
-        cursor_text(&page->last, cursor);
         reply_json(reply, 200,
                    json_pack("{s:s, s:O, s:o}", "group", call->params[0], "members", page->array, "next",
-                             page->more ? json_string(cursor) : json_null()));
+                             more ? json_string(cursor) : json_null()));
     } else {
         reply_error(reply, err, "Reading the members");
     }
@@ -107,7 +86,7 @@ void handle_members(struct call *call, struct reply *reply)
     }
     if (handler_group(call, reply, &group) != E_OK)
         return;
-    struct page page = {.txn = call->txn, .group_id = group->id, .limit = (size_t)limit};
+    struct page page = {.group_id = group->id, .limit = (size_t)limit};
     free(group);
     handler_node_id(call, page.node_id);
     const char *cursor = request_parameter(call->request, "cursor");

@@ -14,7 +14,6 @@ enum {
 };
 
 struct tally {
-    struct call *call;
     struct {
         uint8_t node_id[NODE_ID_LEN];
         uint32_t members;
@@ -23,7 +22,6 @@ struct tally {
     uint32_t all;
     uint32_t reset_seq; /* all are to register again behind that push; 0: not so */
     uint32_t registered_again;
-    struct health *health;
     err_t err;
 };
 
@@ -39,22 +37,6 @@ static void count_server(struct tally *t, const uint8_t node_id[NODE_ID_LEN])
     t->servers[i].members++;
 }
 
-static bool tally_member(void *context, struct bytes key, struct bytes value)
-{
-    struct tally *t = context;
-    struct member_record member;
-    (void)key;
-    if (member_record_decode(&member, value) != E_OK) {
-        t->err = E_CORRUPT;
-        return false;
-    }
-    t->all++;
-    t->registered_again += member.seq_base >= t->reset_seq;
-    count_server(t, member.key_server);
-    lookup_add_health(t->call->txn, t->health, &member);
-    return t->err == E_OK;
-}
-
 /* ---- as JSON ---- */
 
 static json_t *group_keys(struct call *call, const struct group_record *group)
@@ -63,7 +45,7 @@ static json_t *group_keys(struct call *call, const struct group_record *group)
         [TEK_PENDING] = "next", [TEK_ACTIVE] = "in-use", [TEK_RETIRING] = "ending"};
     struct keys_record keys;
     uint64_t now_ms = call->options->now_ms(call->options->context);
-    bool has_keys = lookup_keys(call->txn, group->id, &keys) == E_OK;
+    bool has_keys = ks_rows_get_keys_record(call->txn, TABLE_KEYS, group_row_key(group->id), &keys) == E_OK;
     const struct timeline t = timeline_from_records(group, has_keys ? &keys : NULL, now_ms);
     json_t *array = json_array();
     for (const struct timeline_tek *tek = t.teks; tek < t.teks + t.count; tek++) {
@@ -97,13 +79,20 @@ static json_t *servers_json(struct tally *t)
 static json_t *group_json(struct call *call, struct health *health, const struct group_record *group,
                           err_t *err)
 {
-    struct tally t = {.call = call, .health = health};
+    struct tally t = {0};
+    struct member_record member;
     struct rekey_record rekey;
     char suite[SUITE_TEXT_MAX];
     bool has_rekey = lookup_last_rekey(call->txn, group->id, &rekey) == E_OK;
     t.reset_seq = has_rekey && rekey.kind == REKEY_RESET ? rekey.seq : 0;
     health_add_group(health, group);
-    *err = lookup_rows(call->txn, TABLE_MEMBER, group->id, NULL, tally_member, &t);
+    struct ks_rows rows = ks_rows_of_group(call->txn, TABLE_MEMBER, group->id, NULL, err);
+    while (ks_rows_next_member_record(&rows, &member)) {
+        t.all++;
+        t.registered_again += member.seq_base >= t.reset_seq;
+        count_server(&t, member.key_server);
+        lookup_add_health(call->txn, health, &member);
+    }
     json_t *causes = health_troubles_json(health), *servers = servers_json(&t);
     *err = *err == E_OK ? t.err : *err;
     return json_pack("{s:o, s:I, s:s, s:I, s:o, s:o, s:o, s:o, s:o}", "name", view_text(group->config.name),
@@ -114,49 +103,26 @@ static json_t *group_json(struct call *call, struct health *health, const struct
                      servers, "troubles", causes);
 }
 
-struct overview {
-    struct call *call;
-    struct group_record *group;
-    struct health *health;
-    json_t *groups;
-    err_t err;
-};
-
-static bool add_group(void *context, struct bytes key, struct bytes value)
-{
-    struct overview *o = context;
-    (void)key;
-    if (group_record_decode(o->group, value) != E_OK) {
-        o->err = E_CORRUPT;
-        return false;
-    }
-    json_t *json = group_json(o->call, o->health, o->group, &o->err);
-    if (json_array_append_new(o->groups, json) != 0)
-        o->err = o->err != E_OK ? o->err : E_NO_MEMORY;
-    return o->err == E_OK;
-}
-
 void handle_overview(struct call *call, struct reply *reply)
 {
     if (handler_refuses_query(call, reply, NULL))
         return;
-    struct overview o = {.call = call,
-                         .group = malloc(sizeof(*o.group)),
-                         .groups = json_array(),
-                         .health = health_open(call->options, NULL)};
-    err_t err =
-        o.group != NULL && o.groups != NULL && o.health != NULL ? call_read(call, reply) : E_NO_MEMORY;
-    if (err == E_OK)
-        err = store_each(call->txn, TABLE_GROUP, (struct bytes){0}, add_group, &o);
-    err = err == E_OK ? o.err : err;
+    struct group_record *group = malloc(sizeof(*group));
+    json_t *groups = json_array();
+    struct health *health = health_open(call->options, NULL);
+    err_t err = group != NULL && groups != NULL && health != NULL ? call_read(call, reply) : E_NO_MEMORY;
+    struct ks_rows rows = ks_rows_all(call->txn, TABLE_GROUP, &err);
+    while (ks_rows_next_group_record(&rows, group))
+        if (json_array_append_new(groups, group_json(call, health, group, &err)) != 0 && err == E_OK)
+            err = E_NO_MEMORY;
     reply->tag[0] = '\0'; /* what a key is used for changes by time alone */
     if (err == E_OK)
         reply_json(reply, 200,
                    json_pack("{s:o, s:O}", "now", view_time(call->options->now_ms(call->options->context)),
-                             "groups", o.groups));
+                             "groups", groups));
     else
         reply_error(reply, err, "Reading the groups and their members");
-    json_decref(o.groups);
-    health_free(o.health);
-    free(o.group);
+    json_decref(groups);
+    health_free(health);
+    free(group);
 }

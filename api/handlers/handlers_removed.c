@@ -8,34 +8,6 @@
 
 enum { PAGE_DEFAULT = 100, PAGE_MAX = 1000 };
 
-struct listing {
-    uint64_t limit;
-    json_t *rows;
-    struct row_key last;
-    bool has_more;
-    err_t err;
-};
-
-static bool add_removal(void *context, struct bytes key, struct bytes value)
-{
-    struct listing *list = context;
-    struct barred_record removal;
-    (void)key;
-    list->has_more = json_array_size(list->rows) == list->limit;
-    if (list->has_more)
-        return false;
-    if (barred_record_decode(&removal, value) != E_OK) {
-        list->err = E_CORRUPT;
-        return false;
-    }
-    list->last = member_row_key(removal.group_id, &removal.identity);
-    list->rows = view_append(
-        list->rows, json_pack("{s:o, s:o, s:b}", "identity", view_identity(&removal.identity), "removed",
-                              view_time(removal.since_ms), "partly_readmitted", removal.admitted_count > 0));
-    list->err = list->rows != NULL ? E_OK : E_NO_MEMORY;
-    return list->err == E_OK;
-}
-
 static bool parse_cursor(const char *text, struct row_key *out)
 {
     size_t len = strlen(text);
@@ -48,28 +20,35 @@ void handle_removed_branches(struct call *call, struct reply *reply)
 {
     static const char *const names[] = {"limit", "cursor", NULL};
     const char *cursor = request_parameter(call->request, "cursor");
-    struct listing list = {.limit = PAGE_DEFAULT};
+    uint64_t limit = PAGE_DEFAULT;
+    struct barred_record removal;
     struct row_key after;
     char next[2 * ROW_KEY_MAX + 1];
     if (handler_refuses_query(call, reply, names))
         return;
-    if (request_number(call->request, "limit", 1, PAGE_MAX, &list.limit) != E_OK)
+    if (request_number(call->request, "limit", 1, PAGE_MAX, &limit) != E_OK)
         reply_problem(reply, PROBLEM_BAD_REQUEST, "limit: expected a number from 1 to %d", PAGE_MAX);
     else if (cursor != NULL && !parse_cursor(cursor, &after))
         reply_problem(reply, PROBLEM_BAD_REQUEST,
                       "cursor: expected the value of next from the previous page");
     if (reply->is_problem)
         return;
-    list.rows = json_array();
+    json_t *list = json_array();
     err_t err = call_read(call, reply);
+    struct ks_rows rows =
+        ks_rows_of_group(call->txn, TABLE_BARRED, BAR_ALL_GROUPS, cursor != NULL ? &after : NULL, &err);
+    while (json_array_size(list) < limit && ks_rows_next_barred_record(&rows, &removal)) {
+        hex_text(next, rows.key.data, rows.key.len);
+        json_t *json =
+            json_pack("{s:o, s:o, s:b}", "identity", view_identity(&removal.identity), "removed",
+                      view_time(removal.since_ms), "partly_readmitted", removal.admitted_count > 0);
+        if (json_array_append_new(list, json) != 0)
+            err = E_NO_MEMORY;
+    }
+    bool has_more = ks_rows_next(&rows);
     if (err == E_OK)
-        err = lookup_rows(call->txn, TABLE_BARRED, BAR_ALL_GROUPS, cursor != NULL ? &after : NULL,
-                          add_removal, &list);
-    if (err == E_OK && list.err == E_OK)
-        reply_json(reply, 200,
-                   json_pack("{s:O, s:s?}", "branches", list.rows, "next",
-                             list.has_more ? hex_text(next, list.last.data, list.last.len) : NULL));
+        reply_json(reply, 200, json_pack("{s:O, s:s?}", "branches", list, "next", has_more ? next : NULL));
     else
-        reply_error(reply, err != E_OK ? err : list.err, "Reading the removed branches");
-    json_decref(list.rows);
+        reply_error(reply, err, "Reading the removed branches");
+    json_decref(list);
 }

@@ -22,8 +22,6 @@ struct search {
     uint8_t node_id[NODE_ID_LEN];
     struct row_key last;
     bool more;
-    const struct group_record *group;
-    err_t err;
 };
 
 /* In any letter case. */
@@ -89,56 +87,28 @@ static json_t *member_found(struct call *call, struct health *health, const stru
     return json;
 }
 
-static bool look_at(void *context, struct bytes key, struct bytes value)
+static err_t search_group(struct search *s, const struct group_record *group)
 {
-    struct search *s = context;
     struct member_record member;
-    if (key.len > ROW_KEY_MAX || member_record_decode(&member, value) != E_OK) {
-        s->err = E_CORRUPT;
-        return false;
+    err_t err = E_OK;
+    struct ks_rows rows = ks_rows_of_group(s->call->txn, TABLE_MEMBER, group->id, NULL, &err);
+    while (ks_rows_next_member_record(&rows, &member)) {
+        if (!is_wanted(s, &member))
+            continue;
+        s->found++;
+        if (row_key_order(rows.key, row_key_bytes(&s->after)) <= 0)
+            continue; /* An earlier page listed this member. */
+        s->more = s->count == s->limit;
+        if (s->more)
+            continue;
+        json_t *json = member_found(s->call, s->health, &member, group->config.name, s->node_id);
+        if (json_array_append_new(s->array, json) != 0)
+            return E_NO_MEMORY;
+        s->count++;
+        s->last.len = (uint16_t)rows.key.len;
+        memcpy(s->last.data, rows.key.data, rows.key.len);
     }
-    if (!is_wanted(s, &member))
-        return true;
-    s->found++;
-    size_t least = key.len < s->after.len ? key.len : s->after.len;
-    int order = s->after.len == 0 ? 1 : memcmp(key.data, s->after.data, least);
-    if (order < 0 || (order == 0 && key.len <= s->after.len))
-        return true; /* of a page before */
-    if (s->count == s->limit) {
-        s->more = true;
-        return true;
-    }
-    if (json_array_append_new(
-            s->array, member_found(s->call, s->health, &member, s->group->config.name, s->node_id)) != 0) {
-        s->err = E_NO_MEMORY;
-        return false;
-    }
-    s->count++;
-    s->last.len = (uint16_t)key.len;
-    memcpy(s->last.data, key.data, key.len);
-    return true;
-}
-
-struct each_group {
-    struct search *search;
-    struct group_record *room;
-    const char *name; /* NULL: all */
-    bool found;
-};
-
-static bool look_into(void *context, struct bytes key, struct bytes value)
-{
-    struct each_group *each = context;
-    struct search *s = each->search;
-    (void)key;
-    s->err = group_record_decode(each->room, value) == E_OK ? E_OK : E_CORRUPT;
-    if (s->err != E_OK || (each->name != NULL && strcmp(each->room->config.name, each->name) != 0))
-        return s->err == E_OK;
-    each->found = true;
-    s->group = each->room;
-    err_t err = lookup_rows(s->call->txn, TABLE_MEMBER, each->room->id, NULL, look_at, s);
-    s->err = s->err == E_OK ? err : s->err;
-    return s->err == E_OK;
+    return err;
 }
 
 static bool parse_cursor(const char *text, struct row_key *out)
@@ -183,21 +153,24 @@ void handle_search(struct call *call, struct reply *reply)
     if (!take_query(call, reply, &s))
         return;
     const char *group = request_parameter(call->request, "group");
-    struct each_group each = {&s, malloc(sizeof(*each.room)), group != NULL && *group != '\0' ? group : NULL,
-                              false};
+    struct group_record *record = malloc(sizeof(*record));
+    bool in_all_groups = group == NULL || *group == '\0', group_exists = false;
     s.array = json_array();
     handler_node_id(call, s.node_id);
     s.health = health_open(call->options, NULL);
-    err_t err =
-        s.health != NULL && each.room != NULL && s.array != NULL ? call_read(call, reply) : E_NO_MEMORY;
-    if (err == E_OK)
-        err = store_each(call->txn, TABLE_GROUP, (struct bytes){0}, look_into, &each);
-    err = err == E_OK ? s.err : err;
+    err_t err = s.health != NULL && record != NULL && s.array != NULL ? call_read(call, reply) : E_NO_MEMORY;
+    struct ks_rows rows = ks_rows_all(call->txn, TABLE_GROUP, &err);
+    while (ks_rows_next_group_record(&rows, record)) {
+        if (in_all_groups || strcmp(record->config.name, group) == 0) {
+            group_exists = true;
+            err = search_group(&s, record);
+        }
+    }
     reply->tag[0] = '\0'; /* Evidence ages without any change to the store. */
     health_free(s.health);
     if (s.more)
         hex_text(cursor, s.last.data, s.last.len);
-    if (err == E_OK && each.name != NULL && !each.found)
+    if (err == E_OK && !in_all_groups && !group_exists)
         reply_problem(reply, PROBLEM_NO_SUCH_GROUP, "%s", group);
     else if (err == E_OK)
         reply_json(reply, 200,
@@ -206,5 +179,5 @@ void handle_search(struct call *call, struct reply *reply)
     else
         reply_error(reply, err, "Reading the members");
     json_decref(s.array);
-    free(each.room);
+    free(record);
 }

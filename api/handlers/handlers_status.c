@@ -18,27 +18,6 @@ struct survey {
     err_t err;
 };
 
-static bool add_member(void *context, struct bytes key, struct bytes value)
-{
-    struct survey *s = context;
-    struct member_record member;
-    (void)key;
-    if (member_record_decode(&member, value) != E_OK) {
-        s->err = E_CORRUPT;
-        return false;
-    }
-    lookup_add_health(s->txn, s->health, &member);
-    stale_holders_add_member(&s->stale, &member);
-    return s->err == E_OK;
-}
-
-static bool has_row(struct store_txn *txn, enum store_table table, const struct departure_record *left)
-{
-    struct row_key key = member_row_key(left->group_id, &left->identity);
-    struct bytes row;
-    return store_get(txn, table, (struct bytes){key.data, key.len}, &row) == E_OK;
-}
-
 /* Whether the former member is a branch that belongs in the current group. */
 static bool is_expected(const struct survey *s, const struct departure_record *left,
                         struct branch_record *out)
@@ -64,7 +43,8 @@ static bool add_if_absent(void *context, struct bytes key, struct bytes value)
     char name[ID_TEXT_MAX];
     (void)key;
     if (departure_record_decode(&left, value) != E_OK || left.group_id != s->group.id ||
-        !is_expected(s, &left, &branch) || has_row(s->txn, TABLE_MEMBER, &left) ||
+        !is_expected(s, &left, &branch) ||
+        ks_rows_get(s->txn, TABLE_MEMBER, member_row_key(left.group_id, &left.identity), NULL) == E_OK ||
         lookup_barred(s->txn, left.group_id, &left.identity) ||
         json_object_get(s->absent, identity_format(&left.identity, name)) != NULL)
         return true;
@@ -75,26 +55,25 @@ static bool add_if_absent(void *context, struct bytes key, struct bytes value)
     return s->err == E_OK;
 }
 
-static bool add_group(void *context, struct bytes key, struct bytes value)
+static err_t add_group(struct survey *s)
 {
-    struct survey *s = context;
     struct row_key newest = audit_row_key(UINT64_MAX);
-    (void)key;
-    err_t err = group_record_decode(&s->group, value) == E_OK ? E_OK : E_CORRUPT;
+    struct member_record member;
+    err_t err = stale_holders_init(&s->stale, s->txn, &s->group, s->calendar_ms);
     if (err == E_OK)
-        err = stale_holders_init(&s->stale, s->txn, &s->group, s->calendar_ms);
-    if (err == E_OK) {
         health_add_group(s->health, &s->group);
-        err = lookup_rows(s->txn, TABLE_MEMBER, s->group.id, NULL, add_member, s);
+    struct ks_rows rows = ks_rows_of_group(s->txn, TABLE_MEMBER, s->group.id, NULL, &err);
+    while (ks_rows_next_member_record(&rows, &member)) {
+        lookup_add_health(s->txn, s->health, &member);
+        stale_holders_add_member(&s->stale, &member);
     }
     if (err == E_OK)
         err = stale_holders_report(&s->stale, s->health);
     json_object_clear(s->absent);
-    if (err == E_OK && s->err == E_OK)
+    if (err == E_OK)
         err = store_each_before(s->txn, TABLE_DEPARTURE, (struct bytes){newest.data, newest.len},
                                 add_if_absent, s);
-    s->err = s->err != E_OK ? s->err : err;
-    return s->err == E_OK;
+    return s->err != E_OK ? s->err : err;
 }
 
 /* A server without a cluster has no store, and is judged all the same. */
@@ -107,8 +86,9 @@ static err_t survey(struct call *call, struct reply *reply, struct health *healt
         s->health = health;
         s->calendar_ms = api_calendar_ms(call->options->now_ms(call->options->context));
         s->absent = json_object();
-        err = store_each(call->txn, TABLE_GROUP, (struct bytes){0}, add_group, s);
-        err = err == E_OK ? s->err : err;
+        struct ks_rows rows = ks_rows_all(call->txn, TABLE_GROUP, &err);
+        while (ks_rows_next_group_record(&rows, &s->group))
+            err = add_group(s);
         json_decref(s->absent);
         health_add_attempts(health);
     }

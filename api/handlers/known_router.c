@@ -1,6 +1,7 @@
 #include "api/handlers/known_router.h"
 
 #include "cluster/state/ks_claim.h"
+#include "cluster/state/ks_rows.h"
 #include "storage/record_branch.h"
 #include "storage/record_departure.h"
 #include "storage/record_holder.h"
@@ -8,7 +9,6 @@
 struct search {
     const char *text;
     struct known_router *router;
-    err_t err;
 };
 
 bool known_router_has_group(const struct known_router *router, uint32_t group_id)
@@ -50,36 +50,6 @@ static void check_claim(struct search *search, uint32_t group_id, const struct k
         add_match(search->router, group_id, claim->peer, claim->proof);
 }
 
-static bool check_member(void *context, struct bytes key, struct bytes value)
-{
-    struct search *search = context;
-    struct member_record member;
-    struct x509_path path;
-    (void)key;
-    if (member_record_decode_path(&member, &path, value) != E_OK) {
-        search->err = E_CORRUPT;
-        return false;
-    }
-    const struct ks_claim claim = ks_claim_of(&member);
-    check_claim(search, member.group_id, &claim);
-    return true;
-}
-
-static bool check_holder(void *context, struct bytes key, struct bytes value)
-{
-    struct search *search = context;
-    struct holder_record holder;
-    struct x509_path path;
-    (void)key;
-    if (holder_record_decode_path(&holder, &path, value) != E_OK) {
-        search->err = E_CORRUPT;
-        return false;
-    }
-    const struct ks_claim claim = ks_claim_of_holder(&holder);
-    check_claim(search, holder.group_id, &claim);
-    return true;
-}
-
 static bool check_departure(void *context, struct bytes key, struct bytes value)
 {
     struct search *search = context;
@@ -100,15 +70,28 @@ static bool check_departure(void *context, struct bytes key, struct bytes value)
 err_t known_router_find(struct store_txn *txn, const char *text, struct known_router *out)
 {
     const struct row_key newest = audit_row_key(UINT64_MAX);
-    struct search search = {text, out, E_OK};
+    struct search search = {text, out};
+    struct member_record member;
+    struct holder_record holder;
+    struct x509_path path;
     *out = (struct known_router){0};
     if (!branch_identity_parse(&out->identity, text))
         out->identity = (struct identity){0};
-    err_t err = store_each(txn, TABLE_MEMBER, (struct bytes){0}, check_member, &search);
-    if (err == E_OK && search.err == E_OK)
-        err = store_each(txn, TABLE_HOLDER, (struct bytes){0}, check_holder, &search);
-    if (err == E_OK && search.err == E_OK)
+    err_t err = E_OK;
+    struct ks_rows rows = ks_rows_all(txn, TABLE_MEMBER, &err);
+    while (ks_rows_next(&rows) &&
+           ks_rows_check(&rows, member_record_decode_path(&member, &path, rows.value))) {
+        const struct ks_claim claim = ks_claim_of(&member);
+        check_claim(&search, member.group_id, &claim);
+    }
+    rows = ks_rows_all(txn, TABLE_HOLDER, &err);
+    while (ks_rows_next(&rows) &&
+           ks_rows_check(&rows, holder_record_decode_path(&holder, &path, rows.value))) {
+        const struct ks_claim claim = ks_claim_of_holder(&holder);
+        check_claim(&search, holder.group_id, &claim);
+    }
+    if (err == E_OK)
         err = store_each_before(txn, TABLE_DEPARTURE, (struct bytes){newest.data, newest.len},
                                 check_departure, &search);
-    return err != E_OK ? err : search.err;
+    return err;
 }

@@ -5,8 +5,8 @@
 
 #include "api/health/health.h"
 #include "api/view/view.h"
+#include "cluster/state/ks_rows.h"
 #include "storage/record_branch.h"
-#include "storage/store.h"
 
 /* The group of that name. */
 err_t lookup_group(struct store_txn *txn, const char *name, struct group_record *out) MUST_USE;
@@ -15,11 +15,6 @@ void lookup_group_names(struct store_txn *txn, struct group_record *room, char *
 /* The member whose identity reads like text. */
 err_t lookup_member(struct store_txn *txn, uint32_t group_id, const char *text,
                     struct member_record *out) MUST_USE;
-/* What it told of itself; E_NOT_FOUND: nothing. */
-err_t lookup_told(struct store_txn *txn, uint32_t group_id, const struct identity *identity,
-                  struct status_record *out) MUST_USE;
-/* How a group's keys follow each other; E_NOT_FOUND: the cluster is below level 2. */
-err_t lookup_keys(struct store_txn *txn, uint32_t group_id, struct keys_record *out) MUST_USE;
 /* The rekey going on, or else the last one. */
 err_t lookup_last_rekey(struct store_txn *txn, uint32_t group_id, struct rekey_record *out) MUST_USE;
 /* False, with *out zeroed, if the identity is not a provisioned branch. */
@@ -36,10 +31,5 @@ void lookup_add_health(struct store_txn *txn, struct health *health, const struc
 err_t lookup_signing(struct store_txn *txn, uint32_t version, struct signing_record *out) MUST_USE;
 err_t lookup_member_count(struct store_txn *txn, uint32_t group_id, const uint8_t node_id[NODE_ID_LEN],
                           struct member_count *out) MUST_USE;
-
-/* Rows of one group, in key order, from the row after 'after' on (NULL: from the first). The callback returns
- * false to stop. */
-err_t lookup_rows(struct store_txn *txn, enum store_table table, uint32_t group_id,
-                  const struct row_key *after, store_row_fn row, void *context) MUST_USE;
 
 #endif

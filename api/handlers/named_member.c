@@ -46,48 +46,27 @@ static const char *parse_identity(const char *text, struct identity *out)
                : "the identity is longer than 255 bytes";
 }
 
-struct search {
-    uint32_t group_id;
-    const char *text;
-    struct identity *found;
-    err_t err; /* E_NOT_FOUND until the search ends */
-};
-
-static bool compare(struct search *search, err_t decoded, uint32_t group_id, const struct identity *identity)
-{
-    if (decoded != E_OK) {
-        search->err = E_CORRUPT;
-    } else if (group_id == search->group_id && identity_is(identity, search->text)) {
-        *search->found = *identity;
-        search->err = E_OK;
-    }
-    return search->err == E_NOT_FOUND;
-}
-
-static bool compare_bar(void *context, struct bytes key, struct bytes value)
+static err_t find_unregistered(struct store_txn *txn, uint32_t group_id, const char *text,
+                               struct identity *out)
 {
     struct barred_record bar;
-    (void)key;
-    err_t err = barred_record_decode(&bar, value);
-    return compare(context, err, bar.group_id, &bar.identity);
-}
-
-static bool compare_former_member(void *context, struct bytes key, struct bytes value)
-{
     struct departure_record left;
-    (void)key;
-    err_t err = departure_record_decode(&left, value);
-    return compare(context, err, left.group_id, &left.identity);
-}
-
-static err_t find_unregistered(struct store_txn *txn, struct search search)
-{
-    const struct row_key first = audit_row_key(1); /* Row 0 is not a member. */
-    err_t err = lookup_rows(txn, TABLE_BARRED, search.group_id, NULL, compare_bar, &search);
-    if (err == E_OK && search.err == E_NOT_FOUND)
-        err = store_each(txn, TABLE_DEPARTURE, (struct bytes){first.data, first.len}, compare_former_member,
-                         &search);
-    return err != E_OK ? err : search.err;
+    err_t err = E_OK;
+    struct ks_rows rows = ks_rows_of_group(txn, TABLE_BARRED, group_id, NULL, &err);
+    while (ks_rows_next_barred_record(&rows, &bar)) {
+        if (identity_is(&bar.identity, text)) {
+            *out = bar.identity;
+            return E_OK;
+        }
+    }
+    rows = ks_rows_from(txn, TABLE_DEPARTURE, audit_row_key(1), &err); /* Row 0 is not a member. */
+    while (ks_rows_next_departure_record(&rows, &left)) {
+        if (left.group_id == group_id && identity_is(&left.identity, text)) {
+            *out = left.identity;
+            return E_OK;
+        }
+    }
+    return err != E_OK ? err : E_NOT_FOUND;
 }
 
 err_t named_member_find(struct store_txn *txn, uint32_t group_id, const char *text, struct named_member *out)
@@ -100,7 +79,7 @@ err_t named_member_find(struct store_txn *txn, uint32_t group_id, const char *te
     if (err == E_OK)
         out->identity = member.identity;
     if (err == E_NOT_FOUND)
-        err = find_unregistered(txn, (struct search){group_id, text, &out->identity, E_NOT_FOUND});
+        err = find_unregistered(txn, group_id, text, &out->identity);
     out->known = err == E_OK;
     if (err != E_NOT_FOUND)
         return err;

@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/handlers/lookup.h"
 #include "api/view/view.h"
 #include "cluster/keys/timing.h"
+#include "cluster/state/ks_rows.h"
 #include "storage/record_holder.h"
 
 err_t stale_holders_init(struct stale_holders *out, struct store_txn *txn, const struct group_record *group,
@@ -14,7 +14,7 @@ err_t stale_holders_init(struct stale_holders *out, struct store_txn *txn, const
     struct keys_record *keys = calloc(1, sizeof(*keys));
     if (keys == NULL)
         return E_NO_MEMORY;
-    err_t err = lookup_keys(txn, group->id, keys);
+    err_t err = ks_rows_get_keys_record(txn, TABLE_KEYS, group_row_key(group->id), keys);
     *out = (struct stale_holders){
         .txn = txn, .group = group, .reset_seq = keys->reset_seq, .calendar_s = calendar_ms / 1000};
     free(keys);
@@ -37,33 +37,25 @@ void stale_holders_add_member(struct stale_holders *s, const struct member_recor
         add(s, &member->identity);
 }
 
-static bool add_former(void *context, struct bytes key, struct bytes value)
-{
-    struct stale_holders *s = context;
-    struct holder_record holder;
-    struct x509_path path;
-    struct bytes row;
-    (void)key;
-    if (holder_record_decode_path(&holder, &path, value) != E_OK) {
-        s->err = E_CORRUPT;
-        return false;
-    }
-    if (credential_age(holder.key, path.until_s, s->calendar_s) == CREDENTIAL_CURRENT)
-        return true;
-    struct row_key member = member_row_key(holder.group_id, &holder.identity);
-    if (store_get(s->txn, TABLE_MEMBER, (struct bytes){member.data, member.len}, &row) == E_OK)
-        s->renewed++;
-    else
-        add(s, &holder.identity);
-    return true;
-}
-
 err_t stale_holders_report(struct stale_holders *s, struct health *health)
 {
     const char *name = s->group->config.name;
-    err_t err = lookup_rows(s->txn, TABLE_HOLDER, s->group->id, NULL, add_former, s);
-    if (err != E_OK || s->err != E_OK || s->count + s->renewed == 0)
-        return err != E_OK ? err : s->err;
+    struct holder_record holder;
+    struct x509_path path;
+    err_t err = E_OK;
+    struct ks_rows rows = ks_rows_of_group(s->txn, TABLE_HOLDER, s->group->id, NULL, &err);
+    while (ks_rows_next(&rows) &&
+           ks_rows_check(&rows, holder_record_decode_path(&holder, &path, rows.value))) {
+        if (credential_age(holder.key, path.until_s, s->calendar_s) == CREDENTIAL_CURRENT)
+            continue;
+        if (ks_rows_get(s->txn, TABLE_MEMBER, member_row_key(holder.group_id, &holder.identity), NULL) ==
+            E_OK)
+            s->renewed++;
+        else
+            add(s, &holder.identity);
+    }
+    if (err != E_OK || s->count + s->renewed == 0)
+        return err;
     json_t *renewal = view_time(timing_kek_renewal_ms(s->group));
     const char *until = json_is_string(renewal) ? json_string_value(renewal) : "unknown";
     if (s->count > 0)

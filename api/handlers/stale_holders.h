@@ -15,7 +15,6 @@ struct stale_holders {
     uint64_t calendar_s;
     size_t count, renewed; /* The renewed ones have registered again with another credential. */
     char names[STALE_NAMED_MAX * (ID_TEXT_MAX + 2)];
-    err_t err;
 };
 
 err_t stale_holders_init(struct stale_holders *out, struct store_txn *txn, const struct group_record *group,

@@ -14,28 +14,14 @@
 #include "cluster/state/ks_operation.h"
 #include "cluster/state/ks_psk.h"
 #include "cluster/state/ks_revision.h"
+#include "cluster/state/ks_rows.h"
 #include "cluster/state/ks_staging.h"
 #include "storage/record_copy.h"
-
-static err_t get_row(struct store_txn *txn, enum store_table table, struct row_key key, struct bytes *out)
-{
-    return store_get(txn, table, row_key_bytes(&key), out);
-}
 
 static err_t allow_missing(err_t err)
 {
     return err == E_NOT_FOUND ? E_OK : err;
 }
-
-/* Defines fetch_NAME(), which replaces *r with the row that has its key, or returns E_NOT_FOUND. */
-#define ROW(name, table, type, codec, bound, key)                                                            \
-    UNUSED static err_t fetch_##name(struct store_txn *txn, type *r)                                         \
-    {                                                                                                        \
-        struct bytes value;                                                                                  \
-        err_t err = get_row(txn, TABLE_##table, key, &value);                                                \
-        return err == E_OK && codec##_decode(r, value) != E_OK ? E_CORRUPT : err;                            \
-    }
-#include "storage/tables.def"
 
 /* The level is read before any other row, so that data from a newer release is reported as E_OLD_BUILD and
  * not as corruption. Level 1 has no row. */
@@ -43,7 +29,7 @@ static err_t load_level(struct ks_state *state, struct store_txn *txn)
 {
     struct bytes value;
     uint32_t level;
-    err_t err = get_row(txn, TABLE_META, level_row_key(), &value);
+    err_t err = ks_rows_get(txn, TABLE_META, level_row_key(), &value);
     if (err != E_OK)
         return allow_missing(err);
     if (level_record_decode(&level, value) != E_OK)
@@ -56,16 +42,16 @@ static err_t load_meta(struct ks_state *state, struct store_txn *txn)
 {
     err_t err = load_level(state, txn);
     if (err == E_OK)
-        err = fetch_cluster(txn, &state->cluster);
+        err = ks_rows_get_cluster_record(txn, TABLE_META, single_row_key(), &state->cluster);
     state->initialised = err == E_OK;
     return allow_missing(err);
 }
 
 static err_t load_signing(struct ks_state *state, struct store_txn *txn)
 {
-    err_t err = fetch_signing_key(txn, &state->signing);
+    err_t err = ks_rows_get_signing_record(txn, TABLE_SIGNING, single_row_key(), &state->signing);
     if (err == E_OK)
-        err = fetch_previous_key(txn, &state->previous_signing);
+        err = ks_rows_get_signing_record(txn, TABLE_SIGNING, previous_row_key(), &state->previous_signing);
     if (err == E_OK && state->previous_signing.version + 1 != state->signing.version)
         return E_CORRUPT;
     return allow_missing(err);
@@ -73,9 +59,9 @@ static err_t load_signing(struct ks_state *state, struct store_txn *txn)
 
 static err_t load_ca(struct ks_state *state, struct store_txn *txn)
 {
-    err_t err = fetch_ca_record(txn, &state->ca);
+    err_t err = ks_rows_get_ca_record(txn, TABLE_CA, single_row_key(), &state->ca);
     if (err == E_OK)
-        err = fetch_ca_rollover(txn, &state->rollover);
+        err = ks_rows_get_ca_rollover(txn, TABLE_CA, previous_row_key(), &state->rollover);
     return allow_missing(err);
 }
 
@@ -147,13 +133,14 @@ static err_t load_upstream(const struct ks_apply *a, const struct upstream_recor
 /* Loads the group's latest rekey, and its datagram if the rekey is still in progress. */
 static err_t load_latest_rekey(struct ks_group *group, struct store_txn *txn)
 {
-    struct rekey_record rekey = {.group_id = group->record.id, .seq = group->record.seq};
+    const struct row_key key = rekey_row_key(group->record.id, group->record.seq);
+    struct rekey_record rekey;
     struct bytes push;
-    err_t err = fetch_rekey(txn, &rekey);
+    err_t err = ks_rows_get_rekey_record(txn, TABLE_REKEY, key, &rekey);
     if (err != E_OK)
         return allow_missing(err);
     group->rekey = rekey;
-    err = get_row(txn, TABLE_PUSH, rekey_row_key(group->record.id, group->record.seq), &push);
+    err = ks_rows_get(txn, TABLE_PUSH, key, &push);
     if (err != E_OK)
         return allow_missing(err);
     return push.len == rekey.push_len && rekey.done_ms == 0 ? ks_group_set_push(group, push) : E_CORRUPT;
@@ -222,52 +209,42 @@ static err_t load_holders(const struct ks_apply *a, const struct holders_record 
     return E_OK;
 }
 
-/* A pass over all rows of one table. */
-struct scan {
-    struct ks_state *state;
-    err_t (*load_row)(struct ks_state *state, struct bytes key, struct bytes value); /* for LOAD_ROWS */
-    void *record; /* the decoded row; on the heap, because a group record is too large for the stack */
-    err_t err;
-};
-
-static bool visit_row(void *context, struct bytes key, struct bytes value)
-{
-    struct scan *scan = context;
-    scan->err = scan->load_row(scan->state, key, value);
-    return scan->err == E_OK;
-}
-
 /* If a loader rejects a row for any reason but lack of memory, the table is corrupt. */
-static err_t scan_table(struct store_txn *txn, enum store_table table, store_row_fn visit, struct scan scan)
+static err_t load_table(struct ks_state *state, struct store_txn *txn, enum store_table table,
+                        err_t (*load_row)(struct ks_state *state, struct bytes key, struct bytes value))
 {
-    err_t err = store_each(txn, table, (struct bytes){0}, visit, &scan);
-    free(scan.record);
-    if (err != E_OK)
-        return err;
-    return scan.err == E_OK || scan.err == E_NO_MEMORY ? scan.err : E_CORRUPT;
+    err_t err = E_OK;
+    struct ks_rows rows = ks_rows_all(txn, table, &err);
+    while (ks_rows_next(&rows)) {
+        err = load_row(state, rows.key, rows.value);
+        if (err != E_OK && err != E_NO_MEMORY)
+            return E_CORRUPT;
+    }
+    return err;
 }
 
-/* Defines decode_NAME(), which decodes a row into scan->record and checks its key. */
+/* Defines decode_NAME(), which decodes a row and checks its key. The caller frees the record, even after an
+ * error. It is on the heap because a group record is too large for the stack. */
 #define ROW(name, table, type, codec, bound, own_key)                                                        \
-    UNUSED static const type *decode_##name(struct scan *scan, struct bytes key, struct bytes value)         \
+    UNUSED static type *decode_##name(struct bytes key, struct bytes value, err_t *err)                      \
     {                                                                                                        \
-        type *r = scan->record = scan->record != NULL ? scan->record : calloc(1, sizeof(*r));                \
-        if (r != NULL && codec##_decode(r, value) == E_OK && row_key_equal(own_key, key))                    \
-            return r;                                                                                        \
-        scan->err = r == NULL ? E_NO_MEMORY : E_CORRUPT;                                                     \
-        return NULL;                                                                                         \
+        type *r = calloc(1, sizeof(*r));                                                                     \
+        if (r == NULL || codec##_decode(r, value) != E_OK || !row_key_equal(own_key, key))                   \
+            *err = r == NULL ? E_NO_MEMORY : E_CORRUPT;                                                      \
+        return r;                                                                                            \
     }
 #include "storage/tables.def"
 
-/* Defines visit_NAME() for each table with the rule LOAD_RECORDS or LOAD_ARRAY. */
+/* Defines load_NAME_row() for each table with the rule LOAD_RECORDS or LOAD_ARRAY. */
 #define LOAD_RECORDS(name, load)                                                                             \
-    static bool visit_##name(void *context, struct bytes key, struct bytes value)                            \
+    static err_t load_##name##_row(struct ks_state *state, struct bytes key, struct bytes value)             \
     {                                                                                                        \
-        struct scan *scan = context;                                                                         \
-        __auto_type record = decode_##name(scan, key, value);                                                \
-        if (record != NULL)                                                                                  \
-            scan->err = load(&(struct ks_apply){.state = scan->state}, record);                              \
-        return scan->err == E_OK;                                                                            \
+        err_t err = E_OK;                                                                                    \
+        __auto_type record = decode_##name(key, value, &err);                                                \
+        if (err == E_OK)                                                                                     \
+            err = load(&(struct ks_apply){.state = state}, record);                                          \
+        free(record);                                                                                        \
+        return err;                                                                                          \
     }
 #define LOAD_ARRAY(name, array, count)                                                                       \
     static err_t append_##name(const struct ks_apply *a, const void *record)                                 \
@@ -286,9 +263,9 @@ static err_t scan_table(struct store_txn *txn, enum store_table table, store_row
 #include "storage/tables.def"
 
 /* The loading rules. TABLE pastes their prefix on, so a missing or unknown rule does not compile. */
-#define RULE_LOAD_RECORDS(name, load) scan_table(txn, table, visit_##name, (struct scan){.state = state})
+#define RULE_LOAD_RECORDS(name, load) load_table(state, txn, table, load_##name##_row)
 #define RULE_LOAD_ARRAY(name, array, count) RULE_LOAD_RECORDS(name, append_##name)
-#define RULE_LOAD_ROWS(load) scan_table(txn, table, visit_row, (struct scan){state, .load_row = load})
+#define RULE_LOAD_ROWS(load) load_table(state, txn, table, load)
 #define RULE_LOAD_BY_KEY(load) load(state, txn)
 #define RULE_LOADED_WITH(other) ((void)TABLE_##other, E_OK)
 

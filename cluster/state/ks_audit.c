@@ -3,47 +3,36 @@
 #include <string.h>
 
 #include "cluster/state/ks_operation.h"
+#include "cluster/state/ks_rows.h"
 
 enum {
     EXPIRE_BATCH_MAX = 256, /* records deleted by one command, so that a lower limit cannot stall the loop */
     DAY_MS = 86400000,
 };
 
-/* A search for a stored record, and its result. */
-struct search {
-    uint64_t about;
-    err_t err;
+/* A record that was read from the store. */
+struct stored_record {
     struct audit_record record;
     struct bytes row; /* valid until the next write */
 };
 
-static bool match_row(void *context, UNUSED struct bytes key, struct bytes value)
-{
-    struct search *search = context;
-    if (audit_record_decode(&search->record, value) != E_OK) {
-        search->err = E_CORRUPT;
-        return false;
-    }
-    if (search->about != 0 && search->record.about != search->about)
-        return true;
-    search->row = value;
-    search->err = E_OK;
-    return false;
-}
-
 /* Finds the first record numbered from or higher; if about is not 0, the first outcome of that request. */
-static err_t find(const struct ks_apply *a, uint64_t from, uint64_t about, struct search *out)
+static err_t find(const struct ks_apply *a, uint64_t from, uint64_t about, struct stored_record *out)
 {
-    *out = (struct search){.about = about, .err = E_NOT_FOUND};
-    struct row_key key = audit_row_key(from);
-    err_t err = store_each(a->txn, TABLE_AUDIT, row_key_bytes(&key), match_row, out);
-    return err != E_OK ? err : out->err;
+    err_t err = E_OK;
+    struct ks_rows rows = ks_rows_from(a->txn, TABLE_AUDIT, audit_row_key(from), &err);
+    while (ks_rows_next_audit_record(&rows, &out->record)) {
+        out->row = rows.value;
+        if (about == 0 || out->record.about == about)
+            return E_OK;
+    }
+    return err != E_OK ? err : E_NOT_FOUND;
 }
 
 /* A request is classified by its outcome. One without an outcome may have taken effect. */
 static bool describes_change(const struct ks_apply *a, const struct audit_record *record)
 {
-    struct search outcome = {.record = *record};
+    struct stored_record outcome = {.record = *record};
     if (record->kind == AUDIT_ASKED && find(a, record->number + 1, record->number, &outcome) != E_OK)
         return true;
     return outcome.record.sealed ? outcome.record.is_change : outcome.record.kind == AUDIT_DONE;
@@ -54,7 +43,7 @@ static bool describes_change(const struct ks_apply *a, const struct audit_record
 static err_t archive_or_delete(struct ks_apply *a, uint64_t number)
 {
     struct audit_archive *archive = &a->state->audit.archive;
-    struct search old = {0}, next = {0};
+    struct stored_record old = {0}, next = {0};
     uint8_t hash[ACCESS_HASH_LEN];
     if (find(a, number, 0, &old) != E_OK || find(a, number + 1, 0, &next) != E_OK ||
         audit_row_hash(old.row, hash) != E_OK)
@@ -74,7 +63,7 @@ static err_t expire(struct ks_apply *a)
     struct ks_audit *audit = &a->state->audit;
     struct audit_archive *archive = &audit->archive;
     for (unsigned deleted = 0;; deleted++) {
-        struct search oldest = {0};
+        struct stored_record oldest = {0};
         err_t err = find(a, 1, 0, &oldest);
         if (err != E_OK)
             return err;

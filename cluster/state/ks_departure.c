@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "cluster/state/ks_rows.h"
+
 void ks_departure_set_complete_since(struct ks_apply *a, uint64_t since_ms)
 {
     uint8_t buf[16];
@@ -30,10 +32,9 @@ static void append(struct ks_apply *a, const struct ks_group *group, const struc
     if (departures->last - departures->first < DEPARTURE_MAX)
         return;
     key = audit_row_key(departures->first++);
-    struct bytes row;
     struct departure_record oldest;
-    if (a->txn != NULL && store_get(a->txn, TABLE_DEPARTURE, row_key_bytes(&key), &row) == E_OK &&
-        departure_record_decode(&oldest, row) == E_OK && oldest.left_ms >= departures->since_ms)
+    if (a->txn != NULL && ks_rows_get_departure_record(a->txn, TABLE_DEPARTURE, key, &oldest) == E_OK &&
+        oldest.left_ms >= departures->since_ms)
         ks_departure_set_complete_since(a, oldest.left_ms);
     ks_write_delete(a, TABLE_DEPARTURE, key);
 }

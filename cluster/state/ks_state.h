@@ -8,7 +8,7 @@
  * Each file calls only those listed before it:
  *
  *   memory        denial, ks_member, ks_group, ks_state
- *   rows          ks_write: the command that is being applied, and writing to the store
+ *   rows          ks_rows: reading the store; ks_write: writing it for the command that is being applied
  *   credentials   ks_psk, ks_anchor, ks_claim: an authenticated peer; ks_branch
  *   cluster       ks_node: key servers and join tokens; ks_ca, ks_signing
  *   policy        ks_staging: staged changes; ks_revision: the history
