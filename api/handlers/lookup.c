@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-
 err_t lookup_group(struct store_txn *txn, const char *name, struct group_record *out)
 {
     err_t err = E_OK;
@@ -31,13 +30,13 @@ err_t lookup_member(struct store_txn *txn, uint32_t group_id, const char *text, 
     if (addr_parse(&addr, text) == E_OK) { /* as most are: no need to look at all of them */
         struct identity identity = identity_from_addr(&addr);
         return ks_rows_get_member_record(txn, TABLE_MEMBER, member_row_key(group_id, &identity), out);
-}
-err_t err = E_OK;
-struct ks_rows rows = ks_rows_of_group(txn, TABLE_MEMBER, group_id, NULL, &err);
-while (ks_rows_next_member_record(&rows, out))
-    if (identity_is(&out->identity, text))
-        return E_OK;
-return err != E_OK ? err : E_NOT_FOUND;
+    }
+    err_t err = E_OK;
+    struct ks_rows rows = ks_rows_of_group(txn, TABLE_MEMBER, group_id, NULL, &err);
+    while (ks_rows_next_member_record(&rows, out))
+        if (identity_is(&out->identity, text))
+            return E_OK;
+    return err != E_OK ? err : E_NOT_FOUND;
 }
 
 err_t lookup_last_rekey(struct store_txn *txn, uint32_t group_id, struct rekey_record *out)

@@ -4,6 +4,7 @@
 
 #include "api/health/health_internal.h"
 #include "api/view/view_warnings.h"
+#include "cluster/state/ks_group.h"
 
 /* The primary observes the key servers outside the cluster. */
 static void judge_key_sharing(struct health *h, struct health_group *group)
@@ -22,11 +23,8 @@ void health_add_group(struct health *health, const struct group_record *record)
 {
     health->group_count += health->group_count < GROUP_MAX;
     struct health_group *group = &health->groups[health->group_count];
-    uint64_t end_ms = 0;
+    uint64_t end_ms = ks_group_teks_end_ms(record);
     memcpy(group->name, record->config.name, sizeof(group->name));
-    for (size_t i = 0; i < record->tek_count; i++)
-        if (tek_end_ms(&record->teks[i]) > end_ms)
-            end_ms = tek_end_ms(&record->teks[i]);
     group->tek_remaining_s = seconds_between(health->now_ms, end_ms);
     group->kek_remaining_s =
         seconds_between(health->now_ms, record->kek.created_ms + 1000 * (uint64_t)record->kek.lifetime_s);

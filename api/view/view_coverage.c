@@ -227,15 +227,6 @@ static void compare_group(struct comparison *c, const struct group_config *from,
     c->groups = view_append(c->groups, group);
 }
 
-/* Members know a group by its identity, not by its name. */
-static const struct group_config *counterpart(const struct policy *policy, const struct group_config *config)
-{
-    for (size_t i = 0; i < policy->group_count; i++)
-        if (identity_equal(&policy->groups[i].identity, &config->identity))
-            return &policy->groups[i];
-    return NULL;
-}
-
 json_t *view_coverage(const struct policy *before, const struct policy *after)
 {
     struct comparison c = {.stops = {.walk.budget = SHARED_COMPARISONS, .group_count = before->group_count},
@@ -245,9 +236,9 @@ json_t *view_coverage(const struct policy *before, const struct policy *after)
                            .summary = json_array(),
                            .complete = true};
     for (size_t i = 0; after->has_groups && i < before->group_count; i++)
-        compare_group(&c, &before->groups[i], counterpart(after, &before->groups[i]));
+        compare_group(&c, &before->groups[i], policy_find_group(after, &before->groups[i].identity));
     for (size_t i = 0; after->has_groups && i < after->group_count; i++)
-        if (counterpart(before, &after->groups[i]) == NULL)
+        if (policy_find_group(before, &after->groups[i].identity) == NULL)
             compare_group(&c, NULL, &after->groups[i]);
     return json_pack("{s:b, s:b, s:o, s:o}", "loses_protection", c.loses_protection, "complete", c.complete,
                      "summary", c.summary, "groups", c.groups);

@@ -35,11 +35,10 @@ static bool is_yielding(const struct concert *c, const struct ks_group *group, s
 
 static bool is_known_unexposed(const struct ks_group *group, uint32_t spi)
 {
-    const struct group_record *r = &group->record;
-    for (size_t i = 0; i < r->tek_count; i++)
-        if (r->teks[i].spi == spi)
-            return r->teks[i].generation >= group->keys.reset_generation;
-    return tek_runway_find(r, spi) != NULL;
+    const struct tek_record *tek = timeline_record(&group->record, spi);
+    if (tek != NULL)
+        return tek->generation >= group->keys.reset_generation;
+    return tek_runway_find(&group->record, spi) != NULL;
 }
 
 /* A key that was exposed and deleted during a partition leaves no record, so every unknown key is suspect.

@@ -13,12 +13,8 @@
 /* True if the member lacks a current key that no pending rekey will bring. */
 static bool lacks_key(const struct group_record *group, const struct member_report *report, uint64_t now_ms)
 {
-    for (size_t i = 0; i < group->tek_count; i++) {
-        const struct tek_record *tek = &group->teks[i];
-        if (report->lacks_spi != 0 && tek->spi == report->lacks_spi && report->seq >= group->seq)
-            return now_ms < tek->created_ms + 1000u * (uint64_t)tek->lifetime_s;
-    }
-    return false;
+    const struct tek_record *tek = timeline_record(group, report->lacks_spi);
+    return report->lacks_spi != 0 && tek != NULL && report->seq >= group->seq && now_ms < tek_end_ms(tek);
 }
 
 /* Rekeys of the routers profile omit deny entries and the mode, so agents register to receive a change. */

@@ -100,9 +100,8 @@ static bool revoke_members(struct core *core, const struct anchors *anchors, con
         struct command command = {.type = CMD_MEMBER_REVOKED, .time_ms = core_cluster_now(core)};
         command.u.member_revoked =
             (struct cmd_member_revoked){.group_id = group->record.id,
-                                        .identity = {.type = r->identity.type, .len = r->identity.len},
+                                        .identity = ks_member_copy_identity(&r->identity),
                                         .proof_mark = r->proof_mark};
-        memcpy(command.u.member_revoked.identity.data, r->identity.data, r->identity.len);
         event(KS_GM_CERT_REVOKED, identity_format(&command.u.member_revoked.identity, text),
               group->record.config.name);
         if (core_propose(core, &command, on_applied, core) != E_OK)

@@ -4,7 +4,7 @@
 
 #include "api/handlers/lookup.h"
 #include "api/view/view_doc.h"
-#include "cluster/access/bar_table.h"
+#include "cluster/access/removals.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_psk.h"
@@ -34,17 +34,10 @@ void branch_removal_parse(struct branch_removal *removal, struct op *op, struct 
                       "%s: expected a unicast IP address, a domain name or the identity of a member", text);
 }
 
-static bool find_removal(const struct ks_state *state, const struct identity *identity,
-                         struct barred_record *out)
-{
-    const struct barred_record like = {.group_id = BAR_ALL_GROUPS, .identity = *identity};
-    return bar_table_search(state, &(struct bar_search){BAR_BY_IDENTITY, &like, NULL}, out);
-}
-
 bool branch_removal_is_complete(const struct ks_state *state, const struct identity *identity)
 {
     struct barred_record row;
-    return find_removal(state, identity, &row) && row.admitted_count == 0;
+    return removals_find_or_init(state, identity, 0, &row) && row.admitted_count == 0;
 }
 
 void branch_removal_check(const struct branch_removal *removal, struct op *op, bool is_enrolled)
@@ -58,7 +51,7 @@ void branch_removal_check(const struct branch_removal *removal, struct op *op, b
     if (!is_enrolled && branch_removal_is_complete(state, identity)) {
         reply_problem(&op->reply, PROBLEM_NO_SUCH_BRANCH, "%s was already removed", name);
         branch_removal_report(removal, op);
-    } else if (!has_key && !removal->router.is_known && !find_removal(state, identity, &row)) {
+    } else if (!has_key && !removal->router.is_known && !removals_find_or_init(state, identity, 0, &row)) {
         reply_problem(&op->reply, PROBLEM_NO_SUCH_BRANCH,
                       "%s is neither a branch nor a current or former member", name);
     } else if (state->level < REMOVALS_LEVEL) {

@@ -28,9 +28,7 @@ static json_t *keys_of(const struct ks_group *group, uint64_t now_ms)
     for (size_t i = 0; i < group->upstream.taken_count; i++) {
         const struct tek_record *tek = &group->upstream.taken[i];
         char suite[SUITE_TEXT_MAX], spi[16];
-        bool told = false;
-        for (size_t k = 0; k < group->record.tek_count; k++)
-            told = told || group->record.teks[k].spi == tek->spi;
+        bool told = timeline_record(&group->record, tek->spi) != NULL;
         snprintf(spi, sizeof(spi), "0x%08X", (unsigned)tek->spi);
         json_array_append_new(array,
                               json_pack("{s:s, s:s, s:I, s:b}", "spi", spi, "transform",

@@ -26,10 +26,7 @@ uint64_t upstream_rest_ms(uint32_t lifetime_s)
 static const struct tek_record *known_of(const struct ks_group *group, uint32_t spi)
 {
     const struct tek_record *known = tek_follow_find(group, spi);
-    for (size_t i = 0; i < group->record.tek_count && known == NULL; i++)
-        if (group->record.teks[i].spi == spi)
-            known = &group->record.teks[i];
-    return known;
+    return known != NULL ? known : timeline_record(&group->record, spi);
 }
 
 static bool is_same_key(const struct tek *a, const struct tek *b)
@@ -160,14 +157,6 @@ static bool is_told(const struct group_policy *told, uint32_t spi)
     return false;
 }
 
-static bool is_member_told(const struct ks_group *group, uint32_t spi)
-{
-    for (size_t i = 0; i < group->record.tek_count; i++)
-        if (group->record.teks[i].spi == spi)
-            return true;
-    return false;
-}
-
 /* Those that the message does not name. A rekey names new ones alone, and what goes; a registration all that live. */
 static void keep_others(struct take *t, const struct group_policy *told, const struct push_received *push)
 {
@@ -179,7 +168,7 @@ static void keep_others(struct take *t, const struct group_policy *told, const s
         if (tek_end_ms(&tek) <= t->now_ms || is_told(told, tek.spi))
             continue;
         t->out->changes |= gone;
-        if (gone && !is_member_told(t->group, tek.spi))
+        if (gone && timeline_record(&t->group->record, tek.spi) == NULL)
             continue;
         if (gone) {
             end_by(&tek, t->now_ms + upstream_rest_ms(tek.lifetime_s));
