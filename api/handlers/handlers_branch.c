@@ -31,8 +31,10 @@ static err_t listing_init(struct listing *list, struct reply *reply)
     struct ks_rows rows = ks_rows_all(list->call->txn, TABLE_GROUP, &err);
     while (list->group_count < GROUP_MAX && ks_rows_next(&rows)) {
         struct group_record *group = malloc(sizeof(*group));
+        if (group == NULL)
+            return E_NO_MEMORY;
         list->groups[list->group_count++] = group;
-        err = group != NULL ? group_record_decode(group, rows.value) : E_NO_MEMORY;
+        err = group_record_decode(group, rows.value);
     }
     return err;
 }
@@ -187,6 +189,7 @@ static err_t collect(struct listing *list, const struct identity *first)
     if (list->entries == NULL)
         return E_NO_MEMORY;
     err_t err = E_OK;
+    list->count = 0;
     struct ks_rows rows = ks_rows_from(txn, TABLE_BRANCH, branch_row_key(first), &err);
     while (list->count <= list->limit && ks_rows_next_branch_record(&rows, &branch))
         if (matches_group(list, &branch) && matches_text(list, &branch))

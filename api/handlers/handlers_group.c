@@ -71,7 +71,7 @@ void handle_groups(struct call *call, struct reply *reply)
     handler_node_id(call, node_id);
     err_t err = group != NULL && list != NULL ? call_read(call, reply) : E_NO_MEMORY;
     struct ks_rows rows = ks_rows_all(call->txn, TABLE_GROUP, &err);
-    while (ks_rows_next_group_record(&rows, group)) {
+    while (group != NULL && ks_rows_next_group_record(&rows, group)) {
         json_t *json = NULL;
         err = group_json(call, group, node_id, &json);
         if (err == E_OK && json_array_append_new(list, json) != 0)

@@ -112,7 +112,7 @@ void handle_overview(struct call *call, struct reply *reply)
     struct health *health = health_open(call->options, NULL);
     err_t err = group != NULL && groups != NULL && health != NULL ? call_read(call, reply) : E_NO_MEMORY;
     struct ks_rows rows = ks_rows_all(call->txn, TABLE_GROUP, &err);
-    while (ks_rows_next_group_record(&rows, group))
+    while (group != NULL && ks_rows_next_group_record(&rows, group))
         if (json_array_append_new(groups, group_json(call, health, group, &err)) != 0 && err == E_OK)
             err = E_NO_MEMORY;
     reply->tag[0] = '\0'; /* what a key is used for changes by time alone */

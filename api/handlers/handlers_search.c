@@ -160,7 +160,7 @@ void handle_search(struct call *call, struct reply *reply)
     s.health = health_open(call->options, NULL);
     err_t err = s.health != NULL && record != NULL && s.array != NULL ? call_read(call, reply) : E_NO_MEMORY;
     struct ks_rows rows = ks_rows_all(call->txn, TABLE_GROUP, &err);
-    while (ks_rows_next_group_record(&rows, record)) {
+    while (record != NULL && ks_rows_next_group_record(&rows, record)) {
         if (in_all_groups || strcmp(record->config.name, group) == 0) {
             group_exists = true;
             err = search_group(&s, record);
