@@ -41,7 +41,7 @@ struct state_mark {
 
 /* Counters start at 0 in each process. */
 struct cluster_status {
-    const char *role; /* "leader", "follower", "candidate" or "standby" */
+    const char *role; /* "leader", "follower", "candidate" or "standby"; static */
     uint64_t term;
     uint64_t leader; /* its Raft ID, or 0 if none is known */
     uint64_t commit_index, applied_index, last_index, snapshot_index;
@@ -69,6 +69,14 @@ struct catch_up {
     uint64_t snapshot_received, snapshot_total; /* bytes */
 };
 
+enum verdict_source {
+    VERDICT_MISSING,     /* The server is not connected, or has sent no valid verdict on this connection. */
+    VERDICT_UNSUPPORTED, /* Its heartbeats are those of an older release. */
+    VERDICT_RECEIVED,
+};
+
+enum { SERVER_LABEL_MAX = HOST_PORT_TEXT_MAX + 16 };
+
 struct cluster_peer_status {
     struct node_record node;
     bool self, leader, connected;
@@ -84,16 +92,14 @@ struct cluster_peer_status {
     struct catch_up catch_up;
     bool clock_known;
     int64_t clock_ahead_ms; /* its wall clock, compared with those of the other servers */
+    char name[SERVER_LABEL_MAX];        /* empty, unless the caller copies it from cluster_server_names */
+    enum verdict_source verdict_source; /* The verdict is filled in only for peers. */
+    struct verdict verdict;
+    uint64_t verdict_age_ms;
 };
 
 /* Describes each row of the node table, including this server's. Returns their number. */
 size_t cluster_peers(const struct cluster *cluster, struct cluster_peer_status out[KS_NODE_MAX]);
-
-enum verdict_source {
-    VERDICT_MISSING,     /* The server is not connected, or has sent no valid verdict on this connection. */
-    VERDICT_UNSUPPORTED, /* Its heartbeats are those of an older release. */
-    VERDICT_RECEIVED,
-};
 
 /* A peer's own assessment of its health (status/verdict.h). */
 struct peer_verdict {
@@ -109,7 +115,6 @@ void cluster_verdict_begin(const struct cluster *c, struct verdict *out);
 /* Returns NULL if the server is not connected, or has sent no heartbeat on this connection. */
 const struct peer_verdict *cluster_peer_verdict(const struct cluster *c, const uint8_t id[NODE_ID_LEN]);
 
-enum { SERVER_LABEL_MAX = HOST_PORT_TEXT_MAX + 16 };
 /* Gives each row of the node table a unique name for display. own_name is this server's node.name. */
 void cluster_server_names(const struct cluster *c, const char *own_name,
                           char out[KS_NODE_MAX][SERVER_LABEL_MAX]);

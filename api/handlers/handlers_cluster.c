@@ -20,25 +20,24 @@ static json_t *version_json(const uint8_t v[BUILD_VERSION_LEN])
     return v[0] + v[1] + v[2] != 0 ? json_string(text) : json_null();
 }
 
-static json_t *link_json(const struct api_link *link)
+static json_t *link_json(const struct transport_peer_stats *link)
 {
     return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "sent", (json_int_t)link->sent, "received",
                      (json_int_t)link->received, "dropped", (json_int_t)link->dropped, "sent_octets",
-                     (json_int_t)link->sent_octets, "received_octets", (json_int_t)link->received_octets,
+                     (json_int_t)link->sent_bytes, "received_octets", (json_int_t)link->received_bytes,
                      "connects", (json_int_t)link->connects, "dial_failures", (json_int_t)link->dial_failures,
                      "rtt_ms", (json_int_t)link->rtt_ms);
 }
 
-static json_t *catch_up_json(const struct api_node *n)
+static json_t *catch_up_json(const struct catch_up *lag)
 {
-    if (n->entries_behind == 0 && n->snapshot_total == 0)
+    if (lag->entries == 0 && lag->snapshot_total == 0)
         return json_null();
-    return json_pack("{s:I, s:I, s:I}", "entries_behind", (json_int_t)n->entries_behind,
-                     "snapshot_received_bytes", (json_int_t)n->snapshot_received, "snapshot_bytes",
-                     (json_int_t)n->snapshot_total);
+    return json_pack("{s:I, s:I, s:I}", "entries_behind", (json_int_t)lag->entries, "snapshot_received_bytes",
+                     (json_int_t)lag->snapshot_received, "snapshot_bytes", (json_int_t)lag->snapshot_total);
 }
 
-static json_t *node_json(const struct api_node *n)
+static json_t *node_json(const struct cluster_peer_status *n)
 {
     bool heard = n->heard_ms != UINT64_MAX;
     const struct host_port *advertised = &n->node.advertised;
@@ -56,7 +55,7 @@ static json_t *node_json(const struct api_node *n)
                      version_json(n->version), "link", n->self ? json_null() : link_json(&n->link), "host",
                      n->node.host[0] != '\0' ? n->node.host : NULL, "advertised",
                      advertised->host[0] != '\0' ? host_port_format(advertised, text) : NULL, "sync_ms",
-                     (int)n->sync_ms, "catch_up", catch_up_json(n), "name", n->name);
+                     (int)n->sync_ms, "catch_up", catch_up_json(&n->catch_up), "name", n->name);
 }
 
 /* A hash that was taken at no index yet is none. */
@@ -66,11 +65,11 @@ static json_t *hash_json(const uint8_t hash[32], uint64_t index)
     return index != 0 ? json_string(hex_text(text, hash, 32)) : json_null();
 }
 
-static json_t *went_back_json(const struct api_cluster *c)
+static json_t *went_back_json(const struct cluster_status *s)
 {
-    return c->went_back_from != 0 ? json_pack("{s:I, s:I}", "from", (json_int_t)c->went_back_from, "to",
-                                              (json_int_t)c->went_back_to)
-                                  : json_null();
+    return s->rolled_back_from != 0 ? json_pack("{s:I, s:I}", "from", (json_int_t)s->rolled_back_from, "to",
+                                                (json_int_t)s->rolled_back_to)
+                                    : json_null();
 }
 
 static json_t *counters_json(const struct api_announced *a)
@@ -105,23 +104,24 @@ static json_t *announced_json(const struct api_cluster *c)
 /* Takes nodes over. */
 static json_t *cluster_json(const struct api_cluster *c, json_t *nodes)
 {
-    json_t *marked = json_pack("{s:o, s:I, s:b, s:I}", "hash", hash_json(c->mark_hash, c->mark_index),
-                               "index", (json_int_t)c->mark_index, "diverged", (int)c->diverged,
-                               "differences", (json_int_t)c->divergences);
+    const struct cluster_status *s = &c->status;
+    json_t *marked = json_pack("{s:o, s:I, s:b, s:I}", "hash", hash_json(s->mark.hash, s->mark.index),
+                               "index", (json_int_t)s->mark.index, "diverged", (int)s->diverged,
+                               "differences", (json_int_t)s->divergences);
     return json_pack(
         "{s:o, s:I, s:I, s:I, s:o, s:I, s:o, s:o, s:b, s:I, s:I, s:o, s:{s:i, s:i, s:i}, s:o, s:o}",
-        "cluster_id", view_hex(c->cluster_id, CLUSTER_ID_LEN, ""), "coop_epoch", (json_int_t)c->coop_epoch,
-        "term", (json_int_t)c->term, "voters", (json_int_t)c->voters, "state_hash",
+        "cluster_id", view_hex(c->cluster_id, CLUSTER_ID_LEN, ""), "coop_epoch", (json_int_t)s->coop_epoch,
+        "term", (json_int_t)s->term, "voters", (json_int_t)s->voters, "state_hash",
         hash_json(c->state_hash, c->hash_index), "hash_index", (json_int_t)c->hash_index, "mark", marked,
-        "went_back", went_back_json(c), "disk_slow", (int)c->disk_slow, "join_refused",
-        (json_int_t)c->join_refused, "level", (json_int_t)c->level, "minority", view_minority(c->minority_ms),
-        "timers", "sign_ms", PEER_HEARTBEAT_MS, "dead_ms", c->dead_ms != 0 ? (int)c->dead_ms : COOP_DEAD_MS,
-        "election_ms", (int)c->election_ms, "nodes", nodes, "announced", announced_json(c));
+        "went_back", went_back_json(s), "disk_slow", (int)s->disk_slow, "join_refused",
+        (json_int_t)s->join_refused, "level", (json_int_t)s->level, "minority", view_minority(c->minority_ms),
+        "timers", "sign_ms", PEER_HEARTBEAT_MS, "dead_ms", s->dead_ms != 0 ? (int)s->dead_ms : COOP_DEAD_MS,
+        "election_ms", (int)s->election_ms, "nodes", nodes, "announced", announced_json(c));
 }
 
 /* The cluster now, and what 'one' says of each of its nodes. NULL: it was refused. */
-static json_t *list_nodes(struct call *call, struct reply *reply, json_t *(*one)(const struct api_node *n),
-                          struct api_cluster *cluster)
+static json_t *list_nodes(struct call *call, struct reply *reply,
+                          json_t *(*one)(const struct cluster_peer_status *n), struct api_cluster *cluster)
 {
     *cluster = (struct api_cluster){0};
     if (handler_refuses_query(call, reply, NULL))
@@ -148,7 +148,7 @@ void handle_cluster(struct call *call, struct reply *reply)
         reply_json(reply, 200, cluster_json(&cluster, nodes));
 }
 
-static json_t *cert_json(const struct api_node *n)
+static json_t *cert_json(const struct cluster_peer_status *n)
 {
     const struct node_cert *cert = &n->node.cert;
     char fingerprint[65];

@@ -52,21 +52,23 @@ static void judge_verdict(struct health *h, struct health_server *server, const 
         REPORT(h, server, CAUSE_SLOW_DISK, "a sync takes too long and has not finished");
 }
 
-static void judge_measurements(struct health *h, struct health_server *server, const struct api_node *node)
+static void judge_measurements(struct health *h, struct health_server *server,
+                               const struct cluster_peer_status *node)
 {
     if (node->rolled_back)
         REPORT(h, server, CAUSE_ROLLED_BACK, "its data directory was rolled back");
     if (node->sync_ms >= SLOW_SYNC_MS)
         REPORT(h, server, CAUSE_SLOW_DISK, "a sync takes %u ms or more", node->sync_ms);
-    if (node->entries_behind != 0)
+    if (node->catch_up.entries != 0)
         REPORT(h, server, CAUSE_CATCHING_UP, "%llu log entries behind",
-               (unsigned long long)node->entries_behind);
+               (unsigned long long)node->catch_up.entries);
     if (node->clock_known && llabs(node->clock_ahead_ms) >= CLOCK_OFF_MS)
         REPORT(h, server, CAUSE_SERVER_CLOCK, "%lld s %s", llabs(node->clock_ahead_ms) / 1000,
                node->clock_ahead_ms < 0 ? "behind" : "ahead");
 }
 
-static void report_unreachable(struct health *h, struct health_server *server, const struct api_node *node)
+static void report_unreachable(struct health *h, struct health_server *server,
+                               const struct cluster_peer_status *node)
 {
     char text[HOST_PORT_TEXT_MAX];
     struct host_port at = {.port = node->node.cluster.port};
@@ -84,7 +86,8 @@ static void report_unreachable(struct health *h, struct health_server *server, c
 
 /* Its heartbeats are all the evidence that such a server gives. They leave the overall state alone, because upgrade
  * scripts wait for a healthy cluster after each server. */
-static void judge_older_release(struct health *h, struct health_server *server, const struct api_node *node)
+static void judge_older_release(struct health *h, struct health_server *server,
+                                const struct cluster_peer_status *node)
 {
     if (node->heard_ms >= VERDICT_FRESH_MS || node->heard_ms + h->cluster.age_ms >= VERDICT_FRESH_MS)
         REPORT(h, server, CAUSE_SERVER_SILENT,
@@ -94,7 +97,7 @@ static void judge_older_release(struct health *h, struct health_server *server, 
                     "it is connected, but its release does not report its health");
 }
 
-static void judge_peer(struct health *h, struct health_server *server, const struct api_node *node,
+static void judge_peer(struct health *h, struct health_server *server, const struct cluster_peer_status *node,
                        size_t unreachable)
 {
     uint64_t age_ms = node->verdict_age_ms + h->cluster.age_ms;
@@ -133,7 +136,7 @@ static void judge_self(struct health *h, struct health_server *self, bool has_pr
     else if (own->ready && !has_primary)
         REPORT(h, self, CAUSE_NO_PRIMARY, "members keep their current keys");
     judge_verdict(h, self, verdict);
-    if (h->cluster.diverged)
+    if (h->cluster.status.diverged)
         REPORT(h, self, CAUSE_DIVERGED, "the other servers agree on another state hash");
 }
 
@@ -157,22 +160,23 @@ static struct health_server *add_server(struct health *h, const char *name, cons
 
 static int by_name(const void *a, const void *b)
 {
-    return strcmp(((const struct api_node *)a)->name, ((const struct api_node *)b)->name);
+    return strcmp(((const struct cluster_peer_status *)a)->name,
+                  ((const struct cluster_peer_status *)b)->name);
 }
 
 void servers_judge(struct health *h)
 {
     const struct api_health *own = &h->server;
-    const struct api_node *first = h->cluster.nodes, *end = first + h->cluster.node_count;
+    const struct cluster_peer_status *first = h->cluster.nodes, *end = first + h->cluster.node_count;
     struct health_server *self = NULL;
     bool has_primary = own->primary;
     size_t unreachable = 0;
     qsort(h->cluster.nodes, h->cluster.node_count, sizeof(*first), by_name);
-    for (const struct api_node *node = first; node < end; node++) {
+    for (const struct cluster_peer_status *node = first; node < end; node++) {
         unreachable += !node->self && !node->connected;
         has_primary |= node->primary && (node->self || node->connected);
     }
-    for (const struct api_node *node = first; node < end; node++) {
+    for (const struct cluster_peer_status *node = first; node < end; node++) {
         if (own->removed && !node->self) /* Its former peers and quorum no longer matter. */
             continue;
         struct health_server *server =

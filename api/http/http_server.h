@@ -95,34 +95,6 @@ struct api_health {
     struct api_disk disk;
 };
 
-/* The connection with another key server, since this one started. */
-struct api_link {
-    uint64_t sent, received, dropped; /* messages; dropped for a full queue */
-    uint64_t connects, dial_failures;
-    uint64_t rtt_ms;
-    uint64_t sent_octets, received_octets;
-};
-
-/* The cluster as this server sees it. */
-struct api_node {
-    struct node_record node;
-    bool self, primary, leader, connected;
-    uint64_t heard_ms; /* since it was heard last; UINT64_MAX: never */
-    uint64_t applied_index;
-    uint32_t level; /* of its build; 0: not told yet */
-    struct api_link link;
-    bool unverified;  /* connected, but not found at its committed address */
-    bool rolled_back; /* its disk was rolled back, so it takes no part under this ID */
-    bool clock_known;
-    int64_t clock_ahead_ms;             /* its wall clock, of the others' */
-    uint8_t version[BUILD_VERSION_LEN]; /* of its build; zeros: not told */
-    unsigned sync_ms;
-    uint64_t entries_behind, snapshot_received, snapshot_total; /* zeros unless it is catching up */
-    char name[SERVER_LABEL_MAX];                                /* unique within the cluster */
-    enum verdict_source verdict_source;                         /* The rest applies only to peers. */
-    struct verdict verdict;
-    uint64_t verdict_age_ms;
-};
 /* A key server or cluster outside this one that announces its state for a group (docs/reference/announcements.md); the primary alone hears it. */
 enum { API_ANNOUNCED_MAX = 64 };
 struct api_announced {
@@ -139,25 +111,15 @@ struct api_announced {
     uint64_t sent, sent_asks, received, received_asks, refused; /* asks: with an answer wanted */
     uint64_t sent_octets, received_octets;
 };
+/* The cluster as this server sees it. */
 struct api_cluster {
     uint8_t cluster_id[CLUSTER_ID_LEN];
     uint8_t state_hash[32]; /* of all rows, at hash_index */
     uint64_t hash_index;    /* 0: not taken yet */
-    uint32_t coop_epoch;
-    uint64_t term;
-    uint32_t voters;
-    uint8_t mark_hash[32]; /* the last one that all took at the same index */
-    uint64_t mark_index;   /* 0: none yet */
-    bool diverged;         /* the others agree on another state */
-    uint64_t divergences;
-    uint64_t went_back_from, went_back_to; /* entries: its data directory is an older one; 0: not */
-    bool disk_slow;
-    unsigned election_ms, dead_ms;
-    uint64_t join_refused;
-    uint32_t level;       /* of the cluster */
+    struct cluster_status status;
     uint64_t minority_ms; /* as in api_health */
     size_t node_count;
-    struct api_node nodes[KS_NODE_MAX];
+    struct cluster_peer_status nodes[KS_NODE_MAX];
     size_t announced_count;
     struct api_announced announced[API_ANNOUNCED_MAX];
     uint64_t age_ms; /* of this copy; add it to the ages in nodes */

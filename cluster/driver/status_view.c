@@ -77,6 +77,12 @@ static void describe_peer(const struct cluster *c, const struct peer *peer, stru
         out->catch_up = catch_up_of(c, peer->applied_index, peer->snapshot_received, peer->snapshot_total);
     }
     out->clock_known = clock_check_offset(c, peer, &out->clock_ahead_ms);
+    const struct peer_verdict *report = cluster_peer_verdict(c, peer->id);
+    if (report == NULL)
+        return;
+    out->verdict_source = report->source;
+    out->verdict = report->verdict;
+    out->verdict_age_ms = node_mono_ms(c) - report->made_ms;
 }
 
 size_t cluster_peers(const struct cluster *c, struct cluster_peer_status out[KS_NODE_MAX])

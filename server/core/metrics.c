@@ -148,7 +148,7 @@ static void put_upstreams(FILE *out, const struct api_health *health)
 }
 
 /* How people know a key server, and how it knows itself. */
-static const char *node_labels(const struct api_node *node, char out[NODE_LABELS_MAX])
+static const char *node_labels(const struct cluster_peer_status *node, char out[NODE_LABELS_MAX])
 {
     char id[NODE_TEXT_MAX], address[ADDR_TEXT_MAX];
     snprintf(out, NODE_LABELS_MAX, "{node=\"%s\",address=\"%s\",server=\"%s\"}",
@@ -164,17 +164,17 @@ static void put_links(FILE *out, const struct api_cluster *cluster)
         size_t at;
     } links[] = {
         {"peer_messages_sent_total", "counter", "Messages sent to a cluster peer.",
-         offsetof(struct api_link, sent)},
+         offsetof(struct transport_peer_stats, sent)},
         {"peer_messages_received_total", "counter", "Messages received from a cluster peer.",
-         offsetof(struct api_link, received)},
+         offsetof(struct transport_peer_stats, received)},
         {"peer_messages_dropped_total", "counter", "Messages dropped because the peer's send queue was full.",
-         offsetof(struct api_link, dropped)},
+         offsetof(struct transport_peer_stats, dropped)},
         {"peer_connects_total", "counter", "Connections established with a cluster peer.",
-         offsetof(struct api_link, connects)},
+         offsetof(struct transport_peer_stats, connects)},
         {"peer_dial_failures_total", "counter", "Failed connection attempts to a cluster peer.",
-         offsetof(struct api_link, dial_failures)},
+         offsetof(struct transport_peer_stats, dial_failures)},
         {"peer_rtt_milliseconds", "gauge", "Round-trip time to a cluster peer.",
-         offsetof(struct api_link, rtt_ms)},
+         offsetof(struct transport_peer_stats, rtt_ms)},
     };
     for (size_t i = 0; i < sizeof(links) / sizeof(links[0]); i++) {
         fprintf(out, "# HELP quorate_%s %s\n# TYPE quorate_%s %s\n", links[i].name, links[i].help,
@@ -182,7 +182,7 @@ static void put_links(FILE *out, const struct api_cluster *cluster)
         for (size_t k = 0; k < cluster->node_count; k++) {
             char labels[NODE_LABELS_MAX];
             uint64_t value;
-            bool is_rtt = links[i].at == offsetof(struct api_link, rtt_ms);
+            bool is_rtt = links[i].at == offsetof(struct transport_peer_stats, rtt_ms);
             if (cluster->nodes[k].self || (is_rtt && !cluster->nodes[k].connected))
                 continue; /* without a connection, the last round trip would look like a good one */
             memcpy(&value, (const char *)&cluster->nodes[k].link + links[i].at, sizeof(value));
@@ -200,7 +200,7 @@ static void put_clocks(FILE *out, const struct api_cluster *cluster)
         "# TYPE quorate_clock_ahead_seconds gauge\n",
         out);
     for (size_t i = 0; i < cluster->node_count; i++) {
-        const struct api_node *n = &cluster->nodes[i];
+        const struct cluster_peer_status *n = &cluster->nodes[i];
         if (n->clock_known)
             fprintf(out, "quorate_clock_ahead_seconds%s %.3f\n", node_labels(n, labels),
                     (double)n->clock_ahead_ms / 1000.0);
@@ -222,7 +222,7 @@ static void put_latencies(FILE *out, const struct api_loop *loop, const struct a
               "Most CPU time used by one event loop iteration since the start.",
               (double)loop->cpu_max_ns / 1e9);
     put_gauge(out, "raft_election_timeout_seconds", "Election timeout in effect.",
-              cluster->election_ms / 1e3);
+              cluster->status.election_ms / 1e3);
     for (size_t i = 0; i < cluster->node_count; i++)
         if (cluster->nodes[i].self)
             put_gauge(out, "disk_sync_seconds", "Recent duration of a Raft log sync.",

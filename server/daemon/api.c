@@ -121,16 +121,14 @@ void server_peers_update(struct server *server)
 {
     struct api_cluster next = server->peers; /* only this thread writes it */
     const struct status_source source = {.cluster = server->cluster, .core = server->core};
-    struct cluster_status status;
     if (server_is_stopping(server))
         return;
     uint64_t now_ms = clock_mono_ms(&clock_system);
-    cluster_status(server->cluster, &status);
     status_cluster(&source, &next);
     bool looked_at = atomic_load(&server->peers_read_ms) + HASH_LOOK_MS > now_ms;
-    if (looked_at && next.hash_index != status.applied_index &&
+    if (looked_at && next.hash_index != next.status.applied_index &&
         ks_state_digest(cluster_state(server->cluster), next.state_hash) == E_OK)
-        next.hash_index = status.applied_index;
+        next.hash_index = next.status.applied_index;
     pthread_mutex_lock(&server->health_lock);
     server->peers = next;
     status_observations(&source, &server->observations);

@@ -183,67 +183,16 @@ void status_health(const struct status_source *source, struct api_health *out)
     memcpy(out->node_id, cluster_node_id(source->cluster), NODE_ID_LEN);
 }
 
-static void describe_node(const struct status_source *source, const struct cluster_peer_status *peer,
-                          struct api_node *out)
-{
-    const struct transport_peer_stats *link = &peer->link;
-    const struct peer_verdict *heard = cluster_peer_verdict(source->cluster, peer->node.id);
-    *out =
-        (struct api_node){.node = peer->node,
-                          .self = peer->self,
-                          .primary = peer->primary,
-                          .leader = peer->leader,
-                          .connected = peer->connected,
-                          .heard_ms = peer->heard_ms,
-                          .applied_index = peer->applied_index,
-                          .level = peer->level,
-                          .link = {link->sent, link->received, link->dropped, link->connects,
-                                   link->dial_failures, link->rtt_ms, link->sent_bytes, link->received_bytes},
-                          .rolled_back = peer->rolled_back,
-                          .unverified = peer->unverified,
-                          .clock_known = peer->clock_known,
-                          .clock_ahead_ms = peer->clock_ahead_ms,
-                          .sync_ms = peer->sync_ms,
-                          .entries_behind = peer->catch_up.entries,
-                          .snapshot_received = peer->catch_up.snapshot_received,
-                          .snapshot_total = peer->catch_up.snapshot_total};
-    memcpy(out->version, peer->version, BUILD_VERSION_LEN);
-    if (heard == NULL)
-        return;
-    out->verdict_source = heard->source;
-    out->verdict = heard->verdict;
-    out->verdict_age_ms = clock_mono_ms(source->core->clock) - heard->made_ms;
-}
-
 void status_cluster(const struct status_source *source, struct api_cluster *out)
 {
-    const struct ks_state *state = cluster_state(source->cluster);
-    struct cluster_peer_status peers[KS_NODE_MAX];
     char names[KS_NODE_MAX][SERVER_LABEL_MAX];
-    struct cluster_status status;
-    cluster_status(source->cluster, &status);
+    cluster_status(source->cluster, &out->status);
     cluster_server_names(source->cluster, source->core->config->name, names);
-    out->node_count = cluster_peers(source->cluster, peers);
-    for (size_t i = 0; i < out->node_count; i++) {
-        describe_node(source, &peers[i], &out->nodes[i]);
+    out->node_count = cluster_peers(source->cluster, out->nodes);
+    for (size_t i = 0; i < out->node_count; i++)
         memcpy(out->nodes[i].name, names[i], strlen(names[i]) + 1);
-    }
-    memcpy(out->cluster_id, state->cluster.cluster_id, CLUSTER_ID_LEN);
+    memcpy(out->cluster_id, cluster_state(source->cluster)->cluster.cluster_id, CLUSTER_ID_LEN);
     out->age_ms = 0;
-    out->coop_epoch = state->cluster.coop_epoch;
-    out->term = status.term;
-    out->voters = status.voters;
-    memcpy(out->mark_hash, status.mark.hash, sizeof(out->mark_hash));
-    out->mark_index = status.mark.index;
-    out->diverged = status.diverged;
-    out->divergences = status.divergences;
-    out->went_back_from = status.rolled_back_from;
-    out->went_back_to = status.rolled_back_to;
-    out->disk_slow = status.disk_slow;
-    out->election_ms = status.election_ms;
-    out->dead_ms = status.dead_ms;
-    out->join_refused = status.join_refused;
-    out->level = status.level;
     out->minority_ms = core_minority_until_ms(source->core);
     out->announced_count = core_announced(source->core, out->announced);
 }

@@ -212,21 +212,23 @@ static void bars_and_removed_branches_are_listed_in_pages_of_any_size(void **sta
 static void tell_cluster(void *context, struct api_cluster *out)
 {
     (void)context;
-    *out = (struct api_cluster){.coop_epoch = 3, .term = 5, .voters = 2, .mark_index = 40, .node_count = 2};
-    out->level = 2;
+    *out = (struct api_cluster){.status = {.coop_epoch = 3, .term = 5, .voters = 2, .mark.index = 40},
+                                .node_count = 2};
+    out->status.level = 2;
     out->minority_ms = 1700000000000;
-    memset(out->mark_hash, 0xab, sizeof(out->mark_hash));
+    memset(out->status.mark.hash, 0xab, sizeof(out->status.mark.hash));
     for (uint8_t i = 0; i < 2; i++) {
-        out->nodes[i] = (struct api_node){.node = {.role = NODE_VOTER + i,
-                                                   .priority = (uint8_t)(100 - i),
-                                                   .address = addr_v4(10, 1, 11, (uint8_t)(2 + i))},
-                                          .self = i == 0,
-                                          .primary = i == 0,
-                                          .leader = i == 1,
-                                          .connected = true,
-                                          .heard_ms = 70,
-                                          .applied_index = 41,
-                                          .level = i == 0 ? 3 : 0};
+        out->nodes[i] =
+            (struct cluster_peer_status){.node = {.role = NODE_VOTER + i,
+                                                  .priority = (uint8_t)(100 - i),
+                                                  .address = addr_v4(10, 1, 11, (uint8_t)(2 + i))},
+                                         .self = i == 0,
+                                         .primary = i == 0,
+                                         .leader = i == 1,
+                                         .connected = true,
+                                         .heard_ms = 70,
+                                         .applied_index = 41,
+                                         .level = i == 0 ? 3 : 0};
         memset(out->nodes[i].node.id, 0xc0 + i, NODE_ID_LEN);
         if (i == 0)
             out->nodes[i].node.cert =

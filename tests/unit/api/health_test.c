@@ -43,13 +43,13 @@ static int all_well(void **state)
     cluster = (struct api_cluster){.node_count = 3};
     observed.count = 0;
     for (uint16_t i = 0; i < 3; i++) {
-        cluster.nodes[i] =
-            (struct api_node){.node = {.address = addr_v4(10, 1, 11, 2),
-                                       .cluster = {addr_v4(127, 0, 0, 1), (uint16_t)(8481 + 2 * i)}},
-                              .self = i == 0,
-                              .connected = true,
-                              .verdict_source = VERDICT_RECEIVED,
-                              .verdict = well};
+        cluster.nodes[i] = (struct cluster_peer_status){
+            .node = {.address = addr_v4(10, 1, 11, 2),
+                     .cluster = {addr_v4(127, 0, 0, 1), (uint16_t)(8481 + 2 * i)}},
+            .self = i == 0,
+            .connected = true,
+            .verdict_source = VERDICT_RECEIVED,
+            .verdict = well};
         snprintf(cluster.nodes[i].name, sizeof(cluster.nodes[i].name), "ks%d", i + 1);
     }
     return 0;
@@ -127,7 +127,7 @@ static void a_peer_that_is_not_at_its_address_counts_as_unreachable(void **state
 static void a_rolling_upgrade_never_looks_failed(void **state)
 {
     (void)state;
-    struct api_node *ks2 = &cluster.nodes[1];
+    struct cluster_peer_status *ks2 = &cluster.nodes[1];
     ks2->verdict_source = VERDICT_UNSUPPORTED;
     expect("healthy", "", "");
     const json_t *listed = json_array_get(json_object_get(json_object_get(report, "servers"), "list"), 1);

@@ -6,15 +6,16 @@ static void tell_young(void *context, struct api_cluster *out)
 {
     const struct fixture *f = context;
     *out = (struct api_cluster){
-        .coop_epoch = 1, .minority_ms = f->health.minority_ms, .level = 12, .node_count = 2};
+        .status = {.coop_epoch = 1, .level = 12}, .minority_ms = f->health.minority_ms, .node_count = 2};
     for (size_t i = 0; i < out->node_count; i++)
-        out->nodes[i] =
-            (struct api_node){.node = {.role = NODE_VOTER, .priority = 10}, .level = i == 0 ? 13 : 0,
-                              .clock_known = i == 0, .clock_ahead_ms = -7200001};
+        out->nodes[i] = (struct cluster_peer_status){.node = {.role = NODE_VOTER, .priority = 10},
+                                                     .level = i == 0 ? 13 : 0,
+                                                     .clock_known = i == 0,
+                                                     .clock_ahead_ms = -7200001};
     memcpy(out->nodes[0].version, "\1\12\3", BUILD_VERSION_LEN);
     if (out->minority_ms == 0)
         return;
-    out->hash_index = out->mark_index = 7;
+    out->hash_index = out->status.mark.index = 7;
     memset(out->state_hash, 0xab, sizeof(out->state_hash));
 }
 

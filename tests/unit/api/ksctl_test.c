@@ -10,17 +10,19 @@
 static void tell_two(void *context, struct api_cluster *out)
 {
     const struct fixture *f = context;
-    *out = (struct api_cluster){.coop_epoch = 1, .voters = 2, .level = 2, .node_count = 2};
+    *out = (struct api_cluster){.status = {.coop_epoch = 1, .voters = 2, .level = 2}, .node_count = 2};
     for (uint8_t i = 0; i < 2; i++) {
-        out->nodes[i] = (struct api_node){
-            .node = {.role = NODE_VOTER, .priority = (uint8_t)(200 - 100 * i), .address = addr_v4(10, 1, (uint8_t)(11 + i), 2)},
+        out->nodes[i] = (struct cluster_peer_status){
+            .node = {.role = NODE_VOTER,
+                     .priority = (uint8_t)(200 - 100 * i),
+                     .address = addr_v4(10, 1, (uint8_t)(11 + i), 2)},
             .self = i == 0,
             .primary = i == 0 && f->health.primary,
             .connected = true,
             .heard_ms = 70,
             .applied_index = FIXTURE_INDEX - i,
             .level = 2,
-            .link = {.sent = 31, .received = 64, .dropped = 7, .sent_octets = 20887, .received_octets = 40244},
+            .link = {.sent = 31, .received = 64, .dropped = 7, .sent_bytes = 20887, .received_bytes = 40244},
             .version = {0, (uint8_t)(1 - i), 0}};
         memset(out->nodes[i].node.id, 0x0a + i, NODE_ID_LEN);
     }
