@@ -44,6 +44,12 @@ int addr_compare(const struct addr *a, const struct addr *b)
     return memcmp(a->bytes, b->bytes, addr_len(a)); /* network order: bytes compare like numbers */
 }
 
+bool addr_is_loopback(const struct addr *addr)
+{
+    static const struct addr v6 = {AF_INET6, {[15] = 1}};
+    return addr->family == AF_INET ? addr->bytes[0] == 127 : addr_equal(addr, &v6);
+}
+
 bool addr_is_multicast(const struct addr *addr)
 {
     if (addr->family == AF_INET)

@@ -39,6 +39,7 @@ err_t addr_from_bytes(struct addr *out, struct bytes raw) MUST_USE; /* 4 or 16 b
 bool addr_equal(const struct addr *a, const struct addr *b);
 /* Order: family, then value as a number. <0, 0, >0. */
 int addr_compare(const struct addr *a, const struct addr *b);
+bool addr_is_loopback(const struct addr *addr); /* 127.0.0.0/8 or ::1 */
 bool addr_is_multicast(const struct addr *addr);
 /* Writes text to out (at least ADDR_TEXT_MAX bytes) and returns out; "none" for family 0. */
 const char *addr_format(const struct addr *addr, char *out);

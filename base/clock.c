@@ -1,7 +1,8 @@
 #include "base/clock.h"
 #include "base/ignore.h"
 
-#include <stddef.h>
+#include <stdio.h>
+#include <string.h>
 #include <time.h>
 
 /* Both clocks exist on every Linux, so clock_gettime cannot fail here. */
@@ -26,3 +27,12 @@ static uint64_t system_wall_ms(void *context)
 }
 
 const struct clock clock_system = {system_mono_ms, system_wall_ms, NULL};
+
+void clock_boot_id(uint8_t out[CLOCK_BOOT_LEN])
+{
+    FILE *file = fopen("/proc/sys/kernel/random/boot_id", "re");
+    if (file == NULL || fread(out, 1, CLOCK_BOOT_LEN, file) != CLOCK_BOOT_LEN)
+        memset(out, 0, CLOCK_BOOT_LEN);
+    if (file != NULL)
+        fclose(file);
+}

@@ -15,6 +15,10 @@ struct clock {
 /* CLOCK_BOOTTIME and CLOCK_REALTIME of this machine. */
 extern const struct clock clock_system;
 
+enum { CLOCK_BOOT_LEN = 36 };
+/* Reads the kernel's boot ID, or gives zeros. Monotonic times are comparable only within one boot. */
+void clock_boot_id(uint8_t out[CLOCK_BOOT_LEN]);
+
 static inline uint64_t clock_mono_ms(const struct clock *clock)
 {
     return clock->mono_ms(clock->context);

@@ -1,7 +1,6 @@
 /* loop_uv_state.c - keeps the state file current. It is written in the thread pool, because the loop
  * also forwards packets. */
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -9,24 +8,14 @@
 #include "gm-agent/loop_uv_parts.h"
 #include "gm-agent/state_file.h"
 
-static void note_boot(struct time_mark *mark)
-{
-    uint8_t boot[TIME_MARK_BOOT_LEN] = {0};
-    FILE *file = fopen("/proc/sys/kernel/random/boot_id", "re");
-    if (file != NULL) {
-        if (fread(boot, 1, sizeof(boot), file) != sizeof(boot))
-            memset(boot, 0, sizeof(boot));
-        fclose(file);
-    }
-    time_mark_set_boot(mark, boot, clock_mono_ms(&clock_system));
-}
-
 void loop_state_load(struct gm_loop *loop)
 {
     const char *why = state_file_load(&loop->agent.learned, loop->config);
     if (why != NULL)
         event(GM_STATE_FILE, "read", loop->config->state_file, why);
-    note_boot(&loop->agent.learned.time);
+    uint8_t boot[CLOCK_BOOT_LEN];
+    clock_boot_id(boot);
+    time_mark_set_boot(&loop->agent.learned.time, boot, clock_mono_ms(&clock_system));
     exemptions_derive(&loop->agent.exemptions, loop->config, &loop->agent.learned);
 }
 

@@ -38,3 +38,13 @@ uint32_t crc32c(uint32_t crc, struct bytes data)
         crc = crc >> 8 ^ table[0][(crc ^ *at) & 0xff];
     return ~crc;
 }
+
+struct reader crc32c_reader(struct bytes file, struct bytes magic)
+{
+    struct reader whole = reader_over(file);
+    struct bytes body = read_bytes(&whole, file.len > sizeof(uint32_t) ? file.len - sizeof(uint32_t) : 0);
+    struct reader r = reader_over(body);
+    if (read_u32(&whole) != crc32c(0, body) || !bytes_equal(read_bytes(&r, magic.len), magic))
+        return (struct reader){.err = E_CORRUPT};
+    return r;
+}

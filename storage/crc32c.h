@@ -6,5 +6,7 @@
 #include "base/wire.h"
 
 uint32_t crc32c(uint32_t crc, struct bytes data);
+/* Reads what lies between a file's magic and its final checksum. If either is wrong, it holds E_CORRUPT. */
+struct reader crc32c_reader(struct bytes file, struct bytes magic);
 
 #endif

@@ -59,11 +59,9 @@ err_t store_each_before(struct store_txn *txn, enum store_table table, struct by
 void store_set_applied(struct store_txn *txn, uint64_t index, uint64_t term);
 err_t store_applied(struct store_txn *txn, uint64_t *index, uint64_t *term) MUST_USE;
 
-/* Snapshot: all rows of all tables as one checksummed stream (format version, table, key, value ..., CRC). The sink is given
- * chunks of at most STORE_CHUNK_MAX octets. restore replaces everything in one transaction; E_CORRUPT leaves the old state. */
-enum { STORE_CHUNK_MAX = 1 << 20 };
-typedef err_t (*store_chunk_fn)(void *context, struct bytes chunk);
-err_t store_dump(struct store_txn *txn, store_chunk_fn sink, void *context) MUST_USE;
+/* Copies all rows to one checksummed dump in memory. The caller frees *out, even after an error. */
+err_t store_dump(struct store_txn *txn, uint8_t **out, size_t *out_len) MUST_USE;
+/* Replaces all rows with those of a dump, in one transaction. E_CORRUPT leaves the old state. */
 err_t store_restore(struct store *store, struct bytes snapshot) MUST_USE;
 
 #endif

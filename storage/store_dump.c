@@ -18,41 +18,29 @@ enum {
 };
 
 struct dump {
-    store_chunk_fn sink;
-    void *context;
-    uint8_t *buf;
-    size_t len;
-    uint32_t crc;
+    uint8_t *data;
+    size_t len, cap;
     uint64_t rows;
     enum store_table table;
     err_t err;
 };
 
-static void dump_flush(struct dump *d)
-{
-    if (d->err != E_OK || d->len == 0)
-        return;
-    d->err = d->sink(d->context, (struct bytes){d->buf, d->len});
-    d->len = 0;
-}
-
-static void dump_raw(struct dump *d, struct bytes b)
-{
-    while (b.len > 0 && d->err == E_OK) {
-        size_t room = STORE_CHUNK_MAX - d->len;
-        size_t part = b.len < room ? b.len : room;
-        memcpy(d->buf + d->len, b.data, part);
-        d->len += part;
-        b = (struct bytes){b.data + part, b.len - part};
-        if (d->len == STORE_CHUNK_MAX)
-            dump_flush(d);
-    }
-}
-
 static void dump_bytes(struct dump *d, struct bytes b)
 {
-    d->crc = crc32c(d->crc, b);
-    dump_raw(d, b);
+    if (d->err != E_OK || b.len == 0)
+        return;
+    if (d->cap - d->len < b.len) {
+        size_t cap = d->cap + d->cap / 2 + b.len;
+        uint8_t *data = realloc(d->data, cap);
+        if (data == NULL) {
+            d->err = E_NO_MEMORY;
+            return;
+        }
+        d->data = data;
+        d->cap = cap;
+    }
+    memcpy(d->data + d->len, b.data, b.len);
+    d->len += b.len;
 }
 
 static bool dump_row(void *context, struct bytes key, struct bytes value)
@@ -70,11 +58,9 @@ static bool dump_row(void *context, struct bytes key, struct bytes value)
     return d->err == E_OK;
 }
 
-err_t store_dump(struct store_txn *txn, store_chunk_fn sink, void *context)
+err_t store_dump(struct store_txn *txn, uint8_t **out, size_t *out_len)
 {
-    struct dump d = {.sink = sink, .context = context, .buf = malloc(STORE_CHUNK_MAX)};
-    if (d.buf == NULL)
-        return E_NO_MEMORY;
+    struct dump d = {0};
     uint8_t small[DUMP_HEAD + DUMP_TAIL];
     struct writer w = writer_over(small, sizeof(small));
     write_bytes(&w, BYTES_OF(dump_magic));
@@ -91,19 +77,16 @@ err_t store_dump(struct store_txn *txn, store_chunk_fn sink, void *context)
     write_u64(&w, d.rows);
     dump_bytes(&d, writer_bytes(&w));
     w = writer_over(small, sizeof(small));
-    write_u32(&w, d.crc);
-    dump_raw(&d, writer_bytes(&w));
-    dump_flush(&d);
-    free(d.buf);
+    write_u32(&w, crc32c(0, (struct bytes){d.data, d.len}));
+    dump_bytes(&d, writer_bytes(&w));
+    *out = d.data;
+    *out_len = d.len;
     return d.err;
 }
 
 /* Walks the rows of a stream; with a transaction they are put too. */
-static err_t walk(struct bytes snapshot, struct store_txn *txn)
+static err_t walk(struct reader r, struct store_txn *txn)
 {
-    struct reader r = reader_over(snapshot);
-    struct bytes magic = read_bytes(&r, sizeof(dump_magic));
-    reader_require(&r, bytes_equal(magic, BYTES_OF(dump_magic)));
     reader_require(&r, read_u32(&r) == DUMP_VERSION);
     uint64_t rows = 0;
     for (;;) {
@@ -125,7 +108,7 @@ static err_t walk(struct bytes snapshot, struct store_txn *txn)
     return reader_end(&r) == E_OK ? E_OK : E_CORRUPT;
 }
 
-static err_t replace_all(struct store *store, struct bytes body)
+static err_t replace_all(struct store *store, struct reader body)
 {
     struct store_txn *txn;
     err_t err = store_begin_write(store, &txn);
@@ -143,12 +126,7 @@ static err_t replace_all(struct store *store, struct bytes body)
 
 err_t store_restore(struct store *store, struct bytes snapshot)
 {
-    if (snapshot.len < DUMP_HEAD + DUMP_TAIL)
-        return E_CORRUPT;
-    struct bytes body = {snapshot.data, snapshot.len - 4};
-    struct reader tail = reader_over((struct bytes){snapshot.data + body.len, 4});
-    if (read_u32(&tail) != crc32c(0, body))
-        return E_CORRUPT;
+    struct reader body = crc32c_reader(snapshot, BYTES_OF(dump_magic));
     err_t err = walk(body, NULL);
     return err == E_OK ? replace_all(store, body) : err;
 }

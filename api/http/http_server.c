@@ -15,14 +15,6 @@ enum {
         131072, /* octets (the kernel takes twice as many) for a slow reader; what is accepted has it from here */
 };
 
-static bool is_loopback(const struct addr *addr)
-{
-    static const uint8_t v6[16] = {[15] = 1};
-    if (addr->family == AF_INET)
-        return addr->bytes[0] == 127;
-    return addr->family == AF_INET6 && bytes_equal(addr_bytes(addr), (struct bytes){v6, sizeof(v6)});
-}
-
 static int listen_on(const struct endpoint *endpoint)
 {
     struct sockaddr_storage address;
@@ -160,7 +152,7 @@ err_t http_server_open(struct http_server **out, const struct api_options *optio
 {
     *out = NULL;
     bool closed = options->listen.addr.family == 0;
-    if (!options->allow_remote && !closed && !is_loopback(&options->listen.addr))
+    if (!options->allow_remote && !closed && !addr_is_loopback(&options->listen.addr))
         return E_CONFIG;
     struct http_server *server = new_server(options);
     if (server == NULL)

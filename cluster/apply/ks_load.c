@@ -280,3 +280,22 @@ err_t ks_load_state(struct ks_state *state, struct store_txn *txn)
 #include "storage/tables.def"
     return err;
 }
+
+err_t ks_load_store(struct ks_state *state, struct store *store, const struct level_build *build,
+                    const struct rng *rng)
+{
+    uint64_t hash_seed[2];
+    struct store_txn *txn;
+    err_t err = rng_fill(rng, (uint8_t *)hash_seed, sizeof(hash_seed));
+    if (err != E_OK)
+        return err;
+    ks_state_close(state);
+    ks_state_init(state, hash_seed);
+    state->build = build;
+    err = store_begin_read(store, &txn);
+    if (err != E_OK)
+        return err;
+    err = ks_load_state(state, txn);
+    store_abort(txn);
+    return err;
+}

@@ -10,5 +10,8 @@
 
 /* Fills a newly initialized state. E_CORRUPT, E_NO_MEMORY. E_OLD_BUILD: state->level exceeds the build's. */
 err_t ks_load_state(struct ks_state *state, struct store_txn *txn) MUST_USE;
+/* Replaces a loaded or zeroed state in the same way, with a new hash seed and its own transaction. */
+err_t ks_load_store(struct ks_state *state, struct store *store, const struct level_build *build,
+                    const struct rng *rng) MUST_USE;
 
 #endif

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -58,12 +57,9 @@ static struct bytes hex_line(struct bytes raw, char out[HEX_FILE_MAX])
 err_t node_id_open(const char *dir, const struct disk *disk, const struct rng *rng, bool first,
                    uint8_t out[NODE_ID_LEN])
 {
-    uint8_t *data = NULL;
-    size_t len = 0;
-    err_t err = disk_read_in(dir, "node.id", HEX_FILE_MAX, &data, &len);
-    if (err == E_OK)
-        err = hex_parse((struct bytes){data, len}, out, NODE_ID_LEN);
-    free(data);
+    uint8_t buf[HEX_FILE_MAX];
+    struct reader file = disk_read_small(dir, "node.id", buf, sizeof(buf));
+    err_t err = file.err == E_OK ? hex_parse(read_rest(&file), out, NODE_ID_LEN) : file.err;
     if (err != E_NOT_FOUND || !first)
         return err == E_LIMIT ? E_CORRUPT : err;
     err = rng_fill(rng, out, NODE_ID_LEN);
@@ -293,18 +289,17 @@ err_t data_key_open(const char *dir, const struct disk *disk, const struct rng *
                     struct wrap_key *out)
 {
     *out = (struct wrap_key){0};
-    uint8_t *data = NULL;
-    size_t len = 0;
+    uint8_t buf[DATA_KEY_FILE_LEN];
     struct wrap_key node = {.version = NODE_KEY_VERSION};
     secret_copy(&node.key, node_key);
-    err_t err = disk_read_in(dir, "data.key", DATA_KEY_FILE_LEN, &data, &len);
+    struct reader file = disk_read_small(dir, "data.key", buf, sizeof(buf));
+    err_t err = file.err;
     if (err == E_OK)
-        err = data_key_read((struct bytes){data, len}, node_id, &node, out);
+        err = data_key_read(read_rest(&file), node_id, &node, out);
     else if (err == E_NOT_FOUND && first)
         err = data_key_make(dir, disk, rng, node_id, &node, out);
     else if (err == E_LIMIT)
         err = E_CORRUPT;
-    free(data);
     secret_close(&node.key);
     if (err != E_OK)
         secret_close(&out->key);

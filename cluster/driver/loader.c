@@ -5,6 +5,7 @@
 
 #include "base/event.h"
 #include "base/secret_path.h"
+#include "cluster/apply/ks_load.h"
 #include "cluster/certs/node_key.h"
 #include "cluster/node/peers_file.h"
 #include "cluster/replication/replication.h"
@@ -27,14 +28,10 @@ static err_t make_dirs(struct cluster *c)
         !copy_path(&c->options.node_key_file, c->node_key_file) ||
         !copy_path(&c->options.mark_dir, c->mark_dir))
         return E_LIMIT;
-    err_t err = disk_path(c->wal_dir, c->data_dir, "wal");
+    err_t err = disk_make_dir(c->data_dir);
     if (err == E_OK)
-        err = disk_path(c->store_dir, c->data_dir, "store");
-    if (err == E_OK)
-        err = disk_make_dir(c->data_dir);
-    if (err == E_OK)
-        err = disk_make_dir(c->wal_dir);
-    return err == E_OK ? disk_make_dir(c->store_dir) : err;
+        err = disk_make_subdir(c->wal_dir, c->data_dir, "wal");
+    return err == E_OK ? disk_make_subdir(c->store_dir, c->data_dir, "store") : err;
 }
 
 /* An interrupted first start is repeated, because the server cannot have voted or acknowledged anything yet.
@@ -219,7 +216,7 @@ static err_t rebuild_store(struct cluster *c, struct bytes dump)
         err = read_applied(c, &term);
     if (err == E_OK && c->applied_index != c->replication->loaded_snapshot.index)
         err = E_CORRUPT;
-    return err == E_OK ? snapshots_load_state(c) : err;
+    return err == E_OK ? ks_load_store(&c->state, c->store, c->build, c->options.rng) : err;
 }
 
 static err_t load_store(struct cluster *c, struct bytes dump)
@@ -229,7 +226,7 @@ static err_t load_store(struct cluster *c, struct bytes dump)
     const char *reason = c->store != NULL ? store_anew(c->store) : NULL; /* why its files were discarded */
     if (err == E_OK) {
         bool fits = store_matches_log(c, term);
-        err = fits ? snapshots_load_state(c) : E_CORRUPT;
+        err = fits ? ks_load_store(&c->state, c->store, c->build, c->options.rng) : E_CORRUPT;
         if (reason == NULL)
             reason = fits ? "it contains invalid records" : "it does not match the Raft log";
     }

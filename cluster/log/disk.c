@@ -11,6 +11,7 @@
 
 #include "base/err_errno.h"
 #include "base/ignore.h"
+#include "base/secret.h"
 
 static ssize_t real_pwrite(void *context, int fd, const void *data, size_t len, off_t at)
 {
@@ -38,11 +39,20 @@ bool disk_exists(const char *dir, const char *name)
     return disk_path(path, dir, name) != E_OK || access(path, F_OK) == 0;
 }
 
-err_t disk_read_in(const char *dir, const char *name, size_t max, uint8_t **out, size_t *out_len)
+struct reader disk_read_small(const char *dir, const char *name, uint8_t *buf, size_t size)
 {
     char path[DISK_PATH_MAX];
+    uint8_t *data;
+    size_t len;
     err_t err = disk_path(path, dir, name);
-    return err == E_OK ? disk_read(path, max, out, out_len) : err;
+    if (err == E_OK)
+        err = disk_read(path, size, &data, &len);
+    if (err != E_OK)
+        return (struct reader){.err = err};
+    memcpy(buf, data, len);
+    secret_wipe(data, len);
+    free(data);
+    return reader_over((struct bytes){buf, len});
 }
 
 static int remove_entry(const char *path, const struct stat *st, int kind, struct FTW *ftw)
@@ -98,6 +108,12 @@ err_t disk_make_dir(const char *dir)
     return stat(dir, &st) == 0 && S_ISDIR(st.st_mode) ? E_OK : E_IO;
 }
 
+err_t disk_make_subdir(char out[DISK_PATH_MAX], const char *dir, const char *name)
+{
+    err_t err = disk_path(out, dir, name);
+    return err == E_OK ? disk_make_dir(out) : err;
+}
+
 static err_t read_all(int fd, size_t max, uint8_t **out, size_t *out_len)
 {
     struct stat st;
@@ -138,9 +154,15 @@ err_t disk_read(const char *path, size_t max, uint8_t **out, size_t *out_len)
 
 err_t disk_replace(const struct disk *disk, const char *dir, const char *name, struct bytes content)
 {
-    char path[DISK_PATH_MAX], temporary[DISK_PATH_MAX];
     if (disk->replace != NULL)
         return disk->replace(disk->context, dir, name, content);
+    return disk_replace_parts(disk, dir, name, &content, 1);
+}
+
+err_t disk_replace_parts(const struct disk *disk, const char *dir, const char *name,
+                         const struct bytes *parts, size_t count)
+{
+    char path[DISK_PATH_MAX], temporary[DISK_PATH_MAX];
     err_t err = disk_path(path, dir, name);
     int len = snprintf(temporary, sizeof(temporary), "%s/%s.tmp", dir, name);
     if (err != E_OK || len >= (int)sizeof(temporary))
@@ -148,7 +170,10 @@ err_t disk_replace(const struct disk *disk, const char *dir, const char *name, s
     int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (fd < 0)
         return err_of_errno(errno);
-    err = disk_write(disk, fd, content, 0);
+    for (size_t i = 0, at = 0; i < count && err == E_OK; i++) {
+        err = disk_write(disk, fd, parts[i], (off_t)at);
+        at += parts[i].len;
+    }
     if (err == E_OK)
         err = disk_sync(disk, fd);
     if (close(fd) != 0 && err == E_OK)

@@ -16,22 +16,9 @@ struct snapshot_meta {
     uint8_t conf[SNAPSHOT_CONF_MAX]; /* opaque: of raft_node */
 };
 
-struct snapshot_writer {
-    char dir[DISK_PATH_MAX];
-    const struct disk *disk;
-    int fd;
-    uint64_t at;
-    uint64_t index;
-    uint32_t crc;
-    err_t err; /* of the first failure; sticks */
-};
-
-/* DIR/snapshot-INDEX.tmp; the data follows in chunks (the signature is that of store_chunk_fn). */
-err_t snapshot_writer_open(struct snapshot_writer *w, const char *dir, const struct disk *disk,
-                           const struct snapshot_meta *meta) MUST_USE;
-err_t snapshot_writer_chunk(void *writer, struct bytes chunk) MUST_USE;
-/* Syncs and renames, or removes after an error. Returns the first error. */
-err_t snapshot_writer_close(struct snapshot_writer *w) MUST_USE;
+/* Writes DIR/snapshot-INDEX with the output of store_dump. */
+err_t snapshot_save(const char *dir, const struct disk *disk, const struct snapshot_meta *meta,
+                    struct bytes dump) MUST_USE;
 
 /* The newest snapshot; *data is heap, the stream is data[*offset ..]. E_NOT_FOUND: none. E_CORRUPT: file
  * (DISK_PATH_MAX, set whenever there is one) is damaged. Leftovers of an unfinished write are removed. */

@@ -68,6 +68,7 @@ struct wal_options {
 };
 
 struct wal;
+/* With options->first, nothing is replayed, and reader may be NULL. */
 err_t wal_open(struct wal **out, const struct wal_options *options, const struct wal_reader *reader,
                struct wal_report *report) MUST_USE;
 /* On disk when this returns E_OK. After an error the log refuses everything with the same error: what a

@@ -1,5 +1,3 @@
-#include <stdlib.h>
-
 #include "cluster/log/wal.h"
 #include "storage/crc32c.h"
 
@@ -10,24 +8,16 @@ enum { META_LEN = 8 + NODE_ID_LEN + 8 + 8 + 1 + 4 };
 err_t wal_meta_read(const char *dir, const uint8_t node_id[NODE_ID_LEN], struct wal_meta *out)
 {
     *out = (struct wal_meta){0};
-    uint8_t *data = NULL;
-    size_t len = 0;
-    err_t err = disk_read_in(dir, meta_name, META_LEN, &data, &len);
-    if (err != E_OK)
-        return err == E_LIMIT ? E_CORRUPT : err;
-    struct bytes file = {data, len};
-    struct reader r = reader_over(file);
-    struct bytes magic = read_bytes(&r, sizeof(meta_magic));
-    struct bytes node = read_bytes(&r, NODE_ID_LEN);
+    uint8_t buf[META_LEN];
+    struct reader file = disk_read_small(dir, meta_name, buf, sizeof(buf));
+    if (file.err != E_OK)
+        return file.err == E_LIMIT ? E_CORRUPT : file.err;
+    struct reader r = crc32c_reader(read_rest(&file), BYTES_OF(meta_magic));
+    reader_require(&r, bytes_equal(read_bytes(&r, NODE_ID_LEN), (struct bytes){node_id, NODE_ID_LEN}));
     out->term = read_u64(&r);
     out->vote = read_u64(&r);
     out->bootstrapped = read_u8(&r) == 1;
-    uint32_t crc = read_u32(&r);
-    if (reader_end(&r) != E_OK || crc != crc32c(0, bytes_slice(file, 0, META_LEN - 4)) ||
-        !bytes_equal(magic, BYTES_OF(meta_magic)) || !bytes_equal(node, (struct bytes){node_id, NODE_ID_LEN}))
-        err = E_CORRUPT;
-    free(data);
-    return err;
+    return reader_end(&r) == E_OK ? E_OK : E_CORRUPT;
 }
 
 err_t wal_meta_write(const char *dir, const struct disk *disk, const uint8_t node_id[NODE_ID_LEN],

@@ -4,10 +4,10 @@
 #ifndef CLUSTER_NODE_CLOCK_MARK_H
 #define CLUSTER_NODE_CLOCK_MARK_H
 
+#include "base/clock.h"
 #include "base/wire.h"
 
 enum {
-    CLOCK_BOOT_LEN = 36,
     CLOCK_MARK_LEN = 1 + 3 * 8 + CLOCK_BOOT_LEN,
     CLOCK_MARK_DRIFT_MS = 1000,     /* A mark is outdated when the clocks have drifted further apart. */
     CLOCK_DOWNTIME_MAX_DAYS = 3650, /* A longer downtime means that the wall clock is wrong. */

@@ -8,19 +8,6 @@
 #include "base/err_errno.h"
 #include "cluster/node/node.h"
 
-struct reader files_read(const char *dir, const char *name, uint8_t *buf, size_t size)
-{
-    uint8_t *data;
-    size_t len;
-    err_t err = disk_read_in(dir, name, size, &data, &len);
-    if (err != E_OK)
-        return (struct reader){.err = err};
-    memcpy(buf, data, len);
-    secret_wipe(data, len);
-    free(data);
-    return reader_over((struct bytes){buf, len});
-}
-
 static void batch_close(struct file_batch *batch)
 {
     for (size_t i = 0; i < batch->count; i++) {

@@ -37,8 +37,6 @@ struct file_queue {
     err_t err; /* the result of the first batch */
 };
 
-/* Reads a whole file into buf. Blocking, so only for startup. The reader holds any error of disk_read. */
-struct reader files_read(const char *dir, const char *name, uint8_t *buf, size_t size);
 /* Starts a batch. disk_replace on the returned disk only adds a copy of the content to that batch. */
 const struct disk *files_begin(struct cluster *c);
 err_t files_remove(struct cluster *c, const char *name) MUST_USE; /* adds a removal to that batch */

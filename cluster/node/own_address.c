@@ -8,6 +8,7 @@
 
 /* The name file holds one of these characters, then the name. */
 enum { NAME_LOCAL = '+', NAME_TRANSLATED = '-' };
+/* A file that cannot be read counts as empty, and the replicated state then decides. */
 static const char address_file[] = "address", name_file[] = "name";
 
 struct endpoint own_address_endpoint(const struct cluster *c)
@@ -16,25 +17,18 @@ struct endpoint own_address_endpoint(const struct cluster *c)
     return (struct endpoint){addr, c->options.listen.port};
 }
 
-/* Leaves out empty if the file cannot be read; the replicated state then decides. */
-static void read_text(const char *dir, const char *name, char *out, size_t size)
-{
-    memset(out, 0, size);
-    files_read(dir, name, (uint8_t *)out, size - 1);
-}
-
 struct endpoint cluster_last_endpoint(const char *data_dir)
 {
-    char text[ADDR_TEXT_MAX];
+    char text[ADDR_TEXT_MAX] = "";
     struct endpoint at;
-    read_text(data_dir, address_file, text, sizeof(text));
+    disk_read_small(data_dir, address_file, (uint8_t *)text, sizeof(text) - 1);
     return endpoint_parse(&at, text, 0) == E_OK ? at : (struct endpoint){0};
 }
 
 err_t own_address_copy(const struct disk *disk, const char *from_dir, const char *to_dir)
 {
-    char text[ADDR_TEXT_MAX];
-    read_text(from_dir, address_file, text, sizeof(text));
+    char text[ADDR_TEXT_MAX] = "";
+    disk_read_small(from_dir, address_file, (uint8_t *)text, sizeof(text) - 1);
     return text[0] != '\0' ? disk_replace(disk, to_dir, address_file, bytes_of_text(text)) : E_OK;
 }
 
@@ -53,9 +47,9 @@ static void log_lost_name(const struct cluster *c)
 
 void own_address_open(struct cluster *c)
 {
-    char text[1 + HOST_TEXT_MAX];
+    char text[1 + HOST_TEXT_MAX] = "";
     c->address.endpoint = cluster_last_endpoint(c->data_dir);
-    read_text(c->data_dir, name_file, text, sizeof(text));
+    disk_read_small(c->data_dir, name_file, (uint8_t *)text, sizeof(text) - 1);
     c->address.name_is_local = text[0] == NAME_LOCAL;
     memcpy(c->address.name, text + 1, HOST_TEXT_MAX);
     log_lost_name(c);

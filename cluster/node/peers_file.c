@@ -40,7 +40,7 @@ err_t peers_file_write(const char *dir, const struct disk *disk, const struct tr
 err_t peers_file_read(struct cluster *c)
 {
     uint8_t buf[PEERS_FILE_MAX];
-    struct reader r = files_read(c->data_dir, PEERS_FILE, buf, sizeof(buf));
+    struct reader r = disk_read_small(c->data_dir, PEERS_FILE, buf, sizeof(buf));
     if (r.err != E_OK)
         return r.err;
     reader_require(&r, bytes_equal(read_bytes(&r, sizeof(peers_magic)), BYTES_OF(peers_magic)));

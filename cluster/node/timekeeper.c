@@ -1,6 +1,5 @@
 #include "cluster/node/timekeeper.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "cluster/node/calendar.h"
@@ -34,27 +33,17 @@ uint64_t timekeeper_cert_time_s(const struct cluster *c)
     return (has_calendar ? cluster_calendar_ms(c) : clock_wall_ms(c->options.clock)) / 1000;
 }
 
-/* Gives zeros if the ID is unavailable. A reboot then shows only if the monotonic clock has gone back. */
-static void read_boot_id(uint8_t out[CLOCK_BOOT_LEN])
-{
-    FILE *file = fopen("/proc/sys/kernel/random/boot_id", "re");
-    if (file == NULL || fread(out, 1, CLOCK_BOOT_LEN, file) != CLOCK_BOOT_LEN)
-        memset(out, 0, CLOCK_BOOT_LEN);
-    if (file != NULL)
-        fclose(file);
-}
-
 /* An unreadable mark is treated as missing, which leaves the committed time and the wall clock. */
 void timekeeper_open(struct cluster *c)
 {
     static const uint8_t unknown_boot[CLOCK_BOOT_LEN];
     struct timekeeper *time = &c->time;
     struct clock_mark now = {.mono_ms = node_mono_ms(c), .wall_ms = clock_wall_ms(c->options.clock)};
-    read_boot_id(time->boot);
+    clock_boot_id(time->boot); /* Without it, a reboot shows only if the monotonic clock has gone back. */
     memcpy(now.boot, time->boot, CLOCK_BOOT_LEN);
 
     uint8_t buf[CLOCK_MARK_LEN];
-    struct reader r = files_read(c->data_dir, mark_file, buf, sizeof(buf));
+    struct reader r = disk_read_small(c->data_dir, mark_file, buf, sizeof(buf));
     err_t err = r.err == E_OK ? clock_mark_decode(&time->mark, read_rest(&r)) : r.err;
     if (err != E_OK && c->joined)
         now.wall_ms = 0; /* The first leader will supply the time. */

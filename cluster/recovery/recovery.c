@@ -4,7 +4,6 @@
 
 #include "cluster/driver/applier.h"
 #include "cluster/recovery/data_swap.h"
-#include "cluster/replication/snapshots.h"
 #include "cluster/services/services.h"
 
 struct recovery {
@@ -30,7 +29,7 @@ static err_t replay(struct recovery *recovery, struct recovery_summary *summary)
     if (err == E_OK)
         err = store_applied(txn, &summary->index, &summary->term);
     if (err == E_OK)
-        err = snapshots_dump(txn, &recovery->dump, &recovery->dump_len);
+        err = store_dump(txn, &recovery->dump, &recovery->dump_len);
     store_abort(txn);
     return err;
 }

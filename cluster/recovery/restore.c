@@ -63,16 +63,6 @@ static void remove_contents(const char *path)
     closedir(dir);
 }
 
-static err_t make_dirs(struct restore *restore)
-{
-    err_t err = disk_path(restore->wal_dir, restore->options->data_dir, "wal");
-    if (err == E_OK)
-        err = disk_path(restore->store_dir, restore->options->data_dir, "store");
-    if (err == E_OK)
-        err = disk_make_dir(restore->wal_dir);
-    return err == E_OK ? disk_make_dir(restore->store_dir) : err;
-}
-
 static err_t make_keys(struct restore *restore)
 {
     const struct restore_options *options = restore->options;
@@ -89,24 +79,12 @@ static err_t make_keys(struct restore *restore)
 
 static err_t load_state(struct restore *restore)
 {
-    uint64_t seed[2];
+    const struct level_build *build = restore->options->build != NULL ? restore->options->build : &level_own;
     bool rebuilt;
-    struct store_txn *txn;
-    err_t err = rng_fill(restore->options->rng, (uint8_t *)seed, sizeof(seed));
-    if (err == E_OK)
-        err = store_open(&restore->store, restore->store_dir, &rebuilt);
+    err_t err = store_open(&restore->store, restore->store_dir, &rebuilt);
     if (err == E_OK)
         err = store_restore(restore->store, restore->source->dump);
-    if (err == E_OK)
-        err = store_begin_read(restore->store, &txn);
-    if (err != E_OK)
-        return err;
-    ks_state_init(&restore->state, seed);
-    if (restore->options->build != NULL)
-        restore->state.build = restore->options->build;
-    err = ks_load_state(&restore->state, txn);
-    store_abort(txn);
-    return err;
+    return err == E_OK ? ks_load_store(&restore->state, restore->store, build, restore->options->rng) : err;
 }
 
 /* The rows of TABLE_META are overwritten, except for earlier fence records. */
@@ -145,33 +123,20 @@ static err_t make_meta(const struct restore *restore, struct snapshot_meta *meta
 static err_t write_snapshot(const struct restore *restore)
 {
     struct snapshot_meta meta;
-    struct snapshot_writer w;
+    uint8_t *dump;
+    size_t len;
     struct store_txn *txn;
     err_t err = make_meta(restore, &meta);
     if (err == E_OK)
         err = store_begin_read(restore->store, &txn);
     if (err != E_OK)
         return err;
-    err = snapshot_writer_open(&w, restore->wal_dir, restore->options->disk, &meta);
-    if (err == E_OK)
-        err = store_dump(txn, snapshot_writer_chunk, &w);
+    err = store_dump(txn, &dump, &len);
     store_abort(txn);
-    if (w.err == E_OK)
-        w.err = err; /* After an error, closing removes the file. */
-    return snapshot_writer_close(&w);
-}
-
-/* The log is new, so opening it must not find any record. */
-static err_t reject_entry(void *context, const struct wal_entry *entry)
-{
-    (void)context, (void)entry;
-    return E_CORRUPT;
-}
-
-static err_t reject_index(void *context, uint64_t index)
-{
-    (void)context, (void)index;
-    return E_CORRUPT;
+    if (err == E_OK)
+        err = snapshot_save(restore->wal_dir, restore->options->disk, &meta, (struct bytes){dump, len});
+    free(dump);
+    return err;
 }
 
 /* The log starts after the snapshot, so a server that joins is sent the snapshot first. */
@@ -179,12 +144,11 @@ static err_t create_log(const struct restore *restore)
 {
     struct wal_options options = {
         .dir = restore->wal_dir, .disk = restore->options->disk, .node_id = restore->node_id, .first = true};
-    struct wal_reader reader = {NULL, reject_entry, reject_index, reject_index};
     struct wal_report report;
     struct wal_batch batch;
     struct wal *wal = NULL;
     wal_batch_init(&batch);
-    err_t err = wal_open(&wal, &options, &reader, &report);
+    err_t err = wal_open(&wal, &options, NULL, &report);
     if (err == E_OK)
         err = wal_batch_reset(&batch, FIRST_INDEX + 1);
     if (err == E_OK)
@@ -241,7 +205,9 @@ static err_t make_successor(struct restore *restore, const struct backup_head *h
 /* The meta file is written last. ksd rejects a log without it, so an interrupted restore never starts. */
 static err_t write_all(struct restore *restore, struct restore_report *out)
 {
-    err_t err = make_dirs(restore);
+    err_t err = disk_make_subdir(restore->wal_dir, restore->options->data_dir, "wal");
+    if (err == E_OK)
+        err = disk_make_subdir(restore->store_dir, restore->options->data_dir, "store");
     if (err == E_OK)
         err = make_keys(restore);
     if (err == E_OK)

@@ -1,7 +1,6 @@
 #include "cluster/replication/snapshots.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "cluster/apply/ks_load.h"
 #include "cluster/replication/replication.h"
@@ -12,46 +11,6 @@ enum {
     TRAILING_ENTRIES = 256,   /* These are kept before a snapshot, for followers that lag slightly. */
 };
 
-struct dump_buffer {
-    uint8_t *data;
-    size_t len, cap;
-};
-
-static err_t append_chunk(void *context, struct bytes chunk)
-{
-    struct dump_buffer *dump = context;
-    if (dump->cap - dump->len < chunk.len) {
-        size_t cap = dump->cap + dump->cap / 2 + chunk.len;
-        uint8_t *data = realloc(dump->data, cap);
-        if (data == NULL)
-            return E_NO_MEMORY;
-        dump->data = data;
-        dump->cap = cap;
-    }
-    memcpy(dump->data + dump->len, chunk.data, chunk.len);
-    dump->len += chunk.len;
-    return E_OK;
-}
-
-err_t snapshots_dump(struct store_txn *txn, uint8_t **out, size_t *out_len)
-{
-    struct dump_buffer dump = {0};
-    err_t err = store_dump(txn, append_chunk, &dump);
-    *out = dump.data;
-    *out_len = dump.len;
-    return err;
-}
-
-static err_t write_file(const struct cluster *c, const struct snapshot_meta *meta, struct bytes dump)
-{
-    struct snapshot_writer w;
-    err_t err = snapshot_writer_open(&w, c->wal_dir, c->disk, meta);
-    for (size_t at = 0; at < dump.len && err == E_OK; at += STORE_CHUNK_MAX)
-        err = snapshot_writer_chunk(&w, (struct bytes){dump.data + at, MIN(dump.len - at, STORE_CHUNK_MAX)});
-    err_t close_err = snapshot_writer_close(&w);
-    return err == E_OK ? close_err : err;
-}
-
 /* Runs on the snapshot worker. LMDB reuses no page while an older reader is open, so the state is copied to
  * memory and the reader is closed before the first access to the file. */
 static void save_own(struct cluster *c)
@@ -59,10 +18,10 @@ static void save_own(struct cluster *c)
     struct snapshots *s = &c->replication->snapshots;
     uint8_t *dump;
     size_t len;
-    s->err = snapshots_dump(s->txn, &dump, &len);
+    s->err = store_dump(s->txn, &dump, &len);
     store_abort(s->txn);
     if (s->err == E_OK)
-        s->err = write_file(c, &s->meta, (struct bytes){dump, len});
+        s->err = snapshot_save(c->wal_dir, c->disk, &s->meta, (struct bytes){dump, len});
     free(dump);
 }
 
@@ -120,7 +79,7 @@ void snapshots_step(struct cluster *c)
 static void save_received(struct cluster *c)
 {
     const struct raft_node_update *received = &c->replication->updates.received;
-    err_t err = write_file(c, &received->install_meta, received->install_stream);
+    err_t err = snapshot_save(c->wal_dir, c->disk, &received->install_meta, received->install_stream);
     c->replication->snapshots.err = err == E_OK ? log_writer_reset(c, received->install_meta.index) : err;
 }
 
@@ -150,7 +109,7 @@ void snapshots_install(struct cluster *c)
     const struct raft_node_update *received = &c->replication->updates.received;
     err_t err = store_restore(c->store, received->install_stream);
     if (err == E_OK)
-        err = snapshots_load_state(c);
+        err = ks_load_store(&c->state, c->store, c->build, c->options.rng);
     if (err == E_OK) {
         c->applied_index = c->replication->snapshots.index = received->install_meta.index;
         peers_mark_stale(c);
@@ -158,22 +117,4 @@ void snapshots_install(struct cluster *c)
     c->replication->snapshots.install_saved = false;
     conditions_set(c, CONDITION_BIT(INSTALLING), false);
     raft_update_on_installed(c, err);
-}
-
-err_t snapshots_load_state(struct cluster *c)
-{
-    uint64_t hash_seed[2];
-    struct store_txn *txn;
-    err_t err = rng_fill(c->options.rng, (uint8_t *)hash_seed, sizeof(hash_seed));
-    if (err != E_OK)
-        return err;
-    ks_state_close(&c->state);
-    ks_state_init(&c->state, hash_seed);
-    c->state.build = c->build;
-    err = store_begin_read(c->store, &txn);
-    if (err != E_OK)
-        return err;
-    err = ks_load_state(&c->state, txn);
-    store_abort(txn);
-    return err;
 }

@@ -19,8 +19,5 @@ void snapshots_step(struct cluster *c); /* starts taking a snapshot if one is du
  * call snapshots_install, which replaces the state and needs no sync. */
 bool snapshots_prepare_install(struct cluster *c);
 void snapshots_install(struct cluster *c);
-/* Copies the store to memory, on any thread. The caller frees *out, even after an error. */
-err_t snapshots_dump(struct store_txn *txn, uint8_t **out, size_t *out_len) MUST_USE;
-err_t snapshots_load_state(struct cluster *c) MUST_USE; /* replaces the state in memory with the store's */
 
 #endif

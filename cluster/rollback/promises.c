@@ -19,10 +19,7 @@ enum {
 /* A damaged file is treated as empty. That accuses no peer, and the other servers keep their own records. */
 static void decode(struct promises *promises, struct bytes file)
 {
-    struct reader r = reader_over(bytes_slice(file, 0, file.len - 4));
-    struct reader tail = reader_over(bytes_slice(file, file.len - 4, 4));
-    reader_require(&r, bytes_equal(read_bytes(&r, sizeof(magic)), BYTES_OF(magic)));
-    reader_require(&r, read_u32(&tail) == crc32c(0, bytes_slice(file, 0, file.len - 4)));
+    struct reader r = crc32c_reader(file, BYTES_OF(magic));
     uint8_t count = read_u8(&r);
     reader_require(&r, count <= PROMISES_MAX);
     for (uint8_t i = 0; i < count && r.err == E_OK; i++) {
@@ -40,9 +37,8 @@ void promises_open(struct cluster *c)
         conditions_set(c, CONDITION_BIT(ROLLED_BACK), true);
         raft_node_silence(c->raft, true);
     }
-    struct reader r = files_read(c->data_dir, promises_file, buf, sizeof(buf));
-    if (reader_left(&r) > 4)
-        decode(&c->rollback->promises, read_rest(&r));
+    struct reader r = disk_read_small(c->data_dir, promises_file, buf, sizeof(buf));
+    decode(&c->rollback->promises, read_rest(&r));
 }
 
 void promises_start(struct cluster *c)

@@ -33,7 +33,7 @@ static void write_backup(struct cluster *c)
     size_t dump_len;
     struct secret key = {0};
     struct fence_record permit = {0};
-    job->err = snapshots_dump(job->txn, &dump, &dump_len);
+    job->err = store_dump(job->txn, &dump, &dump_len);
     store_abort(job->txn); /* before the key files are read, which may be slow */
     struct backup_content content = {{dump, dump_len}, sign_permit(c, &job->head, &permit)};
     if (job->err == E_OK)

@@ -38,7 +38,7 @@ static err_t make_identity(const struct own_key_place *place, uint8_t id[NODE_ID
 
 static err_t load_pledge(const char *dir, uint8_t out[NODE_ID_LEN])
 {
-    struct reader r = files_read(dir, pledge_file, out, NODE_ID_LEN);
+    struct reader r = disk_read_small(dir, pledge_file, out, NODE_ID_LEN);
     if (r.err != E_OK)
         return r.err == E_NOT_FOUND ? E_OK : r.err;
     /* The previous process may have died before its rename was durable. */
@@ -86,7 +86,7 @@ err_t bootstrap_disk_store_roster(const char *dir, const struct bootstrap_roster
 err_t bootstrap_disk_load_roster(const char *dir, struct bootstrap_roster *out)
 {
     uint8_t buf[ROSTER_FILE_MAX];
-    struct reader r = files_read(dir, roster_file, buf, sizeof(buf));
+    struct reader r = disk_read_small(dir, roster_file, buf, sizeof(buf));
     out->count = 0;
     if (r.err != E_OK)
         return r.err == E_NOT_FOUND ? E_OK : r.err;

@@ -25,7 +25,7 @@ static bool resume_request(struct joiner *joiner, const char *dir, const struct 
                            uint32_t level)
 {
     struct join_request saved;
-    struct reader r = files_read(dir, request_file, joiner->request, sizeof(joiner->request));
+    struct reader r = disk_read_small(dir, request_file, joiner->request, sizeof(joiner->request));
     joiner->request_len = reader_left(&r);
     return r.err == E_OK && join_request_decode(&saved, read_rest(&r)) == E_OK &&
            join_request_uses_token(&saved, &joiner->token) && saved.level == level &&

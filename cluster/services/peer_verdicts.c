@@ -11,7 +11,6 @@
 enum {
     OBSERVATION_INTERVAL_MS = 2000, /* between two heartbeats with observations */
     NAMES_FILE_MAX = KS_NODE_MAX * (NODE_ID_LEN + SERVER_NAME_MAX),
-    MEMBER_PORT_DEFAULT = 848,
 };
 
 /* This file maps node IDs to names, so that a restarted server can still name a peer that is down. */
@@ -47,7 +46,7 @@ void peer_verdicts_open(struct cluster *c)
 {
     uint8_t buf[NAMES_FILE_MAX], id[NODE_ID_LEN];
     char name[SERVER_NAME_MAX];
-    struct reader r = files_read(c->data_dir, names_file, buf, sizeof(buf));
+    struct reader r = disk_read_small(c->data_dir, names_file, buf, sizeof(buf));
     for (size_t i = 0; i < KS_NODE_MAX && r.err == E_OK; i++) {
         read_into(&r, id, sizeof(id));
         name_decode(&r, name, sizeof(name));
@@ -172,8 +171,7 @@ void cluster_server_names(const struct cluster *c, const char *own_name,
     for (size_t i = 0; i < count; i++) {
         if (!is_duplicate[i] || configured_name(c, &nodes[i], own_name)[0] != '\0')
             continue;
-        struct host_port at = {.port = nodes[i].advertised.port != 0 ? nodes[i].advertised.port
-                                                                     : MEMBER_PORT_DEFAULT};
+        struct host_port at = {.port = nodes[i].advertised.port != 0 ? nodes[i].advertised.port : GDOI_PORT};
         memcpy(at.host, out[i], strlen(out[i]) + 1);
         host_port_format(&at, out[i]);
     }

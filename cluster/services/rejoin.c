@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/socket.h>
 
 #include "base/err_errno.h"
 #include "base/event.h"
@@ -75,17 +74,14 @@ static void on_token_committed(void *context, const struct apply_result *result)
     rejoin->issuing = false;
 }
 
-static bool is_loopback(const struct addr *addr)
-{
-    return addr->family == AF_INET && addr->bytes[0] == 127;
-}
-
 /* A stolen copy of the disk that connects from elsewhere must not obtain an identity automatically. */
 static bool is_at_committed_address(const struct cluster *c, const struct node_record *row)
 {
     struct addr at;
     return raft_transport_peer_at(c->transport, row->id, &at) == E_OK &&
-           (addr_equal(&at, &row->cluster.addr) || (is_loopback(&at) && is_loopback(&row->cluster.addr)));
+           at.family == row->cluster.addr.family &&
+           (addr_equal(&at, &row->cluster.addr) ||
+            (addr_is_loopback(&at) && addr_is_loopback(&row->cluster.addr)));
 }
 
 void rejoin_on_request(struct cluster *c, const struct peer *peer)
@@ -110,7 +106,7 @@ void rejoin_on_request(struct cluster *c, const struct peer *peer)
 err_t cluster_rejoin_load(const char *data_dir, struct endpoint *at, char token[JOIN_TOKEN_TEXT_MAX])
 {
     uint8_t buf[TOKEN_FILE_MAX];
-    struct reader r = files_read(data_dir, REJOIN_TOKEN_FILE, buf, sizeof(buf));
+    struct reader r = disk_read_small(data_dir, REJOIN_TOKEN_FILE, buf, sizeof(buf));
     if (r.err != E_OK)
         return r.err;
     reader_require(&r, bytes_equal(read_bytes(&r, sizeof(magic)), BYTES_OF(magic)));

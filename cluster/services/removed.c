@@ -16,7 +16,7 @@ enum { FENCED_NOTE_MAX = sizeof(fenced_prefix) + CLUSTER_ID_LEN + CLUSTER_ID_LEN
 void removed_open(struct cluster *c)
 {
     uint8_t note[FENCED_NOTE_MAX];
-    struct reader r = files_read(c->data_dir, REMOVED_FILE, note, sizeof(note));
+    struct reader r = disk_read_small(c->data_dir, REMOVED_FILE, note, sizeof(note));
     bool fenced = bytes_equal(read_bytes(&r, strlen(fenced_prefix)), bytes_of_text(fenced_prefix));
     if (disk_exists(c->data_dir, REMOVED_FILE))
         conditions_set(c, CONDITION_BIT(REMOVED), true);

@@ -26,7 +26,7 @@ void unrecorded_open(struct cluster *c)
 {
     struct unrecorded *watch = &c->services->unrecorded;
     uint8_t buf[MARKER_LEN];
-    struct reader r = files_read(c->data_dir, UNRECORDED_FILE, buf, sizeof(buf));
+    struct reader r = disk_read_small(c->data_dir, UNRECORDED_FILE, buf, sizeof(buf));
     if (r.err == E_NOT_FOUND)
         return;
     watch->since_ms = read_u64(&r);

@@ -35,10 +35,10 @@ void time_mark_update(struct time_mark *mark, const struct group_clock *clock, c
             mark->keys.keys[mark->keys.count++] = keys->keys[i];
 }
 
-void time_mark_set_boot(struct time_mark *mark, const uint8_t boot[TIME_MARK_BOOT_LEN], uint64_t now_ms)
+void time_mark_set_boot(struct time_mark *mark, const uint8_t boot[CLOCK_BOOT_LEN], uint64_t now_ms)
 {
-    bool same = boot[0] != 0 && memcmp(mark->boot, boot, TIME_MARK_BOOT_LEN) == 0 && mark->taken_ms <= now_ms;
-    memcpy(mark->boot, boot, TIME_MARK_BOOT_LEN);
+    bool same = boot[0] != 0 && memcmp(mark->boot, boot, CLOCK_BOOT_LEN) == 0 && mark->taken_ms <= now_ms;
+    memcpy(mark->boot, boot, CLOCK_BOOT_LEN);
     if (same || !mark->clock.set)
         return;
     mark->clock = (struct group_clock){

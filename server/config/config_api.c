@@ -19,14 +19,6 @@ static const char *const names[] = {"listen",
 
 enum { PARTITION_GRACE_DEFAULT_S = 30, PARTITION_GRACE_MAX_S = 86400 };
 
-static bool is_loopback(const struct addr *addr)
-{
-    static const uint8_t v6[16] = {[15] = 1};
-    if (addr->family == AF_INET)
-        return addr->bytes[0] == 127;
-    return addr->family == AF_INET6 && memcmp(addr->bytes, v6, sizeof(v6)) == 0;
-}
-
 /* "10.1.21.2" or "10.1.21.2:8443". port 0: none was given for all. */
 static err_t add_address(const struct conf_node *node, const char *text, uint16_t port,
                          struct config_api *api, struct conf_error *error)
@@ -37,7 +29,7 @@ static err_t add_address(const struct conf_node *node, const char *text, uint16_
         return conf_fail(node, error,
                          "api.listen: expected an address of this machine, or address:port, found \"%.60s\"",
                          text);
-    bool local = is_loopback(&at.addr);
+    bool local = addr_is_loopback(&at.addr);
     if (at.port == 0)
         at.port = port != 0 ? port : local ? API_PORT_DEFAULT : API_TLS_PORT_DEFAULT;
     if (local && api->listen.addr.family != 0)

@@ -17,11 +17,7 @@ static const char file_name[] = "events";
 void event_numbers_open(const char *data_dir)
 {
     char text[TEXT_MAX] = "";
-    uint8_t *data = NULL;
-    size_t len = 0;
-    if (disk_read_in(data_dir, file_name, TEXT_MAX - 1, &data, &len) == E_OK)
-        snprintf(text, sizeof(text), "%.*s", (int)len, (const char *)data);
-    free(data);
+    disk_read_small(data_dir, file_name, (uint8_t *)text, sizeof(text) - 1);
     event_go_on_from(strtoull(text, NULL, 10));
 }
 

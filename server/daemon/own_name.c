@@ -9,12 +9,6 @@
 
 enum { REFRESH_MS = 30000 }; /* while the server is ready; otherwise every second */
 
-static bool is_loopback(const struct addr *addr)
-{
-    return addr->family == AF_INET ? addr->bytes[0] == 127
-                                   : memcmp(addr->bytes, &in6addr_loopback, sizeof(addr->bytes)) == 0;
-}
-
 static bool listens_at(const struct server *server, const struct addr *addr)
 {
     const struct addr *listen = &server->config->cluster.addr;
@@ -37,7 +31,7 @@ static const char *choose(const struct server *server, const struct host_address
     int best = -1;
     for (size_t i = 0; i < found->count; i++) {
         /* Debian maps the host's own name to 127.0.1.1, which is of no use to peers. */
-        const struct addr *addr = is_loopback(&found->list[i]) ? listen : &found->list[i];
+        const struct addr *addr = addr_is_loopback(&found->list[i]) ? listen : &found->list[i];
         int rank = 2 * listens_at(server, addr) + addr_equal(addr, &name->address);
         if (rank > best && !addr_equal(addr, &wildcard)) {
             best = rank;

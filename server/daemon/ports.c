@@ -1,5 +1,4 @@
 /* ports.c - connects the protocol core and the cluster to each other, to the sockets and to the worker threads. */
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <systemd/sd-daemon.h>
@@ -100,14 +99,8 @@ static const char refused_file[] = "policy.refused";
 static bool port_refused_read(void *context, uint8_t out[POLICY_DIGEST_LEN])
 {
     const char *dir = ((struct server *)context)->config->data_dir;
-    uint8_t *data = NULL;
-    size_t len = 0;
-    bool there =
-        disk_read_in(dir, refused_file, POLICY_DIGEST_LEN, &data, &len) == E_OK && len == POLICY_DIGEST_LEN;
-    if (there)
-        memcpy(out, data, POLICY_DIGEST_LEN);
-    free(data);
-    return there;
+    struct reader file = disk_read_small(dir, refused_file, out, POLICY_DIGEST_LEN);
+    return reader_left(&file) == POLICY_DIGEST_LEN;
 }
 
 static struct store *port_store(void *context)

@@ -226,26 +226,14 @@ static void rows_come_in_order_from_the_first_wanted_until_told_to_stop(void **s
 struct stream {
     uint8_t *data;
     size_t len;
-    size_t chunks;
 };
-
-static err_t gather(void *context, struct bytes chunk)
-{
-    struct stream *s = context;
-    assert_true(chunk.len <= STORE_CHUNK_MAX);
-    s->data = realloc(s->data, s->len + chunk.len);
-    memcpy(s->data + s->len, chunk.data, chunk.len);
-    s->len += chunk.len;
-    s->chunks++;
-    return E_OK;
-}
 
 static struct stream dump(struct store *store)
 {
     struct stream s = {0};
     struct store_txn *txn;
     assert_ok(store_begin_read(store, &txn));
-    assert_ok(store_dump(txn, gather, &s));
+    assert_ok(store_dump(txn, &s.data, &s.len));
     store_abort(txn);
     return s;
 }
@@ -273,7 +261,7 @@ static void a_snapshot_restores_every_row_and_nothing_else(void **state)
     struct store *store = open_store(*state, false);
     fill(store, 3000, 900);
     struct stream before = dump(store);
-    assert_true(before.chunks > 2);
+    assert_true(before.len > 2 << 20);
     put(store, "later", "goes away", 99);
     assert_ok(store_restore(store, (struct bytes){before.data, before.len}));
     assert_int_equal(applied(store), 77);

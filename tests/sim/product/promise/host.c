@@ -128,7 +128,7 @@ void host_configure(struct host *h, struct endpoint local, const char *group, bo
 
 void host_start(struct host *h, struct bytes state_file)
 {
-    const uint8_t boot_id[TIME_MARK_BOOT_LEN] = {1, h->reboots};
+    const uint8_t boot_id[CLOCK_BOOT_LEN] = {1, h->reboots};
     h->rng = rng_seeded_init(&h->seeded, sim_random(h->sim));
     h->running = true;
     h->boots++;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "tests/lib/test.h"
@@ -34,13 +35,8 @@ static struct snapshot_meta meta_at(uint64_t index)
 
 static err_t write_snapshot(const struct disk *disk, uint64_t index, const char *text)
 {
-    struct snapshot_writer w;
     struct snapshot_meta meta = meta_at(index);
-    err_t err = snapshot_writer_open(&w, dir, disk, &meta);
-    for (const char *at = text; err == E_OK && *at != '\0'; at++)
-        err = snapshot_writer_chunk(&w, (struct bytes){(const uint8_t *)at, 1});
-    err_t closed = snapshot_writer_close(&w);
-    return err != E_OK ? err : closed;
+    return snapshot_save(dir, disk, &meta, bytes_of_text(text));
 }
 
 static err_t load(struct snapshot_meta *meta, char *text, size_t cap)
@@ -81,19 +77,27 @@ static void the_newest_snapshot_is_loaded_and_older_ones_go(void **state)
     assert_ok(load(&meta, text, sizeof(text)));
 }
 
+static int die(void *context, int fd)
+{
+    (void)context, (void)fd;
+    _exit(0);
+}
+
 static void an_unfinished_snapshot_is_swept_away_and_the_old_one_stands(void **state)
 {
     (void)state;
-    struct snapshot_writer w;
-    struct snapshot_meta meta = meta_at(20);
+    struct snapshot_meta meta;
     char text[64], path[128];
     assert_ok(write_snapshot(&disk_real, 10, "stands"));
-    assert_ok(snapshot_writer_open(&w, dir, &disk_real, &meta));
-    assert_ok(snapshot_writer_chunk(&w, bytes_of_text("half")));
-    close(w.fd); /* the process dies here */
+    pid_t child = fork();
+    assert_true(child >= 0);
+    if (child == 0)
+        _exit(write_snapshot(&(struct disk){.pwrite = disk_real.pwrite, .sync = die}, 20, "half"));
+    assert_int_equal(waitpid(child, NULL, 0), child);
+    snprintf(path, sizeof(path), "%s/snapshot-%020d.tmp", dir, 20);
+    assert_int_equal(access(path, F_OK), 0);
     assert_ok(load(&meta, text, sizeof(text)));
     assert_string_equal(text, "stands");
-    snprintf(path, sizeof(path), "%s/snapshot-%020d.tmp", dir, 20);
     assert_int_equal(access(path, F_OK), -1);
 }
 

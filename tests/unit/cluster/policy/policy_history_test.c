@@ -319,29 +319,16 @@ static void a_rollback_keeps_the_keys_of_an_existing_group(void **state)
 
 /* ---- A snapshot in the middle of a change ---- */
 
-struct stream {
-    uint8_t *data;
-    size_t len;
-};
-
-static err_t append_chunk(void *context, struct bytes chunk)
-{
-    struct stream *stream = context;
-    stream->data = realloc(stream->data, stream->len + chunk.len);
-    memcpy(stream->data + stream->len, chunk.data, chunk.len);
-    stream->len += chunk.len;
-    return E_OK;
-}
-
 static void copy_by_snapshot(struct ks *from, struct ks *to)
 {
-    struct stream stream = {0};
+    uint8_t *dump;
+    size_t len;
     struct store_txn *txn;
     assert_ok(store_begin_read(from->store, &txn));
-    assert_ok(store_dump(txn, append_chunk, &stream));
+    assert_ok(store_dump(txn, &dump, &len));
     store_abort(txn);
-    assert_ok(store_restore(to->store, (struct bytes){stream.data, stream.len}));
-    free(stream.data);
+    assert_ok(store_restore(to->store, (struct bytes){dump, len}));
+    free(dump);
     ks_state_close(&to->state);
     ks_state_init(&to->state, (const uint64_t[]){3, 4});
     assert_ok(store_begin_read(to->store, &txn));

@@ -87,7 +87,7 @@ static void step(struct network *n, struct site *site, struct agent_event event)
 /* Sites with an even index keep their state file, and site 2 is rebooted too. */
 static void restart(struct network *n, struct site *site)
 {
-    uint8_t file[LEARNED_LEN_MAX], boot[TIME_MARK_BOOT_LEN] = {1};
+    uint8_t file[LEARNED_LEN_MAX], boot[CLOCK_BOOT_LEN] = {1};
     struct writer w = writer_over(file, sizeof(file));
     size_t index = (size_t)(site - n->sites);
     bool keeps_state = index % 2 == 0 && site->agent.keys.registered;
