@@ -44,7 +44,7 @@ static err_t make_fingerprint(const struct policy_port *port, const struct polic
     const struct policy all_sections = policy_complete(policy, current);
     err = policy_fingerprint(&all_sections, out, out_len);
     policy_free(current);
-    return err == E_LIMIT ? E_OK : err; /* Without a fingerprint, every difference is a conflict. */
+    return err == E_LIMIT ? E_OK : err; /* Without a fingerprint, later edits cannot be merged. */
 }
 
 err_t policy_file_commit(const struct policy_port *port, const struct policy_file *record,

@@ -40,6 +40,15 @@ static bool merge(struct policy_draft *draft)
         draft->proposed = draft->document;
         return true;
     }
+    if (draft->base.file != NULL && policy_file_fingerprint(draft->base.file).len == 0) {
+        /* Without a fingerprint, an entry that the cluster has withdrawn would look like a local addition. */
+        snprintf(
+            draft->result.why, sizeof(draft->result.why),
+            "a file of more than %d items cannot be merged. Run ksctl policy diff file, update the file, "
+            "and set revision = %llu in it",
+            POLICY_FINGERPRINT_MAX, (unsigned long long)draft->revision);
+        return policy_draft_require(draft, E_STALE, DRAFT_CONFLICT);
+    }
     struct policy_text *conflicts = NULL;
     err_t err = merge_with_base(draft, &conflicts);
     if (err != E_OK) {

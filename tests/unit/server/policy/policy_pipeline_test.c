@@ -57,15 +57,19 @@ static void run_worker(struct rig *rig)
     }
 }
 
+static void fill_member_list(struct group_config *group)
+{
+    group->rule_count = GROUP_RULE_MAX;
+    for (size_t i = 0; i < group->rule_count; i++)
+        group->rules[i] = (struct member_rule){.is_prefix = true,
+                                               .prefix = {addr_v4(10, 7, (uint8_t)(i >> 8), (uint8_t)i), 32}};
+}
+
 /* Reloads a file that gives G1 a long member list, and leaves its draft waiting for the worker thread. */
 static void reload_large_file(struct rig *rig)
 {
-    struct group_config *file = &rig->groups[0];
     rig->core->ports.offload = queue_task;
-    file->rule_count = ARRAY_LEN(file->rules);
-    for (size_t i = 0; i < file->rule_count; i++)
-        file->rules[i] = (struct member_rule){.is_prefix = true,
-                                              .prefix = {addr_v4(10, 7, (uint8_t)(i >> 8), (uint8_t)i), 32}};
+    fill_member_list(&rig->groups[0]);
     core_configure(rig->core, &rig->config);
     rig_pass(rig, 10000); /* This is longer than a reload waits for quorum. */
     assert_int_equal(revision(rig), 2);
@@ -142,6 +146,51 @@ static void a_large_file_is_merged_again_if_the_policy_changes_while_the_worker_
     rig_free(rig);
 }
 
+/* The cluster records no fingerprint of such a file, and so cannot tell which of its entries are edits. */
+static void a_file_with_too_many_items_must_name_the_current_revision(void **state)
+{
+    (void)state;
+    static struct group_config groups[POLICY_FINGERPRINT_MAX / GROUP_RULE_MAX + 1];
+    struct rig *rig = bootstrap();
+    struct policy_draft *withdrawal = NULL;
+    enum draft_outcome outcome = DRAFT_PENDING;
+    fill_member_list(&rig->groups[0]);
+    groups[0] = rig->groups[0];
+    for (unsigned i = 1; i < ARRAY_LEN(groups); i++) {
+        groups[i] = groups[0];
+        groups[i].identity = identity_from_number(i);
+        snprintf(groups[i].name, sizeof(groups[i].name), "large%u", i);
+    }
+    rig->config.groups = groups;
+    rig->config.group_count = ARRAY_LEN(groups);
+    rig_reload(rig);
+    rig_pass(rig, 2000);
+    assert_int_equal(rig->state.group_count, ARRAY_LEN(groups));
+
+    assert_ok(policy_draft_open(&withdrawal, rig->core, NULL, 0));
+    assert_ok(policy_make_current(&withdrawal->maker, &withdrawal->document));
+    for (size_t i = 0; i < ARRAY_LEN(groups); i++)
+        withdrawal->document->groups[i].rule_count--;
+    withdrawal->author.origin = POLICY_BY_REST;
+    withdrawal->done = save_outcome;
+    withdrawal->context = &outcome;
+    policy_pipeline_run(withdrawal);
+    rig_pass(rig, 2000);
+    assert_int_equal(outcome, DRAFT_ACCEPTED);
+
+    groups[0].rule_count -= 2;
+    rig_reload(rig);
+    rig_pass(rig, 2000);
+    assert_int_equal(events_since(POLICY_REFUSED), 1);
+    assert_int_equal(ks_state_group_by_name(&rig->state, "large1")->record.config.rule_count,
+                     GROUP_RULE_MAX - 1);
+    rig->config.revision = revision(rig);
+    rig_reload(rig);
+    rig_pass(rig, 2000);
+    assert_int_equal(rig_g1(rig)->record.config.rule_count, GROUP_RULE_MAX - 2);
+    rig_free(rig);
+}
+
 static unsigned audited_unknown, audited_revisions;
 
 static void count_audit_record(void *context, const char *user, const char *action, const json_t *lines)
@@ -215,6 +264,7 @@ int main(void)
         cmocka_unit_test(a_file_that_the_worker_has_at_shutdown_is_applied_after_the_restart),
         cmocka_unit_test(a_file_that_the_worker_has_does_not_restore_a_deleted_group),
         cmocka_unit_test(a_large_file_is_merged_again_if_the_policy_changes_while_the_worker_has_it),
+        cmocka_unit_test(a_file_with_too_many_items_must_name_the_current_revision),
         cmocka_unit_test(a_change_of_unknown_outcome_is_reported_only_if_it_commits),
         cmocka_unit_test(a_reload_warns_if_it_changes_the_acl_of_shared_teks),
     };
