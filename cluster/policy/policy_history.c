@@ -254,8 +254,10 @@ struct policy_history policy_history_of(const struct policy_maker *maker, const 
 {
     const struct ks_policy *stored = &maker->state->policy;
     uint64_t newest = ks_revision_now(maker->state);
-    uint64_t oldest = stored->revision_count > 0 ? stored->revisions[0].number : newest;
-    return (struct policy_history){maker, current, oldest, newest};
+    if (stored->revision_count == 0)
+        return (struct policy_history){maker, current, newest, newest, 0};
+    const struct ks_revision *oldest = &stored->revisions[0];
+    return (struct policy_history){maker, current, oldest->number, newest, oldest->time_ms};
 }
 
 err_t policy_history_at(const struct policy_history *history, struct store_txn *txn, uint64_t revision,

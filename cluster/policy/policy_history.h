@@ -16,6 +16,7 @@ struct policy_history {
     const struct policy_maker *maker;
     const struct policy *current; /* borrowed; from policy_make_current */
     uint64_t oldest, newest;      /* the revisions that can be rebuilt */
+    uint64_t oldest_ms;           /* the calendar time of the oldest one */
 };
 
 struct policy_history policy_history_of(const struct policy_maker *maker, const struct policy *current);

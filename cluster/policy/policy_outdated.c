@@ -7,41 +7,37 @@
 #include "cluster/policy/policy_text.h"
 #include "cluster/state/ks_revision.h"
 
-static err_t check_grants(const struct policy_maker *maker, struct store *store,
+static err_t check_grants(const struct policy_history *history, struct store *store,
                           const struct policy_candidate *candidate, const struct policy_diff *diff,
                           const struct policy_grants *grants, char why[POLICY_TEXT_MAX])
 {
     char text[POLICY_TEXT_MAX];
-    const struct ks_revision *oldest = &maker->state->policy.revisions[0];
-    bool has_gap = oldest->number > candidate->known_revision + 1; /* Unseen revisions have expired. */
-    uint64_t since = has_gap ? oldest->number - 1 : candidate->known_revision;
+    bool has_gap = history->oldest > candidate->known_revision + 1; /* Unseen revisions have expired. */
+    uint64_t since = has_gap ? history->oldest - 1 : candidate->known_revision;
     struct store_txn *txn = NULL;
     err_t err = store_begin_read(store, &txn);
     if (err != E_OK)
         return err;
-    err = policy_readmit_check(maker, txn, since, diff, grants, why);
+    err = policy_readmit_check(history, txn, since, diff, grants, why);
     store_abort(txn);
-    if (err != E_OK || !has_gap || candidate->modified_ms > oldest->time_ms)
+    if (err != E_OK || !has_gap || candidate->modified_ms > history->oldest_ms)
         return err;
     policy_text_grant(&grants->items[0], text);
     return POLICY_ERROR(E_CONFIG, why,
                         "it is older than the policy history and may restore withdrawn access: %.180s", text);
 }
 
-err_t policy_outdated_check(const struct policy_maker *maker, struct store *store,
+err_t policy_outdated_check(const struct policy_history *history, struct store *store,
                             const struct policy_candidate *candidate, char why[POLICY_TEXT_MAX])
 {
-    const struct ks_state *state = maker->state;
-    if (state->policy.revision_count == 0 || candidate->known_revision >= ks_revision_now(state))
-        return E_OK;
     struct policy_diff diff;
     struct policy_grants grants = {0};
     why[0] = '\0';
-    err_t err = policy_diff_init(&diff, candidate->current, candidate->proposed);
+    err_t err = policy_diff_init(&diff, history->current, candidate->proposed);
     if (err == E_OK)
         err = policy_grants_list(&diff, &grants);
     if (err == E_OK && grants.count > 0)
-        err = check_grants(maker, store, candidate, &diff, &grants, why);
+        err = check_grants(history, store, candidate, &diff, &grants, why);
     free(grants.items);
     policy_diff_close(&diff);
     return err;

@@ -7,10 +7,9 @@
 #include "cluster/policy/policy_text.h"
 #include "cluster/state/ks_group.h"
 #include "cluster/state/ks_psk.h"
-#include "cluster/state/ks_revision.h"
 
 enum version { PAST, CURRENT, PROPOSED, VERSIONS };
-enum { COMPARISON_MAX = 1 << 26 }; /* The search runs on the event loop, so its work is limited. */
+enum { COMPARISON_MAX = 1 << 26 };                    /* about a second of work */
 enum { KEY_LOOKUP_COST = 16, DECRYPTION_COST = 256 }; /* in comparisons */
 
 struct search {
@@ -400,7 +399,9 @@ static void check_key_edit(struct search *search, const struct policy_edit *edit
     struct sample sample = {0};
     search_edited_keys(search, &sample, &range.prefix);
     /* A peer that lost its name could return through an entry for its address. */
-    if (search->grants->count == search->key_grant_count ||
+    const struct policy_psk *before = edit->before.psk, *after = edit->after.psk;
+    bool keeps_names = before != NULL && after != NULL && strcmp(before->names, after->names) == 0;
+    if (keeps_names || search->grants->count == search->key_grant_count ||
         *key_names(find_key(search, PAST, &range.prefix.addr, range.prefix.bits)) == '\0')
         return;
     for (size_t g = 0; g < search->diff->to.group_count; g++)
@@ -477,11 +478,11 @@ static void index_proposal(struct search *search)
     }
 }
 
-err_t policy_readmit_check(const struct policy_maker *maker, struct store_txn *txn, uint64_t since,
+err_t policy_readmit_check(const struct policy_history *history, struct store_txn *txn, uint64_t since,
                            const struct policy_diff *diff, const struct policy_grants *grants,
                            char why[POLICY_TEXT_MAX])
 {
-    struct search search = {.maker = maker, .diff = diff, .grants = grants, .why = why};
+    struct search search = {.maker = history->maker, .diff = diff, .grants = grants, .why = why};
     struct policy_cursor *past = &search.policies[PAST];
     why[0] = '\0';
     search.key_ranges = calloc(diff->edit_count, sizeof(*search.key_ranges));
@@ -489,7 +490,7 @@ err_t policy_readmit_check(const struct policy_maker *maker, struct store_txn *t
         return E_NO_MEMORY;
     for (unsigned version = 0; version < VERSIONS && search.err == E_OK; version++) {
         const struct policy *start = version == PROPOSED ? &diff->to : &diff->from;
-        search.err = policy_history_begin(&search.policies[version], start, ks_revision_now(maker->state));
+        search.err = policy_history_begin(&search.policies[version], start, history->newest);
     }
     if (search.err == E_OK)
         index_proposal(&search);

@@ -18,7 +18,7 @@
 /* Searches the revisions after 'since', newest first. 'diff' leads from the current to the proposed policy,
  * and 'grants' lists its grants, at least one.
  * E_CONFIG: a peer is readmitted, or the search needs too many comparisons. why names the cause. */
-err_t policy_readmit_check(const struct policy_maker *maker, struct store_txn *txn, uint64_t since,
+err_t policy_readmit_check(const struct policy_history *history, struct store_txn *txn, uint64_t since,
                            const struct policy_diff *diff, const struct policy_grants *grants,
                            char why[POLICY_TEXT_MAX]) MUST_USE;
 

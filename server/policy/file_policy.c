@@ -170,6 +170,8 @@ static void reject_draft(struct core *core, const struct policy_draft *draft)
     else if (draft->outcome == DRAFT_RESTORES_ACCESS)
         snprintf(text, sizeof(text),
                  "%s. If that is intended, reload the file without it, then add it and reload again", why);
+    else if (draft->outcome == DRAFT_INTERRUPTED)
+        why = "the policy kept changing while the file was checked; reload it again";
     reject(core, core->file_policy->cache.digest, text[0] != '\0' ? text : why);
 }
 

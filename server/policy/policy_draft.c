@@ -3,12 +3,20 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/node/key_page.h"
 #include "server/policy/policy_load.h"
 
 enum {
     INLINE_TEXT_MAX = 16384, /* bytes */
     INLINE_ITEMS_MAX = 1000, /* keys, ACL entries and member entries */
     INLINE_CRL_MAX = 65536,  /* bytes */
+};
+
+/* What the worker thread needs from the state, which the event loop keeps changing. */
+struct maker_copy {
+    struct ks_state state; /* Only its cluster record is set. */
+    struct wrap_key *wrap;
+    struct policy_maker maker;
 };
 
 /* The names are copied because they may be evaluated on another thread. */
@@ -47,6 +55,25 @@ err_t policy_draft_open(struct policy_draft **out, struct core *core, const stru
     return err == E_OK && peers != NULL ? copy_omitted_names(draft) : err;
 }
 
+void policy_draft_open_history(struct policy_draft *draft)
+{
+    if (draft->maker_copy != NULL)
+        return;
+    struct maker_copy *copy = draft->maker_copy = calloc(1, sizeof(*copy));
+    if (copy != NULL)
+        copy->wrap = key_page_alloc();
+    if (copy == NULL || copy->wrap == NULL) {
+        policy_draft_require(draft, E_NO_MEMORY, DRAFT_FAILED);
+        return;
+    }
+    copy->state.cluster = draft->maker.state->cluster;
+    *copy->wrap = *draft->maker.wrap;
+    copy->maker = (struct policy_maker){.state = &copy->state, .wrap = copy->wrap};
+    draft->history = policy_history_of(&draft->maker, draft->current);
+    draft->history.maker = &copy->maker;
+    draft->is_large = true;
+}
+
 static void free_documents(void *argument)
 {
     struct policy_draft *draft = argument;
@@ -66,6 +93,9 @@ void policy_draft_free(struct policy_draft *draft)
     if (draft == NULL)
         return;
     const struct core_ports *ports = &draft->core->ports;
+    if (draft->maker_copy != NULL)
+        key_page_free(draft->maker_copy->wrap);
+    free(draft->maker_copy);
     json_decref(draft->findings);
     json_decref(draft->coverage);
     json_decref(draft->description);
@@ -93,12 +123,14 @@ static void run_work(void *argument)
         draft->work(draft);
 }
 
-/* Every step relies on draft->current, which can go out of date between two turns of the loop. */
+/* Every step relies on draft->current, which can go out of date between two turns of the loop. A new revision
+ * can also delete the oldest one while the worker reads the history, which then appears corrupt. */
 static void resume(void *argument)
 {
     struct policy_draft *draft = argument;
     draft->result.revision = ks_revision_now(draft->maker.state);
-    if (draft->result.err == E_OK && draft->result.revision != draft->revision)
+    if ((draft->result.err == E_OK || draft->result.err == E_CORRUPT) &&
+        draft->result.revision != draft->revision)
         policy_draft_require(draft, E_STALE, DRAFT_INTERRUPTED);
     (draft->result.err == E_OK ? draft->next : draft->done)(draft);
 }

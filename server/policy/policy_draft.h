@@ -3,6 +3,7 @@
 #ifndef SERVER_POLICY_POLICY_DRAFT_H
 #define SERVER_POLICY_POLICY_DRAFT_H
 
+#include "cluster/policy/policy_history.h"
 #include "cluster/policy/policy_text.h"
 #include "cluster/state/ks_revision.h"
 #include "server/core/context.h"
@@ -49,6 +50,8 @@ struct policy_draft {
     uint64_t revision;   /* the current revision when the draft was opened */
     struct policy *current;
     char *omitted_names; /* for an excerpt: the names that the other keys authorize, space-separated */
+    struct policy_history history; /* set by policy_draft_open_history */
+    struct maker_copy *maker_copy; /* owns history.maker */
 
     /* The source of the edit (policy_pipeline.h) sets these. */
     struct policy *document;
@@ -79,6 +82,9 @@ struct policy_draft {
 err_t policy_draft_open(struct policy_draft **out, struct core *core, const struct prefix *peers,
                         size_t peer_count) MUST_USE;
 void policy_draft_free(struct policy_draft *draft); /* Accepts NULL. */
+/* Prepares draft->history for use on the worker thread, and marks the draft as large, because the size of
+ * earlier revisions is unknown. If memory is exhausted, the draft fails. */
+void policy_draft_open_history(struct policy_draft *draft);
 
 /* Marks the draft as large if this policy, or this many bytes of text, would stall the loop. */
 void policy_draft_measure(struct policy_draft *draft, const struct policy *policy, size_t text_len);

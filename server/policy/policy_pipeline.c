@@ -74,16 +74,20 @@ static uint64_t expected_revision(const struct policy_draft *draft)
 /* ---- validate ---- */
 
 /* A merge cannot see access that was granted and withdrawn again since the base, but the history shows it. */
-static bool check_revocations(struct policy_draft *draft)
+static bool has_unseen_revisions(const struct policy_draft *draft)
 {
-    if (draft->store == NULL || policy_draft_find_earlier(draft) != NULL)
-        return true;
-    const struct policy_candidate candidate = {.current = draft->current,
-                                               .proposed = draft->proposed,
+    return draft->store != NULL && draft->maker.state->policy.revision_count > 0 &&
+           draft->base.known_revision < draft->revision && policy_draft_find_earlier(draft) == NULL;
+}
+
+/* Runs on the worker thread. */
+static void check_revocations(struct policy_draft *draft)
+{
+    const struct policy_candidate candidate = {.proposed = draft->proposed,
                                                .known_revision = draft->base.known_revision,
                                                .modified_ms = draft->base.modified_ms};
-    err_t err = policy_outdated_check(&draft->maker, draft->store, &candidate, draft->result.why);
-    return policy_draft_require(draft, err, err == E_CONFIG ? DRAFT_RESTORES_ACCESS : DRAFT_FAILED);
+    err_t err = policy_outdated_check(&draft->history, draft->store, &candidate, draft->result.why);
+    policy_draft_require(draft, err, err == E_CONFIG ? DRAFT_RESTORES_ACCESS : DRAFT_FAILED);
 }
 
 /* Pre-shared keys, trust anchors and the signing key decide who obtains keys at all. An author who is limited
@@ -197,9 +201,9 @@ static void finish_dry_run(struct policy_draft *draft)
     draft->done(draft);
 }
 
-void policy_pipeline_run(struct policy_draft *draft)
+static void finish_validation(struct policy_draft *draft)
 {
-    if (!merge(draft) || !check_revocations(draft) || !check_role(draft) || !check_crls(draft)) {
+    if (!check_role(draft) || !check_crls(draft)) {
         draft->done(draft);
         return;
     }
@@ -208,4 +212,16 @@ void policy_pipeline_run(struct policy_draft *draft)
     policy_draft_measure(draft, draft->current, 0);
     policy_draft_measure(draft, draft->proposed, 0);
     policy_draft_step(draft, compare, draft->dry_run ? finish_dry_run : propose);
+}
+
+void policy_pipeline_run(struct policy_draft *draft)
+{
+    if (!merge(draft)) {
+        draft->done(draft);
+    } else if (has_unseen_revisions(draft)) {
+        policy_draft_open_history(draft);
+        policy_draft_step(draft, check_revocations, finish_validation);
+    } else {
+        finish_validation(draft);
+    }
 }

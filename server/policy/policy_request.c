@@ -27,7 +27,7 @@ struct policy_request {
     struct policy *patch_base;        /* the older revision that a patch applies to, or NULL */
     struct ksd_config *parsed;        /* the body, until the document is complete */
     uint64_t stated_base;             /* the revision that the body is based on, or 0 if it does not say */
-    struct policy_reversal *reversal; /* for a rollback or an undo */
+    struct policy_reversal reversal;  /* for a rollback or an undo */
     struct rekey_previews previews;   /* for a dry run */
 };
 
@@ -55,7 +55,6 @@ static void finish(struct policy_draft *draft)
     json_decref(request->previews.list);
     config_free(request->parsed);
     policy_free(request->patch_base);
-    policy_reversal_free(request->reversal);
     policy_draft_free(draft);
     request->done(request->context, lost_race);
     free(request);
@@ -188,17 +187,15 @@ static void parse_body(struct policy_draft *draft)
 static void reverse(struct policy_draft *draft)
 {
     const struct policy_request *request = draft->context;
-    policy_reversal_build(request->reversal, draft, request->reply);
+    policy_reversal_build(&request->reversal, draft, request->reply);
     stop_after_problem(draft);
 }
 
 static void start_reversal(struct policy_draft *draft, struct policy_request *request)
 {
     draft->author.origin = POLICY_BY_ROLLBACK;
-    draft->is_large = true; /* The size of an earlier revision is not known before it is rebuilt. */
     if (check_preconditions(draft))
-        policy_draft_require(draft, policy_reversal_open(&request->reversal, draft, request->input),
-                             DRAFT_FAILED);
+        request->reversal = policy_reversal_begin(draft, request->input);
     policy_draft_step(draft, reverse, submit);
 }
 

@@ -1,47 +1,16 @@
 #include "server/policy/policy_reversal.h"
 
-#include <stdlib.h>
-
-#include "cluster/node/key_page.h"
-#include "cluster/policy/policy_history.h"
 #include "cluster/policy/policy_undo.h"
 #include "cluster/state/ks_branch.h"
 
-struct policy_reversal {
-    struct ks_state state; /* Only its cluster record is set. */
-    struct wrap_key *wrap;
-    struct policy_maker maker;
-    struct policy_history history;
-    bool is_undo;
-    uint64_t revision;
-};
-
-err_t policy_reversal_open(struct policy_reversal **out, const struct policy_draft *draft,
-                           const struct policy_input *input)
+struct policy_reversal policy_reversal_begin(struct policy_draft *draft, const struct policy_input *input)
 {
-    struct policy_reversal *reversal = *out = calloc(1, sizeof(*reversal));
-    if (reversal != NULL)
-        reversal->wrap = key_page_alloc();
-    if (reversal == NULL || reversal->wrap == NULL)
-        return E_NO_MEMORY;
-    reversal->state.cluster = draft->maker.state->cluster;
-    *reversal->wrap = *draft->maker.wrap;
-    reversal->maker = (struct policy_maker){.state = &reversal->state, .wrap = reversal->wrap};
-    reversal->history = policy_history_of(&draft->maker, draft->current);
-    reversal->history.maker = &reversal->maker;
+    policy_draft_open_history(draft);
     /* A repeated undo would conflict with its own revision. It submits the current policy instead, and the
      * pipeline returns the earlier result. */
-    bool is_repeated_undo = input->verb == POLICY_UNDO && policy_draft_find_earlier(draft) != NULL;
-    reversal->is_undo = input->verb == POLICY_UNDO && !is_repeated_undo;
-    reversal->revision = is_repeated_undo ? draft->revision : input->revision;
-    return E_OK;
-}
-
-void policy_reversal_free(struct policy_reversal *reversal)
-{
-    if (reversal != NULL)
-        key_page_free(reversal->wrap);
-    free(reversal);
+    if (input->verb == POLICY_UNDO && policy_draft_find_earlier(draft) != NULL)
+        return (struct policy_reversal){.revision = draft->revision};
+    return (struct policy_reversal){input->verb == POLICY_UNDO, input->revision};
 }
 
 void policy_reversal_build(const struct policy_reversal *reversal, struct policy_draft *draft,
@@ -52,9 +21,8 @@ void policy_reversal_build(const struct policy_reversal *reversal, struct policy
     struct store_txn *txn = NULL;
     err_t err = store_begin_read(draft->store, &txn);
     if (err == E_OK) {
-        err = reversal->is_undo
-                  ? policy_undo_revision(&reversal->history, txn, revision, &draft->document, why)
-                  : policy_history_at(&reversal->history, txn, revision, &draft->document);
+        err = reversal->is_undo ? policy_undo_revision(&draft->history, txn, revision, &draft->document, why)
+                                : policy_history_at(&draft->history, txn, revision, &draft->document);
         store_abort(txn);
     }
     if (err == E_NOT_FOUND && reversal->is_undo)

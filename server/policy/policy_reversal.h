@@ -4,13 +4,13 @@
 
 #include "server/policy/policy_input.h"
 
-struct policy_reversal;
+struct policy_reversal {
+    bool is_undo;
+    uint64_t revision;
+};
 
-/* Copies what the worker thread needs from the state, which the event loop keeps changing. The caller frees
- * *out, also after E_NO_MEMORY. */
-err_t policy_reversal_open(struct policy_reversal **out, const struct policy_draft *draft,
-                           const struct policy_input *input) MUST_USE;
-void policy_reversal_free(struct policy_reversal *reversal); /* Accepts NULL. */
+/* Decides which revision to reverse, and opens the draft's history. */
+struct policy_reversal policy_reversal_begin(struct policy_draft *draft, const struct policy_input *input);
 /* Sets the draft's document, or puts the problem in the reply. It can run on any thread. */
 void policy_reversal_build(const struct policy_reversal *reversal, struct policy_draft *draft,
                            struct reply *reply);

@@ -29,8 +29,9 @@ static err_t check_outdated(struct ks *ks, const struct model *current, const st
 {
     struct policy_maker maker = maker_of(ks);
     struct policy *from = build_policy(ks, current), *to = build_policy(ks, proposed);
-    err_t err = policy_outdated_check(&maker, ks->store,
-                                      &(struct policy_candidate){from, to, known_revision, modified_ms}, why);
+    const struct policy_history history = policy_history_of(&maker, from);
+    err_t err = policy_outdated_check(&history, ks->store,
+                                      &(struct policy_candidate){to, known_revision, modified_ms}, why);
     policy_free(from);
     policy_free(to);
     return err;
@@ -114,10 +115,10 @@ static void a_deleted_anchor_returns_only_deliberately_and_with_its_last_crl(voi
     struct anchor_record anchor = {.name = "renamed", .cert = pki_der(&ca)};
     struct policy proposed = {.has_anchors = true, .anchors = &anchor, .anchor_count = 1};
     assert_ok(policy_make_current(&maker, &current));
+    const struct policy_history history = policy_history_of(&maker, current);
     for (uint64_t known_revision = 1; known_revision <= removal; known_revision++)
-        assert_err(policy_outdated_check(&maker, ks->store,
-                                         &(struct policy_candidate){current, &proposed, known_revision, 0},
-                                         why),
+        assert_err(policy_outdated_check(&history, ks->store,
+                                         &(struct policy_candidate){&proposed, known_revision, 0}, why),
                    known_revision < removal ? E_CONFIG : E_OK);
     policy_free(current);
     pki_close(&router);
@@ -163,8 +164,9 @@ static err_t check_after_change(struct ks *ks, struct policy *past, struct polic
     assert_ok(known.err);
     assert_true(commit_and_free(ks, current).changed);
     assert_ok(policy_make_current(&maker, &current));
-    const struct policy_candidate candidate = {current, proposed, known.revision, 0};
-    err_t err = policy_outdated_check(&maker, ks->store, &candidate, why);
+    const struct policy_candidate candidate = {proposed, known.revision, 0};
+    const struct policy_history history = policy_history_of(&maker, current);
+    err_t err = policy_outdated_check(&history, ks->store, &candidate, why);
     policy_free(current);
     policy_free(proposed);
     return err;
@@ -243,11 +245,45 @@ static void full_lists_are_checked_or_rejected_as_too_large(void **state)
     assert_non_null(strstr(why, "too large"));
 }
 
+/* Each site has a named key and a member entry for that name. */
+static struct policy *policy_with_named_sites(struct ks *ks, unsigned count, const char *secret)
+{
+    static struct group_config group;
+    static struct policy_psk_spec keys[GROUP_RULE_MAX];
+    static char names[GROUP_RULE_MAX][16];
+    const struct policy_spec spec = {.has_groups = true,
+                                     .groups = &group,
+                                     .group_count = 1,
+                                     .has_psks = true,
+                                     .psks = keys,
+                                     .psk_count = count};
+    const struct policy_maker maker = maker_of(ks);
+    struct policy *policy;
+    group = test_config("blue", 1);
+    for (unsigned i = 0; i < count; i++) {
+        snprintf(names[i], sizeof(names[i]), "n%u.net", i);
+        assert_ok(identity_from_text(&group.rules[group.rule_count++].identity, ID_FQDN, names[i]));
+        keys[i] = (struct policy_psk_spec){
+            {addr_v4(10, 0, (uint8_t)(i >> 8), (uint8_t)i), 32}, bytes_of_text(secret), names[i]};
+    }
+    assert_ok(policy_make(&maker, &spec, &policy));
+    return policy;
+}
+
+static void new_sites_are_accepted_after_all_keys_were_rotated(void **state)
+{
+    struct ks *ks = *state;
+    assert_ok(check_after_change(ks, policy_with_named_sites(ks, 900, "old"),
+                                 policy_with_named_sites(ks, 900, "new"),
+                                 policy_with_named_sites(ks, 1000, "new")));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         POLICY_TEST(a_grant_is_rejected_only_if_it_readmits_a_peer),
         POLICY_TEST(full_lists_are_checked_or_rejected_as_too_large),
+        POLICY_TEST(new_sites_are_accepted_after_all_keys_were_rotated),
         POLICY_TEST(an_outdated_document_never_restores_withdrawn_access),
         POLICY_TEST(a_document_older_than_the_history_grants_nothing),
         POLICY_TEST(a_deleted_anchor_returns_only_deliberately_and_with_its_last_crl),
