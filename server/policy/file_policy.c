@@ -9,7 +9,9 @@
 enum {
     RETRY_MS = 1000,
     LOST_RACES_MAX = 8,
-    COMPARE_DELAY_MS = 1000, /* With a long key list, a series of changes shares one comparison. */
+    MTIME_TOLERANCE_MS = 10000, /* between the clock of the file system and calendar time */
+    MTIME_UNKNOWN_MS = 1000,    /* Reproducible system images give all files a time of 0 or 1 second. */
+    COMPARE_DELAY_MS = 1000,    /* With a long key list, a series of changes shares one comparison. */
 };
 
 enum file_action file_policy_decide(const struct file_facts *facts)
@@ -224,20 +226,33 @@ static void set_author(struct core *core, struct policy_author *author)
              server);
 }
 
+/* Returns the newest revision that the author of an edit can have known. The edit may have waited on disk
+ * since the file was last read. It may be older still if it was copied here after this server was offline. */
+static uint64_t find_known_revision(const struct core *core, const struct policy_base *base)
+{
+    const struct ks_policy *history = &core_state(core)->policy;
+    uint64_t read_at = policy_file_read_at(base->file);
+    for (size_t i = 0; base->modified_ms > MTIME_UNKNOWN_MS && i < history->revision_count; i++) {
+        const struct ks_revision *revision = &history->revisions[i];
+        if (revision->number <= read_at && revision->time_ms > base->modified_ms + MTIME_TOLERANCE_MS)
+            return revision->number - 1;
+    }
+    return read_at;
+}
+
 static void propose_edit(struct core *core, struct policy_draft *draft, bool needs_merge)
 {
     struct policy_base *base = &draft->base;
     base->file = find_base(core);
     base->needs_merge = needs_merge;
+    if (core->ports.config_modified_ms != NULL)
+        base->modified_ms = core->ports.config_modified_ms(core->config->path);
     if (base->file != NULL) {
         base->revision = needs_merge ? base->file->revision : draft->revision;
-        /* An edit may have waited on disk since the file was last read, unless it names a later revision. */
-        base->known_revision = policy_file_read_at(base->file);
+        base->known_revision = find_known_revision(core, base);
     }
     if (core->config->revision > base->known_revision && core->config->revision <= draft->revision)
         base->known_revision = core->config->revision;
-    if (core->ports.config_modified_ms != NULL)
-        base->modified_ms = core->ports.config_modified_ms(core->config->path);
     set_author(core, &draft->author);
     draft->done = on_outcome;
     core->file_policy->in_flight = true;

@@ -12,7 +12,7 @@
 
 #define STORE_DIR_TEMPLATE "/tmp/quorate-outdated-file.XXXXXX"
 
-enum { HISTORY_STEP_MAX = 32, STEP_DURATION_MS = 1000 };
+enum { HISTORY_STEP_MAX = 32, STEP_DURATION_MS = 1000, EDIT_DURATION_MS = 12000 };
 
 enum action {
     NO_ACTION,
@@ -39,6 +39,7 @@ struct server {
     json_t *accepted_file;     /* the last version that the server read and did not reject */
     json_t *rejected_file;     /* the last version that it rejected, or NULL */
     struct ksd_config *parsed; /* owns the lists in rig->config */
+    uint64_t file_edited_ms;
     bool is_verbose;
     bool has_api_changes; /* that have not been reverted */
     unsigned loads_after_withdrawal;
@@ -205,6 +206,8 @@ static inline void server_step(struct server *server, const struct step *step)
         break;
     case EDIT_FILE:
         edit_document(server, &step->edit, server->file);
+        server->file_edited_ms = rig_wall(server->rig);
+        rig_pass(server->rig, EDIT_DURATION_MS);
         break;
     case RELOAD:
     case RESTART:

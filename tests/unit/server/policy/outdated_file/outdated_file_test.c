@@ -241,6 +241,36 @@ static void a_withdrawn_peer_can_be_readmitted_deliberately(void **state)
     check_generated(two_reloads_readmit, random_history_without_conflict, 10);
 }
 
+static uint64_t file_modified_ms;
+
+static uint64_t get_file_modified_ms(const char *path)
+{
+    (void)path;
+    return file_modified_ms;
+}
+
+/* The server restarts with its previous file, and only then receives the edit, with its modification time. */
+static enum property_result late_copy_readmits_nobody(struct server *server)
+{
+    peer_set excluded = server->withdrawn & ~server->admitted;
+    json_t *edited = replace_file(server, json_deep_copy(server->accepted_file));
+    server_load(server, RESTART);
+    json_decref(replace_file(server, edited));
+    file_modified_ms = server->file_edited_ms;
+    server->rig->core->ports.config_modified_ms = get_file_modified_ms;
+    bool is_accepted = server_load(server, RELOAD);
+    if ((server->admitted & excluded) != 0)
+        return VIOLATED;
+    file_modified_ms = rig_wall(server->rig); /* With a current time, the same edit is deliberate. */
+    return !is_accepted && server_load(server, RELOAD) ? HOLDS : VACUOUS;
+}
+
+static void a_file_that_arrives_after_a_restart_readmits_nobody(void **state)
+{
+    (void)state;
+    check_generated(late_copy_readmits_nobody, random_history_without_conflict, 6);
+}
+
 /* The file adds a new site with its own key, at an address that no key has ever covered. It joins G2, which
  * has never lost a member. */
 static enum property_result new_site_is_accepted(struct server *server)
@@ -371,6 +401,7 @@ int main(void)
         cmocka_unit_test_setup(an_entry_next_to_a_withdrawn_one_is_accepted, seeded_setup),
         cmocka_unit_test_setup(no_accepted_file_readmits_a_withdrawn_peer, seeded_setup),
         cmocka_unit_test_setup(a_withdrawn_peer_can_be_readmitted_deliberately, seeded_setup),
+        cmocka_unit_test_setup(a_file_that_arrives_after_a_restart_readmits_nobody, seeded_setup),
         cmocka_unit_test_setup(an_edit_that_concerns_no_withdrawn_peer_is_accepted, seeded_setup),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
