@@ -34,6 +34,29 @@ static void assert_soon(const struct fixture *f)
     assert_in_range(test_now_ms() - began, 0, SOON_MS);
 }
 
+/* Counts the entries of the kernel's TCP table, in any state, that have the server's port at either end. */
+static size_t count_tcp_entries(const struct fixture *f)
+{
+    char line[256], port[8];
+    size_t count = 0;
+    FILE *table = fopen("/proc/self/net/tcp", "re");
+    assert_non_null(table);
+    snprintf(port, sizeof(port), ":%04X ", http_server_endpoint(f->server).port);
+    while (fgets(line, sizeof(line), table) != NULL)
+        count += strstr(line, port) != NULL;
+    fclose(table);
+    return count;
+}
+
+/* An orderly close leaves a TIME_WAIT entry for a minute. The API searches the TCP table to identify a local
+ * user, so thousands of such entries make the requests of other tests time out on a busy machine. */
+static void reset_connection(int fd)
+{
+    static const struct linger no_linger = {.l_onoff = 1, .l_linger = 0};
+    assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_LINGER, &no_linger, sizeof(no_linger)), 0);
+    close(fd);
+}
+
 static void crowd(const struct fixture *f, const char *sent)
 {
     struct rlimit limit;
@@ -48,8 +71,9 @@ static void crowd(const struct fixture *f, const char *sent)
     }
     assert_soon(f);
     for (size_t i = 0; i < count; i++)
-        close(fds[i]);
+        reset_connection(fds[i]);
     free(fds);
+    assert_in_range(count_tcp_entries(f), 0, CROWD / 2);
 }
 
 static void idle_connections_delay_nobody(void **state)
