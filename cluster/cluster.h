@@ -80,7 +80,7 @@ struct cluster_options {
     bool (*is_healthy)(void *context); /* Returns false if this server is unfit to be the primary. */
     /* Assesses this server's health for a heartbeat (status/verdict.h); observations may be NULL. Without
      * this callback, the verdict covers only cluster_conditions. */
-    void (*judge)(void *context, struct verdict *verdict, struct observations *observations);
+    void (*assess_health)(void *context, struct verdict *verdict, struct observations *observations);
     /* Runs on every server for each applied command, in log order and after the proposer's callback. This
      * includes the commands that are replayed at startup, before the server is ready. */
     void (*on_applied)(void *context, const struct command *command, const struct apply_result *result);

@@ -12,15 +12,16 @@ enum {
     JOIN_TOKEN_MINUTES = 60,
     ENROL_TOKEN_MINUTES = 24 * 60, /* Setting up a branch can take a day. */
     HANDOVER_LIMIT_MS = 5000,      /* cluster_transfer then ends with E_TIMEOUT. */
-    LEAD_HOLD_MS = 600000,
+    LEAD_HOLD_MS = 600000,         /* how long a leader that an operator chose keeps its role */
 };
 
 /* Creates a one-time join token, which is valid once done reports success. The caller wipes out.
  * E_STATE: the cluster has no CA. */
 err_t cluster_token_make(struct cluster *cluster, enum join_role role, char out[JOIN_TOKEN_TEXT_MAX],
                          cluster_done_fn done, void *context) MUST_USE;
-/* Likewise creates a token with which the member at that address fetches its pre-shared key and group.
- *   E_UNKNOWN_GROUP
+/* Creates a one-time enrolment token, with which the member at that address fetches its pre-shared key and
+ * group.
+ *   E_UNKNOWN_GROUP    There is no such group.
  *   E_NOT_AUTHORIZED   The member list lacks the address, or it is a removed branch and readmit is false.
  *   E_EXISTS           The address has a configured key.
  *   E_STATE            This server has no join port. */
@@ -31,7 +32,7 @@ err_t cluster_enrol_revoke(struct cluster *cluster, const struct addr *member, c
                            void *context) MUST_USE;
 
 /* Removes a server permanently. Concurrent removals are checked and carried out one after the other.
- *   E_NOT_FOUND
+ *   E_NOT_FOUND   There is no such server.
  *   E_STATE       The server is the primary or the leader.
  *   E_NO_QUORUM   No majority of the remaining voters answers.
  *   E_MISSING     No remaining server that answers can become primary.
@@ -73,7 +74,7 @@ struct web_certificate {
 };
 
 /* Returns a certificate for the REST API with names such as "DNS:ks1.example.net,IP:10.1.2.3". The cluster CA
- * issues one unless the saved one still fits. This blocks for milliseconds. The caller wipes the key.
+ * issues one unless the saved one is still suitable. This blocks for milliseconds. The caller wipes the key.
  * E_AGAIN: there is no CA yet. */
 err_t cluster_web_certificate(struct cluster *cluster, const char *names,
                               struct web_certificate *out) MUST_USE;

@@ -44,7 +44,8 @@ uint64_t cluster_calendar_ms(const struct cluster *cluster); /* for dates (node/
 /* Must return true before keys are served without quorum. The first call starts to save a marker
  * (services/unrecorded.h), and the result is false until that is durable. */
 bool cluster_unrecorded_begin(struct cluster *cluster);
-/* Call this once those registrations are committed. lost is NULL, or static text on why some cannot be. */
-void cluster_unrecorded_end(struct cluster *cluster, const char *lost);
+/* Call this once those registrations are committed. If some cannot be, loss_reason is static text that says
+ * why; otherwise it is NULL. */
+void cluster_unrecorded_end(struct cluster *cluster, const char *loss_reason);
 
 #endif

@@ -1,6 +1,7 @@
 /* cluster_status.h - what this server knows about itself and the other key servers. Nothing here changes
  * any state. The leader is the server that orders the Raft log, and the primary is the one that sends rekeys.
- * They are usually the same server, but need not be. */
+ * They are usually the same server, but need not be. The node table is the replicated list of servers, with
+ * one row for each. */
 #ifndef CLUSTER_CLUSTER_STATUS_H
 #define CLUSTER_CLUSTER_STATUS_H
 
@@ -20,10 +21,12 @@ bool cluster_ready(const struct cluster *cluster);
 bool cluster_is_excluded(const struct cluster *cluster);
 /* True if this server is the committed primary and still has a quorum. Only then may it send rekeys. */
 bool cluster_is_primary(const struct cluster *cluster);
-/* Returns false if this server has joined but has yet to receive its row. The first node is a voter. */
+/* Returns false if this server has joined but has yet to receive its row in the node table. The server that
+ * creates a cluster is a voter even before that. */
 bool cluster_role(const struct cluster *cluster, enum node_role *out);
-/* Returns how much of the cluster is reachable. CONTACT_MINORITY means that no leader is, but that this
- * server holds committed state of a known age: it was ready earlier, or restarted with its state intact. */
+/* Returns how much of the cluster is reachable. CONTACT_MINORITY means that no leader is reachable, but that
+ * this server holds committed state of a known age: it was ready earlier, or restarted with its state
+ * intact. */
 enum ks_contact cluster_contact(const struct cluster *cluster);
 /* True if that server is connected to this one, or is this one. */
 bool cluster_is_connected(const struct cluster *cluster, const uint8_t node_id[NODE_ID_LEN]);
@@ -91,7 +94,7 @@ struct cluster_peer_status {
     unsigned sync_ms;                   /* its disk latency */
     struct catch_up catch_up;
     bool clock_known;
-    int64_t clock_ahead_ms; /* its wall clock, compared with those of the other servers */
+    int64_t clock_ahead_ms;             /* its wall clock, compared with those of the other servers */
     char name[SERVER_LABEL_MAX];        /* empty, unless the caller copies it from cluster_server_names */
     enum verdict_source verdict_source; /* The verdict is filled in only for peers. */
     struct verdict verdict;

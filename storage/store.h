@@ -26,8 +26,8 @@ struct store_txn; /* sticky result: after the first error calls do nothing and t
 /* dir exists and belongs to us. *rebuilt: the files were not trustworthy (store_trust.c) and were made anew: applied is 0 then and the
  * caller replays. E_IO, E_CORRUPT, E_FULL. */
 err_t store_open(struct store **out, const char *dir, bool *rebuilt) MUST_USE;
-const char *
-store_anew(const struct store *store); /* why they were, in an event's words; NULL: they were not */
+/* Returns why store_open discarded the files, as text for the log, or NULL if it kept them. */
+const char *store_discard_reason(const struct store *store);
 /* The state was read from it, whole: it is trusted after the death of the process too. Before that it is not: the next one would die of it too. */
 err_t store_was_read(struct store *store) MUST_USE;
 /* Whatever happens, the next store_open makes the files anew. Any thread. */

@@ -149,7 +149,7 @@ static err_t open_or_rebuild(struct store *store)
     return err == E_OK ? env_open(store) : err;
 }
 
-const char *store_anew(const struct store *store)
+const char *store_discard_reason(const struct store *store)
 {
     return store->anew;
 }

@@ -1,14 +1,16 @@
 /* access.h - the one decision whether a peer may hold a group's keys. Start reading cluster/access here.
  *
- * The promise is that a party that loses authorization soon holds no key that the group uses
- * (docs/design/security.md). Three parts keep it:
+ * The module guarantees that a party that loses authorization soon holds no key that the group uses
+ * (docs/design/security.md). Three parts ensure this:
  *
  *   access    decides about one peer. Registration, apply and dry runs all call it.
  *   holders   (in cluster/keys) records every credential that has received the keys since the last reset.
  *   revoke    applies the decision to the holders after each command, and replaces the keys if one fails.
  *
  * The decision reads the peer's ks_claim, the bars (bars.h), credentials, branches and the group's settings.
- * The module performs no I/O. Each file calls only those listed before it:
+ * A certificate's mark is a digest of its issuer and serial number. A mirrored bar is a copy of one that
+ * another cluster has announced (server/announce). The module performs no I/O. Each file calls only those
+ * listed before it:
  *
  *   inputs        anchor_facts, certificate, bar_table, bars
  *   decision      access

@@ -19,8 +19,8 @@ void bar_edit_add_credentials(struct barred_record *bar, const struct addr *addr
 }
 
 /* Whether another router has been provisioned or enrolled at the address, so that a bar must not cover it. */
-static bool has_successor(const struct ks_state *state, const struct barred_record *bar,
-                          const struct ks_claim *claim)
+static bool is_address_reused(const struct ks_state *state, const struct barred_record *bar,
+                              const struct ks_claim *claim)
 {
     struct branch_record branch = {.identity = identity_from_addr(claim->peer)};
     if (state->level < REMOVALS_LEVEL || identity_equal(&branch.identity, &bar->identity))
@@ -32,11 +32,12 @@ static bool has_successor(const struct ks_state *state, const struct barred_reco
            branch.credential != BRANCH_CERTIFICATE;
 }
 
-static void add_registered(const struct ks_state *state, struct barred_record *bar, struct ks_claim claim)
+static void add_claim_credentials(const struct ks_state *state, struct barred_record *bar,
+                                  struct ks_claim claim)
 {
     if (bar->proof_mark == 0)
         bar->proof_issuer = bars_issuer_of(state, claim.mark, claim.cert);
-    bar_edit_add_credentials(bar, has_successor(state, bar, &claim) ? &(struct addr){0} : claim.peer,
+    bar_edit_add_credentials(bar, is_address_reused(state, bar, &claim) ? &(struct addr){0} : claim.peer,
                              claim.mark);
 }
 
@@ -49,9 +50,9 @@ void bar_edit_add_named_key(const struct ks_state *state, struct barred_record *
     for (const struct ks_psk *psk = LIST_FIRST(&state->policy_psks); psk != NULL;
          psk = LIST_NEXT(psk, link)) {
         const struct psk_record *key = &psk->record;
-        bool is_own = key->peer.bits == 8 * addr_len(&key->peer.addr) && strchr(key->names, '*') == NULL &&
-                      ks_psk_names_cover(key->names, &bar->identity);
-        if (is_own && (first == NULL || memcmp(psk->key, first->key, sizeof(psk->key)) < 0))
+        bool is_dedicated = key->peer.bits == 8 * addr_len(&key->peer.addr) &&
+                            strchr(key->names, '*') == NULL && ks_psk_names_cover(key->names, &bar->identity);
+        if (is_dedicated && (first == NULL || memcmp(psk->key, first->key, sizeof(psk->key)) < 0))
             first = psk;
     }
     if (first != NULL)
@@ -70,7 +71,7 @@ bool bar_edit_add_registration(const struct ks_state *state, struct barred_recor
     const struct holder_record *latest = NULL;
     const struct ks_holder *former;
     if (member != NULL) {
-        add_registered(state, bar, ks_claim_of(&member->record));
+        add_claim_credentials(state, bar, ks_claim_of(&member->record));
         return true;
     }
     for (size_t at = 0; (former = map_next(&group->former, &at)) != NULL;)
@@ -78,7 +79,7 @@ bool bar_edit_add_registration(const struct ks_state *state, struct barred_recor
             (latest == NULL || is_later(&former->record, latest)))
             latest = &former->record;
     if (latest != NULL)
-        add_registered(state, bar, ks_claim_of_holder(latest));
+        add_claim_credentials(state, bar, ks_claim_of_holder(latest));
     return latest != NULL;
 }
 
@@ -94,9 +95,10 @@ void bar_edit_report(struct ks_apply *a, struct ks_group *group, const struct ba
         affected_add_certificate(&a->changes->affected, bar->proof_mark);
     /* The party may have received the TEKs from an external key server, which is not recorded here. */
     for (size_t i = 0; i < a->state->group_count; i++) {
-        struct ks_group *shared = a->state->groups[i];
-        if (shared->pending.withdrawal && (shared->upstream.coop.peer_count != 0 || tek_follow_is_on(shared)))
-            holders_set_unknown(a, shared);
+        struct ks_group *candidate = a->state->groups[i];
+        if (candidate->pending.withdrawal &&
+            (candidate->upstream.coop.peer_count != 0 || tek_follow_is_on(candidate)))
+            holders_set_unknown(a, candidate);
     }
 }
 
@@ -141,7 +143,7 @@ err_t ks_apply_member_barred(struct ks_apply *a, const struct cmd_member_barred 
     }
     bool dropped = holders_drop_member(a, group, &c->identity);
     dropped |= level3_evict_certificate(a, group, bar.proof_mark);
-    a->result->replaces_keys = dropped || is_new; /* A member that was dropped for silence holds keys too. */
+    a->result->replaces_keys = dropped || is_new; /* A member that was dropped earlier may hold keys too. */
     if (a->result->replaces_keys)
         apply_request_eviction(a, group);
     return E_OK;
@@ -167,8 +169,8 @@ err_t ks_apply_peer_barred(struct ks_apply *a, const struct cmd_peer_barred *c)
     err_t err = exists ? E_EXISTS : ks_apply_member_barred(a, &c->bar);
     if (err != E_OK || !bar_table_get(a->state, c->bar.group_id, &c->bar.identity, &bar))
         return err;
-    /* The peer's address and certificate keep the member from registering here under another name. */
-    struct ks_group *group = ks_state_edit_group(a->state, c->bar.group_id);
+    /* The announced address and certificate keep the member from registering here under another name. */
+    struct ks_group *group = ks_state_mutable_group(a->state, c->bar.group_id);
     bar_edit_add_credentials(&bar, &c->addr, c->proof_mark);
     err = bar_table_put(a, &bar);
     if (a->state->level >= REMOVALS_LEVEL)

@@ -10,10 +10,11 @@ void bar_edit_add_credentials(struct barred_record *bar, const struct addr *addr
 /* Likewise, from the identity's latest registration whose keys are still in use. False if there is none. */
 bool bar_edit_add_registration(const struct ks_state *state, struct barred_record *bar,
                                const struct ks_group *group, const struct identity *identity);
-/* Gives a bar without an address that of the single-address key which authorizes its name, if there is one.
+/* If the bar has no address and a key for a single address authorizes its name, adds that address.
  * The router could otherwise register under that address. */
 void bar_edit_add_named_key(const struct ks_state *state, struct barred_record *bar);
-/* Reports the holders that a bar may match, in one group or in all (NULL). Only from REMOVALS_LEVEL on. */
+/* Passes the holders that a bar may match to revoke_report(). A NULL group means all. Needs
+ * REMOVALS_LEVEL. */
 void bar_edit_report(struct ks_apply *a, struct ks_group *group, const struct barred_record *bar,
                      bool is_withdrawal);
 /* Adds a bar without evicting the member. An existing bar stays, but a mirrored one becomes local. E_FULL,

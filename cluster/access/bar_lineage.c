@@ -175,7 +175,7 @@ static void prune_former(struct ks_apply *a)
 
 static struct ks_group *successor(struct ks_state *state, const struct bar_lineage *lineage)
 {
-    return ks_state_edit_group(state, ks_state_group_by_identity(state, &lineage->identity)->record.id);
+    return ks_state_mutable_group(state, ks_state_group_by_identity(state, &lineage->identity)->record.id);
 }
 
 /* An operator's bar replaces one that mirrors a peer's. Missing credentials are copied from the other. */
@@ -192,7 +192,7 @@ static err_t add_bar(struct ks_apply *a, const struct barred_record *inherited)
             bar.proof_issuer = other->proof_issuer;
         bar_edit_add_credentials(&bar, &other->addr, other->proof_mark);
     }
-    bar_edit_report(a, ks_state_edit_group(a->state, bar.group_id), &bar, !exists);
+    bar_edit_report(a, ks_state_mutable_group(a->state, bar.group_id), &bar, !exists);
     return bar_table_put(a, &bar);
 }
 

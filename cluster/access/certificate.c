@@ -5,6 +5,7 @@
 static bool anchor_revokes(const struct anchor_record *anchor, struct x509_serial serial)
 {
     const struct anchor_facts *facts = &anchor->facts;
+    /* A CRL is stored as an index of marks or as DER, whose marks are in the facts (anchor_facts.h). */
     if (crl_is_index(anchor->crl))
         return crl_stored_revokes(anchor->crl, facts->crl_issuers, serial);
     return crl_marks_revoke(facts->der_marks, facts->ca_id, serial);

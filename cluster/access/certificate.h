@@ -1,14 +1,15 @@
 /* certificate.h - whether a set of trust anchors still accepts a certificate that was verified earlier.
- * Pure: no clock, no allocation and no certificate parsing, so apply and dry runs can call it. */
+ * It reads no clock, allocates nothing and parses no certificate, so apply and dry runs can call it. */
 #ifndef CLUSTER_ACCESS_CERTIFICATE_H
 #define CLUSTER_ACCESS_CERTIFICATE_H
 
 #include "cluster/state/denial.h"
 #include "storage/record.h"
 
-/* mark and path are those of x509_seen; path may be NULL or zeroed if it is unknown. Expiry is not
- * considered. The certificate is revoked if a CRL lists it or one of its CAs, and untrusted if none of its
- * CAs is an anchor. An anchor without anchor_facts counts as one of its CAs, and its DER CRL is ignored. */
+/* mark identifies the certificate, and path lists its CAs; path may be NULL or zeroed if it is unknown.
+ * Expiry is not considered. The certificate is revoked if a CRL lists it or one of its CAs, and untrusted if
+ * none of its CAs is an anchor. An anchor without anchor_facts counts as one of its CAs, and its DER CRL is
+ * ignored. */
 enum denial certificate_status(const struct anchor_record *const *anchors, size_t count, uint64_t mark,
                                const struct x509_path *path);
 

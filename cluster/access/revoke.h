@@ -8,7 +8,7 @@
 #include "cluster/access/affected.h"
 #include "cluster/state/ks_write.h"
 
-/* The holders that a change may concern. The fields add up. */
+/* The holders that a change may concern. It covers the union of the fields. */
 struct revoke_scope {
     bool everyone;
     bool certificates;               /* all holders of a certificate */

@@ -14,7 +14,7 @@ static err_t find_member(struct ks_apply *a, uint32_t group_id, const struct ide
     *group = apply_find_group(a, group_id);
     if (*group == NULL)
         return E_UNKNOWN_GROUP;
-    *member = ks_group_edit_member(*group, identity);
+    *member = ks_group_mutable_member(*group, identity);
     return *member != NULL ? E_OK : E_NOT_FOUND;
 }
 
@@ -68,7 +68,7 @@ err_t ks_apply_member_removed(struct ks_apply *a, const struct cmd_member_remove
 
 err_t ks_apply_member_revoked(struct ks_apply *a, const struct cmd_member_revoked *c)
 {
-    struct ks_group *group = ks_state_edit_group(a->state, c->group_id);
+    struct ks_group *group = ks_state_mutable_group(a->state, c->group_id);
     const struct ks_member *member = group != NULL ? ks_group_member(group, &c->identity) : NULL;
     if (member == NULL)
         return E_NOT_FOUND;

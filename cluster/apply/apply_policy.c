@@ -99,7 +99,7 @@ static err_t set_group(struct change *change, const struct group_config *config)
         return err;
     if (old != NULL && strcmp(old->record.config.name, config->name) != 0)
         bar_lineage_leave(a, old);
-    struct ks_group *group = old != NULL ? ks_state_edit_group(a->state, old->record.id)
+    struct ks_group *group = old != NULL ? ks_state_mutable_group(a->state, old->record.id)
                                          : removed_groups_resume(a, &config->identity);
     uint32_t group_id = group != NULL ? group->record.id : a->state->cluster.next_group_id;
     level3_policy_set_group(&change->level3, old, config, group_id);

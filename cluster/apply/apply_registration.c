@@ -85,7 +85,7 @@ static err_t store_member(struct ks_apply *a, struct ks_group *group,
                           const struct cmd_member_admitted *admitted, const struct capacity_grant *grant)
 {
     const struct cmd_member_registered *c = &admitted->registered;
-    struct ks_member *member = ks_group_edit_member(group, &c->identity);
+    struct ks_member *member = ks_group_mutable_member(group, &c->identity);
     if (grant->previous != NULL && member == NULL)
         drop_renamed(a, group, grant->previous);
     struct ks_claim claim = claim_of_admitted(admitted);
@@ -238,7 +238,7 @@ err_t ks_apply_member_served(struct ks_apply *a, const struct cmd_member_served 
         }
         return E_UNKNOWN_GROUP;
     }
-    struct ks_member *member = ks_group_edit_member(group, &c->identity);
+    struct ks_member *member = ks_group_mutable_member(group, &c->identity);
     err_t err = check_served(a->state, group, member, c);
     if (err != E_OK) {
         note_rejected(a, group, c, err);

@@ -104,7 +104,7 @@ static err_t check_edit(struct change *change, const struct branch_edit *edit)
 
 /* ---- Applying ---- */
 
-/* Whether the edit takes a group away from whoever may have registered as this identity. */
+/* Whether the edit takes a group away from any peer that may have registered as this identity. */
 static bool withdraws_group(const struct ks_group *group, const struct branch_record *old,
                             const struct branch_edit *edit)
 {

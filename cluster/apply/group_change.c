@@ -45,18 +45,18 @@ void group_change_configure(struct ks_apply *a, struct ks_group *group, const st
         return;
     bool members_are_current =
         r->distributed_version == r->policy_version && ks_group_same_for_members(&r->config, config);
-    /* The current keys were sent under the weaker terms, perhaps to members that have left since. */
-    bool tightens =
+    /* The current keys were sent with weaker protection, perhaps to members that have left since. */
+    bool needs_reset =
         (config->protocol == GROUP_PROTOCOL_GIKEV2 && r->config.protocol != GROUP_PROTOCOL_GIKEV2) ||
         config->require_ppk > r->config.require_ppk;
-    /* An in-band eviction keeps the KEK, so no member may have received that by multicast. */
-    tightens |= a->state->level >= HOLDERS_LEVEL && config->protocol == GROUP_PROTOCOL_GIKEV2 &&
-                config->rekey_group.addr.family == 0 && r->config.rekey_group.addr.family != 0;
+    /* An in-band eviction keeps the KEK, so a KEK that was used for multicast rekeys must be replaced. */
+    needs_reset |= a->state->level >= HOLDERS_LEVEL && config->protocol == GROUP_PROTOCOL_GIKEV2 &&
+                   config->rekey_group.addr.family == 0 && r->config.rekey_group.addr.family != 0;
     if (access_may_narrow(&r->config, config))
         revoke_report(a, group, &(struct revoke_scope){.everyone = true});
     group_config_copy(&r->config, config);
     tek_limit_update(group);
-    if (tightens)
+    if (needs_reset)
         apply_request_reset(a, group);
     r->policy_version++;
     if (members_are_current)
@@ -115,7 +115,7 @@ err_t ks_apply_group_set(struct ks_apply *a, const struct cmd_group_set *c)
     if (group_config_level(config) > a->state->level)
         return E_UNSUPPORTED;
     if (by_name != NULL) {
-        group_change_configure(a, ks_state_edit_group(a->state, by_name->record.id), config);
+        group_change_configure(a, ks_state_mutable_group(a->state, by_name->record.id), config);
         return E_OK;
     }
     const struct group_label label = bar_lineage_label(config);

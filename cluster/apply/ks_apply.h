@@ -9,7 +9,7 @@
  *   cluster/access   the access decision, bars and evictions
  *   cluster/apply    commands that span these modules
  *
- * Each file here calls only those listed before it:
+ * handlers.h declares the handlers in apply_*.c. Each file here calls only those listed before it:
  *
  *   groups        group_change, removed_groups, rollback_guard
  *   members       capacity, apply_registration, apply_member

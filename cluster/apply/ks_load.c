@@ -107,7 +107,7 @@ static err_t load_removed_group(const struct ks_apply *a, const struct group_rec
 /* Finds the active or removed group that a row belongs to. */
 static struct ks_group *find_owner(struct ks_state *state, uint32_t group_id)
 {
-    struct ks_group *group = ks_state_edit_group(state, group_id);
+    struct ks_group *group = ks_state_mutable_group(state, group_id);
     return group != NULL ? group : ks_state_removed_group(state, group_id);
 }
 

@@ -67,7 +67,7 @@ static void step_components(struct cluster *c)
 {
     connections_watch_leader(c);
     if (snapshots_prepare_install(c)) {
-        unrecorded_applied(c, c->state.cluster.time_ms);
+        unrecorded_on_applied(c, c->state.cluster.time_ms);
         snapshots_install(c);
     }
     applier_run(c);

@@ -138,8 +138,8 @@ static err_t open_log(struct cluster *c, bool is_first_start)
     if (err == E_CORRUPT)
         event(WAL_DAMAGED, report.file, (unsigned long long)report.offset,
               report.reason != NULL ? report.reason : err_text(err));
-    else if (err == E_OK && report.cut_octets > 0)
-        event(WAL_TORN_TAIL, (unsigned long long)report.cut_octets, report.file);
+    else if (err == E_OK && report.cut_bytes > 0)
+        event(WAL_TORN_TAIL, (unsigned long long)report.cut_bytes, report.file);
     return err;
 }
 
@@ -223,7 +223,7 @@ static err_t load_store(struct cluster *c, struct bytes dump)
 {
     uint64_t term = 0;
     err_t err = open_store(c, &term);
-    const char *reason = c->store != NULL ? store_anew(c->store) : NULL; /* why its files were discarded */
+    const char *reason = c->store != NULL ? store_discard_reason(c->store) : NULL;
     if (err == E_OK) {
         bool fits = store_matches_log(c, term);
         err = fits ? ks_load_store(&c->state, c->store, c->build, c->options.rng) : E_CORRUPT;

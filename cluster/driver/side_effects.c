@@ -47,7 +47,7 @@ void side_effects_run(struct cluster *c, const struct command *command, const st
                       const struct cluster_record *before)
 {
     enum command_type type = command->type;
-    unrecorded_applied(c, c->state.cluster.time_ms);
+    unrecorded_on_applied(c, c->state.cluster.time_ms);
     if (result->err != E_OK)
         return;
     if (type == CMD_STATE_MARK)

@@ -7,7 +7,7 @@
 
 struct ks_group *apply_find_group(struct ks_apply *a, uint32_t group_id)
 {
-    struct ks_group *group = ks_state_edit_group(a->state, group_id);
+    struct ks_group *group = ks_state_mutable_group(a->state, group_id);
     if (group != NULL) {
         a->result->group = group;
         a->result->group_id = group_id;

@@ -163,7 +163,7 @@ err_t ks_apply_push_tally(struct ks_apply *a, const struct cmd_push_tally *c)
         struct identity identity;
         identity_decode(&r, &identity);
         bool silent = read_u8(&r) != 0;
-        struct ks_member *member = ks_group_edit_member(group, &identity);
+        struct ks_member *member = ks_group_mutable_member(group, &identity);
         if (member != NULL && awaits_count(a, group, member))
             count_member(a, group, member, silent);
     }

@@ -131,11 +131,11 @@ static void advance(struct ks_apply *a, struct ks_group *group)
 
 static void confirm(struct ks_apply *a, const struct key_confirmation *c)
 {
-    struct ks_group *group = ks_state_edit_group(a->state, c->group_id);
+    struct ks_group *group = ks_state_mutable_group(a->state, c->group_id);
     if (group == NULL || group->keys.replacement.seq != c->seq ||
         !replacement_is_confirming(group, a->now_ms))
         return;
-    struct ks_member *member = ks_group_edit_member(group, &c->identity);
+    struct ks_member *member = ks_group_mutable_member(group, &c->identity);
     if (member == NULL || member->record.registrations != c->registrations ||
         replacement_confirmed(&group->keys.replacement, &member->record) >= c->step)
         return;

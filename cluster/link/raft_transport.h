@@ -60,10 +60,10 @@ struct transport_peer {
 };
 
 /* Of a certificate that the authority signed for a node. */
-enum transport_belief {
-    BELIEF_NONE,    /* it is not that node's */
-    BELIEF_FOR_NOW, /* nobody here can say: asked again by raft_transport_judge_again */
-    BELIEF_FULL,
+enum peer_trust {
+    PEER_UNTRUSTED,   /* The certificate is not that node's. */
+    PEER_PROVISIONAL, /* It is accepted until raft_transport_recheck_peers checks it again. */
+    PEER_TRUSTED,
 };
 
 /* What the transport reports, from the loop. Any call of this header but raft_transport_free is allowed
@@ -85,8 +85,7 @@ struct transport_handler {
     void (*on_refused)(void *context, const uint8_t id[NODE_ID_LEN], enum transport_reason reason);
     /* Is that the fingerprint of a certificate of this node? Asked before anything of the peer counts. NULL: whatever the authority
      * signed for it. */
-    enum transport_belief (*believes)(void *context, const uint8_t id[NODE_ID_LEN],
-                                      const uint8_t *fingerprint);
+    enum peer_trust (*believes)(void *context, const uint8_t id[NODE_ID_LEN], const uint8_t *fingerprint);
     /* Is the process of that id which is connected one that nobody needs? Else another one of the same id is refused while the first is
      * heard. NULL: it is needed. */
     bool (*gives_way)(void *context, const uint8_t id[NODE_ID_LEN]);
@@ -133,8 +132,8 @@ raft_transport_listening(const struct raft_transport *transport); /* the port th
  * E_DUPLICATE, E_RANGE (no host or port); nothing is changed then. */
 err_t raft_transport_set_peers(struct raft_transport *transport, const struct transport_peer *peers,
                                size_t count) MUST_USE;
-/* The handler knows more now: connections that it believed for now end, if their certificate is not that node's. */
-void raft_transport_judge_again(struct raft_transport *transport);
+/* Checks the provisionally accepted connections again, and closes those with an untrusted certificate. */
+void raft_transport_recheck_peers(struct raft_transport *transport);
 /* Dials a connected peer at its listed host. If the peer is the side that dials, the process that answers gets
  * on_called_back. Otherwise the new connection competes with the open one. */
 void raft_transport_call_back(struct raft_transport *transport, const uint8_t id[NODE_ID_LEN]);
@@ -174,11 +173,11 @@ struct transport_peer_stats {
     uint64_t connects, dial_failures;
     uint64_t queued_bytes; /* waiting now, without ciphertext */
     uint64_t queued_bytes_peak;
-    uint64_t rtt_ms;            /* of the last keepalive */
-    uint64_t heard_ms;          /* loop time of the last octet */
-    bool receiving;             /* a message or snapshot has arrived in part */
+    uint64_t rtt_ms;                            /* of the last keepalive */
+    uint64_t heard_ms;                          /* loop time of the last octet */
+    bool receiving;                             /* a message or snapshot has arrived in part */
     uint64_t snapshot_received, snapshot_total; /* bytes of an incoming snapshot */
-    enum transport_reason last; /* why it was lost or refused last */
+    enum transport_reason last;                 /* why it was lost or refused last */
 };
 struct transport_stats {
     uint64_t accepted;

@@ -36,7 +36,7 @@ struct hub_slot {
     bool to_listed_host; /* dialed, and not at hub_peer.seen */
     bool is_stranger;    /* An unknown node answered, and may say whether it knows this one. */
     bool is_callback;    /* accepted from the process that is already connected */
-    bool for_now; /* BELIEF_FOR_NOW */
+    bool for_now; /* PEER_PROVISIONAL */
     int peer;     /* whose: the dialled one, or the admitted one; -1 */
     uint64_t began_ms;
     uint64_t deadline_ms; /* CONNECTING, DRAIN */

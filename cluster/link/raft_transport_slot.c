@@ -269,11 +269,11 @@ void hub_close_slot(struct hub *hub, uint64_t now_ms, int at, enum transport_rea
 static bool believes(const struct hub *hub, struct hub_slot *slot)
 {
     const struct transport_handler *handler = &hub->handler;
-    enum transport_belief belief = BELIEF_FULL;
+    enum peer_trust trust = PEER_TRUSTED;
     if (handler->believes != NULL)
-        belief = handler->believes(handler->context, slot->link->name.node_id, slot->link->fingerprint);
-    slot->for_now = belief == BELIEF_FOR_NOW;
-    return belief != BELIEF_NONE;
+        trust = handler->believes(handler->context, slot->link->name.node_id, slot->link->fingerprint);
+    slot->for_now = trust == PEER_PROVISIONAL;
+    return trust != PEER_UNTRUSTED;
 }
 
 void hub_judge_again(struct hub *hub, uint64_t now_ms)

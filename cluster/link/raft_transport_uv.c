@@ -202,7 +202,7 @@ err_t raft_transport_set_peers(struct raft_transport *t, const struct transport_
     return hub_set_peers(t->hub, uv_now(t->loop), peers, count);
 }
 
-void raft_transport_judge_again(struct raft_transport *t)
+void raft_transport_recheck_peers(struct raft_transport *t)
 {
     hub_judge_again(t->hub, uv_now(t->loop));
 }

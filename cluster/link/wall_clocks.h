@@ -7,20 +7,20 @@
 #include <stdint.h>
 
 enum {
-    WALL_TELL_MS = 2000,   /* between two messages with the time */
-    WALL_FRESH_MS = 10000, /* a clock that was not told for so long is not known */
-    WALL_OFF_MS = 60000,   /* so far from the others a clock is wrong */
-    WALL_RIGHT_MS = 30000, /* and right again within this */
-    WALL_CLOCKS_MAX = 32,  /* of one comparison */
-    WALL_TEXT_MAX = 32,    /* bytes with NUL */
+    WALL_SEND_INTERVAL_MS = 2000, /* between two messages with the time */
+    WALL_FRESH_MS = 10000,        /* a clock that was not told for so long is not known */
+    WALL_OFF_MS = 60000,          /* so far from the others a clock is wrong */
+    WALL_RIGHT_MS = 30000,        /* and right again within this */
+    WALL_CLOCKS_MAX = 32,         /* of one comparison */
+    WALL_TEXT_MAX = 32,           /* bytes with NUL */
 };
 
 /* What a server told of its wall clock. */
 struct wall_clock {
-    int64_t ahead_ms; /* of ours */
-    uint64_t wall_ms; /* as reported */
-    uint64_t at_ms;   /* monotonic; 0: never */
-    bool told_off;    /* CLOCK_OFF was written */
+    int64_t ahead_ms;   /* of ours */
+    uint64_t wall_ms;   /* as reported */
+    uint64_t at_ms;     /* monotonic; 0: never */
+    bool offset_logged; /* CLOCK_OFF was written */
 };
 
 /* Where the others' clocks are, from ours: the middle one of all, ours among them. Of two nobody knows which one is right: 0. */

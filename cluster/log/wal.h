@@ -45,8 +45,8 @@ err_t wal_batch_reset(struct wal_batch *batch, uint64_t next_index) MUST_USE;
 
 /* What open found; file and reason are for the event. */
 struct wal_report {
-    uint64_t cut_octets; /* torn tail, 0 if none */
-    uint64_t offset;     /* of the tail or the damage */
+    uint64_t cut_bytes; /* torn tail, 0 if none */
+    uint64_t offset;    /* of the tail or the damage */
     char file[DISK_PATH_MAX];
     const char *reason; /* of E_CORRUPT; static text */
 };

@@ -168,7 +168,7 @@ static err_t renew_last(struct recovery *rc, struct bytes file, uint64_t at, siz
         segment->len = wal->segment_len;
     wal->at = at;
     if (used > 0) {
-        rc->report->cut_octets = used;
+        rc->report->cut_bytes = used;
         rc->report->offset = at;
     }
     err_t err = wal_segment_put(wal, segment->number, at, bytes_slice(file, 0, at), &wal->fd);

@@ -25,7 +25,7 @@ void conditions_replace(struct cluster *c, condition_set conditions)
         peers_mark_stale(c); /* The node table now overrides the stored list of peers. */
     c->was_ready = true;
     if (cluster_ready(c) && c->transport != NULL) /* Some peers were accepted provisionally. */
-        raft_transport_judge_again(c->transport);
+        raft_transport_recheck_peers(c->transport);
     if (c->options.on_ready != NULL)
         c->options.on_ready(c->options.context, cluster_ready(c), readiness_reason(c));
 }
@@ -69,14 +69,14 @@ condition_set cluster_conditions(const struct cluster *c)
     return c->was_ready ? conditions : conditions | CONDITION_BIT(NO_QUORUM_YET) | stored_state_defect(c);
 }
 
-/* A new rekey needs a commit anyway. The check for a leader also stops the retransmission of older ones. */
+/* A live leader is required, so that an isolated primary also stops retransmitting committed rekeys. */
 bool cluster_is_primary(const struct cluster *c)
 {
     return cluster_ready(c) && peers_has_live_leader(c) && node_is_self(c, c->state.cluster.primary_id);
 }
 
-/* A leader implies a quorum, and a server that is not ready lacks what that quorum has committed. */
-static bool hears_a_leader(const struct cluster *c)
+/* A server that can reach a leader is catching up, not partitioned, so it must not serve its old state. */
+static bool can_reach_a_leader(const struct cluster *c)
 {
     for (size_t i = 0; i < c->peers.count; i++)
         if (c->peers.list[i].leads && peers_is_alive(c, &c->peers.list[i]))
@@ -91,7 +91,7 @@ enum ks_contact cluster_contact(const struct cluster *c)
         conditions |= CONDITION_BIT(NO_QUORUM);
     enum service service = readiness_of(conditions).service;
     if (service != SERVE_ALL)
-        return service == SERVE_COMMITTED && !hears_a_leader(c) ? CONTACT_MINORITY : CONTACT_NONE;
+        return service == SERVE_COMMITTED && !can_reach_a_leader(c) ? CONTACT_MINORITY : CONTACT_NONE;
     for (size_t i = 0; i < c->peers.count; i++) {
         const struct node_record *node = ks_state_node(&c->state, c->peers.list[i].id);
         if (node != NULL && node->role != NODE_WITNESS && !peers_is_alive(c, &c->peers.list[i]))

@@ -15,7 +15,8 @@
  * Each revision stores the values that it replaced, and policy_history reads them back as edits. A rollback
  * or an undo builds a document from these and continues at step 3.
  *
- * Each file calls only those listed before it:
+ * Only the last two rows below read the store or propose commands; the others perform no I/O. Errors that end
+ * a comment are those that the function can return. Each file calls only those listed before it:
  *
  *   documents     policy, policy_make, member_set, policy_acl
  *   differences   policy_diff, policy_grants, policy_text, policy_commands

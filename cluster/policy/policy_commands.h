@@ -1,5 +1,5 @@
 /* policy_commands.h - encodes a difference as replicated commands. They keep the order of the edits, which
- * cluster/apply requires, and are packed into blobs that each fit one POLICY_PART command. Pure. */
+ * cluster/apply requires, and are packed into blobs that each fit one POLICY_PART command. */
 #ifndef CLUSTER_POLICY_POLICY_COMMANDS_H
 #define CLUSTER_POLICY_POLICY_COMMANDS_H
 

@@ -1,4 +1,4 @@
-/* policy_diff.h - the difference between two documents, as a list of edits with typed values. Pure.
+/* policy_diff.h - the difference between two documents, as a list of edits with typed values.
  *
  * The list follows the order of the sections, and starts with the removed groups.
  *
@@ -56,6 +56,7 @@ bool policy_diff_is_unchanged(const struct policy_edit *pair);
 bool policy_diff_keeps_secret(const struct policy_edit *pair);
 /* Whether both items of a pair of anchors exist and have the same certificate. */
 bool policy_diff_keeps_certificate(const struct policy_edit *pair);
+/* Whether the edit stands for a modified group, as opposed to an added or removed one. */
 bool policy_diff_is_heading(const struct policy_edit *edit);
 /* Returns 'after', or 'before' if the item is removed. */
 union policy_item policy_diff_item(const struct policy_edit *edit);

@@ -1,5 +1,5 @@
 /* policy_fingerprint.h - a digest of each item of a document. The cluster stores the fingerprint of each
- * server's file instead of its content, which is enough to find out later which items were edited. Pure.
+ * server's file instead of its content, which is enough to find out later which items were edited.
  *
  * A fingerprint is a sorted array of entries of POLICY_FINGERPRINT_LEN bytes. The first half of an entry is a
  * hash that identifies the item, and the second is a hash of its value. Whatever is hashed is therefore a

@@ -54,7 +54,8 @@ static bool admits_everyone(const struct group_config *group)
     return group->rule_count == 0 && !group->branches_only;
 }
 
-bool policy_grants_drops(enum grant_kind kind, const struct group_config *from, const struct group_config *to)
+bool policy_grants_lifts_restriction(enum grant_kind kind, const struct group_config *from,
+                                     const struct group_config *to)
 {
     const bool applies[] = {
         [GRANT_UNLISTED] = from->rule_count != 0 && admits_everyone(to),
@@ -70,7 +71,7 @@ bool policy_grants_drops(enum grant_kind kind, const struct group_config *from, 
 static void add_group_grants(struct policy_grants *grants, const struct policy_edit *edit)
 {
     for (unsigned kind = GRANT_UNLISTED; policy_diff_is_heading(edit) && kind <= GRANT_GIKEV2; kind++)
-        if (policy_grants_drops(kind, edit->before.group, edit->after.group))
+        if (policy_grants_lifts_restriction(kind, edit->before.group, edit->after.group))
             add(grants, (struct policy_grant){kind, .edit = edit});
     if (edit->part == POLICY_GROUP && edit->before.group == NULL)
         add(grants, (struct policy_grant){GRANT_GROUP, .edit = edit});

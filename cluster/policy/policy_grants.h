@@ -1,4 +1,4 @@
-/* policy_grants.h - finds the grants in a difference: the edits that may admit further peers. Pure. */
+/* policy_grants.h - finds the grants in a difference: the edits that may admit further peers. */
 #ifndef CLUSTER_POLICY_POLICY_GRANTS_H
 #define CLUSTER_POLICY_POLICY_GRANTS_H
 
@@ -11,10 +11,10 @@ enum grant_kind {
      * a bar on the name does not apply. */
     GRANT_ADDRESS,
     GRANT_ENCLOSING_KEY, /* A key is removed, so the key of an enclosing prefix applies instead. */
-    GRANT_ANCHOR,
-    GRANT_GROUP,
-    GRANT_MEMBER,
-    /* A group drops a restriction, and admits: */
+    GRANT_ANCHOR,        /* A trust anchor is added or has another certificate. */
+    GRANT_GROUP,         /* A group is added. */
+    GRANT_MEMBER,        /* A restricted group gains an entry in its member list. */
+    /* A group lifts a restriction. Each name says which peers it now admits. Loops rely on this order. */
     GRANT_UNLISTED,
     GRANT_NON_BRANCHES,
     GRANT_ROUTER_CERTIFICATES,
@@ -37,8 +37,8 @@ struct policy_grants {
 
 /* Lists the grants of keys first, then those of anchors and of groups. E_NO_MEMORY. */
 err_t policy_grants_list(const struct policy_diff *diff, struct policy_grants *out) MUST_USE;
-/* Whether a change of a group drops this restriction. */
-bool policy_grants_drops(enum grant_kind kind, const struct group_config *from,
-                         const struct group_config *to);
+/* Whether a change of a group lifts this restriction. kind is GRANT_UNLISTED or a later one. */
+bool policy_grants_lifts_restriction(enum grant_kind kind, const struct group_config *from,
+                                     const struct group_config *to);
 
 #endif

@@ -1,5 +1,5 @@
 /* policy_merge.h - the three-way merge of a locally edited document with the cluster's policy. Their common
- * base is known only by its fingerprint, which shows which side changed each item. Pure. */
+ * base is known only by its fingerprint, which shows which side changed each item. */
 #ifndef CLUSTER_POLICY_POLICY_MERGE_H
 #define CLUSTER_POLICY_POLICY_MERGE_H
 

@@ -1,5 +1,5 @@
 /* policy_names.h - finds names in member lists that no member can authenticate as, because no pre-shared key
- * authorizes them and there is no trust anchor. Pure. */
+ * authorizes them and there is no trust anchor. */
 #ifndef CLUSTER_POLICY_POLICY_NAMES_H
 #define CLUSTER_POLICY_POLICY_NAMES_H
 

@@ -1,5 +1,5 @@
 /* policy_preview.h - the dry run of a policy change. It applies the access decision (cluster/access) to the
- * holders of each group's keys, as if the proposed policy were committed. Pure. */
+ * holders of each group's keys, as if the proposed policy were committed. */
 #ifndef CLUSTER_POLICY_POLICY_PREVIEW_H
 #define CLUSTER_POLICY_POLICY_PREVIEW_H
 

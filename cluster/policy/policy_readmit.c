@@ -353,8 +353,8 @@ static void check_settings(struct search *search, const struct group_config *con
 {
     const struct policy_edit edit = {POLICY_GROUP, .after.group = groups[PROPOSED]};
     for (unsigned kind = GRANT_ROUTER_CERTIFICATES; kind <= GRANT_GIKEV2 && groups[CURRENT] != NULL; kind++)
-        if (policy_grants_drops(kind, groups[CURRENT], groups[PAST]) &&
-            policy_grants_drops(kind, groups[CURRENT], groups[PROPOSED]))
+        if (policy_grants_lifts_restriction(kind, groups[CURRENT], groups[PAST]) &&
+            policy_grants_lifts_restriction(kind, groups[CURRENT], groups[PROPOSED]))
             report(search, &(struct policy_grant){kind, .edit = &edit});
 }
 

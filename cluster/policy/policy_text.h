@@ -1,5 +1,5 @@
 /* policy_text.h - describes edits and grants for replies, logs and the history. No decision depends on these
- * sentences. Pure. */
+ * sentences. */
 #ifndef CLUSTER_POLICY_POLICY_TEXT_H
 #define CLUSTER_POLICY_POLICY_TEXT_H
 

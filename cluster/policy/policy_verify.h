@@ -1,5 +1,5 @@
 /* policy_verify.h - checks whether the cluster can adopt a policy. The parser has already checked each group
- * on its own. After an error, why names the cause. Pure. */
+ * on its own. After an error, why names the cause. */
 #ifndef CLUSTER_POLICY_POLICY_VERIFY_H
 #define CLUSTER_POLICY_POLICY_VERIFY_H
 

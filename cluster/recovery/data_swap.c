@@ -12,7 +12,8 @@
 
 enum { ARCHIVE_MAX = 1000 };
 
-/* The staging directory is renamed when the old entries start to move out, and when its own move in. */
+/* The staging directory has these names in turn: while it is built, while the old entries move to 'outgoing',
+ * and while its own entries move into the data directory. */
 static const char building[] = ".recovery-build", committed[] = ".recovery-commit",
                   installing[] = ".recovery-install";
 static const char outgoing[] = ".recovery-old";

@@ -171,7 +171,7 @@ static err_t write_clock_mark(const struct restore_options *options, const struc
 
 static void describe_old_cluster(struct fence_record *record, const struct ks_state *state)
 {
-    record->members = ks_state_largest_group(state);
+    record->members = ks_state_largest_group_size(state);
     for (const struct node_record *node = state->nodes; node < state->nodes + state->node_count; node++)
         if (node->role != NODE_WITNESS)
             fence_record_add_service(record, &node->address, node->advertised.port);

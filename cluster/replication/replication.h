@@ -4,7 +4,8 @@
  * save and send, and this module carries that out. On the leader, a command takes these steps:
  *
  *   1. cluster_propose encodes it and queues it with its callback (proposals.c).
- *   2. At the end of the loop iteration, proposals_flush submits the queued commands as one entry (batch.h).
+ *   2. At the end of the loop iteration, proposals_flush submits the queued commands in as few entries
+ *      as possible (batch.h).
  *   3. Raft's update sends the entry to the followers and queues it for the disk (raft_update.c).
  *   4. Each server appends and syncs the entry on a worker thread, and then informs its Raft core
  *      (log_writer.c). Only then does a follower acknowledge the entry.
@@ -15,7 +16,8 @@
  * On a follower, cluster_propose numbers the command and sends it to the leader (forwarding.c). The leader
  * queues it as in step 1, tagged with the follower's ID and that number (driver/forwarded.c). There is no
  * reply: the follower finds its tag in step 6, so its callback sees the command's effect in the local state.
- * Until then it retransmits, also to a new leader, and the number prevents a second application.
+ * Until then it retransmits, also to a new leader (driver/forwarded.c), and the number prevents a second
+ * application.
  *
  * Applying a command can fail, for example because another command got there first. That result is definite
  * and is the same on every server. In the following cases, the callback learns only that the outcome is

@@ -2,7 +2,7 @@
  * A server could otherwise vote, crash, and vote differently in the same term.
  *
  * A change of term or vote closes the gate until log_writer.c has saved it. Log writes, snapshot installation
- * and the promises in heartbeats also wait for the gate to open. */
+ * and the term and vote that heartbeats report also wait for the gate to open. */
 #ifndef CLUSTER_REPLICATION_TERM_GATE_H
 #define CLUSTER_REPLICATION_TERM_GATE_H
 
@@ -12,13 +12,13 @@
 enum { WITHHELD_MAX = 64 }; /* Further messages are dropped, which Raft tolerates. */
 
 struct withheld_message {
-    uint64_t change; /* the one that must be durable first */
+    uint64_t change; /* the number of the change that must be on disk first */
     struct raft_node_message message;
     uint8_t *body; /* the copy to which the message points */
 };
 
 struct term_gate {
-    uint64_t changes, saved; /* Changes of term or vote are numbered from 1. */
+    uint64_t changes, saved; /* how many changes of term or vote were made, and how many are on disk */
     struct withheld_message withheld[WITHHELD_MAX];
     size_t count;
 };

@@ -15,7 +15,7 @@ void clone_on_rejected(struct cluster *c, const struct peer *peer, enum transpor
     const struct node_record *row = node_own_row(c);
     struct addr here = own_address_endpoint(c).addr;
     uint64_t now_ms = node_mono_ms(c);
-    /* A connected peer hears this very process. Older releases mistake crossed connections for a clone. */
+    /* A connected peer has accepted this process. Older releases mistake crossed connections for a clone. */
     if (reason != REASON_TWIN || node_is_shutting_down(c) || guard->confirmed || peer->connected)
         return;
     if (CLUSTER_IS(c, CLONED)) {

@@ -18,15 +18,15 @@ static struct log_position position_at(const struct cluster *c, uint64_t index)
                          : (struct log_position){snapshot->term, snapshot->index};
 }
 
-/* Returns the time since the last moment that the disk records, or the maximum if the wall clock ran back. */
-static uint32_t unknown_s(const struct cluster *c)
+/* Returns the seconds since the latest time on disk, or the maximum if the wall clock was set back. */
+static uint32_t unrecorded_time_s(const struct cluster *c)
 {
     const struct clock_mark *mark = &c->time.mark;
     uint64_t known_ms = MAX(c->state.cluster.time_ms, mark->cluster_ms);
     uint64_t now_ms = cluster_now_ms(c);
-    bool ran_back = !c->time.same_boot && clock_wall_ms(c->options.clock) < mark->wall_ms;
+    bool clock_was_set_back = !c->time.same_boot && clock_wall_ms(c->options.clock) < mark->wall_ms;
     uint64_t elapsed_s = now_ms > known_ms ? (now_ms - known_ms) / 1000 + 1 : 1;
-    return ran_back || elapsed_s > UINT32_MAX ? UINT32_MAX : (uint32_t)elapsed_s;
+    return clock_was_set_back || elapsed_s > UINT32_MAX ? UINT32_MAX : (uint32_t)elapsed_s;
 }
 
 /* A rebuilt store is empty until the log is replayed, so the log is checked too. */
@@ -50,6 +50,7 @@ static bool was_single_voter(const struct cluster *c)
 static err_t raise_term(struct cluster *c)
 {
     const struct history *history = &c->rollback->history;
+    /* Without a mark, the lost terms are unknown, so one is assumed for each unrecorded second. */
     uint64_t term = MAX(c->replication->meta.term, history->marked.term);
     c->replication->meta.term =
         term + 1 + (history->suspicion.rolled_back ? 0 : history->suspicion.unknown_s);
@@ -72,7 +73,8 @@ err_t history_open(struct cluster *c)
                        (is_marked ? reaches_mark : is_upgrade);
     if (history->settled)
         return E_OK;
-    history->suspicion = (struct cmd_rollback_suspected){.rolled_back = is_marked, .unknown_s = unknown_s(c)};
+    history->suspicion =
+        (struct cmd_rollback_suspected){.rolled_back = is_marked, .unknown_s = unrecorded_time_s(c)};
     history->marked = marked;
     history->found = last;
     return raise_term(c);

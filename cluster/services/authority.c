@@ -96,17 +96,16 @@ err_t authority_check_issuer(const struct cluster *c, const struct cert *cert)
     return err;
 }
 
-enum transport_belief authority_check_peer(void *cluster, const uint8_t id[NODE_ID_LEN],
-                                           const uint8_t *fingerprint)
+enum peer_trust authority_check_peer(void *cluster, const uint8_t id[NODE_ID_LEN], const uint8_t *fingerprint)
 {
     const struct cluster *c = cluster;
     const struct node_record *row = ks_state_node(&c->state, id);
     /* The state may predate a renewal, and a server that rejected its peers could never catch up. */
     if (!cluster_ready(c))
-        return BELIEF_FOR_NOW;
+        return PEER_PROVISIONAL;
     if (c->state.level < KNOWN_CERTS_LEVEL || row == NULL || row->cert.not_after_s == 0)
-        return BELIEF_FULL; /* No certificate is recorded yet, as just after a join or an upgrade. */
+        return PEER_TRUSTED; /* No certificate is recorded yet, as just after a join or an upgrade. */
     bool is_recorded = memcmp(fingerprint, row->cert.fingerprint, NODE_FINGERPRINT_LEN) == 0 ||
                        memcmp(fingerprint, row->next_cert, NODE_FINGERPRINT_LEN) == 0;
-    return is_recorded ? BELIEF_FULL : BELIEF_NONE;
+    return is_recorded ? PEER_TRUSTED : PEER_UNTRUSTED;
 }

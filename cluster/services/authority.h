@@ -29,8 +29,10 @@ err_t authority_sign(struct cluster *c, struct bytes csr, const uint8_t node_id[
 /* Signs a certificate and commits its fingerprint. On E_OK, done runs once, possibly before this returns. */
 err_t authority_issue(struct cluster *c, struct bytes csr, const uint8_t node_id[NODE_ID_LEN],
                       authority_issued_fn done, void *context) MUST_USE;
+/* Verifies that the current CA signed the certificate, ignoring its validity period. */
 err_t authority_check_issuer(const struct cluster *c, const struct cert *cert) MUST_USE;
-enum transport_belief authority_check_peer(void *cluster, const uint8_t id[NODE_ID_LEN],
-                                           const uint8_t *fingerprint);
+/* Decides whether a peer's certificate is one that the cluster has recorded for its node ID. */
+enum peer_trust authority_check_peer(void *cluster, const uint8_t id[NODE_ID_LEN],
+                                     const uint8_t *fingerprint);
 
 #endif

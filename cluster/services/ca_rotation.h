@@ -1,5 +1,6 @@
 /* ca_rotation.h - creates and renews the cluster CA, and replaces its key. In each phase of a rotation
- * (state/ks_ca.h), every server saves the trusted CAs, renews its certificate if necessary, and confirms. */
+ * (state/ks_ca.h), every server saves the trusted CAs, renews its certificate if necessary, and confirms. The
+ * state's rollover.step counts the changes of the CA or the phase. */
 #ifndef CLUSTER_SERVICES_CA_ROTATION_H
 #define CLUSTER_SERVICES_CA_ROTATION_H
 

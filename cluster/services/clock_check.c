@@ -71,7 +71,7 @@ static void compare_clocks(struct cluster *c)
         snprintf(label, sizeof(label), "key server %s at %s", hex_text(id, peer->id, SHOWN_LEN),
                  addr_format(&peer->endpoint.addr, address));
         if (clock_check_offset(c, peer, &offset_ms))
-            log_offset(label, reference, offset_ms, &peer->wall.told_off);
+            log_offset(label, reference, offset_ms, &peer->wall.offset_logged);
     }
     if (clock_check_offset(c, NULL, &offset_ms) && has_third_clock)
         log_offset("this key server", reference, offset_ms, &c->services->clock_check.offset_logged);
@@ -83,7 +83,7 @@ void clock_check_tick(struct cluster *c, uint64_t now_ms)
     struct writer w = writer_over(buf, sizeof(buf));
     if (now_ms < c->services->clock_check.send_due_ms)
         return;
-    c->services->clock_check.send_due_ms = now_ms + WALL_TELL_MS;
+    c->services->clock_check.send_due_ms = now_ms + WALL_SEND_INTERVAL_MS;
     compare_clocks(c);
     write_u8(&w, CLOCK_VERSION);
     write_u64(&w, clock_wall_ms(c->options.clock));

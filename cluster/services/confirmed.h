@@ -21,8 +21,8 @@ struct confirmed {
 };
 
 void confirmed_update(struct cluster *c); /* after each event */
-/* Dates the last confirmation in cluster time and on the wall clock, even if this server has since been
- * paused with its monotonic clock stopped. A restore needs the difference between the two. */
+/* Gives the time of the last confirmation in cluster time and on the wall clock, even if this server has
+ * since been paused with its monotonic clock stopped. A restore needs the difference between the two. */
 void confirmed_date(const struct cluster *c, uint64_t *cluster_ms, uint64_t *wall_ms);
 /* True if the last confirmation is as recent as it is in a working cluster. */
 bool confirmed_is_current(const struct cluster *c);

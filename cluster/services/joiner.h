@@ -21,7 +21,7 @@ struct joiner {
     struct cert_key *key;
 };
 
-/* With reserved, the request uses the stored key, whose node ID a symmetric bootstrap has reserved. The
+/* If reserved is true, the request uses the stored key, whose node ID a symmetric bootstrap has reserved. The
  * caller closes the joiner even after an error. join_why explains the errors of these functions. */
 err_t joiner_init(struct joiner *joiner, const struct cluster_options *options, const char *token,
                   bool reserved) MUST_USE;

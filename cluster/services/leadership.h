@@ -10,7 +10,7 @@
 
 enum {
     LEAD_REQUEST = 1, /* asks the leader to hand over to the named server */
-    LEAD_HOLD = 2,    /* tells the next leader that an operator has chosen it */
+    LEAD_HOLD = 2,    /* informs the next leader that an operator has chosen it */
 };
 
 struct leadership {

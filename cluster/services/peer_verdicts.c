@@ -93,8 +93,8 @@ void peer_verdicts_write(struct cluster *c, struct writer *w, bool is_first)
     bool is_due = !is_first && now_ms >= c->services->verdicts.observations_due_ms;
     bool share = is_first || is_due;
     observations.count = observations.omitted = 0;
-    if (c->options.judge != NULL) {
-        c->options.judge(c->options.context, &verdict, share ? &observations : NULL);
+    if (c->options.assess_health != NULL) {
+        c->options.assess_health(c->options.context, &verdict, share ? &observations : NULL);
     } else {
         cluster_verdict_begin(c, &verdict);
         verdict_judge(&verdict, cluster_conditions(c), no_details);

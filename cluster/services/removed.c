@@ -89,7 +89,7 @@ void removed_on_fence_request(struct cluster *c, struct bytes request, join_port
                               void *context)
 {
     struct fence_notice notice;
-    struct fence_reply reply = {.verdict = FENCE_ABSENT, .members = ks_state_largest_group(&c->state)};
+    struct fence_reply reply = {.verdict = FENCE_ABSENT, .members = ks_state_largest_group_size(&c->state)};
     reply.lacks_quorum = !c->was_ready || cluster_state_age_ms(c) > ELECTION_ALLOWANCE_MS;
     uint8_t encoded[FENCE_REPLY_MAX];
     struct writer w = writer_over(encoded, sizeof(encoded));

@@ -1,5 +1,6 @@
 /* reservations.h - a running cluster's side of symmetric bootstrap (cluster/join/bootstrap.h): it
- * reserves node rows for the servers that pledged, and admits those servers and no others. */
+ * reserves node rows for the servers that have pledged to join this cluster, and admits those servers and no
+ * others. */
 #ifndef CLUSTER_SERVICES_RESERVATIONS_H
 #define CLUSTER_SERVICES_RESERVATIONS_H
 

@@ -57,6 +57,7 @@ struct services {
 
 /* A cluster_done_fn whose context, unless NULL, is a bool that is true while the command is pending. */
 void services_clear_flag(void *flag, const struct apply_result *result);
-void services_broadcast(struct cluster *c, enum peer_message kind, struct bytes body); /* to all peers */
+void services_broadcast(struct cluster *c, enum peer_message kind,
+                        struct bytes body); /* to connected peers */
 
 #endif

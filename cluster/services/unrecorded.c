@@ -9,7 +9,7 @@
 enum {
     MARKER_LEN = 8,
     MARKER_RETRY_MS = 5000,
-    ABSENT_AFTER_MS = 3000, /* A server waits as long before it serves keys without quorum. */
+    ABSENT_AFTER_MS = 3000, /* A server waits this long before it serves keys without quorum. */
     SETTLE_MS = 5000,       /* for a returning server to commit its registrations */
 };
 
@@ -24,14 +24,14 @@ static void propose_holders_unknown(struct cluster *c, uint64_t since_ms, cluste
 /* An unreadable marker is given the time 0, so that it covers all keys. */
 void unrecorded_open(struct cluster *c)
 {
-    struct unrecorded *watch = &c->services->unrecorded;
+    struct unrecorded *unrecorded = &c->services->unrecorded;
     uint8_t buf[MARKER_LEN];
     struct reader r = disk_read_small(c->data_dir, UNRECORDED_FILE, buf, sizeof(buf));
     if (r.err == E_NOT_FOUND)
         return;
-    watch->since_ms = read_u64(&r);
-    watch->marker = MARKER_SAVED;
-    watch->lost = "this server restarted before it had committed them";
+    unrecorded->since_ms = read_u64(&r);
+    unrecorded->marker = MARKER_SAVED;
+    unrecorded->loss_reason = "this server restarted before it had committed them";
 }
 
 static void on_saved(struct cluster *c, err_t err)
@@ -45,49 +45,49 @@ static void on_saved(struct cluster *c, err_t err)
 
 bool cluster_unrecorded_begin(struct cluster *c)
 {
-    struct unrecorded *watch = &c->services->unrecorded;
-    watch->serving = true;
-    if (watch->marker == MARKER_ABSENT && node_mono_ms(c) >= watch->retry_mono_ms) {
+    struct unrecorded *unrecorded = &c->services->unrecorded;
+    unrecorded->serving = true;
+    if (unrecorded->marker == MARKER_ABSENT && node_mono_ms(c) >= unrecorded->retry_mono_ms) {
         uint8_t data[MARKER_LEN];
         struct writer w = writer_over(data, sizeof(data));
-        watch->since_ms = c->state.cluster.time_ms;
-        watch->marker = MARKER_SAVING;
-        write_u64(&w, watch->since_ms);
+        unrecorded->since_ms = c->state.cluster.time_ms;
+        unrecorded->marker = MARKER_SAVING;
+        write_u64(&w, unrecorded->since_ms);
         cluster_save(c, UNRECORDED_FILE, writer_bytes(&w), on_saved);
     }
-    return watch->marker == MARKER_SAVED;
+    return unrecorded->marker == MARKER_SAVED;
 }
 
-void cluster_unrecorded_end(struct cluster *c, const char *lost)
+void cluster_unrecorded_end(struct cluster *c, const char *loss_reason)
 {
     c->services->unrecorded.serving = false;
-    if (lost != NULL)
-        c->services->unrecorded.lost = lost;
+    if (loss_reason != NULL)
+        c->services->unrecorded.loss_reason = loss_reason;
 }
 
 static void on_loss_reported(void *context, const struct apply_result *result)
 {
-    struct unrecorded *watch = context;
+    struct unrecorded *unrecorded = context;
     if (result->err == E_OK)
-        event(KS_MINORITY_UNRECORDED, watch->reporting);
-    else if (watch->lost == NULL)
-        watch->lost = watch->reporting;
-    watch->reporting = NULL;
+        event(KS_MINORITY_UNRECORDED, unrecorded->proposed_reason);
+    else if (unrecorded->loss_reason == NULL)
+        unrecorded->loss_reason = unrecorded->proposed_reason;
+    unrecorded->proposed_reason = NULL;
 }
 
-static void settle_marker(struct cluster *c)
+static void report_or_delete_marker(struct cluster *c)
 {
-    struct unrecorded *watch = &c->services->unrecorded;
-    if (watch->marker != MARKER_SAVED || watch->reporting != NULL || !cluster_ready(c))
+    struct unrecorded *unrecorded = &c->services->unrecorded;
+    if (unrecorded->marker != MARKER_SAVED || unrecorded->proposed_reason != NULL || !cluster_ready(c))
         return;
     /* Below HOLDERS_LEVEL, no holders are recorded. Reaching that level makes them unknown anyway. */
-    if (watch->lost != NULL && c->state.level >= HOLDERS_LEVEL) {
-        watch->reporting = watch->lost;
-        watch->lost = NULL;
-        propose_holders_unknown(c, watch->since_ms, on_loss_reported);
-    } else if (!watch->serving) {
-        watch->lost = NULL;
-        watch->marker = MARKER_ABSENT;
+    if (unrecorded->loss_reason != NULL && c->state.level >= HOLDERS_LEVEL) {
+        unrecorded->proposed_reason = unrecorded->loss_reason;
+        unrecorded->loss_reason = NULL;
+        propose_holders_unknown(c, unrecorded->since_ms, on_loss_reported);
+    } else if (!unrecorded->serving) {
+        unrecorded->loss_reason = NULL;
+        unrecorded->marker = MARKER_ABSENT;
         cluster_unlink(c, UNRECORDED_FILE, NULL); /* If this fails, the next start reports it needlessly. */
     }
 }
@@ -99,69 +99,72 @@ static bool serves_keys(const struct cluster *c, const uint8_t id[NODE_ID_LEN])
 }
 
 /* Commands can share a time, so a time is confirmed only until another command arrives with it. */
-void unrecorded_applied(struct cluster *c, uint64_t time_ms)
+void unrecorded_on_applied(struct cluster *c, uint64_t time_ms)
 {
-    struct unrecorded *watch = &c->services->unrecorded;
-    watch->confirmed_ms = MIN(watch->confirmed_ms, time_ms);
-    watch->sample_ms = MIN(watch->sample_ms, time_ms);
+    struct unrecorded *unrecorded = &c->services->unrecorded;
+    unrecorded->confirmed_ms = MIN(unrecorded->confirmed_ms, time_ms);
+    unrecorded->sample_ms = MIN(unrecorded->sample_ms, time_ms);
 }
 
+/* Busy peers always lag a little, so this samples the log position and confirms it once they reach it. */
 static void advance_confirmed_time(struct cluster *c)
 {
-    struct unrecorded *watch = &c->services->unrecorded;
+    struct unrecorded *unrecorded = &c->services->unrecorded;
     uint64_t applied = c->applied_index;
     for (size_t i = 0; i < c->peers.count; i++)
         if (serves_keys(c, c->peers.list[i].id))
             applied = MIN(applied, c->peers.list[i].applied_index);
-    if (applied < watch->sample_index)
+    if (applied < unrecorded->sample_index)
         return;
-    watch->confirmed_ms = applied == c->applied_index ? c->state.cluster.time_ms + 1 : watch->sample_ms;
-    watch->sample_index = c->applied_index;
-    watch->sample_ms = c->state.cluster.time_ms + 1;
+    unrecorded->confirmed_ms =
+        applied == c->applied_index ? c->state.cluster.time_ms + 1 : unrecorded->sample_ms;
+    unrecorded->sample_index = c->applied_index;
+    unrecorded->sample_ms = c->state.cluster.time_ms + 1;
 }
 
-static void on_absence_reported(void *context, const struct apply_result *result)
+static void on_withdrawal_reported(void *context, const struct apply_result *result)
 {
-    struct unrecorded *watch = context;
-    watch->reporting_absence = false;
+    struct unrecorded *unrecorded = context;
+    unrecorded->reporting_withdrawal = false;
     if (result->err != E_OK)
-        watch->reported_ms = 0;
+        unrecorded->reported_ms = 0;
     else if (result->replaces_keys)
         event(KS_MINORITY_UNRECORDED, "a key server is out of contact and has missed a withdrawal of access");
 }
 
-static void report_absence(struct cluster *c)
+static void report_missed_withdrawal(struct cluster *c)
 {
-    struct unrecorded *watch = &c->services->unrecorded;
+    struct unrecorded *unrecorded = &c->services->unrecorded;
     uint64_t latest_ms = 0;
     for (size_t i = 0; i < c->state.group_count; i++)
         if (!timeline_has_request(c->state.groups[i], REQUEST_RESET))
             latest_ms = MAX(latest_ms, c->state.groups[i]->holders.withdrawn_ms);
-    if (watch->reporting_absence || latest_ms <= watch->reported_ms || latest_ms < watch->confirmed_ms)
+    if (unrecorded->reporting_withdrawal || latest_ms <= unrecorded->reported_ms ||
+        latest_ms < unrecorded->confirmed_ms)
         return;
-    watch->reporting_absence = true;
-    watch->reported_ms = latest_ms;
-    propose_holders_unknown(c, watch->confirmed_ms, on_absence_reported);
+    unrecorded->reporting_withdrawal = true;
+    unrecorded->reported_ms = latest_ms;
+    propose_holders_unknown(c, unrecorded->confirmed_ms, on_withdrawal_reported);
 }
 
 void unrecorded_tick(struct cluster *c, uint64_t now_ms)
 {
-    struct unrecorded *watch = &c->services->unrecorded;
+    struct unrecorded *unrecorded = &c->services->unrecorded;
     enum ks_contact contact = cluster_contact(c);
-    settle_marker(c);
+    report_or_delete_marker(c);
     if (contact == CONTACT_WHOLE) {
-        watch->split_mono_ms = 0;
-        if (now_ms >= watch->settled_mono_ms)
+        unrecorded->absent_mono_ms = 0;
+        if (now_ms >= unrecorded->settled_mono_ms)
             advance_confirmed_time(c);
         return;
     }
-    if (watch->split_mono_ms == 0 && (contact == CONTACT_SPLIT || c->was_ready))
-        watch->split_mono_ms = now_ms;
-    if (watch->split_mono_ms == 0 || now_ms < watch->split_mono_ms + ABSENT_AFTER_MS)
+    if (unrecorded->absent_mono_ms == 0 && (contact == CONTACT_SPLIT || c->was_ready))
+        unrecorded->absent_mono_ms = now_ms;
+    if (unrecorded->absent_mono_ms == 0 || now_ms < unrecorded->absent_mono_ms + ABSENT_AFTER_MS)
         return;
-    watch->settled_mono_ms = now_ms + SETTLE_MS;
+    unrecorded->settled_mono_ms = now_ms + SETTLE_MS;
     if (cluster_is_primary(c))
-        report_absence(c);
+        report_missed_withdrawal(c);
 }
 
 struct command unrecorded_removal_command(const struct cluster *c, const uint8_t id[NODE_ID_LEN])

@@ -1,5 +1,5 @@
-/* unrecorded.h - tells the cluster when service without quorum may have given keys to parties that the state
- * does not record (HOLDERS_UNKNOWN).
+/* unrecorded.h - reports to the cluster when service without quorum may have given keys to parties that the
+ * state does not record (HOLDERS_UNKNOWN).
  *
  * A server without quorum lists its registrations only in memory, and commits them when it reconnects. Two
  * mechanisms cover the loss of that list:
@@ -20,21 +20,21 @@ struct unrecorded {
     enum { MARKER_ABSENT, MARKER_SAVING, MARKER_SAVED } marker;
     uint64_t since_ms; /* in the marker: the time of the state from which keys were served */
     uint64_t retry_mono_ms;
-    bool serving;          /* The list in memory may have entries. */
-    const char *lost;      /* why entries are missing, until that is proposed; else NULL */
-    const char *reporting; /* the same, while the proposal is in flight */
+    bool serving;                /* The list in memory may have entries. */
+    const char *loss_reason;     /* why entries are missing, until that is proposed; else NULL */
+    const char *proposed_reason; /* the same, while the proposal is in flight */
 
     uint64_t confirmed_ms; /* Every server that can serve keys has applied all commands before this time. */
     uint64_t sample_index, sample_ms; /* the next value of confirmed_ms, once they have applied that index */
-    uint64_t split_mono_ms;           /* since when such a server has been absent, or 0 */
+    uint64_t absent_mono_ms;          /* since when such a server has been absent, or 0 */
     uint64_t settled_mono_ms;         /* when a server that was absent will have committed its list */
     uint64_t reported_ms;             /* the latest withdrawal that this server has reported as the primary */
-    bool reporting_absence;
+    bool reporting_withdrawal;
 };
 
 void unrecorded_open(struct cluster *c);
 /* Must follow each command, with its time, and precede a snapshot, with the state's time. */
-void unrecorded_applied(struct cluster *c, uint64_t time_ms);
+void unrecorded_on_applied(struct cluster *c, uint64_t time_ms);
 void unrecorded_tick(struct cluster *c, uint64_t now_ms);
 /* Returns CMD_NODE_REMOVE for that server, including the report if it is absent. */
 struct command unrecorded_removal_command(const struct cluster *c, const uint8_t id[NODE_ID_LEN]);

@@ -46,12 +46,13 @@ bool ks_branch_has_own_key(const struct ks_state *state, const struct prefix *pe
            branch.credential == BRANCH_ENROLMENT;
 }
 
-/* A key that a range of addresses shares is no substitute for an enrolled one. */
+/* A branch that has yet to enrol is refused, even if a key for an enclosing prefix authenticated it. */
 bool ks_branch_allows(const struct ks_state *state, const struct branch_record *branch, uint32_t group_id,
-                      enum member_proof proof)
+                      enum member_proof credential_type)
 {
-    enum member_proof wrong = branch->credential == BRANCH_CERTIFICATE ? PROOF_PSK : PROOF_CERT;
-    return proof != wrong && branch_has_group(branch, group_id) && !ks_branch_awaits_enrolment(state, branch);
+    enum member_proof refused_type = branch->credential == BRANCH_CERTIFICATE ? PROOF_PSK : PROOF_CERT;
+    return credential_type != refused_type && branch_has_group(branch, group_id) &&
+           !ks_branch_awaits_enrolment(state, branch);
 }
 
 size_t ks_branch_count(const struct ks_state *state, uint32_t group_id)

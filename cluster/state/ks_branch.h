@@ -19,7 +19,7 @@ bool ks_branch_find(const struct ks_state *state, const struct identity *identit
 bool ks_branch_of(const struct ks_state *state, const struct ks_claim *claim, struct branch_record *out);
 /* Whether the branch may join the group after authenticating in this way. */
 bool ks_branch_allows(const struct ks_state *state, const struct branch_record *branch, uint32_t group_id,
-                      enum member_proof proof);
+                      enum member_proof credential_type);
 /* The key or enrolment token for exactly the branch's address, or NULL. */
 const struct psk_record *ks_branch_key(const struct ks_state *state, const struct branch_record *branch);
 bool ks_branch_awaits_enrolment(const struct ks_state *state, const struct branch_record *branch);

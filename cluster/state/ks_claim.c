@@ -52,11 +52,12 @@ static uint64_t tag_of(const struct bytes *parts, size_t count)
     return tag != 0 ? tag : 1;
 }
 
-uint64_t ks_claim_tag(const struct ks_state *state, enum member_proof proof, const struct addr *peer)
+uint64_t ks_claim_tag(const struct ks_state *state, enum member_proof credential_type,
+                      const struct addr *peer)
 {
     struct bytes parts[2 * ANCHOR_MAX];
     size_t count = 0;
-    if (proof == PROOF_PSK) {
+    if (credential_type == PROOF_PSK) {
         const struct psk_record *psk = ks_psk_for_peer(state, peer);
         if (psk == NULL)
             return 0;
@@ -70,21 +71,22 @@ uint64_t ks_claim_tag(const struct ks_state *state, enum member_proof proof, con
         parts[count++] = BYTES_OF(anchor->fingerprint);
         parts[count++] = BYTES_OF(anchor->crl_digest);
     }
-    return proof == PROOF_CERT && count > 0 ? tag_of(parts, count) : 0;
+    return credential_type == PROOF_CERT && count > 0 ? tag_of(parts, count) : 0;
 }
 
-struct key_ref ks_claim_current_key(const struct ks_state *state, enum member_proof proof,
+struct key_ref ks_claim_current_key(const struct ks_state *state, enum member_proof credential_type,
                                     const struct addr *peer)
 {
-    const struct psk_record *psk = proof == PROOF_PSK ? ks_psk_for_peer(state, peer) : NULL;
+    const struct psk_record *psk = credential_type == PROOF_PSK ? ks_psk_for_peer(state, peer) : NULL;
     return psk != NULL ? (struct key_ref){.known = true, .bits = psk->peer.bits} : (struct key_ref){0};
 }
 
-struct identity ks_claim_identity(const struct ks_state *state, enum member_proof proof,
+struct identity ks_claim_identity(const struct ks_state *state, enum member_proof credential_type,
                                   const struct addr *peer, const struct identity *claimed)
 {
     struct addr address;
-    if (state->level >= ADMIT_LEVEL && proof == PROOF_PSK && identity_addr(claimed, &address) != E_OK) {
+    if (state->level >= ADMIT_LEVEL && credential_type == PROOF_PSK &&
+        identity_addr(claimed, &address) != E_OK) {
         const struct psk_record *psk = ks_psk_for_peer(state, peer);
         if (psk == NULL || !ks_psk_names_cover(psk->names, claimed))
             return identity_from_addr(peer);

@@ -24,13 +24,14 @@ struct identity ks_claim_alias(const struct ks_claim *claim);
 
 /* Returns a digest of what authenticates a peer at this address now: its pre-shared key, or all trust anchors
  * with their CRLs. It is 0 if nothing does. An IKE SA can fetch keys only while its tag is current. */
-uint64_t ks_claim_tag(const struct ks_state *state, enum member_proof proof, const struct addr *peer);
+uint64_t ks_claim_tag(const struct ks_state *state, enum member_proof credential_type,
+                      const struct addr *peer);
 /* Refers to the pre-shared key that authenticates this address now. It is unknown for other credentials. */
-struct key_ref ks_claim_current_key(const struct ks_state *state, enum member_proof proof,
+struct key_ref ks_claim_current_key(const struct ks_state *state, enum member_proof credential_type,
                                     const struct addr *peer);
 /* Returns the identity that a credential authorizes. From ADMIT_LEVEL on, a pre-shared key authorizes only
  * the names that are listed with it, and a peer that claims another name is identified by its address. */
-struct identity ks_claim_identity(const struct ks_state *state, enum member_proof proof,
+struct identity ks_claim_identity(const struct ks_state *state, enum member_proof credential_type,
                                   const struct addr *peer, const struct identity *claimed);
 
 #endif

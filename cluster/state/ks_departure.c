@@ -4,6 +4,7 @@
 
 #include "cluster/state/ks_rows.h"
 
+/* Rows are keyed by number, like those of the audit log. Row 0 holds since_ms instead of a departure. */
 void ks_departure_set_complete_since(struct ks_apply *a, uint64_t since_ms)
 {
     uint8_t buf[16];

@@ -65,7 +65,7 @@ const struct ks_member *ks_group_member(const struct ks_group *group, const stru
     return map_find(&group->members, row_key_bytes(&key));
 }
 
-struct ks_member *ks_group_edit_member(struct ks_group *group, const struct identity *identity)
+struct ks_member *ks_group_mutable_member(struct ks_group *group, const struct identity *identity)
 {
     return (struct ks_member *)ks_group_member(group, identity);
 }

@@ -58,7 +58,7 @@ err_t ks_group_set_push(struct ks_group *group, struct bytes push) MUST_USE; /* 
 void ks_group_free_push(struct ks_group *group);                             /* also clears pushing */
 
 const struct ks_member *ks_group_member(const struct ks_group *group, const struct identity *identity);
-struct ks_member *ks_group_edit_member(struct ks_group *group, const struct identity *identity);
+struct ks_member *ks_group_mutable_member(struct ks_group *group, const struct identity *identity);
 /* Checks a peer against the member list only; cluster/access has the whole decision. cert may be NULL. If no
  * entry matches, returns E_NOT_AUTHORIZED for a list that has prefixes, and otherwise E_BAD_ID. */
 err_t ks_group_list_allows(const struct group_config *config, const struct identity *identity,

@@ -91,7 +91,7 @@ const struct ks_group *ks_state_group(const struct ks_state *state, uint32_t gro
     return NULL;
 }
 
-struct ks_group *ks_state_edit_group(struct ks_state *state, uint32_t group_id)
+struct ks_group *ks_state_mutable_group(struct ks_state *state, uint32_t group_id)
 {
     return (struct ks_group *)ks_state_group(state, group_id);
 }
@@ -138,7 +138,7 @@ const struct ks_group *ks_state_requested_group(const struct ks_state *state, co
     return group;
 }
 
-uint32_t ks_state_largest_group(const struct ks_state *state)
+uint32_t ks_state_largest_group_size(const struct ks_state *state)
 {
     size_t largest = 0;
     for (size_t i = 0; i < state->group_count; i++)

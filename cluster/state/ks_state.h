@@ -15,6 +15,7 @@
  *   API           ks_api_token, ks_operation, ks_audit, ks_departure: members that have left
  *   comparison    ks_state_hash
  *
+ * A holder is a current or former member that has received a group's keys since its last reset.
  * Arrays are sorted like the rows of their table, so that a loaded state equals the one that was written.
  * Lookups return NULL if they find nothing, and their results are valid until the next command is applied. */
 #ifndef CLUSTER_STATE_KS_STATE_H
@@ -35,14 +36,14 @@ enum {
 
 /* A pre-shared key or an enrolment token. Only the record is replicated. */
 struct ks_psk {
-    LIST_ENTRY(ks_psk) link; /* of ks_state.policy_psks, if listed */
-    uint64_t checksum;       /* of its row, as last written */
-    uint8_t key[PSK_KEY_MAX], key_len;
-    bool listed;         /* It belongs to the policy. */
-    bool deleted;        /* scratch space of cluster/access/compat/level3_policy.c */
-    uint64_t created_at; /* the value of psk_changes before its first write */
-    bool was_added;      /* by the change that last set its secret */
-    uint64_t changed_in; /* the change_number of that change */
+    LIST_ENTRY(ks_psk) link;           /* of ks_state.policy_psks, if listed */
+    uint64_t checksum;                 /* of its row, as last written */
+    uint8_t key[PSK_KEY_MAX], key_len; /* its psk_row_key, not the secret */
+    bool listed;                       /* It belongs to the policy. */
+    bool deleted;                      /* scratch space of cluster/access/compat/level3_policy.c */
+    uint64_t created_at;               /* the value of psk_changes before its first write */
+    bool was_added;                    /* by the change that last set its secret */
+    uint64_t changed_in;               /* the change_number of that change */
     /* Caches policy_psk.mac, while record.psk has the authentication tag mac_for. */
     bool has_mac;
     uint8_t mac_for[16], mac[POLICY_DIGEST_LEN];
@@ -73,12 +74,13 @@ static inline struct bytes ks_barred_row(const struct ks_barred *bar)
     return (struct bytes){bar->data + bar->key_len, bar->row_len};
 }
 
+/* The index of ks_state.barred. A bar keeps a removed member from registering again. */
 struct ks_bars {
     uint64_t sum; /* of the rows' checksums */
     struct bar_link **buckets;
     size_t bucket_count;                          /* a power of two, or 0 */
     struct map tallies;                           /* group ID -> number of rows */
-    struct former_group former[FORMER_GROUP_MAX]; /* by group ID */
+    struct former_group former[FORMER_GROUP_MAX]; /* by group ID (cluster/access/bar_lineage.h) */
     size_t former_count;
 };
 
@@ -177,9 +179,9 @@ struct ks_state {
 
 /* How much of the cluster a server can reach. */
 enum ks_contact {
-    CONTACT_NONE,     /* It has not started or has never had a leader, so it rejects registrations. */
-    CONTACT_WHOLE,    /* It reaches every server. */
-    CONTACT_SPLIT,    /* It reaches a quorum, but not every server. */
+    CONTACT_NONE,     /* It is starting, catching up or excluded, so it rejects registrations. */
+    CONTACT_WHOLE,    /* It reaches every server that is not a witness. */
+    CONTACT_SPLIT,    /* It reaches a quorum, but not all of those servers. */
     CONTACT_MINORITY, /* It has lost its quorum, and can serve only committed keys. */
 };
 
@@ -207,11 +209,12 @@ void ks_state_close(struct ks_state *state);
 void ks_state_free_history(struct ks_state *state);
 void ks_state_set_level(struct ks_state *state, uint32_t level); /* also raises the limits of the tables */
 size_t ks_state_member_limit(const struct ks_state *state);
-/* Converts cluster (key) time to the calendar time used for certificates, API tokens and the audit log. */
+/* Converts cluster time, which governs key lifetimes, to the calendar time that is used for certificates, API
+ * tokens and the audit log. */
 uint64_t ks_state_calendar_ms(const struct ks_state *state, uint64_t cluster_ms);
 
 const struct ks_group *ks_state_group(const struct ks_state *state, uint32_t group_id);
-struct ks_group *ks_state_edit_group(struct ks_state *state, uint32_t group_id);
+struct ks_group *ks_state_mutable_group(struct ks_state *state, uint32_t group_id);
 struct ks_group *ks_state_removed_group(struct ks_state *state, uint32_t group_id);
 /* Iterates over the active groups and then the removed ones. Returns NULL after the last. */
 struct ks_group *ks_state_nth_group(const struct ks_state *state, size_t n);
@@ -221,7 +224,7 @@ const struct ks_group *ks_state_group_by_identity(const struct ks_state *state,
 /* Finds the group that a member requests, in any letter case. Command handlers must use the exact lookup. */
 const struct ks_group *ks_state_requested_group(const struct ks_state *state,
                                                 const struct identity *identity);
-uint32_t ks_state_largest_group(const struct ks_state *state); /* returns its number of members */
+uint32_t ks_state_largest_group_size(const struct ks_state *state); /* in members */
 
 const struct node_record *ks_state_node(const struct ks_state *state, const uint8_t id[NODE_ID_LEN]);
 const struct node_record *ks_state_node_by_raft(const struct ks_state *state, uint64_t raft_id);

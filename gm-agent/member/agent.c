@@ -46,7 +46,7 @@ static void on_session_end(struct agent *agent, const struct gm_outcome *outcome
         return;
     snprintf(why, sizeof(why), "key server %s %s", addr_format(&agent->ike.server.addr, server),
              outcome->why);
-    gm_schedule_review(&agent->schedule);
+    gm_schedule_check_awaited_rekey(&agent->schedule);
     gm_schedule_request(&agent->schedule, reason, why);
 }
 

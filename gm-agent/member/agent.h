@@ -4,6 +4,9 @@
  * current. Its status reports reveal lost rekeys and dead servers. It registers again only for the reasons in
  * gm_schedule.h, and keeps using its keys until they expire, even if every registration fails.
  *
+ * An attempt is the exchange with one key server, and an offer is the policy and keys that it fetches. A
+ * round makes attempts with one server after another until one succeeds.
+ *
  * agent_step turns an event into effects. Apart from logging, the module performs no I/O and reads no clock.
  * A component's struct starts with pointers to the earlier components that it uses. Only the procedures and
  * the dispatcher modify the agent as a whole. Each file calls only those listed before it:

@@ -57,13 +57,14 @@ static struct gm_outcome apply_effects(struct gm_ike *ike, struct registration_e
 static struct gm_outcome start(struct gm_ike *ike, const struct endpoint *server)
 {
     struct registration_effects effects;
-    struct member_terms terms = gm_config_terms(ike->env->config, server);
-    terms.rto_ms = ike->rto_ms;
+    struct member_terms settings = gm_config_terms(ike->env->config, server);
+    settings.rto_ms = ike->rto_ms;
     ike->job_id++;
     if (*ike->phase == GM_CONNECTING)
-        registration_connect(&ike->gdoi_attempt, &terms, ike->env->rng, server, ike->env->now_ms, &effects);
+        registration_connect(&ike->gdoi_attempt, &settings, ike->env->rng, server, ike->env->now_ms,
+                             &effects);
     else
-        registration_start(&ike->gdoi_attempt, &terms, ike->env->rng, server, ike->env->now_ms, &effects);
+        registration_start(&ike->gdoi_attempt, &settings, ike->env->rng, server, ike->env->now_ms, &effects);
     return apply_effects(ike, &effects);
 }
 

@@ -20,46 +20,46 @@ enum {
 /* Storage for the arguments and results of one call to ike2_session.h. */
 struct call {
     struct ike2_context context;
-    struct member_terms terms;
+    struct member_terms settings;
     uint8_t request[GSA_REQUEST_MAX];
     struct ike2_effects effects;
 };
 
 /* The request precedes the ACL, so an unknown ACL counts as protecting both address families. */
-static uint16_t sender_ids_needed(const struct learned *learned, const struct member_terms *terms)
+static uint16_t sender_ids_needed(const struct learned *learned, const struct member_terms *settings)
 {
     bool families[2] = {learned->acl_count == 0, learned->acl_count == 0};
     for (size_t i = 0; i < learned->acl_count; i++)
         families[learned->acl[i].src.addr.family == AF_INET6] |= !learned->acl[i].deny;
-    return terms->sender_ids * (terms->ids_per_family && families[0] && families[1] ? 2 : 1);
+    return settings->sender_ids * (settings->ids_per_family && families[0] && families[1] ? 2 : 1);
 }
 
 static const struct ike2_context *prepare(struct call *call, struct gm_ike *ike, const struct gm_session *s)
 {
     const struct gm_env *env = ike->env;
-    struct member_terms *terms = &call->terms;
+    struct member_terms *settings = &call->settings;
     struct writer w = writer_over(call->request, sizeof(call->request));
-    *terms = gm_config_terms(env->config, &s->server);
-    uint16_t sender_ids = sender_ids_needed(env->learned, terms);
-    gsa_request_encode(&w, &(struct gsa_request){.group = terms->group, .sender_ids = sender_ids});
+    *settings = gm_config_terms(env->config, &s->server);
+    uint16_t sender_ids = sender_ids_needed(env->learned, settings);
+    gsa_request_encode(&w, &(struct gsa_request){.group = settings->group, .sender_ids = sender_ids});
     call->context = (struct ike2_context){.now_ms = env->now_ms,
                                           .now_s = learned_time_s(env->learned, env->config, env->wall_s),
                                           .rng = env->rng,
                                           .scratch = ike->scratch,
-                                          .policy = terms->ike,
+                                          .policy = settings->ike,
                                           .auth_exchange = IKE2_GSA_AUTH,
                                           .datagram_max = IKE2_DATAGRAM_DEFAULT,
                                           .message_max = IKE2_MESSAGE_MAX + X509_CHAIN_OCTETS_MAX,
-                                          .rto_ms = terms->retransmit_ms,
-                                          .timeout_ms = 1000 * terms->request_timeout_s,
+                                          .rto_ms = settings->retransmit_ms,
+                                          .timeout_ms = 1000 * settings->request_timeout_s,
                                           .local = env->config->local,
                                           .peer = s->server,
-                                          .psk = terms->psk,
-                                          .own = terms->own,
-                                          .trust = terms->trust,
-                                          .self = &terms->self,
-                                          .expected = &terms->server,
-                                          .router_certificates = terms->router_certificates,
+                                          .psk = settings->psk,
+                                          .own = settings->own,
+                                          .trust = settings->trust,
+                                          .self = &settings->self,
+                                          .expected = &settings->server,
+                                          .router_certificates = settings->router_certificates,
                                           .ppks = &env->config->ppk,
                                           .ppk_count = env->config->ppk.secret.len != 0,
                                           .auth_body = writer_bytes(&w)};

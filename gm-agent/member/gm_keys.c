@@ -100,7 +100,7 @@ void gm_keys_install_policy(struct gm_keys *keys, const struct group_policy *pol
     bool is_rekey = source == GM_FROM_REKEY;
     /* A rekey in standard form omits deny entries and the mode, so the member keeps both. If they are
      * outdated, the answer to the report asks for a new registration. */
-    bool partial = is_rekey && policy->standard_form && keys->server_checks_terms;
+    bool partial = is_rekey && policy->standard_form && keys->server_checks_policy;
     if (is_rekey && policy->selector_count != 0 && (partial || policy->mode != keys->group_mode)) {
         keys->reports->awaited = 0; /* The answer to an earlier report must not cancel this one. */
         gm_reports_request(keys->reports, env->now_ms + gm_env_random(env, GM_REPORT_GAP_MS));
@@ -133,7 +133,7 @@ void gm_keys_install_registration(struct gm_keys *keys, const struct group_polic
 {
     const uint64_t now_ms = keys->env->now_ms;
     keys->seq = seq;
-    keys->server_checks_terms = server_level >= PEER_REPORTS;
+    keys->server_checks_policy = server_level >= PEER_REPORTS;
     keys->server_lists_teks = server_level >= PEER_ENTRIES;
     keys->sid_bits = policy->sid_bits;
     keys->sid_count = policy->sid_count;

@@ -20,9 +20,9 @@ struct gm_keys {
     bool registered; /* A registration has succeeded, although its keys may have expired since. */
     struct endpoint registered_with;
     uint64_t registered_ms;
-    bool server_checks_terms; /* That server compares the ACL and mode in reports with its own. */
-    bool server_lists_teks;   /* That server lists every TEK that is in use. */
-    uint32_t seq;             /* of the latest rekey or registration; it survives the deletion of the KEK */
+    bool server_checks_policy; /* That server compares the ACL and mode in reports with its own. */
+    bool server_lists_teks;    /* That server lists every TEK that is in use. */
+    uint32_t seq;              /* of the latest rekey or registration; it survives the deletion of the KEK */
 
     struct rekey_listen listen; /* the Rekey SA, with the KEK */
     enum rekey_transport transport;

@@ -7,10 +7,10 @@
 
 enum {
     GM_ACK_JITTER_MS = 2000,     /* for multicast rekeys, unless ack_jitter_ms is configured */
-    GM_ACK_JITTER_MS_MAX = 5000, /* RFC 8263 7 */
-    GM_ACK_TRANSIT_MS = 800, /* A copy of a rekey that follows sooner may have crossed the acknowledgement. */
-    GM_REFUSAL_GAP_MS = 60000, /* between notifications about unsupported rekeys */
-    GM_REFUSAL_LOG_MAX = 5,    /* log messages per second about refused rekeys */
+    GM_ACK_JITTER_MS_MAX = 5000, /* RFC 8263, section 7 */
+    GM_ACK_TRANSIT_MS = 800,     /* A retransmission this soon does not imply a lost acknowledgement. */
+    GM_REFUSAL_GAP_MS = 60000,   /* between notifications about unsupported rekeys */
+    GM_REFUSAL_LOG_MAX = 5,      /* log messages per second about refused rekeys */
 };
 
 struct agent;
@@ -18,7 +18,7 @@ struct agent;
 struct gm_rekey {
     struct gsa_receiver gsa; /* reassembles G-IKEv2 multicast rekeys */
     enum { GM_ACK_NONE, GM_ACK_AWAITS_DATAPATH, GM_ACK_AWAITS_TIME } ack_state;
-    uint64_t ack_ms;
+    uint64_t ack_ms; /* when the queued acknowledgement is due */
     struct endpoint ack_to;
     uint8_t ack[PUSH_ACK_LEN_MAX];
     size_t ack_len;

@@ -119,7 +119,7 @@ static void request_registration(struct agent *agent, const struct report_answer
     char why[2 * AGENT_WHY_MAX], address[ADDR_TEXT_MAX];
     if (!answer->no_quorum)
         gm_servers_prefer(&agent->servers, &agent->ike.server);
-    gm_schedule_review(&agent->schedule);
+    gm_schedule_check_awaited_rekey(&agent->schedule);
     if (agent->schedule.required_ms != 0)
         return;
     bool missed = !agent_is_in_band(agent) && answer->seq > agent_last_seq(agent);
@@ -151,7 +151,7 @@ void gm_reporter_on_answer(struct agent *agent, struct bytes data)
     learn_time_and_servers(agent, &answer);
     gm_reports_on_answer(&agent->reports, &answer);
     if (gm_time_on_answer(&agent->time, &answer) > TIME_STEP_US_MAX) {
-        gm_schedule_review(&agent->schedule);
+        gm_schedule_check_awaited_rekey(&agent->schedule);
         gm_schedule_request(&agent->schedule, GM_REASON_TIME_BEHIND, "the pseudotime was behind");
     }
     gm_keys_follow_directive(&agent->keys, &answer.keys);
@@ -166,7 +166,7 @@ void gm_reporter_on_answer(struct agent *agent, struct bytes data)
 void gm_reporter_on_unknown_key(struct agent *agent, uint32_t spi, const char *why)
 {
     struct gm_reports *reports = &agent->reports;
-    gm_schedule_review(&agent->schedule);
+    gm_schedule_check_awaited_rekey(&agent->schedule);
     if (!agent->keys.registered || agent->schedule.required_ms != 0)
         return;
     gm_succession_on_unknown_key(&agent->succession);

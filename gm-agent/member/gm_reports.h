@@ -1,4 +1,5 @@
-/* gm_reports.h - when the next status report is due, and which awaits an answer. gm_reporter.h sends them. */
+/* gm_reports.h - when the next status report is due, and which report awaits an answer. gm_reporter.h sends
+ * the reports. */
 #ifndef GM_AGENT_MEMBER_GM_REPORTS_H
 #define GM_AGENT_MEMBER_GM_REPORTS_H
 

@@ -131,7 +131,7 @@ static const char *why_outdated(const struct agent *agent, const struct group_po
         return NULL;
     /* Only ksd keeps counting under a new KEK. The preferred server is exempt, because only a primary, such
      * as that of a restored cluster, answers the report of a member that is ahead of it. */
-    if (seq < agent->keys.seq && agent->keys.server_checks_terms && is_same_cluster(agent, policy) &&
+    if (seq < agent->keys.seq && agent->keys.server_checks_policy && is_same_cluster(agent, policy) &&
         (agent->servers.preferred >> agent->servers.current & 1) == 0)
         return "it lacks the latest rekey";
     return NULL;

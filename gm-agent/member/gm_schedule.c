@@ -11,9 +11,9 @@ enum back_off {
 };
 
 enum {
-    CAPPED = 1,  /* The delay is shortened to fit the keys; see cap_spread_ms. */
-    RENEWS = 2,  /* If a registration is required already, only one that starts later satisfies it. */
-    HASTENS = 4, /* If a registration is required already, its back-off ends. */
+    CAPPED = 1,        /* The delay is shortened to fit the keys; see cap_spread_ms. */
+    RENEWS = 2,        /* If a registration is required already, only one that starts later satisfies it. */
+    ENDS_BACK_OFF = 4, /* If a registration is required already, its back-off ends. */
 };
 
 static const struct rule {
@@ -32,14 +32,14 @@ static const struct rule {
     [GM_REASON_UNKNOWN_KEY] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY, 0},
     [GM_REASON_REKEY_GAP] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY, RENEWS},
     [GM_REASON_REKEY_CONFLICT] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY, RENEWS},
-    [GM_REASON_KEK_DELETED] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY, CAPPED | RENEWS | HASTENS},
-    [GM_REASON_NO_TEK] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY, CAPPED | HASTENS},
+    [GM_REASON_KEK_DELETED] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY, CAPPED | RENEWS | ENDS_BACK_OFF},
+    [GM_REASON_NO_TEK] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY, CAPPED | ENDS_BACK_OFF},
     [GM_REASON_NO_SID] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY, CAPPED},
     [GM_REASON_SIDS_LOW] = {GM_SHORT_SPREAD_MS, CONSTANT, NO_REKEY, 0},
     [GM_REASON_SIDS_EXHAUSTED] = {GM_SHORT_SPREAD_MS, PER_REPEAT, NO_REKEY, RENEWS},
     [GM_REASON_SUCCESSOR] = {GM_SHORT_SPREAD_MS, PER_REPEAT, NO_REKEY, RENEWS},
-    [GM_REASON_SESSION_DELETED] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY, CAPPED | RENEWS | HASTENS},
-    [GM_REASON_SESSION_FAILED] = {GM_SHORT_SPREAD_MS, PER_REPEAT, NO_REKEY, CAPPED | RENEWS | HASTENS},
+    [GM_REASON_SESSION_DELETED] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY, CAPPED | RENEWS | ENDS_BACK_OFF},
+    [GM_REASON_SESSION_FAILED] = {GM_SHORT_SPREAD_MS, PER_REPEAT, NO_REKEY, CAPPED | RENEWS | ENDS_BACK_OFF},
     [GM_REASON_NO_ANSWER] = {0, PER_REPEAT, NO_REKEY, RENEWS},
 };
 
@@ -109,7 +109,7 @@ static void require(struct gm_schedule *schedule, const struct rule *rule, bool 
     uint64_t spread_ms = multicast ? GM_GROUP_SPREAD_MS : rule->spread_ms;
     if (rule->flags & CAPPED)
         spread_ms = cap_spread_ms(schedule->keys, spread_ms, schedule->env->now_ms);
-    if (was_required && (rule->flags & HASTENS))
+    if (was_required && (rule->flags & ENDS_BACK_OFF))
         end_back_off(schedule, spread_ms);
     if (!was_required || (rule->flags & RENEWS)) {
         schedule->required_ms = schedule->env->now_ms;
@@ -142,7 +142,7 @@ void gm_schedule_await_rekey(struct gm_schedule *schedule, uint32_t seq, const c
     require(schedule, &rules[GM_REASON_BEHIND], false, seq, why);
 }
 
-void gm_schedule_review(struct gm_schedule *schedule)
+void gm_schedule_check_awaited_rekey(struct gm_schedule *schedule)
 {
     const struct rekey_listen *listen = &schedule->keys->listen;
     if (schedule->awaited_seq != 0 && listen->active && listen->member.last_seq >= schedule->awaited_seq)
@@ -223,7 +223,7 @@ void gm_schedule_on_registered(struct gm_schedule *schedule, uint64_t started_ms
 
 void gm_schedule_on_rekey(struct gm_schedule *schedule, bool needs_kek, bool multicast)
 {
-    gm_schedule_review(schedule);
+    gm_schedule_check_awaited_rekey(schedule);
     if (needs_kek)
         require(schedule, &rules[GM_REASON_KEK_DELETED], multicast, 0, "the key server deleted the KEK");
     else if (tek_table_out(&schedule->keys->teks) == NULL)

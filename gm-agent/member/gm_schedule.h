@@ -1,5 +1,6 @@
 /* gm_schedule.h - when the member registers: at startup, and then only for the reasons below. The table in
- * gm_schedule.c gives each reason its delay and back-off, and says whether a rekey cancels it. */
+ * gm_schedule.c gives each reason its delay and back-off, and says whether a rekey cancels it. A spread is
+ * the maximum random delay, which keeps the members of a group from registering all at once. */
 #ifndef GM_AGENT_MEMBER_GM_SCHEDULE_H
 #define GM_AGENT_MEMBER_GM_SCHEDULE_H
 
@@ -12,7 +13,7 @@ enum gm_reason {
     GM_REASON_ROUND_FAILED,  /* No server supplied usable keys. */
     GM_REASON_ADDRESS,       /* The member's address has changed, or a deferred round can now start. */
     GM_REASON_CLEARED,       /* The operator has cleared the keys. */
-    /* The others make a registration required, because no later rekey would supply what is missing. */
+    /* For the other reasons, a registration is required: later rekeys would not supply what is missing. */
     GM_REASON_BEHIND, /* The answer to a report shows a missing KEK or rekey. Only that rekey cancels it. */
     GM_REASON_SERVER_REQUEST,  /* The answer to a report asks for a registration. */
     GM_REASON_TIME_BEHIND,     /* The member's clock stood still, so its key lifetimes are wrong. */
@@ -33,7 +34,7 @@ enum gm_reason {
 
 enum {
     GM_ROUND_GAP_MS = 1000,     /* the minimum time between the starts of two rounds */
-    GM_SHORT_SPREAD_MS = 1000,  /* the maximum random delay for a reason that members find one by one */
+    GM_SHORT_SPREAD_MS = 1000,  /* for a reason that members detect at different times */
     GM_SPREAD_MS = 5000,        /* for a reason that may affect the whole group */
     GM_GROUP_SPREAD_MS = 30000, /* for a reason that reaches all members at once while they can send */
     GM_REKEY_WAIT_MS = 2000,    /* for a missing rekey that may still be in transit */
@@ -68,7 +69,7 @@ void gm_schedule_request(struct gm_schedule *schedule, enum gm_reason reason, co
 /* Requests a registration for GM_REASON_BEHIND. seq identifies the missing rekey, or is 0. */
 void gm_schedule_await_rekey(struct gm_schedule *schedule, uint32_t seq, const char *why);
 /* Drops the requirement to register if the awaited rekey has been installed. */
-void gm_schedule_review(struct gm_schedule *schedule);
+void gm_schedule_check_awaited_rekey(struct gm_schedule *schedule);
 /* Sets refresh_ms from the lifetimes of the installed keys. */
 void gm_schedule_plan_refresh(struct gm_schedule *schedule);
 /* Cancels all registrations and the back-off after failed rounds. */
@@ -79,14 +80,15 @@ void gm_schedule_on_timer(struct gm_schedule *schedule);
 /* A round that was due has started, or is deferred. */
 void gm_schedule_on_round_due(struct gm_schedule *schedule, bool started);
 void gm_schedule_on_unsupported_policy(struct gm_schedule *schedule);
-/* started_ms is the start of the successful attempt, or 0 if a rekey overtook its offer. */
+/* started_ms is the start of the successful attempt, or 0 if a rekey has already superseded its offer. */
 void gm_schedule_on_registered(struct gm_schedule *schedule, uint64_t started_ms);
 /* Requests or cancels a registration, depending on the keys that a rekey has left. */
 void gm_schedule_on_rekey(struct gm_schedule *schedule, bool needs_kek, bool multicast);
 void gm_schedule_on_address(struct gm_schedule *schedule, bool moved);
 /* A registration has supplied the missing sender IDs, so the next one need not back off. */
 void gm_schedule_on_sids_restored(struct gm_schedule *schedule);
-/* These cut short the back-off after a failed round, unless the policy was unsupported. */
+/* These cut short the back-off after a failed round, unless the policy was unsupported. A liveness hint is
+ * the primary's notice that it lacks an acknowledgement from this member. */
 void gm_schedule_on_network_change(struct gm_schedule *schedule, uint64_t retry_ms);
 void gm_schedule_on_liveness_hint(struct gm_schedule *schedule);
 

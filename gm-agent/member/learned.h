@@ -1,5 +1,5 @@
 /* learned.h - what a member has learned from its key servers and needs again before its next registration.
- * It holds no keys. No I/O: state_file.h stores it. */
+ * It holds no keys. state_file.h saves it to disk. */
 #ifndef GM_AGENT_MEMBER_LEARNED_H
 #define GM_AGENT_MEMBER_LEARNED_H
 

@@ -218,7 +218,7 @@ struct cluster_options server_cluster_options(struct server *server)
                                       .needs_ca = server->config->api.remote_count > 0,
                                       .bootstrap_secret = &server->bootstrap_secret,
                                       .is_healthy = is_healthy,
-                                      .judge = server_judge,
+                                      .assess_health = server_judge,
                                       .context = server,
                                       .on_applied = on_applied,
                                       .on_member_removed = on_member_removed,

@@ -106,7 +106,7 @@ void policy_draft_free(struct policy_draft *draft)
     free(draft);
 }
 
-void policy_draft_measure(struct policy_draft *draft, const struct policy *policy, size_t text_len)
+void policy_draft_mark_if_large(struct policy_draft *draft, const struct policy *policy, size_t text_len)
 {
     size_t items = policy->psk_count, crl_len = 0;
     for (size_t i = 0; i < policy->group_count; i++)

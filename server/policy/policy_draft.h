@@ -87,7 +87,7 @@ void policy_draft_free(struct policy_draft *draft); /* Accepts NULL. */
 void policy_draft_open_history(struct policy_draft *draft);
 
 /* Marks the draft as large if this policy, or this many bytes of text, would stall the loop. */
-void policy_draft_measure(struct policy_draft *draft, const struct policy *policy, size_t text_len);
+void policy_draft_mark_if_large(struct policy_draft *draft, const struct policy *policy, size_t text_len);
 /* Calls work, which may be NULL, and then next. If the draft has failed by then, or the policy has changed,
  * done is called instead. For a large draft, work runs on another thread, where it must not use core or
  * maker, and next runs in a later turn of the loop, possibly after a reload or during shutdown. */

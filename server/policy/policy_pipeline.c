@@ -209,8 +209,8 @@ static void finish_validation(struct policy_draft *draft)
     }
     recall_earlier_attempt(draft);
     policy_report_find_shared_teks(draft);
-    policy_draft_measure(draft, draft->current, 0);
-    policy_draft_measure(draft, draft->proposed, 0);
+    policy_draft_mark_if_large(draft, draft->current, 0);
+    policy_draft_mark_if_large(draft, draft->proposed, 0);
     policy_draft_step(draft, compare, draft->dry_run ? finish_dry_run : propose);
 }
 

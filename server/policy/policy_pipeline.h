@@ -4,7 +4,8 @@
  * server (server/upstream/adopt.h). Each source opens a draft (policy_draft.h) and supplies three things: the
  * document that it wants, the base from which that was written, and its author. The pipeline does the rest:
  *
- *   merge      If others changed the policy since the base, both edits are kept. Edits of one item conflict.
+ *   merge      If others changed the policy since the base, both edits are kept. If both changed one item
+ *              differently, they conflict.
  *   validate   The result must not undo a revocation that the author has not seen, exceed the author's role
  *              or bring back an older CRL.
  *   compare    The differences from the current policy are listed, with their effect on traffic.
@@ -14,7 +15,7 @@
  *
  * Any stage can end the draft. The source then reads its outcome, and replies, retries or gives up.
  *
- * Each file calls only those listed before it:
+ * policy_input.h defines a parsed API request. Each file calls only those listed before it:
  *
  *   documents   policy_load: from a configuration or the history; policy_patch, policy_body: from a request
  *   pipeline    policy_draft, policy_report, policy_pipeline

@@ -23,12 +23,12 @@ struct policy_request {
     struct reply *reply;
     policy_request_fn done;
     void *context;
-    enum sign_alg sign_alg;           /* to assume if the body names none */
-    struct policy *patch_base;        /* the older revision that a patch applies to, or NULL */
-    struct ksd_config *parsed;        /* the body, until the document is complete */
-    uint64_t stated_base;             /* the revision that the body is based on, or 0 if it does not say */
-    struct policy_reversal reversal;  /* for a rollback or an undo */
-    struct rekey_previews previews;   /* for a dry run */
+    enum sign_alg sign_alg;          /* to assume if the body names none */
+    struct policy *patch_base;       /* the older revision that a patch applies to, or NULL */
+    struct ksd_config *parsed;       /* the body, until the document is complete */
+    uint64_t stated_base;            /* the revision that the body is based on, or 0 if it does not say */
+    struct policy_reversal reversal; /* for a rollback or an undo */
+    struct rekey_previews previews;  /* for a dry run */
 };
 
 static bool is_reversal(const struct policy_input *input)
@@ -210,9 +210,9 @@ static void start_edit(struct policy_draft *draft, struct policy_request *reques
         policy_reply_outdated(request->reply, draft,
                               "The base revision is not available; read the resource again");
     /* Even a small patch is parsed together with the rest of the policy. */
-    policy_draft_measure(draft, draft->current, input->body_len);
+    policy_draft_mark_if_large(draft, draft->current, input->body_len);
     if (request->patch_base != NULL)
-        policy_draft_measure(draft, request->patch_base, 0);
+        policy_draft_mark_if_large(draft, request->patch_base, 0);
     stop_after_problem(draft);
     policy_draft_step(draft, parse_body, build_document);
 }

@@ -13,7 +13,7 @@ struct status_source {
 };
 
 condition_set status_conditions(const struct status_source *source); /* of all components */
-/* Implements cluster_options.judge. */
+/* Implements cluster_options.assess_health. */
 void status_judge(const struct status_source *source, struct verdict *verdict,
                   struct observations *observations);
 

@@ -106,8 +106,8 @@ static void make(struct sim *s, const struct rekey_due *due)
     }
     s->made++;
     if (strcmp(s->plant, "ids") == 0)
-        ks_state_edit_group(&s->state, 1)->keys.sids.next =
-            ks_state_edit_group(&s->state, 1)->keys.sids.at_reset;
+        ks_state_mutable_group(&s->state, 1)->keys.sids.next =
+            ks_state_mutable_group(&s->state, 1)->keys.sids.at_reset;
     say(s, "made %u: kind %d%s%s%s%s%s SPI %08x in %llu s, %zu deleted, %zu live", draft->command.seq,
         due->kind, due->new_kek ? " KEK" : "", due->new_tek != NEW_TEK_NONE ? " TEK" : "",
         due->new_tek == NEW_TEK_RENEWAL ? " planned" : "", due->bridge ? " bridge" : "",
@@ -141,7 +141,7 @@ void serve(struct sim *s)
     uint64_t next_ms;
     struct command c;
     if (strcmp(s->plant, "room") == 0) /* as if all members were told lists */
-        ks_state_edit_group(&s->state, 1)->limited_members = 0;
+        ks_state_mutable_group(&s->state, 1)->limited_members = 0;
     if (s->push.draft != NULL && s->push.copies > repeats_awaited(s) &&
         schedule_is_waiting(&s->state, group_of(s), s->now_ms))
         push_over(s);

@@ -94,7 +94,7 @@ static int twin_at(struct sim *sim, int x, int y)
 }
 
 /* What x thinks of the certificate that y shows now. */
-static enum transport_belief belief(const struct sim_server *x, const struct sim_server *y)
+static enum peer_trust belief(const struct sim_server *x, const struct sim_server *y)
 {
     const struct transport_handler *h = &x->transport->handler;
     const struct cluster *other = y->transport->handler.context;
@@ -106,8 +106,8 @@ static bool may_connect(struct sim *sim, int a, int b)
     struct sim_server *x = &sim->servers[a], *y = &sim->servers[b];
     return x->up && y->up && x->transport != NULL && y->transport != NULL && !x->transport->stopped &&
            !y->transport->stopped && x->paused_until_ms <= sim->now_ms && y->paused_until_ms <= sim->now_ms &&
-           knows(x->transport, y) && knows(y->transport, x) && belief(x, y) != BELIEF_NONE &&
-           belief(y, x) != BELIEF_NONE;
+           knows(x->transport, y) && knows(y->transport, x) && belief(x, y) != PEER_UNTRUSTED &&
+           belief(y, x) != PEER_UNTRUSTED;
 }
 
 /* ---- up and down ---- */
@@ -224,8 +224,8 @@ static void look_at(struct sim *sim, int a, int b)
         return;
     link->up = true;
     link->conn++;
-    pipe_from(sim, a, b)->for_now = belief(&sim->servers[a], &sim->servers[b]) == BELIEF_FOR_NOW;
-    pipe_from(sim, b, a)->for_now = belief(&sim->servers[b], &sim->servers[a]) == BELIEF_FOR_NOW;
+    pipe_from(sim, a, b)->for_now = belief(&sim->servers[a], &sim->servers[b]) == PEER_PROVISIONAL;
+    pipe_from(sim, b, a)->for_now = belief(&sim->servers[b], &sim->servers[a]) == PEER_PROVISIONAL;
     tell(sim, a, b, true, sim->now_ms + 1 + sim_below(sim, 5));
     tell(sim, b, a, true, sim->now_ms + 1 + sim_below(sim, 5));
 }
@@ -600,7 +600,7 @@ err_t raft_transport_peer_stats(const struct raft_transport *t, const uint8_t id
     return E_OK;
 }
 
-void raft_transport_judge_again(struct raft_transport *t)
+void raft_transport_recheck_peers(struct raft_transport *t)
 {
     struct sim *sim = t->server->sim;
     int self = t->server->index;
@@ -609,7 +609,7 @@ void raft_transport_judge_again(struct raft_transport *t)
         if (other == self || !link_of(sim, self, other)->up || s->transport == NULL)
             continue;
         struct sim_pipe *pipe = pipe_from(sim, self, other);
-        if (pipe->for_now && belief(t->server, s) == BELIEF_NONE)
+        if (pipe->for_now && belief(t->server, s) == PEER_UNTRUSTED)
             link_break(sim, self, other, 1);
         pipe->for_now = false;
     }

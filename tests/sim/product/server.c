@@ -173,7 +173,7 @@ static err_t open_cluster(struct sim_server *s)
                                       .dead_ms = sim_is_long(s->sim) ? SIM_LAZY_MS : 0,
                                       .create = s->founder,
                                       .is_healthy = is_healthy,
-                                      .judge = judge,
+                                      .assess_health = judge,
                                       .context = s,
                                       .on_applied = on_applied,
                                       .on_member_removed = on_member_removed,

@@ -296,7 +296,7 @@ static size_t evict_denied(struct ks *ks)
     struct apply_result result = {0};
     assert_ok(store_begin_write(ks->store, &txn));
     struct ks_apply a = {&ks->state, txn, ks->now_ms, &result, on_removed_member, ks, NULL, E_OK};
-    size_t evicted = level3_evict_all_denied(&a, ks_state_edit_group(&ks->state, 1));
+    size_t evicted = level3_evict_all_denied(&a, ks_state_mutable_group(&ks->state, 1));
     assert_ok(store_commit(txn));
     compare_with_rows(ks);
     return evicted;

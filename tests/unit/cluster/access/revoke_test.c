@@ -481,7 +481,7 @@ static void a_full_table_makes_the_holders_unknown(void **state)
 {
     struct ks *ks = *state;
     reset_group();
-    ks_state_edit_group(&ks->state, 1)->former.max = 2;
+    ks_state_mutable_group(&ks->state, 1)->former.max = 2;
     for (uint8_t n = 2; n <= 5; n++) {
         assert_int_equal(group()->holders.unknown, n > 4);
         assert_ok(join(ks, 1, n));

@@ -1,4 +1,4 @@
-/* Initializing the cluster, electing its primary and raising its level. */
+/* Electing the cluster's primary and raising its level. */
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
 /* Returns a build of that level, in which NODE_PRIORITY stands for a command that level 2 introduced. */

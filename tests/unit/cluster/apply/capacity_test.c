@@ -151,7 +151,7 @@ static void a_shared_key_cannot_use_up_the_sender_ids(void **state)
 static void the_last_quarter_of_the_slots_is_for_unused_credentials(void **state)
 {
     struct ks *ks = *state;
-    struct ks_group *group = ks_state_edit_group(&ks->state, 1);
+    struct ks_group *group = ks_state_mutable_group(&ks->state, 1);
     group->members.max = 40;
     assert_ok(admit(ks, OWN_KEYS, 1, 1));
     unsigned admitted = 0;
@@ -171,7 +171,7 @@ static void the_last_quarter_of_the_slots_is_for_unused_credentials(void **state
 static void a_sole_key_may_fill_the_group(void **state)
 {
     struct ks *ks = *state;
-    ks_state_edit_group(&ks->state, 1)->members.max = 40;
+    ks_state_mutable_group(&ks->state, 1)->members.max = 40;
     for (uint8_t n = 0; n < 40; n++)
         assert_ok(admit(ks, SHARED_KEY, n, 1));
     assert_err(admit(ks, SHARED_KEY, 40, 1), E_FULL);
@@ -235,7 +235,7 @@ static const struct ks_group *with_gikev2(struct ks *ks, uint32_t level)
 {
     assert_ok(ks_raise_level(ks, level));
     ks->quick = true; /* The stored row does not have the following edit. */
-    ks_state_edit_group(&ks->state, 1)->record.config.protocol = GROUP_PROTOCOL_BOTH;
+    ks_state_mutable_group(&ks->state, 1)->record.config.protocol = GROUP_PROTOCOL_BOTH;
     return group_of(ks, 1);
 }
 
@@ -276,7 +276,7 @@ static void a_receiver_that_starts_to_send_leaves_the_ids_that_a_reset_owes(void
     assert_ok(admit_with(ks, OWN_KEYS, 0, 0, true));
     assert_ok(keys_ask(ks, REQUEST_RESET));
     assert_true(keys_make(ks).is_reset);
-    ks_state_edit_group(&ks->state, 1)->keys.sids.next = group->keys.sids.first + 256 - OTHERS;
+    ks_state_mutable_group(&ks->state, 1)->keys.sids.next = group->keys.sids.first + 256 - OTHERS;
     assert_err(admit_with(ks, OWN_KEYS, 0, 1, true), E_AGAIN);
     assert_err(admit(ks, SHARED_KEY, 0, 1), E_AGAIN); /* A new member cannot have them either. */
     assert_int_equal(ks->result.refusal, CAPACITY_IDS_RESERVED);
@@ -287,7 +287,7 @@ static void a_receiver_that_starts_to_send_leaves_the_ids_that_a_reset_owes(void
 static void a_second_credential_ends_the_exemption_of_a_sole_key(void **state)
 {
     struct ks *ks = *state;
-    ks_state_edit_group(&ks->state, 1)->members.max = 40;
+    ks_state_mutable_group(&ks->state, 1)->members.max = 40;
     for (uint8_t n = 0; n < 35; n++)
         assert_ok(admit(ks, SHARED_KEY, n, 1));
     assert_ok(admit(ks, OWN_KEYS, 1, 1));

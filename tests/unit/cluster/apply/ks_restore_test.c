@@ -154,11 +154,11 @@ static void no_sender_id_is_assigned_before_a_group_reset(void **state)
     struct ks *ks = *state;
     uint32_t first;
     assert_ok(ks_raise_level(ks, KEYS_LEVEL));
-    struct ks_group *group = ks_state_edit_group(&ks->state, 1);
+    struct ks_group *group = ks_state_mutable_group(&ks->state, 1);
     group->keys.sids = (struct sid_window){.bits = 8, .next = 5};
     assert_ok(sender_ids_allocate(group, 1, &first));
     restore(ks);
-    group = ks_state_edit_group(&ks->state, 1);
+    group = ks_state_mutable_group(&ks->state, 1);
     assert_err(sender_ids_allocate(group, 1, &first), E_STALE);
     assert_true(timeline_has_request(group, REQUEST_RESET_NOW));
 }
@@ -180,7 +180,7 @@ static void trust_anchors_are_kept(void **state)
 static void members_and_policy_are_kept_but_key_servers_are_not(void **state)
 {
     struct ks *ks = *state;
-    uint8_t id[CLUSTER_ID_LEN], nobody[NODE_ID_LEN] = {0};
+    uint8_t id[CLUSTER_ID_LEN], zero_id[NODE_ID_LEN] = {0};
     struct command c = {.type = CMD_NODE_SET,
                         .u.node_set.node = {.id = {5}, .role = NODE_VOTER, .priority = 1}};
     assert_ok(apply(ks, &c));
@@ -193,7 +193,7 @@ static void members_and_policy_are_kept_but_key_servers_are_not(void **state)
     assert_non_null(member_of(ks, 1, 1));
     assert_non_null(member_of(ks, 1, 2));
     assert_memory_not_equal(ks->state.cluster.cluster_id, id, sizeof(id));
-    assert_memory_equal(ks->state.cluster.primary_id, nobody, sizeof(nobody));
+    assert_memory_equal(ks->state.cluster.primary_id, zero_id, sizeof(zero_id));
     assert_true(ks->state.cluster.coop_epoch > RESTORE_EPOCH_JUMP);
     assert_int_equal(ks->state.node_count, 0);
     assert_int_equal(ks->state.ca.cert_len, 0);

@@ -13,7 +13,7 @@ static void assert_immediate_reset_is_due(struct ks *ks)
 {
     struct rekey_due due;
     uint32_t first;
-    assert_err(sender_ids_allocate(ks_state_edit_group(&ks->state, 1), 1, &first), E_STALE);
+    assert_err(sender_ids_allocate(ks_state_mutable_group(&ks->state, 1), 1, &first), E_STALE);
     assert_true(keys_due(ks, &due));
     assert_int_equal(due.kind, REKEY_RESET);
     assert_true(due.old_teks == OLD_TEKS_DELETE_NOW && due.new_kek && due.new_tek != NEW_TEK_NONE);
@@ -28,7 +28,7 @@ static void a_certain_rollback_deletes_all_counter_mode_keys(void **state)
     assert_immediate_reset_is_due(ks);
     keys_make(ks);
     assert_int_equal(group_of(ks, 1)->record.tek_count, 1);
-    assert_ok(sender_ids_allocate(ks_state_edit_group(&ks->state, 1), 1, &first));
+    assert_ok(sender_ids_allocate(ks_state_mutable_group(&ks->state, 1), 1, &first));
 }
 
 static void with_few_ids_a_reboot_switches_to_a_tek_that_needs_none(void **state)
@@ -38,7 +38,7 @@ static void with_few_ids_a_reboot_switches_to_a_tek_that_needs_none(void **state
     uint32_t first;
     ks->now_ms += 10000; /* The first TEK is active by then. */
     suspect_rollback(ks, false, 60);
-    assert_err(sender_ids_allocate(ks_state_edit_group(&ks->state, 1), 1, &first), E_STALE);
+    assert_err(sender_ids_allocate(ks_state_mutable_group(&ks->state, 1), 1, &first), E_STALE);
     assert_true(keys_due(ks, &due));
     assert_int_equal(due.kind, REKEY_TEK);
     assert_true(due.bridge && due.old_teks == OLD_TEKS_DELETE_LATER);
@@ -54,9 +54,9 @@ static void with_many_ids_a_reboot_only_skips_some(void **state)
     struct ks *ks = *state;
     struct rekey_due due;
     uint32_t before, after, seq = group_of(ks, 1)->record.seq;
-    assert_ok(sender_ids_allocate(ks_state_edit_group(&ks->state, 1), 1, &before));
+    assert_ok(sender_ids_allocate(ks_state_mutable_group(&ks->state, 1), 1, &before));
     suspect_rollback(ks, false, 60);
-    assert_ok(sender_ids_allocate(ks_state_edit_group(&ks->state, 1), 1, &after));
+    assert_ok(sender_ids_allocate(ks_state_mutable_group(&ks->state, 1), 1, &after));
     assert_int_equal(after, before + 1 + 60 * ROLLBACK_SIDS_PER_S);
     assert_int_equal(group_of(ks, 1)->record.seq, seq);
     assert_false(keys_due(ks, &due));

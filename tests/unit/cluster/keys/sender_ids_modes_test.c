@@ -42,7 +42,7 @@ static void use_ids(struct ks *ks, uint32_t count)
 {
     uint32_t first;
     for (uint32_t i = 0; i < count; i++)
-        assert_ok(sender_ids_allocate(ks_state_edit_group(&ks->state, 1), 1, &first));
+        assert_ok(sender_ids_allocate(ks_state_mutable_group(&ks->state, 1), 1, &first));
 }
 
 static void when_ids_run_out_the_kek_is_deleted_but_no_tek(void **state)

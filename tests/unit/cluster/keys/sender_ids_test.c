@@ -7,7 +7,7 @@
 static uint32_t allocate(struct ks *ks, uint16_t wanted)
 {
     uint32_t first;
-    assert_ok(sender_ids_allocate(ks_state_edit_group(&ks->state, 1), wanted, &first));
+    assert_ok(sender_ids_allocate(ks_state_mutable_group(&ks->state, 1), wanted, &first));
     return first;
 }
 
@@ -22,7 +22,7 @@ static void the_ids_of_a_member_are_consecutive_and_fresh(void **state)
 static void nobody_gets_more_than_an_eighth(void **state)
 {
     struct ks *ks = *state;
-    struct ks_group *group = ks_state_edit_group(&ks->state, 1);
+    struct ks_group *group = ks_state_mutable_group(&ks->state, 1);
     assert_int_equal(sender_ids_grant_count(group, 0), 1);
     assert_int_equal(sender_ids_grant_count(group, 7), 7);
     group->keys.sids.bits = 4;
@@ -34,7 +34,7 @@ static void nobody_gets_more_than_an_eighth(void **state)
 static void an_id_is_reused_only_after_the_window_has_passed_it(void **state)
 {
     struct ks *ks = *state;
-    struct ks_group *group = ks_state_edit_group(&ks->state, 1);
+    struct ks_group *group = ks_state_mutable_group(&ks->state, 1);
     uint32_t first;
     for (unsigned i = 0; i < 25; i++)
         assert_int_equal(allocate(ks, 10), 10 * i);
@@ -50,7 +50,7 @@ static void an_id_is_reused_only_after_the_window_has_passed_it(void **state)
 static void the_ids_of_a_member_do_not_wrap_around(void **state)
 {
     struct ks *ks = *state;
-    struct ks_group *group = ks_state_edit_group(&ks->state, 1);
+    struct ks_group *group = ks_state_mutable_group(&ks->state, 1);
     group->keys.sids.first = group->keys.sids.at_reset = 200;
     group->keys.sids.next = 250;
     assert_int_equal(allocate(ks, 10), 0);
@@ -61,7 +61,7 @@ static void level_1_records_no_request(void **state)
 {
     struct ks *ks = *state;
     struct ks_apply a = {.state = &ks->state, .result = &ks->result};
-    struct ks_group *group = ks_state_edit_group(&ks->state, 1);
+    struct ks_group *group = ks_state_mutable_group(&ks->state, 1);
     apply_request_reset(&a, group);
     assert_false(group->has_keys);
     assert_int_equal(group->keys.asked, 0);
@@ -71,7 +71,7 @@ static void a_request_is_recorded(void **state)
 {
     struct ks *ks = *state;
     struct ks_apply a = {.state = &ks->state, .result = &ks->result};
-    struct ks_group *group = ks_state_edit_group(&ks->state, 1);
+    struct ks_group *group = ks_state_mutable_group(&ks->state, 1);
     apply_request_reset(&a, group);
     assert_true(timeline_has_request(group, REQUEST_RESET));
     assert_false(timeline_has_request(group, REQUEST_REKEY));

@@ -26,11 +26,11 @@ static void a_tail_torn_at_any_octet_is_cut_and_nothing_else(void **state)
         spill(path, torn, len);
         assert_ok(reopen(f));
         assert_int_equal(f->seen.last, cut == end ? 4 : 2);
-        assert_int_equal(f->report.cut_octets > 0, cut > start && cut < end);
+        assert_int_equal(f->report.cut_bytes > 0, cut > start && cut < end);
         append_one(f, f->seen.last + 1, 3, 8); /* and the log goes on */
         assert_ok(reopen(f));
         assert_int_equal(f->seen.last, cut == end ? 5 : 3);
-        assert_int_equal(f->report.cut_octets, 0);
+        assert_int_equal(f->report.cut_bytes, 0);
         /* A file that ends there is the same. */
         spill(path, torn, cut);
         assert_ok(reopen(f));

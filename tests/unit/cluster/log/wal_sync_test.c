@@ -86,7 +86,7 @@ static void a_log_outlives_a_failed_sync_a_restart_and_a_reboot(void **state)
     reboot(&disk, path);
     assert_ok(reopen(f));
     assert_int_equal(f->seen.last, 3);
-    assert_int_equal(f->report.cut_octets, 0);
+    assert_int_equal(f->report.cut_bytes, 0);
     free(disk.last.old);
     f->disk = &disk_real;
 }

@@ -13,7 +13,7 @@ static void what_was_appended_comes_back_in_order(void **state)
         assert_int_equal(f->seen.term[i], 1 + i / 40);
         assert_int_equal(f->seen.mark[i], i % 5 == 0 ? 0 : 0x40 + i % 64);
     }
-    assert_int_equal(f->report.cut_octets, 0);
+    assert_int_equal(f->report.cut_bytes, 0);
     append_one(f, 101, 9, 16);
     assert_ok(reopen(f));
     assert_int_equal(f->seen.last, 101);
@@ -258,7 +258,7 @@ static void what_is_read_back_is_synced_before_it_counts(void **state)
     f->disk = &counted;
     assert_ok(reopen(f));
     assert_int_equal(f->seen.last, 1);
-    assert_int_equal(f->report.cut_octets, 0);
+    assert_int_equal(f->report.cut_bytes, 0);
     assert_int_equal(syncs, 1);
 }
 

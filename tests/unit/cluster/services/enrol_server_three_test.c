@@ -83,7 +83,7 @@ static void a_member_enrols_once_through_any_server(void **state)
     struct lab *lab = *state;
     struct addr address = addr_v4(10, 1, 13, 2);
     struct group_config config = group_g1();
-    struct member member, thief;
+    struct member member, attacker;
     struct enrol_grant first, again;
     struct secret stored = {0};
     lab_form_cluster(lab);
@@ -104,11 +104,11 @@ static void a_member_enrols_once_through_any_server(void **state)
     assert_true(secret_equal(secret_view(&stored), secret_view(&first.psk)));
     wait_until(lab, states_agree(lab));
 
-    thief = member; /* Another host has obtained the token, and uses it later. */
-    assert_ok(enrol_request_make(&member.token, &rng_system, &thief.dh, thief.request, &thief.len));
-    assert_err(enrol_with_retry(&thief, &lab->ks[0], &again), E_REPLAY);
+    attacker = member; /* Another host has obtained the token, and uses it later. */
+    assert_ok(enrol_request_make(&member.token, &rng_system, &attacker.dh, attacker.request, &attacker.len));
+    assert_err(enrol_with_retry(&attacker, &lab->ks[0], &again), E_REPLAY);
     assert_int_equal(again.psk.len, 0);
-    dh_key_free(thief.dh);
+    dh_key_free(attacker.dh);
     secret_close(&stored);
     enrol_grant_close(&first);
     member_close(&member);

@@ -36,7 +36,7 @@ static void names_are_unique_and_known_for_a_server_that_is_down(void **state)
     lab_form_cluster(lab);
     memcpy(third_id, cluster_node_id(lab->ks[2].cluster), NODE_ID_LEN);
     assert_true(has_name(&lab->ks[0], third_id, "127."));
-    lab->ks[1].cluster->options.judge = lab->ks[2].cluster->options.judge = make_verdict;
+    lab->ks[1].cluster->options.assess_health = lab->ks[2].cluster->options.assess_health = make_verdict;
     configured_names[1] = configured_names[2] = "twin";
     wait_until(lab, has_name(&lab->ks[0], third_id, "twin/"));
     configured_names[2] = "leeds";

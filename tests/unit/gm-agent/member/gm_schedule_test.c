@@ -6,10 +6,10 @@
 enum { DRAWS = 200, RESET_SPREAD_MS = 400 };
 
 enum {
-    CANCELLED = 1, /* by the next rekey */
-    CAPPED = 2,    /* by the period that the server allows for a group reset */
-    RENEWS = 4,    /* a registration that is already required */
-    HASTENS = 8,   /* such a registration */
+    CANCELLED = 1,     /* by the next rekey */
+    CAPPED = 2,        /* by the period that the server allows for a group reset */
+    RENEWS = 4,        /* a registration that is already required */
+    ENDS_BACK_OFF = 8, /* of such a registration */
 };
 
 static const struct expectation {
@@ -27,14 +27,14 @@ static const struct expectation {
     [GM_REASON_UNKNOWN_KEY] = {0, 5000, 20000, 0},
     [GM_REASON_REKEY_GAP] = {0, 5000, 20000, RENEWS},
     [GM_REASON_REKEY_CONFLICT] = {0, 5000, 20000, RENEWS},
-    [GM_REASON_KEK_DELETED] = {0, 5000, 20000, CAPPED | RENEWS | HASTENS},
-    [GM_REASON_NO_TEK] = {0, 5000, 20000, CAPPED | HASTENS},
+    [GM_REASON_KEK_DELETED] = {0, 5000, 20000, CAPPED | RENEWS | ENDS_BACK_OFF},
+    [GM_REASON_NO_TEK] = {0, 5000, 20000, CAPPED | ENDS_BACK_OFF},
     [GM_REASON_NO_SID] = {0, 5000, 20000, CAPPED},
     [GM_REASON_SIDS_LOW] = {0, 1000, 10000, 0},
     [GM_REASON_SIDS_EXHAUSTED] = {0, 1000, 20000, RENEWS},
     [GM_REASON_SUCCESSOR] = {0, 1000, 20000, RENEWS},
-    [GM_REASON_SESSION_DELETED] = {0, 5000, 20000, CAPPED | RENEWS | HASTENS},
-    [GM_REASON_SESSION_FAILED] = {0, 1000, 20000, CAPPED | RENEWS | HASTENS},
+    [GM_REASON_SESSION_DELETED] = {0, 5000, 20000, CAPPED | RENEWS | ENDS_BACK_OFF},
+    [GM_REASON_SESSION_FAILED] = {0, 1000, 20000, CAPPED | RENEWS | ENDS_BACK_OFF},
     [GM_REASON_NO_ANSWER] = {0, 0, 20000, RENEWS},
 };
 _Static_assert(sizeof(expected) / sizeof(expected[0]) == GM_REASON_COUNT, "every reason has a row");
@@ -128,7 +128,8 @@ static void a_second_reason_may_renew_or_hasten_a_required_registration(void **s
         request(schedule, GM_REASON_BEHIND);
         gm_schedule_on_registered(schedule, w->now_ms);
         uint64_t back_off_ms = request(schedule, GM_REASON_BEHIND);
-        assert_int_equal(request(schedule, reason) < back_off_ms, (expected[reason].flags & HASTENS) != 0);
+        assert_int_equal(request(schedule, reason) < back_off_ms,
+                         (expected[reason].flags & ENDS_BACK_OFF) != 0);
         assert_int_equal(schedule->awaited_seq == 0, (expected[reason].flags & RENEWS) != 0);
         world_close(w);
     }

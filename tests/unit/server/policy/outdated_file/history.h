@@ -45,7 +45,7 @@ struct server {
     unsigned loads_after_withdrawal;
     peer_set admitted;
     peer_set withdrawn;  /* lost access at some time since accepted_file was read */
-    peer_set readmitted; /* were withdrawn and regained access through a file, which breaks the promise */
+    peer_set readmitted; /* were withdrawn and regained access through a file, which must never happen */
 };
 
 static inline void on_reply(void *is_done, bool lost_race)
@@ -226,7 +226,7 @@ static inline void print_policy_event(void *context, const struct event_record *
 }
 
 /* Bootstraps a cluster of one server from the initial document, and runs the history. */
-static inline struct server server_after(const struct history *history, bool is_verbose)
+static inline struct server server_run_history(const struct history *history, bool is_verbose)
 {
     struct rig *rig = rig_new();
     struct server server = {.rig = rig, .store_dir = STORE_DIR_TEMPLATE, .file = new_initial_document()};

@@ -8,8 +8,9 @@
  *   edits.h     the edits of a policy document
  *   history.h   runs the steps on a key server, and records who loses and regains access
  *
- * A server that rejected every file would keep the promise too, so two more properties require acceptance.
- * A history that violates a property is minimized and printed. QUORATE_TEST_SEED selects other histories. */
+ * A server that rejected every file would never readmit a peer either, so two more properties require
+ * acceptance. A history that violates a property is minimized and printed. QUORATE_TEST_SEED selects other
+ * histories. */
 #include "tests/lib/seeded.h"
 #include "tests/unit/server/policy/outdated_file/history.h"
 
@@ -141,7 +142,7 @@ typedef enum property_result (*property_fn)(struct server *server);
 
 static enum property_result evaluate(property_fn property, const struct history *history, bool is_verbose)
 {
-    struct server server = server_after(history, is_verbose);
+    struct server server = server_run_history(history, is_verbose);
     enum property_result result = property(&server);
     server_close(&server);
     return result;
