@@ -7,7 +7,7 @@
 
 enum {
     GM_ACK_JITTER_MS = 2000,     /* for multicast rekeys, unless ack_jitter_ms is configured */
-    GM_ACK_JITTER_MS_MAX = 5000, /* RFC 8263, section 7 */
+    GM_ACK_JITTER_MS_MAX = 5000, /* RFC 8263 7 */
     GM_ACK_TRANSIT_MS = 800,     /* A retransmission this soon does not imply a lost acknowledgement. */
     GM_REFUSAL_GAP_MS = 60000,   /* between notifications about unsupported rekeys */
     GM_REFUSAL_LOG_MAX = 5,      /* log messages per second about refused rekeys */
