@@ -100,7 +100,7 @@ enum peer_trust authority_check_peer(void *cluster, const uint8_t id[NODE_ID_LEN
 {
     const struct cluster *c = cluster;
     const struct node_record *row = ks_state_node(&c->state, id);
-    /* The state may predate a renewal, and a server that rejected its peers could never catch up. */
+    /* This server may have missed a peer's renewal, and could never catch up if it rejected the peer. */
     if (!cluster_ready(c))
         return PEER_PROVISIONAL;
     if (c->state.level < KNOWN_CERTS_LEVEL || row == NULL || row->cert.not_after_s == 0)

@@ -10,7 +10,8 @@
 #include "cluster/replication/replication.h"
 #include "cluster/services/services.h"
 
-/* A permit lets a restored cluster fence this one. After a failure it is empty, and the backup continues. */
+/* Signs the permit with which a cluster restored from this backup can stop the old servers (join/fence.h).
+ * Returns no bytes after a failure, and the backup is then written without a permit. */
 static struct bytes sign_permit(const struct cluster *c, const struct backup_head *head,
                                 struct fence_record *out)
 {
@@ -81,12 +82,12 @@ struct backup_head backup_describe(const struct cluster *c)
     return head;
 }
 
-/* A quorum is not required, because the backup is dated by the last confirmation. */
+/* A quorum is not required, because the backup records when a quorum last confirmed the state. */
 const char *cluster_backup_refusal(const struct cluster *c)
 {
-    condition_set found = cluster_conditions(c) & (EXCLUDED | CONDITION_BIT(WAS_DIVERGED));
-    if (found != 0)
-        return condition_text(readiness_of(found).cause);
+    condition_set blocking = cluster_conditions(c) & (EXCLUDED | CONDITION_BIT(WAS_DIVERGED));
+    if (blocking != 0)
+        return condition_text(readiness_of(blocking).cause);
     if (node_is_shutting_down(c))
         return condition_text(CONDITION_STOPPING);
     /* A rebuilt store stays at the last snapshot until a leader is heard, so a backup would omit the log. */

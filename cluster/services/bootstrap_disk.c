@@ -49,9 +49,9 @@ err_t bootstrap_disk_open(struct bootstrap *bootstrap, const char *dir, const ch
                           const struct rng *rng)
 {
     struct own_key_place place = {&disk_real, rng, dir, bootstrap->id, node_key_file};
-    bool initiated = disk_exists(dir, roster_file);
+    bool is_initiator = disk_exists(dir, roster_file);
     if (disk_exists(dir, "set-aside") || disk_exists(dir, CLUSTER_CERT_FILE) ||
-        (disk_exists(dir, "data.key") && !initiated))
+        (disk_exists(dir, "data.key") && !is_initiator))
         return E_EXISTS;
     err_t err = load_pledge(dir, bootstrap->pledge);
     if (err == E_OK)
@@ -59,7 +59,7 @@ err_t bootstrap_disk_open(struct bootstrap *bootstrap, const char *dir, const ch
     if (err == E_OK)
         err = check_identity(&place);
     /* An identity that peers rely on is never replaced, for example after a start with the wrong node key. */
-    if ((err == E_NOT_FOUND || err == E_BAD_KEY) && !initiated && !bootstrap_has_pledged(bootstrap))
+    if ((err == E_NOT_FOUND || err == E_BAD_KEY) && !is_initiator && !bootstrap_has_pledged(bootstrap))
         err = make_identity(&place, bootstrap->id);
     return err;
 }
@@ -75,9 +75,9 @@ err_t bootstrap_disk_store_roster(const char *dir, const struct bootstrap_roster
     uint8_t buf[ROSTER_FILE_MAX];
     struct writer w = writer_over(buf, sizeof(buf));
     for (size_t i = 0; i < roster->count; i++) {
-        size_t length = write_reserve(&w, 2), start = w.len;
+        size_t length_at = write_reserve(&w, 2), start = w.len;
         node_record_encode(&w, &roster->nodes[i]);
-        writer_patch_u16(&w, length, (uint16_t)(w.len - start));
+        writer_patch_u16(&w, length_at, (uint16_t)(w.len - start));
     }
     err_t err = writer_end(&w);
     return err == E_OK ? disk_replace(&disk_real, dir, roster_file, writer_bytes(&w)) : err;

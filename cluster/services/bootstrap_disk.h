@@ -1,5 +1,6 @@
-/* bootstrap_disk.h - what symmetric bootstrap (cluster/join/bootstrap.h) keeps in the data directory.
- * Blocking. Every file is replaced atomically. */
+/* bootstrap_disk.h - the files of symmetric bootstrap (cluster/join/bootstrap.h), in which each new server
+ * pledges to join the cluster that one of them, the initiator, then creates. These functions block, and
+ * replace each file atomically. */
 #ifndef CLUSTER_SERVICES_BOOTSTRAP_DISK_H
 #define CLUSTER_SERVICES_BOOTSTRAP_DISK_H
 
@@ -13,7 +14,7 @@ struct bootstrap_roster {
 
 /* Loads the node ID and the pledge after cluster_open has returned E_NO_CLUSTER. The first call generates the
  * certificate key and derives the node ID from it. E_EXISTS: the directory holds remains of a cluster, so
- * this server must not report itself empty. */
+ * this server must not report that it has no cluster. */
 err_t bootstrap_disk_open(struct bootstrap *bootstrap, const char *dir, const char *node_key_file,
                           const struct rng *rng) MUST_USE;
 err_t bootstrap_disk_store_pledge(const char *dir, const uint8_t initiator[NODE_ID_LEN]) MUST_USE;

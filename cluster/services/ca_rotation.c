@@ -61,7 +61,7 @@ err_t cluster_ca_rotate(struct cluster *c, cluster_done_fn done, void *context)
     return cluster_ready(c) ? propose_replacement(c, false, done, context) : E_STATE;
 }
 
-/* Renews early enough not to shorten any API certificate. A future start date comes from a wrong clock. */
+/* True if the CA would expire before a new API certificate, or a wrong clock has dated it in the future. */
 static bool is_renewal_due(struct cluster *c)
 {
     const struct node_cert *ca = ca_validity(c);
@@ -107,13 +107,13 @@ static void save_trusted_cas(struct cluster *c)
         on_trusted_cas_saved(c, err);
 }
 
-/* A repeated confirmation ends a phase whose last missing server was removed. */
+/* If the only server that had not confirmed is removed, a repeated confirmation must end the phase. */
 static bool is_confirmation_due(const struct cluster *c)
 {
-    bool complete = true;
+    bool all_confirmed = true;
     for (size_t i = 0; i < c->state.node_count; i++)
-        complete &= ca_rollover_is_confirmed(&c->state.rollover, c->state.nodes[i].id);
-    return complete || !ca_rollover_is_confirmed(&c->state.rollover, c->node_id);
+        all_confirmed &= ca_rollover_is_confirmed(&c->state.rollover, c->state.nodes[i].id);
+    return all_confirmed || !ca_rollover_is_confirmed(&c->state.rollover, c->node_id);
 }
 
 static void confirm_phase(struct cluster *c)

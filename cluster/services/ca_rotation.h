@@ -1,17 +1,17 @@
 /* ca_rotation.h - creates and renews the cluster CA, and replaces its key. In each phase of a rotation
- * (state/ks_ca.h), every server saves the trusted CAs, renews its certificate if necessary, and confirms. The
- * state's rollover.step counts the changes of the CA or the phase. */
+ * (state/ks_ca.h), every server saves the trusted CAs, renews its certificate if necessary, and commits
+ * CMD_CA_CONFIRM. The state's rollover.step counts the changes of the CA or the phase. */
 #ifndef CLUSTER_SERVICES_CA_ROTATION_H
 #define CLUSTER_SERVICES_CA_ROTATION_H
 
 #include "cluster/cluster.h"
 
 struct ca_rotation {
-    uint32_t saved_step, saving_step; /* the rollover step that the file of trusted CAs reflects */
+    uint32_t saved_step, saving_step; /* rollover.step of the CA file on disk, and of the pending write */
     bool proposed;                    /* A command is pending. If it fails, the next check repeats it. */
     bool needs_reissue;               /* This server's certificate is from the previous CA. */
     uint64_t check_due_ms;
-    struct node_cert validity; /* of the CA at validity_step; a cache */
+    struct node_cert validity; /* the CA's validity period, cached at rollover step validity_step */
     uint32_t validity_step;
 };
 

@@ -8,14 +8,14 @@
 #include "cluster/node/calendar.h"
 #include "cluster/services/services.h"
 
-enum { CLOCK_VERSION = 1, CLOCK_LEN = 1 + 8, LABEL_MAX = 2 * SHOWN_LEN + ADDR_TEXT_MAX + 24 };
+enum { MESSAGE_VERSION = 1, MESSAGE_LEN = 1 + 8, LABEL_MAX = 2 * SHOWN_LEN + ADDR_TEXT_MAX + 24 };
 
 void clock_check_on_message(struct cluster *c, struct peer *peer, struct bytes body)
 {
     struct reader r = reader_over(body);
     uint8_t version = read_u8(&r);
     uint64_t wall_ms = read_u64(&r);
-    if (version > CLOCK_VERSION)
+    if (version > MESSAGE_VERSION)
         read_rest(&r); /* A later version may add fields. */
     if (reader_end(&r) != E_OK || version == 0)
         return;
@@ -79,13 +79,13 @@ static void compare_clocks(struct cluster *c)
 
 void clock_check_tick(struct cluster *c, uint64_t now_ms)
 {
-    uint8_t buf[CLOCK_LEN];
+    uint8_t buf[MESSAGE_LEN];
     struct writer w = writer_over(buf, sizeof(buf));
     if (now_ms < c->services->clock_check.send_due_ms)
         return;
     c->services->clock_check.send_due_ms = now_ms + WALL_SEND_INTERVAL_MS;
     compare_clocks(c);
-    write_u8(&w, CLOCK_VERSION);
+    write_u8(&w, MESSAGE_VERSION);
     write_u64(&w, clock_wall_ms(c->options.clock));
     services_broadcast(c, MSG_CLOCK, writer_bytes(&w));
 }

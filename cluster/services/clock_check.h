@@ -1,5 +1,5 @@
 /* clock_check.h - exchanges wall clock readings with the peers, and logs any clock that is wrong. The leader
- * also corrects calendar time (node/calendar.h), provided that it has readings from a majority. */
+ * also corrects the cluster's date and time (node/calendar.h), if it has readings from a majority. */
 #ifndef CLUSTER_SERVICES_CLOCK_CHECK_H
 #define CLUSTER_SERVICES_CLOCK_CHECK_H
 
@@ -12,7 +12,7 @@ struct clock_check {
 };
 
 void clock_check_on_message(struct cluster *c, struct peer *peer, struct bytes body);
-/* Gets how far the peer's clock, or this server's if peer is NULL, is ahead of the rest. False if unknown. */
+/* Gets the offset of a peer's clock (NULL: this server's) from the median clock. False if it is unknown. */
 bool clock_check_offset(const struct cluster *c, const struct peer *peer, int64_t *out_ms);
 void clock_check_tick(struct cluster *c, uint64_t now_ms);
 void clock_check_correct_calendar(struct cluster *c);

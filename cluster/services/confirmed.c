@@ -8,7 +8,7 @@ enum {
 };
 
 /* Returns when the peer was last known to be a voter in this leader's term, or 0. */
-static uint64_t supported_ms(const struct cluster *c, const struct peer *peer)
+static uint64_t last_in_term_ms(const struct cluster *c, const struct peer *peer)
 {
     bool qualifies = raft_node_is_other_voter(c->raft, peer->raft_id) &&
                      peer->confirmation.term == raft_node_term(c->raft);
@@ -16,20 +16,20 @@ static uint64_t supported_ms(const struct cluster *c, const struct peer *peer)
 }
 
 /* Returns the latest time at which this leader is known to have had a quorum. */
-static uint64_t quorum_ms(const struct cluster *c)
+static uint64_t last_quorum_ms(const struct cluster *c)
 {
-    unsigned needed = raft_node_voters(c->raft) / 2;         /* besides this server */
-    uint64_t latest_ms = c->services->confirmed.followed_ms; /* A quorum committed in this term later. */
+    unsigned needed = raft_node_voters(c->raft) / 2;              /* besides this server */
+    uint64_t latest_ms = c->services->confirmed.last_follower_ms; /* The election came after this. */
     if (!node_is_established_leader(c))
         return 0;
     if (needed == 0)
         return node_mono_ms(c);
     for (size_t i = 0; i < c->peers.count; i++) {
-        uint64_t at_ms = supported_ms(c, &c->peers.list[i]);
-        unsigned supporters = 0;
+        uint64_t at_ms = last_in_term_ms(c, &c->peers.list[i]);
+        unsigned voters_in_term = 0;
         for (size_t j = 0; j < c->peers.count; j++)
-            supporters += supported_ms(c, &c->peers.list[j]) >= at_ms;
-        if (supporters >= needed && at_ms > latest_ms)
+            voters_in_term += last_in_term_ms(c, &c->peers.list[j]) >= at_ms;
+        if (voters_in_term >= needed && at_ms > latest_ms)
             latest_ms = at_ms;
     }
     return latest_ms;
@@ -49,7 +49,7 @@ static uint64_t latest_confirmation_ms(const struct cluster *c)
     if (cluster_ready(c) && !node_is_leader(c))
         at_ms = confirmed_as_follower_ms(c);
     else if (cluster_ready(c) && c->applied_index >= raft_node_commit(c->raft))
-        at_ms = quorum_ms(c);
+        at_ms = last_quorum_ms(c);
     return MAX(at_ms, c->services->confirmed.at_ms);
 }
 
@@ -70,7 +70,7 @@ void confirmed_update(struct cluster *c)
     c->services->confirmed.at_ms = latest_confirmation_ms(c);
     read_clocks(c);
     if (!node_is_leader(c))
-        c->services->confirmed.followed_ms = node_mono_ms(c);
+        c->services->confirmed.last_follower_ms = node_mono_ms(c);
 }
 
 uint64_t cluster_confirmed_ms(const struct cluster *c)
@@ -78,7 +78,7 @@ uint64_t cluster_confirmed_ms(const struct cluster *c)
     uint64_t at_ms = latest_confirmation_ms(c);
     uint64_t mono_ms = node_mono_ms(c), now_ms = timekeeper_at(c, mono_ms);
     uint64_t committed_ms = c->state.cluster.time_ms;
-    /* A command is committed after its time, so the newest applied one is a confirmation too. */
+    /* A command is committed after its timestamp, so the newest applied one is a confirmation too. */
     return at_ms != 0 && mono_ms - at_ms < now_ms - committed_ms ? now_ms - (mono_ms - at_ms) : committed_ms;
 }
 
@@ -88,8 +88,8 @@ uint64_t cluster_state_age_ms(const struct cluster *c)
     return now_ms > confirmed_ms ? now_ms - confirmed_ms : 0;
 }
 
-/* Returns the estimate if it is earlier by more than the clocks can drift. */
-static uint64_t unless_paused(uint64_t time_ms, uint64_t estimate_ms)
+/* Returns estimate_ms if time_ms is further ahead of it than drift explains, and otherwise time_ms. */
+static uint64_t correct_for_pause(uint64_t time_ms, uint64_t estimate_ms)
 {
     return estimate_ms + PAUSE_MIN_MS <= time_ms ? estimate_ms : time_ms;
 }
@@ -98,30 +98,30 @@ void confirmed_date(const struct cluster *c, uint64_t *cluster_ms, uint64_t *wal
 {
     const struct clock_reading *settled = &c->services->confirmed.settled;
     uint64_t now_ms = cluster_now_ms(c), wall_now_ms = clock_wall_ms(c->options.clock);
-    uint64_t back_ms = MIN(cluster_state_age_ms(c), MIN(now_ms, wall_now_ms));
-    *cluster_ms = now_ms - back_ms;
-    *wall_ms = wall_now_ms - back_ms;
+    uint64_t age_ms = MIN(cluster_state_age_ms(c), MIN(now_ms, wall_now_ms));
+    *cluster_ms = now_ms - age_ms;
+    *wall_ms = wall_now_ms - age_ms;
     if (settled->mono_ms == 0 || raft_node_voters(c->raft) == 1)
         return; /* A sole voter misses nothing during a pause. */
     /* A pause advances the wall clock at once, and the cluster's clock when a peer is next heard. */
     uint64_t estimate_ms = settled->cluster_ms + (latest_confirmation_ms(c) - settled->mono_ms);
-    uint64_t dated_ms = unless_paused(*cluster_ms, MAX(estimate_ms, c->state.cluster.time_ms));
+    uint64_t dated_ms = correct_for_pause(*cluster_ms, MAX(estimate_ms, c->state.cluster.time_ms));
     *wall_ms -= MIN(*cluster_ms - dated_ms, *wall_ms);
-    *wall_ms = unless_paused(*wall_ms, settled->wall_ms + (dated_ms - settled->cluster_ms));
+    *wall_ms = correct_for_pause(*wall_ms, settled->wall_ms + (dated_ms - settled->cluster_ms));
     *cluster_ms = dated_ms;
 }
 
-static unsigned normal_age_ms(const struct cluster *c)
+static unsigned max_normal_age_ms(const struct cluster *c)
 {
     return timing_dead_ms(c) + timing_election_ms(c);
 }
 
 bool confirmed_is_current(const struct cluster *c)
 {
-    return cluster_ready(c) && cluster_state_age_ms(c) < normal_age_ms(c);
+    return cluster_ready(c) && cluster_state_age_ms(c) < max_normal_age_ms(c);
 }
 
 bool confirmed_leader_lacks_quorum(const struct cluster *c)
 {
-    return node_is_leader(c) && quorum_ms(c) + normal_age_ms(c) <= node_mono_ms(c);
+    return node_is_leader(c) && last_quorum_ms(c) + max_normal_age_ms(c) <= node_mono_ms(c);
 }

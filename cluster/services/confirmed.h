@@ -1,4 +1,4 @@
-/* confirmed.h - when a quorum last confirmed this server's state (cluster_confirmed_ms).
+/* confirmed.h - when this server's state was last confirmed, or known to be current (cluster_confirmed_ms).
  *
  * A leader is confirmed at the latest time at which a majority of the voters was still in its term, because
  * no other leader can have committed anything by then. A follower is confirmed by a confirmed leader's
@@ -15,9 +15,10 @@ struct clock_reading {
 };
 
 struct confirmed {
-    uint64_t at_ms;       /* monotonic; 0 if no quorum has confirmed the state since startup */
-    uint64_t followed_ms; /* when this server was last known not to be the leader */
-    struct clock_reading recent, settled; /* 'settled' precedes the last confirmation by a few seconds. */
+    uint64_t at_ms;            /* monotonic; 0 if no quorum has confirmed the state since startup */
+    uint64_t last_follower_ms; /* when this server was last known not to be the leader */
+    /* 'recent' becomes 'settled' once a confirmation is SETTLE_MS newer. confirmed_date uses 'settled'. */
+    struct clock_reading recent, settled;
 };
 
 void confirmed_update(struct cluster *c); /* after each event */

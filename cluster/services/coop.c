@@ -50,7 +50,7 @@ bool coop_next(const struct ks_state *state, const struct coop_server *servers, 
 
 static bool is_dead(const struct coop_server *server, uint64_t since_ms, uint64_t now_ms, uint64_t dead_ms)
 {
-    if (server != NULL && server->gone_ms != 0 && age_ms(now_ms, server->gone_ms) >= COOP_GONE_MS)
+    if (server != NULL && server->closed_ms != 0 && age_ms(now_ms, server->closed_ms) >= COOP_RECONNECT_MS)
         return true;
     uint64_t heard_ms = server != NULL && server->healthy_ms != 0 ? server->healthy_ms : since_ms;
     return age_ms(now_ms, heard_ms) >= (server != NULL && server->limit_ms != 0 ? server->limit_ms : dead_ms);

@@ -190,7 +190,7 @@ static err_t consume_token(struct join_call *call, const struct psk_record *row)
     return err;
 }
 
-/* E_EXISTS: this request has consumed the token. A witness refuses, so the member tries another server. */
+/* E_EXISTS: the request repeats the one that used the token. A witness refuses, as it serves no members. */
 static err_t authorize(const struct join_call *call, const struct psk_record **row)
 {
     struct secret key = {0};

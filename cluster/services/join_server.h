@@ -1,5 +1,5 @@
 /* join_server.h - the cluster's side of a join. One command consumes the token and adds the new server's row.
- * The reply then carries its certificate and its peers, and membership.c later adds the server to Raft. */
+ * The reply then carries that server's certificate and peers, and membership.c later adds it to Raft. */
 #ifndef CLUSTER_SERVICES_JOIN_SERVER_H
 #define CLUSTER_SERVICES_JOIN_SERVER_H
 

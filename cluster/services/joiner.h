@@ -1,4 +1,4 @@
-/* joiner.h - the new server's side of a join (cluster/join/join.h). The caller carries the messages.
+/* joiner.h - the new server's side of a join (cluster/join/join.h). The caller does the network I/O.
  *
  * After cluster_open has returned E_NO_CLUSTER, the caller sends the request to the join port of any server
  * of the cluster and passes the reply to joiner_receive. That stores the certificate in the data directory,

@@ -5,7 +5,7 @@
 
 enum { KEY_MESSAGE_LEN = 4 + KEYWRAP_KEY_LEN, REQUEST_INTERVAL_MS = 500 };
 
-/* Only a ready server replies, because any other cannot fully verify the peer (authority_check_peer). */
+/* A server that is not ready does not reply, as it cannot fully verify the peer (authority_check_peer). */
 void key_transfer_on_request(struct cluster *c, const struct peer *peer)
 {
     uint8_t buf[KEY_MESSAGE_LEN];

@@ -32,7 +32,7 @@ size_t leadership_candidates(const struct cluster *c, uint64_t now_ms,
         const struct peer *peer = &c->peers.list[i];
         struct coop_server *server = &out[i + 1];
         *server = (struct coop_server){
-            .connected = peer->connected, .healthy_ms = peer->healthy_ms, .gone_ms = peer->closed_ms};
+            .connected = peer->connected, .healthy_ms = peer->healthy_ms, .closed_ms = peer->closed_ms};
         if (node_is_leader(c) && peer->raft_id == c->services->leadership.previous_leader &&
             limit_ms < timing_dead_ms(c))
             server->limit_ms = limit_ms;
@@ -41,7 +41,7 @@ size_t leadership_candidates(const struct cluster *c, uint64_t now_ms,
     return c->peers.count + 1;
 }
 
-/* Key servers precede witnesses. The order of succession then makes the next leader the next primary too. */
+/* Witnesses come last. Other voters follow coop_compare, so that the next leader is the next primary too. */
 static bool precedes(const struct node_record *a, const struct node_record *b)
 {
     return a->role != b->role ? a->role < b->role : coop_compare(a, b) > 0;
@@ -85,7 +85,7 @@ static void hand_over(struct cluster *c, const struct peer *to, bool hold)
     struct raft_node_update update;
     if (!peers_is_alive(c, to) || !location_can_lead(c, to) || raft_node_transferee(c->raft) != 0)
         return;
-    if (hold) /* This arrives before Raft's own message, because both use one connection. */
+    if (hold) /* LEAD_HOLD arrives before Raft's transfer message, because both use one connection. */
         leadership_send(c, to, LEAD_HOLD, to->id);
     err_t err = raft_node_transfer(c->raft, node_mono_ms(c), to->raft_id, &update);
     if (err == E_OK)
@@ -148,7 +148,7 @@ static bool find_successor(const struct cluster *c, uint64_t now_ms, uint64_t wi
 }
 
 /* Waits until the best candidate has reported its health since the request. Otherwise a server that has just
- * failed could become primary, and no rekeys would be sent. A silent candidate eventually drops out. */
+ * failed could become primary, and no rekeys would be sent. A silent one is skipped once it is dead. */
 static void advance_step_down(struct cluster *c, uint64_t now_ms)
 {
     struct step_down request = c->pending.step_down;
@@ -209,7 +209,8 @@ static const struct peer *find_live_voter(const struct cluster *c)
     return NULL;
 }
 
-/* A leader with a stalled disk does not wait, and hands over to any voter if it is itself the primary. */
+/* Hands leadership to the primary. A leader whose disk has stalled ignores an operator's choice and
+ * FOLLOW_AFTER_MS, and hands over to any voter if it is itself the primary. */
 static void follow_primary(struct cluster *c, uint64_t now_ms)
 {
     struct leadership *leadership = &c->services->leadership;

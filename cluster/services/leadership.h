@@ -22,10 +22,10 @@ struct leadership {
 bool leadership_is_healthy(const struct cluster *c); /* This server is fit to be the primary. */
 size_t leadership_candidates(const struct cluster *c, uint64_t now_ms,
                              struct coop_server out[KS_NODE_MAX + 1]);
-unsigned leadership_rank(const struct cluster *c); /* how many connected voters precede this server */
+unsigned leadership_rank(const struct cluster *c); /* how many connected voters rank above this server */
 /* If that peer was the leader, the election starts without waiting for the election timeout. */
 void leadership_on_peer_closed(struct cluster *c, const struct peer *peer);
-/* Sends LEAD_REQUEST or LEAD_HOLD once, naming the server id. Builds of every level understand both. */
+/* Sends LEAD_REQUEST or LEAD_HOLD once; id is the intended leader. Builds of every level understand both. */
 void leadership_send(struct cluster *c, const struct peer *to, uint8_t kind, const uint8_t id[NODE_ID_LEN]);
 void leadership_on_message(struct cluster *c, const struct peer *from, struct bytes body);
 bool leadership_note_leader(struct cluster *c); /* true if there is a new leader since the last call */

@@ -18,7 +18,7 @@ enum {
 /* MSG_REMOVAL carries an index into this table: 0 for a request, or else the reason for a refusal. */
 static const err_t refusals[] = {E_OK, E_STATE, E_NO_QUORUM, E_MISSING};
 
-typedef bool (*evidence_fn)(const struct cluster *c, uint64_t raft_id);
+typedef bool (*liveness_fn)(const struct cluster *c, uint64_t raft_id);
 
 static bool sends_heartbeats(const struct cluster *c, uint64_t raft_id)
 {
@@ -33,9 +33,9 @@ static bool has_stored_probe(const struct cluster *c, uint64_t raft_id)
            (sends_heartbeats(c, raft_id) && raft_node_matched(c->raft, raft_id) >= index);
 }
 
-/* True if a majority of the voters would be alive, by that evidence, once the server had that role. */
+/* True if a majority of the voters would satisfy is_alive once server raft_id had the given role. */
 static bool has_majority(const struct cluster *c, uint64_t raft_id, enum raft_member role,
-                         evidence_fn is_alive)
+                         liveness_fn is_alive)
 {
     uint64_t ids[RAFT_MEMBER_MAX];
     enum raft_member roles[RAFT_MEMBER_MAX];
@@ -55,7 +55,7 @@ static bool has_majority(const struct cluster *c, uint64_t raft_id, enum raft_me
         }
     }
     verified += self_votes && !self_unverified;
-    /* Among more than two voters, a server counts only at its committed address (location.h). */
+    /* With more than two voters, only those verified to be at their committed address count (location.h). */
     return (voters > 2 || raft_node_voters(c->raft) > 2 ? verified : alive) > voters / 2;
 }
 
@@ -65,7 +65,7 @@ bool membership_keeps_quorum(const struct cluster *c, uint64_t raft_id, enum raf
 }
 
 /* Witnesses can hold a quorum, but cannot become primary. */
-static bool has_other_key_server(const struct cluster *c, uint64_t raft_id, evidence_fn is_alive)
+static bool has_other_key_server(const struct cluster *c, uint64_t raft_id, liveness_fn is_alive)
 {
     for (size_t i = 0; i < c->state.node_count; i++) {
         uint64_t other = node_raft_id(c->state.nodes[i].id);
@@ -76,7 +76,7 @@ static bool has_other_key_server(const struct cluster *c, uint64_t raft_id, evid
 }
 
 static err_t check_change(const struct cluster *c, uint64_t raft_id, enum raft_member role,
-                          evidence_fn is_alive)
+                          liveness_fn is_alive)
 {
     const struct node_record *row = ks_state_node_by_raft(&c->state, raft_id);
     if (!has_majority(c, raft_id, role, is_alive))
@@ -143,7 +143,7 @@ static err_t change_role(struct cluster *c, uint64_t raft_id, enum raft_member r
     return process_update(c, err, &update) ? E_OK : E_AGAIN;
 }
 
-static void enter_term(struct cluster *c)
+static void reset_if_new_term(struct cluster *c)
 {
     if (c->services->membership.term != raft_node_term(c->raft))
         c->services->membership = (struct membership){.term = raft_node_term(c->raft)};
@@ -157,7 +157,7 @@ static void enqueue(struct cluster *c, enum removal_source source, const uint8_t
     struct removal removal = {.source = source, .number = number};
     memcpy(removal.id, id, NODE_ID_LEN);
     memcpy(removal.requester, requester, NODE_ID_LEN);
-    enter_term(c);
+    reset_if_new_term(c);
     for (size_t i = 0; i < membership->count; i++)
         if (membership->queue[i].source == source && membership->queue[i].number == number &&
             memcmp(membership->queue[i].requester, requester, NODE_ID_LEN) == 0)
@@ -278,7 +278,7 @@ bool membership_intercept(struct cluster *c, const uint8_t from[NODE_ID_LEN], ui
                           const struct command *command)
 {
     const struct membership *membership = &c->services->membership;
-    enter_term(c);
+    reset_if_new_term(c);
     /* Below MEMBERSHIP_LEVEL, this command would restore a row if it followed the removal in the log. */
     if (command->type == CMD_NODE_SET)
         return c->applied_index < c->term_start_index || !location_may_set_row(c, from) ||
@@ -309,7 +309,7 @@ static void enqueue_rejoined(struct cluster *c)
     }
 }
 
-/* Older leaders remove the row first, and may not have completed the removal. Returns 0 if there is none. */
+/* Returns the Raft ID of a server that an older leader removed only from the node table, or 0. */
 static uint64_t find_member_without_row(const struct cluster *c)
 {
     uint64_t ids[RAFT_MEMBER_MAX];
@@ -340,7 +340,7 @@ static enum raft_member next_role(const struct cluster *c, const struct peer *pe
 }
 
 /* A failed probe is repeated for as long as the heartbeats suggest that it could succeed. */
-static void follow_node_table(struct cluster *c)
+static void add_or_promote_peer(struct cluster *c)
 {
     for (size_t i = 0; i < c->peers.count; i++) {
         const struct peer *peer = &c->peers.list[i];
@@ -356,15 +356,15 @@ static void follow_node_table(struct cluster *c)
 
 void membership_step(struct cluster *c)
 {
-    enter_term(c);
+    reset_if_new_term(c);
     if (c->state.node_count == 0 || c->services->membership.removing_row || raft_node_is_changing(c->raft))
         return;
-    uint64_t leftover = find_member_without_row(c);
+    uint64_t without_row = find_member_without_row(c);
     enqueue_rejoined(c);
-    if (leftover != 0)
-        change_role(c, leftover, MEMBER_NONE);
+    if (without_row != 0)
+        change_role(c, without_row, MEMBER_NONE);
     else if (c->services->membership.count > 0)
         advance_removal(c);
     else
-        follow_node_table(c);
+        add_or_promote_peer(c);
 }

@@ -32,24 +32,24 @@ struct probe {
     uint64_t deadline_ms;
 };
 
-/* This is reset in each term. If a server was dropped but still has a row, the next leader adds it again. */
+/* Reset in each term. If a server has left Raft's configuration but has a row, the next leader re-adds it. */
 struct membership {
     uint64_t term;
     struct probe probe;
-    struct removal queue[REMOVAL_QUEUE_MAX]; /* The first one is in progress. */
+    struct removal queue[REMOVAL_QUEUE_MAX]; /* queue[0] is in progress. */
     size_t count;
-    bool removing_row; /* CMD_NODE_REMOVE of the first one is in flight. */
+    bool removing_row; /* CMD_NODE_REMOVE for queue[0] is in flight. */
 };
 
 /* True if, judging by heartbeats, a majority of the voters would be alive once that server had this role. */
 bool membership_keeps_quorum(const struct cluster *c, uint64_t raft_id, enum raft_member role);
-/* E_NOT_FOUND; E_STATE: the server is the primary or the leader. */
+/* E_NOT_FOUND: there is no such server. E_STATE: the server is the primary or the leader. */
 err_t membership_check_removal(const struct cluster *c, const uint8_t id[NODE_ID_LEN]) MUST_USE;
 unsigned membership_probe_ms(const struct cluster *c); /* how long the voters have to answer a probe */
 /* Passes an operator's request to the leader, which must be known and may be this server. */
 err_t membership_submit_removal(struct cluster *c, const uint8_t id[NODE_ID_LEN], uint64_t number) MUST_USE;
 void membership_on_message(struct cluster *c, const struct peer *from, struct bytes body); /* MSG_REMOVAL */
-/* Returns true if the leader must not append this forwarded command itself. */
+/* Returns true if the leader must not append this forwarded command: it was dropped, or queued here. */
 bool membership_intercept(struct cluster *c, const uint8_t from[NODE_ID_LEN], uint64_t request,
                           const struct command *command);
 /* Takes the next step, if any. Requires a leader that has applied all entries of earlier terms. */

@@ -51,7 +51,7 @@ err_t own_cert_load(struct cluster *c, struct cert **cert, struct cert_key **key
         c->services->cert.key_plain = !sealed;
         return E_OK;
     }
-    /* After a crash in own_cert_replace, the certificate's key may be only in the other file. */
+    /* After a crash in own_cert_replace, the certificate's key may be only in next_key_file. */
     cert_key_free(*key);
     *key = NULL;
     err_t next_err = read_key(c, next_key_file, *cert, key, &sealed);
@@ -135,7 +135,7 @@ static void on_certificate_saved(struct cluster *c, err_t err)
         fatal_stop(c, err, "cannot save the node certificate");
 }
 
-/* The certificate is written last, so if it exists, the other two files do too. */
+/* The certificate is written last, so if it exists, the key and CA files do too. */
 err_t own_cert_create(struct cluster *c)
 {
     struct cert_key *key = NULL;

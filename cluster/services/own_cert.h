@@ -7,7 +7,7 @@
 #include "cluster/link/raft_transport_tls.h"
 
 struct own_cert {
-    struct node_cert presented; /* on new connections */
+    struct node_cert presented; /* the certificate that new connections use */
     bool key_plain;             /* The key file is not encrypted (certs/own_key.h). */
 };
 

@@ -65,9 +65,9 @@ static void add_peer(struct cluster *c, const struct peer *old, size_t old_count
     peer->endpoint = row->cluster;
 }
 
-/* After a power failure, the node table is that of the last snapshot, and may lack the leader. A server
- * therefore drops and moves no peer until it has been ready. An introduced peer is also kept until its row is
- * applied, because dropping it would tell it that it has been removed. */
+/* After a power failure, the node table is that of the last snapshot, and may lack the leader. This server
+ * therefore keeps its old peers and their addresses until it has been ready. An introduced peer is kept until
+ * its row is applied, because a peer that is dropped concludes that it has been removed. */
 static void reconcile_old_peer(struct cluster *c, const struct peer *old)
 {
     char id[2 * SHOWN_LEN + 1], now[ADDR_TEXT_MAX], before[ADDR_TEXT_MAX];

@@ -1,8 +1,8 @@
 /* peer_list.h - decides which servers are in the peer table (node/peers.h), and so which ones are dialled.
  *
  * The peers normally follow the node table. A server that has missed a join would learn the new row only from
- * the leader, which may be that very server. Without a leader, it therefore asks its more advanced peers to
- * introduce the servers that they know. Each MSG_NODE_ROW holds the sender's applied index and one row. */
+ * the leader, which may be the new server. While it has no leader, it therefore asks peers that have applied
+ * more of the log to introduce the servers that they know, by sending one MSG_NODE_ROW for each. */
 #ifndef CLUSTER_SERVICES_PEER_LIST_H
 #define CLUSTER_SERVICES_PEER_LIST_H
 

@@ -24,8 +24,8 @@ static size_t index_of(const struct peer_verdicts *verdicts, const uint8_t id[NO
     return i;
 }
 
-/* If the table is full, the row of a former peer is reused. There are fewer than KS_NODE_MAX peers. */
-static struct peer_verdict *find_or_add_row(struct cluster *c, const uint8_t id[NODE_ID_LEN])
+/* If the table is full, the slot of a former peer is reused. There are fewer than KS_NODE_MAX peers. */
+static struct peer_verdict *find_or_add_slot(struct cluster *c, const uint8_t id[NODE_ID_LEN])
 {
     struct peer_verdicts *verdicts = &c->services->verdicts;
     size_t i = index_of(verdicts, id);
@@ -51,7 +51,7 @@ void peer_verdicts_open(struct cluster *c)
         read_into(&r, id, sizeof(id));
         name_decode(&r, name, sizeof(name));
         if (r.err == E_OK && server_name_is_valid(name))
-            memcpy(find_or_add_row(c, id)->verdict.name, name, sizeof(name));
+            memcpy(find_or_add_slot(c, id)->verdict.name, name, sizeof(name));
     }
 }
 
@@ -67,11 +67,11 @@ static void save_names(struct cluster *c)
     struct peer_verdicts *verdicts = &c->services->verdicts;
     uint8_t buf[NAMES_FILE_MAX];
     struct writer w = writer_over(buf, sizeof(buf));
-    for (const struct peer_verdict *row = verdicts->list; row < verdicts->list + verdicts->count; row++) {
-        if (row->verdict.name[0] == '\0')
+    for (const struct peer_verdict *slot = verdicts->list; slot < verdicts->list + verdicts->count; slot++) {
+        if (slot->verdict.name[0] == '\0')
             continue;
-        write_bytes(&w, BYTES_OF(row->id));
-        name_encode(&w, row->verdict.name, sizeof(row->verdict.name));
+        write_bytes(&w, BYTES_OF(slot->id));
+        name_encode(&w, slot->verdict.name, sizeof(slot->verdict.name));
     }
     cluster_save(c, names_file, writer_bytes(&w), on_names_saved);
 }
@@ -91,35 +91,35 @@ void peer_verdicts_write(struct cluster *c, struct writer *w, bool is_first)
     struct observations observations;
     uint64_t now_ms = node_mono_ms(c);
     bool is_due = !is_first && now_ms >= c->services->verdicts.observations_due_ms;
-    bool share = is_first || is_due;
+    bool with_observations = is_first || is_due;
     observations.count = observations.omitted = 0;
     if (c->options.assess_health != NULL) {
-        c->options.assess_health(c->options.context, &verdict, share ? &observations : NULL);
+        c->options.assess_health(c->options.context, &verdict, with_observations ? &observations : NULL);
     } else {
         cluster_verdict_begin(c, &verdict);
         verdict_judge(&verdict, cluster_conditions(c), no_details);
     }
     if (is_due)
         c->services->verdicts.observations_due_ms = now_ms + OBSERVATION_INTERVAL_MS;
-    verdict_encode(w, &verdict, share ? &observations : NULL);
+    verdict_encode(w, &verdict, with_observations ? &observations : NULL);
 }
 
 void peer_verdicts_on_heartbeat(struct cluster *c, const struct peer *peer, const struct bytes *body)
 {
-    struct peer_verdict *row = find_or_add_row(c, peer->id);
+    struct peer_verdict *slot = find_or_add_slot(c, peer->id);
     struct verdict verdict;
     struct observations observations;
     bool has_observations = false;
-    row->source = body == NULL ? VERDICT_UNSUPPORTED : VERDICT_MISSING;
+    slot->source = body == NULL ? VERDICT_UNSUPPORTED : VERDICT_MISSING;
     if (body == NULL || verdict_decode(&verdict, &observations, &has_observations, *body) != E_OK)
         return;
-    bool renamed = strcmp(row->verdict.name, verdict.name) != 0;
-    row->source = VERDICT_RECEIVED;
-    row->made_ms = peer->confirmation.sent_ms; /* It may have waited while this process was paused. */
-    row->verdict = verdict;
+    bool renamed = strcmp(slot->verdict.name, verdict.name) != 0;
+    slot->source = VERDICT_RECEIVED;
+    slot->made_ms = peer->confirmation.sent_ms; /* A pause may have delayed its receipt. */
+    slot->verdict = verdict;
     if (has_observations) {
-        row->observations = observations;
-        row->observed_ms = row->made_ms;
+        slot->observations = observations;
+        slot->observed_ms = slot->made_ms;
     }
     if (renamed)
         save_names(c);
@@ -152,7 +152,7 @@ static void find_duplicates(char names[KS_NODE_MAX][SERVER_LABEL_MAX], size_t co
             out[i] |= i != j && strcmp(names[i], names[j]) == 0;
 }
 
-/* Duplicates get a port, then a node ID. Host names are not used, as containers share or change them. */
+/* Equal names get a port, then a node ID. The OS host name is not used, as containers share or change it. */
 void cluster_server_names(const struct cluster *c, const char *own_name,
                           char out[KS_NODE_MAX][SERVER_LABEL_MAX])
 {

@@ -1,4 +1,5 @@
-/* peer_verdicts.h - exchanges verdicts (verdict.h) with the other key servers, and names every server. */
+/* peer_verdicts.h - exchanges verdicts, the health reports in heartbeats (status/verdict.h), with the peers.
+ * A verdict includes its sender's name, so this component also provides the servers' display names. */
 #ifndef CLUSTER_SERVICES_PEER_VERDICTS_H
 #define CLUSTER_SERVICES_PEER_VERDICTS_H
 
@@ -10,7 +11,7 @@ struct peer_verdicts {
     uint64_t observations_due_ms; /* when a heartbeat next carries this server's observations */
 };
 
-void peer_verdicts_open(struct cluster *c); /* Loads the names. Blocking. */
+void peer_verdicts_open(struct cluster *c); /* Loads the peers' saved names. Blocking. */
 /* Encodes this server's verdict. is_first is true for the first heartbeat of a connection. */
 void peer_verdicts_write(struct cluster *c, struct writer *w, bool is_first);
 /* body is NULL if the heartbeat has no verdict. Call after the heartbeat has updated peer->confirmation. */

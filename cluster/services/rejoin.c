@@ -17,7 +17,7 @@ enum {
     TOKEN_FILE_MAX = 512,
 };
 static const char aside_dir[] = "set-aside";
-static const char *const markers[] = {ROLLED_BACK_FILE, REMOVED_FILE}; /* Either retires the node ID. */
+static const char *const markers[] = {ROLLED_BACK_FILE, REMOVED_FILE}; /* Each marks a retired node ID. */
 static const uint8_t magic[8] = {'Q', 'R', 'T', 'A', 'N', 'E', 'W', '1'};
 
 static void on_token_saved(struct cluster *c, err_t err)

@@ -27,7 +27,7 @@ err_t cluster_node_remove(struct cluster *c, const uint8_t id[NODE_ID_LEN], clus
     return E_AGAIN;
 }
 
-static void transmit(struct cluster *c, struct removal_request *request)
+static void send_to_leader(struct cluster *c, struct removal_request *request)
 {
     const struct peer *leader = peers_leader(c);
     err_t err = membership_check_removal(c, request->id);
@@ -66,6 +66,6 @@ void removal_request_step(struct cluster *c)
         else if (node_mono_ms(c) >= request->deadline_ms)
             pending_finish_removal(request, E_TIMEOUT);
         else if (request->term != raft_node_term(c->raft) && cluster_ready(c))
-            transmit(c, request);
+            send_to_leader(c, request);
     }
 }

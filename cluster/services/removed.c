@@ -76,7 +76,7 @@ err_t removed_fence_directory(const struct disk *disk, const char *dir,
 
 static void fence(struct cluster *c, const uint8_t successor[CLUSTER_ID_LEN])
 {
-    static const uint8_t unknown[CLUSTER_ID_LEN]; /* A backup's permit names no successor. */
+    static const uint8_t unknown[CLUSTER_ID_LEN]; /* The notice from a restore names no successor. */
     char note[FENCED_NOTE_MAX];
     cluster_save(c, REMOVED_FILE, fenced_note(successor, note), NULL);
     bool is_restore = memcmp(successor, unknown, CLUSTER_ID_LEN) == 0;

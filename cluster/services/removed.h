@@ -1,7 +1,8 @@
 /* removed.h - detects that this server was removed, from the log or from peers that reject its connections.
  *
- * It then serves no keys, not even in minority service, until the cluster admits it again. A file preserves
- * this across restarts. Fencing (join/fence.h) is a permanent removal that also disconnects all peers. */
+ * The server then serves no keys, not even in minority service or after a restart, until the cluster admits
+ * it again. A server is fenced when a restored or recovered cluster, the successor, has replaced its cluster
+ * (join/fence.h). That removal is permanent, and also disconnects all peers. */
 #ifndef CLUSTER_SERVICES_REMOVED_H
 #define CLUSTER_SERVICES_REMOVED_H
 
@@ -11,7 +12,7 @@
 void removed_open(struct cluster *c);
 void removed_record(struct cluster *c, const char *reporter);
 void removed_on_rejected(struct cluster *c, const struct peer *peer, enum transport_reason reason);
-/* Call this when there is a leader. It ends the removal if a peer has accepted a connection since then. */
+/* Call this when there is a leader. Ends the removal if a peer has connected since it was recorded. */
 bool removed_still_holds(struct cluster *c);
 /* Marks a stopped server's directory as fenced. Blocking. */
 err_t removed_fence_directory(const struct disk *disk, const char *dir,

@@ -1,6 +1,5 @@
-/* reservations.h - a running cluster's side of symmetric bootstrap (cluster/join/bootstrap.h): it
- * reserves node rows for the servers that have pledged to join this cluster, and admits those servers and no
- * others. */
+/* reservations.h - a running cluster's side of symmetric bootstrap (cluster/join/bootstrap.h). It reserves a
+ * row for each server that has pledged (promised) to join, and admits those servers and no others. */
 #ifndef CLUSTER_SERVICES_RESERVATIONS_H
 #define CLUSTER_SERVICES_RESERVATIONS_H
 
@@ -13,7 +12,7 @@
 bool reservations_propose(struct cluster *c);
 void reservations_on_query(struct cluster *c, struct bytes query, join_port_reply_fn send_reply,
                            void *context);
-/* Authenticates the join request of a reserved server (E_AUTH). out is the token that protects the reply. */
+/* Returns E_AUTH unless the request is from a reserved server. out is the token that protects the reply. */
 err_t reservations_admit(struct cluster *c, const struct join_request *request,
                          struct join_record *out) MUST_USE;
 

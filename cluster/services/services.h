@@ -3,7 +3,12 @@
  * The driver calls each component: X_open at startup, X_step in every loop iteration, X_tick with each
  * heartbeat, and X_on_* for an event. Operators reach them through cluster_admin.h. Most components compare
  * the replicated state with what it should be and propose one command at a time, so the next check repeats a
- * command that was lost. Each file calls only services.c and those listed before it:
+ * command that was lost.
+ *
+ * The node table is the replicated list of servers, with one row for each. A peer is another key server. A
+ * server is ready while it is up to date and reaches a quorum. It is rolled back if its disk has reverted to
+ * an older copy, and a clone if it runs from a copy of another server's disk. Y_LEVEL is the cluster level
+ * that introduces feature Y. Each file calls only services.c and those listed before it:
  *
  *   monitoring    confirmed, clock_check, state_check, peer_verdicts, unrecorded
  *   peers         peer_list, key_transfer, removed
@@ -51,13 +56,13 @@ struct services {
     struct join_server join_server;
     struct rejoin rejoin;
     uint64_t removal_number;                          /* of this server's last removal request */
-    uint64_t node_request_due_ms, key_request_due_ms; /* when those requests may be repeated */
+    uint64_t node_request_due_ms, key_request_due_ms; /* the next MSG_NODE_REQUEST and MSG_KEY_REQUEST */
     uint64_t removed_ms;                              /* when this server learned that it was removed */
 };
 
 /* A cluster_done_fn whose context, unless NULL, is a bool that is true while the command is pending. */
 void services_clear_flag(void *flag, const struct apply_result *result);
-void services_broadcast(struct cluster *c, enum peer_message kind,
-                        struct bytes body); /* to connected peers */
+/* Sends the message to every connected peer. */
+void services_broadcast(struct cluster *c, enum peer_message kind, struct bytes body);
 
 #endif

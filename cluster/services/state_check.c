@@ -35,7 +35,7 @@ void state_check_open(struct cluster *c)
     c->was_diverged = disk_exists(c->data_dir, diverged_file);
 }
 
-/* Write errors are ignored, because such a disk also fails a log write, which stops the server. */
+/* Write errors are ignored, because a failing disk also fails a log write, which stops the server. */
 static void set_diverged(struct cluster *c, bool diverged)
 {
     if (diverged && !c->was_diverged)
@@ -49,7 +49,7 @@ static void set_diverged(struct cluster *c, bool diverged)
 void state_check_compare(struct cluster *c)
 {
     struct state_check *check = &c->services->state_check;
-    unsigned agreeing = 1, largest_opposition = 0;
+    unsigned agreeing = 1, largest_other_group = 0;
     for (struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++) {
         unsigned agreeing_with_peer = 0;
         if (check->own.index == 0 || peer->mark.index != check->own.index)
@@ -60,10 +60,10 @@ void state_check_compare(struct cluster *c)
         }
         for (size_t j = 0; j < c->peers.count; j++)
             agreeing_with_peer += marks_equal(&c->peers.list[j].mark, &peer->mark);
-        largest_opposition = MAX(largest_opposition, agreeing_with_peer);
+        largest_other_group = MAX(largest_other_group, agreeing_with_peer);
         log_mismatch(c, peer);
     }
-    bool diverged = largest_opposition > agreeing;
+    bool diverged = largest_other_group > agreeing;
     if (diverged || agreeing > 1) /* Without a peer that agrees, the previous outcome stands. */
         set_diverged(c, diverged);
 }

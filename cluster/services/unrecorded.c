@@ -80,7 +80,7 @@ static void report_or_delete_marker(struct cluster *c)
     struct unrecorded *unrecorded = &c->services->unrecorded;
     if (unrecorded->marker != MARKER_SAVED || unrecorded->proposed_reason != NULL || !cluster_ready(c))
         return;
-    /* Below HOLDERS_LEVEL, no holders are recorded. Reaching that level makes them unknown anyway. */
+    /* Below HOLDERS_LEVEL, key holders are not recorded. Reaching that level marks them unknown anyway. */
     if (unrecorded->loss_reason != NULL && c->state.level >= HOLDERS_LEVEL) {
         unrecorded->proposed_reason = unrecorded->loss_reason;
         unrecorded->loss_reason = NULL;
@@ -98,16 +98,16 @@ static bool serves_keys(const struct cluster *c, const uint8_t id[NODE_ID_LEN])
     return node != NULL && node->role != NODE_WITNESS;
 }
 
-/* Commands can share a time, so a time is confirmed only until another command arrives with it. */
+/* Commands can share a timestamp, so a new command may move all_applied_ms back to its own time. */
 void unrecorded_on_applied(struct cluster *c, uint64_t time_ms)
 {
     struct unrecorded *unrecorded = &c->services->unrecorded;
-    unrecorded->confirmed_ms = MIN(unrecorded->confirmed_ms, time_ms);
+    unrecorded->all_applied_ms = MIN(unrecorded->all_applied_ms, time_ms);
     unrecorded->sample_ms = MIN(unrecorded->sample_ms, time_ms);
 }
 
-/* Busy peers always lag a little, so this samples the log position and confirms it once they reach it. */
-static void advance_confirmed_time(struct cluster *c)
+/* Busy peers always lag a little, so this samples the log index and waits until they have all reached it. */
+static void advance_all_applied(struct cluster *c)
 {
     struct unrecorded *unrecorded = &c->services->unrecorded;
     uint64_t applied = c->applied_index;
@@ -116,7 +116,7 @@ static void advance_confirmed_time(struct cluster *c)
             applied = MIN(applied, c->peers.list[i].applied_index);
     if (applied < unrecorded->sample_index)
         return;
-    unrecorded->confirmed_ms =
+    unrecorded->all_applied_ms =
         applied == c->applied_index ? c->state.cluster.time_ms + 1 : unrecorded->sample_ms;
     unrecorded->sample_index = c->applied_index;
     unrecorded->sample_ms = c->state.cluster.time_ms + 1;
@@ -140,11 +140,11 @@ static void report_missed_withdrawal(struct cluster *c)
         if (!timeline_has_request(c->state.groups[i], REQUEST_RESET))
             latest_ms = MAX(latest_ms, c->state.groups[i]->holders.withdrawn_ms);
     if (unrecorded->reporting_withdrawal || latest_ms <= unrecorded->reported_ms ||
-        latest_ms < unrecorded->confirmed_ms)
+        latest_ms < unrecorded->all_applied_ms)
         return;
     unrecorded->reporting_withdrawal = true;
     unrecorded->reported_ms = latest_ms;
-    propose_holders_unknown(c, unrecorded->confirmed_ms, on_withdrawal_reported);
+    propose_holders_unknown(c, unrecorded->all_applied_ms, on_withdrawal_reported);
 }
 
 void unrecorded_tick(struct cluster *c, uint64_t now_ms)
@@ -155,7 +155,7 @@ void unrecorded_tick(struct cluster *c, uint64_t now_ms)
     if (contact == CONTACT_WHOLE) {
         unrecorded->absent_mono_ms = 0;
         if (now_ms >= unrecorded->settled_mono_ms)
-            advance_confirmed_time(c);
+            advance_all_applied(c);
         return;
     }
     if (unrecorded->absent_mono_ms == 0 && (contact == CONTACT_SPLIT || c->was_ready))
@@ -174,6 +174,6 @@ struct command unrecorded_removal_command(const struct cluster *c, const uint8_t
     const struct peer *peer = peers_find(c, id);
     bool is_present = node_is_self(c, id) || (peer != NULL && peers_is_alive(c, peer));
     if (serves_keys(c, id) && (!is_present || node_mono_ms(c) < c->services->unrecorded.settled_mono_ms))
-        command.u.node_remove.absent_since_ms = MAX(c->services->unrecorded.confirmed_ms, 1);
+        command.u.node_remove.absent_since_ms = MAX(c->services->unrecorded.all_applied_ms, 1);
     return command;
 }

@@ -1,11 +1,11 @@
 /* unrecorded.h - reports to the cluster when service without quorum may have given keys to parties that the
- * state does not record (HOLDERS_UNKNOWN).
+ * state does not record. To report this is to commit CMD_HOLDERS_UNKNOWN.
  *
  * A server without quorum lists its registrations only in memory, and commits them when it reconnects. Two
  * mechanisms cover the loss of that list:
  *
- * - The server saves a marker before its first such registration, and deletes it once the whole list is
- *   committed. A marker that it finds at startup is reported.
+ * - The server saves a marker file before its first such registration, and deletes it once the whole list
+ *   is committed. If the marker exists at startup, the list was lost, and the server reports that.
  * - The server may never return. The primary therefore reports a withdrawal of access that an absent server
  *   has not applied, and the removal of an absent server carries the same report. */
 #ifndef CLUSTER_SERVICES_UNRECORDED_H
@@ -24,8 +24,8 @@ struct unrecorded {
     const char *loss_reason;     /* why entries are missing, until that is proposed; else NULL */
     const char *proposed_reason; /* the same, while the proposal is in flight */
 
-    uint64_t confirmed_ms; /* Every server that can serve keys has applied all commands before this time. */
-    uint64_t sample_index, sample_ms; /* the next value of confirmed_ms, once they have applied that index */
+    uint64_t all_applied_ms; /* All servers but witnesses have applied every command before this time. */
+    uint64_t sample_index, sample_ms; /* the next all_applied_ms, once those servers reach sample_index */
     uint64_t absent_mono_ms;          /* since when such a server has been absent, or 0 */
     uint64_t settled_mono_ms;         /* when a server that was absent will have committed its list */
     uint64_t reported_ms;             /* the latest withdrawal that this server has reported as the primary */
@@ -33,7 +33,7 @@ struct unrecorded {
 };
 
 void unrecorded_open(struct cluster *c);
-/* Must follow each command, with its time, and precede a snapshot, with the state's time. */
+/* Call this with the state's time after each command, and before installing a snapshot. */
 void unrecorded_on_applied(struct cluster *c, uint64_t time_ms);
 void unrecorded_tick(struct cluster *c, uint64_t now_ms);
 /* Returns CMD_NODE_REMOVE for that server, including the report if it is absent. */

@@ -11,7 +11,7 @@ static void on_forwarded(void *context, const struct apply_result *result)
     struct removal_request *request = context;
     request->forwarded = false;
     if (result->err == E_NO_QUORUM)
-        request->term = 0; /* The command was lost. */
+        request->term = 0; /* The command was lost, so removal_request_step sends the request again. */
     else
         pending_finish_removal(request, result->err == E_NOT_FOUND ? E_OK : result->err);
 }

@@ -29,10 +29,10 @@ static struct lab *form_with_shifted_clock(void **state)
     return lab;
 }
 
-static bool holds_on_all(const struct lab *lab, bool (*holds)(struct cluster *c))
+static bool is_true_on_all(const struct lab *lab, bool (*predicate)(struct cluster *c))
 {
     for (size_t i = 0; i < SERVERS; i++)
-        if (lab->ks[i].open && !(lab->ks[i].ready && holds(lab->ks[i].cluster)))
+        if (lab->ks[i].open && !(lab->ks[i].ready && predicate(lab->ks[i].cluster)))
             return false;
     return true;
 }
@@ -46,7 +46,7 @@ static bool is_up_to_date(struct cluster *c)
            c->services->cert.presented.not_after_s > now_ms / 1000;
 }
 
-/* A complete rotation has three steps. */
+/* A complete rotation advances rollover.step three times: to CA_DISTRIBUTING, CA_REISSUING and CA_STABLE. */
 static bool has_rotated(struct cluster *c)
 {
     return c->state.rollover.step == 3 && c->services->ca_rotation.saved_step == 3 && own_cert_is_current(c);
@@ -61,7 +61,7 @@ static void restart_on_day(struct lab *lab, size_t count, int64_t days)
     shift_days = days;
     for (size_t i = 0; i < count; i++)
         ks_start(&lab->ks[i]);
-    wait_until(lab, holds_on_all(lab, is_up_to_date));
+    wait_until(lab, is_true_on_all(lab, is_up_to_date));
 }
 
 static void a_cluster_restarts_after_its_certificates_and_its_ca_expired(void **state)
@@ -72,7 +72,7 @@ static void a_cluster_restarts_after_its_certificates_and_its_ca_expired(void **
     assert_ok(authority_cert(lab->ks[0].cluster, &first_ca));
     restart_on_day(lab, 2, 400);
     ks_start(&lab->ks[2]); /* after the others have renewed */
-    wait_until(lab, holds_on_all(lab, is_up_to_date));
+    wait_until(lab, is_true_on_all(lab, is_up_to_date));
     assert_int_equal(cluster_state(lab->ks[0].cluster)->rollover.step, 0);
     restart_on_day(lab, SERVERS, 3700);
     assert_int_equal(cluster_state(lab->ks[0].cluster)->rollover.step, 1);
@@ -80,7 +80,7 @@ static void a_cluster_restarts_after_its_certificates_and_its_ca_expired(void **
     /* If the date was wrong, correcting it restores the calendar and certificates. Cluster time continues. */
     uint64_t cluster_ms = cluster_now_ms(lab->ks[0].cluster);
     shift_days = 0;
-    wait_until(lab, holds_on_all(lab, is_up_to_date) && states_agree(lab));
+    wait_until(lab, is_true_on_all(lab, is_up_to_date) && states_agree(lab));
     assert_in_range(cluster_now_ms(lab->ks[0].cluster), cluster_ms, cluster_ms + DEADLINE_MS);
     assert_ok(own_cert_load(lab->ks[0].cluster, &cert, &key));
     assert_ok(cert_verify(cert, first_ca, shifted_wall_ms(NULL) / 1000));
@@ -101,7 +101,7 @@ static void the_ca_is_renewed_before_it_expires(void **state)
     cert_free(ca);
 }
 
-static void rotate_without_third(struct lab *lab)
+static void start_rotation_with_server_2_down(struct lab *lab)
 {
     struct completion again = {0};
     struct cluster *c = lab->ks[1].cluster;
@@ -117,11 +117,11 @@ static void rotate_without_third(struct lab *lab)
 static void a_rotation_waits_for_every_server_and_survives_restarts(void **state)
 {
     struct lab *lab = form_with_shifted_clock(state);
-    rotate_without_third(lab);
+    start_rotation_with_server_2_down(lab);
     restart_on_day(lab, SERVERS, 0);
     wait_until(lab, lab->ks[0].cluster->state.rollover.step >= 2 && own_cert_is_current(lab->ks[0].cluster));
     restart_on_day(lab, SERVERS, 0);
-    wait_until(lab, holds_on_all(lab, has_rotated) && states_agree(lab));
+    wait_until(lab, is_true_on_all(lab, has_rotated) && states_agree(lab));
     restart_on_day(lab, SERVERS, 0);
 }
 
@@ -135,9 +135,9 @@ static void after_a_rotation_the_previous_ca_is_not_trusted(void **state)
     size_t count;
     memcpy(id, cluster_node_id(lab->ks[2].cluster), sizeof(id));
     assert_ok(own_cert_load(lab->ks[2].cluster, &old, &key));
-    rotate_without_third(lab);
+    start_rotation_with_server_2_down(lab);
     retry_until_ok(&lab->ks[0], cluster_node_remove(lab->ks[0].cluster, id, on_completion, &completion));
-    wait_until(lab, holds_on_all(lab, has_rotated));
+    wait_until(lab, is_true_on_all(lab, has_rotated));
     assert_ok(disk_path(path, lab->ks[0].dir, CLUSTER_CA_FILE));
     assert_ok(cert_load_all(path, trusted, &count));
     assert_int_equal(count, 1);
@@ -149,6 +149,7 @@ static void after_a_rotation_the_previous_ca_is_not_trusted(void **state)
     ks_join(&lab->ks[2], &lab->ks[0]);
 }
 
+/* A clock that shows 1970, such as 1000 or 2000 here, has not been set. */
 static void the_calendar_follows_the_majority_of_the_clocks_that_are_set(void **state)
 {
     const uint64_t now = 1800000000000, ahead = now + 60000, behind = now - 60000;
@@ -162,8 +163,9 @@ static void the_calendar_follows_the_majority_of_the_clocks_that_are_set(void **
     assert_int_equal(calendar_correction_ms(1000, (uint64_t[]){now}, 1), now - 1000);
 }
 
-/* If the monotonic clock stood still, a pause is a jump of the wall clock and then of cluster time. */
-static void a_backup_after_a_pause_is_dated_before_it(void **state)
+/* Simulates a suspended machine whose monotonic clock stood still. The wall clock jumps when it resumes, and
+ * cluster time jumps when it next hears a peer. */
+static void a_backup_after_a_pause_has_the_date_from_before_the_pause(void **state)
 {
     struct lab *lab = form_with_shifted_clock(state);
     struct cluster *c = lab->ks[1].cluster;
@@ -186,7 +188,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_calendar_follows_the_majority_of_the_clocks_that_are_set),
         LAB_TEST(a_cluster_restarts_after_its_certificates_and_its_ca_expired),
-        LAB_TEST(a_backup_after_a_pause_is_dated_before_it),
+        LAB_TEST(a_backup_after_a_pause_has_the_date_from_before_the_pause),
         LAB_TEST(the_ca_is_renewed_before_it_expires),
         LAB_TEST(a_rotation_waits_for_every_server_and_survives_restarts),
         LAB_TEST(after_a_rotation_the_previous_ca_is_not_trusted),

@@ -10,7 +10,7 @@ static const struct node_cert *cert_of(const struct ks *observer, const struct k
     return &row_of(observer, subject)->cert;
 }
 
-static bool all_recorded(struct lab *lab)
+static bool all_certs_recorded(struct lab *lab)
 {
     for (size_t i = 0; i < SERVERS; i++) {
         if (cert_of(&lab->ks[0], &lab->ks[i])->not_after_s == 0)
@@ -23,7 +23,7 @@ static void certificates_are_recorded_in_the_node_table(void **state)
 {
     struct lab *lab = *state;
     lab_form_cluster(lab);
-    wait_until(lab, all_recorded(lab) && states_agree(lab));
+    wait_until(lab, all_certs_recorded(lab) && states_agree(lab));
     const struct node_cert *first = cert_of(&lab->ks[0], &lab->ks[0]),
                            *second = cert_of(&lab->ks[0], &lab->ks[1]);
     uint64_t now_s = clock_wall_ms(&clock_system) / 1000;
@@ -53,7 +53,7 @@ static void a_requested_renewal_loses_no_connection(void **state)
     struct cluster_peer_status peers[KS_NODE_MAX];
     uint8_t unknown_id[NODE_ID_LEN] = {9};
     lab_form_cluster(lab);
-    wait_until(lab, all_recorded(lab) && leader_of(lab) != NULL);
+    wait_until(lab, all_certs_recorded(lab) && leader_of(lab) != NULL);
     for (size_t i = 0; i < SERVERS; i++)
         old[i] = *cert_of(&lab->ks[0], &lab->ks[i]);
     wait_until(lab, lab->ks[1].ready && reaches_all(&lab->ks[1]));
@@ -73,13 +73,13 @@ static void a_requested_renewal_loses_no_connection(void **state)
     assert_true(is_renewed(&lab->ks[2], &lab->ks[2], &old[2]));
 }
 
-/* All of its peers then have certificates that it does not know, and only those peers can update it. */
+/* The isolated server knows neither new certificate, and can learn them only from the peers that use them. */
 static void a_server_that_was_isolated_during_the_renewals_reconnects(void **state)
 {
     struct lab *lab = *state;
     struct node_cert old[SERVERS];
     lab_form_cluster(lab);
-    wait_until(lab, all_recorded(lab) && states_agree(lab) && lab->ks[2].ready);
+    wait_until(lab, all_certs_recorded(lab) && states_agree(lab) && lab->ks[2].ready);
     ks_isolate(&lab->ks[2]);
     for (size_t i = 0; i < 2; i++) {
         wait_until(lab, lab->ks[i].ready);
@@ -99,14 +99,14 @@ static void a_certificate_is_renewed_after_two_thirds_of_its_lifetime(void **sta
     struct lab *lab = *state;
     lab->cert_life_s = 12;
     lab_form_cluster(lab);
-    wait_until(lab, all_recorded(lab));
+    wait_until(lab, all_certs_recorded(lab));
     struct node_cert first = *cert_of(&lab->ks[0], &lab->ks[1]);
     wait_until(lab, is_renewed(&lab->ks[0], &lab->ks[1], &first));
     assert_true(clock_wall_ms(&clock_system) / 1000 >= first.not_after_s - 12 / 3 - 1);
     assert_true(lab->ks[1].open && lab->ks[1].fatal == E_OK);
 }
 
-/* Its certificate is still valid for a year, but it is no longer in the node table. */
+/* The removed server's certificate is still valid for a year, but is no longer in the node table. */
 static void a_removed_server_is_disconnected_at_once_and_permanently(void **state)
 {
     struct lab *lab = *state;
@@ -214,7 +214,8 @@ static void assert_refused(struct lab *lab, struct ks *ks)
     ks_close(ks);
 }
 
-/* Peers send the data key to any holder of the certificate's key, so the node key must protect that too. */
+/* Peers send the data key to any holder of the certificate's key, so the node key must protect the
+ * certificate's key too. */
 static void a_copied_data_directory_without_its_node_key_gets_no_data_key(void **state)
 {
     struct lab *lab = *state;

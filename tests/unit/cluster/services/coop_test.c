@@ -92,11 +92,11 @@ static void a_primary_that_closed_its_connection_is_replaced_before_the_dead_tim
 {
     (void)state;
     struct election election = make_election();
-    election.servers[0].gone_ms = 10010;
-    assert_int_equal(elected(&election, 1, 10010 + COOP_GONE_MS - 1), 0);
-    assert_int_equal(elected(&election, 1, 10010 + COOP_GONE_MS), 2);
-    election.servers[0].gone_ms = 0; /* It has reconnected. */
-    assert_int_equal(elected(&election, 1, 10010 + COOP_GONE_MS), 0);
+    election.servers[0].closed_ms = 10010;
+    assert_int_equal(elected(&election, 1, 10010 + COOP_RECONNECT_MS - 1), 0);
+    assert_int_equal(elected(&election, 1, 10010 + COOP_RECONNECT_MS), 2);
+    election.servers[0].closed_ms = 0; /* It has reconnected. */
+    assert_int_equal(elected(&election, 1, 10010 + COOP_RECONNECT_MS), 0);
 }
 
 static void a_former_leader_has_a_shorter_dead_time(void **state)

@@ -104,7 +104,7 @@ static void only_one_of_two_concurrent_joins_from_one_endpoint_succeeds(void **s
     assert_ok(client[0].err);
     assert_err(client[1].err, E_DUPLICATE);
     assert_int_equal(cluster_state(via->cluster)->node_count, 2);
-    send_request(via, &client[1], 3, lab->ks[2].port); /* Its token is still valid. */
+    send_request(via, &client[1], 3, lab->ks[2].port); /* The refused client's token is still valid. */
     wait_until(lab, client[1].has_reply);
     assert_ok(client[1].err);
     for (size_t i = 0; i < 2; i++) {

@@ -19,7 +19,7 @@ static bool all_report_healthy(const struct lab *lab)
     return true;
 }
 
-/* Server 0 is the leader and the primary, and all priorities are committed. */
+/* Forms a cluster in which server 0 is the leader and the primary, and all priorities are committed. */
 static void form_settled(struct lab *lab)
 {
     lab_form_cluster(lab);
@@ -123,7 +123,8 @@ static void a_priority_override_decides_the_next_election_and_survives_a_restart
     wait_until(lab, row_of(&lab->ks[0], &lab->ks[2])->priority == 80); /* as configured */
 }
 
-/* The dead time is ten minutes, so only the closed connections can cause this election. */
+/* A silent server counts as dead only after ten minutes, so only the closed connections can cause this
+ * election. */
 static void a_primary_that_exits_is_replaced_before_the_dead_time(void **state)
 {
     struct lab *lab = *state;

@@ -4,7 +4,7 @@
 #include "cluster/services/membership.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
-/* Server 0 is the leader and the primary. */
+/* Forms a cluster in which server 0 is the leader and the primary. */
 static void form_settled(struct lab *lab)
 {
     lab_form_cluster(lab);
@@ -21,7 +21,7 @@ static void request_removal(struct ks *via, const struct ks *target, struct comp
     assert_ok(cluster_node_remove(via->cluster, cluster_node_id(target->cluster), on_completion, completion));
 }
 
-static struct command removal_of(const struct ks *target)
+static struct command removal_command(const struct ks *target)
 {
     struct command command = {.type = CMD_NODE_REMOVE, .time_ms = cluster_now_ms(target->cluster)};
     memcpy(command.u.node_remove.id, cluster_node_id(target->cluster), NODE_ID_LEN);
@@ -85,7 +85,8 @@ static void two_servers_that_remove_themselves_learn_the_outcome(void **state)
     assert_commits(&lab->ks[0], 1);
 }
 
-/* Its heartbeats are recent, so only the probe shows that the third server no longer takes part. */
+/* Server 2 still sends heartbeats, so only the leader's probe entry (membership.h) shows that it no longer
+ * takes part in Raft. */
 static void a_removal_that_depends_on_a_server_that_has_just_failed_is_refused(void **state)
 {
     struct lab *lab = *state;
@@ -113,18 +114,18 @@ static void the_next_leader_restores_a_server_whose_removal_was_interrupted(void
     assert_commits(&lab->ks[0], 3);
 }
 
-/* Builds below level 4 forward the command instead of asking the leader. */
+/* Builds below MEMBERSHIP_LEVEL forward CMD_NODE_REMOVE instead of asking the leader. */
 static void forwarded_removals_are_checked_like_requested_ones(void **state)
 {
     struct lab *lab = *state;
     struct completion first = {0};
     struct completion second = {0};
     form_settled(lab);
-    struct command command = removal_of(&lab->ks[2]);
+    struct command command = removal_command(&lab->ks[2]);
     assert_ok(cluster_propose(lab->ks[1].cluster, &command, on_completion, &first));
     await_completion(lab, &first);
     assert_ok(first.err);
-    command = removal_of(&lab->ks[1]);
+    command = removal_command(&lab->ks[1]);
     assert_ok(cluster_propose(lab->ks[1].cluster, &command, on_completion, &second));
     assert_commits(&lab->ks[0], 1);
     ks_close(&lab->ks[1]);
@@ -135,7 +136,7 @@ static void apply_refuses_to_remove_a_voter(void **state)
     struct lab *lab = *state;
     struct completion completion = {0};
     form_settled(lab);
-    struct command command = removal_of(&lab->ks[2]);
+    struct command command = removal_command(&lab->ks[2]);
     assert_ok(cluster_propose(lab->ks[0].cluster, &command, on_completion, &completion));
     await_completion(lab, &completion);
     assert_err(completion.err, E_STATE);
@@ -185,7 +186,7 @@ static void a_voter_whose_row_an_older_leader_removed_is_dropped(void **state)
 {
     struct lab *lab = *state;
     form_with_older_leader(lab);
-    struct command command = removal_of(&lab->ks[2]);
+    struct command command = removal_command(&lab->ks[2]);
     retry_until_ok(&lab->ks[0], cluster_propose(lab->ks[0].cluster, &command, on_completion, &completion));
     assert_false(voters_have_rows(&lab->ks[0]));
     assert_commits(&lab->ks[0], 2);

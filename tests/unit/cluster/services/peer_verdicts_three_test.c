@@ -1,4 +1,5 @@
-/* The exchange of verdicts, and the names of three key servers that share one address. */
+/* The exchange of verdicts (health reports), and the display names of three key servers that share one
+ * address. */
 #include "cluster/driver/heartbeat.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
@@ -69,7 +70,7 @@ static void a_message_adds_the_node_id_only_to_a_shared_address(void **state)
 static void the_heartbeat_of_an_older_release_has_no_verdict(void **state)
 {
     struct lab *lab = *state;
-    uint8_t heartbeat[2 + 8 + 8 + 8 + 32] = {1};
+    uint8_t heartbeat[2 + 8 + 8 + 8 + 32] = {1}; /* version 1, which has no verdict */
     lab_form_cluster(lab);
     struct cluster *c = lab->ks[0].cluster;
     const uint8_t *id = cluster_node_id(lab->ks[2].cluster);

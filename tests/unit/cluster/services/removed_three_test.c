@@ -93,22 +93,23 @@ static void a_server_whose_peers_were_replaced_learns_of_its_removal(void **stat
     wait_until(lab, is_removed(removed));
 }
 
-/* Until it learns of its removal, a server dates its backups by the last confirmation. */
+/* An isolated server cannot know whether it was removed, so it dates its backups by the time at which a
+ * quorum last confirmed its state. */
 static void an_isolated_server_knows_the_age_of_its_state(void **state)
 {
     struct lab *lab = *state;
-    struct ks *removed = &lab->ks[2];
+    struct ks *isolated = &lab->ks[2];
     form_with_group(lab);
-    uint64_t idle_ms = cluster_now_ms(removed->cluster) + 300; /* later than any command */
-    wait_until(lab, cluster_confirmed_ms(removed->cluster) > idle_ms &&
+    uint64_t idle_ms = cluster_now_ms(isolated->cluster) + 300; /* later than any command */
+    wait_until(lab, cluster_confirmed_ms(isolated->cluster) > idle_ms &&
                         cluster_confirmed_ms(lab->ks[0].cluster) > idle_ms &&
-                        backup_describe(removed->cluster).age_ms == 0);
-    uint64_t cut_ms = clock_wall_ms(&clock_system);
-    ks_isolate(removed);
-    wait_until(lab, clock_wall_ms(&clock_system) > cut_ms + 1000);
-    struct backup_head head = backup_describe(removed->cluster);
-    assert_null(cluster_backup_refusal(removed->cluster));
-    assert_true(head.wall_ms <= cut_ms + 100 && head.age_ms >= 900);
+                        backup_describe(isolated->cluster).age_ms == 0);
+    uint64_t isolated_ms = clock_wall_ms(&clock_system);
+    ks_isolate(isolated);
+    wait_until(lab, clock_wall_ms(&clock_system) > isolated_ms + 1000);
+    struct backup_head head = backup_describe(isolated->cluster);
+    assert_null(cluster_backup_refusal(isolated->cluster));
+    assert_true(head.wall_ms <= isolated_ms + 100 && head.age_ms >= 900);
     assert_in_range(head.cluster_ms - head.wall_ms + 1000, 0, 2000); /* Both times moved back together. */
 }
 
