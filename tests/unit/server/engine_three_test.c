@@ -293,11 +293,11 @@ static void only_a_withdrawal_that_an_absent_server_missed_resets_the_group(void
     form(t, u);
     const struct unrecorded *watch = &t->ks[0].cluster->services->unrecorded;
     uint32_t reset_seq = withdraw(t, 1);
-    wait_until(t, watch->confirmed_ms > g1(t)->holders.withdrawn_ms);
+    wait_until(t, watch->all_applied_ms > g1(t)->holders.withdrawn_ms);
     ks_close(&t->ks[2]);
     uint32_t seq = seq_at(&t->ks[0]);
     wait_until(t, watch->settled_mono_ms > clock_mono_ms(&clock_system) && seq_at(&t->ks[0]) > seq);
-    assert_false(watch->reporting_absence || g1(t)->holders.unknown);
+    assert_false(watch->reporting_withdrawal || g1(t)->holders.unknown);
     assert_int_equal(withdraw(t, 2), reset_seq);
     wait_until(t, g1(t)->keys.reset_seq > reset_seq && !g1(t)->holders.unknown);
     for (size_t i = SERVERS; i > 0; i--)
