@@ -26,11 +26,11 @@
 #include "cluster/status/verdict.h"
 
 enum {
-    SNAPSHOT_ENTRIES = 8192, /* log entries between two snapshots */
-    CLUSTER_PRIORITY = 100,
-    CLUSTER_ELECTION_MS = 300,
-    STATE_MARK_MS = 60000, /* between two comparisons of the servers' state hashes */
-    DISK_SLOW_MS = 2000,   /* A server whose log sync takes longer gives up its roles. */
+    SNAPSHOT_ENTRIES = 8192,   /* log entries between two snapshots */
+    CLUSTER_PRIORITY = 100,    /* the default of cluster_options.priority */
+    CLUSTER_ELECTION_MS = 300, /* the default of cluster_options.election_ms */
+    STATE_MARK_MS = 60000,     /* between two comparisons of the servers' state hashes */
+    DISK_SLOW_MS = 2000,       /* A server whose log sync takes longer gives up its roles. */
 };
 
 struct cluster;
@@ -47,7 +47,7 @@ struct cluster_options {
     const struct rng *rng;
     struct uv_loop_s *loop;
     const struct disk *disk;         /* default disk_real; tests substitute one that fails */
-    const struct level_build *build; /* default level_own */
+    const struct level_build *build; /* the supported cluster levels; default level_own */
 
     /* The TCP endpoint for peers. The join port is the next port. Family 0 means a standalone server. */
     struct endpoint listen;
@@ -72,14 +72,14 @@ struct cluster_options {
      * E_NO_CLUSTER, because it may have lost its disk (docs/design/decisions/0018). */
     bool create;
     bool offline; /* Only loads existing data, for recovery. The cluster cannot be started. */
-    const struct secret *bootstrap_secret; /* borrowed, may be empty; NULL disables symmetric bootstrap */
+    const struct secret *bootstrap_secret; /* for join/bootstrap.h; borrowed; may be empty or NULL */
     bool *error_logged; /* If not NULL, cluster_open stores whether it has logged the cause of its error. */
 
     /* Any callback may be NULL. */
     void *context;
     bool (*is_healthy)(void *context); /* Returns false if this server is unfit to be the primary. */
     /* Assesses this server's health for a heartbeat (status/verdict.h); observations may be NULL. Without
-     * this callback, the verdict covers only cluster_conditions. */
+     * this callback, the assessment (the verdict) covers only cluster_conditions. */
     void (*assess_health)(void *context, struct verdict *verdict, struct observations *observations);
     /* Runs on every server for each applied command, in log order and after the proposer's callback. This
      * includes the commands that are replayed at startup, before the server is ready. */

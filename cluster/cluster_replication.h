@@ -41,8 +41,8 @@ const uint8_t *cluster_node_id(const struct cluster *cluster);          /* NODE_
 uint64_t cluster_now_ms(const struct cluster *cluster);
 uint64_t cluster_calendar_ms(const struct cluster *cluster); /* for dates (node/calendar.h) */
 
-/* Must return true before keys are served without quorum. The first call starts to save a marker
- * (services/unrecorded.h), and the result is false until that is durable. */
+/* A registration without quorum is unrecorded until it is committed later. This must return true before one
+ * is served. The first call starts to save a marker file, and the result is false until that is durable. */
 bool cluster_unrecorded_begin(struct cluster *cluster);
 /* Call this once those registrations are committed. If some cannot be, loss_reason is static text that says
  * why; otherwise it is NULL. */

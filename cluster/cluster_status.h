@@ -16,8 +16,8 @@ struct cluster;
 condition_set cluster_conditions(const struct cluster *cluster);
 /* True if this server is up to date and in contact with a quorum, so that it may propose commands. */
 bool cluster_ready(const struct cluster *cluster);
-/* True if this server knows that it may not act for the cluster: it is fenced, removed, a clone, rolled back
- * or diverged. Unlike the loss of a quorum, this does not end when the network recovers. */
+/* True if this server knows that it may not act for the cluster: it was removed, cloned or rolled back, its
+ * state has diverged, or a recovery has replaced its cluster. This does not end when the network recovers. */
 bool cluster_is_excluded(const struct cluster *cluster);
 /* True if this server is the committed primary and still has a quorum. Only then may it send rekeys. */
 bool cluster_is_primary(const struct cluster *cluster);
@@ -53,7 +53,7 @@ struct cluster_status {
     uint32_t coop_epoch;   /* increases with each election of a primary */
     uint64_t join_refused; /* rejected requests on the join port */
     struct state_mark mark;
-    uint64_t divergences; /* how often a peer's mark has differed */
+    uint64_t divergences; /* how often a peer's state hash has differed from this server's */
     bool diverged;        /* The other servers agree on a different state. */
     bool removed;         /* This server was removed from the cluster, and rejects registrations. */
     bool raft_suspended;  /* This server was rolled back or is a clone. */
@@ -72,6 +72,7 @@ struct catch_up {
     uint64_t snapshot_received, snapshot_total; /* bytes */
 };
 
+/* Whether a peer's verdict, its own assessment of its health, is available. */
 enum verdict_source {
     VERDICT_MISSING,     /* The server is not connected, or has sent no valid verdict on this connection. */
     VERDICT_UNSUPPORTED, /* Its heartbeats are those of an older release. */
@@ -104,7 +105,7 @@ struct cluster_peer_status {
 /* Describes each row of the node table, including this server's. Returns their number. */
 size_t cluster_peers(const struct cluster *cluster, struct cluster_peer_status out[KS_NODE_MAX]);
 
-/* A peer's own assessment of its health (status/verdict.h). */
+/* The verdict and the observations (status/verdict.h) that a peer has last sent. */
 struct peer_verdict {
     uint8_t id[NODE_ID_LEN];
     enum verdict_source source;

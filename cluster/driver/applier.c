@@ -50,8 +50,8 @@ static void report_result(struct cluster *c, const struct command *command, cons
     ks_apply_report_effects(&c->state, c->options.on_applied, c->options.context);
 }
 
-/* A voter must keep its row (services/membership.h). Raft's configuration at an index is the same on every
- * server, so the result of a command may depend on it. */
+/* A server may leave the node table only after it has lost its vote (services/membership.h). Raft's
+ * configuration at an index is the same on every server, so the result of a command may depend on it. */
 static bool removes_voter(const struct cluster *c, const struct command *command)
 {
     return command->type == CMD_NODE_REMOVE && c->state.level >= MEMBERSHIP_LEVEL &&
@@ -112,7 +112,7 @@ static err_t apply_batch(struct cluster *c, uint64_t index, const struct raft_no
 }
 
 /* Stops early after a change of Raft's configuration, and sets *reconfigured. Raft cannot be informed from
- * here, because any event invalidates the entries that it has lent. */
+ * here, because any Raft event invalidates the pointers that raft_node_entry has returned. */
 static err_t apply_entries(struct cluster *c, uint64_t target, struct store_txn *txn, bool *reconfigured)
 {
     uint64_t last = MIN(target, c->applied_index + TRANSACTION_ENTRIES_MAX);
@@ -159,14 +159,14 @@ void applier_run(struct cluster *c)
 {
     uint64_t target;
     while (!node_has_failed(c) && (target = raft_node_applicable(c->raft)) > c->applied_index) {
-        history_mark(c, target); /* This must precede any reply that depends on these entries. */
+        history_mark(c, target); /* records the index for rollback detection, before any reply */
         err_t err = apply_transaction(c, target);
         if (err != E_OK) {
             fatal_stop(c, err, "cannot apply a log entry");
             return;
         }
     }
-    /* After a suspected rollback, marking resumes only once CMD_ROLLBACK_SUSPECTED has been applied. */
+    /* After a suspected rollback, the call above records nothing until CMD_ROLLBACK_SUSPECTED is applied. */
     history_mark(c, c->applied_index);
     cluster_clock_floor(&c->time.clock, c->state.cluster.time_ms, node_mono_ms(c));
 }

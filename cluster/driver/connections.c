@@ -22,7 +22,7 @@ void connections_watch_leader(struct cluster *c)
 static void on_raft_message(struct cluster *c, struct peer *peer, struct bytes body, struct bytes snapshot)
 {
     struct raft_node_update update;
-    struct promise promise;
+    struct promise promise; /* the vote or acknowledgement in the message, kept to detect a rollback */
     if (!peer->has_heartbeat)
         return; /* The first heartbeats reveal whether either side was rolled back. */
     raft_node_promised_by(c->raft, body, &promise);
@@ -131,7 +131,7 @@ static void on_connected(void *context, const uint8_t id[NODE_ID_LEN])
         heartbeat_send(c, peer); /* This must precede any Raft message. */
     }
     peers_request_heartbeat(c);
-    c->services->key_request_due_ms = 0;
+    c->services->key_request_due_ms = 0; /* A server that lacks the data key requests it at the next tick. */
 }
 
 static void on_refused(void *c, const uint8_t id[NODE_ID_LEN], enum transport_reason reason)

@@ -24,11 +24,11 @@ static bool has_caught_up(const struct cluster *c)
 /* This is the only place where a server becomes ready. */
 static void update_readiness(struct cluster *c)
 {
-    const condition_set ended_by_a_leader =
+    const condition_set cleared_by_catching_up =
         CONDITION_BIT(NO_QUORUM) | CONDITION_BIT(STEPPED_DOWN) | CONDITION_BIT(REMOVED);
     if (!peers_has_live_leader(c))
         conditions_replace(c, (c->conditions & ~CONDITION_BIT(STEPPED_DOWN)) | CONDITION_BIT(NO_QUORUM));
-    else if (!cluster_ready(c) && (c->conditions & ~ended_by_a_leader) == 0 && has_caught_up(c) &&
+    else if (!cluster_ready(c) && (c->conditions & ~cleared_by_catching_up) == 0 && has_caught_up(c) &&
              !removed_still_holds(c))
         conditions_replace(c, 0);
 }

@@ -23,9 +23,9 @@
 
 struct driver {
     uint64_t armed_ms;     /* the timer's deadline, or UINT64_MAX */
-    bool own_row_proposed; /* by maintenance.c, and still pending */
+    bool own_row_proposed; /* An update of this server's row in the node table is pending. */
     struct heartbeats heartbeats;
-    unsigned closing_ports;         /* for which cluster_stop is still waiting */
+    unsigned closing_ports;         /* the number of ports that cluster_stop is still waiting for */
     void (*stopped)(void *context); /* the callback of cluster_stop */
     void *stopped_context;
 };

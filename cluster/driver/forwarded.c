@@ -7,7 +7,8 @@
 
 enum { RETRANSMIT_MS = 400 }; /* in addition to the expected commit latency */
 
-/* The sender retransmits a command that fails here. It may have applied a new cluster level first. */
+/* Queues a forwarded command on the leader. After an error, the sender retransmits it. That can succeed, for
+ * example if the command needs a cluster level that the sender applied before the leader did. */
 static err_t accept_command(struct cluster *c, const uint8_t from[NODE_ID_LEN], struct bytes message)
 {
     struct command command;

@@ -13,29 +13,30 @@ enum {
     HEARTBEAT_LEN_MAX = 2 + 8 + 8 + 8 + 32 + 8 + 4 + 4 + BUILD_VERSION_LEN + 2 * PROMISE_LEN +
                         MEASUREMENTS_LEN + 2 + VERDICT_LEN_MAX + 1,
     COMMIT_SAMPLE_MS = 2000,  /* A server may lag this long without being shown as lagging. */
-    ARRIVAL_GRACE_MS = 15000, /* for a server that is joining or restarting */
+    CONNECT_GRACE_MS = 15000, /* for a server that is joining or restarting */
 };
 
 enum heartbeat_flag {
-    SENDER_HEALTHY = 1, /* It is fit to be the primary. */
-    SENDER_LEADS = 2,
-    SENDER_CLOCK_SET = 4, /* Without this flag or the next, its clock is a guess. */
+    SENDER_HEALTHY = 1,   /* It is fit to be the primary. */
+    SENDER_LEADS = 2,     /* node_is_established_leader */
+    SENDER_CLOCK_SET = 4, /* This flag and the next give its clock_trust; neither means CLOCK_GUESS. */
     SENDER_CLOCK_KEPT = 8,
     SENDER_ROLLED_BACK = 16,
-    SENDER_MOVING = 64,
-    SENDER_LACKS_QUORUM = 128,
+    SENDER_MOVING = 64,        /* It is configured with an address that is not committed yet. */
+    SENDER_LACKS_QUORUM = 128, /* It leads, but has not heard from a majority recently. */
 };
 
-/* A received heartbeat. rollback/promises.h explains the promises. */
+/* A received heartbeat. A promise is a server's term, vote and last acknowledged entry. The sender reports
+ * its own and the one that it remembers of the receiver, which reveals a rollback (rollback/promises.h). */
 struct heartbeat {
     uint8_t version, flags;
     uint64_t applied_index, commit_index;
-    struct state_mark mark;
+    struct state_mark mark; /* the sender's latest state hash */
     uint64_t cluster_ms;
     uint32_t build_level, cluster_level;
     uint8_t build_version[BUILD_VERSION_LEN];
     struct promise sender_promise, receiver_promise;
-    struct bytes measurements, verdict;
+    struct bytes measurements, verdict; /* The verdict is the sender's assessment of its own health. */
     uint8_t location_report;
 };
 
@@ -127,8 +128,8 @@ static err_t decode(struct heartbeat *out, struct bytes body)
     return reader_end(&r);
 }
 
-/* The echo is a time on this server's clock. The first heartbeat on a connection has none, and older builds
- * never send one. */
+/* Returns the earliest time at which the heartbeat can have been sent. echo is this server's own timestamp,
+ * returned by the peer (node/timing.h). It is 0 in a connection's first heartbeat and from older builds. */
 static uint64_t earliest_sent_ms(const struct peer *peer, bool sends_echoes, uint32_t echo)
 {
     if (echo == 0)
@@ -157,8 +158,8 @@ static void record_status(struct peer *peer, const struct heartbeat *beat)
     memcpy(peer->version, beat->build_version, BUILD_VERSION_LEN);
 }
 
-/* A suspect may be a clone (node/location.h), whose promise would make the original appear rolled back. Its
- * promise is recorded only if Raft may rely on it: the peer is moving, and claims only committed entries. */
+/* A peer at an unverified address may be a clone, whose promise would make the original appear rolled back.
+ * The promise is kept only if Raft may rely on it: the peer is moving and claims only committed entries. */
 static void record_promises(struct cluster *c, struct peer *peer, const struct heartbeat *beat)
 {
     struct promise promise = beat->sender_promise;
@@ -209,7 +210,7 @@ void heartbeat_on_message(struct cluster *c, struct peer *peer, struct bytes bod
         state_check_compare(c);
 }
 
-/* A server that is new or has stopped in an orderly way gets time to arrive before it causes a warning. */
+/* A server that is new or has stopped in an orderly way gets time to connect before it causes a warning. */
 void heartbeat_check_reachable(struct cluster *c, struct peer *peer)
 {
     char server[KS_NODE_TEXT_MAX];
@@ -218,7 +219,7 @@ void heartbeat_check_reachable(struct cluster *c, struct peer *peer)
     if (!unreachable || peer->unreachable_ms == 0)
         peer->unreachable_ms = unreachable ? now_ms : 0;
     bool in_grace =
-        (peer->heard_ms == 0 || peer->stopped) && now_ms - peer->unreachable_ms < ARRIVAL_GRACE_MS;
+        (peer->heard_ms == 0 || peer->stopped) && now_ms - peer->unreachable_ms < CONNECT_GRACE_MS;
     if (unreachable == peer->unreachable_logged || (unreachable && in_grace))
         return;
     peer->unreachable_logged = unreachable;

@@ -86,7 +86,7 @@ err_t cluster_start(struct cluster *c)
     promises_start(c);
     c->phase = NODE_RUNNING;
     raft_update_process(c, &update);
-    /* The first node has no certificate yet. maintenance.c opens its ports once there is a CA. */
+    /* A server that creates a cluster has no certificate yet, so maintenance.c opens its ports later. */
     if (node_has_peer_port(c) && own_cert_exists(c) && !node_has_failed(c))
         err = connections_open(c);
     if (err != E_OK)
@@ -114,9 +114,9 @@ void cluster_stop(struct cluster *c, void (*done)(void *context), void *context)
     c->driver->stopped = done;
     c->driver->stopped_context = context;
     c->driver->closing_ports = (c->transport != NULL) + (join_port != NULL);
-    if (c->rollback->history.mark != NULL)
+    if (c->rollback->history.mark != NULL) /* Rollback detection is on, and needs the time of the stop. */
         timekeeper_stop(c);
-    if (c->rollback->promises.changed && !node_has_failed(c))
+    if (c->rollback->promises.changed && !node_has_failed(c)) /* the peers' votes and acknowledgements */
         promises_save(c);
     conditions_set(c, CONDITION_BIT(STOPPING), true);
     /* Nothing can be committed without the peers, and the join port cannot close while it awaits results. */

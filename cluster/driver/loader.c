@@ -35,8 +35,8 @@ static err_t make_dirs(struct cluster *c)
 }
 
 /* An interrupted first start is repeated, because the server cannot have voted or acknowledged anything yet.
- * The node ID, the meta file and the log are created in this order. If one exists without its predecessor,
- * data has been lost, and starting again would forget what this server has promised to its peers. */
+ * The node ID, the meta file (term and vote) and the log are created in this order. If one exists without its
+ * predecessor, data has been lost, and starting again would forget votes and acknowledged entries. */
 static err_t detect_first_start(struct cluster *c, bool *is_first_start)
 {
     static const uint8_t no_id[NODE_ID_LEN];
@@ -233,7 +233,7 @@ static err_t load_store(struct cluster *c, struct bytes dump)
     if (err == E_CORRUPT || err == E_IO)
         err = rebuild_store(c, dump);
     if (err == E_OK)
-        err = store_was_read(c->store); /* The files have proved readable. */
+        err = store_was_read(c->store); /* marks the files as safe to reuse if the process crashes */
     if (err == E_OK && c->store_rebuilt && raft_node_last(c->raft) > 1)
         event(STORE_REBUILT, reason);
     return err;

@@ -21,7 +21,8 @@ static bool next_primary(struct cluster *c, uint8_t out[NODE_ID_LEN])
                       out);
 }
 
-/* An address on the standard port needs no endpoint, and so fits the row format of every level. */
+/* Sets where members reach this server. row->advertised, which older cluster levels lack, is used only for a
+ * DNS name or a nonstandard port. */
 static void set_member_address(const struct cluster *c, struct node_record *row)
 {
     struct host_port at = c->options.member_endpoint;
@@ -55,8 +56,8 @@ static bool own_row_differs(const struct cluster *c, struct node_record *out)
            host_port_compare(&row->advertised, &out->advertised) != 0;
 }
 
-/* The first node issues its own certificate, and opens its ports once that is on disk. */
-static void open_first_ports(struct cluster *c)
+/* The first node, which creates the cluster, issues and saves its own certificate, then opens its ports. */
+static void open_first_node_ports(struct cluster *c)
 {
     if (files_is_pending(c, CLUSTER_CERT_FILE))
         return;
@@ -73,7 +74,7 @@ static void update_own_row(struct cluster *c)
     if (!node_has_peer_port(c) || !cluster_ready(c) || c->driver->own_row_proposed ||
         c->state.ca.cert_len == 0 || (node_own_row(c) == NULL && !first_node) || !own_row_differs(c, &row))
         return;
-    if (first_node && !reservations_propose(c))
+    if (first_node && !reservations_propose(c)) /* adds rows for the servers that bootstrap with this one */
         return;
     struct command command = {.type = CMD_NODE_SET, .time_ms = cluster_now_ms(c), .u.node_set.node = row};
     c->driver->own_row_proposed =
@@ -131,7 +132,7 @@ static bool queue_leader_command(struct cluster *c)
 }
 
 /* A leader that is unsure of the time waits for a heartbeat from each connected peer, which may know it. */
-static bool may_lead_clock(const struct cluster *c)
+static bool may_set_cluster_time(const struct cluster *c)
 {
     for (size_t i = 0; i < c->peers.count && c->time.clock.trust != CLOCK_SET; i++)
         if (c->peers.list[i].connected && c->peers.list[i].heard_ms == 0)
@@ -143,7 +144,7 @@ void maintenance_step(struct cluster *c)
 {
     if (c->peers.stale)
         peer_list_refresh(c);
-    if (node_is_leader(c) && c->applied_index >= c->term_start_index && may_lead_clock(c))
+    if (node_is_leader(c) && c->applied_index >= c->term_start_index && may_set_cluster_time(c))
         cluster_clock_lead(&c->time.clock, node_mono_ms(c));
     timekeeper_step(c, c->rollback->history.mark != NULL);
     update_own_row(c);
@@ -152,7 +153,7 @@ void maintenance_step(struct cluster *c)
     clock_check_correct_calendar(c);
     ca_rotation_step(c);
     if (node_has_peer_port(c) && c->transport == NULL && c->state.ca.cert_len != 0 && !node_has_failed(c))
-        open_first_ports(c);
+        open_first_node_ports(c);
     bool may_decide =
         node_is_leader(c) && c->applied_index >= c->term_start_index && c->time.clock.trust == CLOCK_SET;
     if (may_decide && !c->pending.maintenance && queue_leader_command(c)) {

@@ -10,7 +10,7 @@ static const char *server_text(const struct cluster *c, const uint8_t id[NODE_ID
     return row != NULL ? ks_state_node_text(&c->state, id, &row->address, out) : "Unknown";
 }
 
-/* The COOP messages name a group, so each is logged once per group. */
+/* The IOS-style cooperative key server (COOP) messages name a group, so each is logged once per group. */
 static void log_election(const struct cluster *c, const uint8_t previous_id[NODE_ID_LEN])
 {
     char primary_buf[KS_NODE_TEXT_MAX], previous_buf[KS_NODE_TEXT_MAX];

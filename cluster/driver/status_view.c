@@ -34,7 +34,7 @@ void cluster_status(const struct cluster *c, struct cluster_status *out)
     };
 }
 
-/* Lag is judged by age, because a busy cluster always has many entries in flight. */
+/* A busy cluster always has entries in flight, so a server lags only if it is below an older commit index. */
 static struct catch_up catch_up_of(const struct cluster *c, uint64_t applied_index,
                                    uint64_t snapshot_received, uint64_t snapshot_total)
 {

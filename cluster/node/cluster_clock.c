@@ -72,10 +72,10 @@ void cluster_clock_on_peer_time(struct cluster_clock *clock, uint64_t peer, uint
                                 uint64_t mono_ms, enum clock_trust trust, bool has_leader)
 {
     bool far_ahead = time_ms >= cluster_clock_now(clock, mono_ms) + CLOCK_STEP_MS;
-    bool is_floor = trust == CLOCK_KEPT || (trust == CLOCK_SET && (!has_leader || far_ahead));
+    bool may_step = trust == CLOCK_KEPT || (trust == CLOCK_SET && (!has_leader || far_ahead));
     if (trust > clock->trust)
         cluster_clock_follow(clock, peer, time_ms, mono_ms, trust);
-    else if (trust == clock->trust && is_floor)
+    else if (trust == clock->trust && may_step)
         cluster_clock_floor(clock, time_ms, mono_ms);
 }
 

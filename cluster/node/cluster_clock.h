@@ -38,16 +38,17 @@ struct cluster_clock {
     uint64_t sample_count;
 };
 
-void cluster_clock_open(struct cluster_clock *clock, uint64_t cluster_ms, uint64_t mono_ms); /* as a guess */
+void cluster_clock_open(struct cluster_clock *clock, uint64_t cluster_ms, uint64_t mono_ms); /* CLOCK_GUESS */
 uint64_t cluster_clock_now(const struct cluster_clock *clock, uint64_t mono_ms);
 /* Steps the clock forward if it is before floor_ms. */
 void cluster_clock_floor(struct cluster_clock *clock, uint64_t floor_ms, uint64_t mono_ms);
 /* Adjusts the clock to the time in a heartbeat of the leader. */
 void cluster_clock_follow(struct cluster_clock *clock, uint64_t source, uint64_t time_ms, uint64_t mono_ms,
                           enum clock_trust trust);
-/* The same for any other peer. A more trusted clock is followed. Without a leader, an equally trusted one is
- * a floor, because this clock's first sample may have been delayed or have come from an isolated server. With
- * a leader, that still applies from a difference of CLOCK_STEP_MS, as the leader may have been paused. */
+/* Handles the time of a peer that is not the leader. A more trusted clock is followed. If an equally trusted
+ * one is ahead and is not a guess, this clock steps forward to it, as its own first sample may have been
+ * delayed or have come from an isolated server. While there is a leader, a CLOCK_SET clock steps only for a
+ * difference of at least CLOCK_STEP_MS, which suggests that the leader was paused. */
 void cluster_clock_on_peer_time(struct cluster_clock *clock, uint64_t peer, uint64_t time_ms,
                                 uint64_t mono_ms, enum clock_trust trust, bool has_leader);
 /* Makes this clock the cluster's reference, because this server is the leader. */

@@ -22,9 +22,9 @@ void conditions_replace(struct cluster *c, condition_set conditions)
     if (cluster_ready(c) == previously_ready)
         return;
     if (!c->was_ready)
-        peers_mark_stale(c); /* The node table now overrides the stored list of peers. */
+        peers_mark_stale(c); /* The node table is now current, and replaces the list in peers_file.h. */
     c->was_ready = true;
-    if (cluster_ready(c) && c->transport != NULL) /* Some peers were accepted provisionally. */
+    if (cluster_ready(c) && c->transport != NULL) /* Peer certificates can now be checked in full. */
         raft_transport_recheck_peers(c->transport);
     if (c->options.on_ready != NULL)
         c->options.on_ready(c->options.context, cluster_ready(c), readiness_reason(c));

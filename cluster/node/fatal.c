@@ -24,7 +24,7 @@ void fatal_stop(struct cluster *c, err_t err, const char *reason)
     c->failure = reason;
     if (err == E_OLD_BUILD)
         fatal_log_old_build(c);
-    else if (err != E_STALE || (c->conditions & MUST_REJOIN) == 0) /* Otherwise the cause was logged. */
+    else if (err != E_STALE || (c->conditions & MUST_REJOIN) == 0) /* A stop to rejoin is no failure. */
         cluster_log_failure(reason, err);
     conditions_set(c, CONDITION_BIT(STOPPING), true);
     pending_cancel_all(c);

@@ -10,19 +10,19 @@ enum {
     CALL_INTERVAL_MS = 1000,
     LOG_AFTER_MS = 10000, /* A server that has moved commits its new address sooner. */
     CALLBACK_LIMIT_MS = 3 * CALL_INTERVAL_MS,
-    REPORT_UNVERIFIED = 1,
-    REPORT_CANNOT_LEAD = 2,
+    REPORT_UNVERIFIED = 1,  /* The heartbeat's sender has not verified its receiver. */
+    REPORT_CANNOT_LEAD = 2, /* The sender could not win an election. */
 };
 
 /* Two voters cannot form two majorities: both must agree, and each has one connection per node ID. */
-static bool is_needed(const struct cluster *c)
+static bool needs_verification(const struct cluster *c)
 {
     return raft_node_voters(c->raft) > 2;
 }
 
 static bool is_enforced(const struct cluster *c)
 {
-    return is_needed(c) && (!c->state.initialised || c->state.level >= CALLBACK_LEVEL);
+    return needs_verification(c) && (!c->state.initialised || c->state.level >= CALLBACK_LEVEL);
 }
 
 static void log_unverified(const struct cluster *c, const struct peer *peer, const char *host)
@@ -52,7 +52,8 @@ static void verify(struct cluster *c, struct peer *peer)
         return;
     location->next_call_ms = now_ms + CALL_INTERVAL_MS;
     raft_transport_call_back(c->transport, peer->id);
-    if (!location->logged && is_needed(c) && now_ms - location->unverified_since_ms >= LOG_AFTER_MS) {
+    if (!location->logged && needs_verification(c) &&
+        now_ms - location->unverified_since_ms >= LOG_AFTER_MS) {
         location->logged = true;
         log_unverified(c, peer, listed.host);
     }
@@ -115,7 +116,7 @@ bool location_is_unverified(const struct cluster *c)
     for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++)
         if (peer->location.self_unverified_ms != 0 && is_live_voter(c, peer) &&
             node_mono_ms(c) - peer->location.self_unverified_ms >= CALLBACK_LIMIT_MS)
-            return is_needed(c);
+            return needs_verification(c);
     return false;
 }
 
@@ -123,7 +124,7 @@ bool location_is_pending(const struct cluster *c)
 {
     for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++)
         if (is_live_voter(c, peer) && !is_mutually_verified(peer))
-            return is_needed(c);
+            return needs_verification(c);
     return false;
 }
 
@@ -138,7 +139,7 @@ bool location_may_set_row(const struct cluster *c, const uint8_t id[NODE_ID_LEN]
     return peer != NULL && peer->has_heartbeat && (peer->location.moving || !location_is_suspect(c, peer));
 }
 
-static bool leads_without_suspects(const struct cluster *c)
+static bool has_quorum_without_suspects(const struct cluster *c)
 {
     unsigned answering = 1;
     for (size_t i = 0; i < c->peers.count; i++) {
@@ -158,10 +159,10 @@ bool location_admits(const struct cluster *c, const struct peer *peer, struct by
     switch (raft_node_purpose_of(message)) {
     case RAFT_FOR_ELECTING:
         return false;
-    case RAFT_FOR_FOLLOWING: /* It must neither commit an entry nor keep the leader in office. */
+    case RAFT_FOR_FOLLOWING: /* A suspect's reply must not commit an entry or complete a quorum. */
         return peer->location.moving && promise->entry_index <= raft_node_commit(c->raft) &&
-               leads_without_suspects(c);
-    default: /* Its voters have verified it, at an address that this server may not have applied yet. */
+               has_quorum_without_suspects(c);
+    default: /* The peer leads, so its voters have verified it, perhaps at a newly committed address. */
         return true;
     }
 }

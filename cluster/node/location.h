@@ -6,7 +6,7 @@
  * callback, and the connected process must report having received it. Older builds count as verified.
  *
  * An unverified peer catches up only if it is configured with a new address, which it must then propose. Any
- * other one would make promises in its original's name, and the original would appear to be rolled back. */
+ * other one would acknowledge entries that its original lacks, so the original would appear rolled back. */
 #ifndef CLUSTER_NODE_LOCATION_H
 #define CLUSTER_NODE_LOCATION_H
 
@@ -18,19 +18,19 @@ uint8_t location_report(const struct cluster *c, const struct peer *to);
 /* Verifies the peer, and records that byte from its heartbeat. peer->level must be up to date. */
 void location_on_heartbeat(struct cluster *c, struct peer *peer, uint8_t report, bool is_moving);
 void location_on_called_back(void *cluster, const uint8_t id[NODE_ID_LEN]); /* sends MSG_CALLED_BACK */
-void location_on_answer(struct peer *peer);                                 /* receives it */
+void location_on_answer(struct peer *peer);                                 /* handles MSG_CALLED_BACK */
 
-/* True if the peer must not count towards a quorum. */
+/* True if the peer is unverified while verification is enforced. A suspect counts towards no quorum. */
 bool location_is_suspect(const struct cluster *c, const struct peer *peer);
 /* True if a connected voter has been unable to verify this server for longer than a callback takes. */
 bool location_is_unverified(const struct cluster *c);
 /* True if this server or a connected voter has yet to verify the other. Verification is enforced only from
- * CALLBACK_LEVEL, and the level waits for it, so that an upgrade cannot cost the quorum. */
+ * CALLBACK_LEVEL. The leader delays that level while this is true, so an upgrade cannot lose the quorum. */
 bool location_is_pending(const struct cluster *c);
 /* True if leadership may be handed to the peer: the votes of a majority would reach it and count. */
 bool location_can_lead(const struct cluster *c, const struct peer *peer);
-/* True if the leader may accept that server's own row. A clone that keeps its original's name would otherwise
- * commit its address as the last known one, and be verified by it. */
+/* True if the leader may let that server update its row in the node table. Without this check, a clone with
+ * its original's DNS name could commit its own address as the last known one, and so become verified. */
 bool location_may_set_row(const struct cluster *c, const uint8_t id[NODE_ID_LEN]);
 /* True if Raft may receive this message. promise is the vote or acknowledgement that it carries. */
 bool location_admits(const struct cluster *c, const struct peer *peer, struct bytes message,

@@ -2,7 +2,8 @@
  *
  * This module holds the facts that all later modules need, and starts no activity of its own. The node table
  * is the replicated list of servers, with one row for each. The peer table is this server's local view of the
- * others. Each file calls only those listed before it:
+ * others. A clone is a second process that runs on a copy of a server's disk, and so has its node ID. A
+ * server is rolled back if its disk was reset to an older copy. Each file calls only those listed before it:
  *
  *   utilities     cluster_loop, key_page, cluster_clock, clock_mark, calendar
  *   this server   node, files, timekeeper, own_address, disk_latency
@@ -11,7 +12,7 @@
  *
  * In this module and the later ones, times are on the monotonic clock unless a comment or name says
  * otherwise, and a time of 0 means that the event has not happened. Any component may read another's
- * struct, but calls it to make a change; tests/tidy/owners.py lists the exceptions. */
+ * struct, but changes it only through the owner's functions; tests/tidy/owners.py lists the exceptions. */
 #ifndef CLUSTER_NODE_NODE_H
 #define CLUSTER_NODE_NODE_H
 

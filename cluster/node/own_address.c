@@ -6,8 +6,8 @@
 #include "base/event.h"
 #include "cluster/node/node.h"
 
-/* The name file holds one of these characters, then the name. */
-enum { NAME_LOCAL = '+', NAME_TRANSLATED = '-' };
+/* The name file holds one of these characters for name_is_local, and then the DNS name. */
+enum { NAME_LOCAL = '+', NAME_NOT_LOCAL = '-' };
 /* A file that cannot be read counts as empty, and the replicated state then decides. */
 static const char address_file[] = "address", name_file[] = "name";
 
@@ -32,16 +32,16 @@ err_t own_address_copy(const struct disk *disk, const char *from_dir, const char
     return text[0] != '\0' ? disk_replace(disk, to_dir, address_file, bytes_of_text(text)) : E_OK;
 }
 
-static bool has_lost_name(const struct cluster *c)
+static bool name_points_elsewhere(const struct cluster *c)
 {
     return c->address.name_is_local && !c->options.name_is_local &&
            strcmp(c->address.name, c->options.name) == 0;
 }
 
-static void log_lost_name(const struct cluster *c)
+static void log_if_name_points_elsewhere(const struct cluster *c)
 {
     char text[ADDR_TEXT_MAX];
-    if (has_lost_name(c))
+    if (name_points_elsewhere(c))
         event(NAME_ELSEWHERE, c->options.name, addr_format(&c->options.advertise, text));
 }
 
@@ -52,7 +52,7 @@ void own_address_open(struct cluster *c)
     disk_read_small(c->data_dir, name_file, (uint8_t *)text, sizeof(text) - 1);
     c->address.name_is_local = text[0] == NAME_LOCAL;
     memcpy(c->address.name, text + 1, HOST_TEXT_MAX);
-    log_lost_name(c);
+    log_if_name_points_elsewhere(c);
 }
 
 static void save_name(struct cluster *c, const char name[HOST_TEXT_MAX])
@@ -63,7 +63,7 @@ static void save_name(struct cluster *c, const char name[HOST_TEXT_MAX])
         return;
     memcpy(c->address.name, name, HOST_TEXT_MAX);
     c->address.name_is_local = is_local;
-    snprintf(text, sizeof(text), "%c%s", is_local ? NAME_LOCAL : NAME_TRANSLATED, name);
+    snprintf(text, sizeof(text), "%c%s", is_local ? NAME_LOCAL : NAME_NOT_LOCAL, name);
     cluster_save(c, name_file, bytes_of_text(text), NULL);
 }
 
@@ -84,11 +84,11 @@ void own_address_save(struct cluster *c)
 
 void cluster_set_address(struct cluster *c, const struct addr *address, bool name_is_local)
 {
-    bool had_lost_name = has_lost_name(c);
+    bool pointed_elsewhere = name_points_elsewhere(c);
     c->options.advertise = *address;
     c->options.name_is_local = name_is_local;
-    if (!had_lost_name)
-        log_lost_name(c);
+    if (!pointed_elsewhere)
+        log_if_name_points_elsewhere(c);
 }
 
 bool own_address_is_suspect(const struct cluster *c)
@@ -96,13 +96,13 @@ bool own_address_is_suspect(const struct cluster *c)
     const struct node_record *row = node_own_row(c);
     struct endpoint own = own_address_endpoint(c);
     bool from_files = !c->was_ready && c->address.endpoint.port != 0;
-    /* Two voters must both agree, so they can never form two majorities. */
+    /* With two voters, both must agree, so a clone cannot form a second majority. */
     if ((row == NULL && !from_files) || raft_node_voters(c->raft) <= 2)
         return false;
     const struct endpoint *committed = from_files ? &c->address.endpoint : &row->cluster;
     const char *name = from_files ? c->address.name : row->host;
     if (name[0] != '\0' && strcmp(name, c->options.name) == 0)
-        return committed->port != own.port || has_lost_name(c);
+        return committed->port != own.port || name_points_elsewhere(c);
     return !endpoint_equal(committed, &own);
 }
 

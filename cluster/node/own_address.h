@@ -13,7 +13,7 @@
 struct own_address {
     struct endpoint endpoint; /* port 0 if unknown */
     char name[HOST_TEXT_MAX]; /* the DNS name, or empty */
-    bool name_is_local;       /* The name led to this server when it last had a leader. */
+    bool name_is_local;       /* When this server was last ready, it listened on the name's address. */
 };
 
 struct endpoint own_address_endpoint(const struct cluster *c); /* as configured or resolved */

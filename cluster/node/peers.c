@@ -9,7 +9,7 @@ struct peer *peers_find(const struct cluster *c, const uint8_t id[NODE_ID_LEN])
 {
     for (size_t i = 0; i < c->peers.count; i++)
         if (memcmp(c->peers.list[i].id, id, NODE_ID_LEN) == 0)
-            return (struct peer *)&c->peers.list[i]; /* Like strchr, this serves readers and writers. */
+            return (struct peer *)&c->peers.list[i]; /* Callers may modify the peer, so const is dropped. */
     return NULL;
 }
 

@@ -32,7 +32,7 @@ enum peer_message {
 /* What the peer's last heartbeat proves about the quorum (services/confirmed.h). */
 struct confirmation {
     uint64_t sent_ms;  /* The heartbeat was sent no earlier than this, on this server's clock. */
-    uint64_t term;     /* the sender's; 0 if it cannot vouch for one */
+    uint64_t term;     /* the sender's Raft term; 0 if it reported 0 or is a suspect (location.h) */
     bool lacks_quorum; /* The sender leads, but has not heard from a majority recently. */
 };
 
@@ -54,7 +54,7 @@ struct peer {
     uint64_t raft_id;
     struct endpoint endpoint; /* If the peer has a DNS name, this holds its last known address, if any. */
     char host[HOST_TEXT_MAX]; /* that name, or empty */
-    uint64_t row_index;       /* If not 0, another server introduced it, and had its row at this log index. */
+    uint64_t row_index;       /* the log index in the MSG_NODE_ROW that added this peer, or 0 */
 
     bool connected;
     bool has_heartbeat; /* on this connection; until then, its Raft messages are ignored */
@@ -64,12 +64,12 @@ struct peer {
     uint64_t unreachable_ms; /* since when peers_is_alive has been false */
     bool unreachable_logged;
     uint64_t answered_ms;  /* its last Raft message while this server was the leader */
-    uint64_t last_byte_ms; /* of a long message, on the transport's clock */
+    uint64_t last_byte_ms; /* when part of a long message last arrived, on the transport's clock */
     struct location location;
     struct wall_clock wall;
 
     /* These come from its heartbeats. */
-    uint64_t heard_ms;   /* the last one */
+    uint64_t heard_ms;   /* when the last one arrived */
     uint64_t healthy_ms; /* the last one in which it was fit to be the primary */
     uint64_t applied_index, commit_index;
     bool leads;       /* It is an established leader (node.h). */
@@ -81,7 +81,7 @@ struct peer {
     struct confirmation confirmation;
     struct rtt_meter meter;
     struct state_mark mark;
-    uint64_t mismatch_index; /* of the last mark that was logged as different */
+    uint64_t mismatch_index; /* the last mark.index at which a different state hash was logged */
 };
 
 struct peers {
@@ -107,6 +107,6 @@ struct transport_peer peers_dial_target(const uint8_t id[NODE_ID_LEN], const cha
 void peers_send(struct cluster *c, const uint8_t id[NODE_ID_LEN], enum peer_message kind, struct bytes body);
 void peers_request_heartbeat(struct cluster *c); /* makes this server's next heartbeat due now */
 void peers_mark_stale(struct cluster *c);        /* requests a refresh from the node table */
-void peers_forget_levels(struct cluster *c);
+void peers_forget_levels(struct cluster *c);     /* sets each peer's level to 0 until its next heartbeat */
 
 #endif

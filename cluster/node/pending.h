@@ -16,7 +16,7 @@ struct proposal {
     void *context;
     uint32_t len;         /* of its encoding */
     uint64_t index, term; /* of its log entry, once it is submitted to Raft */
-    bool is_maintenance;  /* It is this server's own, and has no callback. */
+    bool is_maintenance;  /* Proposed here without a callback; finishing it clears pending.maintenance. */
 };
 
 struct proposals {
@@ -29,7 +29,7 @@ struct proposals {
 
 /* A command on a follower (replication/forwarding.h). */
 struct forward {
-    uint64_t request; /* its number */
+    uint64_t request; /* its sequence number */
     uint8_t *message; /* the body of its MSG_FORWARD; owned */
     size_t len;
     uint64_t deadline_ms, sent_ms;
@@ -64,11 +64,11 @@ struct step_down {
 struct removal_request {
     bool in_use;
     uint8_t id[NODE_ID_LEN];
-    uint64_t number, term; /* of the last transmission */
+    uint64_t number, term; /* the sequence number and Raft term with which it was last sent */
     uint64_t deadline_ms;
     uint64_t next_ask_ms; /* when a leader of an older release is next asked to hand over */
     bool forwarded;       /* It went to such a leader as a command, and ends when that command does. */
-    bool dropped;         /* This server is the one to remove, and a peer has applied that. */
+    bool dropped;         /* This server is being removed, and a peer has disconnected it for that reason. */
     cluster_done_fn done;
     void *context;
 };
@@ -82,7 +82,7 @@ struct pending {
     bool maintenance; /* One of the proposals is from driver/maintenance.c, which waits for it. */
 };
 
-/* Position 0 is the oldest command, which is also the one that the next two functions finish. */
+/* Position 0 is the oldest command, which pending_finish_proposal or pending_finish_forward ends. */
 struct proposal *pending_proposal(struct cluster *c, size_t position);
 struct forward *pending_forward(struct cluster *c, size_t position);
 void pending_finish_proposal(struct cluster *c, const struct apply_result *result);

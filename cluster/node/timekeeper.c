@@ -33,7 +33,7 @@ uint64_t timekeeper_cert_time_s(const struct cluster *c)
     return (has_calendar ? cluster_calendar_ms(c) : clock_wall_ms(c->options.clock)) / 1000;
 }
 
-/* An unreadable mark is treated as missing, which leaves the committed time and the wall clock. */
+/* An unreadable mark counts as missing. The clock then starts from the committed time or the wall clock. */
 void timekeeper_open(struct cluster *c)
 {
     static const uint8_t unknown_boot[CLOCK_BOOT_LEN];

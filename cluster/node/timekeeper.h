@@ -8,8 +8,8 @@
 
 struct timekeeper {
     struct cluster_clock clock;
-    struct clock_mark mark; /* as saved */
-    uint64_t mark_due_ms;
+    struct clock_mark mark;       /* the clock readings that were last saved in the file */
+    uint64_t mark_due_ms;         /* timekeeper_step saves no mark before this time. */
     uint8_t boot[CLOCK_BOOT_LEN]; /* the kernel's boot ID; zeros if it is unknown */
     bool same_boot;               /* The mark found at startup was from this boot. */
 };
@@ -20,7 +20,7 @@ void timekeeper_open(struct cluster *c);
 void timekeeper_step(struct cluster *c, bool detects_rollback);
 void timekeeper_stop(struct cluster *c);
 uint64_t timekeeper_at(const struct cluster *c, uint64_t mono_ms); /* cluster_now_ms at that moment */
-/* For the cluster's own certificates: calendar time, or the wall clock at levels that cannot correct it. */
+/* For the cluster's own certificates: calendar time, or the wall clock below CALENDAR_LEVEL. */
 uint64_t timekeeper_cert_time_s(const struct cluster *c);
 
 #endif

@@ -5,8 +5,8 @@
 
 enum {
     ELECTION_RTTS = 6, /* This lets TCP retransmit a heartbeat twice. */
-    COMMIT_SYNCS = 2,  /* the write in progress, then the entry */
-    VOTE_SYNCS = 3,    /* the write in progress, then the term file and its directory */
+    COMMIT_SYNCS = 2,  /* A commit waits for the write in progress, and then syncs its entry. */
+    VOTE_SYNCS = 3,    /* A vote waits for that write too, and then syncs a file and its directory. */
 };
 
 uint32_t timing_echo(const struct rtt_meter *meter, uint64_t now_ms)
@@ -74,19 +74,20 @@ unsigned timing_commit_ms(const struct cluster *c)
 
 void timing_update_raft(struct cluster *c, unsigned rank, unsigned successor_sync_ms)
 {
-    /* Any peer may be needed, because a failed one can still look connected. A stalled disk is included
-     * only if there is no quorum without it. */
+    /* Allow for the slowest peer, because a faster one may have failed and still look connected. A stalled
+     * disk is included only if there is no quorum without it. */
     unsigned slowest_ms = quorum_sync_ms(c);
     for (size_t i = 0; i < c->peers.count; i++)
         if (c->peers.list[i].connected && c->peers.list[i].sync_ms < DISK_SLOW_MS)
             slowest_ms = MAX(slowest_ms, c->peers.list[i].sync_ms);
     struct raft_node_timing timing = {
         .election_ms = timing_election_ms(c),
-        /* Random delays are too short to separate slow candidates after a split vote, so ranks do that. */
+        /* Raft's random delays are too short to separate slow candidates, so each rank waits longer. */
         .vote_ms = VOTE_SYNCS * slowest_ms * (1 + rank),
         .window_ms = RAFT_WINDOW_MS + COMMIT_SYNCS * slowest_ms,
     };
-    /* libraft abandons a transfer after one election timeout, and new entries then defeat the successor. */
+    /* libraft abandons a leadership transfer after one election timeout and appends entries again. A slow
+     * successor would lack them and lose its election, so the timeout is extended. */
     timing.election_ms += MIN((COMMIT_SYNCS + VOTE_SYNCS) * successor_sync_ms, HANDOVER_LIMIT_MS);
     raft_node_set_timing(c->raft, &timing);
 }

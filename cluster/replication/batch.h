@@ -4,7 +4,8 @@
  *   each command   its origin, then its encoding (command/command.h); version 1 has no origins
  *   padding        zeros, up to a multiple of BATCH_ALIGN
  *
- * The origin is one of the first two constants as a u8. A forwarded command adds a node ID and a u64. */
+ * The origin says which server proposed the command. It is the byte BATCH_ORIGIN_LEADER, or the byte
+ * BATCH_ORIGIN_FORWARDED followed by the follower's node ID and its u64 request number (forwarding.h). */
 #ifndef CLUSTER_REPLICATION_BATCH_H
 #define CLUSTER_REPLICATION_BATCH_H
 

@@ -15,8 +15,8 @@ static uint64_t last_applied_request(const struct cluster *c)
     return row != NULL ? row->request : 0;
 }
 
-/* Each process starts from the cluster time. To reach that number, its predecessor would have had to forward
- * a million commands per millisecond. */
+/* After a restart, numbering starts at the cluster time multiplied by 2^20. To reach that number, the
+ * previous process would have had to forward a million commands per millisecond. */
 static uint64_t next_request(const struct cluster *c)
 {
     uint64_t last = c->pending.forwards.last_request;

@@ -1,4 +1,4 @@
-/* forwarding.h - sends a follower's commands to the leader. MSG_FORWARD holds a u64 number and a command.
+/* forwarding.h - sends a follower's commands to the leader, each in a MSG_FORWARD with a u64 request number.
  *
  * A server's numbers increase, even across restarts, and it sends its commands in order. The replicated state
  * records each server's last applied number and ignores any that is not higher. A retransmitted command is

@@ -13,7 +13,7 @@ struct log_job {
     uint64_t prune_index;    /* If not 0, entries up to this one are deleted afterwards, */
     uint64_t snapshot_index; /* and so are the snapshots before this one. */
     struct wal_meta meta;    /* the term and vote to save */
-    uint64_t change;         /* their number in struct term_gate */
+    uint64_t change;         /* the value of term_gate.changes when meta was copied */
     /* The results. */
     err_t err;
     uint64_t finished_ms, wal_bytes;

@@ -4,7 +4,7 @@
 
 #include "cluster/cluster_replication.h"
 
-/* Like cluster_propose on the leader, but does not require readiness, which some commands must precede. */
+/* Like cluster_propose on the leader, but also works before the server is ready, as initialization needs. */
 err_t proposals_queue(struct cluster *c, const struct command *command, cluster_done_fn done,
                       void *context) MUST_USE;
 /* Queues an encoded command that the server with the node ID origin has forwarded. */

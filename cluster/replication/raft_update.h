@@ -16,7 +16,7 @@ struct raft_updates {
     struct log_write writes[RAFT_PENDING_MAX]; /* a ring */
     size_t oldest_write, write_count;
     bool installing;                  /* A snapshot from the leader is to replace the state and the log. */
-    struct raft_node_update received; /* holds its metadata and content */
+    struct raft_node_update received; /* the update that holds that snapshot's metadata and content */
 };
 
 /* Sends the messages, queues the disk work and handles a change of role. The next driver_step starts that

@@ -13,7 +13,7 @@ enum {
 
 /* Runs on the snapshot worker. LMDB reuses no page while an older reader is open, so the state is copied to
  * memory and the reader is closed before the first access to the file. */
-static void save_own(struct cluster *c)
+static void save_local_snapshot(struct cluster *c)
 {
     struct snapshots *s = &c->replication->snapshots;
     uint8_t *dump;
@@ -25,7 +25,7 @@ static void save_own(struct cluster *c)
     free(dump);
 }
 
-static void on_own_saved(struct cluster *c)
+static void on_local_snapshot_saved(struct cluster *c)
 {
     struct snapshots *s = &c->replication->snapshots;
     struct raft_node_update update;
@@ -72,7 +72,7 @@ void snapshots_step(struct cluster *c)
         fatal_stop(c, err, "cannot start a snapshot");
         return;
     }
-    cluster_loop_run(c->loop, DISK_WORKER_SNAPSHOT, save_own, on_own_saved);
+    cluster_loop_run(c->loop, DISK_WORKER_SNAPSHOT, save_local_snapshot, on_local_snapshot_saved);
 }
 
 /* Runs on the log worker, because it also empties the log. */

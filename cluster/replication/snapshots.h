@@ -9,8 +9,8 @@
 struct snapshots {
     uint64_t index;            /* of the newest snapshot on disk */
     struct snapshot_meta meta; /* of the snapshot that is being taken */
-    struct store_txn *txn;     /* from which it is read */
-    err_t err;                 /* the result of saving that snapshot or a received one, which never overlap */
+    struct store_txn *txn;     /* the read transaction that supplies its content */
+    err_t err;                 /* the result of the last save; only one snapshot is saved at a time */
     bool install_saved;        /* The received snapshot is on disk, and the log has been emptied. */
 };
 

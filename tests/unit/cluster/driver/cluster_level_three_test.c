@@ -9,8 +9,9 @@ static const struct peer *peer_of(const struct ks *observer, const struct ks *su
     return peers_find(observer->cluster, subject->cluster->node_id);
 }
 
-/* Returns a build of that level, in which an arbitrary command requires level 2. It is static, because the
- * servers use it until the teardown. */
+/* Describes a release that supports cluster levels up to the given one. CMD_NODE_PRIORITY serves as an
+ * example of a command that requires level 2. The result is static, because the servers use it until the
+ * teardown. */
 static const struct level_build *build_of(uint32_t level)
 {
     static struct level_build builds[OWN_LEVEL + 2];
@@ -41,8 +42,9 @@ static void each_server_reports_the_level_of_its_build(void **state)
     wait_until(lab, peer_of(&lab->ks[0], &lab->ks[1])->level == OWN_LEVEL);
 }
 
-/* Sends the heartbeat from server 1 to server 0, unless its applied index has arrived. The caller repeats
- * this, because a real heartbeat can overwrite the values before the test sees them. */
+/* Returns true if server 0 has recorded the applied index of this handmade heartbeat. Otherwise sends the
+ * heartbeat from server 1. The caller repeats this, because a real heartbeat can overwrite the values before
+ * the test sees them. */
 static bool deliver_heartbeat(const struct lab *lab, const struct writer *heartbeat, uint64_t applied)
 {
     if (peer_of(&lab->ks[0], &lab->ks[1])->applied_index == applied)
@@ -171,6 +173,7 @@ static void the_level_waits_for_a_server_that_is_down(void **state)
     upgrade(&lab->ks[1], new_build);
     upgrade(&lab->ks[0], new_build);
     struct ks *leader = leader_of(lab);
+    /* Twenty more commits give the leader ample opportunity to raise the level. */
     uint64_t end = applied_index_of(leader) + 20;
     while (applied_index_of(leader) < end) {
         struct group_config busy = group_named("busy", 5);

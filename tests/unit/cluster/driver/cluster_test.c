@@ -19,7 +19,7 @@ static void a_new_cluster_initialises_itself_and_elects_its_only_server(void **s
     assert_int_equal(replicated->cluster.coop_epoch, 1);
     assert_memory_equal(replicated->cluster.primary_id, cluster_node_id(node->cluster), NODE_ID_LEN);
     assert_true(cluster_is_primary(node->cluster));
-    assert_int_equal(node->applied, 2);
+    assert_int_equal(node->applied, 2); /* CMD_CLUSTER_INIT and CMD_ELECT */
     node_stop(node);
 }
 
@@ -141,7 +141,7 @@ static unsigned count_log_files(const struct node *node, const char *prefix)
 
 /* A disk on which the first write or the sync of a snapshot lasts until the test releases it. */
 struct stall {
-    bool in_sync;
+    bool stalls_sync; /* If false, the write stalls instead. */
     atomic_bool reached, released;
 };
 
@@ -159,7 +159,7 @@ static void stall_snapshot(struct stall *stall, int fd)
 static ssize_t stalling_write(void *context, int fd, const void *data, size_t len, off_t at)
 {
     struct stall *stall = context;
-    if (!stall->in_sync)
+    if (!stall->stalls_sync)
         stall_snapshot(stall, fd);
     return pwrite(fd, data, len, at);
 }
@@ -179,14 +179,14 @@ static off_t store_file_len(const struct node *node)
     return st.st_size;
 }
 
-/* While a reader is open, every commit adds several pages to the file. */
+/* If the snapshot kept its LMDB read transaction open, every commit would add several pages to the store. */
 static void a_stalled_snapshot_does_not_grow_the_store(void **state)
 {
     enum { COMMITS = 200 };
     struct node *node = *state;
     node->snapshot_entries = 20;
-    for (int in_sync = 0; in_sync < 2; in_sync++) {
-        struct stall stall = {.in_sync = in_sync};
+    for (int stalls_sync = 0; stalls_sync < 2; stalls_sync++) {
+        struct stall stall = {.stalls_sync = stalls_sync};
         const struct disk disk = {.pwrite = stalling_write, .sync = stalling_sync, .context = &stall};
         node->disk = &disk;
         node_start(node);
@@ -235,6 +235,8 @@ static void snapshots_compact_the_log_and_restore_the_state(void **state)
     node_stop(node);
 }
 
+/* The file open-in-boot names the boot in which the store was opened. If it names an earlier boot, the
+ * machine went down before the store was synced. */
 static void a_store_left_open_in_another_boot_is_rebuilt(void **state)
 {
     struct node *node = *state;
@@ -252,7 +254,7 @@ static void a_store_left_open_in_another_boot_is_rebuilt(void **state)
     node_start(node);
     assert_ok(ks_state_hash(cluster_state(node->cluster), after));
     assert_memory_equal(before, after, sizeof(before));
-    assert_int_equal(node->applied, 52);
+    assert_int_equal(node->applied, 52); /* the 50 keys, CMD_CLUSTER_INIT and CMD_ELECT */
     node_stop(node);
 }
 

@@ -27,7 +27,7 @@ static void three_servers_form_a_cluster_with_join_tokens(void **state)
     }
 }
 
-/* Otherwise the leader could lose its quorum to a server that does not yet know that it is a voter. */
+/* If it were promoted sooner, the quorum could depend on a server that does not know that it is a voter. */
 static void a_server_becomes_a_voter_only_after_it_has_answered_the_leader(void **state)
 {
     struct lab *lab = *state;
@@ -159,6 +159,7 @@ static void a_follower_can_be_removed_but_the_leader_cannot(void **state)
     wait_until(lab, !lab->ks[0].ready);
 }
 
+/* Stops all servers, and marks each store as left open in an earlier boot, so that it is discarded. */
 static void simulate_power_failure(struct lab *lab)
 {
     for (size_t i = 0; i < SERVERS; i++) {

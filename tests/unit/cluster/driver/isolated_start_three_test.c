@@ -70,6 +70,7 @@ static void minority_service_ends_when_a_leader_is_heard(void **state)
     assert_non_null(ks_state_group_by_name(cluster_state(lab->ks[2].cluster), "two"));
 }
 
+/* The clock mark (the file "clock") lets a restarted server work out how old its stored state is. */
 static void without_a_clock_mark_from_this_boot_there_is_no_minority_service(void **state)
 {
     struct lab *lab = *state;
@@ -82,9 +83,10 @@ static void without_a_clock_mark_from_this_boot_there_is_no_minority_service(voi
     wait_until(lab, lab->ks[0].ready);
     assert_int_not_equal(readiness_of(cluster_conditions(lab->ks[0].cluster)).service, SERVE_NONE);
     ks_close(&lab->ks[1]);
-    wait_until(lab, cluster_contact(lab->ks[0].cluster) == CONTACT_MINORITY); /* Its age is known now. */
+    wait_until(lab, cluster_contact(lab->ks[0].cluster) == CONTACT_MINORITY); /* The state's age is known. */
 }
 
+/* A store that was left open in an earlier boot is rebuilt, and may then lack committed changes. */
 static void with_a_rebuilt_store_there_is_no_minority_service(void **state)
 {
     struct lab *lab = *state;

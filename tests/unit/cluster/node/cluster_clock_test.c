@@ -76,7 +76,7 @@ static void a_follower_that_is_ahead_never_steps_back(void **state)
     assert_true(follower_ahead_ms(&clocks) <= 0 && follower_ahead_ms(&clocks) >= -5);
 }
 
-/* This happens after a reboot with a wrong wall clock. Stepping back is safe, because the time is unused. */
+/* This happens after a reboot with a wrong wall clock. Stepping back is safe, as members see no guess. */
 static void a_guessed_time_is_replaced_even_by_an_earlier_one(void **state)
 {
     (void)state;

@@ -20,11 +20,11 @@ struct node {
     uv_timer_t deadline;
     struct cluster *cluster;
     char dir[64];
-    char key[96];
+    char key[96]; /* the path of the node key file */
     bool ready;
     bool timed_out;   /* The test's deadline has passed. */
     err_t fatal;      /* as reported to on_fatal */
-    unsigned applied; /* commands since the last start */
+    unsigned applied; /* commands applied since the last start, except changes of the cluster level */
     bool stopped;
     /* A test may set these options before it starts the server. */
     const struct disk *disk;
@@ -34,8 +34,8 @@ struct node {
     const char *data_dir; /* NULL selects dir. */
     const char *mark_dir; /* NULL disables rollback detection. */
 
-    unsigned rollbacks_suspected; /* such commands that were applied before the server was ready */
-    uint32_t unknown_s;           /* from the last of them */
+    unsigned rollbacks_suspected; /* CMD_ROLLBACK_SUSPECTED commands applied before the server was ready */
+    uint32_t unknown_s;           /* the period of possibly lost history that the last such command gave */
 };
 
 static inline void on_ready(void *context, bool ready, const char *reason)
@@ -52,7 +52,7 @@ static inline void on_applied(void *context, const struct command *command, cons
     node->rollbacks_suspected += command->type == CMD_ROLLBACK_SUSPECTED && !node->ready;
     if (command->type == CMD_ROLLBACK_SUSPECTED)
         node->unknown_s = command->u.rollback_suspected.unknown_s;
-    node->applied += command->type != CMD_CLUSTER_LEVEL_SET; /* The leader proposes that automatically. */
+    node->applied += command->type != CMD_CLUSTER_LEVEL_SET;
 }
 
 static inline void on_fatal(void *context, err_t err, const char *reason)

@@ -30,18 +30,19 @@ struct opening {
     uv_async_t async;
 };
 
+/* One key server of the lab. */
 struct ks {
     struct lab *lab;
     struct opening opening;
     struct cluster *cluster;
-    char dir[80], key[96];
+    char dir[80], key[96]; /* the paths of its data directory and node key file */
     uint16_t port;
     struct addr nat_address; /* If set, it listens here but advertises its usual address, as if behind NAT. */
     bool ready, stopped, open;
     bool unhealthy; /* It reports that it is unfit to be the primary. */
     const struct disk *disk;
     const struct level_build *build;       /* NULL selects level_own. */
-    const struct secret *bootstrap_secret; /* If set, it joins as a reserved server. */
+    const struct secret *bootstrap_secret; /* If set, it joins with this secret instead of a token. */
     err_t fatal;                           /* as reported to on_fatal */
     char token[JOIN_TOKEN_TEXT_MAX];
     const struct ks_hooks *hooks; /* may be NULL */
@@ -62,6 +63,7 @@ struct lab {
     char dir[64];
     const struct clock *clock; /* NULL selects the system clock. */
     uint64_t snapshot_entries;
+    /* These are copied to cluster_options; mark_ms is its state_mark_ms. */
     unsigned election_ms, dead_ms, mark_ms, disk_slow_ms, cert_life_s; /* 0 selects the default. */
     struct ks ks[SERVERS];
 };
@@ -112,7 +114,7 @@ static inline struct addr lab_address(void)
     return addr_v4(127, (uint8_t)(1 + (pid >> 16) % 254), (uint8_t)(pid >> 8), (uint8_t)pid);
 }
 
-/* Finds consecutive peer and join ports for all servers. Earlier ones may still be in TIME_WAIT. */
+/* Finds consecutive peer and join ports for all servers. Those of earlier tests may be in TIME_WAIT. */
 static inline uint16_t find_free_ports(void)
 {
     struct addr host = lab_address();
@@ -379,6 +381,7 @@ static inline unsigned primary_count(struct lab *lab)
     return count;
 }
 
+/* Returns the number of the latest election of a primary that this server has applied. */
 static inline uint32_t epoch_of(const struct ks *ks)
 {
     return cluster_state(ks->cluster)->cluster.coop_epoch;

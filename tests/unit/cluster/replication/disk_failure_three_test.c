@@ -107,7 +107,7 @@ static void a_server_with_a_stalled_disk_loses_its_roles_and_recovers(void **sta
     wait_until(lab, !status_of(&lab->ks[0]).disk_slow);
     wait_until(lab, lab->ks[0].ready && states_agree(lab));
     assert_ok(lab->ks[0].fatal);
-    assert_true(cluster_is_primary(lab->ks[1].cluster)); /* There is no preemption. */
+    assert_true(cluster_is_primary(lab->ks[1].cluster)); /* The role does not return to server 0. */
 }
 
 int main(int argc, char **argv)

@@ -7,6 +7,7 @@ struct reply {
     struct policy_result result;
 };
 
+/* The port_* functions implement struct policy_port, through which the policy code uses a cluster. */
 static err_t port_propose(void *context, const struct command *command, cluster_done_fn done,
                           void *done_context)
 {
@@ -38,6 +39,7 @@ static void on_reply(void *context, const struct policy_result *result)
     *(struct reply *)context = (struct reply){true, *result};
 }
 
+/* Submits a policy that is based on the given revision. */
 static void propose(struct ks *via, const struct policy_spec *spec, uint64_t revision, struct reply *out)
 {
     struct policy_port port = {via->cluster, port_propose, port_state, port_wrap_key,
