@@ -71,7 +71,7 @@ err_t ks_apply_node_remove(struct ks_apply *a, const struct cmd_node_remove *c)
     return ks_apply_holders_unknown(a, &(struct cmd_holders_unknown){.since_ms = c->absent_since_ms});
 }
 
-static bool is_listed(const struct cmd_cluster_level_set *c, const uint8_t id[NODE_ID_LEN])
+static bool supports_level(const struct cmd_cluster_level_set *c, const uint8_t id[NODE_ID_LEN])
 {
     for (size_t i = 0; i < c->server_count; i++)
         if (memcmp(c->servers[i], id, NODE_ID_LEN) == 0)
@@ -95,7 +95,7 @@ err_t ks_apply_cluster_level_set(struct ks_apply *a, const struct cmd_cluster_le
     if (c->level <= state->level)
         return E_STALE;
     for (size_t i = 0; i < state->node_count; i++)
-        if (!is_listed(c, state->nodes[i].id))
+        if (!supports_level(c, state->nodes[i].id))
             return E_STALE; /* This server joined after the leader had compared the builds. */
     if (state->level < KNOWN_CERTS_LEVEL && c->level >= KNOWN_CERTS_LEVEL)
         forget_certs(a);

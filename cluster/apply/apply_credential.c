@@ -60,7 +60,7 @@ err_t ks_apply_anchor_facts(struct ks_apply *a, const struct cmd_anchor_facts *c
         return E_STALE;
     struct anchor_record record = *old;
     record.facts = c->facts;
-    /* Any withdrawal was reported when the anchor changed, but could not be decided without the facts. */
+    /* The facts are the parsed certificate and CRL. Holders could not be checked without the facts. */
     revoke_report(a, NULL, &(struct revoke_scope){.certificates = true, .is_renewal = true});
     return ks_anchor_put(a, &record);
 }

@@ -1,4 +1,5 @@
-/* apply_member.c - commands about a registered member: its status, its quarantine and its removal. */
+/* apply_member.c - commands about a registered member: its status report, its removal, and its quarantine,
+ * which records that the member does not support the group's policy. */
 #include <string.h>
 #include <sys/param.h>
 

@@ -31,9 +31,9 @@
 struct change {
     struct ks_apply *a;
     struct revision_plan plan;
-    struct command inverse; /* the next undo command; it is too large to have one in each function */
-    struct writer undo;     /* the encoded undo commands, on the heap */
-    struct level3_policy level3;
+    struct command inverse;      /* the next undo command; it is too large to have one in each function */
+    struct writer undo;          /* the encoded undo commands, on the heap */
+    struct level3_policy level3; /* decides the evictions below HOLDERS_LEVEL */
     struct eviction_counts evictions;
 };
 
@@ -143,9 +143,9 @@ static err_t add_psk_undo(struct change *change, const struct prefix *peer)
     return add_undo(change, existed ? CMD_PSK_SET : CMD_PSK_DELETE);
 }
 
-/* Records the effect and the undo command. next is NULL if the change deletes the anchor. */
-static err_t note_anchor(struct change *change, const char name[ANCHOR_NAME_MAX],
-                         const struct anchor_record *next)
+/* next is NULL if the change deletes the anchor. */
+static err_t add_anchor_effect_and_undo(struct change *change, const char name[ANCHOR_NAME_MAX],
+                                        const struct anchor_record *next)
 {
     const struct anchor_record *old = ks_anchor_find(change->a->state, name);
     add_effect(change, next != NULL ? CMD_ANCHOR_SET : CMD_ANCHOR_DELETE, 0, old == NULL, name);
@@ -166,7 +166,7 @@ static err_t delete_credential(void *context, const struct command *c)
         return err == E_OK ? ks_apply_psk_delete(change->a, &c->u.psk_delete) : err;
     }
     if (c->type == CMD_ANCHOR_DELETE) {
-        err_t err = note_anchor(change, c->u.anchor_delete.name, NULL);
+        err_t err = add_anchor_effect_and_undo(change, c->u.anchor_delete.name, NULL);
         return err == E_OK ? ks_apply_anchor_delete(change->a, &c->u.anchor_delete) : err;
     }
     return E_OK;
@@ -181,7 +181,7 @@ static err_t set_credential(void *context, const struct command *c)
         return err == E_OK ? ks_apply_psk_set(change->a, &c->u.psk_set) : err;
     }
     if (c->type == CMD_ANCHOR_SET) {
-        err_t err = note_anchor(change, c->u.anchor_set.anchor.name, &c->u.anchor_set.anchor);
+        err_t err = add_anchor_effect_and_undo(change, c->u.anchor_set.anchor.name, &c->u.anchor_set.anchor);
         return err == E_OK ? ks_apply_anchor_set(change->a, &c->u.anchor_set) : err;
     }
     if (c->type == CMD_SIGNING_KIND) {
@@ -216,7 +216,7 @@ static err_t apply_plan(struct change *change)
     if (err == E_OK)
         evict(change);
     ks_signing_prune(change->a);
-    return err == E_OK || err == E_NO_MEMORY ? err : E_CORRUPT; /* The plan was checked. */
+    return err == E_OK || err == E_NO_MEMORY ? err : E_CORRUPT; /* A checked plan must not fail. */
 }
 
 /* The policy before the first change becomes a revision too, so that this change can be undone. */

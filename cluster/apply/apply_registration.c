@@ -37,7 +37,7 @@ static err_t add_member(struct ks_apply *a, struct ks_group *group, const struct
     return member_index_insert(group, &record, out);
 }
 
-/* The setters require that the member has been removed from the index. */
+/* The next two functions must be called between member_index_remove() and member_index_add(). */
 static void set_registration(struct member_record *r, const struct endpoint *endpoint,
                              const uint8_t key_server[NODE_ID_LEN], uint64_t at_ms)
 {
@@ -90,7 +90,7 @@ static err_t store_member(struct ks_apply *a, struct ks_group *group,
         drop_renamed(a, group, grant->previous);
     struct ks_claim claim = claim_of_admitted(admitted);
     if (a->state->level >= HOLDERS_LEVEL)
-        claim.key = ks_claim_current_key(a->state, claim.proof, claim.peer); /* Its tag has been checked. */
+        claim.key = ks_claim_current_key(a->state, claim.proof, claim.peer); /* The peer used this key. */
     holders_member_registering(a, group, member, &claim, true);
     err_t err = member == NULL ? add_member(a, group, &c->identity, a->now_ms, &member) : E_OK;
     if (err == E_OK)
@@ -177,10 +177,11 @@ static err_t authorize_served(const struct ks_state *state, const struct ks_grou
         return E_BARRED;
     err_t err = c->has_details ? denial_info(access_decide(&view, &claim, ACCESS_HOLD))->err
                                : ks_group_list_allows(&group->record.config, &c->identity, NULL, claim.peer);
-    /* The tag does not show whether its key was replaced or deleted. Older levels trust a member. */
-    bool has_other_key = c->proof == PROOF_PSK && c->proof_tag != 0 &&
-                         c->proof_tag != ks_claim_tag(state, PROOF_PSK, claim.peer);
-    return err == E_OK && has_other_key && (member == NULL || state->level >= HOLDERS_LEVEL) ? E_AUTH : err;
+    /* Another tag (ks_claim.h) means that the peer's key has since been replaced or deleted. Below
+     * HOLDERS_LEVEL, this is tolerated if the peer is already a member. */
+    bool key_changed = c->proof == PROOF_PSK && c->proof_tag != 0 &&
+                       c->proof_tag != ks_claim_tag(state, PROOF_PSK, claim.peer);
+    return err == E_OK && key_changed && (member == NULL || state->level >= HOLDERS_LEVEL) ? E_AUTH : err;
 }
 
 static err_t check_served(const struct ks_state *state, const struct ks_group *group,
@@ -195,7 +196,7 @@ static err_t check_served(const struct ks_state *state, const struct ks_group *g
     if (r->config.sid_bits != 0)
         return E_UNSUPPORTED;
     if (member != NULL && member->record.last_ms >= c->served_ms)
-        return E_STALE; /* It has registered with a quorum since. */
+        return E_STALE; /* A later registration of this member is already recorded. */
     if (denied != E_OK)
         return denied;
     bool fits = group->members.count < group->members.max && bars_have_room(state, 1);
@@ -203,25 +204,25 @@ static err_t check_served(const struct ks_state *state, const struct ks_group *g
 }
 
 /* The peer gets no member entry, but it has the KEK unless the group has been reset since. */
-static void note_rejected(struct ks_apply *a, struct ks_group *group, const struct cmd_member_served *c,
-                          err_t err)
+static void handle_rejected_holder(struct ks_apply *a, struct ks_group *group,
+                                   const struct cmd_member_served *c, err_t err)
 {
     struct ks_claim claim = claim_of_served(a->state, c);
     if (!c->has_details || c->seq < group->keys.reset_seq)
         return;
     if (err == E_BARRED || err == E_BAD_ID || err == E_NOT_AUTHORIZED || err == E_AUTH)
-        apply_request_reset(a, group); /* That server may have used an older policy, and released the KEK. */
+        apply_request_reset(a, group); /* The peer has lost access, so the keys must be replaced. */
     else
         holders_add(a, group, &claim, c->served_ms);
 }
 
-/* Returns the last rekey that the member need not be sent. It is normally sent the one in progress. */
+/* Returns the last rekey that the member need not be sent. A rekey in progress is normally sent. */
 static uint32_t served_seq_base(const struct ks_apply *a, const struct ks_group *group,
                                 const struct ks_member *member, const struct cmd_member_served *c)
 {
     if (c->has_details && group->has_keys && c->seq < group->keys.reset_seq)
-        return c->seq; /* It missed a group reset, so it is sent the KEK deletion notice. */
-    /* A member that already has the result of a KEK rekey cannot decrypt it, and would count as silent. */
+        return c->seq; /* The member missed a group reset, so it is sent the KEK deletion notice. */
+    /* A member that already has the result of a KEK rekey can neither decrypt nor acknowledge it. */
     bool is_current = a->state->level >= DELIVERY_LEVEL && c->has_details && c->seq == group->record.seq &&
                       !tek_limit_defers_to_push(group, member_index_level(member), a->now_ms);
     return group->record.seq - (group->pushing && !is_current ? 1 : 0);
@@ -241,7 +242,7 @@ err_t ks_apply_member_served(struct ks_apply *a, const struct cmd_member_served 
     struct ks_member *member = ks_group_mutable_member(group, &c->identity);
     err_t err = check_served(a->state, group, member, c);
     if (err != E_OK) {
-        note_rejected(a, group, c, err);
+        handle_rejected_holder(a, group, c, err);
         return err;
     }
     struct ks_claim claim = claim_of_served(a->state, c);
@@ -258,7 +259,7 @@ err_t ks_apply_member_served(struct ks_apply *a, const struct cmd_member_served 
     member_index_remove(group, member);
     set_registration(&member->record, &c->endpoint, c->key_server, c->served_ms);
     if (c->has_details)
-        set_credential(&member->record, &claim); /* A CRL may have revoked it before this command. */
+        set_credential(&member->record, &claim); /* so that it can be checked against the CRLs */
     member_index_add(group, member);
     capacity_member_changed(a->state, group, member);
     ks_write_member(a, group, member);

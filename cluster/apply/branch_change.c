@@ -66,7 +66,7 @@ const char *branch_change_conflict(const struct ks_state *state, const struct br
     return NULL;
 }
 
-/* Any router can be removed, even without a row. Room is reserved for members and enrolled routers. */
+/* Removing a router that is not a branch needs room for a bar, which members and enrolled routers have. */
 static bool is_removable(const struct ks_state *state, const struct branch_record *branch)
 {
     const struct psk_record *key = ks_branch_key(state, branch);
@@ -123,7 +123,7 @@ static void report_edit(struct ks_apply *a, const struct branch_record *old, con
     struct ks_group *group;
     for (size_t i = 0; (group = ks_state_nth_group(a->state, i)) != NULL; i++)
         if (withdraws_group(group, old, edit))
-            revoke_report(a, group, &(struct revoke_scope){0}); /* a withdrawal, for unknown holders */
+            revoke_report(a, group, &(struct revoke_scope){0}); /* Unknown holders may lose access. */
 }
 
 static err_t update_key(struct ks_apply *a, const struct branch_edit *edit)

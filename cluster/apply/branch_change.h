@@ -9,7 +9,7 @@
 bool branch_change_deletes_key(const struct ks_state *state, const struct branch_edit *edit);
 /* Why the edit cannot be applied, as a static text; NULL if it can. */
 const char *branch_change_conflict(const struct ks_state *state, const struct branch_edit *edit);
-/* Ends the removal of an address that has been given an enrolment token. It becomes a branch of that group
+/* Readmits a removed address that has been given an enrolment token. It becomes a branch of that group
  * and needs an enrolled key, so the removed router's certificate or shared key is still rejected. */
 err_t branch_change_readmit(struct ks_apply *a, const struct identity *identity, uint32_t group_id) MUST_USE;
 

@@ -5,7 +5,7 @@
 #include "cluster/keys/sender_ids.h"
 #include "cluster/state/ks_psk.h"
 
-/* Thresholds, in eighths. Members can hold only about half of the sender IDs (sender_ids_are_crowded). */
+/* Thresholds, in eighths. Those for sender IDs are lower, as IDs run short once members hold half. */
 enum {
     EIGHTHS = 8,
     SHARED_SLOTS = 6, /* Until this share of the slots is used, a credential may have several members. */
@@ -43,6 +43,7 @@ static bool only_reserve_is_left(const struct ks_group *group)
            (bits != 0 && EIGHTHS * (uint64_t)(group->ids_held + 1) > (uint64_t)SHARED_IDS << bits);
 }
 
+/* Returns the pre-shared key that all members are known to use, or NULL. */
 static const struct psk_record *sole_key(const struct ks_state *state, const struct ks_group *group)
 {
     return group->capacity.psk_changes == state->psk_changes ? group->capacity.sole_key : NULL;
@@ -63,8 +64,8 @@ static bool may_use_reserve(const struct ks_state *state, struct ks_group *group
     const struct addr *peer = &c->registered.endpoint.addr;
     const struct psk_record *psk = ks_psk_for_peer(state, peer);
     bool found_same = false, found_other = false;
-    bool individual = c->proof == PROOF_CERT || (psk != NULL && psk->peer.bits == 8 * addr_len(peer));
-    if (individual && member_index_find(group, c->proof, c->proof_mark, peer) == NULL)
+    bool is_own_credential = c->proof == PROOF_CERT || (psk != NULL && psk->peer.bits == 8 * addr_len(peer));
+    if (is_own_credential && member_index_find(group, c->proof, c->proof_mark, peer) == NULL)
         return true;
     if (c->proof == PROOF_PSK && psk != NULL && psk == sole_key(state, group))
         return true;
@@ -137,7 +138,7 @@ static err_t check_id_share(struct ks_apply *a, const struct ks_group *group, co
 {
     const struct ks_member *previous = grant->previous;
     uint16_t draws = grant->draws;
-    /* A group reset reserves no IDs for a receiver, so its first request must leave those of the others. */
+    /* A group reset reserves no IDs for a receiver, so its first request is treated like a repeated one. */
     if (previous != NULL && draws == 0 &&
         is_receiver(a->state, previous->record.protocol, previous->record.sid_count))
         draws = 1;
@@ -155,7 +156,7 @@ err_t capacity_allocate(struct ks_apply *a, struct ks_group *group, const struct
     if (err != E_OK)
         return err;
     if (sender_ids_are_lost(group))
-        sender_ids_reclaim(group, a->now_ms); /* The last TEK that needed them may have expired. */
+        sender_ids_reclaim(group, a->now_ms); /* The last TEK that used the lost IDs may have expired. */
     if (out->previous != NULL && timeline_holds_kek(group, &out->previous->record))
         out->draws = out->previous->record.draws;
     if (is_receiver(a->state, c->protocol, c->registered.sid_request))

@@ -26,7 +26,7 @@ err_t group_change_create(struct ks_apply *a, const struct group_config *config)
     tek_limit_update(group);
     group->record.policy_version = group->record.distributed_version = 1;
     group->record.pseudotime_base_ms = a->now_ms;
-    group->record.seq = a->state->policy.seq_floor; /* A discarded group may have had this identity. */
+    group->record.seq = a->state->policy.seq_floor; /* Never reuse the numbers of a discarded group. */
     if (a->state->level >= KEYS_LEVEL)
         apply_upgrade_group(a, group);
     a->result->created = a->result->changed = true;
@@ -49,7 +49,7 @@ void group_change_configure(struct ks_apply *a, struct ks_group *group, const st
     bool needs_reset =
         (config->protocol == GROUP_PROTOCOL_GIKEV2 && r->config.protocol != GROUP_PROTOCOL_GIKEV2) ||
         config->require_ppk > r->config.require_ppk;
-    /* An in-band eviction keeps the KEK, so a KEK that was used for multicast rekeys must be replaced. */
+    /* Without multicast, G-IKEv2 evictions keep the KEK, so the one that members hold must be replaced. */
     needs_reset |= a->state->level >= HOLDERS_LEVEL && config->protocol == GROUP_PROTOCOL_GIKEV2 &&
                    config->rekey_group.addr.family == 0 && r->config.rekey_group.addr.family != 0;
     if (access_may_narrow(&r->config, config))

@@ -7,7 +7,7 @@
 /* These fill in a->result. A new group needs a unique name and identity. E_FULL, E_NO_MEMORY. */
 err_t group_change_create(struct ks_apply *a, const struct group_config *config) MUST_USE;
 void group_change_configure(struct ks_apply *a, struct ks_group *group, const struct group_config *config);
-/* Unlinks an active group and returns it. Its bars pass to the next user of its name or identity. */
+/* Unlinks an active group and returns it. Its bars pass to the next group with its name or identity. */
 struct ks_group *group_change_detach(struct ks_apply *a, uint32_t group_id);
 /* Drops all members and former members without reporting them to a->removed. */
 void group_change_clear_members(struct ks_apply *a, struct ks_group *group);

@@ -58,7 +58,7 @@ static bool needs_revision(const struct ks_state *state, const struct command *c
            (state->policy.revision_count > 0 && changes_policy(state, command));
 }
 
-/* Until then, a command that changed the policy advances the number, which makes prepared changes stale. */
+/* Before the first revision, a direct change of the policy must also make any prepared change stale. */
 static void advance_revision_number(struct ks_apply *a, const struct command *command)
 {
     struct ks_policy *policy = &a->state->policy;

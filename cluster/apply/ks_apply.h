@@ -9,6 +9,11 @@
  *   cluster/access   the access decision, bars and evictions
  *   cluster/apply    commands that span these modules
  *
+ * A holder is a current or former member that has a group's keys, and a bar keeps a removed member from
+ * registering. A handler that may withdraw access passes the holders concerned to revoke_report(), and those
+ * that have lost it are evicted when the command ends. is_renewal means that the change cannot affect unknown
+ * holders, of which the state has no record. Each NAME_LEVEL is a cluster level (storage/levels.def).
+ *
  * handlers.h declares the handlers in apply_*.c. Each file here calls only those listed before it:
  *
  *   groups        group_change, removed_groups, rollback_guard
@@ -31,8 +36,8 @@
 err_t ks_apply_command(struct ks_state *state, const struct command *command, struct store_txn *txn,
                        struct apply_result *result, ks_member_fn removed, void *context) MUST_USE;
 
-/* Reports each group and trust anchor that the latest policy revision changed as a command of its own, once,
- * so that listeners need not understand revisions. applied may be NULL. */
+/* Calls 'applied', unless it is NULL, with an equivalent command for each group and trust anchor that the
+ * latest revision changed, so that listeners need not understand revisions. Each is reported only once. */
 typedef void (*ks_applied_fn)(void *context, const struct command *command,
                               const struct apply_result *result);
 void ks_apply_report_effects(struct ks_state *state, ks_applied_fn applied, void *context);

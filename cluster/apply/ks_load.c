@@ -105,7 +105,7 @@ static err_t load_removed_group(const struct ks_apply *a, const struct group_rec
 }
 
 /* Finds the active or removed group that a row belongs to. */
-static struct ks_group *find_owner(struct ks_state *state, uint32_t group_id)
+static struct ks_group *find_group(struct ks_state *state, uint32_t group_id)
 {
     struct ks_group *group = ks_state_mutable_group(state, group_id);
     return group != NULL ? group : ks_state_removed_group(state, group_id);
@@ -113,7 +113,7 @@ static struct ks_group *find_owner(struct ks_state *state, uint32_t group_id)
 
 static err_t load_keys(const struct ks_apply *a, const struct keys_record *keys)
 {
-    struct ks_group *group = find_owner(a->state, keys->group_id);
+    struct ks_group *group = find_group(a->state, keys->group_id);
     if (group == NULL)
         return E_CORRUPT;
     group->has_keys = true;
@@ -123,7 +123,7 @@ static err_t load_keys(const struct ks_apply *a, const struct keys_record *keys)
 
 static err_t load_upstream(const struct ks_apply *a, const struct upstream_record *upstream)
 {
-    struct ks_group *group = find_owner(a->state, upstream->group_id);
+    struct ks_group *group = find_group(a->state, upstream->group_id);
     if (group == NULL || upstream->term == 0)
         return E_CORRUPT;
     group->upstream = *upstream;
@@ -160,7 +160,7 @@ static err_t load_member(struct ks_state *state, struct bytes key, struct bytes 
     struct member_record record;
     struct x509_path path;
     err_t err = member_record_decode_path(&record, &path, value);
-    struct ks_group *group = err == E_OK ? find_owner(state, record.group_id) : NULL;
+    struct ks_group *group = err == E_OK ? find_group(state, record.group_id) : NULL;
     if (group == NULL || !row_key_equal(member_row_key(record.group_id, &record.identity), key))
         return E_CORRUPT;
     struct ks_member *member;
@@ -178,7 +178,7 @@ static err_t load_report(struct ks_state *state, struct bytes key, struct bytes 
 {
     struct status_record report;
     err_t err = status_record_decode(&report, value);
-    struct ks_group *group = err == E_OK ? find_owner(state, report.group_id) : NULL;
+    struct ks_group *group = err == E_OK ? find_group(state, report.group_id) : NULL;
     struct ks_member *member = group != NULL ? map_find(&group->members, key) : NULL;
     if (member == NULL || !row_key_equal(member_row_key(report.group_id, &report.identity), key))
         return E_CORRUPT;
@@ -194,7 +194,7 @@ static err_t load_holder(struct ks_state *state, struct bytes key, struct bytes 
     struct holder_record record;
     struct x509_path path;
     err_t err = holder_record_decode_path(&record, &path, value);
-    struct ks_group *group = err == E_OK ? find_owner(state, record.group_id) : NULL;
+    struct ks_group *group = err == E_OK ? find_group(state, record.group_id) : NULL;
     if (group == NULL || !row_key_equal(holder_row_key(&record), key))
         return E_CORRUPT;
     return holders_load(group, &record);
@@ -202,7 +202,7 @@ static err_t load_holder(struct ks_state *state, struct bytes key, struct bytes 
 
 static err_t load_holders(const struct ks_apply *a, const struct holders_record *holders)
 {
-    struct ks_group *group = find_owner(a->state, holders->group_id);
+    struct ks_group *group = find_group(a->state, holders->group_id);
     if (group == NULL)
         return E_CORRUPT;
     group->holders = *holders;
@@ -262,7 +262,7 @@ static err_t load_table(struct ks_state *state, struct store_txn *txn, enum stor
 #define TABLE(id, name, number, level, load, hash) load
 #include "storage/tables.def"
 
-/* The loading rules. TABLE pastes their prefix on, so a missing or unknown rule does not compile. */
+/* The loading rules that tables.def names. TABLE prepends RULE_, so an unknown one does not compile. */
 #define RULE_LOAD_RECORDS(name, load) load_table(state, txn, table, load_##name##_row)
 #define RULE_LOAD_ARRAY(name, array, count) RULE_LOAD_RECORDS(name, append_##name)
 #define RULE_LOAD_ROWS(load) load_table(state, txn, table, load)

@@ -62,7 +62,7 @@ static err_t restore_group(const struct rewrap *r, struct ks_group *group)
     record->has_previous_kek = false;
     record->previous_kek = (struct kek_record){0};
     rollback_guard_replace_keys(r->state, group);
-    memset(group->upstream.taken, 0, sizeof(group->upstream.taken)); /* Upstream resends its valid TEKs. */
+    memset(group->upstream.taken, 0, sizeof(group->upstream.taken)); /* External servers resend TEKs. */
     group->upstream.taken_count = 0;
     err_t err = E_OK;
     if (record->has_kek)

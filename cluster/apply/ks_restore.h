@@ -26,7 +26,7 @@ err_t ks_restore(struct ks_state *state, const struct wrap_key *old_key, const s
 /* Advances the sequence numbers of a restored state by an amount that follows the wall clock, so that a
  * second restore of the same data does not repeat the numbers of the first. */
 void ks_restore_stagger(struct ks_state *state, uint64_t wall_s);
-/* Writes all rows of a restored state into an empty store. Errors stick to the transaction. */
+/* Writes all rows of a restored state into an empty store. An error fails the transaction. */
 void ks_restore_rows(struct ks_state *state, struct store_txn *txn);
 
 #endif

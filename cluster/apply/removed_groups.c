@@ -9,11 +9,11 @@
 
 static bool has_expired(const struct ks_apply *a, const struct ks_group *group)
 {
-    return ks_group_last_key_ms(&group->record) <= a->now_ms &&
+    return ks_group_keys_end_ms(&group->record) <= a->now_ms &&
            (a->state->level >= REMOVALS_LEVEL || bar_table_count(a->state, group->record.id) == 0);
 }
 
-/* A new group may get this identity, and its members reject sequence numbers that they have seen. */
+/* Raises seq_floor: a new group may get this identity, and members reject sequence numbers they have seen. */
 static void discard(struct ks_apply *a, struct ks_group *group)
 {
     struct ks_policy *policy = &a->state->policy;
@@ -37,7 +37,7 @@ static struct ks_group *detach(struct ks_apply *a, size_t at)
     return group;
 }
 
-/* Only some members have the rekey. A new policy version makes another one due if the group resumes. */
+/* Abandons a rekey that is being sent. A new policy version makes another one due if the group resumes. */
 static void cancel_push(struct ks_apply *a, struct ks_group *group)
 {
     if (!group->pushing)
@@ -61,8 +61,8 @@ static size_t first_to_expire(const struct ks_policy *policy)
 {
     size_t first = 0;
     for (size_t i = 1; i < policy->removed_count; i++)
-        if (ks_group_last_key_ms(&policy->removed[i]->record) <
-            ks_group_last_key_ms(&policy->removed[first]->record))
+        if (ks_group_keys_end_ms(&policy->removed[i]->record) <
+            ks_group_keys_end_ms(&policy->removed[first]->record))
             first = i;
     return first;
 }
@@ -91,7 +91,7 @@ struct ks_group *removed_groups_resume(struct ks_apply *a, const struct identity
             continue;
         struct ks_group *group = detach(a, i);
         insert_by_id(a->state->groups, &a->state->group_count, group);
-        if (ks_group_last_key_ms(&group->record) <= a->now_ms)
+        if (ks_group_keys_end_ms(&group->record) <= a->now_ms)
             group_change_clear_members(a, group); /* Their keys have expired, so they register again. */
         bool missed_withdrawal = group->holders.unknown && group->holders.withdrawn_ms != 0;
         revoke_report(a, group, &(struct revoke_scope){.everyone = true, .is_renewal = !missed_withdrawal});

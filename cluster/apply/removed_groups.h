@@ -1,9 +1,9 @@
 /* removed_groups.h - groups that a revision has removed, but whose keys are still valid.
  *
- * Members continue to use those keys, so a group that is added again must resume with them. Until they
- * expire, it is kept in a separate list and table, where lookups do not find it. Its members and finished
- * rekeys stay in their tables under its ID, which is never reused. Below REMOVALS_LEVEL, a group with bars is
- * kept indefinitely; from that level on, cluster/access/bar_lineage.h preserves its bars. */
+ * Members continue to use those keys, so a group that is added again must resume with them. Until the keys
+ * expire, the group is kept in a separate list and table, where lookups do not find it. Its members and
+ * finished rekeys stay in their tables under its ID, which is never reused. Below REMOVALS_LEVEL, a group
+ * with bars is kept indefinitely; from that level on, cluster/access/bar_lineage.h preserves its bars. */
 #ifndef CLUSTER_APPLY_REMOVED_GROUPS_H
 #define CLUSTER_APPLY_REMOVED_GROUPS_H
 

@@ -6,24 +6,24 @@
 #include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_staging.h"
 
-enum stage { STAGE_DELETE, STAGE_GROUP, STAGE_PSK, STAGE_ANCHOR, STAGE_SIGNING };
+enum section { SECTION_DELETE, SECTION_GROUP, SECTION_PSK, SECTION_ANCHOR, SECTION_SIGNING };
 
 struct check {
     const struct ks_state *state;
     struct revision_plan *plan;
-    enum stage stage;
-    struct row_key last;               /* of the previous command in this stage */
+    enum section section;
+    struct row_key last;               /* of the previous command in this section */
     size_t psks, policy_psks, anchors; /* the sizes of the tables after the commands so far */
 };
 
-/* Advances to the stage of a command. key is NULL in stages that are not sorted. */
-static bool is_in_order(struct check *check, enum stage stage, const struct row_key *key)
+/* Advances to the section of a command. key is NULL in sections that are not sorted. */
+static bool advance_in_order(struct check *check, enum section section, const struct row_key *key)
 {
-    if (stage < check->stage)
+    if (section < check->section)
         return false;
-    if (stage > check->stage)
+    if (section > check->section)
         check->last.len = 0;
-    check->stage = stage;
+    check->section = section;
     if (key == NULL)
         return true;
     bool ascends = row_key_order(row_key_bytes(key), row_key_bytes(&check->last)) > 0;
@@ -50,7 +50,7 @@ bool revision_plan_sets_group(const struct revision_plan *plan, const struct ide
 static err_t check_group_delete(struct check *check, const char *name)
 {
     struct revision_plan *plan = check->plan;
-    if (!is_in_order(check, STAGE_DELETE, NULL) || plan->delete_count == GROUP_MAX)
+    if (!advance_in_order(check, SECTION_DELETE, NULL) || plan->delete_count == GROUP_MAX)
         return E_RANGE;
     if (is_deleted(plan, name))
         return E_DUPLICATE;
@@ -61,7 +61,7 @@ static err_t check_group_delete(struct check *check, const char *name)
 static err_t check_group_set(struct check *check, const struct group_config *config)
 {
     struct revision_plan *plan = check->plan;
-    if (!is_in_order(check, STAGE_GROUP, NULL))
+    if (!advance_in_order(check, SECTION_GROUP, NULL))
         return E_RANGE;
     if (plan->set_count == GROUP_MAX)
         return E_FULL;
@@ -74,23 +74,23 @@ static err_t check_group_set(struct check *check, const struct group_config *con
 static err_t check_psk(struct check *check, const struct prefix *peer, bool deletes)
 {
     struct row_key key = psk_row_key(peer);
-    if (!is_in_order(check, STAGE_PSK, &key))
+    if (!advance_in_order(check, SECTION_PSK, &key))
         return E_RANGE;
     const struct ks_psk *psk = map_find(&check->state->psks, row_key_bytes(&key));
-    bool listed = psk != NULL && psk->listed;
-    if (deletes && !listed)
+    bool in_policy = psk != NULL && psk->in_policy;
+    if (deletes && !in_policy)
         return E_NOT_FOUND;
     if (check->state->level >= REMOVALS_LEVEL && ks_branch_has_own_key(check->state, peer))
         return E_STALE; /* Branches change without a new revision, so the proposer could not know. */
     check->psks += deletes ? (size_t)-1 : psk == NULL;
-    check->policy_psks += deletes ? (size_t)-1 : !listed;
+    check->policy_psks += deletes ? (size_t)-1 : !in_policy;
     return E_OK;
 }
 
 static err_t check_anchor(struct check *check, const char *name, bool deletes)
 {
     struct row_key key = anchor_row_key(name);
-    if (!is_in_order(check, STAGE_ANCHOR, &key))
+    if (!advance_in_order(check, SECTION_ANCHOR, &key))
         return E_RANGE;
     bool exists = ks_anchor_find(check->state, name) != NULL;
     if (deletes && !exists)
@@ -117,7 +117,7 @@ static err_t check_command(struct check *check, const struct command *c)
         return check_anchor(check, c->u.anchor_delete.name, true);
     case CMD_SIGNING_KIND: {
         struct row_key only = single_row_key();
-        return is_in_order(check, STAGE_SIGNING, &only) ? E_OK : E_RANGE;
+        return advance_in_order(check, SECTION_SIGNING, &only) ? E_OK : E_RANGE;
     }
     default:
         return E_RANGE;
@@ -136,7 +136,7 @@ static err_t check_commands(struct check *check, struct bytes commands)
             return r.err == E_NO_MEMORY ? E_NO_MEMORY : E_RANGE;
         err = check_command(check, &command);
         command_close(&command);
-        if (check->stage <= STAGE_GROUP)
+        if (check->section <= SECTION_GROUP)
             groups_len = commands.len - reader_left(&r);
     }
     check->plan->groups = (struct bytes){commands.data, groups_len};

@@ -6,7 +6,7 @@
 #include "cluster/keys/holders.h"
 #include "cluster/keys/sender_ids.h"
 
-/* Skipping may use up at most half of all IDs. Otherwise they are marked as lost. */
+/* Skipping may use up at most half of all IDs. If it would need more, all IDs are marked as lost instead. */
 static void skip_ids(struct ks_group *group, uint32_t unknown_s)
 {
     struct sid_window *sids = &group->keys.sids;

@@ -185,7 +185,7 @@ err_t policy_make_excerpt(const struct policy_maker *maker, const struct prefix 
         for (unsigned bits = peers[i].bits + 1U; count < end && bits-- > 0;) {
             struct prefix range = ks_psk_prefix(&peers[i].addr, bits);
             struct ks_psk *row = ks_psk_find(maker->state, &range);
-            if (row != NULL && row->listed)
+            if (row != NULL && row->in_policy)
                 rows[count++] = row;
         }
     }

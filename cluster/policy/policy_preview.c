@@ -124,7 +124,7 @@ struct eviction_counts policy_preview(const struct ks_state *state, const struct
         preview_group(&preview, &affected, state, state->groups[i], to, false);
     /* A removed group that returns brings its members back, and all of them are checked. */
     for (size_t i = 0; to->has_groups && i < state->policy.removed_count; i++)
-        if (ks_group_last_key_ms(&state->policy.removed[i]->record) > now_ms)
+        if (ks_group_keys_end_ms(&state->policy.removed[i]->record) > now_ms)
             preview_group(&preview, &affected, state, state->policy.removed[i], to, true);
     affected_close(&affected);
     return preview.evictions;

@@ -26,10 +26,10 @@ enum capacity_refusal {
     CAPACITY_GROUP_FULL,        /* E_FULL: the group has reached its member limit. */
     CAPACITY_BARS_FULL,         /* E_FULL: no row could be reserved for barring the member. */
     CAPACITY_CREDENTIAL_IN_USE, /* E_LIMIT: the remaining slots are reserved for other credentials. */
-    CAPACITY_TOO_MANY_IDS,      /* E_RANGE: it requests more sender IDs than it can get. */
+    CAPACITY_TOO_MANY_IDS,      /* E_RANGE: the member requests more sender IDs than it can get. */
     CAPACITY_NO_FREE_IDS,       /* E_FULL: too few sender IDs are free. */
-    CAPACITY_IDS_RESERVED,      /* E_AGAIN: it is new, and a group reset needs the remaining IDs. */
-    CAPACITY_TOO_FREQUENT,      /* E_AGAIN: it has used up its share of the IDs since the last reset. */
+    CAPACITY_IDS_RESERVED,      /* E_AGAIN: the member is new, and a group reset needs the free IDs. */
+    CAPACITY_TOO_FREQUENT,      /* E_AGAIN: the member has used its share of IDs since the last reset. */
 };
 
 #endif

@@ -1,5 +1,5 @@
-/* ks_anchor.h - the trust anchors for member certificates. Proposers validate them. Handlers parse no
- * certificate, because the libraries of two builds might disagree about one. */
+/* ks_anchor.h - the trust anchors for member certificates. The proposer validates an anchor. Command handlers
+ * parse no certificate, because the libraries of two builds might disagree about it. */
 #ifndef CLUSTER_STATE_KS_ANCHOR_H
 #define CLUSTER_STATE_KS_ANCHOR_H
 

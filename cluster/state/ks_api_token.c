@@ -4,7 +4,7 @@
 
 _Static_assert((int)ACCESS_ID_LEN == (int)NODE_ID_LEN, "node_row_key serves tokens as well");
 
-/* Returns the token's position, or the number of tokens if there is none. */
+/* Returns the token's position, or the number of tokens if no token has that name. */
 static size_t find_name(const struct ks_state *state, const char *name)
 {
     size_t at = 0;

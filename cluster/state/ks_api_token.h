@@ -1,4 +1,4 @@
-/* ks_api_token.h - the tokens of the REST API. Only their hashes are stored, and they use calendar time. */
+/* ks_api_token.h - the tokens of the REST API. Only their hashes are stored. Expiry is in calendar time. */
 #ifndef CLUSTER_STATE_KS_API_TOKEN_H
 #define CLUSTER_STATE_KS_API_TOKEN_H
 

@@ -6,18 +6,17 @@
 #include "cluster/state/ks_rows.h"
 
 enum {
-    EXPIRE_BATCH_MAX = 256, /* records deleted by one command, so that a lower limit cannot stall the loop */
+    EXPIRE_BATCH_MAX = 256, /* records deleted by one command, so that a lower limit cannot stall a server */
     DAY_MS = 86400000,
 };
 
-/* A record that was read from the store. */
 struct stored_record {
     struct audit_record record;
     struct bytes row; /* valid until the next write */
 };
 
-/* Finds the first record numbered from or higher; if about is not 0, the first outcome of that request. */
-static err_t find(const struct ks_apply *a, uint64_t from, uint64_t about, struct stored_record *out)
+/* Finds the first record from number 'from' on. A nonzero 'about' selects the outcome of that request. */
+static err_t find_record(const struct ks_apply *a, uint64_t from, uint64_t about, struct stored_record *out)
 {
     err_t err = E_OK;
     struct ks_rows rows = ks_rows_from(a->txn, TABLE_AUDIT, audit_row_key(from), &err);
@@ -29,23 +28,23 @@ static err_t find(const struct ks_apply *a, uint64_t from, uint64_t about, struc
     return err != E_OK ? err : E_NOT_FOUND;
 }
 
-/* A request is classified by its outcome. One without an outcome may have taken effect. */
+/* A request (AUDIT_ASKED) is classified by the record of its outcome. Without one, it counts as a change. */
 static bool describes_change(const struct ks_apply *a, const struct audit_record *record)
 {
     struct stored_record outcome = {.record = *record};
-    if (record->kind == AUDIT_ASKED && find(a, record->number + 1, record->number, &outcome) != E_OK)
+    if (record->kind == AUDIT_ASKED && find_record(a, record->number + 1, record->number, &outcome) != E_OK)
         return true;
     return outcome.record.sealed ? outcome.record.is_change : outcome.record.kind == AUDIT_DONE;
 }
 
-/* A row that was tampered with is archived under the hash it should have, so that it keeps failing
- * verification. */
+/* Archives the record if it describes a change, and otherwise deletes it. A row that was tampered with is
+ * always archived, under the hash that it should have, so that it keeps failing verification. */
 static err_t archive_or_delete(struct ks_apply *a, uint64_t number)
 {
     struct audit_archive *archive = &a->state->audit.archive;
     struct stored_record old = {0}, next = {0};
     uint8_t hash[ACCESS_HASH_LEN];
-    if (find(a, number, 0, &old) != E_OK || find(a, number + 1, 0, &next) != E_OK ||
+    if (find_record(a, number, 0, &old) != E_OK || find_record(a, number + 1, 0, &next) != E_OK ||
         audit_row_hash(old.row, hash) != E_OK)
         return E_CORRUPT;
     archive->through = number;
@@ -58,13 +57,13 @@ static err_t archive_or_delete(struct ks_apply *a, uint64_t number)
 }
 
 /* Deletes the oldest archived records while they exceed the age limit or the size limit. */
-static err_t expire(struct ks_apply *a)
+static err_t expire_archive(struct ks_apply *a)
 {
     struct ks_audit *audit = &a->state->audit;
     struct audit_archive *archive = &audit->archive;
     for (unsigned deleted = 0;; deleted++) {
         struct stored_record oldest = {0};
-        err_t err = find(a, 1, 0, &oldest);
+        err_t err = find_record(a, 1, 0, &oldest);
         if (err != E_OK)
             return err;
         audit->first = oldest.record.number;
@@ -85,7 +84,7 @@ static err_t expire(struct ks_apply *a)
     }
 }
 
-/* Enforces retention and seals the result into the new record. */
+/* Enforces retention. From AUDIT_ARCHIVE_LEVEL on, the new record gets a seal: a hash of the archive. */
 static err_t retain_and_seal(struct ks_apply *a, struct audit_record *record)
 {
     struct ks_audit *audit = &a->state->audit;
@@ -98,7 +97,7 @@ static err_t retain_and_seal(struct ks_apply *a, struct audit_record *record)
     if (audit->archive.days == 0)
         audit->archive = (struct audit_archive){.days = AUDIT_DAYS_DEFAULT, .max_mib = AUDIT_MIB_DEFAULT};
     if (a->txn != NULL && record->number > AUDIT_MAX &&
-        (archive_or_delete(a, record->number - AUDIT_MAX) != E_OK || expire(a) != E_OK))
+        (archive_or_delete(a, record->number - AUDIT_MAX) != E_OK || expire_archive(a) != E_OK))
         return store_error(a->txn) != E_OK ? store_error(a->txn) : E_CORRUPT;
     ks_write_audit_archive(a, &audit->archive);
     return audit_archive_seal(&audit->archive, record->seal);
@@ -109,7 +108,7 @@ static err_t append(struct ks_apply *a, const struct cmd_audit *c, bool is_chang
     struct ks_audit *audit = &a->state->audit;
     struct audit_record record = c->record;
     uint8_t buf[AUDIT_ROW_MAX];
-    err_t err = record.kind == AUDIT_ASKED ? ks_operation_repeated(a, &c->mark) : E_OK;
+    err_t err = record.kind == AUDIT_ASKED ? ks_operation_check_repeat(a, &c->mark) : E_OK;
     if (err != E_OK)
         return err;
     record.number = audit->last + 1;

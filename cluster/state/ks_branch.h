@@ -1,5 +1,5 @@
-/* ks_branch.h - the replicated table of branches. Each branch has its own version and is not part of a policy
- * revision, so edits of different branches never conflict. */
+/* ks_branch.h - the table of branches: the routers that the cluster lists individually. Each has its own
+ * version and is not part of a policy revision, so edits of different branches never conflict. */
 #ifndef CLUSTER_STATE_KS_BRANCH_H
 #define CLUSTER_STATE_KS_BRANCH_H
 
@@ -28,7 +28,7 @@ bool ks_branch_has_own_key(const struct ks_state *state, const struct prefix *pe
 /* Counts the branches that list the group. Reads the whole table. */
 size_t ks_branch_count(const struct ks_state *state, uint32_t group_id);
 
-err_t ks_branch_put(const struct ks_apply *a, const struct branch_record *record) MUST_USE; /* or replaces */
+err_t ks_branch_put(const struct ks_apply *a, const struct branch_record *record) MUST_USE; /* may replace */
 void ks_branch_delete(const struct ks_apply *a, const struct identity *identity);
 err_t ks_branch_load(struct ks_state *state, struct bytes key, struct bytes row) MUST_USE;
 

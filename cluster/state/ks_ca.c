@@ -43,11 +43,11 @@ err_t ks_apply_ca_set(struct ks_apply *a, const struct cmd_ca_set *c)
     return E_OK;
 }
 
-static void enter_phase(struct ks_state *state, enum ca_phase phase, const struct ca_record *other)
+static void enter_phase(struct ks_state *state, enum ca_phase phase, const struct ca_record *also_trusted)
 {
     state->rollover = (struct ca_rollover){.step = state->rollover.step + 1, .phase = phase};
-    if (other != NULL)
-        state->rollover.other = *other;
+    if (also_trusted != NULL)
+        state->rollover.other = *also_trusted;
 }
 
 static void use_ca(struct ks_apply *a, const struct ca_record *ca)
@@ -74,8 +74,8 @@ err_t ks_apply_ca_replace(struct ks_apply *a, const struct cmd_ca_replace *c)
     return E_OK;
 }
 
-/* Also drops the confirmations of servers that have been removed. */
-static void confirm(struct ks_state *state, const uint8_t node_id[NODE_ID_LEN])
+/* The list is rebuilt from the node table, which drops the confirmations of removed servers. */
+static void add_confirmation(struct ks_state *state, const uint8_t node_id[NODE_ID_LEN])
 {
     struct ca_rollover before = state->rollover, *after = &state->rollover;
     after->confirmed_count = 0;
@@ -91,7 +91,7 @@ err_t ks_apply_ca_confirm(struct ks_apply *a, const struct cmd_ca_confirm *c)
     struct ks_state *state = a->state;
     if (state->rollover.phase == CA_STABLE || c->step != state->rollover.step)
         return E_STALE;
-    confirm(state, c->node_id);
+    add_confirmation(state, c->node_id);
     a->result->changed = state->rollover.confirmed_count == state->node_count;
     if (a->result->changed && state->rollover.phase == CA_DISTRIBUTING) {
         struct ca_record previous = state->ca;

@@ -13,7 +13,7 @@ struct ks_claim {
     uint64_t mark;                /* identifies its certificate in a CRL (struct x509_seen); 0: none */
     const struct x509_path *cert; /* NULL or zeroed: none */
     struct member_protocol protocol;
-    struct key_ref key; /* of a recorded holder */
+    struct key_ref key; /* the pre-shared key that it registered with; set only for holders */
 };
 
 struct ks_claim ks_claim_of(const struct member_record *member);

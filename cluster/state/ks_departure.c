@@ -14,7 +14,7 @@ void ks_departure_set_complete_since(struct ks_apply *a, uint64_t since_ms)
     ks_write_row(a, TABLE_DEPARTURE, audit_row_key(0), &w);
 }
 
-/* If the list is full, its oldest row is deleted, and it is complete only from that departure on. */
+/* If the list is full, its oldest row is deleted, and since_ms advances to the time of that departure. */
 static void append(struct ks_apply *a, const struct ks_group *group, const struct identity *identity,
                    struct departure_record *record)
 {

@@ -1,5 +1,5 @@
 /* ks_departure.h - the list of members that have left a group, from which the API reports who held keys in
- * the past. No command needs its many rows, so only their bounds are in memory. */
+ * the past. No command needs its many rows, so only the range of row numbers is in memory. */
 #ifndef CLUSTER_STATE_KS_DEPARTURE_H
 #define CLUSTER_STATE_KS_DEPARTURE_H
 

@@ -60,7 +60,7 @@ void ks_group_free_push(struct ks_group *group)
 const struct ks_member *ks_group_member(const struct ks_group *group, const struct identity *identity)
 {
     if (group->members.count == 0)
-        return NULL; /* An import looks up every branch in every group. */
+        return NULL; /* This speeds up an import of branches, which looks up each one in every group. */
     struct row_key key = member_row_key(group->record.id, identity);
     return map_find(&group->members, row_key_bytes(&key));
 }
@@ -70,7 +70,7 @@ struct ks_member *ks_group_mutable_member(struct ks_group *group, const struct i
     return (struct ks_member *)ks_group_member(group, identity);
 }
 
-/* host is the name in the subject of a router certificate, or NULL. It then replaces the identity. */
+/* host is the name in the subject of a router certificate, or NULL to match the identity instead. */
 static bool name_matches(const struct identity *listed, const struct identity *identity,
                          const struct bytes *host)
 {
@@ -131,7 +131,7 @@ uint64_t ks_group_teks_end_ms(const struct group_record *group)
     return end_ms;
 }
 
-uint64_t ks_group_last_key_ms(const struct group_record *group)
+uint64_t ks_group_keys_end_ms(const struct group_record *group)
 {
     uint64_t end_ms = group->has_kek ? kek_end_ms(&group->kek) : 0;
     for (size_t i = 0; i < group->tek_count; i++)

@@ -12,11 +12,11 @@ enum { CREDENTIAL_BUCKETS = GROUP_MEMBER_MAX / 8 };
 /* Shortens the searches of cluster/apply/capacity.c. It never changes a result. */
 struct ks_capacity_cache {
     const struct psk_record *sole_key; /* the key that all members use, or NULL */
-    uint64_t psk_changes;              /* sole_key is valid while this equals the state's count. */
-    size_t cursor;                     /* position of a member with another credential */
+    uint64_t psk_changes;              /* sole_key is valid while this equals ks_state.psk_changes. */
+    size_t cursor;                     /* position in the member map at which the next search starts */
 };
 
-/* A former member. Like a ks_member, it allocates only the used bytes of its identity, and owns its path. */
+/* A former member. Like a ks_member, it owns record.path and allocates only the used identity bytes. */
 struct ks_holder {
     uint8_t key[HOLDER_KEY_LEN];
     struct holder_record record;
@@ -24,29 +24,29 @@ struct ks_holder {
 
 struct ks_group {
     struct group_record record;
-    bool has_keys; /* keys is valid, which it is from KEYS_LEVEL on. */
+    bool has_keys; /* The next field is valid. True from KEYS_LEVEL on. */
     struct keys_record keys;
-    struct upstream_record upstream; /* term 0: it has no row */
+    struct upstream_record upstream; /* for TEKs from external key servers; term 0: no row */
     struct rekey_record rekey;       /* the latest rekey */
     bool pushing;                    /* That rekey is still being sent. */
     uint8_t *push;                   /* its datagram, on the heap; NULL unless pushing */
     size_t push_len;
     struct map members;            /* member_row_key -> struct ks_member */
     struct map former;             /* holder_row_key -> struct ks_holder (cluster/keys/holders.h) */
-    struct holders_record holders; /* group_id 0: it has no row */
+    struct holders_record holders; /* whether all holders are known; group_id 0: no row */
 
     /* The remaining fields are derived, and are not stored. */
     uint64_t member_sum, former_sum; /* of the rows' checksums */
     size_t rekey_len;                /* estimated size of a rekey with this policy */
-    size_t limited_members;          /* members below PEER_ENTRIES (cluster/keys/tek_limit.h) */
+    size_t limited_members;          /* third-party members and older agents (cluster/keys/tek_limit.h) */
     size_t limited_teks;             /* TEKs that one registration delivers to them with this ACL */
     uint32_t ids_held;               /* sender IDs of all members */
     size_t named;                    /* members that are identified by a name, and have no certificate */
     size_t certified;                /* members that have a certificate */
     struct ks_capacity_cache capacity;
     struct {
-        bool everyone, withdrawal;
-    } pending; /* reported to cluster/access/revoke.h during the current command */
+        bool everyone, withdrawal; /* Every holder must be checked; some holder may have lost access. */
+    } pending;                     /* reported to cluster/access/revoke.h during the current command */
     /* Members by certificate or, without one, by address. Maintained by cluster/keys/member_index.c. */
     LIST_HEAD(, ks_member) by_credential[CREDENTIAL_BUCKETS];
 };
@@ -54,7 +54,7 @@ struct ks_group {
 struct ks_group *ks_group_new(size_t member_max, const uint64_t map_seed[2]); /* NULL: out of memory */
 void ks_group_free(struct ks_group *group);
 void ks_group_free_holder(struct ks_holder *holder);
-err_t ks_group_set_push(struct ks_group *group, struct bytes push) MUST_USE; /* copies it, and sets pushing */
+err_t ks_group_set_push(struct ks_group *group, struct bytes push) MUST_USE; /* copies push; sets pushing */
 void ks_group_free_push(struct ks_group *group);                             /* also clears pushing */
 
 const struct ks_member *ks_group_member(const struct ks_group *group, const struct identity *identity);
@@ -73,6 +73,6 @@ const struct kek_record *ks_group_push_kek(const struct ks_group *group);
 /* Returns GETVPN's pseudotime, which RFC 6407 lacks: the cluster time since the group was created. */
 uint64_t ks_group_pseudotime_ms(const struct group_record *group, uint64_t cluster_now_ms);
 uint64_t ks_group_teks_end_ms(const struct group_record *group); /* when the last TEK expires, or 0 */
-uint64_t ks_group_last_key_ms(const struct group_record *group); /* when members have dropped all its keys */
+uint64_t ks_group_keys_end_ms(const struct group_record *group); /* when members have dropped all its keys */
 
 #endif

@@ -17,7 +17,7 @@ struct ks_member {
     bool psk_deleted;   /* scratch space of cluster/access/compat/level3_policy.c */
     bool is_former;     /* For ks_member_fn: it was no longer registered, but still held keys. */
     enum denial denial; /* For ks_member_fn: why it is evicted; DENIAL_NONE if it is only dropped. */
-    uint64_t checksum, report_checksum; /* of its two rows, as last written */
+    uint64_t checksum, report_checksum; /* of its member row and its report row, as last written */
     struct member_status *report;       /* its latest status report, on the heap; NULL: none */
     struct member_record record;
 };
@@ -31,6 +31,7 @@ struct identity ks_member_copy_identity(const struct identity *identity); /* rea
 /* The setters copy their argument, and change nothing on E_NO_MEMORY. */
 err_t ks_member_set_path(struct ks_member *member, const struct x509_path *path) MUST_USE;
 err_t ks_member_set_report(struct ks_member *member, const struct member_status *report) MUST_USE;
+/* A quarantine records that the member does not support the group's policy. */
 err_t ks_member_quarantine(struct ks_member *member, uint64_t since_ms, const char *reason) MUST_USE;
 void ks_member_end_quarantine(struct ks_member *member);
 

@@ -6,7 +6,7 @@ enum { JOINING_MS = 30000 }; /* the time that a new server may take from using i
 
 _Static_assert((int)JOIN_ID_LEN == (int)NODE_ID_LEN, "node_row_key serves both tables");
 
-static struct node_record *edit_node(struct ks_state *state, const uint8_t id[NODE_ID_LEN])
+static struct node_record *mutable_node(struct ks_state *state, const uint8_t id[NODE_ID_LEN])
 {
     return (struct node_record *)ks_state_node(state, id);
 }
@@ -14,7 +14,7 @@ static struct node_record *edit_node(struct ks_state *state, const uint8_t id[NO
 bool ks_node_accept_request(struct ks_state *state, struct store_txn *txn, const uint8_t node_id[NODE_ID_LEN],
                             uint64_t request)
 {
-    struct node_record *node = edit_node(state, node_id);
+    struct node_record *node = mutable_node(state, node_id);
     if (node == NULL) /* The sender was removed while its command was in flight. */
         return state->level < MEMBERSHIP_LEVEL;
     if (request <= node->request)
@@ -56,7 +56,7 @@ err_t ks_apply_node_set(struct ks_apply *a, const struct cmd_node_set *c)
 
 err_t ks_apply_node_priority(struct ks_apply *a, const struct cmd_node_priority *c)
 {
-    struct node_record *node = edit_node(a->state, c->id);
+    struct node_record *node = mutable_node(a->state, c->id);
     if (node == NULL)
         return E_NOT_FOUND;
     node->priority_set = c->priority != 0;
@@ -70,7 +70,7 @@ err_t ks_apply_node_priority(struct ks_apply *a, const struct cmd_node_priority 
 
 err_t ks_apply_node_cert(struct ks_apply *a, const struct cmd_node_cert *c)
 {
-    struct node_record *node = edit_node(a->state, c->id);
+    struct node_record *node = mutable_node(a->state, c->id);
     if (node == NULL)
         return E_NOT_FOUND;
     node->cert = c->cert;
@@ -82,7 +82,7 @@ err_t ks_apply_node_cert(struct ks_apply *a, const struct cmd_node_cert *c)
 
 err_t ks_apply_node_cert_issued(struct ks_apply *a, const struct cmd_node_cert_issued *c)
 {
-    struct node_record *node = edit_node(a->state, c->id);
+    struct node_record *node = mutable_node(a->state, c->id);
     if (node == NULL)
         return E_NOT_FOUND;
     memcpy(node->next_cert, c->fingerprint, NODE_FINGERPRINT_LEN);
@@ -90,8 +90,8 @@ err_t ks_apply_node_cert_issued(struct ks_apply *a, const struct cmd_node_cert_i
     return E_OK;
 }
 
-/* Protecting the primary is not enough, because an election can name a server that has just been removed. */
-static bool is_last_key_server(const struct ks_state *state, size_t at)
+/* Refusing to remove the primary is not enough: an election can name a server that was just removed. */
+static bool is_last_serving_voter(const struct ks_state *state, size_t at)
 {
     for (size_t i = 0; i < state->node_count; i++)
         if (i != at && state->nodes[i].role == NODE_VOTER)
@@ -108,7 +108,7 @@ err_t ks_node_remove(struct ks_apply *a, const uint8_t id[NODE_ID_LEN])
     if (memcmp(state->cluster.primary_id, id, NODE_ID_LEN) == 0)
         return E_STATE;
     size_t at = (size_t)(node - state->nodes);
-    if (state->level >= MEMBERSHIP_LEVEL && is_last_key_server(state, at))
+    if (state->level >= MEMBERSHIP_LEVEL && is_last_serving_voter(state, at))
         return E_MISSING;
     ks_write_delete(a, TABLE_NODE, node_row_key(id));
     KS_ARRAY_REMOVE(state->nodes, state->node_count, at);
@@ -157,8 +157,8 @@ err_t ks_apply_join_token_set(struct ks_apply *a, const struct cmd_join_token_se
     return E_OK;
 }
 
-/* Whether another server is joining at this address, and has not presented its certificate yet. The proposer
- * recognizes a running server by its connections, and a server that has failed may be replaced. */
+/* Whether another server is joining at this address, and has not presented its certificate yet. Running
+ * servers are left to the proposer, which sees their connections. A failed server's address may be reused. */
 static bool is_address_reserved(const struct ks_apply *a, const struct endpoint *address)
 {
     for (size_t i = 0; i < a->state->node_count; i++) {

@@ -10,7 +10,7 @@ void ks_node_withdraw_join_tokens(struct ks_apply *a); /* deletes the unused one
  * or returns false if it does not exceed the last one or, from MEMBERSHIP_LEVEL on, the server is unknown. */
 bool ks_node_accept_request(struct ks_state *state, struct store_txn *txn, const uint8_t node_id[NODE_ID_LEN],
                             uint64_t request);
-/* E_NOT_FOUND. E_STATE: it is the primary. E_MISSING: it is the last server that can serve members. */
+/* E_NOT_FOUND. E_STATE: the server is the primary. E_MISSING: it is the last that can serve members. */
 err_t ks_node_remove(struct ks_apply *a, const uint8_t id[NODE_ID_LEN]) MUST_USE;
 
 err_t ks_apply_node_set(struct ks_apply *a, const struct cmd_node_set *c) MUST_USE;

@@ -54,7 +54,7 @@ err_t ks_operation_load(const struct ks_apply *a, const struct operation *operat
     return E_OK;
 }
 
-err_t ks_operation_repeated(struct ks_apply *a, const struct operation_mark *mark)
+err_t ks_operation_check_repeat(struct ks_apply *a, const struct operation_mark *mark)
 {
     const struct ks_state *state = a->state;
     if (!operation_mark_is_set(mark))

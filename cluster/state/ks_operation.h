@@ -8,9 +8,9 @@
 const struct operation *ks_operation_find(const struct ks_state *state, uint64_t number);
 err_t ks_operation_load(const struct ks_apply *a, const struct operation *operation) MUST_USE;
 
-/* If the idempotency key is known, puts the number of its operation into the result's revision and returns
- * E_DUPLICATE, or E_UNEXPECTED if the request differs. */
-err_t ks_operation_repeated(struct ks_apply *a, const struct operation_mark *mark) MUST_USE;
+/* mark holds digests of a request and of its Idempotency-Key. If an operation has that key, this puts its
+ * number into a->result->revision and returns E_DUPLICATE, or E_UNEXPECTED if the request differs. */
+err_t ks_operation_check_repeat(struct ks_apply *a, const struct operation_mark *mark) MUST_USE;
 /* These record a request that has an idempotency key, and its outcome. E_NO_MEMORY. */
 err_t ks_operation_begin(struct ks_apply *a, uint64_t number, const struct operation_mark *mark) MUST_USE;
 void ks_operation_end(struct ks_apply *a, const struct cmd_audit *c);

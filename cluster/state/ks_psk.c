@@ -31,7 +31,7 @@ err_t ks_psk_find_or_add(struct ks_state *state, const struct prefix *peer, stru
     memcpy(psk->key, key.data, key.len);
     psk->key_len = (uint8_t)key.len;
     psk->record.peer = *peer;
-    psk->created_at = state->psk_changes;
+    psk->psk_changes_before = state->psk_changes;
     err_t err = map_insert(&state->psks, (struct bytes){psk->key, psk->key_len}, psk);
     if (err == E_OK)
         *out = psk;

@@ -1,5 +1,5 @@
 /* ks_psk.h - the table of pre-shared keys, by prefix. A key belongs to the policy, to a branch, or to an
- * enrolment. An enrolment token is part of the row of its member's key, so they share one limit. */
+ * enrolment. An enrolment token is part of the row of its member's key, so both count as one row. */
 #ifndef CLUSTER_STATE_KS_PSK_H
 #define CLUSTER_STATE_KS_PSK_H
 
@@ -12,23 +12,23 @@ struct ks_psk *ks_psk_find(const struct ks_state *state, const struct prefix *pe
 err_t ks_psk_find_or_add(struct ks_state *state, const struct prefix *peer, struct ks_psk **out) MUST_USE;
 /* Returns the key that authenticates the address, which is the one with the longest prefix. */
 const struct psk_record *ks_psk_for_peer(const struct ks_state *state, const struct addr *peer);
-/* Takes the next name from psk_record.names. Returns false at the end. */
+/* Iterates over psk_record.names, the host names that a key authorizes. Returns false at the end. */
 bool ks_psk_next_name(const char **names, struct bytes *out);
 /* Whether psk_record.names covers the identity. */
 bool ks_psk_names_cover(const char *names, const struct identity *identity);
 bool ks_psk_is_used_by(const struct ks_state *state, const struct psk_record *psk, const struct ks_member *m);
-/* Counts the other members that use the same pre-shared key as the peer, which could return as any of them.
- * *range receives the prefix of that key. */
+/* Counts the other members that use the peer's pre-shared key. A removed peer could register again by
+ * impersonating any of them. *range receives the prefix of that key. */
 size_t ks_psk_count_sharers(const struct ks_state *state, const struct ks_group *group,
                             const struct addr *peer, struct prefix *range);
 
 /* Returns the row for exactly this address if it has an enrolment token, used or not. */
 const struct psk_record *ks_psk_enrolled(const struct ks_state *state, const struct addr *member);
-/* Checks that a request may use the token. E_EXISTS: it has used it. E_REPLAY: another has. E_EXPIRED. */
+/* E_EXISTS: this request has already used the token. E_REPLAY: another request has. E_EXPIRED. */
 err_t ks_psk_check_token(const struct enrolment *token, const uint8_t request_mac[ENROL_MAC_LEN],
                          uint64_t now_ms) MUST_USE;
 
-/* These wrap and unwrap a key with its context. The caller wipes the unwrapped key. */
+/* These wrap and unwrap a key with the data key. The caller wipes the unwrapped key. */
 err_t ks_psk_seal(const struct ks_state *state, const struct wrap_key *wrap, const struct rng *rng,
                   const struct prefix *peer, struct bytes psk, struct psk_record *out) MUST_USE;
 err_t ks_psk_open(const struct ks_state *state, const struct wrap_key *wrap, const struct psk_record *record,

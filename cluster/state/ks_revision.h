@@ -18,7 +18,7 @@ const struct ks_revision *ks_revision_of_change(const struct ks_state *state,
                                                 const uint8_t change_id[POLICY_CHANGE_ID_LEN]);
 /* Gives the record the next number, stores it and expires old revisions. E_NO_MEMORY. */
 err_t ks_revision_add(struct ks_apply *a, struct revision_record *record) MUST_USE;
-/* The head holds the latest number, the first sequence number of new groups and the signing key type. */
+/* The head row holds the latest number, the first sequence number of new groups and the signing key type. */
 void ks_revision_head_encode(struct writer *w, const struct ks_policy *policy);
 void ks_revision_write_head(const struct ks_apply *a);
 err_t ks_revision_load(struct ks_state *state, struct bytes key, struct bytes value) MUST_USE;

@@ -28,7 +28,7 @@ struct ks_rows ks_rows_from(struct store_txn *txn, enum store_table table, struc
 struct ks_rows ks_rows_of_group(struct store_txn *txn, enum store_table table, uint32_t group_id,
                                 const struct row_key *after, err_t *err);
 bool ks_rows_next(struct ks_rows *rows);
-/* Takes the result of decoding the current row. A failure ends the iteration with E_CORRUPT. */
+/* 'decoded' is the result of decoding the current row. A failure ends the iteration with E_CORRUPT. */
 bool ks_rows_check(struct ks_rows *rows, err_t decoded);
 
 /* Reads one row, or returns E_NOT_FOUND. out may be NULL. */

@@ -24,7 +24,7 @@ err_t ks_signing_open(const struct ks_state *state, const struct wrap_key *wrap,
                       uint8_t out[SIGN_PRIVATE_MAX], size_t *out_len) MUST_USE;
 
 err_t ks_apply_signing_key(struct ks_apply *a, const struct cmd_signing_key *c) MUST_USE;
-/* This is valid only within a policy change, which stores the type together with its revision number. */
+/* Sets the key type in memory only. It is valid only within a policy change, which then writes the row. */
 err_t ks_apply_signing_kind(struct ks_apply *a, const struct cmd_signing_kind *c) MUST_USE;
 
 #endif

@@ -12,7 +12,7 @@ enum {
 
 /* Extends the digest of a change, which starts as 0, with its next part. */
 uint64_t ks_staging_digest(uint64_t before, struct bytes blob);
-/* Finds the first part of a change. E_MISSING unless all of them are staged and have that digest. */
+/* Finds the first part of a change. E_MISSING unless all 'count' parts are staged and have that digest. */
 err_t ks_staging_find(const struct ks_state *state, const uint8_t change_id[POLICY_CHANGE_ID_LEN],
                       uint16_t count, uint64_t digest, const struct ks_part **first) MUST_USE;
 /* Concatenates the parts, because a command may span them. Returns a heap buffer, or NULL without memory. */

@@ -1,7 +1,7 @@
 /* ks_state.h - the replicated state in memory. Start reading cluster/state here.
  *
- * Every server that applies the same commands holds the same state (I3 in docs/design/architecture.md).
- * The event loop reads it through const pointers, and only commands change it (cluster/apply/ks_apply.h).
+ * Every server that applies the same commands holds the same state (docs/design/architecture.md, invariant
+ * I3). The event loop reads it through const pointers; only commands change it (cluster/apply/ks_apply.h).
  *
  * This module holds the tables of storage/tables.def, their lookups, and the handlers of the commands that
  * affect neither group keys nor access. It reads no clock, and its only I/O is to the caller's transaction.
@@ -15,7 +15,11 @@
  *   API           ks_api_token, ks_operation, ks_audit, ks_departure: members that have left
  *   comparison    ks_state_hash
  *
- * A holder is a current or former member that has received a group's keys since its last reset.
+ * A command's proposer is the server that built it. Cluster time is the clock that commands carry. Each
+ * NAME_LEVEL is the cluster level that introduced a feature (storage/levels.def). A holder is a current or
+ * former member that has received a group's keys since its last reset. To wrap or seal a secret is to encrypt
+ * it with the data key.
+ *
  * Arrays are sorted like the rows of their table, so that a loaded state equals the one that was written.
  * Lookups return NULL if they find nothing, and their results are valid until the next command is applied. */
 #ifndef CLUSTER_STATE_KS_STATE_H
@@ -31,20 +35,20 @@
 enum {
     PSK_KEY_MAX = 18,    /* bytes of a psk_row_key: family, address and prefix length */
     JOIN_TOKEN_MAX = 32, /* Expired tokens are deleted when space is needed. */
-    EFFECT_MAX = 2 * GROUP_MAX + 2 * ANCHOR_MAX, /* A revision may delete all of them, and add as many. */
+    EFFECT_MAX = 2 * GROUP_MAX + 2 * ANCHOR_MAX, /* A revision may replace every group and anchor. */
 };
 
 /* A pre-shared key or an enrolment token. Only the record is replicated. */
 struct ks_psk {
-    LIST_ENTRY(ks_psk) link;           /* of ks_state.policy_psks, if listed */
+    LIST_ENTRY(ks_psk) link;           /* of ks_state.policy_psks, if in_policy */
     uint64_t checksum;                 /* of its row, as last written */
     uint8_t key[PSK_KEY_MAX], key_len; /* its psk_row_key, not the secret */
-    bool listed;                       /* It belongs to the policy. */
+    bool in_policy;                    /* false for the key of a branch or an enrolment */
     bool deleted;                      /* scratch space of cluster/access/compat/level3_policy.c */
-    uint64_t created_at;               /* the value of psk_changes before its first write */
-    bool was_added;                    /* by the change that last set its secret */
+    uint64_t psk_changes_before;       /* the value of psk_changes before its first write */
+    bool was_added;                    /* It had no secret before the change that last set one. */
     uint64_t changed_in;               /* the change_number of that change */
-    /* Caches policy_psk.mac, while record.psk has the authentication tag mac_for. */
+    /* The MAC by which cluster/policy compares secrets. Valid while record.psk has the AEAD tag mac_for. */
     bool has_mac;
     uint8_t mac_for[16], mac[POLICY_DIGEST_LEN];
     struct psk_record record;
@@ -160,7 +164,7 @@ struct ks_state {
     LIST_HEAD(, ks_psk) policy_psks; /* those that belong to the policy, in no order */
     size_t policy_psk_count;
     uint64_t psk_changes;         /* counts writes and deletions on this server, to invalidate caches */
-    uint64_t change_number;       /* of the next change that revoke_enforce() sees; not replicated */
+    uint64_t change_number;       /* numbers the changes that revoke_enforce() checks; not replicated */
     uint64_t psk_sum, branch_sum; /* of the rows' checksums */
     struct map branches;          /* branch_row_key -> struct ks_branch */
     struct map barred;            /* member_row_key -> struct ks_barred */
@@ -193,7 +197,7 @@ struct apply_result {
     const struct ks_member *member; /* likewise: the member as committed, with its sender IDs */
     uint32_t removed;               /* members that the command dropped */
     bool created;                   /* The group, member, trust anchor or key server is new. */
-    bool changed;                   /* It differs from before. */
+    bool changed;                   /* The command changed that object. */
     uint64_t revision;  /* POLICY_COMMIT: the new revision, or the current one. AUDIT: the record's number. */
     enum denial denial; /* why a registration was denied access */
     enum capacity_refusal refusal;    /* why there was no capacity for a registration */
@@ -245,7 +249,7 @@ enum wrap_object {
     WRAP_SIGNING,       /* its version */
     WRAP_CA,            /* empty */
     WRAP_ENROL,         /* the ID of the enrolment token */
-    WRAP_ANSWER,        /* from the operation_mark of the API request */
+    WRAP_ANSWER,        /* (a stored API response) the request's operation_mark.key */
 };
 enum { WRAP_CONTEXT_MAX = 64 };
 struct bytes ks_state_wrap_context(const struct ks_state *state, uint32_t group_id, enum wrap_object object,

@@ -5,7 +5,7 @@
  * equals the one that was written.
  *
  * Releases must agree on the hash during a rolling upgrade. A table or record that was introduced after
- * level 1 must therefore add nothing while it is unused, and a running sum nothing below its table's level.
+ * level 1 must therefore add nothing while it is unused, and a sum must not be added below its table's level.
  *
  * Hashing every member, pre-shared key and branch would stall the event loop in a large cluster. From
  * LARGE_GROUP_LEVEL on, ks_state_digest() represents each of these tables by its size and the sum of its row
@@ -200,7 +200,7 @@ static void add_departures(struct chain *chain, const struct ks_departures *depa
         add_pair(chain, departures->first, departures->last);
 }
 
-/* The hashing rules. APPLY_RULE pastes their prefix on, so a missing or unknown rule does not compile. */
+/* The hashing rules that tables.def names. APPLY_RULE prepends RULE_, so an unknown one does not compile. */
 #define RULE_HASH_RECORD(name, record, condition) ((condition) ? add_##name(chain, &(record)) : (void)0)
 #define RULE_HASH_ARRAY(name, array, count)                                                                  \
     for (size_t i = 0; i < (count); i++) {                                                                   \

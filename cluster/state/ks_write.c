@@ -145,16 +145,16 @@ void ks_write_report(const struct ks_apply *a, struct ks_group *group, struct ks
 }
 
 /* Lists the keys that belong to the policy, so that a policy change need not scan all the others. */
-static void index_psk(struct ks_state *state, struct ks_psk *psk, bool listed)
+static void index_psk(struct ks_state *state, struct ks_psk *psk, bool in_policy)
 {
-    if (listed && !psk->listed) {
+    if (in_policy && !psk->in_policy) {
         LIST_INSERT_HEAD(&state->policy_psks, psk, link);
         state->policy_psk_count++;
-    } else if (!listed && psk->listed) {
+    } else if (!in_policy && psk->in_policy) {
         LIST_REMOVE(psk, link);
         state->policy_psk_count--;
     }
-    psk->listed = listed;
+    psk->in_policy = in_policy;
     state->psk_changes++;
 }
 

@@ -2,7 +2,7 @@
  *
  * The state exists twice: as struct ks_state in memory, which commands read, and as rows in the store
  * (storage/tables.def), which restarts, snapshots and the API read. A command changes memory first, then
- * writes every row that it affected. Write errors stick to the transaction, so callers can ignore them. */
+ * writes every row that it affected. A write error fails the transaction, so callers need not check. */
 #ifndef CLUSTER_STATE_KS_WRITE_H
 #define CLUSTER_STATE_KS_WRITE_H
 
@@ -16,9 +16,9 @@ struct ks_apply {
     struct store_txn *txn; /* NULL: only memory changes */
     uint64_t now_ms;       /* cluster time as of this command, never read from a clock (I3) */
     struct apply_result *result;
-    ks_member_fn removed; /* may be NULL */
+    ks_member_fn removed; /* called with 'context' for each member that the command drops; may be NULL */
     void *context;
-    struct access_changes *changes; /* cluster/access/revoke.h */
+    struct access_changes *changes; /* the changes of access reported so far (cluster/access/revoke.h) */
     err_t fatal;                    /* stops the server, for code that cannot return the error */
 };
 
@@ -43,7 +43,7 @@ void ks_write_delete(const struct ks_apply *a, enum store_table table, struct ro
 void ks_write_level(const struct ks_apply *a);   /* Level 1 has no row. */
 void ks_write_signing(const struct ks_apply *a); /* the current key, and the previous one if it is kept */
 void ks_write_ca(const struct ks_apply *a);      /* the CA, and its rotation if there has been one */
-void ks_write_group(const struct ks_apply *a, const struct ks_group *group); /* with its keys and upstream */
+void ks_write_group(const struct ks_apply *a, const struct ks_group *group); /* but not its members */
 void ks_write_part(const struct ks_apply *a, const struct ks_part *part);
 
 /* These also update the running sums (ks_state_hash.c) and indexes, even without a transaction. */

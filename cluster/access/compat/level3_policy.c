@@ -189,7 +189,7 @@ static void evict_key_holders(struct level3_policy *p, struct ks_group *group)
     for (struct in_range it = {.p = p, .group = group}; (member = next_in_range(&it)) != NULL;) {
         const struct ks_psk *now = member->psk_deleted ? key_of(a->state, member) : NULL;
         member->psk_deleted = false;
-        if (now != NULL && now->created_at < p->psk_changes && member->record.proof == PROOF_PSK &&
+        if (now != NULL && now->psk_changes_before < p->psk_changes && member->record.proof == PROOF_PSK &&
             a->state->level >= REVOCATION_LEVEL)
             evicted |= holders_drop_member(a, group, &member->record.identity);
     }

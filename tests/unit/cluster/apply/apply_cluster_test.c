@@ -26,19 +26,19 @@ static void set_node(struct ks *ks, uint8_t number)
     assert_ok(apply(ks, &c));
 }
 
-/* The command states that nodes 1 to 'listed' support the level. */
-static struct command level_set(uint32_t level, uint8_t listed)
+/* The command states that nodes 1 to server_count support the level. */
+static struct command level_set(uint32_t level, uint8_t server_count)
 {
     struct command c = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set = {.level = level}};
-    for (uint8_t i = 0; i < listed; i++)
+    for (uint8_t i = 0; i < server_count; i++)
         memcpy(c.u.cluster_level_set.servers[i], node((uint8_t)(i + 1)).id, NODE_ID_LEN);
-    c.u.cluster_level_set.server_count = listed;
+    c.u.cluster_level_set.server_count = server_count;
     return c;
 }
 
-static err_t raise_with(struct ks *ks, uint32_t level, uint8_t listed)
+static err_t raise_level(struct ks *ks, uint32_t level, uint8_t server_count)
 {
-    struct command c = level_set(level, listed);
+    struct command c = level_set(level, server_count);
     return apply(ks, &c);
 }
 
@@ -68,14 +68,14 @@ static void the_level_only_increases(void **state)
     set_node(ks, 1);
     set_node(ks, 2);
     assert_ok(ks_state_hash(&ks->state, before));
-    assert_err(raise_with(ks, 1, 2), E_STALE);
-    assert_ok(raise_with(ks, 2, 2));
+    assert_err(raise_level(ks, 1, 2), E_STALE);
+    assert_ok(raise_level(ks, 2, 2));
     assert_true(has_level_row(ks));
     assert_ok(ks_state_hash(&ks->state, after));
     assert_memory_not_equal(before, after, sizeof(after));
-    assert_err(raise_with(ks, 2, 2), E_STALE);
-    assert_ok(raise_with(ks, 3, 2));
-    assert_err(raise_with(ks, 2, 2), E_STALE);
+    assert_err(raise_level(ks, 2, 2), E_STALE);
+    assert_ok(raise_level(ks, 3, 2));
+    assert_err(raise_level(ks, 2, 2), E_STALE);
     assert_int_equal(ks->state.level, 3);
 }
 
@@ -85,10 +85,10 @@ static void raising_the_level_must_list_every_server(void **state)
     ks->state.build = build_of(2);
     set_node(ks, 1);
     set_node(ks, 2);
-    assert_err(raise_with(ks, 2, 1), E_STALE);
-    assert_err(raise_with(ks, 2, 0), E_STALE);
+    assert_err(raise_level(ks, 2, 1), E_STALE);
+    assert_err(raise_level(ks, 2, 0), E_STALE);
     assert_int_equal(ks->state.level, 1);
-    assert_ok(raise_with(ks, 2, 3)); /* Listing a server that has been removed since is harmless. */
+    assert_ok(raise_level(ks, 2, 3)); /* Listing a server that has been removed since is harmless. */
 }
 
 static void assert_priority_is_unsupported(struct ks *ks, const struct level_build *build)
@@ -111,7 +111,7 @@ static void a_command_above_the_level_changes_nothing(void **state)
     set_node(ks, 1);
     assert_priority_is_unsupported(ks, build_of(1)); /* This build does not know the command. */
     assert_priority_is_unsupported(ks, build_of(2)); /* This one does. */
-    assert_ok(raise_with(ks, 2, 1));
+    assert_ok(raise_level(ks, 2, 1));
     struct command c = {.type = CMD_NODE_PRIORITY};
     memcpy(c.u.node_priority.id, node(1).id, NODE_ID_LEN);
     c.u.node_priority.priority = 77;
@@ -132,7 +132,7 @@ static void a_long_member_list_needs_level_2(void **state)
     assert_err(apply(ks, &c), E_UNSUPPORTED);
     config.rule_count--;
     assert_ok(apply(ks, &c));
-    assert_ok(raise_with(ks, 2, 1));
+    assert_ok(raise_level(ks, 2, 1));
     config.rule_count++;
     assert_ok(apply(ks, &c));
     assert_int_equal(ks->state.groups[0]->record.config.rule_count, GROUP_RULE_FIRST + 1);

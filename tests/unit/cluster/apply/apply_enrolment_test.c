@@ -33,7 +33,7 @@ static uint8_t current_key(struct ks *ks)
 }
 
 /* Sets a policy key for a prefix that covers the branch. */
-static err_t set_range(struct ks *ks, uint8_t bits, uint8_t psk)
+static err_t set_policy_key(struct ks *ks, uint8_t bits, uint8_t psk)
 {
     struct command c = {.type = CMD_PSK_SET};
     c.u.psk_set.psk =
@@ -67,7 +67,7 @@ static void an_expired_token_sets_no_key(void **state)
 static void the_previous_key_applies_until_the_token_is_used(void **state)
 {
     struct ks *ks = *state;
-    assert_ok(set_range(ks, 16, 5));
+    assert_ok(set_policy_key(ks, 16, 5));
     assert_ok(set_token(ks, 3));
     assert_int_equal(current_key(ks), 5);
     assert_ok(use_token(ks, 3, 7, 77));
@@ -81,7 +81,7 @@ static void the_previous_key_applies_until_the_token_is_used(void **state)
 static void a_token_does_not_replace_a_policy_key(void **state)
 {
     struct ks *ks = *state;
-    assert_ok(set_range(ks, 32, 5));
+    assert_ok(set_policy_key(ks, 32, 5));
     assert_err(set_token(ks, 3), E_EXISTS);
     assert_int_equal(current_key(ks), 5);
     assert_null(ks_psk_enrolled(&ks->state, &branch.addr));

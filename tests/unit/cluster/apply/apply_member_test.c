@@ -1,7 +1,8 @@
-/* The quarantine, status report and removal of a registered member. */
+/* The quarantine, status report and removal of a registered member. A member is quarantined when it reports
+ * that it does not support the group's policy. */
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
-static struct command quarantine_of(uint32_t group_id, uint8_t n, const char *reason)
+static struct command quarantine_command(uint32_t group_id, uint8_t n, const char *reason)
 {
     struct command c = {.type = CMD_MEMBER_QUARANTINED,
                         .u.member_quarantined = {.group_id = group_id, .identity = member_id(n)}};
@@ -14,7 +15,7 @@ static void a_quarantine_lasts_until_the_member_accepts_the_policy(void **state)
     struct ks *ks = *state;
     assert_ok(join(ks, 1, 1));
     assert_ok(join(ks, 1, 2));
-    struct command c = quarantine_of(1, 1, "no AES-GCM");
+    struct command c = quarantine_command(1, 1, "no AES-GCM");
     assert_ok(apply(ks, &c));
     assert_string_equal(member_of(ks, 1, 1)->quarantine, "no AES-GCM");
     assert_int_equal(member_of(ks, 1, 2)->quarantined_ms, 0);
@@ -23,9 +24,9 @@ static void a_quarantine_lasts_until_the_member_accepts_the_policy(void **state)
     assert_int_equal(member_of(ks, 1, 1)->quarantined_ms, 0);
     compare_with_rows(ks);
     /* Acknowledging a rekey also ends the quarantine. */
-    c = quarantine_of(1, 1, "no ESP");
+    c = quarantine_command(1, 1, "no ESP");
     assert_ok(apply(ks, &c));
-    c = quarantine_of(1, 2, "no ESP");
+    c = quarantine_command(1, 2, "no ESP");
     assert_ok(apply(ks, &c));
     assert_ok(rekey(ks, 1, REKEY_TEK));
     struct identity silent[] = {member_id(2)};
@@ -39,11 +40,11 @@ static void an_invalid_quarantine_changes_nothing(void **state)
 {
     struct ks *ks = *state;
     assert_ok(join(ks, 1, 1));
-    struct command c = quarantine_of(1, 2, "not a member");
+    struct command c = quarantine_command(1, 2, "not a member");
     assert_err(apply(ks, &c), E_NOT_FOUND);
-    c = quarantine_of(5, 1, "no such group");
+    c = quarantine_command(5, 1, "no such group");
     assert_err(apply(ks, &c), E_UNKNOWN_GROUP);
-    c = quarantine_of(1, 1, "two\nlines");
+    c = quarantine_command(1, 1, "two\nlines");
     assert_err(apply(ks, &c), E_RANGE);
     assert_int_equal(member_of(ks, 1, 1)->quarantined_ms, 0);
 }
@@ -94,7 +95,7 @@ static err_t report(struct ks *ks, uint8_t n, const char *failure)
     return apply(ks, &c);
 }
 
-static const struct ks_member *member_at(struct ks *ks, uint8_t n)
+static const struct ks_member *member_entry(struct ks *ks, uint8_t n)
 {
     struct identity identity = member_id(n);
     return ks_group_member(group_of(ks, 1), &identity);
@@ -119,16 +120,16 @@ static void a_report_survives_a_registration_but_not_a_removal(void **state)
     assert_err(report(ks, 8, ""), E_NOT_FOUND);
     ks->now_ms += 1000;
     assert_ok(report(ks, 7, "late"));
-    assert_int_equal(member_at(ks, 7)->report->since_ms, ks->now_ms);
+    assert_int_equal(member_entry(ks, 7)->report->since_ms, ks->now_ms);
     ks->now_ms += 1000;
     assert_ok(join(ks, 1, 7));
-    assert_string_equal(member_at(ks, 7)->report->failure, "late");
+    assert_string_equal(member_entry(ks, 7)->report->failure, "late");
     assert_ok(report(ks, 7, "later"));
-    assert_string_equal(member_at(ks, 7)->report->failure, "later");
+    assert_string_equal(member_entry(ks, 7)->report->failure, "later");
     struct command removal = {.type = CMD_MEMBER_REMOVED, .u.member_removed = {1, member_id(7)}};
     assert_ok(apply(ks, &removal)); /* The fixture could not reload the state if the report remained. */
     assert_ok(join(ks, 1, 7));
-    assert_null(member_at(ks, 7)->report);
+    assert_null(member_entry(ks, 7)->report);
 }
 
 int main(void)

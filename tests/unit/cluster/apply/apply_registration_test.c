@@ -118,7 +118,7 @@ static int setup_gcm(void **state)
     return set_group(ks, &config) == E_OK && rekey(ks, 1, REKEY_INITIAL) == E_OK ? 0 : -1;
 }
 
-static err_t join_sids(struct ks *ks, uint8_t n, uint16_t sids)
+static err_t join_requesting_ids(struct ks *ks, uint8_t n, uint16_t sids)
 {
     const struct group_record *r = &group_of(ks, 1)->record;
     return register_as(ks, 1, n, r->generation, r->seq, sids);
@@ -128,36 +128,36 @@ static err_t join_sids(struct ks *ks, uint8_t n, uint16_t sids)
 static void sender_ids_are_never_assigned_twice(void **state)
 {
     struct ks *ks = *state;
-    bool given[256] = {false};
+    bool assigned[256] = {false};
     for (uint8_t n = 0; n < 32; n++) {
-        assert_ok(join_sids(ks, n % 20, 8));
+        assert_ok(join_requesting_ids(ks, n % 20, 8));
         const struct member_record *m = &ks->result.member->record;
         assert_int_equal(m->sid_count, 8);
         for (uint32_t i = 0; i < m->sid_count; i++) {
             assert_true(m->first_sid + i < 256);
-            assert_false(given[m->first_sid + i]);
-            given[m->first_sid + i] = true;
+            assert_false(assigned[m->first_sid + i]);
+            assigned[m->first_sid + i] = true;
         }
     }
-    assert_err(join_sids(ks, 99, 1), E_FULL);
+    assert_err(join_requesting_ids(ks, 99, 1), E_FULL);
     assert_null(member_of(ks, 1, 99));
-    assert_err(join_sids(ks, 99, 0), E_FULL);
+    assert_err(join_requesting_ids(ks, 99, 0), E_FULL);
 }
 
 /* RFC 6407 3.5: in a counter mode, every member gets one ID, and more on request. */
 static void a_member_that_asks_for_no_sender_id_gets_one(void **state)
 {
     struct ks *ks = *state;
-    assert_ok(join_sids(ks, 1, 0));
+    assert_ok(join_requesting_ids(ks, 1, 0));
     assert_int_equal(member_of(ks, 1, 1)->sid_count, 1);
-    assert_ok(join_sids(ks, 2, 0));
+    assert_ok(join_requesting_ids(ks, 2, 0));
     assert_int_not_equal(member_of(ks, 1, 2)->first_sid, member_of(ks, 1, 1)->first_sid);
 }
 
 static void a_request_for_too_many_sender_ids_allocates_none(void **state)
 {
     struct ks *ks = *state;
-    assert_err(join_sids(ks, 1, MEMBER_SID_MAX + 1), E_LIMIT);
+    assert_err(join_requesting_ids(ks, 1, MEMBER_SID_MAX + 1), E_LIMIT);
     assert_int_equal(group_of(ks, 1)->record.next_sid, 0);
 }
 
@@ -175,23 +175,23 @@ static void sender_ids_wait_for_the_rekey_that_changes_their_length(void **state
     struct group_config config = group_of(ks, 1)->record.config;
     config.sid_bits = 12;
     assert_ok(set_group(ks, &config));
-    assert_err(join_sids(ks, 1, 1), E_STALE);
+    assert_err(join_requesting_ids(ks, 1, 1), E_STALE);
     struct command c;
     assert_ok(rekey_with_push(ks, 1, REKEY_POLICY, true, &c));
-    assert_ok(join_sids(ks, 1, 1));
+    assert_ok(join_requesting_ids(ks, 1, 1));
     assert_int_equal(member_of(ks, 1, 1)->first_sid, 0);
 }
 
 static void a_reset_starts_sender_ids_again_under_a_new_key_only(void **state)
 {
     struct ks *ks = *state;
-    assert_ok(join_sids(ks, 1, 4));
+    assert_ok(join_requesting_ids(ks, 1, 4));
     struct command c;
     assert_ok(rekey_with_push(ks, 1, REKEY_TEK, true, &c));
     const struct ks_group *group = group_of(ks, 1);
     assert_int_equal(group->record.sid_epoch, 1);
     assert_int_equal(group->record.next_sid, 0);
-    assert_ok(join_sids(ks, 2, 4));
+    assert_ok(join_requesting_ids(ks, 2, 4));
     assert_int_equal(ks->result.member->record.first_sid, 0);
     /* Member 1 still uses the old TEK with sender ID 0, so member 2 must not receive that TEK. */
     struct group_policy policy;

@@ -1,4 +1,5 @@
-/* Branches decide admission, and a change applies completely or not at all. The cluster is at level 3. */
+/* A branch's record decides which groups its router may join. A change of several branches applies completely
+ * or not at all. The cluster is at level 3. */
 #include "cluster/access/access.h"
 #include "cluster/apply/ks_restore.h"
 #include "cluster/state/ks_branch.h"
@@ -97,7 +98,7 @@ static void branches_only_rejects_other_peers(void **state)
     assert_int_equal(group_of(ks, 1)->members.count + ks->state.barred.count, 0);
 }
 
-static void a_removed_branch_stays_out_until_it_is_added_again(void **state)
+static void a_removed_branch_is_barred_until_it_is_added_again(void **state)
 {
     struct ks *ks = *state;
     assert_ok(put_branch(ks, "shop.example.net", BRANCH_CERTIFICATE, 1));
@@ -227,7 +228,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_branch_needs_its_group_and_credential),
         TEST(branches_only_rejects_other_peers),
-        TEST(a_removed_branch_stays_out_until_it_is_added_again),
+        TEST(a_removed_branch_is_barred_until_it_is_added_again),
         TEST(removal_replaces_keys_that_an_offline_branch_may_hold),
         TEST(adding_a_branch_does_not_disconnect_its_member),
         TEST(one_stale_edit_rejects_the_change),

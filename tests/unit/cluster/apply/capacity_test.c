@@ -1,10 +1,12 @@
-/* One member or key cannot use up the slots or sender IDs that the others need. The group has 256 IDs. */
+/* One member or pre-shared key cannot use up the member slots or sender IDs that other members need. The
+ * group has 256 sender IDs. A receiver is a G-IKEv2 member that requests none. */
 #include "cluster/keys/sender_ids.h"
 #include "cluster/state/ks_claim.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
 
-/* A member's address is 10.2.NET.N. In OWN_KEYS, members 0 to OTHERS have a key each, and member 0 is the
- * greedy one. All of SHARED_KEY has one key. */
+/* A member's address is 10.2.NET.N. In the network OWN_KEYS, members 0 to OTHERS have a key each. Member 0 is
+ * greedy: it registers as often as it can. The remaining ones are "the others". All addresses in the network
+ * SHARED_KEY use one key. */
 enum { OWN_KEYS = 2, SHARED_KEY = 3, OTHERS = 20, HOUR_MS = 3600000 };
 
 static void set_psk(struct ks *ks, struct prefix peer)
@@ -107,7 +109,8 @@ static void a_refused_member_is_admitted_after_the_next_reset(void **state)
     admit_others(ks);
 }
 
-/* More than half of the IDs are free, but its request would reduce the reserve. */
+/* More than half of the IDs are free, but the greedy member's request would take IDs that are reserved for
+ * the other members. */
 static void a_refused_request_for_many_ids_also_leads_to_a_reset(void **state)
 {
     struct ks *ks = *state;
@@ -160,7 +163,7 @@ static void the_last_quarter_of_the_slots_is_for_unused_credentials(void **state
     assert_int_equal(admitted, 29);
     assert_err(ks->result.err, E_LIMIT);
     assert_int_equal(ks->result.refusal, CAPACITY_CREDENTIAL_IN_USE);
-    assert_ok(admit(ks, SHARED_KEY, 5, 1)); /* It has a slot already. */
+    assert_ok(admit(ks, SHARED_KEY, 5, 1)); /* This member has a slot already. */
     for (uint8_t n = 2; n <= 11; n++)
         assert_ok(admit(ks, OWN_KEYS, n, 1));
     assert_err(admit(ks, OWN_KEYS, 12, 1), E_FULL);
@@ -177,7 +180,7 @@ static void a_sole_key_may_fill_the_group(void **state)
     assert_err(admit(ks, SHARED_KEY, 40, 1), E_FULL);
 }
 
-static const struct ks_group *at_delivery_level(struct ks *ks)
+static const struct ks_group *raise_to_delivery_level(struct ks *ks)
 {
     assert_ok(ks_raise_level(ks, DELIVERY_LEVEL));
     return group_of(ks, 1);
@@ -186,7 +189,7 @@ static const struct ks_group *at_delivery_level(struct ks *ks)
 static void a_reset_has_ids_for_all_members_at_every_size(void **state)
 {
     struct ks *ks = *state;
-    const struct ks_group *group = at_delivery_level(ks);
+    const struct ks_group *group = raise_to_delivery_level(ks);
     for (unsigned size = 104; size <= sender_ids_capacity(group); size += 4) {
         while (group->members.count < size)
             assert_ok(admit(ks, SHARED_KEY, (uint8_t)group->members.count, 1));
@@ -221,7 +224,7 @@ static void a_reset_has_ids_for_all_members_at_every_size(void **state)
 static void a_third_party_member_gets_all_requested_ids_or_none(void **state)
 {
     struct ks *ks = *state;
-    const struct ks_group *group = at_delivery_level(ks);
+    const struct ks_group *group = raise_to_delivery_level(ks);
     for (uint8_t n = 0; n < 4; n++)
         assert_ok(admit(ks, OWN_KEYS, n, 16));
     assert_err(admit(ks, OWN_KEYS, 4, 2), E_RANGE);
@@ -231,10 +234,10 @@ static void a_third_party_member_gets_all_requested_ids_or_none(void **state)
     assert_int_equal(group->ids_held, 65);
 }
 
-static const struct ks_group *with_gikev2(struct ks *ks, uint32_t level)
+static const struct ks_group *enable_gikev2(struct ks *ks, uint32_t level)
 {
     assert_ok(ks_raise_level(ks, level));
-    ks->quick = true; /* The stored row does not have the following edit. */
+    ks->quick = true; /* Skip the comparison with the store, which lacks the following edit. */
     ks_state_mutable_group(&ks->state, 1)->record.config.protocol = GROUP_PROTOCOL_BOTH;
     return group_of(ks, 1);
 }
@@ -243,7 +246,7 @@ static const struct ks_group *with_gikev2(struct ks *ks, uint32_t level)
 static void a_gikev2_receiver_consumes_no_sender_id(void **state)
 {
     struct ks *ks = *state;
-    const struct ks_group *group = with_gikev2(ks, CLUSTER_LEVEL);
+    const struct ks_group *group = enable_gikev2(ks, CLUSTER_LEVEL);
     static const uint16_t requests[] = {0, 2, 0, 0, 1};
     uint64_t next = 0;
     for (size_t i = 0; i < ARRAY_LEN(requests); i++) {
@@ -259,19 +262,19 @@ static void a_gikev2_receiver_consumes_no_sender_id(void **state)
     assert_int_equal(ks->result.member->record.sid_count, 1);
 }
 
-static void level_3_allocates_an_id_to_a_receiver_as_its_release_does(void **state)
+static void level_3_still_allocates_an_id_to_a_receiver(void **state)
 {
     struct ks *ks = *state;
-    const struct ks_group *group = with_gikev2(ks, GIKEV2_LEVEL);
+    const struct ks_group *group = enable_gikev2(ks, GIKEV2_LEVEL);
     assert_ok(admit_with(ks, OWN_KEYS, 1, 0, true));
     assert_int_equal(ks->result.member->record.sid_count, 1);
     assert_int_equal(group->keys.sids.next, 1);
 }
 
-static void a_receiver_that_starts_to_send_leaves_the_ids_that_a_reset_owes(void **state)
+static void a_receiver_cannot_take_the_ids_that_a_reset_reserves(void **state)
 {
     struct ks *ks = *state;
-    const struct ks_group *group = with_gikev2(ks, CLUSTER_LEVEL);
+    const struct ks_group *group = enable_gikev2(ks, CLUSTER_LEVEL);
     admit_others(ks);
     assert_ok(admit_with(ks, OWN_KEYS, 0, 0, true));
     assert_ok(keys_ask(ks, REQUEST_RESET));
@@ -281,7 +284,7 @@ static void a_receiver_that_starts_to_send_leaves_the_ids_that_a_reset_owes(void
     assert_err(admit(ks, SHARED_KEY, 0, 1), E_AGAIN); /* A new member cannot have them either. */
     assert_int_equal(ks->result.refusal, CAPACITY_IDS_RESERVED);
     admit_others(ks);
-    assert_ok(admit_with(ks, OWN_KEYS, 0, 0, true)); /* No ID is left, and it needs none. */
+    assert_ok(admit_with(ks, OWN_KEYS, 0, 0, true)); /* No ID is left, and a receiver needs none. */
 }
 
 static void a_second_credential_ends_the_exemption_of_a_sole_key(void **state)
@@ -309,8 +312,8 @@ int main(void)
         TEST(a_reset_has_ids_for_all_members_at_every_size),
         TEST(a_third_party_member_gets_all_requested_ids_or_none),
         TEST(a_gikev2_receiver_consumes_no_sender_id),
-        TEST(level_3_allocates_an_id_to_a_receiver_as_its_release_does),
-        TEST(a_receiver_that_starts_to_send_leaves_the_ids_that_a_reset_owes),
+        TEST(level_3_still_allocates_an_id_to_a_receiver),
+        TEST(a_receiver_cannot_take_the_ids_that_a_reset_reserves),
         TEST(a_second_credential_ends_the_exemption_of_a_sole_key),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

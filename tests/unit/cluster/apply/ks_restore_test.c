@@ -12,7 +12,7 @@
 #include "cluster/state/ks_signing.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
-static struct wrap_key other_key(void)
+static struct wrap_key new_data_key(void)
 {
     struct wrap_key key = {.version = 3, .key.len = KEYWRAP_KEY_LEN};
     memset(key.key.data, 9, KEYWRAP_KEY_LEN);
@@ -41,7 +41,7 @@ static int setup(void **state)
 /* Converts the state, writes it to an empty store, and checks that it loads again. */
 static void restore(struct ks *ks)
 {
-    struct wrap_key key = other_key();
+    struct wrap_key key = new_data_key();
     struct store_txn *txn;
     assert_ok(ks_restore(&ks->state, &ks->wrap, &key, &ks->rng));
     store_close(ks->store);
@@ -163,7 +163,7 @@ static void no_sender_id_is_assigned_before_a_group_reset(void **state)
     assert_true(timeline_has_request(group, REQUEST_RESET_NOW));
 }
 
-/* They contain no secrets, so they are copied unchanged. */
+/* Trust anchors contain no secrets, so they are copied unchanged. */
 static void trust_anchors_are_kept(void **state)
 {
     struct ks *ks = *state;
@@ -331,7 +331,7 @@ static void no_spi_of_the_old_cluster_is_reused(void **state)
 static void the_wrong_data_key_restores_nothing(void **state)
 {
     struct ks *ks = *state;
-    struct wrap_key wrong = other_key(), key = other_key();
+    struct wrap_key wrong = new_data_key(), key = new_data_key();
     wrong.version = ks->wrap.version;
     assert_err(ks_restore(&ks->state, &wrong, &key, &ks->rng), E_CORRUPT);
 }

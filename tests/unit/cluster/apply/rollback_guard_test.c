@@ -1,4 +1,5 @@
-/* Sender IDs that a server may have assigned in an unrecorded period are not assigned again. */
+/* A single server whose disk may have been rolled back must not assign any sender ID again that it may have
+ * assigned in the period that the disk does not cover. */
 #include "cluster/apply/rollback_guard.h"
 #include "cluster/keys/sender_ids.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"

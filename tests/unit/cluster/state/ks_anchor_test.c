@@ -1,4 +1,5 @@
-/* The table of trust anchors. Apply parses neither certificates nor CRLs, so any text serves as one. */
+/* The table of trust anchors. Command handlers parse neither certificates nor CRLs, so any text serves as
+ * one. */
 #include "cluster/state/ks_anchor.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 

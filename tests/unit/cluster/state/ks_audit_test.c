@@ -71,7 +71,7 @@ static void deleting_the_oldest_records_keeps_the_chain_intact(void **state)
 
 static const uint64_t day_ms = 86400000;
 
-/* Records count requests, each with its outcome. */
+/* Appends 'count' requests, each with its outcome. */
 static void record_requests(struct ks *ks, unsigned count, enum audit_kind outcome, bool is_change)
 {
     struct store_txn *txn = NULL;

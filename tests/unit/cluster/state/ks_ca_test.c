@@ -1,4 +1,4 @@
-/* Storing the cluster CA. Its rotation is tested with three running servers. */
+/* Storing the cluster CA, which certifies the key servers. This file does not cover its rotation. */
 #include "cluster/state/ks_ca.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 

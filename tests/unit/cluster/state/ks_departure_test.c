@@ -64,7 +64,7 @@ static void a_full_list_drops_its_oldest_rows_and_advances_its_start(void **stat
 {
     struct ks *ks = *state;
     struct store_txn *txn;
-    uint64_t second_ms = 0;
+    uint64_t second_departure_ms = 0;
     assert_ok(join(ks, 1, 7));
     struct identity id = member_id(7);
     const struct ks_member *member = ks_group_member(group_of(ks, 1), &id);
@@ -73,13 +73,13 @@ static void a_full_list_drops_its_oldest_rows_and_advances_its_start(void **stat
     for (unsigned i = 0; i < DEPARTURE_MAX + 2; i++) {
         a.now_ms++;
         if (i == 1)
-            second_ms = a.now_ms;
+            second_departure_ms = a.now_ms;
         ks_departure_add_member(&a, group_of(ks, 1), member);
     }
     assert_ok(store_commit(txn));
     struct rows rows = rows_of(ks);
     assert_int_equal(rows.count, DEPARTURE_MAX);
-    assert_int_equal(rows.since_ms, second_ms);
+    assert_int_equal(rows.since_ms, second_departure_ms);
     compare_with_rows(ks);
 }
 

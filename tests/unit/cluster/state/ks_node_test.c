@@ -37,9 +37,10 @@ static void nodes_are_sorted_by_id(void **state)
     assert_int_equal(ks->state.nodes[0].priority, 99);
     assert_int_equal(ks->state.nodes[0].changed_ms, ks->now_ms);
     assert_err(set_node(ks, node(4, 0)), E_RANGE);
-    struct node_record twin = node(3, 1);
-    twin.id[NODE_ID_LEN - 1] = 1; /* Its Raft ID, which is the leading eight bytes, is that of node 3. */
-    assert_err(set_node(ks, twin), E_EXISTS);
+    struct node_record same_raft_id = node(3, 1);
+    same_raft_id.id[NODE_ID_LEN - 1] =
+        1; /* Its Raft ID, which is the leading eight bytes, is that of node 3. */
+    assert_err(set_node(ks, same_raft_id), E_EXISTS);
     assert_ok(remove_node(ks, node(2, 1)));
     assert_err(remove_node(ks, node(2, 1)), E_NOT_FOUND);
     assert_null(ks_state_node(&ks->state, node(2, 1).id));
@@ -130,7 +131,7 @@ static void raise_to_membership_level(struct ks *ks)
     assert_ok(apply(ks, &c));
 }
 
-/* Its own NODE_SET would otherwise add it again. */
+/* Otherwise a NODE_SET that the removed server had forwarded would add that server again. */
 static void a_command_that_a_removed_server_forwarded_is_ignored(void **state)
 {
     struct ks *ks = *state;
@@ -221,7 +222,7 @@ static void expired_tokens_make_room(void **state)
     assert_int_equal(ks->state.token_count, 1);
 }
 
-/* The removed server knows their secrets. */
+/* The removed server knows the secrets of those tokens. */
 static void removing_a_node_withdraws_unused_tokens(void **state)
 {
     struct ks *ks = *state;

@@ -2,6 +2,8 @@
 #include "cluster/state/ks_operation.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
+/* One byte stands for the digest of the Idempotency-Key, and one for that of the request. The number of the
+ * operation is returned in ks->result.revision. */
 static err_t begin_request(struct ks *ks, uint8_t key, uint8_t request)
 {
     struct command c = {
@@ -10,11 +12,11 @@ static err_t begin_request(struct ks *ks, uint8_t key, uint8_t request)
     return apply(ks, &c);
 }
 
-static err_t end_request(struct ks *ks, uint64_t about, enum audit_kind kind, const char *answer)
+static err_t end_request(struct ks *ks, uint64_t request_number, enum audit_kind kind, const char *answer)
 {
     struct command c = {
         .type = CMD_AUDIT,
-        .u.audit = {.record = {.kind = kind, .about = about}, .answer = bytes_of_text(answer)}};
+        .u.audit = {.record = {.kind = kind, .about = request_number}, .answer = bytes_of_text(answer)}};
     return apply(ks, &c);
 }
 

@@ -1,3 +1,4 @@
+/* Iterating over the rows of a real store, which the iterator reads in batches of KS_ROWS_BATCH. */
 #include "cluster/state/ks_rows.h"
 
 #include <stdlib.h>
@@ -55,7 +56,7 @@ static size_t count_rekeys(struct ks_rows rows)
     return count;
 }
 
-static void each_row_of_a_group_follows_the_cursor_once(UNUSED void **state)
+static void the_rows_of_a_group_after_a_key_are_read_once_each(UNUSED void **state)
 {
     err_t err = E_OK;
     for (uint32_t group_id = 0; group_id <= GROUPS; group_id++) {
@@ -107,7 +108,7 @@ static void an_error_of_the_caller_or_the_store_yields_no_rows(UNUSED void **sta
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(each_row_of_a_group_follows_the_cursor_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(the_rows_of_a_group_after_a_key_are_read_once_each, setup, teardown),
         cmocka_unit_test_setup_teardown(a_table_is_read_from_the_given_key_to_its_end, setup, teardown),
         cmocka_unit_test_setup_teardown(a_damaged_row_is_reported_as_corrupt, setup, teardown),
         cmocka_unit_test_setup_teardown(an_error_of_the_caller_or_the_store_yields_no_rows, setup, teardown),

@@ -1,5 +1,6 @@
-/* Damages the rows of a released backup, which uses every table, one at a time. Loading must reject the
- * damage or the state hash must reveal it, except where this file states why neither happens. */
+/* Damages the rows of a backup, one at a time. An earlier release wrote the backup, with rows in all of its
+ * tables. Loading must reject the damage or the state hash must reveal it, except where this file states why
+ * neither happens. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -59,7 +60,7 @@ struct trial {
     unsigned rows, outcomes[OUTCOME_COUNT];
 };
 
-static bool try_row(void *context, struct bytes key, struct bytes value)
+static bool damage_row(void *context, struct bytes key, struct bytes value)
 {
     struct trial *trial = context;
     uint8_t hash[32];
@@ -73,12 +74,12 @@ static bool try_row(void *context, struct bytes key, struct bytes value)
     return ++trial->rows < ROWS_MAX;
 }
 
-static struct trial try_table(enum store_table table, enum damage damage)
+static struct trial damage_each_row(enum store_table table, enum damage damage)
 {
     struct trial trial = {.table = table, .damage = damage};
     struct store_txn *txn;
     assert_ok(store_begin_read(store, &txn));
-    assert_ok(store_each(txn, table, (struct bytes){0}, try_row, &trial));
+    assert_ok(store_each(txn, table, (struct bytes){0}, damage_row, &trial));
     store_abort(txn);
     assert_true(trial.rows > 0);
     return trial;
@@ -91,7 +92,7 @@ static void require(bool condition, const struct trial *t)
                  t->outcomes[REJECTED], t->outcomes[HASH_DIFFERS], t->outcomes[UNNOTICED]);
 }
 
-/* These tables have rows that are never loaded: the store's own, earlier rekeys and former members. */
+/* These tables have rows that are never loaded: the store's metadata, earlier rekeys and departures. */
 static bool is_partly_loaded(enum store_table table)
 {
     return table == TABLE_META || table == TABLE_REKEY || table == TABLE_DEPARTURE;
@@ -101,7 +102,7 @@ static void a_missing_row_is_noticed(void **state)
 {
     (void)state;
     for (enum store_table table = 0; (int)table < RELEASED_TABLES; table++) {
-        struct trial t = try_table(table, DELETED);
+        struct trial t = damage_each_row(table, DELETED);
         require(is_partly_loaded(table) ? t.outcomes[UNNOTICED] < t.rows : t.outcomes[UNNOTICED] == 0, &t);
     }
 }
@@ -110,7 +111,7 @@ static void a_row_that_does_not_decode_is_rejected(void **state)
 {
     (void)state;
     for (enum store_table table = 0; (int)table < RELEASED_TABLES; table++) {
-        struct trial t = try_table(table, EMPTIED);
+        struct trial t = damage_each_row(table, EMPTIED);
         require(is_partly_loaded(table) ? t.outcomes[REJECTED] > 0 : t.outcomes[REJECTED] == t.rows, &t);
     }
 }
@@ -123,7 +124,7 @@ static void a_row_under_another_key_is_rejected(void **state)
         bool is_read_by_key = table == TABLE_META || table == TABLE_SIGNING || table == TABLE_CA ||
                               table == TABLE_REKEY || table == TABLE_PUSH;
         enum outcome expected = is_read_by_key ? UNNOTICED : table == TABLE_BRANCH ? HASH_DIFFERS : REJECTED;
-        struct trial t = try_table(table, COPIED_TO_ANOTHER_KEY);
+        struct trial t = damage_each_row(table, COPIED_TO_ANOTHER_KEY);
         require(t.outcomes[expected] == t.rows, &t);
     }
 }
