@@ -7,7 +7,7 @@
 #include "cluster/state/ks_psk.h"
 #include "storage/record_copy.h"
 
-/* The stored digests of documents depend on these orders. That of keys is the order of psk_row_key. */
+/* The stored digests of documents depend on these sort orders. Keys sort as their psk_row_key does. */
 static int order_psks(const void *a, const void *b)
 {
     const struct policy_psk *x = a, *y = b;

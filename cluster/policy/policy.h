@@ -13,7 +13,9 @@
  *   5. policy_propose commits the edits, which policy_commands encodes and policy_text describes.
  *
  * Each revision stores the values that it replaced, and policy_history reads them back as edits. A rollback
- * or an undo builds a document from these and continues at step 3.
+ * returns to an earlier revision, and an undo reverses a single one. Both build a document from those edits
+ * and continue at step 3. In this module, "key" alone means a pre-shared key, and a peer is a router that
+ * tries to register. A group_config calls its ACL entries "selectors" and its member list "rules".
  *
  * Only the last two rows below read the store or propose commands; the others perform no I/O. Errors that end
  * a comment are those that the function can return. Each file calls only those listed before it:
@@ -33,9 +35,9 @@
 
 enum {
     POLICY_MAC_LEN = POLICY_DIGEST_LEN,
-    POLICY_TEXT_MAX = 256, /* bytes with NUL of one message */
-    POLICY_PSK_MANY = 500, /* With more keys than this, a change avoids processing all of them. */
-    POLICY_PSK_ADVISED_MIN = 20,
+    POLICY_TEXT_MAX = 256,       /* bytes with NUL of one message */
+    POLICY_PSK_MANY = 500,       /* With more keys than this, a change avoids processing all of them. */
+    POLICY_PSK_ADVISED_MIN = 20, /* A secret of fewer bytes causes the warning below. */
 };
 #define POLICY_PSK_SHORT "the pre-shared key is short and could be guessed; use at least 20 random characters"
 /* Formats the cause of an error into why, and evaluates to the error. */
@@ -78,7 +80,7 @@ enum policy_part {
 };
 enum { POLICY_SECTION_COUNT = POLICY_SIGNING + 1 };
 
-/* A borrowed item. The policy_part that accompanies it selects the member. */
+/* A borrowed item. The policy_part that accompanies it says which field is valid. */
 union policy_item {
     const void *any; /* NULL: there is no such item */
     const struct group_config *group;
@@ -116,6 +118,7 @@ union policy_item policy_find(const struct policy *policy, enum policy_part sect
 const struct group_config *policy_find_group(const struct policy *policy, const struct identity *identity);
 struct group_config *policy_find_group_named(const struct policy *policy, const char *name);
 const struct policy_psk *policy_find_psk(const struct policy *policy, const struct prefix *peer);
+/* Returns the key with the longest prefix that is wider than 'peer' and contains it, or NULL. */
 const struct policy_psk *policy_find_enclosing_psk(const struct policy *policy, const struct prefix *peer);
 
 #endif

@@ -39,8 +39,8 @@ static bool make_command(const struct policy_edit *edit, const uint8_t node_id[N
     return true;
 }
 
-/* Moves the pending commands into a blob. Only a CRL index spans several blobs, and the encoder rejects an
- * index below REVOCATION_LEVEL. */
+/* Moves the pending commands into a blob. Only an anchor with a CRL index (proto/crypto/crl_index.h) spans
+ * several blobs, and command_encode rejects such an anchor below REVOCATION_LEVEL. */
 static err_t flush(struct writer *pending, struct policy_commands *out)
 {
     for (size_t at = 0; at < pending->len; at += POLICY_BLOB_MAX) {
@@ -68,7 +68,7 @@ err_t policy_commands_encode(const struct policy_diff *diff, uint32_t level,
         struct command command;
         if (!make_command(&diff->edits[i], node_id, &command))
             continue;
-        /* A trust anchor starts a new blob, because it may need all of one. */
+        /* A trust anchor starts a new blob, because it may fill a whole blob. */
         if (pending.len >= BLOB_FULL_LEN || command.type == CMD_ANCHOR_SET)
             err = flush(&pending, out);
         if (err == E_OK)

@@ -17,7 +17,7 @@ err_t policy_crl_keep(const struct ks_state *state, struct anchor_record *anchor
         const struct anchor_record *committed = &state->anchors[i]->record;
         if (committed->crl.len == 0 || !policy_crl_same_ca(committed, anchor))
             continue;
-        /* The marks in an index depend on the encoding of the CA's name, which a renewal can change. */
+        /* A CRL index holds hashes that cover the CA's encoded name, which a renewal can change. */
         if (crl_is_index(committed->crl) && x509_ca_id_of(committed->cert) != x509_ca_id_of(anchor->cert))
             continue;
         anchor_facts_copy_crls(anchor, committed);

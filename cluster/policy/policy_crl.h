@@ -12,7 +12,7 @@ enum { POLICY_CRL_TOTAL_MAX = 4 << 20 }; /* bytes of stored CRLs in all trust an
 /* Checks that 'to' has each committed CRL or a newer one, and that the cluster can store its CRLs. */
 err_t policy_crl_check(const struct ks_state *state, const struct policy *to,
                        char why[POLICY_TEXT_MAX]) MUST_USE;
-/* E_CONFIG if 'to' trusts the CA of 'old' with older CRLs or without them. */
+/* E_CONFIG if 'to' trusts the CA of 'old', but its CRLs are missing or older than those of 'old'. */
 err_t policy_crl_check_against(const struct ks_state *state, const struct anchor_record *old,
                                const struct policy *to, char why[POLICY_TEXT_MAX]) MUST_USE;
 /* Gives the anchor the committed CRLs of its CA, borrowed from the state. E_NOT_FOUND if there are none. */

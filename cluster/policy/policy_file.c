@@ -5,14 +5,15 @@
 
 #include "cluster/policy/policy_fingerprint.h"
 
-/* A stored fingerprint can begin with an extra entry, whose name is all zeros and whose value is read_at in
+/* A stored fingerprint can begin with an extra entry, whose ID is all zeros and whose value is read_at in
  * network byte order. Releases that do not write this entry never look it up. */
-enum { ENTRY_LEN = POLICY_FINGERPRINT_LEN, NAME_LEN = ENTRY_LEN / 2 };
+enum { ENTRY_LEN = POLICY_FINGERPRINT_LEN, ENTRY_ID_LEN = ENTRY_LEN / 2 };
 
 static bool has_read_at(const struct policy_file *record)
 {
-    static const uint8_t name[NAME_LEN];
-    return record->fingerprints.len >= ENTRY_LEN && memcmp(record->fingerprints.data, name, NAME_LEN) == 0;
+    static const uint8_t zero_id[ENTRY_ID_LEN];
+    return record->fingerprints.len >= ENTRY_LEN &&
+           memcmp(record->fingerprints.data, zero_id, ENTRY_ID_LEN) == 0;
 }
 
 uint64_t policy_file_read_at(const struct policy_file *record)
@@ -20,7 +21,7 @@ uint64_t policy_file_read_at(const struct policy_file *record)
     if (!has_read_at(record))
         return record->revision;
     uint64_t revision = 0;
-    for (size_t i = NAME_LEN; i < ENTRY_LEN; i++)
+    for (size_t i = ENTRY_ID_LEN; i < ENTRY_LEN; i++)
         revision = revision << 8 | record->fingerprints.data[i];
     return revision;
 }
@@ -64,7 +65,7 @@ err_t policy_file_commit(const struct policy_port *port, const struct policy_fil
     uint8_t *stored = calloc(1, ENTRY_LEN + fingerprint.len);
     err_t err = E_NO_MEMORY;
     if (stored != NULL) {
-        for (size_t i = ENTRY_LEN; i-- > NAME_LEN; read_at >>= 8)
+        for (size_t i = ENTRY_LEN; i-- > ENTRY_ID_LEN; read_at >>= 8)
             stored[i] = (uint8_t)read_at;
         if (fingerprint.len > 0)
             memcpy(stored + offset, fingerprint.data, fingerprint.len);

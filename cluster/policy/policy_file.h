@@ -5,8 +5,8 @@
 
 #include "cluster/policy/policy_propose.h"
 
-/* Commits the record for this server, with the fingerprint of 'policy'. If that is NULL, the record keeps its
- * fingerprint. read_at is the value for policy_file_read_at, or 0. After an error, done is not called. */
+/* Commits the record for this server, with the fingerprint of 'policy'. If 'policy' is NULL, the record keeps
+ * its fingerprint. read_at is the value for policy_file_read_at, or 0. After an error, done is not called. */
 err_t policy_file_commit(const struct policy_port *port, const struct policy_file *record,
                          const struct policy *policy, uint64_t read_at, cluster_done_fn done,
                          void *context) MUST_USE;

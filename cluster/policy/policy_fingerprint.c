@@ -12,7 +12,7 @@ enum { HASH_LEN = POLICY_FINGERPRINT_LEN / 2 };
 
 static const uint64_t id_seed[2] = {0x7061727473206f66, 0x206120706f6c6963};
 static const uint64_t value_seed[2] = {0x77686174206f6e65, 0x206f662069742073};
-static const uint8_t stored_part[] = {
+static const uint8_t part_codes[] = {
     [POLICY_GROUP] = 1,  [POLICY_SETTING] = 2, [POLICY_ACL] = 3,    [POLICY_MEMBER_LIST] = 4,
     [POLICY_MEMBER] = 5, [POLICY_PSK] = 6,     [POLICY_ANCHOR] = 7, [POLICY_SIGNING] = 8,
 };
@@ -23,7 +23,8 @@ static void store_hash(uint64_t hash, uint8_t out[HASH_LEN])
         out[i] = (uint8_t)(hash >> (8 * i));
 }
 
-/* The untagged dialect settings share one entry, and so do the multicast settings. */
+/* A setting is stored under a numeric tag or, if its tag is 0, at a fixed position. Among the settings
+ * without a tag, the dialect settings share one entry, and so do the multicast settings. */
 static const char *entry_name(const struct group_setting *setting)
 {
     if (setting->tag == 0 && strncmp(setting->name, "dialect.", strlen("dialect.")) == 0)
@@ -32,8 +33,8 @@ static const char *entry_name(const struct group_setting *setting)
 }
 
 /* An item is identified by its kind, by the group, key or anchor that owns it, and by its name in a group. */
-static void identify(enum policy_part part, const struct group_config *group, union policy_item item,
-                     uint8_t out[HASH_LEN])
+static void hash_id(enum policy_part part, const struct group_config *group, union policy_item item,
+                    uint8_t out[HASH_LEN])
 {
     uint8_t owner_buf[ROW_KEY_MAX], buf[1 + 2 + 2 * ROW_KEY_MAX];
     char text[ID_TEXT_MAX];
@@ -46,7 +47,7 @@ static void identify(enum policy_part part, const struct group_config *group, un
     } else if (part != POLICY_SIGNING) {
         identity_encode(&owner, part == POLICY_GROUP ? &item.group->identity : &group->identity);
     }
-    write_u8(&w, stored_part[part]);
+    write_u8(&w, part_codes[part]);
     write_u16(&w, (uint16_t)owner.len);
     write_bytes(&w, writer_bytes(&owner));
     if (part == POLICY_SETTING)
@@ -125,7 +126,7 @@ static void add_entry(struct builder *builder, enum policy_part part, const stru
     if (builder->count++ >= POLICY_FINGERPRINT_MAX)
         return;
     uint8_t *entry = builder->entries[builder->count - 1];
-    identify(part, group, POLICY_ITEM(item), entry);
+    hash_id(part, group, POLICY_ITEM(item), entry);
     store_hash(policy_fingerprint_hash(builder->scratch, part, group, POLICY_ITEM(item)), entry + HASH_LEN);
 }
 
@@ -185,7 +186,7 @@ uint64_t policy_fingerprint_find(struct bytes fingerprint, enum policy_part part
 {
     uint8_t id[HASH_LEN];
     size_t count = fingerprint.len / POLICY_FINGERPRINT_LEN;
-    identify(part, group, item, id);
+    hash_id(part, group, item, id);
     const uint8_t *entry =
         count > 0 ? bsearch(id, fingerprint.data, count, POLICY_FINGERPRINT_LEN, order_ids) : NULL;
     if (entry == NULL)

@@ -5,7 +5,7 @@
 #include "cluster/state/ks_psk.h"
 
 /* Only counts the grant if the array has not been allocated yet. */
-static void add(struct policy_grants *grants, struct policy_grant grant)
+static void add_grant(struct policy_grants *grants, struct policy_grant grant)
 {
     if (grants->items != NULL)
         grants->items[grants->count] = grant;
@@ -22,14 +22,14 @@ static void add_names(struct policy_grants *grants, struct policy_grant grant, c
         for (const char *rest = except; !is_shared && ks_psk_next_name(&rest, &other);)
             is_shared = bytes_equal(grant.name, other);
         if (!is_shared)
-            add(grants, grant);
+            add_grant(grants, grant);
     }
 }
 
 static void add_key_grants(struct policy_grants *grants, const struct policy_edit *edit)
 {
     if (edit->part == POLICY_PSK && edit->after.psk != NULL) {
-        add(grants, (struct policy_grant){GRANT_SECRET, .edit = edit});
+        add_grant(grants, (struct policy_grant){GRANT_SECRET, .edit = edit});
     } else if (edit->part == POLICY_PSK_NAMES) {
         const char *before = edit->before.psk != NULL ? edit->before.psk->names : "";
         add_names(grants, (struct policy_grant){GRANT_NAME, .edit = edit}, edit->after.psk->names, before);
@@ -37,16 +37,16 @@ static void add_key_grants(struct policy_grants *grants, const struct policy_edi
     }
 }
 
-static void add_other_credential_grants(struct policy_grants *grants, const struct policy_edit *edit,
-                                        const struct policy *to)
+static void add_enclosing_or_anchor_grant(struct policy_grants *grants, const struct policy_edit *edit,
+                                          const struct policy *to)
 {
     if (edit->part == POLICY_PSK && edit->after.psk == NULL) {
         const struct policy_psk *enclosing = policy_find_enclosing_psk(to, &edit->before.psk->peer);
         if (enclosing != NULL)
-            add(grants, (struct policy_grant){GRANT_ENCLOSING_KEY, edit, .enclosing = enclosing});
+            add_grant(grants, (struct policy_grant){GRANT_ENCLOSING_KEY, edit, .enclosing = enclosing});
     }
     if (edit->part == POLICY_ANCHOR && edit->after.anchor != NULL && !policy_diff_keeps_certificate(edit))
-        add(grants, (struct policy_grant){GRANT_ANCHOR, .edit = edit});
+        add_grant(grants, (struct policy_grant){GRANT_ANCHOR, .edit = edit});
 }
 
 static bool admits_everyone(const struct group_config *group)
@@ -72,12 +72,12 @@ static void add_group_grants(struct policy_grants *grants, const struct policy_e
 {
     for (unsigned kind = GRANT_UNLISTED; policy_diff_is_heading(edit) && kind <= GRANT_GIKEV2; kind++)
         if (policy_grants_lifts_restriction(kind, edit->before.group, edit->after.group))
-            add(grants, (struct policy_grant){kind, .edit = edit});
+            add_grant(grants, (struct policy_grant){kind, .edit = edit});
     if (edit->part == POLICY_GROUP && edit->before.group == NULL)
-        add(grants, (struct policy_grant){GRANT_GROUP, .edit = edit});
+        add_grant(grants, (struct policy_grant){GRANT_GROUP, .edit = edit});
     else if (edit->part == POLICY_MEMBER && edit->after.member != NULL &&
              !admits_everyone(edit->group_before))
-        add(grants, (struct policy_grant){GRANT_MEMBER, .edit = edit});
+        add_grant(grants, (struct policy_grant){GRANT_MEMBER, .edit = edit});
 }
 
 static void add_all(struct policy_grants *grants, const struct policy_diff *diff)
@@ -85,7 +85,7 @@ static void add_all(struct policy_grants *grants, const struct policy_diff *diff
     for (size_t i = 0; i < diff->edit_count; i++)
         add_key_grants(grants, &diff->edits[i]);
     for (size_t i = 0; i < diff->edit_count; i++)
-        add_other_credential_grants(grants, &diff->edits[i], &diff->to);
+        add_enclosing_or_anchor_grant(grants, &diff->edits[i], &diff->to);
     for (size_t i = 0; i < diff->edit_count; i++)
         add_group_grants(grants, &diff->edits[i]);
 }

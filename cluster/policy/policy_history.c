@@ -8,7 +8,7 @@
 #include "cluster/state/ks_revision.h"
 #include "storage/record_copy.h"
 
-/* A step restores removed items before it drops added ones, and a merged policy can exceed the limits. */
+/* Twice the limits: a step restores items before it drops others, and a merged policy can be too large. */
 static const size_t capacities[POLICY_SECTION_COUNT] = {2UL * GROUP_MAX, 2UL * PSK_MAX, 2UL * ANCHOR_MAX, 1};
 
 union policy_item policy_history_find(const struct policy_cursor *cursor, enum policy_part section,
@@ -35,7 +35,7 @@ static bool is_from_history(const struct policy_cursor *cursor, enum policy_part
                             union policy_item item)
 {
     const struct policy *start = cursor->start;
-    if (section == POLICY_PSK) /* Keys are many, so this avoids a search. */
+    if (section == POLICY_PSK) /* A pointer range check avoids searching a long key list. */
         return (uintptr_t)item.psk - (uintptr_t)start->psks >= start->psk_count * sizeof(*item.psk);
     return policy_find(start, section, item).any != item.any;
 }

@@ -5,7 +5,7 @@
  * receives the last CRLs that its CA had.
  *
  * Only policy_history_of and policy_history_read use more of the replicated state than the cluster ID. The
- * other functions can therefore run on another thread, with a maker that has only that. */
+ * other functions can therefore run on another thread, with a maker whose state has only that ID. */
 #ifndef CLUSTER_POLICY_POLICY_HISTORY_H
 #define CLUSTER_POLICY_POLICY_HISTORY_H
 

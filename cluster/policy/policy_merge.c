@@ -125,7 +125,7 @@ static void merge_group(struct merge *merge, const struct group_config *local,
         policy_text_add(merge->conflicts, "group %s: with both changes, %s", out->name, why);
 }
 
-/* ---- Any other item is taken whole from one side. ---- */
+/* ---- Other items, which are taken whole from one side, and the merge itself ---- */
 
 static void merge_item(struct merge *merge, const struct policy_edit *pair)
 {

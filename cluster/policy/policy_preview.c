@@ -56,7 +56,7 @@ static void check_holder(void *context, const struct holder *holder)
         bar_lineage_match(preview->view.state, &preview->lineage, preview->view.group->record.id, &claim)
             ? DENIAL_BARRED
             : access_decide(&preview->view, &claim, ACCESS_HOLD_IGNORING_BARS);
-    /* If a wider key replaces its own, a reset excludes the holder unless it knows that key. */
+    /* A holder that falls back to a wider prefix's key loses access in the reset unless it knows that key. */
     if (denial == DENIAL_NONE &&
         access_key_after(&preview->view, &holder->claim).bits < holder->claim.key.bits)
         denial = DENIAL_CREDENTIAL_CHANGED;

@@ -1,5 +1,5 @@
 /* policy_preview.h - the dry run of a policy change. It applies the access decision (cluster/access) to the
- * holders of each group's keys, as if the proposed policy were committed. */
+ * holders, the present and former members that have a group's keys, as if the change were committed. */
 #ifndef CLUSTER_POLICY_POLICY_PREVIEW_H
 #define CLUSTER_POLICY_POLICY_PREVIEW_H
 
@@ -16,7 +16,7 @@ struct policy_eviction {
 };
 typedef void (*policy_eviction_fn)(void *context, const struct policy_eviction *eviction);
 
-/* Reports whom a change to 'to' would evict, and counts them as the change would. evicted may be NULL. */
+/* Reports the holders that the policy 'to' would evict, counted as in a commit. evicted may be NULL. */
 struct eviction_counts policy_preview(const struct ks_state *state, const struct policy *to, uint64_t now_ms,
                                       policy_eviction_fn evicted, void *context);
 

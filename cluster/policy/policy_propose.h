@@ -24,7 +24,7 @@ struct policy_port {
 struct policy_maker policy_port_maker(const struct policy_port *port);
 
 /* err is E_OK, an error of policy_verify, or one of these:
- *   E_STALE        The base revision is outdated or, if it equals 'revision', a new branch conflicts.
+ *   E_STALE        The base is outdated. If it is current, the change conflicts with a newly added branch.
  *   E_NO_QUORUM    The outcome is unknown. Repeating the change with the same ID reveals it.
  *   E_UNSUPPORTED  The cluster is below level 2. */
 struct policy_result {
@@ -38,8 +38,8 @@ struct policy_result {
 
 typedef void (*policy_done_fn)(void *context, const struct policy_result *result);
 /* diff starts from the current policy. In commit, the caller sets revision, origin, author, summary and
- * change_id, for which zeros mean a random ID. Both are borrowed until this returns or calls done, whichever
- * is first. done is called once, except after E_NO_MEMORY. */
+ * change_id, for which zeros mean a random ID. diff and commit are borrowed until this returns or calls done,
+ * whichever is first. done is called once, except after E_NO_MEMORY. */
 err_t policy_propose(const struct policy_port *port, const struct policy_diff *diff,
                      const struct cmd_policy_commit *commit, policy_done_fn done, void *context) MUST_USE;
 

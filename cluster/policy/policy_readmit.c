@@ -37,12 +37,12 @@ struct sample {
     struct addr addr; /* zero for a certificate that presents a name, which no prefix admits */
     const struct policy_psk *keys[VERSIONS]; /* the keys that apply to that address */
     struct bytes name;
-    bool is_router;               /* The name is in its subject, and counts only with router_certificates. */
+    bool has_router_certificate;  /* Its name is valid only in groups with router_certificates. */
     const struct x509_path *cert; /* with only its subject; may be NULL */
 };
 
-/* Counts work, and returns whether the search continues. */
-static bool spend(struct search *search, size_t comparisons)
+/* Returns false once the search has failed or has exceeded COMPARISON_MAX. */
+static bool count_work(struct search *search, size_t comparisons)
 {
     search->comparisons += comparisons;
     if (search->err == E_OK && search->comparisons > COMPARISON_MAX)
@@ -51,7 +51,7 @@ static bool spend(struct search *search, size_t comparisons)
     return search->err == E_OK;
 }
 
-static void report(struct search *search, const struct policy_grant *grant)
+static void report_readmission(struct search *search, const struct policy_grant *grant)
 {
     char text[POLICY_TEXT_MAX];
     if (search->err != E_OK)
@@ -85,7 +85,7 @@ static const char *key_names(const struct policy_psk *key)
 static bool is_known_by_name(const struct sample *sample, enum version version)
 {
     if (sample->addr.family == 0)
-        return !sample->is_router || sample->groups[version]->router_certificates;
+        return !sample->has_router_certificate || sample->groups[version]->router_certificates;
     const char *names = key_names(sample->keys[version]);
     for (struct bytes name; ks_psk_next_name(&names, &name);)
         if (name_covers(name, sample->name))
@@ -98,7 +98,7 @@ static bool has_proposed_secret(struct search *search, const struct sample *samp
 {
     const struct policy_psk *key = sample->keys[version], *proposed = sample->keys[PROPOSED];
     uint8_t mac[POLICY_MAC_LEN];
-    if (key == NULL || !spend(search, DECRYPTION_COST))
+    if (key == NULL || !count_work(search, DECRYPTION_COST))
         return false;
     memcpy(mac, key->mac, sizeof(mac));
     if (version == PAST || !prefix_equal(&key->peer, &proposed->peer))
@@ -113,7 +113,7 @@ static void try_keys(struct search *search, struct sample sample)
         return;
     if (!has_proposed_secret(search, &sample, CURRENT)) {
         if (has_proposed_secret(search, &sample, PAST))
-            report(search, find_grant(search, &sample));
+            report_readmission(search, find_grant(search, &sample));
         return; /* Nobody who lost access knows a new secret. */
     }
     for (unsigned version = 0; version < VERSIONS; version++) {
@@ -121,7 +121,7 @@ static void try_keys(struct search *search, struct sample sample)
             bool was_named = is_known_by_name(&sample, PAST);
             if (was_named == is_known_by_name(&sample, PROPOSED) &&
                 was_named != is_known_by_name(&sample, CURRENT))
-                report(search, find_grant(search, &sample));
+                report_readmission(search, find_grant(search, &sample));
         }
     }
 }
@@ -130,7 +130,7 @@ static bool is_listed(struct search *search, const struct sample *sample, enum v
 {
     const struct group_config *group = sample->groups[version];
     struct identity identity = {.type = ID_FQDN};
-    if (group == NULL || !spend(search, group->rule_count))
+    if (group == NULL || !count_work(search, group->rule_count))
         return false;
     if (sample->name.len > 0 && is_known_by_name(sample, version)) {
         identity.len = (uint8_t)sample->name.len;
@@ -139,11 +139,11 @@ static bool is_listed(struct search *search, const struct sample *sample, enum v
     return ks_group_list_allows(group, &identity, sample->cert, &sample->addr) == E_OK;
 }
 
-static void try_lists(struct search *search, const struct sample *sample)
+static void try_member_lists(struct search *search, const struct sample *sample)
 {
     if (!is_listed(search, sample, CURRENT) && is_listed(search, sample, PROPOSED) &&
         is_listed(search, sample, PAST))
-        report(search, find_grant(search, sample));
+        report_readmission(search, find_grant(search, sample));
 }
 
 /* ---- Choosing samples in a range of addresses ---- */
@@ -174,11 +174,11 @@ static void try_key_names(struct search *search, struct sample sample, enum vers
 {
     const struct group_config *group = sample.groups[version];
     const char *names = key_names(sample.keys[version]);
-    for (struct bytes name; ks_psk_next_name(&names, &name) && spend(search, group->rule_count);)
+    for (struct bytes name; ks_psk_next_name(&names, &name) && count_work(search, group->rule_count);)
         for (size_t i = 0; i < group->rule_count; i++)
             if (name_of(&group->rules[i]).len > 0 &&
                 intersect_names(name, name_of(&group->rules[i]), &sample.name))
-                try_lists(search, &sample);
+                try_member_lists(search, &sample);
 }
 
 /* Returns the key for the address that has the longest prefix of at most max_bits, or NULL. */
@@ -187,7 +187,8 @@ static const struct policy_psk *find_key(struct search *search, enum version ver
 {
     struct policy_psk key;
     const struct policy_psk *found = NULL;
-    for (size_t bits = max_bits + 1, index; found == NULL && bits-- > 0 && spend(search, KEY_LOOKUP_COST);) {
+    for (size_t bits = max_bits + 1, index;
+         found == NULL && bits-- > 0 && count_work(search, KEY_LOOKUP_COST);) {
         key.peer = ks_psk_prefix(addr, (unsigned)bits);
         found = policy_history_find(&search->policies[version], POLICY_PSK, POLICY_ITEM(&key), &index).psk;
     }
@@ -197,14 +198,14 @@ static const struct policy_psk *find_key(struct search *search, enum version ver
 static void try_address(struct search *search, struct sample sample, const struct addr *addr)
 {
     sample.addr = *addr;
-    sample.name.len = 0; /* The keys decide which names count here. */
+    sample.name.len = 0; /* The keys decide which names a peer at this address can claim. */
     for (unsigned version = 0; version < VERSIONS; version++)
         sample.keys[version] = find_key(search, version, addr, 8 * addr_len(addr));
     if (sample.groups[PROPOSED] == NULL) {
         try_keys(search, sample);
         return;
     }
-    try_lists(search, &sample);
+    try_member_lists(search, &sample);
     if (sample.keys[PROPOSED] != NULL) {
         try_key_names(search, sample, PAST);
         try_key_names(search, sample, PROPOSED);
@@ -240,9 +241,9 @@ static void search_range(struct search *search, const struct sample *sample, con
         size_t at;
         policy_history_find(policy, POLICY_PSK, POLICY_ITEM(&first), &at);
         while (at < policy->counts[POLICY_PSK] && prefix_covers(range, &keys[at].psk->peer) &&
-               spend(search, 1))
+               count_work(search, 1))
             try_boundaries(search, sample, range, &keys[at++].psk->peer);
-        for (size_t i = 0; group != NULL && i < group->rule_count && spend(search, 1); i++)
+        for (size_t i = 0; group != NULL && i < group->rule_count && count_work(search, 1); i++)
             if (group->rules[i].is_prefix)
                 try_boundaries(search, sample, range, &group->rules[i].prefix);
     }
@@ -261,11 +262,11 @@ static void search_edited_keys(struct search *search, const struct sample *sampl
             end = middle;
     }
     while (at < search->key_range_count && intersect_ranges(&edited[at++], range, &shared) &&
-           spend(search, 1))
+           count_work(search, 1))
         search_range(search, sample, shared);
 }
 
-/* ---- Overlapping grants ---- */
+/* ---- Comparing past withdrawals with the proposed grants ---- */
 
 /* Returns a member entry through which the grant admits peers, or false after the last one. A NULL entry
  * stands for the missing list of a group that admits everyone. */
@@ -314,27 +315,27 @@ static void search_overlap(struct search *search, struct sample sample, const st
         search_range(search, &sample, range);
         return;
     }
-    try_lists(search, &sample);
-    sample.is_router = true;
-    try_lists(search, &sample);
+    try_member_lists(search, &sample);
+    sample.has_router_certificate = true;
+    try_member_lists(search, &sample);
 }
 
 /* Compares a withdrawn entry with each grant of the sample's proposed group. */
 static void search_group_grants(struct search *search, struct sample sample,
                                 const struct member_rule *withdrawn)
 {
-    for (size_t i = search->key_grant_count; i < search->grants->count && spend(search, 1); i++) {
+    for (size_t i = search->key_grant_count; i < search->grants->count && count_work(search, 1); i++) {
         const struct member_rule *granted;
         sample.grant = &search->grants->items[i];
         const struct policy_edit *edit = sample.grant->edit;
         if ((edit->part == POLICY_GROUP ? edit->after.group : edit->group_after) != sample.groups[PROPOSED])
             continue;
-        for (size_t j = 0; entry_at(sample.grant, j, &granted) && spend(search, 1); j++)
+        for (size_t j = 0; entry_at(sample.grant, j, &granted) && count_work(search, 1); j++)
             search_overlap(search, sample, withdrawn, granted);
     }
 }
 
-/* As for bars, a group stays the same while it keeps either its name or its identity. */
+/* A group stays the same while it keeps either its name or its identity. */
 static bool is_same_group(const struct group_config *a, const struct group_config *b)
 {
     return b != NULL && (strcmp(a->name, b->name) == 0 || identity_equal(&a->identity, &b->identity));
@@ -355,10 +356,10 @@ static void check_settings(struct search *search, const struct group_config *con
     for (unsigned kind = GRANT_ROUTER_CERTIFICATES; kind <= GRANT_GIKEV2 && groups[CURRENT] != NULL; kind++)
         if (policy_grants_lifts_restriction(kind, groups[CURRENT], groups[PAST]) &&
             policy_grants_lifts_restriction(kind, groups[CURRENT], groups[PROPOSED]))
-            report(search, &(struct policy_grant){kind, .edit = &edit});
+            report_readmission(search, &(struct policy_grant){kind, .edit = &edit});
 }
 
-/* What an edit withdrew is what its reversal would grant. */
+/* Finds the member entries that the edit withdrew by listing the grants of the opposite edit. */
 static void check_members(struct search *search, const struct sample *sample, const struct policy_edit *edit)
 {
     struct policy_diff reversal = {0};
@@ -437,7 +438,7 @@ static void check_anchor_edit(struct search *search, const struct anchor_record 
         const struct anchor_record *granted = grant->edit->after.anchor;
         if (grant->kind == GRANT_ANCHOR && cas_may_overlap(withdrawn, granted) &&
             !is_trusted(current, withdrawn) && !is_trusted(current, granted))
-            report(search, grant);
+            report_readmission(search, grant);
     }
 }
 

@@ -7,7 +7,6 @@
 #include "base/text/ip_protocol.h"
 #include "storage/group_setting.h"
 
-/* Writes one line, and truncates it if it is too long. */
 static void PRINTF_LIKE(2, 3) print(char out[POLICY_TEXT_MAX], const char *format, ...)
 {
     va_list args;
@@ -173,9 +172,9 @@ void policy_text_grant(const struct policy_grant *grant, char out[POLICY_TEXT_MA
     char peer[ID_TEXT_MAX], wider[PREFIX_TEXT_MAX];
     const struct policy_edit *edit = grant->edit;
     union policy_item item = policy_diff_item(edit);
-    const char *fate = edit->before.any == NULL ? "deleted" : "replaced";
+    const char *past_change = edit->before.any == NULL ? "deleted" : "replaced";
     if (grant->kind == GRANT_SECRET)
-        print(out, "%s pre-shared key for %s", fate, prefix_format(&item.psk->peer, peer));
+        print(out, "%s pre-shared key for %s", past_change, prefix_format(&item.psk->peer, peer));
     else if (grant->kind == GRANT_NAME)
         print(out, "pre-shared key for %s: name %.*s", prefix_format(&item.psk->peer, peer),
               (int)grant->name.len, (const char *)grant->name.data);
@@ -186,7 +185,7 @@ void policy_text_grant(const struct policy_grant *grant, char out[POLICY_TEXT_MA
         print(out, "pre-shared key for %s: use by %s", prefix_format(&grant->enclosing->peer, wider),
               prefix_format(&item.psk->peer, peer));
     else if (grant->kind == GRANT_ANCHOR)
-        print(out, "%s trust anchor %s", fate, item.anchor->name);
+        print(out, "%s trust anchor %s", past_change, item.anchor->name);
     else if (grant->kind == GRANT_GROUP)
         print(out, "deleted group %s", item.group->name);
     else if (grant->kind == GRANT_MEMBER)

@@ -9,8 +9,8 @@ enum { POLICY_CHANGE_MAX = 1024 }; /* more lines than a log message or a summary
 
 /* Lines such as "group blue: tek.lifetime_s 3600, was 7200". Release it with free(). */
 struct policy_text {
-    size_t count; /* including the lines that did not fit */
-    size_t listed, capacity;
+    size_t count;            /* including the lines that did not fit */
+    size_t listed, capacity; /* the used and the allocated entries of 'lines' */
     char lines[][POLICY_TEXT_MAX];
 };
 

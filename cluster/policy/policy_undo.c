@@ -18,7 +18,7 @@ struct undo {
     POLICY_ERROR(E_CONFIG, (undo)->why, "revision %llu also changed " format, (undo)->later, __VA_ARGS__)
 
 /* Finds what the undone revision did to the item of another edit. Returns false if there is nothing to
- * reverse, which includes a new CRL. */
+ * reverse, as when only a CRL changed. */
 static bool find_undone_edit(const struct undo *undo, const struct policy_edit *other,
                              struct policy_edit *out)
 {
@@ -31,7 +31,7 @@ static bool find_undone_edit(const struct undo *undo, const struct policy_edit *
 
 /* ---- Conflicts with later revisions ---- */
 
-/* Whether the list also changes the setting or the ACL entry that the edit changes. */
+/* Whether 'diff' also changes the setting or the ACL entry that the edit changes. */
 static bool also_changes(const struct policy_diff *diff, const struct policy_edit *edit)
 {
     for (size_t i = 0; i < diff->edit_count; i++) {

@@ -27,7 +27,8 @@ err_t policy_verify_document(const struct policy *policy, char why[POLICY_TEXT_M
                         PSK_MAX, ANCHOR_MAX);
 }
 
-/* The coop and upstream sections are stored outside the policy, so its parser may not have seen them. */
+/* A group can share its TEKs with other clusters (coop) or obtain them from other key servers (upstream).
+ * Those settings are stored outside the policy, so the policy parser may not have checked against them. */
 static const char *find_sharing_conflict(const struct ks_state *state, const struct group_config *to)
 {
     const struct ks_group *group = ks_state_group_by_identity(state, &to->identity);
@@ -85,8 +86,8 @@ static err_t check_branches(const struct ks_state *state, const struct policy *p
 }
 
 /* A branch key or an enrolled key belongs to one address, and is managed outside the policy. */
-static err_t check_own_keys(const struct ks_state *state, const struct policy *policy,
-                            char why[POLICY_TEXT_MAX])
+static err_t check_branch_keys(const struct ks_state *state, const struct policy *policy,
+                               char why[POLICY_TEXT_MAX])
 {
     char text[ADDR_TEXT_MAX];
     for (size_t i = 0; i < policy->psk_count; i++)
@@ -108,7 +109,7 @@ err_t policy_verify(const struct ks_state *state, const struct policy *policy, c
     if (err == E_OK)
         err = check_branches(state, policy, why);
     if (err == E_OK)
-        err = check_own_keys(state, policy, why);
+        err = check_branch_keys(state, policy, why);
     for (size_t i = 0; i < groups->group_count && err == E_OK; i++)
         err = check_group(state, &groups->groups[i], signing, why);
     return err == E_OK ? policy_crl_check(state, policy, why) : err;

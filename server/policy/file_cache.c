@@ -2,7 +2,7 @@
 
 #include "server/policy/policy_load.h"
 
-/* A file that keeps committed keys or CRLs depends on the cluster's state. */
+/* A file can ask to keep a committed key or CRL. Its document then changes with the cluster's state. */
 static bool is_cacheable(const struct ksd_config *config)
 {
     for (size_t i = 0; i < config->psk_count; i++)

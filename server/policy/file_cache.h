@@ -7,9 +7,9 @@
 
 struct file_cache {
     struct policy *document;        /* or NULL */
-    uint8_t digest[POLICY_MAC_LEN]; /* It stays valid while the document is handed over. */
+    uint8_t digest[POLICY_MAC_LEN]; /* of the document; still valid after file_cache_take */
     bool is_partial;                /* The document still lacks keys or its digest. */
-    uint32_t key_version;           /* of the data key that encrypts it */
+    uint32_t key_version;           /* of the data key that encrypts the document's secrets */
 };
 
 void file_cache_clear(struct file_cache *cache);

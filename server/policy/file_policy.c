@@ -259,7 +259,7 @@ static void propose_edit(struct core *core, struct policy_draft *draft, bool nee
     policy_pipeline_run(draft);
 }
 
-/* ---- events ---- */
+/* ---- starting an evaluation, and the entry points ---- */
 
 static void evaluate(struct core *core)
 {

@@ -30,8 +30,8 @@ struct file_facts {
 
 enum file_action {
     FILE_CONFIRM, /* The file matches the cluster's policy; record it as the base. */
-    FILE_IGNORE,  /* Only log how it differs. */
-    FILE_RECORD,  /* Log how it differs, and record it as the base. */
+    FILE_IGNORE,  /* Only log how the file differs from the cluster's policy. */
+    FILE_RECORD,  /* Log the differences, and record the file as the base. */
     FILE_APPLY,   /* Propose the whole file. */
     FILE_MERGE,   /* Propose only the items that were edited since the base. */
 };
@@ -48,13 +48,13 @@ struct file_policy {
     bool has_rejected;
     uint8_t rejected_digest[POLICY_MAC_LEN];
     struct file_cache cache;
-    struct level1_policy level1;
+    struct level1_policy level1; /* loads the file instead at cluster level 1 */
     struct {
         struct file_facts facts;
         uint64_t read_at; /* the revision at which the file was last read from disk */
         size_t difference_count;
         char differences[POLICY_REPORT_FILE_TEXT_MAX];
-    } comparison;                /* the latest one */
+    } comparison;                /* the latest comparison of the file with the cluster's policy */
     size_t reported_differences; /* for the server's status */
     uint64_t logged_revision;    /* the revision for which the differences were last logged */
 };

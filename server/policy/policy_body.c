@@ -98,7 +98,7 @@ static void parse_json(struct parser *parser, const json_t *document)
     }
 }
 
-/* A group cannot be without an ACL, so deleting it protects all traffic of the address families in use. */
+/* Returns the patch that replaces a deleted ACL. It protects all traffic of the address families in use. */
 static json_t *default_acl(const struct group_config *group)
 {
     bool has_ipv4 = false, has_ipv6 = false;

@@ -1,6 +1,6 @@
-/* policy_body.h - parses the body of a PUT or PATCH. It is the text of a ksd.conf with the files that this
- * refers to, the same settings as JSON, or a JSON merge patch. Every form is converted to configuration text,
- * so that one parser validates them all. It can run on any thread. */
+/* policy_body.h - parses the body of a PUT or PATCH. The body is the text of a ksd.conf with its referenced
+ * files, the same settings as JSON, or a JSON merge patch. Every form is converted to configuration text, so
+ * that one parser validates them all. Parsing can run on any thread. */
 #ifndef SERVER_POLICY_POLICY_BODY_H
 #define SERVER_POLICY_POLICY_BODY_H
 

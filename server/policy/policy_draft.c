@@ -6,6 +6,7 @@
 #include "cluster/node/key_page.h"
 #include "server/policy/policy_load.h"
 
+/* A draft above any of these limits is large, and its work moves to the worker thread. */
 enum {
     INLINE_TEXT_MAX = 16384, /* bytes */
     INLINE_ITEMS_MAX = 1000, /* keys, ACL entries and member entries */

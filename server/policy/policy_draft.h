@@ -28,7 +28,7 @@ struct policy_author {
 
 enum draft_outcome {
     DRAFT_PENDING,
-    DRAFT_ACCEPTED,        /* It was committed, changes nothing, or passed a dry run. */
+    DRAFT_ACCEPTED,        /* The draft was committed, changes nothing, or passed a dry run. */
     DRAFT_UNKNOWN,         /* Quorum was lost, but the change may still commit. */
     DRAFT_OUTDATED,        /* Another change was committed first. */
     DRAFT_INTERRUPTED,     /* The policy changed between two steps. */
@@ -60,7 +60,7 @@ struct policy_draft {
     bool dry_run;
     policy_step_fn done; /* It receives the outcome, and is responsible for freeing the draft. */
     void *context;
-    uint64_t context_id; /* It replaces context for a source that can be freed while the draft runs. */
+    uint64_t context_id; /* used instead of context by a source that can be freed while the draft runs */
 
     /* The pipeline sets these. Each is zero until its stage has run. */
     struct policy *proposed;      /* the document itself, or the result of the merge */
@@ -69,11 +69,11 @@ struct policy_draft {
     struct policy_text *restores; /* the access that a rollback or an undo restores */
     json_t *coverage;             /* the effect on traffic (api/view/view_coverage.h) */
     json_t *findings;             /* warnings for the author; the source may add its own first */
-    json_t *description;          /* for a request: all of these in the form of the API */
+    json_t *description;          /* for a request: the four fields above, as the body of the reply */
     enum draft_outcome outcome;
     struct policy_result result;
 
-    bool is_large;             /* Its steps run in separate turns of the event loop. */
+    bool is_large;             /* The draft's steps run in separate turns of the event loop. */
     policy_step_fn work, next; /* of the running step */
 };
 
@@ -92,7 +92,7 @@ void policy_draft_mark_if_large(struct policy_draft *draft, const struct policy 
  * done is called instead. For a large draft, work runs on another thread, where it must not use core or
  * maker, and next runs in a later turn of the loop, possibly after a reload or during shutdown. */
 void policy_draft_step(struct policy_draft *draft, policy_step_fn work, policy_step_fn next);
-/* Returns true for E_OK. An error fails the draft with this outcome, and result.why defaults to err_text. */
+/* Returns true for E_OK. An error sets the outcome to 'otherwise', and fills result.why if it is empty. */
 bool policy_draft_require(struct policy_draft *draft, err_t err, enum draft_outcome otherwise);
 /* Returns the revision that an earlier attempt with this change ID created. NULL for none or a dry run. */
 const struct ks_revision *policy_draft_find_earlier(const struct policy_draft *draft);

@@ -18,7 +18,7 @@ enum policy_verb {
 struct policy_input {
     enum policy_verb verb;
     uint64_t revision; /* the revision to show, compare, patch, restore or undo; 0 if none was given */
-    char group[GROUP_NAME_MAX]; /* Unless it is empty, the request concerns only this group. */
+    char group[GROUP_NAME_MAX]; /* the only group that the request concerns; empty: all */
 
     bool as_file;         /* SHOW uses the syntax of ksd.conf. */
     bool acl_only;        /* SHOW returns only the group's ACL. */

@@ -46,14 +46,14 @@ static const char *canonical_name(const char *name, char buffer[PREFIX_TEXT_MAX]
     return prefix_parse(&prefix, name) == E_OK ? prefix_format(&prefix, buffer) : name;
 }
 
-static err_t patch_entry(json_t *by_name, const char *key, const char *name, json_t *patch)
+static err_t patch_entry(json_t *by_name, const char *id_field, const char *name, json_t *patch)
 {
     char buffer[PREFIX_TEXT_MAX];
     const char *canonical = canonical_name(name, buffer);
     if (!json_is_object(patch) && !json_is_null(patch))
         return E_RANGE;
     if (json_object_get(by_name, canonical) == NULL &&
-        json_object_set_new(by_name, canonical, json_pack("{s:s}", key, name)) != 0)
+        json_object_set_new(by_name, canonical, json_pack("{s:s}", id_field, name)) != 0)
         return E_NO_MEMORY;
     if (json_object_get(patch, "secret") != NULL || json_object_get(patch, "secret_file") != NULL)
         json_object_del(json_object_get(by_name, canonical), "keep"); /* The request supplies a new key. */
@@ -61,7 +61,7 @@ static err_t patch_entry(json_t *by_name, const char *key, const char *name, jso
 }
 
 /* A jansson object keeps the order of insertion, so the list keeps its order. */
-static err_t patch_list(json_t *list, const char *key, json_t *patch)
+static err_t patch_list(json_t *list, const char *id_field, json_t *patch)
 {
     char buffer[PREFIX_TEXT_MAX];
     const char *name;
@@ -69,10 +69,11 @@ static err_t patch_list(json_t *list, const char *key, json_t *patch)
     err_t err = json_is_object(patch) ? E_OK : E_RANGE;
     for (size_t i = 0; i < json_array_size(list) && err == E_OK; i++) {
         entry = json_array_get(list, i);
-        name = canonical_name(json_string_value(json_object_get(entry, key)), buffer);
+        name = canonical_name(json_string_value(json_object_get(entry, id_field)), buffer);
         err = json_object_set(by_name, name, entry) == 0 ? E_OK : E_NO_MEMORY;
     }
-    json_object_foreach(patch, name, entry) err = err == E_OK ? patch_entry(by_name, key, name, entry) : err;
+    json_object_foreach(patch, name, entry) err =
+        err == E_OK ? patch_entry(by_name, id_field, name, entry) : err;
     json_array_clear(list);
     json_object_foreach(by_name, name, entry)
     {

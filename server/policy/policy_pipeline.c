@@ -57,7 +57,7 @@ static bool merge(struct policy_draft *draft)
         policy_text_join(conflicts, draft->result.why, sizeof(draft->result.why));
         policy_draft_require(draft, E_STALE, DRAFT_CONFLICT);
     } else if (draft->base.file != NULL) {
-        /* A request is verified last instead, because statuses 409 and 403 take precedence over 422. */
+        /* An API request is verified later, so that "outdated" and "forbidden" precede "invalid". */
         policy_draft_require(draft, policy_verify_document(draft->proposed, draft->result.why),
                              DRAFT_CONFLICT);
     }
@@ -102,7 +102,7 @@ static bool check_role(struct policy_draft *draft)
     /* Dropping the sections keeps them unchanged, whichever revision the change is finally applied to. */
     draft->proposed->has_psks = draft->proposed->has_anchors = draft->proposed->has_signing = false;
     if (expected_revision(draft) < draft->revision)
-        return true; /* It will be rejected as outdated, and a difference may be another author's change. */
+        return true; /* The draft will be rejected as outdated; a difference may be another author's. */
     err_t err = policy_diff_init(&diff, draft->current, &credentials);
     if (policy_draft_require(draft, err, DRAFT_FAILED) && diff.change_count > 0) {
         enum policy_part part = diff.edits[0].part;
@@ -159,7 +159,7 @@ static void compare(struct policy_draft *draft)
     policy_draft_require(draft, err, DRAFT_FAILED);
 }
 
-/* ---- propose and report ---- */
+/* ---- propose, report, and the order of the stages ---- */
 
 static void report(void *context, const struct policy_result *result)
 {

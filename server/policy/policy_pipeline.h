@@ -2,7 +2,8 @@
  *
  * An edit comes from an API request (policy_request.h), from ksd.conf (file_policy.h) or from an upstream key
  * server (server/upstream/adopt.h). Each source opens a draft (policy_draft.h) and supplies three things: the
- * document that it wants, the base from which that was written, and its author. The pipeline does the rest:
+ * wanted policy as a document (cluster/policy/policy.h), the base revision from which that was written, and
+ * the author. The pipeline does the rest:
  *
  *   merge      If others changed the policy since the base, both edits are kept. If both changed one item
  *              differently, they conflict.

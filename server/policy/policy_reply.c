@@ -29,7 +29,9 @@ static bool has_ipv6(const struct group_config *config)
     return false;
 }
 
-/* Returns true, with the reason, if the member does not support the whole policy. */
+/* Returns true, with the reason, if the member does not support the whole policy. Its level says which
+ * Quorate extensions it has (proto/wire/vendor_id.h). 'flat' is the ACL for members that support only permit
+ * entries, and its "untold" entries are the deny entries that it cannot express. */
 static bool is_incompatible(const struct ks_member *member, const struct group_config *config,
                             const struct policy_flat *flat, char why[WHY_MAX])
 {
@@ -124,7 +126,7 @@ static json_t *rekey_time(const struct ks_state *state, const struct ks_group *g
 }
 
 /* Lists when the change reaches each affected group's members. A new lifetime starts with the next TEK. */
-static json_t *list_arrivals(const struct policy_draft *draft)
+static json_t *list_delivery_times(const struct policy_draft *draft)
 {
     const struct ks_state *state = draft->maker.state;
     uint64_t now_ms = core_cluster_now(draft->core);
@@ -170,10 +172,11 @@ static void reply_accepted(struct reply *reply, const struct policy_draft *draft
     if (draft->dry_run)
         counts = policy_preview(draft->maker.state, draft->proposed, core_cluster_now(draft->core),
                                 list_eviction, evictions);
-    json_t *fields = json_pack(
-        "{s:I, s:b, s:b, s:o, s:O*, s:o*, s:o*}", "revision", (json_int_t)result->revision, "changed",
-        result->changed, "dry_run", draft->dry_run, "members_shut_out", policy_reply_eviction_counts(&counts),
-        "rekeys", rekeys, "evictions", evictions, "arrives", result->changed ? list_arrivals(draft) : NULL);
+    json_t *fields =
+        json_pack("{s:I, s:b, s:b, s:o, s:O*, s:o*, s:o*}", "revision", (json_int_t)result->revision,
+                  "changed", result->changed, "dry_run", draft->dry_run, "members_shut_out",
+                  policy_reply_eviction_counts(&counts), "rekeys", rekeys, "evictions", evictions, "arrives",
+                  result->changed ? list_delivery_times(draft) : NULL);
     bool is_complete = json_object_update_new(draft->description, fields) == 0;
     reply_json(reply, 200, is_complete ? json_incref(draft->description) : NULL);
     policy_reply_set_etag(reply, result->revision);

@@ -24,7 +24,7 @@ struct change_effects {
 /* The latest changes whose outcome is unknown. */
 struct unresolved_changes {
     struct change_effects slots[UNRESOLVED_MAX];
-    size_t added;
+    size_t added; /* the total so far; the slots are reused in rotation */
 };
 
 static bool is_from_file(enum revision_origin origin)
@@ -102,7 +102,7 @@ void policy_report_unusable_names(const struct policy_draft *draft)
 
 /* ---- after the proposal ---- */
 
-static void audit_loss(struct core *core, const struct change_effects *effects, const char *action)
+static void audit_protection_loss(struct core *core, const struct change_effects *effects, const char *action)
 {
     if (core->ports.audit != NULL && !is_from_request(effects->origin) &&
         json_is_true(json_object_get(effects->coverage, "loses_protection")))
@@ -124,7 +124,7 @@ static void report_effects(struct core *core, const struct change_effects *effec
     for (size_t i = 0; i < json_array_size(effects->findings); i++)
         event(POLICY_TEKS_SHARED, revision, json_string_value(json_array_get(effects->findings, i)));
     snprintf(action, sizeof(action), "policy revision %llu", revision);
-    audit_loss(core, effects, action);
+    audit_protection_loss(core, effects, action);
 }
 
 static void log_revision(const struct policy_draft *draft)
@@ -165,7 +165,7 @@ void policy_report_outcome(const struct policy_draft *draft)
         if (memcmp(unresolved->slots[i].id, effects.id, sizeof(effects.id)) == 0)
             clear_slot(&unresolved->slots[i]);
     if (draft->outcome == DRAFT_UNKNOWN) {
-        audit_loss(draft->core, &effects, "policy change with unknown outcome");
+        audit_protection_loss(draft->core, &effects, "policy change with unknown outcome");
         struct change_effects *slot = &unresolved->slots[unresolved->added++ % UNRESOLVED_MAX];
         clear_slot(slot);
         *slot = effects;

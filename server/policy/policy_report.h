@@ -20,7 +20,7 @@ void policy_report_tick(struct core *core);
 
 /* The pipeline calls the following in this order. */
 
-/* Adds a finding for each changed ACL that key servers outside the cluster must also apply. */
+/* Adds a warning to draft->findings for each changed ACL that external key servers must also apply. */
 void policy_report_find_shared_teks(struct policy_draft *draft);
 /* Puts the difference into words. For a request, it also completes the findings and sets the description.
  * It can run on any thread. E_NO_MEMORY. */

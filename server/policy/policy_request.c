@@ -36,7 +36,7 @@ static bool is_reversal(const struct policy_input *input)
     return input->verb == POLICY_ROLLBACK || input->verb == POLICY_UNDO;
 }
 
-/* A step that has put a problem in the reply ends the draft. */
+/* Ends the draft if a step has put a problem (an API error) in the reply. */
 static void stop_after_problem(struct policy_draft *draft)
 {
     const struct policy_request *request = draft->context;

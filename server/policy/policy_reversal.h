@@ -5,11 +5,11 @@
 #include "server/policy/policy_input.h"
 
 struct policy_reversal {
-    bool is_undo;
+    bool is_undo; /* true: reverse only 'revision'; false: roll back to it */
     uint64_t revision;
 };
 
-/* Decides which revision to reverse, and opens the draft's history. */
+/* Decides which revision to undo or roll back to, and opens the draft's history. */
 struct policy_reversal policy_reversal_begin(struct policy_draft *draft, const struct policy_input *input);
 /* Sets the draft's document, or puts the problem in the reply. It can run on any thread. */
 void policy_reversal_build(const struct policy_reversal *reversal, struct policy_draft *draft,

@@ -3,6 +3,7 @@
 #include "cluster/policy/policy_history.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
+/* The expected ks_state_hash of that store after loading. */
 static const uint8_t released_hash[32] = {0x80, 0x38, 0x30, 0xba, 0xfe, 0x1c, 0x7a, 0x36, 0x02, 0xfd, 0xc9,
                                           0x85, 0x39, 0xcf, 0x63, 0x24, 0xfc, 0x83, 0xe1, 0xaf, 0x13, 0xfd,
                                           0xd3, 0xda, 0x2d, 0x4e, 0x35, 0x79, 0x49, 0x30, 0x46, 0x71};
@@ -28,7 +29,7 @@ static void assert_released_state(struct ks *ks)
     assert_int_equal(ks_revision_now(&ks->state), 0);
 }
 
-static void open_store(struct ks *ks)
+static void load_level1_store(struct ks *ks)
 {
     uint8_t buf[4096];
     struct store_txn *txn;
@@ -47,7 +48,7 @@ static void the_policy_of_a_level_1_store_becomes_revision_1(void **state)
     struct policy *before, *past;
     struct policy_text *changes;
     struct store_txn *txn;
-    open_store(ks);
+    load_level1_store(ks);
     assert_released_state(ks);
     struct command command = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = 2};
     assert_ok(apply(ks, &command));

@@ -6,8 +6,11 @@
 #include "tests/unit/storage/random_record.h"
 
 enum { GROUPS = 2, LIST_ENTRIES = 3, PEERS = 4, ANCHORS = 2 };
-/* Indexes into a group's values, and then into the whole array. A value of 0 means absent or default. */
+/* The array starts with GROUP_VALUES values for each group: whether it exists, the seconds added to its TEK
+ * and KEK lifetimes, and a flag for each optional member entry and ACL entry. */
 enum { EXISTS, TEK, KEK, MEMBERS, ACL = MEMBERS + LIST_ENTRIES, GROUP_VALUES = ACL + LIST_ENTRIES };
+/* The secret of each peer, the certificate of each CA and the signing key size follow at these indexes.
+ * Throughout the array, 0 means absent or default. */
 enum { PSKS = GROUPS * GROUP_VALUES, CAS = PSKS + PEERS, SIGNING = CAS + ANCHORS, VALUES };
 
 struct model {
@@ -69,6 +72,7 @@ static inline struct policy *build_policy(struct ks *ks, const struct model *mod
     return policy;
 }
 
+/* Changes one value, or adds or deletes a group. For a group's value, at - field is its EXISTS flag. */
 static inline void edit_randomly(struct draw *draw, struct model *model)
 {
     unsigned at = draw_below(draw, VALUES), field = at % GROUP_VALUES;

@@ -62,6 +62,7 @@ static bool mark_reported(void *reported, const struct group_config *group, cons
     return true;
 }
 
+/* The last key is not in the policy. Its names are passed as other_names instead. */
 static void a_name_is_reported_if_no_key_authorizes_it(void **state)
 {
     (void)state;

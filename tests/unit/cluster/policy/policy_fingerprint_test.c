@@ -5,7 +5,9 @@
 #include "storage/crc32c.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
-enum { RELEASED_SETTING_ENTRIES = 19 }; /* for a group whose tagged settings have their defaults */
+/* The entries for the settings of a test_config group. A fingerprint has four more, for the group itself, its
+ * ACL, its member list and the signing key type, and then one for each member entry. */
+enum { RELEASED_SETTING_ENTRIES = 19 };
 
 /* Fingerprints are stored, so every build must compute the same one for the same file. */
 static void a_fingerprint_keeps_its_released_bytes(void **state)

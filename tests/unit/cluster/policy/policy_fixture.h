@@ -78,7 +78,8 @@ static inline struct policy_result change_policy_with_id(struct ks *ks, const st
     policy_free(policy);
     if (result.err != E_OK || !result.changed || id != 0)
         return result;
-    /* The dry run predicts the evictions at every level, but older levels store an estimate. */
+    /* The dry run predicts the evictions at every cluster level. Below HOLDERS_LEVEL the result has only an
+     * estimate, so the prediction is compared with the members that were actually removed. */
     assert_int_equal(result.evictions.by_group, predicted.by_group);
     if (ks->state.level >= HOLDERS_LEVEL)
         assert_memory_equal(&result.evictions, &predicted, sizeof(predicted));
@@ -98,7 +99,7 @@ static inline struct policy_result change_policy(struct ks *ks, const struct pol
     return change_policy_with_id(ks, spec, 0, 0);
 }
 
-/* Commits the rekey that is due. If none is, it requests one and advances the time until that is due. */
+/* Commits the rekey that is due. If none is due, this requests a rekey and advances the clock to it. */
 static inline err_t new_keys(struct ks *ks, uint32_t group_id)
 {
     struct rekey_due due;

@@ -77,6 +77,7 @@ static inline void generator_init(struct generator *generator)
     }
 }
 
+/* Returns a random number below the bound. */
 static inline uint8_t pick(struct generator *generator, size_t bound)
 {
     return (uint8_t)draw_below(&generator->draw, (uint32_t)bound);
@@ -119,7 +120,8 @@ static inline void edit_group(struct generator *generator, struct group_sketch *
         edit_list(generator, action < 14 ? &group->acl : &group->members);
 }
 
-/* Makes one to four edits. Parsing certificates is slow, so anchors are optional. */
+/* Makes one to four edits. Parsing certificates is slow, so anchors are edited only if with_anchors is
+ * set. */
 static inline struct sketch generator_edit(struct generator *generator, struct sketch sketch,
                                            bool with_anchors)
 {
@@ -143,6 +145,7 @@ static inline struct sketch generator_edit(struct generator *generator, struct s
     return sketch;
 }
 
+/* The number indexes generated_prefixes, followed by generated_names. */
 static inline void build_member(size_t number, struct member_rule *out)
 {
     *out = (struct member_rule){.is_prefix = number < PSKS};
@@ -156,7 +159,7 @@ static inline void build_member(size_t number, struct member_rule *out)
     memcpy(out->identity.data, name.data, name.len);
 }
 
-/* A group can take the name of the next one. */
+/* The last of a group's four possible names is the first of the next group's, so names can collide. */
 static inline void build_group(const struct group_sketch *sketch, unsigned number, struct group_config *out)
 {
     *out = test_config((char[]){(char)('a' + 3 * number + sketch->name), '\0'}, 100 + number);

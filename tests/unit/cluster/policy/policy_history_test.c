@@ -1,5 +1,6 @@
-/* Two authors make random changes, which are checked against a model. The state is that of the last accepted
- * change, and every revision in the history can be rebuilt. */
+/* Tests the policy history and rollbacks. In the first test, two authors make random changes, which are
+ * checked against a model. The state is that of the last accepted change, and every revision in the history
+ * can be rebuilt. */
 #include "cluster/access/access.h"
 #include "cluster/policy/policy_history.h"
 #include "cluster/state/ks_anchor.h"
@@ -19,7 +20,7 @@ struct model {
 };
 
 /* A specification and everything that it points to. */
-struct storage {
+struct spec_buffer {
     struct group_config groups[GROUPS];
     struct policy_psk_spec psks[PEERS];
     char secrets[PEERS][16];
@@ -28,7 +29,7 @@ struct storage {
     struct policy_spec spec;
 };
 
-static void add_anchors(const struct model *model, struct storage *out)
+static void add_anchors(const struct model *model, struct spec_buffer *out)
 {
     for (uint32_t i = 0; i < ANCHORS; i++) {
         if (model->anchors[i] == 0)
@@ -40,7 +41,7 @@ static void add_anchors(const struct model *model, struct storage *out)
     }
 }
 
-static const struct policy_spec *spec_of(const struct model *model, struct storage *out)
+static const struct policy_spec *spec_of(const struct model *model, struct spec_buffer *out)
 {
     out->spec = (struct policy_spec){.has_groups = true,
                                      .has_psks = true,
@@ -104,11 +105,11 @@ static void edit_randomly(struct draw *draw, struct model *model)
 
 static void assert_matches_model(struct ks *ks, const struct model *model, const struct policy *actual)
 {
-    static struct storage storage;
+    static struct spec_buffer spec_buffer;
     struct policy_maker maker = maker_of(ks);
     struct policy *expected;
     struct policy_text *changes;
-    assert_ok(policy_make(&maker, spec_of(model, &storage), &expected));
+    assert_ok(policy_make(&maker, spec_of(model, &spec_buffer), &expected));
     assert_ok(policy_text_compare(actual, expected, POLICY_CHANGE_MAX, &changes));
     if (changes->count > 0)
         fail_msg("%zu differences: %s", changes->count, changes->lines[0]);
@@ -177,7 +178,7 @@ struct author {
 static void run_two_authors(struct ks *ks, uint64_t seed)
 {
     static struct model models[STEPS + 2];
-    static struct storage storage;
+    static struct spec_buffer spec_buffer;
     struct author authors[2] = {{.revision = 1}, {.revision = 1}};
     struct draw draw;
     unsigned rejected = 0;
@@ -196,7 +197,7 @@ static void run_two_authors(struct ks *ks, uint64_t seed)
         for (uint32_t i = 1 + draw_below(&draw, 4); i > 0; i--)
             edit_randomly(&draw, &author->model);
         struct policy_result result =
-            change_policy_from(ks, spec_of(&author->model, &storage), author->revision);
+            change_policy_from(ks, spec_of(&author->model, &spec_buffer), author->revision);
         rejected += result.err != E_OK;
         if (author->revision != current) {
             assert_err(result.err, E_STALE);

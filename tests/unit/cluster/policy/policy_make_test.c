@@ -12,23 +12,24 @@ static void equal_secrets_give_equal_macs_and_digests(void **state)
                                      {{addr_v4(10, 3, 0, 0), 16}, bytes_of_text("same"), NULL}};
     struct policy_spec spec = {.has_psks = true, .psks = keys, .psk_count = 2};
     struct policy *a, *b;
-    uint8_t one[POLICY_MAC_LEN], two[POLICY_MAC_LEN];
+    uint8_t digest_a[POLICY_MAC_LEN], digest_b[POLICY_MAC_LEN];
     assert_ok(policy_make(&maker, &spec, &a));
     assert_ok(policy_make(&maker, &spec, &b));
     assert_memory_equal(a->psks[0].mac, b->psks[0].mac, POLICY_MAC_LEN);
     assert_memory_not_equal(a->psks[0].mac, a->psks[1].mac, POLICY_MAC_LEN); /* Their prefixes differ. */
-    assert_ok(policy_make_digest(&maker, a, one));
-    assert_ok(policy_make_digest(&maker, b, two));
-    assert_memory_equal(one, two, sizeof(one));
+    assert_ok(policy_make_digest(&maker, a, digest_a));
+    assert_ok(policy_make_digest(&maker, b, digest_b));
+    assert_memory_equal(digest_a, digest_b, sizeof(digest_a));
     b->has_groups = true;
-    assert_ok(policy_make_digest(&maker, b, two));
-    assert_memory_not_equal(one, two, sizeof(one));
+    assert_ok(policy_make_digest(&maker, b, digest_b));
+    assert_memory_not_equal(digest_a, digest_b, sizeof(digest_a));
     policy_free(a);
     policy_free(b);
     keys[1].peer = keys[0].peer;
     assert_err(policy_make(&maker, &spec, &a), E_DUPLICATE);
 }
 
+/* A step without a secret asks to keep the committed one, as keep = true does in a file. */
 static void a_kept_key_is_the_latest_committed_one(void **state)
 {
     struct ks *ks = *state;

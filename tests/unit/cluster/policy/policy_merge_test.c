@@ -6,7 +6,7 @@
 #include "tests/unit/cluster/policy/policy_fixture.h"
 #include "tests/unit/storage/random_record.h"
 
-/* A setting that is missing from the table would be lost in a merge. */
+/* A setting that is missing from group_settings would be lost in a merge. */
 static void the_settings_table_covers_every_field_of_a_group(void **state)
 {
     (void)state;
@@ -140,7 +140,7 @@ static void member_edits_of_both_sides_are_combined(void **state)
 }
 
 /* An empty list admits every peer, which neither side intended. */
-static void two_removals_do_not_open_a_group(void **state)
+static void a_merge_that_would_empty_the_member_list_conflicts(void **state)
 {
     char why[POLICY_TEXT_MAX];
     struct group_config base = test_config("blue", 1), local, cluster;
@@ -169,7 +169,8 @@ static void two_valid_edits_can_give_an_invalid_policy(void **state)
     policy_free(out);
 }
 
-/* An empty first secret omits that key. */
+/* Builds a policy with these secrets for 10.2.0.0/16 and 10.3.0.0/16. An empty first secret omits that
+ * key. */
 static struct policy *policy_with_keys(struct ks *ks, const char *one, const char *two)
 {
     struct policy_maker maker = maker_of(ks);
@@ -220,7 +221,7 @@ int main(void)
         POLICY_TEST(edits_that_are_invalid_together_conflict),
         POLICY_TEST(added_and_removed_groups_are_merged),
         POLICY_TEST(member_edits_of_both_sides_are_combined),
-        POLICY_TEST(two_removals_do_not_open_a_group),
+        POLICY_TEST(a_merge_that_would_empty_the_member_list_conflicts),
         POLICY_TEST(two_valid_edits_can_give_an_invalid_policy),
         POLICY_TEST(keys_are_merged_one_by_one),
     };

@@ -9,7 +9,7 @@ enum { STEPS = 160 };
 
 static char why[POLICY_TEXT_MAX];
 
-/* Whether 'to' grants something that the last revision does not, but one from known_revision on did. */
+/* Whether 'to' grants access that the last revision lacks, but that existed at known_revision or later. */
 static bool restores_withdrawn_access(const struct model *history, uint64_t known_revision, uint64_t last,
                                       const struct model *to)
 {
@@ -233,7 +233,8 @@ static struct policy *policy_with_full_list(struct ks *ks, bool has_names, uint8
     return policy_with_groups(ks, &group, 1);
 }
 
-/* Any name may overlap any prefix, so comparing two full lists of those exceeds the limit. */
+/* Any name may overlap any prefix, so comparing a full list of names with a full list of prefixes exceeds
+ * COMPARISON_MAX in policy_readmit.c. */
 static void full_lists_are_checked_or_rejected_as_too_large(void **state)
 {
     struct ks *ks = *state;

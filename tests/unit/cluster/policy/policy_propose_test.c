@@ -1,5 +1,6 @@
 /* Tests what a proposed policy change does to the replicated state. After every command, the fixture also
- * reloads the state from its rows and compares the two (ks_fixture.h). */
+ * reloads the state from its rows and compares the two (ks_fixture.h). join(ks, g, n) registers member n, at
+ * 10.2.2.n, in the group with ID g. */
 #include "cluster/access/bars.h"
 #include "cluster/state/ks_signing.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
@@ -245,7 +246,7 @@ static void a_restored_group_resumes_with_its_keys_and_members(void **state)
     assert_ok(new_keys(ks, 1));
 }
 
-/* Its members can verify only rekeys that the previous key has signed. */
+/* The group's members know only the signing key that they received with the KEK, even after a rotation. */
 static void a_restored_group_still_has_the_signing_key_of_its_kek(void **state)
 {
     struct ks *ks = *state;
@@ -316,7 +317,7 @@ static void the_result_counts_the_members_that_lose_access(void **state)
     spec.psk_count = 1; /* Member 7 falls back to the key of the /24. */
     assert_int_equal(change_policy(ks, &spec).evictions.by_key, 1);
     blue.rules[0] = (struct member_rule){.is_prefix = true, .prefix = {addr_v4(10, 2, 2, 8), 31}};
-    blue.rule_count = 1; /* It admits members 8 and 9. */
+    blue.rule_count = 1; /* The list admits members 8 and 9. */
     struct policy_result result = change_policy(ks, &spec);
     assert_int_equal(result.evictions.by_list, 3);
     assert_int_equal(result.evictions.by_key, 0);
@@ -339,7 +340,7 @@ static void a_change_evicts_the_members_that_lose_access(void **state)
         assert_ok(join(ks, 1, n));
     spec.psk_count = 2;
     blue.rules[0] = (struct member_rule){.is_prefix = true, .prefix = {addr_v4(10, 2, 2, 6), 31}};
-    blue.rule_count = 1; /* It admits members 6 and 7. */
+    blue.rule_count = 1; /* The list admits members 6 and 7. */
     assert_ok(change_policy(ks, &spec).err);
     assert_null(member_of(ks, 1, 5));
     assert_non_null(member_of(ks, 1, 6));
@@ -367,7 +368,7 @@ static void a_bar_survives_deleting_and_restoring_its_group(void **state)
     const struct ks_group *group = find_group(ks, "blue");
     struct identity barred = member_id(4);
     assert_true(bars_has_identity(&ks->state, group->record.id, &barred));
-    assert_int_equal(group->members.count, 0); /* Their keys have expired. */
+    assert_int_equal(group->members.count, 0); /* The members' keys have expired. */
     assert_ok(new_keys(ks, group->record.id));
 }
 

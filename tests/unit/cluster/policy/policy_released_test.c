@@ -1,7 +1,7 @@
 /* For 10,000 generated pairs of policies, this build produces the same bytes and texts as release 0.4.0.
  * Commands, undo commands, digests and fingerprints are stored, so their checksums must never change. The
- * others may change when a message is reworded. All were recorded by running this test with that release.
- * Without QUORATE_LONG=1, the test generates only 1,000 pairs. */
+ * other checksums may change when a message is reworded. All were recorded by running this test with that
+ * release. Without QUORATE_LONG=1, the test generates only 1,000 pairs. */
 #include "cluster/policy/policy_commands.h"
 #include "cluster/policy/policy_fingerprint.h"
 #include "cluster/policy/policy_merge.h"
@@ -35,6 +35,7 @@ struct run {
     uint32_t checksums[OUTPUTS];
 };
 
+/* Adds the bytes to the checksum of that output. */
 static void record(struct run *run, enum output output, struct bytes bytes)
 {
     run->checksums[output] = crc32c(crc32c(run->checksums[output], bytes), bytes_of_text("\n"));
@@ -84,7 +85,8 @@ static void record_merge(struct run *run, const struct sketch *base, const struc
     free(fingerprint);
 }
 
-/* Records the undo commands of the newest revision, and reverses a recent one in both ways. */
+/* Records the undo commands of the newest revision, and the results of a rollback to a recent revision and of
+ * its undo. */
 static void record_history(struct run *run, const struct policy *current)
 {
     const struct policy_history history = policy_history_of(&run->maker, current);
@@ -129,6 +131,8 @@ static bool commit_commands(struct run *run, const struct policy_commands *comma
     return err == E_OK;
 }
 
+/* Records the change to 'next', sometimes with one section absent. Returns false if the cluster rejects
+ * it. */
 static bool record_change(struct run *run, const struct policy *current, const struct sketch *next,
                           uint32_t id)
 {

@@ -57,7 +57,7 @@ static void a_moved_acl_entry_is_the_only_one_reported(void **state)
     policy_free(to);
 }
 
-/* Such a change evicts nobody immediately, so it would otherwise look harmless. */
+/* Replacing a key evicts nobody immediately, so it would otherwise look harmless. */
 static void a_key_that_replaces_another_is_described_with_a_warning(void **state)
 {
     struct ks *ks = *state;

@@ -109,7 +109,7 @@ static void an_undo_reverses_one_revision_or_reports_a_conflict(void **state)
     assert_true(conflicts > 20 && older_undos > 20);
 }
 
-/* Each letter is one entry. */
+/* Builds a group. Each letter of acl and members stands for one entry of that list. */
 static void group_with_lists(struct group_config *group, const char *acl, const char *members)
 {
     *group = test_config("blue", 1);
@@ -121,7 +121,8 @@ static void group_with_lists(struct group_config *group, const char *acl, const 
 
 static void lists_are_reversed_only_where_the_result_is_unambiguous(void **state)
 {
-    /* Before the revision, after it, after a later one, and the result; NULL is a conflict. */
+    /* Each row has an ACL or a member list in four versions: before the undone revision, after it, after a
+     * later revision, and after the undo. NULL means that the undo conflicts. */
     static const struct {
         bool is_acl;
         const char *lists[4];

@@ -3,7 +3,7 @@
 #include "cluster/state/ks_branch.h"
 #include "tests/unit/cluster/policy/flat_model.h"
 
-static void gcm_is_rejected_while_keys_are_shared(void **state)
+static void settings_must_suit_tek_sharing_and_the_cluster_level(void **state)
 {
     struct ks *ks = *state;
     char why[POLICY_TEXT_MAX];
@@ -17,10 +17,10 @@ static void gcm_is_rejected_while_keys_are_shared(void **state)
     assert_err(policy_verify(&ks->state, policy, policy, why), E_CONFIG);
     assert_non_null(strstr(why, "coop requires an AES-CBC"));
     shared->coop.peer_count = 0;
-    shared->leader = LEADER_THERE;
+    shared->leader = LEADER_THERE; /* An upstream key server generates the TEKs. */
     assert_err(policy_verify(&ks->state, policy, policy, why), E_CONFIG);
     assert_non_null(strstr(why, "upstream requires an AES-CBC"));
-    shared->leader = LEADER_OWN;
+    shared->leader = LEADER_OWN; /* This cluster generates them. */
     assert_ok(policy_verify(&ks->state, policy, policy, why));
     ks->state.level = 2;
     policy->groups[0].mode = GROUP_MODE_PASSIVE;
@@ -44,6 +44,8 @@ static err_t propose_after_branch(void *context, const struct command *command, 
     return port_propose(context, command, done, done_context);
 }
 
+/* Proposes the model's policy while a branch is added at 10.2.2.host, with an enrolment or with its own key.
+ * The change must fail, also when it is repeated, and must leave the branch's key intact. */
 static void assert_branch_wins(struct ks *ks, const struct model *model, unsigned host, bool enrols)
 {
     struct policy_port port = port_of(ks);
@@ -81,7 +83,7 @@ static void a_policy_change_never_overrides_a_concurrent_branch(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        POLICY_TEST(gcm_is_rejected_while_keys_are_shared),
+        POLICY_TEST(settings_must_suit_tek_sharing_and_the_cluster_level),
         POLICY_TEST(a_policy_change_never_overrides_a_concurrent_branch),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

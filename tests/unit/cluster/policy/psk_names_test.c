@@ -2,6 +2,8 @@
 #include "cluster/state/ks_claim.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
+/* ks_claim_tag identifies the key that authenticated an IKE SA. The SA is valid while the tag is
+ * unchanged. */
 static void changing_the_names_of_a_key_keeps_its_ike_sas_valid(void **state)
 {
     struct ks *ks = *state;
@@ -15,7 +17,7 @@ static void changing_the_names_of_a_key_keeps_its_ike_sas_valid(void **state)
     uint64_t tag = ks_claim_tag(&ks->state, PROOF_PSK, &psk.peer.addr),
              revision = ks_revision_now(&ks->state);
     assert_string_equal(ks_psk_for_peer(&ks->state, &psk.peer.addr)->names, psk.names);
-    assert_ok(change_policy(ks, &spec).err); /* Repeating it creates no revision. */
+    assert_ok(change_policy(ks, &spec).err); /* Repeating the change creates no revision. */
     assert_int_equal(ks_revision_now(&ks->state), revision);
     psk.names = "*.example.net";
     assert_ok(change_policy(ks, &spec).err);
@@ -80,7 +82,7 @@ static void a_named_member_is_found_at_its_latest_address(void **state)
     assert_ok(register_with_name(ks, "a.example.net", 6));
     assert_ok(register_with_name(ks, "b.example.net", 5)); /* Member a has left this address. */
     assert_int_equal(group_of(ks, 1)->members.count, 2);
-    assert_ok(register_with_name(ks, "c.example.net", 6)); /* It replaces member a. */
+    assert_ok(register_with_name(ks, "c.example.net", 6)); /* Member c replaces member a. */
     assert_int_equal(group_of(ks, 1)->members.count, 2);
 
     /* With two members at one address, every replica must replace the same one. */

@@ -1,4 +1,5 @@
-/* Tests when the policy in ksd.conf changes the cluster's policy. rig->config stands for the file. */
+/* Tests when the policy in ksd.conf changes the cluster's policy. rig->config stands for the file. The event
+ * COOP_CONFIG_MISMATCH reports that the two differ. */
 #include "cluster/state/ks_psk.h"
 #include "cluster/state/ks_revision.h"
 #include "server/policy/file_policy.h"
@@ -140,6 +141,7 @@ static void an_edit_is_applied_by_a_reload_or_a_restart(void **state)
     rig_free(rig);
 }
 
+/* Each group gains a redundant ACL entry, which the server reports as POLICY_ENTRY_IDLE. */
 static void every_changed_acl_is_reviewed_once(void **state)
 {
     (void)state;
@@ -286,7 +288,7 @@ static void read_at_advances_only_when_the_file_is_read(void **state)
     rig->groups[0].tek_lifetime_s = 2400;
     reload(rig);
     restart(rig);
-    assert_int_equal(read_at(rig), 5); /* A rejected file does not advance it. */
+    assert_int_equal(read_at(rig), 5); /* A rejected file does not advance read_at. */
     rig_free(rig);
 }
 
@@ -327,7 +329,7 @@ static void a_rejected_conflict_is_not_applied_by_a_restart(void **state)
     rig_free(rig);
 }
 
-/* ksctl policy apply --over has this effect. */
+/* The cluster comes to match a rejected file when an operator forces it with ksctl policy apply --over. */
 static void a_rejected_file_becomes_the_base_once_the_cluster_matches_it(void **state)
 {
     (void)state;
@@ -351,7 +353,7 @@ static void an_edit_without_quorum_is_rejected_until_the_next_reload(void **stat
     core_ready(rig->core, false);
     rig->groups[0].tek_lifetime_s = 3600;
     reload(rig);
-    assert_int_equal(events_since(POLICY_REFUSED), 0); /* It waits, in case an election is running. */
+    assert_int_equal(events_since(POLICY_REFUSED), 0); /* The server waits for a possible election. */
     rig_pass(rig, FILE_POLICY_RELOAD_WAIT_MS);
     assert_int_equal(events_since(POLICY_REFUSED), 1);
     core_ready(rig->core, true);
@@ -440,7 +442,7 @@ static void the_signing_key_changes_only_with_a_signing_section(void **state)
 static void a_long_key_list_is_loaded_and_edited_in_steps(void **state)
 {
     (void)state;
-    static struct config_psk psks[2100]; /* more than one turn processes */
+    static struct config_psk psks[2100]; /* more than KEYS_PER_TURN */
     struct rig *rig = bootstrap();
     struct secret found = {0};
     for (size_t i = 0; i < ARRAY_LEN(psks); i++) {

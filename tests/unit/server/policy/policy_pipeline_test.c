@@ -65,7 +65,7 @@ static void fill_member_list(struct group_config *group)
                                                .prefix = {addr_v4(10, 7, (uint8_t)(i >> 8), (uint8_t)i), 32}};
 }
 
-/* Reloads a file that gives G1 a long member list, and leaves its draft waiting for the worker thread. */
+/* Reloads a file that gives G1 a long member list, and leaves its draft queued for the worker thread. */
 static void reload_large_file(struct rig *rig)
 {
     rig->core->ports.offload = queue_task;
@@ -75,7 +75,7 @@ static void reload_large_file(struct rig *rig)
     assert_int_equal(revision(rig), 2);
 }
 
-static void a_second_reload_follows_the_file_that_the_worker_has(void **state)
+static void a_second_reload_is_applied_after_the_queued_one(void **state)
 {
     (void)state;
     struct rig *rig = bootstrap();
@@ -90,7 +90,7 @@ static void a_second_reload_follows_the_file_that_the_worker_has(void **state)
     rig_free(rig);
 }
 
-static void a_file_that_the_worker_has_at_shutdown_is_applied_after_the_restart(void **state)
+static void a_reload_that_is_queued_at_shutdown_is_applied_after_the_restart(void **state)
 {
     (void)state;
     struct rig *rig = bootstrap();
@@ -107,7 +107,7 @@ static void a_file_that_the_worker_has_at_shutdown_is_applied_after_the_restart(
     rig_free(rig);
 }
 
-static void a_file_that_the_worker_has_does_not_restore_a_deleted_group(void **state)
+static void a_queued_reload_does_not_restore_a_deleted_group(void **state)
 {
     (void)state;
     struct rig *rig = bootstrap();
@@ -128,7 +128,7 @@ static void a_file_that_the_worker_has_does_not_restore_a_deleted_group(void **s
     rig_free(rig);
 }
 
-static void a_large_file_is_merged_again_if_the_policy_changes_while_the_worker_has_it(void **state)
+static void a_queued_reload_is_merged_with_a_concurrent_change(void **state)
 {
     (void)state;
     struct rig *rig = bootstrap();
@@ -146,7 +146,8 @@ static void a_large_file_is_merged_again_if_the_policy_changes_while_the_worker_
     rig_free(rig);
 }
 
-/* The cluster records no fingerprint of such a file, and so cannot tell which of its entries are edits. */
+/* The cluster records no fingerprint of a file with more than POLICY_FINGERPRINT_MAX items, and so cannot
+ * tell which of its entries are edits. */
 static void a_file_with_too_many_items_must_name_the_current_revision(void **state)
 {
     (void)state;
@@ -260,10 +261,10 @@ static void a_reload_warns_if_it_changes_the_acl_of_shared_teks(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_second_reload_follows_the_file_that_the_worker_has),
-        cmocka_unit_test(a_file_that_the_worker_has_at_shutdown_is_applied_after_the_restart),
-        cmocka_unit_test(a_file_that_the_worker_has_does_not_restore_a_deleted_group),
-        cmocka_unit_test(a_large_file_is_merged_again_if_the_policy_changes_while_the_worker_has_it),
+        cmocka_unit_test(a_second_reload_is_applied_after_the_queued_one),
+        cmocka_unit_test(a_reload_that_is_queued_at_shutdown_is_applied_after_the_restart),
+        cmocka_unit_test(a_queued_reload_does_not_restore_a_deleted_group),
+        cmocka_unit_test(a_queued_reload_is_merged_with_a_concurrent_change),
         cmocka_unit_test(a_file_with_too_many_items_must_name_the_current_revision),
         cmocka_unit_test(a_change_of_unknown_outcome_is_reported_only_if_it_commits),
         cmocka_unit_test(a_reload_warns_if_it_changes_the_acl_of_shared_teks),

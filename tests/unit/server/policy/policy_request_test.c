@@ -26,7 +26,7 @@ static const char *const route_names[] = {
     [POLICY_PUT] = "policy_put",   [POLICY_PATCH] = "policy_patch", [POLICY_ROLLBACK] = "policy_rollback",
     [POLICY_UNDO] = "policy_undo"};
 
-/* The body is JSON with ' in place of ". Checks the reply against its schema. The caller frees it. */
+/* The body is JSON with ' in place of ". Checks the reply against its schema. The caller frees the reply. */
 static struct reply *send_input(struct rig *rig, struct policy_input input, const char *body)
 {
     struct reply *reply = calloc(1, sizeof(*reply));

@@ -1,4 +1,6 @@
-/* policy_rig.h - adds a table of key servers to the server rig, as tests of policy changes need. */
+/* policy_rig.h - helpers for tests of policy changes. They use the rig, a key server core with a simulated
+ * cluster and clock (tests/unit/server/rig.h). After bootstrap(), the policy is at revision 2 and has the
+ * group G1. */
 #ifndef TESTS_UNIT_SERVER_POLICY_POLICY_RIG_H
 #define TESTS_UNIT_SERVER_POLICY_POLICY_RIG_H
 

@@ -41,10 +41,10 @@ struct server {
     struct ksd_config *parsed; /* owns the lists in rig->config */
     uint64_t file_edited_ms;
     bool is_verbose;
-    bool has_api_changes; /* that have not been reverted */
-    unsigned loads_after_withdrawal;
-    peer_set admitted;
-    peer_set withdrawn;  /* lost access at some time since accepted_file was read */
+    bool has_api_changes;            /* The API has made changes that have not been reverted. */
+    unsigned loads_after_withdrawal; /* reloads and restarts while a withdrawn peer had no access */
+    peer_set admitted;               /* can register in G1 now */
+    peer_set withdrawn;              /* lost access at some time since accepted_file was read */
     peer_set readmitted; /* were withdrawn and regained access through a file, which must never happen */
 };
 

@@ -1,8 +1,9 @@
-/* outdated_file_test.c - no accepted outdated ksd.conf readmits a withdrawn peer. Start reading here.
+/* outdated_file_test.c - an outdated ksd.conf never readmits a withdrawn peer. Start reading here.
  *
  * An edit of ksd.conf can wait on disk for a long time, so it may be older than a withdrawal that was made
  * through the API (docs/how-to/policy.md). These tests do not know how the server detects that. They run
- * generated histories, and observe after each step which peers can register:
+ * generated histories, which are sequences of edits, reloads and restarts, and observe after each step which
+ * peers can register:
  *
  *   peers.h     the peers, and which of them the committed policy admits
  *   edits.h     the edits of a policy document
@@ -109,7 +110,8 @@ static struct history random_start(const struct theme *theme)
     return history;
 }
 
-/* Files are loaded after API changes. Half of those are reverted first, so that fewer merges conflict. */
+/* Files are loaded after API changes. Half of the time the changes are reverted first, so that fewer merges
+ * conflict. */
 static struct history random_history(const struct theme *theme)
 {
     struct history history = random_start(theme);
@@ -306,7 +308,7 @@ static struct history history_of(const struct edit_pair *pair)
                              {.action = REVERT_BY_API}}};
 }
 
-static void a_withdrawal_is_recognized_in_another_spelling(void **state)
+static void a_file_entry_that_overlaps_a_withdrawn_one_needs_two_reloads(void **state)
 {
     (void)state;
     static const struct edit_pair pairs[] = {
@@ -397,7 +399,7 @@ static int tear_down(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(a_withdrawal_is_recognized_in_another_spelling, seeded_setup),
+        cmocka_unit_test_setup(a_file_entry_that_overlaps_a_withdrawn_one_needs_two_reloads, seeded_setup),
         cmocka_unit_test_setup(indirect_withdrawals_and_grants_are_recognized, seeded_setup),
         cmocka_unit_test_setup(an_entry_next_to_a_withdrawn_one_is_accepted, seeded_setup),
         cmocka_unit_test_setup(no_accepted_file_readmits_a_withdrawn_peer, seeded_setup),

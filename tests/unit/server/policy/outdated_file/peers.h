@@ -145,7 +145,7 @@ static inline bool peer_is_admitted(const struct rig *rig, const struct ks_group
                              .mark = peer_certificates[index].mark,
                              .cert = proof == PROOF_CERT ? &peer_certificates[index].path : NULL,
                              .protocol = peer->protocol};
-    /* Unlike ACCESS_REGISTER, which leaves that to IKE, ACCESS_HOLD checks that a certificate is trusted. */
+    /* ACCESS_HOLD also checks that a certificate is trusted. ACCESS_REGISTER leaves that check to IKE. */
     return access_decide(&view, &claim, ACCESS_HOLD) == DENIAL_NONE &&
            (proof == PROOF_CERT || peer_has_current_key(rig, peer));
 }
