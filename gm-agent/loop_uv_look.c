@@ -54,7 +54,7 @@ static void check_exemptions(struct gm_loop *loop, uint64_t count)
     if (count == look->cleartext_seen)
         return;
     look->cleartext_seen = count;
-    look->cleartext_next_ms = now_ms + GM_HINT_REPORT_GAP_MS;
+    look->cleartext_next_ms = now_ms + GM_UNKNOWN_KEY_REPORT_GAP_MS;
     loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
 }
 

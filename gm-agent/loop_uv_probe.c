@@ -138,7 +138,7 @@ err_t loop_probe_open(struct gm_loop *loop, char *why, size_t why_size)
     if (config->probe_count == 0)
         return E_OK;
     path_probe_init(&probe->core, config, clock_mono_ms(&clock_system));
-    probe->core.fits = fits;
+    probe->core.get_known_mtu = fits;
     probe->core.context = loop;
     err_t err = rng_fill(&rng_system, (uint8_t *)&probe->id, sizeof(probe->id));
     for (size_t i = 0; i < probe->core.count && err == E_OK; i++) {

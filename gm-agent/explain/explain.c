@@ -293,9 +293,9 @@ static void ask_mtu(struct asked *a)
             continue;
         say(a, EXPLAIN_FAILS,
             "MTU black hole on the path to %s: %u-byte packets pass, %u-byte packets are silently dropped",
-            addr_format(&target->addr, host), target->passes, target->full);
+            addr_format(&target->addr, host), target->measured_mtu, target->known_mtu);
         advise(a, "lower datapath.mtu to %u bytes, then find the low-MTU link or the filter that drops ICMP",
-               target->passes);
+               target->measured_mtu);
         return;
     }
     say(a, probe != NULL ? EXPLAIN_GOOD : EXPLAIN_OPEN, "%s",

@@ -58,7 +58,7 @@ static void on_liveness_hint(struct agent *agent, const struct addr *from)
         gm_schedule_on_liveness_hint(&agent->schedule);
     }
     if (gm_ike_has_sa(&agent->ike) && agent->reports.supported) {
-        /* A server without quorum cannot rule out a key with this SPI, and so does not answer. */
+        /* A server without quorum leaves a query for this SPI unanswered, so the member fails over. */
         agent->reports.unknown_spi = GM_REPORT_URGENT_SPI;
         gm_reports_request(&agent->reports, agent->env.now_ms);
     }
@@ -117,7 +117,7 @@ static void on_timer(struct agent *agent, const struct agent_event *event)
     bool in_gdoi_round = gm_phase_is_in_round(agent->phase) && !agent->config->gikev2;
     on_outcome(agent, event, gm_ike_on_session_timer(&agent->ike));
     on_outcome(agent, event, agent->ike.protocol->on_attempt_timer(&agent->ike));
-    /* A step starts at most one computation, and a registration or report that is due may need it. */
+    /* A step can start only one job, so a registration or report that is due takes precedence. */
     bool may_compute = now_ms < MIN(gm_schedule_due_ms(&agent->schedule), agent->reports.due_ms);
     on_outcome(agent, event, gm_ike_maintain_session(&agent->ike, may_compute));
     if (in_gdoi_round || gm_phase_is_in_round(agent->phase))
@@ -314,14 +314,15 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
         agent->env.wall_s = event->now_s;
     if (agent->phase == GM_STOPPED && event->kind != AGENT_EVENT_JOB_DONE) /* A job must still be freed. */
         return;
-    if (event->kind == AGENT_EVENT_APPLIED) { /* The keys must remain those that were applied. */
+    if (event->kind == AGENT_EVENT_APPLIED) { /* No key may expire while this result is handled. */
         dispatch(agent, event);
     } else {
         gm_keys_advance(&agent->keys);
         gm_ike_expire_sa(&agent->ike);
         dispatch(agent, event);
         gm_time_on_key_used(&agent->time, agent->keys.teks.out_spi);
-        if (agent->time.window_ms != 0 || !agent->keys.registered) /* The previous run's clock continues. */
+        /* Until the member registers, it keeps saving the clock that it restored from the state file. */
+        if (agent->time.window_ms != 0 || !agent->keys.registered)
             time_mark_update(&agent->learned.time, &agent->time.clock, &agent->time.key_times,
                              agent->phase == GM_STOPPED, now_ms);
     }

@@ -5,11 +5,15 @@
  * gm_schedule.h, and keeps using its keys until they expire, even if every registration fails.
  *
  * An attempt is the exchange with one key server, and an offer is the policy and keys that it fetches. A
- * round makes attempts with one server after another until one succeeds.
+ * round makes attempts with one server after another until one succeeds. An in-band rekey arrives over the
+ * member's G-IKEv2 SA instead of under the KEK. If the primary gets no acknowledgement for one, it sends a
+ * liveness hint, an unauthenticated datagram that prompts the member to check its server. A successor is a
+ * cluster that has replaced another by a restore or recovery, and its lineage lists its predecessors.
+ * Pseudotime is the group's clock for time-based anti-replay. trail() writes to the event trace.
  *
  * agent_step turns an event into effects. Apart from logging, the module performs no I/O and reads no clock.
  * A component's struct starts with pointers to the earlier components that it uses. Only the procedures and
- * the dispatcher modify the agent as a whole. Each file calls only those listed before it:
+ * agent.c modify the agent as a whole. Each file calls only those listed before it:
  *
  *   helpers      key_times, time_mark, learned, exemptions, path_probe, gm_env
  *   components   gm_phase, gm_reports, gm_keys, gm_time, gm_ike*, gm_schedule, gm_servers, gm_succession
@@ -80,7 +84,7 @@ bool agent_misses_rekeys(const struct agent *agent, uint64_t now_ms);
 uint32_t agent_last_seq(const struct agent *agent);
 /* Returns the multicast group to join for rekeys. Its family is 0 if there is none. */
 struct endpoint agent_rekey_group(const struct agent *agent);
-/* Returns the time until the next registration, or 0 if none lies ahead. */
+/* Returns the time until the next registration, or 0 if none is scheduled for a future time. */
 uint64_t agent_reregisters_in_ms(const struct agent *agent, uint64_t now_ms);
 /* Describes the desired state of the data path. *out borrows from the agent. */
 void agent_datapath_state(const struct agent *agent, struct datapath_state *out);

@@ -72,7 +72,7 @@ void agent_datapath_state(const struct agent *agent, struct datapath_state *out)
     exemptions_fill_state(&agent->exemptions, agent->config, &agent->learned, out);
     for (size_t i = 0; i < keys->teks.count; i++) {
         const struct key_time time = key_times_get(&agent->time.key_times, keys->teks.entries[i].tek.spi);
-        if (time.held)
+        if (time.withheld)
             continue;
         out->in_lead_us[out->in_count] = time.lead_us;
         out->in_until_ms[out->in_count] = keys->teks.entries[i].keep_until_ms;

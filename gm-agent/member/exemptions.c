@@ -2,7 +2,7 @@
 
 enum { DHCP_SERVER_PORT = 67, DHCP_CLIENT_PORT = 68 };
 
-static const struct endpoint anyone;
+static const struct endpoint any_peer;
 
 static struct prefix host_or_any(const struct addr *address, uint8_t family)
 {
@@ -14,7 +14,7 @@ static struct prefix host_or_any(const struct addr *address, uint8_t family)
 static void add(struct exemptions *out, enum policy_origin origin, unsigned paths, struct selector match)
 {
     match.deny = true;
-    for (size_t i = out->closed_only; i < out->count; i++)
+    for (size_t i = out->fail_close_count; i < out->count; i++)
         if (selector_equal(&out->entries[i].match, &match)) {
             out->entries[i].paths |= (uint8_t)paths;
             return;
@@ -27,9 +27,10 @@ static void add(struct exemptions *out, enum policy_origin origin, unsigned path
         (struct policy_entry){match, POLICY_CLEAR, origin, (uint8_t)paths, .replies_only = replies_only};
 }
 
-/* Describes the packets from peer to service. The service must be fully specified; the peer's address and
- * port may be absent. */
-static bool describe(struct selector *out, uint8_t protocol, struct endpoint service, struct endpoint peer)
+/* Builds the selector for packets from peer to service. The peer's address and port may be absent. Returns
+ * false if the service lacks an address or port, or if the address families differ. */
+static bool build_selector(struct selector *out, uint8_t protocol, struct endpoint service,
+                           struct endpoint peer)
 {
     const uint8_t family = service.addr.family;
     const struct addr unspecified = {.family = family};
@@ -40,11 +41,11 @@ static bool describe(struct selector *out, uint8_t protocol, struct endpoint ser
 }
 
 /* Exempts a UDP service of this router. */
-static void add_own(struct exemptions *out, enum policy_origin origin, struct endpoint service,
-                    struct endpoint peer)
+static void add_local_udp(struct exemptions *out, enum policy_origin origin, struct endpoint service,
+                          struct endpoint peer)
 {
     struct selector request;
-    if (!describe(&request, IPPROTO_UDP, service, peer))
+    if (!build_selector(&request, IPPROTO_UDP, service, peer))
         return;
     add(out, origin, POLICY_INBOUND, request);
     add(out, origin, POLICY_OUTBOUND, selector_mirror(&request));
@@ -55,7 +56,7 @@ static void add_tcp(struct exemptions *out, enum policy_origin origin, struct en
                     struct addr peer)
 {
     struct selector request;
-    if (!describe(&request, IPPROTO_TCP, service, (struct endpoint){.addr = peer}))
+    if (!build_selector(&request, IPPROTO_TCP, service, (struct endpoint){.addr = peer}))
         return;
     add(out, origin, POLICY_ANY_PATH, request);
     add(out, origin, POLICY_ANY_PATH, selector_mirror(&request));
@@ -66,7 +67,7 @@ static void add_tcp(struct exemptions *out, enum policy_origin origin, struct en
 static void add_server_port(struct exemptions *out, struct endpoint server)
 {
     struct selector request;
-    if (!describe(&request, IPPROTO_UDP, server, anyone))
+    if (!build_selector(&request, IPPROTO_UDP, server, any_peer))
         return;
     struct selector reply = selector_mirror(&request);
     add(out, POLICY_OF_KEY_SERVER, POLICY_ANY_PATH, request);
@@ -87,11 +88,11 @@ static void add_cluster(struct exemptions *out, const struct server_list *cluste
 {
     const struct listed_server *first = cluster->servers, *end = first + cluster->count;
     for (const struct listed_server *server = first; server < end; server++) {
-        /* A branch that enrols has no keys yet, and the address of a server that joins is not known. */
+        /* Any peer may use the join port: new branches have no keys, and new servers are not listed yet. */
         struct endpoint join = {server->raft.addr, (uint16_t)(server->raft.port + 1)};
         add_server(out, server->gdoi);
         if (server->gdoi.addr.family != 0)
-            add_tcp(out, POLICY_OF_ENROLMENT, join, anyone.addr);
+            add_tcp(out, POLICY_OF_ENROLMENT, join, any_peer.addr);
     }
     for (const struct listed_server *server = first; server < end; server++)
         for (const struct listed_server *peer = first; peer < end; peer++)
@@ -105,14 +106,14 @@ static void add_cluster(struct exemptions *out, const struct server_list *cluste
 
 void exemptions_derive(struct exemptions *out, const struct gm_config *config, const struct learned *learned)
 {
-    out->count = out->closed_only = config->datapath.fail_close_allow_count;
+    out->count = out->fail_close_count = config->datapath.fail_close_allow_count;
     for (size_t i = 0; i < out->count; i++)
         out->entries[i] = (struct policy_entry){config->datapath.fail_close_allow[i], POLICY_CLEAR,
                                                 POLICY_OF_FAIL_CLOSE_ALLOW, .paths = POLICY_ANY_PATH};
-    add_own(out, POLICY_OF_AGENT, config->local, anyone);
-    if (config->local.addr.family == AF_INET) /* Leases are renewed by unicast, fixed ones too. */
-        add_own(out, POLICY_OF_DHCP, (struct endpoint){config->local.addr, DHCP_CLIENT_PORT},
-                (struct endpoint){.port = DHCP_SERVER_PORT});
+    add_local_udp(out, POLICY_OF_AGENT, config->local, any_peer);
+    if (config->local.addr.family == AF_INET) /* Even a static DHCP lease is renewed by unicast. */
+        add_local_udp(out, POLICY_OF_DHCP, (struct endpoint){config->local.addr, DHCP_CLIENT_PORT},
+                      (struct endpoint){.port = DHCP_SERVER_PORT});
     for (size_t i = 0; i < config->server_count - config->learned_count; i++)
         add_server(out, config->servers[i]);
     for (size_t i = 0; i < LEARNED_CLUSTER_MAX; i++)
@@ -122,7 +123,7 @@ void exemptions_derive(struct exemptions *out, const struct gm_config *config, c
 void exemptions_fill_state(const struct exemptions *exemptions, const struct gm_config *config,
                            const struct learned *learned, struct datapath_state *state)
 {
-    size_t skipped = state->closed ? 0 : exemptions->closed_only;
+    size_t skipped = state->closed ? 0 : exemptions->fail_close_count;
     state->control = exemptions->entries + skipped;
     state->control_count = exemptions->count - skipped;
     state->needs_ntp = config->own != NULL;

@@ -8,11 +8,11 @@
 struct exemptions {
     struct policy_entry entries[POLICY_CONTROL_MAX];
     size_t count;
-    size_t closed_only; /* the leading entries, which are datapath.fail_close_allow */
+    size_t fail_close_count; /* how many leading entries come from datapath.fail_close_allow */
 };
 
 void exemptions_derive(struct exemptions *out, const struct gm_config *config, const struct learned *learned);
-/* Sets the exemptions, local denies and last ACL that apply for state->closed. The state borrows them. */
+/* Points the state at the exemptions and local deny entries, and if it is closed, at the last known ACL. */
 void exemptions_fill_state(const struct exemptions *exemptions, const struct gm_config *config,
                            const struct learned *learned, struct datapath_state *state);
 

@@ -38,13 +38,13 @@ struct agent_event {
     struct endpoint from;
     struct addr group; /* the multicast destination; family 0 for unicast */
     struct bytes datagram;
-    uint64_t now_s; /* Unix time, for certificates and reports */
-    struct mm_job *job;
+    uint64_t now_s;     /* Unix time, for certificates and reports */
+    struct mm_job *job; /* an expensive IKE computation, such as Diffie-Hellman */
     uint64_t job_id;
     err_t err;
     const char *why;
-    const char *obstacle; /* static text or NULL; see reconcile_outcome */
-    bool sids_lost;
+    const char *obstacle; /* static text on why traffic cannot flow despite the update, or NULL */
+    bool sids_lost; /* The data path has lost the sender IDs' counters, so the IDs must not be reused. */
     uint32_t spi;
     bool moved; /* config->local has changed. */
 };
@@ -67,7 +67,7 @@ struct agent_effects {
 
 /* How far a failed attempt to register got. */
 enum agent_stuck {
-    STUCK_NOWHERE,
+    STUCK_NOWHERE, /* The attempt succeeded, or its only fault was an outdated offer. */
     STUCK_SILENT,  /* The server never responded. */
     STUCK_SECRET,  /* Authentication with the pre-shared key failed. */
     STUCK_PHASE1,  /* IKE failed for another reason. */
@@ -78,7 +78,7 @@ enum agent_stuck {
 
 /* Times are monotonic, and 0 means never. */
 struct agent_stats {
-    uint32_t attempts, registrations, failures; /* An attempt involves one server. */
+    uint32_t attempts, registrations, failures; /* Each counts exchanges with a single server. */
     uint32_t rekeys, acks;
     uint32_t repeated, replayed, refused, unknown_kek; /* rekeys that were not installed */
     uint32_t rekeys_since;                             /* installed since the latest registration */

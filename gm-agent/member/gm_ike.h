@@ -1,7 +1,6 @@
 /* gm_ike.h - the protocol adapters for GDOI and G-IKEv2, which alone touch IKE sessions.
  *
- * An attempt is the exchange with one key server, and an offer is the policy and keys that it fetches. A
- * member has at most one attempt in progress, and one current IKE SA, from the latest successful attempt.
+ * A member has at most one attempt in progress, and one current IKE SA, from the latest successful attempt.
  * An adapter runs the exchanges of both and returns an outcome. Its caller decides what happens next. */
 #ifndef GM_AGENT_MEMBER_GM_IKE_H
 #define GM_AGENT_MEMBER_GM_IKE_H
@@ -13,11 +12,11 @@
 
 enum gm_outcome_kind {
     GM_OUTCOME_NONE,
-    /* These end the attempt: */
+    /* The fields of gm_outcome that each kind uses are in parentheses. These kinds end the attempt: */
     GM_OUTCOME_CONNECTED, /* The attempt has created an IKE SA without fetching keys. */
     GM_OUTCOME_OFFER,     /* The attempt has fetched the policy and keys (policy, seq). */
     GM_OUTCOME_REPLACED,  /* Its server belongs to a cluster that a restore or recovery has replaced. */
-    GM_OUTCOME_FAILED,    /* (err, stuck, in_main_mode, server_down, why) */
+    GM_OUTCOME_FAILED,    /* The attempt has failed (err, stuck, in_main_mode, server_down, why). */
     /* These do not affect the attempt: */
     GM_OUTCOME_REKEY,         /* A rekey has arrived, and is still encrypted with the KEK (data). */
     GM_OUTCOME_ANSWER,        /* The server has answered a report (data). */
@@ -43,11 +42,11 @@ struct gm_outcome {
 /* Private notifications to a key server. The refusal of an offer is sent under the attempt's IKE SA. */
 enum gm_notice { GM_NOTICE_REPORT, GM_NOTICE_REKEY_REFUSED, GM_NOTICE_OFFER_REFUSED };
 
-struct gm_session {
+struct gm_session { /* a G-IKEv2 session */
     struct ike2_session ike;
     struct endpoint server; /* as configured; behind NAT, datagrams go to its port 4500 */
     uint64_t job_id;
-    struct vendor_build build;
+    struct vendor_build build; /* the server's version and feature level */
     bool by_certificate;
     uint64_t liveness_ms, rekey_ms, keepalive_ms; /* when each is due */
 };
@@ -58,8 +57,8 @@ struct gm_ike {
     const struct gm_reports *reports;
     const struct gm_protocol *protocol;
     struct endpoint server; /* of the latest IKE SA, even if that has ended */
-    uint8_t server_level;   /* the feature level that it announced */
-    uint32_t rto_ms;        /* the retransmission timeout that was measured with it, or 0 */
+    uint8_t server_level;   /* the PEER_* feature level that this server announced */
+    uint32_t rto_ms;        /* the retransmission timeout that was measured with this server, or 0 */
     uint32_t in_band_seq;   /* of the latest G-IKEv2 registration or in-band rekey */
 
     /* The remaining fields are private to the adapters. */
@@ -120,7 +119,7 @@ struct gm_outcome gm_ike_on_session_timer(struct gm_ike *ike);
 struct gm_outcome gm_ike_maintain_session(struct gm_ike *ike, bool may_compute);
 /* Acknowledges an in-band rekey if refusal is NULL, and otherwise refuses it. */
 void gm_ike_reply(struct gm_ike *ike, const char *refusal);
-/* Shortens the timeout after a liveness hint, which leaves only an activation delay to fail over. */
+/* Shortens the timeout after a liveness hint, to fail over before the group activates the new TEK. */
 void gm_ike_limit_timeout(struct gm_ike *ike);
 
 #endif

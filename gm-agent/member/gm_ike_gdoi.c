@@ -37,7 +37,7 @@ static struct gm_outcome apply_effects(struct gm_ike *ike, struct registration_e
         event(IKMP_SA_UP, addr_format(&attempt->server.addr, server), suite, method);
         trail(ISAKMP, EVENT, "SA_UP", &attempt->server.addr, NULL, "%s, by %s", suite, method);
     }
-    /* Message 3 is withheld, so that a replaced cluster does not list this member as its own. */
+    /* GROUPKEY-PULL message 3 is withheld, so that a replaced cluster does not record this member. */
     if (attempt->pull.state == PULL_M_AWAIT_4 && learned_is_replaced(env->learned, &attempt->pull.policy))
         return (struct gm_outcome){.kind = GM_OUTCOME_REPLACED};
     if (effects->send)

@@ -8,8 +8,8 @@
 #include "proto/group/rekey_bundle.h"
 
 enum {
-    LIVENESS_MS = 45000, /* of silence before a check, plus up to 20% of jitter */
-    URGENT_TIMEOUT_MS = 4000,
+    LIVENESS_MS = 45000,      /* of silence before a check, plus up to 20% of jitter */
+    URGENT_TIMEOUT_MS = 4000, /* for a request after a liveness hint */
     KEEPALIVE_MS = 20000,
     SA_REKEY_PERCENT = 80, /* of ike.lifetime_s, minus up to 10 percentage points of jitter */
     SA_REKEY_RETRY_MS = 30000,
@@ -25,7 +25,7 @@ struct call {
     struct ike2_effects effects;
 };
 
-/* The request precedes the ACL, so an unknown ACL counts as protecting both address families. */
+/* Sender IDs are requested before the ACL arrives. Without a stored ACL, IPv4 and IPv6 both need them. */
 static uint16_t sender_ids_needed(const struct learned *learned, const struct member_terms *settings)
 {
     bool families[2] = {learned->acl_count == 0, learned->acl_count == 0};
@@ -34,7 +34,8 @@ static uint16_t sender_ids_needed(const struct learned *learned, const struct me
     return settings->sender_ids * (settings->ids_per_family && families[0] && families[1] ? 2 : 1);
 }
 
-static const struct ike2_context *prepare(struct call *call, struct gm_ike *ike, const struct gm_session *s)
+static const struct ike2_context *prepare_context(struct call *call, struct gm_ike *ike,
+                                                  const struct gm_session *s)
 {
     const struct gm_env *env = ike->env;
     struct member_terms *settings = &call->settings;
@@ -100,7 +101,7 @@ static void send_request(struct gm_ike *ike, struct gm_session *s, uint16_t type
     struct bytes send;
     if (type != 0)
         ike2_notify_put(&chain, type, data);
-    const struct ike2_context *context = prepare(&call, ike, s);
+    const struct ike2_context *context = prepare_context(&call, ike, s);
     if (ike2_session_request(&s->ike, context, IKE2_INFORMATIONAL, writer_bytes(&w), &send) != E_OK)
         return;
     if (s == &ike->gikev2_session)
@@ -127,7 +128,8 @@ void gm_ike_reply(struct gm_ike *ike, const char *refusal)
         ike2_notify_put(&chain, IKE2_N_NO_PROPOSAL_CHOSEN, (struct bytes){0});
         ike2_notify_put(&chain, IKE2_N_POLICY_REFUSED, writer_bytes(&notice_writer));
     }
-    if (ike2_session_reply(&s->ike, prepare(&call, ike, s), writer_bytes(&w), &call.effects.send) == E_OK)
+    if (ike2_session_reply(&s->ike, prepare_context(&call, ike, s), writer_bytes(&w), &call.effects.send) ==
+        E_OK)
         transmit(s, call.effects.send, ike->env->out);
     push_received_close(&ike->gikev2_content);
 }
@@ -136,7 +138,7 @@ static void delete_sa(struct gm_ike *ike)
 {
     struct gm_session *s = &ike->gikev2_session;
     struct call call;
-    if (ike2_session_delete(&s->ike, prepare(&call, ike, s), 0, &call.effects.send) == E_OK)
+    if (ike2_session_delete(&s->ike, prepare_context(&call, ike, s), 0, &call.effects.send) == E_OK)
         transmit(s, call.effects.send, ike->env->out);
     ike2_session_close(&s->ike);
 }
@@ -274,7 +276,7 @@ static struct gm_outcome start(struct gm_ike *ike, const struct endpoint *server
     struct call call;
     s->server = *server;
     s->ike.rto_ms = ike->rto_ms;
-    ike2_session_start(&s->ike, prepare(&call, ike, s), &call.effects);
+    ike2_session_start(&s->ike, prepare_context(&call, ike, s), &call.effects);
     return apply_effects(ike, s, &call.effects);
 }
 
@@ -297,7 +299,7 @@ static struct gm_outcome on_datagram(struct gm_ike *ike, const struct agent_even
         ike->env->stats->strays += !valid || (header.flags & IKE2_FLAG_RESPONSE) == 0;
         return (struct gm_outcome){0};
     }
-    ike2_session_receive(&s->ike, prepare(&call, ike, s), datagram, &call.effects);
+    ike2_session_receive(&s->ike, prepare_context(&call, ike, s), datagram, &call.effects);
     return apply_effects(ike, s, &call.effects);
 }
 
@@ -311,7 +313,7 @@ static struct gm_outcome on_job_done(struct gm_ike *ike, struct mm_job *job, uin
         return (struct gm_outcome){0};
     }
     job->task = NULL;
-    ike2_session_resume(&s->ike, prepare(&call, ike, s), task, &call.effects);
+    ike2_session_resume(&s->ike, prepare_context(&call, ike, s), task, &call.effects);
     return apply_effects(ike, s, &call.effects);
 }
 
@@ -320,7 +322,7 @@ static struct gm_outcome run_timer(struct gm_ike *ike, struct gm_session *s)
     struct call call;
     if (s->ike.state == IKE2_IDLE)
         return (struct gm_outcome){0};
-    ike2_session_timer(&s->ike, prepare(&call, ike, s), &call.effects);
+    ike2_session_timer(&s->ike, prepare_context(&call, ike, s), &call.effects);
     return apply_effects(ike, s, &call.effects);
 }
 
@@ -334,7 +336,7 @@ struct gm_outcome gm_ike_on_session_timer(struct gm_ike *ike)
     return run_timer(ike, &ike->gikev2_session);
 }
 
-/* A step starts at most one computation, so the rekey of the IKE SA waits for a round to end. */
+/* A step starts at most one job, so the rekey of the IKE SA waits for a round to end. */
 static uint64_t request_due_ms(const struct gm_ike *ike)
 {
     const struct gm_session *s = &ike->gikev2_session;
@@ -357,7 +359,7 @@ struct gm_outcome gm_ike_maintain_session(struct gm_ike *ike, bool may_compute)
         return (struct gm_outcome){0};
     if (now_ms >= s->rekey_ms && may_compute) {
         s->rekey_ms = now_ms + SA_REKEY_RETRY_MS;
-        ike2_session_rekey(&s->ike, prepare(&call, ike, s), &call.effects);
+        ike2_session_rekey(&s->ike, prepare_context(&call, ike, s), &call.effects);
         return apply_effects(ike, s, &call.effects);
     }
     s->rekey_ms = MAX(s->rekey_ms, now_ms + SA_REKEY_POSTPONE_MS);

@@ -5,7 +5,7 @@
 
 enum {
     REPORTS_PER_REGISTRATION = 8, /* A registration costs a key server about as much as this many reports. */
-    ROUTER_SWITCH_S = 30,         /* Routers switch to a new TEK this long before the previous one expires. */
+    IOS_SWITCH_S = 30, /* Cisco IOS switches to a new TEK this long before the previous one expires. */
     DEFAULT_KEEP_MS = 1000 * TEK_DELETED_KEEP_S,
 };
 
@@ -23,7 +23,7 @@ const char *gm_keys_mode_name(const struct gm_keys *keys)
     return names[gm_keys_mode(keys)];
 }
 
-bool gm_keys_use_legacy(const struct gm_keys *keys)
+bool gm_keys_use_sha1(const struct gm_keys *keys)
 {
     for (size_t i = 0; i < keys->teks.count; i++)
         if (keys->teks.entries[i].tek.suite.auth == AUTH_HMAC_SHA1)
@@ -39,7 +39,7 @@ bool gm_keys_lack_sid(const struct gm_keys *keys)
     return false;
 }
 
-uint64_t gm_keys_draw_report_ms(const struct gm_keys *keys)
+uint64_t gm_keys_random_report_ms(const struct gm_keys *keys)
 {
     return keys->env->now_ms + gm_env_random(keys->env, keys->reset_spread_ms / REPORTS_PER_REGISTRATION + 1);
 }
@@ -47,7 +47,7 @@ uint64_t gm_keys_draw_report_ms(const struct gm_keys *keys)
 void gm_keys_report_soon(struct gm_keys *keys)
 {
     keys->reports->awaited = 0; /* The answer to an earlier report must not cancel this one. */
-    gm_reports_expedite(keys->reports, gm_keys_draw_report_ms(keys));
+    gm_reports_expedite(keys->reports, gm_keys_random_report_ms(keys));
 }
 
 static const char *why_unsupported(const struct gm_keys *keys, const struct group_policy *policy)
@@ -58,7 +58,7 @@ static const char *why_unsupported(const struct gm_keys *keys, const struct grou
         for (size_t k = 0; k < policy->selector_count; k++)
             if (!tek_covers(&policy->teks[i], k)) /* Other vendors' key servers can send such a policy. */
                 return "different keys for different selectors";
-    /* With accept_dialect, an agent without a data path may fetch any key. */
+    /* An agent that tolerates other vendors' formats and has no data path may fetch SHA-1 keys too. */
     bool allows_sha1 = config->legacy || (config->accept_dialect && datapath->backend == GM_BACKEND_NONE);
     for (size_t i = 0; i < policy->tek_count; i++)
         if (policy->teks[i].suite.auth == AUTH_HMAC_SHA1 && !allows_sha1)
@@ -98,8 +98,8 @@ void gm_keys_install_policy(struct gm_keys *keys, const struct group_policy *pol
 {
     const struct gm_env *env = keys->env;
     bool is_rekey = source == GM_FROM_REKEY;
-    /* A rekey in standard form omits deny entries and the mode, so the member keeps both. If they are
-     * outdated, the answer to the report asks for a new registration. */
+    /* A rekey in plain RFC 6407 form omits deny entries and the mode, so the member keeps its ACL and mode.
+     * If they are outdated, the answer to the next report asks for a new registration. */
     bool partial = is_rekey && policy->standard_form && keys->server_checks_policy;
     if (is_rekey && policy->selector_count != 0 && (partial || policy->mode != keys->group_mode)) {
         keys->reports->awaited = 0; /* The answer to an earlier report must not cancel this one. */
@@ -148,9 +148,9 @@ void gm_keys_install_registration(struct gm_keys *keys, const struct group_polic
         gm_reports_expedite(keys->reports, now_ms);
 }
 
-/* The member switches as routers do: shortly before the previous TEK expires, or when it is deleted. The
- * default delay would lose traffic, because it is shorter than the retransmissions. If the server wants an
- * earlier switch, it says so in the answer to a report. */
+/* The member switches TEKs as Cisco IOS does: shortly before the previous one expires, or when it is deleted.
+ * The default delay would lose traffic, because it ends while the rekey is still being retransmitted to other
+ * members. The server can request an earlier switch in the answer to a report. */
 void gm_keys_supply_delays(const struct gm_keys *keys, struct push_received *rekey)
 {
     struct group_policy *policy = &rekey->policy;
@@ -161,8 +161,8 @@ void gm_keys_supply_delays(const struct gm_keys *keys, struct push_received *rek
     uint64_t keep_s = keys->deleted_keep_ms / 1000;
     rekey->confirm = true;
     policy->has_delays = true;
-    policy->activation_s = (uint16_t)MIN(left_s - MIN(left_s / 4, ROUTER_SWITCH_S), UINT16_MAX - keep_s);
-    /* This preserves the registration's period for deleted TEKs (tek_deleted_keep_ms). */
+    policy->activation_s = (uint16_t)MIN(left_s - MIN(left_s / 4, IOS_SWITCH_S), UINT16_MAX - keep_s);
+    /* With this value, tek_deleted_keep_ms returns the same period as it did for the registration. */
     policy->deactivation_s = (uint16_t)(policy->activation_s + keep_s - KEY_DELETION_SLACK_S);
 }
 

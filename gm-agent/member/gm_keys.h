@@ -1,5 +1,5 @@
-/* gm_keys.h - the installed keys and policy, and the member's part in a key replacement
- * (proto/group/key_status.h). */
+/* gm_keys.h - the installed keys and policy. In a key replacement, the member's reports confirm which TEKs it
+ * has, and each answer has a directive on which TEKs to use and to reject (proto/group/key_status.h). */
 #ifndef GM_AGENT_MEMBER_GM_KEYS_H
 #define GM_AGENT_MEMBER_GM_KEYS_H
 
@@ -45,11 +45,11 @@ struct gm_keys {
 enum group_mode gm_keys_mode(const struct gm_keys *keys);
 const char *gm_keys_mode_name(const struct gm_keys *keys);
 /* True if a TEK or the rekey signature uses SHA-1. */
-bool gm_keys_use_legacy(const struct gm_keys *keys);
+bool gm_keys_use_sha1(const struct gm_keys *keys);
 /* True if a TEK uses a counter mode and the member has no sender ID. */
 bool gm_keys_lack_sid(const struct gm_keys *keys);
-/* Returns a random time for a report that the whole group may send at once. */
-uint64_t gm_keys_draw_report_ms(const struct gm_keys *keys);
+/* Returns a random time in the near future, which spreads out reports that all members have to send. */
+uint64_t gm_keys_random_report_ms(const struct gm_keys *keys);
 /* Brings the next report forward to such a random time. */
 void gm_keys_report_soon(struct gm_keys *keys);
 
@@ -61,7 +61,8 @@ void gm_keys_install_policy(struct gm_keys *keys, const struct group_policy *pol
 /* Installs the TEKs and sender IDs of a registration, and retires TEKs that it shows to be deleted. */
 void gm_keys_install_registration(struct gm_keys *keys, const struct group_policy *policy, uint32_t seq,
                                   uint8_t server_level);
-/* Adds delays and a request for a report to a rekey from a Quorate server that omits the GAP payload. */
+/* If a Quorate server has omitted the activation and deactivation delays (the GAP payload), adds them to the
+ * rekey, together with a request for a report. */
 void gm_keys_supply_delays(const struct gm_keys *keys, struct push_received *rekey);
 void gm_keys_delete_teks(struct gm_keys *keys, const struct push_received *rekey);
 void gm_keys_install_rekey(struct gm_keys *keys, const struct push_received *rekey);

@@ -95,7 +95,7 @@ static void record_rekey(struct agent *agent, const struct agent_event *event,
 /* Completes the rekey's policy, and returns why it is refused, or NULL. */
 static const char *admit_policy(struct agent *agent, struct push_received *rekey)
 {
-    /* No rekey carries sender IDs (RFC 6407 5.6.4.4, RFC 9838 5), so the registration's length applies. */
+    /* No rekey carries sender IDs (RFC 6407 5.6.4.4, RFC 9838 5), so their length stays unchanged. */
     if (rekey->policy.sid_bits == 0)
         rekey->policy.sid_bits = agent->keys.sid_bits;
     return rekey->has_policy ? gm_keys_refuse_unsupported(&agent->keys, &rekey->policy) : NULL;
@@ -137,25 +137,25 @@ const char *gm_rekey_on_in_band(struct agent *agent, struct push_received *rekey
     return NULL;
 }
 
-/* A cluster that was restored for a rehearsal has the signing key, and has skipped many sequence numbers. */
-static bool is_from_rehearsal(const struct agent *agent, const struct addr *from, uint32_t seq)
+/* A cluster restored as a test of a backup can sign rekeys, but is unlisted and skips sequence numbers. */
+static bool is_from_test_restore(const struct agent *agent, const struct addr *from, uint32_t seq)
 {
     return lineage_is_known(&agent->succession.current) &&
            seq > (uint64_t)agent->keys.seq + LINEAGE_SEQ_GAP &&
            gm_servers_find_host(&agent->servers, from) == GM_NO_SERVER;
 }
 
-static void on_new(struct agent *agent, const struct agent_event *event, struct bytes datagram,
-                   struct push_received *rekey)
+static void on_new_rekey(struct agent *agent, const struct agent_event *event, struct bytes datagram,
+                         struct push_received *rekey)
 {
     struct rekey_listen *listen = &agent->keys.listen;
-    if (is_from_rehearsal(agent, &event->from.addr, rekey->seq)) {
+    if (is_from_test_restore(agent, &event->from.addr, rekey->seq)) {
         refuse(agent, &event->from, "it is from a restored cluster that is not in the server list");
         gm_reporter_on_unknown_key(agent, 0, "received a rekey from a restored cluster");
         return;
     }
     gm_keys_supply_delays(&agent->keys, rekey);
-    gm_rekey_send_ack(agent, agent->env.now_ms + GM_ACK_JITTER_MS_MAX); /* Only one can be queued. */
+    gm_rekey_send_ack(agent, agent->env.now_ms + GM_ACK_JITTER_MS_MAX); /* Flush the queued ack. */
     const char *unsupported = admit_policy(agent, rekey);
     if (unsupported != NULL) {
         refuse_unsupported(agent, &event->from, unsupported);
@@ -182,7 +182,7 @@ static void on_new(struct agent *agent, const struct agent_event *event, struct 
     gm_schedule_on_rekey(&agent->schedule, kek_deleted, event->group.family != 0);
 }
 
-static void on_repeated(struct agent *agent, const struct agent_event *event)
+static void on_repeated_rekey(struct agent *agent, const struct agent_event *event)
 {
     agent->stats.repeated++;
     if ((agent->env.now_ms - agent->stats.last_rekey_ms) / GM_ACK_TRANSIT_MS > agent->stats.repeated_since)
@@ -220,12 +220,12 @@ void gm_rekey_on_datagram(struct agent *agent, const struct agent_event *event, 
                 ? gsa_rekey_look(&agent->rekey.gsa, listen, datagram, agent->env.now_ms, &rekey, &err)
                 : rekey_listen_look(listen, datagram, &rekey, &err)) {
     case REKEY_NEW:
-        on_new(agent, event, datagram, &rekey);
+        on_new_rekey(agent, event, datagram, &rekey);
         break;
-    case REKEY_SAME:
+    case REKEY_SAME: /* The datagram is new, but has the sequence number of the latest rekey. */
         if (is_installed(&agent->keys, &rekey)) {
             rekey_listen_acknowledge(listen, datagram, &rekey, &agent->config->local.addr);
-            on_repeated(agent, event);
+            on_repeated_rekey(agent, event);
         } else {
             char why[AGENT_WHY_MAX];
             refuse(agent, &event->from, "same sequence number as the last rekey, but different keys");
@@ -233,9 +233,9 @@ void gm_rekey_on_datagram(struct agent *agent, const struct agent_event *event, 
             gm_schedule_request(&agent->schedule, GM_REASON_REKEY_CONFLICT, why);
         }
         break;
-    case REKEY_REPEATED:
+    case REKEY_REPEATED: /* The datagram is an exact copy of the latest rekey. */
         trail(REKEY, DETAIL, "REKEY_AGAIN", from, group, "seq no %u", listen->member.last_seq);
-        on_repeated(agent, event);
+        on_repeated_rekey(agent, event);
         break;
     case REKEY_UNKNOWN:
         agent->stats.unknown_kek++;
@@ -255,7 +255,7 @@ void gm_rekey_on_datagram(struct agent *agent, const struct agent_event *event, 
     case REKEY_BAD:
         if (err == E_AGAIN) /* More fragments follow. */
             break;
-        if (rekey.refusal[0] != '\0') /* It is set only if the signature is valid. */
+        if (rekey.refusal[0] != '\0') /* Only a correctly signed rekey has a refusal text. */
             refuse_unsupported(agent, &event->from, rekey.refusal);
         else
             refuse(agent, &event->from, err_text(err));

@@ -8,7 +8,7 @@
 
 _Static_assert((int)TEK_TABLE_MAX <= (int)KEY_STATUS_SPI_MAX, "a status lists every TEK");
 
-enum { TIME_STEP_US_MAX = 10000000 }; /* After a longer step forward, the key lifetimes are refreshed too. */
+enum { TIME_STEP_US_MAX = 10000000 }; /* A larger forward step of the pseudotime causes a registration. */
 
 static void describe_keys(const struct agent *agent, struct member_report *report)
 {
@@ -25,8 +25,8 @@ static void describe_keys(const struct agent *agent, struct member_report *repor
         if (keys->teks.entries[i].tek.spi == report->lacks_spi) /* The key arrived just after its packets. */
             report->lacks_spi = 0;
     }
-    /* Until the data path has the keys, the status has no proof, and so confirms nothing. */
-    bool installed = !agent->env.out->apply && !agent->datapath.failed && !agent->time.holds_key;
+    /* Proof that the member has the newest TEK confirms the keys, so it waits for the data path. */
+    bool installed = !agent->env.out->apply && !agent->datapath.failed && !agent->time.withholds_key;
     const struct tek_entry *newest = tek_table_longest(&keys->teks, agent->env.now_ms);
     if (installed && newest != NULL && key_status_prove(&report->keys, &newest->tek) != E_OK)
         report->keys.proven_spi = 0;
@@ -71,13 +71,13 @@ static void reconnect(struct agent *agent)
 {
     if (gm_ike_has_sa(&agent->ike))
         gm_servers_note_silent(&agent->servers, &agent->ike.server);
-    bool possible = agent->phase == GM_IDLE && gm_servers_best(&agent->servers, 0) != GM_NO_SERVER;
-    if (possible && agent->config->gikev2)
+    bool can_connect = agent->phase == GM_IDLE && gm_servers_best(&agent->servers, 0) != GM_NO_SERVER;
+    if (can_connect && agent->config->gikev2)
         gm_schedule_request(&agent->schedule, GM_REASON_NO_ANSWER,
                             "no key server confirms that the keys are current");
-    else if (possible)
+    else if (can_connect)
         gm_round_connect(agent, 0);
-    agent->reports.due_ms = possible ? TIME_NEVER : agent->env.now_ms + GM_REPORT_GAP_MS;
+    agent->reports.due_ms = can_connect ? TIME_NEVER : agent->env.now_ms + GM_REPORT_GAP_MS;
 }
 
 void gm_reporter_on_timer(struct agent *agent)
@@ -170,11 +170,11 @@ void gm_reporter_on_unknown_key(struct agent *agent, uint32_t spi, const char *w
     if (!agent->keys.registered || agent->schedule.required_ms != 0)
         return;
     gm_succession_on_unknown_key(&agent->succession);
-    uint64_t gap_ms = reports->supported ? GM_HINT_REPORT_GAP_MS : GM_HINT_REGISTER_GAP_MS;
-    if ((reports->hint_ms != 0 && agent->env.now_ms - reports->hint_ms < gap_ms) ||
-        (!reports->supported && agent->env.now_ms - agent->keys.registered_ms < GM_HINT_GRACE_MS))
+    uint64_t gap_ms = reports->supported ? GM_UNKNOWN_KEY_REPORT_GAP_MS : GM_UNKNOWN_KEY_REGISTER_GAP_MS;
+    if ((reports->unknown_key_ms != 0 && agent->env.now_ms - reports->unknown_key_ms < gap_ms) ||
+        (!reports->supported && agent->env.now_ms - agent->keys.registered_ms < GM_UNKNOWN_KEY_GRACE_MS))
         return;
-    reports->hint_ms = agent->env.now_ms;
+    reports->unknown_key_ms = agent->env.now_ms;
     if (reports->supported) {
         reports->unknown_spi = spi;
         gm_reports_request(reports, agent->env.now_ms + gm_env_random(&agent->env, GM_REPORT_SPREAD_MS));

@@ -5,17 +5,17 @@
 
 #include "gm-agent/member/agent.h"
 
-/* Anybody can forge a packet or a rekey under an unknown key. Such a hint therefore causes only a report. If
- * the server accepts no reports, the member registers instead, but rarely, as that uses up a sender ID. */
+/* Anybody can forge a packet or a rekey under an unknown key, so receiving one causes only a report. If the
+ * server accepts no reports, the member registers instead, but rarely, as that uses up a sender ID. */
 enum {
-    GM_HINT_REPORT_GAP_MS = 30000,
-    GM_HINT_REGISTER_GAP_MS = 600000,
-    GM_HINT_GRACE_MS = 60000, /* after a registration, while messages under older keys may still arrive */
+    GM_UNKNOWN_KEY_REPORT_GAP_MS = 30000,
+    GM_UNKNOWN_KEY_REGISTER_GAP_MS = 600000,
+    GM_UNKNOWN_KEY_GRACE_MS = 60000, /* after a registration, while older keys may still be in use */
 };
 
 void gm_reporter_on_timer(struct agent *agent);
 void gm_reporter_on_answer(struct agent *agent, struct bytes data);
-/* spi is that of a TEK, or 0. why describes the hint for the log. */
+/* spi identifies the unknown TEK, or is 0. why describes for the log what was received. */
 void gm_reporter_on_unknown_key(struct agent *agent, uint32_t spi, const char *why);
 
 #endif

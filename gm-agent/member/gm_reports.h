@@ -24,7 +24,7 @@ struct gm_reports {
     unsigned tries;           /* unanswered reports in a row */
     unsigned failed_rounds;   /* consecutive rounds in GM_CONNECTING that found no server */
     uint32_t unknown_spi;     /* the SPI that the next report asks about, or 0 */
-    uint64_t hint_ms;         /* when the member last acted on a sign of an unknown key, or 0 */
+    uint64_t unknown_key_ms;  /* when the member last reacted to a message under an unknown key, or 0 */
     bool clock_known;         /* The latest answer had the server's wall-clock time. */
     int64_t ahead_s;          /* how far the member's wall clock is ahead of that; 0 if unknown */
 };

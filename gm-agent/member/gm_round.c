@@ -129,8 +129,9 @@ static const char *why_outdated(const struct agent *agent, const struct group_po
         return "a later restore or recovery superseded its cluster";
     if (lineage_supersedes(&policy->lineage, &agent->succession.current))
         return NULL;
-    /* Only ksd keeps counting under a new KEK. The preferred server is exempt, because only a primary, such
-     * as that of a restored cluster, answers the report of a member that is ahead of it. */
+    /* Only Quorate servers (server_checks_policy) continue their sequence numbers under a new KEK. The
+     * preferred server may have a lower number: it has answered the report of a member that is ahead of it,
+     * which only a primary does, for example after a restore. */
     if (seq < agent->keys.seq && agent->keys.server_checks_policy && is_same_cluster(agent, policy) &&
         (agent->servers.preferred >> agent->servers.current & 1) == 0)
         return "it lacks the latest rekey";
@@ -206,7 +207,7 @@ static struct gm_outcome accept_offer(struct agent *agent, const struct group_po
 {
     if (learned_is_replaced(&agent->learned, policy))
         return (struct gm_outcome){.kind = GM_OUTCOME_REPLACED};
-    /* An offer that a rekey has overtaken was current when it was made. Only its IKE SA is kept. */
+    /* An offer is overtaken if a newer rekey arrived during the attempt. Only its IKE SA is then kept. */
     bool overtaken = policy->has_kek && rekey_listen_overtook(&agent->keys.listen, policy->kek.spi, seq,
                                                               agent->servers.started_ms);
     const char *why = overtaken ? NULL : why_outdated(agent, policy, seq);

@@ -11,7 +11,7 @@ enum back_off {
 };
 
 enum {
-    CAPPED = 1,        /* The delay is shortened to fit the keys; see cap_spread_ms. */
+    CAPPED = 1,        /* The spread is limited so that it ends well before the outbound TEK expires. */
     RENEWS = 2,        /* If a registration is required already, only one that starts later satisfies it. */
     ENDS_BACK_OFF = 4, /* If a registration is required already, its back-off ends. */
 };
@@ -62,7 +62,8 @@ static void end_back_off(struct gm_schedule *schedule, uint64_t spread_ms)
         bring_forward(schedule, at_ms);
 }
 
-/* After a group reset, the server waits for at most half of the outbound TEK's remaining lifetime. */
+/* After a group reset, the server waits for registrations for at most half of the outbound TEK's remaining
+ * lifetime, so the member starts within a quarter of it. */
 static uint64_t cap_spread_ms(const struct gm_keys *keys, uint64_t spread_ms, uint64_t now_ms)
 {
     const struct tek_entry *outbound = tek_table_out(&keys->teks);

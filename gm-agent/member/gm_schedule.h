@@ -59,9 +59,9 @@ struct gm_schedule {
     uint64_t required_ms;    /* A registration that starts at or after this time is required; 0 if none is. */
     char why[AGENT_WHY_MAX]; /* why it is required */
     uint32_t awaited_seq;    /* the rekey that would make it unnecessary, or 0 */
-    uint32_t highest_awaited_seq;
-    uint64_t satisfied_ms; /* when the latest required registration completed, or 0 */
-    unsigned repeats;      /* doublings of GM_REPEAT_MS */
+    uint32_t highest_awaited_seq; /* the highest awaited_seq so far */
+    uint64_t satisfied_ms;        /* when the latest required registration completed, or 0 */
+    unsigned repeats;             /* doublings of GM_REPEAT_MS */
 };
 
 /* why is logged if the reason makes a registration required, and is otherwise unused. */
@@ -87,8 +87,7 @@ void gm_schedule_on_rekey(struct gm_schedule *schedule, bool needs_kek, bool mul
 void gm_schedule_on_address(struct gm_schedule *schedule, bool moved);
 /* A registration has supplied the missing sender IDs, so the next one need not back off. */
 void gm_schedule_on_sids_restored(struct gm_schedule *schedule);
-/* These cut short the back-off after a failed round, unless the policy was unsupported. A liveness hint is
- * the primary's notice that it lacks an acknowledgement from this member. */
+/* These two cut short the back-off after a failed round, unless the policy was unsupported. */
 void gm_schedule_on_network_change(struct gm_schedule *schedule, uint64_t retry_ms);
 void gm_schedule_on_liveness_hint(struct gm_schedule *schedule);
 

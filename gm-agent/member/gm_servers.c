@@ -37,7 +37,7 @@ static enum rank rank_of(const struct gm_servers *servers, size_t server, uint32
         return UNAVAILABLE;
     const struct endpoint *address = &servers->env->config->servers[server];
     bool silent = is_recent(servers, servers->silent_ms[server]), retrying = excluded != 0;
-    /* A hint can be forged, so it favours a silent server only once another attempt has failed too. */
+    /* A liveness hint can be forged, so it favours a silent server only after another failed attempt. */
     if (is_recent(servers, servers->hint_ms) && addr_equal(&address->addr, &servers->hint_from) &&
         (!silent || retrying || servers->schedule->failed_rounds != 0))
         return SENT_HINT;

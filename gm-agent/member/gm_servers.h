@@ -1,7 +1,7 @@
 /* gm_servers.h - which key server a round tries next. Servers are identified by their position in
  * config->servers, and sets have one bit for each.
  *
- * A server without quorum may offer keys that the others have deleted. A member of such a server therefore
+ * A server without quorum may offer keys that the majority has deleted. A member that uses it therefore
  * searches for another server, and accepts an outdated offer only if the round finds no newer offer. */
 #ifndef GM_AGENT_MEMBER_GM_SERVERS_H
 #define GM_AGENT_MEMBER_GM_SERVERS_H
@@ -10,7 +10,7 @@
 
 enum {
     GM_NO_SERVER = GM_SERVER_MAX,
-    GM_SERVER_RECENT_MS = 60000,    /* how long a timeout, hint or rekey affects the order of servers */
+    GM_SERVER_RECENT_MS = 60000,    /* how long a timeout, liveness hint or rekey affects the order */
     GM_SEARCH_RETRY_MS = 30000,     /* after a search for a server with quorum that reached no server */
     GM_NO_QUORUM_RETRY_MS = 120000, /* after a search in which every server lacked a quorum */
 };
@@ -34,7 +34,7 @@ struct gm_servers {
     uint32_t fallback_seq;
 };
 
-/* These return a position, or GM_NO_SERVER. Servers may differ only in their port. */
+/* These return a position, or GM_NO_SERVER. gm_servers_find_host ignores the port. */
 size_t gm_servers_find(const struct gm_servers *servers, const struct endpoint *server);
 size_t gm_servers_find_host(const struct gm_servers *servers, const struct addr *host);
 size_t gm_servers_best(const struct gm_servers *servers, uint32_t excluded);
@@ -43,7 +43,7 @@ size_t gm_servers_best(const struct gm_servers *servers, uint32_t excluded);
 void gm_servers_start_round(struct gm_servers *servers, uint32_t excluded);
 /* Selects the next server after a failed attempt. Returns false if the round is over. */
 bool gm_servers_advance(struct gm_servers *servers, enum gm_phase phase);
-/* Records an outdated offer. Returns true if it is the round's best; otherwise the round may return to it. */
+/* Records an outdated offer. Returns true if it should be accepted, as the round can find no newer one. */
 bool gm_servers_note_outdated(struct gm_servers *servers, uint32_t seq);
 /* Records that the server has no quorum. Returns true if another server should be tried now. */
 bool gm_servers_note_no_quorum(struct gm_servers *servers, const struct endpoint *server);

@@ -9,7 +9,7 @@
 enum {
     QUERY_INTERVAL_MS = 3600000,
     QUERY_GAP_MS = 30000,    /* the minimum time between queries for unknown keys, which anybody can forge */
-    QUERY_GAP_DOUBLINGS = 3, /* while those continue and no successor replies */
+    QUERY_GAP_DOUBLINGS = 3, /* of that gap, while unknown keys keep appearing and no successor replies */
     QUERY_REPEAT_MS = 10000, /* after the first query, which may be lost while the links come up */
     QUERY_PACE_MS = 10,      /* between servers */
     REPLY_TIMEOUT_MS = 10000,
@@ -30,11 +30,11 @@ void gm_succession_on_registered(struct gm_succession *s, const struct group_pol
 
 void gm_succession_on_unknown_key(struct gm_succession *s)
 {
-    uint64_t gap_ms = (uint64_t)QUERY_GAP_MS << MIN(s->hints, QUERY_GAP_DOUBLINGS);
+    uint64_t gap_ms = (uint64_t)QUERY_GAP_MS << MIN(s->unknown_keys, QUERY_GAP_DOUBLINGS);
     uint64_t at_ms = MAX(s->env->now_ms, s->sent_ms + gap_ms);
     if (!lineage_is_known(&s->current) || at_ms >= s->query_ms)
         return;
-    s->hints = s->env->now_ms > s->sent_ms + 2 * gap_ms ? 0 : s->hints + 1;
+    s->unknown_keys = s->env->now_ms > s->sent_ms + 2 * gap_ms ? 0 : s->unknown_keys + 1;
     s->query_ms = at_ms;
 }
 
@@ -66,8 +66,8 @@ void gm_succession_on_timer(struct gm_succession *s, const struct endpoint *own_
         s->query_ms = s->sent_ms + QUERY_PACE_MS;
         return;
     }
-    s->query_ms = s->sent_ms + (s->repeated ? QUERY_INTERVAL_MS : QUERY_REPEAT_MS);
-    s->repeated = true;
+    s->query_ms = s->sent_ms + (s->queried_all ? QUERY_INTERVAL_MS : QUERY_REPEAT_MS);
+    s->queried_all = true;
     s->next_server = 0;
 }
 

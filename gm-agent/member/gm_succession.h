@@ -10,10 +10,10 @@
 struct gm_succession {
     const struct gm_env *env;
     struct lineage current;     /* of the latest registration */
-    uint64_t query_ms, sent_ms; /* the next query and the latest */
+    uint64_t query_ms, sent_ms; /* when the next query is due, and when the latest was sent */
     size_t next_server;
-    bool repeated;  /* Every server has been queried once. */
-    unsigned hints; /* consecutive signs of an unknown key that caused queries */
+    bool queried_all;      /* Every server has been queried once. */
+    unsigned unknown_keys; /* consecutive messages under unknown keys that caused queries */
     uint8_t cookie[COOKIE_LEN];
 };
 

@@ -4,7 +4,7 @@
 
 _Static_assert((int)KEY_TIMES_MAX >= TEK_TABLE_MAX + POLICY_TEK_MAX, "no installed TEK is forgotten");
 
-enum { HINT_GAP_MS = 10000 }; /* between reports that rejected packets cause */
+enum { REJECTION_REPORT_GAP_MS = 10000 }; /* between reports that rejected packets cause */
 
 uint64_t gm_time_lead_us(const struct gm_time *time)
 {
@@ -12,7 +12,8 @@ uint64_t gm_time_lead_us(const struct gm_time *time)
     return time->window_ms != 0 && lead_us > report_time_tolerance_us(time->window_ms) / 2 ? lead_us : 0;
 }
 
-/* Returns the size of the step. Unless server_us is only a lower bound, it was read after requested_ms. */
+/* Moves the clock towards the server's pseudotime, and returns the step. Unless is_lower_bound is set, the
+ * server read its clock between requested_ms and now. */
 static int64_t set_clock(struct gm_time *time, uint64_t server_us, bool is_lower_bound, uint64_t requested_ms)
 {
     const struct gm_env *env = time->env;
@@ -50,25 +51,25 @@ void gm_time_on_policy(struct gm_time *time, const struct group_policy *policy, 
     if (enabled)
         set_clock(time, server->pseudotime_us, source == GM_FROM_REKEY, requested_ms);
     /* If a rekey's time is old, either it was delayed or the clock is ahead. Only a report can show which, so
-     * its keys are held back: a key that has been used can no longer follow the clock backwards. */
+     * its keys are withheld: a key that has been used can no longer follow the clock backwards. */
     bool can_verify = source == GM_FROM_REKEY && time->reports->supported;
     uint64_t age_us = group_clock_us(&time->clock, time->env->now_ms) - server->pseudotime_us;
-    bool hold = enabled && can_verify && age_us > report_time_tolerance_us(time->window_ms);
-    bool held = false;
+    bool withhold = enabled && can_verify && age_us > report_time_tolerance_us(time->window_ms);
+    bool withheld = false;
     for (size_t i = 0; i < time->keys->teks.count; i++)
         key_times_note(&time->key_times, time->keys->teks.entries[i].tek.spi, false);
     for (size_t i = 0; i < policy->tek_count; i++)
-        held |= key_times_note(&time->key_times, policy->teks[i].spi, hold);
-    time->holds_key |= held;
+        withheld |= key_times_note(&time->key_times, policy->teks[i].spi, withhold);
+    time->withholds_key |= withheld;
     /* If the outbound key is ahead, this rekey probably replaces it, and a report speeds that up. */
-    if (held || (can_verify && gm_time_lead_us(time) != 0))
+    if (withheld || (can_verify && gm_time_lead_us(time) != 0))
         gm_keys_report_soon(time->keys);
 }
 
 static void release_keys(struct gm_time *time)
 {
-    time->env->out->apply |= time->holds_key;
-    time->holds_key = false;
+    time->env->out->apply |= time->withholds_key;
+    time->withholds_key = false;
     key_times_release(&time->key_times);
 }
 
@@ -91,14 +92,14 @@ int64_t gm_time_on_answer(struct gm_time *time, const struct report_answer *answ
 
 void gm_time_on_key_used(struct gm_time *time, uint32_t spi)
 {
-    if (key_times_get(&time->key_times, spi).held)
+    if (key_times_get(&time->key_times, spi).withheld)
         release_keys(time);
 }
 
 void gm_time_on_rejected_packets(struct gm_time *time)
 {
-    if (time->env->now_ms < time->next_hint_ms)
+    if (time->env->now_ms < time->next_report_ms)
         return;
-    time->next_hint_ms = time->env->now_ms + HINT_GAP_MS;
-    gm_reports_request(time->reports, gm_keys_draw_report_ms(time->keys));
+    time->next_report_ms = time->env->now_ms + REJECTION_REPORT_GAP_MS;
+    gm_reports_request(time->reports, gm_keys_random_report_ms(time->keys));
 }

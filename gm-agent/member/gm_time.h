@@ -11,8 +11,8 @@ struct gm_time {
     struct group_clock clock;
     uint32_t window_ms; /* 0 if the group has no time-based anti-replay */
     struct key_times key_times;
-    bool holds_key;        /* A new TEK is kept from the data path until the pseudotime is confirmed. */
-    uint64_t next_hint_ms; /* the earliest time at which rejected packets cause another report */
+    bool withholds_key;      /* A new TEK is kept from the data path until the pseudotime is confirmed. */
+    uint64_t next_report_ms; /* the earliest time at which rejected packets cause another report */
 };
 
 /* Returns how far the outbound key's pseudotime is ahead of the key server's, or 0 if that is negligible. */
@@ -22,7 +22,7 @@ void gm_time_on_policy(struct gm_time *time, const struct group_policy *policy, 
                        uint64_t requested_ms);
 /* Returns how far the answer to a report has moved the clock, in microseconds. */
 int64_t gm_time_on_answer(struct gm_time *time, const struct report_answer *answer);
-/* A held key is released without an answer once this member or another one sends with it. */
+/* Releases a withheld key without waiting for an answer, because this member or another sends with it. */
 void gm_time_on_key_used(struct gm_time *time, uint32_t spi);
 void gm_time_on_rejected_packets(struct gm_time *time);
 

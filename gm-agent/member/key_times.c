@@ -11,23 +11,23 @@ static size_t find(const struct key_times *times, uint32_t spi)
     return at;
 }
 
-bool key_times_note(struct key_times *times, uint32_t spi, bool hold)
+bool key_times_note(struct key_times *times, uint32_t spi, bool withhold)
 {
     size_t at = find(times, spi);
-    struct key_time key = {.spi = spi, .held = hold};
+    struct key_time key = {.spi = spi, .withheld = withhold};
     if (at < times->count)
         key = times->keys[at];
     else if (times->count < KEY_TIMES_MAX)
         times->count++;
     memmove(times->keys + 1, times->keys, MIN(at, times->count - 1) * sizeof(key));
     times->keys[0] = key;
-    return key.held;
+    return key.withheld;
 }
 
 void key_times_release(struct key_times *times)
 {
     for (size_t i = 0; i < times->count; i++)
-        times->keys[i].held = false;
+        times->keys[i].withheld = false;
 }
 
 struct key_time key_times_get(const struct key_times *times, uint32_t spi)
@@ -44,7 +44,7 @@ void key_times_absorb_step(struct key_times *times, int64_t step_us)
     for (struct key_time *key = times->keys; key < times->keys + times->count; key++) {
         if (step_us >= 0)
             key->lead_us -= MIN(key->lead_us, (uint64_t)step_us);
-        else if (!key->held)
-            key->lead_us -= (uint64_t)step_us;
+        else if (!key->withheld)
+            key->lead_us -= (uint64_t)step_us; /* The step is negative, so the lead grows. */
     }
 }

@@ -14,8 +14,8 @@ enum { KEY_TIMES_MAX = 64 };
 
 struct key_time {
     uint32_t spi;
-    bool held; /* It has never been used, and must not be used until key_times_release. */
-    uint64_t lead_us;
+    bool withheld;    /* It has never been used, and must not be used until key_times_release. */
+    uint64_t lead_us; /* how far the key's pseudotime is ahead of the group clock */
 };
 
 struct key_times {
@@ -24,8 +24,8 @@ struct key_times {
     bool rebooted; /* The next step forward only makes up for the downtime, and keeps the leads. */
 };
 
-/* Call it before a key is used. hold applies only to a key that is new. Returns true if the key is held. */
-bool key_times_note(struct key_times *times, uint32_t spi, bool hold);
+/* Records a key before its use. Only a new key can become withheld. Returns true if the key is withheld. */
+bool key_times_note(struct key_times *times, uint32_t spi, bool withhold);
 void key_times_release(struct key_times *times);
 /* Returns zeros, including the SPI, for an unknown key. */
 struct key_time key_times_get(const struct key_times *times, uint32_t spi);

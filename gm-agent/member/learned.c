@@ -67,7 +67,7 @@ static uint32_t signing_key_sum(const struct group_policy *policy)
                : 0;
 }
 
-static bool is_listed(const struct learned *learned, const uint8_t cluster_id[LINEAGE_ID_LEN])
+static bool is_replaced_id(const struct learned *learned, const uint8_t cluster_id[LINEAGE_ID_LEN])
 {
     for (size_t i = 0; i < learned->replaced_count; i++)
         if (memcmp(learned->replaced[i], cluster_id, LINEAGE_ID_LEN) == 0)
@@ -78,7 +78,7 @@ static bool is_listed(const struct learned *learned, const uint8_t cluster_id[LI
 bool learned_is_replaced(const struct learned *learned, const struct group_policy *policy)
 {
     if (lineage_is_known(&policy->lineage))
-        return is_listed(learned, policy->lineage.id);
+        return is_replaced_id(learned, policy->lineage.id);
     return learned->signing_key_sum != 0 && learned->signing_key_sum == signing_key_sum(policy);
 }
 
@@ -88,7 +88,7 @@ bool learned_set_lineage(struct learned *learned, const struct group_policy *pol
     if (lineage->predecessor_count != 0 && learned->signing_key_sum == 0)
         learned->signing_key_sum = signing_key_sum(policy);
     for (size_t i = lineage->predecessor_count; i-- > 0;) {
-        if (is_listed(learned, lineage->predecessors[i]))
+        if (is_replaced_id(learned, lineage->predecessors[i]))
             continue;
         if (learned->replaced_count == LEARNED_REPLACED_MAX)
             memmove(learned->replaced[0], learned->replaced[1], --learned->replaced_count * LINEAGE_ID_LEN);
@@ -129,7 +129,7 @@ void learned_extend_servers(const struct learned *learned, struct gm_config *con
 uint64_t learned_time_s(const struct learned *learned, const struct gm_config *config, uint64_t now_s)
 {
     struct x509_facts own;
-    /* A clock that is merely behind the stored time is trusted, because the server may have been wrong. */
+    /* The stored time may be wrong, so it replaces only a clock that predates the member's certificate. */
     bool unset = now_s < learned->server_time_s && config->own != NULL &&
                  x509_look(x509_own_cert(config->own, 0), &own) == E_OK && now_s < own.not_before_s;
     return unset ? learned->server_time_s : now_s;

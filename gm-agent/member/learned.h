@@ -9,7 +9,7 @@
 #include "proto/group/server_list.h"
 
 enum {
-    LEARNED_CLUSTER_MAX = 2,    /* A member can list the servers of connected clusters. */
+    LEARNED_CLUSTER_MAX = 2,    /* A member's configuration can list servers of two clusters. */
     LEARNED_REPLACED_MAX = 16,  /* Beyond this, the oldest is forgotten. */
     LEARNED_TIME_STEP_S = 3600, /* server_time_s changes only this often, to spare flash storage. */
     LEARNED_SELECTOR_LEN_MAX = 2 * (1 + 16 + 1) + 6,
@@ -26,13 +26,13 @@ struct learned {
     struct lineage successor; /* the newest restored or recovered cluster that the member has used */
     uint8_t replaced[LEARNED_REPLACED_MAX][LINEAGE_ID_LEN]; /* the predecessors of all such clusters */
     size_t replaced_count;
-    uint32_t signing_key_sum; /* of the first successor, which inherits it from its predecessor; 0: none */
+    uint32_t signing_key_sum; /* checksum of the signing key that the first successor inherited, or 0 */
     struct time_mark time;
 };
 
 /* Records a registration with a cluster. Returns true if that is a successor which was not known yet. */
 bool learned_set_lineage(struct learned *learned, const struct group_policy *policy);
-/* True if the policy is from a replaced cluster. Older releases are recognized by their signing key. */
+/* True if the policy is from a replaced cluster. One without a lineage is recognized by its signing key. */
 bool learned_is_replaced(const struct learned *learned, const struct group_policy *policy);
 
 /* Records a cluster's current server list. Returns true if anything has changed. */
@@ -43,10 +43,10 @@ void learned_extend_servers(const struct learned *learned, struct gm_config *con
 /* The time at which to validate certificates: now_s, unless the clock has evidently not been set. */
 uint64_t learned_time_s(const struct learned *learned, const struct gm_config *config, uint64_t now_s);
 
-/* Also writes the resolved addresses of the configured servers. */
+/* Encodes the learned state and the resolved addresses of the configured servers. */
 void learned_encode(struct writer *w, const struct learned *learned, const struct gm_config *config);
-/* Also restores those addresses and extends the server list. E_CORRUPT; E_STALE if the data is for another
- * group or shares no server with the configuration. After an error *out is empty and config is unchanged. */
+/* Decodes the state, restores those addresses and extends the server list. Returns E_CORRUPT, or E_STALE if
+ * the data is for another group or other servers. After an error *out is empty and config is unchanged. */
 err_t learned_decode(struct learned *out, struct gm_config *config, struct bytes data) MUST_USE;
 /* If learned_decode rejects data as belonging to another group or other servers, sets only the ACL of out. */
 void learned_decode_stale_acl(struct learned *out, struct gm_config *config, struct bytes data);

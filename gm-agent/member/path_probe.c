@@ -28,36 +28,36 @@ static void try_length(struct path_target *t, int phase, uint32_t len)
 }
 
 /* Ends the round, and logs a black hole that has appeared, changed or disappeared. */
-static void conclude(struct path_target *t, enum path_verdict verdict, uint32_t passes, uint64_t now_ms)
+static void conclude(struct path_target *t, enum path_verdict verdict, uint32_t measured_mtu, uint64_t now_ms)
 {
     char host[ADDR_TEXT_MAX];
     addr_format(&t->addr, host);
-    if (verdict == PATH_BLACK_HOLE && (t->verdict != PATH_BLACK_HOLE || t->passes != passes))
-        event(PATH_BLACK_HOLE, host, passes, t->full);
+    if (verdict == PATH_BLACK_HOLE && (t->verdict != PATH_BLACK_HOLE || t->measured_mtu != measured_mtu))
+        event(PATH_BLACK_HOLE, host, measured_mtu, t->known_mtu);
     else if (verdict == PATH_CLEAR && t->verdict == PATH_BLACK_HOLE)
-        event(PATH_BLACK_HOLE_GONE, host, t->full);
+        event(PATH_BLACK_HOLE_GONE, host, t->known_mtu);
     if (verdict != t->verdict || t->since_ms == 0)
         t->since_ms = now_ms != 0 ? now_ms : 1;
     t->verdict = verdict;
-    t->passes = passes;
+    t->measured_mtu = measured_mtu;
     t->phase = PROBE_IDLE;
     t->due_ms = now_ms + PATH_PROBE_ROUND_MS;
 }
 
 static void try_full(struct path_probe *p, struct path_target *t, uint64_t now_ms)
 {
-    t->full = t->high = p->fits(p->context, (size_t)(t - p->targets));
-    if (t->full <= PATH_PROBE_SHORT)
+    t->known_mtu = t->high = p->get_known_mtu(p->context, (size_t)(t - p->targets));
+    if (t->known_mtu <= PATH_PROBE_SHORT)
         conclude(t, PATH_UNKNOWN, 0, now_ms); /* There is no route to the host. */
     else
-        try_length(t, PROBE_FULL, t->full);
+        try_length(t, PROBE_FULL, t->known_mtu);
 }
 
 static void bisect(struct path_probe *p, struct path_target *t, uint64_t now_ms)
 {
     if (t->high - t->low > PATH_PROBE_STEP)
         try_length(t, PROBE_BISECT, t->low + (t->high - t->low) / 2);
-    else if (p->fits(p->context, (size_t)(t - p->targets)) < t->full)
+    else if (p->get_known_mtu(p->context, (size_t)(t - p->targets)) < t->known_mtu)
         try_full(p, t, now_ms); /* An ICMP error has lowered the MTU. */
     else
         conclude(t, PATH_BLACK_HOLE, t->low, now_ms);
@@ -103,7 +103,7 @@ void path_probe_answer(struct path_probe *p, size_t target, uint16_t seq, uint32
     if (t->phase == PROBE_SHORT) {
         try_full(p, t, now_ms);
     } else if (t->phase == PROBE_FULL) {
-        conclude(t, PATH_CLEAR, t->full, now_ms);
+        conclude(t, PATH_CLEAR, t->known_mtu, now_ms);
     } else {
         t->low = t->len;
         bisect(p, t, now_ms);

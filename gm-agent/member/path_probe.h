@@ -9,7 +9,7 @@
 #include "gm-agent/config/config.h"
 
 enum {
-    PATH_PROBE_ROUND_MS = 60000, /* between two rounds for a host */
+    PATH_PROBE_ROUND_MS = 60000, /* between two rounds, each of which measures the path to one host */
     PATH_PROBE_STAGGER_MS = 500, /* between the first rounds of two hosts */
     PATH_PROBE_WAIT_MS = 1000,   /* for a reply */
     PATH_PROBE_TRIES = 4,        /* for each length */
@@ -22,9 +22,9 @@ enum path_verdict { PATH_UNKNOWN, PATH_SILENT /* no reply at all */, PATH_CLEAR,
 struct path_target {
     struct addr addr;
     enum path_verdict verdict;
-    uint64_t since_ms; /* when the verdict last changed; 0 before the first */
-    uint32_t full;     /* the path MTU that this router knows */
-    uint32_t passes;   /* the measured MTU of a black hole */
+    uint64_t since_ms;     /* when the verdict last changed; 0 before the first */
+    uint32_t known_mtu;    /* the path MTU that this router knows */
+    uint32_t measured_mtu; /* the longest packet that was answered, or 0 */
     enum { PROBE_IDLE, PROBE_SHORT, PROBE_FULL, PROBE_RECHECK, PROBE_BISECT } phase;
     uint32_t len;       /* of the packet that is being tried */
     uint32_t low, high; /* During the search, low is known to pass and high to be dropped. */
@@ -37,7 +37,7 @@ struct path_probe {
     struct path_target targets[GM_PROBE_MAX];
     size_t count;
     /* Returns the known path MTU. Longer packets cause ICMP errors, and so are not silently lost. */
-    uint32_t (*fits)(void *context, size_t target);
+    uint32_t (*get_known_mtu)(void *context, size_t target);
     void *context;
 };
 

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-enum { ERROR_US_MAX = 100000, AGE_MS_MAX = 3600000 };
+enum { ERROR_US_MAX = 100000, AGE_MS_MAX = 3600000 }; /* A mark that exceeds either limit is updated. */
 
 static bool differ(uint64_t a_us, uint64_t b_us)
 {
@@ -14,7 +14,7 @@ static bool is_outdated(const struct time_mark *mark, const struct group_clock *
 {
     for (const struct key_time *key = keys->keys; key < keys->keys + keys->count; key++) {
         const struct key_time stored = key_times_get(&mark->keys, key->spi);
-        if (!key->held && (stored.spi != key->spi || differ(stored.lead_us, key->lead_us)))
+        if (!key->withheld && (stored.spi != key->spi || differ(stored.lead_us, key->lead_us)))
             return true;
     }
     return !mark->clock.set || mark->keys.rebooted != keys->rebooted ||
@@ -31,7 +31,7 @@ void time_mark_update(struct time_mark *mark, const struct group_clock *clock, c
     mark->taken_ms = now_ms;
     mark->keys = (struct key_times){.rebooted = keys->rebooted};
     for (size_t i = 0; i < keys->count; i++)
-        if (!keys->keys[i].held)
+        if (!keys->keys[i].withheld)
             mark->keys.keys[mark->keys.count++] = keys->keys[i];
 }
 

@@ -1,4 +1,4 @@
-/* time_mark.h - the pseudotime in the state file, so that a restart never turns back a TEK's time. */
+/* time_mark.h - a time mark is the saved pseudotime, which keeps a restart from turning back a TEK's time. */
 #ifndef GM_AGENT_MEMBER_TIME_MARK_H
 #define GM_AGENT_MEMBER_TIME_MARK_H
 

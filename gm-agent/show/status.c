@@ -129,7 +129,7 @@ static void add_member(FILE *f, const struct status_view *view)
     fprintf(f, "       Re-registers in       : %" PRIu64 " sec\n",
             agent_reregisters_in_ms(agent, view->now_ms) / 1000);
     add_health(f, view);
-    if (gm_keys_use_legacy(&agent->keys))
+    if (gm_keys_use_sha1(&agent->keys))
         fprintf(f, "       Legacy algorithms     : SHA-1\n");
     fprintf(f, "       Succeeded registration: %u\n", agent->stats.registrations);
     fprintf(f, "       Attempted registration: %u\n", agent->stats.attempts);

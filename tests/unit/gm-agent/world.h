@@ -34,14 +34,14 @@ struct ks {
     bool dead;    /* It never responds. */
     bool refuses; /* It sends a protected notification instead of GROUPKEY-PULL message 2. */
     bool wrong_psk;
-    bool clear_refusal;         /* It sends an unprotected notification instead of main mode message 2. */
+    bool unprotected_refusal;   /* It sends an unprotected notification instead of main mode message 2. */
     bool third_party;           /* It implements only RFC 6407, without Quorate's extensions. */
     bool requests_registration; /* Its answers to reports request a registration. */
     bool no_quorum;             /* Its answers to reports say that it has no quorum. */
     const struct group_policy *old_policy; /* If set, it serves this and old_seq instead of the group's. */
     uint32_t old_seq;
     int64_t ahead_s;      /* how far the member's clock is ahead of this server's */
-    struct x509_own *own; /* NULL if it uses a pre-shared key */
+    struct x509_own *own; /* its certificate and private key; NULL if it uses a pre-shared key */
     struct x509_trust *trust;
     struct main_mode mm;
     struct isakmp_sa sa;
@@ -53,7 +53,7 @@ struct ks {
     char refusal[QUARANTINE_REASON_MAX];
     unsigned reports;
     struct member_report report; /* the latest */
-    unsigned registered;
+    unsigned registered;         /* registrations that it has served */
 };
 
 /* A datagram in transit. */
@@ -65,11 +65,12 @@ struct flight {
     size_t len;
 };
 
-struct ack_seen {
+/* The rekey acknowledgements that the servers have received. */
+struct received_acks {
     unsigned count;
     uint32_t last_seq;
     uint64_t last_ms;
-    unsigned bad;
+    unsigned bad; /* malformed or unauthentic ones */
 };
 
 struct world {
@@ -91,7 +92,7 @@ struct world {
     struct server_list cluster; /* sent in answers to reports */
     bool clock_unset;           /* The member's wall clock is in 1970. */
     unsigned sent_by_agent;
-    uint64_t attempts_ms[1000]; /* when main mode message 1 was first seen, by any server */
+    uint64_t attempts_ms[1000]; /* when each main mode message 1 without a cached reply arrived */
     unsigned attempt_count;
 
     /* The key servers' state of the group: */
@@ -102,7 +103,7 @@ struct world {
     size_t public_len;
     struct kek ack_keks[8]; /* every KEK so far, to check acknowledgements */
     size_t ack_kek_count;
-    struct ack_seen acks;
+    struct received_acks acks;
 
     /* If fault is set, allocation number fault_at fails in the agent's step number fault_step. */
     bool fault;
@@ -111,10 +112,10 @@ struct world {
     bool fault_hit;
 
     /* The simulated data path, and the state that was last applied to it: */
-    unsigned applies;
-    err_t apply_err;
+    unsigned applies;         /* updates, including failed ones */
+    err_t apply_err;          /* the result that updates return */
     unsigned exhausted_until; /* Sender IDs are exhausted until ks[0] has served this many registrations. */
-    bool has_out;
+    bool has_out;             /* There is an outbound TEK. */
     uint32_t out_spi;
     uint32_t in_spis[TEK_TABLE_MAX];
     size_t in_count;
@@ -404,7 +405,7 @@ static inline void world_miss_rekey(struct world *w, uint32_t spi)
 }
 
 /* True if the data path accepts packets under that TEK. */
-static inline bool world_receives(const struct world *w, uint32_t spi)
+static inline bool world_accepts_spi(const struct world *w, uint32_t spi)
 {
     for (size_t i = 0; i < w->in_count; i++)
         if (w->in_spis[i] == spi)

@@ -28,6 +28,7 @@ static inline void ks_reply(struct ks *ks, const struct endpoint *to, struct byt
 /* Strips the vendor IDs from main mode message 1, leaving only its SA payload. */
 static inline struct bytes ks_without_vendors(struct bytes message, uint8_t out[ISAKMP_MESSAGE_MAX])
 {
+    /* Bytes 30 and 31 hold the length of the SA payload, which comes first. */
     size_t len = ISAKMP_HEADER_LEN + ((size_t)message.data[30] << 8 | message.data[31]);
     memcpy(out, message.data, len);
     out[ISAKMP_HEADER_LEN] = PAYLOAD_NONE;
@@ -44,7 +45,7 @@ static inline void ks_main_mode(struct ks *ks, const struct endpoint *from,
     uint8_t buffer[ISAKMP_MESSAGE_MAX];
     struct writer reply = writer_over(buffer, sizeof(buffer));
     if (cookie_is_zero(header->cookie_r)) {
-        if (ks->clear_refusal) {
+        if (ks->unprotected_refusal) {
             assert_ok(informational_clear_notify(header, DOI_GDOI, NOTIFY_NO_PROPOSAL_CHOSEN, &reply));
             world_send(w, &ks->address, from, writer_bytes(&reply));
             return;

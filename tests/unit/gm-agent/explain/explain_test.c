@@ -273,10 +273,11 @@ static void a_black_hole(void **state)
 {
     (void)state;
     struct world *w = world_registered(1);
-    struct path_probe holes = {
-        .count = 1,
-        .targets = {
-            {.addr = addr_v4(192, 168, 14, 10), .verdict = PATH_BLACK_HOLE, .full = 1422, .passes = 1300}}};
+    struct path_probe holes = {.count = 1,
+                               .targets = {{.addr = addr_v4(192, 168, 14, 10),
+                                            .verdict = PATH_BLACK_HOLE,
+                                            .known_mtu = 1422,
+                                            .measured_mtu = 1300}}};
     probe = &holes;
     fails_at(w, "MTU", "192.168.14.10: 1300-byte packets pass, 1422-byte packets");
     world_close(w);

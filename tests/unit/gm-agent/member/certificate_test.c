@@ -180,7 +180,8 @@ static struct world *open_world(const struct pki_cert *presented, const struct p
         w->ks[i].own = pki_own(i == 0 ? presented : &server, &intermediate);
         w->ks[i].trust = pki_trust(i == 0 ? trusted : &root);
     }
-    w->config.server_names[1] = identity_from_addr(&(struct addr){AF_INET, {10, 1, 11, 2}}); /* certified */
+    /* The second server uses the certificate for the first one's address, so the member expects that name. */
+    w->config.server_names[1] = identity_from_addr(&(struct addr){AF_INET, {10, 1, 11, 2}});
     return w;
 }
 

@@ -167,18 +167,18 @@ static void damaged_or_unrelated_state_is_not_used(void **state)
 static void a_slow_link_repeats_only_the_first_message(void **state)
 {
     (void)state;
-    enum { NEEDED = 6 }; /* three for main mode, two for GROUPKEY-PULL, one report */
+    enum { MESSAGES_NEEDED = 6 }; /* three for main mode, two for GROUPKEY-PULL, one report */
     for (uint64_t rtt_ms = 0; rtt_ms <= 1200; rtt_ms += 600) {
         struct world *w = world_open(3, 1);
         w->delay_ms = rtt_ms / 2;
         world_start(w);
         world_run(w, 30000);
-        assert_int_equal(w->sent_by_agent, NEEDED + rtt_ms / 600); /* At 1.2 s it is repeated twice. */
+        assert_int_equal(w->sent_by_agent, MESSAGES_NEEDED + rtt_ms / 600); /* 0, 1 or 2 retransmissions */
         w->sent_by_agent = 0;
         world_event(w, &(struct agent_event){.kind = AGENT_EVENT_CLEAR});
         world_run(w, 30000);
         assert_int_equal(w->ks[0].registered, 2);
-        assert_int_equal(w->sent_by_agent, NEEDED + 1); /* The old SA is also deleted. */
+        assert_int_equal(w->sent_by_agent, MESSAGES_NEEDED + 1); /* The old SA is also deleted. */
         w->delay_ms = 0;
         world_event(w, &(struct agent_event){.kind = AGENT_EVENT_CLEAR});
         world_run(w, 30000);

@@ -7,20 +7,20 @@ static uint8_t push_buffer[ISAKMP_MESSAGE_MAX];
 static void a_new_tek_is_accepted_at_once_and_used_after_atd(void **state)
 {
     (void)state;
-    uint64_t received = event_count(EV_GM_RECV_REKEY), tek = event_count(EV_SA_TEK_UPDATED);
+    uint64_t received = event_count(EV_GM_RECV_REKEY), updated = event_count(EV_SA_TEK_UPDATED);
     struct world *w = world_registered(1);
     struct tek next = world_tek(w, 0x1002, 3600);
     world_push(w, world_rekey(w, &next, push_buffer));
     world_run(w, 100);
     assert_int_equal(event_count(EV_GM_RECV_REKEY), received + 1);
-    assert_int_equal(event_count(EV_SA_TEK_UPDATED), tek + 1);
-    assert_true(world_receives(w, 0x1002));
+    assert_int_equal(event_count(EV_SA_TEK_UPDATED), updated + 1);
+    assert_true(world_accepts_spi(w, 0x1002));
     assert_int_equal(w->out_spi, 0x1001);
     world_run(w, 14800);
     assert_int_equal(w->out_spi, 0x1001);
     world_run(w, 200);
     assert_int_equal(w->out_spi, 0x1002);
-    assert_true(world_receives(w, 0x1001)); /* The old TEK has not expired. */
+    assert_true(world_accepts_spi(w, 0x1001)); /* The old TEK has not expired. */
     world_close(w);
 }
 
@@ -35,10 +35,10 @@ static void an_expired_tek_is_accepted_for_dtd_after_the_switch(void **state)
     struct tek next = world_tek(w, 0x1002, 3600);
     world_push(w, world_rekey(w, &next, push_buffer)); /* The switch is at 36 s, so DTD ends at 66 s. */
     world_run(w, 40000);
-    assert_true(world_receives(w, 0x1001));
+    assert_true(world_accepts_spi(w, 0x1001));
     assert_int_equal(w->out_spi, 0x1002);
     world_run(w, 6000);
-    assert_false(world_receives(w, 0x1001));
+    assert_false(world_accepts_spi(w, 0x1001));
     world_close(w);
 }
 
@@ -129,7 +129,7 @@ static void the_acknowledgement_waits_for_the_data_path(void **state)
     assert_int_equal(event_count(EV_DATAPATH_ERROR), errors + 1);
     w->apply_err = E_OK;
     world_run(w, AGENT_APPLY_RETRY_MS);
-    assert_true(world_receives(w, 0x1002));
+    assert_true(world_accepts_spi(w, 0x1002));
     assert_int_equal(w->acks.count, 1);
     world_close(w);
 }
@@ -256,7 +256,7 @@ static void a_rekey_that_another_member_signed_is_refused(void **state)
     world_push(w, world_rekey(w, &next, push_buffer)); /* The forger has the KEK, as every member does. */
     world_run(w, 100);
     assert_int_equal(event_count(EV_GDOI_REKEY_FAILURE), failures + 1);
-    assert_false(world_receives(w, 0x6666));
+    assert_false(world_accepts_spi(w, 0x6666));
     sign_key_free(w->sign_key);
     w->sign_key = server_key;
     world_close(w);
@@ -296,7 +296,7 @@ static void a_new_kek_is_delivered_and_acknowledged_under_the_old_one(void **sta
     uint8_t buffer[ISAKMP_MESSAGE_MAX];
     world_push(w, world_rekey(w, &next, buffer)); /* This rekey uses the new KEK. */
     world_run(w, 100);
-    assert_true(world_receives(w, 0x1002));
+    assert_true(world_accepts_spi(w, 0x1002));
     assert_int_equal(w->acks.count, 3);
     world_close(w);
 }
@@ -367,7 +367,7 @@ static void every_rekey_is_installed_despite_a_lossy_network(void **state)
                 world_run(w, 500);
             }
             assert_int_equal(w->acks.last_seq, w->seq);
-            assert_true(world_receives(w, 0x2000 + i));
+            assert_true(world_accepts_spi(w, 0x2000 + i));
             assert_true(w->has_out);
             world_run(w, 20000);
             assert_int_equal(w->out_spi, 0x2000 + i);

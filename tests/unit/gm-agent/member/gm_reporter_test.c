@@ -43,7 +43,7 @@ static void a_data_path_failure_and_its_recovery_are_reported(void **state)
     struct world *w = world_registered(2);
     world_run(w, 20000);
     w->apply_err = E_IO;
-    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS});
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS}); /* Force a data path update. */
     world_run(w, 1000);
     assert_int_equal(w->ks[0].report.datapath, REPORT_DATAPATH_FAILED);
     assert_string_equal(w->ks[0].report.why, "test");
@@ -67,7 +67,7 @@ static void a_failure_while_a_report_is_in_flight_is_reported_promptly(void **st
     world_run(w, 1);
     assert_int_not_equal(w->agent.reports.awaited, 0);
     w->apply_err = E_IO;
-    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS});
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS}); /* Force a data path update. */
     world_run(w, GM_REPORT_GAP_MS + GM_REPORT_WAIT_MS);
     assert_int_equal(w->ks[0].report.datapath, REPORT_DATAPATH_FAILED);
     const unsigned reports = w->ks[0].reports;
@@ -84,7 +84,7 @@ static void a_lost_rekey_is_detected_within_minutes(void **state)
     world_miss_rekey(w, 0x1002);
     world_run(w, REPORT_INTERVAL_MS * 3 / 2 + GM_REKEY_WAIT_MS + 5000);
     assert_int_equal(w->ks[0].registered, 2);
-    assert_true(world_receives(w, 0x1001) && world_receives(w, 0x1002));
+    assert_true(world_accepts_spi(w, 0x1001) && world_accepts_spi(w, 0x1002));
     assert_string_equal(w->agent.schedule.why, "the group's newest rekey is 1, ours 0");
     world_run(w, 3600000 / 2);
     assert_int_equal(w->ks[0].registered, 2);
@@ -164,7 +164,7 @@ static void the_member_catches_up_seconds_after_an_outage(void **state)
         world_run(w, 18000);
         set_network(w, true);
         world_run(w, 9000);
-        assert_true(world_receives(w, 0x1002) && world_receives(w, 0x1001));
+        assert_true(world_accepts_spi(w, 0x1002) && world_accepts_spi(w, 0x1001));
         assert_int_equal(w->ks[0].registered, 2);
         assert_int_equal(w->agent.stats.registrations, 2);
         world_close(w);
@@ -218,7 +218,7 @@ static void reports_fail_over_to_another_server(void **state)
     world_run(w, REPORT_INTERVAL_MS * 3 / 2 + 60000);
     assert_true(w->ks[1].reports >= 1);
     assert_int_equal(w->ks[1].registered, 1); /* Its answer revealed the missed rekey. */
-    assert_true(world_receives(w, 0x1002));
+    assert_true(world_accepts_spi(w, 0x1002));
     world_close(w);
 }
 
@@ -234,7 +234,7 @@ static void a_dead_server_costs_only_one_timeout(void **state)
         world_miss_rekey(w, 0x1002);
         world_event(w, &(struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI, .spi = 0x1002});
         world_run(w, 13000);
-        assert_true(world_receives(w, 0x1002));
+        assert_true(world_accepts_spi(w, 0x1002));
         assert_int_equal(w->ks[1].registered, 1);
         w->ks[0].dead = false;
         world_run(w, 2 * (uint64_t)GM_SERVER_RECENT_MS);
@@ -261,7 +261,7 @@ static void reports_back_off_while_no_server_responds(void **state)
 }
 
 /* Anybody can send a rekey or a packet under an unknown key. */
-static void forged_hints_cause_only_occasional_reports(void **state)
+static void forged_unknown_keys_cause_only_occasional_reports(void **state)
 {
     (void)state;
     struct world *w = world_registered(8);
@@ -284,7 +284,7 @@ static void forged_hints_cause_only_occasional_reports(void **state)
     world_close(w);
 }
 
-static void a_genuine_hint_fetches_the_key_within_seconds(void **state)
+static void a_genuine_unknown_key_is_fetched_within_seconds(void **state)
 {
     (void)state;
     struct world *w = world_registered(9);
@@ -294,9 +294,9 @@ static void a_genuine_hint_fetches_the_key_within_seconds(void **state)
     world_run(w, GM_REPORT_WAIT_MS + 10);
     assert_int_equal(w->ks[0].report.lacks_spi, 0x1002);
     world_run(w, 4000);
-    assert_true(world_receives(w, 0x1002));
+    assert_true(world_accepts_spi(w, 0x1002));
     world_run(w, 60000);
-    w->ks[0].requests_registration = true; /* The sequence numbers match, but it knows that key. */
+    w->ks[0].requests_registration = true; /* No rekey is missing, but the server knows the next SPI. */
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI, .spi = 0x1003});
     world_run(w, 2000);
     w->ks[0].requests_registration = false;
@@ -331,7 +331,7 @@ static void a_rekey_under_an_unknown_kek_fetches_that_kek(void **state)
     world_run(w, 10000);
     assert_int_equal(w->ks[0].registered, 2);
     assert_memory_equal(w->agent.keys.listen.member.kek.spi, w->policy.kek.spi, KEK_SPI_LEN);
-    assert_true(world_receives(w, 0x1001) && world_receives(w, 0x1002));
+    assert_true(world_accepts_spi(w, 0x1001) && world_accepts_spi(w, 0x1002));
     world_close(w);
 }
 
@@ -350,7 +350,7 @@ static void the_policy_of_a_lost_rekey_is_fetched(void **state)
     world_close(w);
 }
 
-static void without_reports_hints_cause_one_registration_in_ten_minutes(void **state)
+static void without_reports_unknown_keys_cause_one_registration_in_ten_minutes(void **state)
 {
     (void)state;
     struct world *w = world_open(10, 1);
@@ -359,7 +359,7 @@ static void without_reports_hints_cause_one_registration_in_ten_minutes(void **s
     for (unsigned i = 0; i < 1800; i++) {
         world_event(w, &(struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI});
         world_run(w, 1000);
-        if (i == 50) /* This is within GM_HINT_GRACE_MS of the registration. */
+        if (i == 50) /* This is within GM_UNKNOWN_KEY_GRACE_MS of the registration. */
             assert_int_equal(w->ks[0].registered, 1);
     }
     assert_in_range(w->ks[0].registered, 3, 4);
@@ -383,12 +383,12 @@ int main(void)
         cmocka_unit_test(reports_fail_over_to_another_server),
         cmocka_unit_test(a_dead_server_costs_only_one_timeout),
         cmocka_unit_test(reports_back_off_while_no_server_responds),
-        cmocka_unit_test(forged_hints_cause_only_occasional_reports),
+        cmocka_unit_test(forged_unknown_keys_cause_only_occasional_reports),
         cmocka_unit_test(an_spi_that_is_installed_is_not_reported_as_unknown),
-        cmocka_unit_test(a_genuine_hint_fetches_the_key_within_seconds),
+        cmocka_unit_test(a_genuine_unknown_key_is_fetched_within_seconds),
         cmocka_unit_test(a_rekey_under_an_unknown_kek_fetches_that_kek),
         cmocka_unit_test(the_policy_of_a_lost_rekey_is_fetched),
-        cmocka_unit_test(without_reports_hints_cause_one_registration_in_ten_minutes),
+        cmocka_unit_test(without_reports_unknown_keys_cause_one_registration_in_ten_minutes),
     };
     world_trace();
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -115,7 +115,7 @@ static void an_unprotected_refusal_only_shortens_the_timeout(void **state)
 {
     (void)state;
     struct world *w = world_open(5, 2);
-    w->ks[0].clear_refusal = true;
+    w->ks[0].unprotected_refusal = true;
     world_start(w);
     world_run(w, REGISTRATION_HINT_MS - 100); /* A genuine response could still arrive. */
     assert_int_equal(w->agent.stats.failures, 0);
@@ -207,8 +207,8 @@ static void the_member_registers_again_before_its_tek_expires(void **state)
     assert_int_equal(event_count(EV_GM_RE_REGISTER), logged + 1);
     assert_int_equal(w->ks[0].registered, 2);
     assert_true(w->now_ms - start_ms < 3600000);
-    assert_true(world_receives(w, 0x1001)); /* The old TEK has not expired. */
-    assert_int_equal(w->out_spi, 0x1002);   /* The server offered only this TEK. */
+    assert_true(world_accepts_spi(w, 0x1001)); /* The old TEK has not expired. */
+    assert_int_equal(w->out_spi, 0x1002);      /* The server offered only this TEK. */
     world_close(w);
 }
 
@@ -263,7 +263,7 @@ static void an_unsupported_offer_is_refused_and_the_keys_are_kept(void **state)
     world_run(w, 3545000);
     assert_int_equal(event_count(EV_GM_REGISTRATION_FAILED), failed + 1);
     assert_int_equal(w->out_spi, 0x1001);
-    assert_false(world_receives(w, 0x1002));
+    assert_false(world_accepts_spi(w, 0x1002));
     uint32_t attempts = w->agent.stats.attempts;
     world_run(w, 290000); /* The back-off is much longer than usual. */
     assert_int_equal(w->agent.stats.attempts, attempts);
@@ -318,7 +318,7 @@ static void random_datagrams_are_counted_and_change_nothing(void **state)
     for (unsigned i = 0; i < 2000; i++) {
         size_t len = (size_t)world_random(w, sizeof(noise));
         assert_ok(rng_fill(&w->net_rng, noise, len));
-        if (len > 28 && i % 2 == 0) { /* Give it a valid version and length. */
+        if (len > 28 && i % 2 == 0) { /* Set a valid ISAKMP version, exchange type and length. */
             noise[17] = 0x10;
             noise[18] = (uint8_t[]){EXCHANGE_MAIN, EXCHANGE_INFORMATIONAL, EXCHANGE_PULL, EXCHANGE_PUSH,
                                     EXCHANGE_PUSH_ACK}[i % 5];
@@ -378,7 +378,7 @@ static void an_allocation_failure_only_causes_a_retry(void **state)
                 world_push(w, push);
                 world_run(w, 500);
             }
-            assert_true(world_receives(w, 0x1002));
+            assert_true(world_accepts_spi(w, 0x1002));
             bool hit = w->fault_hit;
             world_close(w);
             hits += hit;

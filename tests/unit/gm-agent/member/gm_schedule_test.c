@@ -6,15 +6,15 @@
 enum { DRAWS = 200, RESET_SPREAD_MS = 400 };
 
 enum {
-    CANCELLED = 1,     /* by the next rekey */
-    CAPPED = 2,        /* by the period that the server allows for a group reset */
-    RENEWS = 4,        /* a registration that is already required */
-    ENDS_BACK_OFF = 8, /* of such a registration */
+    CANCELLED = 1,     /* The next rekey cancels the registration. */
+    CAPPED = 2,        /* The delay is limited to the period that the server allows for a group reset. */
+    RENEWS = 4,        /* If a registration is already required, only one that starts later satisfies it. */
+    ENDS_BACK_OFF = 8, /* If a registration is already required, its back-off ends. */
 };
 
 static const struct expectation {
     uint64_t earliest_ms, latest_ms; /* the delay of the first request */
-    uint64_t third_ms;               /* the shortest delay of the third in a row */
+    uint64_t third_ms;               /* the shortest delay of the third request in a row */
     unsigned flags;
 } expected[] = {
     [GM_REASON_KEYS_EXPIRING] = {0, 0, 0, CANCELLED},
@@ -47,7 +47,7 @@ static struct world *idle_member(void)
     return w;
 }
 
-/* Returns the time until the next round. */
+/* Requests a registration, and returns the time until the next round. */
 static uint64_t request(struct gm_schedule *schedule, enum gm_reason reason)
 {
     if (reason == GM_REASON_BEHIND)

@@ -30,6 +30,7 @@ static void only_related_clusters_are_ordered_by_age(void **state)
         struct family family, unrelated;
         generate_family(&family, w);
         generate_family(&unrelated, w);
+        /* Give the second family a different original cluster. */
         for (size_t i = 1; i < CLUSTERS; i++)
             unrelated.clusters[i].predecessors[unrelated.clusters[i].predecessor_count - 1][0] = 2;
         for (size_t a = 0; a < CLUSTERS; a++)
@@ -66,23 +67,23 @@ static void a_member_never_returns_to_a_predecessor(void **state)
         bool replaced[CLUSTERS] = {false};
         generate_family(&family, w);
         for (unsigned step = 0; step < STEPS; step++) {
-            size_t at[WORLD_SERVERS];
-            bool has_choice = false;
+            size_t at[WORLD_SERVERS]; /* the cluster that each server belongs to */
+            bool has_usable_server = false;
             for (size_t i = 0; i < WORLD_SERVERS; i++) {
                 at[i] = world_random(w, CLUSTERS);
                 offers[i] = w->policy;
                 offers[i].lineage = family.clusters[at[i]];
                 w->ks[i].old_policy = &offers[i];
                 w->ks[i].registered = 0;
-                has_choice = has_choice || !replaced[at[i]];
+                has_usable_server = has_usable_server || !replaced[at[i]];
             }
             restart(w);
-            assert_int_equal(w->agent.keys.registered, has_choice);
+            assert_int_equal(w->agent.keys.registered, has_usable_server);
             for (size_t i = 0; i < WORLD_SERVERS; i++)
                 assert_false(replaced[at[i]] && w->ks[i].registered != 0);
             refusals += replaced[at[0]];
             size_t server = gm_servers_find_host(&w->agent.servers, &w->agent.keys.registered_with.addr);
-            for (size_t c = has_choice ? at[server] : 0; c != 0; c = family.parent[c])
+            for (size_t c = has_usable_server ? at[server] : 0; c != 0; c = family.parent[c])
                 replaced[family.parent[c]] = true;
         }
         world_close(w);
@@ -116,14 +117,14 @@ static void a_restored_clusters_rekey_is_accepted_only_from_a_listed_server(void
     w->policy.lineage.id[0] = 1;
     restart(w);
     struct tek tek = world_tek(w, 0x1002, 3600);
-    w->seq += 1 << 24;
+    w->seq += 1 << 24; /* A restored cluster skips more than LINEAGE_SEQ_GAP numbers. */
     struct bytes rekey = world_rekey(w, &tek, buffer);
     world_send(w, &(struct endpoint){addr_v4(10, 1, 99, 2), GDOI_PORT}, &w->config.local, rekey);
     world_run(w, 100);
-    assert_false(world_receives(w, tek.spi));
+    assert_false(world_accepts_spi(w, tek.spi));
     world_push(w, rekey);
     world_run(w, 100);
-    assert_true(world_receives(w, tek.spi));
+    assert_true(world_accepts_spi(w, tek.spi));
     world_close(w);
 }
 

@@ -47,11 +47,11 @@ static void the_transport_changes_with_a_kek_and_without_a_registration(void **s
     struct tek next = world_tek(w, 0x1002, 3600);
     world_multicast(w, world_rekey(w, &next, push_buffer));
     world_run(w, 100);
-    assert_true(world_receives(w, 0x1002));
+    assert_true(world_accepts_spi(w, 0x1002));
     next = world_tek(w, 0x1003, 3600);
     world_push(w, world_rekey(w, &next, push_buffer)); /* Unicast rekeys are still accepted. */
     world_run(w, 100);
-    assert_true(world_receives(w, 0x1003));
+    assert_true(world_accepts_spi(w, 0x1003));
     assert_true(listens_to_group(w));
     w->policy.rekey_dst = unicast;
     world_multicast(w, world_rekey_kek(w, push_buffer)); /* The change back arrives by multicast. */
@@ -117,7 +117,7 @@ static void a_rekey_does_not_cancel_the_registration_from_a_new_address(void **s
         assert_int_not_equal(w->agent.phase, GM_REGISTERING);
         assert_int_equal(w->agent.schedule.failed_rounds, i);
         world_multicast(w, world_rekey(w, &next, push_buffer));
-        assert_true(world_receives(w, 0x1002));
+        assert_true(world_accepts_spi(w, 0x1002));
         world_run(w, 60000);
         assert_int_equal(w->ks[0].registered, 2);
 

@@ -26,7 +26,7 @@ static struct world *partitioned(uint64_t seed, bool third_party)
     return w;
 }
 
-/* The last server replaces all keys. */
+/* The last server replaces all keys. If notify is set, the member receives its KEK deletion notice. */
 static void reset_group(struct world *w, bool notify)
 {
     struct push_content content = {.seq = ++w->seq, .delete_count = 1};
@@ -62,8 +62,8 @@ static void a_deleted_kek_is_not_reinstalled(void **state)
             world_run(w, WORLD_LATENCY_MS);
             assert_false(has_kek(w, &old_policy));
         }
-        assert_true(has_kek(w, &w->policy) && world_receives(w, NEW_SPI));
-        assert_int_equal(w->ks[1].exchanges, 0); /* The sender of the notice comes first. */
+        assert_true(has_kek(w, &w->policy) && world_accepts_spi(w, NEW_SPI));
+        assert_int_equal(w->ks[1].exchanges, 0); /* The sender of the notice is tried earlier. */
         world_close(w);
     }
 }
@@ -92,12 +92,12 @@ static void a_later_registration_does_not_return_to_old_keys(void **state)
     w->ks[0].dead = true;
     register_again(w);
     world_run(w, 2 * (uint64_t)GM_SERVER_RECENT_MS);
-    assert_false(world_receives(w, OLD_SPI));
+    assert_false(world_accepts_spi(w, OLD_SPI));
     w->ks[0].dead = false;
     register_again(w);
     assert_int_equal(w->ks[0].registered, 2);
     assert_true(has_kek(w, &w->policy));
-    assert_false(world_receives(w, OLD_SPI));
+    assert_false(world_accepts_spi(w, OLD_SPI));
     world_close(w);
 }
 
@@ -112,7 +112,7 @@ static void a_server_that_lacks_a_rekey_is_skipped(void **state)
         cut_off(w, 1);
         w->ks[1].old_seq--;
         register_again(w);
-        /* The numbers of other implementations are not compared. */
+        /* The sequence numbers of other implementations are not compared. */
         assert_true(endpoint_equal(&w->agent.keys.registered_with, &w->ks[third_party ? 0 : 2].address));
         world_close(w);
     }

@@ -46,15 +46,15 @@ static void check_overtaking_rekey(uint64_t seed, bool new_kek)
     delay_message_4(w);
     world_push(w, build_rekey(w, new_kek, 0x2001));
     world_run(w, 100); /* The rekey is installed. */
-    assert_true(world_receives(w, 0x2001));
+    assert_true(world_accepts_spi(w, 0x2001));
     world_run(w, 1000); /* Message 4 arrives. */
     assert_int_equal(w->agent.ike.gdoi_attempt.state, REGISTRATION_IDLE);
     assert_int_equal(w->agent.keys.listen.member.last_seq, w->seq);
-    assert_true(world_receives(w, 0x2001));
+    assert_true(world_accepts_spi(w, 0x2001));
     struct tek next = world_tek(w, 0x2002, 3600);
     world_push(w, world_rekey(w, &next, buffer)); /* The member can decrypt the next rekey. */
     world_run(w, 100);
-    assert_true(world_receives(w, 0x2002));
+    assert_true(world_accepts_spi(w, 0x2002));
     world_run(w, 60000); /* The newest TEK is activated. */
     assert_true(w->has_out);
     assert_int_equal(w->out_spi, 0x2002);

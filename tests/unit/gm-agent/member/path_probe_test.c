@@ -29,7 +29,7 @@ static void start_probe(uint32_t mtu)
     loss_percent = 0;
     now_ms = 1000;
     path_probe_init(&probe, &config, now_ms);
-    probe.fits = get_known_mtu;
+    probe.get_known_mtu = get_known_mtu;
 }
 
 static void run(uint64_t ms)
@@ -56,7 +56,7 @@ static void a_working_path_needs_two_packets_per_round(void **state)
     run(PATH_PROBE_ROUND_MS - 1000);
     assert_int_equal(probe.targets[0].verdict, PATH_CLEAR);
     assert_int_equal(sent, 2);
-    assert_int_equal(probe.targets[0].full, 1400);
+    assert_int_equal(probe.targets[0].known_mtu, 1400);
 }
 
 static void a_black_hole_is_measured_and_logged_once(void **state)
@@ -67,7 +67,7 @@ static void a_black_hole_is_measured_and_logged_once(void **state)
         uint64_t before = event_count(EV_PATH_BLACK_HOLE);
         run(3 * (uint64_t)PATH_PROBE_ROUND_MS);
         assert_int_equal(probe.targets[0].verdict, PATH_BLACK_HOLE);
-        assert_in_range(probe.targets[0].passes, mtu - PATH_PROBE_STEP, mtu);
+        assert_in_range(probe.targets[0].measured_mtu, mtu - PATH_PROBE_STEP, mtu);
         assert_int_equal(event_count(EV_PATH_BLACK_HOLE), before + 1);
     }
     uint64_t gone = event_count(EV_PATH_BLACK_HOLE_GONE);
@@ -103,7 +103,7 @@ static void an_mtu_that_routers_report_is_not_a_black_hole(void **state)
     known_mtu = 1196;
     run(PATH_PROBE_ROUND_MS / 2);
     assert_int_equal(probe.targets[0].verdict, PATH_CLEAR);
-    assert_int_equal(probe.targets[0].full, 1196);
+    assert_int_equal(probe.targets[0].known_mtu, 1196);
 }
 
 static void random_loss_is_not_a_black_hole(void **state)

@@ -63,12 +63,12 @@ static void a_tek_deleted_by_spi_is_briefly_accepted_but_not_used(void **state)
     world_push(w, writer_bytes(&writer));
     world_run(w, 100);
     assert_int_equal(w->out_spi, 0x1002); /* The only remaining TEK is activated immediately. */
-    assert_true(world_receives(w, 0x1001));
+    assert_true(world_accepts_spi(w, 0x1001));
     world_push(w, world_rekey(w, &third, push_buffer)); /* Another TEK does not extend the period. */
     world_run(w, TEK_DELETED_KEEP_S_MIN * 1000 - 500);
-    assert_true(world_receives(w, 0x1001));
+    assert_true(world_accepts_spi(w, 0x1001));
     world_run(w, 500);
-    assert_false(world_receives(w, 0x1001));
+    assert_false(world_accepts_spi(w, 0x1001));
     assert_int_equal(w->ks[0].registered, 1);
     world_close(w);
 }
@@ -138,7 +138,7 @@ static void push_selector(struct world *w, uint32_t spi, const char *src, const 
 static void a_refused_ipv6_policy_blocks_ipv6(void **state)
 {
     (void)state;
-    for (unsigned kind = 0; kind < 3; kind++) {
+    for (unsigned kind = 0; kind < 3; kind++) { /* 0: fail-close; 1: fail-open; 2: receive-only */
         struct world *w = world_registered(35 + kind);
         w->config.datapath.fail_open = kind == 1;
         w->config.datapath.direction = kind == 2 ? DATAPATH_RECEIVE_ONLY : DATAPATH_BOTH;

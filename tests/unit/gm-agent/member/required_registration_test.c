@@ -36,7 +36,7 @@ static void a_gap_between_rekeys_causes_a_registration(void **state)
     assert_string_equal(w->agent.schedule.why, "rekey 2 arrived after 0: a rekey was missed");
     world_run(w, GM_SPREAD_MS + 1000);
     assert_int_equal(w->ks[0].registered, 2);
-    assert_true(world_receives(w, 0x1001) && world_receives(w, 0x1002) && world_receives(w, 0x1003));
+    assert_true(world_accepts_spi(w, 0x1001) && world_accepts_spi(w, 0x1002) && world_accepts_spi(w, 0x1003));
     world_run(w, 600000);
     assert_int_equal(w->ks[0].registered, 2);
     world_close(w);
@@ -49,7 +49,7 @@ static void exhausted_sender_ids_cause_only_one_registration(void **state)
     struct world *w = world_registered(1);
     w->agent.keys.sid_bits = 8;
     w->apply_err = E_FULL;
-    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS});
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS}); /* Force a data path update. */
     assert_string_equal(w->agent.schedule.why, "sender IDs exhausted");
     world_run(w, 10000);
     assert_int_equal(w->ks[0].registered, 2);
@@ -68,7 +68,7 @@ static void registrations_that_restore_sender_ids_do_not_back_off(void **state)
     for (unsigned i = 2; i < 6; i++) {
         w->agent.keys.sid_bits = 8;
         w->exhausted_until = i;
-        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS});
+        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS}); /* Force a data path update. */
         world_run(w, 2000);
         assert_int_equal(w->ks[0].registered, i);
     }
@@ -106,10 +106,10 @@ static void a_repeated_number_with_other_keys_is_not_acknowledged(void **state)
     world_push(w, other);
     world_run(w, 100);
     assert_int_equal(w->acks.count, 1);
-    assert_false(world_receives(w, 0x1003));
+    assert_false(world_accepts_spi(w, 0x1003));
     world_run(w, GM_SPREAD_MS + 1000);
     assert_int_equal(w->ks[0].registered, 2);
-    assert_true(world_receives(w, 0x1002) && world_receives(w, 0x1003));
+    assert_true(world_accepts_spi(w, 0x1002) && world_accepts_spi(w, 0x1003));
     world_push(w, other); /* The member now has the keys of the retransmitted rekey. */
     world_run(w, 100);
     assert_int_equal(w->acks.count, 2);
@@ -207,7 +207,7 @@ static void the_deletion_of_all_teks_is_accepted_under_a_deleted_kek(void **stat
     }
 }
 
-/* The member is backing off after several lost rekeys. In a group reset it cannot wait, because the others
+/* The member is backing off after several lost rekeys. In a group reset it cannot wait, because its peers
  * will soon send with a new TEK. */
 static void a_kek_deletion_ends_the_back_off(void **state)
 {
@@ -240,7 +240,7 @@ static void new_keys_are_not_accepted_under_a_deleted_kek(void **state)
     struct tek next = world_tek(w, 0x1002, 7200);
     world_multicast(w, build_kek_deletion(w));
     world_multicast(w, world_rekey(w, &next, push_buffer));
-    assert_false(world_receives(w, 0x1002));
+    assert_false(world_accepts_spi(w, 0x1002));
     assert_true(w->has_out);
     assert_int_equal(w->agent.stats.unknown_kek, 1);
     world_close(w);
@@ -251,6 +251,7 @@ static void an_offer_with_a_deleted_kek_is_not_installed(void **state)
 {
     (void)state;
     struct world *w = world_registered(4);
+    /* Run until the last message of the second registration is in transit, and delay that message. */
     world_run(w, w->agent.schedule.refresh_ms - w->now_ms);
     for (unsigned i = 0; i < 10000 && w->ks[0].registered < 2; i++)
         world_run(w, 1);
@@ -308,12 +309,12 @@ static void an_overtaken_registration_is_repeated_promptly(void **state)
             world_run(w, 1);
         assert_true(registration_active(&w->agent.ike.gdoi_attempt));
         world_run(w, wait_ms);
-        /* It overtakes the offer. */
+        /* This rekey arrives without delay, so that it can overtake the offer. */
         world_enqueue(w, &w->ks[0].address, &w->config.local, world_rekey(w, &fourth, push_buffer),
                       w->now_ms);
         w->policy.teks[w->policy.tek_count++] = fourth;
         world_run(w, 2 * GM_SPREAD_MS + 2000);
-        if (!world_receives(w, 0x1002))
+        if (!world_accepts_spi(w, 0x1002))
             fail_msg("not after a rekey at %llu ms", (unsigned long long)wait_ms);
         world_close(w);
     }
@@ -347,7 +348,7 @@ static void numbers_that_restart_under_a_new_kek_are_no_gap(void **state)
     w->seq = 0; /* RFC 6407 5.7 */
     world_push(w, world_rekey(w, &next, push_buffer));
     world_run(w, GM_SPREAD_MS + 1000);
-    assert_true(world_receives(w, 0x1002));
+    assert_true(world_accepts_spi(w, 0x1002));
     assert_int_equal(w->acks.count, 2);
     assert_int_equal(w->ks[0].registered, 1);
     world_close(w);
