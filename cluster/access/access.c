@@ -45,7 +45,7 @@ enum denial access_check_protocol(const struct group_config *config, struct memb
     return config->require_ppk && !protocol.has_ppk ? DENIAL_NO_PPK : DENIAL_NONE;
 }
 
-/* An address must be the peer's own. Otherwise one pre-shared key could register as another address, and
+/* An identity that is an address must be the source address, or a peer could register as any other.
  * RFC 4945 3.1.1 requires the same of certificates. */
 static enum denial check_source(const struct identity *identity, const struct addr *peer)
 {
@@ -92,14 +92,14 @@ static bool check_branches(const struct access_view *view, const struct ks_claim
     return found;
 }
 
-/* A name in a certificate proves no address, so the prefixes in the list do not admit it. */
+/* A peer that a certificate identifies by name has proved no address, so no prefix in the list admits it. */
 static enum denial check_member_list(const struct group_config *config, const struct ks_claim *claim)
 {
-    static const struct addr nowhere;
+    static const struct addr no_addr;
     bool by_name = claim->proof == PROOF_CERT && is_name(claim->identity);
     if (claim->cert != NULL && claim->cert->router_only && !config->router_certificates)
         return DENIAL_ROUTER_CERTIFICATE;
-    err_t err = ks_group_list_allows(config, claim->identity, claim->cert, by_name ? &nowhere : claim->peer);
+    err_t err = ks_group_list_allows(config, claim->identity, claim->cert, by_name ? &no_addr : claim->peer);
     return err == E_OK ? DENIAL_NONE : err == E_BAD_ID || by_name ? DENIAL_IDENTITY : DENIAL_ADDRESS;
 }
 
@@ -165,7 +165,7 @@ static enum denial check_certificate(const struct access_view *view, const struc
     if (view->anchor_count == 0)
         return DENIAL_CERTIFICATE_UNTRUSTED;
     if (view->state->level < HOLDERS_LEVEL && view->proposal == NULL)
-        return DENIAL_NONE; /* At these levels the primary checks the rest (server/group/revocation.c). */
+        return DENIAL_NONE; /* The primary checks CAs and CRLs instead (server/group/revocation.c). */
     return certificate_status(view->anchors, view->anchor_count, claim->mark, claim->cert);
 }
 

@@ -4,7 +4,7 @@
 
 #include "cluster/keys/member_index.h"
 
-enum { FIRST_ROOM = 8 };
+enum { INITIAL_CAPACITY = 8 };
 
 void affected_close(struct affected *affected)
 {
@@ -17,24 +17,24 @@ static int compare_hosts(const void *a, const void *b)
     return addr_compare(a, b);
 }
 
-/* Without memory, everyone is visited, which gives the same result. */
+/* If the list cannot grow, all holders are visited, which is slower but gives the same result. */
 static void add_host(struct affected *affected, const struct addr *host)
 {
-    /* An import adds its addresses in order, each as an identity and again for its key. */
+    /* A branch import adds its addresses in order, each twice: as an identity and for its pre-shared key. */
     int order =
         affected->host_count > 0 ? compare_hosts(host, &affected->hosts[affected->host_count - 1]) : 1;
     if (order == 0)
         return;
-    if (affected->host_count == affected->host_room) {
-        size_t room = affected->host_room != 0 ? 2 * affected->host_room : FIRST_ROOM;
+    if (affected->host_count == affected->host_capacity) {
+        size_t capacity = affected->host_capacity != 0 ? 2 * affected->host_capacity : INITIAL_CAPACITY;
         struct addr *hosts =
-            room <= AFFECTED_HOST_MAX ? realloc(affected->hosts, room * sizeof(*hosts)) : NULL;
+            capacity <= AFFECTED_HOST_MAX ? realloc(affected->hosts, capacity * sizeof(*hosts)) : NULL;
         if (hosts == NULL) {
             affected->everyone = true;
             return;
         }
         affected->hosts = hosts;
-        affected->host_room = room;
+        affected->host_capacity = capacity;
     }
     affected->hosts[affected->host_count++] = *host;
     affected->needs_sort |= order < 0;
@@ -102,7 +102,7 @@ static bool covers(const struct affected *affected, const struct ks_claim *claim
 }
 
 /* The index of members finds only those without a certificate, by their address. */
-static bool needs_search(const struct affected *affected, const struct ks_group *group)
+static bool needs_full_scan(const struct affected *affected, const struct ks_group *group)
 {
     return affected->certificates || affected->range_count > 0 ||
            (group->certified > 0 && (affected->identity_count > 0 || affected->mark != 0)) ||
@@ -132,8 +132,8 @@ void affected_visit(struct affected *affected, const struct ks_group *group, boo
     if (affected->needs_sort)
         qsort(affected->hosts, affected->host_count, sizeof(*affected->hosts), compare_hosts);
     affected->needs_sort = false;
-    bool search = everyone || needs_search(affected, group);
-    if (!search && affected->host_count == 0 && affected->identity_count == 0 && affected->mark == 0)
+    bool full_scan = everyone || needs_full_scan(affected, group);
+    if (!full_scan && affected->host_count == 0 && affected->identity_count == 0 && affected->mark == 0)
         return;
     /* Former members come first, so that the caller can still see whether their identity is registered. */
     for (size_t at = 0; (holder.former = map_next(&group->former, &at)) != NULL;) {
@@ -141,9 +141,9 @@ void affected_visit(struct affected *affected, const struct ks_group *group, boo
         if (everyone || covers(affected, &holder.claim))
             visit(context, &holder);
     }
-    if (!search && group->members.count > 0)
+    if (!full_scan && group->members.count > 0)
         visit_hosts(affected, group, visit, context);
-    for (size_t at = 0; search && (holder.member = map_next(&group->members, &at)) != NULL;) {
+    for (size_t at = 0; full_scan && (holder.member = map_next(&group->members, &at)) != NULL;) {
         holder.claim = ks_claim_of(&holder.member->record);
         if (everyone || covers(affected, &holder.claim))
             visit(context, &holder);

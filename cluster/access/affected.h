@@ -12,14 +12,14 @@ enum {
 
 /* A zeroed struct affects nobody. */
 struct affected {
-    bool everyone, certificates;
+    bool everyone, certificates;              /* all holders; all holders of a certificate */
     struct prefix ranges[AFFECTED_RANGE_MAX]; /* of pre-shared keys for more than one address */
     size_t range_count;
-    struct addr *hosts; /* on the heap */
-    size_t host_count, host_room;
+    struct addr *hosts; /* single addresses; on the heap */
+    size_t host_count, host_capacity;
     bool needs_sort;
     size_t identity_count, name_count; /* identities, and those of them that are not addresses */
-    struct identity identity;          /* the first */
+    struct identity identity;          /* the first of those identities */
     uint64_t mark;                     /* of a certificate; 0: none */
 };
 void affected_close(struct affected *affected);
@@ -30,7 +30,7 @@ void affected_add_range(struct affected *affected, const struct prefix *range);
 void affected_add_identity(struct affected *affected, const struct identity *identity);
 void affected_add_certificate(struct affected *affected, uint64_t mark);
 
-/* Exactly one of member and former is set. The function may delete that entry, but no other. */
+/* Exactly one of member and former is set. A holder_fn may delete that entry, but no other. */
 struct holder {
     struct ks_member *member;
     struct ks_holder *former;

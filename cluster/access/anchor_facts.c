@@ -6,16 +6,16 @@
 
 _Static_assert((int)ANCHOR_CRLS_MAX == (int)CRL_INDEX_CRL_MAX, "each CRL of an index has an issuer");
 
-/* An entry of a DER CRL is longer than its mark. */
-size_t anchor_facts_room(const struct anchor_record *anchor)
+/* An entry of a DER CRL is longer than its mark, so the length of the CRL is an upper bound. */
+size_t anchor_facts_buffer_size(const struct anchor_record *anchor)
 {
     return crl_is_index(anchor->crl) ? 0 : anchor->crl.len;
 }
 
-void anchor_facts_derive(struct anchor_record *anchor, uint8_t *room)
+void anchor_facts_derive(struct anchor_record *anchor, uint8_t *buffer)
 {
     struct anchor_facts *facts = &anchor->facts;
-    struct writer marks = writer_over(room, anchor_facts_room(anchor));
+    struct writer marks = writer_over(buffer, anchor_facts_buffer_size(anchor));
     if (facts->ca_id != 0) {
         write_bytes(&marks, facts->der_marks);
     } else {

@@ -41,7 +41,7 @@ static void add_claim_credentials(const struct ks_state *state, struct barred_re
                              claim.mark);
 }
 
-/* The choice among several keys must not depend on the order of the list. */
+/* Among several keys, the lowest row key wins, so that the order of the list does not matter. */
 void bar_edit_add_named_key(const struct ks_state *state, struct barred_record *bar)
 {
     if (state->level < REMOVALS_LEVEL || bar->addr.family != 0)
@@ -90,7 +90,7 @@ void bar_edit_report(struct ks_apply *a, struct ks_group *group, const struct ba
     revoke_report(a, group,
                   &(struct revoke_scope){.identity = &bar->identity,
                                          .range = bar->addr.family != 0 ? &host : NULL,
-                                         .is_renewal = !is_withdrawal});
+                                         .no_withdrawal = !is_withdrawal});
     if (bar->proof_mark != 0)
         affected_add_certificate(&a->changes->affected, bar->proof_mark);
     /* The party may have received the TEKs from an external key server, which is not recorded here. */
@@ -119,7 +119,7 @@ err_t bar_edit_add_member(struct ks_apply *a, const struct ks_group *group, cons
     if (!has_registered && identity_addr(&c->identity, &bar.addr) != E_OK)
         bar.addr = (struct addr){0};
     bar_edit_add_named_key(state, &bar);
-    /* Only a member has a row reserved for it. */
+    /* A member's bar always fits, because a row is reserved for it (bars_have_room). */
     bool is_known = has_registered || ks_branch_find(state, &c->identity, &branch);
     bool fits = ks_group_member(group, &c->identity) != NULL ||
                 (is_known ? bars_have_room(state, 1) : bars_accept_unknown(state));

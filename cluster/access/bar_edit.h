@@ -13,8 +13,7 @@ bool bar_edit_add_registration(const struct ks_state *state, struct barred_recor
 /* If the bar has no address and a key for a single address authorizes its name, adds that address.
  * The router could otherwise register under that address. */
 void bar_edit_add_named_key(const struct ks_state *state, struct barred_record *bar);
-/* Passes the holders that a bar may match to revoke_report(). A NULL group means all. Needs
- * REMOVALS_LEVEL. */
+/* Passes the holders that a bar may match to revoke_report(), from REMOVALS_LEVEL on. NULL: all groups. */
 void bar_edit_report(struct ks_apply *a, struct ks_group *group, const struct barred_record *bar,
                      bool is_withdrawal);
 /* Adds a bar without evicting the member. An existing bar stays, but a mirrored one becomes local. E_FULL,
@@ -25,6 +24,7 @@ err_t bar_edit_add_member(struct ks_apply *a, const struct ks_group *group,
 err_t bar_edit_lift(struct ks_apply *a, uint32_t group_id, const struct identity *identity) MUST_USE;
 
 err_t ks_apply_member_barred(struct ks_apply *a, const struct cmd_member_barred *c) MUST_USE;
+/* Adds or lifts a mirrored bar. The peer in this name is the cluster that announced the bar. */
 err_t ks_apply_peer_barred(struct ks_apply *a, const struct cmd_peer_barred *c) MUST_USE;
 
 #endif

@@ -70,7 +70,7 @@ bool bar_lineage_match(const struct ks_state *state, const struct bar_lineage *l
 
 /* ---- Capacity ---- */
 
-/* A deleted group replaces its own entry, so an operator can always restore it to readmit its members. */
+/* Re-creating a deleted group frees its entry, so an operator can always do so to readmit its members. */
 static bool was_deleted(const struct ks_state *state, const struct group_label *label)
 {
     for (size_t i = 0; i < state->bars.former_count; i++) {
@@ -83,7 +83,7 @@ static bool was_deleted(const struct ks_state *state, const struct group_label *
 }
 
 /* Counts the entries that cannot be forgotten, including those that the present groups will need. */
-static size_t count_needed(const struct ks_state *state)
+static size_t count_needed_entries(const struct ks_state *state)
 {
     size_t needed = state->group_count;
     for (size_t i = 0; i < state->bars.former_count; i++)
@@ -93,7 +93,7 @@ static size_t count_needed(const struct ks_state *state)
 
 bool bar_lineage_is_full(const struct ks_state *state)
 {
-    return count_needed(state) >= FORMER_KEPT;
+    return count_needed_entries(state) >= FORMER_KEPT;
 }
 
 static size_t count_inherited(const struct ks_state *state, const struct bar_lineage *lineage)
@@ -116,8 +116,9 @@ bool bar_lineage_fits(const struct ks_state *state, const struct group_label *la
         returning += was_deleted(state, &labels[i]);
         inherited += count_inherited(state, &lineage);
     }
-    return added == 0 || (count_needed(state) + added <= FORMER_KEPT + (added == returning ? GROUP_MAX : 0) &&
-                          (inherited == 0 || bars_have_room(state, inherited)));
+    return added == 0 ||
+           (count_needed_entries(state) + added <= FORMER_KEPT + (added == returning ? GROUP_MAX : 0) &&
+            (inherited == 0 || bars_have_room(state, inherited)));
 }
 
 /* ---- Former names and identities ---- */
@@ -151,15 +152,15 @@ static void prune_former(struct ks_apply *a)
     struct ks_state *state = a->state;
     for (size_t at = state->bars.former_count; at-- > 0;) {
         struct former_group *former = &state->bars.former[at];
-        bool has_name = ks_state_group_by_name(state, former->name) != NULL;
-        bool has_identity = ks_state_group_by_identity(state, &former->identity) != NULL;
-        if (has_name)
+        bool name_in_use = ks_state_group_by_name(state, former->name) != NULL;
+        bool identity_in_use = ks_state_group_by_identity(state, &former->identity) != NULL;
+        if (name_in_use)
             memset(former->name, 0, sizeof(former->name));
-        if (has_identity)
+        if (identity_in_use)
             former->identity = (struct identity){0};
         if (former->name[0] == '\0' && former->identity.len == 0)
             forget_former(a, at);
-        else if (has_name || has_identity)
+        else if (name_in_use || identity_in_use)
             ks_write_former(a, former);
     }
     for (size_t at = 0;
@@ -173,12 +174,12 @@ static void prune_former(struct ks_apply *a)
 
 /* ---- Inheritance ---- */
 
-static struct ks_group *successor(struct ks_state *state, const struct bar_lineage *lineage)
+static struct ks_group *inheriting_group(struct ks_state *state, const struct bar_lineage *lineage)
 {
     return ks_state_mutable_group(state, ks_state_group_by_identity(state, &lineage->identity)->record.id);
 }
 
-/* An operator's bar replaces one that mirrors a peer's. Missing credentials are copied from the other. */
+/* An inherited bar replaces only a mirrored one. The bar that stays gains any credentials that it lacks. */
 static err_t add_bar(struct ks_apply *a, const struct barred_record *inherited)
 {
     struct barred_record bar = *inherited, present;
@@ -213,14 +214,14 @@ static void replace_heir(struct ks_apply *a, uint32_t from_id, uint32_t to_id)
 /* All rows are copied before any is added, because a group can both inherit bars and pass on its own. */
 static err_t inherit_bars(struct ks_apply *a, const struct bar_lineage *lineages, size_t count)
 {
-    size_t room = 1, row_count = 0;
+    size_t capacity = 1, row_count = 0;
     for (size_t i = 0; i < count; i++)
-        room += count_inherited(a->state, &lineages[i]);
-    struct barred_record *rows = calloc(room, sizeof(*rows));
+        capacity += count_inherited(a->state, &lineages[i]);
+    struct barred_record *rows = calloc(capacity, sizeof(*rows));
     if (rows == NULL)
         return E_NO_MEMORY;
     for (const struct bar_lineage *l = lineages; l < lineages + count; l++) {
-        uint32_t id = successor(a->state, l)->record.id;
+        uint32_t id = inheriting_group(a->state, l)->record.id;
         for (size_t i = 0; i < l->count; i++)
             if (l->sources[i] != id)
                 for (size_t at = 0; bar_table_next(a->state, l->sources[i], &at, &rows[row_count]);)
@@ -229,7 +230,7 @@ static err_t inherit_bars(struct ks_apply *a, const struct bar_lineage *lineages
     for (const struct bar_lineage *l = lineages; l < lineages + count; l++)
         for (size_t i = 0; i < l->count; i++)
             if (ks_state_group(a->state, l->sources[i]) == NULL)
-                replace_heir(a, l->sources[i], successor(a->state, l)->record.id);
+                replace_heir(a, l->sources[i], inheriting_group(a->state, l)->record.id);
     err_t err = E_OK;
     for (size_t i = 0; i < row_count && err == E_OK; i++)
         err = add_bar(a, &rows[i]);
@@ -237,13 +238,13 @@ static err_t inherit_bars(struct ks_apply *a, const struct bar_lineage *lineages
     return err;
 }
 
-/* A removed branch is admitted to a group only if all of its sources admitted it, and never to a copy. */
+/* A group is exempt from a removal only if all of its sources were exempt, and never if is_copy is set. */
 static err_t inherit_exemption(struct ks_apply *a, const struct barred_record *before,
                                const struct bar_lineage *lineages, size_t count)
 {
     struct barred_record removal = *before;
     for (const struct bar_lineage *l = lineages; l < lineages + count; l++) {
-        struct ks_group *group = successor(a->state, l);
+        struct ks_group *group = inheriting_group(a->state, l);
         bool is_exempt = !l->is_copy, was_exempt = !barred_record_applies(before, group->record.id);
         for (size_t i = 0; i < l->count; i++)
             is_exempt &= !barred_record_applies(before, l->sources[i]);
@@ -283,13 +284,13 @@ err_t bar_lineage_enter(struct ks_apply *a, struct bar_lineage *lineages, size_t
 {
     bool inherits = false;
     for (struct bar_lineage *l = lineages; l < lineages + count; l++) {
-        struct ks_group *group = successor(a->state, l);
+        struct ks_group *group = inheriting_group(a->state, l);
         for (size_t i = 0; i < l->count; i++) {
             if (l->sources[i] == group->record.id)
                 continue;
             inherits = true;
             l->is_copy |= !l->exists && ks_state_group(a->state, l->sources[i]) != NULL;
-            revoke_report(a, group, &(struct revoke_scope){.everyone = true, .is_renewal = true});
+            revoke_report(a, group, &(struct revoke_scope){.everyone = true, .no_withdrawal = true});
         }
     }
     err_t err = inherits ? inherit_bars(a, lineages, count) : E_OK;

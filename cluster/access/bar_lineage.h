@@ -17,11 +17,11 @@ struct group_label {
 };
 struct group_label bar_lineage_label(const struct group_config *config);
 
-/* The groups whose bars a group has after a change: the last users of its name and of its identity. */
+/* The sources of a group's bars after a change: the IDs of the last groups with its identity and its name. */
 struct bar_lineage {
     struct identity identity;
     bool exists;  /* A present group has this identity. It is the first source. */
-    bool is_copy; /* It does not exist yet, and another source outlasts the change. */
+    bool is_copy; /* The group is new, and one of its sources still exists after the change. */
     size_t count;
     uint32_t sources[2];
 };
@@ -35,9 +35,9 @@ bool bar_lineage_match(const struct ks_state *state, const struct bar_lineage *l
 bool bar_lineage_fits(const struct ks_state *state, const struct group_label *labels, size_t count);
 /* Whether so many deleted groups have bars that no new group can be added. */
 bool bar_lineage_is_full(const struct ks_state *state);
-/* Must accompany the deletion of a group, and precede its renaming. */
+/* Records the group's name and identity as former ones. Call it on deletion, and before a renaming. */
 void bar_lineage_leave(struct ks_apply *a, const struct ks_group *group);
-/* Must follow the last group that a change sets. Passes inherited bars to revoke_report(). E_NO_MEMORY. */
+/* Gives the groups their inherited bars and calls revoke_report(), once all groups are set. E_NO_MEMORY. */
 err_t bar_lineage_enter(struct ks_apply *a, struct bar_lineage *lineages, size_t count) MUST_USE;
 
 #endif

@@ -147,7 +147,8 @@ bool bar_table_search(const struct ks_state *state, struct bar_search *search, s
     for (; link != NULL; link = link->next) {
         if (link->hash != hash || link->field != search->field)
             continue;
-        bar_table_decode((const struct ks_barred *)(link - link->field), out); /* The links come first. */
+        /* A ks_barred starts with its array of links, which is indexed by field. */
+        bar_table_decode((const struct ks_barred *)(link - link->field), out);
         search->last = link;
         if (is_match(search, out))
             return true;
@@ -157,7 +158,7 @@ bool bar_table_search(const struct ks_state *state, struct bar_search *search, s
 
 /* ---- Changes ---- */
 
-static err_t count_row(struct ks_bars *bars, uint32_t group_id)
+static err_t increment_tally(struct ks_bars *bars, uint32_t group_id)
 {
     struct tally *tally = map_find(&bars->tallies, tally_key(&group_id));
     if (tally != NULL) {
@@ -174,7 +175,7 @@ static err_t count_row(struct ks_bars *bars, uint32_t group_id)
     return err;
 }
 
-static bool forget(struct ks_state *state, const struct row_key *key)
+static bool remove_from_memory(struct ks_state *state, const struct row_key *key)
 {
     struct ks_barred *bar = map_remove(&state->barred, row_key_bytes(key));
     if (bar == NULL)
@@ -215,9 +216,9 @@ err_t bar_table_put(const struct ks_apply *a, const struct barred_record *record
     struct ks_barred *bar = grow_index(state) == E_OK ? new_bar(state, &key, record) : NULL;
     if (bar == NULL)
         return E_NO_MEMORY;
-    forget(state, &key);
+    remove_from_memory(state, &key);
     err_t err = map_insert(&state->barred, key_of(bar), bar);
-    if (err == E_OK && (err = count_row(&state->bars, record->group_id)) != E_OK)
+    if (err == E_OK && (err = increment_tally(&state->bars, record->group_id)) != E_OK)
         map_remove(&state->barred, key_of(bar));
     if (err != E_OK) {
         free(bar);
@@ -232,7 +233,7 @@ err_t bar_table_put(const struct ks_apply *a, const struct barred_record *record
 bool bar_table_delete(const struct ks_apply *a, uint32_t group_id, const struct identity *identity)
 {
     struct row_key key = member_row_key(group_id, identity);
-    if (!forget(a->state, &key))
+    if (!remove_from_memory(a->state, &key))
         return false;
     ks_write_delete(a, TABLE_BARRED, key);
     return true;

@@ -21,10 +21,10 @@ uint64_t bars_issuer_of(const struct ks_state *state, uint64_t mark, const struc
 }
 
 static bool has_match(const struct ks_state *state, uint32_t group_id, enum bar_field field,
-                      const struct barred_record *like)
+                      const struct barred_record *wanted)
 {
     struct barred_record found;
-    for (struct bar_search search = {field, like, NULL}; bar_table_search(state, &search, &found);)
+    for (struct bar_search search = {field, wanted, NULL}; bar_table_search(state, &search, &found);)
         if (barred_record_applies(&found, group_id))
             return true;
     return false;
@@ -37,22 +37,22 @@ static bool matches_rows(const struct ks_state *state, uint32_t owner_id, uint32
 {
     if (bar_table_count(state, owner_id) == 0)
         return false;
-    struct barred_record like = {.group_id = owner_id, .addr = *claim->peer, .proof_mark = claim->mark};
-    like.proof_issuer = bars_issuer_of(state, claim->mark, claim->cert);
-    if (has_match(state, group_id, claim->proof == PROOF_CERT ? BAR_BY_CERTIFICATE : BAR_BY_ADDRESS, &like))
+    struct barred_record wanted = {.group_id = owner_id, .addr = *claim->peer, .proof_mark = claim->mark};
+    wanted.proof_issuer = bars_issuer_of(state, claim->mark, claim->cert);
+    if (has_match(state, group_id, claim->proof == PROOF_CERT ? BAR_BY_CERTIFICATE : BAR_BY_ADDRESS, &wanted))
         return true;
     if (state->level < BRANCH_LEVEL)
         return bars_has_identity(state, group_id, claim->identity);
-    like.identity = ks_member_copy_identity(claim->identity);
-    if (has_match(state, group_id, BAR_BY_IDENTITY, &like))
+    wanted.identity = ks_member_copy_identity(claim->identity);
+    if (has_match(state, group_id, BAR_BY_IDENTITY, &wanted))
         return true;
-    like.identity = ks_claim_alias(claim);
-    if (has_match(state, group_id, BAR_BY_IDENTITY, &like))
+    wanted.identity = ks_claim_alias(claim);
+    if (has_match(state, group_id, BAR_BY_IDENTITY, &wanted))
         return true;
     if (state->level < REMOVALS_LEVEL || claim->cert == NULL)
         return false;
-    for (size_t at = 0; x509_names_next(&claim->cert->names, &at, &like.identity);)
-        if (has_match(state, group_id, BAR_BY_IDENTITY, &like))
+    for (size_t at = 0; x509_names_next(&claim->cert->names, &at, &wanted.identity);)
+        if (has_match(state, group_id, BAR_BY_IDENTITY, &wanted))
             return true;
     return false;
 }

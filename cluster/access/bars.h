@@ -10,14 +10,14 @@
 #include "cluster/access/bar_table.h"
 #include "cluster/state/ks_claim.h"
 
-/* Starts the author of a bar that mirrors an announcing peer's. The peer's sender ID and address follow. */
+/* The prefix of barred_record.by in a mirrored bar. The announcing peer's sender ID and address follow. */
 #define BARRED_BY_PEER "peer:"
 #define BARS_FULL                                                                                            \
     "the table of barred members and removed branches is full; readmit entries that are obsolete"
 
 /* Whether a bar or a removal keeps the peer out of the group. */
 bool bars_match(const struct ks_state *state, const struct ks_group *group, const struct ks_claim *claim);
-/* The same, with the bars of one group and the exemptions of another. BAR_ALL_GROUPS has no exemptions. */
+/* The same, with owner_id's bars and the removals that do not exempt exempt_id (BAR_ALL_GROUPS: all). */
 bool bars_match_ids(const struct ks_state *state, uint32_t owner_id, uint32_t exempt_id,
                     const struct ks_claim *claim);
 /* Whether the group has a bar on exactly this identity. Removals are ignored. */

@@ -48,9 +48,9 @@ err_t removals_add(struct ks_apply *a, const struct identity *identity)
         if (!bar_edit_add_registration(state, &removal, state->groups[i], &removal.identity))
             bar_edit_add_registration(state, &removal, state->groups[i], identity);
     bar_edit_add_named_key(state, &removal);
-    /* The caller reports the withdrawal of the branch's own groups. Its address is withdrawn from all. */
+    /* The caller reports a withdrawal in the branch's own groups. A named branch's address concerns all. */
     bar_edit_report(a, NULL, &removal, identity->type == ID_FQDN && removal.addr.family != 0);
-    /* Where the holders are unknown, the router may have joined under another name before it was a branch. */
+    /* Reset the groups with unknown holders: the router may have joined them earlier under another name. */
     revoke_report(a, NULL, &(struct revoke_scope){0});
     return bar_table_put(a, &removal);
 }

@@ -14,11 +14,11 @@ bool removals_find_or_init(const struct ks_state *state, const struct identity *
 /* Whether a removal keeps a branch with this identity out, so that adding it needs branch_edit.readmit. An
  * address is also kept out if a removed branch was registered from it. Always false below REMOVALS_LEVEL. */
 bool removals_cover(const struct ks_state *state, const struct identity *identity);
-/* Must follow the deletion of the branch's row and key. */
+/* Records the removal of a branch. Must follow the deletion of the branch's row and pre-shared key. */
 err_t removals_add(struct ks_apply *a, const struct identity *identity) MUST_USE;
 /* Ends the removal of a branch, if there is one. E_NO_MEMORY. */
 err_t removals_end(struct ks_apply *a, const struct identity *identity) MUST_USE;
-/* Changes only the record. The group must exist. */
+/* Adds or deletes the exemption of an existing group in *removal, which the caller must then store. */
 void removals_set_exempt(const struct ks_state *state, struct barred_record *removal, uint32_t group_id,
                          bool is_exempt);
 

@@ -14,7 +14,7 @@ static void mark_group(struct ks_apply *a, struct ks_group *group, const struct 
     struct affected *affected = &a->changes->affected;
     const struct ks_member *member = scope->identity != NULL ? ks_group_member(group, scope->identity) : NULL;
     group->pending.everyone |= scope->everyone;
-    group->pending.withdrawal |= !scope->is_renewal;
+    group->pending.withdrawal |= !scope->no_withdrawal;
     if (member == NULL)
         return;
     /* A bar extends to the certificate or address of the member that it names. */
@@ -44,31 +44,31 @@ void revoke_report(struct ks_apply *a, struct ks_group *group, const struct revo
 
 bool revoke_report_key(struct ks_apply *a, struct ks_psk *psk, const struct psk_record *next)
 {
-    const struct psk_record *now = &psk->record;
-    bool new_secret = !bytes_equal((struct bytes){now->psk.data, now->psk.len},
+    const struct psk_record *old = &psk->record;
+    bool new_secret = !bytes_equal((struct bytes){old->psk.data, old->psk.len},
                                    (struct bytes){next->psk.data, next->psk.len});
-    bool new_names = strcmp(now->names, next->names) != 0;
+    bool new_names = strcmp(old->names, next->names) != 0;
     if (a->state->level < HOLDERS_LEVEL || (!new_secret && !new_names))
         return new_secret || new_names;
     if (new_secret) {
         psk->changed_in = a->state->change_number;
-        psk->was_added = now->psk.len == 0;
+        psk->was_added = old->psk.len == 0;
         a->changes->keys = true;
     }
-    bool withdraws_names = new_names && now->names[0] != '\0';
-    revoke_report(a, NULL, &(struct revoke_scope){.range = &now->peer, .is_renewal = !withdraws_names});
+    bool withdraws_names = new_names && old->names[0] != '\0';
+    revoke_report(a, NULL, &(struct revoke_scope){.range = &old->peer, .no_withdrawal = !withdraws_names});
     return true;
 }
 
-/* ---- Enforcing them ---- */
+/* ---- Enforcing changes ---- */
 
-struct sweep {
+struct enforcement {
     struct ks_apply *a;
     struct ks_group *group;
     struct access_view view;
     struct eviction_counts *counts;
-    bool exposed; /* A holder of the current keys has failed. */
-    bool widened; /* The key of such a holder was deleted, and one for a wider range was added. */
+    bool exposed; /* A holder of the current group keys was denied. */
+    bool widened; /* The pre-shared key of a current holder was replaced by one for a wider range. */
 };
 
 void revoke_count(struct eviction_counts *counts, const struct ks_group *group, const struct holder *holder,
@@ -82,80 +82,81 @@ void revoke_count(struct eviction_counts *counts, const struct ks_group *group, 
         counts->by_list++;
 }
 
-/* The listener is given a temporary entry, since a former member has none. */
-static void report_former(struct sweep *s, const struct holder_record *former, enum denial denial)
+/* The a->removed callback needs a ks_member, so a temporary one is made for the former member. */
+static void report_former(struct enforcement *e, const struct holder_record *former, enum denial denial)
 {
     struct member_record record = {.group_id = former->group_id,
                                    .proof = former->proof,
                                    .proof_mark = former->proof_mark,
                                    .endpoint.addr = former->addr,
                                    .identity = ks_member_copy_identity(&former->identity)};
-    struct ks_member *member = s->a->removed != NULL ? ks_member_new(&record) : NULL;
+    struct ks_member *member = e->a->removed != NULL ? ks_member_new(&record) : NULL;
     if (member == NULL)
         return;
     member->denial = denial;
     member->is_former = true;
-    s->a->removed(s->a->context, s->group, member);
+    e->a->removed(e->a->context, e->group, member);
     ks_member_free(member);
 }
 
-static void evict(struct sweep *s, const struct holder *holder, enum denial denial)
+static void evict(struct enforcement *e, const struct holder *holder, enum denial denial)
 {
-    revoke_count(s->counts, s->group, holder, denial);
+    revoke_count(e->counts, e->group, holder, denial);
     if (holder->former != NULL) {
-        s->exposed = true;
-        report_former(s, &holder->former->record, denial);
-        holders_remove(s->a, s->group, holder->former);
+        e->exposed = true;
+        report_former(e, &holder->former->record, denial);
+        holders_remove(e->a, e->group, holder->former);
         return;
     }
     /* A member that has not registered since the last reset holds only keys that this reset deletes. */
-    s->exposed |= timeline_holds_kek(s->group, &holder->member->record);
+    e->exposed |= timeline_holds_kek(e->group, &holder->member->record);
     holder->member->denial = denial;
-    holders_drop_member(s->a, s->group, &holder->member->record.identity);
+    holders_drop_member(e->a, e->group, &holder->member->record.identity);
 }
 
-static void update_key(struct sweep *s, const struct holder *holder)
+static void update_key(struct enforcement *e, const struct holder *holder)
 {
-    struct key_ref key = access_key_after(&s->view, &holder->claim);
+    struct key_ref key = access_key_after(&e->view, &holder->claim);
     if (key.replaced == holder->claim.key.replaced && key.bits == holder->claim.key.bits)
         return;
-    /* The holder may not know the wider key. A reset tests that; its entry stays so that it is notified. */
+    /* The holder may not know the wider key, so a reset makes it register. It stays listed to be notified. */
     if (key.bits < holder->claim.key.bits) {
-        s->widened |= holder->former != NULL || timeline_holds_kek(s->group, &holder->member->record);
-        revoke_count(s->counts, s->group, holder, DENIAL_CREDENTIAL_CHANGED);
+        e->widened |= holder->former != NULL || timeline_holds_kek(e->group, &holder->member->record);
+        revoke_count(e->counts, e->group, holder, DENIAL_CREDENTIAL_CHANGED);
     }
     if (holder->former != NULL) {
-        holders_set_key(s->a, s->group, holder->former, key);
+        holders_set_key(e->a, e->group, holder->former, key);
         return;
     }
     holder->member->record.key = key;
-    ks_write_member(s->a, s->group, holder->member);
+    ks_write_member(e->a, e->group, holder->member);
 }
 
-static void decide(void *context, const struct holder *holder)
+static void enforce_holder(void *context, const struct holder *holder)
 {
-    struct sweep *s = context;
-    enum denial denial = access_decide(&s->view, &holder->claim, ACCESS_HOLD);
+    struct enforcement *e = context;
+    enum denial denial = access_decide(&e->view, &holder->claim, ACCESS_HOLD);
     if (denial != DENIAL_NONE)
-        evict(s, holder, denial);
-    else if (s->a->changes->keys)
-        update_key(s, holder);
+        evict(e, holder, denial);
+    else if (e->a->changes->keys)
+        update_key(e, holder);
 }
 
 static void enforce_group(struct ks_apply *a, struct ks_group *group, struct eviction_counts *counts)
 {
-    struct sweep s = {.a = a, .group = group, .view = access_view_of(a->state, group), .counts = counts};
+    struct enforcement e = {
+        .a = a, .group = group, .view = access_view_of(a->state, group), .counts = counts};
     bool withdrawal = group->pending.withdrawal;
-    affected_visit(&a->changes->affected, group, group->pending.everyone, decide, &s);
+    affected_visit(&a->changes->affected, group, group->pending.everyone, enforce_holder, &e);
     group->pending.everyone = group->pending.withdrawal = false;
     if (withdrawal)
         holders_note_withdrawal(a, group);
-    bool needs_reset = s.widened || ((withdrawal || s.exposed) && group->holders.unknown);
+    bool needs_reset = e.widened || ((withdrawal || e.exposed) && group->holders.unknown);
     if (needs_reset)
         apply_request_reset(a, group); /* An in-band eviction would send the new key to every member. */
-    else if (s.exposed)
+    else if (e.exposed)
         apply_request_eviction(a, group);
-    a->result->replaces_keys |= needs_reset || s.exposed;
+    a->result->replaces_keys |= needs_reset || e.exposed;
 }
 
 /* A removed group keeps its keys and holders in case it returns. Its request for new keys is served then. Its

@@ -1,7 +1,7 @@
 /* revoke.h - enforces the access decision on a group's holders, from HOLDERS_LEVEL on.
  *
  * Code that changes an input of the decision only reports what it changed. At the end of the command,
- * revoke_enforce() decides about the affected holders, drops those that fail and requests new keys. */
+ * revoke_enforce() decides about the affected holders, drops those denied and requests new keys. */
 #ifndef CLUSTER_ACCESS_REVOKE_H
 #define CLUSTER_ACCESS_REVOKE_H
 
@@ -13,8 +13,8 @@ struct revoke_scope {
     bool everyone;
     bool certificates;               /* all holders of a certificate */
     const struct prefix *range;      /* the holders of a pre-shared key in this range */
-    const struct identity *identity; /* the holders of this name or address, and of its member's credential */
-    bool is_renewal;                 /* No unrecorded holder can lose access through it. */
+    const struct identity *identity; /* its holders, and those sharing that member's certificate or address */
+    bool no_withdrawal;              /* The change cannot end the access of an unrecorded holder. */
 };
 
 /* What the current command has reported. ks_apply_command() owns it. */
@@ -31,10 +31,11 @@ bool revoke_report_key(struct ks_apply *a, struct ks_psk *psk, const struct psk_
 
 /* Enforces what has been reported, and counts the evicted holders. Sets a->result->replaces_keys. */
 struct eviction_counts revoke_enforce(struct ks_apply *a);
-/* Adds a holder that fails to the counts. A former member counts unless its identity is registered again. */
+/* Adds a denied holder to the counts. A former member is skipped if its identity is registered again. */
 void revoke_count(struct eviction_counts *counts, const struct ks_group *group, const struct holder *holder,
                   enum denial denial);
 
+/* Marks the holders as unknown, and resets each group that has had a withdrawal since c->since_ms. */
 err_t ks_apply_holders_unknown(struct ks_apply *a, const struct cmd_holders_unknown *c) MUST_USE;
 
 #endif

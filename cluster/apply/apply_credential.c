@@ -48,7 +48,7 @@ err_t ks_apply_anchor_set(struct ks_apply *a, const struct cmd_anchor_set *c)
     a->result->created = is_new;
     a->result->changed = true;
     bool only_adds_trust = is_new && record.crl.len == 0;
-    revoke_report(a, NULL, &(struct revoke_scope){.certificates = true, .is_renewal = only_adds_trust});
+    revoke_report(a, NULL, &(struct revoke_scope){.certificates = true, .no_withdrawal = only_adds_trust});
     return E_OK;
 }
 
@@ -61,7 +61,7 @@ err_t ks_apply_anchor_facts(struct ks_apply *a, const struct cmd_anchor_facts *c
     struct anchor_record record = *old;
     record.facts = c->facts;
     /* The facts are the parsed certificate and CRL. Holders could not be checked without the facts. */
-    revoke_report(a, NULL, &(struct revoke_scope){.certificates = true, .is_renewal = true});
+    revoke_report(a, NULL, &(struct revoke_scope){.certificates = true, .no_withdrawal = true});
     return ks_anchor_put(a, &record);
 }
 

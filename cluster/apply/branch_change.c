@@ -119,7 +119,7 @@ static void report_edit(struct ks_apply *a, const struct branch_record *old, con
 {
     if (old != NULL && !edit->remove && branch_same_access(old, &edit->branch))
         return;
-    revoke_report(a, NULL, &(struct revoke_scope){.identity = &edit->branch.identity, .is_renewal = true});
+    revoke_report(a, NULL, &(struct revoke_scope){.identity = &edit->branch.identity, .no_withdrawal = true});
     struct ks_group *group;
     for (size_t i = 0; (group = ks_state_nth_group(a->state, i)) != NULL; i++)
         if (withdraws_group(group, old, edit))

@@ -94,7 +94,8 @@ struct ks_group *removed_groups_resume(struct ks_apply *a, const struct identity
         if (ks_group_keys_end_ms(&group->record) <= a->now_ms)
             group_change_clear_members(a, group); /* Their keys have expired, so they register again. */
         bool missed_withdrawal = group->holders.unknown && group->holders.withdrawn_ms != 0;
-        revoke_report(a, group, &(struct revoke_scope){.everyone = true, .is_renewal = !missed_withdrawal});
+        revoke_report(a, group,
+                      &(struct revoke_scope){.everyone = true, .no_withdrawal = !missed_withdrawal});
         ks_write_group(a, group);
         return group;
     }

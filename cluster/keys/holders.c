@@ -8,7 +8,7 @@
 #include "cluster/keys/timeline.h"
 #include "cluster/state/ks_departure.h"
 
-/* ---- The table ---- */
+/* ---- The table of former members ---- */
 
 static uint64_t checksum_of(const struct holder_record *record)
 {
@@ -78,14 +78,14 @@ void holders_clear(struct ks_apply *a, struct ks_group *group)
 
 /* ---- Unknown holders ---- */
 
-static bool is_recorded(const struct ks_apply *a, const struct ks_group *group)
+static bool tracks_holders(const struct ks_apply *a, const struct ks_group *group)
 {
     return a->state->level >= HOLDERS_LEVEL && group->record.has_kek;
 }
 
 void holders_set_unknown(struct ks_apply *a, struct ks_group *group)
 {
-    if (!is_recorded(a, group))
+    if (!tracks_holders(a, group))
         return;
     group->holders.unknown = true;
     put_summary(a, group);
@@ -93,14 +93,14 @@ void holders_set_unknown(struct ks_apply *a, struct ks_group *group)
 
 void holders_note_withdrawal(struct ks_apply *a, struct ks_group *group)
 {
-    if (!is_recorded(a, group))
+    if (!tracks_holders(a, group))
         return;
     group->holders.withdrawn_ms = MAX(a->now_ms, 1);
     put_summary(a, group);
 }
 
-/* Servers drop members in different orders, so a full table would keep different ones. It keeps none. */
-static void overflow(struct ks_apply *a, struct ks_group *group)
+/* Empties a full table. Servers drop members in different orders, so each would keep different ones. */
+static void handle_overflow(struct ks_apply *a, struct ks_group *group)
 {
     struct ks_holder *holder;
     for (size_t at = 0; (holder = map_next(&group->former, &at)) != NULL;)
@@ -114,7 +114,7 @@ void holders_upgrade(struct ks_apply *a, struct ks_group *group)
 {
     struct ks_member *member;
     for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
-        /* This is a guess if the keys have changed since, but the holders are unknown anyway. */
+        /* The member may have used an earlier key, which is safe because the holders become unknown. */
         member->record.key =
             ks_claim_current_key(a->state, member->record.proof, &member->record.endpoint.addr);
         if (member->record.key.known)
@@ -124,11 +124,11 @@ void holders_upgrade(struct ks_apply *a, struct ks_group *group)
         holders_set_unknown(a, group);
 }
 
-/* ---- Former members ---- */
+/* ---- Members that leave or return ---- */
 
-/* The ID is a digest of the credential, so that a member that returns finds its record. */
-static err_t describe(struct holder_record *out, const struct ks_group *group, const struct ks_claim *claim,
-                      uint64_t salt)
+/* The ID is a digest of the credential and the salt (normally 0), so a returning member finds its record. */
+static err_t make_record(struct holder_record *out, const struct ks_group *group,
+                         const struct ks_claim *claim, uint64_t salt)
 {
     uint8_t row[HOLDER_ROW_MAX], digest[32];
     struct writer w = writer_over(row, sizeof(row));
@@ -149,21 +149,22 @@ static err_t describe(struct holder_record *out, const struct ks_group *group, c
     return err;
 }
 
-static struct ks_holder *find(const struct ks_group *group, const struct holder_record *record)
+static struct ks_holder *find_former(const struct ks_group *group, const struct holder_record *record)
 {
     struct row_key key = holder_row_key(record);
     return map_find(&group->former, row_key_bytes(&key));
 }
 
-static void add(struct ks_apply *a, struct ks_group *group, const struct ks_claim *claim, uint64_t first_ms,
-                uint64_t last_ms, uint64_t from_ms)
+static void add_former(struct ks_apply *a, struct ks_group *group, const struct ks_claim *claim,
+                       uint64_t first_ms, uint64_t last_ms, uint64_t from_ms)
 {
     struct holder_record record;
-    if (!is_recorded(a, group) || group->holders.overflowed)
+    if (!tracks_holders(a, group) || group->holders.overflowed)
         return;
-    err_t err = describe(&record, group, claim, 0);
-    if (err == E_OK && find(group, &record) != NULL) /* The key of that record has been replaced since. */
-        err = describe(&record, group, claim, last_ms);
+    err_t err = make_record(&record, group, claim, 0);
+    if (err == E_OK &&
+        find_former(group, &record) != NULL) /* An older record, whose key was replaced, has this ID. */
+        err = make_record(&record, group, claim, last_ms);
     record.first_ms = first_ms;
     record.last_ms = last_ms;
     record.left_ms = a->now_ms;
@@ -175,22 +176,22 @@ static void add(struct ks_apply *a, struct ks_group *group, const struct ks_clai
     else if (err == E_EXISTS)
         holders_set_unknown(a, group);
     else if (err == E_FULL)
-        overflow(a, group);
+        handle_overflow(a, group);
     else
         a->fatal = E_NO_MEMORY;
 }
 
 void holders_add(struct ks_apply *a, struct ks_group *group, const struct ks_claim *claim, uint64_t at_ms)
 {
-    add(a, group, claim, at_ms, at_ms, at_ms);
+    add_former(a, group, claim, at_ms, at_ms, at_ms);
 }
 
-static void retire(struct ks_apply *a, struct ks_group *group, const struct member_record *member,
-                   uint64_t from_ms)
+static void record_as_former(struct ks_apply *a, struct ks_group *group, const struct member_record *member,
+                             uint64_t from_ms)
 {
     struct ks_claim claim = ks_claim_of(member);
     if (timeline_holds_kek(group, member))
-        add(a, group, &claim, member->first_ms, member->last_ms, from_ms);
+        add_former(a, group, &claim, member->first_ms, member->last_ms, from_ms);
 }
 
 bool holders_drop_member(struct ks_apply *a, struct ks_group *group, const struct identity *identity)
@@ -201,7 +202,7 @@ bool holders_drop_member(struct ks_apply *a, struct ks_group *group, const struc
         return false;
     member_index_remove(group, member);
     if (member->denial == DENIAL_NONE)
-        retire(a, group, &member->record, MAX(a->now_ms, ks_group_teks_end_ms(&group->record)));
+        record_as_former(a, group, &member->record, MAX(a->now_ms, ks_group_teks_end_ms(&group->record)));
     ks_departure_add_member(a, group, member);
     ks_write_delete(a, TABLE_MEMBER, key);
     if (a->removed != NULL)
@@ -238,11 +239,11 @@ void holders_member_registering(struct ks_apply *a, struct ks_group *group, cons
         struct ks_claim previous = ks_claim_of(&member->record);
         if (has_kek && is_same_credential(&previous, claim))
             return;
-        retire(a, group, &member->record, member->record.first_ms);
+        record_as_former(a, group, &member->record, member->record.first_ms);
     }
-    if (!has_kek || group->former.count == 0 || describe(&record, group, claim, 0) != E_OK)
+    if (!has_kek || group->former.count == 0 || make_record(&record, group, claim, 0) != E_OK)
         return;
-    struct ks_holder *returned = find(group, &record);
+    struct ks_holder *returned = find_former(group, &record);
     if (returned != NULL && key_ref_equal(returned->record.key, claim->key))
         holders_remove(a, group, returned); /* Its member entry represents it again. */
 }

@@ -6,8 +6,8 @@
  *   - the members for which timeline_holds_kek() is true, and
  *   - the former members: entries that were dropped, or overwritten with another credential or address.
  *
- * Where this record may be incomplete, the holders are unknown. The next withdrawal of any kind or the next
- * KEK renewal then resets the group, which makes them known again. */
+ * Where this record may be incomplete, the holders are unknown. The next withdrawal (any change that may end
+ * a party's access) or the next KEK renewal then resets the group, which makes them known again. */
 #ifndef CLUSTER_KEYS_HOLDERS_H
 #define CLUSTER_KEYS_HOLDERS_H
 
@@ -23,7 +23,7 @@ void holders_member_registering(struct ks_apply *a, struct ks_group *group, cons
                                 const struct ks_claim *claim, bool has_kek);
 /* Records a registration at at_ms that gets no member entry. */
 void holders_add(struct ks_apply *a, struct ks_group *group, const struct ks_claim *claim, uint64_t at_ms);
-/* Moves a former member to the history, because its keys are being replaced. */
+/* Moves a former member to the history (ks_departure.h), when its keys are replaced or it registers again. */
 void holders_remove(struct ks_apply *a, struct ks_group *group, struct ks_holder *holder);
 void holders_set_key(struct ks_apply *a, struct ks_group *group, struct ks_holder *holder,
                      struct key_ref key);
@@ -36,7 +36,7 @@ void holders_note_withdrawal(struct ks_apply *a, struct ks_group *group);
 bool holders_are_stale(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms);
 /* Starts the record when the cluster reaches HOLDERS_LEVEL. */
 void holders_upgrade(struct ks_apply *a, struct ks_group *group);
-
+/* Adds a former member in memory, without writing its row. */
 err_t holders_load(struct ks_group *group, const struct holder_record *record) MUST_USE;
 
 #endif

@@ -63,7 +63,7 @@ size_t policy_der_size(const struct anchor_record *anchors, size_t count)
 {
     size_t size = 0;
     for (size_t i = 0; i < count; i++)
-        size += anchors[i].cert.len + anchors[i].crl.len + anchor_facts_room(&anchors[i]);
+        size += anchors[i].cert.len + anchors[i].crl.len + anchor_facts_buffer_size(&anchors[i]);
     return size;
 }
 

@@ -80,7 +80,7 @@ bool data_swap_is_pending(const char *dir)
     return exists(dir, committed) || exists(dir, installing) || exists(dir, outgoing);
 }
 
-static err_t name_archive(const char *dir, char out[DISK_PATH_MAX])
+static err_t archive_outgoing(const char *dir, char out[DISK_PATH_MAX])
 {
     char name[sizeof(DATA_SWAP_ARCHIVE_PREFIX) + 10];
     for (unsigned i = 1; i <= ARCHIVE_MAX; i++) {
@@ -107,5 +107,5 @@ err_t data_swap_finish(const char *dir, const char *const *keep, char archive[DI
         if (err == E_OK && rmdir(new_path) != 0)
             err = err_of_errno(errno);
     }
-    return err == E_OK ? name_archive(dir, archive) : err;
+    return err == E_OK ? archive_outgoing(dir, archive) : err;
 }

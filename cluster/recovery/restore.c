@@ -15,7 +15,7 @@
 #include "cluster/node/clock_mark.h"
 #include "cluster/raft/raft_node.h"
 
-/* The position of the snapshot. libraft assumes that every server has index 1, and would not send it. */
+/* The snapshot's position. It is above index 1, which libraft assumes every server has and never sends. */
 enum { FIRST_INDEX = 8, FIRST_TERM = 1 };
 
 struct restore {
@@ -104,7 +104,7 @@ static err_t rewrite_store(struct restore *restore)
     return store_commit(txn);
 }
 
-static err_t make_meta(const struct restore *restore, struct snapshot_meta *meta)
+static err_t make_snapshot_meta(const struct restore *restore, struct snapshot_meta *meta)
 {
     uint64_t raft_id = node_raft_id(restore->node_id);
     uint8_t *conf;
@@ -126,7 +126,7 @@ static err_t write_snapshot(const struct restore *restore)
     uint8_t *dump;
     size_t len;
     struct store_txn *txn;
-    err_t err = make_meta(restore, &meta);
+    err_t err = make_snapshot_meta(restore, &meta);
     if (err == E_OK)
         err = store_begin_read(restore->store, &txn);
     if (err != E_OK)
@@ -158,7 +158,7 @@ static err_t create_log(const struct restore *restore)
     return err;
 }
 
-/* Keeps the old cluster's offset from the wall clock, so that cluster time and pseudotime continue. */
+/* Keeps the old cluster's offset from the wall clock, so that cluster time and anti-replay time continue. */
 static err_t write_clock_mark(const struct restore_options *options, const struct backup_head *head)
 {
     uint8_t buf[CLOCK_MARK_LEN];

@@ -13,7 +13,7 @@ struct restore_options {
     const char *node_key_file; /* created if absent */
     const struct disk *disk;
     const struct rng *rng;
-    const struct level_build *build; /* NULL selects level_own. */
+    const struct level_build *build; /* the supported cluster levels; NULL selects this build's */
     /* Returns true and an endpoint if one of the old servers is running. NULL skips this check. */
     bool (*find_running)(const struct node_record *nodes, size_t count, struct endpoint *out);
     const struct clock *clock;
@@ -25,7 +25,7 @@ struct restore_source {
     const struct wrap_key *data_key;
     const struct cert *cert;    /* of one of its servers, to sign the fence notice */
     const struct cert_key *key; /* NULL leaves the notice unsigned. */
-    struct bytes permit;        /* from a backup (cluster/join/fence.h); may be empty */
+    struct bytes permit;        /* a backup's pre-signed fence notice (join/fence.h); may be empty */
     bool is_recovery;           /* The audit log is kept, and the old cluster is fenced at once. */
 };
 

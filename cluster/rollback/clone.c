@@ -6,16 +6,17 @@
 #include "base/text/hex.h"
 #include "cluster/rollback/rollback.h"
 
-enum { CLONE_CONFIRM_MS = 3000 }; /* A restarted server is accepted sooner than that. */
+enum { CLONE_CONFIRM_MS = 3000 }; /* After a mere restart, peers accept a server within this time. */
 
 void clone_on_rejected(struct cluster *c, const struct peer *peer, enum transport_reason reason)
 {
     struct clone_guard *guard = &c->rollback->clone;
     char id[2 * SHOWN_LEN + 1], original[ADDR_TEXT_MAX] = "?", own[ADDR_TEXT_MAX];
     const struct node_record *row = node_own_row(c);
-    struct addr here = own_address_endpoint(c).addr;
+    struct addr own_addr = own_address_endpoint(c).addr;
     uint64_t now_ms = node_mono_ms(c);
-    /* A connected peer has accepted this process. Older releases mistake crossed connections for a clone. */
+    /* REASON_TWIN reports a duplicate node ID. It is ignored from a connected peer, which has accepted this
+     * process: older releases also send it when two servers dial each other at once. */
     if (reason != REASON_TWIN || node_is_shutting_down(c) || guard->confirmed || peer->connected)
         return;
     if (CLUSTER_IS(c, CLONED)) {
@@ -31,11 +32,12 @@ void clone_on_rejected(struct cluster *c, const struct peer *peer, enum transpor
     if (row != NULL)
         addr_format(&row->cluster.addr, original);
     event(KS_TWIN, hex_text(id, c->node_id, SHOWN_LEN), original,
-          c->options.name[0] != '\0' && !c->options.name_is_local ? "this host" : addr_format(&here, own));
+          c->options.name[0] != '\0' && !c->options.name_is_local ? "this host"
+                                                                  : addr_format(&own_addr, own));
     conditions_set(c, CONDITION_BIT(CLONED), true);
 }
 
-/* If the same peer accepts this process later, it had only been connected to the previous one. */
+/* If the rejecting peer now accepts this process, the supposed original was this server before a restart. */
 void clone_on_accepted(struct cluster *c, const struct peer *peer)
 {
     if (!CLUSTER_IS(c, CLONED) || c->rollback->clone.confirmed ||

@@ -1,9 +1,9 @@
 /* clone.h - keeps a clone from taking part in Raft while its original does.
  *
  * A peer that still hears the original rejects a second connection with the same node ID, and the rejected
- * process suspends Raft. A peer that cannot reach the original would accept the clone, so a suspect server
- * (node/own_address.h) also withholds its vote until a leader that the others elected has committed its
- * address. If the clone notices nothing, its peers still verify its address (node/location.h). */
+ * process suspends Raft. A peer that cannot reach the original would accept the clone, so a server that has
+ * moved (node/own_address.h) withholds its vote until a leader elected without it commits its new address.
+ * Behind NAT a clone notices no change, so its peers also verify its address (node/location.h). */
 #ifndef CLUSTER_ROLLBACK_CLONE_H
 #define CLUSTER_ROLLBACK_CLONE_H
 

@@ -18,7 +18,7 @@ static struct log_position position_at(const struct cluster *c, uint64_t index)
                          : (struct log_position){snapshot->term, snapshot->index};
 }
 
-/* Returns the seconds since the latest time on disk, or the maximum if the wall clock was set back. */
+/* Returns the seconds since the last cluster time on disk, or UINT32_MAX if the wall clock was set back. */
 static uint32_t unrecorded_time_s(const struct cluster *c)
 {
     const struct clock_mark *mark = &c->time.mark;
@@ -46,7 +46,7 @@ static bool was_single_voter(const struct cluster *c)
     return voters <= 1;
 }
 
-/* A term above every earlier one makes a copy of the abandoned history detectable, whatever its length. */
+/* Exceeds every earlier term, so that the mark is ahead of any copy of the lost log, however long it is. */
 static err_t raise_term(struct cluster *c)
 {
     const struct history *history = &c->rollback->history;

@@ -17,10 +17,10 @@ struct history {
     bool rolled_back; /* The mark was ahead of the log, so the rollback is certain. */
 };
 
-err_t history_open(struct cluster *c) MUST_USE; /* once the log, the state and the clock are loaded */
-bool history_propose(struct cluster *c);        /* on the leader; true if a command was queued */
-void history_on_applied(struct cluster *c);
-void history_mark(struct cluster *c, uint64_t index); /* before any reply that depends on that entry */
+err_t history_open(struct cluster *c) MUST_USE;       /* once the log, the state and the clock are loaded */
+bool history_propose(struct cluster *c);              /* on the leader; true if a command was queued */
+void history_on_applied(struct cluster *c);           /* after ROLLBACK_SUSPECTED is applied */
+void history_mark(struct cluster *c, uint64_t index); /* sets the mark; precedes that entry's replies */
 bool history_is_settled(const struct cluster *c);     /* The server is not ready until this is true. */
 
 #endif

@@ -16,7 +16,7 @@ enum {
     SAVE_INTERVAL_MS = 60000,
 };
 
-/* A damaged file is treated as empty. That accuses no peer, and the other servers keep their own records. */
+/* A damaged file counts as empty. No peer then appears rolled back, and other servers keep records too. */
 static void decode(struct promises *promises, struct bytes file)
 {
     struct reader r = crc32c_reader(file, BYTES_OF(magic));
@@ -77,7 +77,7 @@ void promises_tick(struct cluster *c, uint64_t now_ms)
     promises_save(c);
 }
 
-/* Returns the count if the peer is unknown. */
+/* Returns promises->count if the peer is unknown. */
 static size_t index_of(const struct promises *promises, const uint8_t id[NODE_ID_LEN])
 {
     size_t at = 0;

@@ -1,7 +1,7 @@
 /* promises.h - Raft is safe only while no server forgets a term, a vote or an acknowledged entry, and a
  * rollback loses all three. Each heartbeat therefore carries these promises: the sender's own, and those that
- * it recorded for the receiver. A server that learns of a promise missing from its disk stops taking part
- * under its node ID for good. To Raft, it has crashed. */
+ * it recorded for the receiver. A server that learns of a promise missing from its disk permanently stops
+ * taking part under its node ID, which Raft treats like a crash. */
 #ifndef CLUSTER_ROLLBACK_PROMISES_H
 #define CLUSTER_ROLLBACK_PROMISES_H
 
@@ -9,7 +9,7 @@
 #include "cluster/raft/first_word.h"
 #include "cluster/raft/promise.h"
 
-#define ROLLED_BACK_FILE "went-back"
+#define ROLLED_BACK_FILE "went-back" /* exists in the data directory once a rollback was detected */
 
 enum { PROMISES_MAX = 2 * KS_NODE_MAX }; /* includes servers that have left */
 
@@ -22,13 +22,13 @@ struct peer_promise {
 struct promises {
     struct peer_promise list[PROMISES_MAX]; /* the most recently heard peer is last */
     size_t count;
-    bool changed;
+    bool changed; /* since the list was last saved */
     uint64_t saved_ms;
     struct first_word first_heartbeats; /* A restarted server waits for these before it votes. */
 };
 
-void promises_open(struct cluster *c);
-void promises_start(struct cluster *c);
+void promises_open(struct cluster *c);  /* loads the saved list */
+void promises_start(struct cluster *c); /* starts the wait for first_heartbeats */
 void promises_save(struct cluster *c);
 void promises_tick(struct cluster *c, uint64_t now_ms);
 /* Returns zeros for an unknown peer. */

@@ -97,7 +97,7 @@ void peer_verdicts_write(struct cluster *c, struct writer *w, bool is_first)
         c->options.assess_health(c->options.context, &verdict, with_observations ? &observations : NULL);
     } else {
         cluster_verdict_begin(c, &verdict);
-        verdict_judge(&verdict, cluster_conditions(c), no_details);
+        verdict_set_findings(&verdict, cluster_conditions(c), no_details);
     }
     if (is_due)
         c->services->verdicts.observations_due_ms = now_ms + OBSERVATION_INTERVAL_MS;

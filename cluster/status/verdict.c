@@ -32,10 +32,10 @@ static enum finding_kind kind_of(enum condition condition)
     }
 }
 
-/* The first condition decides readiness. Of the rest, those with status 503 are mostly its consequences,
- * whereas each one with status 200 is a separate matter. */
-void verdict_judge(struct verdict *verdict, condition_set conditions,
-                   const char *const details[CONDITION_NONE])
+/* The first condition decides readiness. Later ones with status 503 are mostly its consequences, and are
+ * omitted unless they concern the certificate. Each one with status 200 is reported. */
+void verdict_set_findings(struct verdict *verdict, condition_set conditions,
+                          const char *const details[CONDITION_NONE])
 {
     struct readiness readiness = readiness_of(conditions);
     verdict->ready = readiness.ready;
@@ -142,6 +142,6 @@ err_t verdict_decode(struct verdict *out, struct observations *observations, boo
     *has_observations = (flags & FLAG_OBSERVATIONS) != 0;
     if (*has_observations)
         observations_decode(&r, observations);
-    read_rest(&r);
+    read_rest(&r); /* Skip the fields of a later build. */
     return reader_end(&r);
 }

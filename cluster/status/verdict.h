@@ -1,4 +1,4 @@
-/* verdict.h - the health report that a key server sends in each heartbeat.
+/* verdict.h - a verdict is the health report that a key server sends in each heartbeat.
  *
  * The sender turns its conditions (condition.def) into findings, each with a kind and a text. The receiver
  * needs to know only the kinds, so a new condition reaches every server, even one of an older release. */
@@ -11,7 +11,7 @@
 
 enum {
     SERVER_NAME_MAX = 64,    /* bytes of node.name, with NUL */
-    VERDICT_FRESH_MS = 5000, /* Older evidence does not make a server healthy. */
+    VERDICT_FRESH_MS = 5000, /* Older information does not show that a server is healthy. */
     VERDICT_FINDING_MAX = 4,
     OBSERVATION_TEXT_MAX = 160,
     OBSERVATION_SHARED_MAX = 24, /* in one heartbeat */
@@ -33,16 +33,16 @@ enum finding_kind {
 
 enum observation_kind {
     OBSERVED_WRONG_KEY,
-    OBSERVED_PHASE1,
-    OBSERVED_SERVER_REJECTED,
+    OBSERVED_PHASE1,          /* a failed IKE exchange that has no kind of its own */
+    OBSERVED_SERVER_REJECTED, /* The member rejected this server. */
     OBSERVED_REPLY_LOST,
     OBSERVED_UNKNOWN_GROUP,
     OBSERVED_UNAUTHORIZED,
     OBSERVED_PROTOCOL,
     OBSERVED_NO_CAPACITY,
-    OBSERVED_UNKNOWN_PEER,
+    OBSERVED_UNKNOWN_PEER, /* No pre-shared key covers the address. */
     OBSERVED_BARRED,
-    OBSERVED_UPSTREAM,
+    OBSERVED_UPSTREAM, /* A group is out of sync with the external key server that it follows. */
     OBSERVED_PEER_CLUSTER,
     OBSERVATION_KIND_COUNT
 };
@@ -55,12 +55,12 @@ struct finding {
 struct verdict {
     char name[SERVER_NAME_MAX]; /* node.name; empty if it is not set */
     bool ready, has_quorum, disk_stalled;
-    uint8_t unreachable; /* the number of key servers to which it has no connection */
+    uint8_t unreachable; /* the number of key servers to which the sender has no connection */
     size_t finding_count;
     struct finding findings[VERDICT_FINDING_MAX]; /* in order of precedence */
 };
 
-/* A problem with a member or an external key server that is not in the replicated state. */
+/* A problem that one server has seen with a member or an external key server. It is not replicated. */
 struct observation {
     enum observation_kind kind;
     struct addr address;        /* Its family is 0 if there is none. */
@@ -77,8 +77,8 @@ struct observations {
 };
 
 /* Sets ready and the findings. details[c], unless NULL, replaces "%s" in the text of condition c. */
-void verdict_judge(struct verdict *verdict, condition_set conditions,
-                   const char *const details[CONDITION_NONE]);
+void verdict_set_findings(struct verdict *verdict, condition_set conditions,
+                          const char *const details[CONDITION_NONE]);
 /* A name consists of letters, digits, '-', '_' and '.', and may be empty. */
 bool server_name_is_valid(const char *name);
 

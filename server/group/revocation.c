@@ -25,7 +25,7 @@ static struct anchors *anchors_with_facts(const struct ks_state *state)
 {
     size_t room = 0;
     for (size_t i = 0; i < state->anchor_count; i++)
-        room += anchor_facts_room(&state->anchors[i]->record);
+        room += anchor_facts_buffer_size(&state->anchors[i]->record);
     struct anchors *anchors = malloc(sizeof(*anchors) + room);
     if (anchors == NULL)
         return NULL;
@@ -35,7 +35,7 @@ static struct anchors *anchors_with_facts(const struct ks_state *state)
         anchors->records[i] = state->anchors[i]->record;
         anchors->list[i] = &anchors->records[i];
         anchor_facts_derive(&anchors->records[i], anchors->room + room);
-        room += anchor_facts_room(&anchors->records[i]);
+        room += anchor_facts_buffer_size(&anchors->records[i]);
     }
     return anchors;
 }

@@ -43,7 +43,7 @@ static void judge(const struct status_source *source, struct verdict *out, char 
     details[readiness_of(certificate_conditions(core, certificate)).cause] = certificate;
     cluster_verdict_begin(source->cluster, out);
     memcpy(out->name, core->config->name, sizeof(out->name));
-    verdict_judge(out, conditions, details);
+    verdict_set_findings(out, conditions, details);
     enum condition cause = readiness_of(conditions).cause;
     condition_format(cause, details[cause] != NULL ? details[cause] : "", reason);
 }

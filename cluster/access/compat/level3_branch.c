@@ -17,8 +17,9 @@ void level3_branch_note_edit(struct level3_branches *effects, const struct ks_st
     effects->name_count += branch->identity.type == ID_FQDN;
     for (size_t i = 0; i < state->group_count; i++) {
         const struct ks_group *group = state->groups[i];
-        if (old == NULL) { /* The check of a new branch misses a member with another spelling or name. */
-            effects->sweep[i] |=
+        if (old ==
+            NULL) { /* A new branch may match a member that registered under another spelling or name. */
+            effects->recheck[i] |=
                 !group->record.config.branches_only && (branch->identity.type == ID_FQDN || group->named > 0);
         } else if (branch_has_group(old, group->record.id) && !ks_branch_awaits_enrolment(state, old)) {
             effects->reset[i] |= edit->remove || old->credential != branch->credential ||
@@ -32,7 +33,7 @@ void level3_branch_evict(struct level3_branches *effects, struct ks_apply *a, co
     if (effects->name_count > 1)
         return; /* One pass over the members at the end is faster than a search for each name. */
     for (size_t i = 0; i < a->state->group_count; i++)
-        if (effects->sweep[i] || effects->reset[i])
+        if (effects->recheck[i] || effects->reset[i])
             effects->reset[i] |= level3_evict_branch(a, a->state->groups[i], branch, false);
 }
 
@@ -40,8 +41,8 @@ void level3_branch_end(const struct level3_branches *effects, struct ks_apply *a
 {
     for (size_t i = 0; i < a->state->group_count; i++) {
         struct ks_group *group = a->state->groups[i];
-        bool sweeps = effects->name_count > 1 && (effects->sweep[i] || effects->reset[i]);
-        if ((sweeps && level3_evict_all_denied(a, group) > 0) || effects->reset[i])
+        bool scan = effects->name_count > 1 && (effects->recheck[i] || effects->reset[i]);
+        if ((scan && level3_evict_all_denied(a, group) > 0) || effects->reset[i])
             apply_request_eviction(a, group);
     }
 }

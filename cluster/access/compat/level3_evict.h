@@ -1,7 +1,7 @@
 /* level3_evict.h - finds and drops the members that lose access below HOLDERS_LEVEL.
  *
  * Without holder records, the files in this directory can only search the current members. Servers of these
- * levels and their stored logs depend on the exact results, including the counts, so they must not change. */
+ * levels and their stored logs depend on the exact results, including the counts, which must not change. */
 #ifndef CLUSTER_ACCESS_COMPAT_LEVEL3_EVICT_H
 #define CLUSTER_ACCESS_COMPAT_LEVEL3_EVICT_H
 

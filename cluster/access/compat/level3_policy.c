@@ -12,12 +12,12 @@
 
 /* ---- The members within the changed ranges ---- */
 
-/* An iterator over those members or, if 'all' is set, over every member. The current one may be dropped. */
-struct in_range {
+/* Visits the members in p->ranges or, if 'all' is set, every member. The current one may be dropped. */
+struct member_iterator {
     const struct level3_policy *p;
     struct ks_group *group;
     bool all;
-    size_t at;              /* in the members or, if all ranges are hosts, in the ranges */
+    size_t at;              /* the position in the members or, if all ranges are hosts, in the ranges */
     struct ks_member *next; /* at the current host */
 };
 
@@ -44,7 +44,7 @@ static bool in_ranges(const struct level3_policy *p, const struct ks_member *mem
     return found;
 }
 
-static struct ks_member *next_in_range(struct in_range *it)
+static struct ks_member *next_in_range(struct member_iterator *it)
 {
     struct ks_member *member;
     if (it->all || !only_hosts(it->p)) {
@@ -70,12 +70,12 @@ static const struct ks_psk *key_of(const struct ks_state *state, const struct ks
     return psk != NULL ? (const struct ks_psk *)((const char *)psk - offsetof(struct ks_psk, record)) : NULL;
 }
 
-static err_t mark_key(void *context, const struct command *c)
+static err_t note_credential_change(void *context, const struct command *c)
 {
     struct level3_policy *p = context;
     p->withdraws |= c->type == CMD_PSK_DELETE || c->type == CMD_ANCHOR_DELETE;
     if (c->type == CMD_ANCHOR_DELETE || p->a->state->level < LARGE_GROUP_LEVEL)
-        p->range_count = LEVEL3_RANGE_MAX + 1;
+        p->range_count = LEVEL3_RANGE_MAX + 1; /* Any member may be affected. */
     if (c->type == CMD_PSK_SET)
         add_range(p, &c->u.psk_set.psk.peer);
     if (c->type == CMD_PSK_DELETE) {
@@ -91,10 +91,10 @@ err_t level3_policy_begin(struct level3_policy *p, struct ks_apply *a, struct by
     *p = (struct level3_policy){.a = a, .psk_changes = state->psk_changes};
     if (p->a->state->level >= HOLDERS_LEVEL)
         return E_OK;
-    err_t err = command_each(credentials, mark_key, p);
+    err_t err = command_each(credentials, note_credential_change, p);
     for (size_t i = 0; i < state->group_count && p->withdraws; i++) {
         struct ks_member *member;
-        for (struct in_range it = {.p = p, .group = state->groups[i]};
+        for (struct member_iterator it = {.p = p, .group = state->groups[i]};
              (member = next_in_range(&it)) != NULL;) {
             /* Level 2 also counts the holders of certificates. */
             bool needs_key = member->record.proof != PROOF_CERT || state->level < LARGE_GROUP_LEVEL;
@@ -136,14 +136,14 @@ void level3_policy_set_group(struct level3_policy *p, const struct ks_group *gro
 }
 
 /* Counts the members whose name the key no longer authorizes. */
-static void count_unnamed(struct level3_policy *p, const struct psk_record *old,
-                          const struct psk_record *next)
+static void count_withdrawn_names(struct level3_policy *p, const struct psk_record *old,
+                                  const struct psk_record *next)
 {
     const struct ks_state *state = p->a->state;
     const struct level3_policy one_key = {.ranges = {next->peer}, .range_count = 1};
     const struct ks_member *member;
     for (size_t i = 0; i < state->group_count; i++) {
-        for (struct in_range it = {.p = &one_key, .group = state->groups[i]};
+        for (struct member_iterator it = {.p = &one_key, .group = state->groups[i]};
              (member = next_in_range(&it)) != NULL;) {
             const struct member_record *r = &member->record;
             p->evictions.by_key += r->proof == PROOF_PSK && ks_psk_names_cover(old->names, &r->identity) &&
@@ -162,18 +162,18 @@ void level3_policy_set_key(struct level3_policy *p, const struct psk_record *nex
         return;
     p->withdraws = true;
     if (strcmp(psk->record.names, next->names) != 0)
-        count_unnamed(p, &psk->record, next);
+        count_withdrawn_names(p, &psk->record, next);
 }
 
 /* ---- Evicting ---- */
 
-static void sweep_group(struct level3_policy *p, struct ks_group *group)
+static void evict_denied(struct level3_policy *p, struct ks_group *group)
 {
     const struct ks_member *member;
     bool narrowed = false, evicted = false;
     for (size_t i = 0; i < p->narrowed_count; i++)
         narrowed |= p->narrowed[i] == group->record.id;
-    struct in_range it = {.p = p, .group = group, .all = narrowed};
+    struct member_iterator it = {.p = p, .group = group, .all = narrowed};
     while ((narrowed || p->withdraws) && (member = next_in_range(&it)) != NULL)
         evicted |= level3_evict_if_denied(p->a, group, member);
     if (evicted)
@@ -186,11 +186,11 @@ static void evict_key_holders(struct level3_policy *p, struct ks_group *group)
     struct ks_apply *a = p->a;
     struct ks_member *member;
     bool evicted = false;
-    for (struct in_range it = {.p = p, .group = group}; (member = next_in_range(&it)) != NULL;) {
-        const struct ks_psk *now = member->psk_deleted ? key_of(a->state, member) : NULL;
+    for (struct member_iterator it = {.p = p, .group = group}; (member = next_in_range(&it)) != NULL;) {
+        const struct ks_psk *current_key = member->psk_deleted ? key_of(a->state, member) : NULL;
         member->psk_deleted = false;
-        if (now != NULL && now->psk_changes_before < p->psk_changes && member->record.proof == PROOF_PSK &&
-            a->state->level >= REVOCATION_LEVEL)
+        if (current_key != NULL && current_key->psk_changes_before < p->psk_changes &&
+            member->record.proof == PROOF_PSK && a->state->level >= REVOCATION_LEVEL)
             evicted |= holders_drop_member(a, group, &member->record.identity);
     }
     if (evicted)
@@ -201,7 +201,7 @@ void level3_policy_end(struct level3_policy *p)
 {
     const struct ks_state *state = p->a->state;
     for (size_t i = 0; i < state->group_count; i++)
-        sweep_group(p, state->groups[i]);
+        evict_denied(p, state->groups[i]);
     for (size_t i = 0; i < state->group_count && p->withdraws; i++)
         evict_key_holders(p, state->groups[i]);
     for (size_t i = 0; i < state->policy.removed_count && p->withdraws; i++) {

@@ -8,8 +8,8 @@ enum { LEVEL3_RANGE_MAX = 8 };
 
 struct level3_policy {
     struct ks_apply *a;
-    uint64_t psk_changes; /* the state's count before the change */
-    bool withdraws;       /* It withdraws a key, a name or an anchor, which concerns all groups. */
+    uint64_t psk_changes; /* ks_state.psk_changes before the change, to recognize the keys that it adds */
+    bool withdraws;       /* The change withdraws a key, a name or an anchor, which concerns all groups. */
     /* The ranges of the keys that change. Beyond LEVEL3_RANGE_MAX, any member may be affected. */
     struct prefix ranges[LEVEL3_RANGE_MAX];
     size_t range_count;
@@ -18,8 +18,8 @@ struct level3_policy {
     struct eviction_counts evictions;
 };
 
-/* These follow the steps of a change, and do nothing from HOLDERS_LEVEL on. credentials holds its encoded
- * commands for keys and trust anchors, which must have been checked. */
+/* Call these during a policy change; they do nothing from HOLDERS_LEVEL on. credentials holds the change's
+ * encoded commands for pre-shared keys and trust anchors, which must have been checked. */
 err_t level3_policy_begin(struct level3_policy *p, struct ks_apply *a, struct bytes credentials) MUST_USE;
 /* Precedes the change of a group, which is NULL if the change creates it or brings it back. */
 void level3_policy_set_group(struct level3_policy *p, const struct ks_group *group,

@@ -94,7 +94,7 @@ static const json_t *expect(const char *state, const char *cause, const char *se
 static void give_conditions(struct verdict *verdict, condition_set conditions)
 {
     static const char *const no_details[CONDITION_NONE];
-    verdict_judge(verdict, conditions, no_details);
+    verdict_set_findings(verdict, conditions, no_details);
 }
 
 static void no_condition_of_any_server_is_healthy(void **state)

@@ -34,7 +34,7 @@ static int setup(void **state)
                                                                                                         : -1;
 }
 
-/* Registers member n, as proposed by a server that authenticated it when its key had this tag. */
+/* Registers member n. tag is a digest of the pre-shared key with which it authenticated (ks_claim_tag). */
 static err_t admit_as(struct ks *ks, uint8_t n, const struct identity *identity, uint64_t tag)
 {
     const struct group_record *r = &group_of(ks, 1)->record;
@@ -106,6 +106,7 @@ static void a_key_replaced_before_the_commit_is_rejected(void **state)
     assert_ok(admit_as(ks, 2, &identity, tag));
 }
 
+/* The text stands for a CRL. It is never parsed, but a new text changes the tag of all certificates. */
 static err_t set_crl(struct ks *ks, const char *list)
 {
     struct command c = {.type = CMD_ANCHOR_SET};
@@ -330,8 +331,9 @@ static void members_that_share_a_key_are_counted(void **state)
     assert_int_equal(ks_psk_count_sharers(&ks->state, group_of(ks, 1), &peer, &range), 0);
 }
 
-/* Member 1 enrols and registers. The key for 10.2.2.0/24 covers its address too. */
-static void enrol_first(struct ks *ks, uint32_t level, bool use_token)
+/* Issues a token for member 1, which enrols if use_token is set. Members 1 and 2 then register. The key for
+ * 10.2.2.0/24 covers both addresses. */
+static void enrol_member_1(struct ks *ks, uint32_t level, bool use_token)
 {
     struct prefix peer = {addr_v4(10, 2, 2, 1), 32};
     struct psk_record key;
@@ -352,7 +354,7 @@ static void enrol_first(struct ks *ks, uint32_t level, bool use_token)
 static void revoking_an_enrolled_key_evicts_its_holder(void **state)
 {
     struct ks *ks = *state;
-    enrol_first(ks, REVOCATION_LEVEL, true);
+    enrol_member_1(ks, REVOCATION_LEVEL, true);
     struct command served = {.type = CMD_MEMBER_SERVED,
                              .u.member_served = {.group_id = 1,
                                                  .identity = member_id(1),
@@ -370,7 +372,7 @@ static void revoking_an_enrolled_key_evicts_its_holder(void **state)
 static void revoking_the_key_of_an_absent_member_replaces_the_group_keys(void **state)
 {
     struct ks *ks = *state;
-    enrol_first(ks, REVOCATION_LEVEL, true);
+    enrol_member_1(ks, REVOCATION_LEVEL, true);
     assert_ok(
         apply(ks, &(struct command){.type = CMD_MEMBER_REMOVED, .u.member_removed = {1, member_id(1)}}));
     assert_ok(delete_psk(ks, "10.2.2.1/32"));
@@ -380,7 +382,7 @@ static void revoking_the_key_of_an_absent_member_replaces_the_group_keys(void **
 static void revoking_an_unused_token_evicts_nobody(void **state)
 {
     struct ks *ks = *state;
-    enrol_first(ks, REVOCATION_LEVEL, false);
+    enrol_member_1(ks, REVOCATION_LEVEL, false);
     assert_ok(delete_psk(ks, "10.2.2.1/32"));
     assert_non_null(member_of(ks, 1, 1));
     assert_int_equal(group_of(ks, 1)->keys.requests[REQUEST_RESET], 0);
@@ -389,7 +391,7 @@ static void revoking_an_unused_token_evicts_nobody(void **state)
 static void a_level_2_log_replays_without_the_eviction(void **state)
 {
     struct ks *ks = *state;
-    enrol_first(ks, ADMIT_LEVEL, true);
+    enrol_member_1(ks, ADMIT_LEVEL, true);
     assert_ok(delete_psk(ks, "10.2.2.1/32"));
     assert_non_null(member_of(ks, 1, 1));
 }

@@ -7,7 +7,8 @@
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
 enum { GROUPS = 3, ROUTERS = 5, STEPS = 160, SEEDS = 6 };
-/* The last router registers wherever it may, and is never a branch. */
+/* The last router, the holder, registers with every group that admits it, and is never a branch. HOLDER is
+ * its index in routers, and HOLDER_HOST is the last byte of its address. */
 enum { HOLDER = ROUTERS - 1, HOLDER_HOST = 7 };
 
 static const char *const routers[ROUTERS] = {"10.2.2.1", "2001:db8::2", "shop.example.net",
@@ -129,7 +130,7 @@ static const char *name_of(const struct slot *slot, char out[GROUP_NAME_MAX])
     return out;
 }
 
-static unsigned inherited_evictions;
+static unsigned inherited_evictions; /* evictions caused by a bar that a group inherited */
 
 /* change_policy() compares the evictions with those of the dry run. */
 static void apply_model(struct ks *ks, const struct model *m)
@@ -232,7 +233,7 @@ static void run_history(struct ks *ks, uint64_t seed)
         struct slot *slot = &m.slots[draw(&m, GROUPS)];
         ks->now_ms += draw(&m, 16) == 0 ? (uint64_t)40 * 86400000 : 1000;
         ks->quick = true;
-        /* A dry run reads the time of the last command. */
+        /* This command only advances the state's time, which the next dry run reads. */
         assert_err(apply(ks, &(struct command){.type = CMD_MEMBER_READMITTED}), E_NOT_FOUND);
         ks->quick = step % 16 != 0;
         unsigned choice = draw(&m, 10);
@@ -343,9 +344,9 @@ static void an_enrolled_router_is_removed_as_a_branch_and_readmitted_by_a_token(
     struct addr router = addr_v4(10, 2, 2, 1);
     assert_ok(issue_token(ks, 1));
     assert_ok(edit_branch(ks, "10.2.2.1", REMOVE));
-    struct command overtaken = {.type = CMD_ENROL_SET,
-                                .u.enrol_set = {{router, 32}, {.group_id = 1}, .keeps_removal = true}};
-    assert_err(apply(ks, &overtaken), E_NOT_AUTHORIZED);
+    struct command without_readmission = {
+        .type = CMD_ENROL_SET, .u.enrol_set = {{router, 32}, {.group_id = 1}, .keeps_removal = true}};
+    assert_err(apply(ks, &without_readmission), E_NOT_AUTHORIZED);
     assert_null(ks_psk_enrolled(&ks->state, &router));
     assert_true(is_excluded(ks, "blue", "10.2.2.1"));
     assert_ok(issue_token(ks, 1));

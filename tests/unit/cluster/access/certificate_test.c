@@ -8,26 +8,27 @@
 #include "tests/lib/pki.h"
 #include "tests/unit/storage/random_record.h"
 
-/* Each root issues two certificates and an intermediate CA, which issues two more. */
-enum { ROOTS = 3, ENDS = 4, ROUNDS = 60 };
+/* Each root issues two leaf certificates and an intermediate CA, which issues two more. */
+enum { ROOTS = 3, LEAVES = 4, ROUNDS = 60 };
 
-/* The first two families have the same names and serial numbers. renewed has the key of root. */
+/* A family is a root CA and all certificates below it. The first two families have the same names and serial
+ * numbers. renewed is a second certificate for the root's key. seen is the result of verifying each leaf. */
 struct family {
-    struct pki_cert root, renewed, ca, ends[ENDS];
-    struct x509_seen seen[ENDS];
+    struct pki_cert root, renewed, ca, leaves[LEAVES];
+    struct x509_seen seen[LEAVES];
 };
 static struct family families[ROOTS];
 static const struct identity address = {ID_IPV4_ADDR, 4, {10, 1, 13, 2}};
 
 /* What the operator has configured for one family. */
-struct choice {
+struct trust_config {
     bool trusted;
     const struct pki_cert *anchor;
     struct bytes crls[2]; /* of the root and of the intermediate CA, or empty */
     uint8_t *ders[2];
     struct crl_index index;
     struct anchor_record record;
-    uint8_t room[PKI_CRL_MAX];
+    uint8_t marks_buffer[PKI_CRL_MAX];
 };
 
 static void sign_as(struct pki_cert *cert, const struct pki_cert *issuer, long serial)
@@ -37,11 +38,11 @@ static void sign_as(struct pki_cert *cert, const struct pki_cert *issuer, long s
     pki_encode(cert);
 }
 
-static err_t verify(const struct x509_trust *trust, const struct pki_cert *end, const struct pki_cert *ca,
+static err_t verify(const struct x509_trust *trust, const struct pki_cert *leaf, const struct pki_cert *ca,
                     struct x509_seen *seen)
 {
     struct verify_key *key = NULL;
-    struct x509_claim claim = {.certs = {pki_der(end), pki_der(ca)}, .count = 2, .id = &address};
+    struct x509_claim claim = {.certs = {pki_der(leaf), pki_der(ca)}, .count = 2, .id = &address};
     err_t err = x509_verify_seen(trust, &claim, PKI_NOW_S, &key, seen);
     verify_key_free(key);
     return err;
@@ -59,11 +60,11 @@ static int make_families(void **state)
         pki_make_ca(&f->ca, &f->root, "Issuing");
         sign_as(&f->ca, &f->root, 3);
         struct x509_trust *trust = pki_trust(&f->root);
-        for (int i = 0; i < ENDS; i++) {
+        for (int i = 0; i < LEAVES; i++) {
             const struct pki_cert *issuer = i < 2 ? &f->root : &f->ca;
-            pki_make_end(&f->ends[i], issuer, "P-256", "IP:10.1.13.2");
-            sign_as(&f->ends[i], issuer, 1 + i % 2);
-            assert_ok(verify(trust, &f->ends[i], &f->ca, &f->seen[i]));
+            pki_make_end(&f->leaves[i], issuer, "P-256", "IP:10.1.13.2");
+            sign_as(&f->leaves[i], issuer, 1 + i % 2);
+            assert_ok(verify(trust, &f->leaves[i], &f->ca, &f->seen[i]));
         }
         x509_trust_free(trust);
     }
@@ -77,14 +78,15 @@ static int free_families(void **state)
         pki_close(&f->root);
         pki_close(&f->renewed);
         pki_close(&f->ca);
-        for (int i = 0; i < ENDS; i++)
-            pki_close(&f->ends[i]);
+        for (int i = 0; i < LEAVES; i++)
+            pki_close(&f->leaves[i]);
     }
     return 0;
 }
 
-/* released: the index was stored by a release, which did not record the issuers of its CRLs. */
-static void store_anchor(struct choice *c, const struct family *f, bool as_der, bool released)
+/* legacy_index: the CRL index was stored by an older release, which did not record the issuers of its
+ * CRLs. */
+static void store_anchor(struct trust_config *c, const struct family *f, bool as_der, bool legacy_index)
 {
     char issuer[X509_TEXT_MAX];
     struct bytes certs[] = {pki_der(c->anchor), pki_der(&f->ca)};
@@ -93,17 +95,18 @@ static void store_anchor(struct choice *c, const struct family *f, bool as_der, 
             assert_ok(crl_index_add(&c->index, &(struct crl_issuers){certs, 2}, c->crls[i], issuer));
     c->record.cert = certs[0];
     c->record.crl = as_der ? c->crls[0] : (struct bytes){c->index.data, c->index.len};
-    if (!as_der && !released)
+    if (!as_der && !legacy_index)
         memcpy(c->record.facts.crl_issuers, c->index.issuers, sizeof(c->index.issuers));
-    anchor_facts_derive(&c->record, c->room);
+    anchor_facts_derive(&c->record, c->marks_buffer);
 }
 
-static void choose(struct draw *d, const struct family *f, bool released, struct choice *c)
+static void draw_trust_config(struct draw *d, const struct family *f, bool legacy_index,
+                              struct trust_config *c)
 {
-    const struct pki_cert *by_root[] = {NULL, &f->ends[0], &f->ends[1], &f->ca};
-    const struct pki_cert *by_ca[] = {NULL, &f->ends[2], &f->ends[3]};
-    *c = (struct choice){.trusted = draw_below(d, 4) != 0,
-                         .anchor = draw_below(d, 2) ? &f->root : &f->renewed};
+    const struct pki_cert *by_root[] = {NULL, &f->leaves[0], &f->leaves[1], &f->ca};
+    const struct pki_cert *by_ca[] = {NULL, &f->leaves[2], &f->leaves[3]};
+    *c = (struct trust_config){.trusted = draw_below(d, 4) != 0,
+                               .anchor = draw_below(d, 2) ? &f->root : &f->renewed};
     if (!c->trusted)
         return;
     struct pki_crl_plan plan = {.others = draw_below(d, 9), .revoked = by_root[draw_below(d, 4)]};
@@ -112,7 +115,7 @@ static void choose(struct draw *d, const struct family *f, bool released, struct
     plan.revoked = by_ca[draw_below(d, 3)];
     if (draw_below(d, 2) != 0)
         c->crls[1] = pki_issue_crl(&f->ca, plan, &c->ders[1]);
-    store_anchor(c, f, c->crls[1].len == 0 && draw_below(d, 2) == 0, released);
+    store_anchor(c, f, c->crls[1].len == 0 && draw_below(d, 2) == 0, legacy_index);
 }
 
 static int allow_missing_crl(int good, X509_STORE_CTX *context)
@@ -121,7 +124,7 @@ static int allow_missing_crl(int good, X509_STORE_CTX *context)
 }
 
 /* OpenSSL sees only the certificate's own family, so it cannot confuse two CAs. */
-static enum denial openssl_status(const struct family *f, const struct choice *c, X509 *end)
+static enum denial openssl_status(const struct family *f, const struct trust_config *c, X509 *leaf)
 {
     X509_STORE *store = X509_STORE_new();
     X509_STORE_CTX *context = X509_STORE_CTX_new();
@@ -134,7 +137,7 @@ static enum denial openssl_status(const struct family *f, const struct choice *c
         assert_true(crl == NULL || X509_STORE_add_crl(store, crl));
         X509_CRL_free(crl);
     }
-    assert_true(X509_STORE_CTX_init(context, store, end, presented));
+    assert_true(X509_STORE_CTX_init(context, store, leaf, presented));
     X509_STORE_CTX_set_flags(context, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
     X509_STORE_CTX_set_time(context, 0, PKI_NOW_S);
     X509_STORE_CTX_set_verify_cb(context, allow_missing_crl);
@@ -149,14 +152,14 @@ static enum denial openssl_status(const struct family *f, const struct choice *c
 }
 
 /* gm-agent loads DER CRLs, and key servers mostly load indexes. */
-static struct x509_trust *open_trust(const struct choice *choices, bool as_der)
+static struct x509_trust *open_trust(const struct trust_config *configs, bool as_der)
 {
     struct x509_trust *trust = NULL;
     assert_ok(x509_trust_open(&trust));
-    for (const struct choice *c = choices; c < choices + ROOTS; c++)
+    for (const struct trust_config *c = configs; c < configs + ROOTS; c++)
         if (c->trusted)
             assert_ok(x509_trust_add(trust, pki_der(c->anchor)));
-    for (const struct choice *c = choices; c < choices + ROOTS; c++) {
+    for (const struct trust_config *c = configs; c < configs + ROOTS; c++) {
         if (!as_der)
             assert_ok(x509_trust_add_index(trust, &c->index));
         for (int i = 0; i < 2 && as_der; i++)
@@ -166,30 +169,31 @@ static struct x509_trust *open_trust(const struct choice *choices, bool as_der)
     return trust;
 }
 
-static void compare(const struct choice *choices, bool released, bool as_der, unsigned *outcomes)
+static void compare_with_openssl(const struct trust_config *configs, bool legacy_index, bool as_der,
+                                 unsigned *outcomes)
 {
     static const err_t errors[] = {[DENIAL_NONE] = E_OK,
                                    [DENIAL_CERTIFICATE_REVOKED] = E_CERT_REVOKED,
                                    [DENIAL_CERTIFICATE_UNTRUSTED] = E_CERT_UNKNOWN_CA};
     const struct anchor_record *anchors[ROOTS];
-    struct x509_trust *trust = open_trust(choices, as_der);
+    struct x509_trust *trust = open_trust(configs, as_der);
     struct x509_seen again;
     size_t count = 0;
     for (int i = 0; i < ROOTS; i++)
-        if (choices[i].trusted)
-            anchors[count++] = &choices[i].record;
-    for (int n = 0; n < ROOTS * ENDS; n++) {
-        const struct family *f = &families[n / ENDS];
-        const struct x509_seen *seen = &f->seen[n % ENDS];
-        enum denial want = openssl_status(f, &choices[n / ENDS], f->ends[n % ENDS].x509);
+        if (configs[i].trusted)
+            anchors[count++] = &configs[i].record;
+    for (int n = 0; n < ROOTS * LEAVES; n++) {
+        const struct family *f = &families[n / LEAVES];
+        const struct x509_seen *seen = &f->seen[n % LEAVES];
+        enum denial want = openssl_status(f, &configs[n / LEAVES], f->leaves[n % LEAVES].x509);
         enum denial got = certificate_status(anchors, count, seen->mark, &seen->path);
         outcomes[want]++;
-        assert_int_equal(verify(trust, &f->ends[n % ENDS], &f->ca, &again), errors[want]);
-        /* A released index does not identify the key of an intermediate CA, so its CRL applies by name. */
-        if (!released || n % ENDS < 2 || got != DENIAL_CERTIFICATE_REVOKED)
+        assert_int_equal(verify(trust, &f->leaves[n % LEAVES], &f->ca, &again), errors[want]);
+        /* A legacy index does not identify the key of an intermediate CA, so its CRL applies by name. */
+        if (!legacy_index || n % LEAVES < 2 || got != DENIAL_CERTIFICATE_REVOKED)
             assert_int_equal(got, want);
         /* A member that registered at level 2 has only a mark. */
-        if (want == DENIAL_CERTIFICATE_REVOKED && n % ENDS < 2)
+        if (want == DENIAL_CERTIFICATE_REVOKED && n % LEAVES < 2)
             assert_int_equal(certificate_status(anchors, count, seen->mark, NULL),
                              DENIAL_CERTIFICATE_REVOKED);
     }
@@ -199,19 +203,19 @@ static void compare(const struct choice *choices, bool released, bool as_der, un
 static void every_decision_agrees_with_openssl(void **state)
 {
     (void)state;
-    static struct choice choices[ROOTS];
+    static struct trust_config configs[ROOTS];
     unsigned outcomes[DENIAL_CERTIFICATE_UNTRUSTED + 1] = {0};
     struct draw d;
     draw_init(&d, 37);
     for (int round = 0; round < ROUNDS; round++) {
-        bool released = round % 3 == 0;
+        bool legacy_index = round % 3 == 0;
         for (int i = 0; i < ROOTS; i++)
-            choose(&d, &families[i], released, &choices[i]);
-        compare(choices, released, round % 2 == 0, outcomes);
+            draw_trust_config(&d, &families[i], legacy_index, &configs[i]);
+        compare_with_openssl(configs, legacy_index, round % 2 == 0, outcomes);
         for (int i = 0; i < ROOTS; i++) {
-            crl_index_close(&choices[i].index);
-            OPENSSL_free(choices[i].ders[0]);
-            OPENSSL_free(choices[i].ders[1]);
+            crl_index_close(&configs[i].index);
+            OPENSSL_free(configs[i].ders[0]);
+            OPENSSL_free(configs[i].ders[1]);
         }
     }
     assert_true(outcomes[DENIAL_NONE] >= ROUNDS);
@@ -230,27 +234,28 @@ static void an_anchor_without_facts_evicts_nobody(void **state)
     assert_int_equal(certificate_status(anchors, 1, seen->mark, &seen->path), DENIAL_CERTIFICATE_UNTRUSTED);
 }
 
-/* The path ends at the intermediate CA, so it must record which root can revoke that. */
+/* The path ends at the intermediate CA, so it must record which root can revoke that CA. */
 static void only_its_own_root_revokes_an_intermediate_anchor(void **state)
 {
     (void)state;
     const struct family *f = &families[0];
-    for (int by = 0; by < 2; by++) {
-        uint8_t der[PKI_CRL_MAX], room[PKI_CRL_MAX];
+    for (int revoker = 0; revoker < 2; revoker++) {
+        uint8_t der[PKI_CRL_MAX], marks_buffer[PKI_CRL_MAX];
         struct x509_seen seen, again;
         struct x509_trust *trust = pki_trust(&f->ca);
         assert_ok(x509_trust_add(trust, pki_der(&families[1].root)));
         assert_ok(x509_trust_add(trust, pki_der(&f->root)));
-        assert_ok(verify(trust, &f->ends[2], &f->ca, &seen));
-        struct anchor_record ca = {.cert = pki_der(&f->ca)}, root = {.cert = pki_der(&families[by].root)};
+        assert_ok(verify(trust, &f->leaves[2], &f->ca, &seen));
+        struct anchor_record ca = {.cert = pki_der(&f->ca)},
+                             root = {.cert = pki_der(&families[revoker].root)};
         const struct anchor_record *anchors[] = {&ca, &root};
-        root.crl = pki_make_crl(&families[by].root, &families[by].ca, PKI_DAY_S, der);
+        root.crl = pki_make_crl(&families[revoker].root, &families[revoker].ca, PKI_DAY_S, der);
         anchor_facts_derive(&ca, NULL);
-        anchor_facts_derive(&root, room);
+        anchor_facts_derive(&root, marks_buffer);
         assert_int_equal(certificate_status(anchors, 2, seen.mark, &seen.path),
-                         by == 0 ? DENIAL_CERTIFICATE_REVOKED : DENIAL_NONE);
+                         revoker == 0 ? DENIAL_CERTIFICATE_REVOKED : DENIAL_NONE);
         assert_ok(x509_trust_add_crl(trust, root.crl));
-        assert_int_equal(verify(trust, &f->ends[2], &f->ca, &again), by == 0 ? E_CERT_REVOKED : E_OK);
+        assert_int_equal(verify(trust, &f->leaves[2], &f->ca, &again), revoker == 0 ? E_CERT_REVOKED : E_OK);
         x509_trust_free(trust);
     }
 }

@@ -6,7 +6,7 @@
  *   3. Every registration since the last group reset is recorded, unless a reset is due.
  *   4. The keys are replaced if and only if one of those registrations is evicted, or its key is
  *      replaced by one for a wider prefix.
- *   5. A KEK renewal is followed by a reset if and only if a secret that holds the KEK was replaced. */
+ *   5. A KEK renewal is followed by a reset if and only if a KEK holder's pre-shared key was replaced. */
 #include "cluster/access/access.h"
 #include "cluster/access/revoke.h"
 #include "cluster/state/ks_branch.h"
@@ -43,24 +43,24 @@ struct list {
 };
 
 /* The model of the policy and of the registrations, with which the state is compared. */
-struct world {
+struct model {
     struct ks *ks;
     struct draw d;
     struct group_config config;
     struct {
-        bool listed, named;
+        bool listed, authorizes_names;
         unsigned version;
     } keys[KEYS];
     bool trusted[CAS];
     int revoked[CAS]; /* the certificate on the CRL, or -1 */
     long crl_number;
-    struct registration ledger[STEPS]; /* registrations since the last reset */
-    size_t ledger_count;
+    struct registration registrations[STEPS]; /* registrations since the last reset */
+    size_t registration_count;
     struct list previewed, evicted;
     bool exposed; /* The current step must request new keys. */
 };
-static struct world world;
-static unsigned denials[DENIAL_CERTIFICATE_UNTRUSTED + 1], former_evictions, stale_renewals, widenings;
+static struct model model;
+static unsigned denials[DENIAL_CERTIFICATE_UNTRUSTED + 1], former_evictions, stale_renewals, widened_keys;
 
 static struct addr site_addr(unsigned site)
 {
@@ -77,7 +77,7 @@ static struct identity site_name(unsigned site)
 static struct identity draw_site_identity(unsigned site)
 {
     struct addr addr = site_addr(site);
-    return draw_below(&world.d, 2) ? site_name(site) : identity_from_addr(&addr);
+    return draw_below(&model.d, 2) ? site_name(site) : identity_from_addr(&addr);
 }
 
 /* Key 0 covers all sites, keys 1 and 2 cover half of them each, and the others cover one site each. */
@@ -92,7 +92,7 @@ static int current_key(const struct addr *addr)
 {
     for (int key = KEYS - 1; key >= 0; key--) {
         struct prefix prefix = key_prefix(key);
-        if (world.keys[key].listed && prefix_has(&prefix, addr))
+        if (model.keys[key].listed && prefix_has(&prefix, addr))
             return key;
     }
     return -1;
@@ -100,7 +100,7 @@ static int current_key(const struct addr *addr)
 
 static const struct ks_group *group(void)
 {
-    return group_of(world.ks, 1);
+    return group_of(model.ks, 1);
 }
 
 static bool reset_is_due(void)
@@ -121,7 +121,7 @@ static void add_line(struct list *list, const struct identity *identity, const s
 
 static void on_previewed(void *context, const struct policy_eviction *e)
 {
-    if (e->denial != DENIAL_CREDENTIAL_CHANGED) /* That holder is counted, but left to the reset. */
+    if (e->denial != DENIAL_CREDENTIAL_CHANGED) /* Its key was widened: it is counted, but not evicted. */
         add_line(context, e->identity, e->addr, e->is_former, e->denial);
 }
 
@@ -130,14 +130,14 @@ static void on_removed(void *context, const struct ks_group *from, const struct 
     (void)context;
     if (member->denial == DENIAL_NONE)
         return;
-    add_line(&world.evicted, &member->record.identity, &member->record.endpoint.addr, member->is_former,
+    add_line(&model.evicted, &member->record.identity, &member->record.endpoint.addr, member->is_former,
              member->denial);
-    world.exposed |= member->is_former || timeline_holds_kek(from, &member->record);
+    model.exposed |= member->is_former || timeline_holds_kek(from, &member->record);
     denials[member->denial]++;
     former_evictions += member->is_former;
 }
 
-static void assert_passes(void *context, const struct holder *holder)
+static void assert_has_access(void *context, const struct holder *holder)
 {
     assert_int_equal(access_decide(context, &holder->claim, ACCESS_HOLD), DENIAL_NONE);
 }
@@ -147,8 +147,8 @@ static void mark_recorded(void *context, const struct holder *holder)
     bool *found = context;
     if (holder->member != NULL && !timeline_holds_kek(group(), &holder->member->record))
         return;
-    for (size_t i = 0; i < world.ledger_count; i++) {
-        const struct registration *p = &world.ledger[i];
+    for (size_t i = 0; i < model.registration_count; i++) {
+        const struct registration *p = &model.registrations[i];
         found[i] |= identity_equal(&p->identity, holder->claim.identity) &&
                     addr_equal(&p->addr, holder->claim.peer) && p->mark == holder->claim.mark;
     }
@@ -157,11 +157,11 @@ static void mark_recorded(void *context, const struct holder *holder)
 /* Checks properties 2 and 3. */
 static void check_holders(void)
 {
-    struct access_view view = access_view_of(&world.ks->state, group());
+    struct access_view view = access_view_of(&model.ks->state, group());
     bool found[STEPS] = {0};
-    affected_visit(&(struct affected){0}, group(), true, assert_passes, &view);
+    affected_visit(&(struct affected){0}, group(), true, assert_has_access, &view);
     affected_visit(&(struct affected){0}, group(), true, mark_recorded, found);
-    for (size_t i = 0; i < world.ledger_count; i++)
+    for (size_t i = 0; i < model.registration_count; i++)
         assert_true(found[i] || reset_is_due());
 }
 
@@ -170,14 +170,14 @@ static void check_holders(void)
 /* Tries to register the site with a random identity and credential, if that could authenticate it. */
 static void register_site(unsigned site)
 {
-    struct ks *ks = world.ks;
+    struct ks *ks = model.ks;
     struct registration p = {.addr = site_addr(site), .identity = draw_site_identity(site), .key = -1};
     struct command c = {.type = CMD_MEMBER_ADMITTED};
     struct cmd_member_admitted *m = &c.u.member_admitted;
-    unsigned cert = site + SITES * draw_below(&world.d, 2);
-    m->proof = draw_below(&world.d, 2) ? PROOF_PSK : PROOF_CERT;
+    unsigned cert = site + SITES * draw_below(&model.d, 2);
+    m->proof = draw_below(&model.d, 2) ? PROOF_PSK : PROOF_CERT;
     if (m->proof == PROOF_CERT) {
-        if (!world.trusted[cert / SITES] || world.revoked[cert / SITES] == (int)cert)
+        if (!model.trusted[cert / SITES] || model.revoked[cert / SITES] == (int)cert)
             return;
         m->path = seen[cert].path;
         m->proof_mark = p.mark = seen[cert].mark;
@@ -185,11 +185,11 @@ static void register_site(unsigned site)
         p.key = current_key(&p.addr);
         if (p.key < 0)
             return;
-        p.version = world.keys[p.key].version;
+        p.version = model.keys[p.key].version;
     }
     m->proof_tag = ks_claim_tag(&ks->state, m->proof, &p.addr);
     m->peer_level = PEER_LEVEL;
-    m->protocol.gikev2 = draw_below(&world.d, 8) == 0;
+    m->protocol.gikev2 = draw_below(&model.d, 8) == 0;
     m->registered = (struct cmd_member_registered){.group_id = 1,
                                                    .identity = p.identity,
                                                    .endpoint = {p.addr, 848},
@@ -197,45 +197,45 @@ static void register_site(unsigned site)
                                                    .offered_seq = group()->record.seq};
     p.successor = p.key;
     if (apply(ks, &c) == E_OK)
-        world.ledger[world.ledger_count++] = p;
+        model.registrations[model.registration_count++] = p;
 }
 
 static void edit_group(void)
 {
-    struct group_config *config = &world.config;
-    config->rule_count = draw_below(&world.d, 2) ? 3 + draw_below(&world.d, 6) : 0;
+    struct group_config *config = &model.config;
+    config->rule_count = draw_below(&model.d, 2) ? 3 + draw_below(&model.d, 6) : 0;
     for (size_t i = 0; i < config->rule_count; i++) {
-        if (draw_below(&world.d, 2))
-            config->rules[i] = (struct member_rule){.identity = site_name(draw_below(&world.d, SITES))};
+        if (draw_below(&model.d, 2))
+            config->rules[i] = (struct member_rule){.identity = site_name(draw_below(&model.d, SITES))};
         else
             config->rules[i] = (struct member_rule){.is_prefix = true,
-                                                    .prefix = key_prefix((int)draw_below(&world.d, KEYS))};
+                                                    .prefix = key_prefix((int)draw_below(&model.d, KEYS))};
     }
-    config->branches_only = config->rule_count == 0 && draw_below(&world.d, 6) == 0;
-    config->protocol = draw_below(&world.d, 6) == 0 ? GROUP_PROTOCOL_GDOI : GROUP_PROTOCOL_BOTH;
+    config->branches_only = config->rule_count == 0 && draw_below(&model.d, 6) == 0;
+    config->protocol = draw_below(&model.d, 6) == 0 ? GROUP_PROTOCOL_GDOI : GROUP_PROTOCOL_BOTH;
 }
 
 static void edit_model(void)
 {
-    unsigned key = draw_below(&world.d, KEYS), ca = draw_below(&world.d, CAS);
-    switch (draw_below(&world.d, 8)) {
+    unsigned key = draw_below(&model.d, KEYS), ca = draw_below(&model.d, CAS);
+    switch (draw_below(&model.d, 8)) {
     case 0:
         edit_group();
         break;
     case 1:
-        world.keys[key].version++;
+        model.keys[key].version++;
         break;
     case 2:
-        world.keys[key].named ^= true;
+        model.keys[key].authorizes_names ^= true;
         break;
     case 3:
-        world.trusted[ca] = !world.trusted[ca] || draw_below(&world.d, 2);
+        model.trusted[ca] = !model.trusted[ca] || draw_below(&model.d, 2);
         break;
     case 4:
-        world.revoked[ca] = (int)(ca * SITES + draw_below(&world.d, SITES));
+        model.revoked[ca] = (int)(ca * SITES + draw_below(&model.d, SITES));
         break;
     default:
-        world.keys[key].listed ^= true;
+        model.keys[key].listed ^= true;
     }
 }
 
@@ -246,27 +246,28 @@ static struct policy *make_policy(void)
     struct anchor_record anchors[CAS] = {0};
     uint8_t *ders[CAS] = {0};
     struct policy_spec wanted = {
-        true, true, true, .groups = &world.config, .group_count = 1, .psks = psks, .anchors = anchors};
+        true, true, true, .groups = &model.config, .group_count = 1, .psks = psks, .anchors = anchors};
     for (int i = 0; i < KEYS; i++) {
-        snprintf(secrets[i], sizeof(secrets[i]), "key %d, version %u", i, world.keys[i].version);
-        if (world.keys[i].listed)
-            psks[wanted.psk_count++] = (struct policy_psk_spec){key_prefix(i), bytes_of_text(secrets[i]),
-                                                                world.keys[i].named ? "*.example.net" : NULL};
+        snprintf(secrets[i], sizeof(secrets[i]), "key %d, version %u", i, model.keys[i].version);
+        if (model.keys[i].listed)
+            psks[wanted.psk_count++] =
+                (struct policy_psk_spec){key_prefix(i), bytes_of_text(secrets[i]),
+                                         model.keys[i].authorizes_names ? "*.example.net" : NULL};
     }
-    world.crl_number++;
+    model.crl_number++;
     for (int i = 0; i < CAS; i++) {
-        struct pki_crl_plan plan = {.number = world.crl_number,
-                                    .revoked = world.revoked[i] >= 0 ? &certs[world.revoked[i]] : NULL};
-        if (!world.trusted[i])
+        struct pki_crl_plan plan = {.number = model.crl_number,
+                                    .revoked = model.revoked[i] >= 0 ? &certs[model.revoked[i]] : NULL};
+        if (!model.trusted[i])
             continue;
         anchors[wanted.anchor_count++] =
             (struct anchor_record){.name = {(char)('a' + i)},
                                    .fingerprint = {(uint8_t)(1 + i)},
-                                   .crl_digest = {(uint8_t)world.crl_number},
+                                   .crl_digest = {(uint8_t)model.crl_number},
                                    .cert = pki_der(&cas[i]),
                                    .crl = pki_issue_crl(&cas[i], plan, &ders[i])};
     }
-    struct policy_maker maker = maker_of(world.ks);
+    struct policy_maker maker = maker_of(model.ks);
     struct policy *policy;
     assert_ok(policy_make(&maker, &wanted, &policy));
     for (int i = 0; i < CAS; i++)
@@ -279,16 +280,17 @@ static int compare_lines(const void *a, const void *b)
     return strcmp(a, b);
 }
 
-/* A key that a change adds succeeds one that the same change deletes. */
+/* If a change deletes a registration's key and adds one for its address, the added key is the successor. */
 static void follow_deleted_keys(const bool *was_listed)
 {
-    for (struct registration *p = world.ledger; p < world.ledger + world.ledger_count; p++) {
+    for (struct registration *p = model.registrations; p < model.registrations + model.registration_count;
+         p++) {
         int key = current_key(&p->addr);
-        if (p->successor < 0 || world.keys[p->successor].listed || key < 0 || was_listed[key])
+        if (p->successor < 0 || model.keys[p->successor].listed || key < 0 || was_listed[key])
             continue;
         bool is_wider = key_prefix(key).bits < key_prefix(p->successor).bits;
-        world.exposed |= is_wider;
-        widenings += is_wider && !reset_is_due();
+        model.exposed |= is_wider;
+        widened_keys += is_wider && !reset_is_due();
         p->successor = key;
     }
 }
@@ -296,54 +298,54 @@ static void follow_deleted_keys(const bool *was_listed)
 /* Commits this many random edits as one revision, and checks property 1. */
 static void edit_policy(unsigned edits)
 {
-    struct policy_port port = port_of(world.ks);
+    struct policy_port port = port_of(model.ks);
     struct policy_result result = {.err = E_INTERNAL};
     bool was_listed[KEYS];
     for (int key = 0; key < KEYS; key++)
-        was_listed[key] = world.keys[key].listed;
+        was_listed[key] = model.keys[key].listed;
     while (edits-- > 0)
         edit_model();
     follow_deleted_keys(was_listed);
     struct policy *policy = make_policy();
-    world.previewed.count = 0;
+    model.previewed.count = 0;
     struct eviction_counts counts =
-        policy_preview(&world.ks->state, policy, world.ks->now_ms, on_previewed, &world.previewed);
+        policy_preview(&model.ks->state, policy, model.ks->now_ms, on_previewed, &model.previewed);
     struct policy_submission submission = {.origin = POLICY_BY_KSCTL, .author = "test", .policy = policy};
     assert_ok(policy_submit(&port, &submission, save_policy_result, &result));
     assert_ok(result.err);
     policy_free(policy);
     assert_memory_equal(&result.evictions, &counts, sizeof(counts));
-    assert_int_equal(world.evicted.count, world.previewed.count);
-    qsort(world.previewed.lines, world.previewed.count, sizeof(world.previewed.lines[0]), compare_lines);
-    qsort(world.evicted.lines, world.evicted.count, sizeof(world.evicted.lines[0]), compare_lines);
-    for (size_t i = 0; i < world.evicted.count; i++)
-        assert_string_equal(world.evicted.lines[i], world.previewed.lines[i]);
+    assert_int_equal(model.evicted.count, model.previewed.count);
+    qsort(model.previewed.lines, model.previewed.count, sizeof(model.previewed.lines[0]), compare_lines);
+    qsort(model.evicted.lines, model.evicted.count, sizeof(model.evicted.lines[0]), compare_lines);
+    for (size_t i = 0; i < model.evicted.count; i++)
+        assert_string_equal(model.evicted.lines[i], model.previewed.lines[i]);
 }
 
 static void edit_branch(unsigned site)
 {
     struct branch_record old;
     struct branch_edit edit = {.branch = {.identity = draw_site_identity(site),
-                                          .credential = BRANCH_PSK + draw_below(&world.d, 2),
-                                          .group_count = draw_below(&world.d, 4) != 0,
+                                          .credential = BRANCH_PSK + draw_below(&model.d, 2),
+                                          .group_count = draw_below(&model.d, 4) != 0,
                                           .groups = {1}}};
     uint8_t buffer[BRANCH_EDIT_MAX];
     struct writer w = writer_over(buffer, sizeof(buffer));
-    if (ks_branch_find(&world.ks->state, &edit.branch.identity, &old)) {
+    if (ks_branch_find(&model.ks->state, &edit.branch.identity, &old)) {
         edit.branch.modified_ms = old.modified_ms;
-        edit.remove = draw_below(&world.d, 2);
+        edit.remove = draw_below(&model.d, 2);
     }
     edit.readmit = !edit.remove;
     branch_edit_encode(&w, &edit);
-    apply(world.ks, &(struct command){.type = CMD_BRANCH_CHANGE, .u.branch_change.edits = writer_bytes(&w)});
+    apply(model.ks, &(struct command){.type = CMD_BRANCH_CHANGE, .u.branch_change.edits = writer_bytes(&w)});
 }
 
 static void make_keys(const struct rekey_due *due)
 {
     struct command c;
-    assert_ok(keys_make_as(world.ks, due, &c));
+    assert_ok(keys_make_as(model.ks, due, &c));
     if (group()->pushing)
-        keys_pushed(world.ks);
+        keys_pushed(model.ks);
 }
 
 static void reset_group(void)
@@ -353,7 +355,7 @@ static void reset_group(void)
                                   .new_kek = true,
                                   .new_tek = NEW_TEK_PROMPT,
                                   .old_teks = OLD_TEKS_DELETE_NOW});
-    world.ledger_count = 0;
+    model.registration_count = 0;
 }
 
 static void renew_kek(void)
@@ -361,7 +363,8 @@ static void renew_kek(void)
     bool is_stale = false;
     if (reset_is_due())
         reset_group();
-    for (const struct registration *p = world.ledger; p < world.ledger + world.ledger_count; p++)
+    for (const struct registration *p = model.registrations;
+         p < model.registrations + model.registration_count; p++)
         is_stale |= p->key >= 0 && p->version == UINT32_MAX;
     make_keys(&(struct rekey_due){.group_id = 1, .kind = REKEY_KEK, .new_kek = true});
     assert_int_equal(reset_is_due(), is_stale);
@@ -371,40 +374,41 @@ static void renew_kek(void)
 /* A credential that has been replaced once stays stale, even if a later change restores it. */
 static void mark_replaced_keys(void)
 {
-    for (struct registration *p = world.ledger; p < world.ledger + world.ledger_count; p++)
-        if (p->key >= 0 && (current_key(&p->addr) != p->key || world.keys[p->key].version != p->version))
+    for (struct registration *p = model.registrations; p < model.registrations + model.registration_count;
+         p++)
+        if (p->key >= 0 && (current_key(&p->addr) != p->key || model.keys[p->key].version != p->version))
             p->version = UINT32_MAX;
 }
 
 /* Performs one random action, and checks property 4 or 5. */
 static void step(void)
 {
-    unsigned site = draw_below(&world.d, SITES), action = draw_below(&world.d, 20);
+    unsigned site = draw_below(&model.d, SITES), action = draw_below(&model.d, 20);
     struct identity identity = draw_site_identity(site);
     bool was_due = reset_is_due();
-    world.ks->now_ms += 1000;
-    world.evicted.count = 0;
-    world.exposed = false;
+    model.ks->now_ms += 1000;
+    model.evicted.count = 0;
+    model.exposed = false;
     if (action == 0 || (was_due && action < 10)) {
         renew_kek();
         return;
     }
     if (action == 1)
-        apply(world.ks, &(struct command){.type = CMD_MEMBER_REMOVED, .u.member_removed = {1, identity}});
-    else if (action == 2 && draw_below(&world.d, 3) == 0)
-        assert_ok(apply(world.ks,
+        apply(model.ks, &(struct command){.type = CMD_MEMBER_REMOVED, .u.member_removed = {1, identity}});
+    else if (action == 2 && draw_below(&model.d, 3) == 0)
+        assert_ok(apply(model.ks,
                         &(struct command){.type = CMD_MEMBER_BARRED, .u.member_barred = {1, identity, ""}}));
     else if (action == 2)
-        apply(world.ks,
+        apply(model.ks,
               &(struct command){.type = CMD_MEMBER_READMITTED, .u.member_readmitted = {1, identity}});
     else if (action == 3)
         edit_branch(site);
     else if (action < 8)
-        edit_policy(1 + draw_below(&world.d, 3));
+        edit_policy(1 + draw_below(&model.d, 3));
     else
         register_site(site);
     mark_replaced_keys();
-    assert_int_equal(reset_is_due(), was_due || world.exposed);
+    assert_int_equal(reset_is_due(), was_due || model.exposed);
 }
 
 static void run_history(uint64_t seed)
@@ -412,12 +416,12 @@ static void run_history(uint64_t seed)
     void *ks = NULL;
     if (keys_setup(&ks) != 0)
         abort();
-    world = (struct world){.ks = ks, .keys = {{true, true, 0}}, .trusted = {true, true}, .revoked = {-1, -1}};
-    world.config = group()->record.config;
-    world.config.protocol = GROUP_PROTOCOL_BOTH;
-    world.ks->on_removed = on_removed;
-    world.ks->quick = seed > 2; /* Comparing the state with its rows takes most of the time. */
-    draw_init(&world.d, seed);
+    model = (struct model){.ks = ks, .keys = {{true, true, 0}}, .trusted = {true, true}, .revoked = {-1, -1}};
+    model.config = group()->record.config;
+    model.config.protocol = GROUP_PROTOCOL_BOTH;
+    model.ks->on_removed = on_removed;
+    model.ks->quick = seed > 2; /* Comparing the state with its rows takes most of the time. */
+    draw_init(&model.d, seed);
     assert_ok(apply(
         ks, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = HOLDERS_LEVEL}));
     edit_policy(0);
@@ -446,7 +450,7 @@ static void a_dry_run_and_the_change_evict_the_same_holders(void **state)
     for (size_t i = 0; i < ARRAY_LEN(expected); i++)
         if (denials[expected[i]] == 0)
             fail_msg("no holder was evicted because %s", denial_info(expected[i])->text);
-    assert_true(former_evictions > SEEDS && stale_renewals > 0 && widenings > 0);
+    assert_true(former_evictions > SEEDS && stale_renewals > 0 && widened_keys > 0);
 }
 
 /* ---- Unknown holders ---- */
@@ -456,14 +460,14 @@ static int setup_one_member(void **state)
     assert_int_equal(keys_setup(state), 0);
     add_shared_key(*state);
     assert_ok(join(*state, 1, 1));
-    world = (struct world){.ks = *state};
+    model = (struct model){.ks = *state};
     return apply(
         *state, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = HOLDERS_LEVEL});
 }
 
 static bool barring_a_non_member_resets(uint8_t n)
 {
-    assert_ok(apply(world.ks,
+    assert_ok(apply(model.ks,
                     &(struct command){.type = CMD_MEMBER_BARRED, .u.member_barred = {1, member_id(n), ""}}));
     return reset_is_due();
 }

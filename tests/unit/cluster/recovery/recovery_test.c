@@ -73,7 +73,7 @@ static void a_fence_needs_a_valid_signature_and_survives_a_restart(void **state)
     assert_int_equal(record.target_count, SERVERS);
     assert_int_equal(deliver_fence(&lab->ks[2], &record), FENCE_ABSENT);
     altered = record;
-    altered.notice[8 + CLUSTER_ID_LEN] ^= 1;
+    altered.notice[8 + CLUSTER_ID_LEN] ^= 1; /* the first byte of the new cluster's ID */
     assert_int_equal(deliver_fence(old, &altered), FENCE_REJECTED);
     const uint8_t *id = cluster_state(old->cluster)->cluster.cluster_id;
     assert_ok(fence_notice_make(&altered, id, id, NULL, NULL));
@@ -81,7 +81,7 @@ static void a_fence_needs_a_valid_signature_and_survives_a_restart(void **state)
 
     assert_int_equal(deliver_fence(old, &record), FENCE_ACCEPTED);
     assert_int_equal(cluster_contact(old->cluster), CONTACT_NONE);
-    wait_until(lab, !lab->ks[0].ready); /* The fenced server no longer completes its quorum. */
+    wait_until(lab, !lab->ks[0].ready); /* The fenced server no longer counts towards a quorum. */
     ks_close(old);
     ks_start(old);
     assert_int_equal(cluster_contact(old->cluster), CONTACT_NONE);

@@ -58,7 +58,7 @@ static struct secret key_of(const char *text)
 
 static const char backup_key[] = "a backup key of a test";
 
-/* Both keys are outside the data directory, which must be empty for a restore. */
+/* The node key and the backup key are outside the data directory, which must be empty for a restore. */
 static int setup_key(void **state)
 {
     if (node_setup(state) != 0)
@@ -146,7 +146,7 @@ static void a_restore_creates_a_new_cluster_with_the_saved_state(void **state)
     }
 }
 
-/* Pseudotime depends on this. The clock keeps its offset from the wall clock, and never steps back. */
+/* Time-based anti-replay needs cluster time to keep its offset from the wall clock, and never step back. */
 static void cluster_time_continues_after_a_restore(void **state)
 {
     struct node *node = *state;
@@ -255,15 +255,15 @@ static void a_directory_that_is_not_empty_is_left_unchanged(void **state)
 }
 
 /* A disk that becomes full after a given number of writes. */
-struct failing {
+struct failing_disk {
     unsigned writes_left;
 };
 
 static ssize_t failing_write(void *context, int fd, const void *data, size_t len, off_t at)
 {
-    struct failing *failing = context;
-    if (failing->writes_left-- == 0) {
-        failing->writes_left = 0;
+    struct failing_disk *failing_disk = context;
+    if (failing_disk->writes_left-- == 0) {
+        failing_disk->writes_left = 0;
         errno = ENOSPC;
         return -1;
     }
@@ -281,8 +281,8 @@ static void a_full_disk_leaves_nothing_behind(void **state)
 {
     struct node *node = *state;
     struct restore_report report;
-    struct failing failing;
-    struct disk disk = {failing_write, working_sync, &failing, NULL};
+    struct failing_disk failing_disk;
+    struct disk disk = {failing_write, working_sync, &failing_disk, NULL};
     struct restore_options options = {node->dir, node->key, &disk, &rng_system, NULL, NULL, &clock_system};
     struct secret key = key_of(backup_key);
     err_t err = E_FULL;
@@ -292,7 +292,7 @@ static void a_full_disk_leaves_nothing_behind(void **state)
     node_stop(node);
     destroy_data(node);
     while (writes < 50) {
-        failing.writes_left = writes;
+        failing_disk.writes_left = writes;
         err = cluster_restore(&options, (struct bytes){backup.file, backup.len}, &key, &report);
         if (err == E_OK)
             break;

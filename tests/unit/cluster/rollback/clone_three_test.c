@@ -1,9 +1,11 @@
-/* A clone of a key server runs at another address. The original is unaffected, even when it restarts. */
+/* A clone of a key server runs at another address. The original is unaffected, even when it restarts. Of two
+ * servers, the one with the lower node ID dials. Its peer verifies it with a callback, a test connection to
+ * its committed address (cluster/node/location.h). Until then it is unverified, or suspect. */
 #include "cluster/node/location.h"
 #include "cluster/rollback/rollback.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
-/* A peer that is connected to this very process cannot be hearing another one. */
+/* A peer that is connected to this process has accepted it, so that peer's report of a clone is false. */
 static void assert_false_rejection_ignored(struct ks *ks, const struct ks *other)
 {
     struct peer *peer = peers_find(ks->cluster, cluster_node_id(other->cluster));
@@ -39,7 +41,8 @@ static void a_clone_is_rejected_and_the_original_continues(void **state)
     ks_join(&lab->ks[1], &lab->ks[0]);
     wait_until(lab, voter_count(&lab->ks[0]) == 2 && voter_count(&lab->ks[1]) == 2);
     wait_until(lab, lab->ks[0].ready && lab->ks[1].ready);
-    /* Only a later commit puts the promotion on both disks. An earlier copy would be a sole voter. */
+    /* A later commit puts the second server's promotion to voter on both disks. A clone made before that
+     * would consider itself the only voter. */
     set_named_group(&lab->ks[0], "zero", 4);
     assert_false_rejection_ignored(&lab->ks[0], &lab->ks[1]);
     bool first_dials =
@@ -105,7 +108,8 @@ static void a_clone_behind_nat_neither_elects_nor_sustains_a_leader(void **state
     assert_int_not_equal(completion.err, E_OK);
     assert_no_quorum(clone, leader);
 
-    /* Its connections come from 127.0.0.1 in either place, so only the callback verifies the original. */
+    /* The server returns to its own address as the original. Its connections come from 127.0.0.1, as the
+     * clone's did, so only the callback can verify it. */
     ks_close(clone);
     clone->nat_address = (struct addr){0};
     ks_start(clone);
@@ -118,7 +122,8 @@ static bool reports_unverified(const struct ks *ks)
     return (cluster_conditions(ks->cluster) & CONDITION_BIT(UNVERIFIED)) != 0;
 }
 
-/* Its connections come from another address, so this has the effect of a firewall in front of its port. */
+/* Acts like a firewall in front of the server's cluster port. The server's connections do not come from its
+ * committed address, so it stays unverified. */
 static void ignore_callbacks(struct ks *ks)
 {
     ks->cluster->transport->hub->handler.on_called_back = NULL;

@@ -120,8 +120,8 @@ static void a_copy_of_a_running_server_is_detected(void **state)
 static void a_copy_of_the_abandoned_history_is_detected(void **state)
 {
     struct paths paths = make_paths(state);
-    char longer[100];
-    snprintf(longer, sizeof(longer), "%s/longer", paths.node->dir);
+    char longer_copy[100];
+    snprintf(longer_copy, sizeof(longer_copy), "%s/longer", paths.node->dir);
     start_server(&paths);
     node_stop(paths.node);
     save_copy(&paths);
@@ -129,11 +129,11 @@ static void a_copy_of_the_abandoned_history_is_detected(void **state)
     for (uint32_t i = 1; i < 9; i++)
         commit_group(paths.node, "blue", i);
     node_stop(paths.node);
-    test_snapshot_tree(paths.node->data_dir, longer);
+    test_snapshot_tree(paths.node->data_dir, longer_copy);
     roll_back(&paths);
     assert_int_equal(start_server(&paths), 1);
     node_stop(paths.node);
-    test_snapshot_tree(longer, paths.node->data_dir);
+    test_snapshot_tree(longer_copy, paths.node->data_dir);
     assert_int_equal(start_server(&paths), 1);
     assert_int_not_equal(rolled_back_from(&paths), 0);
     node_stop(paths.node);

@@ -52,7 +52,8 @@ static void roll_back(struct lab *lab, struct ks *ks)
     ks_start(ks);
 }
 
-/* Issuing a token needs both other servers, so the server stays suspended while one of them is down. */
+/* To rejoin, the server needs a join token, which takes both other servers to commit. One of them is down, so
+ * the server stays suspended. */
 static void a_rolled_back_server_is_suspended(void **state)
 {
     struct lab *lab = *state;
@@ -133,7 +134,7 @@ static void a_rolled_back_server_rejoins_automatically_under_a_new_id(void **sta
 {
     struct lab *lab = *state;
     uint8_t old_id[NODE_ID_LEN];
-    char aside[100];
+    char old_data_dir[100];
     lab_form_cluster(lab);
     memcpy(old_id, cluster_node_id(lab->ks[2].cluster), NODE_ID_LEN);
     roll_back(lab, &lab->ks[2]);
@@ -147,8 +148,8 @@ static void a_rolled_back_server_rejoins_automatically_under_a_new_id(void **sta
     wait_until(lab, voter_count(&lab->ks[0]) == 3 && voter_count(&lab->ks[1]) == 3 &&
                         voter_count(&lab->ks[2]) == 3);
     assert_null(ks_state_node(cluster_state(lab->ks[0].cluster), old_id));
-    snprintf(aside, sizeof(aside), "%s/set-aside", lab->ks[2].dir);
-    wait_until(lab, access(aside, F_OK) != 0);
+    snprintf(old_data_dir, sizeof(old_data_dir), "%s/set-aside", lab->ks[2].dir);
+    wait_until(lab, access(old_data_dir, F_OK) != 0);
     /* The new node votes, so the cluster survives the loss of another server. */
     ks_close(&lab->ks[1]);
     set_named_group(&lab->ks[2], "after", 9);

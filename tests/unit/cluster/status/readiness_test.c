@@ -107,7 +107,8 @@ static void every_combination_follows_the_rules(void **state)
     assert_subsets_follow_rules(every_condition, 0);
 }
 
-/* One UNUSABLE condition decides the result, so the two halves need not be multiplied in full. */
+/* The halves are the UNUSABLE conditions and all others. Any UNUSABLE condition decides the result, so only
+ * some combinations across the halves are tested. */
 static void every_combination_within_each_half_follows_the_rules(void **state)
 {
     (void)state;

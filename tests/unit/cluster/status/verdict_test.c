@@ -1,4 +1,5 @@
-/* The encoding of verdicts: a peer receives every condition, and tolerates later or damaged messages. */
+/* The encoding of verdicts (health reports): a peer receives every condition, and tolerates damaged messages
+ * and those of a later build. */
 #include "cluster/status/verdict.h"
 
 #include <string.h>
@@ -21,7 +22,7 @@ static struct verdict round_trip(condition_set conditions)
     struct verdict sent = {0}, decoded;
     struct observations observations;
     bool has_observations;
-    verdict_judge(&sent, conditions, no_details);
+    verdict_set_findings(&sent, conditions, no_details);
     assert_ok(verdict_decode(&decoded, &observations, &has_observations, encode(&sent, NULL)));
     assert_false(has_observations);
     return decoded;
