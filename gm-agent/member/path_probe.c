@@ -97,8 +97,8 @@ bool path_probe_next(struct path_probe *p, uint64_t now_ms, size_t *target, uint
 
 void path_probe_answer(struct path_probe *p, size_t target, uint16_t seq, uint32_t len, uint64_t now_ms)
 {
-    struct path_target *t = &p->targets[target];
-    if (target >= p->count || t->phase == PROBE_IDLE || len != t->len || (uint16_t)(t->seq - seq) >= t->tries)
+    struct path_target *t = target < p->count ? &p->targets[target] : NULL;
+    if (t == NULL || t->phase == PROBE_IDLE || len != t->len || (uint16_t)(t->seq - seq) >= t->tries)
         return; /* The reply is late or unrelated. */
     if (t->phase == PROBE_SHORT) {
         try_full(p, t, now_ms);
