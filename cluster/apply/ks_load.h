@@ -1,8 +1,8 @@
 /* ks_load.h - rebuilds the state in memory from the tables, in the order of storage/tables.def.
  *
  * Rows may come from a damaged disk, a snapshot or a backup. Loading fails with E_CORRUPT if a row does not
- * decode, is stored under a key other than its own, names a missing group or member, or exceeds the bound of
- * its table. Indexes and running sums are not stored; the loaders rebuild them. */
+ * decode, names a missing group or member, exceeds the bound of its table or, except for a branch, has the
+ * wrong key. Indexes and running sums are not stored; the loaders rebuild them. */
 #ifndef CLUSTER_APPLY_KS_LOAD_H
 #define CLUSTER_APPLY_KS_LOAD_H
 

@@ -45,7 +45,7 @@ struct cluster_loop {
     struct sim_server *server;
     struct cluster *cluster;
     cluster_loop_fn on_iteration, on_timer;
-    uint64_t armed; /* number of the timer that counts */
+    uint64_t armed;                                                   /* number of the timer that counts */
     cluster_loop_fn work[DISK_WORKER_COUNT], done[DISK_WORKER_COUNT]; /* work is NULL for an idle worker. */
     bool started;
 };

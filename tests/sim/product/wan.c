@@ -139,7 +139,8 @@ static void catch_up(struct sim *sim, struct sim_server *leader, bool by_snapsho
     server_crash(late, false, UINT32_MAX);
     for (unsigned i = 1; i <= KEYS; i++) {
         /* The burst is faster than some disks, and a full queue asks its callers to wait. */
-        for (unsigned ms = 0; ms < QUEUE_WAIT_MS && leader->cluster->pending.proposals.count == PROPOSAL_MAX; ms++)
+        for (unsigned ms = 0; ms < QUEUE_WAIT_MS && leader->cluster->pending.proposals.count == PROPOSAL_MAX;
+             ms++)
             sim_run(sim, sim->now_ms + 1);
         set_key(leader, i);
         if (i % (by_snapshot ? 7 : 100) == 0)

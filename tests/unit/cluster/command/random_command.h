@@ -302,11 +302,11 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
         draw_bytes(d, c->u.policy_commit.after, POLICY_DIGEST_LEN);
         return;
     case CMD_POLICY_FILE:
-        c->u.policy_file.file =
-            (struct policy_file){.loaded_ms = draw_u64(d),
-                                 .revision = draw_u64(d),
-                                 .refused = draw_below(d, 2) == 1,
-                                 .fingerprints = draw_heap(d, (size_t)draw_below(d, 40) * POLICY_FINGERPRINT_LEN)};
+        c->u.policy_file.file = (struct policy_file){
+            .loaded_ms = draw_u64(d),
+            .revision = draw_u64(d),
+            .refused = draw_below(d, 2) == 1,
+            .fingerprints = draw_heap(d, (size_t)draw_below(d, 40) * POLICY_FINGERPRINT_LEN)};
         draw_bytes(d, c->u.policy_file.file.node_id, NODE_ID_LEN);
         draw_bytes(d, c->u.policy_file.file.digest, POLICY_DIGEST_LEN);
         return;
