@@ -11,8 +11,8 @@
  * (bars.h), credentials, branches and the group's settings. A withdrawal is a change that may end a party's
  * access. The *_LEVEL constants are cluster levels (storage/levels.def); holders are recorded from level 4.
  * A certificate's mark is a digest of its issuer and serial number. A mirrored bar is a copy of one that
- * another cluster has announced (server/announce). The module performs no I/O. Each file calls only those
- * listed before it:
+ * another cluster has announced (server/announce). A trust anchor's facts are the values parsed from its
+ * certificate and CRLs. The module performs no I/O. Each file calls only those listed before it:
  *
  *   inputs        anchor_facts, certificate, bar_table, bars
  *   decision      access

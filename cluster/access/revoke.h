@@ -1,5 +1,5 @@
-/* revoke.h - enforces the access decision on a group's holders, from HOLDERS_LEVEL on.
- *
+/* revoke.h - enforces the access decision on a group's holders, from HOLDERS_LEVEL on. A group's holders
+ * are "unknown" while some may be unrecorded. Any withdrawal then resets the group (keys/holders.h).
  * Code that changes an input of the decision only reports what it changed. At the end of the command,
  * revoke_enforce() decides about the affected holders, drops those denied and requests new keys. */
 #ifndef CLUSTER_ACCESS_REVOKE_H

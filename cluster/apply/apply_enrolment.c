@@ -17,7 +17,7 @@ err_t ks_apply_enrol_set(struct ks_apply *a, const struct cmd_enrol_set *c)
     if (ks_state_group(a->state, c->enrolment.group_id) == NULL)
         return E_UNKNOWN_GROUP;
     if (ks_psk_enrolled(a->state, &c->peer.addr) == NULL && !bars_have_room(a->state, 1))
-        return E_FULL;
+        return E_FULL; /* Each enrolment reserves a bar, so that the router can always be removed. */
     const struct identity branch = identity_from_addr(&c->peer.addr);
     bool readmits = a->state->level >= REMOVALS_LEVEL && removals_cover(a->state, &branch);
     if (readmits && c->keeps_removal)
@@ -28,7 +28,7 @@ err_t ks_apply_enrol_set(struct ks_apply *a, const struct cmd_enrol_set *c)
     if (err != E_OK)
         return err;
     if (psk->record.psk.len != 0 && !psk->record.enrolment.is_set)
-        return E_EXISTS;
+        return E_EXISTS; /* The address has a key that did not come from an enrolment. */
     psk->record.enrolment = c->enrolment;
     psk->record.enrolment.is_set = true;
     psk->record.enrolment.used = false;

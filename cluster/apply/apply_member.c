@@ -74,7 +74,7 @@ err_t ks_apply_member_revoked(struct ks_apply *a, const struct cmd_member_revoke
     if (member == NULL)
         return E_NOT_FOUND;
     if (member->record.proof_mark != c->proof_mark)
-        return E_STALE;
+        return E_STALE; /* The member has since registered with another credential. */
     a->result->group = group;
     a->result->group_id = c->group_id;
     holders_drop_member(a, group, &c->identity);

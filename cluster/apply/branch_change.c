@@ -11,14 +11,13 @@
 
 struct change {
     struct ks_apply *a;
-    const struct ks_part *parts; /* the first of the staged parts */
+    const struct ks_part *parts; /* edits that did not fit in the command (state/ks_staging.h) */
     struct identity previous;    /* of the edit that was checked last */
     size_t count, new_branches, new_keys;
-    struct level3_branches level3;
+    struct level3_branches level3; /* tracks evictions at cluster level 3 */
 };
 
-/* ---- Checking ---- */
-
+/* A key belongs to the policy, to a branch (of_branch) or to an enrolment. The policy's keys always stay. */
 bool branch_change_deletes_key(const struct ks_state *state, const struct branch_edit *edit)
 {
     const struct psk_record *key = ks_branch_key(state, &edit->branch);
@@ -42,7 +41,7 @@ const char *branch_change_conflict(const struct ks_state *state, const struct br
     const struct psk_record *key = ks_branch_key(state, branch);
     bool deletes_key = key != NULL && branch_change_deletes_key(state, edit);
     bool own_key = branch->credential == BRANCH_ENROLMENT || edit->psk.len != 0;
-    bool is_new = branch->modified_ms == 0;
+    bool is_new = branch->modified_ms == 0; /* The edit replaces no earlier version. */
     struct prefix host;
     bool has_address = branch_host(branch, &host);
     if (edit->remove)
@@ -66,8 +65,8 @@ const char *branch_change_conflict(const struct ks_state *state, const struct br
     return NULL;
 }
 
-/* Removing a router that is not a branch needs room for a bar, which members and enrolled routers have. */
-static bool is_removable(const struct ks_state *state, const struct branch_record *branch)
+/* A removal adds a row to the table of bars. One is already reserved for each member and enrolled router. */
+static bool can_bar_non_branch(const struct ks_state *state, const struct branch_record *branch)
 {
     const struct psk_record *key = ks_branch_key(state, branch);
     bool has_room = (key != NULL && key->enrolment.is_set) || bars_have_room(state, 1);
@@ -86,8 +85,9 @@ static err_t check_edit(struct change *change, const struct branch_edit *edit)
     if (change->count++ > 0 && (edit->remove || branch_order(&change->previous, &edit->branch.identity) >= 0))
         return E_RANGE; /* The edits must be sorted and distinct, and only the first may be a removal. */
     change->previous = edit->branch.identity;
+    /* modified_ms serves as a version number. An edit names the version that it replaces. */
     if (edit->branch.modified_ms != (exists ? old.modified_ms : 0) ||
-        (edit->remove && !exists && !is_removable(state, &edit->branch)) ||
+        (edit->remove && !exists && !can_bar_non_branch(state, &edit->branch)) ||
         branch_change_conflict(state, edit) != NULL)
         return E_STALE;
     for (size_t i = 0; i < edit->branch.group_count; i++)
@@ -102,8 +102,6 @@ static err_t check_edit(struct change *change, const struct branch_edit *edit)
     return fits ? E_OK : E_LIMIT;
 }
 
-/* ---- Applying ---- */
-
 /* Whether the edit takes a group away from any peer that may have registered as this identity. */
 static bool withdraws_group(const struct ks_group *group, const struct branch_record *old,
                             const struct branch_edit *edit)
@@ -115,6 +113,7 @@ static bool withdraws_group(const struct ks_group *group, const struct branch_re
                             (old != NULL && old->credential != edit->branch.credential));
 }
 
+/* Requests a new access check for the holders with this identity, which evicts those that fail it. */
 static void report_edit(struct ks_apply *a, const struct branch_record *old, const struct branch_edit *edit)
 {
     if (old != NULL && !edit->remove && branch_same_access(old, &edit->branch))

@@ -7,16 +7,16 @@
 #include "cluster/keys/sender_ids.h"
 
 /* Skipping may use up at most half of all IDs. If it would need more, all IDs are marked as lost instead. */
-static void skip_ids(struct ks_group *group, uint32_t unknown_s)
+static void skip_sender_ids(struct ks_group *group, uint32_t unrecorded_s)
 {
     struct sid_window *sids = &group->keys.sids;
-    uint64_t id_count = (uint64_t)1 << sids->bits, skipped = (uint64_t)ROLLBACK_SIDS_PER_S * unknown_s;
+    uint64_t id_count = (uint64_t)1 << sids->bits, skipped = (uint64_t)ROLLBACK_SIDS_PER_S * unrecorded_s;
     if (sids->bits == 0 || sender_ids_are_lost(group))
         return;
     if (sids->next - sids->first + skipped <= id_count / 2)
         sids->next += skipped;
     else
-        sids->lost = group->record.generation;
+        sids->lost = group->record.generation; /* No ID is safe for the keys generated so far. */
 }
 
 void rollback_guard_replace_keys(const struct ks_state *state, struct ks_group *group)
@@ -27,7 +27,7 @@ void rollback_guard_replace_keys(const struct ks_state *state, struct ks_group *
     if (group->has_keys && r->has_kek && (group->keys.sids.bits != 0 || r->config.sid_bits != 0)) {
         if (group->keys.sids.bits != 0)
             group->keys.sids.lost = r->generation;
-        group->keys.requests[REQUEST_RESET_NOW] = ++group->keys.asked;
+        group->keys.requests[REQUEST_RESET_NOW] = ++group->keys.asked; /* 'asked' numbers the requests. */
     }
     /* Parties that this state does not authorize may hold the KEK, so a rekey must not carry the next one. */
     if (state->level >= HOLDERS_LEVEL && r->has_kek) {
@@ -52,10 +52,10 @@ static void guard_group(struct ks_apply *a, struct ks_group *group, const struct
     bool may_have_rekeyed = c->rolled_back || c->unknown_s > ROLLBACK_REBOOT_S;
     if (may_have_rekeyed && !group->pushing && group->record.seq <= UINT32_MAX - 2U * ROLLBACK_SEQ_JUMP)
         group->record.seq += ROLLBACK_SEQ_JUMP;
-    if (c->rolled_back)
+    if (c->rolled_back) /* The rollback is certain, not merely possible. */
         rollback_guard_replace_keys(a->state, group);
     else
-        skip_ids(group, c->unknown_s);
+        skip_sender_ids(group, c->unknown_s);
 }
 
 err_t ks_apply_rollback_suspected(struct ks_apply *a, const struct cmd_rollback_suspected *c)

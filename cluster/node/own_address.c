@@ -8,7 +8,7 @@
 
 /* The name file holds one of these characters for name_is_local, and then the DNS name. */
 enum { NAME_LOCAL = '+', NAME_NOT_LOCAL = '-' };
-/* A file that cannot be read counts as empty, and the replicated state then decides. */
+/* Until the server has been ready, these files override the state. An unreadable file counts as absent. */
 static const char address_file[] = "address", name_file[] = "name";
 
 struct endpoint own_address_endpoint(const struct cluster *c)
@@ -32,6 +32,7 @@ err_t own_address_copy(const struct disk *disk, const char *from_dir, const char
     return text[0] != '\0' ? disk_replace(disk, to_dir, address_file, bytes_of_text(text)) : E_OK;
 }
 
+/* True if the DNS name used to resolve to this machine and no longer does, as happens on a clone. */
 static bool name_points_elsewhere(const struct cluster *c)
 {
     return c->address.name_is_local && !c->options.name_is_local &&
@@ -113,7 +114,6 @@ static bool differs_from_options(const struct cluster *c, const char *name, cons
            (name[0] == '\0' && !addr_equal(&at->addr, &own));
 }
 
-/* After a power failure, the files are more recent than the state. */
 bool own_address_is_moving(const struct cluster *c)
 {
     const struct node_record *row = node_own_row(c);

@@ -15,7 +15,8 @@
  * Each revision stores the values that it replaced, and policy_history reads them back as edits. A rollback
  * returns to an earlier revision, and an undo reverses a single one. Both build a document from those edits
  * and continue at step 3. In this module, "key" alone means a pre-shared key, and a peer is a router that
- * tries to register. A group_config calls its ACL entries "selectors" and its member list "rules".
+ * tries to register. A group_config calls its ACL entries "selectors" and its member list "rules". A grant
+ * is a part of a change that may admit more peers, such as a new key or member entry (policy_grants.h).
  *
  * Only the last two rows below read the store or propose commands; the others perform no I/O. Errors that end
  * a comment are those that the function can return. Each file calls only those listed before it:

@@ -117,7 +117,7 @@ static void append_detail(struct policy_diff *diff, const struct policy_edit *gr
 static void compare_acls(struct policy_diff *diff, const struct policy_edit *groups)
 {
     const struct group_config *from = groups->before.group, *to = groups->after.group;
-    int positions[POLICY_SELECTOR_MAX], next = 0; /* both are indexes in 'to' */
+    int positions[POLICY_SELECTOR_MAX], next = 0; /* indexes in 'to'; negative for a removed entry */
     if (from != NULL)
         policy_acl_align(from, to, positions);
     for (size_t i = 0; from != NULL && i < from->selector_count; i++) {

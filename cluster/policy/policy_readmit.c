@@ -1,3 +1,6 @@
+/* policy_readmit.c - read it from the end. policy_readmit_check steps back through the history, and PAST is
+ * the policy just before the revision in hand. The check_* functions find what that revision withdrew, the
+ * search_* functions choose samples where this overlaps a grant, and the try_* functions test the samples. */
 #include "cluster/policy/policy_readmit.h"
 
 #include <stdlib.h>
@@ -62,8 +65,6 @@ static void report_readmission(struct search *search, const struct policy_grant 
                      (unsigned long long)search->policies[PAST].revision + 1, text);
 }
 
-/* ---- Trying one sample ---- */
-
 /* Finds the grant that the error message should name. */
 static const struct policy_grant *find_grant(const struct search *search, const struct sample *sample)
 {
@@ -82,6 +83,7 @@ static const char *key_names(const struct policy_psk *key)
     return key != NULL ? key->names : "";
 }
 
+/* Whether the peer's credential authorizes its name. Otherwise the peer is known only by its address. */
 static bool is_known_by_name(const struct sample *sample, enum version version)
 {
     if (sample->addr.family == 0)
@@ -145,8 +147,6 @@ static void try_member_lists(struct search *search, const struct sample *sample)
         is_listed(search, sample, PAST))
         report_readmission(search, find_grant(search, sample));
 }
-
-/* ---- Choosing samples in a range of addresses ---- */
 
 static struct bytes name_of(const struct member_rule *entry)
 {
@@ -253,7 +253,7 @@ static void search_range(struct search *search, const struct sample *sample, con
 static void search_edited_keys(struct search *search, const struct sample *sample, const struct prefix *range)
 {
     const struct prefix *edited = search->key_ranges, *shared;
-    size_t at = 0;
+    size_t at = 0; /* A binary search finds the first edited range that can overlap. */
     for (size_t end = range != NULL ? search->key_range_count : 0; at < end;) {
         size_t middle = (at + end) / 2;
         if (addr_compare(&edited[middle].addr, &range->addr) < 0 && !prefix_covers(&edited[middle], range))
@@ -265,8 +265,6 @@ static void search_edited_keys(struct search *search, const struct sample *sampl
            count_work(search, 1))
         search_range(search, sample, shared);
 }
-
-/* ---- Comparing past withdrawals with the proposed grants ---- */
 
 /* Returns a member entry through which the grant admits peers, or false after the last one. A NULL entry
  * stands for the missing list of a group that admits everyone. */
@@ -350,6 +348,7 @@ static bool match_groups(const struct search *search, const struct group_config 
     return is_same_group(past, proposed) || is_same_group(past, out->groups[CURRENT]);
 }
 
+/* Reports a restriction, such as require_ppk, that was added since PAST and that the proposal lifts. */
 static void check_settings(struct search *search, const struct group_config *const groups[VERSIONS])
 {
     const struct policy_edit edit = {POLICY_GROUP, .after.group = groups[PROPOSED]};
@@ -451,8 +450,6 @@ static void check_edit(struct search *search, const struct policy_edit *edit)
     else if (edit->part == POLICY_ANCHOR && edit->before.anchor != NULL)
         check_anchor_edit(search, edit->before.anchor);
 }
-
-/* ---- Running a search ---- */
 
 static void index_proposal(struct search *search)
 {

@@ -169,6 +169,7 @@ static err_t write_clock_mark(const struct restore_options *options, const struc
     return disk_replace(options->disk, options->data_dir, "clock", writer_bytes(&w));
 }
 
+/* After a restore, the old cluster may still be in use. Records its size and where it served members. */
 static void describe_old_cluster(struct fence_record *record, const struct ks_state *state)
 {
     record->members = ks_state_largest_group_size(state);
@@ -194,7 +195,7 @@ static err_t make_successor(struct restore *restore, const struct backup_head *h
     err_t err = ks_restore(state, source->data_key, &restore->new_key, rng);
     if (err != E_OK)
         return err;
-    ks_restore_stagger(state, wall_ms / 1000);
+    ks_restore_stagger(state, wall_ms / 1000); /* A second restore gets other rekey sequence numbers. */
     err = fence_notice_make(fence, head->cluster_id, state->cluster.cluster_id, source->cert, source->key);
     if (err != E_OK || source->is_recovery)
         return err;

@@ -16,7 +16,7 @@ struct ca_rotation {
 };
 
 err_t ca_rotation_make_ca(struct cluster *c, bool same_key, struct ca_record *out) MUST_USE;
-void ca_rotation_step(struct cluster *c);
+void ca_rotation_step(struct cluster *c); /* does this server's part of a phase, or renews an aging CA */
 void ca_rotation_log(const struct cluster *c, const struct command *applied);
 
 #endif

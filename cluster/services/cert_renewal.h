@@ -18,7 +18,7 @@ struct cert_renewal {
 void cert_renewal_tick(struct cluster *c, uint64_t now_ms);
 void cert_renewal_on_request(struct cluster *c, const struct peer *from, struct bytes csr);
 void cert_renewal_on_certificate(struct cluster *c, const struct peer *from, struct bytes der);
-void cert_renewal_start(struct cluster *c);
-void cert_renewal_step(struct cluster *c); /* records the certificate in use in this server's row */
+void cert_renewal_start(struct cluster *c); /* requests a renewal, whatever the age of the certificate */
+void cert_renewal_step(struct cluster *c);  /* records the certificate in use in this server's row */
 
 #endif

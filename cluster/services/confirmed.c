@@ -53,7 +53,7 @@ static uint64_t latest_confirmation_ms(const struct cluster *c)
     return MAX(at_ms, c->services->confirmed.at_ms);
 }
 
-static void read_clocks(struct cluster *c)
+static void settle_clock_reading(struct cluster *c)
 {
     struct confirmed *confirmed = &c->services->confirmed;
     bool is_first = confirmed->recent.mono_ms == 0;
@@ -68,7 +68,7 @@ static void read_clocks(struct cluster *c)
 void confirmed_update(struct cluster *c)
 {
     c->services->confirmed.at_ms = latest_confirmation_ms(c);
-    read_clocks(c);
+    settle_clock_reading(c);
     if (!node_is_leader(c))
         c->services->confirmed.last_follower_ms = node_mono_ms(c);
 }
@@ -103,10 +103,11 @@ void confirmed_date(const struct cluster *c, uint64_t *cluster_ms, uint64_t *wal
     *wall_ms = wall_now_ms - age_ms;
     if (settled->mono_ms == 0 || raft_node_voters(c->raft) == 1)
         return; /* A sole voter misses nothing during a pause. */
-    /* A pause advances the wall clock at once, and the cluster's clock when a peer is next heard. */
+    /* A pause advances the wall clock at once, and the cluster's clock when a peer is next heard. The
+     * dates above are then too late, so each is checked against an estimate from the settled reading. */
     uint64_t estimate_ms = settled->cluster_ms + (latest_confirmation_ms(c) - settled->mono_ms);
     uint64_t dated_ms = correct_for_pause(*cluster_ms, MAX(estimate_ms, c->state.cluster.time_ms));
-    *wall_ms -= MIN(*cluster_ms - dated_ms, *wall_ms);
+    *wall_ms -= MIN(*cluster_ms - dated_ms, *wall_ms); /* The wall clock date moves back equally. */
     *wall_ms = correct_for_pause(*wall_ms, settled->wall_ms + (dated_ms - settled->cluster_ms));
     *cluster_ms = dated_ms;
 }

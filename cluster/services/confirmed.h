@@ -1,5 +1,4 @@
 /* confirmed.h - when this server's state was last confirmed, or known to be current (cluster_confirmed_ms).
- *
  * A leader is confirmed at the latest time at which a majority of the voters was still in its term, because
  * no other leader can have committed anything by then. A follower is confirmed by a confirmed leader's
  * heartbeat, once it has applied the commit index in it. Heartbeats are dated by when they were sent, so
@@ -17,7 +16,7 @@ struct clock_reading {
 struct confirmed {
     uint64_t at_ms;            /* monotonic; 0 if no quorum has confirmed the state since startup */
     uint64_t last_follower_ms; /* when this server was last known not to be the leader */
-    /* 'recent' becomes 'settled' once a confirmation is SETTLE_MS newer. confirmed_date uses 'settled'. */
+    /* A reading may fall just after a pause, so it is trusted (settled) only after a later confirmation. */
     struct clock_reading recent, settled;
 };
 

@@ -156,7 +156,7 @@ void peer_list_on_row(struct cluster *c, struct bytes body)
     add_peer(c, NULL, 0, &row);
     if (c->peers.count == count)
         return;
-    c->peers.list[count].row_index = index;
+    c->peers.list[count].row_index = index; /* The node table will have this row by that log index. */
     save_if_changed(c, c->peers.list, count);
     peer_list_update_transport(c);
 }

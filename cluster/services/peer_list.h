@@ -8,9 +8,9 @@
 
 #include "cluster/node/peers.h"
 
-void peer_list_update_transport(struct cluster *c);
-void peer_list_refresh(struct cluster *c); /* from the node table */
-void peer_list_tick(struct cluster *c);
+void peer_list_update_transport(struct cluster *c); /* gives the transport the peers to dial */
+void peer_list_refresh(struct cluster *c);          /* from the node table */
+void peer_list_tick(struct cluster *c);  /* ends introductions that the node table has caught up with */
 void peer_list_clear(struct cluster *c); /* disconnects from all peers */
 void peer_list_request_rows(struct cluster *c, uint64_t now_ms);
 void peer_list_on_request(struct cluster *c, const struct peer *from);

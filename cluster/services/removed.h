@@ -9,8 +9,8 @@
 #include "cluster/node/peers.h"
 #include "cluster/services/join_port.h"
 
-void removed_open(struct cluster *c);
-void removed_record(struct cluster *c, const char *reporter);
+void removed_open(struct cluster *c); /* restores a removal that an earlier process saved */
+void removed_record(struct cluster *c, const char *reporter); /* logs the removal and saves it */
 void removed_on_rejected(struct cluster *c, const struct peer *peer, enum transport_reason reason);
 /* Call this when there is a leader. Ends the removal if a peer has connected since it was recorded. */
 bool removed_still_holds(struct cluster *c);

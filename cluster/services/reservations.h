@@ -1,5 +1,6 @@
-/* reservations.h - a running cluster's side of symmetric bootstrap (cluster/join/bootstrap.h). It reserves a
- * row for each server that has pledged (promised) to join, and admits those servers and no others. */
+/* reservations.h - admits servers without a join token. In a symmetric bootstrap (cluster/join/bootstrap.h),
+ * new servers share a peer list and a secret. Once the others have pledged to join, the first creates the
+ * cluster and reserves a row of the node table for each. The secret admits only those servers. */
 #ifndef CLUSTER_SERVICES_RESERVATIONS_H
 #define CLUSTER_SERVICES_RESERVATIONS_H
 
@@ -10,6 +11,7 @@
 /* Proposes the rows of the servers that pledged, if any. On true the caller proposes the first node's own row
  * in the same loop iteration; on false it tries again later. */
 bool reservations_propose(struct cluster *c);
+/* Answers a new server that asks whether a cluster already exists. */
 void reservations_on_query(struct cluster *c, struct bytes query, join_port_reply_fn send_reply,
                            void *context);
 /* Returns E_AUTH unless the request is from a reserved server. out is the token that protects the reply. */

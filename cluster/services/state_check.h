@@ -17,7 +17,7 @@ struct state_check {
 };
 
 void state_check_open(struct cluster *c);
-void state_check_compare(struct cluster *c);
+void state_check_compare(struct cluster *c); /* decides from the peers' marks if this server has diverged */
 void state_check_on_applied(struct cluster *c); /* after CMD_STATE_MARK */
 /* Publishes and compares only the last mark of a log entry, because its marks all have the same index. */
 void state_check_on_entry_done(struct cluster *c);

@@ -1,5 +1,6 @@
 /* unrecorded.h - reports to the cluster when service without quorum may have given keys to parties that the
- * state does not record. To report this is to commit CMD_HOLDERS_UNKNOWN.
+ * state does not record. To report this is to commit CMD_HOLDERS_UNKNOWN, after which any withdrawal of
+ * access resets the group (keys/holders.h).
  *
  * A server without quorum lists its registrations only in memory, and commits them when it reconnects. Two
  * mechanisms cover the loss of that list:

@@ -142,15 +142,14 @@ void gm_keys_install_registration(struct gm_keys *keys, const struct group_polic
     note_listed_teks(keys, policy);
     if (policy->tek_count != 0 && policy->tek_count < POLICY_TEK_MAX) /* A full list may be truncated. */
         tek_table_retire_unlisted(&keys->teks, seq, keys->deleted_keep_ms, now_ms);
-    if (server_level < PEER_CONFIRMS)
+    if (server_level < PEER_CONFIRMS) /* This server sends no directives. */
         keys->reset_spread_ms = 0;
     else if (policy->tek_count > 1) /* A key replacement may be waiting for this member. */
         gm_reports_expedite(keys->reports, now_ms);
 }
 
-/* The member switches TEKs as Cisco IOS does: shortly before the previous one expires, or when it is deleted.
- * The default delay would lose traffic, because it ends while the rekey is still being retransmitted to other
- * members. The server can request an earlier switch in the answer to a report. */
+/* Like Cisco IOS, the member switches TEKs just before the old one expires, unless a deletion or a directive
+ * comes first. The default delay would lose traffic, as it ends before all members have the rekey. */
 void gm_keys_supply_delays(const struct gm_keys *keys, struct push_received *rekey)
 {
     struct group_policy *policy = &rekey->policy;
@@ -178,7 +177,7 @@ void gm_keys_delete_teks(struct gm_keys *keys, const struct push_received *rekey
     }
 }
 
-/* A bridge key is a TEK that needs no sender ID, in a group whose TEKs otherwise do. */
+/* A bridge key is a temporary AES-CBC TEK that carries traffic while the group's sender IDs are reset. */
 static bool has_bridge_key(const struct gm_keys *keys, const struct push_received *rekey)
 {
     const struct tek_entry *outbound = tek_table_out(&keys->teks);
@@ -193,7 +192,7 @@ void gm_keys_install_rekey(struct gm_keys *keys, const struct push_received *rek
         tek_table_rekey(&keys->teks, &rekey->policy, keys->env->now_ms);
         note_listed_teks(keys, &rekey->policy);
     }
-    /* A GDOI rekey cannot request a confirmation, but a bridge key always starts a key replacement. */
+    /* A server that sends directives awaits a report on a bridge key, but a GDOI rekey cannot say so. */
     bool confirm = rekey->confirm || (keys->reset_spread_ms != 0 && has_bridge_key(keys, rekey));
     if (confirm && keys->reports->supported)
         gm_keys_report_soon(keys);

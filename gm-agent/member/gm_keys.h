@@ -30,7 +30,7 @@ struct gm_keys {
     struct endpoint rekey_group; /* family 0 for unicast */
     struct tek_table teks;
     uint64_t deleted_keep_ms; /* how long a deleted TEK is still accepted */
-    uint32_t reset_spread_ms; /* the period in which the group registers after a reset; 0 if unknown */
+    uint32_t reset_spread_ms; /* time to register after a group reset; 0 unless the server sends directives */
     uint16_t sid_bits;
     uint32_t sids[POLICY_SID_MAX];
     size_t sid_count;
@@ -58,7 +58,8 @@ void gm_keys_report_soon(struct gm_keys *keys);
 const char *gm_keys_refuse_unsupported(struct gm_keys *keys, const struct group_policy *policy);
 /* Installs the ACL, the mode and the rekey transport. */
 void gm_keys_install_policy(struct gm_keys *keys, const struct group_policy *policy, enum gm_source source);
-/* Installs the TEKs and sender IDs of a registration, and retires TEKs that it shows to be deleted. */
+/* Installs the TEKs and sender IDs of a registration, and retires TEKs that it shows to be deleted.
+ * server_level is an enum peer_level (proto/wire/vendor_id.h): the extensions that the server supports. */
 void gm_keys_install_registration(struct gm_keys *keys, const struct group_policy *policy, uint32_t seq,
                                   uint8_t server_level);
 /* If a Quorate server has omitted the activation and deactivation delays (the GAP payload), adds them to the

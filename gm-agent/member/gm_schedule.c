@@ -69,7 +69,7 @@ static uint64_t cap_spread_ms(const struct gm_keys *keys, uint64_t spread_ms, ui
     const struct tek_entry *outbound = tek_table_out(&keys->teks);
     if (outbound == NULL)
         return MIN(spread_ms, GM_SPREAD_MS);
-    if (keys->reset_spread_ms != 0)
+    if (keys->reset_spread_ms != 0) /* The server has set a limit in a directive. */
         spread_ms = MIN(spread_ms, keys->reset_spread_ms);
     return outbound->expires_ms > now_ms ? MIN(spread_ms, (outbound->expires_ms - now_ms) / 4) : 0;
 }

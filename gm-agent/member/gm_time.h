@@ -15,7 +15,7 @@ struct gm_time {
     uint64_t next_report_ms; /* the earliest time at which rejected packets cause another report */
 };
 
-/* Returns how far the outbound key's pseudotime is ahead of the key server's, or 0 if that is negligible. */
+/* Returns the outbound key's lead: how far its pseudotime is ahead of the server's; 0 if negligible. */
 uint64_t gm_time_lead_us(const struct gm_time *time);
 /* Call it before the policy's TEKs are installed. requested_ms is the start of a registration. */
 void gm_time_on_policy(struct gm_time *time, const struct group_policy *policy, enum gm_source source,

@@ -1,4 +1,6 @@
-/* time_mark.h - a time mark is the saved pseudotime, which keeps a restart from turning back a TEK's time. */
+/* time_mark.h - a time mark saves the pseudotime, so that packet timestamps under a TEK do not run backwards
+ * after a restart. It holds the group clock and each TEK's lead: how far its timestamps are ahead of that
+ * clock (key_times.h). Withheld TEKs, which the data path has never used, are omitted. */
 #ifndef GM_AGENT_MEMBER_TIME_MARK_H
 #define GM_AGENT_MEMBER_TIME_MARK_H
 

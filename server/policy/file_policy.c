@@ -26,8 +26,7 @@ enum file_action file_policy_decide(const struct file_facts *facts)
     return facts->names_current_revision || cluster_has_base ? FILE_APPLY : FILE_MERGE;
 }
 
-/* ---- comparing the file with the cluster's policy ---- */
-
+/* A base's stored flag 'refused' does not mean a rejection, only that the file differed from the policy. */
 static const struct policy_file *find_base(const struct core *core)
 {
     return ks_revision_file_of(core_state(core), core_node_id(core));
@@ -87,8 +86,6 @@ static void report_differences(struct core *core, uint64_t revision)
           file->comparison.differences);
 }
 
-/* ---- ending an evaluation ---- */
-
 static void end_evaluation(struct core *core)
 {
     core->file_policy->is_pending = core->file_policy->was_just_read = false;
@@ -142,6 +139,7 @@ static void record_as_base(const struct policy_draft *draft, uint64_t read_at, b
     commit_base(draft->core, &base, draft->document, read_at);
 }
 
+/* Even for an unedited file, read_at is committed, so that find_known_revision can date a later edit. */
 static void end_without_change(struct core *core, const struct policy_draft *draft, enum file_action action)
 {
     const struct file_policy *file = core->file_policy;
@@ -158,8 +156,6 @@ static void end_without_change(struct core *core, const struct policy_draft *dra
     else if (facts->matches_base && file->comparison.read_at > policy_file_read_at(find_base(core)))
         commit_base(core, find_base(core), NULL, file->comparison.read_at);
 }
-
-/* ---- proposing an edit ---- */
 
 static void reject_draft(struct core *core, const struct policy_draft *draft)
 {
@@ -183,6 +179,8 @@ static bool is_transient(err_t err)
     return err == E_NO_MEMORY || err == E_CRYPTO || err == E_FULL;
 }
 
+/* Receives the pipeline's result. The file becomes the base, is tried again, or is rejected.
+ * draft->changes is NULL if the pipeline stopped before its compare stage. */
 static void on_outcome(struct policy_draft *draft)
 {
     struct core *core = draft->core;
@@ -195,6 +193,7 @@ static void on_outcome(struct policy_draft *draft)
     if (draft->outcome == DRAFT_ACCEPTED && has_changes) {
         forget_rejection(core);
         end_evaluation(core);
+        /* After a merge, the policy also has other authors' changes, so it differs from the file. */
         record_as_base(draft, draft->result.revision, draft->base.needs_merge);
     } else if (draft->changes != NULL && !has_changes && !lost_race) {
         end_without_change(core, draft, FILE_RECORD); /* The cluster already has all of the edits. */
@@ -251,6 +250,7 @@ static void propose_edit(struct core *core, struct policy_draft *draft, bool nee
         base->revision = needs_merge ? base->file->revision : draft->revision;
         base->known_revision = find_known_revision(core, base);
     }
+    /* With the file's revision setting, the author states which revision they have seen. */
     if (core->config->revision > base->known_revision && core->config->revision <= draft->revision)
         base->known_revision = core->config->revision;
     set_author(core, &draft->author);
@@ -258,8 +258,6 @@ static void propose_edit(struct core *core, struct policy_draft *draft, bool nee
     core->file_policy->in_flight = true;
     policy_pipeline_run(draft);
 }
-
-/* ---- starting an evaluation, and the entry points ---- */
 
 static void evaluate(struct core *core)
 {
@@ -338,6 +336,7 @@ void file_policy_tick(struct core *core)
     if (file->is_pending && core->now_ms - file->waiting_since_ms >= wait_ms) {
         stop_waiting_for_quorum(core);
     } else if (is_due && file_cache_prepare(&file->cache, core)) {
+        /* A long key list is still being encrypted, which continues in the next turn of the loop. */
         file->waiting_since_ms = core->now_ms; /* The deadline limits only the wait for quorum. */
         core_wake(core);
     } else if (is_due) {

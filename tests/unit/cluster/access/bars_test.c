@@ -232,7 +232,7 @@ static void run_history(struct ks *ks, uint64_t seed)
     for (unsigned step = 0; step < STEPS; step++) {
         struct slot *slot = &m.slots[draw(&m, GROUPS)];
         ks->now_ms += draw(&m, 16) == 0 ? (uint64_t)40 * 86400000 : 1000;
-        ks->quick = true;
+        ks->quick = true; /* Do not reload the store after each command. */
         /* This command only advances the state's time, which the next dry run reads. */
         assert_err(apply(ks, &(struct command){.type = CMD_MEMBER_READMITTED}), E_NOT_FOUND);
         ks->quick = step % 16 != 0;
@@ -443,7 +443,7 @@ static void groups_are_refused_before_the_bars_of_a_deleted_one_are_forgotten(vo
     struct policy_spec wanted = {.has_groups = true, .groups = &group, .group_count = 1};
     char name[GROUP_NAME_MAX];
     uint32_t number = 1;
-    ks->quick = true;
+    ks->quick = true;                              /* Do not reload the store after each command. */
     for (; number <= FORMER_GROUP_MAX; number++) { /* Groups without bars are forgotten. */
         group = test_config("blue", number);
         set_groups(ks, &group, 1);

@@ -1,5 +1,9 @@
 /* certificate_status and the trust store, compared with OpenSSL on CAs whose names and serial numbers
- * collide. */
+ * collide.
+ *
+ * The trust store verifies a certificate at registration. certificate_status rechecks it later without
+ * parsing: it compares the certificate's mark and path (its CAs) with each anchor's facts (anchor_facts.h).
+ * An anchor stores either one CRL in DER, or an index: a compact list of what its CRLs revoke. */
 #include "tests/lib/test.h"
 
 #include "cluster/access/anchor_facts.h"

@@ -6,7 +6,10 @@
  *   3. Every registration since the last group reset is recorded, unless a reset is due.
  *   4. The keys are replaced if and only if one of those registrations is evicted, or its key is
  *      replaced by one for a wider prefix.
- *   5. A KEK renewal is followed by a reset if and only if a KEK holder's pre-shared key was replaced. */
+ *   5. A KEK renewal is followed by a reset if and only if a KEK holder's pre-shared key was replaced.
+ *
+ * join(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h).
+ * compare_with_rows() asserts that reloading the store reproduces the state. */
 #include "cluster/access/access.h"
 #include "cluster/access/revoke.h"
 #include "cluster/state/ks_branch.h"

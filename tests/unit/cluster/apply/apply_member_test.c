@@ -1,5 +1,9 @@
 /* The quarantine, status report and removal of a registered member. A member is quarantined when it reports
- * that it does not support the group's policy. */
+ * that it does not support the group's policy.
+ *
+ * join(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h).
+ * push_done() ends a rekey that all but the listed members have acknowledged.
+ * compare_with_rows() asserts that reloading the store reproduces the state. */
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
 static struct command quarantine_command(uint32_t group_id, uint8_t n, const char *reason)

@@ -1,4 +1,7 @@
-/* Registrations at level 1. An offer is the key generation and sequence number of GROUPKEY-PULL message 2. */
+/* Registrations at level 1. An offer is the key generation and sequence number of GROUPKEY-PULL message 2.
+ *
+ * join(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h).
+ * push_done() ends a rekey that all but the listed members have acknowledged. */
 #include "cluster/keys/key_download.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 

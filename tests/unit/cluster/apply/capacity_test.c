@@ -1,5 +1,9 @@
 /* One member or pre-shared key cannot use up the member slots or sender IDs that other members need. The
- * group has 256 sender IDs. A receiver is a G-IKEv2 member that requests none. */
+ * group has 256 sender IDs. A receiver is a G-IKEv2 member that requests none.
+ *
+ * Each registration consumes new IDs, and only a group reset frees the old ones. The tests act as the
+ * primary: keys_ask() requests a rekey, keys_make() and keys_make_as() commit the one that is due, and
+ * keys_pushed() ends it with all acknowledgements. */
 #include "cluster/keys/sender_ids.h"
 #include "cluster/state/ks_claim.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
@@ -160,7 +164,7 @@ static void the_last_quarter_of_the_slots_is_for_unused_credentials(void **state
     unsigned admitted = 0;
     while (admitted < 40 && admit(ks, SHARED_KEY, (uint8_t)admitted, 1) == E_OK)
         admitted++;
-    assert_int_equal(admitted, 29);
+    assert_int_equal(admitted, 29); /* With member 1, they fill 30 of the 40 slots. */
     assert_err(ks->result.err, E_LIMIT);
     assert_int_equal(ks->result.refusal, CAPACITY_CREDENTIAL_IN_USE);
     assert_ok(admit(ks, SHARED_KEY, 5, 1)); /* This member has a slot already. */
@@ -215,12 +219,14 @@ static void a_reset_has_ids_for_all_members_at_every_size(void **state)
         assert_int_equal(group->record.tek_count, 1);
         assert_int_equal(group->record.teks[0].sid_bits, 8);
     }
-    assert_int_equal(group->members.count, 224);
+    assert_int_equal(group->members.count, 224); /* Members may hold seven eighths of the IDs. */
     assert_err(admit(ks, SHARED_KEY, 250, 1), E_FULL);
     assert_int_equal(ks->result.refusal, CAPACITY_NO_FREE_IDS);
     assert_ok(admit(ks, SHARED_KEY, 0, 1));
 }
 
+/* Requests for several IDs may take a quarter of all IDs. Beyond that a Quorate member is given only one, but
+ * admit() registers another vendor's member, which is refused instead. */
 static void a_third_party_member_gets_all_requested_ids_or_none(void **state)
 {
     struct ks *ks = *state;

@@ -1,4 +1,6 @@
-/* Creating, changing and deleting groups before the policy has revisions. */
+/* Creating, changing and deleting groups before the policy has revisions.
+ *
+ * join(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h). */
 #include <malloc.h>
 #include <sys/mman.h>
 

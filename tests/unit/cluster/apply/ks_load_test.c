@@ -1,4 +1,7 @@
-/* Loading reproduces the state and rejects damaged rows. state/tables_test.c damages every table. */
+/* Loading reproduces the state and rejects damaged rows. state/tables_test.c damages every table.
+ *
+ * join(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h).
+ * compare_with_rows() asserts that reloading the store reproduces the state. */
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
 static void a_damaged_level_is_corruption_and_not_a_newer_release(void **state)

@@ -1,4 +1,8 @@
-/* A restore keeps the policy and the members, and reuses nothing that the old cluster may have issued. */
+/* A restore keeps the policy and the members, and reuses nothing that the old cluster may have issued.
+ *
+ * join(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h).
+ * push_done() ends a rekey that all but the listed members have acknowledged.
+ * compare_with_rows() asserts that reloading the store reproduces the state. */
 #include <sys/stat.h>
 
 #include "cluster/access/bars.h"

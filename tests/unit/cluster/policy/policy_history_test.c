@@ -144,7 +144,7 @@ static void assert_history(struct ks *ks, const struct model *models)
 }
 
 /* MEMBER_REGISTERED does not authorize the member, so its proposer must. */
-static void join_if_authorized(struct ks *ks, const struct ks_group *group, uint8_t n)
+static void register_if_authorized(struct ks *ks, const struct ks_group *group, uint8_t n)
 {
     struct access_view view = access_view_of(&ks->state, group);
     struct identity identity = member_id(n);
@@ -164,7 +164,7 @@ static void simulate_activity(struct ks *ks, struct draw *draw)
         if (!has_keys && draw_below(draw, 3) == 0 && !ks->state.groups[i]->pushing)
             assert_ok(new_keys(ks, record->id));
         else if (has_keys && draw_below(draw, 3) == 0)
-            join_if_authorized(ks, ks->state.groups[i], (uint8_t)draw_below(draw, PEERS));
+            register_if_authorized(ks, ks->state.groups[i], (uint8_t)draw_below(draw, PEERS));
     }
     ks->now_ms += draw_below(draw, 20) == 0 ? 90000000 : draw_below(draw, 5000);
 }
@@ -234,7 +234,7 @@ static void the_history_keeps_64_revisions_or_up_to_1024_of_the_last_day(void **
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
     struct policy_spec spec = {.has_groups = true, .groups = &blue, .group_count = 1};
-    ks->quick = true;
+    ks->quick = true; /* Do not reload the store after each command. */
     for (uint32_t i = 0; i < REVISION_MAX + 10; i++) {
         blue.tek_lifetime_s = 3600 + i;
         assert_ok(change_policy(ks, &spec).err);

@@ -279,7 +279,7 @@ static void a_deleted_group_is_discarded_when_its_last_key_expires(void **state)
     uint32_t seq = group_of(ks, 1)->record.seq;
     assert_ok(change_policy(ks, &none).err);
     ks->now_ms = kek_end_ms(&ks->state.policy.removed[0]->record.kek) - 1;
-    assert_ok(elect(ks, 2));
+    assert_ok(elect(ks, 2)); /* This command only advances the cluster time. */
     assert_int_equal(ks->state.policy.removed_count, 1);
     ks->now_ms += 1;
     assert_ok(elect(ks, 3));

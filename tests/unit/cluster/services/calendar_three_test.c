@@ -1,4 +1,8 @@
-/* Calendar time, long shutdowns and the life cycle of the cluster CA, on three servers with real TLS. */
+/* Calendar time, long shutdowns and the life cycle of the cluster CA, on three servers with real TLS.
+ *
+ * Cluster time never steps back. Calendar time, which dates certificates, follows the servers' wall clocks in
+ * both directions (node/calendar.h). A renewal of the CA keeps its key and advances rollover.step once,
+ * whereas a rotation replaces the key. */
 #include "cluster/node/calendar.h"
 #include "cluster/services/authority.h"
 #include "cluster/services/services.h"
@@ -70,11 +74,11 @@ static void a_cluster_restarts_after_its_certificates_and_its_ca_expired(void **
     struct cert *first_ca = NULL, *cert = NULL;
     struct cert_key *key = NULL;
     assert_ok(authority_cert(lab->ks[0].cluster, &first_ca));
-    restart_on_day(lab, 2, 400);
-    ks_start(&lab->ks[2]); /* after the others have renewed */
+    restart_on_day(lab, 2, 400); /* The servers' certificates last 365 days. */
+    ks_start(&lab->ks[2]);       /* after the others have renewed */
     wait_until(lab, is_true_on_all(lab, is_up_to_date));
     assert_int_equal(cluster_state(lab->ks[0].cluster)->rollover.step, 0);
-    restart_on_day(lab, SERVERS, 3700);
+    restart_on_day(lab, SERVERS, 3700); /* The CA lasts 3650 days. */
     assert_int_equal(cluster_state(lab->ks[0].cluster)->rollover.step, 1);
 
     /* If the date was wrong, correcting it restores the calendar and certificates. Cluster time continues. */
@@ -93,7 +97,7 @@ static void the_ca_is_renewed_before_it_expires(void **state)
 {
     struct lab *lab = form_with_shifted_clock(state);
     struct cert *ca = NULL;
-    shift_days = CERT_CA_DAYS - CERT_WEB_DAYS + 1;
+    shift_days = CERT_CA_DAYS - CERT_WEB_DAYS + 1; /* A new API certificate would outlive the CA. */
     wait_until(lab, cluster_state(lab->ks[1].cluster)->rollover.step == 1);
     assert_ok(authority_cert(lab->ks[1].cluster, &ca));
     assert_in_range(cert_seconds_left(ca, shifted_wall_ms(NULL) / 1000) / 86400, CERT_CA_DAYS - 2,

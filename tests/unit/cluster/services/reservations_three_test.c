@@ -1,4 +1,5 @@
-/* After a symmetric bootstrap, the cluster admits the servers that it has reserved, and no others. */
+/* After a symmetric bootstrap, the cluster admits the servers that it has reserved, and no others.
+ * Such servers join with a shared secret instead of a token (services/reservations.h). */
 #include "cluster/certs/own_key.h"
 #include "cluster/services/bootstrap_disk.h"
 #include "tests/unit/cluster/node/three_fixture.h"

@@ -54,7 +54,7 @@ static void expired_tokens_make_room(void **state)
 {
     struct ks *ks = *state;
     char name[ACCESS_NAME_MAX];
-    ks->quick = true;
+    ks->quick = true; /* Do not reload the store after each command. */
     for (unsigned i = 0; i < ACCESS_TOKEN_MAX; i++) {
         snprintf(name, sizeof(name), "t%u", i);
         struct access_token t = token(ks, name, (uint8_t)i);

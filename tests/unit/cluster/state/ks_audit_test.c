@@ -1,4 +1,8 @@
-/* The hash chain, retention and verification of the audit log. */
+/* The hash chain, retention and verification of the audit log (storage/audit_chain.h).
+ *
+ * Records are numbered from 1, and a request normally has two: AUDIT_ASKED and its outcome. The newest
+ * AUDIT_MAX records are always kept. From level 3, older ones are archived if their request may have changed
+ * something, and are otherwise deleted. The archive keeps them for 400 days, within a size limit. */
 #include "proto/crypto/prf.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
@@ -65,7 +69,7 @@ static void deleting_the_oldest_records_keeps_the_chain_intact(void **state)
     assert_ok(append_request(ks, "one more"));
     struct chain chain = chain_of(ks);
     assert_int_equal(chain.count, AUDIT_MAX);
-    assert_int_equal(chain.first, 7);
+    assert_int_equal(chain.first, 7); /* Six records were deleted. */
     assert_true(chain.is_intact);
 }
 
@@ -118,17 +122,18 @@ static void only_changes_outlast_a_flood_and_only_until_they_expire(void **state
     record_requests(ks, 1, AUDIT_DONE, false); /* This request had no effect. */
     ks->now_ms += 10 * day_ms;
     record_requests(ks, 1, AUDIT_FAILED, true); /* This one may have had an effect. */
+    /* Record 9 is a request without an outcome, so it may have had an effect too. */
     assert_ok(apply(ks, &(struct command){.type = CMD_AUDIT, .u.audit.record.kind = AUDIT_ASKED}));
     ks->now_ms += 389 * day_ms;
     flood(ks);
     struct audit_report report = verify_log(ks);
     assert_int_equal(report.first, 1);
-    assert_int_equal(report.count, AUDIT_MAX + 5);
+    assert_int_equal(report.count, AUDIT_MAX + 5); /* Records 1, 2, 7, 8 and 9 are archived. */
     assert_int_equal(report.complete_from, report.last - AUDIT_MAX + 1);
     ks->now_ms += 2 * day_ms;
     record_requests(ks, 1, AUDIT_FAILED, false);
     report = verify_log(ks);
-    assert_int_equal(report.first, 7);
+    assert_int_equal(report.first, 7); /* Records 1 and 2 are now 401 days old. */
     assert_int_equal(report.count, AUDIT_MAX + 3);
     assert_int_equal(report.archive.evicted, 0);
 }
@@ -139,6 +144,7 @@ static void ten_thousand_enrolments_fit_until_the_size_limit_is_lowered(void **s
     assert_ok(ks_raise_level(ks, AUDIT_ARCHIVE_LEVEL));
     record_requests(ks, 10000, AUDIT_DONE, true);
     assert_int_equal(verify_log(ks).count, 20000);
+    /* Lowers the size limit to 1 MiB. */
     assert_ok(apply(ks, &(struct command){.type = CMD_AUDIT_RETENTION, .u.audit_retention = {400, 1}}));
     record_requests(ks, 50, AUDIT_DONE, true);
     struct audit_report report = verify_log(ks);
@@ -183,6 +189,7 @@ static void tampering_is_detected_on_both_sides_of_a_gap(void **state)
     record_requests(ks, 1, AUDIT_DONE, true);
     flood(ks);
     struct audit_report report = verify_log(ks);
+    /* Row 0 describes the archive, which holds records 1 and 2. The gap ends at complete_from. */
     const uint64_t rows[] = {0, 1, 2, report.complete_from, report.last - 1, report.last};
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         assert_true(tampering_is_detected(ks, rows[i], true));

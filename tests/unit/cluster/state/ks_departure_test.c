@@ -1,4 +1,7 @@
-/* Members that leave a group are recorded, so that the API can report who held keys in the past. */
+/* Members that leave a group are recorded, so that the API can report who held keys in the past.
+ *
+ * join(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h).
+ * compare_with_rows() asserts that reloading the store reproduces the state. */
 #include "cluster/state/ks_departure.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
 

@@ -50,7 +50,7 @@ static void a_failed_request_can_be_repeated(void **state)
 static void a_full_table_drops_the_oldest_operation(void **state)
 {
     struct ks *ks = *state;
-    ks->quick = true;
+    ks->quick = true; /* Do not reload the store after each command. */
     for (unsigned i = 0; i <= OPERATION_MAX; i++) {
         struct command c = {
             .type = CMD_AUDIT,

@@ -6,7 +6,7 @@
  * peers can register:
  *
  *   peers.h     the peers, and which of them the committed policy admits
- *   edits.h     the edits of a policy document
+ *   edits.h     edits, which are toggles: MEMBER(x) removes x from group G1 if present, and else adds it
  *   history.h   runs the steps on a key server, and records who loses and regains access
  *
  * A server that rejected every file would never readmit a peer either, so two more properties require
