@@ -17,10 +17,10 @@ enum {
 };
 
 enum heartbeat_flag {
-    SENDER_HEALTHY = 1,   /* It is fit to be the primary. */
-    SENDER_LEADS = 2,     /* node_is_established_leader */
-    SENDER_CLOCK_SET = 4, /* This flag and the next give its clock_trust; neither means CLOCK_GUESS. */
-    SENDER_CLOCK_KEPT = 8,
+    SENDER_HEALTHY = 1,    /* It is fit to be the primary. */
+    SENDER_LEADS = 2,      /* node_is_established_leader */
+    SENDER_CLOCK_SET = 4,  /* Its cluster time comes from a leader (enum clock_trust). */
+    SENDER_CLOCK_KEPT = 8, /* That time survived a restart. With neither flag, it is a guess. */
     SENDER_ROLLED_BACK = 16,
     SENDER_MOVING = 64,        /* It is configured with an address that is not committed yet. */
     SENDER_LACKS_QUORUM = 128, /* It leads, but has not heard from a majority recently. */

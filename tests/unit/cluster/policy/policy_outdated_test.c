@@ -1,4 +1,7 @@
-/* A document must not restore access that was withdrawn after its author read the policy. */
+/* A document must not restore access that was withdrawn after its author read the policy.
+ *
+ * A model is a policy as an array of numbers (flat_model.h). Each group has GROUP_VALUES of them, of which
+ * the first says whether it exists. Keys, CAs and the signing key size start at PSKS, CAS and SIGNING. */
 #include "cluster/policy/policy_outdated.h"
 #include "cluster/state/ks_revision.h"
 #include "tests/lib/pki.h"

@@ -1,4 +1,7 @@
-/* An undo reverses one revision and keeps the later ones, or reports a conflict. */
+/* An undo reverses one revision and keeps the later ones, or reports a conflict.
+ *
+ * A model is a policy as an array of numbers (flat_model.h). Each group has GROUP_VALUES of them, of which
+ * the first says whether it exists. Keys, CAs and the signing key size start at PSKS, CAS and SIGNING. */
 #include "cluster/policy/policy_history.h"
 #include "cluster/policy/policy_undo.h"
 #include "cluster/state/ks_revision.h"
@@ -24,6 +27,7 @@ static err_t undo(struct ks *ks, uint64_t revision, struct policy **out)
     return err;
 }
 
+/* history[r] is the model of revision r. */
 static bool value_changes(const struct model *history, uint64_t revision, unsigned at)
 {
     return history[revision - 1].values[at] != history[revision].values[at];
@@ -77,6 +81,8 @@ static struct policy *checked_undo(struct ks *ks, const struct model *history, u
     return result;
 }
 
+/* Each step checks the undo of a recent revision, and then commits either that undo or random edits.
+ * Revision 1 is the initial policy, which cannot be undone. */
 static void an_undo_reverses_one_revision_or_reports_a_conflict(void **state)
 {
     unsigned conflicts = 0, older_undos = 0;

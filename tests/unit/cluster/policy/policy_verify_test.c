@@ -1,4 +1,7 @@
-/* A valid document is rejected if it conflicts with state that is stored outside the policy. */
+/* A valid document is rejected if it conflicts with state that is stored outside the policy.
+ *
+ * A model is a policy as an array of numbers (flat_model.h). Each group has GROUP_VALUES of them, of which
+ * the first says whether it exists. Keys, CAs and the signing key size start at PSKS, CAS and SIGNING. */
 #include "cluster/policy/policy_verify.h"
 #include "cluster/state/ks_branch.h"
 #include "tests/unit/cluster/policy/flat_model.h"
