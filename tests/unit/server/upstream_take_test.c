@@ -101,11 +101,11 @@ static void a_key_that_collides_takes_the_others_with_it(void **state)
     struct rekey_due due;
     struct command c;
     assert_ok(set_group(ks, &config));
-    while (keys_due(ks, &due) && due.group_id == 1) {
-        keys_make(ks);
-        keys_pushed(ks);
+    while (is_rekey_due(ks, &due) && due.group_id == 1) {
+        commit_due_rekey(ks);
+        finish_acked_push(ks);
     }
-    assert_ok(keys_make_as(ks, &due, &c));
+    assert_ok(commit_rekey_as(ks, &due, &c));
     policy = told(ks, 2);
     policy->teks[1].spi = c.u.keys_made.rekey.tek.spi;
     refuses(ks, policy, "by this cluster");
@@ -138,8 +138,8 @@ static void a_key_that_was_deleted_there_rests(void **state)
     struct ks *ks = *state;
     struct taken taken;
     assert_ok(take(ks, told(ks, 1), NULL, &taken));
-    keys_make(ks);
-    keys_pushed(ks);
+    commit_due_rekey(ks);
+    finish_acked_push(ks);
     struct push_received push = {.deletes = {{.protocol = SAT_ESP, .tek_spi = SPI}}, .delete_count = 1};
     assert_ok(take(ks, NULL, &push, &taken));
     assert_int_equal(taken.command.u.keys_taken.gone[0], SPI);

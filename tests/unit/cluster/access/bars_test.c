@@ -90,7 +90,7 @@ static int setup_level_3(void **state)
     assert_ok(ks_raise_level(*state, BRANCH_LEVEL));
     add_shared_key(*state);
     set_groups(*state, &blue, 1);
-    assert_ok(new_keys(*state, 1));
+    assert_ok(commit_next_rekey(*state, 1));
     return 0;
 }
 
@@ -219,7 +219,7 @@ static void check_holder(struct ks *ks, uint32_t group_id, bool is_barred)
     if (is_barred)
         assert_null(member_of(ks, group_id, HOLDER_HOST));
     else if (group_of(ks, group_id)->record.has_kek && member_of(ks, group_id, HOLDER_HOST) == NULL)
-        assert_ok(join(ks, group_id, HOLDER_HOST));
+        assert_ok(register_member(ks, group_id, HOLDER_HOST));
 }
 
 static void run_history(struct ks *ks, uint64_t seed)
@@ -232,10 +232,10 @@ static void run_history(struct ks *ks, uint64_t seed)
     for (unsigned step = 0; step < STEPS; step++) {
         struct slot *slot = &m.slots[draw(&m, GROUPS)];
         ks->now_ms += draw(&m, 16) == 0 ? (uint64_t)40 * 86400000 : 1000;
-        ks->quick = true; /* Do not reload the store after each command. */
+        ks->skip_reload_check = true;
         /* This command only advances the state's time, which the next dry run reads. */
         assert_err(apply(ks, &(struct command){.type = CMD_MEMBER_READMITTED}), E_NOT_FOUND);
-        ks->quick = step % 16 != 0;
+        ks->skip_reload_check = step % 16 != 0;
         unsigned choice = draw(&m, 10);
         if (choice == 0)
             rotate_numbers(ks, &m);
@@ -246,7 +246,8 @@ static void run_history(struct ks *ks, uint64_t seed)
         for (slot = m.slots; slot < m.slots + GROUPS; slot++) {
             if (slot->exists && !ks_state_group_by_name(&ks->state, name_of(slot, name))->record.has_kek &&
                 draw(&m, 4) == 0)
-                assert_ok(new_keys(ks, id_of(ks, name))); /* A deleted group is kept while it has keys. */
+                assert_ok(
+                    commit_next_rekey(ks, id_of(ks, name))); /* A deleted group is kept while it has keys. */
             for (unsigned r = 0; r < ROUTERS && slot->exists; r++)
                 if (is_excluded(ks, name_of(slot, name), routers[r]) !=
                     (slot->barred[r] || (m.removed[r] && !slot->admitted[r])))
@@ -420,16 +421,16 @@ static void a_full_table_refuses_additions_but_no_removal(void **state)
 {
     struct ks *ks = *state;
     ks->state.barred.max = 4;
-    assert_ok(join(ks, 1, 1));
+    assert_ok(register_member(ks, 1, 1));
     assert_ok(issue_token(ks, 2));
     assert_ok(edit_branch(ks, "shop.example.net", ADD));
     assert_ok(bar(ks, "blue", "unknown.example.net"));
     assert_err(bar(ks, "blue", "another.example.net"), E_FULL);
-    assert_err(join(ks, 1, 3), E_FULL);
+    assert_err(register_member(ks, 1, 3), E_FULL);
     assert_int_equal(ks->result.refusal, CAPACITY_BARS_FULL);
     assert_err(issue_token(ks, 3), E_FULL);
     assert_err(edit_branch(ks, "depot.example.net", ADD), E_STALE);
-    assert_ok(join(ks, 1, 1));
+    assert_ok(register_member(ks, 1, 1));
     assert_ok(bar(ks, "blue", "10.2.2.1"));
     assert_ok(edit_branch(ks, "10.2.2.2", REMOVE));
     assert_ok(edit_branch(ks, "shop.example.net", REMOVE));
@@ -443,7 +444,7 @@ static void groups_are_refused_before_the_bars_of_a_deleted_one_are_forgotten(vo
     struct policy_spec wanted = {.has_groups = true, .groups = &group, .group_count = 1};
     char name[GROUP_NAME_MAX];
     uint32_t number = 1;
-    ks->quick = true;                              /* Do not reload the store after each command. */
+    ks->skip_reload_check = true;
     for (; number <= FORMER_GROUP_MAX; number++) { /* Groups without bars are forgotten. */
         group = test_config("blue", number);
         set_groups(ks, &group, 1);
@@ -458,7 +459,7 @@ static void groups_are_refused_before_the_bars_of_a_deleted_one_are_forgotten(vo
             assert_ok(bar(ks, name, "10.2.2.1"));
     }
     assert_err(result.err, E_FULL);
-    ks->quick = false;
+    ks->skip_reload_check = false;
     assert_non_null(strstr(result.why, "too many deleted groups"));
     group = test_config("G0", FORMER_GROUP_MAX + 1);
     set_groups(ks, &group, 1);
@@ -468,7 +469,7 @@ static void groups_are_refused_before_the_bars_of_a_deleted_one_are_forgotten(vo
 static void only_a_bar_on_a_holder_replaces_the_keys(void **state)
 {
     struct ks *ks = *state;
-    assert_ok(join(ks, 1, 1));
+    assert_ok(register_member(ks, 1, 1));
     assert_ok(bar(ks, "blue", "10.2.2.9"));
     add_and_remove_branch(ks, "10.2.2.8");
     assert_false(timeline_has_request(group_of(ks, 1), REQUEST_RESET));

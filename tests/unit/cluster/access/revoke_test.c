@@ -8,7 +8,7 @@
  *      replaced by one for a wider prefix.
  *   5. A KEK renewal is followed by a reset if and only if a KEK holder's pre-shared key was replaced.
  *
- * join(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h).
+ * register_member(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h).
  * compare_with_rows() asserts that reloading the store reproduces the state. */
 #include "cluster/access/access.h"
 #include "cluster/access/revoke.h"
@@ -346,9 +346,9 @@ static void edit_branch(unsigned site)
 static void make_keys(const struct rekey_due *due)
 {
     struct command c;
-    assert_ok(keys_make_as(model.ks, due, &c));
+    assert_ok(commit_rekey_as(model.ks, due, &c));
     if (group()->pushing)
-        keys_pushed(model.ks);
+        finish_acked_push(model.ks);
 }
 
 static void reset_group(void)
@@ -423,7 +423,7 @@ static void run_history(uint64_t seed)
     model.config = group()->record.config;
     model.config.protocol = GROUP_PROTOCOL_BOTH;
     model.ks->on_removed = on_removed;
-    model.ks->quick = seed > 2; /* Comparing the state with its rows takes most of the time. */
+    model.ks->skip_reload_check = seed > 2; /* Comparing the state with its rows takes most of the time. */
     draw_init(&model.d, seed);
     assert_ok(apply(
         ks, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = HOLDERS_LEVEL}));
@@ -462,7 +462,7 @@ static int setup_one_member(void **state)
 {
     assert_int_equal(keys_setup(state), 0);
     add_shared_key(*state);
-    assert_ok(join(*state, 1, 1));
+    assert_ok(register_member(*state, 1, 1));
     model = (struct model){.ks = *state};
     return apply(
         *state, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = HOLDERS_LEVEL});
@@ -491,7 +491,7 @@ static void a_full_table_makes_the_holders_unknown(void **state)
     ks_state_mutable_group(&ks->state, 1)->former.max = 2;
     for (uint8_t n = 2; n <= 5; n++) {
         assert_int_equal(group()->holders.unknown, n > 4);
-        assert_ok(join(ks, 1, n));
+        assert_ok(register_member(ks, 1, n));
         assert_ok(
             apply(ks, &(struct command){.type = CMD_MEMBER_REMOVED, .u.member_removed = {1, member_id(n)}}));
     }

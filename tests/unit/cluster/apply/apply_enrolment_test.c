@@ -4,7 +4,8 @@
 
 static const struct prefix branch = {{AF_INET, {10, 1, 13, 2}}, 32};
 
-/* In these helpers, one byte stands for a token ID, a request's HMAC or a key. */
+/* In these helpers, one byte stands for a token ID, a request's HMAC or a key. The values are arbitrary:
+ * the tests use numbers such as 3 for a token, 7 for an HMAC and 77 for a key. */
 static err_t set_token(struct ks *ks, uint8_t id)
 {
     struct command c = {.type = CMD_ENROL_SET};

@@ -1,7 +1,7 @@
 /* The quarantine, status report and removal of a registered member. A member is quarantined when it reports
  * that it does not support the group's policy.
  *
- * join(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h).
+ * register_member(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h).
  * push_done() ends a rekey that all but the listed members have acknowledged.
  * compare_with_rows() asserts that reloading the store reproduces the state. */
 #include "tests/unit/cluster/apply/ks_fixture.h"
@@ -17,14 +17,14 @@ static struct command quarantine_command(uint32_t group_id, uint8_t n, const cha
 static void a_quarantine_lasts_until_the_member_accepts_the_policy(void **state)
 {
     struct ks *ks = *state;
-    assert_ok(join(ks, 1, 1));
-    assert_ok(join(ks, 1, 2));
+    assert_ok(register_member(ks, 1, 1));
+    assert_ok(register_member(ks, 1, 2));
     struct command c = quarantine_command(1, 1, "no AES-GCM");
     assert_ok(apply(ks, &c));
     assert_string_equal(member_of(ks, 1, 1)->quarantine, "no AES-GCM");
     assert_int_equal(member_of(ks, 1, 2)->quarantined_ms, 0);
     compare_with_rows(ks);
-    assert_ok(join(ks, 1, 1));
+    assert_ok(register_member(ks, 1, 1));
     assert_int_equal(member_of(ks, 1, 1)->quarantined_ms, 0);
     compare_with_rows(ks);
     /* Acknowledging a rekey also ends the quarantine. */
@@ -43,7 +43,7 @@ static void a_quarantine_lasts_until_the_member_accepts_the_policy(void **state)
 static void an_invalid_quarantine_changes_nothing(void **state)
 {
     struct ks *ks = *state;
-    assert_ok(join(ks, 1, 1));
+    assert_ok(register_member(ks, 1, 1));
     struct command c = quarantine_command(1, 2, "not a member");
     assert_err(apply(ks, &c), E_NOT_FOUND);
     c = quarantine_command(5, 1, "no such group");
@@ -78,7 +78,7 @@ static void the_longest_identity_and_reason_fit_in_a_row(void **state)
 static void a_removed_member_is_reported_and_deleted(void **state)
 {
     struct ks *ks = *state;
-    assert_ok(join(ks, 1, 1));
+    assert_ok(register_member(ks, 1, 1));
     struct command c = {.type = CMD_MEMBER_REMOVED, .u.member_removed = {1, member_id(1)}};
     assert_ok(apply(ks, &c));
     assert_int_equal(ks->removed, 1);
@@ -109,7 +109,7 @@ static void level_1_stores_no_report(void **state)
 {
     struct ks *ks = *state;
     uint8_t before[32], after[32];
-    assert_ok(join(ks, 1, 7));
+    assert_ok(register_member(ks, 1, 7));
     assert_ok(ks_state_hash(&ks->state, before));
     assert_err(report(ks, 7, ""), E_UNSUPPORTED);
     assert_ok(ks_state_hash(&ks->state, after));
@@ -119,20 +119,20 @@ static void level_1_stores_no_report(void **state)
 static void a_report_survives_a_registration_but_not_a_removal(void **state)
 {
     struct ks *ks = *state;
-    assert_ok(join(ks, 1, 7));
+    assert_ok(register_member(ks, 1, 7));
     assert_ok(ks_raise_level(ks, REPORTS_LEVEL));
     assert_err(report(ks, 8, ""), E_NOT_FOUND);
     ks->now_ms += 1000;
     assert_ok(report(ks, 7, "late"));
     assert_int_equal(member_entry(ks, 7)->report->since_ms, ks->now_ms);
     ks->now_ms += 1000;
-    assert_ok(join(ks, 1, 7));
+    assert_ok(register_member(ks, 1, 7));
     assert_string_equal(member_entry(ks, 7)->report->failure, "late");
     assert_ok(report(ks, 7, "later"));
     assert_string_equal(member_entry(ks, 7)->report->failure, "later");
     struct command removal = {.type = CMD_MEMBER_REMOVED, .u.member_removed = {1, member_id(7)}};
     assert_ok(apply(ks, &removal)); /* The fixture could not reload the state if the report remained. */
-    assert_ok(join(ks, 1, 7));
+    assert_ok(register_member(ks, 1, 7));
     assert_null(member_entry(ks, 7)->report);
 }
 

@@ -2,8 +2,7 @@
  * group has 256 sender IDs. A receiver is a G-IKEv2 member that requests none.
  *
  * Each registration consumes new IDs, and only a group reset frees the old ones. The tests act as the
- * primary: keys_ask() requests a rekey, keys_make() and keys_make_as() commit the one that is due, and
- * keys_pushed() ends it with all acknowledgements. */
+ * primary, which commits each rekey when it is due. */
 #include "cluster/keys/sender_ids.h"
 #include "cluster/state/ks_claim.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
@@ -15,6 +14,7 @@ enum { OWN_KEYS = 2, SHARED_KEY = 3, OTHERS = 20, HOUR_MS = 3600000 };
 
 static void set_psk(struct ks *ks, struct prefix peer)
 {
+    /* The wrapped key is a placeholder of 40 bytes. */
     struct command c = {.type = CMD_PSK_SET, .u.psk_set.psk = {.peer = peer, .psk = {40, {1}}}};
     assert_ok(apply(ks, &c));
 }
@@ -29,6 +29,7 @@ static int setup(void **state)
     return 0;
 }
 
+/* Registers the member at 10.2.net.n, which requests 'ids' sender IDs. */
 static err_t admit_with(struct ks *ks, uint8_t net, uint8_t n, uint16_t ids, bool gikev2)
 {
     const struct group_record *r = &group_of(ks, 1)->record;
@@ -66,14 +67,14 @@ static unsigned count_resets(struct ks *ks, uint64_t ms)
     for (uint64_t end_ms = ks->now_ms + ms; ks->now_ms < end_ms; ks->now_ms += 1000) {
         struct rekey_due due;
         struct command c;
-        while (keys_due(ks, &due)) {
+        while (is_rekey_due(ks, &due)) {
             assert_int_not_equal(due.old_teks, OLD_TEKS_DELETE_NOW);
-            assert_ok(keys_make_as(ks, &due, &c));
+            assert_ok(commit_rekey_as(ks, &due, &c));
             resets += due.kind == REKEY_RESET;
             if (due.kind == REKEY_RESET)
                 admit_others(ks);
             else if (group_of(ks, 1)->pushing)
-                keys_pushed(ks);
+                finish_acked_push(ks);
         }
         (void)admit(ks, OWN_KEYS, 0, MEMBER_SID_MAX);
         if (ks->now_ms / 1000 % 60 == 0) /* Each of the others also registers three times an hour. */
@@ -104,11 +105,11 @@ static void a_refused_member_is_admitted_after_the_next_reset(void **state)
         continue;
     struct rekey_due due;
     ks->now_ms += HOUR_MS / 4;
-    assert_true(keys_due(ks, &due));
+    assert_true(is_rekey_due(ks, &due));
     assert_int_equal(due.kind, REKEY_RESET);
     assert_int_not_equal(due.old_teks, OLD_TEKS_DELETE_NOW);
     struct command c;
-    assert_ok(keys_make_as(ks, &due, &c));
+    assert_ok(commit_rekey_as(ks, &due, &c));
     assert_ok(admit(ks, OWN_KEYS, 0, 1));
     admit_others(ks);
 }
@@ -120,6 +121,7 @@ static void a_refused_request_for_many_ids_also_leads_to_a_reset(void **state)
     struct ks *ks = *state;
     struct rekey_due due;
     admit_others(ks);
+    /* Another 27 members, 47 in all, increase the number of reserved IDs. */
     for (uint8_t n = 0; n < 27; n++)
         assert_ok(admit(ks, SHARED_KEY, n, 1));
     while (admit(ks, OWN_KEYS, 0, MEMBER_SID_MAX) == E_OK)
@@ -127,7 +129,7 @@ static void a_refused_request_for_many_ids_also_leads_to_a_reset(void **state)
     assert_err(ks->result.err, E_AGAIN);
     assert_int_equal(ks->result.refusal, CAPACITY_TOO_FREQUENT);
     ks->now_ms += HOUR_MS / 4;
-    assert_true(keys_due(ks, &due));
+    assert_true(is_rekey_due(ks, &due));
     assert_int_equal(due.kind, REKEY_RESET);
 }
 
@@ -149,6 +151,8 @@ static void a_shared_key_cannot_use_up_the_sender_ids(void **state)
         admitted += admit(ks, SHARED_KEY, (uint8_t)i, MEMBER_SID_MAX) == E_OK;
     assert_err(ks->result.err, E_LIMIT);
     assert_int_equal(ks->result.refusal, CAPACITY_CREDENTIAL_IN_USE);
+    /* The shared key is refused once members hold 96 IDs (three eighths). Requests for several IDs are
+     * granted only up to 64, so the last 32 IDs go to one member each. */
     assert_true(admitted > 30);
     assert_false(sender_ids_are_crowded(group_of(ks, 1)));
     for (uint8_t n = OTHERS / 2; n <= (uint8_t)OTHERS; n++)
@@ -168,6 +172,7 @@ static void the_last_quarter_of_the_slots_is_for_unused_credentials(void **state
     assert_err(ks->result.err, E_LIMIT);
     assert_int_equal(ks->result.refusal, CAPACITY_CREDENTIAL_IN_USE);
     assert_ok(admit(ks, SHARED_KEY, 5, 1)); /* This member has a slot already. */
+    /* Ten members with their own keys take the last ten slots. */
     for (uint8_t n = 2; n <= 11; n++)
         assert_ok(admit(ks, OWN_KEYS, n, 1));
     assert_err(admit(ks, OWN_KEYS, 12, 1), E_FULL);
@@ -194,26 +199,27 @@ static void a_reset_has_ids_for_all_members_at_every_size(void **state)
 {
     struct ks *ks = *state;
     const struct ks_group *group = raise_to_delivery_level(ks);
+    /* The sizes run from somewhat less than half of the 256 IDs up to the maximum. */
     for (unsigned size = 104; size <= sender_ids_capacity(group); size += 4) {
         while (group->members.count < size)
             assert_ok(admit(ks, SHARED_KEY, (uint8_t)group->members.count, 1));
-        assert_ok(keys_ask(ks, REQUEST_RESET));
+        assert_ok(request_keys(ks, REQUEST_RESET));
         unsigned resets = 0;
         for (int second = 0; second < 150; second++, ks->now_ms += 1000) {
             struct rekey_due due;
             const struct tek_record *tek = timeline_at(group, ks->now_ms).sending;
             uint32_t sent_spi = tek->spi;
-            if (!keys_due(ks, &due))
+            if (!is_rekey_due(ks, &due))
                 continue;
-            bool resets_now = keys_make(ks).is_reset;
+            bool resets_now = commit_due_rekey(ks).is_reset;
             assert_int_equal(timeline_at(group, ks->now_ms).sending->spi, sent_spi);
             resets += resets_now;
             for (unsigned i = 0; i < size && resets_now; i++) {
-                ks->quick = i + 1 < size; /* One comparison with the stored rows covers all members. */
+                ks->skip_reload_check = i + 1 < size; /* One check at the end covers all members. */
                 assert_ok(admit(ks, SHARED_KEY, (uint8_t)i, 1));
             }
             if (group->pushing)
-                keys_pushed(ks);
+                finish_acked_push(ks);
         }
         assert_int_equal(resets, 1);
         assert_int_equal(group->record.tek_count, 1);
@@ -237,13 +243,13 @@ static void a_third_party_member_gets_all_requested_ids_or_none(void **state)
     assert_int_equal(ks->result.refusal, CAPACITY_TOO_MANY_IDS);
     assert_ok(admit(ks, OWN_KEYS, 4, 1));
     assert_ok(admit(ks, OWN_KEYS, 0, 16));
-    assert_int_equal(group->ids_held, 65);
+    assert_int_equal(group->ids_held, 65); /* Four members hold 16 each, and one holds 1. */
 }
 
 static const struct ks_group *enable_gikev2(struct ks *ks, uint32_t level)
 {
     assert_ok(ks_raise_level(ks, level));
-    ks->quick = true; /* Skip the comparison with the store, which lacks the following edit. */
+    ks->skip_reload_check = true; /* Skip the comparison with the store, which lacks the following edit. */
     ks_state_mutable_group(&ks->state, 1)->record.config.protocol = GROUP_PROTOCOL_BOTH;
     return group_of(ks, 1);
 }
@@ -263,6 +269,7 @@ static void a_gikev2_receiver_consumes_no_sender_id(void **state)
         next += requests[i];
         assert_int_equal(group->keys.sids.next, next);
     }
+    /* The field counts the registrations that requested IDs. */
     assert_int_equal(ks->result.member->record.draws, 2);
     assert_ok(admit(ks, OWN_KEYS, 2, 0)); /* A GDOI member gets one without asking. */
     assert_int_equal(ks->result.member->record.sid_count, 1);
@@ -283,8 +290,9 @@ static void a_receiver_cannot_take_the_ids_that_a_reset_reserves(void **state)
     const struct ks_group *group = enable_gikev2(ks, CLUSTER_LEVEL);
     admit_others(ks);
     assert_ok(admit_with(ks, OWN_KEYS, 0, 0, true));
-    assert_ok(keys_ask(ks, REQUEST_RESET));
-    assert_true(keys_make(ks).is_reset);
+    assert_ok(request_keys(ks, REQUEST_RESET));
+    assert_true(commit_due_rekey(ks).is_reset);
+    /* Leave exactly one of the 256 IDs for each of the others. */
     ks_state_mutable_group(&ks->state, 1)->keys.sids.next = group->keys.sids.first + 256 - OTHERS;
     assert_err(admit_with(ks, OWN_KEYS, 0, 1, true), E_AGAIN);
     assert_err(admit(ks, SHARED_KEY, 0, 1), E_AGAIN); /* A new member cannot have them either. */
@@ -297,6 +305,7 @@ static void a_second_credential_ends_the_exemption_of_a_sole_key(void **state)
 {
     struct ks *ks = *state;
     ks_state_mutable_group(&ks->state, 1)->members.max = 40;
+    /* A sole key may exceed the 30 slots (three quarters) that are open to shared keys. */
     for (uint8_t n = 0; n < 35; n++)
         assert_ok(admit(ks, SHARED_KEY, n, 1));
     assert_ok(admit(ks, OWN_KEYS, 1, 1));

@@ -1,6 +1,6 @@
 /* Creating, changing and deleting groups before the policy has revisions.
  *
- * join(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h). */
+ * register_member(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h). */
 #include <malloc.h>
 #include <sys/mman.h>
 
@@ -56,6 +56,7 @@ static void unused_capacity_of_a_group_takes_no_memory(void **state)
     *config = test_config("G2", 2);
     assert_ok(set_group(ks, config));
     const struct ks_group *group = ks_state_group_by_name(&ks->state, "G2");
+    /* The structure exceeds 256 KiB, of which less than 48 KiB may be resident. */
     assert_true(sizeof(*group) > 256 << 10);
     assert_true(resident_bytes(group, sizeof(*group)) < 48 << 10);
     config->tek_lifetime_s++;
@@ -101,7 +102,7 @@ static void the_number_of_groups_is_bounded(void **state)
 static void deleting_a_group_deletes_its_members_and_rekeys(void **state)
 {
     struct ks *ks = *state;
-    assert_ok(join(ks, 1, 1));
+    assert_ok(register_member(ks, 1, 1));
     assert_ok(rekey(ks, 1, REKEY_TEK));
     struct command c = {.type = CMD_GROUP_DELETE, .u.group_delete.name = "blue"};
     assert_ok(apply(ks, &c));

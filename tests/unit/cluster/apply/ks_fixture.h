@@ -26,7 +26,7 @@ struct ks {
     struct apply_result result; /* of the last command */
     unsigned removed;           /* members that commands have dropped so far */
     ks_member_fn on_removed;    /* may be NULL */
-    bool quick;                 /* Skip the comparison with the rows. */
+    bool skip_reload_check;     /* apply() does not compare the state with the stored rows. */
     struct identity last_removed;
     char dir[64];
 };
@@ -90,7 +90,7 @@ static inline err_t apply(struct ks *ks, struct command *command)
     assert_ok(store_begin_write(ks->store, &txn));
     assert_ok(ks_apply_command(&ks->state, command, txn, &ks->result, on_removed_member, ks));
     assert_ok(store_commit(txn));
-    if (ks->state.initialised && !ks->quick)
+    if (ks->state.initialised && !ks->skip_reload_check)
         compare_with_rows(ks);
     return ks->result.err;
 }
@@ -101,6 +101,7 @@ static inline err_t ks_raise_level(struct ks *ks, uint32_t level)
     return apply(ks, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = level});
 }
 
+/* The number is the identity that members request. It is not the group ID, which the state assigns. */
 static inline struct group_config test_config(const char *name, uint32_t number)
 {
     struct group_config config = {
@@ -137,7 +138,7 @@ static inline err_t elect(struct ks *ks, uint32_t epoch)
     return apply(ks, &c);
 }
 
-static inline err_t set_signing(struct ks *ks, uint32_t version)
+static inline err_t set_signing_key(struct ks *ks, uint32_t version)
 {
     struct command c = {.type = CMD_SIGNING_KEY};
     c.u.signing_key.key =
@@ -170,6 +171,7 @@ static inline err_t rekey(struct ks *ks, uint32_t group_id, enum rekey_kind kind
 static inline err_t push_done(struct ks *ks, uint32_t group_id, uint32_t seq, const struct identity *silent,
                               size_t count)
 {
+    /* The 3 is an arbitrary number of retransmissions, and the 0 means that no rate was measured. */
     struct command c = {.type = CMD_PUSH_DONE, .u.push_done = {group_id, seq, 3, silent, count, 0}};
     return apply(ks, &c);
 }
@@ -182,8 +184,8 @@ static inline struct identity member_id(uint8_t n)
 }
 
 /* Registers member n, which was offered this generation and sequence number and requests sids sender IDs. */
-static inline err_t register_as(struct ks *ks, uint32_t group_id, uint8_t n, uint32_t generation,
-                                uint32_t seq, uint16_t sids)
+static inline err_t register_with_offer(struct ks *ks, uint32_t group_id, uint8_t n, uint32_t generation,
+                                        uint32_t seq, uint16_t sids)
 {
     struct command c = {.type = CMD_MEMBER_REGISTERED};
     c.u.member_registered = (struct cmd_member_registered){
@@ -206,10 +208,10 @@ static inline const struct ks_group *group_of(const struct ks *ks, uint32_t id)
 }
 
 /* Registers member n with the current keys, and without checking its access. */
-static inline err_t join(struct ks *ks, uint32_t group_id, uint8_t n)
+static inline err_t register_member(struct ks *ks, uint32_t group_id, uint8_t n)
 {
     const struct group_record *r = &group_of(ks, group_id)->record;
-    return register_as(ks, group_id, n, r->generation, r->seq, 0);
+    return register_with_offer(ks, group_id, n, r->generation, r->seq, 0);
 }
 
 static inline const struct member_record *member_of(const struct ks *ks, uint32_t group_id, uint8_t n)
@@ -245,7 +247,7 @@ static inline int ks_setup_ready(void **state)
         return -1;
     struct ks *ks = *state;
     struct command c = {.type = CMD_CLUSTER_INIT, .u.cluster_init.cluster_id = {9, 9, 9}};
-    return apply(ks, &c) == E_OK && elect(ks, 1) == E_OK && set_signing(ks, 1) == E_OK ? 0 : -1;
+    return apply(ks, &c) == E_OK && elect(ks, 1) == E_OK && set_signing_key(ks, 1) == E_OK ? 0 : -1;
 }
 
 static inline int ks_setup_level_2(void **state)

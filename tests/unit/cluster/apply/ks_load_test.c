@@ -1,6 +1,6 @@
 /* Loading reproduces the state and rejects damaged rows. state/tables_test.c damages every table.
  *
- * join(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h).
+ * register_member(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h).
  * compare_with_rows() asserts that reloading the store reproduces the state. */
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
@@ -28,11 +28,11 @@ static void the_hash_covers_members_and_does_not_depend_on_the_map_seed(void **s
 {
     struct ks *ks = *state;
     for (uint8_t n = 1; n <= 50; n++)
-        assert_ok(join(ks, 1, n));
+        assert_ok(register_member(ks, 1, n));
     compare_with_rows(ks);
     uint8_t before[32], after[32];
     assert_ok(ks_state_hash(&ks->state, before));
-    assert_ok(join(ks, 1, 51));
+    assert_ok(register_member(ks, 1, 51));
     assert_ok(ks_state_hash(&ks->state, after));
     assert_int_not_equal(memcmp(before, after, sizeof(before)), 0);
 }
@@ -41,7 +41,7 @@ static void undecodable_rows_are_rejected(void **state)
 {
     struct ks *ks = *state;
     static const uint64_t seed[2] = {1, 2};
-    assert_ok(join(ks, 1, 1));
+    assert_ok(register_member(ks, 1, 1));
     static const enum store_table tables[] = {TABLE_META, TABLE_GROUP, TABLE_MEMBER};
     for (size_t i = 0; i < ARRAY_LEN(tables); i++) {
         struct identity id = member_id(1);
@@ -65,7 +65,7 @@ static void a_member_without_a_group_is_rejected(void **state)
     static const uint64_t seed[2] = {1, 2};
     struct store_txn *txn;
     struct ks_state loaded;
-    assert_ok(join(ks, 1, 1));
+    assert_ok(register_member(ks, 1, 1));
     struct row_key row = group_row_key(1);
     assert_ok(store_begin_write(ks->store, &txn));
     store_delete(txn, TABLE_GROUP, row_key_bytes(&row));

@@ -1,6 +1,6 @@
 /* A restore keeps the policy and the members, and reuses nothing that the old cluster may have issued.
  *
- * join(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h).
+ * register_member(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h).
  * push_done() ends a rekey that all but the listed members have acknowledged.
  * compare_with_rows() asserts that reloading the store reproduces the state. */
 #include <sys/stat.h>
@@ -188,8 +188,8 @@ static void members_and_policy_are_kept_but_key_servers_are_not(void **state)
     struct command c = {.type = CMD_NODE_SET,
                         .u.node_set.node = {.id = {5}, .role = NODE_VOTER, .priority = 1}};
     assert_ok(apply(ks, &c));
-    assert_ok(join(ks, 1, 1));
-    assert_ok(join(ks, 1, 2));
+    assert_ok(register_member(ks, 1, 1));
+    assert_ok(register_member(ks, 1, 2));
     struct group_config config = group_of(ks, 1)->record.config;
     memcpy(id, ks->state.cluster.cluster_id, sizeof(id));
     restore(ks);
@@ -289,7 +289,7 @@ static void sender_ids_start_again_with_a_new_key(void **state)
     assert_ok(set_group(ks, &config));
     assert_ok(rekey(ks, 2, REKEY_INITIAL));
     const struct group_record *r = &group_of(ks, 2)->record;
-    assert_ok(register_as(ks, 2, 1, r->generation, r->seq, 1));
+    assert_ok(register_with_offer(ks, 2, 1, r->generation, r->seq, 1));
     assert_false(level1_resets_sids(r));
     restore(ks);
     r = &group_of(ks, 2)->record;
@@ -349,6 +349,7 @@ static void a_restore_fails_when_the_sequence_numbers_are_used_up(void **state)
     while ((err = ks_restore(&ks->state, &key, &key, &ks->rng)) == E_OK && count < 1000)
         count++;
     assert_err(err, E_LIMIT);
+    /* 32 bits hold 256 jumps of RESTORE_SEQ_JUMP (2^24). A restore needs room for more than two. */
     assert_int_equal(count, 254);
 }
 

@@ -4,6 +4,7 @@
 #include "cluster/keys/sender_ids.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
 
+/* rolled_back: the rollback is certain. unknown_s: the length of the period that the disk does not cover. */
 static void suspect_rollback(struct ks *ks, bool rolled_back, uint32_t unknown_s)
 {
     struct command c = {.type = CMD_ROLLBACK_SUSPECTED, .u.rollback_suspected = {rolled_back, unknown_s}};
@@ -15,7 +16,7 @@ static void assert_immediate_reset_is_due(struct ks *ks)
     struct rekey_due due;
     uint32_t first;
     assert_err(sender_ids_allocate(ks_state_mutable_group(&ks->state, 1), 1, &first), E_STALE);
-    assert_true(keys_due(ks, &due));
+    assert_true(is_rekey_due(ks, &due));
     assert_int_equal(due.kind, REKEY_RESET);
     assert_true(due.old_teks == OLD_TEKS_DELETE_NOW && due.new_kek && due.new_tek != NEW_TEK_NONE);
 }
@@ -27,7 +28,7 @@ static void a_certain_rollback_deletes_all_counter_mode_keys(void **state)
     suspect_rollback(ks, true, 60);
     assert_true(group_of(ks, 1)->record.seq >= seq + ROLLBACK_SEQ_JUMP);
     assert_immediate_reset_is_due(ks);
-    keys_make(ks);
+    commit_due_rekey(ks);
     assert_int_equal(group_of(ks, 1)->record.tek_count, 1);
     assert_ok(sender_ids_allocate(ks_state_mutable_group(&ks->state, 1), 1, &first));
 }
@@ -40,14 +41,14 @@ static void with_few_ids_a_reboot_switches_to_a_tek_that_needs_none(void **state
     ks->now_ms += 10000; /* The first TEK is active by then. */
     suspect_rollback(ks, false, 60);
     assert_err(sender_ids_allocate(ks_state_mutable_group(&ks->state, 1), 1, &first), E_STALE);
-    assert_true(keys_due(ks, &due));
+    assert_true(is_rekey_due(ks, &due));
     assert_int_equal(due.kind, REKEY_TEK);
     assert_true(due.bridge && due.old_teks == OLD_TEKS_DELETE_LATER);
 }
 
 static int setup_16_bits(void **state)
 {
-    return keys_open(state, (struct esp_suite){ESP_AES_GCM_16, 256, AUTH_NONE}, 16);
+    return setup_with_suite(state, (struct esp_suite){ESP_AES_GCM_16, 256, AUTH_NONE}, 16);
 }
 
 static void with_many_ids_a_reboot_only_skips_some(void **state)
@@ -58,9 +59,10 @@ static void with_many_ids_a_reboot_only_skips_some(void **state)
     assert_ok(sender_ids_allocate(ks_state_mutable_group(&ks->state, 1), 1, &before));
     suspect_rollback(ks, false, 60);
     assert_ok(sender_ids_allocate(ks_state_mutable_group(&ks->state, 1), 1, &after));
+    /* The server skips the IDs that it could have assigned in those 60 seconds. */
     assert_int_equal(after, before + 1 + 60 * ROLLBACK_SIDS_PER_S);
     assert_int_equal(group_of(ks, 1)->record.seq, seq);
-    assert_false(keys_due(ks, &due));
+    assert_false(is_rekey_due(ks, &due));
 }
 
 int main(void)

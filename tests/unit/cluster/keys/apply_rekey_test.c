@@ -30,7 +30,7 @@ static void the_first_keys_take_no_sequence_number(void **state)
 static void a_rekey_takes_the_next_sequence_number_and_is_pushed(void **state)
 {
     struct ks *ks = *state;
-    assert_ok(join(ks, 1, 1));
+    assert_ok(register_member(ks, 1, 1));
     assert_ok(rekey(ks, 1, REKEY_TEK));
     const struct ks_group *group = group_of(ks, 1);
     assert_int_equal(group->record.seq, 1);
@@ -170,8 +170,8 @@ static void the_oldest_tek_is_dropped_when_the_record_is_full(void **state)
 static void acknowledgements_are_counted_per_member(void **state)
 {
     struct ks *ks = *state;
-    assert_ok(join(ks, 1, 1));
-    assert_ok(join(ks, 1, 2));
+    assert_ok(register_member(ks, 1, 1));
+    assert_ok(register_member(ks, 1, 2));
     struct identity silent = member_id(2);
     for (uint32_t seq = 1; seq <= 5; seq++) {
         assert_ok(rekey(ks, 1, REKEY_TEK));
@@ -193,8 +193,8 @@ static void acknowledgements_are_counted_per_member(void **state)
 static void a_member_is_removed_after_three_unacknowledged_rekeys_in_a_row(void **state)
 {
     struct ks *ks = *state;
-    assert_ok(join(ks, 1, 1));
-    assert_ok(join(ks, 1, 2));
+    assert_ok(register_member(ks, 1, 1));
+    assert_ok(register_member(ks, 1, 2));
     struct identity silent = member_id(1);
     uint32_t seq = 0;
     assert_ok(rekey(ks, 1, REKEY_TEK));
@@ -218,7 +218,7 @@ static void a_member_is_removed_after_three_unacknowledged_rekeys_in_a_row(void 
 static void a_member_that_never_acknowledged_is_not_removed(void **state)
 {
     struct ks *ks = *state;
-    assert_ok(join(ks, 1, 1));
+    assert_ok(register_member(ks, 1, 1));
     struct identity silent = member_id(1);
     for (uint32_t seq = 1; seq <= 10; seq++) {
         assert_ok(rekey(ks, 1, REKEY_TEK));
@@ -235,7 +235,7 @@ static void nobody_is_removed_when_no_acknowledgement_was_asked_for(void **state
     assert_ok(set_group(ks, &config));
     uint32_t id = ks->result.group_id;
     assert_ok(rekey(ks, id, REKEY_INITIAL));
-    assert_ok(join(ks, id, 1));
+    assert_ok(register_member(ks, id, 1));
     struct identity silent = member_id(1);
     for (uint32_t seq = 1; seq <= 5; seq++) {
         assert_ok(rekey(ks, id, REKEY_TEK));
@@ -255,7 +255,7 @@ static void nobody_is_removed_for_silence_to_a_multicast(void **state)
     assert_ok(set_group(ks, &config));
     uint32_t id = ks->result.group_id, seq = 0;
     assert_ok(rekey(ks, id, REKEY_INITIAL));
-    assert_ok(join(ks, id, 1));
+    assert_ok(register_member(ks, id, 1));
     struct identity silent = member_id(1);
     assert_ok(rekey(ks, id, REKEY_TEK));
     assert_ok(push_done(ks, id, ++seq, NULL, 0));
@@ -330,7 +330,7 @@ static void the_sequence_ends_rather_than_starting_again(void **state)
 static void a_failed_allocation_stops_the_node_and_nothing_else_does(void **state)
 {
     struct ks *ks = *state;
-    assert_ok(join(ks, 1, 1));
+    assert_ok(register_member(ks, 1, 1));
     struct command c = build_command(ks, REKEY_TEK);
     struct apply_result result;
     heap_fault_after(0);

@@ -60,9 +60,9 @@ static void tick(struct run *run)
     if (group(run)->pushing &&
         (run->is_acknowledged || ks->now_ms >= group(run)->rekey.created_ms + push_ms ||
          schedule_is_waiting(&ks->state, group(run), ks->now_ms)))
-        keys_pushed(ks);
-    while (keys_due(ks, &due)) {
-        struct cmd_keys_made made = keys_make(ks);
+        finish_acked_push(ks);
+    while (is_rekey_due(ks, &due)) {
+        struct cmd_keys_made made = commit_due_rekey(ks);
         run->is_acknowledged = draw_below(&run->d, 4) == 0;
         run->follows_rekeys &= !made.is_reset;
         if (run->follows_rekeys)
@@ -82,14 +82,14 @@ static void operate(struct run *run, unsigned per_minute, bool after_removal)
         return;
     switch (draw_below(&run->d, after_removal ? 7 : 5)) {
     case 0:
-        assert_ok(keys_ask(ks, REQUEST_REKEY));
+        assert_ok(request_keys(ks, REQUEST_REKEY));
         break;
     case 1:
-        assert_ok(keys_ask(ks, REQUEST_REPLACE));
+        assert_ok(request_keys(ks, REQUEST_REPLACE));
         break;
     case 2:
-        set_signing(ks,
-                    ks->state.signing.version + 1); /* It is refused while a group uses the previous one. */
+        set_signing_key(ks, ks->state.signing.version +
+                                1); /* It is refused while a group uses the previous one. */
         break;
     case 3:
         run->config.selectors[0].dst.addr.bytes[0]++;
@@ -104,7 +104,7 @@ static void operate(struct run *run, unsigned per_minute, bool after_removal)
         assert_ok(set_group(ks, &run->config));
         break;
     default:
-        assert_ok(keys_ask(ks, REQUEST_RESET));
+        assert_ok(request_keys(ks, REQUEST_RESET));
         break;
     }
 }
@@ -121,12 +121,12 @@ static bool has_known_tek(const struct run *run)
 static struct run open_run(uint64_t seed, bool in_band, uint8_t peer_level)
 {
     void *ks = NULL;
-    if (ks_setup_ready(&ks) != 0 || keys_raise(ks) != 0)
+    if (ks_setup_ready(&ks) != 0 || raise_to_keys_level(ks) != 0)
         abort();
     struct run run = {
         .ks = ks, .config = test_config("blue", 3333), .in_band = in_band, .peer_level = peer_level};
     draw_init(&run.d, seed);
-    run.ks->quick = true;
+    run.ks->skip_reload_check = true;
     run.config.protocol = in_band ? GROUP_PROTOCOL_GIKEV2 : GROUP_PROTOCOL_GDOI;
     run.config.tek_lifetime_s = draw_below(&run.d, 2) ? 3600 : 180 + draw_below(&run.d, 300);
     if (draw_below(&run.d, 2)) {
@@ -136,7 +136,7 @@ static struct run open_run(uint64_t seed, bool in_band, uint8_t peer_level)
     assert_ok(apply(
         ks, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = CLUSTER_LEVEL}));
     assert_ok(set_group(ks, &run.config));
-    keys_make(ks);
+    commit_due_rekey(ks);
     for (unsigned n = 1; n <= MEMBERS; n++)
         admit(&run, (uint8_t)n);
     return run;
@@ -161,7 +161,7 @@ static void clear_members(struct run *run)
 {
     run->known_generation = group(run)->record.generation;
     run->follows_rekeys = true;
-    assert_ok(keys_ask(run->ks, REQUEST_RESET));
+    assert_ok(request_keys(run->ks, REQUEST_RESET));
 }
 
 static void check_deadline(uint64_t seed)
@@ -212,7 +212,7 @@ static void an_older_agent_learns_of_a_deletion_during_a_reset(void **state)
     remove_member(&run);
     while (!group(&run)->pushing)
         tick(&run);
-    assert_ok(keys_ask(ks, REQUEST_RESET));
+    assert_ok(request_keys(ks, REQUEST_RESET));
     while (has_known_tek(&run))
         tick(&run);
     assert_true(ks->now_ms < timeline_reset_end_ms(group(&run)));
@@ -232,12 +232,12 @@ static void a_replacement_awaits_late_members_if_its_deletion_is_slow(void **sta
     run.config.retransmit_s = 30;
     run.config.tek_lifetime_s = 3600;
     assert_ok(set_group(run.ks, &run.config));
-    assert_ok(keys_ask(run.ks, REQUEST_REPLACE));
+    assert_ok(request_keys(run.ks, REQUEST_REPLACE));
     while (!group(&run)->pushing)
         tick(&run);
     assert_true(group(&run)->keys.replacement.expedited);
     run.ks->now_ms += 60000;
-    keys_pushed(run.ks);
+    finish_acked_push(run.ks);
     const struct timeline t = timeline_at(group(&run), run.ks->now_ms);
     assert_true(t.teks[0].superseded_ms >= t.teks[t.count - 1].activate_ms + 60000);
     close_run(&run);

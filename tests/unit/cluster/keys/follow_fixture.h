@@ -60,14 +60,14 @@ static inline uint32_t newest_spi(struct ks *ks)
 static inline void check_deletion(struct ks *ks, uint32_t spi)
 {
     struct rekey_due due;
-    assert_false(keys_due(ks, &due));
+    assert_false(is_rekey_due(ks, &due));
     const struct keys_record *keys = &group_of(ks, 1)->keys;
     ks->now_ms = keys->schedules[keys->schedule_count - 1].adopted_ms;
-    struct cmd_keys_made made = keys_make(ks);
+    struct cmd_keys_made made = commit_due_rekey(ks);
     assert_int_equal(made.rekey.kind, REKEY_DELETE);
     assert_int_equal(made.delete_count, 1);
     assert_int_equal(made.deletes[0], spi);
-    keys_pushed(ks);
+    finish_acked_push(ks);
 }
 
 static inline int follow_setup(void **state)

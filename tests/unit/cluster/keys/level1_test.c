@@ -32,7 +32,7 @@ static void nothing_is_due_without_a_signing_key(void **state)
     struct plan p = plan_at(ks, ks->now_ms);
     assert_int_equal(p.count, 0);
     assert_int_equal(p.next_ms, UINT64_MAX);
-    assert_ok(set_signing(ks, 1));
+    assert_ok(set_signing_key(ks, 1));
     p = plan_at(ks, ks->now_ms);
     assert_int_equal(p.count, 1);
     assert_int_equal(p.due[0].kind, REKEY_INITIAL);

@@ -52,8 +52,8 @@ static uint32_t start_replacement(struct ks *ks)
         ks, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = CLUSTER_LEVEL}));
     admit_agent(ks);
     ks->now_ms += 60000;
-    assert_ok(keys_ask(ks, REQUEST_REPLACE));
-    keys_make(ks);
+    assert_ok(request_keys(ks, REQUEST_REPLACE));
+    commit_due_rekey(ks);
     confirm(ks, REPLACEMENT_DISTRIBUTING);
     return old_spi;
 }
@@ -92,9 +92,9 @@ static void a_group_reset_does_not_bring_it_back(void **state)
     struct ks *ks = *state;
     uint32_t old_spi = start_replacement(ks), new_spi = group(ks)->keys.replacement.spi;
     confirm(ks, REPLACEMENT_SWITCHING);
-    keys_pushed(ks);
-    assert_ok(keys_ask(ks, REQUEST_RESET));
-    assert_true(keys_make(ks).is_reset);
+    finish_acked_push(ks);
+    assert_ok(request_keys(ks, REQUEST_RESET));
+    assert_true(commit_due_rekey(ks).is_reset);
     assert_false(is_delivered(ks, PEER_FOREIGN, old_spi));
     assert_true(is_delivered(ks, PEER_FOREIGN, new_spi));
 }
@@ -124,8 +124,8 @@ static void an_in_band_member_still_receives_the_deletion(void **state)
                                  ks->now_ms, &policy));
     inband_init(&held, group(ks), &policy, group(ks)->record.seq, ks->now_ms);
     group_policy_close(&policy);
-    keys_pushed(ks);
-    keys_make(ks);
+    finish_acked_push(ks);
+    commit_due_rekey(ks);
     assert_ok(inband_next(&ks->state, group(ks), &ks->wrap, CONTACT_WHOLE, ks->now_ms, &held, &update));
     assert_int_equal(update.content.delete_count, 1);
     assert_int_equal(update.content.deletes[0].tek_spi, old_spi);

@@ -14,8 +14,8 @@ static void share_first_tek(struct ks *ks, struct tek_record teks[3])
     uint32_t ours = newest_spi(ks);
     teks[0] = upstream_tek(ks, FIRST_SPI, 86400);
     assert_ok(import_teks(ks, teks, 1));
-    keys_make(ks);
-    keys_pushed(ks);
+    commit_due_rekey(ks);
+    finish_acked_push(ks);
     check_deletion(ks, ours);
     ks->now_ms = timing_kek_renewal_ms(&group_of(ks, 1)->record) - 60000;
     teks[1] = upstream_tek(ks, FIRST_SPI + 1, 88000);
@@ -39,12 +39,12 @@ static void a_withdrawn_tek_is_not_retransmitted(void **state)
     struct tek_record teks[3];
     share_first_tek(ks, teks);
     assert_ok(import_teks(ks, teks, 2));
-    assert_int_equal(keys_make(ks).rekey.tek.spi, FIRST_SPI + 1);
+    assert_int_equal(commit_due_rekey(ks).rekey.tek.spi, FIRST_SPI + 1);
     assert_false(is_urgent(ks)); /* No TEK is waiting. */
     replace_second_tek(ks, teks);
     assert_true(is_urgent(ks));
-    keys_pushed(ks);
-    struct cmd_keys_made made = keys_make(ks);
+    finish_acked_push(ks);
+    struct cmd_keys_made made = commit_due_rekey(ks);
     assert_int_equal(made.rekey.tek.spi, FIRST_SPI + 2);
     assert_int_equal(made.delete_count, 1);
     assert_int_equal(made.deletes[0], FIRST_SPI + 1);
@@ -58,7 +58,7 @@ static void a_live_upstream_tek_is_retransmitted(void **state)
     struct tek_record teks[3];
     share_first_tek(ks, teks);
     assert_ok(import_teks(ks, teks, 2));
-    keys_make(ks);
+    commit_due_rekey(ks);
     assert_ok(import_teks(ks, teks, 3));
     assert_false(is_urgent(ks));
 }
@@ -71,7 +71,7 @@ static void a_rekey_with_a_kek_is_retransmitted(void **state)
     share_first_tek(ks, teks);
     ks->now_ms += 60000;
     assert_ok(import_teks(ks, teks, 2));
-    struct cmd_keys_made made = keys_make(ks);
+    struct cmd_keys_made made = commit_due_rekey(ks);
     assert_true(made.rekey.has_kek && made.rekey.has_tek);
     replace_second_tek(ks, teks);
     assert_false(is_urgent(ks));

@@ -103,11 +103,11 @@ static void advance(struct ks *ks, struct veteran *v, uint64_t ms)
 {
     for (uint64_t end_ms = ks->now_ms + ms; ks->now_ms < end_ms; ks->now_ms += 1000) {
         struct rekey_due due;
-        while (keys_due(ks, &due)) {
-            struct cmd_keys_made made = keys_make(ks);
+        while (is_rekey_due(ks, &due)) {
+            struct cmd_keys_made made = commit_due_rekey(ks);
             receive_rekey(v, ks, &made);
             if (group_of(ks, 1)->pushing)
-                keys_pushed(ks);
+                finish_acked_push(ks);
         }
         forget_expired(v, ks->now_ms);
         check_mutual_reachability(ks, v);
@@ -117,7 +117,7 @@ static void advance(struct ks *ks, struct veteran *v, uint64_t ms)
 static struct veteran registered(struct ks *ks)
 {
     const struct tek_record *tek = &group_of(ks, 1)->record.teks[0];
-    ks->quick = true;
+    ks->skip_reload_check = true;
     return (struct veteran){{{tek->spi, ks->now_ms, tek_end_ms(tek)}}, 1};
 }
 
@@ -126,7 +126,7 @@ static void rekeys_in_a_row_drop_no_key_in_use(void **state)
     struct ks *ks = *state;
     struct veteran v = registered(ks);
     for (unsigned i = 0; i < 9; i++) {
-        assert_ok(keys_ask(ks, REQUEST_REKEY));
+        assert_ok(request_keys(ks, REQUEST_REKEY));
         advance(ks, &v, 1000 + 4000 * i);
     }
     advance(ks, &v, 2 * UINT64_C(3600000));
@@ -141,7 +141,7 @@ static void rekeys_in_a_row_are_in_use_soon(void **state)
     uint32_t generation = group_of(ks, 1)->record.generation;
     for (unsigned i = 0; i < 5; i++) {
         uint32_t before = timeline_at(group_of(ks, 1), ks->now_ms).sending->spi;
-        assert_ok(keys_ask(ks, REQUEST_REKEY));
+        assert_ok(request_keys(ks, REQUEST_REKEY));
         advance(ks, &v, 1000);
         for (size_t k = 0; k < v.count; k++)
             assert_true(v.keys[k].activate_ms <=
@@ -196,7 +196,7 @@ static void a_new_signing_key_is_soon_followed_by_new_keys(void **state)
     struct ks *ks = *state;
     struct veteran v = registered(ks);
     uint32_t before = agent_sends_on(&v, ks->now_ms);
-    assert_ok(set_signing(ks, 2));
+    assert_ok(set_signing_key(ks, 2));
     advance(ks, &v, SOON_MS);
     assert_int_not_equal(agent_sends_on(&v, ks->now_ms), before);
     assert_int_equal(group_of(ks, 1)->record.kek.signing_version, 2);
@@ -213,15 +213,15 @@ static void short_lifetimes_do_not_starve_a_policy_change(void **state)
     config.activation_s = 2;
     config.deactivation_s = 4;
     assert_ok(set_group(ks, &config));
-    ks->quick = true;
+    ks->skip_reload_check = true;
     uint64_t pushed_ms = 0, edit_ms = ks->now_ms + 3700000; /* after the first TEK */
     unsigned edits = 0;
     while (edits < 12) { /* at every offset between two renewals */
         struct rekey_due due;
         if (group_of(ks, 1)->pushing && ks->now_ms >= pushed_ms)
-            keys_pushed(ks);
-        if (keys_due(ks, &due)) {
-            keys_make(ks);
+            finish_acked_push(ks);
+        if (is_rekey_due(ks, &due)) {
+            commit_due_rekey(ks);
             pushed_ms = ks->now_ms + 2000;
         }
         if (ks->now_ms == edit_ms) {
@@ -243,7 +243,7 @@ static void a_new_member_never_sends_with_an_expired_tek(void **state)
 {
     static const uint32_t lifetimes_s[] = {12, 60, 300};
     struct ks *ks = *state;
-    ks->quick = true;
+    ks->skip_reload_check = true;
     struct group_config config = group_of(ks, 1)->record.config;
     config.retransmit_s = 1;
     config.activation_s = 2;
@@ -256,9 +256,9 @@ static void a_new_member_never_sends_with_an_expired_tek(void **state)
             struct rekey_due due;
             struct group_policy p;
             if (group_of(ks, 1)->pushing)
-                keys_pushed(ks);
-            if (keys_due(ks, &due))
-                keys_make(ks);
+                finish_acked_push(ks);
+            if (is_rekey_due(ks, &due))
+                commit_due_rekey(ks);
             assert_ok(key_download_build(&ks->state, group_of(ks, 1), NULL, NULL, PEER_ENTRIES, CONTACT_WHOLE,
                                          ks->now_ms, &p));
             size_t sent = p.activation_s != 0 && p.tek_count > 1 ? p.tek_count - 2 : p.tek_count - 1;
@@ -291,8 +291,8 @@ static void a_member_served_an_old_kek_gets_the_deletion_notice(void **state)
                                                    .endpoint = {addr_v4(10, 2, 2, 7), 848},
                                                    .has_details = true,
                                                    .seq = group_of(ks, 1)->record.seq};
-    assert_ok(keys_ask(ks, REQUEST_RESET));
-    assert_true(keys_make(ks).is_reset);
+    assert_ok(request_keys(ks, REQUEST_RESET));
+    assert_true(commit_due_rekey(ks).is_reset);
     c.u.member_served.served_ms = ++ks->now_ms;
     assert_ok(apply(ks, &c));
     assert_false(timeline_holds_kek(group_of(ks, 1), member_of(ks, 1, 7)));
@@ -320,11 +320,11 @@ static void a_request_is_tracked_until_all_members_acknowledge(void **state)
     assert_int_equal(o->seq, 0);
     assert_ok(request_as(ks, 77, 0)); /* The proposer lost its leader and repeats it. */
     assert_int_equal(group_of(ks, 1)->keys.asked, 1);
-    struct cmd_keys_made made = keys_make(ks);
+    struct cmd_keys_made made = commit_due_rekey(ks);
     assert_int_equal(o->seq, made.rekey.seq);
     assert_int_equal(o->in_use_ms, made.activate_ms);
     assert_int_equal(o->delivered_ms, 0);
-    keys_pushed(ks);
+    finish_acked_push(ks);
     assert_int_equal(o->delivered_ms, ks->now_ms);
 }
 
@@ -332,8 +332,8 @@ static void a_request_can_depend_on_the_last_sequence_number(void **state)
 {
     struct ks *ks = *state;
     ks->now_ms += KEYS_SETTLE_MS;
-    assert_ok(keys_ask(ks, REQUEST_REKEY));
-    keys_make(ks);
+    assert_ok(request_keys(ks, REQUEST_REKEY));
+    commit_due_rekey(ks);
     uint32_t seq = group_of(ks, 1)->record.seq;
     assert_err(request_as(ks, 5, seq + 1), E_STALE);
     assert_null(ks_operation_find(&ks->state, 5));

@@ -30,7 +30,7 @@ static struct push_content content_now(struct ks *ks, struct rekey_due *due,
                                        struct push_content *final_message)
 {
     struct rekey_draft *draft;
-    assert_true(keys_due(ks, due));
+    assert_true(is_rekey_due(ks, due));
     assert_ok(build_rekey(&ks->state, due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
     struct push_content content = draft->content;
     *final_message = draft->final_content;
@@ -51,7 +51,7 @@ static void when_ids_run_out_the_kek_is_deleted_but_no_tek(void **state)
     struct rekey_due due;
     struct push_content message, final_message;
     use_ids(ks, 239);
-    assert_false(keys_due(ks, &due));
+    assert_false(is_rekey_due(ks, &due));
     use_ids(ks, 1);
     message = content_now(ks, &due, &final_message);
     assert_int_equal(due.kind, REKEY_RESET);
@@ -70,10 +70,10 @@ static void a_crowded_group_changes_to_aes_cbc_first(void **state)
     struct push_content message, final_message;
     const struct group_record *r = &group_of(ks, 1)->record;
     for (uint8_t i = 1; i <= 121; i++)
-        assert_ok(register_as(ks, 1, i, r->generation, r->seq, 1));
+        assert_ok(register_with_offer(ks, 1, i, r->generation, r->seq, 1));
     ks->now_ms += KEYS_SETTLE_MS;
     use_ids(ks, 118);
-    assert_false(keys_due(ks, &due));
+    assert_false(is_rekey_due(ks, &due));
     use_ids(ks, 1);
     message = content_now(ks, &due, &final_message);
     assert_true(due.bridge && due.old_teks == OLD_TEKS_DELETE_LATER);
@@ -87,7 +87,7 @@ static void check_registration(struct ks *ks, uint8_t n)
     const struct group_record *r = &group_of(ks, 1)->record;
     const struct tek_record *sent = timeline_at(group_of(ks, 1), ks->now_ms).sending;
     bool delivered = false;
-    assert_ok(register_as(ks, 1, n, r->generation, r->seq, 1));
+    assert_ok(register_with_offer(ks, 1, n, r->generation, r->seq, 1));
     struct identity id = member_id(n);
     const struct ks_member *member = ks_group_member(group_of(ks, 1), &id);
     assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, member, PEER_FIRST, CONTACT_WHOLE,
@@ -108,11 +108,11 @@ static void change_to(struct ks *ks, struct esp_suite suite, uint16_t sid_bits)
     assert_ok(set_group(ks, &config));
     for (unsigned i = 0; i < 360; i++, ks->now_ms += 5000) { /* half of the old TEK's lifetime */
         struct rekey_due due;
-        while (keys_due(ks, &due)) {
+        while (is_rekey_due(ks, &due)) {
             assert_int_not_equal(due.old_teks, OLD_TEKS_DELETE_NOW);
-            keys_make(ks);
+            commit_due_rekey(ks);
             if (group_of(ks, 1)->pushing)
-                keys_pushed(ks);
+                finish_acked_push(ks);
         }
         check_registration(ks, (uint8_t)(1 + i % 8));
     }
@@ -124,7 +124,7 @@ static void change_to(struct ks *ks, struct esp_suite suite, uint16_t sid_bits)
 static void registrations_succeed_throughout_a_change_between_cbc_and_gcm(void **state)
 {
     struct ks *ks = *state;
-    ks->quick = true;
+    ks->skip_reload_check = true;
     change_to(ks, gcm, 12);
     change_to(ks, cbc, 0);
     change_to(ks, gcm, 12);
@@ -133,7 +133,7 @@ static void registrations_succeed_throughout_a_change_between_cbc_and_gcm(void *
 static void registrations_succeed_throughout_a_change_of_id_length(void **state)
 {
     struct ks *ks = *state;
-    ks->quick = true;
+    ks->skip_reload_check = true;
     change_to(ks, gcm, 12);
     change_to(ks, gcm, 16);
     change_to(ks, gcm, 12);

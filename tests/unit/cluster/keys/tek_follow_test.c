@@ -102,7 +102,7 @@ static void an_upstream_tek_is_distributed_once_committed(void **state)
     assert_int_equal(policy.tek_count, 1);
     group_policy_close(&policy);
     assert_ok(import_teks(ks, &tek, 1));
-    keys_make(ks);
+    commit_due_rekey(ks);
     assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
                                  ks->now_ms, &policy));
     assert_int_equal(policy.tek_count, 2);
@@ -116,19 +116,19 @@ static void a_rekey_is_due_for_each_upstream_tek(void **state)
     struct ks *ks = *state;
     struct rekey_due due;
     uint32_t ours = newest_spi(ks);
-    assert_false(keys_due(ks, &due));
+    assert_false(is_rekey_due(ks, &due));
     struct tek_record teks[2] = {upstream_tek(ks, FIRST_SPI, 3000)};
     assert_ok(import_teks(ks, teks, 1));
-    struct cmd_keys_made made = keys_make(ks);
+    struct cmd_keys_made made = commit_due_rekey(ks);
     assert_int_equal(made.rekey.tek.spi, FIRST_SPI);
     assert_true(made.activate_ms < ks->now_ms + 30000);
-    assert_false(keys_due(ks, &due)); /* not before all members have switched */
-    keys_pushed(ks);
+    assert_false(is_rekey_due(ks, &due)); /* not before all members have switched */
+    finish_acked_push(ks);
     check_deletion(ks, ours);
     ks->now_ms += 2500000;
     teks[1] = upstream_tek(ks, FIRST_SPI + 1, 3600);
     assert_ok(import_teks(ks, teks, 2));
-    made = keys_make(ks);
+    made = commit_due_rekey(ks);
     assert_int_equal(made.rekey.tek.spi, FIRST_SPI + 1);
     assert_int_equal(made.delete_count, 0);
     assert_in_range(tek_end_ms(&teks[0]) - made.activate_ms, 10000, 31000);
@@ -147,13 +147,13 @@ static void no_local_tek_is_pregenerated_or_renewed(void **state)
                                          .count = 1}};
     c.u.runway_set.teks[0] = upstream_tek(ks, FIRST_SPI, 3600);
     assert_err(apply(ks, &c), E_FOLLOWS);
-    assert_err(keys_ask(ks, REQUEST_REKEY), E_FOLLOWS);
+    assert_err(request_keys(ks, REQUEST_REKEY), E_FOLLOWS);
     ks->now_ms += 3599000; /* the expiry of the last TEK */
-    assert_false(keys_due(ks, &due));
+    assert_false(is_rekey_due(ks, &due));
     ks->now_ms += 10000;
-    assert_false(keys_due(ks, &due));
+    assert_false(is_rekey_due(ks, &due));
     assert_ok(set_source(ks, LEADER_OWN, 2));
-    assert_true(keys_make(ks).rekey.has_tek);
+    assert_true(commit_due_rekey(ks).rekey.has_tek);
 }
 
 /* Former runway keys are not distributed, even without a quorum (U5). */
@@ -182,11 +182,11 @@ static void a_kek_is_renewed_without_a_tek(void **state)
     uint32_t ours = newest_spi(ks);
     struct tek_record tek = upstream_tek(ks, FIRST_SPI, 86000);
     assert_ok(import_teks(ks, &tek, 1));
-    keys_make(ks);
-    keys_pushed(ks);
+    commit_due_rekey(ks);
+    finish_acked_push(ks);
     check_deletion(ks, ours);
     ks->now_ms = timing_kek_renewal_ms(&group_of(ks, 1)->record);
-    struct cmd_keys_made made = keys_make(ks);
+    struct cmd_keys_made made = commit_due_rekey(ks);
     assert_true(made.rekey.has_kek);
     assert_false(made.rekey.has_tek);
 }
@@ -196,15 +196,15 @@ static void an_evicted_member_gets_no_further_rekeys(void **state)
     struct ks *ks = *state;
     struct tek_record tek = upstream_tek(ks, FIRST_SPI, 3000);
     assert_ok(import_teks(ks, &tek, 1));
-    keys_make(ks);
-    keys_pushed(ks);
-    assert_ok(keys_ask(ks, REQUEST_RESET));
-    struct cmd_keys_made made = keys_make(ks);
+    commit_due_rekey(ks);
+    finish_acked_push(ks);
+    assert_ok(request_keys(ks, REQUEST_RESET));
+    struct cmd_keys_made made = commit_due_rekey(ks);
     assert_true(made.is_reset);
     assert_false(made.rekey.has_tek);
     assert_int_equal(newest_spi(ks), FIRST_SPI);
     struct rekey_due due;
-    assert_false(keys_due(ks, &due));
+    assert_false(is_rekey_due(ks, &due));
 }
 
 static void a_lifetime_can_shrink_but_not_grow(void **state)
@@ -214,15 +214,15 @@ static void a_lifetime_can_shrink_but_not_grow(void **state)
     uint32_t ours = newest_spi(ks);
     struct tek_record tek = upstream_tek(ks, FIRST_SPI, 3000);
     assert_ok(import_teks(ks, &tek, 1));
-    keys_make(ks);
-    keys_pushed(ks);
+    commit_due_rekey(ks);
+    finish_acked_push(ks);
     check_deletion(ks, ours);
     tek.lifetime_s = 3001;
     assert_err(import_teks(ks, &tek, 1), E_EXISTS);
     tek.lifetime_s = 2990; /* The upstream rekey was a retransmission. */
     assert_ok(import_teks(ks, &tek, 1));
     assert_int_equal(tek_end_ms(&group_of(ks, 1)->record.teks[0]), tek.created_ms + 2990000);
-    assert_false(keys_due(ks, &due));
+    assert_false(is_rekey_due(ks, &due));
 }
 
 /* Upstream members can no longer read it, so local members switch promptly and then delete it. */
@@ -233,8 +233,8 @@ static void a_tek_deleted_upstream_is_deleted_locally(void **state)
     uint32_t ours = newest_spi(ks);
     struct tek_record teks[2] = {upstream_tek(ks, FIRST_SPI, 3000)};
     assert_ok(import_teks(ks, teks, 1));
-    keys_make(ks);
-    keys_pushed(ks);
+    commit_due_rekey(ks);
+    finish_acked_push(ks);
     check_deletion(ks, ours);
     teks[0].lifetime_s = 150;
     teks[1] = upstream_tek(ks, FIRST_SPI + 1, 3600);
@@ -247,14 +247,14 @@ static void a_tek_deleted_upstream_is_deleted_locally(void **state)
                                          .gone = {FIRST_SPI},
                                          .gone_count = 1}};
     assert_ok(apply(ks, &c));
-    struct cmd_keys_made made = keys_make(ks);
+    struct cmd_keys_made made = commit_due_rekey(ks);
     assert_int_equal(made.rekey.tek.spi, FIRST_SPI + 1);
     assert_int_equal(made.delete_count, 0);
     assert_true(made.activate_ms <= ks->now_ms + 30000);
-    assert_false(keys_due(ks, &due)); /* not before all members have switched */
-    keys_pushed(ks);
+    assert_false(is_rekey_due(ks, &due)); /* not before all members have switched */
+    finish_acked_push(ks);
     check_deletion(ks, FIRST_SPI);
-    assert_false(keys_due(ks, &due));
+    assert_false(is_rekey_due(ks, &due));
     assert_int_equal(upstream_of(ks)->taken_count, 1);
 }
 
@@ -267,8 +267,8 @@ static void a_tek_deleted_locally_is_not_imported_again(void **state)
     uint32_t ours = newest_spi(ks);
     struct tek_record teks[2] = {upstream_tek(ks, FIRST_SPI, 3000), upstream_tek(ks, FIRST_SPI + 1, 3600)};
     assert_ok(import_teks(ks, teks, 1));
-    keys_make(ks);
-    keys_pushed(ks);
+    commit_due_rekey(ks);
+    finish_acked_push(ks);
     check_deletion(ks, ours);
     struct command c = {.type = CMD_KEYS_TAKEN,
                         .u.keys_taken = {1,
@@ -279,12 +279,12 @@ static void a_tek_deleted_locally_is_not_imported_again(void **state)
                                          .gone = {FIRST_SPI},
                                          .gone_count = 1}};
     assert_ok(apply(ks, &c));
-    keys_make(ks);
-    keys_pushed(ks);
+    commit_due_rekey(ks);
+    finish_acked_push(ks);
     check_deletion(ks, FIRST_SPI);
     assert_ok(apply(ks, &c));
     assert_int_equal(upstream_of(ks)->taken_count, 1);
-    assert_false(keys_due(ks, &due));
+    assert_false(is_rekey_due(ks, &due));
 }
 
 /* Local members use the upstream activation time, if it is known. */
@@ -293,14 +293,14 @@ static void both_sides_switch_together(void **state)
     struct ks *ks = *state;
     struct tek_record teks[2] = {upstream_tek(ks, FIRST_SPI, 3000), upstream_tek(ks, FIRST_SPI + 1, 3600)};
     assert_ok(import_teks(ks, teks, 1));
-    keys_make(ks);
-    keys_pushed(ks);
+    commit_due_rekey(ks);
+    finish_acked_push(ks);
     struct command c = {
         .type = CMD_KEYS_TAKEN,
         .u.keys_taken = {
             1, ks->state.cluster.coop_epoch, 1, {teks[0], teks[1]}, {0, ks->now_ms + 70000}, .count = 2}};
     assert_ok(apply(ks, &c));
-    assert_int_equal(keys_make(ks).activate_ms, ks->now_ms + 70000);
+    assert_int_equal(commit_due_rekey(ks).activate_ms, ks->now_ms + 70000);
 }
 
 static void an_import_with_a_collision_is_rejected_entirely(void **state)
@@ -310,9 +310,9 @@ static void an_import_with_a_collision_is_rejected_entirely(void **state)
     assert_ok(set_group(ks, &config));
     struct rekey_due due;
     struct command c;
-    assert_true(keys_due(ks, &due));
+    assert_true(is_rekey_due(ks, &due));
     assert_int_equal(due.group_id, 2);
-    assert_ok(keys_make_as(ks, &due, &c));
+    assert_ok(commit_rekey_as(ks, &due, &c));
     struct tek_record teks[2] = {upstream_tek(ks, FIRST_SPI, 3000),
                                  upstream_tek(ks, c.u.keys_made.rekey.tek.spi, 3000)};
     assert_err(import_teks(ks, teks, 2), E_EXISTS);
@@ -331,17 +331,17 @@ static void a_group_without_keys_starts_with_the_upstream_teks(void **state)
 {
     struct ks *ks = *state;
     struct rekey_due due;
-    assert_int_equal(keys_raise(ks), 0);
+    assert_int_equal(raise_to_keys_level(ks), 0);
     struct group_config config = test_config("blue", 3333);
     assert_ok(set_group(ks, &config));
     assert_ok(set_source(ks, LEADER_THERE, 1));
-    assert_false(keys_due(ks, &due));
+    assert_false(is_rekey_due(ks, &due));
     struct tek_record teks[2] = {upstream_tek(ks, FIRST_SPI + 1, 4000), upstream_tek(ks, FIRST_SPI, 500)};
     assert_ok(import_teks(ks, teks, 2));
-    struct cmd_keys_made made = keys_make(ks);
+    struct cmd_keys_made made = commit_due_rekey(ks);
     assert_int_equal(made.rekey.kind, REKEY_INITIAL);
     assert_int_equal(made.rekey.tek.spi, FIRST_SPI); /* the active upstream TEK */
-    made = keys_make(ks);
+    made = commit_due_rekey(ks);
     assert_int_equal(made.rekey.tek.spi, FIRST_SPI + 1);
 }
 
@@ -353,20 +353,20 @@ static void a_second_tek_waits_during_a_group_reset(void **state)
     struct rekey_due due;
     assert_ok(set_source(ks, LEADER_OWN, 2));
     ks->now_ms += 100000;
-    assert_ok(keys_ask(ks, REQUEST_RESET));
-    assert_true(keys_make(ks).is_reset);
+    assert_ok(request_keys(ks, REQUEST_RESET));
+    assert_true(commit_due_rekey(ks).is_reset);
     uint64_t reset_activate_ms = group_of(ks, 1)->keys.reset_activate_ms;
     assert_true(reset_activate_ms > ks->now_ms + 50000);
     assert_ok(set_source(ks, LEADER_THERE, 3));
     struct tek_record teks[2] = {upstream_tek(ks, FIRST_SPI, 1000), upstream_tek(ks, FIRST_SPI + 1, 3000)};
     assert_ok(import_teks(ks, teks, 2));
-    struct cmd_keys_made made = keys_make(ks);
+    struct cmd_keys_made made = commit_due_rekey(ks);
     assert_int_equal(made.rekey.tek.spi, FIRST_SPI);
     assert_in_range(made.activate_ms, reset_activate_ms, reset_activate_ms + 1000);
-    keys_pushed(ks);
-    assert_false(keys_due(ks, &due));
+    finish_acked_push(ks);
+    assert_false(is_rekey_due(ks, &due));
     ks->now_ms = made.activate_ms;
-    made = keys_make(ks);
+    made = commit_due_rekey(ks);
     assert_int_equal(made.rekey.tek.spi, FIRST_SPI + 1);
     assert_in_range(made.activate_ms, ks->now_ms + 15000, ks->now_ms + 1000000);
 }
@@ -378,17 +378,17 @@ static void a_second_tek_does_not_wait_once_both_sides_share_a_tek(void **state)
     uint32_t ours = newest_spi(ks);
     struct tek_record teks[3] = {upstream_tek(ks, FIRST_SPI, 1000)};
     assert_ok(import_teks(ks, teks, 1));
-    keys_make(ks);
-    keys_pushed(ks);
+    commit_due_rekey(ks);
+    finish_acked_push(ks);
     check_deletion(ks, ours);
-    assert_ok(keys_ask(ks, REQUEST_RESET));
-    assert_true(keys_make(ks).is_reset);
+    assert_ok(request_keys(ks, REQUEST_RESET));
+    assert_true(commit_due_rekey(ks).is_reset);
     teks[1] = upstream_tek(ks, FIRST_SPI + 1, 2000);
     teks[2] = upstream_tek(ks, FIRST_SPI + 2, 3000);
     assert_ok(import_teks(ks, teks, 3));
     for (uint32_t i = 1; i < 3; i++) {
-        assert_int_equal(keys_make(ks).rekey.tek.spi, FIRST_SPI + i);
-        keys_pushed(ks);
+        assert_int_equal(commit_due_rekey(ks).rekey.tek.spi, FIRST_SPI + i);
+        finish_acked_push(ks);
     }
 }
 

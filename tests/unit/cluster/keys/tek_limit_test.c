@@ -71,15 +71,15 @@ static unsigned run_requests(struct ks *ks, uint8_t level)
     for (; ks->now_ms < end_ms; ks->now_ms += STEP_MS) {
         const struct ks_group *group = ks_state_group(&ks->state, 1);
         if (asked < REKEYS && !timeline_has_request(group, REQUEST_REKEY)) {
-            assert_ok(keys_ask(ks, REQUEST_REKEY));
+            assert_ok(request_keys(ks, REQUEST_REKEY));
             asked++;
         }
         if (group->pushing && ks->now_ms >= over_ms &&
             ks->now_ms >= tek_limit_push_open_ms(group, true, ks->now_ms))
-            keys_pushed(ks);
-        if (!group->pushing && keys_due(ks, &due)) {
+            finish_acked_push(ks);
+        if (!group->pushing && is_rekey_due(ks, &due)) {
             made += due.new_tek != NEW_TEK_NONE ? 1 : 0;
-            keys_make(ks);
+            commit_due_rekey(ks);
             over_ms = ks->now_ms + STEP_MS;
         }
         check_registration(ks, level);
@@ -96,14 +96,14 @@ static void a_new_member_can_always_read_the_others(void **state)
     } rows[] = {{1, PEER_LEVEL}, {51, PEER_LEVEL}, {100, PEER_LEVEL}, {256, PEER_LEVEL},
                 {1, PEER_FIRST}, {50, PEER_FIRST}, {51, PEER_FIRST},  {100, PEER_FOREIGN}};
     struct ks *ks = *state;
-    ks->quick = true;
+    ks->skip_reload_check = true;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         assert_ok(admit(ks, 1, rows[i].level));
         set_entries(ks, rows[i].entries);
         assert_true(run_requests(ks, rows[i].level) >= REKEYS);
         ks->now_ms += RUN_MS;
         while (group_of(ks, 1)->pushing)
-            keys_pushed(ks);
+            finish_acked_push(ks);
     }
 }
 

@@ -320,7 +320,7 @@ static void a_minority_registration_is_recorded_after_the_partition(void **state
     assert_int_equal(member_of(ks, 1, 7)->seq_base, blue(ks)->seq);
     assert_err(served(ks, 7, ks->now_ms), E_STALE);
     ks->now_ms += 5000;
-    assert_ok(join(ks, 1, 7));
+    assert_ok(register_member(ks, 1, 7));
     assert_err(served(ks, 7, ks->now_ms - 1), E_STALE); /* The committed registration is newer. */
     assert_ok(rekey(ks, 1, REKEY_TEK));
     assert_ok(served(ks, 8, ks->now_ms)); /* The current rekey is for it too. */

@@ -20,7 +20,7 @@ struct model {
 static inline struct selector acl_entry(unsigned port, bool deny)
 {
     struct selector selector = test_config("any", 1).selectors[0];
-    selector.protocol = 17;
+    selector.protocol = 17; /* UDP */
     selector.dst_port = (uint16_t)port;
     selector.deny = deny;
     return selector;

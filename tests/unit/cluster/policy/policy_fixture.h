@@ -100,7 +100,7 @@ static inline struct policy_result change_policy(struct ks *ks, const struct pol
 }
 
 /* Commits the rekey that is due. If none is due, this requests a rekey and advances the clock to it. */
-static inline err_t new_keys(struct ks *ks, uint32_t group_id)
+static inline err_t commit_next_rekey(struct ks *ks, uint32_t group_id)
 {
     struct rekey_due due;
     struct command command = {.type = CMD_KEYS_ASKED,
@@ -116,7 +116,7 @@ static inline err_t new_keys(struct ks *ks, uint32_t group_id)
         ks->now_ms = at_ms;
         assert_int_equal(schedule_group(&ks->state, group_of(ks, group_id), ks->now_ms, &due), at_ms);
     }
-    return keys_make_as(ks, &due, &command);
+    return commit_rekey_as(ks, &due, &command);
 }
 
 /* Adds a key for all members without creating a revision. A change evicts members that have no key. */

@@ -105,6 +105,7 @@ static inline void edit_list(struct generator *generator, struct list_sketch *li
 
 static inline void edit_group(struct generator *generator, struct group_sketch *group)
 {
+    /* The ranges of this random number set how often each kind of edit occurs. */
     size_t action = pick(generator, 20);
     if (group->is_absent || action == 0)
         group->is_absent = !group->is_absent;
@@ -126,6 +127,7 @@ static inline struct sketch generator_edit(struct generator *generator, struct s
                                            bool with_anchors)
 {
     for (size_t left = 1U + pick(generator, 4); left > 0; left--) {
+        /* Actions 0 to 9 edit a group, and 16 to 21 an anchor. A wider range makes an edit more frequent. */
         size_t action = pick(generator, with_anchors ? 22 : 16), at = pick(generator, PSKS);
         if (action < 10)
             edit_group(generator, &sketch.groups[at % GROUPS]);

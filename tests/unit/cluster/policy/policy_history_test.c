@@ -151,7 +151,7 @@ static void register_if_authorized(struct ks *ks, const struct ks_group *group, 
     struct addr addr = addr_v4(10, 2, 2, n);
     if (access_decide(&view, &(struct ks_claim){.identity = &identity, .peer = &addr}, ACCESS_HOLD) ==
         DENIAL_NONE)
-        assert_ok(join(ks, group->record.id, n));
+        assert_ok(register_member(ks, group->record.id, n));
 }
 
 /* Between changes, groups receive keys and members, and time passes. */
@@ -162,7 +162,7 @@ static void simulate_activity(struct ks *ks, struct draw *draw)
         bool has_keys =
             record->has_kek && record->kek.created_ms + record->kek.lifetime_s * 1000ull > ks->now_ms;
         if (!has_keys && draw_below(draw, 3) == 0 && !ks->state.groups[i]->pushing)
-            assert_ok(new_keys(ks, record->id));
+            assert_ok(commit_next_rekey(ks, record->id));
         else if (has_keys && draw_below(draw, 3) == 0)
             register_if_authorized(ks, ks->state.groups[i], (uint8_t)draw_below(draw, PEERS));
     }
@@ -234,17 +234,18 @@ static void the_history_keeps_64_revisions_or_up_to_1024_of_the_last_day(void **
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
     struct policy_spec spec = {.has_groups = true, .groups = &blue, .group_count = 1};
-    ks->quick = true; /* Do not reload the store after each command. */
+    ks->skip_reload_check = true;
     for (uint32_t i = 0; i < REVISION_MAX + 10; i++) {
         blue.tek_lifetime_s = 3600 + i;
         assert_ok(change_policy(ks, &spec).err);
     }
     assert_int_equal(ks->state.policy.revision_count, REVISION_MAX);
-    ks->quick = false;
+    ks->skip_reload_check = false;
     ks->now_ms += REVISION_DAY_MS;
     blue.tek_lifetime_s = 300;
     assert_ok(change_policy(ks, &spec).err);
     assert_int_equal(ks->state.policy.revision_count, REVISION_KEPT);
+    /* The policy started at revision 1, and this test made REVISION_MAX + 11 changes. */
     assert_int_equal(ks_revision_now(&ks->state), REVISION_MAX + 12);
 }
 
@@ -306,10 +307,10 @@ static void a_rollback_keeps_the_keys_of_an_existing_group(void **state)
     struct group_config blue = test_config("blue", 1);
     struct policy_spec spec = {.has_groups = true, .groups = &blue, .group_count = 1};
     uint64_t before = change_policy(ks, &spec).revision;
-    assert_ok(new_keys(ks, 1));
+    assert_ok(commit_next_rekey(ks, 1));
     blue.tek_lifetime_s = 7200;
     assert_ok(change_policy(ks, &spec).err);
-    assert_ok(new_keys(ks, 1));
+    assert_ok(commit_next_rekey(ks, 1));
     uint32_t generation = group_of(ks, 1)->record.generation;
     struct policy_result result = roll_back_to(ks, before);
     assert_ok(result.err);
@@ -349,8 +350,8 @@ static void a_change_that_is_staged_in_a_snapshot_commits_identically(void **sta
                        none = {.has_groups = true};
     add_shared_key(original);
     assert_ok(change_policy(original, &spec).err);
-    assert_ok(new_keys(original, 1));
-    assert_ok(join(original, 1, 4));
+    assert_ok(commit_next_rekey(original, 1));
+    assert_ok(register_member(original, 1, 4));
     assert_ok(change_policy(original, &none).err); /* The removed group keeps its keys and members. */
     struct command part = {.type = CMD_POLICY_PART},
                    set_blue = {.type = CMD_GROUP_SET, .u.group_set.config = &blue};

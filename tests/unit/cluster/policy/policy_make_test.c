@@ -122,6 +122,7 @@ static void every_failed_allocation_is_reported(void **state)
         assert_int_equal(err, has_failed ? E_NO_MEMORY : E_FULL);
     }
     assert_false(has_failed);
+    /* This loose lower bound shows that the loop did inject failures. */
     assert_true(allocations > 30);
 }
 

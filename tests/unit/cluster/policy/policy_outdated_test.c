@@ -47,7 +47,7 @@ static void an_outdated_document_never_restores_withdrawn_access(void **state)
     unsigned rejected = 0, accepted_grants = 0;
     struct draw draw;
     draw_init(&draw, 1);
-    ks->quick = true; /* Do not reload the store after each command. */
+    ks->skip_reload_check = true;
     for (unsigned step = 0; step < STEPS; step++) {
         uint64_t last = ks_revision_now(&ks->state), known_revision = 1 + draw_below(&draw, (unsigned)last);
         struct model next = history[last];
@@ -71,7 +71,7 @@ static void a_document_older_than_the_history_grants_nothing(void **state)
     struct model current = {{[EXISTS] = 1}}, with_key = {{[EXISTS] = 1, [PSKS] = 1}},
                  with_new_lifetime = {{1, [KEK] = 1}};
     uint64_t written_ms = ks->now_ms;
-    ks->quick = true; /* Do not reload the store after each command. */
+    ks->skip_reload_check = true;
     assert_ok(commit_and_free(ks, build_policy(ks, &with_key)).err);
     for (unsigned i = 0; i <= REVISION_KEPT; i++) {
         ks->now_ms += REVISION_DAY_MS;

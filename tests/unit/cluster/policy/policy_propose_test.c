@@ -1,6 +1,6 @@
 /* Tests what a proposed policy change does to the replicated state. After every command, the fixture also
- * reloads the state from its rows and compares the two (ks_fixture.h). join(ks, g, n) registers member n, at
- * 10.2.2.n, in the group with ID g. */
+ * reloads the state from its rows and compares the two (ks_fixture.h). register_member(ks, g, n) registers
+ * member n, at 10.2.2.n, in the group with ID g. */
 #include "cluster/access/bars.h"
 #include "cluster/state/ks_signing.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
@@ -65,6 +65,7 @@ static void an_outdated_change_is_rejected_with_the_current_revision(void **stat
     assert_err(result.err, E_STALE);
     assert_int_equal(result.revision, 2);
     assert_non_null(strstr(result.why, "revision is 2"));
+    /* The lifetime is still the default of test_config(). */
     assert_int_equal(find_group(ks, "blue")->record.config.tek_lifetime_s, 3600);
     assert_err(change_policy_from(ks, &spec, 3).err, E_NO_QUORUM); /* This server has not seen revision 3. */
 }
@@ -166,7 +167,7 @@ static void the_parts_of_an_abandoned_change_expire(void **state)
     static uint8_t blob[POLICY_BLOB_MAX];
     struct command command = {.type = CMD_POLICY_PART, .u.policy_part.blob = BYTES_OF(blob)};
     size_t capacity = PARTS_BYTES_MAX / POLICY_BLOB_MAX;
-    ks->quick = true; /* Skip comparing 16 MB of rows after each command. */
+    ks->skip_reload_check = true; /* Skip comparing 16 MB of rows after each command. */
     for (size_t i = 0; i < capacity; i++) {
         command.u.policy_part.change_id[0] = (uint8_t)(i / POLICY_PART_MAX);
         command.u.policy_part.index = (uint16_t)(i % POLICY_PART_MAX);
@@ -177,7 +178,7 @@ static void the_parts_of_an_abandoned_change_expire(void **state)
     ks->now_ms += PARTS_LIFETIME_MS;
     assert_ok(apply(ks, &command));
     assert_int_equal(ks->state.policy.part_bytes, sizeof(blob));
-    ks->quick = false;
+    ks->skip_reload_check = false;
     assert_ok(apply(ks, &command));
 }
 
@@ -188,8 +189,8 @@ static void a_renamed_group_keeps_its_keys_and_members(void **state)
     struct policy_spec spec = groups_of(groups, 2);
     add_shared_key(ks);
     assert_ok(change_policy(ks, &spec).err);
-    assert_ok(new_keys(ks, 1));
-    assert_ok(join(ks, 1, 7));
+    assert_ok(commit_next_rekey(ks, 1));
+    assert_ok(register_member(ks, 1, 7));
     strcpy(groups[0].name, "red");
     strcpy(groups[1].name, "blue");
     assert_ok(change_policy(ks, &spec).err);
@@ -206,7 +207,7 @@ static void a_group_can_take_the_name_of_one_that_is_deleted(void **state)
     struct group_config groups[] = {test_config("blue", 1), test_config("red", 2)};
     struct policy_spec spec = groups_of(groups, 2);
     assert_ok(change_policy(ks, &spec).err);
-    assert_ok(new_keys(ks, 2));
+    assert_ok(commit_next_rekey(ks, 2));
     struct group_config blue = test_config("blue", 2); /* Group 1 is deleted and group 2 renamed. */
     spec = groups_of(&blue, 1);
     assert_ok(change_policy(ks, &spec).err);
@@ -222,9 +223,9 @@ static void a_restored_group_resumes_with_its_keys_and_members(void **state)
     struct policy_spec spec = groups_of(&blue, 1), none = groups_of(NULL, 0);
     add_shared_key(ks);
     assert_ok(change_policy(ks, &spec).err);
-    assert_ok(new_keys(ks, 1));
-    assert_ok(join(ks, 1, 7));
-    assert_ok(new_keys(ks, 1)); /* The rekey is still being sent. */
+    assert_ok(commit_next_rekey(ks, 1));
+    assert_ok(register_member(ks, 1, 7));
+    assert_ok(commit_next_rekey(ks, 1)); /* The rekey is still being sent. */
     struct group_record before = group_of(ks, 1)->record;
     struct policy_result result = change_policy(ks, &none);
     assert_int_equal(result.evictions.by_group, 1);
@@ -243,7 +244,7 @@ static void a_restored_group_resumes_with_its_keys_and_members(void **state)
     /* Some members missed the interrupted rekey, so another one is due. */
     assert_false(after->pushing);
     assert_true(after->record.distributed_version != after->record.policy_version);
-    assert_ok(new_keys(ks, 1));
+    assert_ok(commit_next_rekey(ks, 1));
 }
 
 /* The group's members know only the signing key that they received with the KEK, even after a rotation. */
@@ -254,17 +255,17 @@ static void a_restored_group_still_has_the_signing_key_of_its_kek(void **state)
     struct policy_spec spec = groups_of(&blue, 1), none = groups_of(NULL, 0);
     add_shared_key(ks);
     assert_ok(change_policy(ks, &spec).err);
-    assert_ok(new_keys(ks, 1));
+    assert_ok(commit_next_rekey(ks, 1));
     uint32_t version = ks->state.signing.version;
-    assert_ok(set_signing(ks, version + 1));
-    assert_err(set_signing(ks, version + 2), E_STATE);
+    assert_ok(set_signing_key(ks, version + 1));
+    assert_err(set_signing_key(ks, version + 2), E_STATE);
     assert_ok(change_policy(ks, &none).err);
     assert_non_null(ks_signing_of(&ks->state, version));
     assert_ok(change_policy(ks, &spec).err);
     assert_int_equal(group_of(ks, 1)->record.kek.signing_version, version);
     assert_non_null(ks_signing_of(&ks->state, version));
     assert_ok(change_policy(ks, &none).err);
-    assert_ok(set_signing(ks, version + 2)); /* A deleted group does not delay a rotation. */
+    assert_ok(set_signing_key(ks, version + 2)); /* A deleted group does not delay a rotation. */
 }
 
 static void a_deleted_group_is_discarded_when_its_last_key_expires(void **state)
@@ -273,9 +274,9 @@ static void a_deleted_group_is_discarded_when_its_last_key_expires(void **state)
     struct group_config blue = test_config("blue", 1);
     struct policy_spec spec = groups_of(&blue, 1), none = groups_of(NULL, 0);
     assert_ok(change_policy(ks, &spec).err);
-    assert_ok(new_keys(ks, 1));
-    assert_ok(join(ks, 1, 7));
-    assert_ok(new_keys(ks, 1));
+    assert_ok(commit_next_rekey(ks, 1));
+    assert_ok(register_member(ks, 1, 7));
+    assert_ok(commit_next_rekey(ks, 1));
     uint32_t seq = group_of(ks, 1)->record.seq;
     assert_ok(change_policy(ks, &none).err);
     ks->now_ms = kek_end_ms(&ks->state.policy.removed[0]->record.kek) - 1;
@@ -311,9 +312,9 @@ static void the_result_counts_the_members_that_lose_access(void **state)
     spec.psks = psks;
     spec.psk_count = 2;
     assert_ok(change_policy(ks, &spec).err);
-    assert_ok(new_keys(ks, 1));
+    assert_ok(commit_next_rekey(ks, 1));
     for (uint8_t n = 5; n < 10; n++)
-        assert_ok(join(ks, 1, n));
+        assert_ok(register_member(ks, 1, n));
     spec.psk_count = 1; /* Member 7 falls back to the key of the /24. */
     assert_int_equal(change_policy(ks, &spec).evictions.by_key, 1);
     blue.rules[0] = (struct member_rule){.is_prefix = true, .prefix = {addr_v4(10, 2, 2, 8), 31}};
@@ -335,9 +336,9 @@ static void a_change_evicts_the_members_that_lose_access(void **state)
     spec.psks = psks;
     spec.psk_count = 3;
     assert_ok(change_policy(ks, &spec).err);
-    assert_ok(new_keys(ks, 1));
+    assert_ok(commit_next_rekey(ks, 1));
     for (uint8_t n = 5; n < 8; n++)
-        assert_ok(join(ks, 1, n));
+        assert_ok(register_member(ks, 1, n));
     spec.psk_count = 2;
     blue.rules[0] = (struct member_rule){.is_prefix = true, .prefix = {addr_v4(10, 2, 2, 6), 31}};
     blue.rule_count = 1; /* The list admits members 6 and 7. */
@@ -355,9 +356,9 @@ static void a_bar_survives_deleting_and_restoring_its_group(void **state)
     struct policy_spec spec = groups_of(&blue, 1), none = groups_of(NULL, 0);
     add_shared_key(ks);
     assert_ok(change_policy(ks, &spec).err);
-    assert_ok(new_keys(ks, 1));
-    assert_ok(join(ks, 1, 4));
-    assert_ok(join(ks, 1, 5));
+    assert_ok(commit_next_rekey(ks, 1));
+    assert_ok(register_member(ks, 1, 4));
+    assert_ok(register_member(ks, 1, 5));
     struct command command = {.type = CMD_MEMBER_BARRED,
                               .u.member_barred = {.group_id = 1, .identity = member_id(4)}};
     assert_ok(apply(ks, &command));
@@ -369,7 +370,7 @@ static void a_bar_survives_deleting_and_restoring_its_group(void **state)
     struct identity barred = member_id(4);
     assert_true(bars_has_identity(&ks->state, group->record.id, &barred));
     assert_int_equal(group->members.count, 0); /* The members' keys have expired. */
-    assert_ok(new_keys(ks, group->record.id));
+    assert_ok(commit_next_rekey(ks, group->record.id));
 }
 
 static void the_signing_key_type_is_part_of_the_policy(void **state)

@@ -160,7 +160,7 @@ static void generated_changes_give_the_released_results(void **state)
     struct sketch recent[RECENT] = {0}; /* the committed policies, newest first */
     struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = RELEASED_LEVEL};
     assert_ok(apply(ks, &raise));
-    ks->quick = true; /* Do not reload the store after each command. */
+    ks->skip_reload_check = true;
     generator_init(&run.generator);
     const char *is_long = getenv("QUORATE_LONG");
     uint32_t pairs = is_long != NULL && strcmp(is_long, "1") == 0 ? PAIRS : QUICK_PAIRS;

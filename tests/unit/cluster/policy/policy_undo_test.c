@@ -92,7 +92,7 @@ static void an_undo_reverses_one_revision_or_reports_a_conflict(void **state)
         struct draw draw;
         print_message("seed %u\n", (unsigned)seed);
         draw_init(&draw, seed);
-        ks->quick = true; /* Do not reload the store after each command. */
+        ks->skip_reload_check = true;
         for (unsigned step = 0; step < STEPS; step++) {
             uint64_t last = ks_revision_now(&ks->state), age = draw_below(&draw, 7);
             struct policy *policy = last >= age + 2 ? checked_undo(ks, history, last - age, &next) : NULL;
@@ -112,6 +112,7 @@ static void an_undo_reverses_one_revision_or_reports_a_conflict(void **state)
         ks_teardown(state);
         assert_int_equal(policy_setup(state), 0);
     }
+    /* These loose lower bounds show that the random histories reached both cases. */
     assert_true(conflicts > 20 && older_undos > 20);
 }
 

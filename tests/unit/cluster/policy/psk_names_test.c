@@ -53,7 +53,7 @@ static void a_member_that_loses_its_name_is_evicted_and_counted(void **state)
     spec.psks = &psk;
     spec.psk_count = 1;
     assert_ok(change_policy(ks, &spec).err);
-    assert_ok(new_keys(ks, 1));
+    assert_ok(commit_next_rekey(ks, 1));
     assert_err(register_with_name(ks, "another.example.net", 5), E_STALE);
     assert_ok(register_with_name(ks, "vault.example.net", 5));
     psk.names = "vault.example.net";
@@ -77,7 +77,7 @@ static void a_named_member_is_found_at_its_latest_address(void **state)
                                .psks = &psk,
                                .psk_count = 1};
     assert_ok(change_policy(ks, &spec).err);
-    assert_ok(new_keys(ks, 1));
+    assert_ok(commit_next_rekey(ks, 1));
     assert_ok(register_with_name(ks, "a.example.net", 5));
     assert_ok(register_with_name(ks, "a.example.net", 6));
     assert_ok(register_with_name(ks, "b.example.net", 5)); /* Member a has left this address. */

@@ -54,7 +54,7 @@ static void expired_tokens_make_room(void **state)
 {
     struct ks *ks = *state;
     char name[ACCESS_NAME_MAX];
-    ks->quick = true; /* Do not reload the store after each command. */
+    ks->skip_reload_check = true;
     for (unsigned i = 0; i < ACCESS_TOKEN_MAX; i++) {
         snprintf(name, sizeof(name), "t%u", i);
         struct access_token t = token(ks, name, (uint8_t)i);
@@ -63,7 +63,7 @@ static void expired_tokens_make_room(void **state)
     }
     assert_err(set_token(ks, token(ks, "more", 200)), E_FULL);
     ks->now_ms += 60000;
-    ks->quick = false;
+    ks->skip_reload_check = false;
     assert_ok(set_token(ks, token(ks, "more", 200)));
     assert_int_equal(ks->state.api_token_count, ACCESS_TOKEN_MAX - 1);
 }

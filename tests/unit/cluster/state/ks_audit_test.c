@@ -143,7 +143,7 @@ static void ten_thousand_enrolments_fit_until_the_size_limit_is_lowered(void **s
     struct ks *ks = *state;
     assert_ok(ks_raise_level(ks, AUDIT_ARCHIVE_LEVEL));
     record_requests(ks, 10000, AUDIT_DONE, true);
-    assert_int_equal(verify_log(ks).count, 20000);
+    assert_int_equal(verify_log(ks).count, 20000); /* Each request and each outcome is a record. */
     /* Lowers the size limit to 1 MiB. */
     assert_ok(apply(ks, &(struct command){.type = CMD_AUDIT_RETENTION, .u.audit_retention = {400, 1}}));
     record_requests(ks, 50, AUDIT_DONE, true);
@@ -156,6 +156,7 @@ static void a_full_level_2_log_continues_at_level_3(void **state)
 {
     struct ks *ks = *state;
     record_requests(ks, AUDIT_MAX / 2 + 5, AUDIT_DONE, true);
+    /* Each request adds two records, so the log overflowed by ten and dropped records 1 to 10. */
     assert_int_equal(verify_log(ks).first, 11);
     assert_ok(ks_raise_level(ks, AUDIT_ARCHIVE_LEVEL));
     record_requests(ks, 5, AUDIT_FAILED, false);

@@ -1,6 +1,6 @@
 /* Members that leave a group are recorded, so that the API can report who held keys in the past.
  *
- * join(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h).
+ * register_member(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h).
  * compare_with_rows() asserts that reloading the store reproduces the state. */
 #include "cluster/state/ks_departure.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
@@ -48,9 +48,9 @@ static void a_removed_member_is_recorded(void **state)
     assert_true(since_ms > 0 && since_ms <= ks->now_ms);
     ks->now_ms += 1000;
     uint64_t first_ms = ks->now_ms;
-    assert_ok(join(ks, 1, 7));
+    assert_ok(register_member(ks, 1, 7));
     ks->now_ms += 5000;
-    assert_ok(join(ks, 1, 7)); /* Registering again is not a departure. */
+    assert_ok(register_member(ks, 1, 7)); /* Registering again is not a departure. */
     assert_int_equal(rows_of(ks).count, 0);
     assert_ok(remove_member(ks, 7));
     struct rows rows = rows_of(ks);
@@ -68,7 +68,7 @@ static void a_full_list_drops_its_oldest_rows_and_advances_its_start(void **stat
     struct ks *ks = *state;
     struct store_txn *txn;
     uint64_t second_departure_ms = 0;
-    assert_ok(join(ks, 1, 7));
+    assert_ok(register_member(ks, 1, 7));
     struct identity id = member_id(7);
     const struct ks_member *member = ks_group_member(group_of(ks, 1), &id);
     assert_ok(store_begin_write(ks->store, &txn));

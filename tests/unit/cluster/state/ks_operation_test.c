@@ -50,14 +50,14 @@ static void a_failed_request_can_be_repeated(void **state)
 static void a_full_table_drops_the_oldest_operation(void **state)
 {
     struct ks *ks = *state;
-    ks->quick = true; /* Do not reload the store after each command. */
+    ks->skip_reload_check = true;
     for (unsigned i = 0; i <= OPERATION_MAX; i++) {
         struct command c = {
             .type = CMD_AUDIT,
             .u.audit = {.record.kind = AUDIT_ASKED, .mark.key = {1, (uint8_t)(i >> 8), (uint8_t)i}}};
         assert_ok(apply(ks, &c));
     }
-    ks->quick = false;
+    ks->skip_reload_check = false;
     assert_null(ks_operation_find(&ks->state, 1));
     assert_ok(begin_request(ks, 2, 5));
     assert_int_equal(ks->state.operation_count, OPERATION_MAX);

@@ -6,9 +6,9 @@
 static void a_signing_key_needs_the_next_version(void **state)
 {
     struct ks *ks = *state;
-    assert_err(set_signing(ks, 1), E_STALE);
-    assert_err(set_signing(ks, 3), E_STALE);
-    assert_ok(set_signing(ks, 2));
+    assert_err(set_signing_key(ks, 1), E_STALE);
+    assert_err(set_signing_key(ks, 3), E_STALE);
+    assert_ok(set_signing_key(ks, 2));
 }
 
 /* Sets a signing key whose public key is one byte: its version. */

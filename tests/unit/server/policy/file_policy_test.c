@@ -1,5 +1,6 @@
 /* Tests when the policy in ksd.conf changes the cluster's policy. rig->config stands for the file. The event
- * COOP_CONFIG_MISMATCH reports that the two differ. */
+ * COOP_CONFIG_MISMATCH reports that the two differ.
+ * After bootstrap(), the policy is at revision 2, and its group G1 has a TEK lifetime of 7200 s. */
 #include "cluster/state/ks_psk.h"
 #include "cluster/state/ks_revision.h"
 #include "server/policy/file_policy.h"

@@ -1,4 +1,5 @@
-/* Tests what the pipeline does for every source of a policy change. */
+/* Tests what the pipeline does for every source of a policy change.
+ * After bootstrap(), the policy is at revision 2, and its group G1 has a TEK lifetime of 7200 s. */
 #include "server/policy/policy_pipeline.h"
 
 #include "tests/unit/server/policy/policy_rig.h"

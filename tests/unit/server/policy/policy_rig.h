@@ -1,6 +1,6 @@
 /* policy_rig.h - helpers for tests of policy changes. They use the rig, a key server core with a simulated
  * cluster and clock (tests/unit/server/rig.h). After bootstrap(), the policy is at revision 2 and has the
- * group G1. */
+ * group G1, with a TEK lifetime of 7200 s and a KEK lifetime of 86400 s. */
 #ifndef TESTS_UNIT_SERVER_POLICY_POLICY_RIG_H
 #define TESTS_UNIT_SERVER_POLICY_POLICY_RIG_H
 
@@ -30,7 +30,7 @@ static inline struct rig *bootstrap_with(uint8_t joined_count)
 {
     struct rig *rig = rig_new();
     rig->config.has_anchors = rig->config.has_signing = false; /* The file has only groups and keys. */
-    add_node(rig, 0x11, addr_v4(10, 1, 11, 2));
+    add_node(rig, 0x11, addr_v4(10, 1, 11, 2));                /* The rig fills its own node ID with 0x11. */
     for (uint8_t i = 0; i < joined_count; i++)
         add_node(rig, (uint8_t)(0x22 + i), addr_v4(10, 1, 12, (uint8_t)(2 + i)));
     events_mark();
