@@ -1,4 +1,10 @@
-/* Servers of different releases share a cluster, whose level rises once all of them support it. */
+/* Servers of different releases share a cluster, whose level rises once all of them support it.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h).
+ * Their priorities are 100, 90 and 80. ks_open(ks, via, token) starts ks, which joins through via if it
+ * has no data. retry_until_ok() declares the variable completion, and repeats a call through elections.
+ * row_of(a, b) is b's row in a's node table. level_own describes this build, which a server runs if its
+ * build field is NULL. */
 #include "cluster/services/services.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 

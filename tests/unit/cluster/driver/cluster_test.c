@@ -1,4 +1,11 @@
-/* A standalone server: commits, restarts, snapshots, and missing, damaged or failing storage. */
+/* A standalone server: commits, restarts, snapshots, and missing, damaged or failing storage.
+ *
+ * The store is the database of applied state. The data key encrypts its secrets, and the node key encrypts
+ * the data key.
+ *
+ * node_start() runs the server until it is ready, and propose_group() proposes a group with an arbitrary
+ * name and number (node/node_fixture.h). node->applied counts the commands applied since the start, except
+ * level changes. */
 #include "cluster/cluster.h"
 
 #include <dirent.h>
@@ -50,6 +57,7 @@ static void propose_many(struct node *node, unsigned first, unsigned count, stru
         struct command command = {.type = CMD_PSK_SET, .time_ms = cluster_now_ms(node->cluster)};
         command.u.psk_set.psk.peer =
             (struct prefix){addr_v4(10, (uint8_t)((first + i) >> 8), (uint8_t)(first + i), 0), 24};
+        /* These 40 bytes stand in for an encrypted key. */
         command.u.psk_set.psk.psk = (struct wrapped){40, {1}};
         outcomes[i] = (struct outcome){0};
         assert_ok(cluster_propose(node->cluster, &command, on_outcome, &outcomes[i]));
@@ -229,6 +237,7 @@ static void snapshots_compact_the_log_and_restore_the_state(void **state)
     snprintf(path, sizeof(path), "%s/store/data.mdb", node->dir);
     assert_int_equal(unlink(path), 0);
     node_start(node);
+    /* Only the commands after the snapshot are replayed, not all 1500. */
     assert_true(node->applied > 0 && node->applied < 600);
     assert_ok(ks_state_hash(cluster_state(node->cluster), after));
     assert_memory_equal(before, after, sizeof(before));

@@ -1,4 +1,9 @@
-/* Three key servers form a cluster, forward commands, fail over and recover. */
+/* Three key servers form a cluster, forward commands, fail over and recover.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h).
+ * Their priorities are 100, 90 and 80. ks_open(ks, via, token) starts ks, which joins through via if it
+ * has no data. retry_until_ok() declares the variable completion, and repeats a call through elections.
+ * row_of(a, b) is b's row in a's node table. The epoch increases with each election of a primary. */
 #include "tests/unit/cluster/node/three_fixture.h"
 
 static void propose_group_at(struct ks *ks, const char *name, uint32_t number, struct outcome *outcome)
@@ -75,7 +80,7 @@ static void a_follower_forwards_and_sees_its_result(void **state)
     set_group(&lab->ks[1], &one);
     set_group(&lab->ks[2], &two);
     wait_until(lab, lab->ks[2].ready);
-    propose_group_at(&lab->ks[2], "other name", 1, &duplicate);
+    propose_group_at(&lab->ks[2], "other name", 1, &duplicate); /* Group "one" already has the number 1. */
     wait_until(lab, duplicate.done);
     assert_err(duplicate.result.err, E_EXISTS);
     wait_until(lab, states_agree(lab));
@@ -126,6 +131,7 @@ static void a_server_that_is_far_behind_receives_a_snapshot(void **state)
     lab->snapshot_entries = 40;
     lab_form_cluster(lab);
     ks_close(&lab->ks[2]);
+    /* The log keeps 256 entries before a snapshot, so server 2 must miss more than that. */
     for (unsigned i = 0; i < 400; i++) {
         busy.tek_lifetime_s = 3600 + i;
         set_group(&lab->ks[0], &busy);

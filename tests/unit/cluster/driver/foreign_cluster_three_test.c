@@ -1,4 +1,7 @@
-/* Two clusters never merge by accident, even if a server has an address or a join token of the other one. */
+/* Two clusters never merge by accident, even if a server has an address or a join token of the other one.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h).
+ * ks_open(ks, via, token) starts ks, which joins through via if it has no data. */
 #include "tests/unit/cluster/node/three_fixture.h"
 
 static bool has_connected_peer(const struct ks *ks)

@@ -1,4 +1,11 @@
-/* A server starts while its peers are unreachable. It serves from its stored state only if that is sound. */
+/* A server starts while its peers are unreachable. It serves from its stored state only if that is sound.
+ *
+ * Serving without a quorum is called minority service. cluster_contact() returns CONTACT_MINORITY if that
+ * is allowed, and CONTACT_NONE if it is not. With a quorum it returns CONTACT_WHOLE, or CONTACT_SPLIT if a
+ * server is absent.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h).
+ * ks_open(ks, via, token) starts ks, which joins through via if it has no data. */
 #include "tests/unit/cluster/node/three_fixture.h"
 
 static void form_and_stop(struct lab *lab)

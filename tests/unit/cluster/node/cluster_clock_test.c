@@ -1,4 +1,7 @@
-/* Cluster time: a follower tracks the leader's clock, and the clock mark carries it across restarts. */
+/* Cluster time: a follower tracks the leader's clock, and the clock mark carries it across restarts.
+ *
+ * The clock mark is a file that records cluster, monotonic and wall time at one instant. The small number
+ * after the clock in cluster_clock_follow() and cluster_clock_on_peer_time() identifies the sender. */
 #include "cluster/node/clock_mark.h"
 #include "cluster/node/cluster_clock.h"
 
@@ -16,7 +19,7 @@ struct clock_pair {
 
 static uint64_t leader_mono(const struct clock_pair *clocks)
 {
-    return clocks->mono_ms + 77777;
+    return clocks->mono_ms + 77777; /* The offset is arbitrary. */
 }
 
 static struct clock_pair make_clocks(int64_t follower_offset_ms)
@@ -70,7 +73,7 @@ static void a_follower_that_is_ahead_never_steps_back(void **state)
 {
     (void)state;
     struct clock_pair clocks = make_clocks(30000);
-    send_heartbeats(&clocks, 300000, 5);
+    send_heartbeats(&clocks, 300000, 5); /* At a slew rate of 5%, 300 s correct half of the 30 s. */
     assert_true(follower_ahead_ms(&clocks) > 10000 && follower_ahead_ms(&clocks) < 20000);
     send_heartbeats(&clocks, 350000, 5);
     assert_true(follower_ahead_ms(&clocks) <= 0 && follower_ahead_ms(&clocks) >= -5);

@@ -1,4 +1,11 @@
-/* Recovery and fencing with real disks and connections. tests/e2e/recover.sh adds members and traffic. */
+/* Recovery and fencing with real disks and connections. tests/e2e/recover.sh adds members and traffic.
+ *
+ * Recovery makes a new cluster from one server's data. The swap replaces the old files with the new ones.
+ * A fence is a signed notice that stops the old cluster's servers from serving.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h).
+ * retry_until_ok() declares the variable completion, and repeats a call through elections. The epoch
+ * increases with each election of a primary. */
 #include "cluster/recovery/recovery.h"
 
 #include <sys/stat.h>
@@ -133,6 +140,7 @@ static void a_later_restore_of_the_same_data_uses_other_sequence_numbers(void **
     ks_restore_stagger(&restored, 1800000000);
     restored.groups[0] = &second;
     ks_restore_stagger(&restored, 1800000600);
+    /* The restores are 600 s apart, and each second adds one sequence number. */
     assert_int_equal(second.record.seq - first.record.seq, 600);
 }
 

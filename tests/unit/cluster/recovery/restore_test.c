@@ -1,4 +1,7 @@
-/* A standalone server is backed up, loses its data and is restored. A failed restore leaves no files. */
+/* A standalone server is backed up, loses its data and is restored. A failed restore leaves no files.
+ *
+ * node_start() runs the server until it is ready, and propose_group() proposes a group with an arbitrary
+ * name and number (node/node_fixture.h). */
 #include "cluster/cluster_admin.h"
 #include "cluster/cluster_status.h"
 #include "cluster/recovery/restore.h"
@@ -103,7 +106,7 @@ static size_t count_entries(const char *dir)
         count++;
     if (stream != NULL)
         closedir(stream);
-    return count > 2 ? count - 2 : 0;
+    return count > 2 ? count - 2 : 0; /* Do not count "." and "..". */
 }
 
 static void a_restore_creates_a_new_cluster_with_the_saved_state(void **state)
@@ -138,6 +141,7 @@ static void a_restore_creates_a_new_cluster_with_the_saved_state(void **state)
         assert_memory_equal(restored->cluster.cluster_id, report.cluster_id, sizeof(old_id));
         assert_memory_not_equal(cluster_node_id(node->cluster), old_node, sizeof(old_node));
         assert_true(cluster_is_primary(node->cluster));
+        /* The restore skips epochs, and the first election of a primary adds one. */
         assert_int_equal(restored->cluster.coop_epoch, old_epoch + RESTORE_EPOCH_JUMP + 1);
         propose_group(node, i == 0 ? "green" : "red", 5555 + (uint32_t)i, &outcome);
         run_until(node, &outcome.done);

@@ -1,4 +1,7 @@
-/* A server whose disk fails or stalls gives up its roles, and the rest of the cluster continues. */
+/* A server whose disk fails or stalls gives up its roles, and the rest of the cluster continues.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h).
+ * Their priorities are 100, 90 and 80. */
 #include <errno.h>
 #include <pthread.h>
 #include <stdatomic.h>

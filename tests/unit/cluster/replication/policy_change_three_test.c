@@ -1,4 +1,6 @@
-/* Policy changes are replicated from any server, are atomic, and are refused if stale or without quorum. */
+/* Policy changes are replicated from any server, are atomic, and are refused if stale or without quorum.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h). */
 #include "tests/lib/policy_submit.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
@@ -65,6 +67,7 @@ static struct policy_result commit_policy(struct ks *via, const struct policy_sp
 static bool all_support_revisions(struct lab *lab)
 {
     for (size_t i = 0; i < SERVERS; i++)
+        /* Cluster level 2 introduced policy revisions. */
         if (lab->ks[i].open && cluster_state(lab->ks[i].cluster)->level < 2)
             return false;
     return true;

@@ -1,6 +1,11 @@
 /* A clone of a key server runs at another address. The original is unaffected, even when it restarts. Of two
  * servers, the one with the lower node ID dials. Its peer verifies it with a callback, a test connection to
- * its committed address (cluster/node/location.h). Until then it is unverified, or suspect. */
+ * its committed address (cluster/node/location.h). Until then it is unverified, or suspect.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h).
+ * Their priorities are 100, 90 and 80. retry_until_ok() declares the variable completion, and repeats a
+ * call through elections. set_named_group() commits a group with an arbitrary name and number. level_own
+ * describes this build, which a server runs if its build field is NULL. */
 #include "cluster/node/location.h"
 #include "cluster/rollback/rollback.h"
 #include "tests/unit/cluster/node/three_fixture.h"
@@ -85,7 +90,7 @@ static void a_clone_behind_nat_neither_elects_nor_sustains_a_leader(void **state
               *third = &lab->ks[(clone - lab->ks + 2) % SERVERS];
     ks_close(clone);
     clone->nat_address = lab_address();
-    clone->nat_address.bytes[1] += 128;
+    clone->nat_address.bytes[1] += 128; /* This gives another loopback address. */
     ks_start(clone);
     wait_until(lab, second->ready && third->ready && is_suspect(second, clone) && is_suspect(third, clone));
     assert_false(own_address_is_suspect(clone->cluster));
@@ -96,6 +101,7 @@ static void a_clone_behind_nat_neither_elects_nor_sustains_a_leader(void **state
     wait_until(lab, leader_of(lab) != NULL);
     struct ks *leader = leader_of(lab), *follower = leader == second ? third : second;
     assert_ptr_not_equal(leader, clone);
+    /* The leader has not counted the clone's acknowledgements of the latest entries. */
     assert_true(promises_of(leader->cluster, cluster_node_id(clone->cluster)).promise.entry_index <
                 applied_index_of(leader));
     ks_close(follower);

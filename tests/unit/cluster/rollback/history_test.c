@@ -1,4 +1,9 @@
-/* A single key server detects a rolled-back data directory before it becomes ready. */
+/* A single key server detects a rolled-back data directory before it becomes ready.
+ *
+ * The mark is a file outside the data directory that records how far the log has advanced.
+ *
+ * node_start() runs the server until it is ready, and propose_group() proposes a group with an arbitrary
+ * name and number (node/node_fixture.h). */
 #include <stdarg.h>
 #include <sys/stat.h>
 
@@ -147,6 +152,7 @@ static void without_a_mark_a_rollback_since_the_last_write_is_suspected(void **s
     run_shell("rm %s/quorate-*.mark", paths.marks);
     assert_int_equal(start_server(&paths), 1);
     assert_int_equal(rolled_back_from(&paths), 0);
+    /* The period of possibly lost history is only as long as the restart. */
     assert_in_range(paths.node->unknown_s, 1, 5);
     node_stop(paths.node);
 }

@@ -1,4 +1,11 @@
-/* A rolled-back server is suspended at its first contact with a peer, and rejoins. An intact one never is. */
+/* A rolled-back server is suspended at its first contact with a peer, and rejoins. An intact one never is.
+ *
+ * A promise is a vote or an acknowledged log entry. Peers record each other's promises, and so notice when
+ * a server has forgotten one. A suspended server takes no part in Raft.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h).
+ * set_named_group() commits a group with an arbitrary name and number. A server's join port is its cluster
+ * port plus 1. The fatal error E_STALE asks for a restart in order to rejoin. */
 #include "cluster/rollback/rollback.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 

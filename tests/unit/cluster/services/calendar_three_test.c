@@ -2,7 +2,10 @@
  *
  * Cluster time never steps back. Calendar time, which dates certificates, follows the servers' wall clocks in
  * both directions (node/calendar.h). A renewal of the CA keeps its key and advances rollover.step once,
- * whereas a rotation replaces the key. */
+ * whereas a rotation replaces the key.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h).
+ * retry_until_ok() declares the variable completion, and repeats a call through elections. */
 #include "cluster/node/calendar.h"
 #include "cluster/services/authority.h"
 #include "cluster/services/services.h"

@@ -1,5 +1,13 @@
 /* The servers' certificates are recorded in the node table and renewed without a restart. A removed server, a
- * copied data directory and a forged certificate are all refused. */
+ * copied data directory and a forged certificate are all refused.
+ *
+ * The data key encrypts the secrets in the replicated state. Each server encrypts its copy of the data key
+ * with its own node key.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h).
+ * ks_open(ks, via, token) starts ks, which joins through via if it has no data. retry_until_ok() declares
+ * the variable completion, and repeats a call through elections. row_of(a, b) is b's row in a's node
+ * table. level_own describes this build, which a server runs if its build field is NULL. */
 #include "cluster/certs/node_key.h"
 #include "cluster/raft/first_word.h"
 #include "cluster/state/ks_ca.h"
@@ -29,6 +37,7 @@ static void certificates_are_recorded_in_the_node_table(void **state)
     uint64_t now_s = clock_wall_ms(&clock_system) / 1000;
     assert_memory_not_equal(first->serial, second->serial, NODE_SERIAL_LEN);
     assert_memory_not_equal(first->fingerprint, second->fingerprint, NODE_FINGERPRINT_LEN);
+    /* A server's certificate lasts 365 days. */
     assert_true(first->not_before_s < now_s && first->not_after_s > now_s + 300 * 86400ULL);
 }
 
@@ -102,6 +111,7 @@ static void a_certificate_is_renewed_after_two_thirds_of_its_lifetime(void **sta
     wait_until(lab, all_certs_recorded(lab));
     struct node_cert first = *cert_of(&lab->ks[0], &lab->ks[1]);
     wait_until(lab, is_renewed(&lab->ks[0], &lab->ks[1], &first));
+    /* At most a third of the 12 s remains, with 1 s allowed for rounding. */
     assert_true(clock_wall_ms(&clock_system) / 1000 >= first.not_after_s - 12 / 3 - 1);
     assert_true(lab->ks[1].open && lab->ks[1].fatal == E_OK);
 }

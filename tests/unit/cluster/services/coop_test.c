@@ -27,7 +27,8 @@ static struct election make_election(void)
     return election;
 }
 
-/* Returns the number of the new primary, or 0 if there is no election. */
+/* Returns the number of the new primary, or 0 if there is no election. The deciding server has been the
+ * Raft leader since since_ms. */
 static uint8_t elected(const struct election *election, uint64_t since_ms, uint64_t now_ms)
 {
     uint8_t id[NODE_ID_LEN] = {0};
@@ -49,6 +50,7 @@ static void the_best_healthy_server_replaces_a_dead_primary(void **state)
     (void)state;
     struct election election = make_election();
     election.servers[1].healthy_ms = election.servers[2].healthy_ms = 11000;
+    /* The primary counts as dead after COOP_DEAD_MS, which is 1 s. */
     assert_int_equal(elected(&election, 1, 10999), 0);
     assert_int_equal(elected(&election, 1, 11000), 2);
     election.servers[1].healthy_ms = 10000; /* Server 2 is silent too. */
@@ -84,7 +86,7 @@ static void a_removed_primary_is_replaced_at_once(void **state)
 {
     (void)state;
     struct election election = make_election();
-    memset(election.state.cluster.primary_id, 9, NODE_ID_LEN);
+    memset(election.state.cluster.primary_id, 9, NODE_ID_LEN); /* No server has this ID. */
     assert_int_equal(elected(&election, 10000, 10001), 1);
 }
 

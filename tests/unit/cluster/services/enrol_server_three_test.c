@@ -1,4 +1,9 @@
-/* A member can enrol through any key server. Its token works once, but the same request may be repeated. */
+/* A member can enrol through any key server. Its token works once, but the same request may be repeated.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h).
+ * ks_open(ks, via, token) starts ks, which joins through via if it has no data. retry_until_ok() declares
+ * the variable completion, and repeats a call through elections. row_of(a, b) is b's row in a's node
+ * table. */
 #include "cluster/services/enrol_server.h"
 #include "cluster/state/ks_psk.h"
 #include "tests/unit/cluster/node/three_fixture.h"

@@ -1,4 +1,8 @@
-/* The join port: idle connections do not block a join, and a refused request does not consume its token. */
+/* The join port: idle connections do not block a join, and a refused request does not consume its token.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h).
+ * ks_open(ks, via, token) starts ks, which joins through via if it has no data. A server's join port is
+ * its cluster port plus 1. */
 #include "cluster/services/join_server.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 

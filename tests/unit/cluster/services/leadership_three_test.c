@@ -1,4 +1,9 @@
-/* The roles of leader and primary move automatically and at an operator's request. */
+/* The roles of leader and primary move automatically and at an operator's request.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h).
+ * Their priorities are 100, 90 and 80. retry_until_ok() declares the variable completion, and repeats a
+ * call through elections. row_of(a, b) is b's row in a's node table. The epoch increases with each
+ * election of a primary. */
 #include "cluster/services/leadership.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 

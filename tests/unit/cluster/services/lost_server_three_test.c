@@ -1,4 +1,7 @@
-/* A server is lost with its disk, and a new server replaces it. */
+/* A server is lost with its disk, and a new server replaces it.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h).
+ * retry_until_ok() declares the variable completion, and repeats a call through elections. */
 #include "tests/unit/cluster/node/three_fixture.h"
 
 static void make_leader(struct lab *lab, const struct ks *ks)

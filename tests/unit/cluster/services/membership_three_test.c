@@ -1,4 +1,11 @@
-/* Membership changes keep the quorum, even if they overlap, are interrupted or involve older releases. */
+/* Membership changes keep the quorum, even if they overlap, are interrupted or involve older releases.
+ *
+ * A server's row is its entry in the replicated node table, which is separate from Raft's list of voters.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h).
+ * ks_open(ks, via, token) starts ks, which joins through via if it has no data. retry_until_ok() declares
+ * the variable completion, and repeats a call through elections. row_of(a, b) is b's row in a's node
+ * table. level_own describes this build, which a server runs if its build field is NULL. */
 #include "cluster/node/conditions.h"
 #include "cluster/services/join_server.h"
 #include "cluster/services/membership.h"

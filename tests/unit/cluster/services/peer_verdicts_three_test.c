@@ -1,5 +1,7 @@
 /* The exchange of verdicts (health reports), and the display names of three key servers that share one
- * address. */
+ * address.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h). */
 #include "cluster/driver/heartbeat.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
@@ -70,6 +72,7 @@ static void a_message_adds_the_node_id_only_to_a_shared_address(void **state)
 static void the_heartbeat_of_an_older_release_has_no_verdict(void **state)
 {
     struct lab *lab = *state;
+    /* The fields are the version, the flags, three log indexes and a state hash. */
     uint8_t heartbeat[2 + 8 + 8 + 8 + 32] = {1}; /* version 1, which has no verdict */
     lab_form_cluster(lab);
     struct cluster *c = lab->ks[0].cluster;

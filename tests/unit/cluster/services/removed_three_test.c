@@ -1,4 +1,8 @@
-/* A removed server serves no keys, even after a restart or if it was down during the removal. */
+/* A removed server serves no keys, even after a restart or if it was down during the removal.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h).
+ * retry_until_ok() declares the variable completion, and repeats a call through elections. A server's join
+ * port is its cluster port plus 1. The fatal error E_STALE asks for a restart in order to rejoin. */
 #include "cluster/services/backup.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
@@ -109,6 +113,7 @@ static void an_isolated_server_knows_the_age_of_its_state(void **state)
     wait_until(lab, clock_wall_ms(&clock_system) > isolated_ms + 1000);
     struct backup_head head = backup_describe(isolated->cluster);
     assert_null(cluster_backup_refusal(isolated->cluster));
+    /* The isolation has lasted 1 s, and the tolerance is 100 ms. */
     assert_true(head.wall_ms <= isolated_ms + 100 && head.age_ms >= 900);
     assert_in_range(head.cluster_ms - head.wall_ms + 1000, 0, 2000); /* Both times moved back together. */
 }

@@ -1,5 +1,9 @@
 /* After a symmetric bootstrap, the cluster admits the servers that it has reserved, and no others.
- * Such servers join with a shared secret instead of a token (services/reservations.h). */
+ * Such servers join with a shared secret instead of a token (services/reservations.h).
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h).
+ * Their priorities are 100, 90 and 80. ks_open(ks, via, token) starts ks, which joins through via if it
+ * has no data. retry_until_ok() declares the variable completion, and repeats a call through elections. */
 #include "cluster/certs/own_key.h"
 #include "cluster/services/bootstrap_disk.h"
 #include "tests/unit/cluster/node/three_fixture.h"

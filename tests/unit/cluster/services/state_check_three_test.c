@@ -1,4 +1,11 @@
-/* The servers compare their state hashes, and one whose state has diverged stops serving keys. */
+/* The servers compare their state hashes, and one whose state has diverged stops serving keys.
+ *
+ * A mark is the hash of the state at one log index, and lab->mark_ms is the interval between marks.
+ * Minority service means serving the committed keys without a quorum.
+ *
+ * lab->ks holds three servers, which run while the test waits in wait_until() (node/three_fixture.h).
+ * Their priorities are 100, 90 and 80. retry_until_ok() declares the variable completion, and repeats a
+ * call through elections. */
 #include "tests/unit/cluster/node/three_fixture.h"
 
 static struct state_mark mark_of(const struct ks *ks)

@@ -1,5 +1,8 @@
 /* Compares the condition table with the rules of the manual, which are restated here by name: nothing below
- * reads the table's order or columns. With --all, the test visits every combination. */
+ * reads the table's order or columns. With --all, the test visits every combination.
+ *
+ * A condition is a fact, such as a lost quorum, that limits a server's service or deserves a warning.
+ * readiness_of() derives the service from a set of conditions, and names the most important as the cause. */
 #include <string.h>
 
 #include "cluster/status/readiness.h"

@@ -1,5 +1,7 @@
 /* The encoding of verdicts (health reports): a peer receives every condition, and tolerates damaged messages
- * and those of a later build. */
+ * and those of a later build.
+ *
+ * A finding is a condition of the sending server, such as a lost quorum, with its text. */
 #include "cluster/status/verdict.h"
 
 #include <string.h>

@@ -1,4 +1,9 @@
-/* A member that authenticates with a certificate: loading its files, and registering. */
+/* A member that authenticates with a certificate: loading its files, and registering.
+ *
+ * The world (../world.h) is a real member with simulated key servers, w->ks.
+ * world_open(seed, servers) creates it, and world_run(w, ms) advances its time. A server's registered
+ * field counts the registrations that it has served. Allocation number fault_at fails in the member's step
+ * number fault_step. */
 #include <openssl/pem.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -91,7 +96,7 @@ static void the_configured_files_are_loaded_as_credentials(void **state)
     assert_int_equal(x509_trust_count(config.trust), 1);
     assert_int_equal(config.server_names[0].type, 0);
     assert_int_equal(config.server_names[1].type, ID_FQDN);
-    long long days = 0;
+    long long days = 0; /* The certificate expires 365 days after PKI_NOW_S. */
     assert_false(gm_config_cert_ends(&config, PKI_NOW_S, &days));
     assert_true(gm_config_cert_ends(&config, PKI_NOW_S + 363LL * PKI_DAY_S - 1, &days));
     assert_int_equal(days, 2);
@@ -236,7 +241,7 @@ static void a_member_that_poses_as_the_server_is_rejected(void **state)
     (void)state;
     struct world *w = open_world(&member, &root);
     world_start(w);
-    world_run(w, 9000);
+    world_run(w, 9000); /* The attempt lasts until its timeout of 10 s. */
     assert_false(w->agent.keys.registered);
     assert_int_equal(w->agent.ike.gdoi_attempt.last_error, E_CERT_ID);
     world_run(w, 3000);

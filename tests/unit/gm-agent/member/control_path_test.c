@@ -1,4 +1,11 @@
-/* The control path of a member: learned servers, exemptions, stored state and retransmission timers. */
+/* The control path of a member: learned servers, exemptions, stored state and retransmission timers.
+ *
+ * Exempt traffic bypasses encryption. The member is 10.1.20.2. The ports are 848 (GDOI), 4500 (NAT
+ * traversal), 8481 (Raft), 8482 (joining), and 67 and 68 (DHCP).
+ *
+ * The world (../world.h) is a real member with simulated key servers, w->ks.
+ * world_open(seed, servers) creates it, and world_run(w, ms) advances its time. A server's registered
+ * field counts the registrations that it has served. The group's ACL has two selectors. */
 #include "tests/lib/with_rules.h"
 #include "tests/unit/gm-agent/world.h"
 

@@ -1,4 +1,11 @@
-/* The state that the member gives its data path, apart from keys: fail-close, fail-open and pseudotime. */
+/* The state that the member gives its data path, apart from keys: fail-close, fail-open and pseudotime.
+ *
+ * Pseudotime is the group's clock for time-based anti-replay.
+ *
+ * The world (../world.h) is a real member with simulated key servers, w->ks.
+ * world_open(seed, servers) creates it, and world_run(w, ms) advances its time. The group's first TEK has
+ * SPI 0x1001 and lasts 3600 s. world_tek() takes an SPI and a lifetime in seconds. The group's ACL has two
+ * selectors. world_rekey() builds a rekey, and world_push() sends it by unicast. */
 #include "tests/unit/gm-agent/world.h"
 
 static void before_the_first_registration_nothing_is_forwarded(void **state)
@@ -13,7 +20,7 @@ static void before_the_first_registration_nothing_is_forwarded(void **state)
     world_run(w, 60000);
     assert_true(w->closed);
     w->ks[0].dead = false;
-    world_run(w, 70000);
+    world_run(w, 70000); /* Allow for the longest back-off (60 s) and a timeout (10 s). */
     assert_true(w->agent.keys.registered);
     assert_false(w->closed);
     assert_int_equal(w->selector_count, 2);
@@ -80,6 +87,7 @@ static void a_registration_sets_the_pseudotime(void **state)
 {
     (void)state;
     struct world *w = world_open(5, 1);
+    /* The replay window is 4 s, and the pseudotime is 77 s. */
     w->policy.time = (struct policy_time){SAT_ATTR_REPLAY_DEFAULT, 4000, 77000000};
     world_start(w);
     world_run(w, 1000);

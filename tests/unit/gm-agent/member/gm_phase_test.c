@@ -1,4 +1,9 @@
-/* Every phase with every event, first for the transition table alone and then for a whole member. */
+/* Every phase with every event, first for the transition table alone and then for a whole member.
+ *
+ * The world (../world.h) is a real member with simulated key servers, w->ks.
+ * world_open(seed, servers) creates it, and world_run(w, ms) advances its time. world_registered(seed)
+ * creates one whose member has already registered. A server's registered field counts the
+ * registrations that it has served. A round tries the servers in turn. */
 #include "tests/unit/gm-agent/world.h"
 
 enum { PHASES = GM_STOPPED - GM_IDLE + 1, SAME = 0 };
@@ -46,7 +51,7 @@ static struct world *member_in(int phase)
     world_run(w, 10000);
     w->ks[0].dead = true;
     world_event(w, &(struct agent_event){.kind = causes[phase - GM_IDLE]});
-    world_run(w, 8000);
+    world_run(w, 8000); /* A report gives up after 1 + 2 + 4 s, whereas a registration is still waiting. */
     w->ks[0].dead = false;
     assert_int_equal(w->agent.phase, phase);
     return w;

@@ -1,5 +1,11 @@
 /* How a member handles genuine, duplicated, replayed and forged rekeys, and when it uses their keys.
- * ATD and DTD are the activation and deactivation time delays, which are 15 s and 30 s here. */
+ * ATD and DTD are the activation and deactivation time delays, which are 15 s and 30 s here.
+ *
+ * The world (../world.h) is a real member with simulated key servers, w->ks.
+ * world_open(seed, servers) creates it, and world_run(w, ms) advances its time. world_registered(seed)
+ * creates one whose member has already registered. The group's first TEK has SPI 0x1001 and lasts 3600
+ * s. world_tek() takes an SPI and a lifetime in seconds. world_rekey() builds a rekey, and world_push()
+ * sends it by unicast. */
 #include "tests/unit/gm-agent/world.h"
 
 static uint8_t push_buffer[ISAKMP_MESSAGE_MAX];
@@ -16,7 +22,7 @@ static void a_new_tek_is_accepted_at_once_and_used_after_atd(void **state)
     assert_int_equal(event_count(EV_SA_TEK_UPDATED), updated + 1);
     assert_true(world_accepts_spi(w, 0x1002));
     assert_int_equal(w->out_spi, 0x1001);
-    world_run(w, 14800);
+    world_run(w, 14800); /* Stop 100 ms before ATD ends. */
     assert_int_equal(w->out_spi, 0x1001);
     world_run(w, 200);
     assert_int_equal(w->out_spi, 0x1002);
@@ -54,14 +60,15 @@ static void the_data_path_receives_the_expiry_of_each_key(void **state)
     world_run(w, 21000);
     agent_datapath_state(&w->agent, &datapath);
     uint64_t end_ms = datapath.out_until_ms;
-    assert_in_range(end_ms - w->now_ms, 19000, 20000);
+    assert_in_range(end_ms - w->now_ms, 19000, 20000); /* 21 s of the TEK's 40 s have passed. */
     assert_int_equal(datapath.in_until_ms[0], end_ms);
     struct tek next = world_tek(w, 0x1002, 3600);
     world_push(w, world_rekey(w, &next, push_buffer));
     world_run(w, 1000);
     agent_datapath_state(&w->agent, &datapath);
     assert_int_equal(datapath.in_count, 2);
-    assert_int_equal(datapath.out_until_ms, end_ms);                 /* Sending is not extended. */
+    assert_int_equal(datapath.out_until_ms, end_ms); /* Sending is not extended. */
+    /* DTD ends at 21 + 15 + 30 = 66 s, which is 26 s after the expiry. */
     assert_in_range(datapath.in_until_ms[0] - end_ms, 24000, 27000); /* Receiving is extended by DTD. */
     assert_in_range(datapath.in_until_ms[1] - w->now_ms, 3598000, 3600000);
     world_close(w);

@@ -1,4 +1,11 @@
-/* Status reports, and how their answers reveal lost rekeys and dead key servers. */
+/* Status reports, and how their answers reveal lost rekeys and dead key servers.
+ *
+ * The world (../world.h) is a real member with simulated key servers, w->ks.
+ * world_open(seed, servers) creates it, and world_run(w, ms) advances its time. world_registered(seed)
+ * creates one whose member has already registered. A server's registered field counts the
+ * registrations that it has served. The group's first TEK has SPI 0x1001 and lasts 3600 s. world_tek()
+ * takes an SPI and a lifetime in seconds. world_rekey() builds a rekey, and world_push() sends it by
+ * unicast. world_miss_rekey() adds a TEK on the servers only. A round tries the servers in turn. */
 #include "tests/unit/gm-agent/world.h"
 
 #include "base/version.h"
@@ -82,6 +89,7 @@ static void a_lost_rekey_is_detected_within_minutes(void **state)
     struct world *w = world_registered(3);
     world_run(w, 5000);
     world_miss_rekey(w, 0x1002);
+    /* The interval between reports is random, so allow half as much again. */
     world_run(w, REPORT_INTERVAL_MS * 3 / 2 + GM_REKEY_WAIT_MS + 5000);
     assert_int_equal(w->ks[0].registered, 2);
     assert_true(world_accepts_spi(w, 0x1001) && world_accepts_spi(w, 0x1002));
@@ -233,6 +241,7 @@ static void a_dead_server_costs_only_one_timeout(void **state)
         w->ks[0].dead = true;
         world_miss_rekey(w, 0x1002);
         world_event(w, &(struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI, .spi = 0x1002});
+        /* The report gives up after 1 + 2 + 4 s. A second timeout, of 10 s, would not fit. */
         world_run(w, 13000);
         assert_true(world_accepts_spi(w, 0x1002));
         assert_int_equal(w->ks[1].registered, 1);
@@ -278,6 +287,7 @@ static void forged_unknown_keys_cause_only_occasional_reports(void **state)
         world_event(w, &(struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI, .spi = 0x6666});
         world_run(w, 1000);
     }
+    /* One report per GM_UNKNOWN_KEY_REPORT_GAP_MS (30 s) makes about 20 in ten minutes. */
     assert_in_range(w->ks[0].reports, reports + 10, reports + 26);
     assert_int_equal(w->ks[0].registered, 1);
     assert_int_equal(w->ks[0].exchanges, 1);

@@ -1,4 +1,13 @@
-/* Registration with servers that respond, are down, refuse or have the wrong key, and with packet loss. */
+/* Registration with servers that respond, are down, refuse or have the wrong key, and with packet loss.
+ *
+ * An attempt times out after 10 s. The back-off between rounds doubles from 2 s to 60 s.
+ *
+ * The world (../world.h) is a real member with simulated key servers, w->ks.
+ * world_open(seed, servers) creates it, and world_run(w, ms) advances its time. world_registered(seed)
+ * creates one whose member has already registered. A server's registered field counts the
+ * registrations that it has served. The group's first TEK has SPI 0x1001 and lasts 3600 s. world_tek()
+ * takes an SPI and a lifetime in seconds. The group's ACL has two selectors. Allocation number fault_at
+ * fails in the member's step number fault_step. A round tries the servers in turn. */
 #include "tests/unit/gm-agent/world.h"
 
 static void a_registration_installs_the_policy_and_keys(void **state)
@@ -74,6 +83,7 @@ static void forged_liveness_hints_do_not_keep_a_round_from_reaching_a_live_serve
     (void)state;
     struct world *w = world_trying_second_server(2);
     w->ks[2].dead = false;
+    /* Allow two timeouts: the second server's, and one retry of the first. */
     for (int second = 0; second < 21; second++) {
         hint_from_first_server(w);
         world_run(w, 1000);
@@ -151,6 +161,7 @@ static void failed_rounds_back_off_with_jitter_up_to_a_limit(void **state)
     w->ks[0].dead = true;
     world_start(w);
     world_run(w, 3600000);
+    /* At the limit, a round and its pause take 40 to 70 s. The first few pauses are shorter. */
     assert_in_range(w->agent.stats.attempts, 3600 / 71, 3600 / 40 + 8);
     uint64_t wait_ms = 2000;
     uint64_t starts_ms[64];
@@ -247,7 +258,7 @@ static void an_expiring_kek_causes_a_registration(void **state)
     struct world *w = world_open(12, 1);
     w->policy.kek.lifetime_s = 600;
     world_start(w);
-    world_run(w, 545000);
+    world_run(w, 545000); /* The member registers at least 60 s before the key expires. */
     assert_int_equal(w->ks[0].registered, 2);
     world_close(w);
 }
@@ -257,6 +268,7 @@ static void an_unsupported_offer_is_refused_and_the_keys_are_kept(void **state)
     (void)state;
     uint64_t failed = event_count(EV_GM_REGISTRATION_FAILED);
     struct world *w = world_registered(13);
+    /* The data path does not support IPv6 multicast. */
     w->policy.selectors[1] = world_selector("2001:db8:1::/48", "ff05::/16");
     w->policy.teks[0] = world_tek(w, 0x1002, 3600);
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_TIMER});
@@ -302,6 +314,7 @@ static void dpd_is_answered_after_the_registration(void **state)
     struct world *w = world_registered(16);
     uint8_t buffer[512];
     struct writer request = writer_over(buffer, sizeof(buffer));
+    /* The message ID and sequence number are arbitrary. */
     assert_ok(informational_dpd(&w->ks[0].sa, 4711, false, 99, &request));
     unsigned sent = w->sent_by_agent;
     world_send(w, &w->ks[0].address, &w->config.local, writer_bytes(&request));

@@ -1,4 +1,10 @@
-/* The delay, the back-off and the effect of a rekey, for every reason to register. */
+/* The delay, the back-off and the effect of a rekey, for every reason to register.
+ *
+ * The world (../world.h) is a real member with simulated key servers, w->ks.
+ * world_open(seed, servers) creates it, and world_run(w, ms) advances its time. world_registered(seed)
+ * creates one whose member has already registered. A server's registered field counts the
+ * registrations that it has served. The group's first TEK has SPI 0x1001 and lasts 3600 s. world_tek()
+ * takes an SPI and a lifetime in seconds. A round tries the servers in turn. */
 #include <sys/param.h>
 
 #include "tests/unit/gm-agent/world.h"
@@ -12,6 +18,8 @@ enum {
     ENDS_BACK_OFF = 8, /* If a registration is already required, its back-off ends. */
 };
 
+/* The delays come from gm_schedule.h. By the third request, GM_REPEAT_MS (10 s) has doubled once. After
+ * failed rounds, the delay is between half and all of a back-off that doubles from 2 s. */
 static const struct expectation {
     uint64_t earliest_ms, latest_ms; /* the delay of the first request */
     uint64_t third_ms;               /* the shortest delay of the third request in a row */

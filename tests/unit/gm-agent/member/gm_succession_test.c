@@ -1,4 +1,13 @@
-/* Generates family trees of restored clusters, and lets a member meet their servers in random order. */
+/* Generates family trees of restored clusters, and lets a member meet their servers in random order.
+ *
+ * A lineage holds a cluster's ID and those of its predecessors, from which it was restored.
+ *
+ * The world (../world.h) is a real member with simulated key servers, w->ks.
+ * world_open(seed, servers) creates it, and world_run(w, ms) advances its time. A server's registered
+ * field counts the registrations that it has served. The group's first TEK has SPI 0x1001 and lasts 3600
+ * s. world_tek() takes an SPI and a lifetime in seconds. world_rekey() builds a rekey, and world_push()
+ * sends it by unicast. A server with an old_policy serves it instead of the group's. A round tries the
+ * servers in turn. */
 #include "tests/unit/gm-agent/world.h"
 
 enum { SEEDS = 12, CLUSTERS = LINEAGE_DEPTH + 1, STEPS = 8, ROUND_MS = 4000 };

@@ -1,4 +1,11 @@
-/* Multicast rekeys: joining and leaving the group, changing the transport, and delaying acknowledgements. */
+/* Multicast rekeys: joining and leaving the group, changing the transport, and delaying acknowledgements.
+ *
+ * The world (../world.h) is a real member with simulated key servers, w->ks.
+ * world_open(seed, servers) creates it, and world_run(w, ms) advances its time. world_registered(seed)
+ * creates one whose member has already registered. A server's registered field counts the
+ * registrations that it has served. The group's first TEK has SPI 0x1001 and lasts 3600 s. world_tek()
+ * takes an SPI and a lifetime in seconds. world_rekey() builds a rekey, and world_push() sends it by
+ * unicast. A round tries the servers in turn. */
 #include "tests/unit/gm-agent/world.h"
 
 static uint8_t push_buffer[ISAKMP_MESSAGE_MAX];

@@ -1,4 +1,10 @@
-/* The member's first server is cut off from the others and serves old keys. */
+/* The member's first server is cut off from the others and serves old keys.
+ *
+ * The world (../world.h) is a real member with simulated key servers, w->ks.
+ * world_open(seed, servers) creates it, and world_run(w, ms) advances its time. A server's registered
+ * field counts the registrations that it has served. The group's first TEK has SPI 0x1001 and lasts 3600
+ * s. world_tek() takes an SPI and a lifetime in seconds. world_rekey() builds a rekey, and world_push()
+ * sends it by unicast. A server with an old_policy serves it instead of the group's. */
 #include "tests/unit/gm-agent/world.h"
 
 enum { OLD_SPI = 0x1001, NEW_SPI = 0x1002, ROUND_MS = GM_SPREAD_MS + 1000, TIMEOUTS_MS = 25000 };
@@ -74,7 +80,7 @@ static void the_only_reachable_server_is_still_used(void **state)
     struct world *w = partitioned(10, false);
     w->ks[1].dead = w->ks[2].dead = true;
     reset_group(w, true);
-    world_run(w, ROUND_MS + TIMEOUTS_MS);
+    world_run(w, ROUND_MS + TIMEOUTS_MS); /* Each dead server costs a timeout of 10 s. */
     assert_true(has_kek(w, &old_policy));
     assert_int_equal(w->out_spi, OLD_SPI);
     uint32_t registrations = w->agent.stats.registrations;
@@ -154,6 +160,7 @@ static void the_search_for_a_quorum_is_repeated_without_registering(void **state
 static void a_restored_cluster_is_accepted(void **state)
 {
     (void)state;
+    /* Try one sequence number below the member's 5, and one above it. */
     for (uint32_t seq = 1; seq < 12; seq += 10) {
         struct world *w = partitioned(60, false);
         w->ks[0].old_policy = NULL;

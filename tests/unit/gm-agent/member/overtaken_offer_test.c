@@ -1,5 +1,12 @@
 /* A rekey can overtake a registration: message 4 of GROUPKEY-PULL is built before the rekey, but arrives
- * after it. The member must keep the rekey's keys. */
+ * after it. The member must keep the rekey's keys.
+ *
+ * The world (../world.h) is a real member with simulated key servers, w->ks.
+ * world_open(seed, servers) creates it, and world_run(w, ms) advances its time. world_registered(seed)
+ * creates one whose member has already registered. A server's registered field counts the
+ * registrations that it has served. world_tek() takes an SPI and a lifetime in seconds. world_rekey()
+ * builds a rekey, and world_push() sends it by unicast. An offer is the policy and keys that a
+ * registration supplies. */
 #include "tests/unit/gm-agent/world.h"
 
 #include "tests/lib/test.h"

@@ -1,4 +1,6 @@
-/* Detecting path MTU black holes from echo replies and timeouts. */
+/* Detecting path MTU black holes from echo replies and timeouts.
+ *
+ * A black hole is a path that drops large packets without reporting its MTU. */
 #include "gm-agent/member/path_probe.h"
 
 #include <string.h>
@@ -42,7 +44,7 @@ static void run(uint64_t ms)
         while (path_probe_next(&probe, now_ms, &target, &len, &seq)) {
             assert_int_equal(target, 0);
             sent++;
-            random = random * 1664525u + 1013904223u;
+            random = random * 1664525u + 1013904223u; /* This is a linear congruential generator. */
             if (len <= actual_mtu && (random >> 8) % 100 >= loss_percent)
                 path_probe_answer(&probe, target, seq, len, now_ms);
         }
@@ -55,7 +57,7 @@ static void a_working_path_needs_two_packets_per_round(void **state)
     sent = 0;
     run(PATH_PROBE_ROUND_MS - 1000);
     assert_int_equal(probe.targets[0].verdict, PATH_CLEAR);
-    assert_int_equal(sent, 2);
+    assert_int_equal(sent, 2); /* One packet is short, and the other has the full size. */
     assert_int_equal(probe.targets[0].known_mtu, 1400);
 }
 

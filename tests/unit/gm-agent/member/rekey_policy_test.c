@@ -1,4 +1,12 @@
-/* Rekeys that delete keys or change the policy, and the registrations that they cause or postpone. */
+/* Rekeys that delete keys or change the policy, and the registrations that they cause or postpone.
+ *
+ * The world (../world.h) is a real member with simulated key servers, w->ks.
+ * world_open(seed, servers) creates it, and world_run(w, ms) advances its time. world_registered(seed)
+ * creates one whose member has already registered. A server's registered field counts the
+ * registrations that it has served. The group's first TEK has SPI 0x1001 and lasts 3600 s. world_tek()
+ * takes an SPI and a lifetime in seconds. The group's ACL has two selectors. The activation delay is 15 s.
+ * world_rekey() builds a rekey, and world_push() sends it by unicast. An offer is the policy and keys that
+ * a registration supplies. */
 #include "tests/unit/gm-agent/world.h"
 
 static uint8_t push_buffer[ISAKMP_MESSAGE_MAX];
@@ -29,7 +37,7 @@ static void deleting_all_keys_causes_a_registration_with_jitter(void **state)
     for (uint64_t seed = 20; seed < 30; seed++) {
         struct world *w = world_registered(seed);
         world_push(w, build_deletion(w, true, true, push_buffer));
-        world_run(w, 7);
+        world_run(w, 7); /* The rekey arrives after WORLD_LATENCY_MS, which is 5 ms. */
         assert_false(w->has_out);
         assert_int_equal(w->in_count, 0);
         assert_false(w->agent.keys.listen.active);
@@ -100,6 +108,7 @@ static void an_unsupported_rekey_is_refused_entirely(void **state)
     struct group_policy policy = {0};
     uint64_t failures = event_count(EV_GDOI_REKEY_FAILURE);
     policy.teks[policy.tek_count++] = world_tek(w, 0x1002, 3600);
+    /* The data path does not support IPv6 multicast. */
     policy.selectors[policy.selector_count++] = world_selector("2001:db8:1::/48", "ff05::/16");
     struct push_content content = {.seq = ++w->seq, .policy = &policy};
     struct writer writer = writer_over(push_buffer, sizeof(push_buffer));
@@ -165,6 +174,7 @@ static void an_unsupported_offer_is_reported_to_its_server(void **state)
     assert_false(w->agent.keys.registered);
     assert_true(w->closed && w->ipv6_closed);
     assert_int_equal(w->ks[0].refusals, w->ks[0].registered); /* Every offer is refused once. */
+    /* The member retries every 5 to 10 minutes (GM_UNSUPPORTED_RETRY_MS). */
     assert_in_range(w->ks[0].refusals, 5, 14);
     w->policy.selectors[0] = world_selector("10.1.0.0/16", "10.2.0.0/16");
     world_run(w, GM_UNSUPPORTED_RETRY_MS);
@@ -247,7 +257,7 @@ static void a_timely_rekey_postpones_the_registration(void **state)
 {
     (void)state;
     struct world *w = world_registered(34);
-    world_run(w, 3400000);
+    world_run(w, 3400000); /* The member would register 60 to 75 s before its TEK expires. */
     struct tek next = world_tek(w, 0x1002, 3600);
     world_push(w, world_rekey(w, &next, push_buffer));
     world_run(w, 3500000);

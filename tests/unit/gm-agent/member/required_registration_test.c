@@ -1,5 +1,13 @@
 /* When a member lacks something that no rekey will supply, it keeps using its keys and registers again, with
- * a random delay and a back-off. gm_schedule_test.c checks the rules one by one. */
+ * a random delay and a back-off. gm_schedule_test.c checks the rules one by one.
+ *
+ * The world (../world.h) is a real member with simulated key servers, w->ks.
+ * world_open(seed, servers) creates it, and world_run(w, ms) advances its time. world_registered(seed)
+ * creates one whose member has already registered. A server's registered field counts the
+ * registrations that it has served. The group's first TEK has SPI 0x1001 and lasts 3600 s. world_tek()
+ * takes an SPI and a lifetime in seconds. The activation delay is 15 s. world_rekey() builds a rekey, and
+ * world_push() sends it by unicast. world_miss_rekey() adds a TEK on the servers only. A round tries the
+ * servers in turn. An offer is the policy and keys that a registration supplies. */
 #include "tests/unit/gm-agent/world.h"
 
 static uint8_t push_buffer[ISAKMP_MESSAGE_MAX];
@@ -67,7 +75,7 @@ static void registrations_that_restore_sender_ids_do_not_back_off(void **state)
     struct world *w = world_registered(1);
     for (unsigned i = 2; i < 6; i++) {
         w->agent.keys.sid_bits = 8;
-        w->exhausted_until = i;
+        w->exhausted_until = i; /* The data path lacks sender IDs until registration number i. */
         world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS}); /* Force a data path update. */
         world_run(w, 2000);
         assert_int_equal(w->ks[0].registered, i);
@@ -158,6 +166,7 @@ static void a_server_failure_during_a_group_reset_does_not_stop_traffic(void **s
     world_push(w, build_kek_deletion(w));
     world_run(w, 10);
     w->ks[0].dead = true;
+    /* Stop shortly before the TEK expires. */
     for (unsigned i = 0; i < 3500; i++) {
         world_run(w, 1000);
         assert_true(w->has_out);
@@ -331,6 +340,7 @@ static void repeated_gaps_cause_ever_fewer_registrations(void **state)
         world_push(w, world_rekey(w, &next, push_buffer));
         world_run(w, 60000);
     }
+    /* The back-off doubles from 10 s to 10 minutes, so most of the 60 gaps share a registration. */
     assert_in_range(w->ks[0].registered, 5, 15); /* in an hour */
     assert_true(w->has_out);
     world_close(w);

@@ -1,4 +1,10 @@
-/* withdrawn_key_test.c - which registrations make a member stop accepting a TEK that they do not list. */
+/* withdrawn_key_test.c - which registrations make a member stop accepting a TEK that they do not list.
+ *
+ * The runway is the series of future TEKs with which servers continue when they have no quorum.
+ *
+ * The world (../world.h) is a real member with simulated key servers, w->ks.
+ * world_open(seed, servers) creates it, and world_run(w, ms) advances its time. The group's first TEK has
+ * SPI 0x1001 and lasts 3600 s. world_tek() takes an SPI and a lifetime in seconds. */
 #include "tests/unit/gm-agent/world.h"
 
 enum { OLD_SPI = 0x1001, NEW_SPI = 0x1002, KEEP_MS = 1000 * TEK_DELETED_KEEP_S_MIN, START_SEQ = 7 };
