@@ -249,9 +249,10 @@ edit() { # SECONDS
 }
 warns_of_disk() { curl -sS --unix-socket "$dir/small/data/ksd.sock" http://localhost/v1/health | json_test 'any(.problems[]; .cause == "disk-space")'; }
 full_disk() {
-    mkdir -p "$dir/small" && mount -t tmpfs -o size=18M tmpfs "$dir/small" || return 1
+    mkdir -p "$dir/small" && mount -t tmpfs -o size=24M tmpfs "$dir/small" || return 1
     sed -i "s#\"$dir/data\"#\"$dir/small/data\"#" "$dir/ksd.conf"
     start && ready || return 1
+    ! warns_of_disk || { echo "the disk is nearly full from the start"; stop KILL; return 1; }
     head -c $(($(df -B1 --output=avail "$dir/small" | tail -n 1) - 1000000)) /dev/zero > "$dir/small/fill"
     netlab_wait 15 warns_of_disk || { stop KILL; return 1; }
     cat /dev/zero >> "$dir/small/fill" 2> /dev/null
