@@ -77,7 +77,7 @@ if(NOT QUORATE_FUZZ)
     endif()
     # These suites must also hold during a rolling upgrade, while the cluster is at an older level.
     foreach(suite registration commit rekey push engine engine_watch signing minority quarantine)
-        foreach(level 1 2 3)
+        foreach(level 1 2 3 4)
             add_test(NAME compat_level${level}_${suite} COMMAND unit_server_${suite}_test)
             set_tests_properties(compat_level${level}_${suite} PROPERTIES ENVIRONMENT QUORATE_TEST_LEVEL=${level})
         endforeach()

@@ -48,8 +48,11 @@ const ACTS = {
             `Removes this member from ${name} immediately and bars it until you admit it again.`,
             `New keys are sent to ${many(others, 'other member')}, which takes about ${wait} s.`,
             `The removed member can still decrypt group traffic for about ${wait + 60} s.`],
-        told: ({ others_with_that_key: keys, key_of: range }) => keys > 0
-            && mark('warn', `${identity} was removed. It used the pre-shared key for ${range}, which ${many(keys, 'other member has', 'other members have')}: change that key too.`),
+        told({ others_with_that_key: keys, key_of: range, findings = [] }) {
+            const warnings = findings.map((/** @type {string} */ text) => `Warning: ${text}.`);
+            if (keys > 0) warnings.unshift(`It used the pre-shared key for ${range}, which ${many(keys, 'other member has', 'other members have')}: change that key too.`);
+            return warnings.length > 0 && mark('warn', `${identity} was removed. ${warnings.join(' ')}`);
+        },
         run: () => act('POST', `${at(name)}/members/${encodeURIComponent(identity)}/remove`) };
     },
     admit(on) {

@@ -6,6 +6,7 @@
 #include "cluster/access/revoke.h"
 #include "cluster/keys/apply.h"
 #include "cluster/keys/holders.h"
+#include "cluster/keys/member_index.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_psk.h"
@@ -18,6 +19,32 @@ void bar_edit_add_credentials(struct barred_record *bar, const struct addr *addr
         bar->proof_mark = proof_mark;
 }
 
+/* Whether an operator has authorized exactly this identity. A router cannot invent such a name. */
+static bool is_provisioned(const struct ks_state *state, const struct group_config *config,
+                           const struct identity *identity)
+{
+    for (size_t i = 0; i < config->rule_count; i++) {
+        const struct member_rule *rule = &config->rules[i];
+        if (!rule->is_prefix && !member_rule_is_dn(rule) && identity_alike(&rule->identity, identity))
+            return true;
+    }
+    return ks_branch_find(state, identity, &(struct branch_record){0});
+}
+
+/* Whether another provisioned router is registered from the address, as after a change of DHCP leases. */
+static bool has_other_member(const struct ks_state *state, const struct barred_record *bar,
+                             const struct addr *addr)
+{
+    for (size_t i = 0; i < state->group_count; i++) {
+        const struct ks_group *group = state->groups[i];
+        for (const struct ks_member *m = NULL; (m = member_index_next_at(group, addr, m)) != NULL;)
+            if (!identity_alike(&m->record.identity, &bar->identity) &&
+                is_provisioned(state, &group->record.config, &m->record.identity))
+                return true;
+    }
+    return false;
+}
+
 /* Whether another router has been provisioned or enrolled at the address, so that a bar must not cover it. */
 static bool is_address_reused(const struct ks_state *state, const struct barred_record *bar,
                               const struct ks_claim *claim)
@@ -25,6 +52,8 @@ static bool is_address_reused(const struct ks_state *state, const struct barred_
     struct branch_record branch = {.identity = identity_from_addr(claim->peer)};
     if (state->level < REMOVALS_LEVEL || identity_equal(&branch.identity, &bar->identity))
         return false;
+    if (state->level >= ADDRESS_REUSE_LEVEL && has_other_member(state, bar, claim->peer))
+        return true;
     const struct psk_record *key = ks_branch_key(state, &branch);
     if (key != NULL && !psk_is_policy(key))
         return true;

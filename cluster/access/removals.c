@@ -55,18 +55,30 @@ err_t removals_add(struct ks_apply *a, const struct identity *identity)
     return bar_table_put(a, &removal);
 }
 
+/* If the identity is an address, takes it out of owner_id's rows. The routers that used it stay out by their
+ * names and certificates. Returns E_NOT_FOUND if no row had it. */
+static err_t release_address(struct ks_apply *a, uint32_t owner_id, const struct identity *identity)
+{
+    struct barred_record like = new_removal(identity, 0), row;
+    like.group_id = owner_id;
+    err_t err = E_NOT_FOUND;
+    while (a->state->barred.count > 0 &&
+           bar_table_search(a->state, &(struct bar_search){BAR_BY_ADDRESS, &like, NULL}, &row)) {
+        row.addr = (struct addr){0};
+        err = bar_table_put(a, &row);
+        if (err != E_OK)
+            break;
+    }
+    return err;
+}
+
 err_t removals_end(struct ks_apply *a, const struct identity *identity)
 {
     struct barred_record removal;
-    err_t err = E_OK;
     if (find_removal(a->state, BAR_BY_IDENTITY, identity, &removal))
         bar_table_delete(a, BAR_ALL_GROUPS, &removal.identity);
-    /* The address now belongs to this branch. Removed branches that used it stay out by their names. */
-    while (err == E_OK && find_removal(a->state, BAR_BY_ADDRESS, identity, &removal)) {
-        removal.addr = (struct addr){0};
-        err = bar_table_put(a, &removal);
-    }
-    return err;
+    err_t err = release_address(a, BAR_ALL_GROUPS, identity); /* It now belongs to this branch. */
+    return err == E_NOT_FOUND ? E_OK : err;
 }
 
 void removals_set_exempt(const struct ks_state *state, struct barred_record *removal, uint32_t group_id,
@@ -93,11 +105,26 @@ static err_t exempt_group(struct ks_apply *a, uint32_t group_id, const struct id
     return bar_table_put(a, &removal);
 }
 
+/* Releases an address that is barred only because an excluded router last used it. E_NOT_FOUND. */
+static err_t admit_address(struct ks_apply *a, uint32_t group_id, const struct identity *identity)
+{
+    struct barred_record removal;
+    err_t of_group = release_address(a, group_id, identity);
+    if (of_group == E_NO_MEMORY || find_removal(a->state, BAR_BY_IDENTITY, identity, &removal))
+        return of_group;
+    err_t err = release_address(a, BAR_ALL_GROUPS, identity);
+    return err == E_NOT_FOUND ? of_group : err;
+}
+
 /* A removed branch is admitted to this group only, and stays out of the others. */
 err_t ks_apply_member_readmitted(struct ks_apply *a, const struct cmd_member_readmitted *c)
 {
     err_t lifted = bar_edit_lift(a, c->group_id, &c->identity);
-    err_t err = a->result->group != NULL ? exempt_group(a, c->group_id, &c->identity) : E_NOT_FOUND;
+    if (a->result->group == NULL)
+        return lifted;
+    err_t err = exempt_group(a, c->group_id, &c->identity);
+    if (err == E_NOT_FOUND && lifted == E_NOT_FOUND && a->state->level >= ADDRESS_REUSE_LEVEL)
+        err = admit_address(a, c->group_id, &c->identity);
     a->result->changed |= err == E_OK;
     return err == E_NOT_FOUND ? lifted : err;
 }

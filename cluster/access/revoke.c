@@ -71,10 +71,16 @@ struct enforcement {
     bool widened; /* The pre-shared key of a current holder was replaced by one for a wider range. */
 };
 
+/* Whether the holder is an earlier registration of a current member. */
+static bool is_superseded(const struct ks_group *group, const struct holder *holder)
+{
+    return holder->former != NULL && ks_group_member(group, holder->claim.identity) != NULL;
+}
+
 void revoke_count(struct eviction_counts *counts, const struct ks_group *group, const struct holder *holder,
                   enum denial denial)
 {
-    if (holder->former != NULL && ks_group_member(group, holder->claim.identity) != NULL)
+    if (is_superseded(group, holder))
         return;
     if (denial_info(denial)->is_credential)
         counts->by_key++;
@@ -99,8 +105,22 @@ static void report_former(struct enforcement *e, const struct holder_record *for
     ks_member_free(member);
 }
 
+static void list_evicted(struct enforcement *e, const struct holder *holder)
+{
+    struct ks_state *state = e->a->state;
+    struct apply_result *result = e->a->result;
+    if (is_superseded(e->group, holder) || ks_state_group(state, e->group->record.id) == NULL)
+        return;
+    if (result->evicted_count < EVICTED_LISTED_MAX)
+        state->evicted[result->evicted_count] = (struct evicted_holder){
+            e->group->record.id, *holder->claim.peer, ks_member_copy_identity(holder->claim.identity)};
+    result->evicted = state->evicted;
+    result->evicted_count++;
+}
+
 static void evict(struct enforcement *e, const struct holder *holder, enum denial denial)
 {
+    list_evicted(e, holder);
     revoke_count(e->counts, e->group, holder, denial);
     if (holder->former != NULL) {
         e->exposed = true;

@@ -146,6 +146,13 @@ struct ks_departures {
     uint64_t since_ms;    /* The list is complete from this time on. */
 };
 
+enum { EVICTED_LISTED_MAX = 2 * GROUP_MAX };
+struct evicted_holder {
+    uint32_t group_id;
+    struct addr addr;
+    struct identity identity;
+};
+
 struct ks_state {
     struct cluster_record cluster;
     bool initialised;                /* CLUSTER_INIT has been applied. */
@@ -163,11 +170,12 @@ struct ks_state {
     struct map psks;                 /* psk_row_key -> struct ks_psk */
     LIST_HEAD(, ks_psk) policy_psks; /* those that belong to the policy, in no order */
     size_t policy_psk_count;
-    uint64_t psk_changes;         /* counts writes and deletions on this server, to invalidate caches */
-    uint64_t change_number;       /* numbers the changes that revoke_enforce() checks; not replicated */
-    uint64_t psk_sum, branch_sum; /* of the rows' checksums */
-    struct map branches;          /* branch_row_key -> struct ks_branch */
-    struct map barred;            /* member_row_key -> struct ks_barred */
+    uint64_t psk_changes;   /* counts writes and deletions on this server, to invalidate caches */
+    uint64_t change_number; /* numbers the changes that revoke_enforce() checks; not replicated */
+    struct evicted_holder evicted[EVICTED_LISTED_MAX]; /* holds apply_result.evicted; not replicated */
+    uint64_t psk_sum, branch_sum;                      /* of the rows' checksums */
+    struct map branches;                               /* branch_row_key -> struct ks_branch */
+    struct map barred;                                 /* member_row_key -> struct ks_barred */
     struct ks_bars bars;
     struct ks_anchor *anchors[ANCHOR_MAX]; /* by name */
     size_t anchor_count;
@@ -203,6 +211,10 @@ struct apply_result {
     enum capacity_refusal refusal;    /* why there was no capacity for a registration */
     bool replaces_keys;               /* A holder lost access, or may have; from HOLDERS_LEVEL on. */
     struct eviction_counts evictions; /* of POLICY_COMMIT */
+    /* The holders that a bar or a removal has evicted. The first EVICTED_LISTED_MAX are listed, until the next
+     * command. */
+    const struct evicted_holder *evicted;
+    size_t evicted_count;
 };
 /* Receives each member that a command drops, before it is freed. */
 typedef void (*ks_member_fn)(void *context, const struct ks_group *group, const struct ks_member *member);

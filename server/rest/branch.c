@@ -433,6 +433,8 @@ static void on_committed(void *context, const struct apply_result *result)
     else if (err == E_LIMIT)
         reply_problem(&op->reply, PROBLEM_LIMIT, "At most %d branches and %d pre-shared keys can exist",
                       BRANCH_MAX, PSK_ROW_MAX);
+    if (err == E_OK && r->remove)
+        branch_removal_report_evicted(&r->removal, op, result);
     op_finish(op, err);
 }
 

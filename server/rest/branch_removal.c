@@ -9,6 +9,7 @@
 #include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_psk.h"
 #include "server/rest/evictions.h"
+#include "server/rest/removal_effects.h"
 
 /* ---- checks ---- */
 
@@ -163,6 +164,16 @@ void branch_readmission_findings(const struct ks_state *state, const struct iden
 }
 
 /* ---- evictions ---- */
+
+void branch_removal_report_evicted(const struct branch_removal *removal, struct op *op,
+                                   const struct apply_result *result)
+{
+    const struct ks_state *state = cluster_state(op->cluster);
+    struct barred_record row;
+    if (removals_find_or_init(state, &removal->router.identity, 0, &row))
+        reply_add(&op->reply, "evicted",
+                  removal_effects_report(state, result, &row, json_object_get(op->reply.body, "findings")));
+}
 
 static bool is_involved(const struct branch_removal *removal, const struct ks_group *group)
 {

@@ -27,6 +27,9 @@ void branch_removal_prepare(struct branch_removal *removal, const struct ks_stat
                             const struct branch_record *branch, json_t *findings);
 /* Adds evictions and access_ends to op->reply. */
 void branch_removal_report(const struct branch_removal *removal, struct op *op);
+/* Adds the holders that the committed removal has evicted to op->reply, and warnings to its findings. */
+void branch_removal_report_evicted(const struct branch_removal *removal, struct op *op,
+                                   const struct apply_result *result);
 
 /* Adds a notice of the readmission to findings, and the credentials with which the removed router can return. */
 void branch_readmission_findings(const struct ks_state *state, const struct identity *identity,

@@ -6,6 +6,7 @@
 #include "cluster/access/bars.h"
 #include "cluster/keys/timeline.h"
 #include "cluster/state/ks_psk.h"
+#include "server/rest/removal_effects.h"
 #include "server/rest/rest.h"
 
 struct member_request {
@@ -49,6 +50,22 @@ static void parse_remove(struct op *op, struct call *call)
         parse_member(op, call);
 }
 
+static json_t *removal_json(const struct member_request *request)
+{
+    char name[ID_TEXT_MAX], range[ADDR_TEXT_MAX];
+    json_t *peers = request->peer_count != 0 ? json_array() : NULL;
+    for (size_t i = 0; i < request->peer_count; i++)
+        json_array_append_new(peers,
+                              json_pack("{s:s, s:b}", "address", addr_format(&request->peers[i], range),
+                                        "propagates", request->peer_mirrors[i]));
+    return json_pack("{s:s, s:s, s:b, s:b, s:b, s:s?, s:I, s:o*}", "group", request->group, "removed",
+                     identity_format(&request->member.identity, name), "was_registered",
+                     request->member.registered, "known", request->member.known, "replaces_keys",
+                     request->replaces_keys, "key_of",
+                     request->key_range.addr.family != 0 ? prefix_format(&request->key_range, range) : NULL,
+                     "others_with_that_key", (json_int_t)request->key_sharers, "peers", peers);
+}
+
 /* A request that is repeated after a change of leader finds the bar, and perhaps the reset, of its first attempt. */
 static void on_removed(void *context, const struct apply_result *result)
 {
@@ -57,6 +74,16 @@ static void on_removed(void *context, const struct apply_result *result)
     request->replaces_keys = result->replaces_keys || (result->err == E_OK && !result->changed &&
                                                        timeline_has_request(result->group, REQUEST_RESET));
     request->member.known |= result->removed > 0; /* by another name in its certificate */
+    if (result->err == E_OK) {
+        const struct ks_state *state = cluster_state(op->cluster);
+        struct barred_record bar = {0};
+        json_t *findings = json_array();
+        reply_json(&op->reply, 200, removal_json(request));
+        if (state->level >= REMOVALS_LEVEL &&
+            bar_table_get(state, result->group->record.id, &request->member.identity, &bar))
+            reply_add(&op->reply, "evicted", removal_effects_report(state, result, &bar, findings));
+        reply_add(&op->reply, "findings", findings);
+    }
     op_finish(op, result->err);
 }
 
@@ -83,23 +110,6 @@ static err_t run_remove(struct op *op)
     return cluster_propose(op->cluster, &command, on_removed, op);
 }
 
-static json_t *render_remove(struct op *op)
-{
-    const struct member_request *request = op->data;
-    char name[ID_TEXT_MAX], range[ADDR_TEXT_MAX];
-    json_t *peers = request->peer_count != 0 ? json_array() : NULL;
-    for (size_t i = 0; i < request->peer_count; i++)
-        json_array_append_new(peers,
-                              json_pack("{s:s, s:b}", "address", addr_format(&request->peers[i], range),
-                                        "propagates", request->peer_mirrors[i]));
-    return json_pack("{s:s, s:s, s:b, s:b, s:b, s:s?, s:I, s:o*}", "group", request->group, "removed",
-                     identity_format(&request->member.identity, name), "was_registered",
-                     request->member.registered, "known", request->member.known, "replaces_keys",
-                     request->replaces_keys, "key_of",
-                     request->key_range.addr.family != 0 ? prefix_format(&request->key_range, range) : NULL,
-                     "others_with_that_key", (json_int_t)request->key_sharers, "peers", peers);
-}
-
 static void explain_remove(struct op *op, err_t err)
 {
     const struct ks_state *state = cluster_state(op->cluster);
@@ -123,7 +133,6 @@ const struct op_def op_member_remove = {
     .fields = "by",
     .parse = parse_remove,
     .run = run_remove,
-    .render = render_remove,
     .explain = explain_remove,
 };
 
@@ -151,8 +160,9 @@ static void explain_admit(struct op *op, err_t err)
     const struct member_request *request = op->data;
     char name[ID_TEXT_MAX];
     if (err == E_NOT_FOUND)
-        op_cause(op, "%.80s is not barred from group %s", identity_format(&request->member.identity, name),
-                 request->group);
+        op_cause(op, "%.80s is not barred from group %s%s", identity_format(&request->member.identity, name),
+                 request->group,
+                 request->member.identity.type == ID_FQDN ? "; if its address is, admit that instead" : "");
 }
 
 const struct op_def op_member_admit = {

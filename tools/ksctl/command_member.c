@@ -49,6 +49,7 @@ static void print_removal(FILE *out, const json_t *answer)
                 "remove that one and undo this command with 'ksctl members admit %s %s'.\n",
                 json_is_false(json_object_get(answer, "known")) ? ", and its identity is unknown there" : "",
                 group, member);
+    print_findings(answer);
 }
 
 static enum exit_code remove_member(struct ksctl *k, const char *argument)

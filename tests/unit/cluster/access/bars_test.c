@@ -405,6 +405,85 @@ static void a_removal_covers_the_address_of_the_router_but_not_its_successor(voi
     }
 }
 
+/* Registers from one address of a pool, with the pool's key. */
+static err_t register_leased(struct ks *ks, const char *name)
+{
+    const struct addr from = addr_v4(10, 2, 2, 9);
+    const struct group_record *group = &group_of(ks, 1)->record;
+    struct cmd_member_admitted c = {.registered = {1,
+                                                   identity_of(name),
+                                                   {from, 848},
+                                                   .offered_generation = group->generation,
+                                                   .offered_seq = group->seq},
+                                    .proof = PROOF_PSK,
+                                    .proof_tag = ks_claim_tag(&ks->state, PROOF_PSK, &from)};
+    return apply(ks, &(struct command){.type = CMD_MEMBER_ADMITTED, .u.member_admitted = c});
+}
+
+enum authorization { BY_WILDCARD, BY_LIST, BY_BRANCH };
+
+static void authorize_pool(struct ks *ks, const char *router, enum authorization how)
+{
+    const struct policy_psk_spec pool = {{addr_v4(10, 2, 0, 0), 16}, bytes_of_text("pool"), "*.example.net"};
+    assert_ok(change_policy(ks, &(struct policy_spec){.has_psks = true, .psks = &pool, .psk_count = 1}).err);
+    struct group_config blue = test_config("blue", 1);
+    blue.rules[0] = (struct member_rule){.is_prefix = true, .prefix = pool.peer};
+    blue.rules[1] = (struct member_rule){.identity = identity_of(router)};
+    blue.rule_count = how == BY_LIST ? 2 : 1;
+    set_groups(ks, &blue, 1);
+    if (how != BY_BRANCH)
+        return;
+    uint8_t buffer[BRANCH_EDIT_MAX];
+    struct writer w = writer_over(buffer, sizeof(buffer));
+    branch_edit_encode(&w, &(struct branch_edit){.branch = {.identity = identity_of(router),
+                                                            .credential = BRANCH_PSK,
+                                                            .group_count = 1,
+                                                            .groups = {1}}});
+    assert_ok(
+        apply(ks, &(struct command){.type = CMD_BRANCH_CHANGE, .u.branch_change.edits = writer_bytes(&w)}));
+}
+
+static bool is_listed_as_evicted(const struct apply_result *result, const char *router)
+{
+    for (size_t i = 0; i < result->evicted_count; i++)
+        if (identity_is(&result->evicted[i].identity, router))
+            return true;
+    return false;
+}
+
+static void check_lease(uint32_t level, enum authorization how, bool is_removal, bool is_leased_first)
+{
+    static const char closed[] = "closed.example.net", shop[] = "shop.example.net";
+    void *state = NULL;
+    assert_int_equal(setup_level_3(&state), 0);
+    struct ks *ks = state;
+    assert_ok(ks_raise_level(ks, level));
+    authorize_pool(ks, shop, how);
+    assert_ok(register_leased(ks, closed));
+    if (is_leased_first)
+        assert_ok(register_leased(ks, shop));
+    assert_ok(is_removal ? edit_branch(ks, closed, REMOVE) : bar(ks, "blue", closed));
+
+    bool is_current = level >= ADDRESS_REUSE_LEVEL;
+    bool is_spared = is_current && is_leased_first && how != BY_WILDCARD;
+    assert_true(is_listed_as_evicted(&ks->result, closed));
+    assert_int_equal(is_listed_as_evicted(&ks->result, shop), is_leased_first && !is_spared);
+    assert_int_equal(register_leased(ks, shop), is_spared ? E_OK : E_BARRED);
+    assert_int_equal(readmit(ks, "blue", "10.2.2.9"), is_current && !is_spared ? E_OK : E_NOT_FOUND);
+    assert_int_equal(register_leased(ks, shop), is_current ? E_OK : E_BARRED);
+    assert_int_equal(register_leased(ks, closed), E_BARRED);
+    ks_teardown(&state);
+}
+
+static void the_next_user_of_an_address_is_spared_or_can_be_admitted(void **state)
+{
+    (void)state;
+    for (uint32_t level = REMOVALS_LEVEL; level <= ADDRESS_REUSE_LEVEL; level++)
+        for (enum authorization how = BY_WILDCARD; how <= BY_BRANCH; how++)
+            for (unsigned flags = 0; flags < 4; flags++)
+                check_lease(level, how, (flags & 1) != 0, (flags & 2) != 0);
+}
+
 static void after_an_upgrade_a_removal_resets_groups_that_the_branch_does_not_list(void **state)
 {
     struct ks *ks = *state;
@@ -518,6 +597,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(
             after_an_upgrade_a_removal_resets_groups_that_the_branch_does_not_list, setup_level_3,
             ks_teardown),
+        cmocka_unit_test(the_next_user_of_an_address_is_spared_or_can_be_admitted),
         TEST(a_full_table_refuses_additions_but_no_removal),
         TEST(groups_are_refused_before_the_bars_of_a_deleted_one_are_forgotten),
         TEST(only_a_bar_on_a_holder_replaces_the_keys),
