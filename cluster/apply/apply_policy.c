@@ -9,7 +9,8 @@
  *   4. The groups are changed, and then the credentials. Deletions come first, to free room. Before each
  *      command, the command that would undo it is recorded.
  *   5. Members that have lost access are evicted, and new keys are requested (cluster/access/revoke.h).
- *   6. The revision is stored with its author, summary and undo commands (ks_revision.h).
+ *   6. The change's audit records are appended, so that no crash can separate them from it.
+ *   7. The revision is stored with its author, summary and undo commands (ks_revision.h).
  *
  * The staged parts are then deleted, whatever the outcome. Groups are matched by identity, so a group keeps
  * its keys and members when it is renamed, even to the former name of another group. */
@@ -23,6 +24,7 @@
 #include "cluster/apply/removed_groups.h"
 #include "cluster/apply/revision_plan.h"
 #include "cluster/state/ks_anchor.h"
+#include "cluster/state/ks_audit.h"
 #include "cluster/state/ks_psk.h"
 #include "cluster/state/ks_revision.h"
 #include "cluster/state/ks_signing.h"
@@ -203,6 +205,11 @@ static void evict(struct change *change)
     change->evictions.by_key = counts.by_key;
 }
 
+static err_t append_audit(void *a, const struct command *c)
+{
+    return ks_apply_audit(a, &c->u.audit);
+}
+
 static err_t apply_plan(struct change *change)
 {
     change->a->state->policy.effect_count = 0;
@@ -215,6 +222,8 @@ static err_t apply_plan(struct change *change)
         err = command_each(change->plan.credentials, set_credential, change);
     if (err == E_OK)
         evict(change);
+    if (err == E_OK)
+        err = command_each(change->plan.audit, append_audit, change->a);
     ks_signing_prune(change->a);
     return err == E_OK || err == E_NO_MEMORY ? err : E_CORRUPT; /* A checked plan must not fail. */
 }

@@ -6,7 +6,7 @@
 #include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_staging.h"
 
-enum section { SECTION_DELETE, SECTION_GROUP, SECTION_PSK, SECTION_ANCHOR, SECTION_SIGNING };
+enum section { SECTION_DELETE, SECTION_GROUP, SECTION_PSK, SECTION_ANCHOR, SECTION_SIGNING, SECTION_AUDIT };
 
 struct check {
     const struct ks_state *state;
@@ -119,17 +119,22 @@ static err_t check_command(struct check *check, const struct command *c)
         struct row_key only = single_row_key();
         return advance_in_order(check, SECTION_SIGNING, &only) ? E_OK : E_RANGE;
     }
+    case CMD_AUDIT:
+        return check->state->level >= REVISION_AUDIT_LEVEL && c->u.audit.record.kind == AUDIT_DONE &&
+                       advance_in_order(check, SECTION_AUDIT, NULL)
+                   ? E_OK
+                   : E_RANGE;
     default:
         return E_RANGE;
     }
 }
 
-/* Also divides the commands between plan->groups and plan->credentials. */
+/* Also divides the commands between plan->groups, plan->credentials and plan->audit. */
 static err_t check_commands(struct check *check, struct bytes commands)
 {
     struct reader r = reader_over(commands);
     struct command command;
-    size_t groups_len = 0;
+    size_t groups_len = 0, edits_len = 0;
     err_t err = E_OK;
     while (err == E_OK && reader_left(&r) > 0) {
         if (command_decode(&r, &command) != E_OK)
@@ -138,9 +143,12 @@ static err_t check_commands(struct check *check, struct bytes commands)
         command_close(&command);
         if (check->section <= SECTION_GROUP)
             groups_len = commands.len - reader_left(&r);
+        if (check->section < SECTION_AUDIT)
+            edits_len = commands.len - reader_left(&r);
     }
     check->plan->groups = (struct bytes){commands.data, groups_len};
-    check->plan->credentials = (struct bytes){commands.data + groups_len, commands.len - groups_len};
+    check->plan->credentials = (struct bytes){commands.data + groups_len, edits_len - groups_len};
+    check->plan->audit = (struct bytes){commands.data + edits_len, commands.len - edits_len};
     return err;
 }
 

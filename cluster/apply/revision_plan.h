@@ -1,7 +1,8 @@
 /* revision_plan.h - checks that all of a staged policy change can be applied, without changing anything.
  *
  * Its commands must be in this order, without duplicates: deleted groups, by their old names; new and changed
- * groups; pre-shared keys, sorted by prefix; trust anchors, sorted by name; and the signing key type. */
+ * groups; pre-shared keys, sorted by prefix; trust anchors, sorted by name; the signing key type; and audit
+ * records. */
 #ifndef CLUSTER_APPLY_REVISION_PLAN_H
 #define CLUSTER_APPLY_REVISION_PLAN_H
 
@@ -10,7 +11,8 @@
 struct revision_plan {
     uint8_t *joined;          /* the encoded commands, which the caller frees even after an error */
     struct bytes groups;      /* in joined: the commands for groups */
-    struct bytes credentials; /* in joined: the remaining commands */
+    struct bytes credentials; /* in joined: the commands for the rest of the policy */
+    struct bytes audit;       /* in joined: the audit records */
     bool deletes_credentials;
     char deleted[GROUP_MAX][GROUP_NAME_MAX];
     size_t delete_count;

@@ -56,7 +56,7 @@ static err_t flush(struct writer *pending, struct policy_commands *out)
     return E_OK;
 }
 
-err_t policy_commands_encode(const struct policy_diff *diff, uint32_t level,
+err_t policy_commands_encode(const struct policy_diff *diff, struct policy_audit audit, uint32_t level,
                              const uint8_t node_id[NODE_ID_LEN], struct policy_commands *out)
 {
     size_t size = POLICY_BLOB_MAX + policy_der_size(diff->to.anchors, diff->to.anchor_count);
@@ -64,9 +64,12 @@ err_t policy_commands_encode(const struct policy_diff *diff, uint32_t level,
     struct writer pending = writer_over(buf, buf != NULL ? size : 0);
     err_t err = buf != NULL ? E_OK : E_NO_MEMORY;
     out->count = 0;
-    for (size_t i = 0; i < diff->edit_count && err == E_OK; i++) {
+    for (size_t i = 0; i < diff->edit_count + audit.count && err == E_OK; i++) {
         struct command command;
-        if (!make_command(&diff->edits[i], node_id, &command))
+        if (i >= diff->edit_count)
+            command =
+                (struct command){.type = CMD_AUDIT, .u.audit.record = audit.records[i - diff->edit_count]};
+        else if (!make_command(&diff->edits[i], node_id, &command))
             continue;
         /* A trust anchor starts a new blob, because it may fill a whole blob. */
         if (pending.len >= BLOB_FULL_LEN || command.type == CMD_ANCHOR_SET)

@@ -6,7 +6,6 @@
 
 #include "cluster/access/bar_lineage.h"
 #include "cluster/access/bars.h"
-#include "cluster/policy/policy_commands.h"
 #include "cluster/policy/policy_verify.h"
 #include "cluster/state/ks_revision.h"
 #include "cluster/state/ks_staging.h"
@@ -142,7 +141,8 @@ static bool decide_locally(const struct ks_state *state, const struct policy_dif
 }
 
 err_t policy_propose(const struct policy_port *port, const struct policy_diff *diff,
-                     const struct cmd_policy_commit *commit, policy_done_fn done, void *context)
+                     struct policy_audit audit, const struct cmd_policy_commit *commit, policy_done_fn done,
+                     void *context)
 {
     const struct ks_state *state = port->state(port->context);
     struct policy_result result;
@@ -156,7 +156,7 @@ err_t policy_propose(const struct policy_port *port, const struct policy_diff *d
         return E_NO_MEMORY;
     *change = (struct pending_change){.port = *port, .done = done, .context = context, .commit = *commit};
     memcpy(change->commit.node_id, port->node_id(port->context), NODE_ID_LEN);
-    err_t err = policy_commands_encode(diff, state->level, change->commit.node_id, &change->parts);
+    err_t err = policy_commands_encode(diff, audit, state->level, change->commit.node_id, &change->parts);
     if (err == E_OK)
         err = complete_commit(change, diff);
     if (err == E_OK)

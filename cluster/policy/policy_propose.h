@@ -8,7 +8,7 @@
 #define CLUSTER_POLICY_POLICY_PROPOSE_H
 
 #include "cluster/cluster_replication.h"
-#include "cluster/policy/policy_diff.h"
+#include "cluster/policy/policy_commands.h"
 #include "cluster/policy/policy_make.h"
 
 /* Access to the replicated state. The functions are those of struct core_ports (server/core/context.h). */
@@ -38,9 +38,10 @@ struct policy_result {
 
 typedef void (*policy_done_fn)(void *context, const struct policy_result *result);
 /* diff starts from the current policy. In commit, the caller sets revision, origin, author, summary and
- * change_id, for which zeros mean a random ID. diff and commit are borrowed until this returns or calls done,
+ * change_id, for which zeros mean a random ID. The arguments are borrowed until this returns or calls done,
  * whichever is first. done is called once, except after E_NO_MEMORY. */
 err_t policy_propose(const struct policy_port *port, const struct policy_diff *diff,
-                     const struct cmd_policy_commit *commit, policy_done_fn done, void *context) MUST_USE;
+                     struct policy_audit audit, const struct cmd_policy_commit *commit, policy_done_fn done,
+                     void *context) MUST_USE;
 
 #endif

@@ -7,25 +7,16 @@
 #include "base/text/time_text.h"
 #include "cluster/command/level.h"
 #include "cluster/state/ks_revision.h"
+#include "server/core/audit_text.h"
 #include "server/daemon/server_parts.h"
 #include "server/rest/idempotency.h"
 
 enum {
     IN_FLIGHT_MAX = 64,    /* queued records proposed at a time */
     DELAY_NOTED_MS = 5000, /* a record committed later than this states when it occurred */
-    DELAY_NOTE_MAX = 48,   /* bytes reserved for that note */
     REPORT_MS = 60000,
     LINES_PER_TURN = 250, /* of an outcome */
 };
-
-void server_audit_log(const struct audit_record *a, uint64_t number)
-{
-    char text[ADDR_TEXT_MAX];
-    event(API_AUDIT, (unsigned long long)number, audit_kind_name(a->kind),
-          a->who[0] != '\0' ? a->who : "an unauthenticated client",
-          a->from.family != 0 ? addr_format(&a->from, text) : "this machine", a->what,
-          a->text[0] != '\0' ? ": " : "", a->text);
-}
 
 static void sanitize(struct audit_record *record)
 {
@@ -37,7 +28,7 @@ static void sanitize(struct audit_record *record)
 static void note_delay(struct audit_record *record)
 {
     char when[TIME_TEXT_MAX];
-    size_t len = strnlen(record->text, AUDIT_TEXT_MAX - DELAY_NOTE_MAX);
+    size_t len = strnlen(record->text, AUDIT_TEXT_MAX - AUDIT_DELAY_NOTE_MAX);
     if (record->time_ms != 0 && record->time_ms + DELAY_NOTED_MS < clock_wall_ms(&clock_system))
         snprintf(record->text + len, AUDIT_TEXT_MAX - len, "%s(occurred at %s)", len > 0 ? " " : "",
                  time_text_seconds(record->time_ms, when));
@@ -161,16 +152,14 @@ static struct audit_record outcome_of(const struct op *op, err_t err)
  * in the queue, so that it does not take the proposal slots that registrations need. */
 static void add_line(struct server *server, struct audit_record *a, const char *label, const char *line)
 {
-    size_t len = strlen(a->text);
-    if (len > 0 && len + strlen(label) + strlen(line) + 2 >= AUDIT_TEXT_MAX - DELAY_NOTE_MAX) {
-        server_audit_log(a, a->about);
+    while (!audit_text_append(a, label, line)) {
+        audit_text_log(a, a->about);
         if (server->audit.in_flight < IN_FLIGHT_MAX)
             submit(server, a, (struct bytes){0});
         else
             enqueue(server, *a);
-        len = 0;
+        a->text[0] = '\0';
     }
-    snprintf(a->text + len, sizeof(a->text) - len, "%s%s%s", len > 0 ? "; " : "", label, line);
 }
 
 /* Adds at most *budget lines, starting with line *next. Returns false if some remain. */
@@ -206,7 +195,7 @@ static bool record_outcome(struct outcome *o, size_t budget)
         !add_lines(server, a, "", json_object_get(success, "changes"), &o->next_change, &budget))
         return false;
     size_t len = a->kind == AUDIT_DONE ? idempotency_seal(o->op, kept) : 0;
-    server_audit_log(a, a->about);
+    audit_text_log(a, a->about);
     submit(server, a, (struct bytes){kept, len});
     return true;
 }
@@ -243,7 +232,7 @@ void server_audit_end(struct server *server, struct op *op, err_t err, void (*do
         return;
     }
     if ((op->flags & OP_AUDIT_AFTER) != 0) {
-        server_audit_log(&outcome.record, 0);
+        audit_text_log(&outcome.record, 0);
         enqueue(server, outcome.record);
         server_audit_flush(server);
     }
@@ -261,7 +250,7 @@ void server_audit_post(void *context, const struct audit_record *record, bool ex
         return;
     }
     if (record->is_change)
-        server_audit_log(record, 0);
+        audit_text_log(record, 0);
     enqueue(server, *record);
     uv_async_send(&server->mail_wake);
 }
@@ -272,7 +261,7 @@ void server_audit_change(void *context, const char *who, const char *what, const
     snprintf(a.who, sizeof(a.who), "%s", who);
     snprintf(a.what, sizeof(a.what), "%s", what);
     add_lines(context, &a, "", lines, &(size_t){0}, &(size_t){SIZE_MAX});
-    server_audit_log(&a, 0);
+    audit_text_log(&a, 0);
     submit(context, &a, (struct bytes){0});
 }
 

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "api/view/conf_text.h"
+#include "server/core/audit_text.h"
 #include "server/daemon/server_parts.h"
 #include "server/rest/idempotency.h"
 #include "server/rest/rest.h"
@@ -187,7 +188,7 @@ static void on_audited(void *context, const struct apply_result *result)
     } else if (repeated || result->err == E_OK) {
         op->audit.number = result->revision;
         if (!repeated)
-            server_audit_log(&op->audit, op->audit.number);
+            audit_text_log(&op->audit, op->audit.number);
         run(op);
     } else {
         op->audit_uncertain = true;
@@ -202,7 +203,7 @@ static void audit_then_run(struct op *op)
         op->def->annotate(op);
     err_t err = server_audit_begin(op->server, op, on_audited);
     if (err == E_UNSUPPORTED) { /* cluster level 1 has no audit log */
-        server_audit_log(&op->audit, 0);
+        audit_text_log(&op->audit, 0);
         run(op);
     } else if (err != E_OK) {
         op_finish(op, err);

@@ -279,7 +279,6 @@ void server_dispatch_close(struct server *server);
 err_t server_audit_begin(struct server *server, struct op *op, cluster_done_fn done) MUST_USE;
 /* Records the outcome and calls done, in a later turn if the list of changes is long. */
 void server_audit_end(struct server *server, struct op *op, err_t err, void (*done)(struct op *op));
-void server_audit_log(const struct audit_record *record, uint64_t number);
 void server_audit_post(void *server, const struct audit_record *record, bool excess); /* api_options.audit */
 /* core_ports.audit */
 void server_audit_change(void *server, const char *who, const char *what, const json_t *lines);

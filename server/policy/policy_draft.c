@@ -80,6 +80,7 @@ static void free_documents(void *argument)
     struct policy_draft *draft = argument;
     policy_diff_close(&draft->diff);
     free(draft->changes);
+    free(draft->audit.records);
     free(draft->restores);
     if (draft->proposed != draft->document)
         policy_free(draft->proposed);

@@ -21,6 +21,7 @@ struct policy_base {
 struct policy_author {
     enum revision_origin origin;
     char name[POLICY_AUTHOR_MAX];
+    const struct audit_record *request;      /* of an API request, for its user and address; or NULL */
     bool groups_only;                        /* The author's role may change nothing but groups. */
     uint8_t change_id[POLICY_CHANGE_ID_LEN]; /* Optional; a change with this ID commits only once. */
     char summary[POLICY_TEXT_MAX]; /* Optional; it replaces the list of changes in log and history. */
@@ -70,6 +71,7 @@ struct policy_draft {
     json_t *coverage;             /* the effect on traffic (api/view/view_coverage.h) */
     json_t *findings;             /* warnings for the author; the source may add its own first */
     json_t *description;          /* for a request: the four fields above, as the body of the reply */
+    struct policy_audit audit;    /* the records to commit with the revision */
     enum draft_outcome outcome;
     struct policy_result result;
 

@@ -186,7 +186,9 @@ static void propose(struct policy_draft *draft)
     snprintf(commit.author, sizeof(commit.author), "%s", author->name[0] != '\0' ? author->name : "?");
     memcpy(commit.change_id, author->change_id, sizeof(commit.change_id));
     policy_report_unusable_names(draft);
-    err_t err = policy_propose(&port, &draft->diff, &commit, report, draft);
+    err_t err = policy_report_prepare_audit(draft);
+    if (err == E_OK)
+        err = policy_propose(&port, &draft->diff, draft->audit, &commit, report, draft);
     if (err != E_OK) { /* Otherwise the draft may already have been freed. */
         policy_draft_require(draft, err, DRAFT_FAILED);
         draft->done(draft);

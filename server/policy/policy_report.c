@@ -9,6 +9,7 @@
 #include "base/ignore.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/policy/policy_names.h"
+#include "server/core/audit_text.h"
 #include "storage/record_part.h"
 
 enum { UNRESOLVED_MAX = 16, LOGGED_NAMES_MAX = 8 };
@@ -17,6 +18,7 @@ enum { UNRESOLVED_MAX = 16, LOGGED_NAMES_MAX = 8 };
 struct change_effects {
     uint8_t id[POLICY_CHANGE_ID_LEN];
     enum revision_origin origin;
+    bool is_audited;  /* The revision carries its own audit records. */
     json_t *coverage; /* NULL marks an unused slot. */
     json_t *findings; /* the warnings about shared TEKs if they belong in the log, or NULL */
 };
@@ -35,6 +37,12 @@ static bool is_from_file(enum revision_origin origin)
 static bool is_from_request(enum revision_origin origin)
 {
     return !is_from_file(origin) && origin != POLICY_BY_UPSTREAM;
+}
+
+/* Stands for the user in the audit record of a change that no request made. */
+static const char *source_name(enum revision_origin origin)
+{
+    return is_from_file(origin) ? "ksd.conf" : "upstream";
 }
 
 /* ---- before the proposal ---- */
@@ -100,14 +108,62 @@ void policy_report_unusable_names(const struct policy_draft *draft)
                                               &(size_t){0}));
 }
 
+static struct audit_record empty_audit_record(const struct policy_draft *draft)
+{
+    const struct audit_record *request = draft->author.request;
+    struct audit_record record = {
+        .kind = AUDIT_DONE, .role = ROLE_CRYPTO_OFFICER, .revision = draft->revision + 1};
+    if (request != NULL) {
+        record.role = request->role;
+        record.from = request->from;
+    }
+    snprintf(record.who, sizeof(record.who), "%s",
+             request != NULL ? request->who : source_name(draft->author.origin));
+    snprintf(record.what, sizeof(record.what), "policy revision %llu", (unsigned long long)record.revision);
+    memcpy(record.node_id, draft->core->ports.node_id(draft->core->ports.context), NODE_ID_LEN);
+    return record;
+}
+
+static void add_audit_line(struct policy_draft *draft, const char *line)
+{
+    struct policy_audit *audit = &draft->audit;
+    while (audit->count == 0 || !audit_text_append(&audit->records[audit->count - 1], "", line))
+        audit->records[audit->count++] = empty_audit_record(draft);
+    event_make_printable(audit->records[audit->count - 1].text);
+}
+
+err_t policy_report_prepare_audit(struct policy_draft *draft)
+{
+    bool is_request = is_from_request(draft->author.origin);
+    bool is_needed = is_request ? json_is_true(json_object_get(draft->coverage, "loses_protection"))
+                                : draft->current->group_count > 0;
+    if (!is_needed || draft->maker.state->level < REVISION_AUDIT_LEVEL ||
+        policy_draft_find_earlier(draft) != NULL)
+        return E_OK;
+    json_t *lines = json_copy(json_object_get(draft->coverage, "summary"));
+    if (!is_request) { /* A request's outcome lists its changes. */
+        json_t *changes = view_doc_changes(draft->changes);
+        json_array_extend(lines, changes);
+        if (draft->changes->count > json_array_size(changes))
+            lines = view_append(lines, json_string("further changes are in the policy history"));
+        json_decref(changes);
+    }
+    draft->audit.records =
+        lines != NULL ? calloc(json_array_size(lines) + 1, sizeof(struct audit_record)) : NULL;
+    for (size_t i = 0; draft->audit.records != NULL && i < json_array_size(lines); i++)
+        add_audit_line(draft, json_string_value(json_array_get(lines, i)));
+    json_decref(lines);
+    return draft->audit.records != NULL ? E_OK : E_NO_MEMORY;
+}
+
 /* ---- after the proposal ---- */
 
 static void audit_protection_loss(struct core *core, const struct change_effects *effects, const char *action)
 {
-    if (core->ports.audit != NULL && !is_from_request(effects->origin) &&
+    if (core->ports.audit != NULL && !is_from_request(effects->origin) && !effects->is_audited &&
         json_is_true(json_object_get(effects->coverage, "loses_protection")))
-        core->ports.audit(core->ports.context, is_from_file(effects->origin) ? "ksd.conf" : "upstream",
-                          action, json_object_get(effects->coverage, "summary"));
+        core->ports.audit(core->ports.context, source_name(effects->origin), action,
+                          json_object_get(effects->coverage, "summary"));
 }
 
 static void report_effects(struct core *core, const struct change_effects *effects,
@@ -160,6 +216,7 @@ void policy_report_outcome(const struct policy_draft *draft)
     struct unresolved_changes *unresolved = draft->core->unresolved_changes;
     struct change_effects effects = {.origin = draft->author.origin, .coverage = draft->coverage};
     memcpy(effects.id, draft->result.id, sizeof(effects.id));
+    effects.is_audited = draft->audit.count > 0;
     effects.findings = is_from_file(effects.origin) ? draft->findings : NULL;
     for (size_t i = 0; i < UNRESOLVED_MAX; i++) /* This attempt supersedes an earlier one. */
         if (memcmp(unresolved->slots[i].id, effects.id, sizeof(effects.id)) == 0)
@@ -174,6 +231,8 @@ void policy_report_outcome(const struct policy_draft *draft)
         return;
     }
     log_revision(draft);
+    for (size_t i = 0; i < draft->audit.count; i++)
+        audit_text_log(&draft->audit.records[i], 0);
     report_effects(draft->core, &effects, draft->result.revision);
     if (draft->restores != NULL && draft->restores->count > 0)
         event(POLICY_ACCESS_RESTORED, (unsigned long long)draft->result.revision,

@@ -1,11 +1,14 @@
 /* policy_report.h - reports a policy change to its author, the log and the audit log.
  *
  * The author of a request reads the warnings in the reply, and the author of ksd.conf reads them in the log.
- * server/daemon/audit.c audits a request from its reply. Other changes are audited here, if they stop
- * protecting some traffic.
+ *
+ * server/daemon/audit.c audits a request before it starts, and again from its reply, which a crash can
+ * prevent. A loss of protection is therefore also audited in the commit of the revision itself. So is every
+ * change that no request made, once the cluster has groups.
  *
  * A change can commit although this server lost quorum before it heard the result. Its loss of protection is
- * therefore audited at once, as an unknown outcome, and is reported again if the revision appears. */
+ * logged if the revision appears. Below REVISION_AUDIT_LEVEL, it is also audited at once, as an unknown
+ * outcome, and again with the revision. */
 #ifndef SERVER_POLICY_POLICY_REPORT_H
 #define SERVER_POLICY_POLICY_REPORT_H
 
@@ -27,6 +30,8 @@ void policy_report_find_shared_teks(struct policy_draft *draft);
 err_t policy_report_describe(struct policy_draft *draft) MUST_USE;
 /* For ksd.conf, logs the names in member lists that no credential authorizes. */
 void policy_report_unusable_names(const struct policy_draft *draft);
+/* Sets draft->audit. E_NO_MEMORY. */
+err_t policy_report_prepare_audit(struct policy_draft *draft) MUST_USE;
 void policy_report_outcome(const struct policy_draft *draft);
 
 #endif

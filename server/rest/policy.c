@@ -104,6 +104,7 @@ static void read_body(const struct call *call, struct reply *reply, struct polic
 static void parse_change(struct op *op, struct call *call)
 {
     struct policy_input *input = op->data;
+    input->author.request = &op->audit;
     input->verb = call->method == METHOD_PUT ? POLICY_PUT : POLICY_PATCH;
     input->body_len = call->body.len;
     if (call->body.len > HTTP_BODY_MAX)

@@ -227,5 +227,10 @@ sed -n '/^revision/p;/^groups = (/,/^);/p' "$typo" >> "$(conf 3)"
 reload 3
 audited() { netlab_api 2 '/v1/audit' | json_test --arg text "$stops" 'any(.records[]; .who == "ksd.conf" and (.text | contains($text)))'; }
 check "a reload that loses protection is in the cluster's audit log" netlab_wait 10 audited
+audited_with_revision() {
+    netlab_api 2 '/v1/audit' | json_test --arg text "$stops" \
+        'any(.records[]; .who == "root" and (.what | startswith("policy revision")) and (.text | contains($text)))'
+}
+check "the request's loss of protection was committed with its revision" audited_with_revision
 check "no secret is in a log" fails grep -q "$(netlab_psk)" "$NETLAB_DIR"/ksd?.log
 e2e_end

@@ -39,7 +39,7 @@ static inline err_t policy_submit(const struct policy_port *port, const struct p
         err = policy_text_changes(&diff, POLICY_CHANGE_MAX, &text);
     if (err == E_OK) {
         commit.summary = (struct bytes){(const uint8_t *)summary, policy_text_summary(text, summary)};
-        err = policy_propose(port, &diff, &commit, done, context);
+        err = policy_propose(port, &diff, (struct policy_audit){0}, &commit, done, context);
     }
     free(text);
     policy_diff_close(&diff);

@@ -471,6 +471,7 @@ static void an_adopted_loss_is_audited_even_if_the_result_is_lost(void **state)
     odd_open(&o);
     o.source.adopts = true;
     follow(&o);
+    o.here->state.level = REVISION_AUDIT_LEVEL - 1; /* Later, the revision carries its own record. */
     o.here->core->ports.audit = count_unknown_outcome;
     o.here->commit = RIG_LOSE;
     o.policy.selectors[0].src.bits = 18;

@@ -145,7 +145,7 @@ static bool record_change(struct run *run, const struct policy *current, const s
     record_and_free_text(run, CHANGES, text);
     assert_ok(policy_text_grants(&diff, &text));
     record_and_free_text(run, GRANTS, text);
-    assert_ok(policy_commands_encode(&diff, RELEASED_LEVEL, this_node, &commands));
+    assert_ok(policy_commands_encode(&diff, (struct policy_audit){0}, RELEASED_LEVEL, this_node, &commands));
     bool is_committed = commit_commands(run, &commands, id);
     policy_commands_close(&commands);
     policy_diff_close(&diff);

@@ -212,6 +212,7 @@ static void a_change_of_unknown_outcome_is_reported_only_if_it_commits(void **st
         for (unsigned commits = 0; commits <= 1; commits++) {
             struct rig *rig = bootstrap();
             enum draft_outcome outcome;
+            rig->state.level = REVISION_AUDIT_LEVEL - 1;
             bool is_audited = origins[i] != POLICY_BY_REST; /* The daemon audits a request from its reply. */
             audited_unknown = audited_revisions = 0;
             rig->core->ports.audit = count_audit_record;
@@ -228,6 +229,46 @@ static void a_change_of_unknown_outcome_is_reported_only_if_it_commits(void **st
             rig_free(rig);
         }
     }
+}
+
+/* The server may crash after any command, so the record must appear in the same one as the revision. */
+static void a_loss_of_protection_is_audited_by_its_own_commit(void **state)
+{
+    (void)state;
+    static const enum revision_origin origins[] = {POLICY_BY_REST, POLICY_BY_RELOAD, POLICY_BY_UPSTREAM};
+    for (size_t i = 0; i < ARRAY_LEN(origins); i++) {
+        struct rig *rig = bootstrap();
+        enum draft_outcome outcome;
+        audited_unknown = audited_revisions = 0;
+        rig->core->ports.audit = count_audit_record;
+        rig->commit = RIG_LOSE;
+        narrow_acl(rig, origins[i], &outcome);
+        rig_settle(rig);
+        rig->commit = RIG_HOLD;
+        narrow_acl(rig, origins[i], &outcome);
+        assert_int_equal(rig->state.audit.last, 0);
+        commit_but_lose_result(rig);
+        assert_int_equal(rig->state.audit.last, 1);
+        rig->commit = RIG_COMMIT;
+        rig_pass(rig, 3000);
+        assert_int_equal(events_since(POLICY_PROTECTION_LOST), 1);
+        assert_int_equal(rig->state.audit.last + audited_unknown + audited_revisions, 1);
+        rig_free(rig);
+    }
+}
+
+static void a_reload_that_keeps_the_acl_is_audited_too(void **state)
+{
+    (void)state;
+    struct rig *rig = bootstrap();
+    rig->groups[0].tek_lifetime_s = 9000;
+    for (unsigned reloads = 0; reloads < 2; reloads++) {
+        core_configure(rig->core, &rig->config);
+        rig_pass(rig, 1000);
+        assert_int_equal(rig->state.audit.last, 1);
+        assert_int_equal(events_since(API_AUDIT), 1);
+    }
+    rig_free(rig);
 }
 
 /* Reloads the file, which must have been edited, and returns the number of warnings about shared TEKs. */
@@ -268,6 +309,8 @@ int main(void)
         cmocka_unit_test(a_queued_reload_is_merged_with_a_concurrent_change),
         cmocka_unit_test(a_file_with_too_many_items_must_name_the_current_revision),
         cmocka_unit_test(a_change_of_unknown_outcome_is_reported_only_if_it_commits),
+        cmocka_unit_test(a_loss_of_protection_is_audited_by_its_own_commit),
+        cmocka_unit_test(a_reload_that_keeps_the_acl_is_audited_too),
         cmocka_unit_test(a_reload_warns_if_it_changes_the_acl_of_shared_teks),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
