@@ -77,8 +77,7 @@ static uint32_t hash_field(const struct ks_state *state, enum bar_field field, c
     } else {
         return 0;
     }
-    uint32_t hash = (uint32_t)map_hash(state->map_seed, writer_bytes(&w)) + field;
-    return hash != 0 ? hash : 1;
+    return 1 + (uint32_t)((map_hash(state->map_seed, writer_bytes(&w)) + field) % UINT32_MAX);
 }
 
 static struct bar_link **bucket_of(const struct ks_bars *bars, uint32_t hash)

@@ -582,6 +582,54 @@ static void the_index_finds_every_row_of_a_large_table(void **state)
     assert_memory_equal(empty, digest, sizeof(digest));
 }
 
+static void a_group_that_returns_with_its_keys_keeps_its_readmissions(void **state)
+{
+    struct ks *ks = *state;
+    struct group_config blue = test_config("blue", 1);
+    add_and_remove_branch(ks, "shop.example.net");
+    assert_ok(readmit(ks, "blue", "shop.example.net"));
+    set_groups(ks, NULL, 0);
+    set_groups(ks, &blue, 1);
+    assert_int_equal(id_of(ks, "blue"), 1);
+    assert_false(is_excluded(ks, "blue", "shop.example.net"));
+}
+
+/* Two peer key servers and two operators bar one router in random order. */
+static void a_bar_belongs_to_its_first_operator_and_a_peer_lifts_only_its_own(void **state)
+{
+    static const char *const authors[] = {BARRED_BY_PEER "a", BARRED_BY_PEER "b", "admin", "noc"};
+    enum { PEERS = 2, NOBODY = ARRAY_LEN(authors) };
+    struct ks *ks = *state;
+    struct model m = {.random = 1};
+    for (unsigned step = 0, owner = NOBODY; step < STEPS; step++) {
+        unsigned author = draw(&m, NOBODY);
+        bool lifts = draw(&m, 2), is_peer = author < PEERS;
+        struct cmd_member_barred c = {1, member_id(1), ""};
+        struct barred_record record = {0};
+        snprintf(c.by, sizeof(c.by), "%s", authors[author]);
+        if (is_peer)
+            apply(ks,
+                  &(struct command){.type = CMD_PEER_BARRED, .u.peer_barred = {.bar = c, .lifts = lifts}});
+        else if (lifts)
+            readmit(ks, "blue", "10.2.2.1");
+        else
+            assert_ok(apply(ks, &(struct command){.type = CMD_MEMBER_BARRED, .u.member_barred = c}));
+        if (lifts && (!is_peer || owner == author))
+            owner = NOBODY;
+        else if (!lifts && (owner == NOBODY || (owner < PEERS && !is_peer)))
+            owner = author;
+        assert_int_equal(bar_table_get(&ks->state, 1, &c.identity, &record), owner != NOBODY);
+        assert_string_equal(record.by, owner != NOBODY ? authors[owner] : "");
+    }
+}
+
+static void an_empty_table_can_be_searched(void **state)
+{
+    struct barred_record wanted = {.group_id = 1, .identity = member_id(1)}, found;
+    assert_false(bar_table_search(&((struct ks *)*state)->state,
+                                  &(struct bar_search){BAR_BY_IDENTITY, &wanted, NULL}, &found));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, ks_teardown)
@@ -602,6 +650,9 @@ int main(void)
         TEST(groups_are_refused_before_the_bars_of_a_deleted_one_are_forgotten),
         TEST(only_a_bar_on_a_holder_replaces_the_keys),
         TEST(the_index_finds_every_row_of_a_large_table),
+        TEST(a_group_that_returns_with_its_keys_keeps_its_readmissions),
+        TEST(a_bar_belongs_to_its_first_operator_and_a_peer_lifts_only_its_own),
+        TEST(an_empty_table_can_be_searched),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -110,6 +110,30 @@ static void a_revoked_member_has_neither_key_nor_token(void **state)
     assert_err(use_token(ks, 3, 7, 77), E_AUTH);
 }
 
+/* Older servers apply the same command, so the row of a used or expired token must not change. */
+static void removing_a_server_expires_only_usable_tokens(void **state)
+{
+    enum { USABLE, USED, EXPIRED };
+    struct ks *ks = *state;
+    for (uint32_t level = 1; level <= CLUSTER_LEVEL; level++) {
+        if (level > 1)
+            assert_ok(ks_raise_level(ks, level));
+        for (unsigned token = USABLE; token <= EXPIRED; token++) {
+            uint64_t expires_ms = ks->now_ms + 1000;
+            assert_ok(set_token(ks, 3));
+            if (token == USED)
+                assert_ok(use_token(ks, 3, 7, 77));
+            ks->now_ms += token == EXPIRED ? 2000 : 1;
+            assert_ok(apply(
+                ks, &(struct command){.type = CMD_NODE_SET,
+                                      .u.node_set.node = {.id = {8}, .priority = 1, .role = NODE_WITNESS}}));
+            assert_ok(apply(ks, &(struct command){.type = CMD_NODE_REMOVE, .u.node_remove.id = {8}}));
+            assert_int_equal(ks_psk_find(&ks->state, &branch)->record.enrolment.expires_ms,
+                             token == USABLE && level >= TOKENS_LEVEL ? ks->now_ms : expires_ms);
+        }
+    }
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, ks_setup_group, ks_teardown)
@@ -120,6 +144,7 @@ int main(void)
         TEST(a_token_does_not_replace_a_policy_key),
         TEST(a_token_needs_a_single_address_and_an_existing_group),
         TEST(a_revoked_member_has_neither_key_nor_token),
+        TEST(removing_a_server_expires_only_usable_tokens),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

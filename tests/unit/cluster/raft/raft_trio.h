@@ -10,7 +10,10 @@
 #include "tests/lib/test.h"
 
 /* Three servers, messages carried by hand, a disk that is done at once unless a test holds it back. */
-enum { SERVERS = 3, QUEUE_MAX = 256 };
+#ifndef RAFT_TRIO_SERVERS
+#define RAFT_TRIO_SERVERS 3
+#endif
+enum { SERVERS = RAFT_TRIO_SERVERS, QUEUE_MAX = 256 };
 
 struct letter {
     unsigned from;

@@ -95,6 +95,50 @@ static void a_fence_needs_a_valid_signature_and_survives_a_restart(void **state)
     assert_int_equal(old->cluster->peers.count, 0);
 }
 
+static _Atomic uint64_t skipped_ms;
+
+static uint64_t skipping_mono_ms(UNUSED void *context)
+{
+    return clock_mono_ms(&clock_system) + skipped_ms;
+}
+
+static uint64_t skipping_wall_ms(UNUSED void *context)
+{
+    return clock_wall_ms(&clock_system) + skipped_ms;
+}
+
+static void save_reply(void *context, struct bytes reply)
+{
+    *(struct fence_reply *)context = fence_reply_decode(reply);
+}
+
+/* Sends an unsigned notice after the clocks have skipped that much time. */
+static bool reports_no_quorum_after(struct ks *ks, uint64_t ms)
+{
+    const uint8_t *id = cluster_state(ks->cluster)->cluster.cluster_id;
+    struct fence_record record;
+    struct fence_reply reply = {0};
+    assert_ok(fence_notice_make(&record, id, id, NULL, NULL));
+    skipped_ms += ms;
+    removed_on_fence_request(ks->cluster, (struct bytes){record.notice, record.notice_len}, save_reply,
+                             &reply);
+    return reply.lacks_quorum;
+}
+
+static void an_old_server_reports_a_lost_quorum_but_not_an_election(void **state)
+{
+    static const struct clock clock = {skipping_mono_ms, skipping_wall_ms, NULL};
+    struct lab *lab = *state;
+    struct ks *old = &lab->ks[1];
+    lab->clock = &clock;
+    lab_form_cluster(lab);
+    ks_isolate(old);
+    assert_false(reports_no_quorum_after(old, 0));
+    ks_close(&lab->ks[0]);
+    ks_close(&lab->ks[2]);
+    assert_true(reports_no_quorum_after(old, 10001));
+}
+
 static void a_removed_server_cannot_fence_its_cluster(void **state)
 {
     struct lab *lab = *state;
@@ -148,6 +192,7 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         LAB_TEST(a_fence_needs_a_valid_signature_and_survives_a_restart),
+        LAB_TEST(an_old_server_reports_a_lost_quorum_but_not_an_election),
         LAB_TEST(a_removed_server_cannot_fence_its_cluster),
         LAB_TEST(an_interrupted_swap_is_resumed),
         cmocka_unit_test(a_later_restore_of_the_same_data_uses_other_sequence_numbers),

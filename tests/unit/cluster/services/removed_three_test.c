@@ -4,6 +4,7 @@
  * retry_until_ok() declares the variable completion, and repeats a call through elections. A server's join
  * port is its cluster port plus 1. The fatal error E_STALE asks for a restart in order to rejoin. */
 #include "cluster/services/backup.h"
+#include "cluster/services/removed.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
 static bool is_removed(const struct ks *ks)
@@ -140,6 +141,38 @@ static void a_removed_server_rejoins_with_a_token(void **state)
     wait_until(lab, states_agree(lab));
 }
 
+static void a_rejection_means_removal_only_if_it_is_conclusive(void **state)
+{
+    struct lab *lab = *state;
+    struct ks *ks = &lab->ks[2];
+    form_with_group(lab);
+    wait_until(lab, ks->ready);
+    const struct peer peer = ks->cluster->peers.list[0];
+    removed_on_rejected(ks->cluster, &peer, REASON_UNKNOWN_NODE); /* The peer may be lagging. */
+    assert_false(is_removed(ks));
+    ks_isolate(ks);
+    removed_on_rejected(ks->cluster, &peer, REASON_NONE);
+    assert_false(is_removed(ks));
+    removed_on_rejected(ks->cluster, &peer, REASON_UNKNOWN_NODE);
+    assert_true(is_removed(ks));
+}
+
+static void only_a_new_connection_disproves_a_reported_removal(void **state)
+{
+    static const enum transport_reason reasons[] = {REASON_REMOVED, REASON_REVOKED_NODE};
+    struct lab *lab = *state;
+    struct ks *ks = &lab->ks[2];
+    form_with_group(lab);
+    for (size_t i = 0; i < ARRAY_LEN(reasons); i++) {
+        removed_on_rejected(ks->cluster, &ks->cluster->peers.list[0], reasons[i]);
+        assert_true(removed_still_holds(ks->cluster));
+        ks_close(ks);
+        assert_true(disk_exists(ks->dir, REMOVED_FILE));
+        ks_start(ks);
+        wait_until(lab, ks->ready && !disk_exists(ks->dir, REMOVED_FILE));
+    }
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -148,6 +181,8 @@ int main(int argc, char **argv)
         LAB_TEST(a_server_whose_peers_were_replaced_learns_of_its_removal),
         LAB_TEST(an_isolated_server_knows_the_age_of_its_state),
         LAB_TEST(a_removed_server_rejoins_with_a_token),
+        LAB_TEST(a_rejection_means_removal_only_if_it_is_conclusive),
+        LAB_TEST(only_a_new_connection_disproves_a_reported_removal),
     };
     return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }

@@ -137,6 +137,122 @@ static void a_restored_clusters_rekey_is_accepted_only_from_a_listed_server(void
     world_close(w);
 }
 
+static void a_lineage_is_bounded_and_has_no_cycle(UNUSED void **state)
+{
+    for (unsigned count = 0; count <= LINEAGE_DEPTH + 1; count++) {
+        for (uint8_t id = 0; id <= 1; id++) { /* Every predecessor has ID 0. */
+            uint8_t encoded[LINEAGE_LEN_MAX + LINEAGE_ID_LEN] = {id, [LINEAGE_ID_LEN + 8] = (uint8_t)count};
+            struct reader r = reader_over(BYTES_OF(encoded));
+            struct lineage lineage;
+            lineage_read(&r, &lineage);
+            assert_int_equal(r.err == E_OK, count == 0 || (count <= LINEAGE_DEPTH && id != 0));
+        }
+    }
+}
+
+static void descent_overrides_the_clock_and_ids_break_ties(UNUSED void **state)
+{
+    const struct lineage ordered[] = {{{5}, 9, 1, {{1}}}, {{2}, 7, 2, {{5}, {1}}}, {{3}, 7, 2, {{5}, {1}}}};
+    const struct lineage unrelated = {{4}, 7, 1, {{8}}};
+    for (size_t a = 0; a < ARRAY_LEN(ordered); a++) {
+        assert_false(lineage_supersedes(&unrelated, &ordered[a]));
+        for (size_t b = 0; b < ARRAY_LEN(ordered); b++)
+            assert_int_equal(lineage_supersedes(&ordered[a], &ordered[b]), a > b);
+    }
+}
+
+static void each_newer_successor_is_logged_once(UNUSED void **state)
+{
+    static struct learned learned;
+    struct world *w = world_open(22, 1);
+    const struct gm_env env = {.config = &w->config, .learned = &learned};
+    for (unsigned round = 0; round < 50; round++) {
+        struct gm_succession succession = {.env = &env};
+        struct family family;
+        generate_family(&family, w);
+        memset(&learned, 0, sizeof(learned));
+        for (size_t step = 0, newest = 0; step < STEPS; step++) {
+            size_t next = world_random(w, CLUSTERS);
+            uint64_t logged = event_count(EV_GM_SUCCESSOR);
+            w->policy.lineage = family.clusters[next];
+            gm_succession_on_registered(&succession, &w->policy);
+            assert_int_equal(event_count(EV_GM_SUCCESSOR) - logged, next > newest);
+            assert_true(learned.replaced_count < CLUSTERS);
+            newest = next > newest ? next : newest;
+        }
+    }
+    world_close(w);
+}
+
+/* Only a timely reply with the query's cookie is accepted. */
+static void check_query(struct gm_succession succession, const struct agent_send *query)
+{
+    struct gm_env env = *succession.env;
+    struct isakmp_header header;
+    bool has_marker;
+    struct bytes body, datagram = non_esp_marker_strip((struct bytes){query->data, query->len}, &has_marker);
+    assert_int_equal(has_marker, query->to.port == IKE2_NAT_PORT);
+    assert_ok(isakmp_header_decode(&header, &body, datagram));
+    succession.env = &env;
+    assert_false(gm_succession_is_reply(&succession, &(struct isakmp_header){0}));
+    env.now_ms = succession.sent_ms + 10000;
+    assert_true(gm_succession_is_reply(&succession, &header));
+    env.now_ms++;
+    assert_false(gm_succession_is_reply(&succession, &header));
+}
+
+struct schedule {
+    bool has_lineage, has_address;
+    unsigned unknown_key_every_s, duration_s;
+    unsigned queries_s[8]; /* ends with 0 */
+};
+
+/* Only servers 1 and 3 are queried: 0 is the member's own, 2 is unresolved and 4 was learned from the cluster. */
+static void check_schedule(const struct schedule *expected)
+{
+    static struct gm_config config = {.server_count = 5, .learned_count = 1};
+    static struct agent_effects out;
+    static struct group_policy policy;
+    static struct learned learned;
+    struct gm_env env = {.config = &config, .rng = &rng_system, .learned = &learned, .out = &out};
+    struct gm_succession succession = {.env = &env, .current.id = {9}};
+    const unsigned *next_s = expected->queries_s;
+    for (uint8_t i = 0; i < 5; i++)
+        config.servers[i] =
+            (struct endpoint){addr_v4(i == 2 ? 0 : 10 + i, 0, 0, 0), i == 3 ? IKE2_NAT_PORT : GDOI_PORT};
+    policy.lineage.id[0] = expected->has_lineage;
+    assert_false(gm_succession_is_reply(&succession, &(struct isakmp_header){0}));
+    for (unsigned s = 1; s <= expected->duration_s; s++) {
+        out.send_count = 0;
+        env.now_ms = (uint64_t)1000 * s;
+        gm_succession_on_registered(&succession, &policy);
+        if (s % expected->unknown_key_every_s == 0)
+            gm_succession_on_unknown_key(&succession);
+        for (; env.now_ms / 1000 == s; env.now_ms += 10)
+            gm_succession_on_timer(&succession, &config.servers[0], expected->has_address);
+        if (out.send_count != (s == *next_s ? 2 : 0))
+            fail_msg("%zu queries in second %u; expected the next in second %u", out.send_count, s, *next_s);
+        next_s += s == *next_s;
+        for (size_t i = 0; i < out.send_count; i++) {
+            assert_true(endpoint_equal(&out.sends[i].to, &config.servers[1 + 2 * i]));
+            check_query(succession, &out.sends[i]);
+        }
+    }
+}
+
+static void queries_are_hourly_and_unknown_keys_advance_them_with_a_back_off(UNUSED void **state)
+{
+    static const struct schedule schedules[] = {
+        {true, true, 9999, 4000, {1, 11, 3611}},
+        {true, true, 1, 800, {1, 11, 41, 101, 221, 461, 701}},
+        {true, true, 100, 550, {1, 11, 100, 200, 300, 400, 500}},
+        {true, false, 1, 100, {0}},
+        {false, true, 1, 100, {0}},
+    };
+    for (size_t i = 0; i < ARRAY_LEN(schedules); i++)
+        check_schedule(&schedules[i]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -144,6 +260,10 @@ int main(void)
         cmocka_unit_test(a_member_never_returns_to_a_predecessor),
         cmocka_unit_test(a_predecessor_of_an_older_release_is_known_by_its_signing_key),
         cmocka_unit_test(a_restored_clusters_rekey_is_accepted_only_from_a_listed_server),
+        cmocka_unit_test(a_lineage_is_bounded_and_has_no_cycle),
+        cmocka_unit_test(descent_overrides_the_clock_and_ids_break_ties),
+        cmocka_unit_test(each_newer_successor_is_logged_once),
+        cmocka_unit_test(queries_are_hourly_and_unknown_keys_advance_them_with_a_back_off),
     };
     world_trace();
     return cmocka_run_group_tests(tests, NULL, NULL);
