@@ -230,7 +230,7 @@ static int serve(struct arguments *arguments, struct ksd_config *config, err_t l
     conf_notes_tell(&config->notes);
     for (size_t i = 0; i < config->anchor_count; i++)
         if (config->anchors[i].crl_error.message[0] != '\0')
-            event(CRL_REJECTED, config->anchors[i].record.name, config->anchors[i].crl_error.message);
+            event(CRL_REJECTED, config->anchors[i].crl_error.message);
     struct server_options options = {.config = config,
                                      .ring = ring,
                                      .join_token = arguments->join,

@@ -85,8 +85,9 @@ struct api_health {
     uint64_t
         trust_expires_s; /* the first certificate that members need ends then, since 1970; 0: there is none */
     uint64_t crl_due_s;  /* the earliest nextUpdate of the committed CRLs, likewise */
-    uint64_t policy_revision; /* 0: the cluster has none yet */
-    uint64_t policy_differs;  /* in so many things this server's file is another than the cluster's policy */
+    uint64_t backup_last_s, backup_due_s; /* of this server's backup timer; backup_due_s is 0 without one */
+    uint64_t policy_revision;             /* 0: the cluster has none yet */
+    uint64_t policy_differs; /* in so many things this server's file is another than the cluster's policy */
     struct api_upstream upstreams[GROUP_MAX]; /* at the primary */
     size_t upstream_count;
     uint64_t minority_ms; /* no quorum, committed keys are served until then (cluster time); 0: not so */

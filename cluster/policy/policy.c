@@ -96,6 +96,45 @@ void policy_add(struct policy *policy, enum policy_part section, union policy_it
     }
 }
 
+struct policy *policy_of_anchors(const struct anchor_record *anchors, size_t count)
+{
+    struct policy *policy = policy_new(0, 0, count, policy_der_size(anchors, count));
+    if (policy == NULL)
+        return NULL;
+    policy->has_groups = policy->has_psks = policy->has_signing = false;
+    for (size_t i = 0; i < count; i++)
+        policy_add(policy, POLICY_ANCHOR, POLICY_ITEM(&anchors[i]));
+    return policy;
+}
+
+struct policy policy_without_crls(const struct policy *policy, struct anchor_record anchors[ANCHOR_MAX])
+{
+    struct policy view = *policy;
+    view.anchors = anchors;
+    for (size_t i = 0; i < policy->anchor_count; i++) {
+        anchors[i] = policy->anchors[i];
+        anchors[i].crl.len = anchors[i].facts.der_marks.len = 0;
+    }
+    return view;
+}
+
+err_t policy_own_anchors(struct policy *policy)
+{
+    size_t count = policy->anchor_count;
+    uint8_t *old = policy->der;
+    uint8_t *der = malloc(policy_der_size(policy->anchors, count) + 1);
+    if (der == NULL)
+        return E_NO_MEMORY;
+    policy->der = der;
+    policy->der_len = policy->anchor_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        const struct anchor_record record = policy->anchors[i];
+        policy_add(policy, POLICY_ANCHOR, POLICY_ITEM(&record));
+    }
+    free(old);
+    return E_OK;
+}
+
 static bool is_strictly_sorted(const struct policy *policy)
 {
     for (size_t i = 1; i < policy->psk_count; i++)

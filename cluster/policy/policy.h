@@ -24,7 +24,7 @@
  *   documents     policy, policy_make, member_set, policy_acl
  *   differences   policy_diff, policy_grants, policy_text, policy_commands
  *   checks        policy_crl, policy_verify, policy_names, policy_preview
- *   merging       policy_fingerprint, policy_merge
+ *   merging       policy_fingerprint, policy_merge, policy_crl_merge
  *   history       policy_history, policy_undo, policy_readmit, policy_outdated
  *   replication   policy_propose, policy_file */
 #ifndef CLUSTER_POLICY_POLICY_H
@@ -102,6 +102,13 @@ struct policy *policy_new_for(const struct policy *a, const struct policy *b);
 size_t policy_der_size(const struct anchor_record *anchors, size_t count);
 /* Appends a copy of the item, unless it is NULL. */
 void policy_add(struct policy *policy, enum policy_part section, union policy_item item);
+/* Returns a document that has only copies of these sorted anchors, or NULL if memory is short. */
+struct policy *policy_of_anchors(const struct anchor_record *anchors, size_t count);
+/* Copies policy.der again, after the caller has pointed anchors at other certificates or CRLs. After
+ * E_NO_MEMORY, the document can only be freed. */
+err_t policy_own_anchors(struct policy *policy) MUST_USE;
+/* Returns the document without its CRLs. The result borrows from both arguments. */
+struct policy policy_without_crls(const struct policy *policy, struct anchor_record anchors[ANCHOR_MAX]);
 /* Sorts a new document. If err is not E_OK, or if a key or an anchor occurs twice (E_DUPLICATE), it frees the
  * document, sets it to NULL and returns the error. */
 err_t policy_finish(struct policy **policy, err_t err) MUST_USE;

@@ -11,14 +11,30 @@ bool policy_crl_same_ca(const struct anchor_record *a, const struct anchor_recor
     return bytes_equal(a->cert, b->cert) || !x509_other_authority(a->cert, b->cert);
 }
 
+/* A CRL index holds hashes that cover the CA's encoded name, which a renewal can change. */
+bool policy_crl_fits(const struct anchor_record *source, const struct anchor_record *anchor)
+{
+    return source->crl.len != 0 && policy_crl_same_ca(source, anchor) &&
+           (!crl_is_index(source->crl) || x509_ca_id_of(source->cert) == x509_ca_id_of(anchor->cert));
+}
+
+const char *policy_crl_id(const struct anchor_record *anchor, char out[ANCHOR_CRL_ID_MAX])
+{
+    hex_text(out, anchor->crl_digest, (ANCHOR_CRL_ID_MAX - 1) / 2);
+    return out;
+}
+
+bool policy_crl_replaces(const struct anchor_record *anchor, const struct anchor_record *committed)
+{
+    char id[ANCHOR_CRL_ID_MAX];
+    return strcmp(anchor->crl_replaces, policy_crl_id(committed, id)) == 0;
+}
+
 err_t policy_crl_keep(const struct ks_state *state, struct anchor_record *anchor, char why[POLICY_TEXT_MAX])
 {
     for (size_t i = 0; i < state->anchor_count; i++) {
         const struct anchor_record *committed = &state->anchors[i]->record;
-        if (committed->crl.len == 0 || !policy_crl_same_ca(committed, anchor))
-            continue;
-        /* A CRL index holds hashes that cover the CA's encoded name, which a renewal can change. */
-        if (crl_is_index(committed->crl) && x509_ca_id_of(committed->cert) != x509_ca_id_of(anchor->cert))
+        if (!policy_crl_fits(committed, anchor))
             continue;
         anchor_facts_copy_crls(anchor, committed);
         return E_OK;
@@ -47,8 +63,8 @@ static err_t check_successor(const struct anchor_record *old, const struct ancho
 {
     struct crl_index committed, proposed = {0};
     char id[ANCHOR_CRL_ID_MAX];
-    hex_text(id, old->crl_digest, (sizeof(id) - 1) / 2);
-    if (bytes_equal(old->crl, next->crl) || strcmp(next->crl_replaces, id) == 0)
+    policy_crl_id(old, id);
+    if (bytes_equal(old->crl, next->crl) || policy_crl_replaces(next, old))
         return E_OK;
     err_t err = crl_index_init(&committed, old->cert, old->crl);
     if (err != E_OK && err != E_NO_MEMORY && err != E_CRYPTO)
@@ -70,8 +86,8 @@ static err_t check_successor(const struct anchor_record *old, const struct ancho
 }
 
 /* Anchors are matched by CA, not by name, so renaming or renewing an anchor does not reset its CRLs. */
-err_t policy_crl_check_against(const struct ks_state *state, const struct anchor_record *old,
-                               const struct policy *to, char why[POLICY_TEXT_MAX])
+static err_t check_against(const struct ks_state *state, const struct anchor_record *old,
+                           const struct policy *to, char why[POLICY_TEXT_MAX])
 {
     uint64_t now_s = ks_state_calendar_ms(state, state->cluster.time_ms) / 1000;
     err_t err = E_OK;
@@ -102,6 +118,6 @@ err_t policy_crl_check(const struct ks_state *state, const struct policy *to, ch
                             POLICY_CRL_TOTAL_MAX >> 20);
     err_t err = E_OK;
     for (size_t i = 0; i < state->anchor_count && err == E_OK; i++)
-        err = policy_crl_check_against(state, &state->anchors[i]->record, to, why);
+        err = check_against(state, &state->anchors[i]->record, to, why);
     return err;
 }

@@ -43,7 +43,9 @@ static err_t make_fingerprint(const struct policy_port *port, const struct polic
     if (err != E_OK)
         return err;
     const struct policy all_sections = policy_complete(policy, current);
-    err = policy_fingerprint(&all_sections, out, out_len);
+    struct anchor_record anchors[ANCHOR_MAX];
+    const struct policy edits = policy_without_crls(&all_sections, anchors);
+    err = policy_fingerprint(&edits, out, out_len);
     policy_free(current);
     return err == E_LIMIT ? E_OK : err; /* Without a fingerprint, later edits cannot be merged. */
 }

@@ -43,8 +43,8 @@ err_t policy_outdated_check(const struct policy_history *history, struct store *
     return err;
 }
 
-static err_t check_last_crls(const struct ks_state *state, struct store *store, const struct policy *proposed,
-                             const struct anchor_record *anchor, char why[POLICY_TEXT_MAX])
+static err_t merge_last_crls(const struct ks_state *state, struct store *store, struct policy *proposed,
+                             const struct anchor_record *anchor, struct crl_notes *notes)
 {
     static const struct policy empty; /* Only the values that the revisions replaced matter here. */
     struct policy_cursor past;
@@ -57,23 +57,22 @@ static err_t check_last_crls(const struct ks_state *state, struct store *store, 
         err = policy_history_step_back(&past, txn);
     const struct anchor_record *last = err == E_OK ? policy_history_last_crls(&past, anchor) : NULL;
     if (last != NULL)
-        err = policy_crl_check_against(state, last, proposed, why);
+        err = policy_crl_merge_committed(proposed, last, notes);
     policy_history_close(&past);
     store_abort(txn);
     return err == E_NOT_FOUND ? E_CORRUPT : err;
 }
 
-err_t policy_outdated_check_crls(const struct ks_state *state, struct store *store,
-                                 const struct policy *proposed, char why[POLICY_TEXT_MAX])
+err_t policy_outdated_merge_crls(const struct ks_state *state, struct store *store, struct policy *proposed,
+                                 struct crl_notes *notes)
 {
     err_t err = E_OK;
-    why[0] = '\0';
     for (size_t i = 0; i < proposed->anchor_count && err == E_OK; i++) {
         bool is_trusted = false;
         for (size_t j = 0; j < state->anchor_count && !is_trusted; j++)
             is_trusted = policy_crl_same_ca(&state->anchors[j]->record, &proposed->anchors[i]);
         if (!is_trusted)
-            err = check_last_crls(state, store, proposed, &proposed->anchors[i], why);
+            err = merge_last_crls(state, store, proposed, &proposed->anchors[i], notes);
     }
     return err;
 }

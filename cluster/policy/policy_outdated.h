@@ -3,6 +3,7 @@
 #ifndef CLUSTER_POLICY_POLICY_OUTDATED_H
 #define CLUSTER_POLICY_POLICY_OUTDATED_H
 
+#include "cluster/policy/policy_crl_merge.h"
 #include "cluster/policy/policy_history.h"
 
 struct policy_candidate {
@@ -16,8 +17,8 @@ struct policy_candidate {
  * access. why names the cause. Like the history, this can run on another thread. */
 err_t policy_outdated_check(const struct policy_history *history, struct store *store,
                             const struct policy_candidate *candidate, char why[POLICY_TEXT_MAX]) MUST_USE;
-/* As policy_crl_check, for each CA that the document trusts again, against its last CRLs in the history. */
-err_t policy_outdated_check_crls(const struct ks_state *state, struct store *store,
-                                 const struct policy *proposed, char why[POLICY_TEXT_MAX]) MUST_USE;
+/* Merges into each CA that the document trusts again its last CRLs from the history. */
+err_t policy_outdated_merge_crls(const struct ks_state *state, struct store *store, struct policy *proposed,
+                                 struct crl_notes *notes) MUST_USE;
 
 #endif

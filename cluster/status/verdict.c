@@ -27,6 +27,14 @@ static enum finding_kind kind_of(enum condition condition)
         return FINDING_CERTIFICATE_EXPIRES;
     case CONDITION_DISK_SPACE:
         return FINDING_DISK_SPACE;
+    case CONDITION_CRL_REJECTED:
+        return FINDING_CRL_REJECTED;
+    case CONDITION_CRL_OVERDUE:
+        return FINDING_CRL_OVERDUE;
+    case CONDITION_CRL_TIMER:
+        return FINDING_CRL_TIMER;
+    case CONDITION_BACKUP_TIMER:
+        return FINDING_BACKUP_TIMER;
     default:
         return readiness_of((condition_set)1 << condition).ready ? FINDING_IMPAIRED : FINDING_NOT_READY;
     }

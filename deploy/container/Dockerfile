@@ -18,16 +18,19 @@ RUN cmake -S /src -B /build -G Ninja -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS_
 FROM ${BASE} AS ksd
 # The shared libraries are those that the packages depend on. ksd works with one upstream version of libraft only.
 RUN apt-get update -qq && \
-    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends curl libcap-ng0 libcap2-bin libconfig11 libcsv3 libcurl4t64 \
+    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends ca-certificates curl openssl \
+        libcap-ng0 libcap2-bin libconfig11 libcsv3 libcurl4t64 \
         libjansson4 liblmdb0 libmicrohttpd12t64 'libraft0=0.22.1-*' libseccomp2 libssl3t64 libsystemd0 libuv1t64 zlib1g > /dev/null && \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/* && \
     groupadd -r -g 848 quorate && useradd -r -u 848 -g 848 -d /nonexistent -s /usr/sbin/nologin quorate && \
     install -d -o quorate -g quorate -m 0700 /var/lib/quorate /join && install -d /etc/quorate
 COPY --from=build /build/bin/ksd /usr/sbin/
 COPY --from=build /build/bin/ksctl /usr/bin/
+COPY deploy/quorate-timer /usr/sbin/
 # On the host's network, binding UDP 848 requires a capability, which a non-root user only gets from a file. This is a copy, because
 # such a file cannot be executed in a container that drops all capabilities. ksd drops the capability after binding.
 RUN install -D /usr/sbin/ksd /usr/libexec/quorate/ksd && setcap cap_net_bind_service=ep /usr/libexec/quorate/ksd && \
+    chmod 0755 /usr/sbin/quorate-timer && \
     find / -xdev -type f -perm /6000 -exec chmod ug-s {} +
 USER quorate
 VOLUME /var/lib/quorate

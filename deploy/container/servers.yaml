@@ -33,7 +33,7 @@ services:
     <<: *server
     container_name: quorate-ks1
     profiles: [ks1]
-    volumes: ["ks1:/var/lib/quorate", "./ks1:/etc/quorate:ro"]
+    volumes: ["ks1:/var/lib/quorate", "./ks1:/etc/quorate:ro", "./timers:/var/lib/quorate-timers:ro"]
     environment:
       <<: *environment
       KSD_NODE_ADVERTISE: ${KS1_ADVERTISE}
@@ -46,7 +46,7 @@ services:
     <<: *server
     container_name: quorate-ks2
     profiles: [ks2]
-    volumes: ["ks2:/var/lib/quorate", "./ks2:/etc/quorate:ro"]
+    volumes: ["ks2:/var/lib/quorate", "./ks2:/etc/quorate:ro", "./timers:/var/lib/quorate-timers:ro"]
     environment:
       <<: *environment
       KSD_NODE_ADVERTISE: ${KS2_ADVERTISE}
@@ -59,7 +59,7 @@ services:
     <<: *server
     container_name: quorate-ks3
     profiles: [ks3]
-    volumes: ["ks3:/var/lib/quorate", "./ks3:/etc/quorate:ro"]
+    volumes: ["ks3:/var/lib/quorate", "./ks3:/etc/quorate:ro", "./timers:/var/lib/quorate-timers:ro"]
     environment:
       <<: *environment
       KSD_NODE_ADVERTISE: ${KS3_ADVERTISE}

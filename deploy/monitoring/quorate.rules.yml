@@ -71,7 +71,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A CRL is past its next update, so recent revocations may not be enforced"
-          description: "Run 'ksctl show crypto pki trustpoints' to identify it, then download the current CRL and reload ksd."
+          description: "Run 'ksctl show crypto pki trustpoints' to identify it, then check the CA and the CRL timer."
+      - alert: QuorateBackupOverdue
+        # The range keeps the alert working after the only server with a timer is lost or replaced.
+        expr: max by (job) (last_over_time(quorate_backup_due_timestamp_seconds[7d])) < time()
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "No key server has taken a scheduled backup in time"
+          description: "Run 'ksctl status' for the cause, and check that the backup timer is enabled."
       - alert: QuoratePolicyFileDiffers
         expr: quorate_policy_file_differences > 0
         for: 1d

@@ -68,6 +68,22 @@ tests:
             exp_annotations:
               summary: "The clock of key server 10.1.12.2 is -61 s off relative to the other key servers"
               description: "Check NTP on that server. Certificate validation and time-based anti-replay require accurate time."
+  - name: backups are overdue when no server has a recent one, even if that server has disappeared
+    interval: 1m
+    input_series:
+      - {series: 'quorate_backup_due_timestamp_seconds{job="quorate",instance="ks1"}', values: '600x10'}
+      - {series: 'quorate_backup_due_timestamp_seconds{job="quorate",instance="ks2"}', values: '3600x10'}
+      - {series: 'quorate_backup_due_timestamp_seconds{job="working",instance="ks1"}', values: '600+60x90'}
+      - {series: 'up{job="lab",instance="ks1"}', values: '1x90'}
+    alert_rule_test:
+      - {eval_time: 59m, alertname: QuorateBackupOverdue}
+      - eval_time: 80m
+        alertname: QuorateBackupOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, job: quorate}
+            exp_annotations:
+              summary: "No key server has taken a scheduled backup in time"
+              description: "Run 'ksctl status' for the cause, and check that the backup timer is enabled."
   - name: a CRL becomes overdue and a member certificate nears expiry
     interval: 1m
     input_series:
@@ -82,7 +98,7 @@ tests:
           - exp_labels: {severity: warning, job: quorate}
             exp_annotations:
               summary: "A CRL is past its next update, so recent revocations may not be enforced"
-              description: "Run 'ksctl show crypto pki trustpoints' to identify it, then download the current CRL and reload ksd."
+              description: "Run 'ksctl show crypto pki trustpoints' to identify it, then check the CA and the CRL timer."
       - eval_time: 70m
         alertname: QuorateMemberCertificateExpires
         exp_alerts:

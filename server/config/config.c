@@ -10,7 +10,7 @@
 #include "cluster/cluster.h"
 
 static const char *const node_names[] = {"listen", "port", "data_dir", "node_key_file", "backup_key_file",
-                                         "advertise", "name", NULL};
+                                         "advertise", "name", "timer_dir", NULL};
 static const char *const cluster_names[] = {
     "listen", "port", "advertise", "priority", "election_ms", "join", "token_file", "minority_serve_s",
     "peers", "bootstrap_secret", "bootstrap_secret_file", NULL};
@@ -53,6 +53,8 @@ static err_t read_node(const struct conf_node *root, struct ksd_config *config, 
         err = config_name_check(conf_at(node, "name"), "node.name", config->name, error);
     if (err == E_OK)
         err = conf_text(node, "data_dir", false, config->data_dir, sizeof(config->data_dir), error);
+    if (err == E_OK)
+        err = conf_text(node, "timer_dir", false, config->timer_dir, sizeof(config->timer_dir), error);
     if (err == E_OK)
         err = conf_text(node, "node_key_file", false, config->node_key_file, sizeof(config->node_key_file),
                         error);
@@ -223,6 +225,7 @@ static void set_defaults(struct ksd_config *config, const char *path)
 {
     snprintf(config->path, sizeof(config->path), "%s", path);
     snprintf(config->data_dir, sizeof(config->data_dir), "/var/lib/quorate");
+    snprintf(config->timer_dir, sizeof(config->timer_dir), "/var/lib/quorate-timers");
     set_credential(config->node_key_file, "node.key", "/etc/quorate/node.key"); /* which ksd makes itself */
     set_credential(config->backup_key_file, "backup.key", "");
     set_credential(config->ike_key_file, "ike.key", "");

@@ -50,6 +50,11 @@ struct config_anchor {
     bool keep_crl;               /* The committed CRLs stay in force; the record has none. */
     struct conf_error crl_error; /* Why its CRL was rejected; the message is empty if it was not. */
     uint8_t *der;                /* heap */
+    /* The files that server/policy/crl_scan.h watches. path is empty for an inline certificate. */
+    char path[CONFIG_PATH_MAX];
+    char (*crl_paths)[CONFIG_PATH_MAX]; /* heap */
+    size_t crl_path_count;
+    bool has_inline_crl;
 };
 
 /* A file that the configuration names, sent along with it. */
@@ -88,6 +93,7 @@ struct ksd_config {
     char data_dir[CONFIG_PATH_MAX];
     char node_key_file[CONFIG_PATH_MAX];
     char backup_key_file[CONFIG_PATH_MAX]; /* empty: no backup is taken */
+    char timer_dir[CONFIG_PATH_MAX];       /* where quorate-timer leaves CRLs and its status */
     struct config_api api;
     struct log_config log;
     char trace_file[CONFIG_PATH_MAX]; /* event traces */
@@ -208,6 +214,10 @@ err_t config_anchors_read(const struct conf_node *root, struct ksd_config *confi
                           struct conf_error *error) MUST_USE;
 err_t config_own_read(const struct conf_node *ike, struct ksd_config *config,
                       struct conf_error *error) MUST_USE;
+#define CONFIG_CRL_KEY "trust_anchors.crl_file" /* begins every error about a CRL */
+const char *config_crl_problem(err_t err);      /* explains an error of crl_index_add */
+/* One small CRL issued by the anchor is stored as DER, which every cluster level supports. */
+bool config_crl_stays_der(struct bytes anchor, struct bytes crl);
 void config_trust_close(struct ksd_config *config);
 /* Of groups and anchors: letters, digits, '-', '_' and '.'. key begins the error. */
 err_t config_name_check(const struct conf_node *node, const char *key, const char *name,

@@ -14,8 +14,7 @@ static const char *const anchor_names[] = {"name", "file",     "crl_file",     "
 
 static const struct config_file anchor_file = {"trust_anchors", "certificates and CRLs, 24 MiB at most",
                                                X509_CRL_MAX, false};
-static const struct config_file crl_file = {"trust_anchors.crl_file", "CRLs, 24 MiB at most", X509_CRL_MAX,
-                                            false};
+static const struct config_file crl_file = {CONFIG_CRL_KEY, "CRLs, 24 MiB at most", X509_CRL_MAX, false};
 static const struct config_file chain_file = {"ike.certificate", "certificates, 256 KiB at most",
                                               X509_PEM_MAX, false};
 static const struct config_file key_file = {"ike.private_key", "a private key, 16 KiB at most", 16384, true};
@@ -228,22 +227,30 @@ static err_t collect(struct anchor_files *f, const struct config_file *kind, con
 }
 
 /* crl_file is one path or a list of paths. */
-static err_t collect_crl_files(struct anchor_files *f)
+static err_t read_paths(const struct conf_node *item, const struct anchor_source *source,
+                        struct config_anchor *out, struct conf_error *error)
 {
-    char path[CONFIG_PATH_MAX] = "";
     const struct conf_node *list = NULL;
-    if (!conf_is_list(f->item, "crl_file")) {
-        err_t err = conf_text(f->item, "crl_file", true, path, sizeof(path), f->error);
-        return err == E_OK && path[0] != '\0' ? collect(f, &crl_file, path, NULL) : err;
+    if (source->cert == NULL)
+        memcpy(out->path, source->file, sizeof(out->path));
+    out->has_inline_crl = source->crl != NULL;
+    if (conf_count(item) == 0 || !conf_has(item, "crl_file"))
+        return E_OK;
+    err_t err = conf_is_list(item, "crl_file") ? conf_list(item, "crl_file", &list, error) : E_OK;
+    size_t count = list != NULL ? conf_count(list) : 1;
+    if (count > ANCHOR_CRLS_MAX)
+        return conf_fail(item, error,
+                         CONFIG_CRL_KEY ": more than %d certificates or CRLs for one trust anchor",
+                         ANCHOR_CRLS_MAX);
+    out->crl_paths = calloc(count + 1, sizeof(*out->crl_paths));
+    if (out->crl_paths == NULL)
+        return E_NO_MEMORY;
+    for (size_t i = 0; i < count && err == E_OK; i++) {
+        char *path = out->crl_paths[i];
+        err = list != NULL ? conf_item_text(conf_item(list, i), path, CONFIG_PATH_MAX, error)
+                           : conf_text(item, "crl_file", true, path, CONFIG_PATH_MAX, error);
+        out->crl_path_count += list != NULL || path[0] != '\0';
     }
-    err_t err = conf_list(f->item, "crl_file", &list, f->error);
-    for (size_t i = 0; err == E_OK && i < conf_count(list); i++) {
-        err = conf_item_text(conf_item(list, i), path, sizeof(path), f->error);
-        if (err == E_OK)
-            err = collect(f, &crl_file, path, NULL);
-    }
-    if (conf_count(list) > 1)
-        snprintf(f->path, sizeof(f->path), "(list)");
     return err;
 }
 
@@ -259,7 +266,13 @@ static err_t check_intermediates(const struct anchor_files *f)
     return E_OK;
 }
 
-static const char *crl_problem(err_t err)
+bool config_crl_stays_der(struct bytes anchor, struct bytes crl)
+{
+    struct x509_crl_facts facts;
+    return crl.len <= ANCHOR_CRL_DER_MAX && x509_crl_look(anchor, crl, &facts) == E_OK;
+}
+
+const char *config_crl_problem(err_t err)
 {
     switch (err) {
     case E_CERT_UNKNOWN_CA:
@@ -281,7 +294,6 @@ static const char *crl_problem(err_t err)
 static err_t index_crls(struct anchor_files *f, size_t bundled)
 {
     char issuer[X509_TEXT_MAX];
-    struct x509_crl_facts facts;
     size_t added = 0;
     for (size_t i = f->crls.count > bundled ? bundled : 0; i < f->crls.count; i++) {
         err_t err = crl_index_add(&f->index, &(struct crl_issuers){f->certs.der, f->certs.count},
@@ -298,24 +310,25 @@ static err_t index_crls(struct anchor_files *f, size_t bundled)
             return err;
         } else {
             return conf_fail(f->item, f->error, "%s \"%.120s\": %s (issuer: %.60s)", f->kind->key, f->path,
-                             crl_problem(err), issuer[0] != '\0' ? issuer : "unknown");
+                             config_crl_problem(err), issuer[0] != '\0' ? issuer : "unknown");
         }
     }
-    /* One small CRL issued by the anchor is stored as DER, which every cluster level supports. */
-    if (added != 1 || f->stored.len > ANCHOR_CRL_DER_MAX ||
-        x509_crl_look(f->certs.der[0], f->stored, &facts) != E_OK)
+    if (added != 1 || !config_crl_stays_der(f->certs.der[0], f->stored))
         f->stored = (struct bytes){f->index.data, f->index.len};
     return E_OK;
 }
 
-static err_t read_crls(struct anchor_files *f, const struct anchor_source *source, const char *name)
+static err_t read_crls(struct anchor_files *f, const struct anchor_source *source,
+                       const struct config_anchor *anchor)
 {
     size_t bundled = f->crls.count;
     err_t err = E_OK;
     if (source->crl != NULL)
-        err = collect(f, &crl_file, name, source->crl);
-    else if (conf_count(f->item) > 0 && conf_has(f->item, "crl_file"))
-        err = collect_crl_files(f);
+        err = collect(f, &crl_file, anchor->record.name, source->crl);
+    for (size_t i = 0; i < anchor->crl_path_count && err == E_OK; i++)
+        err = collect(f, &crl_file, anchor->crl_paths[i], NULL);
+    if (anchor->crl_path_count > 1)
+        snprintf(f->path, sizeof(f->path), "(list)");
     return err == E_OK ? index_crls(f, bundled) : err;
 }
 
@@ -331,7 +344,7 @@ static err_t read_anchor_files(struct anchor_files *f, const struct anchor_sourc
         err = check_intermediates(f);
     if (err != E_OK)
         return err;
-    err = crl_err == E_OK ? read_crls(f, source, out->record.name) : crl_err;
+    err = crl_err == E_OK ? read_crls(f, source, out) : crl_err;
     out->keep_crl = source->keep_crl && f->stored.len == 0;
     if (err == E_CONFIG && f->config->tolerate_bad_crl) {
         out->crl_error = *f->error;
@@ -357,7 +370,13 @@ static err_t read_anchor(struct ksd_config *config, const struct conf_node *item
                                  .crls.kind = X509_KIND_CRL};
     err_t err = read_names(item, &out->record, &source, error);
     if (err == E_OK)
+        err = read_paths(item, &source, out, error);
+    if (err == E_OK)
         err = read_anchor_files(&files, &source, out);
+    if (config->is_sent) { /* Its paths are not files of this server. */
+        out->path[0] = '\0';
+        out->crl_path_count = 0;
+    }
     found_close(&files.certs);
     found_close(&files.crls);
     crl_index_close(&files.index);
@@ -429,8 +448,10 @@ err_t config_own_read(const struct conf_node *ike, struct ksd_config *config, st
 
 void config_trust_close(struct ksd_config *config)
 {
-    for (size_t i = 0; i < config->anchor_count; i++)
+    for (size_t i = 0; i < config->anchor_count; i++) {
         free(config->anchors[i].der);
+        free(config->anchors[i].crl_paths);
+    }
     free(config->anchors);
     x509_own_free(config->own);
 }

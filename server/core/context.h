@@ -89,6 +89,7 @@ struct core {
     uint64_t announce_check_ms;      /* next check for such a group */
     struct succession *succession;   /* server/succession; NULL unless the cluster replaced another */
     struct file_policy *file_policy; /* server/policy */
+    struct crl_update *crl_update;   /* server/policy */
     struct unresolved_changes *unresolved_changes; /* server/policy */
 };
 

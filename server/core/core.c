@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "server/policy/crl_update.h"
 #include "server/policy/file_policy.h"
 
 err_t core_open(struct core **out, const struct core_options *options)
@@ -24,7 +25,7 @@ err_t core_open(struct core **out, const struct core_options *options)
     rate_limit_init(&core->rate_limit, options->config->rate_per_s, options->config->rate_burst, core->seed);
     if (group_manager_open(core) != E_OK || gdoi_open(core, seeds, announce_notice) != E_OK ||
         gikev2_open(core) != E_OK || upstream_open(core) != E_OK || policy_report_open(core) != E_OK ||
-        file_policy_open(core) != E_OK) {
+        file_policy_open(core) != E_OK || crl_update_open(core) != E_OK) {
         core_free(core);
         return E_NO_MEMORY;
     }
@@ -44,6 +45,7 @@ void core_free(struct core *core)
     group_manager_close(core);
     gdoi_close(core);
     file_policy_close(core);
+    crl_update_close(core);
     policy_report_close(core);
     free(core);
 }
@@ -57,6 +59,7 @@ void core_configure(struct core *core, const struct ksd_config *config)
     core->rate_limit.rate_per_s = config->rate_per_s;
     core->rate_limit.burst = config->rate_burst;
     file_policy_request_evaluation(core, reload);
+    crl_update_reloaded(core);
     group_manager_reloaded(core);
     if (reload) {
         upstream_reloaded(core, before);
@@ -166,6 +169,7 @@ void core_tick(struct core *core)
     group_manager_tick(core, &next_ms);
     policy_report_tick(core);
     file_policy_tick(core);
+    crl_update_tick(core);
     gdoi_tick(core);
     gikev2_tick(core, &next_ms);
     upstream_tick(core, &next_ms);

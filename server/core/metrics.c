@@ -80,6 +80,13 @@ static void put_state(FILE *out, const struct api_health *health)
     if (health->crl_due_s != 0)
         put_gauge(out, "crl_next_update_timestamp_seconds", "Earliest nextUpdate time of the committed CRLs.",
                   (double)health->crl_due_s);
+    if (health->backup_due_s != 0) {
+        put_gauge(out, "backup_last_success_timestamp_seconds",
+                  "Time of the last scheduled backup on this server; 0 if none has succeeded.",
+                  (double)health->backup_last_s);
+        put_gauge(out, "backup_due_timestamp_seconds", "Time at which the scheduled backup becomes overdue.",
+                  (double)health->backup_due_s);
+    }
     if (health->disk.size_bytes != 0) {
         put_gauge(out, "disk_free_bytes", "Free space in the file system of the data directory.",
                   (double)health->disk.free_bytes);

@@ -29,6 +29,14 @@ static struct status_source source_of(const struct server *server, char address[
         source.conditions |= CONDITION_BIT(DISK_SPACE);
         source.details[CONDITION_DISK_SPACE] = server->space.warning;
     }
+    if (server->timers.crl.warning[0] != '\0') {
+        source.conditions |= CONDITION_BIT(CRL_TIMER);
+        source.details[CONDITION_CRL_TIMER] = server->timers.crl.warning;
+    }
+    if (server->timers.backup.warning[0] != '\0') {
+        source.conditions |= CONDITION_BIT(BACKUP_TIMER);
+        source.details[CONDITION_BACKUP_TIMER] = server->timers.backup.warning;
+    }
     return source;
 }
 
@@ -101,6 +109,8 @@ void server_health_update(struct server *server)
     struct api_health health = {.started_ms = server->started_wall_ms,
                                 .members = *count_members(server),
                                 .loop = server->meter.totals,
+                                .backup_last_s = server->timers.backup.last_s,
+                                .backup_due_s = server->timers.backup.due_s,
                                 .disk = server->space.disk};
     if (server->udp != NULL)
         health.listen = udp_endpoint(server->udp);

@@ -76,6 +76,7 @@ static void tick_running(struct server *server)
     }
     server->address_lost = server->udp != NULL && server_address_is_missing(&server->config->listen.addr);
     server_disk_space_tick(server);
+    server_timer_status_tick(server);
     server_health_update(server);
     server_peers_update(server);
     server_dispatch_resume(server);

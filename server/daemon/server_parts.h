@@ -59,6 +59,20 @@ struct own_name {
     bool is_local;
 };
 
+/* The CRL and backup timers: timer_status.c. */
+struct timer_status {
+    uint64_t last_s, due_s;           /* Unix time; both are 0 if the timer is not in use */
+    char warning[READINESS_TEXT_MAX]; /* empty unless it is overdue */
+};
+
+struct timers {
+    bool running; /* While it is set, the next three belong to the worker thread. */
+    char dir[CONFIG_PATH_MAX];
+    struct timer_status next_crl, next_backup;
+    uint64_t due_ms;
+    struct timer_status crl, backup;
+};
+
 /* The free space of the data directory: disk_space.c. */
 struct disk_space {
     bool running; /* While it is set, the next three belong to the worker thread. */
@@ -161,6 +175,7 @@ struct server {
     uint64_t members_ms; /* of the next count */
     struct api_members members;
     struct disk_space space;
+    struct timers timers;
     bool address_lost; /* node.listen has left its interface since the socket was bound */
     bool alone_told;
     atomic_uint_least64_t peers_read_ms; /* when a client last read the peers */
@@ -207,6 +222,9 @@ bool server_offload_is_busy(const struct server *server); /* OP_BACKGROUND opera
 
 /* disk_space.c */
 void server_disk_space_tick(struct server *server); /* each second */
+
+/* timer_status.c */
+void server_timer_status_tick(struct server *server); /* each second */
 
 /* address.c */
 const struct addr *server_first_address(const struct server *server); /* the one that startup needs */

@@ -92,6 +92,7 @@ uint64_t core_minority_until_ms(const struct core *core);
 /* The earliest expiry of a server or CA certificate, and of a CRL, in Unix time; 0 if there is none. */
 uint64_t core_trust_expires_s(const struct core *core);
 uint64_t core_crl_due_s(const struct core *core);
+const char *core_crl_overdue(const struct core *core); /* describes that CRL if it has expired, or is NULL */
 void core_count_members(const struct core *core, struct api_members *out); /* visits every member */
 
 #endif

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/ignore.h"
+#include "base/text/time_text.h"
 #include "proto/crypto/crl_index.h"
 #include "server/group/group_internal.h"
 
@@ -152,9 +153,14 @@ static void check_crl(struct core *core, const char *anchor, const struct crl_su
 {
     char label[LABEL_MAX];
     uint64_t now_s = core_calendar_s(core);
-    if (crl->next_update_s == 0)
+    char time[TIME_TEXT_MAX];
+    if (crl->next_update_s == 0 || crl->issuer_until_s < now_s) /* An expired CA issues no further CRL. */
         return;
     keep_earliest(&core->manager->trust.crl_due_s, crl->next_update_s);
+    if (core->manager->trust.crl_due_s == crl->next_update_s)
+        snprintf(core->manager->trust.crl_overdue, READINESS_TEXT_MAX,
+                 "a CRL of trust anchor %.60s expired at %.24s", anchor,
+                 time_text_seconds(crl->next_update_s * 1000, time));
     snprintf(label, sizeof(label), "%s (issuer %s)", anchor, crl->issuer);
     if (crl->next_update_s >= now_s) {
         uint64_t due_ms = core->now_ms + (crl->next_update_s - now_s + 1) * 1000;
@@ -257,6 +263,12 @@ uint64_t trust_version(const struct core *core)
 uint64_t core_crl_due_s(const struct core *core)
 {
     return core->manager->trust.crl_due_s;
+}
+
+const char *core_crl_overdue(const struct core *core)
+{
+    const struct trust *trust = &core->manager->trust;
+    return trust->crl_due_s != 0 && trust->crl_due_s < core_calendar_s(core) ? trust->crl_overdue : NULL;
 }
 
 uint64_t core_trust_expires_s(const struct core *core)

@@ -1,5 +1,7 @@
 #include "server/policy/file_cache.h"
 
+#include <string.h>
+
 #include "server/policy/policy_load.h"
 
 /* A file can ask to keep a committed key or CRL. Its document then changes with the cluster's state. */
@@ -12,6 +14,30 @@ static bool is_cacheable(const struct ksd_config *config)
         if (config->anchors[i].keep_crl)
             return false;
     return true;
+}
+
+/* A new CRL is not an edit of the file, but a new crl_replaces value is. */
+static err_t make_digests(struct file_cache *cache, const struct policy_maker *maker,
+                          const struct policy *document)
+{
+    struct anchor_record anchors[ANCHOR_MAX];
+    struct policy edits = *document;
+    bool has_crls = false;
+    edits.anchors = anchors;
+    for (size_t i = 0; i < document->anchor_count; i++) {
+        anchors[i] = document->anchors[i];
+        has_crls |= anchors[i].crl.len > 0;
+        anchors[i].crl = bytes_of_text(anchors[i].crl_replaces);
+    }
+    err_t err = policy_make_digest(maker, &edits, cache->digest);
+    memcpy(cache->digest_with_crls, cache->digest, POLICY_MAC_LEN);
+    return err == E_OK && has_crls ? policy_make_digest(maker, document, cache->digest_with_crls) : err;
+}
+
+bool file_cache_has_digest(const struct file_cache *cache, const uint8_t digest[POLICY_MAC_LEN])
+{
+    return memcmp(cache->digest, digest, POLICY_MAC_LEN) == 0 ||
+           memcmp(cache->digest_with_crls, digest, POLICY_MAC_LEN) == 0;
 }
 
 void file_cache_clear(struct file_cache *cache)
@@ -35,7 +61,7 @@ bool file_cache_prepare(struct file_cache *cache, struct core *core)
     cache->is_partial = cache->document == NULL || cache->document->psk_count < core->config->psk_count;
     err_t err = cache->is_partial
                     ? policy_load_config(core, core->config, KEYS_PER_TURN, &cache->document, why)
-                    : policy_make_digest(&maker, cache->document, cache->digest);
+                    : make_digests(cache, &maker, cache->document);
     if (err != E_OK)
         file_cache_clear(cache);
     return err == E_OK;
@@ -53,7 +79,7 @@ err_t file_cache_take(struct file_cache *cache, struct core *core, struct policy
     if (*out != NULL)
         return E_OK;
     err_t err = policy_load_config(core, core->config, SIZE_MAX, out, why);
-    return err == E_OK ? policy_make_digest(&maker, *out, cache->digest) : err;
+    return err == E_OK ? make_digests(cache, &maker, *out) : err;
 }
 
 void file_cache_return(struct file_cache *cache, struct policy_draft *draft)

@@ -6,10 +6,11 @@
 #include "server/policy/policy_draft.h"
 
 struct file_cache {
-    struct policy *document;        /* or NULL */
-    uint8_t digest[POLICY_MAC_LEN]; /* of the document; still valid after file_cache_take */
-    bool is_partial;                /* The document still lacks keys or its digest. */
-    uint32_t key_version;           /* of the data key that encrypts the document's secrets */
+    struct policy *document;                  /* or NULL */
+    uint8_t digest[POLICY_MAC_LEN];           /* of the document; still valid after file_cache_take */
+    bool is_partial;                          /* The document still lacks keys or its digest. */
+    uint32_t key_version;                     /* of the data key that encrypts the document's secrets */
+    uint8_t digest_with_crls[POLICY_MAC_LEN]; /* as releases up to 0.4.0 recorded it */
 };
 
 void file_cache_clear(struct file_cache *cache);
@@ -21,5 +22,7 @@ err_t file_cache_take(struct file_cache *cache, struct core *core, struct policy
                       char why[POLICY_TEXT_MAX]) MUST_USE;
 /* Takes that document back from the draft, if the next comparison can reuse it. */
 void file_cache_return(struct file_cache *cache, struct policy_draft *draft);
+/* Whether a recorded digest identifies the file that was last taken from the cache. */
+bool file_cache_has_digest(const struct file_cache *cache, const uint8_t digest[POLICY_MAC_LEN]);
 
 #endif

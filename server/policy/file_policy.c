@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/policy/policy_crl_merge.h"
 #include "cluster/policy/policy_file.h"
 #include "server/policy/policy_pipeline.h"
 
@@ -48,11 +49,10 @@ static err_t compare_file(struct core *core, struct policy_draft *draft)
 {
     struct file_policy *file = core->file_policy;
     const struct policy_file *base = find_base(core);
-    const uint8_t *digest = file->cache.digest;
     struct policy_text *text = NULL;
     err_t err = file_cache_take(&file->cache, core, &draft->document, draft->result.why);
     if (err == E_OK)
-        err = policy_text_compare(draft->current, draft->document, POLICY_CHANGE_MAX, &text);
+        err = policy_crl_merge_compare(draft->current, draft->document, POLICY_CHANGE_MAX, &text);
     if (err != E_OK)
         return err;
     file->is_superseded = false;
@@ -64,11 +64,11 @@ static err_t compare_file(struct core *core, struct policy_draft *draft)
         .matches_cluster = file->comparison.difference_count == 0,
         .is_new_cluster = is_new_cluster(draft),
         .has_base = base != NULL,
-        .matches_base = base != NULL && memcmp(base->digest, digest, POLICY_MAC_LEN) == 0,
+        .matches_base = base != NULL && file_cache_has_digest(&file->cache, base->digest),
         .base_is_current = base != NULL && base->revision == draft->revision,
         .base_was_applied = base != NULL && !base->refused,
         .names_current_revision = core->config->revision != 0 && core->config->revision == draft->revision,
-        .was_rejected = file->has_rejected && memcmp(file->rejected_digest, digest, POLICY_MAC_LEN) == 0,
+        .was_rejected = file->has_rejected && file_cache_has_digest(&file->cache, file->rejected_digest),
         .is_reload = file->is_reload};
     free(text);
     return E_OK;
@@ -153,6 +153,9 @@ static void end_without_change(struct core *core, const struct policy_draft *dra
         forget_rejection(core);
     if (action == FILE_RECORD || (action == FILE_CONFIRM && !is_recorded))
         record_as_base(draft, file->comparison.read_at, action == FILE_RECORD);
+    else if (facts->matches_base && memcmp(find_base(core)->digest, file->cache.digest, POLICY_MAC_LEN) != 0)
+        record_as_base(draft, file->comparison.read_at,
+                       !facts->matches_cluster); /* Replaces a 0.4.0 record. */
     else if (facts->matches_base && file->comparison.read_at > policy_file_read_at(find_base(core)))
         commit_base(core, find_base(core), NULL, file->comparison.read_at);
 }
@@ -206,23 +209,10 @@ static void on_outcome(struct policy_draft *draft)
     if (file->is_superseded) {
         file->is_pending = file->was_just_read = true;
         core_wake(core);
-    } else if (!has_changes) {
+    } else if (!has_changes && draft->result.err != E_NO_MEMORY) {
         file_cache_return(&core->file_policy->cache, draft);
     }
     policy_draft_free(draft);
-}
-
-/* The author's name reads "reload at 10.1.11.2". */
-static void set_author(struct core *core, struct policy_author *author)
-{
-    char server[KS_NODE_TEXT_MAX];
-    const struct node_record *self = ks_state_node(core_state(core), core_node_id(core));
-    bool has_address = self != NULL && self->address.family != 0;
-    ks_state_node_text(core_state(core), core_node_id(core),
-                       has_address ? &self->address : &core->config->listen.addr, server);
-    author->origin = core->file_policy->is_reload ? POLICY_BY_RELOAD : POLICY_BY_START;
-    snprintf(author->name, sizeof(author->name), "%.6s at %.53s", revision_origin_name(author->origin),
-             server);
 }
 
 /* Returns the newest revision that the author of an edit can have known. The edit may have waited on disk
@@ -253,7 +243,8 @@ static void propose_edit(struct core *core, struct policy_draft *draft, bool nee
     /* With the file's revision setting, the author states which revision they have seen. */
     if (core->config->revision > base->known_revision && core->config->revision <= draft->revision)
         base->known_revision = core->config->revision;
-    set_author(core, &draft->author);
+    enum revision_origin origin = core->file_policy->is_reload ? POLICY_BY_RELOAD : POLICY_BY_START;
+    policy_draft_set_server_author(draft, origin, revision_origin_name(origin));
     draft->done = on_outcome;
     core->file_policy->in_flight = true;
     policy_pipeline_run(draft);
@@ -312,7 +303,7 @@ static void stop_waiting_for_quorum(struct core *core)
     core->file_policy->waiting_since_ms = core->now_ms;
     core->file_policy->was_just_read = false;
     if (core_state(core)->initialised && file_cache_take(&uncached, core, &document, why) == E_OK &&
-        (base == NULL || memcmp(base->digest, uncached.digest, POLICY_MAC_LEN) != 0))
+        (base == NULL || !file_cache_has_digest(&uncached, base->digest)))
         reject(core, uncached.digest,
                "this server has no quorum. Run ksctl policy apply on a key server that has quorum, or reload "
                "this one later");

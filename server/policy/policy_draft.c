@@ -56,6 +56,19 @@ err_t policy_draft_open(struct policy_draft **out, struct core *core, const stru
     return err == E_OK && peers != NULL ? copy_omitted_names(draft) : err;
 }
 
+void policy_draft_set_server_author(struct policy_draft *draft, enum revision_origin origin,
+                                    const char *action)
+{
+    const struct core *core = draft->core;
+    char server[KS_NODE_TEXT_MAX];
+    const struct node_record *self = ks_state_node(core_state(core), core_node_id(core));
+    bool has_address = self != NULL && self->address.family != 0;
+    ks_state_node_text(core_state(core), core_node_id(core),
+                       has_address ? &self->address : &core->config->listen.addr, server);
+    draft->author.origin = origin;
+    snprintf(draft->author.name, sizeof(draft->author.name), "%.6s at %.53s", action, server);
+}
+
 void policy_draft_open_history(struct policy_draft *draft)
 {
     if (draft->maker_copy != NULL)

@@ -84,6 +84,9 @@ struct policy_draft {
 err_t policy_draft_open(struct policy_draft **out, struct core *core, const struct prefix *peers,
                         size_t peer_count) MUST_USE;
 void policy_draft_free(struct policy_draft *draft); /* Accepts NULL. */
+/* Makes this server the author, with a name such as "reload at 10.1.11.2". */
+void policy_draft_set_server_author(struct policy_draft *draft, enum revision_origin origin,
+                                    const char *action);
 /* Prepares draft->history for use on the worker thread, and marks the draft as large, because the size of
  * earlier revisions is unknown. If memory is exhausted, the draft fails. */
 void policy_draft_open_history(struct policy_draft *draft);

@@ -3,10 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/view/view.h"
 #include "api/view/view_coverage.h"
+#include "cluster/policy/policy_crl_merge.h"
 #include "cluster/policy/policy_file.h"
 #include "cluster/policy/policy_fingerprint.h"
-#include "cluster/policy/policy_merge.h"
 #include "cluster/policy/policy_outdated.h"
 #include "cluster/policy/policy_verify.h"
 #include "server/policy/policy_load.h"
@@ -17,17 +18,20 @@
 static err_t merge_with_base(struct policy_draft *draft, struct policy_text **out_conflicts)
 {
     if (draft->base.file != NULL)
-        return policy_merge(policy_file_fingerprint(draft->base.file), draft->document, draft->current,
-                            &draft->proposed, out_conflicts);
+        return policy_crl_merge_edits(policy_file_fingerprint(draft->base.file), draft->document,
+                                      draft->current, &draft->proposed, out_conflicts);
     struct policy *base = NULL;
     uint8_t *fingerprint = NULL;
     size_t len = 0;
     err_t err = policy_load_revision(draft->core, draft->base.revision, &base);
+    if (err == E_OK) {
+        struct anchor_record anchors[ANCHOR_MAX];
+        const struct policy edits = policy_without_crls(base, anchors);
+        err = policy_fingerprint(&edits, &fingerprint, &len);
+    }
     if (err == E_OK)
-        err = policy_fingerprint(base, &fingerprint, &len);
-    if (err == E_OK)
-        err = policy_merge((struct bytes){fingerprint, len}, draft->document, draft->current,
-                           &draft->proposed, out_conflicts);
+        err = policy_crl_merge_edits((struct bytes){fingerprint, len}, draft->document, draft->current,
+                                     &draft->proposed, out_conflicts);
     policy_free(base);
     free(fingerprint);
     return err;
@@ -63,6 +67,31 @@ static bool merge(struct policy_draft *draft)
     }
     free(conflicts);
     return draft->outcome == DRAFT_PENDING;
+}
+
+/* A policy that was rebuilt from the history already has the newest CRLs. */
+static bool merge_crls(struct policy_draft *draft)
+{
+    struct policy *proposed = draft->proposed;
+    struct crl_notes notes = {0};
+    if (draft->author.origin == POLICY_BY_ROLLBACK)
+        return true;
+    err_t err = E_OK;
+    for (size_t i = 0; proposed != draft->document && i < draft->document->anchor_count && err == E_OK; i++)
+        err = policy_crl_merge_offer(proposed, &draft->document->anchors[i], &notes);
+    if (err == E_OK)
+        err = policy_crl_merge_current(proposed, draft->current, &notes);
+    if (err == E_OK && draft->store != NULL)
+        err = policy_outdated_merge_crls(draft->maker.state, draft->store, proposed, &notes);
+    /* An edit of ksd.conf proceeds without a rejected CRL, which crl_update.h reports. */
+    bool is_request = draft->author.origin == POLICY_BY_REST || draft->author.origin == POLICY_BY_KSCTL;
+    if (notes.rejected[0] != '\0' && (is_request || err != E_OK)) {
+        snprintf(draft->result.why, sizeof(draft->result.why), CONFIG_CRL_KEY " %.200s", notes.rejected);
+        return policy_draft_require(draft, E_CONFIG, DRAFT_INVALID);
+    }
+    if (notes.kept[0] != '\0' && is_request)
+        json_array_append_new(draft->findings, view_text(notes.kept));
+    return policy_draft_require(draft, err, DRAFT_FAILED);
 }
 
 /* Returns the revision that must still be current when the change is applied. */
@@ -114,16 +143,6 @@ static bool check_role(struct policy_draft *draft)
     }
     policy_diff_close(&diff);
     return draft->outcome == DRAFT_PENDING;
-}
-
-/* A policy that was rebuilt from the history already has the newest CRLs. */
-static bool check_crls(struct policy_draft *draft)
-{
-    if (draft->store == NULL || !draft->proposed->has_anchors || draft->author.origin == POLICY_BY_ROLLBACK)
-        return true;
-    err_t err =
-        policy_outdated_check_crls(draft->maker.state, draft->store, draft->proposed, draft->result.why);
-    return policy_draft_require(draft, err, draft->result.why[0] != '\0' ? DRAFT_INVALID : DRAFT_FAILED);
 }
 
 /* ---- compare ---- */
@@ -205,7 +224,7 @@ static void finish_dry_run(struct policy_draft *draft)
 
 static void finish_validation(struct policy_draft *draft)
 {
-    if (!check_role(draft) || !check_crls(draft)) {
+    if (!merge_crls(draft) || !check_role(draft)) {
         draft->done(draft);
         return;
     }

@@ -6,9 +6,9 @@
  * the author. The pipeline does the rest:
  *
  *   merge      If others changed the policy since the base, both edits are kept. If both changed one item
- *              differently, they conflict.
- *   validate   The result must not undo a revocation that the author has not seen, exceed the author's role
- *              or bring back an older CRL.
+ *              differently, they conflict. CRLs never do: the newest one of each issuer is kept.
+ *   validate   The result must not undo a revocation that the author has not seen, or exceed the author's
+ *              role.
  *   compare    The differences from the current policy are listed, with their effect on traffic.
  *   propose    cluster/policy/policy_propose.h checks the result against the cluster's state, and commits
  *              it as one revision unless another was committed first. A dry run only makes the check.
@@ -21,6 +21,7 @@
  *   documents   policy_load: from a configuration or the history; policy_patch, policy_body: from a request
  *   pipeline    policy_draft, policy_report, policy_pipeline
  *   ksd.conf    file_cache, file_policy; server/compat loads the file at cluster level 1
+ *   CRL files   crl_scan, crl_update: a further source of drafts, which change only CRLs
  *   API         policy_reversal, policy_reply, policy_request: changes; policy_query: reading */
 #ifndef SERVER_POLICY_POLICY_PIPELINE_H
 #define SERVER_POLICY_POLICY_PIPELINE_H

@@ -5,6 +5,7 @@
 #include "api/view/conf_text.h"
 #include "api/view/view.h"
 #include "api/view/view_doc.h"
+#include "cluster/policy/policy_crl_merge.h"
 #include "cluster/policy/policy_history.h"
 #include "server/policy/policy_load.h"
 #include "server/policy/policy_reply.h"
@@ -84,7 +85,7 @@ void policy_query_diff(struct core *core, const struct policy_input *input, stru
         err = input->to_file ? policy_load_config(core, core->config, SIZE_MAX, &to, why)
                              : policy_load_revision(core, input->to_revision, &to);
     if (err == E_OK)
-        err = policy_text_compare(from, to, SIZE_MAX, &changes);
+        err = (input->to_file ? policy_crl_merge_compare : policy_text_compare)(from, to, SIZE_MAX, &changes);
     if (err == E_OK)
         reply_json(reply, 200,
                    json_pack("{s:I, s:I, s:o}", "revision", (json_int_t)current, "count",

@@ -11,6 +11,7 @@
 #include "cluster/policy/policy_history.h"
 #include "cluster/policy/policy_verify.h"
 #include "cluster/state/ks_signing.h"
+#include "server/policy/crl_update.h"
 #include "server/policy/policy_body.h"
 #include "server/policy/policy_load.h"
 #include "server/policy/policy_pipeline.h"
@@ -44,6 +45,22 @@ static void stop_after_problem(struct policy_draft *draft)
         policy_draft_require(draft, E_REFUSED, DRAFT_INVALID);
 }
 
+/* The client may be an unattended job, so a rejected CRL also appears in the server's health. */
+static void note_crl_outcome(const struct policy_draft *draft, const struct reply *reply)
+{
+    char text[POLICY_TEXT_MAX];
+    const char *detail = json_string_value(json_object_get(reply->body, "detail"));
+    const char *cause = detail != NULL ? strstr(detail, CONFIG_CRL_KEY) : NULL;
+    if (draft->dry_run || draft->author.groups_only)
+        return;
+    if (cause != NULL) {
+        snprintf(text, sizeof(text), "API request%s", cause + strlen(CONFIG_CRL_KEY));
+        crl_update_note_request(draft->core, text);
+    } else if (draft->outcome == DRAFT_ACCEPTED && draft->document->has_anchors) {
+        crl_update_note_request(draft->core, "");
+    }
+}
+
 static void finish(struct policy_draft *draft)
 {
     struct policy_request *request = draft->context;
@@ -52,6 +69,7 @@ static void finish(struct policy_draft *draft)
                      (draft->outcome == DRAFT_OUTDATED && (match == 0 || match == draft->result.revision));
     if (!request->reply->is_problem)
         policy_reply_outcome(request->reply, draft, request->previews.list);
+    note_crl_outcome(draft, request->reply);
     json_decref(request->previews.list);
     config_free(request->parsed);
     policy_free(request->patch_base);
@@ -81,11 +99,16 @@ static bool may_omit_base(const struct policy_draft *draft, const struct policy_
         return true;
     struct store_txn *txn = NULL;
     struct revision_record last;
-    if (!input->claims_author || store_begin_read(draft->store, &txn) != E_OK)
+    if (draft->store == NULL || store_begin_read(draft->store, &txn) != E_OK)
         return false;
-    bool is_same_author = policy_history_record(txn, draft->revision, &last) == E_OK &&
-                          strcmp(last.author, input->author.name) == 0;
-    return store_commit(txn) == E_OK && is_same_author;
+    bool is_known = false;
+    for (uint64_t n = draft->revision; !is_known && policy_history_record(txn, n, &last) == E_OK; n--) {
+        is_known = (file != NULL && file->revision == n) ||
+                   (input->claims_author && strcmp(last.author, input->author.name) == 0);
+        if (last.undo.len > 0)
+            break; /* A revision with nothing to undo changed only CRLs, which no document overwrites. */
+    }
+    return store_commit(txn) == E_OK && is_known;
 }
 
 /* Sets the base. If-Match demands exactly its revision, whereas a revision in the body permits a merge. */

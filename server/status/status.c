@@ -5,6 +5,7 @@
 
 #include "base/text/time_text.h"
 #include "cluster/state/ks_revision.h"
+#include "server/policy/crl_update.h"
 
 /* ---- the verdict ---- */
 
@@ -19,6 +20,10 @@ condition_set status_conditions(const struct status_source *source)
     condition_set conditions = cluster_conditions(source->cluster) | source->conditions;
     if (cluster_ready(source->cluster) && cluster_state_age_ms(source->cluster) >= VERDICT_FRESH_MS)
         conditions |= CONDITION_BIT(UNCONFIRMED);
+    if (crl_update_rejection(source->core) != NULL)
+        conditions |= CONDITION_BIT(CRL_REJECTED);
+    if (core_crl_overdue(source->core) != NULL)
+        conditions |= CONDITION_BIT(CRL_OVERDUE);
     if (!is_witness(source->cluster))
         return conditions | core_conditions(source->core);
     if ((conditions & CONDITION_BIT(NO_QUORUM_YET)) != 0)
@@ -39,6 +44,8 @@ static void judge(const struct status_source *source, struct verdict *out, char 
         details[CONDITION_MINORITY] = minority;
     }
     details[CONDITION_UNFENCED] = details[CONDITION_STANDBY] = succession_old_server(core);
+    details[CONDITION_CRL_REJECTED] = crl_update_rejection(core);
+    details[CONDITION_CRL_OVERDUE] = core_crl_overdue(core);
     details[CONDITION_REKEY_STALLED] = core_engine_fault(core);
     details[readiness_of(certificate_conditions(core, certificate)).cause] = certificate;
     cluster_verdict_begin(source->cluster, out);

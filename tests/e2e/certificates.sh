@@ -127,10 +127,9 @@ gm1_with twice 10.1.13.3
 check "until it is admitted" netlab_wait 20 netlab_registered 1
 
 openssl ca -config "$pki/company/ca.cnf" -revoke "$pki/branch.pem" >> "$pki/openssl.out" 2>&1
-pki_crl company
 gm1_with branch
 check "its owner is back before it is revoked" netlab_wait 20 netlab_registered 1
-reload
+pki_crl company
 check "the new revocation list, given to ks1, is known to ks2" netlab_wait 10 revoked_at 2 1
 put_out() { grep -q 'KS_GM_CERT_REVOKED: GM 10\.1\.13\.2' "$NETLAB_DIR"/ksd*.log; }
 check "who was let in by it is put out of the group" netlab_wait 10 put_out

@@ -77,6 +77,14 @@ for n in 1 2 3; do check "Docker reports ks$n as healthy" netlab_wait 30 is_heal
 check "another address does not overwrite the deployment" rejects 1 differs "up --address 10.1.11.9"
 check "destroy requires confirmation" rejects 1 permanently destroy
 
+printf '%s\n' BACKUP_KEEP=2 CRL_URLS=http://127.0.0.1:8443/ca.crl no_proxy=127.0.0.1 > "$dir/d1/etc/timers.env"
+check "the timers start" run_on 1 "deploy/container/quorate timers"
+has_backup() { compgen -G "$dir/d1/etc/timers/backup/quorate-*.backup"; }
+reports_download() { grep -q 'CRL timer: ca.crl' <(ks 1 2 status); }
+check "a scheduled backup is taken" netlab_wait 20 has_backup
+check "status reports the URL that serves no CRL" netlab_wait 20 reports_download
+sed -i /^CRL_URLS/d "$dir/d1/etc/timers.env"
+
 require "guide: change the policy" shorten_rekeys 1
 start_traffic
 for n in 1 2 3; do
@@ -85,6 +93,8 @@ for n in 1 2 3; do
     require "guide: replace ks$n" run_on 1 "$(commands "Replace a server" | sed "s/1$/$n/")"
     require "the cluster has three connected voters" netlab_wait 20 is_whole "${curl/:8443/:$((8442 + n))}"
 done
+check "the backup timer survives the replacements" on 1 docker exec quorate-backup ksctl show readyz
+check "the disabled CRL timer raises no alarm" test ! -e "$dir/d1/etc/timers/crl/status"
 check "a rekey reaches the branch" receives_rekey 1 3
 if [ -n "${QUORATE_LONG:-}" ]; then
     echo 'services: {ks1: &s {environment: {KSD_CLUSTER_ELECTION_MS: 1000}}, ks2: *s, ks3: *s}' > "$dir/d1/etc/compose.override.yaml"

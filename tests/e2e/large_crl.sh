@@ -11,7 +11,7 @@ make_ca() {
     awk 'BEGIN { for (i = 0; i < 100000; i++) printf "R\t400101000000Z\t240101000000Z,superseded\t4A%036X\tunknown\t/CN=%d\n", i, i }' > index
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout ca.key -out ca.pem -subj /CN=CA -days 400 2> /dev/null
 }
-publish() { openssl ca -config ca.cnf -cert ca.pem -keyfile ca.key -gencrl -out ca.crl 2> /dev/null; }
+publish() { openssl ca -config ca.cnf -cert ca.pem -keyfile ca.key -gencrl -out "${1:-ca.crl}" 2> /dev/null; }
 has_crl() { [ "$(netlab_api 1 /v1/trust-anchors | jq -r '.trust_anchors[0].crl | "\(.revoked) \(.lists[0].number)"')" = "100000 $1" ]; }
 cpu_ms() { awk -v hz="$(getconf CLK_TCK)" '{ print int(($14 + $15) * 1000 / hz) }' "$1/stat"; }
 # loads_off_the_loop NUMBER COMMAND...: compares CPU time, which does not depend on the machine's load.
@@ -36,8 +36,9 @@ pid=$(cat ksd1.pid)
 echo "trust_anchors = ( { file = \"$PWD/ca.pem\"; crl_file = \"$PWD/ca.crl\"; } );" >> ksd1.conf
 publish
 check "a reload commits the CRL" loads_off_the_loop 01 kill -HUP "$pid"
-publish
-check "ksctl uploads the next one" loads_off_the_loop 02 netlab_ksctl 1 policy apply ksd1.conf
+publish next.crl
+(umask 077 && sed s/ca.crl/next.crl/ ksd1.conf > next.conf) # The server would load its own file first.
+check "ksctl uploads the next one" loads_off_the_loop 02 netlab_ksctl 1 policy apply next.conf
 netlab_ksctl 1 policy export > exported.conf
 check "the exported policy can be applied" netlab_ksctl 1 policy apply exported.conf
 

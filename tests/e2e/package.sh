@@ -70,15 +70,15 @@ else
 fi
 check "the copyright file has libraft's license" grep -q 'common-licenses/LGPL-3' "$tree/usr/share/doc/quorate-server/copyright"
 check "nothing was started" bash -c "! ls -l /proc/[0-9]*/root 2> /dev/null | grep -F ' $tree'"
-check "nothing is enabled" bash -c "! find $tree/etc/systemd -name 'ksd*' -o -name 'gm-agent*' | grep ."
+check "nothing is enabled" bash -c "! find $tree/etc/systemd -name 'ksd*' -o -name 'quorate*' -o -name 'gm-agent*' | grep ."
 check "there is no configuration yet" absent /etc/quorate/ksd.conf
-for user in quorate quorate-gm; do check "user $user is there" grep -q "^$user:" "$tree/etc/passwd"; done
+for user in quorate quorate-gm quorate-crl; do check "user $user is there" grep -q "^$user:" "$tree/etc/passwd"; done
 no_login() { ! grep -E '^quorate' "$tree/etc/passwd" | grep -v ':/usr/sbin/nologin$'; }
 check "and cannot log in" no_login
 conffiles() { [ "$(inside dpkg-query -W -f '${Conffiles}' "$1" | awk '{print $1}')" = "$2" ]; }
-check "quorate-server's conffile" conffiles quorate-server /etc/default/ksd
+check "quorate-server's conffile" conffiles quorate-server $'/etc/default/ksd\n/etc/default/quorate-timer'
 check "quorate-gm-agent's conffile" conffiles quorate-gm-agent /etc/default/gm-agent
-for page in man8/ksd.8 man5/ksd.conf.5 man8/gm-agent.8 man8/quorate-hooks.8 man5/gm-agent.conf.5 man1/ksctl.1 man1/coop-learn.1; do
+for page in man8/ksd.8 man5/ksd.conf.5 man8/gm-agent.8 man8/quorate-{hooks,timer}.8 man5/gm-agent.conf.5 man1/ksctl.1 man1/coop-learn.1; do
     check "the page $(basename $page)" test -s "$tree/usr/share/man/$page.gz"
 done
 has_commit() { inside "$1" --version | grep -qE "^$1 [0-9.]+ \(commit [0-9a-f]{12}\)$"; }

@@ -263,16 +263,13 @@ class Member:
         wait(lambda: f'member_certificate_expiry_timestamp_seconds{{group="G1"}} {expiry}' in metrics_after(expiry + 1))
 
     def revoke_at_root(self):
-        publish("root", self.name)
-        reload_policy()
+        reload_policy(lambda: publish("root", self.name))
 
     def revoke_issuer(self):
-        publish("root", "regional")
-        reload_policy()
+        reload_policy(lambda: publish("root", "regional"))
 
     def revoke_at_intermediate(self):
-        publish("issuing", self.name, others=99999)
-        reload_policy()
+        reload_policy(lambda: publish("issuing", self.name, others=99999))
 
     def remove_anchor(self):
         patch(trust_anchors={"partner": None})
@@ -283,8 +280,9 @@ def metrics_after(moment):
     return Client(2, (DIR / "admin.token").read_text()).send("/metrics").read().decode()
 
 
-def reload_policy():
+def reload_policy(edit=lambda: None):
     before = len(logged("POLICY_CHANGED", "ksd1"))
+    edit()
     reload(1)
     wait(lambda: len(logged("POLICY_CHANGED", "ksd1")) > before)
 
@@ -619,8 +617,8 @@ def check_members_stay_out():
 def check_crl_updates():
     old = {"trust_anchors": {"company": {"crl": pem("first.crl", "issuing.pem")}}}
     for query in "?dry_run=true", "":
-        problem = api(f"/v1/policy{query}", "PATCH", old, expect=422)
-        report("older than the committed" in problem["detail"], f"PATCH{query} with an older CRL is rejected")
+        reply = api(f"/v1/policy{query}", "PATCH", old)
+        report(reply["count"] == 0 and "older than the committed" in str(reply["findings"]), f"PATCH{query} ignores an older CRL")
     publish("issuing")
     (DIR / "crl.conf").write_text(
         f'revision = {api("/v1/policy")["revision"]}; trust_anchors = ( {{ file = "{PKI}/company.pem"; '

@@ -24,10 +24,10 @@ at_most() { # UNIT LEVEL, both in tenths
 verify() {
     local unit
     mkdir -p "$dir/units"
-    for unit in "$units"/*.service; do
-        sed "s#/usr/sbin/#$NETLAB_BIN/#; /^Documentation=/d" "$unit" > "$dir/units/$(basename "$unit")"
+    for unit in "$units"/*.{service,timer}; do
+        sed "s#/usr/sbin/quorate-timer#$root/deploy/quorate-timer#; s#/usr/sbin/#$NETLAB_BIN/#; /^Documentation=/d" "$unit" > "$dir/units/$(basename "$unit")"
     done
-    systemd-analyze verify --man=no "$dir"/units/*.service 2> "$dir/verify.out"
+    systemd-analyze verify --man=no "$dir"/units/* 2> "$dir/verify.out"
     ! grep -F "$dir/units" "$dir/verify.out"
 }
 has() { grep -qx "$2" "$units/$1.service"; }
@@ -43,6 +43,7 @@ check "systemd understands the units" verify
 check "the key server's exposure is at most 2.0" at_most ksd 20
 check "the member's exposure is at most 3.5" at_most gm-agent 35
 check "what makes the node key is at most 2.0" at_most ksd-node-key 20
+for unit in quorate-crl quorate-backup; do check "the exposure of $unit is at most 2.5" at_most $unit 25; done
 check "what closes a branch at boot is at most 3.5" at_most gm-agent-closed 35
 check "which is before the network" has gm-agent-closed 'Before=network-pre.target.*'
 check "behind firewalls that flush" has gm-agent-closed 'After=.* nftables.service.*'

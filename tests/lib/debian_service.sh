@@ -30,8 +30,21 @@ errors_are() { # COUNT: lines of the journal's priority error or worse that ksd 
     [ "$(grep -c . <<< "$said")" = "$1" ] || { echo "$said"; return 1; }
 }
 
+# The hardened units must allow both jobs. The download is the web UI's page, which is not a CRL.
+timer_checks() {
+    cp "$tree/etc/default/quorate-timer" "$dir/timer.default"
+    echo 'CRL_URLS=http://127.0.0.1:8480/' >> "$tree/etc/default/quorate-timer"
+    check "the timers are enabled" quiet booted systemctl enable --now quorate-crl.timer quorate-backup.timer
+    check "the backup service runs" booted sh -c 'systemctl start quorate-backup || ! journalctl -q -u quorate-backup'
+    check "ksd sees the backup" service_until 10 sh -c 'curl -s http://127.0.0.1:8480/metrics | grep "^quorate_backup_last.* [1-9]"'
+    check "the CRL timer runs, and status has its result" service_until 10 sh -c 'ksctl status | grep "not a CRL"'
+    quiet booted systemctl disable --now quorate-crl.timer quorate-backup.timer
+    cp "$dir/timer.default" "$tree/etc/default/quorate-timer"
+    rm -r "$tree/var/lib/quorate-timers"
+}
+
 service_checks() {
-    require "systemd in it" quiet inside apt-get install -y --no-install-recommends systemd iproute2
+    require "systemd in it" quiet inside apt-get install -y --no-install-recommends systemd iproute2 curl openssl
     service_conf
     if ! debian_boot "$tree" "$dir/boot.log"; then
         echo "SKIPPED: ksd under systemd, which cannot run here"
@@ -60,6 +73,7 @@ service_checks() {
     check "the file is right again: it serves" service start
     require "again" is_ready
 
+    timer_checks
     check "a backup" quiet booted ksctl cluster backup /root/the.backup
     quiet booted systemctl stop ksd
     rm -rf "$tree"/var/lib/quorate/* "$tree/etc/quorate/node.key"

@@ -69,7 +69,7 @@ docker_prebuilt_base() {
 docker_prebuilt() {
     local tree=${2:-$clone} out tools
     out=$tree/deploy/prebuilt
-    mapfile -t tools < <(command -v setcap ip ping curl)
+    mapfile -t tools < <(command -v setcap ip ping curl openssl)
     mkdir -p "$out"/{build/bin,raft,usr/local/bin,usr/lib} # The Dockerfiles of older releases copy /raft.
     install "$1"/{ksd,ksctl,gm-agent} "$out/build/bin" # A test may have built them with umask 077.
     cp -L "${tools[@]}" "$out/usr/local/bin"

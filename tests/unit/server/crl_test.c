@@ -8,6 +8,8 @@
 #include "cluster/access/bars.h"
 #include "cluster/state/ks_anchor.h"
 #include "cluster/state/ks_claim.h"
+#include "proto/crypto/crl_index.h"
+#include "server/policy/crl_update.h"
 #include "tests/lib/pki.h"
 #include "tests/unit/server/member.h"
 
@@ -292,6 +294,71 @@ static void a_certificate_with_too_many_names_is_refused(void **state)
     assert_int_equal(events_since(KS_GM_CERT_NAMES), 1);
 }
 
+static long committed_number(const char *issuer)
+{
+    struct crl_index index;
+    const struct anchor_record *anchor = &rig->state.anchors[0]->record;
+    long number = 0;
+    assert_ok(crl_index_init(&index, anchor->cert, anchor->crl));
+    for (const struct crl_summary *crl = index.crls; crl < index.crls + index.count; crl++)
+        if (strstr(crl->issuer, issuer) != NULL)
+            number = crl->number[CRL_NUMBER_LEN - 2] << 8 | crl->number[CRL_NUMBER_LEN - 1];
+    crl_index_close(&index);
+    return number;
+}
+
+/* Two CAs each have a crl_file and a file in the timer's directory. The model is the highest number that any
+ * file held while there was a quorum. */
+static void the_newest_crl_wins_in_any_order_of_files_reloads_and_outages(void **state)
+{
+    (void)state;
+    static const char *const paths[] = {"root.crl", "issuing.crl", "crl/a.crl", "crl/b.crl"};
+    long in_file[] = {1, 1, 1, 1}, newest[] = {1, 1}; /* 0: the file is damaged */
+    unsigned seed = 58;
+    assert_int_equal(mkdir("crl", 0700), 0);
+    snprintf(rig->config.timer_dir, sizeof(rig->config.timer_dir), "%s", dir);
+    assert_ok(load(COMPANY(BOTH_CRLS)));
+    for (long step = 0; step < 120; step++) {
+        size_t at = (size_t)rand_r(&seed) % ARRAY_LEN(paths);
+        bool has_quorum = rand_r(&seed) % 4 != 0, is_damaged = false, is_newer = false;
+        uint64_t revision = rig->state.policy.last;
+        uint8_t *der;
+        in_file[at] = rand_r(&seed) % 6 == 0 ? 0 : 1 + step / 2 + rand_r(&seed) % 10;
+        struct bytes crl =
+            pki_issue_crl(at % 2 == 0 ? &root : &issuing, (struct pki_crl_plan){.number = in_file[at]}, &der);
+        save("next", in_file[at] != 0 ? crl : bytes_slice(crl, 0, (size_t)rand_r(&seed) % crl.len));
+        assert_int_equal(rename("next", paths[at]), 0);
+        OPENSSL_free(der);
+        core_ready(rig->core, has_quorum && rig->core->ready);
+        rig_pass(rig, 2000); /* The server reads the file before its quorum returns. */
+        core_ready(rig->core, has_quorum);
+        if (rand_r(&seed) % 3 == 0)
+            assert_err(load(COMPANY(BOTH_CRLS)), in_file[0] != 0 && in_file[1] != 0 ? E_OK : E_CONFIG);
+        rig_pass(rig, 6000);
+        for (size_t i = 0; i < ARRAY_LEN(paths); i++) {
+            is_damaged |= in_file[i] == 0;
+            if (has_quorum && in_file[i] > newest[i % 2]) {
+                newest[i % 2] = in_file[i];
+                is_newer = true;
+            }
+        }
+        assert_int_equal(committed_number("root"), newest[0]);
+        assert_int_equal(committed_number("issuing"), newest[1]);
+        assert_int_equal(rig->state.policy.last != revision, is_newer);
+        assert_int_equal(crl_update_rejection(rig->core) != NULL, is_damaged);
+        assert_int_equal(core_policy_differs(rig->core) + events_since(POLICY_REFUSED), 0);
+    }
+}
+
+static void a_crl_is_committed_although_the_rest_of_the_file_is_refused(void **state)
+{
+    (void)state;
+    publish(&issuing, (struct pki_crl_plan){.number = 2, .revoked = &branch});
+    assert_err(load(COMPANY(BOTH_CRLS) ", { file = \"partner.der\"; keep_crl = true; }"), E_STALE);
+    assert_int_equal(rig->state.anchor_count, 1);
+    assert_evicted();
+}
+
 static void a_crl_is_never_rolled_back(void **state)
 {
     (void)state;
@@ -304,11 +371,13 @@ static void a_crl_is_never_rolled_back(void **state)
     assert_ok(load(COMPANY(BOTH_CRLS)));
     for (size_t i = 0; i < ARRAY_LEN(older); i++) {
         publish(&issuing, older[i]);
-        assert_err(load(COMPANY(BOTH_CRLS)), E_STALE);
+        assert_ok(load(COMPANY(BOTH_CRLS)));
+        assert_evicted();
+        assert_int_equal(crl_update_rejection(rig->core) != NULL, older[i].from_s > 0);
     }
-    assert_err(load("{ name = \"renamed\"; file = \"ca.pem\"; " BOTH_CRLS " }"), E_STALE);
-    assert_err(load(COMPANY("crl_file = \"root.crl\";")), E_STALE);
-    assert_err(load(COMPANY("")), E_STALE);
+    assert_ok(load("{ name = \"renamed\"; file = \"ca.pem\"; " BOTH_CRLS " }"));
+    assert_ok(load(COMPANY("crl_file = \"root.crl\";")));
+    assert_ok(load(COMPANY("")));
     assert_ok(load(COMPANY("keep_crl = true;")));
     assert_evicted();
     publish(&issuing, (struct pki_crl_plan){.number = 257}); /* The CA releases a hold. */
@@ -327,7 +396,8 @@ static void crl_replaces_permits_one_rollback(void **state)
     publish(&issuing, (struct pki_crl_plan){.number = 2});
     assert_ok(load(anchors));
     publish(&issuing, (struct pki_crl_plan){.number = 1});
-    assert_err(load(anchors), E_STALE);
+    assert_ok(load(anchors));
+    assert_int_equal(committed_number("issuing"), 2);
 }
 
 static void a_mixed_cluster_stores_only_the_released_formats(void **state)
@@ -337,12 +407,15 @@ static void a_mixed_cluster_stores_only_the_released_formats(void **state)
         size_t at = 0;
         const struct ks_member *member = map_next(&rig_g1(rig)->members, &at);
         assert_int_equal(member->record.cert_until_s, 0);
-        assert_err(load(COMPANY(BOTH_CRLS)), E_STALE);
+        assert_err(load(COMPANY(BOTH_CRLS)), level == 1 ? E_STALE : E_OK);
+        assert_int_equal(crl_update_rejection(rig->core) != NULL, level > 1);
+        assert_int_equal(committed_number("issuing"), 0);
         publish(&root, (struct pki_crl_plan){.number = 2});
         assert_ok(load(COMPANY("crl_file = \"root.crl\";")));
         assert_int_equal(ks_anchor_find(&rig->state, "company")->crl.data[0], 0x30);
         publish(&root, (struct pki_crl_plan){.number = 1});
-        assert_err(load(COMPANY("crl_file = \"root.crl\";")), E_STALE);
+        assert_err(load(COMPANY("crl_file = \"root.crl\";")), level == 1 ? E_STALE : E_OK);
+        assert_int_equal(committed_number("root"), 2);
         teardown(state);
     }
 }
@@ -431,6 +504,8 @@ int main(void)
         TEST(a_crl_of_a_ca_with_the_same_name_evicts_nobody),
         cmocka_unit_test(a_bar_spares_the_same_serial_number_of_another_ca_with_that_name),
         TEST(a_certificate_with_too_many_names_is_refused),
+        TEST(the_newest_crl_wins_in_any_order_of_files_reloads_and_outages),
+        TEST(a_crl_is_committed_although_the_rest_of_the_file_is_refused),
         TEST(a_crl_is_never_rolled_back),
         TEST(crl_replaces_permits_one_rollback),
         cmocka_unit_test(a_mixed_cluster_stores_only_the_released_formats),

@@ -4,6 +4,7 @@
  * the first says whether it exists. Keys, CAs and the signing key size start at PSKS, CAS and SIGNING. */
 #include "cluster/policy/policy_outdated.h"
 #include "cluster/state/ks_revision.h"
+#include "proto/crypto/crl_index.h"
 #include "tests/lib/pki.h"
 #include "tests/unit/cluster/policy/flat_model.h"
 #include "tests/unit/storage/random_record.h"
@@ -83,22 +84,27 @@ static void a_document_older_than_the_history_grants_nothing(void **state)
     assert_ok(check_outdated(ks, &current, &with_new_lifetime, 1, written_ms));
 }
 
-/* Checks an anchor with this CRL number (0: no CRL) against the history, and optionally commits it. */
-static err_t check_crl(struct ks *ks, struct pki_cert *ca, const struct pki_cert *revoked, long number,
-                       bool commits)
+/* Merges the history into an anchor with this CRL number (0: no CRL), and returns the resulting number. */
+static long merge_crl(struct ks *ks, struct pki_cert *ca, const struct pki_cert *revoked, long number,
+                      bool commits)
 {
     uint8_t *der = NULL;
     struct anchor_record anchor = {.name = {(char)('a' + number)}, .cert = pki_der(ca), .crl_digest = {1}};
     if (number != 0)
         anchor.crl = pki_issue_crl(ca, (struct pki_crl_plan){.number = number, .revoked = revoked}, &der);
-    struct policy proposed = {.has_anchors = true, .anchors = &anchor, .anchor_count = 1};
-    err_t err = policy_outdated_check_crls(&ks->state, ks->store, &proposed, why);
+    struct crl_index index;
+    struct policy *proposed = policy_of_anchors(&anchor, 1);
+    assert_ok(policy_outdated_merge_crls(&ks->state, ks->store, proposed, &(struct crl_notes){0}));
+    assert_ok(crl_index_init(&index, anchor.cert, proposed->anchors[0].crl));
+    long merged = index.crls[0].number[CRL_NUMBER_LEN - 1];
+    crl_index_close(&index);
+    policy_free(proposed);
     if (commits)
         assert_ok(change_policy(
                       ks, &(struct policy_spec){.has_anchors = true, .anchors = &anchor, .anchor_count = 1})
                       .err);
     OPENSSL_free(der);
-    return err;
+    return merged;
 }
 
 static void a_deleted_anchor_returns_only_deliberately_and_with_its_last_crl(void **state)
@@ -109,12 +115,12 @@ static void a_deleted_anchor_returns_only_deliberately_and_with_its_last_crl(voi
     struct policy *current;
     pki_make_ca(&ca, NULL, "root");
     pki_make_end(&router, &ca, "P-256", "DNS:a.example.net");
-    assert_ok(check_crl(ks, &ca, NULL, 1, true));
-    assert_ok(check_crl(ks, &ca, &router, 2, true));
+    assert_int_equal(merge_crl(ks, &ca, NULL, 1, true), 1);
+    assert_int_equal(merge_crl(ks, &ca, &router, 2, true), 2);
     uint64_t removal = change_policy(ks, &(struct policy_spec){.has_anchors = true}).revision;
     for (long number = 0; number <= 3; number++)
-        assert_err(check_crl(ks, &ca, number >= 2 ? &router : NULL, number, false),
-                   number >= 2 ? E_OK : E_CONFIG);
+        assert_int_equal(merge_crl(ks, &ca, number >= 2 ? &router : NULL, number, false),
+                         number >= 2 ? number : 2);
     struct anchor_record anchor = {.name = "renamed", .cert = pki_der(&ca)};
     struct policy proposed = {.has_anchors = true, .anchors = &anchor, .anchor_count = 1};
     assert_ok(policy_make_current(&maker, &current));

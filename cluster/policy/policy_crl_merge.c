@@ -1,0 +1,196 @@
+#include "cluster/policy/policy_crl_merge.h"
+
+#include <string.h>
+
+#include "cluster/access/anchor_facts.h"
+#include "cluster/policy/policy_crl.h"
+#include "cluster/policy/policy_merge.h"
+#include "proto/crypto/crl_index.h"
+
+struct crl_set {
+    const struct anchor_record *anchor;
+    struct crl_index index;
+};
+
+static err_t open_set(struct crl_set *set)
+{
+    err_t err = crl_index_init(&set->index, set->anchor->cert, set->anchor->crl);
+    if (err == E_OK && crl_is_index(set->anchor->crl))
+        memcpy(set->index.issuers, set->anchor->facts.crl_issuers, sizeof(set->index.issuers));
+    return err == E_NO_MEMORY || err == E_CRYPTO ? E_NO_MEMORY : E_OK; /* An unusable set counts as empty. */
+}
+
+/* A renewal of the issuer's certificate updates the stored expiry, even without a new CRL. */
+static bool improves(const struct crl_index *index, const struct crl_summary *crl)
+{
+    const struct crl_summary *held = crl_index_find(index, crl);
+    return held == NULL || (!crl_is_older(crl, held) &&
+                            (crl_is_older(held, crl) || crl->issuer_until_s > held->issuer_until_s));
+}
+
+/* Returns whether the offer lacks any of the held CRLs, or has an older one. */
+static bool note_kept(const struct crl_set *held, const struct crl_set *offer, struct crl_notes *notes)
+{
+    char id[ANCHOR_CRL_ID_MAX];
+    bool keeps = false;
+    for (size_t i = 0; i < held->index.count; i++) {
+        const struct crl_summary *crl = &held->index.crls[i], *offered = crl_index_find(&offer->index, crl);
+        if (offered != NULL && !crl_is_older(offered, crl))
+            continue;
+        keeps = true;
+        policy_crl_id(held->anchor, id);
+        if (offered != NULL && offered->this_update_s > crl->this_update_s)
+            snprintf(notes->rejected, POLICY_TEXT_MAX,
+                     "%.24s: later date but lower CRL number; to accept it, set crl_replaces = \"%s\"",
+                     held->anchor->name, id);
+        else
+            snprintf(notes->kept, POLICY_TEXT_MAX,
+                     "trust anchor %.24s: the CRL of %.40s is %s, so the cluster keeps its own; to override "
+                     "that, set crl_replaces = \"%s\"",
+                     held->anchor->name, crl->issuer,
+                     offered != NULL ? "older than the committed one" : "omitted", id);
+    }
+    return keeps;
+}
+
+/* 'from' may borrow from the document. */
+static err_t set_crls(struct policy *policy, size_t at, const struct anchor_record *from)
+{
+    if (bytes_equal(policy->anchors[at].crl, from->crl))
+        return E_OK;
+    anchor_facts_copy_crls(&policy->anchors[at], from);
+    return policy_own_anchors(policy);
+}
+
+/* If one set already is the result, its encoding is kept, so a repeated merge changes nothing. */
+static err_t merge_sets(struct policy *policy, size_t at, struct crl_set *held, const struct crl_set *offer,
+                        struct crl_notes *notes)
+{
+    bool keeps = note_kept(held, offer, notes), is_improved = false;
+    for (size_t i = 0; i < offer->index.count; i++) {
+        if (!improves(&held->index, &offer->index.crls[i]))
+            continue;
+        if (!keeps)
+            return set_crls(policy, at, offer->anchor);
+        err_t err = crl_index_put(&held->index, &offer->index.crls[i], offer->index.issuers[i]);
+        if (err != E_OK)
+            return err;
+        is_improved = true;
+    }
+    if (!is_improved)
+        return set_crls(policy, at, held->anchor);
+    struct anchor_record merged = {.crl = {held->index.data, held->index.len}};
+    memcpy(merged.facts.crl_issuers, held->index.issuers, sizeof(merged.facts.crl_issuers));
+    err_t err = hash_parts(HASH_SHA256, &merged.crl, 1, merged.crl_digest);
+    return err == E_OK ? set_crls(policy, at, &merged) : E_NO_MEMORY;
+}
+
+/* One of the two records is the document's anchor at this position. */
+static err_t merge_anchor(struct policy *policy, size_t at, const struct anchor_record *held_anchor,
+                          const struct anchor_record *offered_anchor, struct crl_notes *notes)
+{
+    struct crl_set held = {.anchor = held_anchor}, offer = {.anchor = offered_anchor};
+    err_t err = open_set(&held);
+    if (err == E_OK)
+        err = open_set(&offer);
+    if (err == E_OK)
+        err = merge_sets(policy, at, &held, &offer, notes);
+    if (err == E_LIMIT)
+        snprintf(notes->rejected, POLICY_TEXT_MAX, "trust anchor %s would exceed %d CRLs or %d entries",
+                 policy->anchors[at].name, CRL_INDEX_CRL_MAX, CRL_INDEX_ENTRY_MAX);
+    crl_index_close(&held.index);
+    crl_index_close(&offer.index);
+    return err;
+}
+
+static bool has_other_crls_for(const struct anchor_record *source, const struct anchor_record *anchor)
+{
+    return !bytes_equal(source->crl, anchor->crl) && policy_crl_fits(source, anchor);
+}
+
+err_t policy_crl_merge_offer(struct policy *policy, const struct anchor_record *offer,
+                             struct crl_notes *notes)
+{
+    err_t err = E_OK;
+    for (size_t i = 0; i < policy->anchor_count && err == E_OK; i++)
+        if (has_other_crls_for(offer, &policy->anchors[i]))
+            err = merge_anchor(policy, i, &policy->anchors[i], offer, notes);
+    return err;
+}
+
+static err_t keep_committed(struct policy *policy, size_t at, const struct anchor_record *committed,
+                            struct crl_notes *notes)
+{
+    const struct anchor_record *anchor = &policy->anchors[at];
+    if (!has_other_crls_for(committed, anchor) || policy_crl_replaces(anchor, committed))
+        return E_OK;
+    return merge_anchor(policy, at, committed, anchor, notes);
+}
+
+err_t policy_crl_merge_committed(struct policy *policy, const struct anchor_record *committed,
+                                 struct crl_notes *notes)
+{
+    err_t err = E_OK;
+    for (size_t i = 0; i < policy->anchor_count && err == E_OK; i++)
+        err = keep_committed(policy, i, committed, notes);
+    return err;
+}
+
+static bool has_certificate(const struct policy *policy, struct bytes cert)
+{
+    for (size_t i = 0; i < policy->anchor_count; i++)
+        if (bytes_equal(policy->anchors[i].cert, cert))
+            return true;
+    return false;
+}
+
+/* Two anchors that both remain do not exchange CRLs, so a copy of the current policy changes nothing. */
+err_t policy_crl_merge_current(struct policy *policy, const struct policy *current, struct crl_notes *notes)
+{
+    err_t err = E_OK;
+    for (size_t k = 0; k < current->anchor_count; k++) {
+        const struct anchor_record *committed = &current->anchors[k];
+        for (size_t i = 0; i < policy->anchor_count && err == E_OK; i++) {
+            struct bytes cert = policy->anchors[i].cert;
+            bool both_remain = has_certificate(current, cert) && has_certificate(policy, committed->cert);
+            if (!both_remain || bytes_equal(cert, committed->cert))
+                err = keep_committed(policy, i, committed, notes);
+        }
+    }
+    return err;
+}
+
+err_t policy_crl_merge_edits(struct bytes base, const struct policy *local, const struct policy *cluster,
+                             struct policy **out, struct policy_text **conflicts)
+{
+    struct anchor_record local_anchors[ANCHOR_MAX], cluster_anchors[ANCHOR_MAX];
+    const struct policy local_edits = policy_without_crls(local, local_anchors);
+    const struct policy cluster_edits = policy_without_crls(cluster, cluster_anchors);
+    err_t err = policy_merge(base, &local_edits, &cluster_edits, out, conflicts);
+    if (*out == NULL)
+        return err;
+    for (size_t i = 0; i < (*out)->anchor_count; i++) {
+        union policy_item merged = {&(*out)->anchors[i]}, source = policy_find(local, POLICY_ANCHOR, merged);
+        if (!policy_diff_keeps_certificate(
+                &(struct policy_edit){POLICY_ANCHOR, .before = source, .after = merged}))
+            source = policy_find(cluster, POLICY_ANCHOR, merged);
+        (*out)->anchors[i] = *source.anchor;
+    }
+    return policy_finish(out, policy_own_anchors(*out));
+}
+
+err_t policy_crl_merge_compare(const struct policy *current, const struct policy *policy, size_t max,
+                               struct policy_text **out)
+{
+    struct anchor_record anchors[ANCHOR_MAX];
+    struct policy view = *policy;
+    view.anchors = anchors;
+    for (size_t i = 0; i < policy->anchor_count; i++) {
+        anchors[i] = policy->anchors[i];
+        const struct anchor_record *committed =
+            policy_find(current, POLICY_ANCHOR, POLICY_ITEM(&anchors[i])).anchor;
+        if (committed != NULL && !policy_crl_replaces(&anchors[i], committed))
+            anchors[i].crl = committed->crl;
+    }
+    return policy_text_compare(current, &view, max, out);
+}
