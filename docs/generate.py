@@ -234,7 +234,8 @@ These support GET, PUT and DELETE. Sending a GET response back with PUT changes 
   request has no `readmit` field and only that branch, it is rejected with 422.
 - DELETE lists the groups that are replacing keys in `evictions`. Access has ended when `GET /v1/evictions` shows each of them with the
   state `done` and at least the same `request` number. Deleting a removed branch again returns 404, also with `evictions`.
-  A deleted or renumbered group is listed as `expiring` until its traffic keys expire at `ends`.
+  Deleted and renumbered groups are included. Below cluster level 5, or if it followed external key servers, such a group
+  is listed as `expiring` until its traffic keys expire at `ends`.
 - An invalid branch returns 422 (`bad-branch`). `errors` lists up to 100 causes, each with the branch's `index` in the request.
 
 ## Changing the policy

@@ -18,6 +18,7 @@
 #include "proto/ike/enrol.h"
 #include "proto/wire/id_payload.h"
 #include "storage/levels.h"
+#include "storage/reset_cause.h"
 
 /* Lengths are in bytes. The limit of a string includes its NUL. */
 enum {
@@ -239,6 +240,9 @@ struct keys_record {
     struct kek_notice notices[KEK_NOTICE_MAX]; /* oldest first */
     size_t notice_count;
     struct key_replacement replacement;
+    /* The next group reset, from RESET_CAUSES_LEVEL on. A precaution has a cause, but no numbered request. */
+    uint32_t reset_causes;
+    enum obstacle reset_obstacle; /* why precautionary resets are postponed */
 };
 
 /* The configuration, keys and counters of a group. Its members have rows of their own. */

@@ -120,7 +120,13 @@ static void codec_replacement(struct codec *c, struct key_replacement *r)
 
 void keys_record_fields(struct codec *c, struct keys_record *r)
 {
-    codec_first_version(c);
+    bool has_next_reset =
+        codec_omit_below(c, RESET_CAUSES_LEVEL, r->reset_causes != 0 || r->reset_obstacle != OBSTACLE_NONE);
+    if (codec_version(c, has_next_reset ? 2 : 1, 2) == 2) {
+        codec_u32(c, &r->reset_causes);
+        codec_enum(c, &r->reset_obstacle, OBSTACLE_COUNT - 1);
+        codec_require(c, r->reset_causes != 0 || r->reset_obstacle != OBSTACLE_NONE);
+    }
     codec_u32(c, &r->group_id);
     for (size_t i = 0, n = codec_count(c, &r->schedule_count, GROUP_TEK_MAX); i < n; i++)
         codec_tek_schedule(c, &r->schedules[i]);

@@ -17,6 +17,7 @@ err_t stale_holders_init(struct stale_holders *out, struct store_txn *txn, const
     err_t err = ks_rows_get_keys_record(txn, TABLE_KEYS, group_row_key(group->id), keys);
     *out = (struct stale_holders){
         .txn = txn, .group = group, .reset_seq = keys->reset_seq, .calendar_s = calendar_ms / 1000};
+    out->reset_obstacle = keys->reset_obstacle;
     free(keys);
     return err == E_NOT_FOUND ? E_OK : err;
 }
@@ -54,23 +55,26 @@ err_t stale_holders_report(struct stale_holders *s, struct health *health)
         else
             add(s, &holder.identity);
     }
+    health_add_postponed_reset(health, s->reset_obstacle);
     if (err != E_OK || s->count + s->renewed == 0)
         return err;
     json_t *renewal = view_time(timing_kek_renewal_ms(s->group));
-    const char *until = json_is_string(renewal) ? json_string_value(renewal) : "unknown";
+    char until[64] = "the postponed group reset";
+    if (s->reset_obstacle == OBSTACLE_NONE)
+        snprintf(until, sizeof(until), "the next KEK renewal (%s)",
+                 json_is_string(renewal) ? json_string_value(renewal) : "unknown");
     if (s->count > 0)
         health_add_warning(
             health, name, "stale-credentials",
             json_sprintf("%zu member%s not renewed a replaced or expired credential, and will lose "
-                         "access at the next KEK renewal (%s): %s%s",
+                         "access at %s: %s%s",
                          s->count, s->count == 1 ? " has" : "s have", until, s->names,
                          s->count > STALE_NAMED_MAX ? ", ..." : ""));
     if (s->renewed > 0)
-        health_add_warning(
-            health, name, "superseded-credentials",
-            json_sprintf("%zu replaced or expired credential%s the keys until the next KEK renewal "
-                         "(%s). If a router was lost, run ksctl clear members %s",
-                         s->renewed, s->renewed == 1 ? " holds" : "s hold", until, name));
+        health_add_warning(health, name, "superseded-credentials",
+                           json_sprintf("%zu replaced or expired credential%s the keys until %s. "
+                                        "If a router was lost, run ksctl clear members %s",
+                                        s->renewed, s->renewed == 1 ? " holds" : "s hold", until, name));
     json_decref(renewal);
     return E_OK;
 }

@@ -12,6 +12,7 @@ struct stale_holders {
     struct store_txn *txn;
     const struct group_record *group;
     uint32_t reset_seq;
+    enum obstacle reset_obstacle;
     uint64_t calendar_s;
     size_t count, renewed; /* The renewed ones have registered again with another credential. */
     char names[STALE_NAMED_MAX * (ID_TEXT_MAX + 2)];
@@ -20,7 +21,8 @@ struct stale_holders {
 err_t stale_holders_init(struct stale_holders *out, struct store_txn *txn, const struct group_record *group,
                          uint64_t calendar_ms) MUST_USE;
 void stale_holders_add_member(struct stale_holders *s, const struct member_record *member);
-/* Reads the former members, and adds a warning to the report if any holder is stale. */
+/* Reads the former members, and adds a warning to the report if any holder is stale. Also reports a
+ * postponed reset. */
 err_t stale_holders_report(struct stale_holders *s, struct health *health) MUST_USE;
 
 #endif

@@ -38,6 +38,15 @@ void health_add_group(struct health *health, const struct group_record *record)
     health->warnings = view_warnings(health->warnings, &record->config);
 }
 
+void health_add_postponed_reset(struct health *health, enum obstacle obstacle)
+{
+    struct health_verdict verdict = {.evidence_ms = health->now_ms};
+    if (obstacle == OBSTACLE_NONE)
+        return;
+    verdict_set(&verdict, CAUSE_RESET_POSTPONED, "%s", obstacle_text(obstacle));
+    health_tally(health, &health->groups[health->group_count], &(struct health_subject){0}, &verdict);
+}
+
 struct health *health_open(const struct api_options *server, const struct addr *only)
 {
     struct health *health = calloc(1, sizeof(*health));

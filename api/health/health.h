@@ -54,6 +54,7 @@ void health_judge_absent(struct health *health, const struct addr *address, uint
 
 /* To build a report, add each group followed by its members, and then the peers that failed to become members. */
 void health_add_group(struct health *health, const struct group_record *group);
+void health_add_postponed_reset(struct health *health, enum obstacle obstacle); /* ignores OBSTACLE_NONE */
 void health_add_member(struct health *health, const struct health_subject *subject,
                        const struct health_verdict *verdict);
 void health_add_attempts(struct health *health);

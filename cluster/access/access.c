@@ -125,6 +125,23 @@ bool access_may_narrow(const struct group_config *from, const struct group_confi
     return kept != from->rule_count;
 }
 
+bool access_only_grants(const struct group_config *from, const struct group_config *to)
+{
+    if (to->router_certificates < from->router_certificates || to->require_ppk > from->require_ppk ||
+        (to->protocol != from->protocol && to->protocol != GROUP_PROTOCOL_BOTH))
+        return false;
+    if (to->rule_count == 0 && !to->branches_only)
+        return true;
+    bool kept = from->rule_count != 0 || from->branches_only;
+    /* Each search starts after the previous match, so a list in the same order takes one pass. */
+    for (size_t i = 0, at = 0; i < from->rule_count && kept; i++) {
+        kept = false;
+        for (size_t tried = 0; tried < to->rule_count && !kept; tried++)
+            kept = member_rule_equal(&from->rules[i], &to->rules[at++ % to->rule_count]);
+    }
+    return kept;
+}
+
 /* ---- Credentials: has the key or certificate of a holder been withdrawn? ---- */
 
 /* Finds the key that authenticates the address, which is the one with the longest prefix. */

@@ -61,5 +61,7 @@ struct key_ref access_key_after(const struct access_view *view, const struct ks_
 enum denial access_check_protocol(const struct group_config *config, struct member_protocol protocol);
 /* False if 'to' certainly admits every peer that 'from' does. */
 bool access_may_narrow(const struct group_config *from, const struct group_config *to);
+/* True in that case, and also for settings that become more permissive and for a reordered member list. */
+bool access_only_grants(const struct group_config *from, const struct group_config *to);
 
 #endif

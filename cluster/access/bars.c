@@ -86,3 +86,12 @@ bool bars_accept_unknown(const struct ks_state *state)
         return state->barred.count < state->barred.max;
     return state->barred.count < BARRED_UNKNOWN_MAX && bars_have_room(state, 1);
 }
+
+const struct ks_group *bars_heir(const struct ks_state *state, const struct ks_group *removed)
+{
+    const struct ks_group *heir = NULL;
+    for (size_t i = 0; i < state->bars.former_count && heir == NULL; i++)
+        if (identity_equal(&state->bars.former[i].identity, &removed->record.config.identity))
+            heir = ks_state_any_group(state, state->bars.former[i].heir_id);
+    return heir != NULL && state->level >= DELETED_RESET_LEVEL ? heir : removed;
+}

@@ -34,4 +34,8 @@ bool bars_have_room(const struct ks_state *state, size_t count);
  * that they cannot block registrations. */
 bool bars_accept_unknown(const struct ks_state *state);
 
+/* Returns the group that decides access to a removed group's keys: the one that has inherited its bars
+ * (bar_lineage.h), as after a renumbering, or else the removed group itself. */
+const struct ks_group *bars_heir(const struct ks_state *state, const struct ks_group *removed);
+
 #endif

@@ -35,3 +35,27 @@ enum denial certificate_status(const struct anchor_record *const *anchors, size_
     }
     return anchored ? DENIAL_NONE : DENIAL_CERTIFICATE_UNTRUSTED;
 }
+
+static size_t list_marks(const struct anchor_record *anchor, struct bytes out[CRL_INDEX_CRL_MAX])
+{
+    out[0] = anchor->facts.der_marks;
+    return crl_is_index(anchor->crl) ? crl_stored_marks(anchor->crl, out) : 1;
+}
+
+static uint64_t issuer_of(const struct anchor_record *anchor, size_t crl)
+{
+    return crl_is_index(anchor->crl) ? anchor->facts.crl_issuers[crl] : anchor->facts.ca_id;
+}
+
+bool certificate_keeps_trust(const struct anchor_record *old, const struct anchor_record *next)
+{
+    struct bytes before[CRL_INDEX_CRL_MAX], after[CRL_INDEX_CRL_MAX];
+    size_t before_count = list_marks(old, before), after_count = list_marks(next, after);
+    bool keeps = old->facts.ca_id != 0 && old->facts.ca_id == next->facts.ca_id;
+    for (size_t i = 0; i < after_count && keeps; i++) {
+        keeps = after[i].len == 0;
+        for (size_t k = 0; k < before_count && !keeps; k++)
+            keeps = issuer_of(old, k) == issuer_of(next, i) && crl_marks_contain(before[k], after[i]);
+    }
+    return keeps;
+}

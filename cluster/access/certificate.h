@@ -12,5 +12,7 @@
  * ignored. */
 enum denial certificate_status(const struct anchor_record *const *anchors, size_t count, uint64_t mark,
                                const struct x509_path *path);
+/* True if 'next' is the same CA as 'old' and revokes nothing more, as after most CRL updates. */
+bool certificate_keeps_trust(const struct anchor_record *old, const struct anchor_record *next);
 
 #endif

@@ -3,9 +3,11 @@
 #include <string.h>
 
 #include "cluster/access/access.h"
+#include "cluster/access/bars.h"
 #include "cluster/keys/apply.h"
 #include "cluster/keys/holders.h"
 #include "cluster/keys/timeline.h"
+#include "cluster/state/ks_psk.h"
 
 /* ---- Reporting changes ---- */
 
@@ -42,6 +44,17 @@ void revoke_report(struct ks_apply *a, struct ks_group *group, const struct revo
             mark_group(a, group, scope);
 }
 
+static bool keeps_names(const char *old, const char *next)
+{
+    bool kept = true;
+    for (struct bytes name, other; kept && ks_psk_next_name(&old, &name);) {
+        kept = false;
+        for (const char *rest = next; !kept && ks_psk_next_name(&rest, &other);)
+            kept = bytes_equal(name, other);
+    }
+    return kept;
+}
+
 bool revoke_report_key(struct ks_apply *a, struct ks_psk *psk, const struct psk_record *next)
 {
     const struct psk_record *old = &psk->record;
@@ -55,7 +68,8 @@ bool revoke_report_key(struct ks_apply *a, struct ks_psk *psk, const struct psk_
         psk->was_added = old->psk.len == 0;
         a->changes->keys = true;
     }
-    bool withdraws_names = new_names && old->names[0] != '\0';
+    bool withdraws_names = a->state->level >= RESET_CAUSES_LEVEL ? !keeps_names(old->names, next->names)
+                                                                 : new_names && old->names[0] != '\0';
     revoke_report(a, NULL, &(struct revoke_scope){.range = &old->peer, .no_withdrawal = !withdraws_names});
     return true;
 }
@@ -162,32 +176,46 @@ static void enforce_holder(void *context, const struct holder *holder)
         update_key(e, holder);
 }
 
-static void enforce_group(struct ks_apply *a, struct ks_group *group, struct eviction_counts *counts)
+/* The member list and bars of policy_group decide. It differs from group only for a removed group. */
+static void enforce_group(struct ks_apply *a, struct ks_group *group, const struct ks_group *policy_group,
+                          struct eviction_counts *counts)
 {
     struct enforcement e = {
-        .a = a, .group = group, .view = access_view_of(a->state, group), .counts = counts};
+        .a = a, .group = group, .view = access_view_of(a->state, policy_group), .counts = counts};
     bool withdrawal = group->pending.withdrawal;
     affected_visit(&a->changes->affected, group, group->pending.everyone, enforce_holder, &e);
     group->pending.everyone = group->pending.withdrawal = false;
     if (withdrawal)
         holders_note_withdrawal(a, group);
     bool needs_reset = e.widened || ((withdrawal || e.exposed) && group->holders.unknown);
-    if (needs_reset)
-        apply_request_reset(a, group); /* An in-band eviction would send the new key to every member. */
+    if (needs_reset) /* An in-band eviction would send the new key to every member. */
+        apply_request_reset(a, group,
+                            e.exposed   ? RESET_EVICTION
+                            : e.widened ? RESET_WIDER_KEY
+                                        : RESET_WITHDRAWAL);
     else if (e.exposed)
         apply_request_eviction(a, group);
     a->result->replaces_keys |= needs_reset || e.exposed;
 }
 
-/* A removed group keeps its keys and holders in case it returns. Its request for new keys is served then. Its
- * members were counted and reported when it was removed. */
+/* A change to a renumbered group also concerns the holders of the keys that it had before. */
+static void inherit_changes(struct ks_group *removed, const struct ks_group *heir)
+{
+    removed->pending.everyone |= heir->pending.everyone;
+    removed->pending.withdrawal |=
+        heir->pending.withdrawal ||
+        (heir->pending.everyone && !access_only_grants(&removed->record.config, &heir->record.config));
+}
+
+/* A removed group keeps its keys and holders, because its members continue to use the keys. They were counted
+ * and reported when it was removed. */
 static void enforce_removed_group(struct ks_apply *a, struct ks_group *group)
 {
     struct apply_result ignored = {0};
     struct ks_apply quiet = *a;
     quiet.result = &ignored;
     quiet.removed = NULL;
-    enforce_group(&quiet, group, &ignored.evictions);
+    enforce_group(&quiet, group, bars_heir(a->state, group), &ignored.evictions);
     a->fatal = quiet.fatal;
 }
 
@@ -196,8 +224,10 @@ struct eviction_counts revoke_enforce(struct ks_apply *a)
     struct eviction_counts counts = {0};
     if (!a->changes->any)
         return counts;
+    for (size_t i = 0; i < a->state->policy.removed_count; i++)
+        inherit_changes(a->state->policy.removed[i], bars_heir(a->state, a->state->policy.removed[i]));
     for (size_t i = 0; i < a->state->group_count; i++)
-        enforce_group(a, a->state->groups[i], &counts);
+        enforce_group(a, a->state->groups[i], a->state->groups[i], &counts);
     for (size_t i = 0; i < a->state->policy.removed_count; i++)
         enforce_removed_group(a, a->state->policy.removed[i]);
     a->state->change_number++;
@@ -208,17 +238,16 @@ struct eviction_counts revoke_enforce(struct ks_apply *a)
 
 err_t ks_apply_holders_unknown(struct ks_apply *a, const struct cmd_holders_unknown *c)
 {
-    for (size_t i = 0; i < a->state->policy.removed_count && c->group_id == 0; i++)
-        holders_set_unknown(a, a->state->policy.removed[i]);
-    for (size_t i = 0; i < a->state->group_count; i++) {
-        struct ks_group *group = a->state->groups[i];
-        if (c->group_id != 0 && c->group_id != group->record.id)
+    struct ks_group *group;
+    for (size_t i = 0; (group = ks_state_nth_group(a->state, i)) != NULL; i++) {
+        bool can_reset = i < a->state->group_count || a->state->level >= DELETED_RESET_LEVEL;
+        if (c->group_id != 0 && (c->group_id != group->record.id || !can_reset))
             continue;
         holders_set_unknown(a, group);
-        if (group->holders.withdrawn_ms == 0 || group->holders.withdrawn_ms < c->since_ms)
+        if (!can_reset || group->holders.withdrawn_ms == 0 || group->holders.withdrawn_ms < c->since_ms)
             continue;
         if (!timeline_has_request(group, REQUEST_RESET))
-            apply_request_reset(a, group);
+            apply_request_reset(a, group, RESET_WITHDRAWAL);
         a->result->replaces_keys = true;
     }
     return E_OK;

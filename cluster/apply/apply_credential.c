@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/access/certificate.h"
 #include "cluster/access/compat/level3_evict.h"
 #include "cluster/access/revoke.h"
 #include "cluster/apply/handlers.h"
@@ -40,6 +41,9 @@ err_t ks_apply_anchor_set(struct ks_apply *a, const struct cmd_anchor_set *c)
     bool is_new = old == NULL;
     if (!is_new && ks_anchor_equal(old, &c->anchor))
         return E_OK;
+    bool only_adds_trust =
+        is_new ? c->anchor.crl.len == 0
+               : a->state->level >= RESET_CAUSES_LEVEL && certificate_keeps_trust(old, &c->anchor);
     struct anchor_record record = c->anchor;
     record.changed_ms = a->now_ms;
     err_t err = ks_anchor_put(a, &record);
@@ -47,7 +51,6 @@ err_t ks_apply_anchor_set(struct ks_apply *a, const struct cmd_anchor_set *c)
         return err;
     a->result->created = is_new;
     a->result->changed = true;
-    bool only_adds_trust = is_new && record.crl.len == 0;
     revoke_report(a, NULL, &(struct revoke_scope){.certificates = true, .no_withdrawal = only_adds_trust});
     return E_OK;
 }

@@ -211,7 +211,7 @@ static void handle_rejected_holder(struct ks_apply *a, struct ks_group *group,
     if (!c->has_details || c->seq < group->keys.reset_seq)
         return;
     if (err == E_BARRED || err == E_BAD_ID || err == E_NOT_AUTHORIZED || err == E_AUTH)
-        apply_request_reset(a, group); /* The peer has lost access, so the keys must be replaced. */
+        apply_request_reset(a, group, RESET_EVICTION);
     else
         holders_add(a, group, &claim, c->served_ms);
 }
@@ -233,7 +233,10 @@ err_t ks_apply_member_served(struct ks_apply *a, const struct cmd_member_served 
     struct ks_group *group = apply_find_group(a, c->group_id);
     if (group == NULL) {
         struct ks_group *removed = ks_state_removed_group(a->state, c->group_id);
-        if (removed != NULL) { /* The group is reset if it is added again. */
+        if (removed != NULL && c->has_details && a->state->level >= DELETED_RESET_LEVEL) {
+            const struct ks_group *heir = bars_heir(a->state, removed);
+            handle_rejected_holder(a, removed, c, authorize_served(a->state, heir, NULL, c));
+        } else if (removed != NULL) { /* The group is reset if it is added again. */
             holders_set_unknown(a, removed);
             holders_note_withdrawal(a, removed);
         }

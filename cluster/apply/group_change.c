@@ -52,12 +52,13 @@ void group_change_configure(struct ks_apply *a, struct ks_group *group, const st
     /* Without multicast, G-IKEv2 evictions keep the KEK, so the one that members hold must be replaced. */
     needs_reset |= a->state->level >= HOLDERS_LEVEL && config->protocol == GROUP_PROTOCOL_GIKEV2 &&
                    config->rekey_group.addr.family == 0 && r->config.rekey_group.addr.family != 0;
+    bool only_grants = a->state->level >= RESET_CAUSES_LEVEL && access_only_grants(&r->config, config);
     if (access_may_narrow(&r->config, config))
-        revoke_report(a, group, &(struct revoke_scope){.everyone = true});
+        revoke_report(a, group, &(struct revoke_scope){.everyone = true, .no_withdrawal = only_grants});
     group_config_copy(&r->config, config);
     tek_limit_update(group);
     if (needs_reset)
-        apply_request_reset(a, group);
+        apply_request_reset(a, group, RESET_SETTINGS);
     r->policy_version++;
     if (members_are_current)
         r->distributed_version = r->policy_version;

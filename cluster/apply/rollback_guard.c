@@ -27,11 +27,11 @@ void rollback_guard_replace_keys(const struct ks_state *state, struct ks_group *
     if (group->has_keys && r->has_kek && (group->keys.sids.bits != 0 || r->config.sid_bits != 0)) {
         if (group->keys.sids.bits != 0)
             group->keys.sids.lost = r->generation;
-        group->keys.requests[REQUEST_RESET_NOW] = ++group->keys.asked; /* 'asked' numbers the requests. */
+        apply_record_reset(state, group, REQUEST_RESET_NOW, RESET_ROLLBACK);
     }
     /* Parties that this state does not authorize may hold the KEK, so a rekey must not carry the next one. */
     if (state->level >= HOLDERS_LEVEL && r->has_kek) {
-        group->keys.requests[REQUEST_RESET] = ++group->keys.asked;
+        apply_record_reset(state, group, REQUEST_RESET, RESET_ROLLBACK);
         return;
     }
     /* A KEK is due for renewal unless it names the current signing key. One that names the previous key is

@@ -54,6 +54,14 @@ void cmd_keys_asked_fields(struct codec *c, struct cmd_keys_asked *cmd)
     codec_enum(c, &cmd->kind, REQUEST_KIND_COUNT - 1);
     codec_u64(c, &cmd->operation);
     codec_u32(c, &cmd->seen_seq);
+    if (codec_tail(c, codec_omit_below(c, RESET_CAUSES_LEVEL, cmd->repairs_time)))
+        codec_require(c, codec_bool(c, &cmd->repairs_time));
+}
+
+void cmd_reset_postponed_fields(struct codec *c, struct cmd_reset_postponed *cmd)
+{
+    codec_u32(c, &cmd->group_id);
+    codec_enum(c, &cmd->obstacle, OBSTACLE_COUNT - 1);
 }
 
 /* An identity takes at least three bytes, so the input bounds the allocation. */

@@ -27,6 +27,11 @@ struct cmd_keys_asked {
     enum key_request kind;
     uint64_t operation; /* the audit record under which its progress can be queried; 0: none */
     uint32_t seen_seq;  /* E_STALE unless it is the group's last sequence number; 0: any */
+    bool repairs_time;  /* The cause is the pseudotime of a member, not an operator. */
+};
+struct cmd_reset_postponed {
+    uint32_t group_id;
+    enum obstacle obstacle; /* OBSTACLE_NONE ends the postponement. */
 };
 /* Replaces REKEY from KEYS_LEVEL on. The message may also carry only a KEK, or only deletions. */
 struct cmd_keys_made {

@@ -8,6 +8,7 @@
 
 err_t ks_apply_rekey(struct ks_apply *a, const struct cmd_rekey *c) MUST_USE; /* level 1, in compat/ */
 err_t ks_apply_keys_asked(struct ks_apply *a, const struct cmd_keys_asked *c) MUST_USE;
+err_t ks_apply_reset_postponed(struct ks_apply *a, const struct cmd_reset_postponed *c) MUST_USE;
 err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c) MUST_USE;
 err_t ks_apply_keys_confirmed(struct ks_apply *a, const struct cmd_keys_confirmed *c) MUST_USE;
 err_t ks_apply_push_tally(struct ks_apply *a, const struct cmd_push_tally *c) MUST_USE;
@@ -39,7 +40,10 @@ bool apply_mark_overflow(struct ks_group *group);
 /* Requests a TEK that replaces the others, unless such a request is open. */
 void apply_request_replace(struct ks_apply *a, struct ks_group *group);
 /* Requests a group reset. Does nothing at level 1, or before the first keys. */
-void apply_request_reset(struct ks_apply *a, struct ks_group *group);
+void apply_request_reset(struct ks_apply *a, struct ks_group *group, enum reset_cause cause);
+/* Records a request for either kind of reset, without writing the group's row. No other function does. */
+void apply_record_reset(const struct ks_state *state, struct ks_group *group, enum key_request kind,
+                        enum reset_cause cause);
 /* Requests whatever locks out a removed member: a replacement TEK if members share no KEK, else a reset. */
 void apply_request_eviction(struct ks_apply *a, struct ks_group *group);
 

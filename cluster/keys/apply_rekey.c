@@ -111,7 +111,8 @@ static void update_teks(struct ks_group *group, const struct cmd_keys_made *c, u
     if (rekey->has_tek) {
         apply_runway_consume(r, &rekey->tek);
         apply_add_tek(r, &rekey->tek, now_ms);
-        if (rekey->tek.sid_bits == r->config.sid_bits) /* A bridge key does not complete a policy change. */
+        /* A bridge key completes a policy change only if the reset that would follow it is postponed. */
+        if (rekey->tek.sid_bits == r->config.sid_bits || group->keys.reset_obstacle != OBSTACLE_NONE)
             r->distributed_version = rekey->policy_version;
     }
     apply_align_schedules(group);
@@ -145,6 +146,20 @@ static void add_notice(struct ks_group *group, const struct cmd_keys_made *c, ui
     memcpy(notice->final_message, c->final_message.data, c->final_message.len);
 }
 
+/* Adds the causes that the schedule derives from the state, and that therefore have no request. */
+static uint32_t causes_of(const struct ks_apply *a, const struct ks_group *group,
+                          const struct cmd_keys_made *c)
+{
+    uint32_t causes = group->keys.reset_causes;
+    if (timeline_must_reset(&group->keys) && (causes & ~(uint32_t)RESET_PRECAUTIONS) == 0)
+        causes |= 1U << RESET_OLDER_LEVEL;
+    if (ks_state_group(a->state, group->record.id) == NULL)
+        causes |= 1U << RESET_DELETED;
+    if (!c->is_reset)
+        causes |= 1U << RESET_KEK_EXPIRED;
+    return causes != 0 ? causes : 1U << RESET_SENDER_IDS;
+}
+
 /* From here on, earlier registrations, TEKs and sender IDs belong to the previous KEK. */
 static void start_reset(struct ks_apply *a, struct ks_group *group, const struct cmd_keys_made *c)
 {
@@ -154,6 +169,12 @@ static void start_reset(struct ks_apply *a, struct ks_group *group, const struct
     if (c->is_reset)
         add_notice(group, c, a->now_ms);
     holders_clear(a, group);
+    a->result->reset_causes = group->record.has_kek ? causes_of(a, group, c) : 0;
+    /* A request that was committed after this reset was drafted stays open, and needs its cause. */
+    bool stays_open =
+        keys->requests[REQUEST_RESET] > c->answers || keys->requests[REQUEST_RESET_NOW] > c->answers;
+    keys->reset_causes &= stays_open ? ~(uint32_t)RESET_PRECAUTIONS : 0;
+    keys->reset_obstacle = OBSTACLE_NONE;
     keys->reset_seq = c->rekey.seq;
     keys->reset_generation = c->rekey.generation;
     keys->reset_activate_ms = c->activate_ms;
@@ -180,10 +201,22 @@ static void after_kek_expiry(struct ks_apply *a, struct ks_group *group)
         group->keys.requests[REQUEST_REPLACE] = ++group->keys.asked;
 }
 
+/* A deleted group accepts only an immediate reset (schedule_reset.h). */
+static struct ks_group *find_group(struct ks_apply *a, const struct cmd_keys_made *c)
+{
+    struct ks_group *deleted = ks_state_removed_group(a->state, c->rekey.group_id);
+    if (deleted == NULL || a->state->level < DELETED_RESET_LEVEL || !c->is_reset ||
+        c->activate_ms > a->now_ms)
+        return apply_find_group(a, c->rekey.group_id);
+    a->result->group = deleted;
+    a->result->group_id = deleted->record.id;
+    return deleted;
+}
+
 err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
 {
     const struct cmd_rekey *rekey = &c->rekey;
-    struct ks_group *group = apply_find_group(a, rekey->group_id);
+    struct ks_group *group = find_group(a, c);
     if (group == NULL)
         return E_UNKNOWN_GROUP;
     err_t err = validate(a, group, c);
@@ -206,7 +239,8 @@ err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
         apply_set_kek(a, r, &rekey->kek);
     /* All holders of a KEK can read its renewal, so a reset must follow to exclude a stale credential. */
     if (pushes && rekey->has_kek && holders_are_stale(a->state, group, a->now_ms))
-        keys->requests[REQUEST_RESET] = ++keys->asked;
+        apply_record_reset(a->state, group, REQUEST_RESET,
+                           group->holders.unknown ? RESET_UNKNOWN_HOLDERS : RESET_STALE_CREDENTIAL);
     if (rekey->kind == REKEY_INITIAL && !first_keys)
         after_kek_expiry(a, group);
     keys->made = c->answers;

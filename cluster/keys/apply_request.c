@@ -15,18 +15,30 @@ void apply_request_replace(struct ks_apply *a, struct ks_group *group)
         add_request(a, group, REQUEST_REPLACE);
 }
 
-void apply_request_reset(struct ks_apply *a, struct ks_group *group)
+void apply_record_reset(const struct ks_state *state, struct ks_group *group, enum key_request kind,
+                        enum reset_cause cause)
 {
-    if (group->has_keys && group->record.has_kek)
-        add_request(a, group, REQUEST_RESET);
+    uint32_t recorded = state->level >= RESET_CAUSES_LEVEL ? 1U << cause : 0;
+    group->keys.reset_causes |= recorded;
+    if ((recorded & RESET_PRECAUTIONS) == 0)
+        group->keys.requests[kind] = ++group->keys.asked;
+}
+
+void apply_request_reset(struct ks_apply *a, struct ks_group *group, enum reset_cause cause)
+{
+    if (!group->has_keys || !group->record.has_kek)
+        return;
+    apply_record_reset(a->state, group, REQUEST_RESET, cause);
+    ks_write_group(a, group);
 }
 
 void apply_request_eviction(struct ks_apply *a, struct ks_group *group)
 {
-    if (timeline_rekeys_in_band(group))
+    /* Members keep the KEK from before a change of the settings until that change has reset the group. */
+    if (timeline_rekeys_in_band(group) && (group->keys.reset_causes & 1U << RESET_SETTINGS) == 0)
         add_request(a, group, REQUEST_REPLACE);
     else
-        apply_request_reset(a, group);
+        apply_request_reset(a, group, RESET_EVICTION);
 }
 
 err_t ks_apply_keys_asked(struct ks_apply *a, const struct cmd_keys_asked *c)
@@ -43,6 +55,22 @@ err_t ks_apply_keys_asked(struct ks_apply *a, const struct cmd_keys_asked *c)
         return E_FOLLOWS;
     if (c->seen_seq != 0 && c->seen_seq != group->record.seq)
         return E_STALE;
-    add_request(a, group, c->kind);
+    if (c->kind == REQUEST_RESET || c->kind == REQUEST_RESET_NOW) {
+        apply_record_reset(a->state, group, c->kind, c->repairs_time ? RESET_PSEUDOTIME : RESET_OPERATOR);
+        ks_write_group(a, group);
+    } else {
+        add_request(a, group, c->kind);
+    }
     return ks_operation_request(a, c->operation, group, c->kind);
+}
+
+err_t ks_apply_reset_postponed(struct ks_apply *a, const struct cmd_reset_postponed *c)
+{
+    struct ks_group *group = apply_find_group(a, c->group_id);
+    if (group == NULL)
+        return E_UNKNOWN_GROUP;
+    a->result->changed = group->keys.reset_obstacle != c->obstacle;
+    group->keys.reset_obstacle = c->obstacle;
+    ks_write_group(a, group);
+    return E_OK;
 }

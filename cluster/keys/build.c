@@ -173,7 +173,7 @@ err_t build_rekey(const struct ks_state *state, const struct rekey_due *due, con
                   const struct rng *rng, uint64_t now_ms, struct rekey_draft **out)
 {
     *out = NULL;
-    const struct ks_group *group = ks_state_group(state, due->group_id);
+    const struct ks_group *group = ks_state_any_group(state, due->group_id);
     if (group == NULL)
         return E_UNKNOWN_GROUP;
     const struct group_record *r = &group->record;

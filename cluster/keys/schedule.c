@@ -36,10 +36,16 @@ static uint64_t rule_no_kek(const struct facts *f, struct rekey_due *due)
     return f->t->now_ms;
 }
 
+static bool lacks_counter_mode(const struct timeline *t)
+{
+    return t->group->record.config.sid_bits != 0 && t->newest != NULL && t->newest->sid_bits == 0;
+}
+
 /* True if a TEK that cannot wait for a reset must be a bridge key, as members lack usable sender IDs. */
 static bool needs_bridge_now(const struct facts *f)
 {
-    return f->sids.state == SID_MISSING || sender_ids_need_bridge(f->t, f->sids.state);
+    return f->sids.state == SID_MISSING || sender_ids_need_bridge(f->t, f->sids.state) ||
+           (f->t->reset_postponed && lacks_counter_mode(f->t));
 }
 
 static uint64_t rule_no_tek(const struct facts *f, struct rekey_due *due)
@@ -74,10 +80,9 @@ static bool wants_tek(const struct facts *f)
 {
     const struct timeline *t = f->t;
     const struct group_record *r = &t->group->record;
-    bool lacks_counter_mode = r->config.sid_bits != 0 && t->newest->sid_bits == 0;
     return t->requested.rekey || t->requested.replace || t->policy_changed ||
            r->kek.signing_version != f->state->signing.version || sender_ids_block_reset(f->sids.state) ||
-           lacks_counter_mode;
+           (lacks_counter_mode(t) && !t->reset_postponed);
 }
 
 /* True if rule 5 can leave the requests to a group reset that is due, whose own TEK serves them all. That
@@ -86,7 +91,7 @@ static bool wants_tek(const struct facts *f)
 static bool reset_brings_tek(const struct facts *f)
 {
     bool tek_is_outstanding = timeline_find(f->t, f->t->newest->spi)->exposed;
-    return f->sids.state == SID_MISSING ||
+    return (f->sids.state == SID_MISSING && !f->t->reset_postponed) ||
            (f->t->requested.reset && !sender_ids_block_reset(f->sids.state) && !tek_is_outstanding);
 }
 
@@ -146,7 +151,7 @@ static uint64_t rule_requested_tek(const struct facts *f, struct rekey_due *due)
     due->new_kek = rekey_terms_need_kek(f->state, &t->group->record);
     due->kind = t->policy_changed ? REKEY_POLICY : due->new_kek ? REKEY_KEK : REKEY_TEK;
     due->new_tek = NEW_TEK_PROMPT;
-    due->bridge = sender_ids_need_bridge(t, f->sids.state);
+    due->bridge = needs_bridge_now(f);
     due->old_teks = t->requested.replace || retires_sender_ids ? OLD_TEKS_DELETE_LATER : OLD_TEKS_EXPIRE;
     uint64_t at_ms = MAX(wait_for_activations(t), wait_for_overflow(t));
     return at_ms > t->now_ms ? at_ms : wait_for_slot(t, due);
@@ -261,5 +266,12 @@ size_t schedule_rekeys(const struct ks_state *state, uint64_t now_ms, struct rek
         else
             *next_ms = MIN(*next_ms, at_ms);
     }
+    for (size_t i = 0; i < state->policy.removed_count && count < max; i++)
+        if (schedule_resets_deleted(state, state->policy.removed[i], now_ms))
+            due[count++] = (struct rekey_due){.group_id = state->policy.removed[i]->record.id,
+                                              .kind = REKEY_RESET,
+                                              .new_tek = NEW_TEK_PROMPT,
+                                              .old_teks = OLD_TEKS_DELETE_NOW,
+                                              .new_kek = true};
     return count;
 }

@@ -2,7 +2,9 @@
 
 #include <sys/param.h>
 
+#include "cluster/keys/replacement.h"
 #include "cluster/keys/tek_delete.h"
+#include "cluster/keys/tek_follow.h"
 #include "cluster/keys/tek_limit.h"
 #include "cluster/keys/timing.h"
 
@@ -63,6 +65,8 @@ uint64_t schedule_reset(const struct timeline *t, struct sid_status sids, struct
         due->old_teks = OLD_TEKS_DELETE_NOW;
         return t->now_ms;
     }
+    if (t->reset_postponed)
+        return NEVER;
     if (sender_ids_block_reset(sids.state))
         return NEVER; /* It waits for the bridge key. */
     if (!t->requested.reset && sids.state != SID_LOW && sids.state != SID_MISSING)
@@ -75,4 +79,19 @@ uint64_t schedule_reset(const struct timeline *t, struct sid_status sids, struct
     at_ms = MAX(at_ms, wait_for_notice_slot(t));
     at_ms = MAX(at_ms, wait_for_exposed_teks(t));
     return at_ms > t->now_ms || has_tek_slot(t) ? at_ms : wait_for_tek_slot(t, due);
+}
+
+bool schedule_can_reset_deleted(const struct ks_state *state, const struct ks_group *group)
+{
+    return state->level >= DELETED_RESET_LEVEL && group->record.has_kek && !tek_follow_is_on(group);
+}
+
+bool schedule_resets_deleted(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms)
+{
+    const struct timeline t = timeline_at(group, now_ms);
+    bool exposed = timeline_must_reset(&group->keys) || t.requested.replace;
+    for (const struct timeline_tek *tek = t.teks; tek < t.teks + t.count; tek++)
+        exposed |= tek->state != TEK_EXPIRED &&
+                   (tek->exposed || replacement_withdraws(&group->keys.replacement, tek->record->spi));
+    return exposed && schedule_can_reset_deleted(state, group);
 }

@@ -4,6 +4,8 @@
  * SID_MISSING. So that no member loses traffic, it then waits for each of the following:
  *
  *   Current rekey    Like any rekey, it waits until the one being sent has ended (schedule_rekeys).
+ *   Registration     A precaution (storage/reset_cause.def) is postponed while the primary knows that some
+ *                    members cannot register. A group that has a bridge key keeps using one meanwhile.
  *   Bridge key       With SID_LOST or SID_EXHAUSTED, registrations would fail for lack of sender IDs. Rule 5
  *                    first replaces the counter-mode TEKs with a bridge key, which needs none (sender_ids.h).
  *   Previous reset   Members are still registering again after the last one.
@@ -29,5 +31,11 @@
 uint64_t schedule_reset(const struct timeline *t, struct sid_status sids, struct rekey_due *due);
 /* Returns now, or the end of the wait for the previous reset. */
 uint64_t schedule_reset_after_previous_ms(const struct timeline *t);
+
+/* Nobody can register for the new keys of a deleted group. If its keys must be replaced, or a replacement was
+ * unfinished when it was deleted, it gets an immediate reset, which leaves its members without keys. */
+bool schedule_resets_deleted(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms);
+/* False if the keys of that deleted group can only expire. */
+bool schedule_can_reset_deleted(const struct ks_state *state, const struct ks_group *group);
 
 #endif

@@ -7,6 +7,11 @@ static bool is_requested(const struct keys_record *keys, enum key_request reques
     return keys->requests[request] > keys->made;
 }
 
+bool timeline_must_reset(const struct keys_record *keys)
+{
+    return is_requested(keys, REQUEST_RESET) || is_requested(keys, REQUEST_RESET_NOW);
+}
+
 /* Once the deletion is committed, a TEK with that SPI can only be one that an upstream server still uses. */
 static bool is_rejected(const struct key_replacement *r, uint32_t spi)
 {
@@ -36,7 +41,9 @@ static void read_records(struct timeline *t, const struct group_record *record,
     t->reset_activate_ms = keys->reset_activate_ms;
     t->requested.rekey = is_requested(keys, REQUEST_REKEY);
     t->requested.replace = is_requested(keys, REQUEST_REPLACE);
-    t->requested.reset = is_requested(keys, REQUEST_RESET);
+    t->reset_postponed = keys->reset_obstacle != OBSTACLE_NONE && !timeline_must_reset(keys);
+    t->requested.reset = is_requested(keys, REQUEST_RESET) ||
+                         ((keys->reset_causes & RESET_PRECAUTIONS) != 0 && !t->reset_postponed);
     t->requested.reset_now = is_requested(keys, REQUEST_RESET_NOW);
 }
 

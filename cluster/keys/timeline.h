@@ -87,11 +87,12 @@ struct timeline {
     const struct tek_record *sending; /* the newest live TEK that is not pending, else the oldest live one */
     uint64_t reset_activate_ms;       /* when the TEK of the last group reset is activated */
     bool policy_changed;              /* The current policy has not been distributed yet. */
+    bool reset_postponed;             /* Precautionary resets wait, and no other reset is requested. */
     /* Committed requests that no rekey has served yet. */
     struct {
         bool rekey;     /* a new TEK */
         bool replace;   /* a new TEK, after which the older ones are deleted */
-        bool reset;     /* a group reset */
+        bool reset;     /* a group reset, unless it is postponed */
         bool reset_now; /* a group reset that deletes all TEKs immediately, interrupting traffic */
     } requested;
 };
@@ -111,7 +112,9 @@ uint32_t timeline_exposed_spi(const struct ks_group *group, uint64_t now_ms);
 /* Returns the distributed TEK with that SPI, expired or not, or NULL. */
 const struct tek_record *timeline_record(const struct group_record *record, uint32_t spi);
 bool timeline_spi_is_listed(const uint32_t *spis, size_t count, uint32_t spi);
+/* From RESET_CAUSES_LEVEL on, these two ignore precautionary resets. */
 bool timeline_has_request(const struct ks_group *group, enum key_request request);
+bool timeline_must_reset(const struct keys_record *keys); /* Either kind of reset is requested. */
 /* Returns the end of the period in which members register again after a group reset, or 0. Until then some
  * hold only the previous KEK and cannot read rekeys. */
 uint64_t timeline_reset_end_ms(const struct ks_group *group);

@@ -136,9 +136,10 @@ static void report_missed_withdrawal(struct cluster *c)
 {
     struct unrecorded *unrecorded = &c->services->unrecorded;
     uint64_t latest_ms = 0;
-    for (size_t i = 0; i < c->state.group_count; i++)
-        if (!timeline_has_request(c->state.groups[i], REQUEST_RESET))
-            latest_ms = MAX(latest_ms, c->state.groups[i]->holders.withdrawn_ms);
+    const struct ks_group *group;
+    for (size_t i = 0; (group = ks_state_nth_group(&c->state, i)) != NULL; i++)
+        if (!timeline_has_request(group, REQUEST_RESET))
+            latest_ms = MAX(latest_ms, group->holders.withdrawn_ms);
     if (unrecorded->reporting_withdrawal || latest_ms <= unrecorded->reported_ms ||
         latest_ms < unrecorded->all_applied_ms)
         return;

@@ -112,6 +112,15 @@ struct ks_group *ks_state_nth_group(const struct ks_state *state, size_t n)
     return n < state->policy.removed_count ? state->policy.removed[n] : NULL;
 }
 
+struct ks_group *ks_state_any_group(const struct ks_state *state, uint32_t group_id)
+{
+    struct ks_group *group;
+    for (size_t i = 0; (group = ks_state_nth_group(state, i)) != NULL; i++)
+        if (group->record.id == group_id)
+            break;
+    return group;
+}
+
 const struct ks_group *ks_state_group_by_name(const struct ks_state *state, const char *name)
 {
     for (size_t i = 0; i < state->group_count; i++)

@@ -211,6 +211,7 @@ struct apply_result {
     enum capacity_refusal refusal;    /* why there was no capacity for a registration */
     bool replaces_keys;               /* A holder lost access, or may have; from HOLDERS_LEVEL on. */
     struct eviction_counts evictions; /* of POLICY_COMMIT */
+    uint32_t reset_causes;            /* of KEYS_MADE; 0 unless it resets the group */
     /* The holders that a bar or a removal has evicted. The first EVICTED_LISTED_MAX are listed, until the next
      * command. */
     const struct evicted_holder *evicted;
@@ -232,6 +233,7 @@ uint64_t ks_state_calendar_ms(const struct ks_state *state, uint64_t cluster_ms)
 const struct ks_group *ks_state_group(const struct ks_state *state, uint32_t group_id);
 struct ks_group *ks_state_mutable_group(struct ks_state *state, uint32_t group_id);
 struct ks_group *ks_state_removed_group(struct ks_state *state, uint32_t group_id);
+struct ks_group *ks_state_any_group(const struct ks_state *state, uint32_t group_id); /* active or removed */
 /* Iterates over the active groups and then the removed ones. Returns NULL after the last. */
 struct ks_group *ks_state_nth_group(const struct ks_state *state, size_t n);
 const struct ks_group *ks_state_group_by_name(const struct ks_state *state, const char *name);

@@ -5,6 +5,8 @@
 #include "storage/record_part.h"
 
 enum { FLAG_READY = 1, FLAG_QUORUM = 2, FLAG_DISK_STALLED = 4, FLAG_OBSERVATIONS = 8 };
+enum { OBSTACLES_SHIFT = 4 }; /* They occupy the remaining flags. */
+_Static_assert(OBSTACLES_SHIFT + OBSTACLE_COUNT - 1 <= 8, "the obstacles fit");
 
 static enum finding_kind kind_of(enum condition condition)
 {
@@ -115,7 +117,8 @@ void verdict_encode(struct writer *w, const struct verdict *verdict, const struc
 {
     write_u8(w, (uint8_t)((verdict->ready ? FLAG_READY : 0) | (verdict->has_quorum ? FLAG_QUORUM : 0) |
                           (verdict->disk_stalled ? FLAG_DISK_STALLED : 0) |
-                          (observations != NULL ? FLAG_OBSERVATIONS : 0)));
+                          (observations != NULL ? FLAG_OBSERVATIONS : 0) |
+                          verdict->obstacles << OBSTACLES_SHIFT));
     write_u8(w, verdict->unreachable);
     name_encode(w, verdict->name, sizeof(verdict->name));
     write_u8(w, (uint8_t)verdict->finding_count);
@@ -135,6 +138,7 @@ err_t verdict_decode(struct verdict *out, struct observations *observations, boo
     *out = (struct verdict){.ready = (flags & FLAG_READY) != 0,
                             .has_quorum = (flags & FLAG_QUORUM) != 0,
                             .disk_stalled = (flags & FLAG_DISK_STALLED) != 0};
+    out->obstacles = flags >> OBSTACLES_SHIFT;
     out->unreachable = read_u8(&r);
     text_decode(&r, out->name, sizeof(out->name));
     reader_require(&r, server_name_is_valid(out->name));

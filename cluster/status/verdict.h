@@ -60,6 +60,7 @@ struct verdict {
     char name[SERVER_NAME_MAX]; /* node.name; empty if it is not set */
     bool ready, has_quorum, disk_stalled;
     uint8_t unreachable; /* the number of key servers to which the sender has no connection */
+    uint8_t obstacles;   /* to registration: a set of OBSTACLE_BIT values */
     size_t finding_count;
     struct finding findings[VERDICT_FINDING_MAX]; /* in order of precedence */
 };

@@ -209,6 +209,8 @@ static struct gm_outcome on_authenticated(struct gm_ike *ike, const struct ike2_
         return (struct gm_outcome){GM_OUTCOME_OFFER, .policy = &content->policy, .seq = seq};
     struct gm_outcome failure = {GM_OUTCOME_FAILED, .err = err,
                                  .stuck = error != 0 ? STUCK_REFUSED : STUCK_POLICY};
+    if (!ike2_notify_find(&effects->message.payloads, IKE2_N_VALID_TEKS, &failure.data))
+        failure.data = (struct bytes){0};
     const char *why = content->refusal[0] != '\0' ? content->refusal : err_text(err);
     if (error != 0)
         snprintf(failure.why, sizeof(failure.why), "refused by the key server: %s", ike2_notify_name(error));

@@ -216,6 +216,20 @@ void gm_keys_follow_directive(struct gm_keys *keys, const struct key_directive *
     gm_reports_expedite(keys->reports, env->now_ms + (keys->teks.out_spi != previous_spi ? 0 : wait_ms));
 }
 
+void gm_keys_keep_valid(struct gm_keys *keys, const struct valid_teks *valid)
+{
+    for (size_t i = 0; i < keys->teks.count; i++) {
+        const struct tek_entry *entry = &keys->teks.entries[i];
+        bool is_valid = entry->listed_seq >= valid->seq;
+        for (size_t k = 0; k < valid->count; k++)
+            is_valid |= valid->spis[k] == entry->tek.spi;
+        if (!is_valid)
+            tek_table_retire(&keys->teks, entry->tek.spi, keys->deleted_keep_ms, keys->env->now_ms);
+        keys->env->out->apply |= !is_valid;
+    }
+    gm_keys_advance(keys);
+}
+
 void gm_keys_advance(struct gm_keys *keys)
 {
     keys->env->out->apply |= tek_table_advance(&keys->teks, keys->env->now_ms);

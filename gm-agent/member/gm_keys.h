@@ -68,6 +68,7 @@ void gm_keys_supply_delays(const struct gm_keys *keys, struct push_received *rek
 void gm_keys_delete_teks(struct gm_keys *keys, const struct push_received *rekey);
 void gm_keys_install_rekey(struct gm_keys *keys, const struct push_received *rekey);
 void gm_keys_follow_directive(struct gm_keys *keys, const struct key_directive *directive);
+void gm_keys_keep_valid(struct gm_keys *keys, const struct valid_teks *valid); /* retires the other TEKs */
 /* Activates and expires the keys that are due. */
 void gm_keys_advance(struct gm_keys *keys);
 void gm_keys_clear(struct gm_keys *keys);

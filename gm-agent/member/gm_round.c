@@ -231,6 +231,15 @@ static struct gm_outcome accept_offer(struct agent *agent, const struct group_po
     return (struct gm_outcome){0};
 }
 
+/* An authenticated refusal may list the valid TEKs of a deleted group. Another cluster's list does not apply. */
+static void drop_withdrawn_teks(struct agent *agent, struct bytes data)
+{
+    static const struct group_policy no_policy;
+    struct valid_teks valid;
+    if (valid_teks_decode(&valid, data) == E_OK && is_same_cluster(agent, &no_policy))
+        gm_keys_keep_valid(&agent->keys, &valid);
+}
+
 void gm_round_on_outcome(struct agent *agent, struct gm_outcome outcome)
 {
     if (outcome.kind == GM_OUTCOME_OFFER)
@@ -239,6 +248,7 @@ void gm_round_on_outcome(struct agent *agent, struct gm_outcome outcome)
         outcome = (struct gm_outcome){GM_OUTCOME_FAILED, .err = E_STALE, .stuck = agent->stats.stuck,
                                       .why = "its cluster was replaced by a restore or recovery"};
     if (outcome.kind == GM_OUTCOME_FAILED) {
+        drop_withdrawn_teks(agent, outcome.data);
         fail_attempt(agent, &outcome);
         start_attempt(agent);
     } else if (outcome.kind == GM_OUTCOME_CONNECTED) {

@@ -133,7 +133,7 @@ const struct crl_summary *crl_index_find(const struct crl_index *index, const st
     return NULL;
 }
 
-static bool contains_all(struct bytes marks, struct bytes wanted)
+bool crl_marks_contain(struct bytes marks, struct bytes wanted)
 {
     size_t found = 0;
     for (size_t at = 0; at < marks.len; at += CRL_MARK_LEN)
@@ -149,7 +149,7 @@ bool crl_is_older(const struct crl_summary *crl, const struct crl_summary *other
         return order < 0;
     if (crl->this_update_s != other->this_update_s)
         return crl->this_update_s < other->this_update_s;
-    return !contains_all(crl->marks, other->marks);
+    return !crl_marks_contain(crl->marks, other->marks);
 }
 
 bool crl_marks_revoke(struct bytes marks, uint64_t issuer, struct x509_serial serial)
@@ -182,6 +182,19 @@ bool crl_stored_revokes(struct bytes stored, const uint64_t issuers[CRL_INDEX_CR
             return true;
     }
     return false;
+}
+
+size_t crl_stored_marks(struct bytes stored, struct bytes out[CRL_INDEX_CRL_MAX])
+{
+    struct crl_summary crl;
+    struct reader r = reader_over(stored);
+    size_t count = 0;
+    read_skip(&r, 1);
+    while (count < CRL_INDEX_CRL_MAX && r.err == E_OK && reader_left(&r) > 0) {
+        summary_decode(&r, &crl);
+        out[count++] = crl.marks;
+    }
+    return count;
 }
 
 err_t crl_series(uint64_t ca_id, struct bytes scope, uint8_t out[X509_PRINT_LEN])

@@ -74,6 +74,9 @@ bool crl_marks_revoke(struct bytes marks, uint64_t issuer, struct x509_serial se
 /* The same for an encoded index and the issuers of its CRLs. Logarithmic in the number of entries. */
 bool crl_stored_revokes(struct bytes stored, const uint64_t issuers[CRL_INDEX_CRL_MAX],
                         struct x509_serial serial);
+/* Lists the marks of each CRL in an encoded index, and returns the number of CRLs. */
+size_t crl_stored_marks(struct bytes stored, struct bytes out[CRL_INDEX_CRL_MAX]);
+bool crl_marks_contain(struct bytes marks, struct bytes wanted); /* all of them */
 
 /* Sets to ca_id the unknown issuers of those CRLs whose series shows that they are complete CRLs of that CA. */
 void crl_stored_find_issuer(struct bytes stored, uint64_t ca_id, uint64_t issuers[CRL_INDEX_CRL_MAX]);

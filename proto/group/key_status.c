@@ -73,3 +73,18 @@ void key_directive_read(struct reader *r, struct key_directive *out)
     out->reject_ms = read_u32(r);
     out->reject_count = read_spis(r, out->reject);
 }
+
+void valid_teks_encode(struct writer *w, const struct valid_teks *valid)
+{
+    write_u32(w, valid->seq);
+    write_spis(w, valid->spis, valid->count);
+}
+
+err_t valid_teks_decode(struct valid_teks *out, struct bytes data)
+{
+    struct reader r = reader_over(data);
+    out->seq = read_u32(&r);
+    out->count = read_spis(&r, out->spis);
+    read_rest(&r); /* Skip the fields of a later build. */
+    return reader_end(&r);
+}

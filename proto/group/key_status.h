@@ -39,6 +39,17 @@ struct key_directive {
     size_t reject_count;
 };
 
+/* The TEKs of a deleted group that remain valid: sequence number (4) | count (1), SPIs (4 each). Any other
+ * TEK that a member received before that sequence number has been withdrawn. */
+struct valid_teks {
+    uint32_t seq;
+    uint32_t spis[KEY_STATUS_SPI_MAX];
+    size_t count;
+};
+enum { VALID_TEKS_LEN_MAX = 4 + 1 + 4 * KEY_STATUS_SPI_MAX };
+void valid_teks_encode(struct writer *w, const struct valid_teks *valid);
+err_t valid_teks_decode(struct valid_teks *out, struct bytes data) MUST_USE;
+
 /* Sets the proven SPI and the proof. E_CRYPTO, E_NO_MEMORY. */
 err_t key_status_prove(struct key_status *status, const struct tek *tek) MUST_USE;
 bool key_status_proves(const struct key_status *status, const struct tek *tek);

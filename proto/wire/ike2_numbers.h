@@ -94,7 +94,8 @@ enum { MEMBER_BAG_WRAP_KEY = 1, MEMBER_BAG_AUTH_KEY = 2, MEMBER_BAG_SENDER_ID = 
     X(REPORT_ANSWER, 49618)                                                                                  \
     X(POLICY_REFUSED, 49619)                                                                                 \
     X(SHUTTING_DOWN, 49620)                                                                                  \
-    X(CONFIRM_KEYS, 49621)
+    X(CONFIRM_KEYS, 49621)                                                                                   \
+    X(VALID_TEKS, 49622)
 
 enum ike2_notify_type {
 #define X(name, number) IKE2_N_##name = (number),

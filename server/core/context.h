@@ -53,6 +53,8 @@ struct core_ports {
      * Optional; it requires is_connected and store. */
     err_t (*probe)(void *context, size_t probe, const struct host_port *target, struct bytes notice);
     bool (*is_connected)(void *context, const uint8_t node_id[NODE_ID_LEN]); /* also for this server */
+    /* As cluster_peer_verdict. Optional for a single server. */
+    const struct peer_verdict *(*peer_verdict)(void *context, const uint8_t node_id[NODE_ID_LEN]);
     /* Persist the digest of a rejected ksd.conf, so that a restart does not apply it. Optional. */
     bool (*refused_read)(void *context, uint8_t out[32]);
     void (*refused_write)(void *context, const uint8_t *digest); /* NULL clears it */

@@ -88,6 +88,11 @@ static enum ks_contact port_contact(void *context)
     return server->udp != NULL ? cluster_contact(server->cluster) : CONTACT_NONE;
 }
 
+static const struct peer_verdict *port_peer_verdict(void *context, const uint8_t node_id[NODE_ID_LEN])
+{
+    return cluster_peer_verdict(((struct server *)context)->cluster, node_id);
+}
+
 static bool port_is_connected(void *context, const uint8_t node_id[NODE_ID_LEN])
 {
     return cluster_is_connected(((struct server *)context)->cluster, node_id);
@@ -156,6 +161,7 @@ err_t server_core_open(struct server *server)
                                              .contact = port_contact,
                                              .probe = fencing_probe,
                                              .is_connected = port_is_connected,
+                                             .peer_verdict = port_peer_verdict,
                                              .store = port_store,
                                              .config_modified_ms = port_config_modified_ms,
                                              .audit = server_audit_change,

@@ -330,10 +330,12 @@ static void on_unknown_sa(struct core *core, const struct ike_path *path, const 
         session_send(core, path, writer_bytes(&w));
 }
 
+/* Deleted groups count too, because their members must be able to learn that their keys were withdrawn. */
 static bool is_enabled(const struct ks_state *state)
 {
-    for (size_t i = 0; i < state->group_count; i++)
-        if (state->groups[i]->record.config.protocol != GROUP_PROTOCOL_GDOI)
+    const struct ks_group *group;
+    for (size_t i = 0; (group = ks_state_nth_group(state, i)) != NULL; i++)
+        if (group->record.config.protocol != GROUP_PROTOCOL_GDOI)
             return true;
     return false;
 }

@@ -47,6 +47,24 @@ static void refuse(struct core *core, struct session *s, enum admit_result resul
                  (struct bytes){0});
 }
 
+/* Returns false, and sends nothing, unless an agent asks for a deleted group. */
+static bool refuse_deleted(struct core *core, struct session *s, const struct identity *group)
+{
+    struct valid_teks valid;
+    if (s->peer->level < PEER_CONFIRMS || !deleted_group_teks(core, group, &valid))
+        return false;
+    uint8_t data[VALID_TEKS_LEN_MAX];
+    struct writer list = writer_over(data, sizeof(data));
+    struct writer w = writer_over(core->gikev2->body, sizeof(core->gikev2->body));
+    struct payload_chain chain = ike2_body_begin(&w);
+    valid_teks_encode(&list, &valid);
+    ike2_notify_put(&chain, IKE2_N_AUTHORIZATION_FAILED, (struct bytes){0});
+    ike2_notify_put(&chain, IKE2_N_VALID_TEKS, writer_bytes(&list));
+    core_count(core, METRIC_IKEV2_REFUSED);
+    reply(core, s, writer_bytes(&w));
+    return true;
+}
+
 /* Writes a body into the server's buffer. Its keys are wrapped for this session alone. */
 static struct bytes body_of(struct core *core, const struct session *s, const struct push_content *content,
                             bool is_rekey)
@@ -227,6 +245,8 @@ void gikev2_register(struct core *core, struct session *s, const struct ike2_mes
         result = ADMIT_NO_CAPACITY;
     if (result == ADMIT_GRANTED)
         admit_commit(core, &commit->peer, &offer, wanted.sender_ids, on_admitted, commit);
+    else if (refuse_deleted(core, s, &wanted.group))
+        free(commit);
     else
         on_admitted(commit, result, NULL);
 }

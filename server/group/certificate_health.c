@@ -1,5 +1,6 @@
 /* certificate_health.c - decides whether members that have certificates can authenticate with this server. */
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "base/text/time_text.h"
 #include "server/group/group_internal.h"
@@ -7,13 +8,15 @@
 /* The warning starts 30 days before the expiry, but not before the last fifth of the certificate's lifetime.
  * A short-lived certificate that is renewed on time therefore causes none. */
 enum { WARN_S = 30 * 86400, WARN_FRACTION = 5 };
+enum { VERIFY_INTERVAL_MS = 60000 };
 
 void certificate_reloaded(struct core *core)
 {
     const struct x509_own *own = core->config->own;
     struct own_validity *validity = &core->manager->validity;
     struct x509_facts facts;
-    *validity = (struct own_validity){.until_s = UINT64_MAX, .warn_s = UINT64_MAX};
+    *validity =
+        (struct own_validity){.until_s = UINT64_MAX, .warn_s = UINT64_MAX, .trusted_until_s = UINT64_MAX};
     for (size_t i = 0; own != NULL && i < x509_own_count(own); i++) {
         if (x509_look(x509_own_cert(own, i), &facts) != E_OK)
             continue;
@@ -65,4 +68,43 @@ condition_set certificate_conditions(const struct core *core, char *detail)
     if (now_s >= own->warn_s)
         return describe(CONDITION_BIT(CERTIFICATE_EXPIRES), first, "expires at", own->until_s, detail);
     return 0;
+}
+
+/* Members may trust a CA that is not a trust anchor here, so only revocation and expiry are conclusive. */
+static uint64_t trusted_until_s(const struct x509_own *own, const struct x509_trust *trust, uint64_t now_s)
+{
+    struct identity id;
+    struct x509_claim claim = {.id = &id, .router_certificates = true};
+    struct verify_key *key = NULL;
+    struct x509_seen seen;
+    for (; claim.count < x509_own_count(own); claim.count++)
+        claim.certs[claim.count] = x509_own_cert(own, claim.count);
+    err_t err = x509_own_identity(own, &(struct identity){0}, &id);
+    if (err == E_OK)
+        err = x509_verify_seen(trust, &claim, now_s, &key, &seen);
+    verify_key_free(key);
+    if (err == E_OK)
+        return seen.path.until_s;
+    return err == E_CERT_REVOKED || err == E_CERT_EXPIRED ? 0 : UINT64_MAX;
+}
+
+void certificate_tick(struct core *core)
+{
+    struct own_validity *own = &core->manager->validity;
+    if (core->now_ms < own->check_ms && own->trust_version == trust_version(core))
+        return;
+    const struct x509_trust *trust = trust_find(core);
+    own->check_ms = core->now_ms + VERIFY_INTERVAL_MS;
+    own->trust_version = trust_version(core);
+    own->trusted_until_s =
+        trust != NULL ? trusted_until_s(core->config->own, trust, core_calendar_s(core)) : UINT64_MAX;
+}
+
+bool certificate_fails_within(const struct core *core, uint64_t period_s)
+{
+    const struct own_validity *own = &core->manager->validity;
+    uint64_t now_s = core_calendar_s(core), anchors_s = core->manager->trust.last_anchor_s;
+    return core->config->own == NULL || now_s < own->from_s ||
+           now_s + period_s > MIN(own->until_s, own->trusted_until_s) ||
+           (anchors_s != 0 && now_s + period_s > anchors_s);
 }

@@ -9,6 +9,7 @@
 #include "cluster/access/access.h"
 #include "cluster/keys/inband.h"
 #include "cluster/keys/replacement.h"
+#include "cluster/keys/schedule_reset.h"
 #include "cluster/keys/timing.h"
 #include "server/group/channel_acks.h"
 #include "server/group/group_internal.h"
@@ -68,7 +69,7 @@ static struct identity identity_of(const struct channel *channel)
 static struct channel_group *list_of(struct core *core, uint32_t group_id)
 {
     struct channel_group **lists = core->manager->channels, **unused = NULL;
-    for (size_t i = 0; i < GROUP_MAX; i++) {
+    for (size_t i = 0; i < GROUP_TASK_MAX; i++) {
         if (lists[i] != NULL && lists[i]->group_id == group_id)
             return lists[i];
         if (lists[i] == NULL && unused == NULL)
@@ -84,6 +85,15 @@ static struct channel_group *list_of(struct core *core, uint32_t group_id)
     pacer_start(&list->pacer, KEYS_DEFAULT_KBPS, KEYS_MIN_KBPS);
     *unused = list;
     return list;
+}
+
+/* The channels of a deleted group stay open, so that a reset can still delete the members' keys. */
+static const struct ks_group *group_of(const struct core *core, const struct channel_group *list)
+{
+    const struct ks_state *state = core_state(core);
+    const struct ks_group *group = ks_state_any_group(state, list->group_id);
+    return group != NULL && schedule_can_reset_deleted(state, group) ? group
+                                                                     : ks_state_group(state, list->group_id);
 }
 
 static void revisit(struct core *core, struct channel_group *list, uint64_t at_ms)
@@ -151,7 +161,7 @@ uint32_t channel_group_id(const struct channel *channel)
 void channel_answered(struct core *core, struct channel *channel, bool accepted)
 {
     struct channel_group *list = channel->list;
-    const struct ks_group *group = ks_state_group(core_state(core), list->group_id);
+    const struct ks_group *group = group_of(core, list);
     if (core->now_ms - channel->sent_ms < CHANNEL_RTO_MS) /* Later, it may answer a retransmission. */
         pacer_rtt(&list->pacer, core->now_ms - channel->sent_ms);
     pacer_acked(&list->pacer, list->cursor != NULL, core->now_ms);
@@ -324,6 +334,8 @@ static void visit(struct core *core, const struct ks_group *group, struct channe
         reset(core, group, channel);
         return;
     }
+    if (ks_state_group(core_state(core), group->record.id) == NULL)
+        return; /* A deleted group distributes no keys. */
     /* An unconfirmed member may have been evicted elsewhere, so it gets only what a registration here would. */
     if (standing == STANDING_UNCONFIRMED &&
         (contact != CONTACT_MINORITY || channel->held.seq != group->record.seq))
@@ -352,7 +364,7 @@ static void start_pass(struct core *core, const struct ks_group *group, struct c
 
 static void step(struct core *core, struct channel_group *list, uint64_t *next_ms)
 {
-    const struct ks_group *group = ks_state_group(core_state(core), list->group_id);
+    const struct ks_group *group = group_of(core, list);
     size_t outstanding = list->outstanding;
     struct prepared prepared;
     prepared.valid = false; /* The rest is too large to clear on every tick. */
@@ -377,7 +389,7 @@ static void step(struct core *core, struct channel_group *list, uint64_t *next_m
 
 void channel_tick(struct core *core, uint64_t *next_ms)
 {
-    for (size_t i = 0; i < GROUP_MAX; i++) {
+    for (size_t i = 0; i < GROUP_TASK_MAX; i++) {
         struct channel_group *list = core->manager->channels[i];
         if (list == NULL)
             continue;
@@ -391,7 +403,7 @@ void channel_tick(struct core *core, uint64_t *next_ms)
 
 void channel_recheck(struct core *core, uint32_t group_id)
 {
-    for (size_t i = 0; i < GROUP_MAX; i++) {
+    for (size_t i = 0; i < GROUP_TASK_MAX; i++) {
         struct channel_group *list = core->manager->channels[i];
         if (list != NULL && (group_id == 0 || list->group_id == group_id))
             revisit(core, list, core->now_ms);
@@ -400,6 +412,6 @@ void channel_recheck(struct core *core, uint32_t group_id)
 
 void channel_close_all(struct core *core)
 {
-    for (size_t i = 0; i < GROUP_MAX; i++)
+    for (size_t i = 0; i < GROUP_TASK_MAX; i++)
         free(core->manager->channels[i]);
 }

@@ -264,7 +264,7 @@ static bool is_confirmed(const struct core *core, const struct ks_group *group, 
 
 void delivery_driver_tick(struct core *core, uint64_t *next_ms)
 {
-    for (size_t i = 0; i < GROUP_MAX; i++) {
+    for (size_t i = 0; i < GROUP_TASK_MAX; i++) {
         struct group_task *task = &core->manager->tasks[i];
         if (task->group_id == 0 || task->push == NULL)
             continue;
@@ -313,7 +313,7 @@ void delivery_driver_over(struct core *core, const struct apply_result *result)
 
 struct delivery *delivery_find(struct core *core, const uint8_t kek_spi[KEK_SPI_LEN])
 {
-    for (size_t i = 0; i < GROUP_MAX; i++) {
+    for (size_t i = 0; i < GROUP_TASK_MAX; i++) {
         struct delivery *run = core->manager->tasks[i].push;
         if (run != NULL && memcmp(run->kek_spi, kek_spi, KEK_SPI_LEN) == 0)
             return run;

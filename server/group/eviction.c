@@ -141,8 +141,10 @@ void eviction_tick(struct core *core, uint64_t *next_ms)
     const struct ks_state *state = core_state(core);
     if (!core->ready || !core_is_primary(core))
         return;
-    for (size_t i = 0; i < state->group_count; i++) {
-        const struct ks_group *group = state->groups[i];
+    size_t count =
+        state->group_count + (state->level >= DELETED_RESET_LEVEL ? state->policy.removed_count : 0);
+    for (size_t i = 0; i < count; i++) {
+        const struct ks_group *group = ks_state_nth_group(state, i);
         struct group_task *task =
             group->keys.notice_count > 0 ? group_task_get(core, group->record.id) : NULL;
         for (size_t k = 0; task != NULL && k < group->keys.notice_count; k++) {

@@ -86,6 +86,12 @@ err_t core_push_look(const struct core *core, const char *group, char **out, siz
 condition_set core_conditions(const struct core *core); /* the group manager's share of condition.def */
 /* The part of that which concerns certificates. detail, unless NULL, has READINESS_TEXT_MAX bytes. */
 condition_set certificate_conditions(const struct core *core, char *detail);
+/* Returns the OBSTACLE_BIT values that keep this server, which has these conditions, from registering members. */
+uint8_t postponement_obstacles(const struct core *core, condition_set conditions);
+/* Lists the TEKs that members of a deleted group may still use. False unless the identity is that of a
+ * deleted group and this server has a quorum. */
+struct valid_teks;
+bool deleted_group_teks(const struct core *core, const struct identity *identity, struct valid_teks *out);
 const char *core_engine_fault(const struct core *core); /* why rekeying is stalled, or NULL */
 /* Returns the cluster time at which minority service ends, or 0 if none is in progress. */
 uint64_t core_minority_until_ms(const struct core *core);

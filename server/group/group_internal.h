@@ -7,7 +7,8 @@
 #include "server/group/delivery.h"
 
 enum {
-    SIGNER_MAX = 2, /* the current signing key and the previous one */
+    SIGNER_MAX = 2,                 /* the current signing key and the previous one */
+    GROUP_TASK_MAX = 2 * GROUP_MAX, /* for active and deleted groups */
     QUARANTINE_PER_SECOND_MAX = 200,
     WORKER_STUCK_MS = 10000,
     SIGN_KEY_STUCK_MS = 120000, /* Generating an RSA key can be slow. */
@@ -57,7 +58,8 @@ struct group_task {
     struct delivery_tally *tally; /* while the result of a large delivery is being recorded */
     bool done_proposed;           /* PUSH_TALLY or PUSH_DONE awaits its commit. */
     struct eviction_run evictions[KEK_NOTICE_MAX];
-    uint64_t step_check_ms; /* when to check next whether a key replacement can advance */
+    uint64_t step_check_ms;     /* when to check next whether a key replacement can advance */
+    uint64_t obstacle_check_ms; /* when to check next whether a postponed reset can start */
     struct time_repair time_repair;
     struct rekey_step step;
     uint64_t step_ms; /* when step last changed */
@@ -78,8 +80,8 @@ struct seal_job {
 extern const struct job_type seal_job_type;
 
 struct group_manager {
-    struct group_task tasks[GROUP_MAX];
-    struct channel_group *channels[GROUP_MAX]; /* NULL: unused */
+    struct group_task tasks[GROUP_TASK_MAX];
+    struct channel_group *channels[GROUP_TASK_MAX]; /* NULL: unused */
     struct rekey_request *requests;
     size_t request_count;
     uint32_t unreviewed[GROUP_MAX]; /* IDs of changed groups whose ACL warnings are not logged yet */
@@ -116,6 +118,9 @@ struct group_manager {
     struct own_validity { /* of ike.certificate, including its CA certificates */
         uint64_t from_s, warn_s, until_s;
         bool ca_expires_first;
+        uint64_t trusted_until_s; /* according to the trust anchors and CRLs; 0: revoked or expired */
+        uint64_t check_ms,
+            trust_version; /* It is verified again at that time, or when the version changes. */
     } validity;
     struct minority {
         enum ks_contact contact;
@@ -188,5 +193,17 @@ void revocation_recheck(struct core *core);
 
 /* certificate_health.c */
 void certificate_reloaded(struct core *core);
+void certificate_tick(struct core *core);
+/* Whether certificate authentication with this server is known to fail now or within that many seconds. */
+bool certificate_fails_within(const struct core *core, uint64_t period_s);
+
+/* postponement.c */
+/* Returns why some member could not register again after a reset. May visit all members. */
+enum obstacle postponement_find_obstacle(const struct core *core, const struct ks_group *group);
+bool postponement_has_reset(const struct core *core, const struct ks_group *group); /* that is still needed */
+void postponement_log(const struct ks_group *group);
+
+/* deleted_group.c: returns an empty directive unless the report is for a deleted group. */
+struct key_directive deleted_group_directive(const struct core *core, const struct member_report *report);
 
 #endif

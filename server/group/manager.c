@@ -84,10 +84,11 @@ void group_manager_tick(struct core *core, uint64_t *next_ms)
 {
     if (core_is_ready(core)) {
         signing_tick(core);
+        trust_tick(core);
+        certificate_tick(core);
         rekey_tick(core, next_ms);
         confirmation_tick(core, next_ms);
         minority_tick(core);
-        trust_tick(core);
         revocation_tick(core);
         log_new_conflict(core);
     }
@@ -109,6 +110,17 @@ static void log_peer_bar(const struct cmd_peer_barred *c, const struct apply_res
         event(KS_GM_READMITTED, member, group);
     else
         event(KS_GM_PUT_OUT, member, group, " by ", c->bar.by);
+}
+
+static void keys_applied(struct core *core, const struct apply_result *result)
+{
+    char text[RESET_CAUSES_TEXT_MAX];
+    if (result->reset_causes != 0)
+        event(KS_GROUP_RESET, result->group->record.config.name,
+              reset_causes_format(result->reset_causes, text));
+    if (core_is_primary(core) && result->group->pushing)
+        delivery_driver_begin(core, result->group);
+    channel_recheck(core, result->group_id);
 }
 
 void group_manager_applied(struct core *core, const struct command *command,
@@ -154,9 +166,11 @@ void group_manager_applied(struct core *core, const struct command *command,
         break;
     case CMD_REKEY:
     case CMD_KEYS_MADE:
-        if (core_is_primary(core) && result->group->pushing)
-            delivery_driver_begin(core, result->group);
-        channel_recheck(core, result->group_id);
+        keys_applied(core, result);
+        break;
+    case CMD_RESET_POSTPONED:
+        if (result->changed)
+            postponement_log(result->group);
         break;
     case CMD_PUSH_TALLY:
         delivery_driver_tallied(core, &command->u.push_tally);

@@ -245,6 +245,8 @@ bool member_status_report(struct core *core, const struct identity *sender, cons
             answer.report_soon = true;
         confirmation_receive(core, group, member, sender, &report.keys);
     }
+    if (group == NULL)
+        answer.keys = deleted_group_directive(core, &report);
     if (report.time.pseudotime_us != 0 && (member != NULL || answer.no_quorum))
         answer.pseudotime_us = rekey_terms_time(&group->record, core_cluster_now(core)).pseudotime_us;
     if (answer.pseudotime_us != 0 && member != NULL && is_current(core, group, &report))

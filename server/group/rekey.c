@@ -11,12 +11,12 @@
 #include "proto/group/rekey_bundle.h"
 #include "server/group/group_internal.h"
 
-enum { DRAFT_RETRY_MS = 1000, KEY_GRACE_MS = 5000 };
+enum { DRAFT_RETRY_MS = 1000, KEY_GRACE_MS = 5000, OBSTACLE_CHECK_MS = 2000 };
 enum { CAPACITY_WARN_PERCENT = 80, CAPACITY_WARN_GAP_MS = 86400000 };
 
 struct group_task *group_task_find(const struct core *core, uint32_t group_id)
 {
-    for (size_t i = 0; i < GROUP_MAX; i++)
+    for (size_t i = 0; i < GROUP_TASK_MAX; i++)
         if (core->manager->tasks[i].group_id == group_id)
             return &core->manager->tasks[i];
     return NULL;
@@ -79,7 +79,8 @@ static err_t propose(struct core *core, uint32_t group_id, const struct command 
     struct proposed *proposed = malloc(sizeof(*proposed));
     if (proposed == NULL)
         return E_NO_MEMORY;
-    *proposed = (struct proposed){core, group_id, command->type != CMD_RUNWAY_SET};
+    *proposed =
+        (struct proposed){core, group_id, command->type == CMD_KEYS_MADE || command->type == CMD_REKEY};
     err_t err = core_propose(core, command, on_committed, proposed);
     if (err != E_OK)
         free(proposed);
@@ -149,10 +150,50 @@ static err_t seal(struct core *core, const struct ks_group *group, struct rekey_
     return err;
 }
 
+static void propose_obstacle(struct core *core, struct group_task *task, enum obstacle obstacle)
+{
+    const struct command command = {.type = CMD_RESET_POSTPONED,
+                                    .time_ms = core_cluster_now(core),
+                                    .u.reset_postponed = {task->group_id, obstacle}};
+    task->busy = true;
+    err_t err = propose(core, task->group_id, &command);
+    if (err != E_OK)
+        finish(core, task, err, 0);
+}
+
+/* Returns true if the rekey is a precautionary reset that must wait. Once that is committed, the schedule
+ * continues with the group's other rekeys. */
+static bool postpone_reset(struct core *core, struct group_task *task, const struct ks_group *group,
+                           const struct rekey_due *due)
+{
+    if (due->kind != REKEY_RESET || due->old_teks == OLD_TEKS_DELETE_NOW ||
+        timeline_must_reset(&group->keys) || core_state(core)->level < RESET_CAUSES_LEVEL)
+        return false;
+    enum obstacle obstacle = postponement_find_obstacle(core, group);
+    if (obstacle != OBSTACLE_NONE)
+        propose_obstacle(core, task, obstacle);
+    return obstacle != OBSTACLE_NONE;
+}
+
+static void review_postponement(struct core *core, const struct ks_group *group)
+{
+    struct group_task *task =
+        group->keys.reset_obstacle != OBSTACLE_NONE ? group_task_get(core, group->record.id) : NULL;
+    if (task == NULL || task->busy || core->now_ms < task->obstacle_check_ms)
+        return;
+    task->obstacle_check_ms = core->now_ms + OBSTACLE_CHECK_MS;
+    enum obstacle obstacle =
+        postponement_has_reset(core, group) ? postponement_find_obstacle(core, group) : OBSTACLE_NONE;
+    if (obstacle != group->keys.reset_obstacle)
+        propose_obstacle(core, task, obstacle);
+}
+
 static void draft_begin(struct core *core, struct group_task *task, const struct rekey_due *due)
 {
     struct rekey_draft *draft = NULL;
-    const struct ks_group *group = ks_state_group(core_state(core), due->group_id);
+    const struct ks_group *group = ks_state_any_group(core_state(core), due->group_id);
+    if (postpone_reset(core, task, group, due))
+        return;
     struct rekey_due now = *due;
     now.level1.split = minority_contact(core, group) == CONTACT_SPLIT;
     task->busy = true;
@@ -216,9 +257,13 @@ static void report_missing_key(struct core *core)
 /* Also runs on each tick, because a snapshot can remove groups without a command. */
 void rekey_drop_removed(struct core *core)
 {
-    for (size_t i = 0; i < GROUP_MAX; i++) {
+    for (size_t i = 0; i < GROUP_TASK_MAX; i++) {
         struct group_task *task = &core->manager->tasks[i];
-        if (task->group_id != 0 && ks_state_group(core_state(core), task->group_id) == NULL)
+        if (task->group_id == 0 || ks_state_group(core_state(core), task->group_id) != NULL)
+            continue;
+        if (ks_state_any_group(core_state(core), task->group_id) != NULL)
+            delivery_driver_stop(task); /* A deleted group keeps its task, to be reset and to send notices. */
+        else
             task_free(core, task);
     }
 }
@@ -229,7 +274,7 @@ static void start_due(struct core *core, uint64_t *next_ms)
     uint64_t plan_next_ms;
     uint64_t cluster_ms = core_cluster_now(core);
     size_t count = schedule_rekeys(core_state(core), cluster_ms, due, GROUP_MAX, &plan_next_ms);
-    for (size_t i = 0; i < GROUP_MAX; i++)
+    for (size_t i = 0; i < GROUP_TASK_MAX; i++)
         core->manager->tasks[i].due = false;
     if (plan_next_ms != UINT64_MAX && plan_next_ms > cluster_ms &&
         core->now_ms + (plan_next_ms - cluster_ms) < *next_ms)
@@ -241,7 +286,7 @@ static void start_due(struct core *core, uint64_t *next_ms)
         task->due = true;
         if (task->busy)
             continue;
-        if (group_awaits_upstream(core, ks_state_group(core_state(core), due[i].group_id)))
+        if (group_awaits_upstream(core, ks_state_any_group(core_state(core), due[i].group_id)))
             continue;
         if (core->now_ms >= task->retry_ms)
             draft_begin(core, task, &due[i]);
@@ -278,18 +323,20 @@ void rekey_tick(struct core *core, uint64_t *next_ms)
     for (size_t i = 0; i < core_state(core)->group_count; i++)
         warn_of_capacity(core, core_state(core)->groups[i]);
     if (!core_is_primary(core)) {
-        for (size_t i = 0; i < GROUP_MAX; i++)
+        for (size_t i = 0; i < GROUP_TASK_MAX; i++)
             delivery_driver_stop(&core->manager->tasks[i]);
         return;
     }
     resume_deliveries(core);
     start_due(core, next_ms);
     start_runways(core, next_ms);
+    for (size_t i = 0; i < core_state(core)->group_count; i++)
+        review_postponement(core, core_state(core)->groups[i]);
 }
 
 void rekey_close(struct core *core)
 {
-    for (size_t i = 0; i < GROUP_MAX; i++)
+    for (size_t i = 0; i < GROUP_TASK_MAX; i++)
         task_free(core, &core->manager->tasks[i]);
 }
 

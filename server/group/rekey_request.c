@@ -156,7 +156,7 @@ err_t rekey_request_submit(struct core *core, const struct ks_group *group,
     struct command command = {
         .type = CMD_KEYS_ASKED,
         .time_ms = core_cluster_now(core),
-        .u.keys_asked = {group->record.id, wanted->what, wanted->operation, wanted->seen_seq}};
+        .u.keys_asked = {group->record.id, wanted->what, wanted->operation, .seen_seq = wanted->seen_seq}};
     err_t err = core_propose(core, &command, on_committed, request);
     if (err == E_OK)
         return E_OK;

@@ -48,7 +48,7 @@ static bool is_credible(struct time_repair *repair, const struct identity *sende
 static void on_committed(void *context, const struct apply_result *result)
 {
     struct core *core = context;
-    for (size_t i = 0; i < GROUP_MAX; i++) {
+    for (size_t i = 0; i < GROUP_TASK_MAX; i++) {
         struct time_repair *repair = &core->manager->tasks[i].time_repair;
         if (repair->proposed && result->err != E_OK)
             repair->alone_ms = 0;
@@ -76,9 +76,12 @@ void time_repair_report(struct core *core, const struct ks_group *group, const s
         core->now_ms < repair->request_ms || !needs_request(group, report->keys.out, cluster_ms))
         return;
     enum key_request kind = behind ? REQUEST_REKEY : mixed ? REQUEST_RESET : REQUEST_REPLACE;
-    struct command command = {.type = CMD_KEYS_ASKED,
-                              .time_ms = cluster_ms,
-                              .u.keys_asked = {.group_id = group->record.id, .kind = kind}};
+    if (kind == REQUEST_RESET && (group->keys.reset_causes & 1U << RESET_PSEUDOTIME) != 0)
+        return; /* That reset is postponed. */
+    struct command command = {
+        .type = CMD_KEYS_ASKED,
+        .time_ms = cluster_ms,
+        .u.keys_asked = {.group_id = group->record.id, .kind = kind, .repairs_time = true}};
     repair->request_ms = core->now_ms + REQUEST_GAP_MS;
     repair->proposed = core_propose(core, &command, on_committed, core) == E_OK;
     if (!repair->proposed)

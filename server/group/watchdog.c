@@ -85,8 +85,12 @@ void watchdog_tick(struct core *core)
     struct watchdog *watch = &core->manager->watchdog;
     const struct ks_group *group = NULL;
     bool primary = core->ready && core_is_primary(core);
-    for (size_t i = 0; i < GROUP_MAX && !primary; i++)
-        core->manager->tasks[i].step_ms = core->now_ms; /* A new primary gets the full time. */
+    for (size_t i = 0; i < GROUP_TASK_MAX; i++) {
+        struct group_task *task = &core->manager->tasks[i];
+        if (!primary || (task->group_id != 0 && ks_state_group(core_state(core), task->group_id) == NULL))
+            task->step_ms =
+                core->now_ms; /* A new primary gets the full time, and so does a restored group. */
+    }
     const char *fault = find_fault(core, primary, &group);
     if (worker_stuck(core)) {
         fault = engine_fault_worker;

@@ -189,7 +189,7 @@ void branch_removal_report(const struct branch_removal *removal, struct op *op)
     const struct ks_state *state = cluster_state(op->cluster);
     uint64_t now_ms = cluster_now_ms(op->cluster);
     json_t *list = json_array();
-    uint64_t ends_ms = evictions_add_deleted(&list, state, now_ms);
+    uint64_t ends_ms = evictions_add_deleted(&list, state, now_ms, false);
     for (size_t i = 0; i < state->group_count; i++) {
         const struct ks_group *group = state->groups[i];
         const struct eviction_progress progress = timeline_eviction_step(group, now_ms);

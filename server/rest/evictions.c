@@ -3,6 +3,8 @@
 #include <sys/param.h>
 
 #include "api/view/view_doc.h"
+#include "cluster/keys/schedule_reset.h"
+#include "cluster/keys/timing.h"
 #include "server/rest/rest.h"
 
 static const struct {
@@ -42,12 +44,31 @@ json_t *evictions_external_json(const struct ks_group *group)
                       &(struct eviction_progress){0});
 }
 
-/* The record of a deleted group's holders is not maintained (cluster/access/revoke.c), so every such group counts. */
-uint64_t evictions_add_deleted(json_t **list, const struct ks_state *state, uint64_t now_ms)
+static struct eviction_progress deleted_progress(const struct ks_state *state, const struct ks_group *group,
+                                                 uint64_t now_ms)
+{
+    const struct key_replacement *r = &group->keys.replacement;
+    if (schedule_resets_deleted(state, group, now_ms))
+        return (struct eviction_progress){EVICTION_REQUESTED,
+                                          .deadline_ms = now_ms + timing_deletion_ms(group)};
+    if (r->step == REPLACEMENT_DELETING && now_ms < r->done_ms)
+        return (struct eviction_progress){EVICTION_DELETING, .deadline_ms = r->done_ms};
+    return (struct eviction_progress){0};
+}
+
+uint64_t evictions_add_deleted(json_t **list, const struct ks_state *state, uint64_t now_ms, bool with_done)
 {
     uint64_t last_ms = now_ms;
     for (size_t i = 0; i < state->policy.removed_count; i++) {
         const struct ks_group *group = state->policy.removed[i];
+        if (schedule_can_reset_deleted(state, group)) {
+            const struct eviction_progress progress = deleted_progress(state, group, now_ms);
+            if (progress.step != EVICTION_NONE ||
+                (with_done && group->keys.replacement.step != REPLACEMENT_NONE))
+                *list = view_append(*list, evictions_group_json(group, &progress));
+            last_ms = MAX(last_ms, progress.deadline_ms);
+            continue;
+        }
         uint64_t end_ms =
             ks_group_teks_end_ms(&group->record) + (uint64_t)group->record.config.deactivation_s * 1000;
         bool is_exposed = timeline_has_request(group, REQUEST_RESET) ||
@@ -77,7 +98,7 @@ static err_t run_list(struct op *op)
             timeline_eviction_progress(state->groups[i], cluster_now_ms(op->cluster));
         list = view_append(list, evictions_group_json(state->groups[i], &progress));
     }
-    evictions_add_deleted(&list, state, cluster_now_ms(op->cluster));
+    evictions_add_deleted(&list, state, cluster_now_ms(op->cluster), true);
     reply_json(&op->reply, 200, json_pack("{s:o}", "evictions", list));
     return op_finish(op, E_OK);
 }

@@ -10,7 +10,8 @@
 json_t *evictions_group_json(const struct ks_group *group, const struct eviction_progress *progress);
 /* Describes a group whose traffic keys only external key servers can replace. */
 json_t *evictions_external_json(const struct ks_group *group);
-/* Appends the deleted groups whose traffic keys are still valid. Returns when the last key expires, or now_ms. */
-uint64_t evictions_add_deleted(json_t **list, const struct ks_state *state, uint64_t now_ms);
+/* Appends the deleted groups whose exposed keys are still in use and, if with_done is set, those that have
+ * completed a key replacement. Returns when the last exposed key is deleted or expires, or now_ms. */
+uint64_t evictions_add_deleted(json_t **list, const struct ks_state *state, uint64_t now_ms, bool with_done);
 
 #endif

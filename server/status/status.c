@@ -51,6 +51,7 @@ static void judge(const struct status_source *source, struct verdict *out, char 
     cluster_verdict_begin(source->cluster, out);
     memcpy(out->name, core->config->name, sizeof(out->name));
     verdict_set_findings(out, conditions, details);
+    out->obstacles = postponement_obstacles(core, conditions);
     enum condition cause = readiness_of(conditions).cause;
     condition_format(cause, details[cause] != NULL ? details[cause] : "", reason);
 }

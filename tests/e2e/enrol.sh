@@ -98,8 +98,9 @@ netlab_in gm2 "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm2.conf" clear crypto gdoi
 check "it returns once it is admitted" netlab_wait 20 e2e_log_at_least gm2 GM_REGS_COMPL $((completed + 1))
 netlab_in ks1 curl -sf -o /dev/null -X PATCH -H 'Content-Type: application/json' -d '{"identity": 4444}' \
     http://127.0.0.1:8480/v1/policy/groups/G1
-check "access has not ended while a renumbered group has valid keys" \
-    removed 10.1.14.2 '(.access_ended | not) and [.evictions[].state] == ["expiring"] and .access_ends == .evictions[0].ends'
+check "a removal also ends the keys of a renumbered group" \
+    removed 10.1.14.2 '.access_ended and [.evictions[].state] == ["done"]'
+check "and the log gives the cause" e2e_log_at_least ks1 'KS_GROUP_RESET.*lost access.*deleted or renumbered' 1
 netlab_stop gm1
 check "an agent that is terminated disables the forwarding that it enabled" \
     [ "$(netlab_in gm1 sysctl -n net.ipv4.conf.lan0.forwarding)" = 0 ]

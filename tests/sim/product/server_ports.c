@@ -292,6 +292,11 @@ static err_t port_probe(void *context, size_t number, const struct host_port *ta
     return E_OK;
 }
 
+static const struct peer_verdict *port_peer_verdict(void *context, const uint8_t node_id[NODE_ID_LEN])
+{
+    return cluster_peer_verdict(((struct sim_server *)context)->cluster, node_id);
+}
+
 static bool port_is_connected(void *context, const uint8_t node_id[NODE_ID_LEN])
 {
     return cluster_is_connected(((struct sim_server *)context)->cluster, node_id);
@@ -316,6 +321,7 @@ struct core_ports server_ports(struct sim_server *s)
                                .contact = port_contact,
                                .probe = port_probe,
                                .is_connected = port_is_connected,
+                               .peer_verdict = port_peer_verdict,
                                .store = port_store,
                                .refused_read = port_refused_read,
                                .refused_write = port_refused_write};

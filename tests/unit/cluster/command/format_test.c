@@ -225,6 +225,8 @@ static void draw_join_record(struct draw *d, struct join_record *r)
 static void draw_keys_record(struct draw *d, struct keys_record *r)
 {
     *r = draw_keys(d);
+    r->reset_causes = coin(d) ? draw_below(d, 1U << RESET_CAUSE_COUNT) : 0;
+    r->reset_obstacle = coin(d) ? draw_below(d, OBSTACLE_COUNT) : OBSTACLE_NONE;
     if (coin(d))
         return;
     r->replacement = (struct key_replacement){.step = 1 + draw_below(d, REPLACEMENT_DONE),
@@ -387,6 +389,7 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
         optional(l, 3, v->group_record.delivery_kbps != 0);
         break;
     case ROW_keys_record:
+        optional(l, 5, v->keys_record.reset_causes != 0 || v->keys_record.reset_obstacle != OBSTACLE_NONE);
         optional(l, 4, v->keys_record.replacement.step != REPLACEMENT_NONE);
         break;
     case ROW_departure_record:
@@ -455,6 +458,8 @@ static void extend_command(struct draw *d, struct command *c)
         extend_node(d, &c->u.node_set.node);
     if (c->type == CMD_PSK_SET && coin(d))
         snprintf(c->u.psk_set.psk.names, PSK_NAMES_MAX, "vault%u.example.net", draw_u32(d));
+    if (c->type == CMD_KEYS_ASKED)
+        c->u.keys_asked.repairs_time = coin(d);
     if (c->type == CMD_PUSH_DONE && coin(d))
         c->u.push_done.measured_kbps = draw_u32(d);
     if (c->type == CMD_REKEY && draw_below(d, 3) == 0) {
@@ -502,6 +507,9 @@ static void command_levels(struct levels *l, const struct command *c)
         break;
     case CMD_PSK_SET:
         essential(l, 2, c->u.psk_set.psk.names[0] != '\0');
+        break;
+    case CMD_KEYS_ASKED:
+        optional(l, 5, c->u.keys_asked.repairs_time);
         break;
     case CMD_PUSH_DONE:
         optional(l, 3, c->u.push_done.measured_kbps != 0);

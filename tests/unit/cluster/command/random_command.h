@@ -158,8 +158,11 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
         draw_command_rekey(d, &c->u.rekey);
         return;
     case CMD_KEYS_ASKED:
-        c->u.keys_asked =
-            (struct cmd_keys_asked){draw_u32(d), draw_below(d, REQUEST_KIND_COUNT), draw_u64(d), draw_u32(d)};
+        c->u.keys_asked = (struct cmd_keys_asked){draw_u32(d), draw_below(d, REQUEST_KIND_COUNT), draw_u64(d),
+                                                  draw_u32(d), false};
+        return;
+    case CMD_RESET_POSTPONED:
+        c->u.reset_postponed = (struct cmd_reset_postponed){draw_u32(d), draw_below(d, OBSTACLE_COUNT)};
         return;
     case CMD_HOLDERS_UNKNOWN:
         c->u.holders_unknown.since_ms = draw_u64(d);

@@ -62,7 +62,7 @@ static void level_1_records_no_request(void **state)
     struct ks *ks = *state;
     struct ks_apply a = {.state = &ks->state, .result = &ks->result};
     struct ks_group *group = ks_state_mutable_group(&ks->state, 1);
-    apply_request_reset(&a, group);
+    apply_request_reset(&a, group, RESET_OPERATOR);
     assert_false(group->has_keys);
     assert_int_equal(group->keys.asked, 0);
 }
@@ -72,7 +72,7 @@ static void a_request_is_recorded(void **state)
     struct ks *ks = *state;
     struct ks_apply a = {.state = &ks->state, .result = &ks->result};
     struct ks_group *group = ks_state_mutable_group(&ks->state, 1);
-    apply_request_reset(&a, group);
+    apply_request_reset(&a, group, RESET_OPERATOR);
     assert_true(timeline_has_request(group, REQUEST_RESET));
     assert_false(timeline_has_request(group, REQUEST_REKEY));
     assert_int_equal(group->keys.asked, 1);

@@ -413,7 +413,8 @@ static void older_agents_are_made_to_register_or_sent_a_rekey(void **state)
         struct identity id = identity_from_addr(&old.at.addr);
         ((struct ks_member *)(uintptr_t)ks_group_member(rig_g1(n->rig), &id))->record.peer_level = PEER_MODES;
         claim_time(n, &n->sites[0], ahead != 0 ? 10000 : -10000);
-        assert_int_not_equal(rig_g1(n->rig)->keys.requests[ahead != 0 ? REQUEST_RESET : REQUEST_REKEY], 0);
+        const struct keys_record *keys = &rig_g1(n->rig)->keys;
+        assert_int_not_equal(ahead != 0 ? keys->reset_seq : keys->requests[REQUEST_REKEY], 0);
         member_close(&old);
         network_close(n);
     }

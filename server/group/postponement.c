@@ -1,0 +1,91 @@
+/* postponement.c - decides whether a precautionary group reset must wait, because it would delete the keys of
+ * members that cannot register again (docs/design/decisions/0055-key-holders.md).
+ *
+ * The only evidence is what key servers report about themselves. Anybody can cause failed registrations or
+ * make a server unreachable, so neither is an obstacle. */
+#include <string.h>
+#include <strings.h>
+
+#include "cluster/cluster_status.h"
+#include "cluster/keys/sender_ids.h"
+#include "server/group/group_internal.h"
+
+enum { REGISTRATION_PERIOD_S = 120 }; /* The certificate must stay valid while the members register. */
+
+uint8_t postponement_obstacles(const struct core *core, condition_set conditions)
+{
+    if (readiness_of(conditions).service != SERVE_ALL)
+        return OBSTACLE_BIT(NOT_SERVING);
+    return (certificate_fails_within(core, REGISTRATION_PERIOD_S) ? OBSTACLE_BIT(CERTIFICATE) : 0) |
+           (core->config->ikev1_disabled ? OBSTACLE_BIT(NO_IKEV1) : 0) |
+           (core->config->ppk_count == 0 ? OBSTACLE_BIT(NO_PPK) : 0);
+}
+
+/* The reachable servers that accept registrations. */
+struct servers {
+    const uint8_t *ids[KS_NODE_MAX + 1];
+    uint8_t obstacles[KS_NODE_MAX + 1];
+    size_t count;
+};
+
+static void add_server(struct servers *servers, const uint8_t *id, uint8_t obstacles)
+{
+    if (obstacles & OBSTACLE_BIT(NOT_SERVING))
+        return;
+    servers->ids[servers->count] = id;
+    servers->obstacles[servers->count++] = obstacles;
+}
+
+/* A member may know or reach only the server that registered it, so the others count only in its absence. */
+static unsigned obstacles_for(const struct servers *servers, const struct member_record *member)
+{
+    unsigned relevant = (member->proof == PROOF_CERT ? OBSTACLE_BIT(CERTIFICATE) : 0) |
+                        (member->protocol.gikev2 ? 0 : OBSTACLE_BIT(NO_IKEV1)) |
+                        (member->protocol.has_ppk ? OBSTACLE_BIT(NO_PPK) : 0);
+    unsigned found = OBSTACLE_BIT(NOT_SERVING);
+    for (size_t i = 0; i < servers->count; i++) {
+        if (memcmp(servers->ids[i], member->key_server, NODE_ID_LEN) == 0)
+            return servers->obstacles[i] & relevant;
+        if (found != 0)
+            found = servers->obstacles[i] & relevant;
+    }
+    return found;
+}
+
+enum obstacle postponement_find_obstacle(const struct core *core, const struct ks_group *group)
+{
+    const struct ks_state *state = core_state(core);
+    struct servers servers = {0};
+    add_server(&servers, core_node_id(core), postponement_obstacles(core, core_conditions(core)));
+    for (size_t i = 0; i < state->node_count && core->ports.peer_verdict != NULL; i++) {
+        const struct peer_verdict *peer = core->ports.peer_verdict(core->ports.context, state->nodes[i].id);
+        if (peer != NULL && peer->source == VERDICT_RECEIVED &&
+            core->now_ms < peer->made_ms + VERDICT_FRESH_MS)
+            add_server(&servers, peer->id, peer->verdict.obstacles);
+    }
+    const struct ks_member *member;
+    unsigned found = 0;
+    for (size_t at = 0; found == 0 && (member = map_next(&group->members, &at)) != NULL;)
+        if (timeline_holds_kek(group, &member->record))
+            found = obstacles_for(&servers, &member->record);
+    return (enum obstacle)ffs((int)found);
+}
+
+bool postponement_has_reset(const struct core *core, const struct ks_group *group)
+{
+    const struct timeline t = timeline_at(group, core_cluster_now(core));
+    enum sid_state sids = sender_ids_status(&t).state;
+    return group->keys.reset_causes != 0 || (sids != SID_OK && sids != SID_UNUSED);
+}
+
+void postponement_log(const struct ks_group *group)
+{
+    char text[RESET_CAUSES_TEXT_MAX];
+    const struct keys_record *keys = &group->keys;
+    uint32_t causes = keys->reset_causes != 0 ? keys->reset_causes : 1U << RESET_SENDER_IDS;
+    if (keys->reset_obstacle == OBSTACLE_NONE)
+        event(KS_RESET_RESUMED, group->record.config.name);
+    else
+        event(KS_RESET_POSTPONED, group->record.config.name, reset_causes_format(causes, text),
+              obstacle_text(keys->reset_obstacle));
+}

@@ -1,0 +1,33 @@
+#include "storage/reset_cause.h"
+
+#include <stdio.h>
+#include <string.h>
+
+const char *reset_causes_format(uint32_t causes, char out[RESET_CAUSES_TEXT_MAX])
+{
+    static const char *const texts[] = {
+#define RESET_CAUSE(name, is_precaution, text) text,
+#include "storage/reset_cause.def"
+#undef RESET_CAUSE
+    };
+    out[0] = '\0';
+    for (unsigned cause = 0; cause < RESET_CAUSE_COUNT; cause++) {
+        size_t len = strlen(out);
+        if (causes & 1U << cause)
+            snprintf(out + len, RESET_CAUSES_TEXT_MAX - len, "%s%s", len > 0 ? "; " : "", texts[cause]);
+    }
+    return out;
+}
+
+const char *obstacle_text(enum obstacle obstacle)
+{
+    static const char *const texts[OBSTACLE_COUNT] = {
+        [OBSTACLE_NONE] = "",
+        [OBSTACLE_CERTIFICATE] =
+            "a key server's IKE certificate or its CA is missing, revoked or out of date",
+        [OBSTACLE_NO_IKEV1] = "members use GDOI, but ike.ikev1 is false on a key server",
+        [OBSTACLE_NO_PPK] = "members use a PPK, but ike.ppk is empty on a key server",
+        [OBSTACLE_NOT_SERVING] = "no key server accepts registrations",
+    };
+    return texts[obstacle];
+}

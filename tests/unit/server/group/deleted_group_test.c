@@ -1,0 +1,139 @@
+/* deleted_group_test.c - the agents of a deleted or renumbered group keep their keys until a holder loses
+ * access, and then drop them within the revocation deadline. */
+#include "tests/unit/server/group/network.h"
+
+/* Each test runs with every combination of these. */
+enum { GIKEV2 = 1, RENUMBER = 2, RESTART = 4, VARIANTS = 8 };
+
+/* Site 0 is the only one that uses the first pre-shared key. */
+static struct network *open_variant(unsigned variant)
+{
+    struct network *n = network_new(CLUSTER_LEVEL);
+    n->rig->groups[0].protocol = variant & GIKEV2 ? GROUP_PROTOCOL_GIKEV2 : GROUP_PROTOCOL_GDOI;
+    n->rig->groups[1] = rig_group("G2", 5555);
+    n->rig->config.group_count = 2;
+    rig_reload(n->rig);
+    rig_pass(n->rig, DEADLINE_MS);
+    n->sites[0].config.local.addr = addr_v4(10, 1, 13, 2);
+    for (size_t i = 0; i < AGENTS; i++)
+        n->sites[i].config.gikev2 = variant & GIKEV2;
+    events_mark();
+    return network_start(n);
+}
+
+static void delete_group(struct rig *rig, unsigned variant)
+{
+    if (variant & RENUMBER) {
+        rig->groups[0].identity = identity_from_number(4444);
+    } else {
+        rig->config.groups++;
+        rig->config.group_count--;
+    }
+    rig_reload(rig);
+    assert_int_equal(rig->state.policy.removed_count, 1);
+    if (variant & RESTART) {
+        rig_kill_core(rig);
+        rig_open_core(rig);
+        core_ready(rig->core, true);
+    }
+}
+
+static void restore_group(struct rig *rig)
+{
+    rig->groups[0].identity = identity_from_number(3333);
+    rig->config.groups = rig->groups;
+    rig->config.group_count = 2;
+    rig_reload(rig);
+}
+
+static void pass_deadline(struct network *n)
+{
+    for (int i = 0; i < DEADLINE_MS / TICK_MS; i++)
+        tick(n);
+}
+
+static void bar(struct rig *rig, struct addr addr)
+{
+    struct command command = {
+        .type = CMD_MEMBER_BARRED,
+        .time_ms = rig_wall(rig),
+        .u.member_barred = {.group_id = rig_g1(rig)->record.id, .identity = identity_from_addr(&addr)}};
+    rig_apply(rig, &command, NULL, NULL);
+}
+
+/* Site 3 has been offline so far. */
+static void assert_site_0_is_cut_off(struct network *n)
+{
+    pass_deadline(n);
+    assert_false(shares_a_key(n, &n->sites[0]));
+    n->sites[3].offline = false;
+    assert_true(shares_a_key(n, &n->sites[0]));
+    pass_deadline(n);
+    assert_false(shares_a_key(n, &n->sites[0]));
+    restore_group(n->rig);
+    pass_deadline(n);
+    run(n, FAST_MS);
+    assert_false(shares_a_key(n, &n->sites[0]));
+}
+
+static void a_deletion_and_its_undo_lose_no_traffic(void **state)
+{
+    (void)state;
+    for (unsigned variant = 0; variant < VARIANTS; variant++) {
+        struct network *n = open_variant(variant);
+        delete_group(n->rig, variant);
+        n->rig->config.psk_count--; /* No holder uses that key. */
+        rig_reload(n->rig);
+        run(n, 4 * (uint64_t)DEADLINE_MS);
+        restore_group(n->rig);
+        run(n, DEADLINE_MS);
+        assert_int_equal(events_since(KS_GROUP_RESET), 0);
+        network_close(n);
+    }
+}
+
+static void a_removal_after_the_deletion_ends_the_keys(void **state)
+{
+    (void)state;
+    for (unsigned variant = 0; variant < VARIANTS; variant++) {
+        struct network *n = open_variant(variant);
+        delete_group(n->rig, variant);
+        run(n, FAST_MS);
+        n->sites[0].offline = n->sites[3].offline = true;
+        if (variant & RENUMBER) {
+            bar(n->rig, n->sites[0].config.local.addr);
+        } else {
+            n->rig->config.psks++;
+            n->rig->config.psk_count--;
+            rig_reload(n->rig);
+        }
+        assert_site_0_is_cut_off(n);
+        assert_int_equal(events_since(KS_GROUP_RESET), 1);
+        network_close(n);
+    }
+}
+
+static void a_deletion_at_any_step_of_an_eviction_ends_the_keys(void **state)
+{
+    (void)state;
+    static const uint64_t delays_ms[] = {0, 3000, 35000, 65000, 75000, DEADLINE_MS};
+    for (unsigned i = 0; i < VARIANTS * ARRAY_LEN(delays_ms); i++) {
+        struct network *n = open_variant(i % VARIANTS);
+        n->sites[3].offline = true;
+        remove_site(n, 0);
+        run(n, delays_ms[i / VARIANTS]);
+        delete_group(n->rig, i % VARIANTS);
+        assert_site_0_is_cut_off(n);
+        network_close(n);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_deletion_and_its_undo_lose_no_traffic),
+        cmocka_unit_test(a_removal_after_the_deletion_ends_the_keys),
+        cmocka_unit_test(a_deletion_at_any_step_of_an_eviction_ends_the_keys),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
