@@ -1,6 +1,5 @@
 /* main.c - ksd: arguments, configuration, process-wide set-up. */
 #include <getopt.h>
-#include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -8,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/conf/saved_word.h"
+#include "base/heap.h"
 #include "base/ignore.h"
 #include "base/resolver.h"
 #include "base/secret.h"
@@ -366,15 +366,6 @@ static err_t read_as(const struct service_user *user, const struct arguments *ar
     return err;
 }
 
-/* glibc would otherwise raise these thresholds to 32 and 64 MiB once a large buffer is freed, and each thread would
- * keep the memory of its largest request. */
-static void release_large_buffers(void)
-{
-    enum { MAPPED_MIN = 4 << 20 };
-    mallopt(M_MMAP_THRESHOLD, MAPPED_MIN);
-    mallopt(M_TRIM_THRESHOLD, 2 * MAPPED_MIN);
-}
-
 int main(int argc, char **argv)
 {
     signals_block(SIGNALS_ALL);
@@ -384,7 +375,7 @@ int main(int argc, char **argv)
     struct conf_error error;
     err_t locked = secret_harden_process(); /* before the first secret is read */
     signal(SIGPIPE, SIG_IGN); /* a peer that closes while we write is an error of that write, no more */
-    release_large_buffers();
+    heap_init(locked == E_OK);
     if (!arguments_read(argc, argv, &arguments)) {
         fputs(usage, stderr);
         return EXIT_CONFIG;

@@ -5,12 +5,13 @@
 #include <systemd/sd-daemon.h>
 #include <unistd.h>
 
+#include "base/heap.h"
 #include "base/sandbox.h"
 #include "server/daemon/event_numbers.h"
 #include "server/daemon/server_parts.h"
 #include "server/daemon/signals.h"
 
-enum { TICK_MS = 1000 };
+enum { TICK_MS = 1000, HEAP_RELEASE_MS = 10000 };
 
 /* ---- each loop iteration ---- */
 
@@ -65,6 +66,18 @@ static void on_check(uv_check_t *check)
 
 /* ---- each second ---- */
 
+static void release_heap(void *server)
+{
+    (void)server;
+    heap_release();
+}
+
+static void on_heap_released(void *argument)
+{
+    struct server *server = argument;
+    server->heap_due_ms = clock_mono_ms(&clock_system) + HEAP_RELEASE_MS;
+}
+
 static void tick_running(struct server *server)
 {
     server_role_check(server);
@@ -77,6 +90,9 @@ static void tick_running(struct server *server)
     server->address_lost = server->udp != NULL && server_address_is_missing(&server->config->listen.addr);
     server_disk_space_tick(server);
     server_timer_status_tick(server);
+    if (clock_mono_ms(&clock_system) >= server->heap_due_ms &&
+        server_offload(server, release_heap, on_heap_released, server) == E_OK)
+        server->heap_due_ms = UINT64_MAX;
     server_health_update(server);
     server_peers_update(server);
     server_dispatch_resume(server);

@@ -127,6 +127,7 @@ struct server {
     uv_poll_t signals; /* data is NULL until it is initialized */
     struct loop_meter meter;
     struct offload *offloads; /* a queue, whose first task is running */
+    uint64_t heap_due_ms;     /* of the next heap_release; UINT64_MAX while one is queued */
 
     /* the life cycle */
     struct startup startup;
