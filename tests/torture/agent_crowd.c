@@ -11,13 +11,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "gm-agent/member/agent.h"
 
 enum {
-    MEMBER_MAX = 65536, /* The low 16 bits of the address identify a member. */
+    MEMBER_MAX = 131072, /* The low 17 bits of the address identify a member. */
     KEYS_IN_USE_MAX = 64,
     STARTS_PER_S = 300,
     TICK_MS = 20,
@@ -47,7 +49,7 @@ static uint32_t first_spi; /* the first key that all members sent with */
 
 static struct member **slot_of(const uint8_t address[4])
 {
-    return &by_address[address[2] << 8 | address[3]];
+    return &by_address[(address[1] & 1) << 16 | address[2] << 8 | address[3]];
 }
 
 static err_t accept_policy(const struct group_policy *policy, const char **why)
@@ -195,6 +197,19 @@ static void report(void)
     fflush(stdout);
 }
 
+/* A member has room for the largest policy, so 100,000 of them would otherwise need 24 GB. */
+static void discard_zero_pages(struct member *member)
+{
+    const size_t page = (size_t)sysconf(_SC_PAGESIZE);
+    uint8_t *first = (uint8_t *)member + page - (uintptr_t)member % page, *end = (uint8_t *)(member + 1);
+    for (uint8_t *at = first; at <= end; at += page) {
+        if (at + page <= end && at[0] == 0 && memcmp(at, at + 1, page - 1) == 0)
+            continue;
+        madvise(first, (size_t)(at - first), MADV_DONTNEED);
+        first = at + page;
+    }
+}
+
 static void load_members(const struct gm_config *common, const char *path, bool mixed)
 {
     char address[64], secret[128];
@@ -215,6 +230,7 @@ static void load_members(const struct gm_config *common, const char *path, bool 
             errx(2, "%s: invalid line for %s", path, address);
         *slot_of(member->config.local.addr.bytes) = member;
         agent_init(&member->agent, &member->config, &rng_system, accept_policy);
+        discard_zero_pages(member);
     }
     fclose(file);
 }

@@ -1,0 +1,154 @@
+"""idle.py FIGURES PART - called by idle.sh, in the network that it made: writes SIZE SECONDS, refusal, or churn MINUTES."""
+import atexit
+import collections
+import os
+import pathlib
+import re
+import signal
+import statistics
+import subprocess
+import sys
+import time
+
+import lab
+from cluster import cpu_s, memory_kb
+from request_bodies import ROUTES, Server, compact, conf_list
+from scale import BULK, DIR, PSK, address, branch, request, wait
+
+BUILD = pathlib.Path(os.environ["QUORATE_BIN"]).parent
+DATA = DIR / "ks3.data"
+WARM_UP_S = 360  # The agents start together, and their reports take this long to spread out.
+ROUND_S = 10
+REFUSED = compact(conf_list("(%s1)" % ("1," * 3998), 124))
+cluster = lab.Cluster()
+pids = [server.pid for server in cluster.servers.values()]
+
+
+def figure(name, value):
+    print(f"{name}\t{round(value, 3 if value < 1 else 1)}", file=figures, flush=True)
+
+
+def total(metric):
+    return sum(float(re.search(rf"^quorate_{metric} (\S+)", request(n, "GET", "/metrics").decode(), re.M)[1]) for n in cluster.names())
+
+
+def healthy(n):
+    return request(n, "GET", "/v1/health")["groups"][0]["members"]["healthy"]
+
+
+def start_agents(size, *options):
+    for first in range(0, size, BULK):
+        request(1, "POST", "/v1/branches", {"branches": [branch(i) for i in range(first, min(first + BULK, size))]})
+    (DIR / "crowd.csv").write_text("address,secret\n" + "".join(f"{address(i)},{PSK}{address(i)}\n" for i in range(size)))
+    crowd = subprocess.Popen(["ip", "netns", "exec", lab.namespace("gm1"), BUILD / "fast/agent_crowd", DIR / "gm1.conf", DIR / "crowd.csv",
+                              *options], stdout=subprocess.DEVNULL)
+    atexit.register(crowd.kill)
+    wait("the first reports", lambda: healthy(1) == size, 5)
+
+
+def written_mb():
+    subprocess.run(["sync", "-f", DATA], check=True)
+    device = DATA.stat().st_dev
+    return int(pathlib.Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()[6]) * 512 / 1e6
+
+
+def snapshots():
+    return {path.name for path in DATA.glob("*/snapshot-*") if path.name[-1].isdigit()}
+
+
+def rekey():
+    seq = request(1, "POST", "/v1/groups/G1/rekey")["seq"]
+    wait("the rekey", lambda: any(r["seq"] == seq and r["done"] for r in request(3, "GET", "/v1/groups/G1/rekeys")["rekeys"]))
+
+
+def writes(size, seconds):
+    """A rekey comes first, because LMDB then has many free pages to spread its writes over, as it has in production."""
+    def counters():
+        sent = re.search(r"wan0:(?:\s*\d+){8}\s+(\d+)", pathlib.Path(f"/proc/{pids[0]}/net/dev").read_text())[1]
+        return (time.monotonic(), written_mb(), request(3, "GET", "/v1/cluster")["applied_index"], total("member_reports_total"),
+                cpu_s(pids[0]), int(sent) / 1e6)
+
+    start = written_mb()
+    start_agents(size)
+    figure("MB written to import and register", written_mb() - start)
+    start = written_mb()
+    rekey()
+    figure("MB written during a rekey", written_mb() - start)
+    lab.let_pass(WARM_UP_S)
+    before, earlier, seen = counters(), snapshots(), set()
+    for _ in range(seconds // 5):
+        lab.let_pass(5)
+        seen |= snapshots()
+    elapsed, written, entries, reports, cpu, sent = (now - then for now, then in zip(counters(), before))
+    figure("reports per second", reports / elapsed)
+    figure("log entries per minute", entries / elapsed * 60)
+    figure("snapshots in the window", len(seen - earlier))
+    figure("MB written in the window", written)
+    figure("MB written per day at that rate", written / elapsed * 86400)
+    figure("MB sent per day by the first server", sent / elapsed * 86400)
+    figure("its CPU, % of a core", cpu / elapsed * 100)
+    figure("its resident MB", memory_kb(pids[0])[0] / 1e3)
+    figure("MB in the data directory", sum(path.stat().st_size for path in DATA.rglob("*")) / 1e6)
+    figure("MB of state (a backup)", len(request(1, "POST", "/v1/cluster/backup")) / 1e6)
+    figure("healthy branches, on the server that shows fewest", min(map(healthy, cluster.names())))
+
+
+def refuse_policy():
+    return Server(DIR).send(ROUTES["policy_put"], REFUSED)[0]
+
+
+def refusal():
+    figure("resident MB before", memory_kb(pids[0])[0] / 1e3)
+    if (refuse_policy(), refuse_policy()) != (422, 422):
+        sys.exit("NOT OK - the policies were not refused as invalid")
+    figure("peak MB", Server(DIR).memory("VmHWM") / 1024e3)
+    lab.let_pass(15)
+    figure("resident MB 15 s later", memory_kb(pids[0])[0] / 1e3)
+
+
+def operate(number, size):
+    """One round of an operator's work. The removal of a registered branch resets the group."""
+    n = 1 + number % 3
+    for path in "/v1/health", "/metrics", "/v1/branches", "/v1/groups/G1/members", "/v1/audit":
+        request(n, "GET", path)
+    for i in [*range(size, size + 5), *[number % size] * (number % 12 == 0)]:
+        request(n, "PUT", f"/v1/branches/{address(i)}", branch(i))
+        request(n, "DELETE", f"/v1/branches/{address(i)}")
+    request(n, "PATCH", "/v1/policy", {"groups": {"G1": {"tek": {"lifetime_s": 31 + number % 2}}}})
+    if number % 10 == 5:
+        request(n, "POST", "/v1/cluster/backup")
+        os.kill(pids[n - 1], signal.SIGHUP)
+    if number % 30 == 15:
+        refuse_policy()
+        request(cluster.ready(), "POST", "/v1/cluster/step-down")
+
+
+def churn(minutes, size=200):
+    start_agents(size, "--mixed")
+    lab.LOAD = BUILD / "tests/gdoi_load"
+    subprocess.run(["ip", "-n", lab.namespace("gm1"), "route", "add", "local", "10.1.15.0/24", "dev", "lo"], check=True)
+    subprocess.run(["ip", "-n", lab.namespace("wan"), "route", "add", "10.1.15.0/24", "via", "10.1.13.2"], check=True)
+    load = lab.Load("-n", 100, "-r", 10, "-2", 50, "-p", 849, "-q", first="10.1.15.1")
+    atexit.register(load.child.kill)
+    start, samples, seen, interrupted = time.monotonic(), collections.defaultdict(list), set(), 0
+    for number in range(minutes * 60 // ROUND_S):
+        try:
+            operate(number, size)
+        except SystemExit as error:  # for example, by an election
+            print("#", error, file=sys.stderr)
+            interrupted += 1
+        lab.let_pass(start + (number + 1) * ROUND_S - time.monotonic())
+        samples[number * ROUND_S // 600].append(memory_kb(pids[0]) + memory_kb(pids[2]))
+        seen |= snapshots()
+    for column, name in enumerate(f"{kind} MB of server {n}" for n in (1, 3) for kind in ("resident", "anonymous")):
+        for period, rows in samples.items():
+            figure(f"{name}, median from minute {10 * period}", statistics.median(row[column] for row in rows) / 1e3)
+    figure("registrations", total("registrations_total"))
+    figure("rekeys", request(1, "GET", "/v1/groups/G1/rekeys")["rekeys"][0]["seq"])
+    figure("snapshots", len(seen))
+    figure("interrupted rounds", interrupted)
+    figure("CPU of three servers, % of a core", sum(map(cpu_s, pids)) / (minutes * 60) * 100)
+
+
+with open(sys.argv[1], "w") as figures:
+    {"writes": writes, "refusal": refusal, "churn": churn}[sys.argv[2]](*map(int, sys.argv[3:]))
