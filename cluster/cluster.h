@@ -26,7 +26,7 @@
 #include "cluster/status/verdict.h"
 
 enum {
-    SNAPSHOT_ENTRIES = 8192,   /* log entries between two snapshots */
+    SNAPSHOT_ENTRIES = 32768,  /* the most log entries between two snapshots, which bounds the replay */
     CLUSTER_PRIORITY = 100,    /* the default of cluster_options.priority */
     CLUSTER_ELECTION_MS = 300, /* the default of cluster_options.election_ms */
     STATE_MARK_MS = 60000,     /* between two comparisons of the servers' state hashes */

@@ -41,6 +41,12 @@ const uint8_t *cluster_node_id(const struct cluster *cluster);          /* NODE_
 uint64_t cluster_now_ms(const struct cluster *cluster);
 uint64_t cluster_calendar_ms(const struct cluster *cluster); /* for dates (node/calendar.h) */
 
+/* Records that a member has just repeated its stored status, and commits that later. Returns false if the
+ * report must be proposed instead, because the member has no time slot or this server's state may be outdated. */
+bool cluster_repeat_report(struct cluster *cluster, const struct member_status *status);
+/* Returns the time of a slot's last report, committed or not, given its stored time. Any thread may call it. */
+uint32_t cluster_report_time_s(const struct cluster *cluster, uint32_t slot, uint32_t stored_s);
+
 /* A registration without quorum is unrecorded until it is committed later. This must return true before one
  * is served. The first call starts to save a marker file, and the result is false until that is durable. */
 bool cluster_unrecorded_begin(struct cluster *cluster);

@@ -358,7 +358,8 @@ struct member_status {
     bool mode_known;
     enum group_mode mode; /* in effect on the member */
     uint16_t interval_s;  /* between its reports; 0 below SETTING_TAGGED_LEVEL, which records only changes */
-    uint64_t heard_ms;    /* of a recent report; stored only with interval_s */
+    uint64_t heard_ms;    /* when it was last committed in full; stored only with interval_s */
+    uint32_t time_slot;   /* locates the time of its last repetition (ks_report_time.h); only in rows */
 };
 struct status_record {
     uint32_t group_id;

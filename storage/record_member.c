@@ -232,6 +232,10 @@ static void status_row_fields(struct codec *c, uint32_t *group_id, struct identi
     codec_identity(c, identity);
     codec_u64(c, &status->since_ms);
     codec_member_status(c, status);
+    if (codec_tail(c, codec_omit_below(c, REPORT_TIMES_LEVEL, status->time_slot != 0))) {
+        codec_u32(c, &status->time_slot);
+        codec_require(c, status->time_slot != 0);
+    }
 }
 
 void status_record_fields(struct codec *c, struct status_record *r)

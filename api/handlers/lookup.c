@@ -69,6 +69,8 @@ bool lookup_health(struct store_txn *txn, struct health *health, const struct me
 {
     bool has_told = ks_rows_get_status_record(
                         txn, TABLE_REPORT, member_row_key(member->group_id, &member->identity), told) == E_OK;
+    if (has_told)
+        told->status.heard_ms = health_last_report_ms(health, txn, &told->status);
     health_judge_member(health, member, has_told ? &told->status : NULL, out);
     struct row_key key = rekey_row_key(member->group_id, out->since_seq);
     struct rekey_record rekey;

@@ -52,6 +52,7 @@ struct health *health_open(const struct api_options *server, const struct addr *
     struct health *health = calloc(1, sizeof(*health));
     if (health == NULL)
         return NULL;
+    health->options = server;
     health->now_ms = server->now_ms(server->context);
     health->only = only != NULL ? *only : (struct addr){0};
     health->warnings = json_array();

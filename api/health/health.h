@@ -45,6 +45,9 @@ struct health;
 struct health *health_open(const struct api_options *server, const struct addr *only);
 void health_free(struct health *health);
 
+/* Returns the calendar time at which a member last sent this stored status, to any server. */
+uint64_t health_last_report_ms(const struct health *health, struct store_txn *txn,
+                               const struct member_status *status);
 /* told is the member's last report, or NULL. */
 void health_judge_member(struct health *health, const struct member_record *member,
                          const struct member_status *told, struct health_verdict *out);

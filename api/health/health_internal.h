@@ -49,6 +49,7 @@ struct health_server {
 };
 
 struct health {
+    const struct api_options *options;
     uint64_t now_ms;
     struct addr only;
     struct api_health server;

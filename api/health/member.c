@@ -1,8 +1,10 @@
 /* member.c - judges a member by its registration, its acknowledgements and its own reports. */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "api/health/health_internal.h"
 #include "api/http/api_calendar.h"
+#include "cluster/state/ks_report_time.h"
 
 /* Reports come at most 1.5 intervals apart, and the stored time may lag by half an interval. */
 enum { MISSED_INTERVALS = 3 };
@@ -82,6 +84,16 @@ static const struct health_verdict *take_attempt(struct health *health, const st
     attempt->attributed |=
         !is_refusal || verdict->evidence_ms > heard_ms || verdict->evidence_ms <= member->last_ms;
     return verdict;
+}
+
+uint64_t health_last_report_ms(const struct health *health, struct store_txn *txn,
+                               const struct member_status *status)
+{
+    const struct api_options *options = health->options;
+    uint32_t heard_s = ks_report_time_read_s(txn, status->time_slot);
+    if (heard_s != 0 && options->report_time_s != NULL)
+        heard_s = options->report_time_s(options->context, status->time_slot, heard_s);
+    return MAX(status->heard_ms, 1000 * (uint64_t)heard_s);
 }
 
 void health_judge_member(struct health *health, const struct member_record *member,

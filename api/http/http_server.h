@@ -154,6 +154,8 @@ struct api_options {
     void (*cluster)(void *context, struct api_cluster *out); /* any thread; NULL: no cluster is told */
     void (*peers)(void *context, struct api_cluster *out);   /* the same, without refreshing the state hash */
     void (*observations)(void *context, struct api_observations *out); /* any thread; may be NULL */
+    /* See cluster_report_time_s. Any thread; may be NULL. */
+    uint32_t (*report_time_s)(void *context, uint32_t slot, uint32_t stored_s);
     char *(*metrics)(
         void *context); /* any thread; text of /metrics for the caller to free; NULL: no memory */
     /* What this server shows to members, held for the caller; NULL: no certificate. Any thread; NULL: none ever. */

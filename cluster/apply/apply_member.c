@@ -7,6 +7,7 @@
 #include "cluster/keys/apply.h"
 #include "cluster/keys/holders.h"
 #include "cluster/keys/member_index.h"
+#include "cluster/state/ks_report_time.h"
 
 static err_t find_member(struct ks_apply *a, uint32_t group_id, const struct identity *identity,
                          struct ks_group **group, struct ks_member **member)
@@ -32,6 +33,9 @@ err_t ks_apply_member_report(struct ks_apply *a, const struct cmd_member_report 
     bool unchanged = status.interval_s != 0 && before != NULL && before->datapath == status.datapath &&
                      strcmp(before->why, status.why) == 0;
     status.since_ms = unchanged ? before->since_ms : a->now_ms;
+    err = ks_report_time_assign(a, before, &status);
+    if (err != E_OK)
+        return err;
     member_index_remove(group, member);
     err = ks_member_set_report(member, &status);
     member_index_add(group, member);

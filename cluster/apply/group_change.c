@@ -10,6 +10,7 @@
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/tek_limit.h"
 #include "cluster/state/ks_departure.h"
+#include "cluster/state/ks_report_time.h"
 #include "cluster/state/ks_signing.h"
 #include "storage/record_copy.h"
 
@@ -86,6 +87,7 @@ void group_change_clear_members(struct ks_apply *a, struct ks_group *group)
         member_index_remove(group, member);
         ks_departure_add_member(a, group, member);
         ks_write_delete(a, TABLE_MEMBER, key);
+        ks_report_time_release(a, member->report);
         ks_member_free(member);
     }
     holders_clear(a, group);

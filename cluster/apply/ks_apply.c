@@ -17,6 +17,7 @@
 #include "cluster/state/ks_ca.h"
 #include "cluster/state/ks_node.h"
 #include "cluster/state/ks_psk.h"
+#include "cluster/state/ks_report_time.h"
 #include "cluster/state/ks_revision.h"
 #include "cluster/state/ks_signing.h"
 #include "cluster/state/ks_staging.h"

@@ -13,6 +13,7 @@
 #include "cluster/state/ks_departure.h"
 #include "cluster/state/ks_operation.h"
 #include "cluster/state/ks_psk.h"
+#include "cluster/state/ks_report_time.h"
 #include "cluster/state/ks_revision.h"
 #include "cluster/state/ks_rows.h"
 #include "cluster/state/ks_staging.h"

@@ -6,6 +6,7 @@
 #include "cluster/keys/key_material.h"
 #include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_departure.h"
+#include "cluster/state/ks_report_time.h"
 #include "cluster/state/ks_revision.h"
 
 enum { PLAINTEXT_MAX = SIGN_PRIVATE_MAX };
@@ -193,6 +194,7 @@ void ks_restore_rows(struct ks_state *state, struct store_txn *txn)
     struct ks_group *group;
     for (size_t i = 0; (group = ks_state_nth_group(state, i)) != NULL; i++)
         write_group(&a, group);
+    ks_report_time_write_all(&a);
     if (state->policy.last != 0 || state->policy.seq_floor != 0)
         ks_revision_write_head(&a);
     const struct ks_barred *bar;

@@ -94,6 +94,33 @@ void cmd_member_report_fields(struct codec *c, struct cmd_member_report *cmd)
     codec_member_status(c, &cmd->status);
 }
 
+void slot_update_encode(struct writer *w, const struct slot_update *time)
+{
+    write_u32(w, time->slot);
+    write_u32(w, time->stored_s);
+    write_u32(w, time->heard_s);
+}
+
+struct slot_update slot_update_decode(struct reader *r)
+{
+    struct slot_update time;
+    time.slot = read_u32(r);
+    time.stored_s = read_u32(r);
+    time.heard_s = read_u32(r);
+    return time;
+}
+
+bool slot_update_advances(const struct slot_update *time, uint32_t stored_s)
+{
+    return stored_s != 0 && stored_s == time->stored_s && time->heard_s > stored_s;
+}
+
+void cmd_report_times_fields(struct codec *c, struct cmd_report_times *cmd)
+{
+    codec_rest(c, &cmd->entries, SIZE_MAX);
+    codec_require(c, cmd->entries.len % SLOT_UPDATE_LEN == 0);
+}
+
 void cmd_enrol_set_fields(struct codec *c, struct cmd_enrol_set *cmd)
 {
     codec_prefix(c, &cmd->peer);

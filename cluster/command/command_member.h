@@ -83,6 +83,19 @@ struct cmd_member_report {
     struct identity identity;
     struct member_status status; /* since_ms is not encoded; apply sets it */
 };
+/* A member repeated its stored status at heard_s, when its slot held stored_s (state/ks_report_time.h). */
+struct slot_update {
+    uint32_t slot, stored_s, heard_s;
+};
+enum { SLOT_UPDATE_LEN = 12 };
+void slot_update_encode(struct writer *w, const struct slot_update *time);
+struct slot_update slot_update_decode(struct reader *r);
+/* Whether the time applies to a slot that now holds stored_s. Any other value means that it was applied
+ * already, that the status has changed, or that the slot has passed to another member. */
+bool slot_update_advances(const struct slot_update *time, uint32_t stored_s);
+struct cmd_report_times {
+    struct bytes entries; /* encoded slot_update values; those that do not apply are ignored */
+};
 struct cmd_enrol_set {
     struct prefix peer;         /* one address; E_EXISTS: it has a configured key */
     struct enrolment enrolment; /* not used yet */

@@ -93,6 +93,9 @@ static void on_message(void *context, const uint8_t id[NODE_ID_LEN], uint8_t kin
     case MSG_REMOVAL:
         membership_on_message(c, peer, body);
         break;
+    case MSG_REPORT_TIMES:
+        recent_reports_on_message(c, body);
+        break;
     default: /* The sender has a newer build. */
         break;
     }
@@ -129,6 +132,8 @@ static void on_connected(void *context, const uint8_t id[NODE_ID_LEN])
         raft_node_snapshot_in_transit(c->raft, peer->raft_id, 0, false);
         clone_on_accepted(c, peer);
         heartbeat_send(c, peer); /* This must precede any Raft message. */
+        if (node_is_leader(c))
+            recent_reports_commit(c); /* The peer has missed them. */
     }
     peers_request_heartbeat(c);
     c->services->key_request_due_ms = 0; /* A server that lacks the data key requests it at the next tick. */

@@ -113,6 +113,7 @@ static void tick_components(struct cluster *c, uint64_t now_ms)
 {
     c->heartbeat_due_ms = now_ms + PEER_HEARTBEAT_MS;
     heartbeat_send(c, NULL);
+    recent_reports_send(c);
     own_address_save(c);
     promises_update_vote(c);
     key_transfer_tick(c, now_ms);

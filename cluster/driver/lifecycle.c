@@ -106,6 +106,8 @@ static void on_port_closed(void *context)
 void cluster_stop(struct cluster *c, void (*done)(void *context), void *context)
 {
     struct join_port *join_port = c->services->join_server.port;
+    if (c->phase == NODE_RUNNING && node_is_leader(c))
+        recent_reports_commit(c);
     if (c->phase == NODE_RUNNING)
         proposals_flush(c); /* Accepted commands are still written. */
     if (c->phase >= NODE_STOPPING)
@@ -144,6 +146,7 @@ void cluster_free(struct cluster *c)
     key_page_free(c->data_key);
     cert_key_free(c->services->renewal.next_key);
     log_mark_close(c->rollback->history.mark);
+    recent_reports_close(c);
     files_close(c);
     term_gate_discard(c);
     free(c->pending.proposals.waiting);

@@ -266,7 +266,7 @@ static err_t load_log_and_store(struct cluster *c, bool is_first_start)
     if (err == E_OK || err == E_NOT_FOUND) /* A short log has no snapshot yet. */
         err = load_store(c, dump);
     free(data);
-    c->replication->snapshots.index = c->replication->loaded_snapshot.index;
+    snapshots_set_newest(c, c->replication->loaded_snapshot.index, dump.len);
     return err;
 }
 

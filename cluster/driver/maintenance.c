@@ -149,6 +149,7 @@ void maintenance_step(struct cluster *c)
     timekeeper_step(c, c->rollback->history.mark != NULL);
     update_own_row(c);
     removal_request_step(c);
+    recent_reports_step(c);
     cert_renewal_step(c);
     clock_check_correct_calendar(c);
     ca_rotation_step(c);

@@ -7,6 +7,7 @@
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/timeline.h"
 #include "cluster/state/ks_departure.h"
+#include "cluster/state/ks_report_time.h"
 
 /* ---- The table of former members ---- */
 
@@ -205,6 +206,7 @@ bool holders_drop_member(struct ks_apply *a, struct ks_group *group, const struc
         record_as_former(a, group, &member->record, MAX(a->now_ms, ks_group_teks_end_ms(&group->record)));
     ks_departure_add_member(a, group, member);
     ks_write_delete(a, TABLE_MEMBER, key);
+    ks_report_time_release(a, member->report);
     if (a->removed != NULL)
         a->removed(a->context, group, member);
     a->result->removed++;

@@ -27,6 +27,7 @@ enum peer_message {
     MSG_REMOVAL,      /* a request to remove a server, or its refusal */
     MSG_NODE_REQUEST, /* A server without a leader requests the node table. */
     MSG_NODE_ROW,
+    MSG_REPORT_TIMES, /* Members have repeated their status reports (services/recent_reports.h). */
 };
 
 /* What the peer's last heartbeat proves about the quorum (services/confirmed.h). */

@@ -13,7 +13,6 @@ void entry_log_init(struct entry_log *log)
 static void drop(struct entry_log *log, size_t from, size_t to)
 {
     for (size_t i = from; i < to; i++) {
-        log->octets -= log->entries[i].data.len;
         free((void *)(uintptr_t)log->entries[i].data.data); /* our copy */
     }
 }
@@ -94,6 +93,5 @@ err_t entry_log_put(struct entry_log *log, uint64_t index, const struct raft_nod
         memcpy(data, entry->data.data, entry->data.len);
     log->entries[log->count] = *entry;
     log->entries[log->count++].data.data = data;
-    log->octets += entry->data.len;
     return E_OK;
 }

@@ -10,7 +10,6 @@ struct entry_log {
     uint64_t first; /* index of entries[0], or of the next one when there is none */
     size_t count;
     size_t cap;
-    uint64_t octets; /* of the data */
 };
 
 void entry_log_init(struct entry_log *log);

@@ -186,7 +186,6 @@ uint64_t raft_node_commit(const struct raft_node *node);
 uint64_t raft_node_term(const struct raft_node *node);
 uint64_t raft_node_leader(const struct raft_node *node);    /* id, 0 unknown */
 uint64_t raft_node_deadline(const struct raft_node *node);  /* ms */
-uint64_t raft_node_log_bytes(const struct raft_node *node); /* of entries in memory */
 bool raft_node_is_leader(const struct raft_node *node);
 const char *raft_node_role(const struct raft_node *node); /* "leader", "follower", "candidate", "standby" */
 unsigned raft_node_voters(const struct raft_node *node);

@@ -37,11 +37,6 @@ uint64_t raft_node_term(const struct raft_node *node)
     return raft_current_term(&node->raft);
 }
 
-uint64_t raft_node_log_bytes(const struct raft_node *node)
-{
-    return node->log.octets;
-}
-
 bool raft_node_is_leader(const struct raft_node *node)
 {
     return node->raft.state == RAFT_LEADER && !node->silent;

@@ -6,10 +6,20 @@
 #include "cluster/replication/replication.h"
 
 enum {
-    LOG_BYTES_MAX = 64 << 20, /* A larger log in memory makes a snapshot due, however few its entries. */
+    LOG_BYTES_MIN = 1 << 20,  /* A smaller log is not worth a snapshot. */
+    LOG_BYTES_MAX = 64 << 20, /* The log is also in memory, so it may not grow with the state forever. */
+    ENTRY_OVERHEAD = 64,      /* approximate bytes per entry in addition to its data, in memory and on disk */
     CATCH_UP_FACTOR = 4,      /* The log may grow to this multiple of its limits for a lagging follower. */
     TRAILING_ENTRIES = 256,   /* These are kept before a snapshot, for followers that lag slightly. */
 };
+
+void snapshots_set_newest(struct cluster *c, uint64_t index, size_t len)
+{
+    struct snapshots *s = &c->replication->snapshots;
+    s->index = s->weighed_index = index;
+    s->len = len;
+    s->log_bytes = 0;
+}
 
 /* Runs on the snapshot worker. LMDB reuses no page while an older reader is open, so the state is copied to
  * memory and the reader is closed before the first access to the file. */
@@ -17,11 +27,10 @@ static void save_local_snapshot(struct cluster *c)
 {
     struct snapshots *s = &c->replication->snapshots;
     uint8_t *dump;
-    size_t len;
-    s->err = store_dump(s->txn, &dump, &len);
+    s->err = store_dump(s->txn, &dump, &s->saved_len);
     store_abort(s->txn);
     if (s->err == E_OK)
-        s->err = snapshot_save(c->wal_dir, c->disk, &s->meta, (struct bytes){dump, len});
+        s->err = snapshot_save(c->wal_dir, c->disk, &s->meta, (struct bytes){dump, s->saved_len});
     free(dump);
 }
 
@@ -37,7 +46,7 @@ static void on_local_snapshot_saved(struct cluster *c)
         fatal_stop(c, s->err, "cannot write a snapshot");
         return;
     }
-    s->index = s->meta.index;
+    snapshots_set_newest(c, s->meta.index, s->saved_len);
     log_writer_prune(c, s->index > TRAILING_ENTRIES ? s->index - TRAILING_ENTRIES : 1);
     raft_update_process(c, &update);
 }
@@ -53,14 +62,33 @@ static bool follower_needs_log(struct cluster *c)
     return false;
 }
 
+static void weigh_applied_entries(struct cluster *c)
+{
+    struct snapshots *s = &c->replication->snapshots;
+    while (s->weighed_index < c->applied_index) {
+        const struct raft_node_entry *entry = raft_node_entry(c->raft, ++s->weighed_index);
+        s->log_bytes += entry != NULL ? entry->data.len + ENTRY_OVERHEAD : 0;
+    }
+}
+
+/* Waiting until the log outweighs the previous snapshot keeps the total writes proportional to the log. */
+static bool is_due(struct cluster *c)
+{
+    const struct snapshots *s = &c->replication->snapshots;
+    uint64_t entries_max = c->options.snapshot_entries != 0 ? c->options.snapshot_entries : SNAPSHOT_ENTRIES;
+    uint64_t bytes_max = MIN(MAX(s->len, LOG_BYTES_MIN), LOG_BYTES_MAX);
+    if (follower_needs_log(c)) {
+        entries_max *= CATCH_UP_FACTOR;
+        bytes_max = (uint64_t)CATCH_UP_FACTOR * LOG_BYTES_MAX;
+    }
+    return c->applied_index - s->index >= entries_max || s->log_bytes >= bytes_max;
+}
+
 void snapshots_step(struct cluster *c)
 {
     struct snapshots *s = &c->replication->snapshots;
-    uint64_t interval = c->options.snapshot_entries != 0 ? c->options.snapshot_entries : SNAPSHOT_ENTRIES;
-    uint64_t factor = follower_needs_log(c) ? CATCH_UP_FACTOR : 1;
-    bool is_due = c->applied_index - s->index >= factor * interval ||
-                  raft_node_log_bytes(c->raft) >= factor * LOG_BYTES_MAX;
-    if (!is_due || cluster_loop_is_busy(c->loop, DISK_WORKER_SNAPSHOT) ||
+    weigh_applied_entries(c);
+    if (!is_due(c) || cluster_loop_is_busy(c->loop, DISK_WORKER_SNAPSHOT) ||
         c->replication->updates.installing || node_is_shutting_down(c))
         return;
     err_t err = raft_node_snapshot_meta(c->raft, c->applied_index, &s->meta);
@@ -111,7 +139,8 @@ void snapshots_install(struct cluster *c)
     if (err == E_OK)
         err = ks_load_store(&c->state, c->store, c->build, c->options.rng);
     if (err == E_OK) {
-        c->applied_index = c->replication->snapshots.index = received->install_meta.index;
+        c->applied_index = received->install_meta.index;
+        snapshots_set_newest(c, c->applied_index, received->install_stream.len);
         peers_mark_stale(c);
     }
     c->replication->snapshots.install_saved = false;

@@ -10,7 +10,7 @@
  * an older copy, and a clone if it runs from a copy of another server's disk. Y_LEVEL is the cluster level
  * that introduces feature Y. Each file calls only services.c and those listed before it:
  *
- *   monitoring    confirmed, clock_check, state_check, peer_verdicts, unrecorded
+ *   monitoring    confirmed, clock_check, recent_reports, state_check, peer_verdicts, unrecorded
  *   peers         peer_list, key_transfer, removed
  *   certificates  authority, own_cert, cert_renewal, ca_rotation, web_cert; backup, which signs with them
  *   roles         coop, leadership
@@ -34,6 +34,7 @@
 #include "cluster/services/own_cert.h"
 #include "cluster/services/peer_list.h"
 #include "cluster/services/peer_verdicts.h"
+#include "cluster/services/recent_reports.h"
 #include "cluster/services/rejoin.h"
 #include "cluster/services/removal_request.h"
 #include "cluster/services/removed.h"
@@ -45,6 +46,7 @@ struct services {
     struct confirmed confirmed;
     struct peer_verdicts verdicts;
     struct clock_check clock_check;
+    struct recent_reports reports;
     struct state_check state_check;
     struct unrecorded unrecorded;
     struct own_cert cert;

@@ -100,6 +100,7 @@ void state_check_tick(struct cluster *c, uint64_t now_ms)
     if (!node_is_leader(c) || !cluster_ready(c) || c->peers.count == 0 ||
         now_ms < c->services->state_check.due_ms)
         return;
+    recent_reports_commit(c); /* Both commands then share one write. */
     err_t err = cluster_compare_states(c, services_clear_flag, NULL); /* A lost mark is harmless. */
     c->services->state_check.due_ms = now_ms + (err == E_OK ? interval_ms(c) : PEER_HEARTBEAT_MS);
 }

@@ -57,6 +57,7 @@ void ks_state_close(struct ks_state *state)
     free_values(&state->barred);
     free_values(&state->bars.tallies);
     free(state->bars.buckets);
+    free(state->report_times.rows);
     for (size_t i = 0; i < state->anchor_count; i++)
         free(state->anchors[i]);
     ks_state_free_history(state);

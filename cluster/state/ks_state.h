@@ -13,6 +13,7 @@
  *   cluster       ks_node: key servers and join tokens; ks_ca, ks_signing
  *   policy        ks_staging: staged changes; ks_revision: the history
  *   API           ks_api_token, ks_operation, ks_audit, ks_departure: members that have left
+ *   health        ks_report_time
  *   comparison    ks_state_hash
  *
  * A command's proposer is the server that built it. Cluster time is the clock that commands carry. Each
@@ -186,6 +187,11 @@ struct ks_state {
     struct operation *operations[OPERATION_MAX]; /* by number, on the heap */
     size_t operation_count;
     struct ks_departures departures;
+    struct ks_report_times {
+        uint8_t *rows; /* the table's rows, concatenated, on the heap */
+        size_t len;
+        uint32_t used_through; /* No slot up to this one is free. It only shortens the search. */
+    } report_times;
     uint64_t map_seed[2];
 };
 

@@ -85,6 +85,8 @@ static void add_member(struct chain *chain, const void *value)
         return;
     write_u64(&chain->item, member->report->since_ms);
     member_status_encode(&chain->item, member->report);
+    if (member->report->time_slot != 0)
+        write_u32(&chain->item, member->report->time_slot);
     add_item(chain);
 }
 
@@ -198,6 +200,12 @@ static void add_departures(struct chain *chain, const struct ks_departures *depa
 {
     if (departures->last != 0)
         add_pair(chain, departures->first, departures->last);
+}
+
+static void add_report_times(struct chain *chain, const struct ks_report_times *times)
+{
+    if (times->len != 0)
+        add_bytes(chain, (struct bytes){times->rows, times->len});
 }
 
 /* The hashing rules that tables.def names. APPLY_RULE prepends RULE_, so an unknown one does not compile. */

@@ -45,6 +45,7 @@ struct core_ports {
     /* How much of the cluster is reachable. */
     enum ks_contact (*contact)(void *context);
     uint64_t (*state_age_ms)(void *context); /* since a quorum last confirmed the state */
+    bool (*repeat_report)(void *context, const struct member_status *status); /* may be NULL */
     bool (*is_excluded)(void *context);      /* as in cluster.h; optional */
     /* Bracket the registrations that are served without quorum, as in cluster.h. */
     bool (*unrecorded_begin)(void *context);

@@ -237,6 +237,12 @@ static uint64_t cluster_time(void *context)
     return now_ms;
 }
 
+/* HTTP thread. The slot comes from the store, so the cluster is open. */
+static uint32_t report_time_s(void *context, uint32_t slot, uint32_t stored_s)
+{
+    return cluster_report_time_s(((struct server *)context)->cluster, slot, stored_s);
+}
+
 /* ---- the server ---- */
 
 err_t server_api_open(struct server *server)
@@ -259,6 +265,7 @@ err_t server_api_open(struct server *server)
                                   .health = health_read,
                                   .cluster = peers_read,
                                   .peers = peers_copy,
+                                  .report_time_s = report_time_s,
                                   .observations = observations_copy,
                                   .metrics = metrics_read,
                                   .own = own_read,

@@ -1,10 +1,12 @@
 /* member_status.c - status reports and unsupported-policy notices from members. Any server answers them
  * from its committed state. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/keys/rekey_terms.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/timing.h"
+#include "cluster/state/ks_report_time.h"
 #include "proto/group/member_report.h"
 #include "server/group/cluster_list.h"
 #include "server/group/group_internal.h"
@@ -90,7 +92,11 @@ static struct report_answer answer_to(const struct core *core, const struct ks_g
     return answer;
 }
 
-enum { CLOCK_STEP_S = 60, REPORTS_PER_SECOND_MAX = 1000 };
+enum {
+    CLOCK_STEP_S = 60,
+    REPORTS_PER_SECOND_MAX = 1000,
+    FAILOVER_MS = 20000, /* allows a member to give up on a failed server, and to report to another */
+};
 
 /* Rounds to minutes, so that jitter does not cause a commit. */
 static void measure_clock(const struct core *core, const struct member_report *report,
@@ -157,8 +163,21 @@ static void log_datapath(struct core *core, const struct ks_group *group, const 
         limited_event(core, KS_GM_DATAPATH_WORKS, identity, group->record.config.name);
 }
 
-/* Commits changes, and a heartbeat at most every half interval, so that every server can judge the member.
- * Returns true if that judgement is right even if this update is lost. */
+/* Returns the time since the member last sent this status according to the committed state, or UINT64_MAX. */
+static uint64_t committed_age_ms(const struct core *core, const struct member_status *stored,
+                                 const struct member_status *status)
+{
+    if (stored == NULL || !same(stored, status))
+        return UINT64_MAX;
+    uint64_t repeated_ms = 1000 * (uint64_t)ks_report_time_s(core_state(core), stored->time_slot);
+    uint64_t heard_ms = MAX(stored->heard_ms, repeated_ms);
+    return status->heard_ms >= heard_ms ? status->heard_ms - heard_ms : UINT64_MAX;
+}
+
+/* Records a report so that every server can judge the member. A change is committed at once, and a repetition
+ * that arrives on time joins the next batch. Other repetitions are committed at most every half interval.
+ * Returns true if the judgement is right even if this update is lost: a member is overdue after three intervals,
+ * and its next report comes within one and a half. */
 static bool replicate(struct core *core, const struct ks_group *group, const struct ks_member *member,
                       const struct identity *sender, const struct member_report *report)
 {
@@ -180,9 +199,10 @@ static bool replicate(struct core *core, const struct ks_group *group, const str
     if (member_status_restrict(told, core_state(core)->level) != E_OK)
         return false;
     uint64_t interval_ms = 1000 * (uint64_t)told->interval_s;
-    uint64_t age_ms = member->report != NULL && same(member->report, told)
-                          ? told->heard_ms - member->report->heard_ms
-                          : UINT64_MAX;
+    uint64_t age_ms = committed_age_ms(core, member->report, told);
+    if (age_ms <= 2 * interval_ms && core->ports.repeat_report != NULL &&
+        core->ports.repeat_report(core->ports.context, member->report))
+        return age_ms + FAILOVER_MS <= 3 * interval_ms / 2;
     if (age_ms <= interval_ms / 2)
         return true;
     log_datapath(core, group, sender, member->report, told);
@@ -192,7 +212,7 @@ static bool replicate(struct core *core, const struct ks_group *group, const str
         return false;
     if (core_propose(core, &command, on_committed, NULL) != E_OK)
         core_count(core, METRIC_MEMBER_REPORTS_LOST);
-    return age_ms <= 3 * interval_ms / 2; /* Half of the age at which a member is overdue. */
+    return age_ms <= 3 * interval_ms / 2;
 }
 
 /* After a cold start the calendar is corrected by the downtime, which makes every stored report overdue. */

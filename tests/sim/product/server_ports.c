@@ -191,6 +191,11 @@ static void port_unrecorded_end(void *context, const char *lost)
     cluster_unrecorded_end(((struct sim_server *)context)->cluster, lost);
 }
 
+static bool port_repeat_report(void *context, const struct member_status *status)
+{
+    return cluster_repeat_report(((struct sim_server *)context)->cluster, status);
+}
+
 static uint64_t port_state_age_ms(void *context)
 {
     return cluster_state_age_ms(((struct sim_server *)context)->cluster);
@@ -317,6 +322,7 @@ struct core_ports server_ports(struct sim_server *s)
                                .unrecorded_begin = port_unrecorded_begin,
                                .unrecorded_end = port_unrecorded_end,
                                .state_age_ms = port_state_age_ms,
+                               .repeat_report = port_repeat_report,
                                .is_excluded = port_is_excluded,
                                .contact = port_contact,
                                .probe = port_probe,

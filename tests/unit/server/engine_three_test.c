@@ -1,6 +1,7 @@
 /* engine_three_test.c - three servers, core and cluster each, in one process: a rekey engine that is stuck costs the
  * primary its role, and the next one makes the rekeys. A server that is absent or restarts may have served
- * keys that nobody has recorded. */
+ * keys that nobody has recorded. Unchanged status reports reach every server without a commit. */
+#include "api/health/health_internal.h"
 #include "cluster/services/services.h"
 #include "server/core/core.h"
 #include "server/group/group_internal.h"
@@ -10,6 +11,7 @@ enum {
     FAST = 20, /* the cores' clocks run so much faster: a stuck engine shows within a second */
     TURN_MS = 10,
     JOBS_MAX = 64,
+    REPORTERS = 30,
 };
 
 struct upper {
@@ -23,6 +25,7 @@ struct upper {
     size_t job_count;
     bool refuses; /* its pool takes nothing */
     bool hangs;   /* its pool takes, and gives nothing back */
+    unsigned full_reports, batches; /* applied MEMBER_REPORT and REPORT_TIMES commands */
 };
 
 static uint64_t fast_mono(void *context)
@@ -98,6 +101,11 @@ static void port_unrecorded_end(void *context, const char *lost)
     cluster_unrecorded_end(((struct upper *)context)->ks->cluster, lost);
 }
 
+static bool port_repeat_report(void *context, const struct member_status *status)
+{
+    return cluster_repeat_report(((struct upper *)context)->ks->cluster, status);
+}
+
 static uint64_t port_state_age_ms(void *context)
 {
     return cluster_state_age_ms(((struct upper *)context)->ks->cluster);
@@ -120,7 +128,10 @@ static void above_ready(void *context, bool ready)
 
 static void above_applied(void *context, const struct command *command, const struct apply_result *result)
 {
-    core_applied(((struct upper *)context)->core, command, result);
+    struct upper *u = context;
+    u->full_reports += command->type == CMD_MEMBER_REPORT;
+    u->batches += command->type == CMD_REPORT_TIMES;
+    core_applied(u->core, command, result);
 }
 
 static bool above_healthy(void *context)
@@ -192,6 +203,7 @@ static void upper_open(struct upper *u, struct ks *ks)
                                              .unrecorded_begin = port_unrecorded_begin,
                                              .unrecorded_end = port_unrecorded_end,
                                              .state_age_ms = port_state_age_ms,
+                                             .repeat_report = port_repeat_report,
                                              .contact = port_contact}};
     assert_ok(core_open(&u->core, &options));
     ks->hooks = &above;
@@ -347,6 +359,145 @@ static void a_restart_is_reported_only_if_registrations_were_uncommitted(void **
         upper_close(&u[i - 1]);
 }
 
+static struct identity reporter(size_t n)
+{
+    struct addr addr = addr_v4(10, 2, 2, (uint8_t)(1 + n));
+    return identity_from_addr(&addr);
+}
+
+/* Returns true if the member is asked to report again soon. */
+static bool send_report(struct upper *to, size_t n, uint16_t interval_s)
+{
+    uint8_t request[REPORT_LEN_MAX], reply[ISAKMP_MESSAGE_MAX];
+    struct writer w = writer_over(request, sizeof(request)), r = writer_over(reply, sizeof(reply));
+    struct identity sender = reporter(n);
+    struct addr from = lab_address();
+    struct report_answer answer;
+    member_report_encode(&w, &(struct member_report){.number = 1,
+                                                     .group = identity_from_number(3333),
+                                                     .build.level = PEER_REPORTS,
+                                                     .datapath = REPORT_DATAPATH_WORKS,
+                                                     .terms_digest = 1,
+                                                     .interval_s = interval_s});
+    wait_until(to->ks->lab, to->ks->ready);
+    assert_true(member_status_report(to->core, &sender, &(struct x509_path){0}, &from, writer_bytes(&w), &r));
+    assert_ok(report_answer_decode(&answer, writer_bytes(&r)));
+    return answer.report_soon;
+}
+
+/* Without rekeys and periodic state marks, the cluster then commits nothing on its own. */
+static void form_with_reporters(struct lab *t, struct upper u[SERVERS], uint16_t interval_s)
+{
+    t->mark_ms = 10 * DEADLINE_MS;
+    for (size_t i = 0; i < SERVERS; i++)
+        upper_open(&u[i], &t->ks[i]);
+    u[0].group.tek_lifetime_s = 1000;
+    lab_form_cluster(t);
+    wait_until(t, g1(t) != NULL && g1(t)->record.has_kek);
+    for (size_t n = 0; n < REPORTERS; n++) {
+        struct command c = {.type = CMD_MEMBER_REGISTERED,
+                            .u.member_registered = {.group_id = g1(t)->record.id,
+                                                    .identity = reporter(n),
+                                                    .endpoint = {lab_address(), GDOI_PORT},
+                                                    .offered_generation = g1(t)->record.generation,
+                                                    .offered_seq = g1(t)->record.seq}};
+        retry_until_ok(&t->ks[0], cluster_propose(t->ks[0].cluster, &c, on_completion, &completion));
+    }
+    for (size_t n = 0; n < REPORTERS; n++)
+        send_report(&u[0], n, interval_s);
+    for (size_t i = 0; i < SERVERS; i++)
+        wait_until(t, u[i].full_reports == REPORTERS);
+}
+
+/* Waits until a new second has begun on every server, and returns its start. */
+static uint64_t next_second_ms(struct lab *t)
+{
+    uint64_t at_ms = 0;
+    for (size_t i = 0; i < SERVERS; i++)
+        at_ms = MAX(at_ms, (cluster_calendar_ms(t->ks[i].cluster) / 1000 + 1) * 1000);
+    for (size_t i = 0; i < SERVERS; i++)
+        wait_until(t, cluster_calendar_ms(t->ks[i].cluster) >= at_ms);
+    return at_ms;
+}
+
+static uint32_t report_time_s(void *cluster, uint32_t slot, uint32_t stored_s)
+{
+    return cluster_report_time_s(cluster, slot, stored_s);
+}
+
+/* Returns the earliest of the members' last reports, as this server's API sees them. */
+static uint64_t oldest_report_ms(const struct ks *ks)
+{
+    static struct api_options options = {.report_time_s = report_time_s};
+    static const struct health health = {.options = &options};
+    const struct ks_group *group = ks_state_group_by_name(cluster_state(ks->cluster), "G1");
+    struct store_txn *txn;
+    uint64_t oldest_ms = UINT64_MAX;
+    options.context = ks->cluster;
+    assert_ok(store_begin_read(cluster_store(ks->cluster), &txn));
+    for (size_t n = 0; n < REPORTERS; n++) {
+        struct identity id = reporter(n);
+        oldest_ms = MIN(oldest_ms, health_last_report_ms(&health, txn, ks_group_member(group, &id)->report));
+    }
+    store_abort(txn);
+    return oldest_ms;
+}
+
+/* Each member reports to one server. Returns the time of that, once every server shows it. */
+static uint64_t repeat_reports(struct lab *t, struct upper u[SERVERS])
+{
+    uint64_t at_ms = next_second_ms(t);
+    for (size_t n = 0; n < REPORTERS; n++)
+        assert_false(send_report(&u[n % SERVERS], n, REPORT_INTERVAL_S));
+    for (size_t i = 0; i < SERVERS; i++)
+        wait_until(t, oldest_report_ms(&t->ks[i]) >= at_ms);
+    return at_ms;
+}
+
+static void unchanged_reports_share_one_commit_and_survive_the_leader(void **state)
+{
+    struct lab *t = *state;
+    struct upper u[SERVERS];
+    form_with_reporters(t, u, REPORT_INTERVAL_S);
+    repeat_reports(t, u);
+    repeat_reports(t, u);
+    assert_int_equal(u[1].batches, 0);
+    struct ks *leader = leader_of(t);
+    uint64_t index = applied_index_of(leader);
+    leader->cluster->services->state_check.due_ms = 0;
+    wait_until(t, status_of(&t->ks[1]).mark.index > index);
+    assert_int_equal(status_of(&t->ks[1]).mark.index, index + 1);
+    assert_int_equal(u[1].batches, 1);
+
+    uint64_t at_ms = repeat_reports(t, u);
+    ks_isolate(leader); /* It can commit nothing when it stops, as in a crash. */
+    ks_close(leader);
+    wait_until(t, leader_of(t) != NULL && leader_of(t)->ready);
+    assert_true(oldest_report_ms(leader_of(t)) >= at_ms);
+    ks_start(leader);
+    wait_until(t, leader->ready && oldest_report_ms(leader) >= at_ms && states_agree(t));
+    assert_int_equal(u[1].batches, 2);
+    assert_int_equal(u[1].full_reports, REPORTERS);
+    for (size_t i = SERVERS; i > 0; i--)
+        upper_close(&u[i - 1]);
+}
+
+static void a_follower_commits_the_reports_that_the_leader_missed(void **state)
+{
+    enum { INTERVAL_S = 8 }; /* A lost report and a failover would together make the member overdue. */
+    struct lab *t = *state;
+    struct upper u[SERVERS];
+    form_with_reporters(t, u, INTERVAL_S);
+    uint64_t at_ms = next_second_ms(t);
+    for (size_t n = 0; n < REPORTERS; n++)
+        assert_true(send_report(&u[2], n, INTERVAL_S));
+    t->ks[2].cluster->services->reports.unsent_len = 0; /* The message is lost. */
+    wait_until(t, oldest_report_ms(&t->ks[0]) >= at_ms);
+    assert_int_equal(u[0].batches, 1);
+    for (size_t i = SERVERS; i > 0; i--)
+        upper_close(&u[i - 1]);
+}
+
 int main(int argc, char **argv)
 {
     bool loud = argc > 1 && strcmp(argv[1], "-v") == 0;
@@ -359,6 +510,8 @@ int main(int argc, char **argv)
         LAB_TEST(only_a_withdrawal_that_an_absent_server_missed_resets_the_group),
         LAB_TEST(removing_an_absent_server_makes_the_holders_unknown),
         LAB_TEST(a_restart_is_reported_only_if_registrations_were_uncommitted),
+        LAB_TEST(unchanged_reports_share_one_commit_and_survive_the_leader),
+        LAB_TEST(a_follower_commits_the_reports_that_the_leader_missed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -135,6 +135,11 @@ static void peers(void *server, struct api_cluster *out)
     status_cluster(&source, out);
 }
 
+static uint32_t report_time_s(void *context, uint32_t slot, uint32_t stored_s)
+{
+    return cluster_report_time_s(((struct sim_server *)context)->cluster, slot, stored_s);
+}
+
 static void observations(void *server, struct api_observations *out)
 {
     const struct status_source source = source_of(server);
@@ -150,6 +155,7 @@ void rest_start(struct rest_call *call)
                                   .operations = s->sim->promise->operations,
                                   .context = s,
                                   .peers = peers,
+                                  .report_time_s = report_time_s,
                                   .observations = observations,
                                   .health = health,
                                   .now_ms = cluster_time_ms};

@@ -354,6 +354,7 @@ static void draw_status_record(struct draw *d, struct status_record *r)
 {
     *r = (struct status_record){draw_u32(d), draw_identity(d), draw_told(d)};
     extend_status(d, &r->status);
+    r->status.time_slot = coin(d) ? draw_u32(d) : 0;
 }
 
 static void draw_upstream_record(struct draw *d, struct upstream_record *r)
@@ -414,6 +415,7 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
         break;
     case ROW_status_record:
         status_levels(l, &v->status_record.status);
+        optional(l, 5, v->status_record.status.time_slot != 0);
         break;
     default:
         break;

@@ -126,6 +126,9 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
     case CMD_PUSH_TALLY:
         c->u.push_tally = (struct cmd_push_tally){draw_u32(d), draw_u32(d), bytes_of_text("\2\3gm1\1")};
         return;
+    case CMD_REPORT_TIMES:
+        c->u.report_times.entries = bytes_of_text(draw_below(d, 2) == 0 ? "" : "slotold.new.");
+        return;
     case CMD_KEYS_CONFIRMED:
         c->u.keys_confirmed.entries = bytes_of_text(draw_below(d, 2) == 0 ? "" : "grp.seq.regs\2\2\3gm1");
         return;
