@@ -19,7 +19,8 @@
 #include "gm-agent/member/agent.h"
 
 enum {
-    MEMBER_MAX = 131072, /* The low 17 bits of the address identify a member. */
+    MEMBER_MAX = 131072,   /* The low 17 bits of the address identify a member. */
+    FULL_SIZE_MAX = 10000, /* Further members trade CPU time for memory. */
     KEYS_IN_USE_MAX = 64,
     STARTS_PER_S = 300,
     TICK_MS = 20,
@@ -76,12 +77,28 @@ static void transmit(const struct member *member, struct agent_send *send)
     sendmsg(udp, &message, 0); /* A failure is a lost packet. */
 }
 
+/* A member has room for the largest policy, so 100,000 of them would otherwise need 24 GB. */
+static void discard_zero_pages(struct member *member)
+{
+    if (member->index < FULL_SIZE_MAX)
+        return;
+    const size_t page = (size_t)sysconf(_SC_PAGESIZE);
+    uint8_t *first = (uint8_t *)member + page - (uintptr_t)member % page, *end = (uint8_t *)(member + 1);
+    for (uint8_t *at = first; at <= end; at += page) {
+        if (at + page <= end && at[0] == 0 && memcmp(at, at + 1, page - 1) == 0)
+            continue;
+        madvise(first, (size_t)(at - first), MADV_DONTNEED);
+        first = at + page;
+    }
+}
+
 /* Delivers an event, and then the results of the work that it requests. */
 static void step(struct member *member, struct agent_event event)
 {
     static struct agent_effects effects;
     struct mm_job job;
     struct agent_event job_done = {.kind = AGENT_EVENT_JOB_DONE};
+    bool applied = false;
     event.now_s = clock_wall_ms(&clock_system) / 1000;
     for (;;) {
         agent_step(&member->agent, &event, clock_mono_ms(&clock_system), &effects);
@@ -94,6 +111,7 @@ static void step(struct member *member, struct agent_event event)
             job_done.job_id = effects.job_id;
         }
         if (effects.apply) {
+            applied = true;
             event = (struct agent_event){.kind = AGENT_EVENT_APPLIED};
         } else if (job_done.job != NULL) {
             event = job_done;
@@ -103,6 +121,8 @@ static void step(struct member *member, struct agent_event event)
         }
     }
     wake_ms[member->index] = effects.wake_at_ms;
+    if (applied)
+        discard_zero_pages(member);
 }
 
 static bool receive(void)
@@ -195,19 +215,6 @@ static void report(void)
            (unsigned long long)(clock_wall_ms(&clock_system) / 1000), registrations, rekeys,
            count * count - working_pairs, senders[0] == count ? spis[0] : 0, failed_rounds);
     fflush(stdout);
-}
-
-/* A member has room for the largest policy, so 100,000 of them would otherwise need 24 GB. */
-static void discard_zero_pages(struct member *member)
-{
-    const size_t page = (size_t)sysconf(_SC_PAGESIZE);
-    uint8_t *first = (uint8_t *)member + page - (uintptr_t)member % page, *end = (uint8_t *)(member + 1);
-    for (uint8_t *at = first; at <= end; at += page) {
-        if (at + page <= end && at[0] == 0 && memcmp(at, at + 1, page - 1) == 0)
-            continue;
-        madvise(first, (size_t)(at - first), MADV_DONTNEED);
-        first = at + page;
-    }
 }
 
 static void load_members(const struct gm_config *common, const char *path, bool mixed)
