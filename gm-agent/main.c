@@ -358,6 +358,10 @@ static int load_and_run(const char *path, bool is_instance, bool only_check)
     if (gm_config_load(&config, path, &error) != E_OK)
         return complain(&error);
     conf_notes_tell(&config.notes);
+    char reason[X509_REASON_MAX];
+    if (only_check && config.own != NULL &&
+        x509_verify_own(config.trust, config.own, clock_wall_ms(&clock_system) / 1000, NULL, reason) != E_OK)
+        event(OWN_CERT_INVALID, reason);
     int code = EXIT_FINE;
     long long days = 0;
     if (is_instance && !status_answered(config.status_socket) &&

@@ -14,6 +14,7 @@
 #include "base/trail/log_send.h"
 #include "base/trail/trail.h"
 #include "base/version.h"
+#include "cluster/access/anchor_facts.h"
 #include "cluster/certs/node_key.h"
 #include "cluster/join/join.h"
 #include "cluster/log/disk.h"
@@ -318,6 +319,20 @@ static void test_names(const struct ksd_config *config)
         test_name(config->peers.peers[i].host);
 }
 
+static void test_certificate(const struct ksd_config *config)
+{
+    struct x509_trust *trust = NULL;
+    char reason[X509_REASON_MAX];
+    if (config->own == NULL || config->anchor_count == 0)
+        return;
+    err_t err = x509_trust_open(&trust);
+    for (size_t i = 0; i < config->anchor_count && err == E_OK; i++)
+        err = anchor_facts_add_to_trust(trust, &config->anchors[i].record);
+    if (err == E_OK && x509_verify_own(trust, config->own, clock_wall_ms(&clock_system) / 1000, NULL, reason) != E_OK)
+        event(OWN_CERT_INVALID, reason);
+    x509_trust_free(trust);
+}
+
 static bool test_keys(const struct ksd_config *config, const struct service_user *user)
 {
     bool good = service_user_enter(user) == E_OK && key_files_good(config) && server_web_check(&config->api);
@@ -340,6 +355,7 @@ static int run(struct arguments *arguments, struct ksd_config *config, const str
         for (size_t i = 0; i < config->group_count; i++)
             acl_log_findings(&config->groups[i]);
         test_names(config);
+        test_certificate(config);
     }
     if (arguments->test && !test_keys(config, user))
         code = EXIT_CONFIG;

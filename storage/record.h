@@ -46,12 +46,13 @@ enum {
     ANCHOR_MAX = 16,  /* trusted CAs for member certificates */
     ANCHOR_NAME_MAX = 64,
     ANCHOR_CERT_MAX = 4096,
+    ANCHOR_CHAIN_MAX = (X509_FILE_CA_MAX - 1) * ANCHOR_CERT_MAX,
     ANCHOR_CRL_DER_MAX = 65536, /* a CRL that is stored as DER */
     ANCHOR_CRL_MAX = 2 << 20,   /* a CRL index (proto/crypto/crl_index.h) */
     ANCHOR_CRLS_MAX = 32,       /* CRLs in an index */
     ANCHOR_CRL_ID_MAX = 17,     /* the start of crl_digest in hex */
     ANCHOR_DIGEST_LEN = 32,
-    ANCHOR_ROW_MAX = ANCHOR_CERT_MAX + ANCHOR_CRL_MAX + 1024,
+    ANCHOR_ROW_MAX = ANCHOR_CERT_MAX + ANCHOR_CHAIN_MAX + ANCHOR_CRL_MAX + 1024,
     RECORD_LEN_MAX = 32768, /* any row without a limit of its own */
     MEMBER_ROW_MAX = 1280 + X509_NAMES_LEN_MAX,
     BARRED_MAX = 1 << 24,         /* bars and removed branches, plus one row for each member and branch */
@@ -445,7 +446,13 @@ struct anchor_facts {
     struct bytes der_marks;                /* of a DER CRL, as in an index; borrowed */
 };
 
-/* A trust anchor for member certificates. It holds no secret. cert and crl are borrowed. */
+/* The facts that depend on the other anchors. They are zero for an anchor that is related to none. */
+struct anchor_relations {
+    uint64_t pki;    /* x509_trust_pki */
+    bool is_revoked; /* x509_trust_revokes_anchor */
+};
+
+/* A trust anchor for member certificates. It holds no secret. cert, crl and chain are borrowed. */
 struct anchor_record {
     char name[ANCHOR_NAME_MAX];
     uint8_t set_by[NODE_ID_LEN]; /* the key server that proposed it */
@@ -455,6 +462,8 @@ struct anchor_record {
     struct bytes cert;                      /* DER */
     struct bytes crl;                       /* empty, one DER CRL issued by cert, or a CRL index */
     struct anchor_facts facts;              /* stored from CERT_BINDING_LEVEL */
+    struct bytes chain;                     /* see x509_trust_add_chain; stored from PKI_LEVEL */
+    struct anchor_relations relations;      /* stored from PKI_LEVEL */
     /* Only in a proposed policy, never stored: identifies committed CRLs that may be rolled back. */
     char crl_replaces[ANCHOR_CRL_ID_MAX];
 };

@@ -70,15 +70,28 @@ void codec_anchor(struct codec *c, struct anchor_record *anchor)
                        crl_is_index(anchor->crl) || anchor->crl.len > ANCHOR_CRL_DER_MAX);
 }
 
+void codec_anchor_relations(struct codec *c, struct anchor_relations *relations)
+{
+    codec_u64(c, &relations->pki);
+    codec_bool(c, &relations->is_revoked);
+}
+
 void anchor_record_fields(struct codec *c, struct anchor_record *r)
 {
-    enum { ANCHOR_VERSION_FACTS = 2 };
-    bool has_facts = codec_omit_below(c, CERT_BINDING_LEVEL, r->facts.ca_id != 0);
-    uint8_t version =
-        codec_version(c, has_facts ? ANCHOR_VERSION_FACTS : RECORD_VERSION, ANCHOR_VERSION_FACTS);
+    enum { ANCHOR_VERSION_FACTS = 2, ANCHOR_VERSION_PKI };
+    uint8_t version = RECORD_VERSION;
+    if (codec_omit_below(c, CERT_BINDING_LEVEL, r->facts.ca_id != 0))
+        version = ANCHOR_VERSION_FACTS;
+    if (codec_omit_below(c, PKI_LEVEL, r->chain.len != 0 || r->relations.pki != 0))
+        version = ANCHOR_VERSION_PKI;
+    version = codec_version(c, version, ANCHOR_VERSION_PKI);
     codec_anchor(c, r);
-    if (version == ANCHOR_VERSION_FACTS)
+    if (version >= ANCHOR_VERSION_FACTS)
         codec_anchor_facts(c, &r->facts);
+    if (version == ANCHOR_VERSION_PKI) {
+        codec_view32(c, &r->chain, ANCHOR_CHAIN_MAX);
+        codec_anchor_relations(c, &r->relations);
+    }
 }
 
 void codec_signing_key(struct codec *c, struct signing_record *key)

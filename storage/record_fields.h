@@ -21,6 +21,7 @@
 /* Unlike rows, parts have no version byte. */
 void codec_addr(struct codec *c, struct addr *addr);
 void codec_anchor_facts(struct codec *c, struct anchor_facts *facts);
+void codec_anchor_relations(struct codec *c, struct anchor_relations *relations);
 void codec_anchor(struct codec *c, struct anchor_record *anchor); /* without its facts */
 void codec_branch_edit(struct codec *c, struct branch_edit *edit);
 void codec_ca(struct codec *c, struct ca_record *ca);

@@ -59,13 +59,15 @@ static err_t add_group(struct survey *s)
 {
     struct row_key newest = audit_row_key(UINT64_MAX);
     struct member_record member;
+    struct x509_path path;
     err_t err = stale_holders_init(&s->stale, s->txn, &s->group, s->calendar_ms);
     if (err == E_OK)
         health_add_group(s->health, &s->group);
     struct ks_rows rows = ks_rows_of_group(s->txn, TABLE_MEMBER, s->group.id, NULL, &err);
-    while (ks_rows_next_member_record(&rows, &member)) {
+    while (ks_rows_next(&rows) &&
+           ks_rows_check(&rows, member_record_decode_path(&member, &path, rows.value))) {
         lookup_add_health(s->txn, s->health, &member);
-        stale_holders_add_member(&s->stale, &member);
+        stale_holders_add_member(&s->stale, &member, s->health);
     }
     if (err == E_OK)
         err = stale_holders_report(&s->stale, s->health);

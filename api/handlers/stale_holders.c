@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "api/view/view.h"
+#include "cluster/access/certificate.h"
 #include "cluster/keys/timing.h"
 #include "cluster/state/ks_rows.h"
 #include "storage/record_holder.h"
@@ -19,7 +20,24 @@ err_t stale_holders_init(struct stale_holders *out, struct store_txn *txn, const
         .txn = txn, .group = group, .reset_seq = keys->reset_seq, .calendar_s = calendar_ms / 1000};
     out->reset_obstacle = keys->reset_obstacle;
     free(keys);
-    return err == E_NOT_FOUND ? E_OK : err;
+    if (err == E_NOT_FOUND)
+        err = E_OK;
+    struct ks_rows rows = ks_rows_all(txn, TABLE_ANCHOR, &err);
+    while (out->anchor_count < ANCHOR_MAX &&
+           ks_rows_next_anchor_record(&rows, &out->anchors[out->anchor_count]))
+        out->anchor_count += out->anchors[out->anchor_count].crl.len != 0;
+    return err;
+}
+
+static void check_crls(const struct stale_holders *s, struct health *health,
+                       const struct health_subject *holder, uint64_t mark, const struct x509_path *path)
+{
+    for (size_t i = 0; i < s->anchor_count; i++) {
+        if (certificate_is_listed(&s->anchors[i], mark, path)) {
+            health_add_listed(health, holder, s->anchors[i].name);
+            return;
+        }
+    }
 }
 
 static void add(struct stale_holders *s, const struct identity *identity)
@@ -31,8 +49,11 @@ static void add(struct stale_holders *s, const struct identity *identity)
                  identity_format(identity, text));
 }
 
-void stale_holders_add_member(struct stale_holders *s, const struct member_record *member)
+void stale_holders_add_member(struct stale_holders *s, const struct member_record *member,
+                              struct health *health)
 {
+    const struct health_subject subject = {&member->identity, .address = member->endpoint.addr};
+    check_crls(s, health, &subject, member->proof_mark, member->path);
     if (member->seq_base >= s->reset_seq &&
         credential_age(member->key, member->cert_until_s, s->calendar_s) != CREDENTIAL_CURRENT)
         add(s, &member->identity);
@@ -47,6 +68,8 @@ err_t stale_holders_report(struct stale_holders *s, struct health *health)
     struct ks_rows rows = ks_rows_of_group(s->txn, TABLE_HOLDER, s->group->id, NULL, &err);
     while (ks_rows_next(&rows) &&
            ks_rows_check(&rows, holder_record_decode_path(&holder, &path, rows.value))) {
+        const struct health_subject subject = {&holder.identity, .address = holder.addr};
+        check_crls(s, health, &subject, holder.proof_mark, &path);
         if (credential_age(holder.key, path.until_s, s->calendar_s) == CREDENTIAL_CURRENT)
             continue;
         if (ks_rows_get(s->txn, TABLE_MEMBER, member_row_key(holder.group_id, &holder.identity), NULL) ==

@@ -60,6 +60,8 @@ void health_add_group(struct health *health, const struct group_record *group);
 void health_add_postponed_reset(struct health *health, enum obstacle obstacle); /* ignores OBSTACLE_NONE */
 void health_add_member(struct health *health, const struct health_subject *subject,
                        const struct health_verdict *verdict);
+/* Adds a holder of the group's keys whose certificate is on a CRL of that trust anchor. */
+void health_add_listed(struct health *health, const struct health_subject *subject, const char *anchor);
 void health_add_attempts(struct health *health);
 /* Adds a note that does not affect the state. Takes the reference to text. */
 void health_add_warning(struct health *health, const char *group, const char *code, json_t *text);

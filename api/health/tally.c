@@ -74,6 +74,18 @@ void health_add_member(struct health *health, const struct health_subject *subje
         health_tally(health, group, subject, verdict);
 }
 
+void health_add_listed(struct health *health, const struct health_subject *subject, const char *anchor)
+{
+    char name[ID_TEXT_MAX];
+    struct health_verdict verdict = {.evidence_ms = health->now_ms};
+    if (health->only.family != 0 && !addr_equal(&health->only, &subject->address))
+        return;
+    verdict_set(&verdict, CAUSE_LISTED_CERTIFICATE,
+                "a CRL of trust anchor %s lists %s, but another CA key signed it", anchor,
+                identity_format(subject->identity, name));
+    health_tally(health, &health->groups[health->group_count], subject, &verdict);
+}
+
 void health_add_warning(struct health *health, const char *group, const char *code, json_t *text)
 {
     json_t *warning = json_pack("{s:o, s:s, s:o}", "group", view_text(group), "code", code, "text", text);

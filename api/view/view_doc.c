@@ -143,10 +143,23 @@ static json_t *pem_json(const char *label, struct bytes der)
     return json;
 }
 
+static json_t *certificates_json(const struct anchor_record *anchor)
+{
+    struct bytes certs[X509_FILE_CA_MAX];
+    size_t count = x509_chain_split(anchor->cert, anchor->chain, certs);
+    json_t *all = json_string("");
+    for (size_t i = 0; i < count; i++) {
+        json_t *before = all, *pem = pem_json("CERTIFICATE", certs[i]);
+        all = json_pack("s+", json_string_value(before), json_string_value(pem));
+        json_decref(before);
+        json_decref(pem);
+    }
+    return all;
+}
+
 static json_t *anchor_json(const struct anchor_record *anchor)
 {
-    json_t *json =
-        json_pack("{s:s, s:o}", "name", anchor->name, "certificate", pem_json("CERTIFICATE", anchor->cert));
+    json_t *json = json_pack("{s:s, s:o}", "name", anchor->name, "certificate", certificates_json(anchor));
     if (crl_is_index(anchor->crl))
         return with(json, "keep_crl", json_true()); /* The cluster does not store the original CRLs. */
     return anchor->crl.len != 0 ? with(json, "crl", pem_json("X509 CRL", anchor->crl)) : json;

@@ -1,6 +1,6 @@
 #include "api/view/view.h"
 #include "base/text/hex.h"
-#include "proto/crypto/crl_index.h"
+#include "cluster/access/anchor_facts.h"
 
 err_t view_cert(struct bytes cert, json_t **out)
 {
@@ -35,15 +35,18 @@ static err_t view_crl(const struct anchor_record *anchor, json_t **out)
 {
     struct crl_index index;
     *out = json_null();
-    err_t err = crl_index_init(&index, anchor->cert, anchor->crl);
+    err_t err = anchor_facts_open_crls(&index, anchor);
     if (err != E_OK || anchor->crl.len == 0)
         return err;
     const struct crl_summary *due = &index.crls[0];
+    uint64_t due_s = UINT64_MAX;
     json_t *lists = json_array();
     for (size_t i = 0; i < index.count; i++) {
         const struct crl_summary *crl = &index.crls[i];
-        if (crl->next_update_s != 0 && (due->next_update_s == 0 || crl->next_update_s < due->next_update_s))
+        if (crl->next_update_s != 0 && crl->next_update_s < due_s && !crl_is_superseded(&index, i)) {
             due = crl;
+            due_s = crl->next_update_s;
+        }
         if (json_array_append_new(lists, summary_json(crl)) != 0)
             err = E_NO_MEMORY;
     }

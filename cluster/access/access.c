@@ -183,7 +183,8 @@ static enum denial check_certificate(const struct access_view *view, const struc
         return DENIAL_CERTIFICATE_UNTRUSTED;
     if (view->state->level < HOLDERS_LEVEL && view->proposal == NULL)
         return DENIAL_NONE; /* The primary checks CAs and CRLs instead (server/group/revocation.c). */
-    return certificate_status(view->anchors, view->anchor_count, claim->mark, claim->cert);
+    return certificate_status(view->anchors, view->anchor_count, claim->mark, claim->cert,
+                              view->state->level);
 }
 
 static enum denial check_credential(const struct access_view *view, const struct ks_claim *claim)

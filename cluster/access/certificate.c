@@ -1,6 +1,7 @@
 #include "cluster/access/certificate.h"
 
 #include "proto/crypto/crl_index.h"
+#include "storage/levels.h"
 
 static bool anchor_revokes(const struct anchor_record *anchor, struct x509_serial serial)
 {
@@ -11,29 +12,52 @@ static bool anchor_revokes(const struct anchor_record *anchor, struct x509_seria
     return crl_marks_revoke(facts->der_marks, facts->ca_id, serial);
 }
 
-static bool may_be_on_path(const struct anchor_record *anchor, const struct x509_path *path)
+static bool is_on_path(const struct anchor_record *anchor, const struct x509_path *path)
 {
-    if (anchor->facts.ca_id == 0 || path == NULL || path->cas[0].id == 0)
-        return true;
-    for (size_t i = 0; i < X509_CHAIN_MAX; i++)
+    for (size_t i = 0; path != NULL && i < X509_CHAIN_MAX && path->cas[i].id != 0; i++)
         if (path->cas[i].id == anchor->facts.ca_id)
             return true;
     return false;
 }
 
-enum denial certificate_status(const struct anchor_record *const *anchors, size_t count, uint64_t mark,
-                               const struct x509_path *path)
+static bool is_in_pki_of(const struct anchor_record *anchor, const struct anchor_record *const *anchors,
+                         size_t count, const struct x509_path *path)
+{
+    for (size_t i = 0; i < count && anchor->relations.pki != 0; i++)
+        if (anchors[i]->relations.pki == anchor->relations.pki && is_on_path(anchors[i], path))
+            return true;
+    return is_on_path(anchor, path);
+}
+
+static bool lists(const struct anchor_record *anchor, uint64_t mark, const struct x509_path *path,
+                  bool any_key)
 {
     struct x509_serial serials[X509_PATH_SERIAL_MAX];
-    size_t serial_count = x509_path_serials(mark, path, serials);
-    bool anchored = false;
+    size_t count = x509_path_serials(mark, path, serials);
+    for (size_t i = 0; i < count; i++)
+        if (anchor_revokes(anchor, (struct x509_serial){serials[i].mark, any_key ? 0 : serials[i].issuer}))
+            return true;
+    return false;
+}
+
+bool certificate_is_listed(const struct anchor_record *anchor, uint64_t mark, const struct x509_path *path)
+{
+    return lists(anchor, mark, path, true);
+}
+
+enum denial certificate_status(const struct anchor_record *const *anchors, size_t count, uint64_t mark,
+                               const struct x509_path *path, uint32_t level)
+{
+    enum denial denial = DENIAL_CERTIFICATE_UNTRUSTED;
     for (size_t i = 0; i < count; i++) {
-        for (size_t k = 0; k < serial_count; k++)
-            if (anchor_revokes(anchors[i], serials[k]))
-                return DENIAL_CERTIFICATE_REVOKED;
-        anchored = anchored || may_be_on_path(anchors[i], path);
+        const struct anchor_record *anchor = anchors[i];
+        if (lists(anchor, mark, path, level >= PKI_LEVEL && is_in_pki_of(anchor, anchors, count, path)))
+            return DENIAL_CERTIFICATE_REVOKED;
+        bool is_unknown = anchor->facts.ca_id == 0 || path == NULL || path->cas[0].id == 0;
+        if (denial != DENIAL_NONE && (is_unknown || is_on_path(anchor, path)))
+            denial = anchor->relations.is_revoked ? DENIAL_CERTIFICATE_REVOKED : DENIAL_NONE;
     }
-    return anchored ? DENIAL_NONE : DENIAL_CERTIFICATE_UNTRUSTED;
+    return denial;
 }
 
 static size_t list_marks(const struct anchor_record *anchor, struct bytes out[CRL_INDEX_CRL_MAX])

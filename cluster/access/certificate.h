@@ -9,9 +9,12 @@
 /* mark identifies the certificate, and path lists its CAs; path may be NULL or zeroed if it is unknown.
  * Expiry is not considered. The certificate is revoked if a CRL lists it or one of its CAs, and untrusted if
  * none of its CAs is an anchor. An anchor without anchor_facts counts as one of its CAs, and its DER CRL is
- * ignored. */
+ * ignored. Below PKI_LEVEL, a CRL applies only to the key that signed it. */
 enum denial certificate_status(const struct anchor_record *const *anchors, size_t count, uint64_t mark,
-                               const struct x509_path *path);
+                               const struct x509_path *path, uint32_t level);
+/* Whether one of the anchor's CRLs has the issuer name and serial number of the certificate or of one of its
+ * CAs, even if that CRL is not known to apply. */
+bool certificate_is_listed(const struct anchor_record *anchor, uint64_t mark, const struct x509_path *path);
 /* True if 'next' is the same CA as 'old' and revokes nothing more, as after most CRL updates. */
 bool certificate_keeps_trust(const struct anchor_record *old, const struct anchor_record *next);
 

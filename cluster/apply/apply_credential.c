@@ -46,6 +46,9 @@ err_t ks_apply_anchor_set(struct ks_apply *a, const struct cmd_anchor_set *c)
                : a->state->level >= RESET_CAUSES_LEVEL && certificate_keeps_trust(old, &c->anchor);
     struct anchor_record record = c->anchor;
     record.changed_ms = a->now_ms;
+    /* A CRL update keeps the relations. The primary derives them again after every change. */
+    bool keeps_relations = !is_new && record.facts.ca_id != 0 && ks_anchor_same_certificates(old, &record);
+    record.relations = keeps_relations ? old->relations : (struct anchor_relations){0};
     err_t err = ks_anchor_put(a, &record);
     if (err != E_OK)
         return err;
@@ -63,6 +66,7 @@ err_t ks_apply_anchor_facts(struct ks_apply *a, const struct cmd_anchor_facts *c
         return E_STALE;
     struct anchor_record record = *old;
     record.facts = c->facts;
+    record.relations = c->relations;
     /* The facts are the parsed certificate and CRL. Holders could not be checked without the facts. */
     revoke_report(a, NULL, &(struct revoke_scope){.certificates = true, .no_withdrawal = true});
     return ks_anchor_put(a, &record);

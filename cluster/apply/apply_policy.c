@@ -44,7 +44,7 @@ static err_t add_undo(struct change *change, enum command_type type)
 {
     size_t needed = change->undo.len + BATCH_LEN_MAX / 2;
     if (type == CMD_ANCHOR_SET)
-        needed += change->inverse.u.anchor_set.anchor.crl.len;
+        needed += change->inverse.u.anchor_set.anchor.crl.len + change->inverse.u.anchor_set.anchor.chain.len;
     if (change->undo.cap < needed) {
         uint8_t *buf = realloc(change->undo.buf, needed * 2);
         if (buf == NULL)
@@ -151,7 +151,7 @@ static err_t add_anchor_effect_and_undo(struct change *change, const char name[A
 {
     const struct anchor_record *old = ks_anchor_find(change->a->state, name);
     add_effect(change, next != NULL ? CMD_ANCHOR_SET : CMD_ANCHOR_DELETE, 0, old == NULL, name);
-    if (old != NULL && next != NULL && bytes_equal(old->cert, next->cert))
+    if (old != NULL && next != NULL && ks_anchor_same_certificates(old, next))
         return E_OK; /* A CRL update is never undone, because the older CRL would admit revoked members. */
     if (old != NULL)
         change->inverse.u.anchor_set.anchor = *old;

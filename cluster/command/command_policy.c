@@ -48,6 +48,10 @@ void cmd_anchor_set_fields(struct codec *c, struct cmd_anchor_set *cmd)
     codec_anchor(c, &cmd->anchor);
     if (codec_tail(c, codec_omit_below(c, CERT_BINDING_LEVEL, cmd->anchor.facts.ca_id != 0)))
         codec_anchor_facts(c, &cmd->anchor.facts);
+    if (codec_tail(c, codec_omit_below(c, PKI_LEVEL, cmd->anchor.chain.len != 0))) {
+        codec_view32(c, &cmd->anchor.chain, ANCHOR_CHAIN_MAX);
+        codec_require(c, cmd->anchor.chain.len != 0);
+    }
 }
 
 void cmd_anchor_facts_fields(struct codec *c, struct cmd_anchor_facts *cmd)
@@ -56,6 +60,10 @@ void cmd_anchor_facts_fields(struct codec *c, struct cmd_anchor_facts *cmd)
     codec_bytes(c, cmd->fingerprint, sizeof(cmd->fingerprint));
     codec_bytes(c, cmd->crl_digest, sizeof(cmd->crl_digest));
     codec_anchor_facts(c, &cmd->facts);
+    if (codec_tail(c, codec_omit_below(c, PKI_LEVEL, cmd->relations.pki != 0))) {
+        codec_anchor_relations(c, &cmd->relations);
+        codec_require(c, cmd->relations.pki != 0);
+    }
 }
 
 void cmd_anchor_delete_fields(struct codec *c, struct cmd_anchor_delete *cmd)

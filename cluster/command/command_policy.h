@@ -31,6 +31,7 @@ struct cmd_anchor_facts {
     uint8_t fingerprint[ANCHOR_DIGEST_LEN];
     uint8_t crl_digest[ANCHOR_DIGEST_LEN];
     struct anchor_facts facts;
+    struct anchor_relations relations;
 };
 struct cmd_anchor_delete {
     char name[ANCHOR_NAME_MAX];

@@ -63,7 +63,8 @@ size_t policy_der_size(const struct anchor_record *anchors, size_t count)
 {
     size_t size = 0;
     for (size_t i = 0; i < count; i++)
-        size += anchors[i].cert.len + anchors[i].crl.len + anchor_facts_buffer_size(&anchors[i]);
+        size += anchors[i].cert.len + anchors[i].chain.len + anchors[i].crl.len +
+                anchor_facts_buffer_size(&anchors[i]);
     return size;
 }
 
@@ -88,6 +89,7 @@ void policy_add(struct policy *policy, enum policy_part section, union policy_it
         struct anchor_record *copy = &policy->anchors[policy->anchor_count++];
         *copy = *item.anchor;
         copy->cert = copy_der(policy, copy->cert);
+        copy->chain = copy_der(policy, copy->chain);
         copy->crl = copy_der(policy, copy->crl);
         anchor_facts_derive(copy, policy->der + policy->der_len);
         policy->der_len += copy->facts.der_marks.len;

@@ -14,9 +14,7 @@ struct crl_set {
 
 static err_t open_set(struct crl_set *set)
 {
-    err_t err = crl_index_init(&set->index, set->anchor->cert, set->anchor->crl);
-    if (err == E_OK && crl_is_index(set->anchor->crl))
-        memcpy(set->index.issuers, set->anchor->facts.crl_issuers, sizeof(set->index.issuers));
+    err_t err = anchor_facts_open_crls(&set->index, set->anchor);
     return err == E_NO_MEMORY || err == E_CRYPTO ? E_NO_MEMORY : E_OK; /* An unusable set counts as empty. */
 }
 

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/state/ks_anchor.h"
+
 #include "cluster/policy/member_set.h"
 #include "cluster/policy/policy_acl.h"
 #include "storage/group_setting.h"
@@ -30,7 +32,7 @@ bool policy_diff_keeps_secret(const struct policy_edit *pair)
 
 bool policy_diff_keeps_certificate(const struct policy_edit *pair)
 {
-    return has_both_sides(pair) && bytes_equal(pair->before.anchor->cert, pair->after.anchor->cert);
+    return has_both_sides(pair) && ks_anchor_same_certificates(pair->before.anchor, pair->after.anchor);
 }
 
 bool policy_diff_is_unchanged(const struct policy_edit *pair)

@@ -54,7 +54,7 @@ bool policy_diff_next_pair(struct policy_pairs *pairs, struct policy_edit *out);
 bool policy_diff_is_unchanged(const struct policy_edit *pair);
 /* Whether both items of a pair of keys exist and have the same secret. */
 bool policy_diff_keeps_secret(const struct policy_edit *pair);
-/* Whether both items of a pair of anchors exist and have the same certificate. */
+/* Whether both items of a pair of anchors exist and have the same certificate and chain. */
 bool policy_diff_keeps_certificate(const struct policy_edit *pair);
 /* Whether the edit stands for a modified group, as opposed to an added or removed one. */
 bool policy_diff_is_heading(const struct policy_edit *edit);

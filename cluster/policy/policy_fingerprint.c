@@ -103,6 +103,8 @@ uint64_t policy_fingerprint_hash(struct fingerprint_scratch *scratch, enum polic
         write_bytes(&w, bytes_of_text(item.psk->names));
     } else if (part == POLICY_ANCHOR) {
         write_u64(&w, map_hash(value_seed, item.anchor->cert));
+        if (item.anchor->chain.len != 0)
+            write_u64(&w, map_hash(value_seed, item.anchor->chain));
         write_u64(&w, map_hash(value_seed, item.anchor->crl));
     } else if (part == POLICY_SIGNING) {
         write_bytes(&w, bytes_of_text(policy_text_signing(item.signing, text)));

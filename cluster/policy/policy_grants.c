@@ -45,7 +45,8 @@ static void add_enclosing_or_anchor_grant(struct policy_grants *grants, const st
         if (enclosing != NULL)
             add_grant(grants, (struct policy_grant){GRANT_ENCLOSING_KEY, edit, .enclosing = enclosing});
     }
-    if (edit->part == POLICY_ANCHOR && edit->after.anchor != NULL && !policy_diff_keeps_certificate(edit))
+    if (edit->part == POLICY_ANCHOR && edit->after.anchor != NULL &&
+        (edit->before.anchor == NULL || !bytes_equal(edit->before.anchor->cert, edit->after.anchor->cert)))
         add_grant(grants, (struct policy_grant){GRANT_ANCHOR, .edit = edit});
 }
 

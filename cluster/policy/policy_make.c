@@ -254,6 +254,8 @@ err_t policy_make_digest(const struct policy_maker *maker, const struct policy *
     for (size_t i = 0; i < policy->anchor_count; i++) {
         chain_add(&chain, bytes_of_text(policy->anchors[i].name));
         chain_add(&chain, policy->anchors[i].cert);
+        if (policy->anchors[i].chain.len != 0)
+            chain_add(&chain, policy->anchors[i].chain);
         chain_add(&chain, policy->anchors[i].crl);
     }
     if (policy->named_revision != 0) {

@@ -2,7 +2,9 @@
 
 #include <string.h>
 
+#include "base/ignore.h"
 #include "cluster/access/access.h"
+#include "cluster/access/anchor_facts.h"
 #include "cluster/access/bar_lineage.h"
 #include "cluster/access/revoke.h"
 #include "cluster/state/ks_anchor.h"
@@ -39,6 +41,8 @@ static void add_changed_credentials(struct affected *affected, const struct ks_s
 
 struct preview {
     struct access_view view;
+    struct anchor_record anchors[ANCHOR_MAX]; /* the proposed ones, if they change */
+    size_t anchor_count;
     struct bar_lineage lineage;
     struct eviction_counts evictions;
     policy_eviction_fn evicted;
@@ -99,10 +103,10 @@ static void preview_group(struct preview *preview, struct affected *affected, co
     preview->view.proposal = to;
     if (to->has_groups)
         preview->view.config = policy_find_group(to, &group->record.config.identity);
-    if (to->has_anchors) {
-        preview->view.anchor_count = 0;
-        for (size_t i = 0; i < to->anchor_count && i < ANCHOR_MAX; i++)
-            preview->view.anchors[preview->view.anchor_count++] = &to->anchors[i];
+    if (affected->certificates) {
+        preview->view.anchor_count = preview->anchor_count;
+        for (size_t i = 0; i < preview->anchor_count; i++)
+            preview->view.anchors[i] = &preview->anchors[i];
     }
     if (preview->view.config == NULL) {
         preview->evictions.by_group += is_deleted ? 0 : (uint32_t)group->members.count;
@@ -120,6 +124,11 @@ struct eviction_counts policy_preview(const struct ks_state *state, const struct
     struct preview preview = {.evicted = evicted, .context = context};
     struct affected affected = {0};
     add_changed_credentials(&affected, state, to);
+    for (size_t i = 0; affected.certificates && i < to->anchor_count && i < ANCHOR_MAX; i++)
+        preview.anchors[preview.anchor_count++] = to->anchors[i];
+    if (affected.certificates && state->level >= PKI_LEVEL)
+        IGNORE(
+            anchor_facts_relate(preview.anchors, preview.anchor_count)); /* Only the preview would suffer. */
     for (size_t i = 0; i < state->group_count; i++)
         preview_group(&preview, &affected, state, state->groups[i], to, false);
     /* A removed group that returns brings its members back, and all of them are checked. */

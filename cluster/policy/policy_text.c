@@ -93,6 +93,8 @@ static void describe_anchor(const struct policy_edit *edit, char out[POLICY_TEXT
         print(out, "trust anchor %s %s", name, added_or_removed(edit));
     else if (policy_diff_keeps_certificate(edit))
         print(out, "trust anchor %s: CRL changed", name);
+    else if (bytes_equal(edit->before.anchor->cert, edit->after.anchor->cert))
+        print(out, "trust anchor %s: intermediate CAs changed", name);
     else
         print(out, "trust anchor %s: certificate replaced%s", name,
               x509_other_authority(edit->before.anchor->cert, edit->after.anchor->cert)

@@ -18,9 +18,14 @@ const struct anchor_record *ks_anchor_find(const struct ks_state *state, const c
     return locate(state, name, &at) ? &state->anchors[at]->record : NULL;
 }
 
+bool ks_anchor_same_certificates(const struct anchor_record *a, const struct anchor_record *b)
+{
+    return bytes_equal(a->cert, b->cert) && bytes_equal(a->chain, b->chain);
+}
+
 bool ks_anchor_equal(const struct anchor_record *a, const struct anchor_record *b)
 {
-    return strcmp(a->name, b->name) == 0 && bytes_equal(a->cert, b->cert) && bytes_equal(a->crl, b->crl);
+    return strcmp(a->name, b->name) == 0 && ks_anchor_same_certificates(a, b) && bytes_equal(a->crl, b->crl);
 }
 
 static struct bytes append_copy(uint8_t **to, struct bytes der)
@@ -35,16 +40,19 @@ static struct bytes append_copy(uint8_t **to, struct bytes der)
 err_t ks_anchor_put(const struct ks_apply *a, const struct anchor_record *record)
 {
     struct ks_state *state = a->state;
-    size_t at, len = record->cert.len + record->crl.len + record->facts.der_marks.len;
+    size_t at, len = record->cert.len + record->chain.len + record->crl.len + record->facts.der_marks.len;
     bool exists = locate(state, record->name, &at);
     if (!exists && state->anchor_count == ANCHOR_MAX)
         return E_FULL;
     struct ks_anchor *anchor = malloc(sizeof(*anchor) + len);
-    if (anchor == NULL)
+    if (anchor == NULL || hash_parts(HASH_SHA256, &record->chain, 1, anchor->chain_digest) != E_OK) {
+        free(anchor);
         return E_NO_MEMORY;
+    }
     uint8_t *to = anchor->data;
     anchor->record = *record;
     anchor->record.cert = append_copy(&to, record->cert);
+    anchor->record.chain = append_copy(&to, record->chain);
     anchor->record.crl = append_copy(&to, record->crl);
     anchor->record.facts.der_marks = append_copy(&to, record->facts.der_marks);
     if (!exists)

@@ -6,7 +6,9 @@
 #include "cluster/state/ks_write.h"
 
 const struct anchor_record *ks_anchor_find(const struct ks_state *state, const char *name);
-/* Compares the name, the certificate and the CRL. */
+/* Compares the certificate and the chain. */
+bool ks_anchor_same_certificates(const struct anchor_record *a, const struct anchor_record *b);
+/* Compares the name, the certificates and the CRL. */
 bool ks_anchor_equal(const struct anchor_record *a, const struct anchor_record *b);
 /* Adds a copy of the record, or replaces the anchor of that name. E_FULL, E_NO_MEMORY. */
 err_t ks_anchor_put(const struct ks_apply *a, const struct anchor_record *record) MUST_USE;

@@ -55,7 +55,7 @@ static uint64_t tag_of(const struct bytes *parts, size_t count)
 uint64_t ks_claim_tag(const struct ks_state *state, enum member_proof credential_type,
                       const struct addr *peer)
 {
-    struct bytes parts[2 * ANCHOR_MAX];
+    struct bytes parts[3 * ANCHOR_MAX];
     size_t count = 0;
     if (credential_type == PROOF_PSK) {
         const struct psk_record *psk = ks_psk_for_peer(state, peer);
@@ -70,6 +70,8 @@ uint64_t ks_claim_tag(const struct ks_state *state, enum member_proof credential
         const struct anchor_record *anchor = &state->anchors[i]->record;
         parts[count++] = BYTES_OF(anchor->fingerprint);
         parts[count++] = BYTES_OF(anchor->crl_digest);
+        if (anchor->chain.len != 0)
+            parts[count++] = BYTES_OF(state->anchors[i]->chain_digest);
     }
     return credential_type == PROOF_CERT && count > 0 ? tag_of(parts, count) : 0;
 }

@@ -56,7 +56,8 @@ struct ks_psk {
 };
 
 struct ks_anchor {
-    struct anchor_record record; /* its cert and crl are in data */
+    struct anchor_record record; /* its cert, crl and chain are in data */
+    uint8_t chain_digest[ANCHOR_DIGEST_LEN];
     uint8_t data[];
 };
 

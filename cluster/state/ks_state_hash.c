@@ -147,7 +147,9 @@ static void add_anchor_entry(struct chain *chain, const struct ks_anchor *entry)
     add_bytes(chain, anchor.crl);
     if (anchor.facts.ca_id != 0)
         add_bytes(chain, anchor.facts.der_marks);
-    anchor.cert = anchor.crl = anchor.facts.der_marks = (struct bytes){0};
+    if (anchor.chain.len != 0)
+        add_bytes(chain, anchor.chain);
+    anchor.cert = anchor.chain = anchor.crl = anchor.facts.der_marks = (struct bytes){0};
     add_anchor(chain, &anchor);
 }
 

@@ -103,7 +103,8 @@ struct credential {
     struct x509_trust *trust; /* only trust_anchors: */
     enum x509_kind wanted;    /* authorities first, then the lists that they signed */
     const char *kind;             /* of the last file, if it is no plain text */
-    char stranger[X509_TEXT_MAX]; /* who issued a list and is none of them; empty: nobody */
+    size_t file; /* its position in trust_anchors, from 1 */
+    char ambiguous[X509_TEXT_MAX]; /* see x509_trust_crl_is_ambiguous */
     uint8_t chain[X509_CHAIN_OCTETS_MAX];
     struct writer w;
     struct bytes certs[X509_CHAIN_MAX + 1];
@@ -118,11 +119,12 @@ static err_t take_anchor(void *context, enum x509_kind kind, struct bytes der)
     if (kind != c->wanted)
         return E_OK;
     if (kind == X509_KIND_CERT)
-        return x509_trust_add(c->trust, der);
+        return x509_trust_add_from(c->trust, der, c->file);
     char issuer[X509_TEXT_MAX];
-    if (!x509_trust_issued(c->trust, der, issuer))
-        memcpy(c->stranger, issuer, sizeof(issuer));
-    return x509_trust_add_crl(c->trust, der);
+    err_t err = x509_trust_add_crl(c->trust, der);
+    if (err == E_OK && x509_trust_crl_is_ambiguous(c->trust, issuer))
+        memcpy(c->ambiguous, issuer, sizeof(issuer));
+    return err;
 }
 
 static err_t take_cert(void *context, enum x509_kind kind, struct bytes der)
@@ -182,6 +184,7 @@ static err_t read_anchors(const struct conf_node *root, struct credential *c, st
         err = conf_list(root, "trust_anchors", &list, error);
     size_t files = list != NULL ? conf_count(list) : 1;
     for (size_t i = 0; i < 2 * files && err == E_OK; i++) {
+        c->file = i + 1;
         c->wanted = i < files ? X509_KIND_CERT : X509_KIND_CRL;
         if (list != NULL)
             err = conf_item_text(conf_item(list, i % files), path, sizeof(path), error);
@@ -189,12 +192,12 @@ static err_t read_anchors(const struct conf_node *root, struct credential *c, st
             err = conf_text(root, "trust_anchors", true, path, sizeof(path), error);
         if (err == E_OK)
             err = take_file(root, "trust_anchors", path, take_anchor, c, error);
-        if (err == E_OK && c->stranger[0] != '\0')
+        if (err == E_OK && c->ambiguous[0] != '\0')
             conf_fail(root, conf_notes_next(&out->notes),
-                      "trust_anchors: %s: the CRL from %.120s has no effect unless its issuer is a "
-                      "subordinate CA of a trust anchor",
-                      path, c->stranger);
-        c->stranger[0] = '\0';
+                      "trust_anchors: %s: cannot tell which CA the CRL of %.80s applies to; put the "
+                      "certificates of all keys of that CA in one file",
+                      path, c->ambiguous);
+        c->ambiguous[0] = '\0';
     }
     if (err == E_OK && x509_trust_count(c->trust) == 0)
         err = conf_fail(root, error, "trust_anchors: expected a CA certificate%s%s",

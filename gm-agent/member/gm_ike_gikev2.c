@@ -173,7 +173,7 @@ static struct gm_outcome describe_failure(const struct gm_ike *ike, const struct
     const struct gm_config *config = ike->env->config;
     bool initializing = ike->gikev2_attempt.ike.state == IKE2_INITIALIZING;
     struct gm_outcome failure = {GM_OUTCOME_FAILED, .err = effects->reason, .stuck = STUCK_PHASE1};
-    const char *why = effects->notify != 0 ? ike2_notify_name(effects->notify) : err_text(effects->reason);
+    const char *why = effects->notify != 0 ? ike2_notify_name(effects->notify) : ike2_reason_text(effects);
     const char *advice = "";
     if (effects->notify == IKE2_N_AUTHENTICATION_FAILED && initializing) {
         advice = " (the key server has no key for this address)";

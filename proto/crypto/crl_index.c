@@ -72,7 +72,7 @@ err_t crl_index_init(struct crl_index *index, struct bytes anchor, struct bytes 
     if (stored.len == 0)
         return E_OK;
     if (!crl_is_index(stored))
-        return crl_index_add(index, &(struct crl_issuers){&anchor, 1}, stored, issuer);
+        return crl_index_add(index, &(struct crl_issuers){&anchor, 1, 1}, stored, issuer);
     uint8_t *data = malloc(stored.len);
     if (data == NULL)
         return E_NO_MEMORY;
@@ -152,20 +152,30 @@ bool crl_is_older(const struct crl_summary *crl, const struct crl_summary *other
     return !crl_marks_contain(crl->marks, other->marks);
 }
 
-bool crl_marks_revoke(struct bytes marks, uint64_t issuer, struct x509_serial serial)
+static bool shares_an_entry(struct bytes a, struct bytes b)
 {
-    if (!x509_serial_matches(serial, (struct x509_serial){serial.mark, issuer}))
-        return false;
-    for (size_t low = 0, high = marks.len / CRL_MARK_LEN; low < high;) {
-        size_t middle = low + (high - low) / 2;
-        struct reader r = reader_over((struct bytes){marks.data + middle * CRL_MARK_LEN, CRL_MARK_LEN});
-        uint64_t mark = read_u64(&r);
-        if (mark == serial.mark)
+    for (size_t i = 0, k = 0; i < a.len && k < b.len;) {
+        int order = memcmp(a.data + i, b.data + k, CRL_MARK_LEN);
+        if (order == 0)
             return true;
-        if (mark < serial.mark)
-            low = middle + 1;
+        if (order < 0)
+            i += CRL_MARK_LEN;
         else
-            high = middle;
+            k += CRL_MARK_LEN;
+    }
+    return false;
+}
+
+bool crl_is_superseded(const struct crl_index *index, size_t n)
+{
+    const struct crl_summary *old = &index->crls[n];
+    for (size_t i = 0; i < index->count; i++) {
+        const struct crl_summary *next = &index->crls[i];
+        if (index->issuers[i] != index->issuers[n] && strcmp(next->issuer, old->issuer) == 0 &&
+            next->this_update_s > old->this_update_s && next->issuer_until_s >= old->issuer_until_s &&
+            (old->marks.len == 0 || next->this_update_s > old->issuer_until_s ||
+             shares_an_entry(old->marks, next->marks)))
+            return true;
     }
     return false;
 }

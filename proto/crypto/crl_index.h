@@ -44,6 +44,9 @@ struct crl_index {
 struct crl_issuers {
     const struct bytes *certs;
     size_t count;
+    /* So many certificates at the start come from the anchor's own file. Those with the anchor's name are
+     * other keys of that CA, and need no path to the anchor. */
+    size_t configured;
 };
 
 bool crl_is_index(struct bytes stored);
@@ -61,13 +64,17 @@ err_t crl_index_add(struct crl_index *index, const struct crl_issuers *issuers, 
                     char issuer[X509_TEXT_MAX]) MUST_USE;
 /* The same for a CRL that has been verified. The summary is copied. */
 err_t crl_index_put(struct crl_index *index, const struct crl_summary *crl, uint64_t issuer) MUST_USE;
-/* Whether certs[n] is a CA certificate that chains to the anchor. Validity periods are ignored. */
-bool crl_issuer_chains(const struct crl_issuers *issuers, size_t n);
+/* Sets *out to the position of the first certificate that is not a CA with a path to the anchor, or to the
+ * count. Validity periods are ignored. */
+err_t crl_issuers_find_unrelated(const struct crl_issuers *issuers, size_t *out) MUST_USE;
 
 /* The CRL of the same series as like, or NULL. */
 const struct crl_summary *crl_index_find(const struct crl_index *index, const struct crl_summary *like);
 /* Orders by CRL number, then by thisUpdate. If both tie, crl is older when it lacks an entry of other. */
 bool crl_is_older(const struct crl_summary *crl, const struct crl_summary *other);
+/* Whether the CA has renewed its key and continues the n-th CRL in one that the new key signs, so that no
+ * update is due. The CRL stays in force. A CA that keeps a CRL for each key lists no certificate in both. */
+bool crl_is_superseded(const struct crl_index *index, size_t n);
 
 /* Whether a CRL with these marks, issued by the CA with that id (0: unknown), lists the certificate. */
 bool crl_marks_revoke(struct bytes marks, uint64_t issuer, struct x509_serial serial);
@@ -85,7 +92,8 @@ err_t crl_series(uint64_t ca_id, struct bytes scope, uint8_t out[X509_PRINT_LEN]
 /* Writes the sorted marks of a DER CRL of that CA, without verifying it, to an empty writer. E_CERT: malformed. */
 err_t crl_der_marks(struct bytes ca, struct bytes der, struct writer *out) MUST_USE;
 
-/* Makes the trust store reject every certificate in the index. Linear in the number of entries. */
-err_t x509_trust_add_index(struct x509_trust *trust, const struct crl_index *index) MUST_USE;
+/* Makes the trust store reject every certificate in the index of that anchor. Linear in its size. */
+err_t x509_trust_add_index(struct x509_trust *trust, uint64_t anchor_id,
+                           const struct crl_index *index) MUST_USE;
 
 #endif

@@ -6,74 +6,47 @@
 #include "proto/crypto/provider.h"
 #include "proto/crypto/x509_parts.h"
 
-static STACK_OF(X509) * decode_issuers(const struct crl_issuers *issuers)
-{
-    STACK_OF(X509) *certs = sk_X509_new_null();
-    for (size_t i = 0; certs != NULL && i < issuers->count; i++) {
-        X509 *cert = x509_decode(issuers->certs[i]);
-        if (cert == NULL || sk_X509_push(certs, cert) <= 0) {
-            X509_free(cert);
-            sk_X509_pop_free(certs, X509_free);
-            return NULL;
-        }
-    }
-    return certs;
-}
+enum { ENCODING_MAX = 4 }; /* of one CA's name */
 
-static bool chains(STACK_OF(X509) * certs, X509 *ca)
+/* The caller frees the store, even after an error. Certificates that are not CAs are left out. */
+static err_t open_issuers(const struct crl_issuers *issuers, struct x509_trust **out)
 {
-    X509 *anchor = sk_X509_value(certs, 0);
-    if (ca == anchor)
-        return true;
-    X509_STORE *store = x509_store_new();
-    X509_STORE_CTX *context = X509_STORE_CTX_new();
-    bool valid = store != NULL && context != NULL && X509_check_ca(ca) == 1 &&
-                 X509_STORE_add_cert(store, anchor) == 1 &&
-                 X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN | X509_V_FLAG_NO_CHECK_TIME) == 1 &&
-                 X509_STORE_CTX_init(context, store, ca, certs) == 1 && X509_verify_cert(context) == 1;
-    X509_STORE_CTX_free(context);
-    X509_STORE_free(store);
-    return valid;
-}
-
-bool crl_issuer_chains(const struct crl_issuers *issuers, size_t n)
-{
-    STACK_OF(X509) *certs = decode_issuers(issuers);
-    bool valid = certs != NULL && chains(certs, sk_X509_value(certs, (int)n));
-    sk_X509_pop_free(certs, X509_free);
-    provider_refused(E_OK);
-    return valid;
-}
-
-/* Several certificates can have the issuer's name when a CA has changed its key. */
-static err_t find_signer(STACK_OF(X509) * certs, X509_CRL *crl, X509 **out)
-{
-    err_t err = E_CERT_UNKNOWN_CA;
-    for (int i = 0; i < sk_X509_num(certs); i++) {
-        *out = sk_X509_value(certs, i);
-        if (X509_NAME_cmp(X509_get_subject_name(*out), X509_CRL_get_issuer(crl)) != 0 || !chains(certs, *out))
-            continue;
-        if (X509_CRL_verify(crl, X509_get0_pubkey(*out)) == 1)
-            return (X509_get_key_usage(*out) & KU_CRL_SIGN) != 0 ? E_OK : E_CERT_USE;
-        err = E_BAD_SIGNATURE;
+    err_t err = x509_trust_open(out);
+    for (size_t i = 0; i < issuers->count && err == E_OK; i++) {
+        struct x509_ca ca = {.cert = x509_decode(issuers->certs[i])};
+        if (ca.cert == NULL)
+            return E_CERT;
+        ca.pki = i > 0 ? (*out)->cas[0].pki : 0; /* This saves comparing every pair of certificates. */
+        ca.is_anchor =
+            i == 0 || (i < issuers->configured && X509_subject_name_cmp(ca.cert, (*out)->anchors[0]) == 0);
+        if (i == 0 || X509_check_ca(ca.cert) == 1)
+            err = x509_trust_put(*out, ca);
+        X509_free(ca.cert);
     }
     return err;
 }
 
-/* RFC 5280 5.2: a CRL with a critical extension that is not understood must not be used. */
-static err_t read_scope(const X509_CRL *crl, struct bytes *out)
+err_t crl_issuers_find_unrelated(const struct crl_issuers *issuers, size_t *out)
 {
-    for (int i = 0; i < X509_CRL_get_ext_count(crl); i++) {
-        X509_EXTENSION *extension = X509_CRL_get_ext(crl, i);
-        const ASN1_OCTET_STRING *value = X509_EXTENSION_get_data(extension);
-        int nid = OBJ_obj2nid(X509_EXTENSION_get_object(extension));
-        if (nid == NID_issuing_distribution_point)
-            *out = (struct bytes){ASN1_STRING_get0_data(value), (size_t)ASN1_STRING_length(value)};
-        else if (nid == NID_delta_crl ||
-                 (X509_EXTENSION_get_critical(extension) && nid != NID_authority_key_identifier))
-            return E_CERT_USE;
+    struct x509_trust *trust = NULL;
+    struct x509_facts facts;
+    err_t err = open_issuers(issuers, &trust);
+    for (*out = 1; err == E_OK && *out < issuers->count; ++*out) {
+        err = x509_look(issuers->certs[*out], &facts);
+        if (!facts.is_ca || !x509_trust_reaches(trust, x509_ca_id_of(issuers->certs[*out])))
+            break;
     }
-    return E_OK;
+    x509_trust_free(trust);
+    return provider_refused(err);
+}
+
+static struct bytes scope_of(const X509_CRL *crl)
+{
+    int at = X509_CRL_get_ext_by_NID(crl, NID_issuing_distribution_point, -1);
+    if (at < 0)
+        return (struct bytes){0};
+    const ASN1_OCTET_STRING *value = X509_EXTENSION_get_data(X509_CRL_get_ext(crl, at));
+    return (struct bytes){ASN1_STRING_get0_data(value), (size_t)ASN1_STRING_length(value)};
 }
 
 static void read_number(const X509_CRL *crl, struct crl_summary *out)
@@ -88,13 +61,11 @@ static void read_number(const X509_CRL *crl, struct crl_summary *out)
 
 static err_t read_header(const X509_CRL *crl, const X509 *signer, struct crl_summary *out)
 {
-    struct bytes scope = {0};
     out->issuer_until_s = x509_time_s(X509_get0_notAfter(signer));
     out->this_update_s = x509_time_s(X509_CRL_get0_lastUpdate(crl));
     out->next_update_s = x509_time_s(X509_CRL_get0_nextUpdate(crl));
     read_number(crl, out);
-    err_t err = read_scope(crl, &scope);
-    return err == E_OK ? crl_series(x509_ca_id(signer), scope, out->series) : err;
+    return crl_series(x509_ca_id(signer), scope_of(crl), out->series);
 }
 
 static int by_mark(const void *a, const void *b)
@@ -127,19 +98,40 @@ err_t crl_der_marks(struct bytes ca, struct bytes der, struct writer *out)
     return provider_refused(err);
 }
 
-static err_t put_with_entries(struct crl_index *index, X509_CRL *crl, const X509 *signer,
-                              struct crl_summary summary)
+/* A mark covers the encoding of the CA's name, which a renewal can change. This lists one certificate for
+ * each encoding, starting with the signer, and returns their number. */
+static size_t list_encodings(const struct x509_trust *trust, const X509 *signer,
+                             const X509 *out[ENCODING_MAX])
+{
+    const ASN1_INTEGER *any = X509_get0_serialNumber(signer);
+    size_t count = 0;
+    out[count++] = signer;
+    for (size_t i = 0; i < trust->ca_count && count < ENCODING_MAX; i++) {
+        const X509 *ca = trust->cas[i].cert;
+        bool is_new = !trust->cas[i].is_ignored && X509_subject_name_cmp(ca, signer) == 0;
+        for (size_t k = 0; k < count && is_new; k++)
+            is_new =
+                x509_mark(X509_get_subject_name(ca), any) != x509_mark(X509_get_subject_name(out[k]), any);
+        if (is_new)
+            out[count++] = ca;
+    }
+    return count;
+}
+
+static err_t put_with_entries(struct crl_index *index, const struct x509_trust *trust, X509_CRL *crl,
+                              const X509 *signer, struct crl_summary summary)
 {
     const STACK_OF(X509_REVOKED) *entries = X509_CRL_get_REVOKED(crl);
-    size_t count = entries != NULL ? (size_t)sk_X509_REVOKED_num(entries) : 0;
-    for (size_t i = 0; i < count; i++)
-        if (X509_REVOKED_get_ext_by_critical(sk_X509_REVOKED_value(entries, (int)i), 1, -1) >= 0)
-            return E_CERT_USE; /* For example certificateIssuer, in an indirect CRL. */
+    const X509 *cas[ENCODING_MAX];
+    size_t encodings = list_encodings(trust, signer, cas);
+    size_t count = entries != NULL ? encodings * (size_t)sk_X509_REVOKED_num(entries) : 0;
     uint8_t *marks = calloc(count + 1, CRL_MARK_LEN);
     if (marks == NULL)
         return E_NO_MEMORY;
     struct writer w = writer_over(marks, count * CRL_MARK_LEN);
-    err_t err = write_marks(crl, signer, &w);
+    err_t err = E_OK;
+    for (size_t i = 0; i < encodings && err == E_OK; i++)
+        err = write_marks(crl, cas[i], &w);
     summary.marks = writer_bytes(&w);
     if (err == E_OK)
         err = crl_index_put(index, &summary, x509_ca_id(signer));
@@ -151,19 +143,25 @@ err_t crl_index_add(struct crl_index *index, const struct crl_issuers *issuers, 
                     char issuer[X509_TEXT_MAX])
 {
     struct crl_summary summary = {0};
-    STACK_OF(X509) *certs = decode_issuers(issuers);
+    struct x509_trust *trust = NULL;
     X509_CRL *crl = x509_decode_crl(der);
     X509 *signer = NULL;
-    err_t err =
-        certs != NULL && crl != NULL ? x509_name_text(X509_CRL_get_issuer(crl), summary.issuer) : E_CERT;
+    err_t err = crl != NULL ? x509_name_text(X509_CRL_get_issuer(crl), summary.issuer) : E_CERT;
     memcpy(issuer, summary.issuer, X509_TEXT_MAX);
     if (err == E_OK)
-        err = find_signer(certs, crl, &signer);
+        err = open_issuers(issuers, &trust);
+    for (size_t i = 0; err == E_OK && i < trust->ca_count; i++) {
+        struct x509_ca *ca = &trust->cas[i];
+        if (X509_NAME_cmp(X509_get_subject_name(ca->cert), X509_CRL_get_issuer(crl)) == 0)
+            ca->is_ignored = !x509_chain_exists(trust, ca);
+    }
+    if (err == E_OK)
+        err = x509_trust_verify_crl(trust, crl, &signer);
     if (err == E_OK)
         err = read_header(crl, signer, &summary);
     if (err == E_OK)
-        err = put_with_entries(index, crl, signer, summary);
+        err = put_with_entries(index, trust, crl, signer, summary);
     X509_CRL_free(crl);
-    sk_X509_pop_free(certs, X509_free);
+    x509_trust_free(trust);
     return provider_refused(err);
 }

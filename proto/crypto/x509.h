@@ -1,5 +1,5 @@
 /* x509.h - certificates in phase 1 (RFC 4945, RFC 5280): trust anchors with their revocation lists, the chain
- * that a peer shows, and our own. OpenSSL builds and checks the path; the time is the caller's. Trust and own
+ * that a peer shows, and our own. Servers and members share one validation; the time is the caller's. Trust and own
  * certificate are filled once, then only read, by any number of threads; they are counted, so that a job
  * keeps the ones it began with while others take their place. */
 #ifndef PROTO_CRYPTO_X509_H
@@ -15,6 +15,8 @@ enum {
     X509_CERT_MAX = 4096, /* octets of DER */
     X509_CHAIN_OCTETS_MAX = 8192, /* of ours together: they fit a message of phase 1 */
     X509_ANCHOR_MAX = 16,         /* in one trust */
+    X509_FILE_CA_MAX = 32,        /* an anchor and the CA certificates that are configured with it */
+    X509_REASON_MAX = 128,        /* bytes with NUL of the reason why a certificate is rejected */
     X509_CRL_MAX = 24 << 20,      /* bytes of a CRL, or of a file that may contain CRLs */
     X509_PEM_MAX = 262144,        /* bytes of any other file */
     X509_TEXT_MAX = 256,          /* bytes with NUL of a name; longer ones are cut */
@@ -30,13 +32,32 @@ err_t x509_trust_open(struct x509_trust **out) MUST_USE;
 /* One more anchor, a CA certificate as DER; it need not be self-signed. One that is there already counts
  * once. E_CERT: damaged or too long. E_CERT_USE: not a CA. E_FULL. */
 err_t x509_trust_add(struct x509_trust *trust, struct bytes cert) MUST_USE;
-/* Adds a DER CRL of an anchor or of an intermediate CA. It applies only to certificates issued by the key that
- * signed it, and remains in force after its nextUpdate. A CA needs no CRL. E_CERT: malformed or too long.
- * E_BAD_SIGNATURE: it has an anchor's name, is not signed by that anchor and names no other key. E_CERT_USE: a
- * delta CRL, or the anchor lacks cRLSign. */
+/* The same for an anchor from the file with this number, which is not 0. */
+err_t x509_trust_add_from(struct x509_trust *trust, struct bytes cert, size_t file) MUST_USE;
+/* Adds an anchor with its chain: concatenated DER certificates of its intermediate CAs and of its other keys.
+ * They complete paths, but no path ends at them. After an error, the anchor is not trusted. */
+err_t x509_trust_add_chain(struct x509_trust *trust, struct bytes anchor, struct bytes chain) MUST_USE;
+/* Lists the anchor and then the certificates of its chain. Returns their number. */
+size_t x509_chain_split(struct bytes anchor, struct bytes chain, struct bytes out[X509_FILE_CA_MAX]);
+
+/* Identifies the PKI of a configured CA, given as x509_path.cas[].id; 0 if the CA is not configured. Two CA
+ * certificates belong to one PKI if they have the same name and key, if one signed the other, if one is in
+ * the other's chain, or if they are in one file and have the same subject and issuer. Within a PKI, a name
+ * identifies a CA, so its CRL applies whichever of its keys signed it (RFC 5280 6.3.3 f). */
+uint64_t x509_trust_pki(const struct x509_trust *trust, uint64_t ca_id);
+/* Whether a configured certificate of that CA has a path to an anchor. Dates and strength are ignored. */
+bool x509_trust_reaches(const struct x509_trust *trust, uint64_t ca_id);
+/* Whether a CRL revokes this anchor, which is then an intermediate CA, or the configured CAs above it. */
+bool x509_trust_revokes_anchor(const struct x509_trust *trust, struct bytes anchor);
+
+/* Adds a DER CRL, after all CAs. It remains in force after its nextUpdate, and a CA needs no CRL. If its
+ * signer is not configured, it applies to the certificates of that key or, if the store has only one PKI, of
+ * that name. E_CERT: malformed or too long. E_BAD_SIGNATURE: it has a configured CA's name, is not signed by
+ * that CA and names no other key. E_CERT_USE: as for crl_index_add. */
 err_t x509_trust_add_crl(struct x509_trust *trust, struct bytes crl) MUST_USE;
-/* Whether an anchor signed the CRL. issuer receives the name in the CRL, or is empty if that is malformed. */
-bool x509_trust_issued(const struct x509_trust *trust, struct bytes crl, char issuer[X509_TEXT_MAX]);
+/* Whether the signer of the CRL that was added last is not configured, or shares its name with a CA of
+ * another PKI. issuer then receives that name. */
+bool x509_trust_crl_is_ambiguous(const struct x509_trust *trust, char issuer[X509_TEXT_MAX]);
 size_t x509_trust_count(const struct x509_trust *trust); /* anchors; 0 for NULL */
 /* The name of the n-th anchor as DER, for a CERTREQ payload; borrows trust. */
 struct bytes x509_trust_name(const struct x509_trust *trust, size_t n);
@@ -51,9 +72,10 @@ struct x509_claim {
     struct bytes
         certs[X509_CHAIN_MAX]; /* DER, in any order, also ones that do not matter (RFC 4945 3.3.10) */
     size_t count;
-    const struct identity *id;     /* of its ID payload */
+    const struct identity *id;     /* of its ID payload; NULL: the first certificate is its own */
     const struct identity *wanted; /* must stand in the certificate as well; NULL: any peer will do */
     bool router_certificates;      /* Also accept the certificates that x509_path.router_only describes. */
+    char *reason; /* NULL, or X509_REASON_MAX bytes: names the missing CA after E_CERT_UNKNOWN_CA */
 };
 /* Finds the certificate with the identity (address, FQDN, USER_FQDN: in subjectAltName; DER_ASN1_DN: the
  * subject, of at most ID_DATA_MAX octets) and checks its path to an anchor as of now_s, seconds since 1970.
@@ -115,6 +137,10 @@ void x509_own_free(struct x509_own *own); /* the last one wipes the key */
 size_t x509_own_count(const struct x509_own *own);
 struct bytes x509_own_cert(const struct x509_own *own, size_t n); /* borrows own */
 const struct sign_key *x509_own_key(const struct x509_own *own);
+/* Validates our chain as a peer with this trust store would. Errors are those of x509_verify.
+ * until_s, unless it is NULL, receives x509_path.until_s. */
+err_t x509_verify_own(const struct x509_trust *trust, const struct x509_own *own, uint64_t now_s,
+                      uint64_t *until_s, char reason[X509_REASON_MAX]) MUST_USE;
 /* Who we are by our certificate: 'wanted' if it stands there, else the first FQDN, USER_FQDN or address, else
  * the subject. E_CERT_ID: none of them, or longer than an identity. */
 err_t x509_own_identity(const struct x509_own *own, const struct identity *wanted,

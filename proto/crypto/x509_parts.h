@@ -7,9 +7,19 @@
 
 #include "proto/crypto/x509.h"
 
+struct x509_ca {
+    X509 *cert;
+    uint64_t id;  /* x509_ca_id */
+    uint64_t pki; /* the lowest id in its PKI */
+    size_t file;  /* 0: none */
+    bool is_anchor;
+    bool is_ignored; /* as a CRL signer, because it has no path to an anchor */
+};
+
 struct x509_trust {
     atomic_uint holders;
-    X509_STORE *store; /* the anchors again */
+    struct x509_ca *cas; /* all configured certificates, which 'anchors' borrows */
+    size_t ca_count;
     X509 *anchors[X509_ANCHOR_MAX];
     uint8_t key_hashes[X509_ANCHOR_MAX][20];
     size_t count;
@@ -20,13 +30,34 @@ struct x509_trust {
 uint64_t x509_mark(const X509_NAME *issuer, const ASN1_INTEGER *serial);
 /* A digest of the subject and the public key; 0 if the library failed. */
 uint64_t x509_ca_id(const X509 *ca);
-/* Checks a certificate against the CRLs of its issuer, ca. If that is NULL, every CRL with the issuer's name
- * applies. E_CERT_REVOKED. E_CERT_USE: the issuer has a CRL that cannot be used. */
-err_t x509_trust_check_crls(const struct x509_trust *trust, const X509 *cert, X509 *ca,
-                            struct x509_serial serial) MUST_USE;
+/* Whether a CRL lists a certificate of that PKI. If its issuer, ca, is NULL, every CRL with the issuer's name
+ * applies. */
+bool x509_trust_lists(const struct x509_trust *trust, uint64_t pki, const X509 *cert, const X509 *ca);
+/* Identifies a certificate that ca, which may be NULL, has issued. The mark is 0 if the library failed. */
+struct x509_serial x509_serial_of(const X509 *cert, const X509 *ca);
+/* Finds the configured CA that signed a CRL, and checks that the CRL is supported. E_CERT_UNKNOWN_CA,
+ * E_BAD_SIGNATURE, E_CERT_USE. */
+err_t x509_trust_verify_crl(const struct x509_trust *trust, X509_CRL *crl, X509 **signer) MUST_USE;
 void x509_trust_free_crls(struct x509_trust *trust);
-/* An empty store that distinguishes CAs of the same name when it builds a path, or NULL. */
-X509_STORE *x509_store_new(void);
+/* Adds a CA certificate, and takes its own reference. It joins ca.pki unless that is 0.
+ * E_CERT_USE: not a CA. E_FULL. */
+err_t x509_trust_put(struct x509_trust *trust, struct x509_ca ca) MUST_USE;
+/* Compares names and key identifiers, but does not verify the signature. */
+bool x509_may_have_issued(X509 *issuer, X509 *cert);
+bool x509_has_issued(X509 *issuer, X509 *cert);
+
+/* A certification path, from the certificate itself to its anchor. The certificates are borrowed. */
+struct x509_chain {
+    X509 *certs[X509_CHAIN_MAX + 1];
+    int length;
+    X509 *anchor_issuer; /* the anchor itself if it is a root, a configured CA, or NULL */
+    X509 *orphan;        /* after E_CERT_UNKNOWN_CA: a certificate whose issuer was not found, or NULL */
+};
+/* Finds a valid path that no CRL revokes, through the presented and the configured CAs. */
+err_t x509_chain_find(const struct x509_trust *trust, X509 *cert, STACK_OF(X509) * presented, uint64_t now_s,
+                      struct x509_chain *out) MUST_USE;
+/* Whether a configured CA has a path to an anchor. Dates and strength are ignored. */
+bool x509_chain_exists(const struct x509_trust *trust, const struct x509_ca *ca);
 
 /* Exactly one certificate or list of bounded length, or NULL. The caller frees it. */
 X509 *x509_decode(struct bytes der);

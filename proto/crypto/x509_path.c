@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/crypto/x509.h"
+#include "proto/crypto/crl_index.h"
 
 size_t x509_path_size(const struct x509_path *path)
 {
@@ -41,4 +41,22 @@ size_t x509_path_serials(uint64_t mark, const struct x509_path *path,
 bool x509_serial_matches(struct x509_serial a, struct x509_serial b)
 {
     return a.mark != 0 && a.mark == b.mark && (a.issuer == b.issuer || a.issuer == 0 || b.issuer == 0);
+}
+
+bool crl_marks_revoke(struct bytes marks, uint64_t issuer, struct x509_serial serial)
+{
+    if (!x509_serial_matches(serial, (struct x509_serial){serial.mark, issuer}))
+        return false;
+    for (size_t low = 0, high = marks.len / CRL_MARK_LEN; low < high;) {
+        size_t middle = low + (high - low) / 2;
+        struct reader r = reader_over((struct bytes){marks.data + middle * CRL_MARK_LEN, CRL_MARK_LEN});
+        uint64_t mark = read_u64(&r);
+        if (mark == serial.mark)
+            return true;
+        if (mark < serial.mark)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return false;
 }

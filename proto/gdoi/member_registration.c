@@ -87,6 +87,8 @@ static void step_main_mode(struct registration *reg, const struct mm_event *even
     if (err != E_OK) {
         if (err_is_certificate(err) && reg->last_error != err)
             reject_certificate(reg, out);
+        if (err == E_CERT_UNKNOWN_CA)
+            snprintf(reg->unknown_ca, sizeof(reg->unknown_ca), "%s", mm_job_reason(event->job, err));
         reg->last_error = err;
         reg->dropped++;
         if (event->kind == MM_EVENT_JOB_DONE) { /* the repeated answer of the server makes the job anew */
@@ -291,6 +293,8 @@ static const char *doubt(const struct registration *reg)
 {
     if (!ike_auth_is_signature(reg->mm.sa.suite.auth))
         return "check that the pre-shared keys match";
+    if (reg->last_error == E_CERT_UNKNOWN_CA)
+        return reg->unknown_ca;
     return reg->last_error != E_OK ? err_text(reg->last_error)
                                    : "check that the key server trusts this certificate";
 }
@@ -302,7 +306,7 @@ static void time_out(struct registration *reg, struct registration_effects *out)
                  notify_name(reg->hint),
                  reg->hint == NOTIFY_NO_PROPOSAL_CHOSEN ? "; compare ike.proposals and ike.legacy" : "");
     else if (reg->state == REGISTRATION_MAIN_MODE && reg->mm.state == MM_I_AWAIT_6)
-        snprintf(reg->why, sizeof(reg->why), "no valid response to IKE authentication: %s", doubt(reg));
+        snprintf(reg->why, sizeof(reg->why), "no valid response to IKE authentication: %.118s", doubt(reg));
     else if (reg->heard && reg->last_error != E_OK)
         explain_pull(reg, "no valid response");
     else if (reg->state == REGISTRATION_PULL)

@@ -64,6 +64,7 @@ struct registration {
     bool heard;       /* the server answered at all */
     uint16_t hint;    /* notify type of a clear notify: a hint for the log, not believed */
     err_t last_error; /* why the latest datagram was dropped */
+    char unknown_ca[X509_REASON_MAX]; /* the details if that is E_CERT_UNKNOWN_CA */
     unsigned dropped;
     char why[160]; /* after FAILED: for the log */
 };

@@ -98,6 +98,9 @@ struct mm_effects {
     struct mm_job job;
 };
 
+/* Describes the error of a step, with details if its job, which may be NULL, has rejected a certificate. */
+const char *mm_job_reason(const struct mm_job *job, err_t err);
+
 struct mm_params {
     const struct ike_policy *policy; /* outlives the exchange */
     struct bytes psk;                /* copied at init; empty: no suite with a pre-shared key */

@@ -22,6 +22,7 @@ struct mm_proof {
     struct main_mode after;       /* the exchange with their message taken: it counts once that is genuine */
     struct x509_own *own;         /* NULL: nothing to sign */
     struct x509_seen seen;        /* out: of their certificate */
+    char reason[X509_REASON_MAX]; /* out: see x509_claim */
     uint8_t our_hash[HASH_LEN_MAX];
     uint8_t signature[SIGNATURE_MAX]; /* out */
     size_t signature_len;
@@ -58,6 +59,7 @@ static err_t verify(struct mm_proof *proof)
 {
     struct verify_key *key = NULL;
     struct bytes hash = {proof->their_hash, hash_len(proof->hash)};
+    proof->claim.reason = proof->reason;
     err_t err = x509_verify_seen(proof->trust, &proof->claim, proof->now_s, &key, &proof->seen);
     if (err == E_OK && auth_of(verify_key_alg(key)) != proof->auth)
         err = E_BAD_KEY; /* of another kind than was agreed on */
@@ -75,6 +77,12 @@ err_t mm_proof_run(struct mm_proof *proof)
         err = sign_digest(x509_own_key(proof->own), proof->hash, true, hash, proof->signature,
                           &proof->signature_len);
     return err;
+}
+
+const char *mm_job_reason(const struct mm_job *job, err_t err)
+{
+    bool has_reason = job != NULL && job->proof != NULL && job->proof->reason[0] != '\0';
+    return has_reason ? job->proof->reason : err_text(err);
 }
 
 void mm_proof_free(struct mm_proof *proof)

@@ -100,7 +100,8 @@ static err_t verify_certificate(struct ike2_handshake *h, const struct payload_l
 {
     struct x509_claim claim = {.id = &h->peer.identity,
                                .wanted = h->expected.type != 0 ? &h->expected : NULL,
-                               .router_certificates = h->router_certificates};
+                               .router_certificates = h->router_certificates,
+                               .reason = h->unknown_ca};
     for (const struct payload *p = payloads->items; p < payloads->items + payloads->count; p++) {
         struct cert_payload cert;
         if (p->type != IKE2_PAYLOAD_CERT || cert_payload_decode(&cert, p->body) != E_OK ||
@@ -306,6 +307,7 @@ void ike2_auth_resume(struct ike2_session *s, const struct ike2_context *c, stru
     struct ike2_message *message = &out->message;
     err_t err = h->err == E_OK ? with_ppk(h, h->sk_d, s->sa.sk_d) : h->err;
     if (err != E_OK) {
+        memcpy(out->unknown_ca, h->unknown_ca, sizeof(out->unknown_ca));
         reject(s, c, err, out);
         return;
     }

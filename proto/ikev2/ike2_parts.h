@@ -44,6 +44,7 @@ struct ike2_handshake {
     struct ike2_ppk ppk; /* empty: none */
     struct x509_own *own;
     struct x509_trust *trust;
+    char unknown_ca[X509_REASON_MAX];
     struct identity self, expected;
     bool router_certificates;
     uint64_t now_s;

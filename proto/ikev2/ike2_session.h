@@ -73,12 +73,18 @@ struct ike2_effects {
     struct bytes send; /* datagrams (see rekey_bundle_next), valid until the next call */
     struct ike_task *task;
     enum ike2_event event;
-    bool fresh;      /* An authentic message arrived for the first time. */
-    err_t reason;    /* without an event: why the datagram was rejected */
-    uint16_t notify; /* the error that the peer sent */
+    bool fresh;                       /* An authentic message arrived for the first time. */
+    err_t reason;                     /* without an event: why the datagram was rejected */
+    uint16_t notify;                  /* the error that the peer sent */
+    char unknown_ca[X509_REASON_MAX]; /* see ike2_reason_text */
     struct ike2_peer peer;
     struct ike2_message message; /* valid until the next call */
 };
+
+static inline const char *ike2_reason_text(const struct ike2_effects *effects)
+{
+    return effects->unknown_ca[0] != '\0' ? effects->unknown_ca : err_text(effects->reason);
+}
 
 enum ike2_state { IKE2_IDLE, IKE2_INITIALIZING, IKE2_AUTHENTICATING, IKE2_ESTABLISHED };
 

@@ -99,6 +99,7 @@ static err_t sync_anchors(struct level1_policy *sync)
         if (config->anchors[i].keep_crl)
             return E_OK; /* Level 1 cannot keep a single CRL, so all anchors stay unchanged. */
         anchors[i] = config->anchors[i].record;
+        anchors[i].chain = (struct bytes){0};
         memcpy(anchors[i].set_by, core_node_id(sync->core), NODE_ID_LEN);
     }
     if (policy_crl_check(state, &file, why) != E_OK) {

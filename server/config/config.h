@@ -212,12 +212,14 @@ err_t config_psks_read(const struct conf_node *root, struct ksd_config *config,
 /* The list 'trust_anchors', and certificate and private_key of the group 'ike'; config_free closes them. */
 err_t config_anchors_read(const struct conf_node *root, struct ksd_config *config,
                           struct conf_error *error) MUST_USE;
+bool config_has_chains(const struct ksd_config *config); /* in any trust anchor */
 err_t config_own_read(const struct conf_node *ike, struct ksd_config *config,
                       struct conf_error *error) MUST_USE;
 #define CONFIG_CRL_KEY "trust_anchors.crl_file" /* begins every error about a CRL */
 const char *config_crl_problem(err_t err);      /* explains an error of crl_index_add */
-/* One small CRL issued by the anchor is stored as DER, which every cluster level supports. */
-bool config_crl_stays_der(struct bytes anchor, struct bytes crl);
+/* One small CRL issued by the anchor is stored as DER, which every cluster level supports,
+ * unless its index has more marks than it has entries. */
+bool config_crl_stays_der(struct bytes anchor, struct bytes crl, size_t marks);
 void config_trust_close(struct ksd_config *config);
 /* Of groups and anchors: letters, digits, '-', '_' and '.'. key begins the error. */
 err_t config_name_check(const struct conf_node *node, const char *key, const char *name,

@@ -20,6 +20,7 @@ static const struct config_file chain_file = {"ike.certificate", "certificates, 
 static const struct config_file key_file = {"ike.private_key", "a private key, 16 KiB at most", 16384, true};
 
 enum { FOUND_MAX = CRL_INDEX_CRL_MAX };
+_Static_assert((int)FOUND_MAX <= (int)X509_FILE_CA_MAX, "an anchor keeps all certificates of its file");
 _Static_assert(CRL_INDEX_ENTRY_MAX *CRL_MARK_LEN + CRL_INDEX_CRL_MAX * CRL_SUMMARY_LEN_MAX < ANCHOR_CRL_MAX,
                "the largest CRL index fits in an anchor");
 
@@ -161,17 +162,22 @@ static err_t check_anchor(const struct conf_node *item, const char *file, struct
     return E_OK;
 }
 
-/* Certificate and list into one block, which the record views. */
-static err_t keep(struct config_anchor *anchor, struct bytes cert, struct bytes crl)
+/* Copies the anchor, its chain and its CRLs into one block, which the record borrows. */
+static err_t keep(struct config_anchor *anchor, const struct bytes *certs, size_t count, struct bytes crl)
 {
-    anchor->der = malloc(cert.len + crl.len);
+    size_t len = certs[0].len;
+    for (size_t i = 1; i < count; i++)
+        len += certs[i].len;
+    anchor->der = malloc(len + crl.len);
     if (anchor->der == NULL)
         return E_NO_MEMORY;
-    memcpy(anchor->der, cert.data, cert.len);
-    if (crl.len > 0)
-        memcpy(anchor->der + cert.len, crl.data, crl.len);
-    anchor->record.cert = (struct bytes){anchor->der, cert.len};
-    anchor->record.crl = (struct bytes){anchor->der + cert.len, crl.len};
+    struct writer w = writer_over(anchor->der, len + crl.len);
+    for (size_t i = 0; i < count; i++)
+        write_bytes(&w, certs[i]);
+    write_bytes(&w, crl);
+    anchor->record.cert = (struct bytes){anchor->der, certs[0].len};
+    anchor->record.chain = (struct bytes){anchor->der + certs[0].len, len - certs[0].len};
+    anchor->record.crl = (struct bytes){anchor->der + len, crl.len};
     return E_OK;
 }
 
@@ -181,6 +187,7 @@ struct anchor_files {
     const struct conf_node *item;
     struct conf_error *error;
     struct found certs, crls;
+    size_t configured;              /* how many of the certificates are in the anchor's own file */
     const struct config_file *kind; /* of the file that was read last, for errors */
     char path[CONFIG_PATH_MAX];
     struct crl_index index;
@@ -254,30 +261,43 @@ static err_t read_paths(const struct conf_node *item, const struct anchor_source
     return err;
 }
 
-static err_t check_intermediates(const struct anchor_files *f)
+static struct crl_issuers issuers_of(const struct anchor_files *f)
 {
-    for (size_t i = 1; i < f->certs.count; i++)
-        if (!crl_issuer_chains(&(struct crl_issuers){f->certs.der, f->certs.count}, i))
-            return conf_fail(
-                f->item, f->error,
-                "trust_anchors \"%.120s\": expected one certificate, found %zu; only its intermediate "
-                "CAs may follow the trust anchor",
-                f->path, f->certs.count);
-    return E_OK;
+    return (struct crl_issuers){f->certs.der, f->certs.count, f->configured};
 }
 
-bool config_crl_stays_der(struct bytes anchor, struct bytes crl)
+static err_t check_intermediates(const struct anchor_files *f)
+{
+    const struct crl_issuers issuers = issuers_of(f);
+    struct x509_facts facts;
+    size_t at = issuers.count;
+    err_t err = issuers.count > 1 ? crl_issuers_find_unrelated(&issuers, &at) : E_OK;
+    if (err == E_NO_MEMORY || (err == E_OK && at == issuers.count))
+        return err;
+    if (err == E_OK)
+        err = x509_look(issuers.certs[at], &facts);
+    if (err != E_OK)
+        return conf_fail(f->item, f->error, "trust_anchors \"%.120s\": %s", f->path, err_text(err));
+    return conf_fail(
+        f->item, f->error,
+        "trust_anchors \"%.80s\": the root comes first, and only its intermediate CAs may follow; "
+        "found \"%.50s\", issued by \"%.50s\"",
+        f->path, facts.subject, facts.issuer);
+}
+
+bool config_crl_stays_der(struct bytes anchor, struct bytes crl, size_t marks)
 {
     struct x509_crl_facts facts;
-    return crl.len <= ANCHOR_CRL_DER_MAX && x509_crl_look(anchor, crl, &facts) == E_OK;
+    return crl.len <= ANCHOR_CRL_DER_MAX && x509_crl_look(anchor, crl, &facts) == E_OK &&
+           facts.revoked == marks;
 }
 
 const char *config_crl_problem(err_t err)
 {
     switch (err) {
     case E_CERT_UNKNOWN_CA:
-        return "the CRL was not issued by this CA; for an intermediate CA, append its certificate to the "
-               "anchor's file";
+        return "the CRL was not issued by this CA; for an intermediate CA or a renewed key, append its "
+               "certificate to the anchor's file";
     case E_BAD_SIGNATURE:
         return "the CRL was not issued by this CA: its signature is invalid";
     case E_CERT_USE:
@@ -294,10 +314,10 @@ const char *config_crl_problem(err_t err)
 static err_t index_crls(struct anchor_files *f, size_t bundled)
 {
     char issuer[X509_TEXT_MAX];
+    const struct crl_issuers issuers = issuers_of(f);
     size_t added = 0;
     for (size_t i = f->crls.count > bundled ? bundled : 0; i < f->crls.count; i++) {
-        err_t err = crl_index_add(&f->index, &(struct crl_issuers){f->certs.der, f->certs.count},
-                                  f->crls.der[i], issuer);
+        err_t err = crl_index_add(&f->index, &issuers, f->crls.der[i], issuer);
         if (err == E_OK) {
             f->stored = f->crls.der[i];
             added++;
@@ -313,7 +333,7 @@ static err_t index_crls(struct anchor_files *f, size_t bundled)
                              config_crl_problem(err), issuer[0] != '\0' ? issuer : "unknown");
         }
     }
-    if (added != 1 || !config_crl_stays_der(f->certs.der[0], f->stored))
+    if (added != 1 || !config_crl_stays_der(f->certs.der[0], f->stored, crl_index_entries(&f->index)))
         f->stored = (struct bytes){f->index.data, f->index.len};
     return E_OK;
 }
@@ -339,6 +359,7 @@ static err_t read_anchor_files(struct anchor_files *f, const struct anchor_sourc
     err_t crl_err = collect(f, &anchor_file, source->file, source->cert);
     if (f->certs.count == 0 || crl_err == E_NO_MEMORY)
         return crl_err;
+    f->configured = f->certs.count;
     err_t err = check_anchor(f->item, source->file, f->certs.der[0], &out->record, f->error);
     if (err == E_OK)
         err = check_intermediates(f);
@@ -356,7 +377,7 @@ static err_t read_anchor_files(struct anchor_files *f, const struct anchor_sourc
         memcpy(out->record.facts.crl_issuers, f->index.issuers, sizeof(f->index.issuers));
     if (err == E_OK && f->stored.len > 0)
         err = hash_parts(HASH_SHA256, &f->stored, 1, out->record.crl_digest);
-    return err == E_OK ? keep(out, f->certs.der[0], f->stored) : err;
+    return err == E_OK ? keep(out, f->certs.der, f->configured, f->stored) : err;
 }
 
 static err_t read_anchor(struct ksd_config *config, const struct conf_node *item, struct config_anchor *out,
@@ -396,6 +417,47 @@ static err_t check_twins(const struct conf_node *item, const struct ksd_config *
     return E_OK;
 }
 
+/* Only the first certificate of a file is trusted, so an operator who merely concatenates the old and the new
+ * root would lock out the members of one. */
+static err_t check_other_keys(const struct conf_node *item, const struct anchor_record *anchor,
+                              const struct x509_trust *trust, struct conf_error *error)
+{
+    struct bytes certs[X509_FILE_CA_MAX];
+    size_t count = x509_chain_split(anchor->cert, anchor->chain, certs);
+    for (size_t i = 1; i < count; i++)
+        if (!x509_trust_reaches(trust, x509_ca_id_of(certs[i])))
+            return conf_fail(item, error,
+                             "trust_anchors \"%s\": certificate %zu belongs to another key of this CA; list "
+                             "that key as a trust anchor too, or remove the certificate",
+                             anchor->name, i + 1);
+    return E_OK;
+}
+
+/* Inline certificates are exempt, so that every exported policy can be applied. */
+static err_t check_chains(const struct conf_node *list, const struct ksd_config *config,
+                          struct conf_error *error)
+{
+    struct x509_trust *trust = NULL;
+    err_t err = x509_trust_open(&trust);
+    for (size_t i = 0; i < config->anchor_count && err == E_OK; i++)
+        err = x509_trust_add_chain(trust, config->anchors[i].record.cert, config->anchors[i].record.chain);
+    for (size_t i = 0; i < config->anchor_count && err == E_OK; i++) {
+        const struct conf_node *item = conf_item(list, i);
+        if (conf_count(item) == 0 || !conf_has(item, "certificate"))
+            err = check_other_keys(item, &config->anchors[i].record, trust, error);
+    }
+    x509_trust_free(trust);
+    return err;
+}
+
+bool config_has_chains(const struct ksd_config *config)
+{
+    for (size_t i = 0; i < config->anchor_count; i++)
+        if (config->anchors[i].record.chain.len != 0)
+            return true;
+    return false;
+}
+
 err_t config_anchors_read(const struct conf_node *root, struct ksd_config *config, struct conf_error *error)
 {
     const struct conf_node *list = NULL;
@@ -415,7 +477,7 @@ err_t config_anchors_read(const struct conf_node *root, struct ksd_config *confi
         if (err == E_OK)
             err = check_twins(item, config, anchor, error);
     }
-    return err;
+    return err == E_OK && config_has_chains(config) ? check_chains(list, config, error) : err;
 }
 
 /* ---- this server's own ---- */

@@ -141,6 +141,8 @@ void core_applied(struct core *core, const struct command *command, const struct
         upstream_applied(core_state(core), result);
     else if (command->type == CMD_POLICY_COMMIT)
         file_policy_cluster_changed(core);
+    else if (command->type == CMD_CLUSTER_LEVEL_SET && config_has_chains(core->config))
+        file_policy_request_evaluation(core, false); /* They were left out below PKI_LEVEL. */
 }
 
 void core_member_removed(struct core *core, const struct ks_group *group, const struct ks_member *member)

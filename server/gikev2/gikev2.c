@@ -155,16 +155,15 @@ static void authenticated(struct core *core, struct session *s, const struct ike
     gikev2_register(core, s, &effects->message);
 }
 
-static void failed(struct core *core, struct session *s, err_t reason)
+static void failed(struct core *core, struct session *s, err_t reason, const char *why)
 {
     char text[ADDR_TEXT_MAX];
     if (err_is_certificate(reason)) {
         core_count(core, METRIC_IKEV2_FAILED);
-        registration_failed(core, ISAKMP, "IKEV2_FAILED", &s->path.peer.addr, NULL, "%s", err_text(reason));
-        limited_event(core, IKMP_INVAL_CERT, addr_format(&s->path.peer.addr, text), err_text(reason));
+        registration_failed(core, ISAKMP, "IKEV2_FAILED", &s->path.peer.addr, NULL, "%s", why);
+        limited_event(core, IKMP_INVAL_CERT, addr_format(&s->path.peer.addr, text), why);
     } else {
-        session_failed(core, &s->path.peer.addr,
-                       reason == E_AUTH ? "wrong pre-shared key or PPK" : err_text(reason));
+        session_failed(core, &s->path.peer.addr, reason == E_AUTH ? "wrong pre-shared key or PPK" : why);
     }
     session_free(core, s);
 }
@@ -201,7 +200,7 @@ static void handle(struct core *core, struct session *s, struct ike2_effects *ef
         session_free(core, s);
         break;
     case IKE2_FAILED:
-        failed(core, s, effects->reason);
+        failed(core, s, effects->reason, ike2_reason_text(effects));
         break;
     }
 }

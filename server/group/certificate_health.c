@@ -34,6 +34,21 @@ void certificate_reloaded(struct core *core)
     }
 }
 
+void certificate_tick(struct core *core)
+{
+    struct own_validity *validity = &core->manager->validity;
+    char reason[X509_REASON_MAX];
+    if (core->config->own == NULL || core->now_ms < validity->verify_ms)
+        return;
+    err_t err = x509_verify_own(trust_find(core), core->config->own, core_calendar_s(core),
+                                &validity->trusted_until_s, reason);
+    if (err != E_OK) /* Only revocation and expiry are conclusive for every member. */
+        validity->trusted_until_s = err == E_CERT_REVOKED || err == E_CERT_EXPIRED ? 0 : UINT64_MAX;
+    /* Key servers may have a different CA from their members. */
+    validity->rejection = err == E_CERT_UNKNOWN_CA ? E_OK : err;
+    validity->verify_ms = core->now_ms + VERIFY_INTERVAL_MS;
+}
+
 static condition_set describe(condition_set condition, const char *subject, const char *verb, uint64_t time_s,
                               char *detail)
 {
@@ -65,39 +80,14 @@ condition_set certificate_conditions(const struct core *core, char *detail)
         return describe(invalid, "its IKE certificate chain", "is not valid until", own->from_s, detail);
     if (anchors_s != 0 && now_s > anchors_s)
         return describe(invalid, "the last trust anchor", "expired at", anchors_s, detail);
+    if (own->rejection != E_OK) {
+        if (detail != NULL)
+            snprintf(detail, READINESS_TEXT_MAX, "%s", err_text(own->rejection));
+        return CONDITION_BIT(CERTIFICATE_REJECTED);
+    }
     if (now_s >= own->warn_s)
         return describe(CONDITION_BIT(CERTIFICATE_EXPIRES), first, "expires at", own->until_s, detail);
     return 0;
-}
-
-/* Members may trust a CA that is not a trust anchor here, so only revocation and expiry are conclusive. */
-static uint64_t trusted_until_s(const struct x509_own *own, const struct x509_trust *trust, uint64_t now_s)
-{
-    struct identity id;
-    struct x509_claim claim = {.id = &id, .router_certificates = true};
-    struct verify_key *key = NULL;
-    struct x509_seen seen;
-    for (; claim.count < x509_own_count(own); claim.count++)
-        claim.certs[claim.count] = x509_own_cert(own, claim.count);
-    err_t err = x509_own_identity(own, &(struct identity){0}, &id);
-    if (err == E_OK)
-        err = x509_verify_seen(trust, &claim, now_s, &key, &seen);
-    verify_key_free(key);
-    if (err == E_OK)
-        return seen.path.until_s;
-    return err == E_CERT_REVOKED || err == E_CERT_EXPIRED ? 0 : UINT64_MAX;
-}
-
-void certificate_tick(struct core *core)
-{
-    struct own_validity *own = &core->manager->validity;
-    if (core->now_ms < own->check_ms && own->trust_version == trust_version(core))
-        return;
-    const struct x509_trust *trust = trust_find(core);
-    own->check_ms = core->now_ms + VERIFY_INTERVAL_MS;
-    own->trust_version = trust_version(core);
-    own->trusted_until_s =
-        trust != NULL ? trusted_until_s(core->config->own, trust, core_calendar_s(core)) : UINT64_MAX;
 }
 
 bool certificate_fails_within(const struct core *core, uint64_t period_s)

@@ -103,7 +103,9 @@ struct group_manager {
     } signing;
     struct trust {
         struct x509_trust *opened; /* NULL without anchors */
-        uint8_t digests[ANCHOR_MAX][2 * ANCHOR_DIGEST_LEN];
+        struct anchor_digests {
+            uint8_t cert[ANCHOR_DIGEST_LEN], chain[ANCHOR_DIGEST_LEN], crl[ANCHOR_DIGEST_LEN];
+        } digests[ANCHOR_MAX];
         uint64_t crl_issuers[ANCHOR_MAX][ANCHOR_CRLS_MAX]; /* with which the store was built */
         size_t count;
         uint64_t version;
@@ -119,8 +121,8 @@ struct group_manager {
         uint64_t from_s, warn_s, until_s;
         bool ca_expires_first;
         uint64_t trusted_until_s; /* according to the trust anchors and CRLs; 0: revoked or expired */
-        uint64_t check_ms,
-            trust_version; /* It is verified again at that time, or when the version changes. */
+        err_t rejection;          /* why the trust store rejects it, or E_OK */
+        uint64_t verify_ms;       /* when to validate it again */
     } validity;
     struct minority {
         enum ks_contact contact;

@@ -160,6 +160,7 @@ void group_manager_applied(struct core *core, const struct command *command,
         trust_applied(core, command, result);
         break;
     case CMD_CLUSTER_LEVEL_SET:
+    case CMD_ANCHOR_FACTS:  /* Another anchor may have changed since they were derived. */
     case CMD_MEMBER_SERVED: /* The server that admitted it may have had an older CRL. */
     case CMD_POLICY_COMMIT: /* A restored group brings its members back. */
         revocation_recheck(core);

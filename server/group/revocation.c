@@ -1,7 +1,8 @@
 /* revocation.c - the primary's part in certificate revocation, after an anchor or CRL changes and after a failover.
  *
  * From CERT_BINDING_LEVEL, apply evicts members itself, and the primary only supplies the anchor_facts that older
- * anchors lack. Below that level, the primary checks every member and proposes each eviction. */
+ * anchors lack, and the relations between anchors. Below that level, the primary checks every member and
+ * proposes each eviction. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -61,16 +62,24 @@ static void add_configured_issuers(const struct ksd_config *config, struct ancho
     }
 }
 
+static bool is_described(const struct anchor_record *committed, const struct anchor_record *derived)
+{
+    return committed->facts.ca_id != 0 && committed->relations.pki == derived->relations.pki &&
+           committed->relations.is_revoked == derived->relations.is_revoked &&
+           memcmp(committed->facts.crl_issuers, derived->facts.crl_issuers,
+                  sizeof(derived->facts.crl_issuers)) == 0;
+}
+
 /* Returns false if anchors remain to be described. */
 static bool describe_anchors(struct core *core, struct anchors *anchors)
 {
+    if (core_state(core)->level >= PKI_LEVEL && anchor_facts_relate(anchors->records, anchors->count) != E_OK)
+        return false;
     for (size_t i = 0; i < anchors->count; i++) {
         struct anchor_record *anchor = &anchors->records[i];
         const struct anchor_record *committed = ks_anchor_find(core_state(core), anchor->name);
         add_configured_issuers(core->config, anchor);
-        if (committed == NULL || anchor->facts.ca_id == 0 ||
-            (committed->facts.ca_id != 0 && memcmp(committed->facts.crl_issuers, anchor->facts.crl_issuers,
-                                                   sizeof(anchor->facts.crl_issuers)) == 0))
+        if (committed == NULL || anchor->facts.ca_id == 0 || is_described(committed, anchor))
             continue;
         struct command command = {.type = CMD_ANCHOR_FACTS, .time_ms = core_cluster_now(core)};
         struct cmd_anchor_facts *c = &command.u.anchor_facts;
@@ -78,6 +87,7 @@ static bool describe_anchors(struct core *core, struct anchors *anchors)
         memcpy(c->fingerprint, anchor->fingerprint, sizeof(c->fingerprint));
         memcpy(c->crl_digest, anchor->crl_digest, sizeof(c->crl_digest));
         c->facts = anchor->facts;
+        c->relations = anchor->relations;
         if (core_propose(core, &command, on_applied, core) != E_OK)
             return false;
     }
@@ -92,8 +102,8 @@ static bool revoke_members(struct core *core, const struct anchors *anchors, con
     char text[ID_TEXT_MAX];
     for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
         const struct member_record *r = &member->record;
-        if (r->proof_mark == 0 ||
-            certificate_status(anchors->list, anchors->count, r->proof_mark, r->path) == DENIAL_NONE)
+        if (r->proof_mark == 0 || certificate_status(anchors->list, anchors->count, r->proof_mark, r->path,
+                                                     core_state(core)->level) == DENIAL_NONE)
             continue;
         if (*flight == REVOKED_FLIGHT_MAX)
             return false;

@@ -4,22 +4,23 @@
 
 #include "base/ignore.h"
 #include "base/text/time_text.h"
-#include "proto/crypto/crl_index.h"
+#include "cluster/access/anchor_facts.h"
 #include "server/group/group_internal.h"
 
-static void digest_of(const struct anchor_record *anchor, uint8_t out[2 * ANCHOR_DIGEST_LEN])
+static void digest_of(const struct ks_anchor *anchor, struct anchor_digests *out)
 {
-    memcpy(out, anchor->fingerprint, ANCHOR_DIGEST_LEN);
-    memcpy(out + ANCHOR_DIGEST_LEN, anchor->crl_digest, ANCHOR_DIGEST_LEN);
+    memcpy(out->cert, anchor->record.fingerprint, ANCHOR_DIGEST_LEN);
+    memcpy(out->chain, anchor->chain_digest, ANCHOR_DIGEST_LEN);
+    memcpy(out->crl, anchor->record.crl_digest, ANCHOR_DIGEST_LEN);
 }
 
 static bool is_current(const struct trust *trust, const struct ks_state *state)
 {
-    uint8_t digest[2 * ANCHOR_DIGEST_LEN];
+    struct anchor_digests digest;
     bool same = trust->count == state->anchor_count;
     for (size_t i = 0; i < state->anchor_count && same; i++) {
-        digest_of(&state->anchors[i]->record, digest);
-        same = memcmp(trust->digests[i], digest, sizeof(digest)) == 0;
+        digest_of(state->anchors[i], &digest);
+        same = memcmp(&trust->digests[i], &digest, sizeof(digest)) == 0;
     }
     return same;
 }
@@ -33,45 +34,13 @@ static bool has_current_issuers(const struct trust *trust, const struct ks_state
     return true;
 }
 
-/* Opens the CRLs of an anchor, with every issuer that is known. */
-static err_t open_index(struct crl_index *index, const struct anchor_record *anchor)
-{
-    err_t err = crl_index_init(index, anchor->cert, anchor->crl);
-    if (err == E_OK && crl_is_index(anchor->crl)) {
-        memcpy(index->issuers, anchor->facts.crl_issuers, sizeof(index->issuers));
-        crl_stored_find_issuer(anchor->crl, x509_ca_id_of(anchor->cert), index->issuers);
-    }
-    return err;
-}
-
-static err_t add_with_crls(struct x509_trust *trust, const struct anchor_record *anchor)
-{
-    struct crl_index index;
-    err_t err = x509_trust_add(trust, anchor->cert);
-    if (err != E_OK || anchor->crl.len == 0)
-        return err;
-    if (!crl_is_index(anchor->crl))
-        return x509_trust_add_crl(trust, anchor->crl);
-    err = open_index(&index, anchor);
-    if (err == E_OK)
-        err = x509_trust_add_index(trust, &index);
-    crl_index_close(&index);
-    return err;
-}
-
-/* An anchor with an unusable CRL must not be trusted, so it is tried in a scratch store first. */
 static err_t add(struct x509_trust *trust, const struct anchor_record *anchor)
 {
-    struct x509_trust *scratch = NULL;
-    err_t err = x509_trust_open(&scratch);
-    if (err == E_OK)
-        err = add_with_crls(scratch, anchor);
-    x509_trust_free(scratch);
-    if (err != E_OK && err != E_NO_MEMORY) {
-        event(ANCHOR_UNUSABLE, anchor->name, err_text(err));
-        return E_OK;
-    }
-    return err == E_OK ? add_with_crls(trust, anchor) : err;
+    err_t err = anchor_facts_add_to_trust(trust, anchor);
+    if (err == E_OK || err == E_NO_MEMORY)
+        return err;
+    event(ANCHOR_UNUSABLE, anchor->name, err_text(err));
+    return E_OK;
 }
 
 static err_t open_anchors(struct trust *trust, const struct ks_state *state)
@@ -83,7 +52,7 @@ static err_t open_anchors(struct trust *trust, const struct ks_state *state)
         return E_OK;
     err_t err = x509_trust_open(&trust->opened);
     for (size_t i = 0; i < state->anchor_count && err == E_OK; i++) {
-        digest_of(&state->anchors[i]->record, trust->digests[i]);
+        digest_of(state->anchors[i], &trust->digests[i]);
         memcpy(trust->crl_issuers[i], state->anchors[i]->record.facts.crl_issuers,
                sizeof(trust->crl_issuers[i]));
         err = add(trust->opened, &state->anchors[i]->record);
@@ -106,6 +75,7 @@ static err_t refresh(struct core *core)
     else if (has_current_issuers(trust, core_state(core)))
         return E_OK;
     trust->expiry_known = false;
+    core->manager->validity.verify_ms = 0;
     return open_anchors(trust, core_state(core));
 }
 
@@ -182,11 +152,13 @@ static void check_anchor(struct core *core, const struct anchor_record *anchor, 
     check_expiry(core, label, facts.not_after_s, warn);
     if (facts.not_after_s > core->manager->trust.last_anchor_s)
         core->manager->trust.last_anchor_s = facts.not_after_s;
-    if (open_index(&index, anchor) != E_OK)
+    if (anchor_facts_open_crls(&index, anchor) != E_OK)
         return;
     uint64_t ca_id = x509_ca_id_of(anchor->cert);
     for (size_t i = 0; i < index.count; i++) {
         const struct crl_summary *crl = &index.crls[i];
+        if (crl_is_superseded(&index, i))
+            continue;
         snprintf(label, sizeof(label), "Intermediate CA %s", crl->issuer);
         if (index.issuers[i] != 0 ? index.issuers[i] != ca_id : strcmp(crl->issuer, facts.subject) != 0)
             check_expiry(core, label, crl->issuer_until_s, warn);

@@ -46,7 +46,7 @@ struct crl_scan {
     char rejection[POLICY_TEXT_MAX], inline_rejection[POLICY_TEXT_MAX];
 
     /* Only while the files are read: */
-    struct bytes certs[1 + ITEM_MAX]; /* a place for the anchor, then the certificates in the files */
+    struct bytes certs[ITEM_MAX]; /* the certificates in the files */
     size_t cert_count;
     size_t verified_count; /* of the CRLs in the current file */
     err_t crl_err;         /* why one of the others failed */
@@ -188,7 +188,7 @@ static err_t collect_certificate(void *context, enum x509_kind kind, struct byte
     uint8_t *copy = malloc(der.len);
     if (copy == NULL)
         return E_NO_MEMORY;
-    scan->certs[++scan->cert_count] = (struct bytes){memcpy(copy, der.data, der.len), der.len};
+    scan->certs[scan->cert_count++] = (struct bytes){memcpy(copy, der.data, der.len), der.len};
     return E_OK;
 }
 
@@ -197,11 +197,16 @@ static err_t offer_to_anchor(struct crl_scan *scan, const struct anchor_record *
     char issuer[X509_TEXT_MAX];
     struct crl_index index = {0};
     struct anchor_record crls = {0};
-    scan->certs[0] = anchor->cert;
-    err_t err = crl_index_add(&index, &(struct crl_issuers){scan->certs, 1 + scan->cert_count}, der, issuer);
+    struct bytes certs[X509_FILE_CA_MAX + ITEM_MAX];
+    size_t configured = x509_chain_split(anchor->cert, anchor->chain, certs);
+    memcpy(certs + configured, scan->certs, scan->cert_count * sizeof(certs[0]));
+    const struct crl_issuers issuers = {certs, configured + scan->cert_count, configured};
+    err_t err = crl_index_add(&index, &issuers, der, issuer);
     if (err != E_OK)
         return err;
-    crls.crl = config_crl_stays_der(anchor->cert, der) ? der : (struct bytes){index.data, index.len};
+    crls.crl = config_crl_stays_der(anchor->cert, der, crl_index_entries(&index))
+                   ? der
+                   : (struct bytes){index.data, index.len};
     if (crl_is_index(crls.crl))
         memcpy(crls.facts.crl_issuers, index.issuers, sizeof(index.issuers));
     err = hash_parts(HASH_SHA256, &crls.crl, 1, crls.crl_digest);
@@ -300,7 +305,7 @@ bool crl_scan_run(struct crl_scan *scan)
     for (size_t i = 0; i < scan->source_count; i++)
         read_source(scan, &scan->sources[i], X509_KIND_CRL);
     while (scan->cert_count > 0)
-        free((void *)scan->certs[scan->cert_count--].data);
+        free((void *)scan->certs[--scan->cert_count].data);
     return true;
 }
 

@@ -149,6 +149,7 @@ static void notice_changes(struct crl_update *update, const struct ks_state *sta
     uint64_t cas[2] = {0}, crls[2] = {state->level};
     for (size_t i = 0; i < state->anchor_count; i++) {
         cas[0] = map_hash(cas, BYTES_OF(state->anchors[i]->record.fingerprint));
+        cas[0] = map_hash(cas, BYTES_OF(state->anchors[i]->chain_digest));
         crls[0] = map_hash(crls, BYTES_OF(state->anchors[i]->record.crl_digest));
     }
     bool is_scan_outdated = update->was_reloaded || cas[0] != update->cas_hash;

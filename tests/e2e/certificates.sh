@@ -109,6 +109,22 @@ check "a certificate of a foreign authority is refused" refused stranger 'IKMP_I
 check "an expired one is refused" refused expired 'IKMP_INVAL_CERT.*10\.1\.13\.2.*expired'
 check "one of somebody who is no member is refused" refused somebody 'UNAUTHORIZED_IDENTITY.*somebody\.example'
 
+# The member sends only its own certificate, and does not know the intermediate CA.
+pki_intermediate() {
+    pki_ca issuing && openssl x509 -in "$pki/issuing/ca.pem" -CA "$pki/company/ca.pem" -CAkey "$pki/company/ca.key" -clrext \
+        -extfile <(echo basicConstraints=CA:TRUE) -out "$pki/issuing.pem" && pki_cert issuing bare IP:10.1.13.2
+}
+check_names_issuer() { "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" -t 2>&1 | grep 'OWN_CERT_INVALID.*CN=issuing authority'; }
+exports_both() { [ "$(netlab_ksctl 2 policy export | grep -o 'BEGIN CERTIFICATE' | wc -l)" = 2 ]; }
+require "an intermediate CA issues a certificate" pki_intermediate
+check "the server names the missing intermediate CA" refused bare 'IKMP_INVAL_CERT.*missing intermediate.*CN=issuing authority'
+check "gm-agent -t names it too" check_names_issuer
+cat "$pki/issuing.pem" >> "$pki/company/ca.pem"
+reload
+check "once it is in the anchor's file on ks1, ks2 exports it" netlab_wait 10 exports_both
+gm1_with bare
+check "and admits the member" netlab_wait 20 netlab_registered 1
+
 # It is a member as 10.1.13.2, put out, and comes back from elsewhere as what else stands in its certificate.
 ip -n "$(netlab_ns gm1)" addr add 10.1.13.3/24 dev wan0
 sed -i 's|members = \[|members = [ "branch.example",|' "$NETLAB_DIR/ksd1.conf"

@@ -1,4 +1,5 @@
 /* What the API and ksctl tell of trust anchors and of the server's own certificate. */
+#include "cluster/access/anchor_facts.h"
 #include "tests/lib/pki.h"
 #include "tests/unit/api/ksctl_run.h"
 
@@ -20,6 +21,8 @@ static void put_anchor(struct store *store, const char *name, struct bytes list)
         .set_by = {0xab}, .changed_ms = FIXTURE_NOW_MS, .cert = pki_der(&company), .crl = list};
     struct writer w = writer_over(row, sizeof(row));
     snprintf(anchor.name, sizeof(anchor.name), "%s", name);
+    uint8_t marks[PKI_CRL_MAX];
+    anchor_facts_derive(&anchor, marks);
     anchor_record_encode(&w, &anchor);
     assert_ok(store_begin_write(store, &txn));
     fixture_put(txn, TABLE_ANCHOR, anchor_row_key(name), &w);
@@ -104,6 +107,40 @@ static void ksctl_has_the_words_of_routers(void **state)
     run_close(&run);
 }
 
+static void a_member_on_the_crl_of_an_unrelated_key_is_reported(void **state)
+{
+    struct fixture *f = *state;
+    struct pki_cert old_key, branch;
+    struct verify_key *key = NULL;
+    struct x509_seen seen;
+    struct store_txn *txn;
+    pki_make_ca(&old_key, NULL, "company");
+    pki_make_end(&branch, &old_key, "P-256", "IP:10.1.13.2");
+    struct x509_trust *trust = pki_trust(&old_key);
+    struct x509_claim claim = {.certs = {pki_der(&branch)}, .count = 1};
+    assert_ok(x509_verify_seen(trust, &claim, PKI_NOW_S, &key, &seen));
+    struct group_record *group = fixture_g1();
+    struct member_record member = fixture_member(group->id, "10.1.13.2", 1);
+    member.proof = PROOF_CERT;
+    member.proof_mark = seen.mark;
+    member.path = &seen.path;
+    member.cert_until_s = seen.path.until_s;
+    assert_ok(store_begin_write(f->store, &txn));
+    put_member(txn, &member);
+    assert_ok(store_commit(txn));
+    for (int is_listed = 0; is_listed < 2; is_listed++) {
+        put_anchor(f->store, "new", pki_make_crl(&company, is_listed ? &branch : &ks1, 0, crl));
+        struct run run = ksctl(f, "status");
+        assert_int_equal(strstr(run.out, "a CRL of trust anchor new lists 10.1.13.2") != NULL, is_listed);
+        run_close(&run);
+    }
+    free(group);
+    verify_key_free(key);
+    x509_trust_free(trust);
+    pki_close(&branch);
+    pki_close(&old_key);
+}
+
 static void a_damaged_row_is_an_error_and_no_crash(void **state)
 {
     struct fixture *f = *state;
@@ -123,6 +160,7 @@ int main(void)
         TEST(anchors_and_the_own_certificate_are_told),
         TEST(a_server_without_any_says_so),
         TEST(ksctl_has_the_words_of_routers),
+        TEST(a_member_on_the_crl_of_an_unrelated_key_is_reported),
         TEST(a_damaged_row_is_an_error_and_no_crash),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -9,6 +9,7 @@
 #include "cluster/state/ks_anchor.h"
 #include "cluster/state/ks_claim.h"
 #include "proto/crypto/crl_index.h"
+#include "server/group/group.h"
 #include "server/policy/crl_update.h"
 #include "tests/lib/pki.h"
 #include "tests/unit/server/member.h"
@@ -243,18 +244,71 @@ static void a_revocation_that_the_upgrade_interrupted_is_completed(void **state)
     teardown(state);
 }
 
-/* The other CA has the name of the issuing CA, and revokes the branch's serial number. */
-static void a_crl_of_a_ca_with_the_same_name_evicts_nobody(void **state)
+/* Turns the impostor into the issuing CA's new key. Its name has another ASN.1 string type. */
+static void renew_issuing_key(void)
+{
+    X509_NAME *name = X509_NAME_new();
+    assert_true(X509_NAME_add_entry_by_txt(name, "CN", V_ASN1_PRINTABLESTRING, (const uint8_t *)"issuing", -1,
+                                           -1, 0) &&
+                X509_set_subject_name(impostor.x509, name) &&
+                X509_set_issuer_name(impostor.x509, X509_get_subject_name(root.x509)) &&
+                X509_sign(impostor.x509, root.key, EVP_sha256()) > 0);
+    X509_NAME_free(name);
+    FILE *f = fopen("ca.pem", "a");
+    assert_true(f != NULL && PEM_write_X509(f, impostor.x509));
+    assert_int_equal(fclose(f), 0);
+}
+
+static void a_renewed_key_revokes_although_its_name_is_encoded_differently(void **state)
 {
     (void)state;
-    FILE *f = fopen("partner.pem", "w");
-    assert_non_null(f);
-    assert_true(PEM_write_X509(f, partner.x509) && PEM_write_X509(f, impostor.x509));
-    assert_int_equal(fclose(f), 0);
+    renew_issuing_key();
     publish(&impostor, (struct pki_crl_plan){.number = 2, .revoked = &branch});
-    assert_ok(load(COMPANY("") ", { file = \"partner.pem\"; crl_file = \"issuing.crl\"; }"));
-    assert_int_equal(rig_g1(rig)->members.count, 1);
-    assert_true(branch_registers());
+    assert_ok(load(COMPANY(BOTH_CRLS)));
+    assert_evicted();
+}
+
+static void the_crl_of_an_old_key_is_due_until_the_new_key_continues_it(void **state)
+{
+    (void)state;
+    renew_issuing_key();
+    publish(&issuing, (struct pki_crl_plan){.number = 2, .from_s = -30L * PKI_DAY_S, .others = 2});
+    assert_int_equal(rename("issuing.crl", "old.crl"), 0);
+    for (long shared = 0; shared < 2; shared++) {
+        publish(&impostor, (struct pki_crl_plan){.number = 3 + shared, .others = shared});
+        assert_ok(load(COMPANY("crl_file = [ \"old.crl\", \"issuing.crl\" ];")));
+        assert_int_equal(core_crl_due_s(rig->core) > PKI_NOW_S, shared);
+        assert_true(branch_registers());
+    }
+}
+
+static void a_second_root_key_must_be_configured_as_an_anchor(void **state)
+{
+    (void)state;
+    uint8_t *der;
+    pki_close(&impostor);
+    pki_make_ca(&impostor, NULL, "root");
+    struct bytes crl = pki_issue_crl(&impostor, (struct pki_crl_plan){.revoked = &issuing}, &der);
+    FILE *f = fopen("new.pem", "w");
+    assert_true(f != NULL && PEM_write_X509(f, impostor.x509) &&
+                PEM_write(f, "X509 CRL", "", der, (long)crl.len));
+    assert_int_equal(fclose(f), 0);
+    OPENSSL_free(der);
+    assert_err(load(COMPANY("crl_file = \"new.pem\";")), E_CONFIG); /* A download cannot introduce a key. */
+    save_chain(&impostor);
+    assert_err(load(COMPANY("")), E_CONFIG);
+    assert_non_null(strstr(error.message, "list that key as a trust anchor too"));
+    assert_ok(load(COMPANY("") ", \"new.pem\""));
+    assert_evicted();
+}
+
+static void a_server_reports_that_its_own_certificate_is_revoked(void **state)
+{
+    (void)state;
+    assert_int_equal(certificate_conditions(rig->core, NULL), 0);
+    publish(&root, (struct pki_crl_plan){.number = 2, .revoked = &server_cert});
+    assert_ok(load(COMPANY(BOTH_CRLS)));
+    assert_int_equal(certificate_conditions(rig->core, NULL), CONDITION_BIT(CERTIFICATE_REJECTED));
 }
 
 /* An older bar does not record the CA's key, so it covers both. */
@@ -501,7 +555,10 @@ int main(void)
         cmocka_unit_test(the_upgrade_describes_anchors_without_a_policy_change),
         cmocka_unit_test(a_certificate_that_was_revoked_before_the_upgrade_stays_revoked),
         cmocka_unit_test(a_revocation_that_the_upgrade_interrupted_is_completed),
-        TEST(a_crl_of_a_ca_with_the_same_name_evicts_nobody),
+        TEST(a_renewed_key_revokes_although_its_name_is_encoded_differently),
+        TEST(the_crl_of_an_old_key_is_due_until_the_new_key_continues_it),
+        TEST(a_second_root_key_must_be_configured_as_an_anchor),
+        TEST(a_server_reports_that_its_own_certificate_is_revoked),
         cmocka_unit_test(a_bar_spares_the_same_serial_number_of_another_ca_with_that_name),
         TEST(a_certificate_with_too_many_names_is_refused),
         TEST(the_newest_crl_wins_in_any_order_of_files_reloads_and_outages),

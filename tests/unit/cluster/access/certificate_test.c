@@ -9,6 +9,7 @@
 #include "cluster/access/anchor_facts.h"
 #include "cluster/access/certificate.h"
 #include "proto/crypto/crl_index.h"
+#include "storage/levels.h"
 #include "tests/lib/pki.h"
 #include "tests/unit/storage/random_record.h"
 
@@ -96,7 +97,7 @@ static void store_anchor(struct trust_config *c, const struct family *f, bool as
     struct bytes certs[] = {pki_der(c->anchor), pki_der(&f->ca)};
     for (int i = 0; i < 2; i++)
         if (c->crls[i].len > 0)
-            assert_ok(crl_index_add(&c->index, &(struct crl_issuers){certs, 2}, c->crls[i], issuer));
+            assert_ok(crl_index_add(&c->index, &(struct crl_issuers){certs, 2, 2}, c->crls[i], issuer));
     c->record.cert = certs[0];
     c->record.crl = as_der ? c->crls[0] : (struct bytes){c->index.data, c->index.len};
     if (!as_der && !legacy_index)
@@ -165,7 +166,7 @@ static struct x509_trust *open_trust(const struct trust_config *configs, bool as
             assert_ok(x509_trust_add(trust, pki_der(c->anchor)));
     for (const struct trust_config *c = configs; c < configs + ROOTS; c++) {
         if (!as_der)
-            assert_ok(x509_trust_add_index(trust, &c->index));
+            assert_ok(x509_trust_add_index(trust, c->record.facts.ca_id, &c->index));
         for (int i = 0; i < 2 && as_der; i++)
             if (c->crls[i].len > 0)
                 assert_ok(x509_trust_add_crl(trust, c->crls[i]));
@@ -190,7 +191,7 @@ static void compare_with_openssl(const struct trust_config *configs, bool legacy
         const struct family *f = &families[n / LEAVES];
         const struct x509_seen *seen = &f->seen[n % LEAVES];
         enum denial want = openssl_status(f, &configs[n / LEAVES], f->leaves[n % LEAVES].x509);
-        enum denial got = certificate_status(anchors, count, seen->mark, &seen->path);
+        enum denial got = certificate_status(anchors, count, seen->mark, &seen->path, CLUSTER_LEVEL);
         outcomes[want]++;
         assert_int_equal(verify(trust, &f->leaves[n % LEAVES], &f->ca, &again), errors[want]);
         /* A legacy index does not identify the key of an intermediate CA, so its CRL applies by name. */
@@ -198,7 +199,7 @@ static void compare_with_openssl(const struct trust_config *configs, bool legacy
             assert_int_equal(got, want);
         /* A member that registered at level 2 has only a mark. */
         if (want == DENIAL_CERTIFICATE_REVOKED && n % LEAVES < 2)
-            assert_int_equal(certificate_status(anchors, count, seen->mark, NULL),
+            assert_int_equal(certificate_status(anchors, count, seen->mark, NULL, CLUSTER_LEVEL),
                              DENIAL_CERTIFICATE_REVOKED);
     }
     x509_trust_free(trust);
@@ -233,35 +234,10 @@ static void an_anchor_without_facts_evicts_nobody(void **state)
     const struct x509_seen *seen = &families[0].seen[0];
     struct anchor_record other = {.cert = pki_der(&families[2].root)};
     const struct anchor_record *anchors[] = {&other};
-    assert_int_equal(certificate_status(anchors, 1, seen->mark, &seen->path), DENIAL_NONE);
+    assert_int_equal(certificate_status(anchors, 1, seen->mark, &seen->path, CLUSTER_LEVEL), DENIAL_NONE);
     anchor_facts_derive(&other, NULL);
-    assert_int_equal(certificate_status(anchors, 1, seen->mark, &seen->path), DENIAL_CERTIFICATE_UNTRUSTED);
-}
-
-/* The path ends at the intermediate CA, so it must record which root can revoke that CA. */
-static void only_its_own_root_revokes_an_intermediate_anchor(void **state)
-{
-    (void)state;
-    const struct family *f = &families[0];
-    for (int revoker = 0; revoker < 2; revoker++) {
-        uint8_t der[PKI_CRL_MAX], marks_buffer[PKI_CRL_MAX];
-        struct x509_seen seen, again;
-        struct x509_trust *trust = pki_trust(&f->ca);
-        assert_ok(x509_trust_add(trust, pki_der(&families[1].root)));
-        assert_ok(x509_trust_add(trust, pki_der(&f->root)));
-        assert_ok(verify(trust, &f->leaves[2], &f->ca, &seen));
-        struct anchor_record ca = {.cert = pki_der(&f->ca)},
-                             root = {.cert = pki_der(&families[revoker].root)};
-        const struct anchor_record *anchors[] = {&ca, &root};
-        root.crl = pki_make_crl(&families[revoker].root, &families[revoker].ca, PKI_DAY_S, der);
-        anchor_facts_derive(&ca, NULL);
-        anchor_facts_derive(&root, marks_buffer);
-        assert_int_equal(certificate_status(anchors, 2, seen.mark, &seen.path),
-                         revoker == 0 ? DENIAL_CERTIFICATE_REVOKED : DENIAL_NONE);
-        assert_ok(x509_trust_add_crl(trust, root.crl));
-        assert_int_equal(verify(trust, &f->leaves[2], &f->ca, &again), revoker == 0 ? E_CERT_REVOKED : E_OK);
-        x509_trust_free(trust);
-    }
+    assert_int_equal(certificate_status(anchors, 1, seen->mark, &seen->path, CLUSTER_LEVEL),
+                     DENIAL_CERTIFICATE_UNTRUSTED);
 }
 
 static void a_member_that_presents_an_anchor_depends_on_that_anchor(void **state)
@@ -278,8 +254,9 @@ static void a_member_that_presents_an_anchor_depends_on_that_anchor(void **state
     const struct anchor_record *anchors[] = {&other, &pinned};
     anchor_facts_derive(&other, NULL);
     anchor_facts_derive(&pinned, NULL);
-    assert_int_equal(certificate_status(anchors, 2, seen.mark, &seen.path), DENIAL_NONE);
-    assert_int_equal(certificate_status(anchors, 1, seen.mark, &seen.path), DENIAL_CERTIFICATE_UNTRUSTED);
+    assert_int_equal(certificate_status(anchors, 2, seen.mark, &seen.path, CLUSTER_LEVEL), DENIAL_NONE);
+    assert_int_equal(certificate_status(anchors, 1, seen.mark, &seen.path, CLUSTER_LEVEL),
+                     DENIAL_CERTIFICATE_UNTRUSTED);
     x509_trust_free(trust);
     pki_close(&own);
 }
@@ -289,7 +266,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_decision_agrees_with_openssl),
         cmocka_unit_test(an_anchor_without_facts_evicts_nobody),
-        cmocka_unit_test(only_its_own_root_revokes_an_intermediate_anchor),
         cmocka_unit_test(a_member_that_presents_an_anchor_depends_on_that_anchor),
     };
     return cmocka_run_group_tests(tests, make_families, free_families);

@@ -113,6 +113,8 @@ static void extend_anchor(struct draw *d, struct anchor_record *anchor)
         anchor->crl = BYTES_OF(index);
     if (coin(d))
         anchor->facts = draw_anchor_facts(d);
+    if (anchor->facts.ca_id != 0 && coin(d))
+        anchor->chain = anchor->cert;
 }
 
 static void extend_path(struct draw *d, struct x509_path *path)
@@ -139,6 +141,8 @@ static void draw_anchor_record(struct draw *d, struct anchor_record *r)
     static uint8_t der[2 * RANDOM_DER_MAX];
     *r = draw_anchor_in(d, der);
     extend_anchor(d, r);
+    if (r->facts.ca_id != 0 && coin(d))
+        r->relations = (struct anchor_relations){draw_u64(d) | 1, coin(d)};
 }
 
 static void draw_audit_archive(struct draw *d, struct audit_archive *r)
@@ -374,6 +378,7 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
     case ROW_anchor_record:
         essential(l, 3, crl_is_index(v->anchor_record.crl));
         optional(l, 4, v->anchor_record.facts.ca_id != 0);
+        optional(l, 5, v->anchor_record.chain.len != 0 || v->anchor_record.relations.pki != 0);
         break;
     case ROW_audit_record:
         essential(l, 3, v->audit_record.sealed);
@@ -440,6 +445,8 @@ static void extend_command(struct draw *d, struct command *c)
 {
     if (c->type == CMD_ANCHOR_SET)
         extend_anchor(d, &c->u.anchor_set.anchor);
+    if (c->type == CMD_ANCHOR_FACTS && coin(d))
+        c->u.anchor_facts.relations = (struct anchor_relations){draw_u64(d) | 1, coin(d)};
     if (c->type == CMD_GROUP_SET)
         extend_config(d, (struct group_config *)c->u.group_set.config);
     if (c->type == CMD_JOIN_TOKEN_USED)
@@ -477,6 +484,10 @@ static void command_levels(struct levels *l, const struct command *c)
     case CMD_ANCHOR_SET:
         essential(l, 3, crl_is_index(c->u.anchor_set.anchor.crl));
         optional(l, 4, c->u.anchor_set.anchor.facts.ca_id != 0);
+        optional(l, 5, c->u.anchor_set.anchor.chain.len != 0);
+        break;
+    case CMD_ANCHOR_FACTS:
+        optional(l, 5, c->u.anchor_facts.relations.pki != 0);
         break;
     case CMD_GROUP_SET:
         config_levels(l, c->u.group_set.config);

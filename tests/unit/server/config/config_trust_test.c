@@ -138,7 +138,7 @@ static void an_anchor_that_is_none_is_refused_with_the_reason(void **state)
             "\"CN=peer\" is not a CA certificate");
     refuses(NODE "trust_anchors = ( \"@/absent\" );", "cannot open");
     refuses(NODE "trust_anchors = ( \"@/noise\" );", "expected one certificate, found 0");
-    refuses(NODE "trust_anchors = ( \"@/two.pem\" );", "expected one certificate, found 2");
+    refuses(NODE "trust_anchors = ( \"@/two.pem\" );", "only its intermediate CAs may follow");
     refuses(NODE "trust_anchors = ( { name = \"a b\"; file = \"@/company-ca.pem\"; } );", "expected letters");
     refuses(NODE "trust_anchors = ( { file = \"@/company-ca.pem\"; crl_file = \"@/partner.crl\"; } );",
             "the CRL was not issued by this CA");
