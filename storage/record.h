@@ -302,6 +302,7 @@ struct member_record {
     uint16_t draws;                  /* registrations since the latest group reset; stored like peer_level */
     struct endpoint endpoint;        /* the source of its registration, and the destination of rekeys */
     uint8_t key_server[NODE_ID_LEN]; /* that registered it */
+    uint32_t former_server;          /* the server_tag that key_server had before it left or moved, or 0 */
     uint64_t first_ms;
     uint64_t last_ms; /* of the last registration */
     uint32_t registrations;
@@ -354,6 +355,7 @@ struct member_status {
     char backend[REPORT_BACKEND_MAX]; /* These three are printable or empty. */
     char why[REPORT_TEXT_MAX];
     char failure[REPORT_TEXT_MAX];
+    struct server_tags servers; /* that the member knows; empty: not recorded */
     bool clock_known;
     int32_t clock_ahead_s; /* relative to the key server, truncated to whole minutes */
     bool mode_known;

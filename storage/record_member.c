@@ -10,7 +10,8 @@ enum {
     MEMBER_VERSION_NAMES = 5,       /* adds the names in the certificate */
 };
 enum { PROOF_HAS_GIKEV2 = 0x10, PROOF_HAS_PPK = 0x20 };
-enum { STATUS_HAS_CLOCK = 1, STATUS_HAS_MODE = 2, STATUS_HAS_HEARTBEAT = 4 };
+enum { STATUS_HAS_CLOCK = 1, STATUS_HAS_MODE = 2, STATUS_HAS_HEARTBEAT = 4, STATUS_HAS_SERVERS = 8 };
+enum { MEMBER_HAS_KEY = 1, MEMBER_HAS_FORMER_SERVER = 2 };
 
 /* The protocol is stored as flags in the proof byte. Without them, the member would be sent GDOI rekeys. */
 void codec_member_proof(struct codec *c, enum member_proof *proof, struct member_protocol *protocol)
@@ -146,13 +147,19 @@ void member_record_fields(struct codec *c, struct member_record *r)
         codec_quarantine(c, r, version >= MEMBER_VERSION_PROOF);
     bool has_key = codec_omit_below(c, HOLDERS_LEVEL, r->key.known);
     bool has_confirmed = codec_omit_below(c, CONFIRMED_RESET_LEVEL, r->confirmed_seq != 0);
-    if (codec_tail(c, has_key || has_confirmed)) {
-        if (codec_present(c, has_key))
+    bool has_former = codec_omit_below(c, KNOWN_SERVERS_LEVEL, r->former_server != 0);
+    uint8_t flags = (has_key ? MEMBER_HAS_KEY : 0) | (has_former ? MEMBER_HAS_FORMER_SERVER : 0);
+    if (codec_tail(c, flags != 0 || has_confirmed)) {
+        if (codec_u8_max(c, &flags, MEMBER_HAS_KEY | MEMBER_HAS_FORMER_SERVER) & MEMBER_HAS_KEY)
             codec_key_ref(c, &r->key, &r->endpoint.addr);
+        if (flags & MEMBER_HAS_FORMER_SERVER) {
+            codec_u32(c, &r->former_server);
+            codec_require(c, r->former_server != 0);
+        }
         codec_u32(c, &r->confirmed_seq);
         if (r->confirmed_seq != 0)
             codec_enum(c, &r->confirmed_step, REPLACEMENT_DELETING);
-        codec_require(c, r->key.known || r->confirmed_seq != 0);
+        codec_require(c, r->key.known || r->former_server != 0 || r->confirmed_seq != 0);
     }
 }
 
@@ -187,13 +194,15 @@ void codec_member_status(struct codec *c, struct member_status *status)
         flags |= STATUS_HAS_MODE;
     if (codec_omit_below(c, SETTING_TAGGED_LEVEL, status->interval_s != 0))
         flags |= STATUS_HAS_HEARTBEAT;
+    if (codec_omit_below(c, KNOWN_SERVERS_LEVEL, status->servers.count != 0))
+        flags |= STATUS_HAS_SERVERS;
     codec_u8(c, &status->build.level);
     codec_bytes(c, status->build.version, sizeof(status->build.version));
     codec_enum(c, &status->datapath, REPORT_DATAPATH_NONE);
     codec_printable(c, status->backend, sizeof(status->backend));
     codec_printable(c, status->why, sizeof(status->why));
     codec_printable(c, status->failure, sizeof(status->failure));
-    codec_u8_max(c, &flags, STATUS_HAS_CLOCK | STATUS_HAS_MODE | STATUS_HAS_HEARTBEAT);
+    codec_u8_max(c, &flags, STATUS_HAS_CLOCK | STATUS_HAS_MODE | STATUS_HAS_HEARTBEAT | STATUS_HAS_SERVERS);
     codec_implied(c, &status->clock_known, flags & STATUS_HAS_CLOCK);
     codec_u32(c, (uint32_t *)&status->clock_ahead_s);
     if (codec_implied(c, &status->mode_known, flags & STATUS_HAS_MODE))
@@ -202,6 +211,11 @@ void codec_member_status(struct codec *c, struct member_status *status)
         codec_u16(c, &status->interval_s);
         codec_u64(c, &status->heard_ms);
         codec_require(c, status->interval_s != 0);
+    }
+    if (flags & STATUS_HAS_SERVERS) {
+        for (size_t i = 0, n = codec_u8_max(c, &status->servers.count, SERVER_LIST_MAX); i < n; i++)
+            codec_u32(c, &status->servers.tags[i]);
+        codec_require(c, status->servers.count != 0);
     }
 }
 

@@ -15,12 +15,19 @@ bool ca_rollover_is_confirmed(const struct ca_rollover *rollover, const uint8_t 
 
 void ca_rollover_fields(struct codec *c, struct ca_rollover *r)
 {
-    codec_constant(c, RECORD_VERSION);
+    enum { VERSION_RETIRED = RECORD_VERSION + 1 }; /* adds the retired CAs */
+    bool has_retired = codec_omit_below(c, RETIRED_CA_LEVEL, r->retired_count != 0);
+    uint8_t version = codec_version(c, has_retired ? VERSION_RETIRED : RECORD_VERSION, VERSION_RETIRED);
     codec_u32(c, &r->step);
     codec_enum(c, &r->phase, CA_REISSUING);
     for (size_t i = 0, n = codec_u8_max(c, &r->confirmed_count, KS_NODE_MAX); i < n; i++)
         codec_bytes(c, r->confirmed[i], NODE_ID_LEN);
     ca_record_fields(c, &r->other);
+    if (version != VERSION_RETIRED)
+        return;
+    for (size_t i = 0, n = codec_u8_max(c, &r->retired_count, CA_RETIRED_MAX); i < n; i++)
+        codec_ca(c, &r->retired[i]);
+    codec_require(c, r->retired_count != 0);
 }
 
 err_t ca_rollover_get(struct store_txn *txn, struct ca_rollover *out)

@@ -11,12 +11,16 @@ enum ca_phase {
     CA_REISSUING,    /* the new CA issues; each server replaces its certificate */
 };
 
+enum { CA_RETIRED_MAX = 4 };
+
 struct ca_rollover {
     uint32_t step; /* counts changes of the CA or the phase; 0: there is no row */
     enum ca_phase phase;
     struct ca_record other; /* also trusted: first the next CA, then the previous one */
     uint8_t confirmed_count;
     uint8_t confirmed[KS_NODE_MAX][NODE_ID_LEN];
+    uint8_t retired_count;
+    struct ca_record retired[CA_RETIRED_MAX]; /* oldest first; only for transport_tls_add_retired */
 };
 
 bool ca_rollover_is_confirmed(const struct ca_rollover *rollover, const uint8_t node_id[NODE_ID_LEN]);

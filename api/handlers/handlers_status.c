@@ -69,6 +69,7 @@ static err_t add_group(struct survey *s)
         lookup_add_health(s->txn, s->health, &member);
         stale_holders_add_member(&s->stale, &member, s->health);
     }
+    health_add_server_list_warnings(s->health, s->group.config.name);
     if (err == E_OK)
         err = stale_holders_report(&s->stale, s->health);
     json_object_clear(s->absent);

@@ -61,6 +61,8 @@ struct health *health_open(const struct api_options *server, const struct addr *
         server->peers(server->context, &health->cluster);
     if (server->observations != NULL)
         server->observations(server->context, &health->observations);
+    for (size_t i = 0; i < health->cluster.node_count && health->server.has_quorum; i++)
+        known_servers_add_node(&health->current, &health->cluster.nodes[i].node);
     servers_judge(health);
     attempts_read(health);
     return health;

@@ -63,6 +63,8 @@ void health_add_member(struct health *health, const struct health_subject *subje
 /* Adds a holder of the group's keys whose certificate is on a CRL of that trust anchor. */
 void health_add_listed(struct health *health, const struct health_subject *subject, const char *anchor);
 void health_add_attempts(struct health *health);
+/* Adds notes about the server lists of the members that were judged since the last call. */
+void health_add_server_list_warnings(struct health *health, const char *group);
 /* Adds a note that does not affect the state. Takes the reference to text. */
 void health_add_warning(struct health *health, const char *group, const char *code, json_t *text);
 

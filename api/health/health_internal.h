@@ -4,6 +4,7 @@
 
 #include "api/health/health.h"
 #include "cluster/cluster_status.h"
+#include "cluster/state/known_servers.h"
 
 enum { HEALTH_EXAMPLE_MAX = 3 };
 
@@ -61,6 +62,8 @@ struct health {
     size_t attempt_count;
     struct health_group groups[1 + GROUP_MAX]; /* The first holds problems that belong to no group. */
     size_t group_count;
+    struct current_servers current;                        /* empty without a quorum */
+    struct known_servers_tally known[KNOWN_SERVERS_COUNT]; /* since health_add_server_list_warnings */
     json_t *warnings;
     bool out_of_memory;
 };

@@ -1,9 +1,11 @@
 /* member.c - judges a member by its registration, its acknowledgements and its own reports. */
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "api/health/health_internal.h"
 #include "api/http/api_calendar.h"
+#include "api/view/view.h"
 #include "cluster/state/ks_report_time.h"
 
 /* Reports come at most 1.5 intervals apart, and the stored time may lag by half an interval. */
@@ -96,6 +98,35 @@ uint64_t health_last_report_ms(const struct health *health, struct store_txn *tx
     return MAX(status->heard_ms, 1000 * (uint64_t)heard_s);
 }
 
+static void judge_server_list(struct health *health, const struct member_record *member,
+                              const struct member_status *told, struct health_verdict *out)
+{
+    enum known_servers known = known_servers_judge(&health->current, member, told);
+    if (health->only.family == 0 || addr_equal(&health->only, &member->endpoint.addr))
+        known_servers_count(&health->known[known], member);
+    if (known == KNOWN_SERVERS_NONE && out->state < HEALTH_DEGRADED)
+        verdict_set(out, CAUSE_NO_KNOWN_SERVER,
+                    "every key server in its last report was removed or has moved");
+    else if (known == KNOWN_SERVERS_UNVERIFIED && out->cause == CAUSE_NONE && out->state == HEALTH_UNKNOWN)
+        snprintf(out->reason, sizeof(out->reason),
+                 "registered with a key server that was removed or has moved; check its server list");
+}
+
+void health_add_server_list_warnings(struct health *health, const char *group)
+{
+    static const char *const codes[KNOWN_SERVERS_COUNT] = {
+        [KNOWN_SERVERS_SINGLE] = "single-known-server",
+        [KNOWN_SERVERS_NONE] = "stranded-members", /* Another problem may hide their cause. */
+        [KNOWN_SERVERS_UNVERIFIED] = "unverified-members",
+    };
+    char text[KNOWN_SERVERS_TEXT_MAX];
+    for (enum known_servers known = KNOWN_SERVERS_SINGLE; known < KNOWN_SERVERS_COUNT; known++)
+        if (health->known[known].count > 0)
+            health_add_warning(health, group, codes[known],
+                               view_text(known_servers_warning(known, &health->known[known], text)));
+    memset(health->known, 0, sizeof(health->known));
+}
+
 void health_judge_member(struct health *health, const struct member_record *member,
                          const struct member_status *told, struct health_verdict *out)
 {
@@ -112,6 +143,7 @@ void health_judge_member(struct health *health, const struct member_record *memb
         *out = *attempt;
     else if (!find_silence(health, told, out) && !find_failure(member, told, out))
         judge_report(told, out);
+    judge_server_list(health, member, told, out);
 }
 
 void health_judge_absent(struct health *health, const struct addr *address, uint64_t left_ms,

@@ -71,7 +71,8 @@ function verdict(list) {
             h('td', mark(SIGN_OF[p.state], h('b', p.summary))),
             h('td', affected(p)),
             h('td.num', p.since && `since ${clock(Date.parse(p.since), now)}`),
-            h('td.num.quiet', `evidence ${span(p.evidence_age_s * 1000)} old`))))));
+            h('td.num.quiet', `evidence ${span(p.evidence_age_s * 1000)} old`))))),
+        (health?.warnings ?? []).map((w) => h('p.quiet', { 'data-note': w.code }, `Note for group ${w.group}: ${w.text}`)));
 }
 
 /** @param {Server} s @param {number} members @param {string} state the key server's verdict */

@@ -6,6 +6,7 @@ export interface HealthProblem {
 }
 export interface Health {
     state: string; servers: { list: { node_id: string; state: string }[] }; groups: { members: Record<string, number> }[]; problems: HealthProblem[];
+    warnings: { group: string; code: string; text: string }[];
 }
 export interface Server {
     node_id: string; name: string; role: string; priority: number; address: string; self: boolean; primary: boolean; leader: boolean; connected: boolean;

@@ -43,6 +43,7 @@ static void set_registration(struct member_record *r, const struct endpoint *end
 {
     r->endpoint = *endpoint;
     memcpy(r->key_server, key_server, NODE_ID_LEN);
+    r->former_server = 0;
     r->last_ms = at_ms;
     r->registrations++;
     r->confirmed_seq = 0;

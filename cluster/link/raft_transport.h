@@ -50,6 +50,10 @@ const char *transport_reason_text(enum transport_reason reason); /* static; "?" 
 struct transport_tls;
 err_t transport_tls_open(struct transport_tls **out, const struct cert *cert, const struct cert_key *key,
                          const struct cert *const *cas, size_t ca_count) MUST_USE;
+/* Adds a certificate for the same key from a CA that a rotation has replaced, oldest first. It is presented to
+ * a client that trusts that CA and not ours, and such a client is always refused as an unknown node. The CA
+ * itself is not trusted. E_LIMIT. */
+err_t transport_tls_add_retired(struct transport_tls *tls, const struct cert *cert) MUST_USE;
 void transport_tls_free(struct transport_tls *tls); /* connections made with it go on */
 
 struct transport_peer {

@@ -2,9 +2,11 @@
 
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text/hex.h"
 #include "cluster/certs/certs_ssl.h"
 
 static const uint8_t alpn[] = "\x0equorate-peer/1";
@@ -71,6 +73,60 @@ static err_t trust(SSL_CTX *context, const struct cert *const *cas, size_t ca_co
     return E_OK;
 }
 
+static const char *ca_label(const ASN1_OCTET_STRING *key_id, char out[CA_LABEL_MAX])
+{
+    if (key_id == NULL || ASN1_STRING_length(key_id) != CA_KEY_ID_LEN)
+        return "unknown";
+    return hex_text(out, ASN1_STRING_get0_data(key_id), CA_KEY_ID_LEN);
+}
+
+static bool lists_issuer(const char *trusted, X509 *cert)
+{
+    char label[CA_LABEL_MAX];
+    return strstr(trusted, ca_label(X509_get0_authority_key_id(cert), label)) != NULL;
+}
+
+/* Returns the certificate for a client that has missed a rotation, or NULL. A client that lists no CAs has a
+ * release from before RETIRED_CA_LEVEL, so it left the cluster before the first of these CAs was retired. */
+static X509 *find_retired(const struct transport_tls *tls, const char *trusted)
+{
+    if (trusted != NULL && lists_issuer(trusted, SSL_CTX_get0_certificate(tls->context)))
+        return NULL;
+    for (size_t i = 0; i < tls->retired_count; i++)
+        if (trusted == NULL || lists_issuer(trusted, tls->retired[i]))
+            return tls->retired[i];
+    return NULL;
+}
+
+/* A client that has missed a rotation is not asked for a certificate, so it cannot be admitted. */
+static int choose_certificate(SSL *ssl, int *alert, void *tls)
+{
+    X509 *retired = tls != NULL ? find_retired(tls, SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name)) : NULL;
+    if (retired == NULL || !SSL_is_server(ssl))
+        return SSL_TLSEXT_ERR_NOACK;
+    SSL_set_verify(ssl, SSL_VERIFY_NONE, NULL);
+    *alert = SSL_AD_INTERNAL_ERROR;
+    return SSL_use_certificate(ssl, retired) == 1 ? SSL_TLSEXT_ERR_NOACK : SSL_TLSEXT_ERR_ALERT_FATAL;
+}
+
+static void set_server_name(struct transport_tls *tls, const struct cert *const *cas, size_t ca_count)
+{
+    char label[CA_LABEL_MAX];
+    for (size_t i = 0, len = 0; i < ca_count; i++, len = strlen(tls->trusted))
+        snprintf(tls->trusted + len, sizeof(tls->trusted) - len, "%s%s", i > 0 ? "." : "",
+                 ca_label(X509_get0_subject_key_id(cas[i]->x509), label));
+    SSL_CTX_set_tlsext_servername_callback(tls->context, choose_certificate);
+    SSL_CTX_set_tlsext_servername_arg(tls->context, tls);
+}
+
+err_t transport_tls_add_retired(struct transport_tls *tls, const struct cert *cert)
+{
+    if (tls->retired_count == CA_RETIRED_MAX || X509_up_ref(cert->x509) != 1)
+        return E_LIMIT;
+    tls->retired[tls->retired_count++] = cert->x509;
+    return E_OK;
+}
+
 static err_t check_own(const struct cert *cert, const struct cert_key *key, const struct cert *const *cas,
                        size_t ca_count)
 {
@@ -112,6 +168,7 @@ err_t transport_tls_open(struct transport_tls **out, const struct cert *cert, co
     if (!set_protocol(tls->context) || SSL_CTX_use_certificate(tls->context, cert->x509) != 1 ||
         SSL_CTX_use_PrivateKey(tls->context, key->pkey) != 1)
         goto failed;
+    set_server_name(tls, cas, ca_count);
     *out = tls;
     return E_OK;
 failed:
@@ -123,6 +180,10 @@ void transport_tls_free(struct transport_tls *tls)
 {
     if (tls == NULL)
         return;
+    for (size_t i = 0; i < tls->retired_count; i++)
+        X509_free(tls->retired[i]);
+    if (tls->context != NULL)
+        SSL_CTX_set_tlsext_servername_arg(tls->context, NULL);
     SSL_CTX_free(tls->context); /* each session holds it */
     free(tls);
 }
@@ -131,7 +192,8 @@ err_t transport_tls_session(const struct transport_tls *tls, bool dialed, SSL **
 {
     SSL *ssl = SSL_new(tls->context);
     BIO *in = BIO_new(BIO_s_mem()), *to_peer = BIO_new(BIO_s_mem());
-    if (ssl == NULL || in == NULL || to_peer == NULL) {
+    if (ssl == NULL || in == NULL || to_peer == NULL ||
+        (dialed && SSL_set_tlsext_host_name(ssl, tls->trusted) != 1)) {
         SSL_free(ssl);
         BIO_free(in);
         BIO_free(to_peer);
@@ -181,6 +243,8 @@ enum transport_reason transport_tls_peer(SSL *ssl, struct cert_name *out,
     const unsigned char *chosen = NULL;
     unsigned chosen_len = 0;
     X509 *x509 = SSL_get0_peer_certificate(ssl);
+    if (SSL_get_verify_mode(ssl) == SSL_VERIFY_NONE) /* see choose_certificate */
+        return REASON_UNKNOWN_NODE;
     if (x509 == NULL)
         return REASON_NO_CERTIFICATE;
     if (SSL_get_verify_result(ssl) != X509_V_OK)

@@ -9,12 +9,20 @@
 
 #include "cluster/certs/certs.h"
 #include "cluster/link/raft_transport.h"
+#include "storage/record_rollover.h"
+
+enum { CA_KEY_ID_LEN = 20, CA_LABEL_MAX = 2 * CA_KEY_ID_LEN + 1 }; /* A label is a key identifier in hex. */
 
 struct transport_tls {
     SSL_CTX *context;
     struct cert_name name; /* of our certificate */
     char serial[CERT_SERIAL_MAX];
     int64_t expires_s; /* since 1970 */
+    /* The labels of the trusted CAs, separated by dots. A client sends them as the server name (SNI), because
+     * the certificate_authorities extension has only subjects, which a rotation does not change. */
+    char trusted[CERT_CA_COUNT_MAX * CA_LABEL_MAX];
+    X509 *retired[CA_RETIRED_MAX];
+    size_t retired_count;
 };
 
 /* One side of a connection. E_NO_MEMORY, E_CRYPTO. */

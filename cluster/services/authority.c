@@ -11,15 +11,20 @@ err_t authority_cert(const struct cluster *c, struct cert **out)
     return cert_open((struct bytes){c->state.ca.cert, c->state.ca.cert_len}, out);
 }
 
-err_t authority_key(const struct cluster *c, struct cert_key **out)
+static err_t open_key(const struct cluster *c, const struct ca_record *ca, struct cert_key **out)
 {
     uint8_t pkcs8[CERT_KEY_MAX];
     size_t len = 0;
-    err_t err = ks_ca_open(&c->state, c->data_key, pkcs8, &len);
+    err_t err = ks_ca_open(&c->state, c->data_key, ca, pkcs8, &len);
     if (err == E_OK)
         err = cert_key_open((struct bytes){pkcs8, len}, out);
     secret_wipe(pkcs8, sizeof(pkcs8));
     return err;
+}
+
+err_t authority_key(const struct cluster *c, struct cert_key **out)
+{
+    return open_key(c, &c->state.ca, out);
 }
 
 static struct cert_name name_of(const struct cluster *c, const uint8_t node_id[NODE_ID_LEN])
@@ -50,6 +55,27 @@ err_t authority_sign(struct cluster *c, struct bytes csr, const uint8_t node_id[
     if (err == E_OK)
         err = cert_issue_for(key, *ca, csr, &name, c->options.rng, timekeeper_cert_time_s(c), life_s, out);
     cert_key_free(key);
+    return err;
+}
+
+err_t authority_sign_retired(struct cluster *c, const struct ca_record *retired, const struct cert_key *key,
+                             struct cert **out)
+{
+    struct cert_name name = name_of(c, c->node_id);
+    struct cert_key *ca_key = NULL;
+    struct cert *ca = NULL;
+    uint8_t csr[CERT_DER_MAX];
+    size_t len = 0;
+    err_t err = cert_request_make(key, &name, csr, &len);
+    if (err == E_OK)
+        err = open_key(c, retired, &ca_key);
+    if (err == E_OK)
+        err = cert_open((struct bytes){retired->cert, retired->cert_len}, &ca);
+    if (err == E_OK)
+        err = cert_issue(ca_key, ca, (struct bytes){csr, len}, &name, c->options.rng,
+                         timekeeper_cert_time_s(c), CERT_NODE_DAYS, out);
+    cert_key_free(ca_key);
+    cert_free(ca);
     return err;
 }
 

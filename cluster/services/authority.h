@@ -26,6 +26,9 @@ err_t authority_make_request(const struct cluster *c, struct cert_key **key, uin
                              size_t *len) MUST_USE;
 err_t authority_sign(struct cluster *c, struct bytes csr, const uint8_t node_id[NODE_ID_LEN],
                      struct cert **ca, struct cert **out) MUST_USE;
+/* Certifies this server's key with a retired CA, for transport_tls_add_retired. */
+err_t authority_sign_retired(struct cluster *c, const struct ca_record *retired, const struct cert_key *key,
+                             struct cert **out) MUST_USE;
 /* Signs a certificate and commits its fingerprint. On E_OK, done runs once, possibly before this returns. */
 err_t authority_issue(struct cluster *c, struct bytes csr, const uint8_t node_id[NODE_ID_LEN],
                       authority_issued_fn done, void *context) MUST_USE;

@@ -67,6 +67,21 @@ err_t own_cert_read(const struct cluster *c, struct cert **cert, struct cert_key
     return err == E_OK ? read_key(c, OWN_KEY_FILE, *cert, key, &sealed) : err;
 }
 
+/* A new server lacks the data key at first. ca_rotation_step reloads its certificates once it is ready. */
+static err_t add_retired_cas(struct cluster *c, const struct cert_key *key, struct transport_tls *tls)
+{
+    const struct ca_rollover *rollover = &c->state.rollover;
+    err_t err = E_OK;
+    for (size_t i = 0; i < rollover->retired_count && c->has_data_key && err == E_OK; i++) {
+        struct cert *cert = NULL;
+        err = authority_sign_retired(c, &rollover->retired[i], key, &cert);
+        if (err == E_OK)
+            err = transport_tls_add_retired(tls, cert);
+        cert_free(cert);
+    }
+    return err;
+}
+
 err_t own_cert_open_tls(struct cluster *c, struct transport_tls **out)
 {
     char path[DISK_PATH_MAX];
@@ -80,6 +95,11 @@ err_t own_cert_open_tls(struct cluster *c, struct transport_tls **out)
         err = own_cert_load(c, &cert, &key);
     if (err == E_OK)
         err = transport_tls_open(out, cert, key, (const struct cert *const *)cas, count);
+    if (err == E_OK) {
+        err = add_retired_cas(c, key, *out);
+        if (err != E_OK)
+            transport_tls_free(*out);
+    }
     if (err == E_OK)
         cert_describe(cert, &c->services->cert.presented);
     for (size_t i = 0; i < count; i++)

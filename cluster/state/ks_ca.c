@@ -21,15 +21,15 @@ err_t ks_ca_seal(const struct ks_state *state, const struct wrap_key *wrap, cons
     return err;
 }
 
-err_t ks_ca_open(const struct ks_state *state, const struct wrap_key *wrap, uint8_t out[CA_KEY_MAX],
-                 size_t *out_len)
+err_t ks_ca_open(const struct ks_state *state, const struct wrap_key *wrap, const struct ca_record *ca,
+                 uint8_t out[CA_KEY_MAX], size_t *out_len)
 {
     *out_len = 0;
-    if (state->ca.cert_len == 0)
+    if (ca->cert_len == 0)
         return E_STATE;
     uint8_t context[WRAP_CONTEXT_MAX];
     return keywrap_open_bytes(wrap, ks_state_wrap_context(state, 0, WRAP_CA, (struct bytes){0}, context),
-                              (struct bytes){state->ca.key, state->ca.key_len}, out, out_len);
+                              (struct bytes){ca->key, ca->key_len}, out, out_len);
 }
 
 err_t ks_apply_ca_set(struct ks_apply *a, const struct cmd_ca_set *c)
@@ -45,9 +45,22 @@ err_t ks_apply_ca_set(struct ks_apply *a, const struct cmd_ca_set *c)
 
 static void enter_phase(struct ks_state *state, enum ca_phase phase, const struct ca_record *also_trusted)
 {
-    state->rollover = (struct ca_rollover){.step = state->rollover.step + 1, .phase = phase};
-    if (also_trusted != NULL)
-        state->rollover.other = *also_trusted;
+    struct ca_rollover *rollover = &state->rollover;
+    rollover->step++;
+    rollover->phase = phase;
+    rollover->confirmed_count = 0;
+    rollover->other = also_trusted != NULL ? *also_trusted : (struct ca_record){0};
+}
+
+static void retire_previous_ca(struct ks_state *state)
+{
+    struct ca_rollover *rollover = &state->rollover;
+    const struct ca_record *ca = &rollover->other;
+    if (state->level < RETIRED_CA_LEVEL)
+        return;
+    if (rollover->retired_count == CA_RETIRED_MAX)
+        memmove(rollover->retired, rollover->retired + 1, --rollover->retired_count * sizeof(*ca));
+    rollover->retired[rollover->retired_count++] = *ca;
 }
 
 static void use_ca(struct ks_apply *a, const struct ca_record *ca)
@@ -97,7 +110,10 @@ err_t ks_apply_ca_confirm(struct ks_apply *a, const struct cmd_ca_confirm *c)
         struct ca_record previous = state->ca;
         use_ca(a, &state->rollover.other);
         enter_phase(state, CA_REISSUING, &previous);
+        retire_previous_ca(state);
     } else if (a->result->changed) {
+        if (state->rollover.retired_count == 0) /* The cluster level may have risen during this phase. */
+            retire_previous_ca(state);
         enter_phase(state, CA_STABLE, NULL);
     }
     ks_write_ca(a);

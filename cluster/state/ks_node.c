@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "cluster/state/known_servers.h"
+
 enum { JOINING_MS = 30000 }; /* the time that a new server may take from using its token to connecting */
 
 _Static_assert((int)JOIN_ID_LEN == (int)NODE_ID_LEN, "node_row_key serves both tables");
@@ -47,6 +49,9 @@ err_t ks_apply_node_set(struct ks_apply *a, const struct cmd_node_set *c)
     node->priority_set = before.priority_set;
     if (before.priority_set)
         node->priority = before.priority;
+    const struct endpoint was_at = known_servers_endpoint(&before), is_at = known_servers_endpoint(node);
+    if (!is_new && !endpoint_equal(&was_at, &is_at))
+        known_servers_on_vacated(a, &before);
     node->changed_ms = a->now_ms;
     a->result->created = is_new;
     a->result->changed = true;
@@ -110,6 +115,7 @@ err_t ks_node_remove(struct ks_apply *a, const uint8_t id[NODE_ID_LEN])
     size_t at = (size_t)(node - state->nodes);
     if (state->level >= MEMBERSHIP_LEVEL && is_last_serving_voter(state, at))
         return E_MISSING;
+    known_servers_on_vacated(a, node);
     ks_write_delete(a, TABLE_NODE, node_row_key(id));
     KS_ARRAY_REMOVE(state->nodes, state->node_count, at);
     return E_OK;

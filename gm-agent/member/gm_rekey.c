@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "gm-agent/member/gm_reporter.h"
+#include "proto/group/rekey_bundle.h"
 
 void gm_rekey_send_ack(struct agent *agent, uint64_t until_ms)
 {
@@ -211,6 +212,10 @@ static bool is_installed(const struct gm_keys *keys, const struct push_received 
 void gm_rekey_on_datagram(struct agent *agent, const struct agent_event *event, struct bytes datagram)
 {
     trail_step();
+    if (bytes_equal(datagram, rekey_report_hint())) {
+        gm_reports_on_hint(&agent->reports);
+        return;
+    }
     struct rekey_listen *listen = &agent->keys.listen;
     const struct addr *from = &event->from.addr;
     const char *group = agent->config->group_name;

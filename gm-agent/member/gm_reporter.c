@@ -8,6 +8,7 @@
 
 _Static_assert((int)TEK_TABLE_MAX <= (int)KEY_STATUS_SPI_MAX, "a status lists every TEK");
 
+enum { CONFIRM_LIST_MS = 200 };
 enum { TIME_STEP_US_MAX = 10000000 }; /* A larger forward step of the pseudotime causes a registration. */
 
 static void describe_keys(const struct agent *agent, struct member_report *report)
@@ -46,6 +47,7 @@ static void send_report(struct agent *agent)
                                    .datapath = agent_datapath_report(agent, &why),
                                    .interval_s = (uint16_t)(gm_reports_interval_ms(reports) / 1000),
                                    .time.needs_key = lead_us != 0,
+                                   .servers = learned_server_tags(&agent->learned, agent->config),
                                    .wall_s = agent->env.wall_s};
     describe_keys(agent, &report);
     if (agent->time.window_ms != 0)
@@ -98,8 +100,15 @@ static void learn_time_and_servers(struct agent *agent, const struct report_answ
     if (agent->config->own != NULL && answer->wall_s != 0 &&
         answer->wall_s / LEARNED_TIME_STEP_S != agent->learned.server_time_s / LEARNED_TIME_STEP_S)
         agent->learned.server_time_s = answer->wall_s;
-    if (!learned_set_cluster(&agent->learned, agent->config, &answer->cluster))
+    struct server_tags before = learned_server_tags(&agent->learned, agent->config);
+    struct server_list list = answer->cluster;
+    if (answer->no_quorum)
+        learned_complete_list(&agent->learned, agent->config, &list);
+    if (!learned_set_cluster(&agent->learned, agent->config, &list))
         return;
+    struct server_tags after = learned_server_tags(&agent->learned, agent->config);
+    if (!answer->no_quorum && !server_tags_equal(&before, &after)) /* The next report confirms the change. */
+        gm_reports_expedite(&agent->reports, agent->env.now_ms + CONFIRM_LIST_MS);
     event(GM_SERVER_LIST, agent->config->group_name, addr_format(&agent->ike.server.addr, server),
           answer->cluster.count);
     agent->env.out->apply = true;
@@ -148,8 +157,8 @@ void gm_reporter_on_answer(struct agent *agent, struct bytes data)
         agent->stats.strays++;
         return;
     }
-    learn_time_and_servers(agent, &answer);
     gm_reports_on_answer(&agent->reports, &answer);
+    learn_time_and_servers(agent, &answer);
     if (gm_time_on_answer(&agent->time, &answer) > TIME_STEP_US_MAX) {
         gm_schedule_check_awaited_rekey(&agent->schedule);
         gm_schedule_request(&agent->schedule, GM_REASON_TIME_BEHIND, "the pseudotime was behind");

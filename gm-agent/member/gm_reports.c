@@ -27,6 +27,13 @@ void gm_reports_on_status_change(struct gm_reports *reports)
     gm_reports_request(reports, reports->env->now_ms);
 }
 
+/* Anybody can forge a hint, so it shortens neither the wait for an answer nor a back-off. */
+void gm_reports_on_hint(struct gm_reports *reports)
+{
+    if (reports->awaited == 0 && reports->failed_rounds == 0)
+        gm_reports_request(reports, reports->env->now_ms);
+}
+
 void gm_reports_on_new_sa(struct gm_reports *reports, uint8_t server_level)
 {
     const struct gm_env *env = reports->env;

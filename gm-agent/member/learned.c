@@ -51,6 +51,30 @@ bool learned_set_cluster(struct learned *learned, const struct gm_config *config
     return changed;
 }
 
+void learned_complete_list(const struct learned *learned, const struct gm_config *config,
+                           struct server_list *list)
+{
+    const struct server_list *known = &learned->clusters[0];
+    struct server_list configured;
+    list_configured(config, &configured);
+    if (list->count == 0 || (!overlap(known, list) && overlap(known, &configured)))
+        return;
+    for (size_t i = 0; i < known->count && list->count < SERVER_LIST_MAX; i++)
+        if (known->servers[i].gdoi.addr.family != 0 && !server_list_has(list, &known->servers[i].gdoi))
+            list->servers[list->count++] = known->servers[i];
+}
+
+struct server_tags learned_server_tags(const struct learned *learned, const struct gm_config *config)
+{
+    struct server_tags tags = {0};
+    struct server_list configured;
+    list_configured(config, &configured);
+    server_tags_add_list(&tags, &configured, config->local.addr.family);
+    for (size_t i = 0; i < LEARNED_CLUSTER_MAX && config->learn_servers; i++)
+        server_tags_add_list(&tags, &learned->clusters[i], config->local.addr.family);
+    return tags;
+}
+
 static uint32_t checksum(struct bytes data)
 {
     uint32_t sum = 0x811c9dc5;

@@ -38,6 +38,12 @@ bool learned_is_replaced(const struct learned *learned, const struct group_polic
 /* Records a cluster's current server list. Returns true if anything has changed. */
 bool learned_set_cluster(struct learned *learned, const struct gm_config *config,
                          const struct server_list *list);
+/* The list of a server without a quorum may be outdated. This appends the servers that recording it would
+ * otherwise drop. */
+void learned_complete_list(const struct learned *learned, const struct gm_config *config,
+                           struct server_list *list);
+/* The servers with which the member can register, now and after a restart. */
+struct server_tags learned_server_tags(const struct learned *learned, const struct gm_config *config);
 /* Replaces the learned servers that follow the configured ones in config->servers. */
 void learned_extend_servers(const struct learned *learned, struct gm_config *config);
 /* The time at which to validate certificates: now_s, unless the clock has evidently not been set. */

@@ -72,10 +72,25 @@ void member_report_encode(struct writer *w, const struct member_report *report)
     if (report->interval_s == 0 || report->keys.in_count == 0)
         return;
     key_status_write(w, &report->keys);
-    if (report->time.pseudotime_us == 0)
+    if (report->time.pseudotime_us == 0 && report->servers.count == 0)
         return;
     write_u64(w, report->time.pseudotime_us);
-    write_u8(w, report->time.needs_key);
+    write_u8(w, report->time.needs_key && report->time.pseudotime_us != 0);
+    if (report->servers.count != 0)
+        write_u8(w, report->servers.count);
+    for (size_t i = 0; i < report->servers.count; i++)
+        write_u32(w, report->servers.tags[i]);
+}
+
+static void read_time_and_servers(struct reader *r, struct member_report *out)
+{
+    out->time.pseudotime_us = read_u64(r);
+    uint8_t needs_key = read_u8(r);
+    out->time.needs_key = out->time.pseudotime_us != 0 && needs_key == 1;
+    /* After an unknown value, the rest is unknown too. */
+    size_t count = needs_key == out->time.needs_key && reader_left(r) > 0 ? read_u8(r) : 0;
+    while (count <= SERVER_LIST_MAX && out->servers.count < count)
+        out->servers.tags[out->servers.count++] = read_u32(r);
 }
 
 err_t member_report_decode(struct member_report *out, struct bytes data)
@@ -110,8 +125,7 @@ err_t member_report_decode(struct member_report *out, struct bytes data)
     if (out->interval_s != 0 && reader_left(&r) > 0)
         key_status_read(&r, &out->keys);
     if (out->keys.in_count != 0 && reader_left(&r) >= 9)
-        out->time.pseudotime_us = read_u64(&r);
-    out->time.needs_key = out->time.pseudotime_us != 0 && read_u8(&r) == 1;
+        read_time_and_servers(&r, out);
     return r.err == E_OK ? identity_from_payload(&out->group, &group) : r.err;
 }
 

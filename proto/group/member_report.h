@@ -8,6 +8,7 @@
  *           | optionally the mode in effect (1) and the digest of the group's ACL and mode (8)
  *           | optionally the average time between reports in seconds (2), and then its keys (key_status.h)
  *           | optionally the pseudotime under its outbound key in microseconds (8), and 1 if it needs a new key, else 0 (1)
+ *           | optionally the key servers that it knows: count (1), tags (4 each). The pseudotime before them may be 0.
  *   answer: "quorate3" | number (4) | KEK SPI (16) | newest push (4) | register again (1) | its wall clock, as above (8)
  *           | optionally the cluster's servers (server_list.h), and then optionally 1 to request an early report, else 0 (1)
  *           | optionally a directive for its keys (key_status.h), and then optionally 1 if the server has no quorum, else 0 (1)
@@ -26,7 +27,7 @@ enum {
     REPORT_BACKEND_MAX = 16, /* bytes with NUL */
     REPORT_TEXT_MAX = 96,    /* the same */
     REPORT_LEN_MAX = 8 + 4 + 2 + ID_DATA_MAX + 4 + 1 + KEK_SPI_LEN + 4 + 4 + REPORT_BACKEND_MAX +
-                     2 * REPORT_TEXT_MAX + 8 + 9 + 2 + KEY_STATUS_LEN_MAX + 9,
+                     2 * REPORT_TEXT_MAX + 8 + 9 + 2 + KEY_STATUS_LEN_MAX + 9 + 1 + 4 * SERVER_LIST_MAX,
     REPORT_INTERVAL_S = 240,                             /* of an agent that sends none */
     REPORT_ANSWER_LEN = 8 + 4 + KEK_SPI_LEN + 4 + 1 + 8, /* without servers */
     REPORT_ANSWER_LEN_MAX = REPORT_ANSWER_LEN + SERVER_LIST_LEN_MAX + 1 + KEY_DIRECTIVE_LEN_MAX + 1 + 8,
@@ -62,10 +63,11 @@ struct member_report {
     char failure[REPORT_TEXT_MAX]; /* likewise */
     uint64_t wall_s;               /* 0: not told */
     enum group_mode mode;
-    uint64_t terms_digest;   /* see policy_terms_digest; 0: neither it nor the mode was sent */
-    uint16_t interval_s;     /* 0: not sent */
-    struct key_status keys;  /* sent only with interval_s */
-    struct report_time time; /* sent only with keys */
+    uint64_t terms_digest;      /* see policy_terms_digest; 0: neither it nor the mode was sent */
+    uint16_t interval_s;        /* 0: not sent */
+    struct key_status keys;     /* sent only with interval_s */
+    struct report_time time;    /* sent only with keys */
+    struct server_tags servers; /* configured and learned; sent only with keys; empty: not sent */
 };
 
 struct report_answer {

@@ -12,5 +12,7 @@ struct bytes rekey_bundle_next(struct bytes *rest);
 
 /* An unprotected datagram that prompts a G-IKEv2 member to check whether its key server is alive. Static. */
 struct bytes rekey_liveness_hint(void);
+/* An unprotected datagram that prompts a GDOI agent to send a status report. Static. */
+struct bytes rekey_report_hint(void);
 
 #endif

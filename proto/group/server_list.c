@@ -89,3 +89,49 @@ bool server_list_has(const struct server_list *list, const struct endpoint *gdoi
             return true;
     return false;
 }
+
+uint32_t server_tag(const struct endpoint *gdoi)
+{
+    uint8_t data[sizeof(*gdoi)];
+    struct writer w = writer_over(data, sizeof(data));
+    write_bytes(&w, addr_bytes(&gdoi->addr));
+    write_u16(&w, gdoi->port);
+    uint32_t hash = 0x811c9dc5;
+    for (size_t i = 0; i < w.len; i++)
+        hash = (hash ^ data[i]) * 0x01000193;
+    return hash != 0 ? hash : 1;
+}
+
+void server_tags_add(struct server_tags *set, uint32_t tag)
+{
+    if (set->count < SERVER_LIST_MAX && !server_tags_has(set, tag))
+        set->tags[set->count++] = tag;
+}
+
+void server_tags_add_list(struct server_tags *set, const struct server_list *list, int family)
+{
+    for (size_t i = 0; i < list->count; i++)
+        if (list->servers[i].gdoi.addr.family == family && is_usable(&list->servers[i].gdoi))
+            server_tags_add(set, server_tag(&list->servers[i].gdoi));
+}
+
+bool server_tags_has(const struct server_tags *set, uint32_t tag)
+{
+    for (size_t i = 0; i < set->count; i++)
+        if (set->tags[i] == tag)
+            return true;
+    return false;
+}
+
+size_t server_tags_count_common(const struct server_tags *a, const struct server_tags *b)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < a->count; i++)
+        count += server_tags_has(b, a->tags[i]);
+    return count;
+}
+
+bool server_tags_equal(const struct server_tags *a, const struct server_tags *b)
+{
+    return a->count == b->count && memcmp(a->tags, b->tags, a->count * sizeof(a->tags[0])) == 0;
+}

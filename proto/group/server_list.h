@@ -34,4 +34,18 @@ void server_list_read(struct reader *r, struct server_list *out);
 bool server_list_equal(const struct server_list *a, const struct server_list *b);
 bool server_list_has(const struct server_list *list, const struct endpoint *gdoi);
 
+/* A set of key servers, each represented by a hash of its GDOI endpoint. */
+struct server_tags {
+    uint32_t tags[SERVER_LIST_MAX];
+    uint8_t count;
+};
+
+/* FNV-1a of the address and port, or 1 instead of 0. Tags are sent and stored, so this must not change. */
+uint32_t server_tag(const struct endpoint *gdoi);
+void server_tags_add(struct server_tags *set, uint32_t tag); /* ignored if present, or if the set is full */
+void server_tags_add_list(struct server_tags *set, const struct server_list *list, int family);
+bool server_tags_has(const struct server_tags *set, uint32_t tag);
+size_t server_tags_count_common(const struct server_tags *a, const struct server_tags *b);
+bool server_tags_equal(const struct server_tags *a, const struct server_tags *b); /* also in their order */
+
 #endif

@@ -1,26 +1,122 @@
 #include "server/group/cluster_list.h"
 
 #include <string.h>
+#include <sys/param.h>
 
+#include "cluster/keys/rekey_terms.h"
+#include "cluster/state/known_servers.h"
+#include "proto/group/rekey_bundle.h"
 #include "server/succession/succession.h"
 
 _Static_assert((int)KS_NODE_MAX <= (int)SERVER_LIST_MAX, "every node fits into a server list");
 
-void cluster_list_fill(const struct core *core, struct server_list *out)
+enum {
+    CHECK_MS = 100,
+    SETTLE_MS = 200,  /* for the other servers to apply the change */
+    REPEAT_MS = 6000, /* after the first round, and doubled after each further one */
+    ROUNDS = 7,       /* They outlast the default report interval. */
+    BLIND_ROUNDS = 4, /* for agents whose list is unknown. Older ones react only every 30 seconds. */
+    BATCH = 32,
+    BATCH_MS = 128,
+    SCAN_MAX = 4096, /* members that one batch examines */
+};
+
+static void list_nodes(const struct ks_state *state, struct server_list *out)
 {
-    const struct ks_state *state = core_state(core);
     *out = (struct server_list){.count = state->node_count};
-    out->replaced_count = succession_targets(core, out->replaced, SERVER_LIST_MAX);
     for (size_t i = 0; i < state->node_count; i++) {
         const struct node_record *node = &state->nodes[i];
         struct listed_server *server = &out->servers[i];
         size_t name_len = strlen(node->advertised.host);
         server->raft = node->cluster;
-        if (node->role == NODE_WITNESS)
-            continue;
-        server->gdoi =
-            (struct endpoint){node->address, node->advertised.port != 0 ? node->advertised.port : GDOI_PORT};
-        if (name_len < sizeof(server->name))
+        server->gdoi = known_servers_endpoint(node);
+        if (node->role != NODE_WITNESS && name_len < sizeof(server->name))
             memcpy(server->name, node->advertised.host, name_len + 1);
     }
+}
+
+void cluster_list_fill(const struct core *core, struct server_list *out)
+{
+    list_nodes(core_state(core), out);
+    out->replaced_count = succession_targets(core, out->replaced, SERVER_LIST_MAX);
+}
+
+struct server_tags cluster_list_known(const struct core *core, const struct ks_member *member,
+                                      const struct member_report *report)
+{
+    const struct node_record *own = ks_state_node(core_state(core), core_node_id(core));
+    struct server_tags known = report->servers;
+    if (own == NULL || report->keys.in_count == 0) /* The agent predates version 0.4.0, or has no keys. */
+        return known;
+    if (known.count == 0) { /* Version 0.4.0 reports no list, but learns the one in the answer. */
+        struct server_list list;
+        list_nodes(core_state(core), &list);
+        server_tags_add_list(&known, &list, member->record.endpoint.addr.family);
+    }
+    const struct endpoint at = known_servers_endpoint(own);
+    server_tags_add(&known, server_tag(&at)); /* The member may know it under a translated address. */
+    return known;
+}
+
+static bool needs_hint(const struct core *core, const struct list_hints *hints,
+                       const struct ks_member *member)
+{
+    struct server_tags current = {0};
+    if (member->report == NULL || member->record.peer_level < PEER_REPORTS)
+        return false;
+    if (member->report->servers.count == 0)
+        return hints->is_change && hints->round < BLIND_ROUNDS;
+    /* The tags do not show whether the member has learned of a removal, a witness or a cluster port. */
+    if (hints->is_change && hints->round == 0 && core_is_primary(core))
+        return true;
+    server_tags_add_list(&current, &hints->list, member->record.endpoint.addr.family);
+    return server_tags_count_common(&current, &member->report->servers) < current.count;
+}
+
+/* Returns the number of hints. The next round repeats any that the socket drops. */
+static size_t send_batch(struct core *core, struct list_hints *hints)
+{
+    const struct ks_state *state = core_state(core);
+    size_t sent = 0;
+    for (size_t i = 0; i < SCAN_MAX && sent < BATCH && hints->group < state->group_count; i++) {
+        const struct ks_group *group = state->groups[hints->group];
+        const struct ks_member *member = map_next(&group->members, &hints->cursor);
+        if (member == NULL) {
+            hints->group++;
+            hints->cursor = 0;
+        } else if (needs_hint(core, hints, member)) {
+            struct addr local =
+                core_is_primary(core) ? rekey_terms_source(state, &group->record.config) : (struct addr){0};
+            struct bytes hint = member->record.protocol.gikev2 ? rekey_liveness_hint() : rekey_report_hint();
+            core->ports.send_many(core->ports.context, &local, hint, &member->record.endpoint, 1);
+            sent++;
+        }
+    }
+    return sent;
+}
+
+static void restart_if_changed(const struct core *core, struct list_hints *hints)
+{
+    struct server_list list;
+    list_nodes(core_state(core), &list);
+    if (!server_list_equal(&list, &hints->list))
+        *hints = (struct list_hints){
+            .list = list, .is_change = hints->list.count != 0, .due_ms = core->now_ms + SETTLE_MS};
+    hints->check_ms = core->now_ms + CHECK_MS;
+}
+
+void cluster_list_tick(struct core *core, struct list_hints *hints, uint64_t *next_ms)
+{
+    if (core->now_ms >= hints->check_ms)
+        restart_if_changed(core, hints);
+    if (hints->list.count == 0 || hints->round == ROUNDS)
+        return;
+    if (core->now_ms >= hints->due_ms) {
+        hints->due_ms = core->now_ms + 1 + send_batch(core, hints) * BATCH_MS / BATCH;
+        if (hints->group >= core_state(core)->group_count) {
+            hints->group = hints->cursor = 0;
+            hints->due_ms += (uint64_t)REPEAT_MS << hints->round++;
+        }
+    }
+    *next_ms = MIN(*next_ms, hints->due_ms);
 }

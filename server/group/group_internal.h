@@ -4,6 +4,7 @@
 
 #include "proto/group/member_report.h"
 #include "server/group/admit.h"
+#include "server/group/cluster_list.h"
 #include "server/group/delivery.h"
 
 enum {
@@ -88,6 +89,7 @@ struct group_manager {
     size_t unreviewed_count;
     condition_set conflict;                  /* between ksd.conf and a group, as last logged */
     struct rate_window quarantines, reports; /* bound the commands that members can cause */
+    struct list_hints list_hints;
     struct confirmations {
         uint8_t entries[CONFIRMATION_BATCH_BYTES]; /* of the next KEYS_CONFIRMED */
         size_t len;

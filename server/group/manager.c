@@ -88,6 +88,7 @@ void group_manager_tick(struct core *core, uint64_t *next_ms)
         certificate_tick(core);
         rekey_tick(core, next_ms);
         confirmation_tick(core, next_ms);
+        cluster_list_tick(core, &core->manager->list_hints, next_ms);
         minority_tick(core);
         revocation_tick(core);
         log_new_conflict(core);

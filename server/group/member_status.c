@@ -123,7 +123,7 @@ static bool same(const struct member_status *a, const struct member_status *b)
            memcmp(a->build.version, b->build.version, sizeof(a->build.version)) == 0 &&
            a->mode_known == b->mode_known && a->mode == b->mode && a->datapath == b->datapath &&
            strcmp(a->backend, b->backend) == 0 && strcmp(a->why, b->why) == 0 &&
-           strcmp(a->failure, b->failure) == 0;
+           strcmp(a->failure, b->failure) == 0 && server_tags_equal(&a->servers, &b->servers);
 }
 
 void core_count_members(const struct core *core, struct api_members *out)
@@ -190,6 +190,7 @@ static bool replicate(struct core *core, const struct ks_group *group, const str
     memcpy(told->backend, report->backend, sizeof(told->backend));
     memcpy(told->why, report->why, sizeof(told->why));
     memcpy(told->failure, report->failure, sizeof(told->failure));
+    told->servers = cluster_list_known(core, member, report);
     told->mode_known = report->terms_digest != 0;
     told->mode = told->mode_known ? report->mode : GROUP_MODE_ENCRYPT;
     measure_clock(core, report, told);

@@ -3,8 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/view/view.h"
 #include "base/text/hex.h"
 #include "cluster/cluster_admin.h"
+#include "cluster/state/known_servers.h"
 #include "server/rest/rest.h"
 
 struct invitation {
@@ -88,9 +90,40 @@ static err_t run_remove(struct op *op)
     return cluster_node_remove(op->cluster, ((struct node_request *)op->data)->id, op_committed, op);
 }
 
+/* Returns NULL if no member has this verdict. Otherwise it also adds a warning to findings. */
+static json_t *render_members(const struct known_servers_tally *tallies, enum known_servers verdict,
+                              json_t *findings)
+{
+    const struct known_servers_tally *tally = &tallies[verdict];
+    char text[KNOWN_SERVERS_TEXT_MAX];
+    if (tally->count == 0)
+        return NULL;
+    json_t *names = json_array();
+    for (size_t i = 0; i < tally->named; i++)
+        json_array_append_new(names, view_text(tally->names[i]));
+    json_array_append_new(findings, view_text(known_servers_warning(verdict, tally, text)));
+    return json_pack("{s:I, s:o}", "count", (json_int_t)tally->count, "members", names);
+}
+
 static json_t *render_remove(struct op *op)
 {
-    return json_pack("{s:s}", "removed", ((struct node_request *)op->data)->hex);
+    const struct node_request *node = op->data;
+    const struct ks_state *state = cluster_state(op->cluster);
+    struct known_servers_tally tallies[KNOWN_SERVERS_COUNT] = {0};
+    struct current_servers remaining = {0};
+    const struct ks_member *m;
+    /* A server that removes itself may never apply the removal. */
+    for (size_t i = 0; i < state->node_count; i++)
+        if (memcmp(state->nodes[i].id, node->id, NODE_ID_LEN) != 0)
+            known_servers_add_node(&remaining, &state->nodes[i]);
+    for (size_t i = 0; i < state->group_count; i++)
+        for (size_t at = 0; (m = map_next(&state->groups[i]->members, &at)) != NULL;)
+            known_servers_count(&tallies[known_servers_judge(&remaining, &m->record, m->report)], &m->record);
+    json_t *findings = json_array();
+    json_t *stranded = render_members(tallies, KNOWN_SERVERS_NONE, findings);
+    json_t *unverified = render_members(tallies, KNOWN_SERVERS_UNVERIFIED, findings);
+    return json_pack("{s:s, s:o*, s:o*, s:o}", "removed", node->hex, "stranded", stranded, "unverified",
+                     unverified, "findings", findings);
 }
 
 static void explain_remove(struct op *op, err_t err)

@@ -165,7 +165,8 @@ static void ask_clocks(struct asked *a)
 
 static void ask_reachable(struct asked *a)
 {
-    if (say_cause(a, "Reachable", "fails", "no-report") || say_cause(a, "Reachable", "fails", "absent"))
+    if (say_cause(a, "Reachable", "fails", "no-report") || say_cause(a, "Reachable", "fails", "absent") ||
+        say_cause(a, "Reachable", "fails", "no-known-server"))
         return;
     if (a->past.heard != NULL)
         say(a, "Reachable", "good", "", "last seen at %s", text_at(a->past.heard, "time"));

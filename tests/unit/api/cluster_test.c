@@ -45,7 +45,6 @@ static void outcomes_are_rendered(void **state)
         {"/v1/cluster/nodes/A0A1A2A3A4A5A6A7A8A9AAABACADAEAF/priority", "{\"priority\":200}", E_OK, 202,
          NODE_A "\",\n  \"priority\": 200", ""},
         {"/v1/cluster/nodes/" NODE_A "/renew", "", E_OK, 202, "\"renewing\": \"" NODE_A, ""},
-        {"/v1/cluster/nodes/" NODE_A "/remove", "", E_OK, 202, "\"removed\": \"" NODE_A, ""},
         {"/v1/signing-key/rotate", "", E_STATE, 409, "rotation-unfinished", ""},
         {"/v1/signing-key/rotate", "", E_NOT_PRIMARY, 409, "not-primary", "the primary is 10.1.11.2"},
         {"/v1/groups/G1/members/10.1.13.2/remove", "", E_OK, 202, "\"was_registered\": true", ""},

@@ -99,11 +99,14 @@ static void extend_status(struct draw *d, struct member_status *status)
 {
     status->interval_s = coin(d) ? 60 : 0;
     status->heard_ms = draw_u64(d);
+    draw_bytes(d, status->servers.tags, sizeof(status->servers.tags));
+    status->servers.count = coin(d) ? (uint8_t)draw_below(d, SERVER_LIST_MAX + 1) : 0;
 }
 
 static void status_levels(struct levels *l, const struct member_status *status)
 {
     optional(l, 3, status->mode_known || status->interval_s != 0);
+    optional(l, 5, status->servers.count != 0);
 }
 
 static void extend_anchor(struct draw *d, struct anchor_record *anchor)
@@ -201,6 +204,9 @@ static void draw_ca_rollover(struct draw *d, struct ca_rollover *r)
     r->phase = draw_below(d, CA_REISSUING + 1);
     r->confirmed_count %= KS_NODE_MAX + 1;
     draw_ca_record(d, &r->other);
+    r->retired_count %= CA_RETIRED_MAX + 1;
+    for (size_t i = 0; i < r->retired_count; i++)
+        draw_ca_record(d, &r->retired[i]);
 }
 
 static void draw_cluster_record(struct draw *d, struct cluster_record *r)
@@ -287,6 +293,7 @@ static void draw_member_record(struct draw *d, struct member_record *r)
 {
     *r = draw_member(d);
     r->key = draw_key_ref(d, &r->endpoint.addr);
+    r->former_server = coin(d) ? draw_u32(d) : 0;
     r->confirmed_seq = draw_below(d, 3);
     r->confirmed_step = r->confirmed_seq != 0 ? 1 + draw_below(d, REPLACEMENT_DELETING) : REPLACEMENT_NONE;
     r->protocol = draw_protocol(d);
@@ -401,7 +408,11 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
     case ROW_departure_record:
         optional(l, 4, v->departure_record.from_ms != 0);
         break;
+    case ROW_ca_rollover:
+        optional(l, 5, v->ca_rollover.retired_count != 0);
+        break;
     case ROW_member_record:
+        optional(l, 5, v->member_record.former_server != 0);
         optional(l, 4, v->member_record.confirmed_seq != 0 || v->member_record.key.known);
         essential(l, 2, v->member_record.proof != PROOF_UNKNOWN);
         essential(l, 3, v->member_record.protocol.gikev2);
@@ -684,7 +695,7 @@ static size_t shortest_len(const struct format *f, size_t len)
         drawn.departure_record.from_ms = 0;
     if (f->id == ROW_member_record) {
         member->key.known = false;
-        member->confirmed_seq = 0;
+        member->confirmed_seq = member->former_server = 0;
     }
     return encode(f, &drawn, CLUSTER_LEVEL, again_buf).len;
 }
@@ -693,7 +704,7 @@ static void check_damage(const struct format *f, size_t len)
 {
     const uint32_t level = CLUSTER_LEVEL;
     bool is_archive = f->id == ROW_audit_archive;
-    bool has_constant = f->id == ROW_branch_record || f->id == ROW_ca_rollover || f->id == ROW_join_record;
+    bool has_constant = f->id == ROW_branch_record || f->id == ROW_join_record;
     size_t shortest = shortest_len(f, len);
     for (size_t cut = 0; cut < len; cut += 1 + len / CUTS_MAX) {
         uint8_t *exact = memcpy(malloc(cut + 1), full_buf, cut); /* so that ASan detects a read beyond it */

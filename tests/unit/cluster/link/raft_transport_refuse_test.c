@@ -190,6 +190,35 @@ static void a_node_of_another_cluster_is_refused(void **state)
     cert_free(same_key.ca);
 }
 
+/* The client has the ID of a listed peer, and a certificate that was valid before the rotation. */
+static void a_retired_ca_admits_nobody(void **state)
+{
+    struct house *h = *state;
+    struct authority *old = &h->net.authority, next;
+    struct cert_key *key;
+    struct cert *own, *retired;
+    struct cert_name name;
+    struct transport_tls *tls;
+    uint8_t csr[CERT_DER_MAX];
+    size_t len;
+    authority_make(&next, old->cluster_id[0]);
+    issue(&next, 2, now_s(), 30, &key, &own);
+    assert_ok(cert_get_name(own, &name));
+    assert_ok(cert_request_make(key, &name, csr, &len));
+    assert_ok(cert_issue(old->key, old->ca, (struct bytes){csr, len}, &name, &rng_system, now_s(), 30, &retired));
+    assert_ok(transport_tls_open(&tls, own, key, (const struct cert *[]){next.ca}, 1));
+    assert_ok(transport_tls_add_retired(tls, retired));
+    node_stop(&h->net, 1);
+    node_start_with(&h->net, 1, tls, 0, NULL, 1);
+    let_know(h, 1);
+    refuse_guise(h, &(struct guise){.cert = h->cert, .key = h->key}, REASON_UNKNOWN_NODE);
+    cert_free(retired);
+    cert_free(own);
+    cert_key_free(key);
+    cert_free(next.ca);
+    cert_key_free(next.key);
+}
+
 static void tls_1_2_is_refused(void **state)
 {
     struct house *h = *state;
@@ -439,6 +468,7 @@ int main(void)
         T(a_certificate_of_another_authority_is_refused),
         T(the_authority_itself_is_no_node),
         T(a_node_of_another_cluster_is_refused),
+        T(a_retired_ca_admits_nobody),
         T(tls_1_2_is_refused),
         T(another_protocol_over_the_right_certificate_is_refused),
         T(no_protocol_name_is_refused),

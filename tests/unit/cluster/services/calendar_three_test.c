@@ -156,6 +156,37 @@ static void after_a_rotation_the_previous_ca_is_not_trusted(void **state)
     ks_join(&lab->ks[2], &lab->ks[0]);
 }
 
+static bool is_between_rotations(struct cluster *c)
+{
+    return c->state.rollover.phase == CA_STABLE &&
+           c->services->ca_rotation.saved_step == c->state.rollover.step;
+}
+
+static void rotate(struct lab *lab, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        retry_until_ok(&lab->ks[0], cluster_ca_rotate(lab->ks[0].cluster, on_completion, &completion));
+        wait_until(lab, is_true_on_all(lab, is_between_rotations));
+    }
+}
+
+/* The first rotation drops out of the list, which leaves the server's CA as the oldest that is kept. */
+static void a_removed_server_is_notified_after_rotations_restarts_and_expiry(void **state)
+{
+    struct lab *lab = form_with_shifted_clock(state);
+    uint8_t id[NODE_ID_LEN];
+    memcpy(id, cluster_node_id(lab->ks[2].cluster), sizeof(id));
+    rotate(lab, 1);
+    start_rotation_with_server_2_down(lab);
+    retry_until_ok(&lab->ks[0], cluster_node_remove(lab->ks[0].cluster, id, on_completion, &completion));
+    wait_until(lab, is_true_on_all(lab, is_between_rotations));
+    rotate(lab, CA_RETIRED_MAX - 1);
+    restart_on_day(lab, 2, 400);
+    ks_start(&lab->ks[2]);
+    wait_until(lab, status_of(&lab->ks[2]).removed);
+    assert_false(status_of(&lab->ks[0]).removed || status_of(&lab->ks[1]).removed);
+}
+
 /* A clock that shows 1970, such as 1000 or 2000 here, has not been set. */
 static void the_calendar_follows_the_majority_of_the_clocks_that_are_set(void **state)
 {
@@ -198,6 +229,7 @@ int main(int argc, char **argv)
         LAB_TEST(a_backup_after_a_pause_has_the_date_from_before_the_pause),
         LAB_TEST(the_ca_is_renewed_before_it_expires),
         LAB_TEST(a_rotation_waits_for_every_server_and_survives_restarts),
+        LAB_TEST(a_removed_server_is_notified_after_rotations_restarts_and_expiry),
         LAB_TEST(after_a_rotation_the_previous_ca_is_not_trusted),
     };
     return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;

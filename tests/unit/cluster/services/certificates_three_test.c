@@ -312,7 +312,7 @@ static void forge_certificate(const struct ks *forger, const struct ks *subject)
     size_t len;
     memcpy(name.cluster_id, c->state.cluster.cluster_id, CLUSTER_ID_LEN);
     assert_ok(node_id_open(subject->dir, &disk_real, &rng_system, false, name.node_id));
-    assert_ok(ks_ca_open(&c->state, c->data_key, pkcs8, &len));
+    assert_ok(ks_ca_open(&c->state, c->data_key, &c->state.ca, pkcs8, &len));
     assert_ok(cert_key_open((struct bytes){pkcs8, len}, &ca_key));
     assert_ok(cert_open((struct bytes){c->state.ca.cert, c->state.ca.cert_len}, &ca));
     assert_ok(cert_key_make(&key));

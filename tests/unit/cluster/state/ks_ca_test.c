@@ -12,7 +12,7 @@ static void the_ca_is_set_once_and_unwraps_with_the_data_key(void **state)
     assert_err(apply(ks, &c), E_EXISTS);
     uint8_t out[CA_KEY_MAX];
     size_t len;
-    assert_ok(ks_ca_open(&ks->state, &ks->wrap, out, &len));
+    assert_ok(ks_ca_open(&ks->state, &ks->wrap, &ks->state.ca, out, &len));
     assert_int_equal(len, sizeof(key));
     assert_memory_equal(out, key, sizeof(key));
 }

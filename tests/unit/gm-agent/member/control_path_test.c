@@ -103,6 +103,19 @@ static void a_removed_server_is_forgotten(void **state)
     world_close(w);
 }
 
+static void a_server_without_a_quorum_cannot_shorten_the_list(void **state)
+{
+    (void)state;
+    struct world *w = with_cluster();
+    w->cluster.count = 1;
+    w->ks[0].no_quorum = true;
+    w->ks[1].dead = true;
+    world_run(w, 2 * (uint64_t)REPORT_INTERVAL_MS);
+    learned_extend_servers(&w->agent.learned, &w->config);
+    assert_int_equal(w->config.server_count, 2);
+    world_close(w);
+}
+
 static void a_second_cluster_does_not_displace_the_first(void **state)
 {
     (void)state;
@@ -199,6 +212,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_control_traffic_is_exempt),
         cmocka_unit_test(a_removed_server_is_forgotten),
+        cmocka_unit_test(a_server_without_a_quorum_cannot_shorten_the_list),
         cmocka_unit_test(a_second_cluster_does_not_displace_the_first),
         cmocka_unit_test(a_restart_needs_neither_dns_nor_the_configured_server),
         cmocka_unit_test(damaged_or_unrelated_state_is_not_used),
