@@ -100,7 +100,7 @@ netlab_in ks1 curl -sf -o /dev/null -X PATCH -H 'Content-Type: application/json'
     http://127.0.0.1:8480/v1/policy/groups/G1
 check "a removal also ends the keys of a renumbered group" \
     removed 10.1.14.2 '.access_ended and [.evictions[].state] == ["done"]'
-check "and the log gives the cause" e2e_log_at_least ks1 'KS_GROUP_RESET.*lost access.*deleted or renumbered' 1
+check "and the log gives the cause" e2e_log_at_least ksd1 'KS_GROUP_RESET.*lost access.*deleted or renumbered' 1
 netlab_stop gm1
 check "an agent that is terminated disables the forwarding that it enabled" \
     [ "$(netlab_in gm1 sysctl -n net.ipv4.conf.lan0.forwarding)" = 0 ]
