@@ -216,6 +216,7 @@ static void enforce_removed_group(struct ks_apply *a, struct ks_group *group)
     quiet.result = &ignored;
     quiet.removed = NULL;
     enforce_group(&quiet, group, bars_heir(a->state, group), &ignored.evictions);
+    a->result->replaces_keys |= ignored.replaces_keys && a->state->level >= DELETED_RESET_LEVEL;
     a->fatal = quiet.fatal;
 }
 

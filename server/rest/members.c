@@ -4,6 +4,7 @@
 
 #include "api/handlers/named_member.h"
 #include "cluster/access/bars.h"
+#include "cluster/keys/schedule_reset.h"
 #include "cluster/keys/timeline.h"
 #include "cluster/state/ks_psk.h"
 #include "server/rest/removal_effects.h"
@@ -66,6 +67,16 @@ static json_t *removal_json(const struct member_request *request)
                      "others_with_that_key", (json_int_t)request->key_sharers, "peers", peers);
 }
 
+static void add_deleted_groups(json_t *findings, const struct ks_state *state)
+{
+    for (size_t i = 0; i < state->policy.removed_count; i++)
+        if (schedule_resets_deleted(state, state->policy.removed[i], state->cluster.time_ms))
+            json_array_append_new(
+                findings, json_sprintf("members that still use the deleted or renumbered group %s lose its "
+                                       "keys, and their traffic stops until they are reconfigured",
+                                       state->policy.removed[i]->record.config.name));
+}
+
 /* A request that is repeated after a change of leader finds the bar, and perhaps the reset, of its first attempt. */
 static void on_removed(void *context, const struct apply_result *result)
 {
@@ -82,6 +93,7 @@ static void on_removed(void *context, const struct apply_result *result)
         if (state->level >= REMOVALS_LEVEL &&
             bar_table_get(state, result->group->record.id, &request->member.identity, &bar))
             reply_add(&op->reply, "evicted", removal_effects_report(state, result, &bar, findings));
+        add_deleted_groups(findings, state);
         reply_add(&op->reply, "findings", findings);
     }
     op_finish(op, result->err);
