@@ -52,6 +52,10 @@ def written_mb():
     return int(pathlib.Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()[6]) * 512 / 1e6
 
 
+def applied_index():
+    return next(node["applied_index"] for node in request(3, "GET", "/v1/cluster")["nodes"] if node["self"])
+
+
 def snapshots():
     return {path.name for path in DATA.glob("*/snapshot-*") if path.name[-1].isdigit()}
 
@@ -65,7 +69,7 @@ def writes(size, seconds):
     """A rekey comes first, because LMDB then has many free pages to spread its writes over, as it has in production."""
     def counters():
         sent = re.search(r"wan0:(?:\s*\d+){8}\s+(\d+)", pathlib.Path(f"/proc/{pids[0]}/net/dev").read_text())[1]
-        return (time.monotonic(), written_mb(), request(3, "GET", "/v1/cluster")["applied_index"], total("member_reports_total"),
+        return (time.monotonic(), written_mb(), applied_index(), total("member_reports_total"),
                 cpu_s(pids[0]), int(sent) / 1e6)
 
     start = written_mb()
