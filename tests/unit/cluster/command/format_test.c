@@ -686,6 +686,8 @@ static size_t shortest_len(const struct format *f, size_t len)
         return len - sizeof(uint32_t);
     if (f->id == ROW_cluster_record && drawn.cluster_record.calendar_offset_ms != 0)
         return len - sizeof(uint64_t);
+    if (f->id == ROW_status_record && drawn.status_record.status.time_slot != 0)
+        return len - sizeof(uint32_t);
     if (!has_level4_tail(f))
         return len;
     struct member_record *member = &drawn.member_record;
@@ -713,7 +715,8 @@ static void check_damage(const struct format *f, size_t len)
     }
     full_buf[len] = 0;
     err_t err = decode(f, (struct bytes){full_buf, len + 1}, &decoded);
-    bool starts_tail = has_level4_tail(f) && shortest == len; /* The byte is read as an incomplete tail. */
+    bool may_have_tail = has_level4_tail(f) || f->id == ROW_status_record;
+    bool starts_tail = may_have_tail && shortest == len; /* The byte is read as an incomplete tail. */
     EXPECT(starts_tail ? err == E_TRUNCATED || err == E_RANGE : err == (is_archive ? E_CORRUPT : E_TRAILING));
     full_buf[0] = UINT8_MAX;
     err = decode(f, (struct bytes){full_buf, len}, &decoded);

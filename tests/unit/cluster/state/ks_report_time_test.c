@@ -2,6 +2,7 @@
  * After each command, the fixture also loads the store and compares it with the state in memory. */
 #include "cluster/state/ks_report_time.h"
 
+#include "cluster/apply/ks_restore.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
 enum { MEMBERS = 254, ACTIVE = 8, STEPS = 300 }; /* The active members, which come last, span two rows. */
@@ -91,11 +92,25 @@ static void a_member_gets_its_slot_with_the_first_report_after_an_upgrade(void *
     assert_int_equal(ks_report_time_s(&ks->state, slot_of(ks, 1)), heard_s);
 }
 
+static void a_restore_keeps_the_times(void **state)
+{
+    struct ks *ks = *state;
+    struct store_txn *txn;
+    assert_ok(ks_raise_level(ks, REPORT_TIMES_LEVEL));
+    uint32_t heard_s = report(ks, 1);
+    assert_ok(store_begin_write(ks->store, &txn));
+    store_clear(txn, TABLE_REPORT_TIME);
+    ks_restore_rows(&ks->state, txn);
+    assert_int_equal(ks_report_time_read_s(txn, slot_of(ks, 1)), heard_s);
+    store_abort(txn);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, ks_setup_group, ks_teardown)
     const struct CMUnitTest tests[] = {
         TEST(each_member_has_the_time_of_its_own_last_report),
+        TEST(a_restore_keeps_the_times),
         TEST(a_member_gets_its_slot_with_the_first_report_after_an_upgrade),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
