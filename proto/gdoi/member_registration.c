@@ -88,7 +88,7 @@ static void step_main_mode(struct registration *reg, const struct mm_event *even
         if (err_is_certificate(err) && reg->last_error != err)
             reject_certificate(reg, out);
         if (err == E_CERT_UNKNOWN_CA)
-            snprintf(reg->unknown_ca, sizeof(reg->unknown_ca), "%s", mm_job_reason(event->job, err));
+            snprintf(reg->unknown_ca, sizeof(reg->unknown_ca), "%.127s", effects.refusal);
         reg->last_error = err;
         reg->dropped++;
         if (event->kind == MM_EVENT_JOB_DONE) { /* the repeated answer of the server makes the job anew */

@@ -1,6 +1,7 @@
 /* main_mode.c - the table of steps, and the way of every event through it. */
 #include "proto/ike/main_mode.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "proto/ike/informational.h"
@@ -233,6 +234,8 @@ static void after_refusal(struct main_mode *mm, const struct mm_row *row, const 
         mm->bad_messages++;
     if (event->kind != MM_EVENT_JOB_DONE)
         return;
+    if (err == E_CERT_UNKNOWN_CA && event->job != NULL)
+        snprintf(out->refusal, sizeof(out->refusal), "%s", mm_proof_unknown_ca(event->job->proof));
     mm->state = row->back;
     out->failed = row->back == MM_FAILED;
     if (row->back == MM_I_AWAIT_4 && event->job != NULL) {

@@ -93,13 +93,10 @@ struct mm_effects {
     bool failed;      /* the exchange is over; reason says why; a clear notify may be in reply */
     uint16_t notify;  /* notify type that was or should be sent, 0 none */
     err_t reason;
-    char refusal[IKE_REFUSAL_MAX]; /* responder, with E_NO_PROPOSAL: see ike_policy_refusal */
-    bool offers_signature;         /* likewise: the peer proposed certificate authentication */
+    char refusal[IKE_REFUSAL_MAX]; /* details of a responder's E_NO_PROPOSAL, or of E_CERT_UNKNOWN_CA */
+    bool offers_signature;         /* with E_NO_PROPOSAL: the peer proposed certificate authentication */
     struct mm_job job;
 };
-
-/* Describes the error of a step, with details if its job, which may be NULL, has rejected a certificate. */
-const char *mm_job_reason(const struct mm_job *job, err_t err);
 
 struct mm_params {
     const struct ike_policy *policy; /* outlives the exchange */

@@ -70,6 +70,7 @@ void mm_finish(struct main_mode *mm, struct mm_effects *out);
 /* Certificates. requests: a CERTREQ for each of our anchors. proof: the slow part of a job. */
 void mm_put_requests(const struct main_mode *mm, struct payload_chain *chain);
 err_t mm_proof_run(struct mm_proof *proof) MUST_USE;
+const char *mm_proof_unknown_ca(const struct mm_proof *proof); /* describes its E_CERT_UNKNOWN_CA */
 void mm_proof_free(struct mm_proof *proof); /* wipes; NULL is fine */
 
 /* The exchange is over: effects say so, and a clear notify stands in reply if one is due and is no longer

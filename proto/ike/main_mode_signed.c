@@ -79,10 +79,9 @@ err_t mm_proof_run(struct mm_proof *proof)
     return err;
 }
 
-const char *mm_job_reason(const struct mm_job *job, err_t err)
+const char *mm_proof_unknown_ca(const struct mm_proof *proof)
 {
-    bool has_reason = job != NULL && job->proof != NULL && job->proof->reason[0] != '\0';
-    return has_reason ? job->proof->reason : err_text(err);
+    return proof != NULL && proof->reason[0] != '\0' ? proof->reason : err_text(E_CERT_UNKNOWN_CA);
 }
 
 void mm_proof_free(struct mm_proof *proof)

@@ -24,7 +24,7 @@ static err_t reason_of(const struct ike_half *half, err_t err)
 }
 
 /* Once per negotiation, so that forged repeats of message 5 fill no log. */
-static void report(struct core *core, struct ike_sa *sa, const struct mm_job *job, err_t err)
+static void report(struct core *core, struct ike_sa *sa, err_t err, const char *details)
 {
     sa->half->last_error = reason_of(sa->half, err);
     core_count(core, METRIC_MALFORMED);
@@ -33,7 +33,7 @@ static void report(struct core *core, struct ike_sa *sa, const struct mm_job *jo
     sa->half->reported = true;
     char text[ADDR_TEXT_MAX], why[IKE_REFUSAL_MAX];
     bool hint = (err == E_CERT_ID || err == E_CERT_USE) && !sa->half->mm.router_certificates;
-    snprintf(why, sizeof(why), "%s%s", mm_job_reason(job, sa->half->last_error),
+    snprintf(why, sizeof(why), "%s%s", details[0] != '\0' ? details : err_text(sa->half->last_error),
              hint ? "; for a router, see the group setting router_certificates" : "");
     registration_failed(core, ISAKMP, sa->half->last_error == E_AUTH ? "MM_WRONG_KEY" : "MM_FAILED",
                         &sa->peer, NULL, "%s", why);
@@ -122,7 +122,7 @@ static void on_computed(struct core *core, uint64_t id, struct mm_job *work)
     if (err == E_OK && effects.send) {
         gdoi_reply(core, sa->work, &request->path, ike_request_view(request), writer_bytes(&w));
     } else if (err != E_OK) {
-        report(core, sa, work, err);
+        report(core, sa, err, effects.refusal);
         answer_cache_forget(&sa->work->cache, ike_request_view(request));
         if (effects.send) /* an unencrypted error notification */
             gdoi_send(core, &request->path, writer_bytes(&w));
@@ -165,7 +165,7 @@ static void advance(struct core *core, struct ike_sa *sa, const struct ike_path 
             failed(core, &sa->peer, err_text(err));
             ike_table_remove(&core->gdoi->table, sa); /* nothing was begun */
         } else {
-            report(core, sa, NULL, err);
+            report(core, sa, err, "");
         }
         return;
     }
