@@ -23,10 +23,10 @@ SOURCES = {
 # Regular expressions for ctest names.
 TESTS = {
     'access': r'sim_product_revocation|unit_api_(holders|branch)_test|unit_server_(crl|certificate|withdrawn)_test'
-              r'|unit_cluster_(access|bars|certificate|revoke|authorization|holder_record|level3_policy|apply_member|apply_registration|apply_enrolment'
-              r'|branch_change|group_change|ks_restore|ks_anchor|ks_departure|policy_propose|policy_undo|policy_outdated)_test',
+              r'|unit_cluster_(access|bars|certificate|revoke|authorization|holder_record|level3_policy|apply_member|apply_registration'
+              r'|apply_enrolment|branch_change|group_change|ks_restore|ks_anchor|ks_departure|policy_propose|policy_undo|policy_outdated)_test',
     'membership': r'sim_product_one_cluster|sim_product_revocation_token_after_removal'
-                  r'|unit_cluster_(ks_node|apply_cluster|membership|(membership|removed|lost_server|promises)_three)_test',
+                  r'|unit_cluster_(ks_node|apply_cluster|apply_enrolment|membership|(membership|removed|lost_server|promises)_three)_test',
     'succession': r'sim_product_one_cluster|unit_cluster_(recovery|restore|fence)_test|unit_.*(succession|lineage|outdated_server)_test',
 }
 

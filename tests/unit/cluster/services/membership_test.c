@@ -489,6 +489,16 @@ static void a_forwarded_removal_is_queued_and_cannot_be_undone(UNUSED void **sta
     assert_true(membership_intercept(&leader, id_of(1), 4, &set));
 }
 
+static void a_leader_that_cannot_append_the_probe_stops(UNUSED void **state)
+{
+    open_healthy_cluster(3);
+    peer_of(3)->applied_index = 1;
+    heap_fault_after(0);
+    membership_step(&leader);
+    heap_fault_after(-1);
+    assert_non_null(leader.failure);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, seeded_setup, close_cluster)
@@ -503,6 +513,7 @@ int main(void)
         TEST(each_valid_request_is_answered_once),
         TEST(a_follower_accepts_only_the_leaders_refusal_of_its_request),
         TEST(a_forwarded_removal_is_queued_and_cannot_be_undone),
+        TEST(a_leader_that_cannot_append_the_probe_stops),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -253,6 +253,17 @@ static void queries_are_hourly_and_unknown_keys_advance_them_with_a_back_off(UNU
         check_schedule(&schedules[i]);
 }
 
+static void an_unknown_key_adds_to_the_back_off_only_if_it_advances_a_query(UNUSED void **state)
+{
+    const struct gm_env env = {.now_ms = 40000};
+    for (unsigned due_in_ms = 0; due_in_ms <= 1; due_in_ms++) {
+        struct gm_succession succession = {
+            .env = &env, .current.id = {1}, .query_ms = env.now_ms + due_in_ms};
+        gm_succession_on_unknown_key(&succession);
+        assert_int_equal(succession.unknown_keys, due_in_ms);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -264,6 +275,7 @@ int main(void)
         cmocka_unit_test(descent_overrides_the_clock_and_ids_break_ties),
         cmocka_unit_test(each_newer_successor_is_logged_once),
         cmocka_unit_test(queries_are_hourly_and_unknown_keys_advance_them_with_a_back_off),
+        cmocka_unit_test(an_unknown_key_adds_to_the_back_off_only_if_it_advances_a_query),
     };
     world_trace();
     return cmocka_run_group_tests(tests, NULL, NULL);
