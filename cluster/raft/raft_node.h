@@ -115,7 +115,7 @@ size_t raft_node_members(const struct raft_node *node, uint64_t ids[RAFT_MEMBER_
 enum raft_member raft_node_member(const struct raft_node *node, uint64_t id); /* in that configuration */
 /* In the configuration at that index, which must not precede the snapshot. */
 bool raft_node_was_voter(const struct raft_node *node, uint64_t index, uint64_t id);
-/* The last entry that the follower has reported as stored to this leader in this term; 0: none. */
+/* The last entry that a follower, or this leader itself, has reported as stored in this term; 0: none. */
 uint64_t raft_node_matched(const struct raft_node *node, uint64_t id);
 /* Voters by the log that was loaded, before the start; 0: it has no configuration. */
 unsigned raft_node_loaded_voters(const struct raft_node *node);
@@ -144,7 +144,8 @@ void raft_node_leader_lost(struct raft_node *node, uint64_t now_ms, uint64_t id,
 
 struct raft_node_timing {
     unsigned election_ms;
-    unsigned vote_ms;   /* added to the election timeout after voting, while the other voters save their votes */
+    unsigned
+        vote_ms; /* added to the election timeout after voting, while the other voters save their votes */
     unsigned window_ms; /* A follower has as much data in flight as it acknowledges in this time. */
 };
 /* These three change Raft's deadline. */
@@ -184,8 +185,8 @@ uint64_t raft_node_last(const struct raft_node *node);
 uint64_t raft_node_applicable(const struct raft_node *node); /* 0 while installing */
 uint64_t raft_node_commit(const struct raft_node *node);
 uint64_t raft_node_term(const struct raft_node *node);
-uint64_t raft_node_leader(const struct raft_node *node);    /* id, 0 unknown */
-uint64_t raft_node_deadline(const struct raft_node *node);  /* ms */
+uint64_t raft_node_leader(const struct raft_node *node);   /* id, 0 unknown */
+uint64_t raft_node_deadline(const struct raft_node *node); /* ms */
 bool raft_node_is_leader(const struct raft_node *node);
 const char *raft_node_role(const struct raft_node *node); /* "leader", "follower", "candidate", "standby" */
 unsigned raft_node_voters(const struct raft_node *node);

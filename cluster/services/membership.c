@@ -26,11 +26,11 @@ static bool sends_heartbeats(const struct cluster *c, uint64_t raft_id)
     return raft_id == c->raft_id || (peer != NULL && !peer->rolled_back && peers_is_alive(c, peer));
 }
 
+/* The leader is no exception, because its followers can commit entries while its own disk is stalled. */
 static bool has_stored_probe(const struct cluster *c, uint64_t raft_id)
 {
     uint64_t index = c->services->membership.probe.index;
-    return raft_id == c->raft_id ||
-           (sends_heartbeats(c, raft_id) && raft_node_matched(c->raft, raft_id) >= index);
+    return sends_heartbeats(c, raft_id) && raft_node_matched(c->raft, raft_id) >= index;
 }
 
 /* True if a majority of the voters would satisfy is_alive once server raft_id had the given role. */

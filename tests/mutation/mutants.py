@@ -105,6 +105,7 @@ def plant(name, source, condition, replacement):
     matches = list(re.finditer(r'\s+'.join(map(re.escape, condition.split())), source))
     if len(matches) != 1:
         raise SystemExit(f'{name}: the condition occurs {len(matches)} times; update scope.py')
+    replacement = replacement.replace('@', f'({condition})')
     return Mutant(name, '', wrap(*matches[0].span(), 3, f'MUTATE("{key_of(name)}", ({replacement}), '))
 
 

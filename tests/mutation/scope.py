@@ -22,7 +22,7 @@ SOURCES = {
 
 # Regular expressions for ctest names.
 TESTS = {
-    'access': r'sim_product_revocation|unit_api_(holders|branch)_test|unit_server_(crl|certificate|withdrawn)_test'
+    'access': r'sim_product_revocation|unit_api_(holders|branch)_test|unit_server_(crl|certificate|withdrawn|pki|deleted_group)_test'
               r'|unit_cluster_(access|bars|certificate|revoke|authorization|holder_record|level3_policy|apply_member|apply_registration'
               r'|apply_enrolment|branch_change|group_change|ks_restore|ks_anchor|ks_departure|policy_propose|policy_undo|policy_outdated)_test',
     'membership': r'sim_product_one_cluster|sim_product_revocation_token_after_removal'
@@ -33,14 +33,13 @@ TESTS = {
 # These tests wait on the real clock, so machine load can make them fail.
 REAL_TIME = r'_three_test|unit_api_|_recovery_test'
 
-# Faults that are run in addition to the sample: area, file, title, condition and its replacement.
+# Faults that are run in addition to the sample: area, file, title, condition and its replacement, in which @ is the condition.
 PLANTED = [
     ('access', 'cluster/access/certificate.c', 'a revoked intermediate CA evicts nobody',
-     'k < serial_count', 'k < serial_count && k == 0'),
+     'anchor_revokes(anchor, (struct x509_serial){serials[i].mark, any_key ? 0 : serials[i].issuer})', 'i == 0 && @'),
     ('access', 'cluster/keys/holders.c', 'a replaced certificate is not recorded',
      'is_same_credential(&previous, claim)',
-     'is_same_credential(&previous, claim)'
-     ' || (previous.proof == PROOF_CERT && claim->proof == PROOF_CERT && addr_equal(previous.peer, claim->peer))'),
+     '@ || (previous.proof == PROOF_CERT && claim->proof == PROOF_CERT && addr_equal(previous.peer, claim->peer))'),
     ('membership', 'cluster/services/membership.c', 'the probe trusts heartbeats',
      'raft_node_matched(c->raft, raft_id) >= index', 'true'),
     ('succession', 'server/succession/succession.c', 'members that the backup does not list can fence a cluster',

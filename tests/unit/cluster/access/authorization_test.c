@@ -148,10 +148,29 @@ static void the_decision_matches_the_model(void **state)
     }
 }
 
+/* The router has no key yet, and its protocol is unknown. */
+static void an_enrolment_needs_only_authorization(void **state)
+{
+    struct ks *ks = *state;
+    const struct identity identity = member_id(1);
+    const struct addr peer = addr_v4(10, 2, 2, 1);
+    const struct ks_claim claim = {.identity = &identity, .peer = &peer, .proof = PROOF_PSK};
+    struct access_view view = access_view_of(&ks->state, group_of(ks, 1));
+    struct group_config config = *view.config;
+    view.config = &config;
+    seeded_setup(state);
+    for (unsigned i = 0; i < CLAIMS; i++) {
+        enum list list = draw_request(&config).list;
+        assert_int_equal(access_decide(&view, &claim, ACCESS_ENROL) == DENIAL_NONE,
+                         list == LIST_EMPTY || list == LIST_ADDRESS);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(the_decision_matches_the_model, keys_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(an_enrolment_needs_only_authorization, keys_setup, ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -630,6 +630,17 @@ static void an_empty_table_can_be_searched(void **state)
                                   &(struct bar_search){BAR_BY_IDENTITY, &wanted, NULL}, &found));
 }
 
+static void a_bar_on_an_address_that_never_registered_is_stored_with_that_address(void **state)
+{
+    struct ks *ks = *state;
+    const struct identity identity = member_id(9);
+    const struct addr address = addr_v4(10, 2, 2, 9);
+    struct barred_record record;
+    assert_ok(bar(ks, "blue", "10.2.2.9"));
+    assert_true(bar_table_get(&ks->state, 1, &identity, &record));
+    assert_true(addr_equal(&record.addr, &address));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, ks_teardown)
@@ -653,6 +664,7 @@ int main(void)
         TEST(a_group_that_returns_with_its_keys_keeps_its_readmissions),
         TEST(a_bar_belongs_to_its_first_operator_and_a_peer_lifts_only_its_own),
         TEST(an_empty_table_can_be_searched),
+        TEST(a_bar_on_an_address_that_never_registered_is_stored_with_that_address),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

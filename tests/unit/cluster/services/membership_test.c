@@ -499,6 +499,17 @@ static void a_leader_that_cannot_append_the_probe_stops(UNUSED void **state)
     assert_non_null(leader.failure);
 }
 
+/* Servers 1 and 2 have a quorum without the leader's disk, but server 1 alone would not. */
+static void a_leader_whose_disk_has_stalled_does_not_count_itself(UNUSED void **state)
+{
+    open_healthy_cluster(3);
+    trio->slow_disk[0] = true;
+    assert_ok(request_removal(2));
+    run();
+    assert_err(seen.result, E_NO_QUORUM);
+    assert_int_equal(member_of(2), MEMBER_VOTER);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, seeded_setup, close_cluster)
@@ -514,6 +525,7 @@ int main(void)
         TEST(a_follower_accepts_only_the_leaders_refusal_of_its_request),
         TEST(a_forwarded_removal_is_queued_and_cannot_be_undone),
         TEST(a_leader_that_cannot_append_the_probe_stops),
+        TEST(a_leader_whose_disk_has_stalled_does_not_count_itself),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
