@@ -6,6 +6,7 @@
 #include <ftw.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -175,4 +176,31 @@ void sim_remove_tree(const char *dir)
 {
     if (dir[0] != '\0')
         nftw(dir, remove_one, 8, FTW_DEPTH | FTW_PHYS);
+}
+
+static struct {
+    size_t prefix_len;
+    const char *target;
+} copying; /* nftw passes no context. */
+
+static int copy_entry(const char *path, const struct stat *st, int kind, struct FTW *ftw)
+{
+    char target[DISK_PATH_MAX];
+    (void)ftw;
+    snprintf(target, sizeof(target), "%s%s", copying.target, path + copying.prefix_len);
+    if (kind == FTW_D)
+        return mkdir(target, st->st_mode);
+    int from = open(path, O_RDONLY | O_CLOEXEC),
+        to = open(target, O_WRONLY | O_CREAT | O_CLOEXEC, st->st_mode);
+    bool copied = from >= 0 && to >= 0 && sendfile(to, from, NULL, (size_t)st->st_size) == st->st_size;
+    return copied && close(from) == 0 && close(to) == 0 ? 0 : -1;
+}
+
+void sim_copy_tree(const char *from, const char *to)
+{
+    enum { OPEN_DIRECTORIES = 8 };
+    copying.prefix_len = strlen(from);
+    copying.target = to;
+    if (nftw(from, copy_entry, OPEN_DIRECTORIES, FTW_PHYS) != 0)
+        abort();
 }

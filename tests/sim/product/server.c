@@ -7,12 +7,24 @@
 #include <unistd.h>
 
 #include "base/local_address.h"
+#include "cluster/log/wal.h"
 #include "server/status/status.h"
 #include "tests/lib/join.h"
 #include "tests/sim/product/promise/promise.h"
 
 /* Lazy: where minutes go by, most events would be signs of life. */
 enum { SIM_ELECTION_MS = 500, SIM_LAZY_MS = 3000, SIM_SEGMENT = 64 << 10, SIM_MARKER_MAX = 64 };
+
+/* The linker substitutes this for wal_open. A restore or recovery would create a segment of the default size,
+ * and reading that at each start would take a fifth of the time of all runs. */
+__typeof__(wal_open) __real_wal_open, __wrap_wal_open;
+err_t __wrap_wal_open(struct wal **out, const struct wal_options *options, const struct wal_reader *reader,
+                      struct wal_report *report)
+{
+    struct wal_options small = *options;
+    small.segment_len = SIM_SEGMENT;
+    return __real_wal_open(out, &small, reader, report);
+}
 
 /* ---- clock ---- */
 
@@ -100,6 +112,15 @@ static void on_fatal(void *context, err_t err, const char *reason)
 
 /* ---- life ---- */
 
+/* Like /run, this directory lasts until the machine reboots. */
+static const char *runtime_dir(const struct sim_server *s, char out[SIM_PATH_MAX])
+{
+    snprintf(out, SIM_PATH_MAX, "%.90s/run%d.%u", s->sim->dir, s->index, s->boots);
+    if (mkdir(out, 0700) != 0 && errno != EEXIST)
+        abort();
+    return out;
+}
+
 /* A machine that starts counts its time from somewhere below: so another boot is known from a restart of the
  * process. Its wall clock is what a battery kept, which now and then is far off. */
 static void new_boot(struct sim_server *s)
@@ -179,6 +200,9 @@ static err_t open_cluster(struct sim_server *s)
                                       .on_member_removed = on_member_removed,
                                       .on_ready = on_ready,
                                       .on_fatal = on_fatal};
+    char mark_dir[SIM_PATH_MAX];
+    if (s->sim->promise != NULL)
+        options.mark_dir = runtime_dir(s, mark_dir);
     if (s->sim->wan)
         options.election_ms = 0;
     options.advertise = s->advertised.family != 0 ? s->advertised : s->addr;
@@ -270,6 +294,14 @@ static void spoil_store(struct sim_server *s)
     if (sim_chance(s->sim, 500) && truncate(path, (off_t)(4096 * sim_below(s->sim, 12))) != 0)
         return;
     marker_write(s, "another boot", 12);
+}
+
+void server_revert(struct sim_server *s, const char *snapshot)
+{
+    sim_trace(s->sim, "server %d: its disk is reverted", s->index);
+    sim_remove_tree(s->dir);
+    sim_copy_tree(snapshot, s->dir);
+    spoil_store(s);
 }
 
 static void let_go(struct sim_server *s)

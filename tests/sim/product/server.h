@@ -119,6 +119,7 @@ void sim_disk_lose(
     struct sim_disk *disk); /* the power went: what was not synced is gone, wholly or in part */
 void sim_disk_close(struct sim_disk *disk);
 void sim_remove_tree(const char *dir);
+void sim_copy_tree(const char *from, const char *to);
 
 /* ---- shell.c ---- */
 void shell_drop(struct sim_server *server); /* the process died; its disk jobs got somewhere or nowhere */
@@ -134,6 +135,7 @@ void server_init(struct sim *sim, int index);
 bool server_boot(struct sim_server *server);
 void server_crash(struct sim_server *server, bool power, uint64_t back_ms);
 void server_stop(struct sim_server *server, uint64_t back_ms); /* in order */
+void server_revert(struct sim_server *server, const char *snapshot); /* after a power failure */
 void server_close(struct sim_server *server);
 void server_lose(struct sim_server *server);  /* the machine is gone for good */
 void server_renew(struct sim_server *server); /* another one is in its place, which knows nothing */

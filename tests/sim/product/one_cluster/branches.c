@@ -23,6 +23,7 @@ static bool reaches(const struct host *host, const struct sim_server *s)
 static void observe(struct host *host)
 {
     struct branch *b = host->context;
+    harm_check_reset(b);
     if (b->registrations == host->agent.stats.registrations)
         return;
     b->registrations = host->agent.stats.registrations;
@@ -61,7 +62,16 @@ void branches_open(struct estate *e, const char *protocol)
         b->cluster = NONE;
         b->host = (struct host){.sim = e->sim, .ops = &ops, .context = b};
         b->host.config.gikev2 = strcmp(protocol, "both") == 0 ? draw(e, 2) == 0 : !e->gdoi_only;
-        for (unsigned rest = (1U << e->listed) - 1; rest != 0;) {
+    }
+    branches_list_servers(e, (1U << e->listed) - 1);
+}
+
+void branches_list_servers(struct estate *e, unsigned machines)
+{
+    EACH (i, branches_all(e)) {
+        struct branch *b = &e->branches[i];
+        b->server_count = 0;
+        for (unsigned rest = machines; rest != 0;) {
             int machine = draw_one(e, rest);
             rest &= ~(1U << machine);
             b->servers[b->server_count++] = (struct endpoint){e->sim->servers[machine].addr, GDOI_PORT};
@@ -97,6 +107,7 @@ void branches_stop(struct estate *e, unsigned set)
         bool orderly = draw(e, 2) == 0, reboots = draw(e, 3) == 0;
         sim_trace(e->sim, "member %u: %s%s", i, orderly ? "stops" : "is killed",
                   reboots ? " and reboots" : "");
+        e->steady &= ~(1U << i);
         b->host.reboots += reboots;
         if (orderly)
             host_step(&b->host, (struct agent_event){.kind = AGENT_EVENT_STOP});

@@ -1,49 +1,17 @@
 /* clones.c - a copy of a server runs on another machine, on which bind() succeeds for every address. */
-#include <fcntl.h>
-#include <ftw.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/sendfile.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "tests/sim/product/one_cluster/estate.h"
 
-enum { PARTITION_MS = 30000, TOGETHER_MS = 15000, OPEN_DIRECTORIES = 8 };
-
-static struct {
-    size_t prefix_len;
-    const char *target;
-} copying; /* nftw passes no context. */
-
-static int copy_entry(const char *path, const struct stat *st, int kind, struct FTW *ftw)
-{
-    char target[DISK_PATH_MAX];
-    (void)ftw;
-    snprintf(target, sizeof(target), "%s%s", copying.target, path + copying.prefix_len);
-    if (kind == FTW_D)
-        return mkdir(target, st->st_mode);
-    int from = open(path, O_RDONLY | O_CLOEXEC),
-        to = open(target, O_WRONLY | O_CREAT | O_CLOEXEC, st->st_mode);
-    bool copied = from >= 0 && to >= 0 && sendfile(to, from, NULL, (size_t)st->st_size) == st->st_size;
-    return copied && close(from) == 0 && close(to) == 0 ? 0 : -1;
-}
-
-static void copy_tree(const char *from, const char *to)
-{
-    copying.prefix_len = strlen(from);
-    copying.target = to;
-    if (nftw(from, copy_entry, OPEN_DIRECTORIES, FTW_PHYS) != 0)
-        abort();
-}
+enum { PARTITION_MS = 30000, TOGETHER_MS = 15000 };
 
 /* The copy has the original's ksd.conf, whose name still leads to the original. */
 static void make_clone(struct estate *e, int original)
 {
     const struct sim_server *from = &e->sim->servers[original];
     struct sim_server *to = &e->sim->servers[UNLISTED];
-    copy_tree(from->dir, to->dir);
-    copy_tree(from->key, to->key);
+    sim_copy_tree(from->dir, to->dir);
+    sim_copy_tree(from->key, to->key);
     memcpy(to->name, from->name, sizeof(to->name));
     to->advertised = e->named ? from->addr : to->addr;
     /* All simulated machines have one boot ID, so only an earlier monotonic time marks another machine. */

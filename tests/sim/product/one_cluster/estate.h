@@ -25,14 +25,16 @@ enum {
     SENDER_IDS_MAX = 4096,
     UNLISTED = SIM_SERVER_MAX - 1, /* the machine that is in no member's server list */
     NONE = -1,
+    WHY_MAX = 160,
 };
 
-enum { NEEDS_PEERS = 1, NEEDS_NAMES = 2, NEEDS_REPLAY = 4 };
+enum { NEEDS_PEERS = 1, NEEDS_NAMES = 2, NEEDS_REPLAY = 4, NEEDS_GCM = 8 };
 
 struct known_cluster {
     unsigned predecessors;
     bool rehearsal;
     bool was_isolated;       /* The rehearsal started where it could not reach production. */
+    bool forked;             /* A majority has lost committed entries that another server still has. */
     uint64_t log[INDEX_MAX]; /* a hash of the first command at each index; 0: none was seen */
 };
 
@@ -97,6 +99,8 @@ struct estate {
     bool gdoi_only, named;
     struct backup_copy first_backup; /* from before any member registered; only for the first scenario */
     bool undisturbed;                /* Members must talk and the current cluster must be healthy, always. */
+    unsigned steady;                 /* the members that must lose no traffic to each other */
+    const char *doubt; /* why the cluster cannot know who has keys and sender IDs; NULL: it can */
     void (*on_reconfigured)(struct estate *estate, int leader); /* may be NULL */
 
     struct known_tek teks[KEYS_MAX];
@@ -149,7 +153,8 @@ void run_settle(
 /* ---- machines.c ---- */
 unsigned machines_of(const struct estate *estate, int cluster); /* without the removed ones */
 unsigned machines_running(const struct estate *estate, unsigned set);
-unsigned machines_empty(const struct estate *estate); /* among those that members list */
+unsigned machines_voting(const struct estate *estate); /* in the current cluster */
+unsigned machines_empty(const struct estate *estate);  /* among those that members list */
 bool machines_connected(const struct estate *estate, unsigned a, unsigned b);
 int machines_leader(const struct estate *estate, unsigned set); /* NONE */
 void machines_crash(struct estate *estate, unsigned set, bool power);
@@ -159,6 +164,7 @@ void machines_erase(struct estate *estate, unsigned set);
 void machine_prepare(struct estate *estate, int machine);
 int machine_begin_cluster(struct estate *estate, int machine, int predecessor); /* returns the cluster */
 bool machine_join(struct estate *estate, int machine, int by, enum join_role role);
+void machines_await_ready(struct estate *estate, int cluster);
 void machines_grow(struct estate *estate, int cluster, int size);
 /* Cuts these ends of the network off from the others. Cuts add up. */
 void network_split(struct estate *estate, unsigned machines, unsigned branches);
@@ -175,8 +181,12 @@ struct backup_copy request_backup(struct estate *estate, int cluster);
 /* Removes the nodes that no machine runs, and notes which machines the cluster no longer lists. */
 void membership_reconcile(struct estate *estate);
 
+/* ---- succession.c ---- */
+int succession_recover(struct estate *estate, int machine); /* returns the new cluster */
+
 /* ---- branches.c ---- */
 void branches_open(struct estate *estate, const char *protocol);
+void branches_list_servers(struct estate *estate, unsigned machines); /* and restarts all members */
 unsigned branches_all(const struct estate *estate);
 unsigned branches_of(const struct estate *estate, int cluster); /* by their latest registration */
 bool branch_is_active(const struct branch *branch);
@@ -198,8 +208,16 @@ void keys_note_state(struct estate *estate, const struct sim_server *server);
 void keys_registered(struct branch *branch, int cluster);
 void keys_lose_power(const struct branch *b);
 void keys_installed(struct branch *branch, const struct datapath_state *state);
+bool keys_all_talk(const struct estate *estate, unsigned branches, char why[WHY_MAX]);
 void keys_look(struct estate *estate);
 void expect_talk(struct estate *estate, const char *when);
+
+/* ---- oracle_harm.c ---- */
+void harm_history_lost(struct estate *estate);
+void harm_servers_stop(struct estate *estate, unsigned set, bool power); /* before they do */
+void harm_server_removed(struct estate *estate);                         /* while it may be unreachable */
+void harm_check_reset(const struct branch *branch);
+void harm_check_traffic(struct estate *estate);
 
 /* ---- oracle_servers.c ---- */
 void servers_note_facts(struct estate *estate); /* Call it when a fault ends: the next may follow at once. */

@@ -25,6 +25,15 @@ unsigned machines_running(const struct estate *e, unsigned set)
     return set;
 }
 
+unsigned machines_voting(const struct estate *e)
+{
+    unsigned set = machines_of(e, e->current);
+    EACH (i, set)
+        if (e->machines[i].role == JOIN_STANDBY)
+            set &= ~(1U << i);
+    return set;
+}
+
 unsigned machines_empty(const struct estate *e)
 {
     return machines_of(e, NONE) & ((1U << e->listed) - 1);
@@ -46,6 +55,7 @@ int machines_leader(const struct estate *e, unsigned set)
 
 void machines_crash(struct estate *e, unsigned set, bool power)
 {
+    harm_servers_stop(e, set, power);
     EACH (i, set) {
         struct sim_server *s = &e->sim->servers[i];
         if (s->up && s->paused_until_ms <= e->sim->now_ms)
@@ -65,6 +75,8 @@ void machines_start(struct estate *e, unsigned set)
 /* Nothing reads a paused machine's clock, so it can be set back at once. */
 void machines_pause(struct estate *e, unsigned set, uint64_t duration_ms, bool clock_stops)
 {
+    if (clock_stops) /* The servers' key lifetimes and pseudotime no longer agree with the members'. */
+        e->steady = 0;
     EACH (i, machines_running(e, set)) {
         struct sim_server *s = &e->sim->servers[i];
         sim_trace(e->sim, "server %u: pauses for %llu ms, and its monotonic clock %s", i,
@@ -151,7 +163,7 @@ static bool is_ready(const struct estate *e, unsigned set)
     return true;
 }
 
-static void await_ready(struct estate *e, int cluster)
+void machines_await_ready(struct estate *e, int cluster)
 {
     for (uint64_t end_ms = e->sim->now_ms + JOIN_MS; !is_ready(e, machines_of(e, cluster));) {
         EXPECT(e, "formation", e->sim->now_ms < end_ms, "not all servers of cluster %d are ready and vote",
@@ -163,12 +175,12 @@ static void await_ready(struct estate *e, int cluster)
 /* It ends early if members list no empty machine. */
 void machines_grow(struct estate *e, int cluster, int size)
 {
-    await_ready(e, cluster);
+    machines_await_ready(e, cluster);
     for (int failures = 0; count_of(machines_of(e, cluster)) < size && machines_empty(e) != 0;) {
         int machine = __builtin_ctz(machines_empty(e));
         failures += !machine_join(e, machine, draw_one(e, machines_of(e, cluster)), JOIN_VOTER);
         EXPECT(e, "formation", failures < TRIES, "server %d cannot join cluster %d", machine, cluster);
-        await_ready(e, cluster);
+        machines_await_ready(e, cluster);
     }
 }
 

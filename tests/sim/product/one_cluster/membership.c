@@ -15,6 +15,7 @@ enum {
     POLL_MS = 2,
     REMOVE_TRIES = 20,
     OUTAGE_MS = 45000,
+    HUNG_SYNC_MS = 1000000,
 };
 
 struct pending_removal {
@@ -26,15 +27,6 @@ struct pending_removal {
 static unsigned running(const struct estate *e)
 {
     return machines_running(e, machines_of(e, e->current));
-}
-
-static unsigned voters(const struct estate *e)
-{
-    unsigned set = machines_of(e, e->current);
-    EACH (i, set)
-        if (e->machines[i].role == JOIN_STANDBY)
-            set &= ~(1U << i);
-    return set;
 }
 
 /* An operator who reads "removed" may switch the machine off at once. */
@@ -58,6 +50,7 @@ static void start_removal(struct estate *e, int at, int machine)
 {
     char path[PATH_TEXT_MAX];
     struct pending_removal *r = sim_alloc(sizeof(*r));
+    harm_server_removed(e);
     sim_trace(e->sim, "the operator removes server %d", machine);
     e->machines[machine].uncertain = true;
     node_path(e->sim->servers[machine].node_id, "remove", path);
@@ -119,8 +112,8 @@ static void join_one(struct estate *e)
 static unsigned kill_minority(struct estate *e)
 {
     unsigned dead = 0;
-    for (int n = (count_of(voters(e)) - 1) / 2; n > 0; n--)
-        dead |= 1U << draw_one(e, voters(e));
+    for (int n = (count_of(machines_voting(e)) - 1) / 2; n > 0; n--)
+        dead |= 1U << draw_one(e, machines_voting(e));
     machines_crash(e, dead, true);
     run_during(e, KNOWN_DEAD_MS);
     expect_commit(e, "after a minority has failed");
@@ -176,6 +169,7 @@ void membership_reconcile(struct estate *e)
         if (stray == NULL)
             return;
         EXPECT(e, "removal", tries < REMOVE_TRIES, "the cluster keeps a node that is gone: %s", path);
+        harm_server_removed(e);
         request(e, at, "POST", node_path(stray, "remove", path), NULL);
         run_during(e, 2 * (uint64_t)LOOK_MS);
     }
@@ -200,18 +194,46 @@ void play_membership(struct estate *e)
     expect_retired(e);
 }
 
+/* A working server is removed just after a minority has failed, whose last heartbeats are still recent. A
+ * server whose disk hangs even continues to send them. */
+void play_failing_peer(struct estate *e)
+{
+    unsigned voters = machines_voting(e), failed = 0;
+    int leader = machines_leader(e, voters);
+    if (count_of(voters) < 3 || leader == NONE)
+        return;
+    unsigned followers = voters & ~(1U << leader);
+    while (count_of(failed) < (count_of(voters) - 1) / 2)
+        failed |= 1U << draw_one(e, followers);
+    EACH (i, failed) {
+        if (draw(e, 2) == 0)
+            e->sim->servers[i].sync_ms = HUNG_SYNC_MS;
+        else /* A machine that dies does not close its connections. */
+            network_split(e, 1U << i, 0);
+    }
+    run_during(e, draw_delay_ms(e, OVERLAP_MS));
+    start_removal(e, draw_one(e, voters & ~failed), draw_one(e, followers & ~failed));
+    run_during(e, ROUND_MS);
+    expect_commit(e, "after a removal that closely followed a failure");
+    machines_crash(e, failed, true);
+    EACH (i, failed)
+        e->sim->servers[i].sync_ms = 0;
+}
+
 /* The server is running, switched off or cut off when it is removed. */
 void play_removed_server(struct estate *e)
 {
     char path[PATH_TEXT_MAX];
     unsigned all = machines_of(e, e->current), absence = draw(e, 4);
     int machine = draw_one(e, all);
-    if (count_of(voters(e)) < 3)
+    if (count_of(machines_voting(e)) < 3)
         return;
     if (absence < 2)
         machines_crash(e, 1U << machine, absence == 0);
     else if (absence == 2)
         network_split(e, 1U << machine, 0);
+    if (absence <= 2)
+        harm_server_removed(e);
     run_during(e, KNOWN_DEAD_MS);
     node_path(e->sim->servers[machine].node_id, "remove", path);
     e->machines[machine].uncertain = true;

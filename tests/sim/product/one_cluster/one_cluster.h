@@ -4,6 +4,7 @@
  *
  *   oracle_log.c      no two servers of a cluster commit different logs, and the cluster commits when it must
  *   oracle_keys.c     members talk, never return to a predecessor, and reopen no replay window and no nonce
+ *   oracle_harm.c     no traffic is lost and the group is not reset without a cause
  *   oracle_servers.c  health agrees with the facts, and removed or replaced servers stop acting
  *
  * The rest drives the product:
@@ -14,6 +15,8 @@
  *   membership.c  concurrent membership commands, removed servers, and outages
  *   succession.c  restores, recoveries and rehearsals
  *   clones.c      copies of a server
+ *   reboots.c     rolling reboots, power cuts, and starts from disk snapshots
+ *   replacement.c the replacement of all servers
  *   pauses.c      pauses of all servers, and of members */
 #ifndef TESTS_SIM_PRODUCT_ONE_CLUSTER_ONE_CLUSTER_H
 #define TESTS_SIM_PRODUCT_ONE_CLUSTER_ONE_CLUSTER_H

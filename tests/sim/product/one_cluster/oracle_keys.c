@@ -9,7 +9,6 @@ enum {
     DROPS_LOOK_S = 5,         /* gm-agent asks its data path for dropped packets this often. */
     REPLAY_SLACK_US = 500000, /* A restarted member learns the pseudotime with this error at most. */
     STEADY_MS = 15000,        /* Members that have talked for this long have usually converged. */
-    WHY_MAX = 160,
 };
 
 static struct known_tek *known_tek(struct estate *e, uint32_t spi)
@@ -161,16 +160,16 @@ static void check_replay(const struct branch *b, struct known_tek *tek)
     }
 }
 
-static bool all_talk(const struct estate *e, char why[WHY_MAX])
+bool keys_all_talk(const struct estate *e, unsigned branches, char why[WHY_MAX])
 {
-    EACH (i, branches_all(e)) {
+    EACH (i, branches) {
         const struct branch *from = &e->branches[i];
         if (from->sends == NULL) {
             snprintf(why, WHY_MAX, "member %u has no key to send with (%.96s)", i,
                      from->host.agent.stats.failure);
             return false;
         }
-        EACH (j, branches_all(e)) {
+        EACH (j, branches) {
             const struct branch *to = &e->branches[j];
             if (!accepts(to, from->sends))
                 snprintf(why, WHY_MAX, "member %u of cluster %d lacks key %08x of member %u of cluster %d", j,
@@ -222,7 +221,7 @@ void keys_look(struct estate *e)
         if (b->accept_count > 0 && (e->sim->now_ms / LOOK_MS + i) % DROPS_LOOK_S == 0)
             report_drops(e, b);
     }
-    EXPECT(e, "undisturbed", !e->undisturbed || all_talk(e, why), "%s", why);
+    EXPECT(e, "undisturbed", !e->undisturbed || keys_all_talk(e, branches_all(e), why), "%s", why);
 }
 
 /* To save time, most calls return once the members talk steadily. The others watch until after the deadline. */
@@ -233,7 +232,7 @@ void expect_talk(struct estate *e, const char *when)
     uint64_t end_ms = e->cluster_count > 1 && draw(e, 8) == 0 ? deadline_ms + STEADY_MS : 0;
     while (e->sim->now_ms < since_ms + STEADY_MS || e->sim->now_ms < end_ms) {
         run_during(e, LOOK_MS);
-        if (all_talk(e, why))
+        if (keys_all_talk(e, branches_all(e), why))
             continue;
         since_ms = e->sim->now_ms;
         EXPECT(e, "talk", since_ms < deadline_ms, "%d s after %s, %s", TALK_WITHIN_MS / 1000, when, why);

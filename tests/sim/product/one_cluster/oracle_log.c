@@ -24,7 +24,7 @@ void log_applied(struct sim_server *s, const struct command *command, const stru
     EXPECT(e, "bounded log", index < INDEX_MAX, "server %d applies entry %llu", s->index,
            (unsigned long long)index);
     uint64_t *seen = &e->clusters[m->cluster]->log[index];
-    EXPECT(e, "one log", *seen == 0 || *seen == hash,
+    EXPECT(e, "one log", *seen == 0 || *seen == hash || e->clusters[m->cluster]->forked,
            "server %d commits %s at index %llu, where another server has committed something else", s->index,
            command_name(command->type), (unsigned long long)index);
     *seen = hash;

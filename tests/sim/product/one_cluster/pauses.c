@@ -7,6 +7,7 @@ static void pause_branch(struct estate *e, struct branch *b, uint64_t duration_m
 {
     sim_trace(e->sim, "member %d: pauses for %llu ms, and its monotonic clock %s", b->index,
               (unsigned long long)duration_ms, clock_stops ? "stops" : "runs");
+    e->steady &= ~(1U << b->index);
     b->host.paused_until_ms = e->sim->now_ms + duration_ms;
     b->host.lost_ms += clock_stops ? duration_ms : 0;
 }

@@ -44,6 +44,7 @@ static void on_look(struct sim *sim, void *arg, bool live)
     if (!live)
         return;
     keys_look(arg);
+    harm_check_traffic(arg);
     servers_look(arg);
     sim_at(sim, sim->now_ms + LOOK_MS, -1, on_look, arg);
 }
@@ -63,9 +64,10 @@ void run_settle(struct estate *e)
 }
 
 /* All timers but the lifetimes have their defaults. */
-static json_t *group_settings(struct estate *e, const char *protocol, bool replay)
+static json_t *group_settings(struct estate *e, const char *protocol, unsigned needs)
 {
-    bool gcm = draw(e, 2) == 0;
+    bool replay = (needs & NEEDS_REPLAY) != 0 || draw(e, 3) == 0;
+    bool gcm = draw(e, 2) == 0 || (needs & NEEDS_GCM) != 0;
     json_t *tek = json_pack("{s:s}", "transform", gcm ? "aes128-gcm16" : "aes128-sha256");
     json_t *kek = json_pack("{s:s}", "ack", "sha256");
     json_t *group = json_pack("{s:i, s:s, s:s, s:[{s:s, s:s}], s:o, s:o}", "identity", (int)sim_group_number,
@@ -106,7 +108,7 @@ static void deploy(struct estate *e, unsigned needs)
     e->current = machine_begin_cluster(e, 0, NONE);
     machines_grow(e, e->current, size);
     SIM_UNTIL(sim, cluster_state(sim->servers[0].cluster)->level == CLUSTER_LEVEL);
-    json_t *group = group_settings(e, protocol, (needs & NEEDS_REPLAY) != 0 || draw(e, 3) == 0);
+    json_t *group = group_settings(e, protocol, needs);
     struct rest_call *call = request(e, 0, "PATCH", "/v1/policy",
                                      json_pack("{s:{s:{s:s}}, s:{s:o}}", "psk", "10.1.30.0/24", "secret",
                                                branch_secret, "groups", SIM_GROUP, group));
@@ -144,6 +146,7 @@ static void play(struct estate *e, const struct scenario *scenario)
     sim_trace(e->sim, "scenario %s", scenario->name);
     if ((scenario->needs & NEEDS_PEERS) != 0)
         machines_grow(e, e->current, 3);
+    e->steady = branches_all(e);
     scenario->play(e);
     run_settle(e);
     e->first_backup.file.len = 0;

@@ -34,6 +34,7 @@ static struct backup_copy take_backup(struct estate *e)
 /* The servers lose power, or are cut off with some of the members. */
 static void lose(struct estate *e, unsigned machines)
 {
+    harm_history_lost(e);
     if (draw(e, 3) != 0)
         machines_crash(e, machines, true);
     else
@@ -72,7 +73,7 @@ static int restore(struct estate *e, int machine, struct backup_copy backup)
     return machine_begin_cluster(e, machine, backup.cluster);
 }
 
-static int recover(struct estate *e, int machine)
+int succession_recover(struct estate *e, int machine)
 {
     char archive[DISK_PATH_MAX];
     struct sim_server *s = &e->sim->servers[machine];
@@ -119,7 +120,7 @@ static void replace_by_recovery(struct estate *e)
     unsigned old = machines_of(e, e->current);
     int survivor = draw_one(e, old);
     lose(e, old & ~(1U << survivor));
-    let_members_move(e, recover(e, survivor));
+    let_members_move(e, succession_recover(e, survivor));
 }
 
 /* A restored cluster that is on standby says so. If members refuse the old cluster, because they had moved to an
@@ -217,7 +218,7 @@ void play_way_back(struct estate *e)
     machines_erase(e, machines_of(e, e->current));
     machines_crash(e, machines_of(e, first), false);
     network_heal(e);
-    let_members_move(e, recover(e, draw_one(e, machines_of(e, first))));
+    let_members_move(e, succession_recover(e, draw_one(e, machines_of(e, first))));
     end_disaster(e);
     EACH (i, branches_all(e))
         EXPECT(e, "way back",

@@ -3,6 +3,7 @@
  *   seeds.c   runs each seed in its own process, and prints the summary
  *   rest.c    runs a request through the product's router and operations
  *   host.c    a machine that runs the gm-agent core, and its path to the key servers
+ *   resets.c  notices group resets at the members, and finds them in the servers' log
  *   backup.c  the backup key, and restoring a backup
  *
  * Such a run brings its own members and checks, in place of member.c and check.c. */
@@ -103,6 +104,14 @@ static inline uint64_t host_mono_ms(const struct host *host)
 {
     return host->sim->now_ms - host->lost_ms;
 }
+
+/* ---- resets.c ---- */
+void resets_open(struct sim *sim);
+/* Call it after each step. True if this member is the first to see a reset, which deletes the group's KEK. */
+bool resets_notice(const struct host *host);
+/* True if the member, which has no KEK, is the first to see the deletion of all TEKs but the newest. */
+bool resets_notice_in_band(const struct host *host);
+void resets_expect_logged(const struct host *host); /* once for each reset */
 
 /* ---- backup.c ---- */
 void backup_key_install(struct sim_server *server);

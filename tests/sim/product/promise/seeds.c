@@ -57,6 +57,7 @@ static void run(const struct sim_promise *promise, const struct promise_options 
     sim->now_ms = 1000;
     sim->calm = true;
     sim_make_dir(sim);
+    resets_open(sim);
     promise->run(sim, options->only);
     sim_trace(sim, "digest %016llx", (unsigned long long)sim->digest);
     sim_remove_tree(sim->dir);

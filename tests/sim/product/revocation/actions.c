@@ -109,7 +109,7 @@ bool action_delete_key(struct world *w, struct target t, struct change *change)
     return true;
 }
 
-static bool set_anchor(struct world *w, struct change *change, int ca, bool trusted)
+bool action_set_anchor(struct world *w, struct change *change, int ca, bool trusted)
 {
     change_set(change, ITEM_ANCHOR + ca, trusted);
     change_set(change, ITEM_CRL + ca, trusted ? w->revoked[ca] : 0);
@@ -122,26 +122,13 @@ bool action_add_anchor(struct world *w, struct target t, struct change *change)
 {
     int ca = (int)draw(w, CAS);
     (void)t;
-    return w->model.policy.items[ITEM_ANCHOR + ca] == 0 && set_anchor(w, change, ca, true);
-}
-
-static bool has_trusted_certificate(const struct world *w, const struct party *p)
-{
-    return p != NULL && p->credential.secret == 0 &&
-           w->model.policy.items[ITEM_ANCHOR + p->credential.ca] != 0;
+    return w->model.policy.items[ITEM_ANCHOR + ca] == 0 && action_set_anchor(w, change, ca, true);
 }
 
 bool action_remove_anchor(struct world *w, struct target t, struct change *change)
 {
-    return has_trusted_certificate(w, t.party) && set_anchor(w, change, t.party->credential.ca, false);
-}
-
-bool action_load_crl(struct world *w, struct target t, struct change *change)
-{
-    if (!has_trusted_certificate(w, t.party))
-        return false;
-    w->revoked[t.party->credential.ca] |= (uint64_t)1 << t.party->credential.certificate;
-    return set_anchor(w, change, t.party->credential.ca, true);
+    return party_has_trusted_certificate(t.party) &&
+           action_set_anchor(w, change, t.party->credential.ca, false);
 }
 
 /* ---- groups ---- */
@@ -258,7 +245,7 @@ static struct branch_row row_for(struct world *w, struct target t)
     struct branch_row row = {.identity = identity_of(w, t), .branch = {BY_PSK, 1U << t.group}};
     if (t.party != NULL && t.party->credential.secret == 0)
         row.branch.kind = BY_CERTIFICATE;
-    else if (w->model.enrolled[t.site] || model_key_item(&w->model, t.site) < 0)
+    else if (row.identity < SITES && (w->model.enrolled[t.site] || model_key_item(&w->model, t.site) < 0))
         row.branch.kind = BY_ENROLMENT;
     if (draw(w, 2) == 0)
         row.branch.groups = 1 + draw(w, ALL_GROUPS);
@@ -313,18 +300,26 @@ static void apply_remove_branch(struct world *w, const struct change *change)
     model_remove_branch(&w->model, change->identity);
 }
 
-bool action_remove_branch(struct world *w, struct target t, struct change *change)
+bool action_remove_identity(struct world *w, int identity, struct change *change)
 {
     char text[NAME_TEXT_MAX];
-    change->identity = identity_of(w, t);
-    if (w->model.branches[change->identity].kind == NO_BRANCH &&
-        (change->identity >= SITES || !w->model.enrolled[t.site]))
-        return false;
+    change->identity = identity;
     change->apply = apply_remove_branch;
+    change->is_removal = true;
     change->must_succeed = w->model.branches[change->identity].kind != NO_BRANCH;
     mark_withdrawal(w, change);
     change_request(change, "DELETE", NULL, "/v1/branches/%s", identity_text(change->identity, text));
     return true;
+}
+
+bool action_remove_branch(struct world *w, struct target t, struct change *change)
+{
+    change->identity = identity_of(w, t);
+    bool in_retired_group = w->groups[t.group].keeps_old_number; /* It can have no branches. */
+    if (w->model.branches[change->identity].kind == NO_BRANCH && !in_retired_group &&
+        (change->identity >= SITES || !w->model.enrolled[t.site]))
+        return false;
+    return action_remove_identity(w, change->identity, change);
 }
 
 /* ---- enrolment ---- */
@@ -400,6 +395,7 @@ static bool request_member(struct change *change, int group, int identity, const
 bool action_remove_member(struct world *w, struct target t, struct change *change)
 {
     change->apply = apply_bar;
+    change->is_removal = true;
     change->must_succeed = true;
     mark_withdrawal(w, change);
     return has_group(w, t.group) && request_member(change, t.group, identity_of(w, t), "remove");
@@ -437,7 +433,10 @@ bool action_withdraw(struct world *w, struct target t, struct change *change)
 
 bool action_rekey(struct world *w, struct target t, struct change *change)
 {
-    change_request(change, "POST", json_pack("{s:b}", "replace", draw(w, 4) == 0), "/v1/groups/%s/rekey",
+    bool replace = draw(w, 4) == 0;
+    if (replace && run_is_in_band(w, t.group))
+        harm_requested(w, t.group, false);
+    change_request(change, "POST", json_pack("{s:b}", "replace", replace), "/v1/groups/%s/rekey",
                    group_name(t.group));
     return true;
 }
@@ -445,6 +444,7 @@ bool action_rekey(struct world *w, struct target t, struct change *change)
 static void apply_clear(struct world *w, const struct change *change)
 {
     oracle_cleared(w, change->group);
+    harm_requested(w, change->group, json_is_true(json_object_get(change->call.request, "now")));
 }
 
 bool action_clear(struct world *w, struct target t, struct change *change)

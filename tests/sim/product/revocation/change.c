@@ -6,6 +6,7 @@
 
 enum { REPLICATION_MS = 100 };
 
+const char pool_names[] = "*.example.net";
 static const char narrow_range[] = "10.1.20.0/25";
 
 const char *group_name(int group)
@@ -41,6 +42,13 @@ char *change_begin(struct change *change, const char *method, json_t *body)
 static json_t *secret_json(const struct world *w, uint64_t secret)
 {
     return secret != 0 ? json_stringn((const char *)w->secrets[secret].data, w->secrets[secret].len) : NULL;
+}
+
+/* The wide range includes an address pool, whose routers are known by name. */
+static json_t *key_json(const struct world *w, int item, uint64_t secret, const char *peer)
+{
+    json_t *names = item == ITEM_WIDE_KEY ? json_pack("[s]", pool_names) : NULL;
+    return json_pack("{s:s*, s:o, s:o*}", "peer", peer, "secret", secret_json(w, secret), "names", names);
 }
 
 /* ---- the policy ---- */
@@ -126,7 +134,7 @@ static json_t *policy_patch(const struct world *w, const struct change *change)
         if (!sets(change, i))
             continue;
         json_t *entry = values[i] == 0    ? json_null()
-                        : i < ITEM_ANCHOR ? json_pack("{s:o}", "secret", secret_json(w, values[i]))
+                        : i < ITEM_ANCHOR ? key_json(w, i, values[i], NULL)
                                           : pki_anchor(i - ITEM_ANCHOR, values[i + CAS]);
         add_entry(patch, i < ITEM_ANCHOR ? "psk" : "trust_anchors", item_text(i, text), entry);
     }
@@ -143,8 +151,7 @@ static json_t *whole_key_list(const struct world *w, struct change *change)
     for (int i = 0; i < ITEM_ANCHOR; i++) {
         change_set(change, i, sets(change, i) ? change->values.items[i] : w->model.policy.items[i]);
         if (change->values.items[i] != 0)
-            json_array_append_new(list, json_pack("{s:s, s:o}", "peer", item_text(i, text), "secret",
-                                                  secret_json(w, change->values.items[i])));
+            json_array_append_new(list, key_json(w, i, change->values.items[i], item_text(i, text)));
     }
     return json_pack("{s:o}", "psk", list);
 }
@@ -221,7 +228,7 @@ static void apply_reversal(struct world *w, const struct change *change)
     if (strstr(change->action, "undo") != NULL)
         model_undo(&w->model, &w->revisions[change->revision - 1], &w->revisions[change->revision]);
     else
-        model_roll_back(&w->model, &w->revisions[change->revision]);
+        model_set_policy(&w->model, &w->revisions[change->revision]);
     keep_unlisted_keys(w, change, &before);
     for (int i = 0; i < ITEM_CRL; i++)
         if (after->items[i] != 0 && after->items[i] != before.items[i])
@@ -289,7 +296,7 @@ static struct sim_server *some_server(struct world *w)
     return &w->sim->servers[(int)index == w->isolated_server ? (index + 1) % w->sim->server_count : index];
 }
 
-static bool conclude(struct world *w, const struct change *change)
+static bool conclude(struct world *w, const struct change *change, unsigned steady)
 {
     const struct model before = w->model;
     unsigned status = change->call.status;
@@ -308,6 +315,7 @@ static bool conclude(struct world *w, const struct change *change)
     w->action = change->action;
     if (change->apply != NULL)
         change->apply(w, change);
+    harm_check_removal(w, change, steady);
     uint64_t busy_until_ms[GROUPS];
     for (int g = 0; g < GROUPS; g++)
         busy_until_ms[g] = w->groups[g].busy_until_ms;
@@ -374,6 +382,7 @@ size_t change_submit(struct world *w, struct change *changes, size_t count)
         count == 1 && in_service != 0 && strncmp(changes->call.path, "/v1/policy", strlen("/v1/policy")) == 0;
     json_int_t announced = previewed ? preview(w, changes) : -1;
     in_service &= parties_up_to_date(w);
+    unsigned steady = harm_steady_parties(w);
     w->pending++;
     for (size_t i = 0; i < count; i++) {
         if (changes[i].call.server == NULL)
@@ -383,7 +392,7 @@ size_t change_submit(struct world *w, struct change *changes, size_t count)
     SIM_UNTIL(w->sim, changes->call.done && last->call.done);
     size_t first = last->call.position < changes->call.position;
     for (size_t i = 0; i < count; i++)
-        succeeded[i ^ first] = conclude(w, &changes[i ^ first]);
+        succeeded[i ^ first] = conclude(w, &changes[i ^ first], steady);
     w->pending--;
     SIM_CHECK(w->sim, "dry run shows evictions",
               announced != 0 || (in_service & parties_with_keys(w, WITHDRAWN)) == 0,

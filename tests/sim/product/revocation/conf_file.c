@@ -4,11 +4,13 @@
 #include "server/policy/file_policy.h"
 #include "tests/sim/product/revocation/world.h"
 
-static void add_key(struct world *w, struct sim_server *s, const char *peer, uint64_t secret)
+static void add_key(struct world *w, struct sim_server *s, const char *peer, uint64_t secret,
+                    const char *names)
 {
     struct config_psk *key = &s->config.psks[s->config.psk_count++];
     if (prefix_parse(&key->peer, peer) != E_OK)
         abort();
+    snprintf(key->names, sizeof(key->names), "%s", names);
     secret_copy(&key->secret, &w->secrets[secret]);
 }
 
@@ -22,9 +24,9 @@ static void reload(struct world *w, struct sim_server *s, const struct model_pol
     s->config.psk_count = 0;
     for (int i = 0; i < ITEM_ANCHOR; i++)
         if (policy->items[i] != 0)
-            add_key(w, s, item_text(i, text), policy->items[i]);
+            add_key(w, s, item_text(i, text), policy->items[i], i == ITEM_WIDE_KEY ? pool_names : "");
     if (extra_key)
-        add_key(w, s, "10.9.9.9", action_new_secret(w));
+        add_key(w, s, "10.9.9.9", action_new_secret(w), "");
     sim_trace(w->sim, "server %d: reloads a file with %zu keys", s->index, s->config.psk_count);
     core_configure(s->core, &s->config);
     shell_turn_soon(s);

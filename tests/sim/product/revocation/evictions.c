@@ -60,7 +60,7 @@ static void other_operation(struct world *w, struct party *member)
 }
 
 /* A site gets two new keys in turn, so the router with the first has a stale credential. */
-static void leave_stale_credential(struct world *w, int site, int group)
+void leave_stale_credential(struct world *w, int site, int group)
 {
     struct target t = {site, group, NULL};
     ACT(w, put_branch_key, t);

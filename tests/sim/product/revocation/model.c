@@ -31,7 +31,7 @@ bool model_deletes_key(const struct model *before, const struct model *after, co
     if (c->secret == 0 || model_secret(before, c->key_item, c->site) == 0 ||
         model_secret(after, c->key_item, c->site) != 0)
         return false;
-    for (size_t i = 0; i < ARRAY_LEN(covering); i++) {
+    for (size_t i = 0; i < ARRAY_LEN(covering) && !credential_is_for_pool(c); i++) {
         unsigned secret = model_secret(after, covering[i], c->site);
         if (secret != 0 && secret != model_secret(before, covering[i], c->site))
             return false;
@@ -44,14 +44,16 @@ bool model_deletes_key(const struct model *before, const struct model *after, co
 static enum standing by_credential(const struct model *model, const struct credential *c, uint64_t now_ms)
 {
     const uint64_t *items = model->policy.items;
+    if (credential_is_for_pool(c))
+        return items[ITEM_WIDE_KEY] == c->secret ? AUTHORIZED : REPLACED;
     if (c->secret != 0)
         return model_secret(model, model_key_item(model, c->site), c->site) == c->secret ? AUTHORIZED
                                                                                          : REPLACED;
-    if (items[ITEM_ANCHOR + c->ca] == 0 || (items[ITEM_CRL + c->ca] >> c->certificate & 1) != 0)
+    if (items[ITEM_ANCHOR + c->ca] == 0 || (items[ITEM_CRL + c->ca] & c->path) != 0)
         return WITHDRAWN;
     /* A rollback may restore an anchor with or without the CRL that it had last. */
     if (now_ms + CLOCK_TOLERANCE_MS < c->expires_ms)
-        return (model->once_revoked >> c->certificate & 1) != 0 ? UNSPECIFIED : AUTHORIZED;
+        return (model->once_revoked & c->path) != 0 ? UNSPECIFIED : AUTHORIZED;
     return now_ms < c->expires_ms + CLOCK_TOLERANCE_MS ? UNSPECIFIED : REPLACED;
 }
 
@@ -108,24 +110,19 @@ enum standing model_standing(const struct model *model, const struct credential 
                     stricter(by_group(model, c, group), by_other_name(model, c, group)));
 }
 
+/* A certificate stays revoked for as long as its anchor is trusted. */
 void model_set_policy(struct model *model, const struct model_policy *policy)
 {
-    model->policy = *policy;
-    for (int ca = 0; ca < CAS; ca++)
-        model->once_revoked |= policy->items[ITEM_CRL + ca];
+    struct model_policy next = *policy;
+    for (int ca = 0; ca < CAS; ca++) {
+        if (next.items[ITEM_ANCHOR + ca] != 0)
+            next.items[ITEM_CRL + ca] |= model->policy.items[ITEM_CRL + ca];
+        model->once_revoked |= next.items[ITEM_CRL + ca];
+    }
+    model->policy = next;
     for (int site = 0; site < SITES; site++)
         if (model->own_keys[site] != 0)
             model->policy.items[ITEM_HOST_KEY + site] = 0;
-}
-
-/* A certificate stays revoked for as long as its anchor is trusted. */
-void model_roll_back(struct model *model, const struct model_policy *target)
-{
-    struct model_policy next = *target;
-    for (int ca = 0; ca < CAS; ca++)
-        if (next.items[ITEM_ANCHOR + ca] != 0)
-            next.items[ITEM_CRL + ca] |= model->policy.items[ITEM_CRL + ca];
-    model_set_policy(model, &next);
 }
 
 void model_undo(struct model *model, const struct model_policy *before, const struct model_policy *after)
@@ -134,7 +131,7 @@ void model_undo(struct model *model, const struct model_policy *before, const st
     for (int i = 0; i < ITEMS; i++)
         if (before->items[i] != after->items[i])
             target.items[i] = before->items[i];
-    model_roll_back(model, &target);
+    model_set_policy(model, &target);
 }
 
 unsigned model_removed(const struct model *model)

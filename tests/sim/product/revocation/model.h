@@ -54,8 +54,15 @@ struct credential {
     unsigned secret;     /* 0: it is a certificate */
     int key_item;        /* where the secret was configured */
     int certificate, ca;
+    uint64_t path; /* the certificate and its intermediate CA, as bits of a CRL */
     uint64_t expires_ms;
 };
+
+/* Such a router has a name and the wide range's key, and leases an address that no other key covers. */
+static inline bool credential_is_for_pool(const struct credential *credential)
+{
+    return credential->secret != 0 && credential->presented >= SITES;
+}
 
 /* A stricter standing is lower. */
 enum standing {
@@ -75,7 +82,6 @@ bool model_deletes_key(const struct model *before, const struct model *after,
                        const struct credential *credential);
 
 void model_set_policy(struct model *model, const struct model_policy *policy);
-void model_roll_back(struct model *model, const struct model_policy *target);
 void model_undo(struct model *model, const struct model_policy *before, const struct model_policy *after);
 /* secret is 0 if the request has none. */
 void model_put_branch(struct model *model, int identity, struct model_branch branch, unsigned secret,

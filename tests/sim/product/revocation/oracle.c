@@ -31,11 +31,40 @@ void oracle_may_reset(struct world *w, int group)
 
 /* ---- deadlines ---- */
 
+static enum standing standing_in(const struct party *p, struct model model)
+{
+    if (p->spared)
+        model.linked = 0;
+    enum standing standing = model_standing(&model, &p->credential, p->group, p->world->sim->now_ms);
+    if (p->evicted_with_other && standing == AUTHORIZED)
+        standing = UNSPECIFIED;
+    return p->key_deleted ? WITHDRAWN : standing;
+}
+
 static enum standing standing_of(const struct party *p)
 {
-    enum standing standing =
-        model_standing(&p->world->model, &p->credential, p->group, p->world->sim->now_ms);
-    return p->key_deleted ? WITHDRAWN : standing;
+    return standing_in(p, p->world->model);
+}
+
+/* The members of a deleted group may keep its keys, but not one that they share with a party that is withdrawn
+ * for another reason. */
+static void follow_group_deletion(struct party *p)
+{
+    struct model with_group = p->world->model;
+    if (with_group.policy.items[ITEM_NUMBER + p->group] != 0) {
+        p->orphaned = false;
+        p->orphan_deadline_ms = 0;
+        return;
+    }
+    with_group.policy.items[ITEM_NUMBER + p->group] = 1;
+    enum standing standing = standing_in(p, with_group);
+    p->orphaned = (p->orphaned || p->standing == AUTHORIZED) && standing == AUTHORIZED;
+    if (p->standing == WITHDRAWN && p->orphan_deadline_ms == 0)
+        return;
+    if (standing != WITHDRAWN)
+        p->orphan_deadline_ms = TIME_NEVER;
+    else if (p->orphan_deadline_ms == TIME_NEVER)
+        p->orphan_deadline_ms = next_deadline(p->world, p->group);
 }
 
 void oracle_admit(struct party *p)
@@ -87,6 +116,7 @@ void oracle_update(struct world *w, const struct model *before)
         bool deleted = !p->key_gone && model_deletes_key(before, &w->model, c);
         p->key_deleted =
             deleted || (p->key_deleted && model_secret(&w->model, c->key_item, c->site) != c->secret);
+        follow_group_deletion(p);
         enum standing standing = standing_of(p);
         resets[p->group] |=
             deleted || (standing != p->standing && (standing == WITHDRAWN || standing == UNSPECIFIED));
@@ -96,6 +126,7 @@ void oracle_update(struct world *w, const struct model *before)
     for (int group = 0; group < GROUPS; group++)
         if (resets[group])
             oracle_may_reset(w, group);
+    harm_update(w, before);
 }
 
 /* Starts the deadline of the parties whose credential was replaced before since_ms. */
@@ -138,9 +169,13 @@ void oracle_saw_kek(struct party *p)
 void oracle_restored(struct world *w, const struct model *before)
 {
     oracle_update(w, before);
+    harm_holders_unknown(w);
+    for (int group = 0; group < GROUPS; group++)
+        harm_requested(w, group, true);
     for (int i = 0; i < w->party_count; i++) {
         struct party *p = w->parties[i];
         p->reachable_ms = p->lost_ms = w->sim->now_ms;
+        p->orphaned = false; /* The backup may not know the keys of a deleted group. */
         if (p->standing < UNSPECIFIED) {
             p->replaced_ms = w->sim->now_ms;
             p->deadline_ms = p->standing == WITHDRAWN ? next_deadline(w, p->group) : TIME_NEVER;
@@ -176,6 +211,21 @@ static void follow_outage(struct world *w)
     }
 }
 
+/* A replaced credential keeps its keys for as long as a reset would cut off authorized members. */
+static void follow_server_expiry(struct world *w)
+{
+    uint64_t now_ms = w->sim->now_ms;
+    for (int i = 0; i < w->party_count && w->servers_expired; i++) {
+        struct party *p = w->parties[i];
+        if (p->credential.secret == 0)
+            p->reachable_ms = later(p->reachable_ms, now_ms);
+        if (p->standing != WITHDRAWN && p->deadline_ms != TIME_NEVER && p->deadline_ms + LOOK_MS >= now_ms) {
+            p->deadline_ms = later(p->deadline_ms, now_ms + LOOK_MS + DEADLINE_MS);
+            w->groups[p->group].busy_until_ms = later(w->groups[p->group].busy_until_ms, p->deadline_ms);
+        }
+    }
+}
+
 uint64_t oracle_settled_ms(const struct world *w)
 {
     uint64_t at_ms = w->recovered_ms + TALK_MS;
@@ -183,6 +233,7 @@ uint64_t oracle_settled_ms(const struct world *w)
         const struct party *p = w->parties[i];
         at_ms = later(at_ms, w->groups[p->group].busy_until_ms);
         at_ms = later(at_ms, p->deadline_ms != TIME_NEVER ? p->deadline_ms : 0);
+        at_ms = later(at_ms, p->orphan_deadline_ms != TIME_NEVER ? p->orphan_deadline_ms : 0);
         at_ms = later(at_ms, p->host.running && p->standing == AUTHORIZED ? p->reachable_ms + TALK_MS : 0);
     }
     return at_ms;
@@ -210,7 +261,7 @@ static void check_key(const struct party *member, uint32_t parties, const struct
     const struct world *w = member->world;
     for (int i = 0; key != NULL && i < w->party_count; i++) {
         const struct party *p = w->parties[i];
-        uint64_t deadline_ms = sooner(p->deadline_ms, p->majority_deadline_ms);
+        uint64_t deadline_ms = later(sooner(p->deadline_ms, p->majority_deadline_ms), p->orphan_deadline_ms);
         SIM_CHECK(w->sim, clause, ((key->holders & parties) >> i & 1) == 0 || w->sim->now_ms <= deadline_ms,
                   "party %d, out by %s at %llu ms with deadline %llu, holds key %08x of party %d", i,
                   p->cause, (unsigned long long)p->lost_ms, (unsigned long long)deadline_ms, key->spi,
@@ -234,10 +285,8 @@ static bool has_been_reachable(const struct party *p, uint64_t duration_ms)
 
 static void check_talks(const struct party *from, const struct party *to)
 {
-    bool accepted = false;
-    for (size_t i = 0; i < to->accept_count; i++)
-        accepted |= to->accepts[i] == from->sends;
-    SIM_CHECK(from->world->sim, "members talk", accepted, "party %d %s party %d, after %s", from->index,
+    SIM_CHECK(from->world->sim, "members talk", party_accepts(to, from->sends),
+              "party %d %s party %d, after %s", from->index,
               from->sends == NULL ? "has no key to send to" : "sends with a key unknown to", to->index,
               from->world->action);
 }
@@ -246,16 +295,22 @@ void oracle_look(struct world *w)
 {
     uint64_t now_ms = w->sim->now_ms;
     follow_outage(w);
+    follow_server_expiry(w);
     for (int i = 0; i < w->party_count && w->pending == 0; i++) {
         struct party *p = w->parties[i];
-        if (!party_is_online(p) || p->isolated)
+        if (!party_is_online(p) || p->isolated) {
             p->reachable_ms = later(p->reachable_ms, now_ms);
+            p->online_ms = now_ms;
+        }
+        if (p->orphaned && now_ms >= later(p->online_ms + CATCH_UP_MS, w->recovered_ms + DEADLINE_MS))
+            check_keys(p, UINT32_MAX);
         if (p->standing == AUTHORIZED && now_ms >= p->informed_due_ms)
             check_keys(p, p->informed_of);
         if (!has_been_reachable(p, CATCH_UP_MS))
             continue;
         check_keys(p, UINT32_MAX);
-        if (now_ms < w->groups[p->group].busy_until_ms || now_ms < w->recovered_ms + TALK_MS)
+        if (now_ms < w->groups[p->group].busy_until_ms || now_ms < w->recovered_ms + TALK_MS ||
+            w->groups[p->group].keeps_old_number)
             continue;
         for (int j = 0; j < w->party_count && has_been_reachable(p, TALK_MS); j++)
             if (w->parties[j]->group == p->group && has_been_reachable(w->parties[j], TALK_MS))

@@ -18,6 +18,19 @@ bool party_is_in_service(const struct party *p)
     return p != NULL && p->host.running && p->standing == AUTHORIZED && p->sends != NULL;
 }
 
+bool party_has_trusted_certificate(const struct party *p)
+{
+    return p != NULL && p->credential.secret == 0 &&
+           p->world->model.policy.items[ITEM_ANCHOR + p->credential.ca] != 0;
+}
+
+bool party_has_group_number(const struct party *p)
+{
+    struct identity group =
+        identity_from_number((uint32_t)p->world->model.policy.items[ITEM_NUMBER + p->group]);
+    return identity_equal(&group, &p->host.config.group);
+}
+
 struct target party_target(struct party *p)
 {
     return (struct target){p->credential.site, p->group, p};
@@ -27,6 +40,7 @@ void party_go_offline(struct party *p, uint64_t duration_ms)
 {
     if (party_is_online(p))
         p->resets_seen = p->world->groups[p->group].resets;
+    p->steady = false;
     p->offline_until_ms = p->world->sim->now_ms + duration_ms;
     sim_trace(p->world->sim, "party %d: offline until %llu", p->index,
               (unsigned long long)p->offline_until_ms);
@@ -69,6 +83,7 @@ static void observe(struct host *host)
 {
     struct party *p = host->context;
     const struct rekey_listen *listen = &p->host.agent.keys.listen;
+    harm_observe(p);
     if (!listen->active || listen->deleted) {
         p->kek = NULL;
     } else if (p->kek == NULL || p->kek->spi != check_short_spi(listen->member.kek.spi)) {
@@ -97,6 +112,7 @@ void party_stop(struct party *p)
         return;
     sim_trace(p->world->sim, "party %d: stops", p->index);
     host_stop(&p->host);
+    p->steady = false;
     p->sends = p->kek = NULL;
     p->accept_count = 0;
 }
@@ -152,6 +168,8 @@ static const char *credential_kind(const struct party *p)
         return "certificate with name and address";
     if (c->secret == 0)
         return c->presented < SITES ? "certificate with address" : "certificate with name";
+    if (credential_is_for_pool(c))
+        return "key for an address pool";
     if (c->key_item == OWN_KEY)
         return p->world->model.enrolled[c->site] ? "enrolled key" : "branch key";
     return c->key_item < ITEM_NARROW_KEY ? "key for an address" : "key for a range";
@@ -200,15 +218,14 @@ void parties_reconcile(struct world *w)
 {
     for (int i = 0; i < w->party_count; i++) {
         struct party *p = w->parties[i];
-        uint32_t number = (uint32_t)w->model.policy.items[ITEM_NUMBER + p->group];
-        struct identity group = identity_from_number(number);
         if (p->standing < UNSPECIFIED) {
             if (p->host.running && p->host.agent.stats.failures > 0 && p->accept_count == 0 &&
                 w->pending == 0)
                 party_stop(p);
-        } else if (is_superseded(p)) {
+        } else if (p->closed || is_superseded(p)) {
             party_stop(p);
-        } else if (!p->host.running || !identity_equal(&group, &p->host.config.group)) {
+        } else if (!p->host.running ||
+                   (!party_has_group_number(p) && !w->groups[p->group].keeps_old_number)) {
             p->reachable_ms = w->sim->now_ms;
             party_restart(p);
         }
@@ -218,14 +235,15 @@ void parties_reconcile(struct world *w)
 void parties_retry(struct world *w, unsigned per_mille)
 {
     for (int i = 0; i < w->party_count; i++) {
-        if (w->parties[i]->standing < UNSPECIFIED && sim_chance(w->sim, per_mille)) {
+        if (w->parties[i]->standing < UNSPECIFIED && !w->parties[i]->orphaned &&
+            sim_chance(w->sim, per_mille)) {
             tally("case", "retry without authorization");
             party_restart(w->parties[i]);
         }
     }
 }
 
-static bool accepts(const struct party *p, const struct known_key *key)
+bool party_accepts(const struct party *p, const struct known_key *key)
 {
     for (size_t i = 0; i < p->accept_count; i++)
         if (p->accepts[i] == key)
@@ -245,7 +263,7 @@ void parties_exchange_traffic(struct world *w)
             const struct party *from =
                 w->parties[((uint64_t)j + w->sim->now_ms / LOOK_MS) % (uint64_t)w->party_count];
             if (from->group == to->group && from->sends != NULL && party_is_online(from) &&
-                from->isolated == to->isolated && !accepts(to, from->sends)) {
+                from->isolated == to->isolated && !party_accepts(to, from->sends)) {
                 host_step(&to->host,
                           (struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI, .spi = from->sends->spi});
                 break;

@@ -1,6 +1,7 @@
 /* revocation.h - runs that test the promise "Revoked means out" (sim --revocation).
  *
- * The oracle is model.c (who is authorized), keyring.c (who holds which key) and oracle.c (deadlines and checks).
+ * The oracle is model.c (who is authorized), keyring.c (who holds which key), oracle.c (deadlines and checks)
+ * and harm.c (needless resets, lost traffic and silent evictions).
  * The rest drives the product:
  *
  *   revocation.c connects the run to the simulator (promise/promise.h)
@@ -8,6 +9,8 @@
  *   actions.c    what an operator does with one request; actions.def lists these and the scenarios
  *   scenarios.c  faults, and procedures of several requests
  *   evictions.c  scenarios that disturb one eviction at a chosen moment
+ *   crls.c       what CAs revoke, and the routes by which their CRLs arrive
+ *   routine.c    scenarios of routine work: renewals, address leases and retired groups
  *   conf_file.c  scenarios that reload ksd.conf
  *   change.c     turns a change into a REST request, and its success into a change of the model
  *   party.c      a router: a gm-agent with one credential in one group

@@ -80,6 +80,12 @@ void run_until_ready(struct world *w)
     SIM_UNTIL(w->sim, is_ready(w, index));
 }
 
+void run_until_settled(struct world *w)
+{
+    while (w->sim->now_ms <= oracle_settled_ms(w) + 2 * (uint64_t)LOOK_MS)
+        run_for(w, LOOK_MS);
+}
+
 static void on_look(struct sim *sim, void *arg, bool live)
 {
     struct world *w = arg;
@@ -92,6 +98,7 @@ static void on_look(struct sim *sim, void *arg, bool live)
         w->action = action;
     }
     oracle_look(w);
+    harm_look(w);
     parties_reconcile(w);
     parties_exchange_traffic(w);
     sim_at(sim, sim->now_ms + LOOK_MS, -1, on_look, w);
@@ -192,6 +199,13 @@ static json_t *group_settings(struct world *w, int group)
     return json;
 }
 
+bool run_is_in_band(const struct world *w, int group)
+{
+    const json_t *settings = w->group_settings[group];
+    return strcmp(json_string_value(json_object_get(settings, "protocol")), "gikev2") == 0 &&
+           json_object_get(settings, "rekey") == NULL;
+}
+
 static void provision(struct world *w, struct target t)
 {
     unsigned choice = draw(w, 10);
@@ -222,6 +236,7 @@ static void deploy(struct world *w)
         change_set(&change, ITEM_ANCHOR + ca, 1);
     change_policy(w, &change);
     change_submit(w, &change, 1);
+    crls_install_files(w);
     run_for(w, SETTLE_MS);
     for (int site = 0; site < SITES; site++)
         provision(w, (struct target){site, site < 2 || draw(w, 2) == 0 ? 0 : 1, NULL});
@@ -323,13 +338,26 @@ static void finish(struct world *w)
         break;
     }
     run_for(w, 2 * (uint64_t)SETTLE_MS);
-    while (w->sim->now_ms <= oracle_settled_ms(w) + 2 * (uint64_t)LOOK_MS)
-        run_for(w, LOOK_MS);
+    run_until_settled(w);
     parties_retry(w, 1000);
     run_for(w, SETTLE_MS);
     for (int i = 0; i < w->party_count; i++)
         if (w->parties[i]->deadline_ms != TIME_NEVER && w->parties[i]->lost_ms != 0)
             tally("deadline checked after", w->parties[i]->cause);
+}
+
+/* A run of one scenario gets the layout that the scenario needs. */
+static struct pki_layout choose_pki(uint64_t seed, const struct step *only)
+{
+    struct pki_layout layout = {.two_tier = seed % 2 == 0, .in_files = seed % 5 < 2};
+    if (only != NULL) {
+        layout.two_tier |=
+            only->scenario == scenario_revoke_issuer || only->scenario == scenario_renew_ca_key;
+        layout.in_files |= only->scenario == scenario_crl_timer || only->scenario == scenario_crl_routes;
+        layout.in_files &= only->scenario != scenario_new_cluster;
+    }
+    layout.complete = layout.in_files || seed % 5 == 2;
+    return layout;
 }
 
 void run_seed(struct sim *sim, const char *only_name)
@@ -339,6 +367,8 @@ void run_seed(struct sim *sim, const char *only_name)
     sim->revocation = w;
     w->sim = sim;
     w->isolated_server = -1;
+    w->pki = choose_pki(sim->seed, only);
+    pki_select(w->pki);
     form_cluster(w, only);
     sim_at(sim, sim->now_ms, -1, on_look, w);
     deploy(w);

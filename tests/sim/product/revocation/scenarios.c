@@ -78,10 +78,11 @@ bool scenario_install_shared_key(struct world *w, struct target t)
     return item >= 0 && party_add(w, &credential, t.group) != NULL;
 }
 
-/* Installs an unused certificate, which has the given identities unless they are 0. */
-static bool install_certificate(struct world *w, struct target t, unsigned identities)
+bool install_certificate(struct world *w, struct target t, unsigned identities)
 {
     unsigned first = draw(w, CERTIFICATES_PER_SITE);
+    if (identities != 0 && draw(w, 4) != 0) /* The closest match is the hardest to tell from the old one. */
+        first = t.party->credential.certificate % CERTIFICATES_PER_SITE < FIRST_REISSUED ? FIRST_REISSUED : 0;
     for (unsigned i = 0; i < CERTIFICATES_PER_SITE; i++) {
         unsigned number = (first + i) % CERTIFICATES_PER_SITE;
         struct credential credential = pki_credential(t.site, number);
@@ -232,8 +233,12 @@ bool scenario_restart_member(struct world *w, struct target t)
 
 static void crash(struct world *w, struct sim_server *s)
 {
+    unsigned down_ms = 500 + draw(w, 3000);
+    bool power = draw(w, 2) == 0;
     w->disturbed = true;
-    server_crash(s, draw(w, 2) == 0, 500 + draw(w, 3000));
+    if (power && w->sim->server_count == 1) /* It cannot tell this from a start from a snapshot. */
+        harm_holders_unknown(w);
+    server_crash(s, power, down_ms);
     run_prepare_server(s);
 }
 
@@ -319,6 +324,7 @@ bool scenario_restore(struct world *w, struct target t)
     w->action = "restore";
     w->model = w->backup->model;
     w->model.linked = before.linked;
+    w->model.once_revoked |= w->downloaded;
     w->revision = w->backup->revision;
     w->first_revision = w->first_revision < w->revision ? w->first_revision : w->revision;
     oracle_restored(w, &before);

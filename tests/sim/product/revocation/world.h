@@ -12,7 +12,8 @@ enum {
     PARTY_MAX = 16,
     KNOWN_SECRET_MAX = 128,
     KNOWN_REVISION_MAX = 128,
-    CERTIFICATES_PER_SITE = 9,
+    CERTIFICATES_PER_SITE = 12,
+    FIRST_REISSUED = 9, /* From this one on, a site's certificates repeat its first ones with new keys. */
     BULK_ROWS = 3,
     NAME_TEXT_MAX = 48,
     LOOK_MS = 1000, /* between two checks */
@@ -25,6 +26,22 @@ enum {
     REKEY_GAP_MS = 35000,    /* A rekey and its retransmissions are over. */
     RESET_BEGINS_MS = 40000, /* A reset that was requested has begun. */
     MINORITY_MS = 12000,     /* An isolated server has begun to serve on its own. */
+};
+
+/* The state of a CA is a set of bits that only grows. The low bits are the revoked member certificates. */
+enum {
+    CERTIFICATES = SITES * CERTIFICATES_PER_SITE,
+    CA_OLD_KEY = CERTIFICATES, /* The root has revoked this key of the first anchor's issuing CA. */
+    CA_NEW_KEY,                /* likewise */
+    CA_NAMESAKE,               /* likewise, for the second anchor's issuing CA */
+    CA_RENEWED,                /* The first issuing CA signs its CRLs with the new key. */
+};
+#define CA_BIT(number) ((uint64_t)1 << (number))
+
+struct pki_layout {
+    bool two_tier;
+    bool complete; /* The anchors have their intermediate CAs and CRLs from the start. */
+    bool in_files; /* They are also in the ksd.conf of every server. This implies complete. */
 };
 
 struct party {
@@ -44,13 +61,22 @@ struct party {
     uint64_t reachable_ms;         /* since when it has been authorized and able to reach the cluster */
     uint32_t informed_of;          /* parties, by bit, whose eviction it learned of before it was cut off */
     uint64_t informed_due_ms;      /* From then on, being cut off does not excuse sharing a key with them. */
+    uint64_t online_ms;            /* since when it has been able to reach the cluster */
+    uint64_t authorized_ms, doubted_ms; /* when it last may have had access, and may have lacked it */
+    bool steady;                        /* It must lose no traffic to other steady members. */
+    bool spared; /* The latest change was a removal that could have evicted it, and did not name it. */
+    bool evicted_with_other;     /* The removal of its address's previous user may apply to it. */
+    bool orphaned;               /* It would be authorized if its group had not been deleted. */
+    uint64_t orphan_deadline_ms; /* for the keys of orphaned members, if that is later than deadline_ms */
     const struct known_key *accepts[TEK_TABLE_MAX], *sends, *kek;
     size_t accept_count;
 
     /* The router: */
     struct host host;
-    bool isolated;  /* It reaches only the isolated server. */
-    bool straddles; /* It reaches both sides of a partition. */
+    bool closed;                         /* It is switched off for as long as it is authorized. */
+    const struct party *previous_lessee; /* of its address; may be NULL */
+    bool isolated;                       /* It reaches only the isolated server. */
+    bool straddles;                      /* It reaches both sides of a partition. */
     uint64_t offline_until_ms;
     unsigned resets_seen; /* of its group, when it went offline */
     uint32_t registrations;
@@ -62,6 +88,11 @@ struct group_watch {
     uint8_t kek_spi[KEK_SPI_LEN]; /* of the newest KEK, which no member may have yet */
     uint64_t kek_created_ms;
     unsigned resets;
+    uint64_t reset_seen_ms;        /* when members last saw a reset begin */
+    uint64_t requested_until_ms;   /* Until then, a reset may be one that the operator asked for. */
+    uint64_t unknown_ms;           /* when the cluster last may have missed a registration or a withdrawal */
+    uint64_t interrupted_until_ms; /* Traffic may be lost until then. */
+    bool keeps_old_number;         /* The operator has not reconfigured its members yet. */
 };
 
 struct world {
@@ -76,6 +107,8 @@ struct world {
     bool outage;           /* a partition or a loss of quorum */
     uint64_t recovered_ms; /* the end of the latest one; 0: there was none */
     bool disturbed;        /* A server has restarted, or there was an outage. */
+    bool servers_expired;  /* Members with certificates cannot register. */
+    struct pki_layout pki;
 
     /* What the operators know: */
     json_t *group_settings[GROUPS]; /* those that do not affect access */
@@ -84,6 +117,8 @@ struct world {
     struct model_policy revisions[KNOWN_REVISION_MAX];
     uint64_t first_revision, revision;
     uint64_t revoked[CAS];  /* by the CA, which the cluster may not know yet */
+    uint64_t outdated[CAS]; /* an earlier value of revoked */
+    uint64_t downloaded;    /* the CRLs in the files of all servers together */
     unsigned issued[SITES]; /* certificates, by bit */
     char tokens[SITES][ENROL_TOKEN_TEXT_MAX];
     struct backup *backup;
@@ -115,6 +150,7 @@ struct change {
     struct rest_call call;
     void (*apply)(struct world *world, const struct change *change); /* on success; may be NULL */
     bool must_succeed;
+    bool is_removal;     /* of a member or branch */
     bool resets[GROUPS]; /* It may reset the group even if no party loses its authorization. */
     /* The arguments of apply: */
     uint32_t items; /* by bit */
@@ -140,12 +176,14 @@ void run_seed(struct sim *sim, const char *only);
 void run_applied(struct sim_server *server, const struct command *command, const struct apply_result *result);
 bool run_has_step(const char *name);
 void run_for(struct world *world, uint64_t duration_ms);
-void run_until_ready(struct world *world); /* all servers but the isolated one */
+void run_until_ready(struct world *world);   /* all servers but the isolated one */
+void run_until_settled(struct world *world); /* Every pending deadline has passed. */
 void run_join_servers(struct world *world);
 void run_lose_servers(struct world *world); /* Empty machines take their places, and are not started. */
 void run_isolate(struct world *world, int server);
 void run_end_partition(struct world *world);
-void run_prepare_server(struct sim_server *server); /* for its next boot */
+void run_prepare_server(struct sim_server *server);        /* for its next boot */
+bool run_is_in_band(const struct world *world, int group); /* No member of the group has a KEK. */
 bool run_has_primary(const struct world *world);
 struct target run_target(struct world *world);
 static inline unsigned draw(struct world *world, unsigned bound)
@@ -165,7 +203,20 @@ void oracle_registered(const struct party *party);
 void oracle_look(struct world *world);
 uint64_t oracle_settled_ms(const struct world *world); /* when everything that is pending can be checked */
 
-/* ---- actions.c, scenarios.c, evictions.c, conf_file.c ---- */
+/* ---- harm.c ---- */
+void harm_requested(struct world *world, int group, bool interrupts); /* The operator asks for new keys. */
+void harm_holders_unknown(struct world *world);
+void harm_update(struct world *world, const struct model *before);
+unsigned harm_steady_parties(const struct world *world); /* by bit */
+/* Call it when the model reflects a change and the standings do not yet. steady is from before the request. */
+void harm_check_removal(struct world *world, const struct change *change, unsigned steady);
+void harm_observe(const struct party *party);
+void harm_look(struct world *world);
+
+/* ---- crls.c ---- */
+void crls_install_files(struct world *world);
+
+/* ---- actions.c and the files with scenarios ---- */
 #define ACTION(name, weight)                                                                                 \
     bool action_##name(struct world *world, struct target target, struct change *change);
 #define SCENARIO(name, weight) bool scenario_##name(struct world *world, struct target target);
@@ -174,10 +225,16 @@ typedef bool action_fn(struct world *world, struct target target, struct change 
 /* Returns true if the action was possible and succeeded. */
 bool action_run(struct world *world, const char *name, action_fn *action, struct target target);
 #define ACT(world, name, target) action_run((world), #name, action_##name, (target))
+bool action_remove_identity(struct world *world, int identity, struct change *change); /* "branch remove" */
+bool action_set_anchor(struct world *world, struct change *change, int ca, bool trusted);
+/* Installs an unused certificate, which has the given identities unless they are 0. */
+bool install_certificate(struct world *world, struct target target, unsigned identities);
+void leave_stale_credential(struct world *world, int site, int group);
 unsigned action_new_secret(struct world *world);
 struct credential action_key_credential(int site, int key_item, unsigned secret);
 
 /* ---- change.c ---- */
+extern const char pool_names[];
 const char *group_name(int group);
 const char *identity_text(int identity, char out[NAME_TEXT_MAX]);
 const char *item_text(int item, char out[NAME_TEXT_MAX]); /* of a key or an anchor */
@@ -201,7 +258,10 @@ void party_stop(struct party *party);
 void party_event(struct party *party, enum agent_event_kind kind); /* one without arguments */
 void party_go_offline(struct party *party, uint64_t duration_ms);
 bool party_is_online(const struct party *party);
-bool party_is_in_service(const struct party *party); /* It may be NULL. */
+bool party_is_in_service(const struct party *party);           /* It may be NULL. */
+bool party_has_trusted_certificate(const struct party *party); /* It may be NULL. */
+bool party_has_group_number(const struct party *party);        /* the current one */
+bool party_accepts(const struct party *party, const struct known_key *key);
 struct target party_target(struct party *party);
 void parties_hear(struct sim_server *server, const struct endpoint *to, struct bytes datagram);
 void parties_reconcile(struct world *world);
@@ -210,9 +270,11 @@ void parties_exchange_traffic(struct world *world);
 
 /* ---- pki.c ---- */
 void pki_open(void);
+void pki_select(struct pki_layout layout); /* for this seed */
 struct credential pki_credential(int site, unsigned number);
 struct x509_own *pki_member(int certificate);
 struct x509_own *pki_server(int index);
+struct x509_own *pki_issue_server(int index, uint64_t expires_ms);
 struct x509_trust *pki_server_trust(void);
 json_t *pki_anchor(int ca, uint64_t revoked); /* an entry of trust_anchors */
 
