@@ -1,6 +1,6 @@
 /* timer_status.c - reports a CRL or backup timer that fails or has stopped.
  *
- * Each run of quorate-timer writes the line "LAST DUE ERROR" to JOB/status in node.timer_dir. LAST is the Unix
+ * quorate-timer writes the line "LAST DUE ERROR" to JOB/status in node.timer_dir. LAST is the Unix
  * time of its last success, or 0, and DUE is the time by which it must succeed again. Without that file, the
  * timer is not in use. The worker thread reads the files, because a file system can stall. */
 #include <errno.h>

@@ -1,8 +1,8 @@
 /* crl_update.h - commits every CRL on this server that is newer than the cluster's.
  *
- * This is independent of reloads and of file_policy.h, so an outdated, rejected or broken ksd.conf cannot hold
- * a CRL back. Nothing is stored: the server polls its files (crl_scan.h), and compares them with the committed
- * CRLs whenever either side changes. That also covers a restore, a new server and the return of quorum. */
+ * This is independent of reloads and of file_policy.h, so an outdated, rejected or broken ksd.conf cannot
+ * hold a CRL back. Nothing is stored: the server polls its files (crl_scan.h), and compares them with the
+ * committed CRLs whenever either side changes. That also covers a restore, a new server and a lost quorum. */
 #ifndef SERVER_POLICY_CRL_UPDATE_H
 #define SERVER_POLICY_CRL_UPDATE_H
 

@@ -71,7 +71,7 @@ check "one that does not exist would be noticed" bash -c "! $NETLAB_BIN/ksctl -s
 events() { # upper-case names in backticks, except capabilities and environment variables
     local name bad=0
     while read -r name; do
-        grep -qE "\b$name\b" base/event.def server/core/metrics.def || { echo "# $1: $name"; bad=1; }
+        grep -qE "\b$name\b" base/event.def server/core/metrics.def deploy/debian/default/quorate-timer || { echo "# $1: $name"; bad=1; }
     done < <(grep -oE '`[A-Z]+_[A-Z_]+`' "$1" | tr -d '`' | grep -vE '^(CAP|CMAKE|KSCTL|KSD|QUORATE)_|_DIRECTORY$' | sort -u)
     [ $bad = 0 ]
 }

@@ -7,6 +7,7 @@ E2E=qtm
 cd "$NETLAB_DIR" || exit 1
 export TIMER_DIR=$PWD/timers CRL_URLS=http://127.0.0.1:8000/ca.crl KSCTL_SERVER=$PWD/ks1.data/ksd.sock no_proxy='*'
 PATH=$NETLAB_BIN:$PATH
+observer=2
 
 make_ca() { openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout "$1.key" -out "$1.pem" -subj /CN=CA -days 400 2> /dev/null; }
 publish() { # CA NUMBER [OPTION...]
@@ -15,8 +16,8 @@ publish() { # CA NUMBER [OPTION...]
 }
 timer() { netlab_in ks1 "$root/deploy/quorate-timer" "$1" >> timer.log 2>&1; }
 fails() { ! "$@"; }
-has_crl() { netlab_api 2 /v1/trust-anchors | json_test ".trust_anchors[0].crl.lists[0].number == \"$1\""; }
-problems() { netlab_in ks2 curl -sS http://127.0.0.1:8480/v1/health | jq -c '[.problems[] | select(.cause | test("crl|backup"))]'; }
+has_crl() { netlab_api $observer /v1/trust-anchors | json_test "any(.trust_anchors[0].crl.lists[]; .number == \"$1\")"; }
+problems() { netlab_in ks$observer curl -sS http://127.0.0.1:8480/v1/health | jq -c '[.problems[] | select(.cause | test("crl|backup"))]'; }
 has_problem() { problems | grep -q "\"$1\".*$2"; }
 has_none() { [ "$(problems)" = '[]' ]; }
 reports() { netlab_wait 10 has_problem "$@" || { problems; false; }; } # CAUSE TEXT
@@ -130,6 +131,20 @@ sed -i '$d' ksd1.conf
 rm -rf "/dev/shm/quorate-$(cat ks1.data/node.id).mark" ks1.data/*
 require "the scheduled backup is restored" netlab_in ks1 ksd -c ksd1.conf --restore "timers/backup/$new"
 e2e_start_ksd
-has_restored_crl() { netlab_api 1 /v1/trust-anchors | json_test '.trust_anchors[0].crl.lists[0].number == "06"'; }
-check "the restored cluster loads the newer CRL" netlab_wait 30 has_restored_crl
+observer=1
+check "the restored cluster loads the newer CRL" netlab_wait 30 has_crl 06
+
+rm timers/backup/status
+publish ca 07 -crlsec 1
+timer crl
+check "the last CRL of the CA's old key expires" reports crl-overdue 'trust anchor ca'
+make_ca renewed
+publish renewed 08
+timer crl
+check "a CRL of its unknown new key is rejected" reports crl-rejected 'signature is invalid'
+cat renewed.pem >> ca.pem
+check "the new key is added to the anchor" patch first.crl
+check "the same file is then committed" netlab_wait 10 has_crl 08
+check "the old key's CRL stays in force" has_crl 07
+check "and raises no alarm" is_quiet
 e2e_end
