@@ -101,10 +101,10 @@ def find(path, source):
 
 
 def plant(name, source, condition, replacement):
-    """Returns a mutant that replaces a Boolean expression. Both expressions are evaluated."""
+    """Returns a mutant that replaces a Boolean expression, or None unless that occurs once. Both expressions are evaluated."""
     matches = list(re.finditer(r'\s+'.join(map(re.escape, condition.split())), source))
     if len(matches) != 1:
-        raise SystemExit(f'{name}: the condition occurs {len(matches)} times; update scope.py')
+        return None
     replacement = replacement.replace('@', f'({condition})')
     return Mutant(name, '', wrap(*matches[0].span(), 3, f'MUTATE("{key_of(name)}", ({replacement}), '))
 

@@ -10,6 +10,7 @@ import pathlib
 import re
 import signal
 import subprocess
+import sys
 import tempfile
 import threading
 
@@ -37,7 +38,11 @@ def find_mutants(root):
                 areas[area] += [m.name for m in found]
     for area, path, title, condition, replacement in scope.PLANTED:
         name = f'{path} planted: {title}'
-        by_path[path].append(mutants.plant(name, (root / path).read_text(), condition, replacement))
+        planted = mutants.plant(name, (root / path).read_text(), condition, replacement)
+        if planted is None:
+            print(f'warning: the condition of "{name}" has changed; update scope.py', file=sys.stderr)
+            continue
+        by_path[path].append(planted)
         areas[f'{area} (planted)'].append(name)
     return areas, {path: mutants.instrument((root / path).read_text(), found) for path, found in by_path.items()}
 
@@ -172,7 +177,7 @@ def read_names(path, areas):
     """Reads one mutant name per line, ignoring comments and indented lines."""
     names = set(re.findall(r'^[^#\s].*', path.read_text(), re.M))
     for name in sorted(names.difference(*areas.values())):
-        print(f'warning: {path.name} names a mutant that no longer exists: {name}')
+        print(f'warning: {path.name} names a mutant that no longer exists: {name}', file=sys.stderr)
     return names
 
 
