@@ -54,7 +54,7 @@ static bool has_majority(const struct cluster *c, uint64_t raft_id, enum raft_me
             self_unverified |= peer->location.self_unverified_ms != 0;
         }
     }
-    verified += self_votes && !self_unverified;
+    verified += self_votes && !self_unverified && is_alive(c, c->raft_id);
     /* With more than two voters, only those verified to be at their committed address count (location.h). */
     return (voters > 2 || raft_node_voters(c->raft) > 2 ? verified : alive) > voters / 2;
 }
