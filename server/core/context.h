@@ -46,7 +46,7 @@ struct core_ports {
     enum ks_contact (*contact)(void *context);
     uint64_t (*state_age_ms)(void *context); /* since a quorum last confirmed the state */
     bool (*repeat_report)(void *context, const struct member_status *status); /* may be NULL */
-    bool (*is_excluded)(void *context);      /* as in cluster.h; optional */
+    bool (*is_excluded)(void *context);                                       /* as in cluster.h; optional */
     /* Bracket the registrations that are served without quorum, as in cluster.h. */
     bool (*unrecorded_begin)(void *context);
     void (*unrecorded_end)(void *context, const char *lost);

@@ -20,6 +20,7 @@ struct member_request {
     struct addr peers[COOP_PEERS_MAX];
     bool peer_mirrors[COOP_PEERS_MAX];
     size_t peer_count;
+    json_t *evicted, *findings; /* NULL below REMOVALS_LEVEL */
 };
 
 static void parse_member(struct op *op, struct call *call)
@@ -51,22 +52,6 @@ static void parse_remove(struct op *op, struct call *call)
         parse_member(op, call);
 }
 
-static json_t *removal_json(const struct member_request *request)
-{
-    char name[ID_TEXT_MAX], range[ADDR_TEXT_MAX];
-    json_t *peers = request->peer_count != 0 ? json_array() : NULL;
-    for (size_t i = 0; i < request->peer_count; i++)
-        json_array_append_new(peers,
-                              json_pack("{s:s, s:b}", "address", addr_format(&request->peers[i], range),
-                                        "propagates", request->peer_mirrors[i]));
-    return json_pack("{s:s, s:s, s:b, s:b, s:b, s:s?, s:I, s:o*}", "group", request->group, "removed",
-                     identity_format(&request->member.identity, name), "was_registered",
-                     request->member.registered, "known", request->member.known, "replaces_keys",
-                     request->replaces_keys, "key_of",
-                     request->key_range.addr.family != 0 ? prefix_format(&request->key_range, range) : NULL,
-                     "others_with_that_key", (json_int_t)request->key_sharers, "peers", peers);
-}
-
 static void add_deleted_groups(json_t *findings, const struct ks_state *state)
 {
     for (size_t i = 0; i < state->policy.removed_count; i++)
@@ -85,16 +70,13 @@ static void on_removed(void *context, const struct apply_result *result)
     request->replaces_keys = result->replaces_keys || (result->err == E_OK && !result->changed &&
                                                        timeline_has_request(result->group, REQUEST_RESET));
     request->member.known |= result->removed > 0; /* by another name in its certificate */
-    if (result->err == E_OK) {
-        const struct ks_state *state = cluster_state(op->cluster);
-        struct barred_record bar = {0};
-        json_t *findings = json_array();
-        reply_json(&op->reply, 200, removal_json(request));
-        if (state->level >= REMOVALS_LEVEL &&
-            bar_table_get(state, result->group->record.id, &request->member.identity, &bar))
-            reply_add(&op->reply, "evicted", removal_effects_report(state, result, &bar, findings));
-        add_deleted_groups(findings, state);
-        reply_add(&op->reply, "findings", findings);
+    const struct ks_state *state = cluster_state(op->cluster);
+    struct barred_record bar;
+    if (result->err == E_OK && state->level >= REMOVALS_LEVEL &&
+        bar_table_get(state, result->group->record.id, &request->member.identity, &bar)) {
+        request->findings = json_array();
+        request->evicted = removal_effects_report(state, result, &bar, request->findings);
+        add_deleted_groups(request->findings, state);
     }
     op_finish(op, result->err);
 }
@@ -122,6 +104,31 @@ static err_t run_remove(struct op *op)
     return cluster_propose(op->cluster, &command, on_removed, op);
 }
 
+static json_t *render_remove(struct op *op)
+{
+    const struct member_request *request = op->data;
+    char name[ID_TEXT_MAX], range[ADDR_TEXT_MAX];
+    json_t *peers = request->peer_count != 0 ? json_array() : NULL;
+    for (size_t i = 0; i < request->peer_count; i++)
+        json_array_append_new(peers,
+                              json_pack("{s:s, s:b}", "address", addr_format(&request->peers[i], range),
+                                        "propagates", request->peer_mirrors[i]));
+    return json_pack("{s:s, s:s, s:b, s:b, s:b, s:s?, s:I, s:o*, s:O*, s:O*}", "group", request->group,
+                     "removed", identity_format(&request->member.identity, name), "was_registered",
+                     request->member.registered, "known", request->member.known, "replaces_keys",
+                     request->replaces_keys, "key_of",
+                     request->key_range.addr.family != 0 ? prefix_format(&request->key_range, range) : NULL,
+                     "others_with_that_key", (json_int_t)request->key_sharers, "peers", peers, "evicted",
+                     request->evicted, "findings", request->findings);
+}
+
+static void close_remove(struct op *op)
+{
+    struct member_request *request = op->data;
+    json_decref(request->evicted);
+    json_decref(request->findings);
+}
+
 static void explain_remove(struct op *op, err_t err)
 {
     const struct ks_state *state = cluster_state(op->cluster);
@@ -145,7 +152,9 @@ const struct op_def op_member_remove = {
     .fields = "by",
     .parse = parse_remove,
     .run = run_remove,
+    .render = render_remove,
     .explain = explain_remove,
+    .close = close_remove,
 };
 
 static err_t run_admit(struct op *op)

@@ -134,7 +134,7 @@ void shell_join_drop(struct sim_server *server);
 void server_init(struct sim *sim, int index);
 bool server_boot(struct sim_server *server);
 void server_crash(struct sim_server *server, bool power, uint64_t back_ms);
-void server_stop(struct sim_server *server, uint64_t back_ms); /* in order */
+void server_stop(struct sim_server *server, uint64_t back_ms);       /* in order */
 void server_revert(struct sim_server *server, const char *snapshot); /* after a power failure */
 void server_close(struct sim_server *server);
 void server_lose(struct sim_server *server);  /* the machine is gone for good */
