@@ -328,7 +328,8 @@ static void test_certificate(const struct ksd_config *config)
     err_t err = x509_trust_open(&trust);
     for (size_t i = 0; i < config->anchor_count && err == E_OK; i++)
         err = anchor_facts_add_to_trust(trust, &config->anchors[i].record);
-    if (err == E_OK && x509_verify_own(trust, config->own, clock_wall_ms(&clock_system) / 1000, NULL, reason) != E_OK)
+    if (err == E_OK &&
+        x509_verify_own(trust, config->own, clock_wall_ms(&clock_system) / 1000, NULL, reason) != E_OK)
         event(OWN_CERT_INVALID, reason);
     x509_trust_free(trust);
 }

@@ -88,7 +88,7 @@ static inline int model_issue(struct model *m, int key, int signer)
     return m->count++;
 }
 
-/* Only the first organization has link certificates and reissued ones, which keeps an agent below its limit. */
+/* Only the first organization has link and reissued certificates, which keeps an agent below its limit. */
 static inline void draw_org(struct draw *d, struct model *m, int org, int tiers)
 {
     unsigned parents = 0, others = m->cas;

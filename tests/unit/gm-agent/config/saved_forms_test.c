@@ -91,7 +91,7 @@ static void the_list_of_a_strange_authority_is_told(void **state)
 {
     struct scene *s = *state;
     struct pki_cert stranger;
-    struct saved_form form = {"of a stranger", "CRL from CN=stranger has no effect", {0}};
+    struct saved_form form = {"of a stranger", "cannot tell which CA the CRL of CN=stranger applies to", {0}};
     static uint8_t der[PKI_CRL_MAX];
     pki_make_ca(&stranger, NULL, "stranger");
     form.file = pki_make_crl(&stranger, NULL, PKI_DAY_S, der);

@@ -59,11 +59,35 @@ static void a_renewed_authority_is_another_by_its_key_and_name(void **state)
     pki_close(&old);
 }
 
+static void an_agent_with_only_the_root_enforces_the_crl_of_a_renewed_key(void **state)
+{
+    (void)state;
+    uint8_t der[PKI_CRL_MAX];
+    char text[X509_TEXT_MAX];
+    struct pki_cert root, old, renewed, server;
+    pki_make_ca(&root, NULL, "Root");
+    pki_make_ca(&old, &root, "Issuing");
+    pki_make_ca(&renewed, &root, "Issuing");
+    pki_make_end(&server, &old, "P-256", "IP:10.1.11.2");
+    struct x509_trust *trust = pki_trust(&root);
+    struct x509_own *own = pki_own(&server, &old);
+    assert_ok(x509_trust_add_crl(trust, pki_make_crl(&renewed, &server, PKI_DAY_S, der)));
+    assert_true(x509_trust_crl_is_ambiguous(trust, text));
+    assert_err(x509_verify_own(trust, own, PKI_NOW_S, NULL, text), E_CERT_REVOKED);
+    x509_own_free(own);
+    x509_trust_free(trust);
+    pki_close(&server);
+    pki_close(&renewed);
+    pki_close(&old);
+    pki_close(&root);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(who_was_let_in_before_is_known_by_a_mark),
         cmocka_unit_test(a_renewed_authority_is_another_by_its_key_and_name),
+        cmocka_unit_test(an_agent_with_only_the_root_enforces_the_crl_of_a_renewed_key),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
