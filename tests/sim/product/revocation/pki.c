@@ -81,6 +81,7 @@ static void issue(struct pki_cert *out, const struct pki_cert *issuer, const cha
                   uint64_t expires_ms)
 {
     const struct pki_cert *signer = issuer != NULL ? issuer : out;
+    pki_need(out != NULL);
     pki_make(out, issuer,
              &(struct pki_plan){.subject = subject,
                                 .key = "P-256",

@@ -136,7 +136,7 @@ bool scenario_retire_shared_key(struct world *w, struct target t)
 /* A site's key in the policy is deleted, the site becomes a branch with its own key, and a rollback follows. */
 bool scenario_retire_host_key(struct world *w, struct target t)
 {
-    if (!ACT(w, set_host_key, t))
+    if (w->party_count == PARTY_MAX || !ACT(w, set_host_key, t))
         return false;
     run_for(w, REGISTER_MS);
     struct party *p = w->parties[w->party_count - 1];
