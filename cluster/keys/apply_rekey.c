@@ -1,5 +1,6 @@
 /* apply_rekey.c - KEYS_MADE, the command that commits a rekey or a group reset from cluster level 2 on. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/keys/apply.h"
 #include "cluster/keys/holders.h"
@@ -160,6 +161,16 @@ static uint32_t causes_of(const struct ks_apply *a, const struct ks_group *group
     return causes != 0 ? causes : 1U << RESET_SENDER_IDS;
 }
 
+/* Returns the number of the last request that the rekey serves. Nobody receives the keys of a reset before its
+ * commit, so it also serves the requests since its draft, unless one of them is for an immediate reset. */
+static uint32_t last_served(const struct ks_apply *a, const struct keys_record *keys,
+                            const struct cmd_keys_made *c)
+{
+    bool serves_all = a->state->level >= RESET_CAUSES_LEVEL && c->is_reset &&
+                      keys->requests[REQUEST_RESET_NOW] <= c->answers;
+    return serves_all ? keys->asked : c->answers;
+}
+
 /* From here on, earlier registrations, TEKs and sender IDs belong to the previous KEK. */
 static void start_reset(struct ks_apply *a, struct ks_group *group, const struct cmd_keys_made *c)
 {
@@ -170,10 +181,9 @@ static void start_reset(struct ks_apply *a, struct ks_group *group, const struct
         add_notice(group, c, a->now_ms);
     holders_clear(a, group);
     a->result->reset_causes = group->record.has_kek ? causes_of(a, group, c) : 0;
-    /* A request that was committed after this reset was drafted stays open, and needs its cause. */
-    bool stays_open =
-        keys->requests[REQUEST_RESET] > c->answers || keys->requests[REQUEST_RESET_NOW] > c->answers;
-    keys->reset_causes &= stays_open ? ~(uint32_t)RESET_PRECAUTIONS : 0;
+    /* A request that stays open keeps its cause. */
+    uint32_t newest = MAX(keys->requests[REQUEST_RESET], keys->requests[REQUEST_RESET_NOW]);
+    keys->reset_causes &= newest > last_served(a, keys, c) ? ~(uint32_t)RESET_PRECAUTIONS : 0;
     keys->reset_obstacle = OBSTACLE_NONE;
     keys->reset_seq = c->rekey.seq;
     keys->reset_generation = c->rekey.generation;
@@ -243,7 +253,7 @@ err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
                            group->holders.unknown ? RESET_UNKNOWN_HOLDERS : RESET_STALE_CREDENTIAL);
     if (rekey->kind == REKEY_INITIAL && !first_keys)
         after_kek_expiry(a, group);
-    keys->made = c->answers;
+    keys->made = last_served(a, keys, c);
     if (c->is_reset && !rekey->has_tek && !tek_follow_is_on(group))
         request_reset_tek(group);
     while (keys->notice_count > 0 && keys->notices[0].until_ms <= a->now_ms)

@@ -37,6 +37,23 @@ static void a_second_removal_follows_the_first_at_once(void **state)
     network_close(n);
 }
 
+static void a_removal_while_a_reset_is_being_signed_needs_no_second_reset(void **state)
+{
+    (void)state;
+    struct network *n = network_open(CLUSTER_LEVEL);
+    events_mark();
+    n->rig->hold_jobs = true;
+    remove_site(n, 0);
+    run(n, TICK_MS);
+    assert_int_equal(n->rig->job_count, 1);
+    remove_site(n, 1);
+    n->rig->hold_jobs = false;
+    run(n, DEADLINE_MS);
+    assert_false(shares_a_key(n, &n->sites[1]));
+    assert_int_equal(events_since(KS_GROUP_RESET), 1);
+    network_close(n);
+}
+
 static void resets_in_a_row_do_not_wait_for_a_notice_slot(void **state)
 {
     (void)state;
@@ -308,6 +325,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(confirmations_end_a_reset_within_seconds),
         cmocka_unit_test(a_second_removal_follows_the_first_at_once),
+        cmocka_unit_test(a_removal_while_a_reset_is_being_signed_needs_no_second_reset),
         cmocka_unit_test(resets_in_a_row_do_not_wait_for_a_notice_slot),
         cmocka_unit_test(a_restarted_server_continues_from_the_committed_step),
         cmocka_unit_test(changes_of_primary_do_not_extend_the_deadline),
