@@ -56,7 +56,9 @@ enum obstacle postponement_find_obstacle(const struct core *core, const struct k
 {
     const struct ks_state *state = core_state(core);
     struct servers servers = {0};
-    add_server(&servers, core_node_id(core), postponement_obstacles(core, core_conditions(core)));
+    /* The primary is ready, so no other condition limits its service. */
+    condition_set conditions = core->policy_loaded ? 0 : CONDITION_BIT(POLICY_PENDING);
+    add_server(&servers, core_node_id(core), postponement_obstacles(core, conditions));
     for (size_t i = 0; i < state->node_count && core->ports.peer_verdict != NULL; i++) {
         const struct peer_verdict *peer = core->ports.peer_verdict(core->ports.context, state->nodes[i].id);
         if (peer != NULL && peer->source == VERDICT_RECEIVED &&
