@@ -180,7 +180,7 @@ static struct ks_group *inheriting_group(struct ks_state *state, const struct ba
 }
 
 /* An inherited bar replaces only a mirrored one. The bar that stays gains any credentials that it lacks. */
-static err_t add_bar(struct ks_apply *a, const struct barred_record *inherited)
+static err_t add_bar(struct ks_apply *a, const struct barred_record *inherited, bool is_withdrawal)
 {
     struct barred_record bar = *inherited, present;
     bool exists = bar_table_get(a->state, bar.group_id, &bar.identity, &present);
@@ -193,7 +193,7 @@ static err_t add_bar(struct ks_apply *a, const struct barred_record *inherited)
             bar.proof_issuer = other->proof_issuer;
         bar_edit_add_credentials(&bar, &other->addr, other->proof_mark);
     }
-    bar_edit_report(a, ks_state_mutable_group(a->state, bar.group_id), &bar, !exists);
+    bar_edit_report(a, ks_state_mutable_group(a->state, bar.group_id), &bar, is_withdrawal && !exists);
     return bar_table_put(a, &bar);
 }
 
@@ -209,6 +209,16 @@ static void replace_heir(struct ks_apply *a, uint32_t from_id, uint32_t to_id)
             ks_write_former(a, former);
         }
     }
+}
+
+/* Whether the group has no keys yet and a single source, as after a renumbering. The only holders concerned
+ * are then those of that source (bars_heir), to whom the bars applied already. */
+static bool only_continues(const struct ks_group *group, const struct bar_lineage *lineages, size_t count)
+{
+    for (const struct bar_lineage *l = lineages; l < lineages + count; l++)
+        if (identity_equal(&l->identity, &group->record.config.identity))
+            return l->count == 1 && !group->record.has_kek;
+    return false;
 }
 
 /* All rows are copied before any is added, because a group can both inherit bars and pass on its own. */
@@ -233,7 +243,8 @@ static err_t inherit_bars(struct ks_apply *a, const struct bar_lineage *lineages
                 replace_heir(a, l->sources[i], inheriting_group(a->state, l)->record.id);
     err_t err = E_OK;
     for (size_t i = 0; i < row_count && err == E_OK; i++)
-        err = add_bar(a, &rows[i]);
+        err = add_bar(a, &rows[i],
+                      !only_continues(ks_state_group(a->state, rows[i].group_id), lineages, count));
     free(rows);
     return err;
 }

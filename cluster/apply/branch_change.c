@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "cluster/access/bars.h"
 #include "cluster/access/compat/level3_branch.h"
 #include "cluster/access/removals.h"
 #include "cluster/access/revoke.h"
@@ -121,7 +122,7 @@ static void report_edit(struct ks_apply *a, const struct branch_record *old, con
     revoke_report(a, NULL, &(struct revoke_scope){.identity = &edit->branch.identity, .no_withdrawal = true});
     struct ks_group *group;
     for (size_t i = 0; (group = ks_state_nth_group(a->state, i)) != NULL; i++)
-        if (withdraws_group(group, old, edit))
+        if (withdraws_group(i < a->state->group_count ? group : bars_heir(a->state, group), old, edit))
             revoke_report(a, group, &(struct revoke_scope){0}); /* Unknown holders may lose access. */
 }
 

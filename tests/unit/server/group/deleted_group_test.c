@@ -1,5 +1,6 @@
 /* deleted_group_test.c - the agents of a deleted or renumbered group keep their keys until a holder loses
  * access, and then drop them within the revocation deadline. */
+#include "storage/record_branch.h"
 #include "tests/unit/server/group/network.h"
 
 /* Each test runs with every combination of these. */
@@ -92,6 +93,41 @@ static void a_deletion_and_its_undo_lose_no_traffic(void **state)
     }
 }
 
+static void add_branch(struct rig *rig, struct addr addr)
+{
+    uint8_t buffer[BRANCH_EDIT_MAX];
+    struct writer w = writer_over(buffer, sizeof(buffer));
+    branch_edit_encode(&w, &(struct branch_edit){.branch = {.identity = identity_from_addr(&addr),
+                                                            .credential = BRANCH_PSK,
+                                                            .groups = {2, rig_g1(rig)->record.id},
+                                                            .group_count = 2}});
+    struct command command = {
+        .type = CMD_BRANCH_CHANGE, .time_ms = rig_wall(rig), .u.branch_change.edits = writer_bytes(&w)};
+    rig_apply(rig, &command, NULL, NULL);
+    assert_int_equal(rig->state.branches.count, 1);
+}
+
+static void after_a_reboot_only_a_new_withdrawal_ends_the_keys_of_a_renumbered_group(void **state)
+{
+    (void)state;
+    for (unsigned variant = RENUMBER; variant <= (RENUMBER | GIKEV2); variant++) {
+        struct network *n = open_variant(variant);
+        bar(n->rig, addr_v4(10, 1, 14, 100));
+        struct command reboot = {.type = CMD_ROLLBACK_SUSPECTED, .time_ms = rig_wall(n->rig)};
+        rig_apply(n->rig, &reboot, NULL, NULL);
+        delete_group(n->rig, variant);
+        run(n, DEADLINE_MS);
+        add_branch(n->rig, addr_v4(10, 1, 14, 101));
+        run(n, DEADLINE_MS);
+        assert_int_equal(events_since(KS_GROUP_RESET), 0);
+        n->sites[0].offline = true;
+        bar(n->rig, addr_v4(10, 1, 14, 102)); /* It may be an unrecorded holder. */
+        pass_deadline(n);
+        assert_false(shares_a_key(n, &n->sites[0]));
+        network_close(n);
+    }
+}
+
 static void a_removal_after_the_deletion_ends_the_keys(void **state)
 {
     (void)state;
@@ -132,6 +168,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_deletion_and_its_undo_lose_no_traffic),
+        cmocka_unit_test(after_a_reboot_only_a_new_withdrawal_ends_the_keys_of_a_renumbered_group),
         cmocka_unit_test(a_removal_after_the_deletion_ends_the_keys),
         cmocka_unit_test(a_deletion_at_any_step_of_an_eviction_ends_the_keys),
     };
