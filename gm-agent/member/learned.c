@@ -70,7 +70,7 @@ struct server_tags learned_server_tags(const struct learned *learned, const stru
     struct server_list configured;
     list_configured(config, &configured);
     server_tags_add_list(&tags, &configured, config->local.addr.family);
-    for (size_t i = 0; i < LEARNED_CLUSTER_MAX && config->learn_servers; i++)
+    for (size_t i = 0; i < LEARNED_CLUSTER_MAX && config->learn_servers && config->state_file[0] != '\0'; i++)
         server_tags_add_list(&tags, &learned->clusters[i], config->local.addr.family);
     return tags;
 }

@@ -46,6 +46,7 @@ static void configure(struct host *host, uint8_t number, bool gikev2)
     host_configure(host, (struct endpoint){addr_v4(10, 1, 30, number), GDOI_PORT}, SIM_GROUP, gikev2);
     c->group = identity_from_number(sim_group_number);
     c->learn_servers = true;
+    strcpy(c->state_file, "simulated"); /* Without one, the agent does not report learned servers. */
     c->datapath.time_attribute = SAT_ATTR_REPLAY_DEFAULT;
     if (secret_set(&c->psk, bytes_of_text(branch_secret)) != E_OK)
         abort();

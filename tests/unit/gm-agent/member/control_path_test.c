@@ -130,6 +130,16 @@ static void a_second_cluster_does_not_displace_the_first(void **state)
     world_close(w);
 }
 
+static void only_servers_that_survive_a_restart_are_reported(void **state)
+{
+    (void)state;
+    struct world *w = with_cluster();
+    assert_int_equal(learned_server_tags(&w->agent.learned, &w->config).count, 1);
+    strcpy(w->config.state_file, "state");
+    assert_int_equal(learned_server_tags(&w->agent.learned, &w->config).count, 2);
+    world_close(w);
+}
+
 static void a_restart_needs_neither_dns_nor_the_configured_server(void **state)
 {
     (void)state;
@@ -214,6 +224,7 @@ int main(void)
         cmocka_unit_test(a_removed_server_is_forgotten),
         cmocka_unit_test(a_server_without_a_quorum_cannot_shorten_the_list),
         cmocka_unit_test(a_second_cluster_does_not_displace_the_first),
+        cmocka_unit_test(only_servers_that_survive_a_restart_are_reported),
         cmocka_unit_test(a_restart_needs_neither_dns_nor_the_configured_server),
         cmocka_unit_test(damaged_or_unrelated_state_is_not_used),
         cmocka_unit_test(a_slow_link_repeats_only_the_first_message),
