@@ -60,6 +60,14 @@ static err_t set_crls(struct policy *policy, size_t at, const struct anchor_reco
     return policy_own_anchors(policy);
 }
 
+static err_t set_index(struct policy *policy, size_t at, const struct crl_index *index)
+{
+    struct anchor_record merged = {.crl = {index->data, index->len}};
+    memcpy(merged.facts.crl_issuers, index->issuers, sizeof(merged.facts.crl_issuers));
+    err_t err = hash_parts(HASH_SHA256, &merged.crl, 1, merged.crl_digest);
+    return err == E_OK ? set_crls(policy, at, &merged) : E_NO_MEMORY;
+}
+
 /* If one set already is the result, its encoding is kept, so a repeated merge changes nothing. */
 static err_t merge_sets(struct policy *policy, size_t at, struct crl_set *held, const struct crl_set *offer,
                         struct crl_notes *notes)
@@ -75,15 +83,45 @@ static err_t merge_sets(struct policy *policy, size_t at, struct crl_set *held, 
             return err;
         is_improved = true;
     }
-    if (!is_improved)
-        return set_crls(policy, at, held->anchor);
-    struct anchor_record merged = {.crl = {held->index.data, held->index.len}};
-    memcpy(merged.facts.crl_issuers, held->index.issuers, sizeof(merged.facts.crl_issuers));
-    err_t err = hash_parts(HASH_SHA256, &merged.crl, 1, merged.crl_digest);
-    return err == E_OK ? set_crls(policy, at, &merged) : E_NO_MEMORY;
+    return is_improved ? set_index(policy, at, &held->index) : set_crls(policy, at, held->anchor);
 }
 
-/* One of the two records is the document's anchor at this position. */
+/* Finds the CRLs whose issuer is in the anchor's file, or has a path to the anchor. */
+static err_t find_inherited(const struct anchor_record *anchor, const struct crl_set *removed,
+                            bool out[CRL_INDEX_CRL_MAX])
+{
+    struct x509_trust *trust = NULL;
+    err_t err = x509_trust_open(&trust);
+    if (err == E_OK)
+        err = x509_trust_add_chain(trust, anchor->cert, anchor->chain);
+    for (size_t i = 0; i < removed->index.count && err == E_OK; i++)
+        out[i] = x509_trust_pki(trust, removed->index.issuers[i]) != 0;
+    if (err == E_OK)
+        err = x509_trust_add_chain(trust, anchor->cert, removed->anchor->cert);
+    if (err == E_OK)
+        err = x509_trust_add_chain(trust, anchor->cert, removed->anchor->chain);
+    for (size_t i = 0; i < removed->index.count && err == E_OK; i++)
+        out[i] = out[i] || x509_trust_reaches(trust, removed->index.issuers[i]);
+    x509_trust_free(trust);
+    return err == E_NO_MEMORY || err == E_CRYPTO ? E_NO_MEMORY
+                                                 : E_OK; /* An unusable anchor can be removed. */
+}
+
+static err_t inherit(struct policy *policy, size_t at, struct crl_set *held, const struct crl_set *removed)
+{
+    bool is_inherited[CRL_INDEX_CRL_MAX] = {0}, is_improved = false;
+    err_t err = find_inherited(held->anchor, removed, is_inherited);
+    for (size_t i = 0; i < removed->index.count && err == E_OK; i++) {
+        if (!is_inherited[i] || !improves(&held->index, &removed->index.crls[i]))
+            continue;
+        err = crl_index_put(&held->index, &removed->index.crls[i], removed->index.issuers[i]);
+        is_improved = true;
+    }
+    return err == E_OK && is_improved ? set_index(policy, at, &held->index) : err;
+}
+
+/* One of the two records is the document's anchor at this position. An offer of another CA is an anchor that
+ * is being removed. */
 static err_t merge_anchor(struct policy *policy, size_t at, const struct anchor_record *held_anchor,
                           const struct anchor_record *offered_anchor, struct crl_notes *notes)
 {
@@ -92,7 +130,8 @@ static err_t merge_anchor(struct policy *policy, size_t at, const struct anchor_
     if (err == E_OK)
         err = open_set(&offer);
     if (err == E_OK)
-        err = merge_sets(policy, at, &held, &offer, notes);
+        err = policy_crl_same_ca(held_anchor, offered_anchor) ? merge_sets(policy, at, &held, &offer, notes)
+                                                              : inherit(policy, at, &held, &offer);
     if (err == E_LIMIT)
         snprintf(notes->rejected, POLICY_TEXT_MAX, "trust anchor %s would exceed %d CRLs or %d entries",
                  policy->anchors[at].name, CRL_INDEX_CRL_MAX, CRL_INDEX_ENTRY_MAX);
@@ -154,6 +193,20 @@ err_t policy_crl_merge_current(struct policy *policy, const struct policy *curre
             if (!both_remain || bytes_equal(cert, committed->cert))
                 err = keep_committed(policy, i, committed, notes);
         }
+    }
+    return err;
+}
+
+err_t policy_crl_merge_removed(struct policy *policy, const struct policy *current, struct crl_notes *notes)
+{
+    err_t err = E_OK;
+    for (size_t k = 0; k < current->anchor_count; k++) {
+        const struct anchor_record *committed = &current->anchors[k];
+        bool loses_crls = committed->crl.len != 0 && !has_certificate(policy, committed->cert);
+        for (size_t i = 0; i < policy->anchor_count && loses_crls; i++)
+            loses_crls = !policy_crl_same_ca(committed, &policy->anchors[i]);
+        for (size_t i = 0; i < policy->anchor_count && loses_crls && err == E_OK; i++)
+            err = merge_anchor(policy, i, &policy->anchors[i], committed, notes);
     }
     return err;
 }

@@ -25,6 +25,9 @@ err_t policy_crl_merge_committed(struct policy *policy, const struct anchor_reco
 /* The same for all anchors of the current policy. */
 err_t policy_crl_merge_current(struct policy *policy, const struct policy *current,
                                struct crl_notes *notes) MUST_USE;
+/* Passes each CRL of a removed anchor to the anchors that still trust its issuer, such as a renewed root. */
+err_t policy_crl_merge_removed(struct policy *policy, const struct policy *current,
+                               struct crl_notes *notes) MUST_USE;
 /* As policy_merge, for a base that was fingerprinted without CRLs. An anchor that both sides have keeps its
  * local CRLs, so call policy_crl_merge_current on the result. */
 err_t policy_crl_merge_edits(struct bytes base, const struct policy *local, const struct policy *cluster,

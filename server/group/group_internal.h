@@ -113,7 +113,8 @@ struct group_manager {
         uint64_t version;
         uint64_t check_ms; /* next expiry check */
         uint64_t expires_s, crl_due_s;
-        char crl_overdue[READINESS_TEXT_MAX]; /* what to report after crl_due_s */
+        uint64_t crl_alarm_s;                 /* when health first reports a CRL as overdue */
+        char crl_overdue[READINESS_TEXT_MAX]; /* what to report from then on */
         uint64_t last_anchor_s;               /* when the last trust anchor expires; 0: not known */
         bool expiry_known;
         uint64_t swept_tag; /* ks_claim_tag at the last revocation check */

@@ -119,6 +119,14 @@ static void check_own_chain(struct core *core, bool warn)
     }
 }
 
+/* A CA may publish a CRL only when the previous one expires, and the timer then has yet to download it. */
+static uint64_t alarm_time_s(const struct crl_summary *crl)
+{
+    enum { GRACE_MAX_S = 1800 }; /* two runs of the CRL timer */
+    uint64_t grace_s = (crl->next_update_s - crl->this_update_s) / 2;
+    return crl->next_update_s + (grace_s < GRACE_MAX_S ? grace_s : GRACE_MAX_S);
+}
+
 static void check_crl(struct core *core, const char *anchor, const struct crl_summary *crl, bool warn)
 {
     char label[LABEL_MAX];
@@ -127,7 +135,8 @@ static void check_crl(struct core *core, const char *anchor, const struct crl_su
     if (crl->next_update_s == 0 || crl->issuer_until_s < now_s) /* An expired CA issues no further CRL. */
         return;
     keep_earliest(&core->manager->trust.crl_due_s, crl->next_update_s);
-    if (core->manager->trust.crl_due_s == crl->next_update_s)
+    keep_earliest(&core->manager->trust.crl_alarm_s, alarm_time_s(crl));
+    if (core->manager->trust.crl_alarm_s == alarm_time_s(crl))
         snprintf(core->manager->trust.crl_overdue, READINESS_TEXT_MAX,
                  "a CRL of trust anchor %.60s expired at %.24s", anchor,
                  time_text_seconds(crl->next_update_s * 1000, time));
@@ -192,6 +201,7 @@ static void check_all(struct core *core, const char *only)
 {
     const struct ks_state *state = core_state(core);
     core->manager->trust.expires_s = core->manager->trust.crl_due_s = core->manager->trust.last_anchor_s = 0;
+    core->manager->trust.crl_alarm_s = 0;
     core->manager->trust.expiry_known = true;
     check_own_chain(core, only == NULL);
     for (size_t i = 0; i < state->anchor_count; i++) {
@@ -240,7 +250,7 @@ uint64_t core_crl_due_s(const struct core *core)
 const char *core_crl_overdue(const struct core *core)
 {
     const struct trust *trust = &core->manager->trust;
-    return trust->crl_due_s != 0 && trust->crl_due_s < core_calendar_s(core) ? trust->crl_overdue : NULL;
+    return trust->crl_alarm_s != 0 && trust->crl_alarm_s < core_calendar_s(core) ? trust->crl_overdue : NULL;
 }
 
 uint64_t core_trust_expires_s(const struct core *core)

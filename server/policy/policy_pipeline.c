@@ -69,20 +69,26 @@ static bool merge(struct policy_draft *draft)
     return draft->outcome == DRAFT_PENDING;
 }
 
-/* A policy that was rebuilt from the history already has the newest CRLs. */
-static bool merge_crls(struct policy_draft *draft)
+static err_t merge_crls_of_same_ca(struct policy_draft *draft, struct crl_notes *notes)
 {
     struct policy *proposed = draft->proposed;
-    struct crl_notes notes = {0};
-    if (draft->author.origin == POLICY_BY_ROLLBACK)
-        return true;
     err_t err = E_OK;
     for (size_t i = 0; proposed != draft->document && i < draft->document->anchor_count && err == E_OK; i++)
-        err = policy_crl_merge_offer(proposed, &draft->document->anchors[i], &notes);
+        err = policy_crl_merge_offer(proposed, &draft->document->anchors[i], notes);
     if (err == E_OK)
-        err = policy_crl_merge_current(proposed, draft->current, &notes);
+        err = policy_crl_merge_current(proposed, draft->current, notes);
     if (err == E_OK && draft->store != NULL)
-        err = policy_outdated_merge_crls(draft->maker.state, draft->store, proposed, &notes);
+        err = policy_outdated_merge_crls(draft->maker.state, draft->store, proposed, notes);
+    return err;
+}
+
+static bool merge_crls(struct policy_draft *draft)
+{
+    struct crl_notes notes = {0};
+    /* An anchor that was rebuilt from the history already has its own newest CRLs. */
+    err_t err = draft->author.origin != POLICY_BY_ROLLBACK ? merge_crls_of_same_ca(draft, &notes) : E_OK;
+    if (err == E_OK)
+        err = policy_crl_merge_removed(draft->proposed, draft->current, &notes);
     /* An edit of ksd.conf proceeds without a rejected CRL, which crl_update.h reports. */
     bool is_request = draft->author.origin == POLICY_BY_REST || draft->author.origin == POLICY_BY_KSCTL;
     if (notes.rejected[0] != '\0' && (is_request || err != E_OK)) {

@@ -302,6 +302,30 @@ static void a_second_root_key_must_be_configured_as_an_anchor(void **state)
     assert_evicted();
 }
 
+/* Each of these anchors trusts the issuing CA. Only the cluster has its CRL. */
+static void a_revocation_survives_every_change_of_anchor(void **state)
+{
+    (void)state;
+    static const char *const anchors[] = {COMPANY(""), "\"issuing.der\"", "\"old.pem\", \"root.der\""};
+    char text[128];
+    pki_close(&impostor);
+    pki_make_ca(&impostor, NULL, "root"); /* the root's previous key */
+    FILE *f = fopen("old.pem", "w");
+    assert_true(f != NULL && PEM_write_X509(f, impostor.x509) && PEM_write_X509(f, root.x509) &&
+                PEM_write_X509(f, issuing.x509));
+    assert_int_equal(fclose(f), 0);
+    save("root.der", pki_der(&root));
+    save("issuing.der", pki_der(&issuing));
+    publish(&issuing, (struct pki_crl_plan){.number = 2, .revoked = &branch});
+    assert_ok(load(COMPANY(BOTH_CRLS)));
+    for (const char *step = "1012120210"; *step != '\0'; step++) {
+        snprintf(text, sizeof(text), "%s, \"partner.der\"", anchors[*step - '0']);
+        assert_ok(load(text));
+        assert_evicted();
+        assert_int_equal(ks_anchor_find(&rig->state, "partner")->crl.len, 0);
+    }
+}
+
 static void a_server_reports_that_its_own_certificate_is_revoked(void **state)
 {
     (void)state;
@@ -534,6 +558,10 @@ static void the_expiry_of_intermediate_cas_members_and_crls_is_reported(void **s
     rig_pass(rig, 70000);
     assert_int_equal(events_since(CRL_OVERDUE), 1);
     assert_int_equal(events_since(KS_GM_CERT_EXPIRES), 1);
+    rig_pass(rig, 900000); /* Health allows for the interval of the CRL timer. */
+    assert_null(core_crl_overdue(rig->core));
+    rig_pass(rig, 900000);
+    assert_non_null(core_crl_overdue(rig->core));
 }
 
 static void the_expiry_of_a_ca_in_the_server_chain_is_reported(void **state)
@@ -558,6 +586,7 @@ int main(void)
         TEST(a_renewed_key_revokes_although_its_name_is_encoded_differently),
         TEST(the_crl_of_an_old_key_is_due_until_the_new_key_continues_it),
         TEST(a_second_root_key_must_be_configured_as_an_anchor),
+        TEST(a_revocation_survives_every_change_of_anchor),
         TEST(a_server_reports_that_its_own_certificate_is_revoked),
         cmocka_unit_test(a_bar_spares_the_same_serial_number_of_another_ca_with_that_name),
         TEST(a_certificate_with_too_many_names_is_refused),
