@@ -127,12 +127,23 @@ static void merge_group(struct merge *merge, const struct group_config *local,
 
 /* ---- Other items, which are taken whole from one side, and the merge itself ---- */
 
+/* At PKI_LEVEL, an unedited file adds its intermediate CAs. A base that 0.4.0 recorded matches neither side,
+ * because its hash covers a CRL. */
+static bool only_adds_chain(const struct policy_edit *pair)
+{
+    const struct anchor_record *local = pair->before.anchor, *cluster = pair->after.anchor;
+    return pair->part == POLICY_ANCHOR && local != NULL && cluster != NULL && local->chain.len != 0 &&
+           cluster->chain.len == 0 && bytes_equal(local->cert, cluster->cert);
+}
+
 static void merge_item(struct merge *merge, const struct policy_edit *pair)
 {
     static const char both[] = "was changed both locally and in the cluster";
     char peer[PREFIX_TEXT_MAX];
     union policy_item item = policy_diff_item(pair);
     enum choice choice = choose(merge, *pair);
+    if (choice == CONFLICT && only_adds_chain(pair))
+        choice = USE_LOCAL;
     if (choice != CONFLICT)
         policy_add(merge->result, pair->part, choice == USE_LOCAL ? pair->before : pair->after);
     else if (pair->part == POLICY_GROUP && pair->before.group == NULL)

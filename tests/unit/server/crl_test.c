@@ -6,6 +6,8 @@
 #include "api/http/http_server.h"
 #include "base/text/hex.h"
 #include "cluster/access/bars.h"
+#include "cluster/policy/policy_crl_merge.h"
+#include "cluster/policy/policy_fingerprint.h"
 #include "cluster/state/ks_anchor.h"
 #include "cluster/state/ks_claim.h"
 #include "proto/crypto/crl_index.h"
@@ -242,6 +244,29 @@ static void a_revocation_that_the_upgrade_interrupted_is_completed(void **state)
     assert_int_equal(events_since(KS_GM_CERT_REVOKED), 1);
     assert_int_equal(rig->applied[CMD_MEMBER_REVOKED], 0);
     teardown(state);
+}
+
+/* 0.4.0 stored and fingerprinted an anchor with its CRLs and without its intermediate CAs. */
+static void an_unedited_file_does_not_conflict_with_a_base_of_level_4(void **state)
+{
+    (void)state;
+    assert_ok(load(COMPANY(BOTH_CRLS)));
+    struct anchor_record anchor = file->anchors[0].record;
+    struct policy *local = policy_of_anchors(&anchor, 1), *merged;
+    anchor.chain.len = 0;
+    struct policy *cluster = policy_of_anchors(&anchor, 1);
+    struct policy_text *conflicts;
+    uint8_t *base;
+    size_t len;
+    assert_ok(policy_fingerprint(cluster, &base, &len));
+    assert_ok(policy_crl_merge_edits((struct bytes){base, len}, local, cluster, &merged, &conflicts));
+    assert_int_equal(conflicts->count, 0);
+    assert_true(bytes_equal(merged->anchors[0].chain, pki_der(&issuing)));
+    policy_free(merged);
+    policy_free(cluster);
+    policy_free(local);
+    free(conflicts);
+    free(base);
 }
 
 /* Turns the impostor into the issuing CA's new key. Its name has another ASN.1 string type. */
@@ -583,6 +608,7 @@ int main(void)
         cmocka_unit_test(the_upgrade_describes_anchors_without_a_policy_change),
         cmocka_unit_test(a_certificate_that_was_revoked_before_the_upgrade_stays_revoked),
         cmocka_unit_test(a_revocation_that_the_upgrade_interrupted_is_completed),
+        TEST(an_unedited_file_does_not_conflict_with_a_base_of_level_4),
         TEST(a_renewed_key_revokes_although_its_name_is_encoded_differently),
         TEST(the_crl_of_an_old_key_is_due_until_the_new_key_continues_it),
         TEST(a_second_root_key_must_be_configured_as_an_anchor),
