@@ -289,6 +289,7 @@ static uint64_t wake_ms(const struct agent *agent)
 {
     uint64_t at_ms = MIN(agent->datapath.retry_ms, agent->succession.query_ms);
     at_ms = MIN(at_ms, agent->ike.protocol->wake_ms(&agent->ike));
+    at_ms = MIN(at_ms, gm_time_wake_ms(&agent->time));
     at_ms = MIN(at_ms, tek_table_next_ms(&agent->keys.teks, agent->env.now_ms));
     if (!gm_phase_is_in_round(agent->phase))
         at_ms = MIN(at_ms, agent->reports.due_ms);
@@ -320,7 +321,7 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
         gm_keys_advance(&agent->keys);
         gm_ike_expire_sa(&agent->ike);
         dispatch(agent, event);
-        gm_time_on_key_used(&agent->time, agent->keys.teks.out_spi);
+        gm_time_advance(&agent->time);
         /* Until the member registers, it keeps saving the clock that it restored from the state file. */
         if (agent->time.window_ms != 0 || !agent->keys.registered)
             time_mark_update(&agent->learned.time, &agent->time.clock, &agent->time.key_times,

@@ -1,10 +1,15 @@
 #include "gm-agent/member/gm_time.h"
 
+#include <sys/param.h>
+
 #include "gm-agent/datapath/packet/time_check.h"
 
 _Static_assert((int)KEY_TIMES_MAX >= TEK_TABLE_MAX + POLICY_TEK_MAX, "no installed TEK is forgotten");
 
-enum { REJECTION_REPORT_GAP_MS = 10000 }; /* between reports that rejected packets cause */
+enum {
+    REJECTION_REPORT_GAP_MS = 10000, /* between reports that rejected packets cause */
+    RELEASE_MARGIN_MS = 500,         /* for transit times and for installing a key */
+};
 
 uint64_t gm_time_lead_us(const struct gm_time *time)
 {
@@ -42,6 +47,14 @@ static int64_t set_clock(struct gm_time *time, uint64_t server_us, bool is_lower
     return step_us;
 }
 
+/* If the rekey was merely delayed, as a retransmission is, the other members received it age_ms ago. Returns
+ * when its key must be installed for their first packets, or TIME_NEVER if that moment has passed. */
+static uint64_t release_deadline_ms(const struct group_policy *policy, uint64_t age_ms, uint64_t now_ms)
+{
+    uint64_t delay_ms = 1000 * (uint64_t)policy->activation_s;
+    return age_ms <= delay_ms ? now_ms + delay_ms - MIN(delay_ms, age_ms + RELEASE_MARGIN_MS) : TIME_NEVER;
+}
+
 void gm_time_on_policy(struct gm_time *time, const struct group_policy *policy, enum gm_source source,
                        uint64_t requested_ms)
 {
@@ -60,6 +73,9 @@ void gm_time_on_policy(struct gm_time *time, const struct group_policy *policy, 
         key_times_note(&time->key_times, time->keys->teks.entries[i].tek.spi, false);
     for (size_t i = 0; i < policy->tek_count; i++)
         withheld |= key_times_note(&time->key_times, policy->teks[i].spi, withhold);
+    if (withheld)
+        time->release_ms =
+            MIN(gm_time_wake_ms(time), release_deadline_ms(policy, age_us / 1000, time->env->now_ms));
     time->withholds_key |= withheld;
     /* If the outbound key is ahead, this rekey probably replaces it, and a report speeds that up. */
     if (withheld || (can_verify && gm_time_lead_us(time) != 0))
@@ -93,6 +109,18 @@ int64_t gm_time_on_answer(struct gm_time *time, const struct report_answer *answ
 void gm_time_on_key_used(struct gm_time *time, uint32_t spi)
 {
     if (key_times_get(&time->key_times, spi).withheld)
+        release_keys(time);
+}
+
+uint64_t gm_time_wake_ms(const struct gm_time *time)
+{
+    return time->withholds_key ? time->release_ms : TIME_NEVER;
+}
+
+void gm_time_advance(struct gm_time *time)
+{
+    gm_time_on_key_used(time, time->keys->teks.out_spi);
+    if (time->env->now_ms >= gm_time_wake_ms(time))
         release_keys(time);
 }
 

@@ -12,6 +12,7 @@ struct gm_time {
     uint32_t window_ms; /* 0 if the group has no time-based anti-replay */
     struct key_times key_times;
     bool withholds_key;      /* A new TEK is kept from the data path until the pseudotime is confirmed. */
+    uint64_t release_ms;     /* That wait ends at this time, because other members may then send with it. */
     uint64_t next_report_ms; /* the earliest time at which rejected packets cause another report */
 };
 
@@ -24,6 +25,8 @@ void gm_time_on_policy(struct gm_time *time, const struct group_policy *policy, 
 int64_t gm_time_on_answer(struct gm_time *time, const struct report_answer *answer);
 /* Releases a withheld key without waiting for an answer, because this member or another sends with it. */
 void gm_time_on_key_used(struct gm_time *time, uint32_t spi);
+void gm_time_advance(struct gm_time *time); /* releases a withheld key that is needed now */
+uint64_t gm_time_wake_ms(const struct gm_time *time);
 void gm_time_on_rejected_packets(struct gm_time *time);
 
 #endif

@@ -16,10 +16,27 @@ enum {
      * request_timeout_s for each server. */
     BACK_MS = 100000,
     DELETED_MS = 30000, /* until all have heard that the keys before are deleted */
+    CAUGHT_UP_MS = 1500, /* from a late rekey to the first packet under its key */
     SHOWN_MS = 1500,    /* until every server has applied what was decided */
 };
 
 /* ---- who can be asked ---- */
+
+/* All copies of the rekey that a key's turn waits for were lost on the way to the member. */
+static bool has_missed(const struct sim_member *m, const struct sim_push *push)
+{
+    return push->lost[m->index] && !push->came[m->index] && m->sim->now_ms >= push->at_ms + push->awaited_ms;
+}
+
+/* It has missed a rekey, and no registration has told it since. */
+static bool is_behind(const struct sim_member *m)
+{
+    const struct sim *sim = m->sim;
+    for (size_t i = sim->push_count; i-- > 0 && sim->pushes[i].seq > m->told_seq;)
+        if (has_missed(m, &sim->pushes[i]))
+            return true;
+    return false;
+}
 
 /* A G-IKEv2 rekey has arrived once all of its fragments have. */
 static void gikev2_fate(struct sim *sim, int member, struct bytes datagram, bool came)
@@ -37,6 +54,8 @@ static void gikev2_fate(struct sim *sim, int member, struct bytes datagram, bool
 
 void traffic_fate(struct sim *sim, int member, struct bytes datagram, bool came)
 {
+    if (is_behind(&sim->members[member]))
+        sim->members[member].behind_ms = sim->now_ms;
     if (sim->members[member].config.gikev2) {
         gikev2_fate(sim, member, datagram, came);
         return;
@@ -60,22 +79,6 @@ void traffic_registered(struct sim_member *m)
         sim->pushes[i].came[m->index] = sim->pushes[i].lost[m->index] = false;
         sim->pushes[i].fragments[m->index] = 0;
     }
-}
-
-/* All copies of the rekey that a key's turn waits for were lost on the way to the member. */
-static bool has_missed(const struct sim_member *m, const struct sim_push *push)
-{
-    return push->lost[m->index] && !push->came[m->index] && m->sim->now_ms >= push->at_ms + push->awaited_ms;
-}
-
-/* It has missed a rekey, and no registration has told it since. */
-static bool is_behind(const struct sim_member *m)
-{
-    const struct sim *sim = m->sim;
-    for (size_t i = sim->push_count; i-- > 0 && sim->pushes[i].seq > m->told_seq;)
-        if (has_missed(m, &sim->pushes[i]))
-            return true;
-    return false;
 }
 
 /* A server that was cut off gave it keys of before. It is asked again if a new beginning calls who holds that KEK, once it had time to
@@ -264,6 +267,9 @@ static bool check_pair(struct sim *sim, unsigned a, unsigned b, const struct sim
     const struct sim_member *from = &sim->members[a], *to = &sim->members[b];
     if (reads(&keys[b], keys[a].out) || is_late(from))
         return true;
+    /* The outage of a member that has missed an activation ends with the first packet after the rekey. */
+    if (!sure && to->behind_ms != 0 && sim->now_ms < to->behind_ms + CAUGHT_UP_MS)
+        member_unknown_spi(&sim->members[b], keys[a].out);
     SIM_CHECK(sim, "traffic", !sure, "member %u (%s) sends on %08x, which member %u (%s) has not", a,
               member_kind(from), keys[a].out, b, member_kind(to));
     return false;

@@ -257,6 +257,12 @@ void member_datagram(struct sim_member *m, const struct addr *from, bool cast, s
                                       .datagram = datagram});
 }
 
+void member_unknown_spi(struct sim_member *m, uint32_t spi)
+{
+    if (m->router == NULL)
+        step(m, &(struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI, .spi = spi});
+}
+
 void member_keys(const struct sim_member *m, struct sim_keys *out)
 {
     struct datapath_state state;

@@ -41,6 +41,7 @@ struct sim_member {
     bool outdated;          /* its keys are of a server that was cut off and did not know the newest rekey */
     uint64_t outdated_ms;   /* since then */
     uint64_t away_until_ms; /* without a network, now or before */
+    uint64_t behind_ms;     /* when it last lacked a rekey that was already active */
     uint64_t paused_until_ms;
     uint64_t shown;                  /* hash of its keys, as traced */
     bool lacks_ppk;                  /* The group requires one, so it must never get keys. */
@@ -54,6 +55,7 @@ void member_init(struct sim *sim, int index);
 void member_start(struct sim_member *member);
 void member_restart(struct sim_member *member);
 void member_clear(struct sim_member *member); /* by its operator */
+void member_unknown_spi(struct sim_member *member, uint32_t spi); /* It has dropped a packet with that SPI. */
 void member_datagram(struct sim_member *member, const struct addr *from, bool cast, struct bytes datagram);
 /* Without a network for so long; asleep: its programs stand still, too. */
 void member_lose(struct sim_member *member, uint64_t for_ms, bool asleep);

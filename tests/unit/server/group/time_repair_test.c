@@ -26,6 +26,8 @@ struct site {
     struct esp_path path;
     struct clock clock;
     uint64_t mono_ms, wake_ms;
+    uint64_t deaf_until_ms; /* Datagrams from the server are lost until then. */
+    bool is_mute;           /* Datagrams to the server are lost. */
     unsigned starts; /* without a state file */
 };
 
@@ -65,7 +67,7 @@ static void step(struct network *n, struct site *site, struct agent_event event)
     struct datapath_state state;
     for (bool more = true; more;) {
         agent_step(&site->agent, &event, site->mono_ms, &effects);
-        for (size_t i = 0; i < effects.send_count && !n->server_paused; i++)
+        for (size_t i = 0; i < effects.send_count && !n->server_paused && !site->is_mute; i++)
             rig_in(n->rig, &site->config.local, (struct bytes){effects.sends[i].data, effects.sends[i].len});
         if (effects.compute) {
             job = effects.job;
@@ -117,10 +119,12 @@ static void tick(struct network *n, uint64_t ms)
         site->mono_ms += ms;
         if (site->wake_ms <= site->mono_ms)
             step(n, site, (struct agent_event){.kind = AGENT_EVENT_TIMER});
-        for (; !n->server_paused; step(n, site, event)) {
+        while (!n->server_paused) {
             rig_settle(n->rig);
             if (!rig_out(n->rig, &site->config.local, buffer, &event.datagram))
                 break;
+            if (site->mono_ms >= site->deaf_until_ms)
+                step(n, site, event);
         }
     }
 }
@@ -373,6 +377,26 @@ static void claim_time(struct network *n, struct site *site, int64_t ahead_ms)
     rig_settle(n->rig);
 }
 
+/* A retransmitted rekey carries an old time, and no report can confirm that it was only delayed. */
+static void a_retransmitted_rekey_is_installed_before_others_send_with_it(void **state)
+{
+    (void)state;
+    for (uint64_t lost_copies = 1; lost_copies <= 2; lost_copies++) {
+        struct network *n = network_open(lost_copies);
+        struct site *site = &n->sites[0];
+        const struct group_record *group = &rig_g1(n->rig)->record;
+        uint32_t old_spi = site->agent.keys.teks.out_spi;
+        struct command rekey = {
+            .type = CMD_KEYS_ASKED, .time_ms = rig_wall(n->rig), .u.keys_asked = {group->id, REQUEST_REKEY}};
+        site->is_mute = true;
+        site->deaf_until_ms = site->mono_ms + 1000 * (lost_copies * group->config.retransmit_s - 1);
+        rig_apply(n->rig, &rekey, NULL, NULL);
+        assert_all_talk(n, 60000);
+        assert_int_not_equal(site->agent.keys.teks.out_spi, old_spi);
+        network_close(n);
+    }
+}
+
 static void a_lying_member_causes_one_replacement_and_moves_no_clock(void **state)
 {
     (void)state;
@@ -427,6 +451,7 @@ int main(void)
         cmocka_unit_test(members_that_keep_running_lose_nothing_to_a_pause),
         cmocka_unit_test(a_restart_does_not_reopen_the_window),
         cmocka_unit_test(drift_needs_no_rekey),
+        cmocka_unit_test(a_retransmitted_rekey_is_installed_before_others_send_with_it),
         cmocka_unit_test(a_lying_member_causes_one_replacement_and_moves_no_clock),
         cmocka_unit_test(a_lead_that_is_not_repaired_is_reported),
         cmocka_unit_test(older_agents_are_made_to_register_or_sent_a_rekey),
