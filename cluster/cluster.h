@@ -39,7 +39,7 @@ struct uv_loop_s;
 
 struct cluster_options {
     const char *data_dir; /* created with mode 0700 if it is missing */
-    /* An existing directory outside data_dir that lasts until the next reboot. A single server records its
+    /* An existing directory outside data_dir that lasts until the next reboot. The server records its
      * log position there, to detect a rollback (rollback/history.h). NULL disables that detection. */
     const char *mark_dir;
     const char *node_key_file; /* 64 hex digits, mode 0600 or stricter; created if it is missing */

@@ -5,7 +5,7 @@
 #
 # The caller sets: NETLAB (prefix of namespace names), NETLAB_DIR (configs, logs, pids, data), NETLAB_BIN (ksd, gm-agent, ksctl), and
 # if it wants them NETLAB_CROWD (a prefix within 10.1.0.0/16 with more members, see netlab_crowd), NETLAB_IKE (more ike settings; %N
-# stands for the key server's number), NETLAB_GROUP (more group settings), NETLAB_OWNER (alias of each loopback device).
+# stands for the key server's number), NETLAB_GROUP (more group settings), NETLAB_TRANSFORM (of a cluster's group), NETLAB_OWNER (alias of each loopback device).
 # Everything is made here and taken down by netlab_down; nothing outside the namespaces is touched.
 
 # json_test [JQ_OPTION...] FILTER: prints the filter's results for the JSON on standard input, and succeeds if the last one is neither false
@@ -182,7 +182,7 @@ netlab_ksd_cluster_conf() {
     addr=$(netlab_ks_net "$n").2
     mkdir -p "$NETLAB_DIR/ks$n.data"
     if [ "$n" = 1 ]; then
-        netlab_ksd_conf 1 aes256-sha256 "${2:-7200}" "${3:-86400}"
+        netlab_ksd_conf 1 "${NETLAB_TRANSFORM:-aes256-sha256}" "${2:-7200}" "${3:-86400}"
         echo "cluster = { listen = \"$addr\"; priority = 100; };" >> "$NETLAB_DIR/ksd1.conf"
         return
     fi

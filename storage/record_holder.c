@@ -70,4 +70,8 @@ void holders_record_fields(struct codec *c, struct holders_record *r)
     codec_bool(c, &r->unknown);
     codec_bool(c, &r->overflowed);
     codec_u64(c, &r->withdrawn_ms);
+    if (codec_tail(c, codec_omit_below(c, HISTORY_LEVEL, r->seqs_unknown))) {
+        codec_bool(c, &r->seqs_unknown);
+        codec_require(c, r->seqs_unknown);
+    }
 }

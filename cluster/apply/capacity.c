@@ -148,6 +148,15 @@ static err_t check_id_share(struct ks_apply *a, const struct ks_group *group, co
     return refuse(a, is_member ? CAPACITY_TOO_FREQUENT : CAPACITY_IDS_RESERVED, E_AGAIN);
 }
 
+/* An agent that is rekeyed over its IKE SA needs a new one to receive the bridge key after all servers have
+ * rebooted. It gets no IDs, and continues with those that it has. */
+static bool keeps_own_ids(const struct ks_state *state, const struct ks_group *group,
+                          const struct cmd_member_admitted *c)
+{
+    return state->level >= HISTORY_LEVEL && sender_ids_are_lost(group) && c->protocol.gikev2 &&
+           c->peer_level >= PEER_KEEPS_SIDS;
+}
+
 err_t capacity_allocate(struct ks_apply *a, struct ks_group *group, const struct cmd_member_admitted *c,
                         struct capacity_grant *out)
 {
@@ -155,11 +164,14 @@ err_t capacity_allocate(struct ks_apply *a, struct ks_group *group, const struct
     err_t err = out->previous == NULL ? check_new_slot(a, group, c) : E_OK;
     if (err != E_OK)
         return err;
-    if (sender_ids_are_lost(group))
+    if (sender_ids_are_lost(group)) {
         sender_ids_reclaim(group, a->now_ms); /* The last TEK that used the lost IDs may have expired. */
+        if (a->state->level >= HISTORY_LEVEL)
+            ks_write_group(a, group);
+    }
     if (out->previous != NULL && timeline_holds_kek(group, &out->previous->record))
         out->draws = out->previous->record.draws;
-    if (is_receiver(a->state, c->protocol, c->registered.sid_request))
+    if (is_receiver(a->state, c->protocol, c->registered.sid_request) || keeps_own_ids(a->state, group, c))
         return E_OK;
     err = choose_id_count(a, group, c, out);
     if (err == E_OK && a->state->level >= ADMIT_LEVEL)

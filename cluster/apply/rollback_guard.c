@@ -6,6 +6,9 @@
 #include "cluster/keys/holders.h"
 #include "cluster/keys/sender_ids.h"
 
+_Static_assert(ROLLBACK_REBOOT_S *ROLLBACK_SIDS_PER_S > 1 << 15,
+               "rollback/history.c relies on all IDs being lost");
+
 /* Skipping may use up at most half of all IDs. If it would need more, all IDs are marked as lost instead. */
 static void skip_sender_ids(struct ks_group *group, uint32_t unrecorded_s)
 {
@@ -44,14 +47,19 @@ static void guard_group(struct ks_apply *a, struct ks_group *group, const struct
 {
     if (!group->has_keys || !group->record.has_kek)
         return;
+    group->holders.seqs_unknown = a->state->level >= HISTORY_LEVEL;
     holders_set_unknown(a, group);
     if (c->rolled_back && group->pushing)
         apply_push_abandon(a, group); /* Its sequence number has been used. */
     /* Members reject a rekey whose number they have seen. They also register again when they notice a gap, so
      * nothing is skipped after an ordinary reboot. */
     bool may_have_rekeyed = c->rolled_back || c->unknown_s > ROLLBACK_REBOOT_S;
-    if (may_have_rekeyed && !group->pushing && group->record.seq <= UINT32_MAX - 2U * ROLLBACK_SEQ_JUMP)
+    if (may_have_rekeyed && !group->pushing && group->record.seq <= UINT32_MAX - 2U * ROLLBACK_SEQ_JUMP) {
         group->record.seq += ROLLBACK_SEQ_JUMP;
+        if (a->state->level >=
+            HISTORY_LEVEL) /* A server that loads this state finds no rekey with that number. */
+            group->rekey = (struct rekey_record){0};
+    }
     if (c->rolled_back) /* The rollback is certain, not merely possible. */
         rollback_guard_replace_keys(a->state, group);
     else

@@ -1,5 +1,5 @@
-/* rollback_guard.h - prevents the reuse of numbers and keys that a single server may have issued before its
- * disk was rolled back (docs/design/decisions/0022-single-server-rollback.md).
+/* rollback_guard.h - prevents the reuse of numbers and keys that the servers may have issued before their
+ * disks were rolled back (docs/design/decisions/0022-single-server-rollback.md).
  *
  * Two members with one sender ID would send the same nonces under one key. IDs are assigned in sequence, so
  * more are skipped than the server could have assigned in the unrecorded period. If too few remain, they are
@@ -12,7 +12,6 @@
 
 enum {
     ROLLBACK_SIDS_PER_S = 64,    /* bound on the rate at which one group assigns sender IDs */
-    ROLLBACK_REBOOT_S = 600,     /* An ordinary reboot takes no longer. */
     ROLLBACK_SEQ_JUMP = 1 << 20, /* bound on the unrecorded rekeys of one group */
 };
 

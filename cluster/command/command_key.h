@@ -45,8 +45,9 @@ struct cmd_keys_made {
     bool is_reset;
     struct bytes final_message;
 };
-/* A single key server commits this before it serves members, so that it does not reuse sequence numbers or
- * sender IDs from a period that its disk does not cover. */
+enum { ROLLBACK_REBOOT_S = 600 }; /* An ordinary reboot takes no longer. */
+/* A leader for whose log too few servers vouch commits this first, so that the cluster does not reuse
+ * sequence numbers or sender IDs from a period that the log does not cover. */
 struct cmd_rollback_suspected {
     bool rolled_back;   /* The data directory was rolled back. */
     uint32_t unknown_s; /* the length of that period; UINT32_MAX: unknown */

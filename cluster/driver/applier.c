@@ -127,6 +127,7 @@ static err_t apply_entries(struct cluster *c, uint64_t target, struct store_txn 
             return err;
         state_check_on_entry_done(c);
         c->applied_index = index;
+        history_on_applied(c, entry->term);
         store_set_applied(txn, index, entry->term);
     }
     return store_error(txn);
@@ -158,16 +159,14 @@ static err_t apply_transaction(struct cluster *c, uint64_t target)
 void applier_run(struct cluster *c)
 {
     uint64_t target;
-    while (!node_has_failed(c) && (target = raft_node_applicable(c->raft)) > c->applied_index) {
-        history_mark(c, target); /* records the index for rollback detection, before any reply */
+    while (!node_has_failed(c) && history_check_applied(c) &&
+           (target = raft_node_applicable(c->raft)) > c->applied_index) {
         err_t err = apply_transaction(c, target);
         if (err != E_OK) {
             fatal_stop(c, err, "cannot apply a log entry");
             return;
         }
     }
-    /* After a suspected rollback, the call above records nothing until CMD_ROLLBACK_SUSPECTED is applied. */
-    history_mark(c, c->applied_index);
     cluster_clock_floor(&c->time.clock, c->state.cluster.time_ms, node_mono_ms(c));
 }
 

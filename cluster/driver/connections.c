@@ -32,7 +32,9 @@ static void on_raft_message(struct cluster *c, struct peer *peer, struct bytes b
     err_t err = raft_node_receive(c->raft, node_mono_ms(c), peer->raft_id, body, snapshot, &update);
     if (err == E_OK && node_is_leader(c))
         peer->answered_ms = node_mono_ms(c);
-    if (err != E_CORRUPT && err != E_LIMIT) /* Such a message is dropped, as if it had been lost. */
+    if (err == E_STALE)
+        history_retire(c);
+    else if (err != E_CORRUPT && err != E_LIMIT) /* Such a message is dropped, as if it had been lost. */
         raft_update_process_or_fail(c, err, &update);
 }
 

@@ -9,13 +9,12 @@
 /* True if this server has everything that it needs to serve, and has applied all that is committed. */
 static bool has_caught_up(const struct cluster *c)
 {
-    if (!c->has_data_key || !c->state.initialised || !node_knows_primary(c) ||
+    if (!c->has_data_key || !c->state.initialised || !node_knows_primary(c) || !history_is_settled(c) ||
         c->replication->updates.installing || (node_has_peer_port(c) && c->transport == NULL))
         return false;
     if (node_is_leader(c))
         return c->applied_index >= c->term_start_index && c->time.clock.trust == CLOCK_SET &&
-               (node_has_peer_port(c) || node_is_self(c, c->state.cluster.primary_id)) &&
-               history_is_settled(c);
+               (node_has_peer_port(c) || node_is_self(c, c->state.cluster.primary_id));
     const struct peer *leader = peers_leader(c);
     return leader != NULL && leader->leads && c->applied_index >= leader->commit_index &&
            node_own_row(c) != NULL;
@@ -66,6 +65,7 @@ static bool has_disk_work(const struct cluster *c)
 static void step_components(struct cluster *c)
 {
     connections_watch_leader(c);
+    history_step(c); /* Its mark must precede any reply and any change to the log on disk. */
     if (snapshots_prepare_install(c)) {
         unrecorded_on_applied(c, c->state.cluster.time_ms);
         snapshots_install(c);

@@ -34,7 +34,7 @@ void forwarded_on_message(struct cluster *c, const uint8_t from[NODE_ID_LEN], st
     uint64_t request = read_u64(&r);
     const struct node_record *sender = ks_state_node(&c->state, from);
     bool is_new = r.err == E_OK && sender != NULL && request > sender->request;
-    if (is_new && node_is_leader(c) && accept_command(c, from, body) == E_OK)
+    if (is_new && node_is_settled_leader(c) && accept_command(c, from, body) == E_OK)
         proposals_flush(c);
 }
 
@@ -49,7 +49,7 @@ void forwarded_tick(struct cluster *c, uint64_t now_ms)
     for (size_t i = 0; i < queue->count && err == E_OK; i++) {
         struct forward *forward = pending_forward(c, i);
         forwarding_retransmit(c, forward, now_ms);
-        if (node_is_leader(c))
+        if (node_is_settled_leader(c))
             err = accept_command(c, c->node_id, (struct bytes){forward->message, forward->len});
     }
 }

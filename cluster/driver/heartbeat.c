@@ -22,6 +22,7 @@ enum heartbeat_flag {
     SENDER_CLOCK_SET = 4,  /* Its cluster time comes from a leader (enum clock_trust). */
     SENDER_CLOCK_KEPT = 8, /* That time survived a restart. With neither flag, it is a guess. */
     SENDER_ROLLED_BACK = 16,
+    SENDER_INTACT = 32,        /* history_is_intact; sent by builds of HISTORY_LEVEL and above */
     SENDER_MOVING = 64,        /* It is configured with an address that is not committed yet. */
     SENDER_LACKS_QUORUM = 128, /* It leads, but has not heard from a majority recently. */
 };
@@ -47,6 +48,7 @@ static uint8_t own_flags(const struct cluster *c)
                      (c->time.clock.trust == CLOCK_SET ? SENDER_CLOCK_SET : 0) |
                      (c->time.clock.trust == CLOCK_KEPT ? SENDER_CLOCK_KEPT : 0) |
                      (CLUSTER_IS(c, ROLLED_BACK) ? SENDER_ROLLED_BACK : 0) |
+                     (history_is_intact(c) ? SENDER_INTACT : 0) |
                      (own_address_is_moving(c) ? SENDER_MOVING : 0) |
                      (confirmed_leader_lacks_quorum(c) ? SENDER_LACKS_QUORUM : 0));
 }
@@ -138,6 +140,16 @@ static uint64_t earliest_sent_ms(const struct peer *peer, bool sends_echoes, uin
     return peer->heard_ms - MIN((uint64_t)delay_ms, peer->heard_ms - peer->connected_ms);
 }
 
+/* An older build does not say whether it is intact. It counts as intact if it already had a leader's time
+ * when it connected, or has been connected while this server was ready. */
+static bool is_intact(const struct cluster *c, const struct peer *peer, const struct heartbeat *beat)
+{
+    if (beat->build_level >= HISTORY_LEVEL)
+        return (beat->flags & SENDER_INTACT) != 0;
+    return (beat->flags & (SENDER_CLOCK_SET | SENDER_ROLLED_BACK)) == SENDER_CLOCK_SET &&
+           (!peer->has_heartbeat || peer->intact || cluster_ready(c));
+}
+
 /* Measurements that an older build does not send read as zeros. */
 static void record_status(struct peer *peer, const struct heartbeat *beat)
 {
@@ -189,6 +201,7 @@ void heartbeat_on_message(struct cluster *c, struct peer *peer, struct bytes bod
     if (decode(&beat, body) != E_OK)
         return;
     peer->heard_ms = node_mono_ms(c);
+    peer->intact = is_intact(c, peer, &beat);
     record_status(peer, &beat);
     peer_verdicts_on_heartbeat(c, peer, beat.version >= 6 ? &beat.verdict : NULL);
     location_on_heartbeat(c, peer, beat.location_report, (beat.flags & SENDER_MOVING) != 0);
@@ -199,6 +212,7 @@ void heartbeat_on_message(struct cluster *c, struct peer *peer, struct bytes bod
     }
     if (node_has_failed(c))
         return;
+    history_on_heartbeat(c, peer);
     if (beat.version >= 2)
         adjust_clock(c, peer, &beat);
     if ((beat.flags & SENDER_HEALTHY) != 0 && !location_is_suspect(c, peer))

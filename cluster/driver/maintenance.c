@@ -109,7 +109,7 @@ static bool queue_leader_command(struct cluster *c)
     bool lacks_ca = (node_has_peer_port(c) || c->options.needs_ca) && c->state.ca.cert_len == 0;
     if (c->state.initialised && !lacks_ca && !next_primary(c, primary)) {
         membership_step(c);
-        return node_is_leader(c) && (queue_level_increase(c) || history_propose(c));
+        return node_is_leader(c) && queue_level_increase(c);
     }
     struct command command = {.time_ms = cluster_now_ms(c)};
     err_t err = E_OK;
@@ -146,6 +146,7 @@ void maintenance_step(struct cluster *c)
         peer_list_refresh(c);
     if (node_is_leader(c) && c->applied_index >= c->term_start_index && may_set_cluster_time(c))
         cluster_clock_lead(&c->time.clock, node_mono_ms(c));
+    history_step(c); /* It may have waited for the time. */
     timekeeper_step(c, c->rollback->history.mark != NULL);
     update_own_row(c);
     removal_request_step(c);
@@ -155,8 +156,7 @@ void maintenance_step(struct cluster *c)
     ca_rotation_step(c);
     if (node_has_peer_port(c) && c->transport == NULL && c->state.ca.cert_len != 0 && !node_has_failed(c))
         open_first_node_ports(c);
-    bool may_decide =
-        node_is_leader(c) && c->applied_index >= c->term_start_index && c->time.clock.trust == CLOCK_SET;
+    bool may_decide = node_is_established_leader(c) && c->applied_index >= c->term_start_index;
     if (may_decide && !c->pending.maintenance && queue_leader_command(c)) {
         c->pending.maintenance = true;
         proposals_flush(c);

@@ -52,8 +52,6 @@ void side_effects_run(struct cluster *c, const struct command *command, const st
         return;
     if (type == CMD_STATE_MARK)
         state_check_on_applied(c);
-    if (type == CMD_ROLLBACK_SUSPECTED)
-        history_on_applied(c);
     if (type == CMD_NODE_SET || type == CMD_NODE_REMOVE || type == CMD_JOIN_TOKEN_USED)
         peers_mark_stale(c);
     if (type == CMD_NODE_REMOVE && node_is_self(c, command->u.node_remove.id))

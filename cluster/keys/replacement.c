@@ -16,8 +16,8 @@ enum {
 
 uint32_t replacement_seq_skip(const struct ks_state *state, const struct ks_group *group)
 {
-    bool may_have_forgotten =
-        state->level >= HOLDERS_LEVEL && group->holders.unknown && state->node_count <= 1;
+    bool may_have_forgotten = state->level >= HOLDERS_LEVEL && group->holders.unknown &&
+                              (state->node_count <= 1 || group->holders.seqs_unknown);
     return may_have_forgotten && group->record.seq < UINT32_MAX - 2 * (uint32_t)SEQ_SKIP ? SEQ_SKIP : 0;
 }
 

@@ -26,7 +26,7 @@ enum {
     REPLACEMENT_KEEP_MS_MAX = 60000,
 };
 
-/* How many sequence numbers a group reset may skip. A single server that has rebooted may have forgotten
+/* How many sequence numbers a group reset may skip. Servers that have all rebooted may have forgotten
  * rekeys (cluster/apply/rollback_guard.c), and members would discard a notice that reuses one of their
  * numbers. */
 uint32_t replacement_seq_skip(const struct ks_state *state, const struct ks_group *group);

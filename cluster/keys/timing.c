@@ -109,7 +109,10 @@ uint64_t timing_tek_renewal_ms(const struct group_record *r, const struct tek_re
 
 uint64_t timing_kek_renewal_ms(const struct group_record *r)
 {
-    return kek_end_ms(&r->kek) - 1000 * (uint64_t)lead_s(&r->config, KEK_LEAD_S, r->kek.lifetime_s);
+    /* After an outage, only a rekey can replace a TEK whose sender IDs are lost without interrupting traffic
+     * (sender_ids.h), so the KEK must outlive every such TEK. */
+    uint32_t tek_s = r->config.sid_bits != 0 && r->delivery_kbps != 0 ? r->config.tek_lifetime_s : 0;
+    return kek_end_ms(&r->kek) - 1000 * (uint64_t)lead_s(&r->config, KEK_LEAD_S + tek_s, r->kek.lifetime_s);
 }
 
 uint64_t timing_before_delivery_ms(const struct ks_group *group, uint64_t renewal_ms, uint32_t lifetime_s)

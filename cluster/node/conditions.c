@@ -21,8 +21,10 @@ void conditions_replace(struct cluster *c, condition_set conditions)
     c->conditions = conditions;
     if (cluster_ready(c) == previously_ready)
         return;
-    if (!c->was_ready)
+    if (!c->was_ready) {
         peers_mark_stale(c); /* The node table is now current, and replaces the list in peers_file.h. */
+        peers_request_heartbeat(c); /* It now vouches for the history, so another server may restart. */
+    }
     c->was_ready = true;
     if (cluster_ready(c) && c->transport != NULL) /* Peer certificates can now be checked in full. */
         raft_transport_recheck_peers(c->transport);
@@ -45,6 +47,8 @@ static condition_set stored_state_defect(const struct cluster *c)
         return CONDITION_BIT(MOVED);
     if (!c->has_data_key || !c->state.initialised || node_own_row(c) == NULL)
         return CONDITION_BIT(NO_STATE);
+    if (c->lost_entries)
+        return CONDITION_BIT(LOST_ENTRIES);
     return (c->was_diverged ? CONDITION_BIT(WAS_DIVERGED) : 0) |
            (c->store_rebuilt ? CONDITION_BIT(STORE_REBUILT) : 0) |
            (c->time.same_boot ? 0 : CONDITION_BIT(REBOOTED));

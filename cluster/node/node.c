@@ -75,9 +75,14 @@ bool node_is_leader(const struct cluster *c)
     return c->phase != NODE_OPENED && !node_has_failed(c) && raft_node_is_leader(c->raft);
 }
 
+bool node_is_settled_leader(const struct cluster *c)
+{
+    return node_is_leader(c) && c->settled_term == raft_node_term(c->raft);
+}
+
 bool node_is_established_leader(const struct cluster *c)
 {
-    return node_is_leader(c) && raft_node_commit(c->raft) >= c->term_start_index &&
+    return node_is_settled_leader(c) && raft_node_commit(c->raft) >= c->term_start_index &&
            c->time.clock.trust == CLOCK_SET;
 }
 

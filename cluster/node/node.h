@@ -53,6 +53,7 @@ struct cluster {
     uint64_t raft_id;
     bool joined;            /* It had peers at startup, so it is not creating the cluster. */
     bool store_rebuilt;     /* The state may be older than it was before this start. */
+    bool lost_entries;      /* At startup, the log lacked an entry that this server had stored. */
     bool open_error_logged; /* for options.error_logged */
     struct cluster_loop *loop;
     struct raft_node *raft;
@@ -68,6 +69,7 @@ struct cluster {
     bool has_data_key;         /* A server that joins receives it from a peer. */
     uint64_t applied_index;
     uint64_t term_start_index; /* the end of the log when this server last became the leader */
+    uint64_t settled_term;     /* the last term in which it checked the history (rollback/history.h) */
     uint32_t level_heard;      /* a peer's cluster level, if this build does not support it */
     uint32_t level_refused;    /* see struct cluster_status */
 
@@ -97,6 +99,7 @@ bool node_is_self(const struct cluster *c, const uint8_t id[NODE_ID_LEN]);
 const struct node_record *node_own_row(const struct cluster *c); /* in the node table, or NULL */
 bool node_knows_primary(const struct cluster *c);                /* false in a new or restored cluster */
 bool node_is_leader(const struct cluster *c);
+bool node_is_settled_leader(const struct cluster *c); /* It has checked the history, and accepts commands. */
 /* True if followers can also rely on this leader's commit index and time. Until the first entry of its term
  * is committed, its commit index may predate the election, and a follower would serve outdated keys. */
 bool node_is_established_leader(const struct cluster *c);

@@ -74,6 +74,7 @@ struct peer {
     uint64_t healthy_ms; /* the last one in which it was fit to be the primary */
     uint64_t applied_index, commit_index;
     bool leads;       /* It is an established leader (node.h). */
+    bool intact;      /* It cannot have forgotten a log entry (rollback/history.h). */
     bool rolled_back; /* It has retired this node ID. */
     uint32_t level;   /* its highest cluster level; reset by a reconnection or this server's election */
     uint8_t version[BUILD_VERSION_LEN];         /* zeros if unknown */

@@ -94,7 +94,7 @@ err_t raft_node_persisted(struct raft_node *node, uint64_t now_ms, struct raft_n
 err_t raft_node_installed(struct raft_node *node, uint64_t now_ms, struct raft_node_update *update) MUST_USE;
 err_t raft_node_timeout(struct raft_node *node, uint64_t now_ms, struct raft_node_update *update) MUST_USE;
 /* A message of a peer; snapshot: the stream that came with it, empty if none (copied). A malformed one is
- * E_CORRUPT and changes nothing. */
+ * E_CORRUPT and changes nothing. So does E_STALE: the leader lacks an entry that is committed here. */
 err_t raft_node_receive(struct raft_node *node, uint64_t now_ms, uint64_t from, struct bytes body,
                         struct bytes snapshot, struct raft_node_update *update) MUST_USE;
 /* The configuration entry at index was applied. */
@@ -165,6 +165,8 @@ bool raft_node_is_other_voter(const struct raft_node *node, uint64_t id);
 void raft_node_promised(const struct raft_node *node, struct promise *out);
 /* What its disk has of that, to compare with what others remember: the last entry is the log's, whoever has it too. */
 void raft_node_kept(const struct raft_node *node, struct promise *out);
+/* The last entry that is on disk, or zeros while a snapshot is replacing the log. */
+struct promise raft_node_stored(const struct raft_node *node);
 enum raft_purpose {
     RAFT_FOR_LEADING,   /* entries, a snapshot or a handover; also a malformed message */
     RAFT_FOR_ELECTING,  /* a request for a vote, or its answer */

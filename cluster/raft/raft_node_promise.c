@@ -31,6 +31,14 @@ void raft_node_kept(const struct raft_node *node, struct promise *out)
     put_entry(node, entry_log_last(&node->log), out);
 }
 
+struct promise raft_node_stored(const struct raft_node *node)
+{
+    struct promise stored = {0};
+    if (!node->raft.snapshot.installing)
+        put_entry(node, node->raft.last_stored, &stored);
+    return stored;
+}
+
 void raft_node_promised_by(const struct raft_node *node, struct bytes body, struct promise *out)
 {
     struct raft_message message;

@@ -41,6 +41,18 @@ static bool contradicts(const struct raft_node *node, const struct raft_install_
     return m->last_index <= node->raft.commit_index && ours != NULL && ours->term != m->last_term;
 }
 
+/* A current leader has another entry where ours is committed only if a majority was rolled back. */
+static bool replaces_committed(const struct raft_node *node, const struct raft_append_entries *m)
+{
+    for (uint64_t i = 0; i <= m->n_entries && m->prev_log_index + i <= node->raft.commit_index; i++) {
+        uint64_t index = m->prev_log_index + i, term = i == 0 ? m->prev_log_term : m->entries[i - 1].term;
+        const struct raft_node_entry *ours = entry_log_at(&node->log, index);
+        if (ours != NULL ? ours->term != term : index == node->snapshot.index && node->snapshot.term != term)
+            return m->term >= raft_current_term(&node->raft) && !node->raft.snapshot.installing;
+    }
+    return false;
+}
+
 /* Messages of leaders alone; the answers to others have no such gaps. */
 static int refused_by_term(const struct raft_node *node, const struct raft_message *m)
 {
@@ -127,6 +139,10 @@ err_t raft_node_receive(struct raft_node *node, uint64_t now_ms, uint64_t from, 
     if (node->pending_count == RAFT_PENDING_MAX && append) {
         raft_message_close(&message); /* the disk is behind: the peer sends it again */
         return E_LIMIT;
+    }
+    if (append && replaces_committed(node, &message.append_entries)) {
+        raft_message_close(&message);
+        return E_STALE;
     }
     if (append) {
         cut_append(node, &message.append_entries);

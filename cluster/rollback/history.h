@@ -1,26 +1,39 @@
-/* history.h - detects a rollback on a single voter, which has no peer to notice one and would reissue sender
- * IDs and sequence numbers. The server compares its log with a mark outside the data directory (log_mark.c).
- * If the mark is ahead, rollback is certain; if there is none from this boot, rollback is possible. In both
- * cases the server commits ROLLBACK_SUSPECTED (cluster/apply/rollback_guard.c) before it becomes ready. */
+/* history.h - decides whether the log can lack commands that were once committed, as it does after all
+ * servers start from disk snapshots (docs/design/decisions/0022-single-server-rollback.md).
+ *
+ * A server is intact if it cannot have forgotten an entry: it has been ready since it started, or its log has
+ * the entry that its mark (log_mark.h) names. Every commit reached a majority, so half of the voters, if they
+ * are intact, vouch for the history. A new leader that lacks them commits ROLLBACK_SUSPECTED
+ * (cluster/apply/rollback_guard.h) before any other command, and no server is ready until it has. */
 #ifndef CLUSTER_ROLLBACK_HISTORY_H
 #define CLUSTER_ROLLBACK_HISTORY_H
 
-#include "cluster/cluster.h"
+#include "cluster/node/peers.h"
 #include "cluster/rollback/log_mark.h"
 
 struct history {
-    struct log_mark *mark;                   /* NULL if the file could not be opened or is not configured */
-    struct log_position marked, found;       /* at startup: the mark, and the end of the log */
-    struct cmd_rollback_suspected suspicion; /* the command to commit if the log may be incomplete */
-    bool proposed;
-    bool settled;     /* The log was complete, or ROLLBACK_SUSPECTED has been applied. */
-    bool rolled_back; /* The mark was ahead of the log, so the rollback is certain. */
+    struct log_mark *mark;             /* NULL if the file could not be opened or is not configured */
+    struct log_position marked, found; /* at startup: the mark, and the end of the log */
+    struct log_position stored;        /* what this process last wrote to the mark */
+    struct log_position applied;       /* the last applied entry */
+    uint64_t found_ms;                 /* the cluster time of the last applied command from before startup */
+    bool intact;
+    bool proposed;                           /* ROLLBACK_SUSPECTED awaits its result. */
+    struct cmd_rollback_suspected suspicion; /* its content */
+    bool rolled_back;                        /* This process has committed it for a certain rollback. */
 };
 
-err_t history_open(struct cluster *c) MUST_USE;       /* once the log, the state and the clock are loaded */
-bool history_propose(struct cluster *c);              /* on the leader; true if a command was queued */
-void history_on_applied(struct cluster *c);           /* after ROLLBACK_SUSPECTED is applied */
-void history_mark(struct cluster *c, uint64_t index); /* sets the mark; precedes that entry's replies */
-bool history_is_settled(const struct cluster *c);     /* The server is not ready until this is true. */
+err_t history_open(struct cluster *c) MUST_USE; /* once the log, the state and the clock are loaded */
+/* Updates the mark, and accepts the history or proposes ROLLBACK_SUSPECTED. */
+void history_step(struct cluster *c);
+bool history_is_intact(const struct cluster *c);
+bool history_is_settled(const struct cluster *c);          /* The server is not ready until this is true. */
+void history_on_applied(struct cluster *c, uint64_t term); /* after each entry */
+
+/* A server that was absent while the majority was rolled back has applied entries that the cluster has lost.
+ * It retires its node ID when Raft or one of these checks finds that. */
+void history_retire(struct cluster *c);
+bool history_check_applied(struct cluster *c); /* false if the last applied entry has been replaced */
+void history_on_heartbeat(struct cluster *c, const struct peer *peer);
 
 #endif

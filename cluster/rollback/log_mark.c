@@ -22,6 +22,9 @@ struct log_mark {
     uint8_t boot[CLOCK_BOOT_LEN];
     uint8_t node_id[NODE_ID_LEN];
     _Atomic uint64_t index, term;
+    /* Earlier releases leave the following unchanged, so each repeats the index to which it belongs. */
+    _Atomic uint64_t checksum_index, lost_index;
+    _Atomic uint32_t checksum;
 };
 _Static_assert(sizeof(struct log_mark) <= PAGE_LEN, "the mark fits in one page");
 
@@ -61,7 +64,8 @@ err_t log_mark_open(struct log_mark **out, const char *dir, const uint8_t node_i
     struct log_mark *mark = page;
     if (memcmp(mark->magic, magic, MAGIC_LEN) == 0 && memcmp(mark->boot, boot, CLOCK_BOOT_LEN) == 0 &&
         memcmp(mark->node_id, node_id, NODE_ID_LEN) == 0) {
-        *marked = (struct log_position){atomic_load(&mark->term), atomic_load(&mark->index)};
+        *marked = (struct log_position){mark->term, mark->index,
+                                        mark->checksum_index == mark->index ? mark->checksum : 0};
     } else {
         memset(page, 0, PAGE_LEN);
         memcpy(mark->boot, boot, CLOCK_BOOT_LEN);
@@ -73,11 +77,25 @@ err_t log_mark_open(struct log_mark **out, const char *dir, const uint8_t node_i
     return E_OK;
 }
 
-/* The index is stored first, so a process killed in between leaves a mark that is too low, never too high. */
+/* A process that is killed in between leaves no position, never a wrong one. */
 void log_mark_set(struct log_mark *mark, struct log_position position)
 {
+    atomic_store(&mark->term, 0);
     atomic_store(&mark->index, position.index);
+    atomic_store(&mark->checksum, position.checksum);
+    atomic_store(&mark->checksum_index, position.index);
+    atomic_store(&mark->lost_index, 0);
     atomic_store(&mark->term, position.term);
+}
+
+void log_mark_set_lost(struct log_mark *mark)
+{
+    atomic_store(&mark->lost_index, mark->index);
+}
+
+bool log_mark_is_lost(const struct log_mark *mark)
+{
+    return mark->lost_index == mark->index;
 }
 
 void log_mark_close(struct log_mark *mark)

@@ -129,6 +129,15 @@ static void on_rollback_saved(struct cluster *c, err_t err)
         fatal_stop(c, err, "cannot record the disk rollback");
 }
 
+void promises_retire(struct cluster *c)
+{
+    raft_node_silence(c->raft, true);
+    cluster_save(c, ROLLED_BACK_FILE, bytes_of_text("this id is silent for good"), on_rollback_saved);
+    conditions_set(c, CONDITION_BIT(ROLLED_BACK), true);
+    pending_cancel_all(c);
+    peers_request_heartbeat(c);
+}
+
 static void check_own_disk(struct cluster *c, const struct peer *peer, const struct promise *ours)
 {
     struct promise disk;
@@ -138,14 +147,10 @@ static void check_own_disk(struct cluster *c, const struct peer *peer, const str
     raft_node_kept(c->raft, &disk);
     if (promise_is_kept(ours, &disk))
         return;
-    raft_node_silence(c->raft, true);
     event(KS_FORGOT, (unsigned long long)disk.entry_index, (unsigned long long)disk.term,
           hex_text(id, peer->id, SHOWN_LEN), (unsigned long long)ours->entry_index,
           (unsigned long long)ours->term);
-    cluster_save(c, ROLLED_BACK_FILE, bytes_of_text("this id is silent for good"), on_rollback_saved);
-    conditions_set(c, CONDITION_BIT(ROLLED_BACK), true);
-    pending_cancel_all(c);
-    peers_request_heartbeat(c);
+    promises_retire(c);
 }
 
 void promises_on_heartbeat(struct cluster *c, const struct peer *peer, const struct promise *theirs,

@@ -36,6 +36,7 @@ struct peer_promise promises_of(const struct cluster *c, const uint8_t id[NODE_I
 /* Call this before counting the vote or acknowledgement that carries the promise. */
 void promises_record(struct cluster *c, const uint8_t id[NODE_ID_LEN], const struct promise *promise);
 void promises_update_vote(struct cluster *c); /* decides whether this server abstains from elections */
+void promises_retire(struct cluster *c);      /* permanently stops taking part under this node ID */
 /* A heartbeat carries the peer's own promise, and what the peer recorded of this server's. */
 void promises_on_heartbeat(struct cluster *c, const struct peer *peer, const struct promise *theirs,
                            const struct promise *ours);

@@ -3,10 +3,10 @@
  *
  * Each file calls only those listed before it:
  *
- *   log_mark  A file outside the data directory holds the last log position on which a reply depended.
- *   history   A single server has no peers, so it compares its log with that mark.
+ *   log_mark  A file outside the data directory holds the position of the last stored entry.
  *   promises  Peers record each other's terms, votes and acknowledged entries. A server whose disk lacks one
  *             retires its node ID, and returns under a new one (services/rejoin.h).
+ *   history   If too few servers can vouch for the log, the leader protects the keys before it serves.
  *   clone     Of two servers with one node ID, only the original takes part in Raft. */
 #ifndef CLUSTER_ROLLBACK_ROLLBACK_H
 #define CLUSTER_ROLLBACK_ROLLBACK_H

@@ -128,6 +128,20 @@ static void note_listed_teks(struct gm_keys *keys, const struct group_policy *po
     tek_table_note_seq(&keys->teks, policy, keys->server_lists_teks ? keys->seq : TEK_SEQ_UNKNOWN);
 }
 
+bool gm_keys_supply_sids(const struct gm_keys *keys, struct group_policy *policy)
+{
+    if (policy->sid_count != 0 || !group_policy_has_counter_mode(policy))
+        return true;
+    /* Another member may have the same IDs for any other TEK. */
+    for (size_t i = 0; i < policy->tek_count; i++)
+        if (tek_is_counter_mode(&policy->teks[i]) && !tek_table_has(&keys->teks, &policy->teks[i]))
+            return false;
+    policy->sid_bits = keys->sid_bits;
+    policy->sid_count = keys->sid_count;
+    memcpy(policy->sids, keys->sids, sizeof(policy->sids));
+    return keys->sid_count != 0;
+}
+
 void gm_keys_install_registration(struct gm_keys *keys, const struct group_policy *policy, uint32_t seq,
                                   uint8_t server_level)
 {

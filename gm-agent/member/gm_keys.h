@@ -72,5 +72,7 @@ void gm_keys_keep_valid(struct gm_keys *keys, const struct valid_teks *valid); /
 /* Activates and expires the keys that are due. */
 void gm_keys_advance(struct gm_keys *keys);
 void gm_keys_clear(struct gm_keys *keys);
+/* Completes a registration that lacks sender IDs with the member's own. False: it has none for those TEKs. */
+bool gm_keys_supply_sids(const struct gm_keys *keys, struct group_policy *policy);
 
 #endif

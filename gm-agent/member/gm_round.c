@@ -213,6 +213,10 @@ static struct gm_outcome accept_offer(struct agent *agent, const struct group_po
     const char *why = overtaken ? NULL : why_outdated(agent, policy, seq);
     if (why != NULL && (agent->phase == GM_CONNECTING || !gm_servers_note_outdated(&agent->servers, seq)))
         return refusal(E_AGAIN, STUCK_NOWHERE, "the key server is out of date", why, "");
+    if (agent->config->gikev2 && agent->ike.gikev2_attempt.build.level >= PEER_KEEPS_SIDS &&
+        !gm_keys_supply_sids(&agent->keys, &agent->ike.gikev2_content.policy)) /* the same as policy */
+        return refusal(E_AGAIN, STUCK_REFUSED, "no sender ID", "the key server is replacing the group's keys",
+                       "");
     why = gm_keys_refuse_unsupported(&agent->keys, policy);
     if (why != NULL)
         return refusal(E_UNSUPPORTED, STUCK_POLICY, "unsupported policy", why, "");

@@ -8,7 +8,8 @@ _Static_assert((int)KEY_TIMES_MAX >= TEK_TABLE_MAX + POLICY_TEK_MAX, "no install
 
 enum {
     REJECTION_REPORT_GAP_MS = 10000, /* between reports that rejected packets cause */
-    RELEASE_MARGIN_MS = 500,         /* for transit times and for installing a key */
+    RELEASE_MARGIN_MS = 100,         /* for transit times and for installing a key */
+    ANSWER_MS = 500,                 /* A withheld key waits at least this long for the answer to a report. */
 };
 
 uint64_t gm_time_lead_us(const struct gm_time *time)
@@ -47,12 +48,18 @@ static int64_t set_clock(struct gm_time *time, uint64_t server_us, bool is_lower
     return step_us;
 }
 
-/* If the rekey was merely delayed, as a retransmission is, the other members received it age_ms ago. Returns
- * when its key must be installed for their first packets, or TIME_NEVER if that moment has passed. */
-static uint64_t release_deadline_ms(const struct group_policy *policy, uint64_t age_ms, uint64_t now_ms)
+/* If the rekey was merely delayed, as a retransmission is, the other members received it age_ms ago, and its
+ * key must be installed before their activation delay ends. */
+static void plan_release(struct gm_time *time, const struct group_policy *policy, uint64_t age_ms)
 {
     uint64_t delay_ms = 1000 * (uint64_t)policy->activation_s;
-    return age_ms <= delay_ms ? now_ms + delay_ms - MIN(delay_ms, age_ms + RELEASE_MARGIN_MS) : TIME_NEVER;
+    time->release_ms = gm_time_wake_ms(time);
+    time->withholds_key = true;
+    if (age_ms + RELEASE_MARGIN_MS + ANSWER_MS > delay_ms)
+        return;
+    uint64_t wait_ms = delay_ms - age_ms - RELEASE_MARGIN_MS;
+    time->release_ms = MIN(time->release_ms, time->env->now_ms + wait_ms);
+    gm_reports_expedite(time->reports, time->env->now_ms + (wait_ms - ANSWER_MS) / 2);
 }
 
 void gm_time_on_policy(struct gm_time *time, const struct group_policy *policy, enum gm_source source,
@@ -74,9 +81,7 @@ void gm_time_on_policy(struct gm_time *time, const struct group_policy *policy, 
     for (size_t i = 0; i < policy->tek_count; i++)
         withheld |= key_times_note(&time->key_times, policy->teks[i].spi, withhold);
     if (withheld)
-        time->release_ms =
-            MIN(gm_time_wake_ms(time), release_deadline_ms(policy, age_us / 1000, time->env->now_ms));
-    time->withholds_key |= withheld;
+        plan_release(time, policy, age_us / 1000);
     /* If the outbound key is ahead, this rekey probably replaces it, and a report speeds that up. */
     if (withheld || (can_verify && gm_time_lead_us(time) != 0))
         gm_keys_report_soon(time->keys);

@@ -23,7 +23,9 @@ enum peer_level {
     PEER_ENTRIES = 3,  /* takes deny entries, 256 entries, and messages of 32 kB (gdoi/entry_list.h) */
     PEER_MODES = 4,    /* follows the group's mode, and keeps its ACL across POLICY_FORM_STANDARD rekeys */
     PEER_CONFIRMS = 5, /* confirms the steps of a key replacement (group/key_status.h) */
-    PEER_LEVEL = PEER_CONFIRMS, /* ours */
+    PEER_KEEPS_SIDS =
+        6, /* keeps its sender IDs if a G-IKEv2 registration brings none for the TEKs that it has */
+    PEER_LEVEL = PEER_KEEPS_SIDS, /* ours */
 };
 
 struct vendor_build {

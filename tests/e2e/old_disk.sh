@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # One of three key servers is put back to an older disk and started, as after a snapshot of its machine. It serves nobody from its first
 # contact on, says so, comes back by itself as a new server, and votes. While the others have no quorum it stays silent. Members notice nothing.
+# Before that, all three boot from snapshots, and no AES-GCM nonce repeats.
 set -u
 E2E=qod
 . "$(dirname "$0")/../lib/e2e.sh"
@@ -27,7 +28,30 @@ put_back() { rm -rf "$NETLAB_DIR/ks3.data" && cp -a "$NETLAB_DIR/copy" "$NETLAB_
 says() { netlab_in ks3 curl -s http://127.0.0.1:8480/readyz | jq -r .reason | grep -q "$1"; }
 shows_it() { netlab_ksctl 1 cluster status | grep -q 'rolled back'; }
 
-e2e_start_three
+signal_all() { cat "$NETLAB_DIR"/ksd[123].pid | xargs kill "-$1"; }
+sends_with_new_id() { # GM TARGET
+    netlab_stop "gm$1"
+    netlab_start_gm "$1"
+    netlab_wait 30 netlab_registered "$1" && netlab_in "h$1" ping -q -c 60 -i 0.01 -w 10 "$2"
+}
+
+NETLAB_TRANSFORM=aes256-gcm16 e2e_start_three
+require "packets are captured" netlab_capture wire wan any
+signal_all STOP
+for n in 1 2 3; do cp -a "$NETLAB_DIR/ks$n.data" "$NETLAB_DIR/snapshot$n"; done
+signal_all CONT
+check "gm1 gets a sender ID that the snapshots lack" sends_with_new_id 1 192.168.14.10
+for n in 1 2 3; do
+    netlab_stop "ksd$n" KILL
+    rm -r "/dev/shm/quorate-$(cat "$NETLAB_DIR/ks$n.data/node.id").mark" "$NETLAB_DIR/ks$n.data"
+    mv "$NETLAB_DIR/snapshot$n" "$NETLAB_DIR/ks$n.data"
+done
+for n in 1 2 3; do netlab_start "ksd$n" "ks$n" "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd$n.conf"; done
+for n in 1 2 3; do require "server $n boots from its snapshot" netlab_wait 30 netlab_api $n /readyz; done
+check "gm2 gets a sender ID from the reverted cluster" sends_with_new_id 2 192.168.13.10
+netlab_stop wire INT
+check "no nonce was sent twice" e2e_nonces_are_new "$NETLAB_DIR/wire.pcap"
+
 require "packets pass" netlab_in h1 ping -q -c 3 -i 0.05 -W 3 192.168.14.10
 netlab_start ping h1 ping -i 0.1 192.168.14.10
 

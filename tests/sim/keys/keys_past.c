@@ -1,6 +1,8 @@
 /* keys_past.c - the disk of a lone key server: the process is restarted, the machine is rebooted, and a copy of the data directory is put back,
  * with or without the mark that tells how far the log had got (cluster/rollback/log_mark.c). What a server does at its start is done here as
  * cluster/rollback/history.c does it. */
+#include <sys/param.h>
+
 #include "cluster/keys/sender_ids.h"
 #include "tests/sim/keys/keys_sim.h"
 
@@ -81,7 +83,7 @@ static void doubt(struct sim *s)
     struct past *p = &s->past;
     struct command c = {.type = CMD_ROLLBACK_SUSPECTED};
     c.u.rollback_suspected = (struct cmd_rollback_suspected){
-        .rolled_back = p->marked, .unknown_s = (uint32_t)((s->now_ms - p->stamp_ms) / 1000 + 1)};
+        .rolled_back = p->marked, .unknown_s = (uint32_t)(MAX(s->now_ms / 1000 - p->stamp_ms / 1000, 1))};
     if (strcmp(s->plant, "skip") == 0)
         c.u.rollback_suspected.unknown_s = 30; /* whenever it is */
     if (strcmp(s->plant, "past") != 0)
@@ -127,7 +129,12 @@ static void stop(struct sim *s, uint64_t for_ms)
     for (size_t i = 0; i < MEMBERS; i++) /* nobody could have let them in meanwhile */
         if (s->members[i].waits_since_ms != 0)
             s->members[i].waits_since_ms += for_ms;
-    if (for_ms > MISSED_MS || group_of(s)->pushing || timeline_reset_end_ms(group_of(s)) > s->now_ms)
+    const struct tek_record *tek = timeline_at(group_of(s), s->now_ms).newest;
+    /* However long the outage is, it loses no traffic while the newest TEK lasts. */
+    bool keys_last = tek != NULL && tek_end_ms(tek) > p->up_ms + SETTLE_MS &&
+                     kek_end_ms(&group_of(s)->record.kek) > p->up_ms + SETTLE_MS;
+    if ((for_ms > MISSED_MS && !keys_last) || group_of(s)->pushing ||
+        timeline_reset_end_ms(group_of(s)) > s->now_ms)
         keep_quiet(s, SETTLE_MS);
     if (for_ms > MISSED_MS &&
         group_of(s)->pushing) /* members hear of that key so far apart, and count its life from then */

@@ -7,6 +7,7 @@
 #include "cluster/node/conditions.h"
 #include "cluster/replication/replication.h"
 #include "proto/group/rekey_bundle.h"
+#include "tests/sim/product/operator.h"
 #include "tests/sim/product/sim.h"
 
 int check_member_by_identity(const struct sim *sim, const struct identity *identity)
@@ -163,7 +164,10 @@ static void on_rekey(struct sim_server *s, const struct cmd_rekey *r, const stru
     bool pushes = r->kind != REKEY_INITIAL;
     /* Since level 2 each rekey but the first has a number of its own, also one that members come for. */
     bool counts = pushes || (group->has_keys && sim->push_count > 0);
-    SIM_CHECK(sim, "I2", r->seq == sim->group_seq + counts, "sequence number %u after %u", r->seq, sim->group_seq);
+    bool skips = r->kind == REKEY_RESET && sim->reset_may_skip && r->seq > sim->group_seq;
+    sim->reset_may_skip &= r->kind != REKEY_RESET;
+    SIM_CHECK(sim, "I2", r->seq == sim->group_seq + counts || skips, "sequence number %u after %u", r->seq,
+              sim->group_seq);
     sim->group_seq = r->seq;
     unsigned activation_s = pushes ? check_sealed(s, r, group) : 0;
     push_add(sim, &(struct sim_push){.hash = pushes ? push_hash(r->push) : 0,
@@ -253,6 +257,20 @@ static void on_elected(struct sim *sim, const struct ks_state *state)
               check_server_by_id(sim, state->cluster.primary_id));
 }
 
+static void on_rollback_suspected(struct sim *sim, const struct ks_state *state,
+                                  const struct cmd_rollback_suspected *c)
+{
+    const struct ks_group *group = ks_state_group(state, sim->group_id);
+    SIM_CHECK(sim, "rollback", !c->rolled_back, "an intact disk is reported as rolled back");
+    SIM_CHECK(sim, "rollback", sim->op == NULL || sim->op->power_back_ms != 0,
+              "a rollback is suspected after the restart of one server");
+    if (group == NULL)
+        return;
+    SIM_CHECK(sim, "I2", group->record.seq >= sim->group_seq, "the sequence number has decreased");
+    sim->group_seq = group->record.seq;
+    sim->reset_may_skip = true;
+}
+
 static void first_sight(struct sim_server *s, const struct command *c, const struct apply_result *result)
 {
     struct sim *sim = s->sim;
@@ -278,10 +296,15 @@ static void first_sight(struct sim_server *s, const struct command *c, const str
         on_removed(sim, &c->u.member_removed.identity);
     else if (c->type == CMD_SIGNING_KEY)
         on_signing_key(sim, &c->u.signing_key.key);
+    else if (c->type == CMD_ROLLBACK_SUSPECTED)
+        on_rollback_suspected(sim, cluster_state(s->cluster), &c->u.rollback_suspected);
     else if (c->type == CMD_ELECT)
         on_elected(sim, cluster_state(s->cluster));
     if (c->type == CMD_KEYS_MADE && c->u.keys_made.is_reset && result->group->record.id == sim->group_id)
         on_kek_notice(sim, &c->u.keys_made);
+    else if (c->type == CMD_KEYS_MADE && c->u.keys_made.is_reset)
+        sim->other_pushes[sim->other_push_count++ % SIM_OTHER_PUSH_MAX] =
+            push_hash(c->u.keys_made.final_message);
     if (c->type == CMD_REKEY || c->type == CMD_KEYS_MADE || c->type == CMD_RUNWAY_SET)
         minority_planned(sim, result->group);
 }

@@ -15,9 +15,9 @@ enum {
     /* Whose keys have ended while it had no network comes back with the patience that it had by then: retry_max_s, and
      * request_timeout_s for each server. */
     BACK_MS = 100000,
-    DELETED_MS = 30000, /* until all have heard that the keys before are deleted */
+    DELETED_MS = 30000,  /* until all have heard that the keys before are deleted */
     CAUGHT_UP_MS = 1500, /* from a late rekey to the first packet under its key */
-    SHOWN_MS = 1500,    /* until every server has applied what was decided */
+    SHOWN_MS = 1500,     /* until every server has applied what was decided */
 };
 
 /* ---- who can be asked ---- */

@@ -5,11 +5,15 @@
 #include <string.h>
 
 #include "cluster/keys/key_download.h"
+#include "gm-agent/member/gm_reports.h
+proto / group /
+    rekey_bundle.h "
 #include "tests/sim/product/thief.h"
 
-/* ---- keys where they must not be ---- */
+    /* ---- keys where they must not be ---- */
 
-static void secret_add(struct sim *sim, struct bytes key)
+    static void
+    secret_add(struct sim *sim, struct bytes key)
 {
     struct sim_secret *s = &sim->secrets[sim->secret_count];
     if (key.len < sizeof(s->data) || sim->secret_count == SIM_SECRET_MAX)
@@ -259,6 +263,8 @@ void check_sent(struct sim_server *s, int to, struct bytes datagram)
         gikev2_sent(s, to, datagram);
         return;
     }
+    if (bytes_equal(datagram, rekey_report_hint()))
+        return; /* It has the header of a rekey, and no content. */
     if (datagram.data[18] == EXCHANGE_PUSH && sim->op != NULL)
         thief_records(sim, s->index, datagram);
     if (datagram.data[18] == EXCHANGE_PUSH)

@@ -4,6 +4,7 @@
  *   sim --plant NAME [--seeds A..B] one of the seeds must find the planted bug (plant.c, plant_keys.c)
  *   sim --edits ...                 the same with people who change the policy at all servers (editors.c)
  *   sim --wan ...                   the same with slow disks or a slow link (wan.c)
+ *   sim --power-cuts ...            the same with an operator, and all servers lose power at times
  *   sim --gikev2 ...                the same with G-IKEv2 members, and an operator in half of the seeds (gikev2.c)
  *   sim --revocation ...            runs that test the promise "Revoked means out" (revocation/revocation.h)
  *   sim --one-cluster ...           runs that test the promise "One cluster" (one_cluster/one_cluster.h)
@@ -195,7 +196,9 @@ static int run_shorter(const struct sim_how *how, uint64_t seed)
 
 static int usage(void)
 {
-    fprintf(stderr, "usage: sim --seed N | --seeds A..B [--plant NAME] [--trace] [--edits] [--wan] [--gikev2] [--revocation | --one-cluster [--only ACTION]] [--operator [--without ACTS] [--shorter]]\n");
+    fprintf(stderr, "usage: sim --seed N | --seeds A..B [--plant NAME] [--trace] [--edits] [--power-cuts] "
+                    "[--wan] [--gikev2] [--revocation | --one-cluster [--only ACTION]] [--operator "
+                    "[--without ACTS] [--shorter]]\n");
     return 2;
 }
 
@@ -214,6 +217,8 @@ int main(int argc, char **argv)
             how.by_operator = true;
         } else if (strcmp(argv[i], "--edits") == 0) {
             how.edits = true;
+        } else if (strcmp(argv[i], "--power-cuts") == 0) {
+            how.power_cuts = how.by_operator = true;
         } else if (strcmp(argv[i], "--gikev2") == 0) {
             how.gikev2 = true;
         } else if (strcmp(argv[i], "--wan") == 0) {

@@ -13,7 +13,8 @@ enum {
     GAP_MAX_MS = 30000,  /* between two acts */
     HASTE_MAX_MS = 4000, /* some come right behind the one before */
     CALM_MS = 200000,
-    LOSS = 30, /* per mille of the datagrams, in some runs */
+    LOSS = 30,           /* per mille of the datagrams, in some runs */
+    POWER_CUT_EVERY = 3, /* acts */
     DICE = 977,
 };
 
@@ -91,7 +92,8 @@ static uint64_t act(struct sim *sim)
     struct sim_operator *op = sim->op;
     uint64_t faces[] = {sim->seed, ++op->number};
     op->dice = sim_hash(faces, sizeof(faces), DICE);
-    const struct operator_act *row = draw(sim);
+    const struct operator_act *row =
+        sim->power_cuts && op->number % POWER_CUT_EVERY == 0 ? &operator_power_cut : draw(sim);
     uint64_t next_ms =
         sim->now_ms + operator_below(sim, operator_below(sim, 4) == 0 ? HASTE_MAX_MS : GAP_MAX_MS);
     if (is_left_out(sim, op->number) || !row->possible(sim))
@@ -122,6 +124,7 @@ void operator_run(struct sim *sim)
     sim->loss = sim_chance(sim, 300) ? LOSS : 0;
     sim_run(sim, sim->now_ms + SETTLE_MS);
     watch(sim, sim->now_ms + ACTS_MS, true);
+    watch(sim, sim->op->power_back_ms, false);
     sim_trace(sim, "calm");
     sim->loss = 0;
     sim->split_until_ms = 0;

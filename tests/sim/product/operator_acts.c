@@ -2,9 +2,12 @@
 #include <stdlib.h>
 
 #include "cluster/cluster_admin.h"
+#include "cluster/keys/schedule.h"
 #include "tests/sim/product/check_traffic.h"
 #include "tests/sim/product/operator.h"
 #include "tests/sim/product/thief.h"
+
+enum { POWER_CUT_MS_MIN = 5000, POWER_CUT_MS_MAX = 45000 };
 
 static bool always(struct sim *sim)
 {
@@ -148,6 +151,39 @@ static void restart_server(struct sim *sim)
         server_stop(s, back_ms);
     else
         server_crash(s, operator_below(sim, 3) == 0, back_ms);
+}
+
+/* Members can do without servers only while no change of keys is under way or due. */
+static bool can_cut_power(struct sim *sim)
+{
+    const struct sim_server *s = operator_primary(sim);
+    if (s == NULL || !can_spare(sim) || sim->op->asking != 0)
+        return false;
+    struct rekey_due due;
+    const struct ks_group *group = ks_state_group_by_name(cluster_state(s->cluster), SIM_GROUP);
+    uint64_t now_ms = cluster_now_ms(s->cluster);
+    return !group->pushing && timeline_eviction_step(group, now_ms).step == EVICTION_NONE &&
+           schedule_group(cluster_state(s->cluster), group, now_ms, &due) > now_ms + POWER_CUT_MS_MAX;
+}
+
+static void cut_power(struct sim *sim)
+{
+    uint64_t down_ms = POWER_CUT_MS_MIN + operator_below(sim, POWER_CUT_MS_MAX - 2 * POWER_CUT_MS_MIN);
+    sim->op->power_back_ms = sim->now_ms + down_ms + POWER_CUT_MS_MIN;
+    for (struct sim_server *s = sim->servers; s < sim->servers + sim->server_count; s++) {
+        int64_t wall_shift = s->wall_shift;
+        if (s->gone)
+            continue;
+        server_crash(s, true, down_ms + operator_below(sim, POWER_CUT_MS_MIN));
+        s->wall_shift = wall_shift;
+    }
+    sim->gikev2.death_ms = sim->op->power_back_ms;
+}
+
+/* After a power cut only the wall clocks date the keys, and a wrong one would expire them. */
+static bool has_no_power_cuts(struct sim *sim)
+{
+    return !sim->power_cuts;
 }
 
 static bool can_lose_one(struct sim *sim)
@@ -354,9 +390,10 @@ const struct operator_act operator_acts[] = {
     {"loses a server for good", 3, can_lose_one, lose_server},
     {"has a new server join", 8, lacks_one, join_server},
     {"a server is cut off", 4, can_lose_one, cut_off},
-    {"a server's wall clock jumps", 2, always, step_clock},
+    {"a server's wall clock jumps", 2, has_no_power_cuts, step_clock},
     {"restarts a member", 8, always, restart_member},
     {"clears a member", 4, always, clear_member},
     {"a member loses its network", 6, always, lose_member},
 };
+const struct operator_act operator_power_cut = {"all servers lose power", 0, can_cut_power, cut_power};
 const size_t operator_act_count = ARRAY_LEN(operator_acts);

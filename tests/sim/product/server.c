@@ -112,20 +112,15 @@ static void on_fatal(void *context, err_t err, const char *reason)
 
 /* ---- life ---- */
 
-/* Like /run, this directory lasts until the machine reboots. */
-static const char *runtime_dir(const struct sim_server *s, char out[SIM_PATH_MAX])
-{
-    snprintf(out, SIM_PATH_MAX, "%.90s/run%d.%u", s->sim->dir, s->index, s->boots);
-    if (mkdir(out, 0700) != 0 && errno != EEXIST)
-        abort();
-    return out;
-}
-
 /* A machine that starts counts its time from somewhere below: so another boot is known from a restart of the
  * process. Its wall clock is what a battery kept, which now and then is far off. */
 static void new_boot(struct sim_server *s)
 {
     enum { BOOTS_MAX = 1000, BOOT_MS = 10000000 };
+    snprintf(s->run_dir, sizeof(s->run_dir), "%.90s/ks%d.run", s->sim->dir, s->index);
+    sim_remove_tree(s->run_dir);
+    if (mkdir(s->run_dir, 0700) != 0)
+        abort();
     s->mono_shift = (int64_t)(BOOTS_MAX - s->boots++) * BOOT_MS + (int64_t)sim_below(s->sim, 1000000);
     s->wall_shift = (int64_t)sim_below(s->sim, 4000) - 2000;
     if (s->boots > 1 && sim_chance(s->sim, 200))
@@ -181,6 +176,7 @@ static err_t open_cluster(struct sim_server *s)
 {
     struct cluster_options options = {.data_dir = s->dir,
                                       .node_key_file = s->key,
+                                      .mark_dir = s->run_dir,
                                       .clock = &s->clock,
                                       .rng = &s->rng,
                                       .loop = (struct uv_loop_s *)(void *)s,
@@ -200,9 +196,6 @@ static err_t open_cluster(struct sim_server *s)
                                       .on_member_removed = on_member_removed,
                                       .on_ready = on_ready,
                                       .on_fatal = on_fatal};
-    char mark_dir[SIM_PATH_MAX];
-    if (s->sim->promise != NULL)
-        options.mark_dir = runtime_dir(s, mark_dir);
     if (s->sim->wan)
         options.election_ms = 0;
     options.advertise = s->advertised.family != 0 ? s->advertised : s->addr;

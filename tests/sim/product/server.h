@@ -62,6 +62,7 @@ struct sim_server {
     char name[HOST_TEXT_MAX]; /* empty: none */
     bool nonlocal_bind;       /* On its machine, bind() succeeds for every address. */
     char dir[SIM_PATH_MAX], key[SIM_PATH_MAX];
+    char run_dir[SIM_PATH_MAX];              /* holds the log mark, and is emptied by a reboot */
     uint8_t node_id[NODE_ID_LEN];            /* from its first start on */
     uint8_t past[SIM_PAST_MAX][NODE_ID_LEN]; /* of those that were here before */
     unsigned past_count;

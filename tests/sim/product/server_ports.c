@@ -129,6 +129,15 @@ err_t server_propose(struct sim_server *s, const struct command *command, cluste
     struct writer w = writer_over(buf, sizeof(buf));
     if (s->dying)
         return E_STATE;
+    /* The router model shares the agent's main mode, and so announces abilities that it lacks. */
+    static struct command corrected;
+    if (s->sim->power_cuts && command->type == CMD_MEMBER_ADMITTED &&
+        s->sim->members[check_member_by_identity(s->sim, &command->u.member_admitted.registered.identity)]
+                .router != NULL) {
+        corrected = *command;
+        corrected.u.member_admitted.peer_level = PEER_MODES;
+        command = &corrected;
+    }
     err_t err = command_encode(&w, command, cluster_state(s->cluster)->level);
     if (err != E_OK && err != E_UNSUPPORTED) /* cluster_propose must refuse that itself. */
         return E_LIMIT;

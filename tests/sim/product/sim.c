@@ -25,11 +25,15 @@ void sim_violation(struct sim *sim, const char *invariant, const char *format, .
     vfprintf(stderr, format, args);
     fputc('\n', stderr);
     if (sim->promise == NULL)
-        fprintf(stderr, "  again with: tests/sim/run %s%s--seed %llu --trace%s%s\n", sim->gikev2.enabled ? "--gikev2 " : "",
-            sim->op != NULL ? "--operator " : sim->edits ? "--edits " : sim->wan ? "--wan " : "",
-            (unsigned long long)sim->seed,
-            sim->plant != PLANT_NONE ? " --plant " : "",
-            sim->plant != PLANT_NONE ? plant_name(sim->plant) : "");
+        fprintf(stderr, "  again with: tests/sim/run %s%s--seed %llu --trace%s%s\n",
+                sim->gikev2.enabled ? "--gikev2 " : "",
+                sim->power_cuts   ? "--power-cuts "
+                : sim->op != NULL ? "--operator "
+                : sim->edits      ? "--edits "
+                : sim->wan        ? "--wan "
+                                  : "",
+                (unsigned long long)sim->seed, sim->plant != PLANT_NONE ? " --plant " : "",
+                sim->plant != PLANT_NONE ? plant_name(sim->plant) : "");
     va_end(args);
     sim_remove_tree(sim->dir);
     fflush(stdout);
@@ -441,6 +445,7 @@ void sim_seed(const struct sim_how *how, struct sim_counts *total, uint64_t *dig
     sim->trace = how->trace;
     sim->left_out = how->left_out;
     sim->edits = how->edits;
+    sim->power_cuts = how->power_cuts;
     sim->wan = how->wan;
     sim->gikev2.enabled = how->gikev2;
     bool by_seed = how->gikev2 && !how->edits && !how->wan;

@@ -136,6 +136,7 @@ struct sim {
     uint64_t other_pushes[SIM_OTHER_PUSH_MAX]; /* hashes of those of other groups, which go to the same multicast address: a ring */
     size_t other_push_count;
     uint32_t group_seq;
+    bool reset_may_skip; /* A rollback has been suspected since the last group reset. */
     uint32_t group_id;
     uint64_t pseudotime_base_ms, pushed_us;
     int64_t pseudotime_low, pseudotime_high; /* to simulated time */
@@ -164,6 +165,7 @@ struct sim {
 
     /* a run with editors.c */
     bool edits;
+    bool power_cuts;
     struct sim_editor *editors;
     struct sim_act *acts; /* of known outcome */
     size_t act_count;
@@ -233,6 +235,7 @@ struct sim_how {
     uint64_t left_out; /* its acts that are not done, by number */
     bool edits;        /* a run with editors.c */
     bool wan;          /* a run of wan.c */
+    bool power_cuts;   /* The operator's servers all lose power at times. */
     bool gikev2;       /* with G-IKEv2 members */
 };
 void sim_seed(const struct sim_how *how, struct sim_counts *total, uint64_t *digest);

@@ -1,5 +1,5 @@
-/* A single server whose disk may have been rolled back must not assign any sender ID again that it may have
- * assigned in the period that the disk does not cover. */
+/* A cluster whose disks may have been rolled back must not assign any sender ID again that it may have
+ * assigned in the period that its log does not cover. */
 #include "cluster/apply/rollback_guard.h"
 #include "cluster/keys/sender_ids.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
@@ -65,11 +65,44 @@ static void with_many_ids_a_reboot_only_skips_some(void **state)
     assert_false(is_rekey_due(ks, &due));
 }
 
+static void a_server_that_restarts_after_a_long_outage_loads_the_same_state(void **state)
+{
+    struct ks *ks = *state;
+    assert_ok(ks_raise_level(ks, HISTORY_LEVEL));
+    ks->now_ms += 10000;
+    assert_ok(request_keys(ks, REQUEST_REKEY));
+    commit_due_rekey(ks);
+    finish_acked_push(ks);
+    suspect_rollback(ks, false, 3600);
+    compare_with_rows(ks);
+    /* A registration finds that no TEK uses the lost IDs any more. */
+    ks->now_ms = ks_group_teks_end_ms(&group_of(ks, 1)->record);
+    assert_ok(register_member(ks, 1, 1));
+    compare_with_rows(ks);
+}
+
+/* Otherwise no rekey could deliver the bridge key after an outage that the TEK has survived. */
+static void the_kek_outlives_every_counter_mode_tek(void **state)
+{
+    struct ks *ks = *state;
+    struct rekey_due due;
+    const struct ks_group *group = group_of(ks, 1);
+    assert_ok(ks_raise_level(ks, HISTORY_LEVEL));
+    for (uint64_t end_ms = kek_end_ms(&group->record.kek); ks->now_ms < end_ms;) {
+        ks->now_ms = schedule_group(&ks->state, group, ks->now_ms, &due);
+        commit_due_rekey(ks);
+        finish_acked_push(ks);
+        assert_true(ks_group_teks_end_ms(&group->record) < kek_end_ms(&group->record.kek));
+    }
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, keys_setup_gcm, ks_teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_certain_rollback_deletes_all_counter_mode_keys),
+        TEST(a_server_that_restarts_after_a_long_outage_loads_the_same_state),
+        TEST(the_kek_outlives_every_counter_mode_tek),
         TEST(with_few_ids_a_reboot_switches_to_a_tek_that_needs_none),
         cmocka_unit_test_setup_teardown(with_many_ids_a_reboot_only_skips_some, setup_16_bits, ks_teardown),
     };

@@ -286,7 +286,7 @@ static void draw_holder_record(struct draw *d, struct holder_record *r)
 
 static void draw_holders_record(struct draw *d, struct holders_record *r)
 {
-    *r = (struct holders_record){draw_u32(d), draw_below(d, 2) == 0, draw_below(d, 2) == 0, draw_u64(d)};
+    *r = (struct holders_record){draw_u32(d), coin(d), coin(d), draw_u64(d), coin(d)};
 }
 
 static void draw_member_record(struct draw *d, struct member_record *r)
@@ -404,6 +404,9 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
     case ROW_keys_record:
         optional(l, 5, v->keys_record.reset_causes != 0 || v->keys_record.reset_obstacle != OBSTACLE_NONE);
         optional(l, 4, v->keys_record.replacement.step != REPLACEMENT_NONE);
+        break;
+    case ROW_holders_record:
+        optional(l, 5, v->holders_record.seqs_unknown);
         break;
     case ROW_departure_record:
         optional(l, 4, v->departure_record.from_ms != 0);
@@ -688,6 +691,8 @@ static size_t shortest_len(const struct format *f, size_t len)
         return len - sizeof(uint64_t);
     if (f->id == ROW_status_record && drawn.status_record.status.time_slot != 0)
         return len - sizeof(uint32_t);
+    if (f->id == ROW_holders_record)
+        return len - drawn.holders_record.seqs_unknown;
     if (!has_level4_tail(f))
         return len;
     struct member_record *member = &drawn.member_record;
@@ -715,7 +720,7 @@ static void check_damage(const struct format *f, size_t len)
     }
     full_buf[len] = 0;
     err_t err = decode(f, (struct bytes){full_buf, len + 1}, &decoded);
-    bool may_have_tail = has_level4_tail(f) || f->id == ROW_status_record;
+    bool may_have_tail = has_level4_tail(f) || f->id == ROW_status_record || f->id == ROW_holders_record;
     bool starts_tail = may_have_tail && shortest == len; /* The byte is read as an incomplete tail. */
     EXPECT(starts_tail ? err == E_TRUNCATED || err == E_RANGE : err == (is_archive ? E_CORRUPT : E_TRAILING));
     full_buf[0] = UINT8_MAX;

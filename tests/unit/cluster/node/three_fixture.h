@@ -36,6 +36,7 @@ struct ks {
     struct opening opening;
     struct cluster *cluster;
     char dir[80], key[96]; /* the paths of its data directory and node key file */
+    const char *mark_dir;  /* NULL disables the check of the history. */
     uint16_t port;
     struct addr nat_address; /* If set, it listens here but advertises its usual address, as if behind NAT. */
     bool ready, stopped, open;
@@ -206,6 +207,7 @@ static inline err_t ks_open(struct ks *ks, const struct ks *via, const char *tok
         .options = {
             .data_dir = ks->dir,
             .node_key_file = ks->key,
+            .mark_dir = ks->mark_dir,
             .clock = ks->lab->clock != NULL ? ks->lab->clock : &clock_system,
             .rng = &rng_system,
             .loop = &ks->lab->loop,

@@ -165,7 +165,7 @@ static void a_mark_from_another_boot_is_ignored(void **state)
     struct log_position marked;
     assert_ok(log_mark_open(&mark, paths.marks, id, boot, &marked));
     assert_int_equal(marked.term, 0);
-    log_mark_set(mark, (struct log_position){3, 70});
+    log_mark_set(mark, (struct log_position){3, 70, 0});
     log_mark_close(mark);
     assert_ok(log_mark_open(&mark, paths.marks, id, boot, &marked));
     assert_int_equal(marked.term, 3);
