@@ -5,9 +5,7 @@
 #include <string.h>
 
 #include "cluster/keys/key_download.h"
-#include "gm-agent/member/gm_reports.h
-proto / group /
-    rekey_bundle.h "
+#include "proto/group/rekey_bundle.h"
 #include "tests/sim/product/thief.h"
 
     /* ---- keys where they must not be ---- */
