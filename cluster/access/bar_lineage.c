@@ -55,6 +55,11 @@ struct bar_lineage bar_lineage_of(const struct ks_state *state, const struct gro
         lineage.sources[lineage.count++] = by_identity;
     if (by_name != 0 && by_name != by_identity)
         lineage.sources[lineage.count++] = by_name;
+    for (size_t i = 0; i < state->policy.removed_count; i++) {
+        const struct ks_group *removed = state->policy.removed[i];
+        if (identity_equal(&removed->record.config.identity, &label->identity))
+            lineage.resumes = bars_heir(state, removed)->record.id == by_identity;
+    }
     return lineage;
 }
 
@@ -211,13 +216,13 @@ static void replace_heir(struct ks_apply *a, uint32_t from_id, uint32_t to_id)
     }
 }
 
-/* Whether the group has no keys yet and a single source, as after a renumbering. The only holders concerned
- * are then those of that source (bars_heir), to whom the bars applied already. */
+/* Whether the bars of the group's single source already applied to all holders concerned (bars_heir), as
+ * after a renumbering or its undo. */
 static bool only_continues(const struct ks_group *group, const struct bar_lineage *lineages, size_t count)
 {
     for (const struct bar_lineage *l = lineages; l < lineages + count; l++)
         if (identity_equal(&l->identity, &group->record.config.identity))
-            return l->count == 1 && !group->record.has_kek;
+            return l->count == 1 && (!group->record.has_kek || l->resumes);
     return false;
 }
 

@@ -22,6 +22,7 @@ struct bar_lineage {
     struct identity identity;
     bool exists;  /* A present group has this identity. It is the first source. */
     bool is_copy; /* The group is new, and one of its sources still exists after the change. */
+    bool resumes; /* A deleted group has this identity, and the first source is its bars_heir. */
     size_t count;
     uint32_t sources[2];
 };

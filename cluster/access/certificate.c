@@ -74,8 +74,8 @@ static uint64_t issuer_of(const struct anchor_record *anchor, size_t crl)
 bool certificate_keeps_trust(const struct anchor_record *old, const struct anchor_record *next)
 {
     struct bytes before[CRL_INDEX_CRL_MAX], after[CRL_INDEX_CRL_MAX];
-    size_t before_count = list_marks(old, before), after_count = list_marks(next, after);
-    bool keeps = old->facts.ca_id != 0 && old->facts.ca_id == next->facts.ca_id;
+    size_t before_count = old != NULL ? list_marks(old, before) : 0, after_count = list_marks(next, after);
+    bool keeps = next->facts.ca_id != 0 && (old == NULL || old->facts.ca_id == next->facts.ca_id);
     for (size_t i = 0; i < after_count && keeps; i++) {
         keeps = after[i].len == 0;
         for (size_t k = 0; k < before_count && !keeps; k++)

@@ -15,7 +15,8 @@ enum denial certificate_status(const struct anchor_record *const *anchors, size_
 /* Whether one of the anchor's CRLs has the issuer name and serial number of the certificate or of one of its
  * CAs, even if that CRL is not known to apply. */
 bool certificate_is_listed(const struct anchor_record *anchor, uint64_t mark, const struct x509_path *path);
-/* True if 'next' is the same CA as 'old' and revokes nothing more, as after most CRL updates. */
+/* True if 'next' is the same CA as 'old' and revokes nothing more, as after most CRL updates. old is NULL for
+ * a new anchor, whose CRLs must be empty because they may apply to the certificates of other anchors. */
 bool certificate_keeps_trust(const struct anchor_record *old, const struct anchor_record *next);
 
 #endif

@@ -41,9 +41,9 @@ err_t ks_apply_anchor_set(struct ks_apply *a, const struct cmd_anchor_set *c)
     bool is_new = old == NULL;
     if (!is_new && ks_anchor_equal(old, &c->anchor))
         return E_OK;
-    bool only_adds_trust =
-        is_new ? c->anchor.crl.len == 0
-               : a->state->level >= RESET_CAUSES_LEVEL && certificate_keeps_trust(old, &c->anchor);
+    bool only_adds_trust = is_new && c->anchor.crl.len == 0;
+    if (a->state->level >= RESET_CAUSES_LEVEL)
+        only_adds_trust |= a->state->anchor_count == 0 || certificate_keeps_trust(old, &c->anchor);
     struct anchor_record record = c->anchor;
     record.changed_ms = a->now_ms;
     /* A CRL update keeps the relations. The primary derives them again after every change. */

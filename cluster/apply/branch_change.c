@@ -114,12 +114,23 @@ static bool withdraws_group(const struct ks_group *group, const struct branch_re
                             (old != NULL && old->credential != edit->branch.credential));
 }
 
+/* False if no credential authenticates the branch yet, so that nobody has access under its identity. */
+static bool may_authenticate(const struct ks_state *state, const struct branch_record *branch)
+{
+    struct addr addr;
+    return state->anchor_count > 0 || identity_addr(&branch->identity, &addr) != E_OK ||
+           ks_claim_current_key(state, PROOF_PSK, &addr).known;
+}
+
 /* Requests a new access check for the holders with this identity, which evicts those that fail it. */
 static void report_edit(struct ks_apply *a, const struct branch_record *old, const struct branch_edit *edit)
 {
     if (old != NULL && !edit->remove && branch_same_access(old, &edit->branch))
         return;
     revoke_report(a, NULL, &(struct revoke_scope){.identity = &edit->branch.identity, .no_withdrawal = true});
+    if (a->state->level >= RESET_CAUSES_LEVEL && old == NULL && !edit->remove &&
+        !may_authenticate(a->state, &edit->branch))
+        return;
     struct ks_group *group;
     for (size_t i = 0; (group = ks_state_nth_group(a->state, i)) != NULL; i++)
         if (withdraws_group(i < a->state->group_count ? group : bars_heir(a->state, group), old, edit))

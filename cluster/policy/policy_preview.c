@@ -6,7 +6,9 @@
 #include "cluster/access/access.h"
 #include "cluster/access/anchor_facts.h"
 #include "cluster/access/bar_lineage.h"
+#include "cluster/access/certificate.h"
 #include "cluster/access/revoke.h"
+#include "cluster/keys/schedule_reset.h"
 #include "cluster/state/ks_anchor.h"
 #include "cluster/state/ks_psk.h"
 
@@ -41,17 +43,15 @@ static void add_changed_credentials(struct affected *affected, const struct ks_s
 
 struct preview {
     struct access_view view;
-    struct anchor_record anchors[ANCHOR_MAX]; /* the proposed ones, if they change */
-    size_t anchor_count;
+    struct anchor_record anchors[ANCHOR_MAX]; /* after the change */
     struct bar_lineage lineage;
     struct eviction_counts evictions;
     policy_eviction_fn evicted;
     void *context;
 };
 
-static void check_holder(void *context, const struct holder *holder)
+static enum denial decide(const struct preview *preview, const struct holder *holder)
 {
-    struct preview *preview = context;
     struct ks_claim claim = holder->claim;
     /* At this cluster level the holder's key is not recorded, so the current key decides. */
     if (preview->view.state->level == REVOCATION_LEVEL)
@@ -64,12 +64,20 @@ static void check_holder(void *context, const struct holder *holder)
     if (denial == DENIAL_NONE &&
         access_key_after(&preview->view, &holder->claim).bits < holder->claim.key.bits)
         denial = DENIAL_CREDENTIAL_CHANGED;
+    return denial;
+}
+
+static void check_holder(void *context, const struct holder *holder)
+{
+    struct preview *preview = context;
+    enum denial denial = decide(preview, holder);
     if (denial == DENIAL_NONE)
         return;
     revoke_count(&preview->evictions, preview->view.group, holder, denial);
     if (preview->evicted != NULL)
         preview->evicted(preview->context,
-                         &(struct policy_eviction){preview->view.group, claim.identity, claim.peer, denial,
+                         &(struct policy_eviction){preview->view.group, holder->claim.identity,
+                                                   holder->claim.peer, denial,
                                                    .is_former = holder->former != NULL});
 }
 
@@ -95,19 +103,35 @@ static struct bar_lineage preview_lineage(const struct access_view *view, const 
     return lineage;
 }
 
+/* Substitutes the proposed credentials. The caller sets the view's group and config, and closes affected. */
+static void preview_begin(struct preview *preview, struct affected *affected, const struct ks_state *state,
+                          const struct policy *to)
+{
+    preview->view = (struct access_view){.state = state, .find_key = find_proposed_key, .proposal = to};
+    add_changed_credentials(affected, state, to);
+    size_t count = affected->certificates ? to->anchor_count : state->anchor_count;
+    for (size_t i = 0; i < count && i < ANCHOR_MAX; i++) {
+        preview->anchors[i] = affected->certificates ? to->anchors[i] : state->anchors[i]->record;
+        preview->view.anchors[preview->view.anchor_count++] = &preview->anchors[i];
+    }
+    if (affected->certificates && state->level >= PKI_LEVEL) /* A failure affects only the preview. */
+        IGNORE(anchor_facts_relate(preview->anchors, preview->view.anchor_count));
+}
+
+/* Returns NULL if the group does not exist after the change. */
+static const struct group_config *config_after(const struct ks_state *state, const struct policy *to,
+                                               const struct ks_group *group)
+{
+    if (to->has_groups)
+        return policy_find_group(to, &group->record.config.identity);
+    return ks_state_group(state, group->record.id) != NULL ? &group->record.config : NULL;
+}
+
 static void preview_group(struct preview *preview, struct affected *affected, const struct ks_state *state,
                           const struct ks_group *group, const struct policy *to, bool is_deleted)
 {
-    preview->view = access_view_of(state, group);
-    preview->view.find_key = find_proposed_key;
-    preview->view.proposal = to;
-    if (to->has_groups)
-        preview->view.config = policy_find_group(to, &group->record.config.identity);
-    if (affected->certificates) {
-        preview->view.anchor_count = preview->anchor_count;
-        for (size_t i = 0; i < preview->anchor_count; i++)
-            preview->view.anchors[i] = &preview->anchors[i];
-    }
+    preview->view.group = group;
+    preview->view.config = config_after(state, to, group);
     if (preview->view.config == NULL) {
         preview->evictions.by_group += is_deleted ? 0 : (uint32_t)group->members.count;
         return;
@@ -123,12 +147,7 @@ struct eviction_counts policy_preview(const struct ks_state *state, const struct
 {
     struct preview preview = {.evicted = evicted, .context = context};
     struct affected affected = {0};
-    add_changed_credentials(&affected, state, to);
-    for (size_t i = 0; affected.certificates && i < to->anchor_count && i < ANCHOR_MAX; i++)
-        preview.anchors[preview.anchor_count++] = to->anchors[i];
-    if (affected.certificates && state->level >= PKI_LEVEL)
-        IGNORE(
-            anchor_facts_relate(preview.anchors, preview.anchor_count)); /* Only the preview would suffer. */
+    preview_begin(&preview, &affected, state, to);
     for (size_t i = 0; i < state->group_count; i++)
         preview_group(&preview, &affected, state, state->groups[i], to, false);
     /* A removed group that returns brings its members back, and all of them are checked. */
@@ -137,4 +156,71 @@ struct eviction_counts policy_preview(const struct ks_state *state, const struct
             preview_group(&preview, &affected, state, state->policy.removed[i], to, true);
     affected_close(&affected);
     return preview.evictions;
+}
+
+/* ---- Deleted and renumbered groups ---- */
+
+struct deleted_check {
+    const struct preview *preview;
+    const struct ks_group *group;
+    bool is_exposed;
+};
+
+static void check_deleted_holder(void *context, const struct holder *holder)
+{
+    struct deleted_check *check = context;
+    if (holder->former != NULL || timeline_holds_kek(check->group, &holder->member->record))
+        check->is_exposed |= decide(check->preview, holder) != DENIAL_NONE;
+}
+
+static bool may_withdraw_credential(const struct affected *affected, const struct ks_state *state,
+                                    const struct policy *to)
+{
+    bool withdraws = affected->everyone || affected->range_count > 0 || affected->host_count > 0;
+    if (!affected->certificates || state->anchor_count == 0)
+        return withdraws;
+    size_t kept = 0;
+    for (size_t i = 0; i < to->anchor_count; i++) {
+        const struct anchor_record *old = ks_anchor_find(state, to->anchors[i].name);
+        kept += old != NULL;
+        withdraws |= !certificate_keeps_trust(old, &to->anchors[i]);
+    }
+    return withdraws || kept < state->anchor_count;
+}
+
+/* Selects the group that decides access after the change. Returns whether it may admit fewer peers. */
+static bool view_heir(struct preview *preview, const struct ks_group *group, const struct policy *to)
+{
+    const struct ks_state *state = preview->view.state;
+    const struct ks_group *heir = bars_heir(state, group);
+    const struct group_config *before = &heir->record.config, *after = config_after(state, to, heir);
+    if (after == NULL && to->has_groups)
+        after = policy_find_group_named(to, before->name);
+    const struct ks_group *next = after != NULL ? ks_state_group_by_identity(state, &after->identity) : NULL;
+    preview->view.group = next != NULL ? next : heir;
+    preview->view.config = after != NULL ? after : before;
+    preview->lineage = preview_lineage(&preview->view, to);
+    return !access_only_grants(before, preview->view.config);
+}
+
+void policy_preview_deleted(const struct ks_state *state, const struct policy *to, uint64_t now_ms,
+                            policy_keys_end_fn report, void *context)
+{
+    struct preview preview = {0};
+    struct affected affected = {0};
+    const struct ks_group *group;
+    for (size_t i = 0; (group = ks_state_nth_group(state, i)) != NULL; i++) {
+        if (config_after(state, to, group) != NULL || !schedule_can_reset_deleted(state, group) ||
+            ks_group_keys_end_ms(&group->record) <= now_ms)
+            continue;
+        if (preview.view.state == NULL)
+            preview_begin(&preview, &affected, state, to);
+        bool narrows = view_heir(&preview, group, to) || preview.lineage.count > 1;
+        struct deleted_check check = {&preview, group, schedule_resets_deleted(state, group, now_ms)};
+        affected_visit(&affected, group, narrows, check_deleted_holder, &check);
+        if (check.is_exposed ||
+            (group->holders.unknown && (narrows || may_withdraw_credential(&affected, state, to))))
+            report(context, group, check.is_exposed);
+    }
+    affected_close(&affected);
 }

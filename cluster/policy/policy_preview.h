@@ -20,4 +20,10 @@ typedef void (*policy_eviction_fn)(void *context, const struct policy_eviction *
 struct eviction_counts policy_preview(const struct ks_state *state, const struct policy *to, uint64_t now_ms,
                                       policy_eviction_fn evicted, void *context);
 
+/* Reports each group that is deleted or renumbered after the change, and whose keys the change would end.
+ * is_certain is false if no recorded holder loses access, but an unknown one may. */
+typedef void (*policy_keys_end_fn)(void *context, const struct ks_group *group, bool is_certain);
+void policy_preview_deleted(const struct ks_state *state, const struct policy *to, uint64_t now_ms,
+                            policy_keys_end_fn report, void *context);
+
 #endif

@@ -137,6 +137,10 @@ struct group_manager {
         size_t in_flight;
         const char *forgotten; /* why the list is incomplete; NULL if it is complete */
     } minority;
+    struct last_obstacles { /* what each peer reported when it last served members */
+        uint8_t id[NODE_ID_LEN], obstacles;
+        uint64_t until_ms;
+    } last_obstacles[KS_NODE_MAX];
     struct watchdog {
         const char *fault; /* NULL while healthy */
         uint64_t since_ms, rest_ms;
@@ -203,6 +207,8 @@ void certificate_tick(struct core *core);
 bool certificate_fails_within(const struct core *core, uint64_t period_s);
 
 /* postponement.c */
+enum { POSTPONEMENT_ABSENCE_MS = 600000 }; /* An absent server keeps its obstacles long enough to reboot. */
+void postponement_tick(struct core *core); /* on every server, because any may become the primary */
 /* Returns why some member could not register again after a reset. May visit all members. */
 enum obstacle postponement_find_obstacle(const struct core *core, const struct ks_group *group);
 bool postponement_has_reset(const struct core *core, const struct ks_group *group); /* that is still needed */

@@ -21,7 +21,40 @@ uint8_t postponement_obstacles(const struct core *core, condition_set conditions
            (core->config->ppk_count == 0 ? OBSTACLE_BIT(NO_PPK) : 0);
 }
 
-/* The reachable servers that accept registrations. */
+/* An unreachable peer counts as not serving. */
+static uint8_t reported_obstacles(const struct core *core, const uint8_t *id)
+{
+    const struct peer_verdict *peer =
+        core->ports.peer_verdict != NULL ? core->ports.peer_verdict(core->ports.context, id) : NULL;
+    bool is_fresh =
+        peer != NULL && peer->source == VERDICT_RECEIVED && core->now_ms < peer->made_ms + VERDICT_FRESH_MS;
+    return is_fresh ? peer->verdict.obstacles : OBSTACLE_BIT(NOT_SERVING);
+}
+
+static struct last_obstacles find_last_obstacles(const struct core *core, const uint8_t *id)
+{
+    const struct last_obstacles *list = core->manager->last_obstacles;
+    for (size_t i = 0; i < KS_NODE_MAX; i++)
+        if (memcmp(list[i].id, id, NODE_ID_LEN) == 0 && core->now_ms < list[i].until_ms)
+            return list[i];
+    return (struct last_obstacles){0};
+}
+
+void postponement_tick(struct core *core)
+{
+    const struct ks_state *state = core_state(core);
+    struct last_obstacles next[KS_NODE_MAX] = {0};
+    for (size_t i = 0; i < state->node_count; i++) {
+        memcpy(next[i].id, state->nodes[i].id, NODE_ID_LEN);
+        next[i].obstacles = reported_obstacles(core, state->nodes[i].id);
+        next[i].until_ms = core->now_ms + POSTPONEMENT_ABSENCE_MS;
+        if (next[i].obstacles & OBSTACLE_BIT(NOT_SERVING))
+            next[i] = find_last_obstacles(core, state->nodes[i].id);
+    }
+    memcpy(core->manager->last_obstacles, next, sizeof(next));
+}
+
+/* A server with OBSTACLE_NOT_SERVING is absent, and its other obstacles are the last known ones. */
 struct servers {
     const uint8_t *ids[KS_NODE_MAX + 1];
     uint8_t obstacles[KS_NODE_MAX + 1];
@@ -30,8 +63,6 @@ struct servers {
 
 static void add_server(struct servers *servers, const uint8_t *id, uint8_t obstacles)
 {
-    if (obstacles & OBSTACLE_BIT(NOT_SERVING))
-        return;
     servers->ids[servers->count] = id;
     servers->obstacles[servers->count++] = obstacles;
 }
@@ -44,10 +75,12 @@ static unsigned obstacles_for(const struct servers *servers, const struct member
                         (member->protocol.has_ppk ? OBSTACLE_BIT(NO_PPK) : 0);
     unsigned found = OBSTACLE_BIT(NOT_SERVING);
     for (size_t i = 0; i < servers->count; i++) {
-        if (memcmp(servers->ids[i], member->key_server, NODE_ID_LEN) == 0)
-            return servers->obstacles[i] & relevant;
-        if (found != 0)
-            found = servers->obstacles[i] & relevant;
+        bool serves = !(servers->obstacles[i] & OBSTACLE_BIT(NOT_SERVING));
+        unsigned obstacles = servers->obstacles[i] & relevant;
+        if (memcmp(servers->ids[i], member->key_server, NODE_ID_LEN) == 0 && (serves || obstacles != 0))
+            return obstacles;
+        if (serves && found != 0)
+            found = obstacles;
     }
     return found;
 }
@@ -58,12 +91,13 @@ enum obstacle postponement_find_obstacle(const struct core *core, const struct k
     struct servers servers = {0};
     /* The primary is ready, so no other condition limits its service. */
     condition_set conditions = core->policy_loaded ? 0 : CONDITION_BIT(POLICY_PENDING);
-    add_server(&servers, core_node_id(core), postponement_obstacles(core, conditions));
-    for (size_t i = 0; i < state->node_count && core->ports.peer_verdict != NULL; i++) {
-        const struct peer_verdict *peer = core->ports.peer_verdict(core->ports.context, state->nodes[i].id);
-        if (peer != NULL && peer->source == VERDICT_RECEIVED &&
-            core->now_ms < peer->made_ms + VERDICT_FRESH_MS)
-            add_server(&servers, peer->id, peer->verdict.obstacles);
+    add_server(&servers, core_node_id(core),
+               postponement_obstacles(core, conditions) | postponement_obstacles(core, 0));
+    for (size_t i = 0; i < state->node_count; i++) {
+        uint8_t obstacles = reported_obstacles(core, state->nodes[i].id);
+        if (obstacles & OBSTACLE_BIT(NOT_SERVING))
+            obstacles = OBSTACLE_BIT(NOT_SERVING) | find_last_obstacles(core, state->nodes[i].id).obstacles;
+        add_server(&servers, state->nodes[i].id, obstacles);
     }
     const struct ks_member *member;
     unsigned found = 0;

@@ -6,6 +6,7 @@
 #include "cluster/access/access.h"
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/schedule.h"
+#include "cluster/keys/schedule_reset.h"
 #include "cluster/policy/policy_preview.h"
 #include "proto/group/policy_flat.h"
 #include "proto/wire/vendor_id.h"
@@ -164,6 +165,31 @@ json_t *policy_reply_eviction_counts(const struct eviction_counts *evictions)
                      (json_int_t)evictions->by_list, "by_key", (json_int_t)evictions->by_key);
 }
 
+static void warn_keys_end(void *findings, const struct ks_group *group, bool is_certain)
+{
+    char identity[ID_TEXT_MAX];
+    const struct group_config *config = &group->record.config;
+    json_array_append_new(
+        findings,
+        json_sprintf("group %s: members that still use the deleted identity %s %s their keys at once, "
+                     "because %s; reconfigure them, or keep that group in the policy",
+                     config->name, identity_format(&config->identity, identity),
+                     is_certain ? "lose" : "may lose",
+                     is_certain ? "a key holder loses access or a key replacement is unfinished"
+                                : "an unrecorded key holder may lose access"));
+}
+
+static void warn_of_deleted_groups(const struct policy_draft *draft)
+{
+    const struct ks_state *state = draft->maker.state;
+    uint64_t now_ms = core_cluster_now(draft->core);
+    if (draft->dry_run)
+        policy_preview_deleted(state, draft->proposed, now_ms, warn_keys_end, draft->findings);
+    for (size_t i = 0; !draft->dry_run && i < state->policy.removed_count; i++)
+        if (schedule_resets_deleted(state, state->policy.removed[i], now_ms))
+            warn_keys_end(draft->findings, state->policy.removed[i], true);
+}
+
 static void reply_accepted(struct reply *reply, const struct policy_draft *draft, json_t *rekeys)
 {
     const struct policy_result *result = &draft->result;
@@ -172,6 +198,7 @@ static void reply_accepted(struct reply *reply, const struct policy_draft *draft
     if (draft->dry_run)
         counts = policy_preview(draft->maker.state, draft->proposed, core_cluster_now(draft->core),
                                 list_eviction, evictions);
+    warn_of_deleted_groups(draft);
     json_t *fields =
         json_pack("{s:I, s:b, s:b, s:o, s:O*, s:o*, s:o*}", "revision", (json_int_t)result->revision,
                   "changed", result->changed, "dry_run", draft->dry_run, "members_shut_out",

@@ -1,5 +1,7 @@
 /* deleted_group_test.c - the agents of a deleted or renumbered group keep their keys until a holder loses
  * access, and then drop them within the revocation deadline. */
+#include "server/policy/policy_pipeline.h"
+#include "server/policy/policy_reply.h"
 #include "storage/record_branch.h"
 #include "tests/unit/server/group/network.h"
 
@@ -98,8 +100,9 @@ static void add_branch(struct rig *rig, struct addr addr)
     uint8_t buffer[BRANCH_EDIT_MAX];
     struct writer w = writer_over(buffer, sizeof(buffer));
     branch_edit_encode(&w, &(struct branch_edit){.branch = {.identity = identity_from_addr(&addr),
-                                                            .credential = BRANCH_PSK,
-                                                            .groups = {2, rig_g1(rig)->record.id},
+                                                            .credential = BRANCH_ENROLMENT,
+                                                            .groups = {rig->state.groups[0]->record.id,
+                                                                       rig->state.groups[1]->record.id},
                                                             .group_count = 2}});
     struct command command = {
         .type = CMD_BRANCH_CHANGE, .time_ms = rig_wall(rig), .u.branch_change.edits = writer_bytes(&w)};
@@ -164,6 +167,136 @@ static void a_deletion_at_any_step_of_an_eviction_ends_the_keys(void **state)
     }
 }
 
+static void lose_track_of_holders(struct rig *rig)
+{
+    rig_apply(rig, &(struct command){.type = CMD_ROLLBACK_SUSPECTED, .time_ms = rig_wall(rig)}, NULL, NULL);
+    assert_true(rig_g1(rig)->holders.unknown);
+    events_mark();
+}
+
+static void bars_that_return_with_an_undo_are_no_withdrawal(void **state)
+{
+    (void)state;
+    struct network *n = open_variant(RENUMBER);
+    n->sites[0].offline = true;
+    bar(n->rig, n->sites[0].config.local.addr);
+    pass_deadline(n);
+    lose_track_of_holders(n->rig);
+    delete_group(n->rig, RENUMBER);
+    restore_group(n->rig);
+    run(n, DEADLINE_MS);
+    assert_int_equal(events_since(KS_GROUP_RESET), 0);
+    network_close(n);
+}
+
+static void a_new_branch_resets_other_groups_only_if_it_had_a_key(void **state)
+{
+    (void)state;
+    for (unsigned had_key = 0; had_key < 2; had_key++) {
+        struct network *n = open_variant(0);
+        static struct group_config groups[3];
+        memcpy(groups, n->rig->groups, sizeof(n->rig->groups));
+        groups[n->rig->config.group_count++] = rig_group("G3", 6666);
+        n->rig->config.groups = groups;
+        rig_reload(n->rig);
+        run(n, FAST_MS);
+        lose_track_of_holders(n->rig);
+        add_branch(n->rig, had_key ? addr_v4(10, 1, 14, 101) : addr_v4(192, 0, 2, 1));
+        run(n, DEADLINE_MS);
+        assert_int_equal(events_since(KS_GROUP_RESET), had_key);
+        network_close(n);
+    }
+}
+
+static void the_upgrade_enforces_an_earlier_removal_from_a_renumbered_group(void **state)
+{
+    (void)state;
+    for (unsigned is_holder = 0; is_holder < 2; is_holder++) {
+        struct network *n = network_start(network_new(DELETED_RESET_LEVEL - 1));
+        lose_track_of_holders(n->rig);
+        delete_group(n->rig, RENUMBER);
+        n->sites[0].offline = true;
+        bar(n->rig, is_holder ? n->sites[0].config.local.addr : addr_v4(10, 1, 14, 100));
+        rig_upgrade(n->rig, DELETED_RESET_LEVEL);
+        pass_deadline(n);
+        assert_int_equal(shares_a_key(n, &n->sites[0]), !is_holder);
+        network_close(n);
+    }
+}
+
+static void agents_drop_the_keys_after_two_signing_key_rotations(void **state)
+{
+    (void)state;
+    struct network *n = open_variant(RENUMBER);
+    delete_group(n->rig, RENUMBER);
+    for (int i = 0; i < 2; i++) {
+        assert_ok(core_signing_rotate(n->rig->core, NULL, NULL));
+        run(n, DEADLINE_MS);
+    }
+    assert_int_equal(n->rig->state.signing.version, 3);
+    n->sites[0].offline = n->sites[3].offline = true;
+    bar(n->rig, n->sites[0].config.local.addr);
+    assert_site_0_is_cut_off(n);
+    network_close(n);
+}
+
+static void count_findings(struct policy_draft *draft)
+{
+    struct reply reply = {0};
+    policy_reply_outcome(&reply, draft, NULL);
+    assert_string_equal(draft->result.why, "");
+    assert_int_equal(reply.status, 200);
+    *(size_t *)draft->context = json_array_size(json_object_get(reply.body, "findings"));
+    reply_close(&reply);
+    policy_draft_free(draft);
+}
+
+enum side_effect { HARMLESS, EVICTS, DELETES_UNUSED_KEY, INTERRUPTS_EVICTION, SIDE_EFFECTS };
+
+/* Returns the number of warnings. */
+static size_t request_renumbering(struct rig *rig, enum side_effect effect, bool dry_run)
+{
+    struct policy_draft *draft = NULL;
+    size_t count = SIZE_MAX;
+    assert_ok(policy_draft_open(&draft, rig->core, NULL, 0));
+    assert_ok(policy_make_current(&draft->maker, &draft->document));
+    struct group_config *g1 = &draft->document->groups[rig->state.groups[0] != rig_g1(rig)];
+    g1->identity = identity_from_number(4444);
+    if (effect == EVICTS)
+        g1->rules[g1->rule_count++] =
+            (struct member_rule){.is_prefix = true, .prefix = {addr_v4(10, 1, 14, 0), 24}};
+    draft->document->psk_count -= effect == DELETES_UNUSED_KEY;
+    draft->author.origin = POLICY_BY_REST;
+    draft->dry_run = dry_run;
+    draft->done = count_findings;
+    draft->context = &count;
+    policy_pipeline_run(draft);
+    rig_settle(rig);
+    return count;
+}
+
+static void a_change_and_its_dry_run_warn_if_the_keys_end(void **state)
+{
+    (void)state;
+    enum { UNKNOWN_HOLDERS = 1, ALREADY_RENUMBERED = 2, CASES = 4 };
+    for (unsigned i = 0; i < CASES * SIDE_EFFECTS; i++) {
+        enum side_effect effect = i / CASES;
+        struct network *n = open_variant(0);
+        n->sites[0].offline = true;
+        if (i & UNKNOWN_HOLDERS)
+            lose_track_of_holders(n->rig);
+        if (effect == INTERRUPTS_EVICTION)
+            remove_site(n, 0);
+        else if (i & ALREADY_RENUMBERED)
+            delete_group(n->rig, RENUMBER);
+        size_t warnings = request_renumbering(n->rig, effect, true);
+        assert_int_equal(request_renumbering(n->rig, effect, false), warnings);
+        pass_deadline(n);
+        assert_int_equal(warnings, !shares_a_key(n, &n->sites[0]));
+        network_close(n);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -171,6 +304,11 @@ int main(void)
         cmocka_unit_test(after_a_reboot_only_a_new_withdrawal_ends_the_keys_of_a_renumbered_group),
         cmocka_unit_test(a_removal_after_the_deletion_ends_the_keys),
         cmocka_unit_test(a_deletion_at_any_step_of_an_eviction_ends_the_keys),
+        cmocka_unit_test(bars_that_return_with_an_undo_are_no_withdrawal),
+        cmocka_unit_test(a_new_branch_resets_other_groups_only_if_it_had_a_key),
+        cmocka_unit_test(the_upgrade_enforces_an_earlier_removal_from_a_renumbered_group),
+        cmocka_unit_test(agents_drop_the_keys_after_two_signing_key_rotations),
+        cmocka_unit_test(a_change_and_its_dry_run_warn_if_the_keys_end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -219,6 +219,71 @@ static void the_server_that_registered_a_member_decides_while_it_serves(void **s
     close_certified(n);
 }
 
+static void an_absent_server_keeps_its_obstacle_for_a_limited_time(void **state)
+{
+    (void)state;
+    enum { TIMEOUT, REPAIR, REMOVAL, ENDINGS };
+    for (unsigned ending = 0; ending < ENDINGS; ending++) {
+        struct network *n = open_certified(false);
+        struct rig *rig = n->rig;
+        struct ks_member *member;
+        rig->core->ports.peer_verdict = find_peer;
+        memcpy(rig->state.nodes[rig->state.node_count++].id, peer.id, NODE_ID_LEN);
+        for (size_t at = 0; (member = map_next(&rig_g1(rig)->members, &at)) != NULL;)
+            memcpy(member->record.key_server, peer.id, NODE_ID_LEN);
+        peer.verdict.obstacles = OBSTACLE_BIT(CERTIFICATE);
+        peer.made_ms = rig->core->now_ms;
+        use_gcm(rig, 8);
+        run(n, POSTPONEMENT_ABSENCE_MS / 4);
+        peer.verdict.obstacles = OBSTACLE_BIT(NOT_SERVING); /* It is starting. */
+        peer.made_ms = rig->core->now_ms;
+        run(n, FAST_MS);
+        assert_int_equal(events_since(KS_GROUP_RESET), 0);
+        if (ending == REPAIR) {
+            peer.verdict.obstacles = 0;
+            peer.made_ms = rig->core->now_ms;
+        }
+        rig->state.node_count -= ending == REMOVAL;
+        run(n, ending == TIMEOUT ? POSTPONEMENT_ABSENCE_MS : DEADLINE_MS);
+        assert_int_equal(events_since(KS_GROUP_RESET), 1);
+        close_certified(n);
+    }
+}
+
+static void a_new_ca_is_a_withdrawal_only_if_its_crl_may_apply_to_another_anchor(void **state)
+{
+    (void)state;
+    enum { SECOND_CA = 1, REVOKES = 2, CASES = 4 };
+    for (unsigned i = 0; i < CASES; i++) {
+        struct network *n = network_start(network_new(CLUSTER_LEVEL));
+        struct config_anchor anchors[2] = {{.record.name = "a"}, {.record.name = "b"}};
+        struct pki_cert cas[2];
+        uint8_t *crls[2];
+        for (size_t k = 0; k < 2; k++) {
+            struct anchor_record *r = &anchors[k].record;
+            pki_make_ca(&cas[k], NULL, r->name);
+            r->cert = pki_der(&cas[k]);
+            r->crl =
+                pki_issue_crl(&cas[k], (struct pki_crl_plan){.number = 1, .others = i & REVOKES}, &crls[k]);
+            assert_ok(hash_parts(HASH_SHA256, &r->cert, 1, r->fingerprint));
+            assert_ok(hash_parts(HASH_SHA256, &r->crl, 1, r->crl_digest));
+        }
+        reboot(n->rig);
+        events_mark();
+        n->rig->config.anchors = anchors;
+        n->rig->config.anchor_count = i & SECOND_CA ? 2 : 1;
+        rig_reload(n->rig);
+        run(n, DEADLINE_MS);
+        assert_int_equal(n->rig->state.anchor_count, n->rig->config.anchor_count);
+        assert_int_equal(events_since(KS_GROUP_RESET), i == (SECOND_CA | REVOKES));
+        network_close(n);
+        for (size_t k = 0; k < 2; k++) {
+            pki_close(&cas[k]);
+            OPENSSL_free(crls[k]);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -226,6 +291,8 @@ int main(void)
         cmocka_unit_test(a_revocation_is_never_postponed),
         cmocka_unit_test(only_a_withdrawal_resets_a_group_with_unknown_holders),
         cmocka_unit_test(the_server_that_registered_a_member_decides_while_it_serves),
+        cmocka_unit_test(an_absent_server_keeps_its_obstacle_for_a_limited_time),
+        cmocka_unit_test(a_new_ca_is_a_withdrawal_only_if_its_crl_may_apply_to_another_anchor),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
