@@ -68,6 +68,21 @@ static err_t set_index(struct policy *policy, size_t at, const struct crl_index 
     return err == E_OK ? set_crls(policy, at, &merged) : E_NO_MEMORY;
 }
 
+/* Records that no update of an old key's CRL is due. The entries that prove it leave the new key's CRL when
+ * their certificates expire. The loop counts down, because crl_index_put moves a CRL to the end. */
+static err_t retire_superseded(struct crl_index *index)
+{
+    err_t err = E_OK;
+    for (size_t i = index->count; i-- > 0 && err == E_OK;) {
+        struct crl_summary crl = index->crls[i];
+        if (crl.next_update_s == 0 || crl.marks.len == 0 || !crl_is_superseded(index, i))
+            continue;
+        crl.next_update_s = 0;
+        err = crl_index_put(index, &crl, index->issuers[i]);
+    }
+    return err;
+}
+
 /* If one set already is the result, its encoding is kept, so a repeated merge changes nothing. */
 static err_t merge_sets(struct policy *policy, size_t at, struct crl_set *held, const struct crl_set *offer,
                         struct crl_notes *notes)
@@ -78,7 +93,9 @@ static err_t merge_sets(struct policy *policy, size_t at, struct crl_set *held, 
             continue;
         if (!keeps)
             return set_crls(policy, at, offer->anchor);
-        err_t err = crl_index_put(&held->index, &offer->index.crls[i], offer->index.issuers[i]);
+        err_t err = retire_superseded(&held->index);
+        if (err == E_OK)
+            err = crl_index_put(&held->index, &offer->index.crls[i], offer->index.issuers[i]);
         if (err != E_OK)
             return err;
         is_improved = true;

@@ -51,25 +51,30 @@ static err_t append(struct ks_policy *policy, const struct revision_record *reco
                                      .time_ms = record->time_ms,
                                      .evictions = record->evictions,
                                      .row_len = (uint32_t)row.len,
+                                     .has_undo = record->undo.len > 0,
                                      .checksum = map_hash(checksum_seed, row)};
     memcpy(revision->change_id, record->change_id, POLICY_CHANGE_ID_LEN);
     policy->revision_bytes += revision->row_len;
     return E_OK;
 }
 
-static bool oldest_has_expired(const struct ks_policy *policy, uint64_t now_ms)
+static bool oldest_has_expired(const struct ks_state *state, uint64_t now_ms)
 {
+    const struct ks_policy *policy = &state->policy;
     if (policy->revision_count <= 1)
         return false;
+    size_t newer = 0;
+    for (size_t i = 1; i < policy->revision_count; i++)
+        newer += policy->revisions[i].has_undo || state->level < CRL_HISTORY_LEVEL;
     bool is_old = policy->revisions[0].time_ms + REVISION_DAY_MS <= now_ms;
     return policy->revision_count > REVISION_MAX || policy->revision_bytes > REVISION_BYTES_MAX ||
-           (policy->revision_count > REVISION_KEPT && is_old);
+           (newer >= REVISION_KEPT && is_old);
 }
 
 static void expire_revisions(struct ks_apply *a)
 {
     struct ks_policy *policy = &a->state->policy;
-    while (oldest_has_expired(policy, ks_state_calendar_ms(a->state, a->now_ms))) {
+    while (oldest_has_expired(a->state, ks_state_calendar_ms(a->state, a->now_ms))) {
         ks_write_delete(a, TABLE_REVISION, revision_row_key(policy->revisions[0].number));
         policy->revision_bytes -= policy->revisions[0].row_len;
         KS_ARRAY_REMOVE(policy->revisions, policy->revision_count, 0);

@@ -96,6 +96,7 @@ struct ks_revision {
     uint8_t change_id[POLICY_CHANGE_ID_LEN];
     struct eviction_counts evictions;
     uint32_t row_len;
+    bool has_undo;     /* false if it changed only CRLs */
     uint64_t checksum; /* of the row, for the state hash */
 };
 

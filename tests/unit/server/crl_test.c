@@ -107,6 +107,19 @@ static void assert_evicted(void)
     assert_false(branch_registers());
 }
 
+static long committed_number(const char *issuer)
+{
+    struct crl_index index;
+    const struct anchor_record *anchor = &rig->state.anchors[0]->record;
+    long number = 0;
+    assert_ok(crl_index_init(&index, anchor->cert, anchor->crl));
+    for (const struct crl_summary *crl = index.crls; crl < index.crls + index.count; crl++)
+        if (strstr(crl->issuer, issuer) != NULL)
+            number = crl->number[CRL_NUMBER_LEN - 2] << 8 | crl->number[CRL_NUMBER_LEN - 1];
+    crl_index_close(&index);
+    return number;
+}
+
 static int setup_at(uint32_t level)
 {
     snprintf(dir, sizeof(dir), "/tmp/ksd-crl-XXXXXX");
@@ -305,6 +318,10 @@ static void the_crl_of_an_old_key_is_due_until_the_new_key_continues_it(void **s
         assert_int_equal(core_crl_due_s(rig->core) > PKI_NOW_S, shared);
         assert_true(branch_registers());
     }
+    publish(&impostor, (struct pki_crl_plan){.number = 5}); /* The shared entry has expired. */
+    rig_pass(rig, 6000);
+    assert_int_equal(committed_number("issuing"), 5);
+    assert_true(core_crl_due_s(rig->core) > PKI_NOW_S);
 }
 
 static void a_second_root_key_must_be_configured_as_an_anchor(void **state)
@@ -395,19 +412,6 @@ static void a_certificate_with_too_many_names_is_refused(void **state)
     pki_make_end(&branch, &issuing, "P-256", names);
     assert_false(branch_registers());
     assert_int_equal(events_since(KS_GM_CERT_NAMES), 1);
-}
-
-static long committed_number(const char *issuer)
-{
-    struct crl_index index;
-    const struct anchor_record *anchor = &rig->state.anchors[0]->record;
-    long number = 0;
-    assert_ok(crl_index_init(&index, anchor->cert, anchor->crl));
-    for (const struct crl_summary *crl = index.crls; crl < index.crls + index.count; crl++)
-        if (strstr(crl->issuer, issuer) != NULL)
-            number = crl->number[CRL_NUMBER_LEN - 2] << 8 | crl->number[CRL_NUMBER_LEN - 1];
-    crl_index_close(&index);
-    return number;
 }
 
 /* Two CAs each have a crl_file and a file in the timer's directory. The model is the highest number that any

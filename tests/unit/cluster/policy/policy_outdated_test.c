@@ -89,7 +89,7 @@ static long merge_crl(struct ks *ks, struct pki_cert *ca, const struct pki_cert 
                       bool commits)
 {
     uint8_t *der = NULL;
-    struct anchor_record anchor = {.name = {(char)('a' + number)}, .cert = pki_der(ca), .crl_digest = {1}};
+    struct anchor_record anchor = {.name = {commits ? 'a' : 'b'}, .cert = pki_der(ca), .crl_digest = {1}};
     if (number != 0)
         anchor.crl = pki_issue_crl(ca, (struct pki_crl_plan){.number = number, .revoked = revoked}, &der);
     struct crl_index index;
@@ -288,6 +288,22 @@ static void new_sites_are_accepted_after_all_keys_were_rotated(void **state)
                                  policy_with_named_sites(ks, 1000, "new")));
 }
 
+static void crl_updates_do_not_displace_the_history(void **state)
+{
+    struct ks *ks = *state;
+    struct pki_cert ca;
+    pki_make_ca(&ca, NULL, "root");
+    struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = CRL_HISTORY_LEVEL};
+    assert_ok(apply(ks, &raise));
+    for (long number = 1; number <= REVISION_KEPT + 2; number++) {
+        ks->now_ms += REVISION_DAY_MS;
+        assert_int_equal(merge_crl(ks, &ca, NULL, number, true), number);
+    }
+    assert_true(ks_revision_now(&ks->state) > REVISION_KEPT);
+    assert_int_equal(ks->state.policy.revisions[0].number, 1);
+    pki_close(&ca);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -296,6 +312,7 @@ int main(void)
         POLICY_TEST(new_sites_are_accepted_after_all_keys_were_rotated),
         POLICY_TEST(an_outdated_document_never_restores_withdrawn_access),
         POLICY_TEST(a_document_older_than_the_history_grants_nothing),
+        POLICY_TEST(crl_updates_do_not_displace_the_history),
         POLICY_TEST(a_deleted_anchor_returns_only_deliberately_and_with_its_last_crl),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
