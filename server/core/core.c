@@ -134,6 +134,8 @@ void core_applied(struct core *core, const struct command *command, const struct
 {
     core_enter(core);
     core_wake(core);
+    if (command->type == CMD_MEMBER_ADMITTED)
+        group_manager_heard_registration(core, command->u.member_admitted.registered.group_id);
     if (result->err != E_OK)
         return;
     group_manager_applied(core, command, result);

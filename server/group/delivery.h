@@ -67,6 +67,9 @@ struct delivery {
     uint64_t begun_ms;
     uint64_t least_ms; /* earliest end; see delivery_keep */
     uint64_t over_ms;
+    /* For wait_for_wan in delivery_driver.c: its result, and whether anybody has tried to register. */
+    uint64_t wan_wait_ms;
+    bool heard_registration;
     uint64_t next_ms;  /* when delivery_step has something to do */
     uint64_t round_ms; /* when the next round is due, or the final wait ends */
     uint64_t sent_ms;  /* time of the latest datagram */

@@ -9,6 +9,7 @@
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/schedule.h"
 #include "cluster/keys/schedule_follow.h"
+#include "cluster/keys/sender_ids.h"
 #include "cluster/keys/tek_limit.h"
 #include "cluster/keys/timing.h"
 #include "server/group/delivery_tally.h"
@@ -17,6 +18,7 @@
 enum { HURRY_MS = 2000, DONE_RETRY_MS = 1000 };
 enum { START_MS_MAX = 1000 }; /* A delivery that starts later than this after its commit had a predecessor. */
 enum { EVICTION_DEADLINE_MS = 120000 };
+enum { WAN_WAIT_MS_MAX = 600000 };
 enum { PUSH_KEEP_MS = 60000 }; /* A finished delivery is kept, to recognize late acknowledgements. */
 
 static err_t run_open(struct core *core, const struct ks_group *group, struct delivery **out)
@@ -31,12 +33,46 @@ static err_t run_open(struct core *core, const struct ks_group *group, struct de
     return err;
 }
 
+/* True if the rekey carries the bridge key for lost sender IDs, and no other rekey is waiting for it. */
+static bool may_wait_for_wan(const struct ks_group *group, uint64_t now_ms)
+{
+    const struct timeline t = timeline_at(group, now_ms);
+    if (sender_ids_status(&t).state != SID_LOST || t.newest->sid_bits != 0 || t.policy_changed ||
+        t.requested.rekey || t.requested.replace || t.requested.reset || t.requested.reset_now)
+        return false;
+    return now_ms < group->rekey.created_ms + WAN_WAIT_MS_MAX &&
+           now_ms < timing_tek_renewal_ms(&group->record, t.newest) &&
+           now_ms < timing_kek_renewal_ms(&group->record);
+}
+
+/* After a power cut, the servers can be ready before their WAN link. Members that missed the change of keys
+ * would discover it one by one, and lose traffic. The bridge key is therefore repeated until a member is heard,
+ * and then until the others have switched to it. Returns that monotonic time, or 0. */
+static uint64_t wait_for_wan(const struct core *core, const struct ks_group *group, struct delivery *run)
+{
+    if (!may_wait_for_wan(group, core_cluster_now(core)))
+        return 0;
+    if (run->round == run->round_count && run->wants_ack && run->awaited != 0 && run->acked == 0 &&
+        !run->heard_registration)
+        run->wan_wait_ms = core->now_ms + run->period_ms + timing_activation_ms(group) + KEYS_SETTLE_MS;
+    return run->wan_wait_ms;
+}
+
+void group_manager_heard_registration(struct core *core, uint32_t group_id)
+{
+    struct group_task *task = group_task_find(core, group_id);
+    if (task != NULL && task->push != NULL)
+        task->push->heard_registration = true;
+}
+
 static void keep(struct core *core, struct group_task *task, const struct ks_group *group)
 {
     uint64_t now_ms = core_cluster_now(core);
     uint64_t needed_ms = tek_limit_push_open_ms(group, task->push->retransmits != 0, now_ms);
+    uint64_t until_ms = needed_ms > now_ms ? core->now_ms + needed_ms - now_ms : 0;
+    uint64_t wan_ms = wait_for_wan(core, group, task->push);
     if (!task->done_proposed && task->tally == NULL)
-        delivery_keep(task->push, needed_ms > now_ms ? core->now_ms + needed_ms - now_ms : 0, core->now_ms);
+        delivery_keep(task->push, MAX(until_ms, wan_ms), core->now_ms);
 }
 
 static void log_start(const struct ks_group *group, const struct delivery *run)
@@ -279,7 +315,7 @@ void delivery_driver_tick(struct core *core, uint64_t *next_ms)
         task->push->doubted = timeline_has_request(group, REQUEST_RESET);
         keep(core, task, group);
         if (is_hurried(core, group, task->push, next_ms) || is_confirmed(core, group, task->push) ||
-            (is_repeated(core, group, task->push) &&
+            (is_repeated(core, group, task->push) && core->now_ms >= task->push->least_ms &&
              schedule_is_waiting(core_state(core), group, core_cluster_now(core))))
             delivery_end(task->push, core->now_ms);
         run_step(core, task, next_ms);

@@ -13,6 +13,7 @@ err_t group_manager_open(struct core *core) MUST_USE;
 void group_manager_close(struct core *core);
 void group_manager_reloaded(struct core *core);
 void group_manager_tick(struct core *core, uint64_t *next_ms);
+void group_manager_heard_registration(struct core *core, uint32_t group_id); /* even a refused one */
 void group_manager_applied(struct core *core, const struct command *command,
                            const struct apply_result *result);
 void group_manager_member_removed(struct core *core, const struct ks_group *group,

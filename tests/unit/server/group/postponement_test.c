@@ -188,6 +188,61 @@ static void only_a_withdrawal_resets_a_group_with_unknown_holders(void **state)
     close_certified(n);
 }
 
+/* The server reboots, and stays cut off from the agents for this long. */
+static struct network *reboot_without_wan(uint64_t ms)
+{
+    struct network *n = network_new(CLUSTER_LEVEL);
+    use_gcm(n->rig, 8);
+    ask(n->rig, REQUEST_RESET_NOW);
+    rig_pass(n->rig, DEADLINE_MS);
+    network_start(n);
+    for (size_t i = 0; i < AGENTS; i++)
+        n->sites[i].offline = true;
+    events_mark();
+    reboot(n->rig);
+    run(n, ms);
+    assert_null(core_engine_fault(n->rig->core));
+    return n;
+}
+
+static void no_traffic_is_lost_if_the_wan_returns_after_the_server(void **state)
+{
+    (void)state;
+    for (uint64_t ms = 25000; ms < 600000; ms += 93000) {
+        struct network *n = reboot_without_wan(ms);
+        for (size_t i = 0; i < AGENTS; i++)
+            n->sites[i].offline = false;
+        run(n, DEADLINE_MS);
+        assert_int_equal(events_since(KS_GROUP_RESET), 1);
+        for (size_t i = 0; i < AGENTS; i++)
+            assert_non_null(timeline_record(&rig_g1(n->rig)->record, n->sites[i].agent.keys.teks.out_spi));
+        network_close(n);
+    }
+}
+
+static void a_registration_a_removal_or_time_ends_the_wait_for_the_wan(void **state)
+{
+    (void)state;
+    enum { REGISTRATION, REMOVAL, TIME, CAUSE_COUNT };
+    for (int cause = 0; cause < CAUSE_COUNT; cause++) {
+        struct network *n = reboot_without_wan(cause == TIME ? 590000 : DEADLINE_MS);
+        struct site *site = &n->sites[0];
+        assert_int_equal(events_since(KS_GROUP_RESET), 0);
+        if (cause == REGISTRATION) {
+            agent_close(&site->agent);
+            agent_init(&site->agent, &site->config, &n->rig->rng, accept_policy);
+            site->offline = false;
+            step(n->rig, site, (struct agent_event){.kind = AGENT_EVENT_START});
+        } else if (cause == REMOVAL) {
+            remove_site(n, 0);
+        }
+        for (int i = 0; i < 60000 / TICK_MS; i++)
+            tick(n);
+        assert_int_equal(events_since(KS_GROUP_RESET), 1);
+        network_close(n);
+    }
+}
+
 static struct peer_verdict peer = {.id = {0x55}, .source = VERDICT_RECEIVED};
 
 static const struct peer_verdict *find_peer(void *context, const uint8_t id[NODE_ID_LEN])
@@ -290,6 +345,8 @@ int main(void)
         cmocka_unit_test(a_precaution_waits_for_the_repair_while_rekeys_continue),
         cmocka_unit_test(a_revocation_is_never_postponed),
         cmocka_unit_test(only_a_withdrawal_resets_a_group_with_unknown_holders),
+        cmocka_unit_test(no_traffic_is_lost_if_the_wan_returns_after_the_server),
+        cmocka_unit_test(a_registration_a_removal_or_time_ends_the_wait_for_the_wan),
         cmocka_unit_test(the_server_that_registered_a_member_decides_while_it_serves),
         cmocka_unit_test(an_absent_server_keeps_its_obstacle_for_a_limited_time),
         cmocka_unit_test(a_new_ca_is_a_withdrawal_only_if_its_crl_may_apply_to_another_anchor),
