@@ -75,3 +75,16 @@ err_t ks_apply_rollback_suspected(struct ks_apply *a, const struct cmd_rollback_
     }
     return E_OK;
 }
+
+err_t ks_apply_rekey_forgotten(struct ks_apply *a, const struct cmd_rekey_forgotten *c)
+{
+    struct ks_group *group = apply_find_group(a, c->group_id);
+    if (group == NULL)
+        return E_UNKNOWN_GROUP;
+    if (!group->holders.seqs_unknown || c->seq <= group->record.seq ||
+        timeline_has_request(group, REQUEST_RESET))
+        return E_STALE;
+    apply_record_reset(a->state, group, REQUEST_RESET, RESET_ROLLBACK);
+    ks_write_group(a, group);
+    return E_OK;
+}

@@ -163,6 +163,12 @@ void cmd_runway_set_fields(struct codec *c, struct cmd_runway_set *cmd)
         codec_tek(c, &cmd->teks[i]);
 }
 
+void cmd_rekey_forgotten_fields(struct codec *c, struct cmd_rekey_forgotten *cmd)
+{
+    codec_u32(c, &cmd->group_id);
+    codec_u32(c, &cmd->seq);
+}
+
 void cmd_rollback_suspected_fields(struct codec *c, struct cmd_rollback_suspected *cmd)
 {
     codec_bool(c, &cmd->rolled_back);

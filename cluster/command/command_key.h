@@ -52,6 +52,10 @@ struct cmd_rollback_suspected {
     bool rolled_back;   /* The data directory was rolled back. */
     uint32_t unknown_s; /* the length of that period; UINT32_MAX: unknown */
 };
+struct cmd_rekey_forgotten {
+    uint32_t group_id;
+    uint32_t seq; /* of the member's last rekey */
+};
 struct cmd_push_done {
     uint32_t group_id;
     uint32_t seq;

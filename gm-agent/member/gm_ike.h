@@ -30,6 +30,7 @@ enum gm_outcome_kind {
 struct gm_outcome {
     enum gm_outcome_kind kind;
     const struct group_policy *policy;
+    struct group_policy *incomplete; /* the same policy, if the server may have left out the sender IDs */
     uint32_t seq;
     struct push_received *rekey;
     struct bytes data;

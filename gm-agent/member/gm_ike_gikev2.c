@@ -206,7 +206,8 @@ static struct gm_outcome on_authenticated(struct gm_ike *ike, const struct ike2_
     err_t err = error == 0 ? gsa_content_receive(content, &s->ike.sa, &effects->message) : E_REFUSED;
     uint32_t seq = content->seq != 0 ? content->seq : content->policy.kek.gsa.next_message_id;
     if (err == E_OK)
-        return (struct gm_outcome){GM_OUTCOME_OFFER, .policy = &content->policy, .seq = seq};
+        return (struct gm_outcome){GM_OUTCOME_OFFER, .policy = &content->policy, .seq = seq,
+                                   .incomplete = s->build.level >= PEER_KEEPS_SIDS ? &content->policy : NULL};
     struct gm_outcome failure = {GM_OUTCOME_FAILED, .err = err,
                                  .stuck = error != 0 ? STUCK_REFUSED : STUCK_POLICY};
     if (!ike2_notify_find(&effects->message.payloads, IKE2_N_VALID_TEKS, &failure.data))

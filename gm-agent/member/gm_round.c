@@ -213,10 +213,6 @@ static struct gm_outcome accept_offer(struct agent *agent, const struct group_po
     const char *why = overtaken ? NULL : why_outdated(agent, policy, seq);
     if (why != NULL && (agent->phase == GM_CONNECTING || !gm_servers_note_outdated(&agent->servers, seq)))
         return refusal(E_AGAIN, STUCK_NOWHERE, "the key server is out of date", why, "");
-    if (agent->config->gikev2 && agent->ike.gikev2_attempt.build.level >= PEER_KEEPS_SIDS &&
-        !gm_keys_supply_sids(&agent->keys, &agent->ike.gikev2_content.policy)) /* the same as policy */
-        return refusal(E_AGAIN, STUCK_REFUSED, "no sender ID", "the key server is replacing the group's keys",
-                       "");
     why = gm_keys_refuse_unsupported(&agent->keys, policy);
     if (why != NULL)
         return refusal(E_UNSUPPORTED, STUCK_POLICY, "unsupported policy", why, "");
@@ -246,6 +242,8 @@ static void drop_withdrawn_teks(struct agent *agent, struct bytes data)
 
 void gm_round_on_outcome(struct agent *agent, struct gm_outcome outcome)
 {
+    if (outcome.incomplete != NULL && !gm_keys_supply_sids(&agent->keys, outcome.incomplete))
+        outcome = refusal(E_AGAIN, STUCK_REFUSED, "no sender ID", "the group's IDs are being replaced", "");
     if (outcome.kind == GM_OUTCOME_OFFER)
         outcome = accept_offer(agent, outcome.policy, outcome.seq);
     if (outcome.kind == GM_OUTCOME_REPLACED)

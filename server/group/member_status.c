@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/ignore.h"
 #include "cluster/keys/rekey_terms.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/timing.h"
@@ -232,6 +233,20 @@ static const struct ks_member *find_sender(const struct ks_group *group, const s
     return ks_group_member(group, sender);
 }
 
+/* A member that is ahead of the primary shows that a suspected rollback was real. */
+static void check_forgotten_rekey(struct core *core, const struct ks_group *group,
+                                  const struct member_report *report)
+{
+    if (!group->holders.seqs_unknown || !is_ahead(group, report) ||
+        timeline_has_request(group, REQUEST_RESET) ||
+        !rate_window_allow(&core->manager->reports, REPORTS_PER_SECOND_MAX, core->now_ms))
+        return;
+    struct command command = {.type = CMD_REKEY_FORGOTTEN,
+                              .time_ms = core_cluster_now(core),
+                              .u.rekey_forgotten = {group->record.id, report->seq}};
+    IGNORE(core_propose(core, &command, on_committed, NULL));
+}
+
 bool member_status_report(struct core *core, const struct identity *sender, const struct x509_path *cert,
                           const struct addr *from, struct bytes data, struct writer *reply)
 {
@@ -266,6 +281,8 @@ bool member_status_report(struct core *core, const struct identity *sender, cons
             answer.report_soon = true;
         confirmation_receive(core, group, member, sender, &report.keys);
     }
+    if (member != NULL)
+        check_forgotten_rekey(core, group, &report);
     if (group == NULL)
         answer.keys = deleted_group_directive(core, &report);
     if (report.time.pseudotime_us != 0 && (member != NULL || answer.no_quorum))

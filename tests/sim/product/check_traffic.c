@@ -7,6 +7,7 @@
 
 #include <string.h>
 
+#include "cluster/keys/sender_ids.h"
 #include "cluster/keys/timing.h"
 #include "tests/sim/product/operator.h"
 #include "tests/sim/product/thief.h"
@@ -17,6 +18,7 @@ enum {
     BACK_MS = 100000,
     DELETED_MS = 30000,  /* until all have heard that the keys before are deleted */
     CAUGHT_UP_MS = 1500, /* from a late rekey to the first packet under its key */
+    BRIDGE_MS = 30000,   /* from the activation of a bridge key until the older TEKs are deleted */
     SHOWN_MS = 1500,     /* until every server has applied what was decided */
 };
 
@@ -161,6 +163,8 @@ uint64_t traffic_out_from_ms(struct sim *sim)
         if (turn->activate_ms <= now_ms + delay_ms && turn->adopted_ms > free_ms)
             free_ms = turn->adopted_ms;
     }
+    if (sender_ids_are_lost(group)) /* The bridge key comes first. */
+        free_ms += delay_ms + BRIDGE_MS;
     return sim->now_ms + free_ms - now_ms + (free_ms > now_ms ? DELETED_MS : 0);
 }
 

@@ -8,10 +8,9 @@
 #include "proto/group/rekey_bundle.h"
 #include "tests/sim/product/thief.h"
 
-    /* ---- keys where they must not be ---- */
+/* ---- keys where they must not be ---- */
 
-    static void
-    secret_add(struct sim *sim, struct bytes key)
+static void secret_add(struct sim *sim, struct bytes key)
 {
     struct sim_secret *s = &sim->secrets[sim->secret_count];
     if (key.len < sizeof(s->data) || sim->secret_count == SIM_SECRET_MAX)

@@ -171,6 +171,9 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
         c->u.holders_unknown.since_ms = draw_u64(d);
         c->u.holders_unknown.group_id = draw_u32(d);
         return;
+    case CMD_REKEY_FORGOTTEN:
+        c->u.rekey_forgotten = (struct cmd_rekey_forgotten){draw_u32(d), draw_u32(d)};
+        break;
     case CMD_ROLLBACK_SUSPECTED:
         c->u.rollback_suspected = (struct cmd_rollback_suspected){draw_below(d, 2) == 1, draw_u32(d)};
         return;

@@ -320,6 +320,21 @@ static void a_reset_reaches_members_after_an_undetected_rollback(void **state)
     network_close(n);
 }
 
+static void a_member_that_is_ahead_causes_one_reset_after_a_suspected_rollback(void **state)
+{
+    (void)state;
+    struct network *n = network_open(CLUSTER_LEVEL);
+    reboot(n);
+    for (int round = 0; round < 2; round++) {
+        uint32_t reset_seq = rig_g1(n->rig)->keys.reset_seq;
+        n->sites[1].agent.keys.listen.member.last_seq += 3;
+        report(n, 1);
+        run(n, DEADLINE_MS / 2);
+        assert_int_equal(rig_g1(n->rig)->keys.reset_seq != reset_seq, round == 0);
+    }
+    network_close(n);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -338,6 +353,7 @@ int main(void)
         cmocka_unit_test(the_timers_also_end_unknown_teks),
         cmocka_unit_test(a_reset_before_the_rollback_ends_no_unknown_tek),
         cmocka_unit_test(a_server_that_may_lag_ends_no_unknown_tek),
+        cmocka_unit_test(a_member_that_is_ahead_causes_one_reset_after_a_suspected_rollback),
         cmocka_unit_test(a_reset_reaches_members_after_an_undetected_rollback),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
