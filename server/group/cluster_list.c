@@ -95,13 +95,24 @@ static size_t send_batch(struct core *core, struct list_hints *hints)
     return sent;
 }
 
+/* After a suspected rollback, only the members' reports can reveal rekeys that the cluster has forgotten. */
+static bool suspects_rollback(const struct ks_state *state)
+{
+    for (size_t i = 0; i < state->group_count; i++)
+        if (state->groups[i]->holders.seqs_unknown)
+            return true;
+    return false;
+}
+
 static void restart_if_changed(const struct core *core, struct list_hints *hints)
 {
     struct server_list list;
     list_nodes(core_state(core), &list);
     if (!server_list_equal(&list, &hints->list))
-        *hints = (struct list_hints){
-            .list = list, .is_change = hints->list.count != 0, .due_ms = core->now_ms + SETTLE_MS};
+        *hints =
+            (struct list_hints){.list = list,
+                                .is_change = hints->list.count != 0 || suspects_rollback(core_state(core)),
+                                .due_ms = core->now_ms + SETTLE_MS};
     hints->check_ms = core->now_ms + CHECK_MS;
 }
 
