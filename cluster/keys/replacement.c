@@ -84,17 +84,32 @@ static bool is_unknown(const struct ks_group *group, uint32_t spi)
            timeline_record(&group->record, spi) == NULL && tek_runway_find(&group->record, spi) == NULL;
 }
 
+/* Returns until when a member may accept a TEK that this group has deleted. It keeps the TEK for a while after
+ * the rekey, even if it registers again. If it missed the rekey, that period starts with its registration. */
+static uint64_t deleted_tek_kept_ms(const struct ks_group *group, const struct member_record *member)
+{
+    uint64_t delivered_ms = group->rekey.created_ms + timing_deletion_ms(group);
+    if (member->first_ms <= group->rekey.created_ms)
+        return MAX(delivered_ms, member->last_ms + KEYS_LATE_MS) + REPLACEMENT_KEEP_MS_MAX;
+    return member->seq_base != group->record.seq ? delivered_ms + REPLACEMENT_KEEP_MS_MAX : 0;
+}
+
+/* Returns from when the status would show that the member has inherited a TEK, or NEVER. */
+static uint64_t inherited_from_ms(const struct ks_group *group, const struct member_record *member,
+                                  const struct key_status *status)
+{
+    if (group->keys.replacement.step != REPLACEMENT_NONE)
+        return NEVER;
+    for (size_t i = 0; i < status->in_count; i++)
+        if (is_unknown(group, status->in[i]))
+            return deleted_tek_kept_ms(group, member);
+    return NEVER;
+}
+
 bool replacement_finds_inherited_tek(const struct ks_group *group, const struct member_record *member,
                                      const struct key_status *status, uint64_t now_ms)
 {
-    uint64_t kept_ms = group->rekey.created_ms + timing_deletion_ms(group) + REPLACEMENT_KEEP_MS_MAX;
-    bool may_keep_deleted_tek = member->seq_base != group->record.seq && now_ms < kept_ms;
-    if (group->keys.replacement.step != REPLACEMENT_NONE || may_keep_deleted_tek)
-        return false;
-    for (size_t i = 0; i < status->in_count; i++)
-        if (is_unknown(group, status->in[i]))
-            return true;
-    return false;
+    return inherited_from_ms(group, member, status) <= now_ms;
 }
 
 static bool is_exposed(const struct ks_group *group, uint32_t spi)
@@ -255,6 +270,10 @@ struct key_directive replacement_directive(const struct ks_group *group, const s
 {
     const struct timeline t = timeline_at(group, now_ms);
     struct key_directive directive = direct_replacement(&t, member, status, is_current);
+    /* Another report shows whether an unknown TEK was a deleted one. */
+    uint64_t inherited_ms = inherited_from_ms(group, member, status);
+    if (inherited_ms != NEVER && inherited_ms > now_ms)
+        directive.report_ms = (uint32_t)MIN(inherited_ms - now_ms, UINT32_MAX);
     if (group->record.config.dialect.omit_gap && !member->protocol.gikev2)
         direct_switch(&t, status, &directive);
     return directive;

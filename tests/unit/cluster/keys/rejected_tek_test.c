@@ -2,6 +2,7 @@
  * rekey that deletes it comes later, and no registration in between may deliver it. */
 #include "cluster/keys/inband.h"
 #include "cluster/keys/key_download.h"
+#include "cluster/keys/replacement.h"
 #include "cluster/keys/tek_limit.h"
 #include "cluster/state/ks_claim.h"
 #include "proto/wire/vendor_id.h"
@@ -132,6 +133,46 @@ static void an_in_band_member_still_receives_the_deletion(void **state)
     group_policy_close(&update.policy);
 }
 
+/* A requested TEK overtakes the scheduled one, whose SPI is returned. */
+static uint32_t delete_pending_tek(struct ks *ks)
+{
+    ks->now_ms = tek_end_ms(&group(ks)->record.teks[0]) - 200000;
+    commit_due_rekey(ks);
+    finish_acked_push(ks);
+    uint32_t spi = timeline_at(group(ks), ks->now_ms).newest->spi;
+    assert_ok(request_keys(ks, REQUEST_REKEY));
+    commit_due_rekey(ks);
+    assert_null(timeline_record(&group(ks)->record, spi));
+    return spi;
+}
+
+/* An agent accepts a deleted TEK for up to a minute after it learns of the deletion. Mistaking that TEK for
+ * another cluster's would reset the group. */
+static void a_deleted_tek_is_not_inherited_after_another_registration(void **state)
+{
+    struct ks *ks = *state;
+    const struct identity id = member_id(1);
+    assert_ok(apply(
+        ks, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = CLUSTER_LEVEL}));
+    admit_agent(ks);
+    const struct key_status status = {.in = {delete_pending_tek(ks)}, .in_count = 1};
+    for (uint64_t offline_ms = 1000; offline_ms < 600000; offline_ms *= 2) {
+        ks->now_ms += offline_ms;
+        admit_agent(ks);
+        const struct member_record *member = &ks_group_member(group(ks), &id)->record;
+        assert_false(replacement_finds_inherited_tek(group(ks), member, &status, ks->now_ms + 60000));
+
+        /* A TEK that is still there at the requested report is inherited. */
+        uint32_t report_ms = replacement_directive(group(ks), member, &status, true, ks->now_ms).report_ms;
+        assert_in_range(report_ms, 60000, 90000);
+        assert_true(replacement_finds_inherited_tek(group(ks), member, &status, ks->now_ms + report_ms));
+
+        const struct member_record newcomer = {
+            .first_ms = ks->now_ms, .last_ms = ks->now_ms, .seq_base = member->seq_base};
+        assert_true(replacement_finds_inherited_tek(group(ks), &newcomer, &status, ks->now_ms));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -140,6 +181,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_router_with_room_for_one_tek_gets_the_new_one_once, keys_setup,
                                         ks_teardown),
         cmocka_unit_test_setup_teardown(an_in_band_member_still_receives_the_deletion, keys_setup,
+                                        ks_teardown),
+        cmocka_unit_test_setup_teardown(a_deleted_tek_is_not_inherited_after_another_registration, keys_setup,
                                         ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
