@@ -81,7 +81,8 @@ static void note_visit(void *context, const struct holder *holder)
     if (claim->proof == PROOF_CERT)
         credential |= CERTIFICATE | (claim->mark & OTHER_SERIAL);
     if (claim->cert != NULL)
-        credential |= (claim->cert->cas[0].id & OTHER_CA) | EXPIRES_EARLY * (claim->cert->until_s == early_s);
+        credential |=
+            (claim->cert->cas[0].id & OTHER_CA) | (claim->cert->until_s == early_s ? EXPIRES_EARLY : 0);
     bool *visited = &((struct model *)context)->holds[claim->identity->data[0] - 'a'][credential];
     assert_false(*visited);
     *visited = true;

@@ -332,7 +332,7 @@ static void an_old_cluster_that_keeps_answering_pings_is_reported_once(UNUSED vo
 
 static void only_members_that_understand_a_lineage_get_one(UNUSED void **state)
 {
-    for (uint8_t replaced = 0; replaced <= LINEAGE_DEPTH + 1; replaced++) {
+    for (unsigned replaced = 0; replaced <= LINEAGE_DEPTH + 1; replaced++) {
         for (ks->state.level = 1; ks->state.level <= CLUSTER_LEVEL; ks->state.level++) {
             struct lineage older = succession_lineage(&core, PEER_CONFIRMS - 1);
             struct lineage lineage = succession_lineage(&core, PEER_CONFIRMS);
