@@ -254,6 +254,21 @@ static void unrecorded_service_resets_the_group_unless_it_began_after_the_last_w
     }
 }
 
+static void a_reset_with_unknown_holders_is_an_eviction_only_if_a_known_one_lost_access(void **state)
+{
+    for (unsigned n = 0; n <= 1; n++) {
+        open_group(state, CLUSTER_LEVEL);
+        register_with(0, 0, false);
+        assert_ok(apply(
+            ks, &(struct command){.type = CMD_HOLDERS_UNKNOWN, .u.holders_unknown.since_ms = ks->now_ms}));
+        assert_ok(
+            apply(ks, &(struct command){.type = CMD_MEMBER_BARRED, .u.member_barred = {1, name_of(n), ""}}));
+        assert_int_equal(group_of(ks, 1)->keys.reset_causes,
+                         1U << (n == 0 ? RESET_EVICTION : RESET_WITHDRAWAL));
+        ks_teardown(state);
+    }
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup(name, seeded_setup)
@@ -263,6 +278,7 @@ int main(void)
         TEST(a_certificate_without_a_path_is_found_by_its_identity_only),
         TEST(a_change_beyond_the_bounds_affects_everyone),
         TEST(unrecorded_service_resets_the_group_unless_it_began_after_the_last_withdrawal),
+        TEST(a_reset_with_unknown_holders_is_an_eviction_only_if_a_known_one_lost_access),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
