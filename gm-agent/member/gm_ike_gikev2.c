@@ -187,7 +187,8 @@ static struct gm_outcome describe_failure(const struct gm_ike *ike, const struct
     } else if (effects->reason == E_UNSUPPORTED) {
         failure.err = E_AUTH; /* A signature is unsupported, not the group's policy. */
     }
-    snprintf(failure.why, sizeof(failure.why), "%s%s", why, advice);
+    snprintf(failure.why, sizeof(failure.why), "%.*s%s", (int)(sizeof(failure.why) - 1 - strlen(advice)), why,
+             advice);
     return failure;
 }
 

@@ -54,7 +54,7 @@ struct sim_member {
 void member_init(struct sim *sim, int index);
 void member_start(struct sim_member *member);
 void member_restart(struct sim_member *member);
-void member_clear(struct sim_member *member); /* by its operator */
+void member_clear(struct sim_member *member);                     /* by its operator */
 void member_unknown_spi(struct sim_member *member, uint32_t spi); /* It has dropped a packet with that SPI. */
 void member_datagram(struct sim_member *member, const struct addr *from, bool cast, struct bytes datagram);
 /* Without a network for so long; asleep: its programs stand still, too. */

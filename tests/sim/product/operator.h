@@ -23,13 +23,13 @@ struct sim_operator {
     /* The policy as it was asked for last, and taken. */
     struct group_config policy;
     uint32_t policy_version;
-    bool unsure;           /* the last one's answer was lost: it came true, or not */
-    uint64_t gap_until_ms; /* all keys were deleted, as the answer said: no traffic until then */
-    unsigned asking;       /* edits that have no answer yet */
+    bool unsure;            /* the last one's answer was lost: it came true, or not */
+    uint64_t gap_until_ms;  /* all keys were deleted, as the answer said: no traffic until then */
+    unsigned asking;        /* edits that have no answer yet */
     uint64_t power_back_ms; /* the end of the last power cut of all servers, or 0 */
-    bool removing;         /* The removal of a server has no answer yet. */
-    unsigned edits;        /* all that were asked for */
-    uint64_t decided_ms;   /* the last answer */
+    bool removing;          /* The removal of a server has no answer yet. */
+    unsigned edits;         /* all that were asked for */
+    uint64_t decided_ms;    /* the last answer */
 };
 
 extern const struct operator_act operator_acts[], operator_power_cut;

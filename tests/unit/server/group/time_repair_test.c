@@ -28,7 +28,7 @@ struct site {
     uint64_t mono_ms, wake_ms;
     uint64_t deaf_until_ms; /* Datagrams from the server are lost until then. */
     bool is_mute;           /* Datagrams to the server are lost. */
-    unsigned starts; /* without a state file */
+    unsigned starts;        /* without a state file */
 };
 
 struct capture {
