@@ -372,6 +372,35 @@ static unsigned parties_up_to_date(const struct world *w)
     return parties;
 }
 
+/* Returns the identities, by bit, whose branches the response lists as changed. */
+static unsigned changed_branches(const struct change *change)
+{
+    const json_t *lines = json_object_get(change->call.response, "changes");
+    char name[NAME_TEXT_MAX], start[2 * NAME_TEXT_MAX];
+    unsigned changed = 0;
+    for (int identity = 0; identity < IDENTITIES; identity++) {
+        snprintf(start, sizeof(start), "branch %s ", identity_text(identity, name));
+        for (size_t i = 0; i < json_array_size(lines); i++)
+            if (strncmp(json_string_value(json_array_get(lines, i)), start, strlen(start)) == 0)
+                changed |= 1U << identity;
+    }
+    return changed;
+}
+
+/* Concurrent requests must act as if one had followed the other. That is the order of their commits, unless
+ * the later one found a branch already as requested, which the earlier one then changed. */
+static bool takes_effect_first(const struct world *w, const struct change *later,
+                               const struct change *earlier)
+{
+    unsigned as_requested = 0, changed = changed_branches(earlier);
+    for (const struct branch_row *row = later->rows; row < later->rows + later->row_count; row++) {
+        const struct model_branch *branch = &w->model.branches[row->identity];
+        if (branch->kind == row->branch.kind && branch->groups == row->branch.groups)
+            as_requested |= 1U << row->identity;
+    }
+    return (changed & as_requested) != 0 && (changed & changed_branches(later)) == 0;
+}
+
 size_t change_submit(struct world *w, struct change *changes, size_t count)
 {
     struct change *last = &changes[count - 1];
@@ -391,6 +420,8 @@ size_t change_submit(struct world *w, struct change *changes, size_t count)
     }
     SIM_UNTIL(w->sim, changes->call.done && last->call.done);
     size_t first = last->call.position < changes->call.position;
+    if (count == 2 && takes_effect_first(w, &changes[!first], &changes[first]))
+        first = !first;
     for (size_t i = 0; i < count; i++)
         succeeded[i ^ first] = conclude(w, &changes[i ^ first], steady);
     w->pending--;

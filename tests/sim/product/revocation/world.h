@@ -247,7 +247,7 @@ void change_set(struct change *change, int item, uint64_t value);
 void change_policy(struct world *world, struct change *change);
 void change_reversal(struct change *change, bool undo);
 void change_branches(struct world *world, struct change *change, bool bulk);
-/* Sends the requests at the same time, and applies those that succeed to the model in commit order.
+/* Sends the requests at the same time, and applies those that succeed to the model, one after the other.
  * Returns how many did. */
 size_t change_submit(struct world *world, struct change *changes, size_t count);
 
