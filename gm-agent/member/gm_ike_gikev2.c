@@ -1,6 +1,7 @@
 /* gm_ike_gikev2.c - the G-IKEv2 adapter (RFC 9838). A session outlives its registration: it carries in-band
  * rekeys and reports, and its liveness checks reveal a dead key server. */
 #include <stdio.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "gm-agent/member/gm_ike.h"
