@@ -6,6 +6,7 @@
 #include "cluster/keys/compat/level1.h"
 #include "cluster/keys/key_material.h"
 #include "cluster/keys/rekey_terms.h"
+#include "cluster/keys/sender_ids.h"
 #include "cluster/keys/tek_limit.h"
 #include "cluster/keys/tek_runway.h"
 #include "cluster/keys/timing.h"
@@ -76,6 +77,8 @@ static uint64_t activation_delay_s(const struct timeline *t, const struct select
     uint64_t previous_expire_ms = s->count > 1 ? tek_end_ms(&s->teks[s->count - 2]) : 0;
     if (!t->group->has_keys)
         return level1_activation_s(config, previous_expire_ms, t->now_ms, contact != CONTACT_WHOLE);
+    if (sender_ids_bridge_is_in_transit(t))
+        return timing_activation_s(t->group);
     uint64_t activate_ms = timeline_activate_ms(t, s->teks[s->count - 1].spi);
     if (activate_ms == 0 && s->count > 1) /* It comes from the runway. */
         activate_ms = timing_switch_ms(config, previous_expire_ms);

@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "cluster/keys/sender_ids.h"
 #include "cluster/keys/tek_delete.h"
 #include "cluster/keys/tek_runway.h"
 #include "cluster/keys/timing.h"
@@ -276,5 +277,7 @@ struct key_directive replacement_directive(const struct ks_group *group, const s
         directive.report_ms = (uint32_t)MIN(inherited_ms - now_ms, UINT32_MAX);
     if (group->record.config.dialect.omit_gap && !member->protocol.gikev2)
         direct_switch(&t, status, &directive);
+    if (sender_ids_bridge_is_in_transit(&t))
+        directive.send_spi = 0;
     return directive;
 }

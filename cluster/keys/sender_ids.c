@@ -124,6 +124,13 @@ bool sender_ids_need_bridge(const struct timeline *t, enum sid_state state)
     return t->group->record.config.sid_bits != 0 && (state == SID_RESIZING || sender_ids_block_reset(state));
 }
 
+bool sender_ids_bridge_is_in_transit(const struct timeline *t)
+{
+    const struct key_replacement *r = &t->group->keys.replacement;
+    return t->group->pushing && state_of(t, false) == SID_LOST && t->newest->sid_bits == 0 &&
+           r->step <= REPLACEMENT_DISTRIBUTING;
+}
+
 /* ---- Allocation ---- */
 
 uint16_t sender_ids_grant_count(const struct ks_group *group, uint16_t requested)

@@ -39,6 +39,9 @@ struct sid_status sender_ids_status(const struct timeline *t);
 bool sender_ids_block_reset(enum sid_state state);
 /* True if the next TEK must be a bridge key instead of one with the configured transform. */
 bool sender_ids_need_bridge(const struct timeline *t, enum sid_state state);
+/* True while the bridge key for lost IDs is being delivered. After a power cut, members may become reachable
+ * only after its activation time, so each must wait the whole activation delay from when it gets the key. */
+bool sender_ids_bridge_is_in_transit(const struct timeline *t);
 
 /* True from a rollback (rollback_guard.h) until the next group reset. No IDs are assigned meanwhile. */
 bool sender_ids_are_lost(const struct ks_group *group);

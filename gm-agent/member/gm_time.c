@@ -49,12 +49,15 @@ static int64_t set_clock(struct gm_time *time, uint64_t server_us, bool is_lower
 }
 
 /* If the rekey was merely delayed, as a retransmission is, the other members received it age_ms ago, and its
- * key must be installed before their activation delay ends. */
+ * key must be installed before their activation delay ends. If that time has passed, they too may have become
+ * reachable only now, and received the key up to one retransmission earlier. */
 static void plan_release(struct gm_time *time, const struct group_policy *policy, uint64_t age_ms)
 {
     uint64_t delay_ms = 1000 * (uint64_t)policy->activation_s;
     time->release_ms = gm_time_wake_ms(time);
     time->withholds_key = true;
+    if (age_ms + RELEASE_MARGIN_MS + ANSWER_MS > delay_ms)
+        age_ms = delay_ms / 2;
     if (age_ms + RELEASE_MARGIN_MS + ANSWER_MS > delay_ms)
         return;
     uint64_t wait_ms = delay_ms - age_ms - RELEASE_MARGIN_MS;

@@ -137,11 +137,22 @@ static void target_close(struct delivery *run, struct delivery_target *target)
     run->awaited -= target->responsive && !target->acked;
 }
 
+static bool is_multicast(const struct delivery *run)
+{
+    return run->group.addr.family != 0;
+}
+
+/* Multicast members that never acknowledge are not targets, but need copies during the wait for the WAN. */
+static bool has_recipients(const struct delivery *run)
+{
+    return run->open > 0 || (is_multicast(run) && run->sent_ms < run->wan_wait_ms);
+}
+
 /* Ends the delivery or, before least_ms, keeps retransmitting to members that register. */
 static void over(struct delivery *run, uint64_t now_ms)
 {
     if (now_ms < run->least_ms) {
-        uint64_t again_ms = run->open > 0 ? now_ms + run->period_ms : run->least_ms;
+        uint64_t again_ms = has_recipients(run) ? now_ms + run->period_ms : run->least_ms;
         run->phase = PUSH_WAITING;
         run->next_ms = run->round_ms = again_ms < run->least_ms ? again_ms : run->least_ms;
         return;
@@ -151,16 +162,11 @@ static void over(struct delivery *run, uint64_t now_ms)
     run->next_ms = UINT64_MAX;
 }
 
-static bool is_multicast(const struct delivery *run)
-{
-    return run->group.addr.family != 0;
-}
-
 /* Is there nobody left to send to or to wait for? */
 static bool is_done(const struct delivery *run)
 {
     bool last = run->phase == PUSH_WAITING && run->round == run->round_count;
-    return run->open == 0 && (!is_multicast(run) || last);
+    return !has_recipients(run) && (!is_multicast(run) || last);
 }
 
 static err_t fill(struct delivery *run, const struct ks_group *group, const struct kek *under)
@@ -408,7 +414,7 @@ static uint64_t repair_ms(const struct delivery *run)
 /* Returns false after the last round. */
 static bool next_round(struct delivery *run, uint64_t now_ms)
 {
-    if (run->round == run->round_count && (now_ms >= run->least_ms || run->open == 0)) {
+    if (run->round == run->round_count && (now_ms >= run->least_ms || !has_recipients(run))) {
         over(run, now_ms);
         return false;
     }

@@ -37,8 +37,8 @@ static err_t run_open(struct core *core, const struct ks_group *group, struct de
 static bool may_wait_for_wan(const struct ks_group *group, uint64_t now_ms)
 {
     const struct timeline t = timeline_at(group, now_ms);
-    if (sender_ids_status(&t).state != SID_LOST || t.newest->sid_bits != 0 || t.policy_changed ||
-        t.requested.rekey || t.requested.replace || t.requested.reset || t.requested.reset_now)
+    if (!sender_ids_bridge_is_in_transit(&t) || t.policy_changed || t.requested.rekey ||
+        t.requested.replace || t.requested.reset || t.requested.reset_now)
         return false;
     return now_ms < group->rekey.created_ms + WAN_WAIT_MS_MAX &&
            now_ms < timing_tek_renewal_ms(&group->record, t.newest) &&
@@ -48,13 +48,16 @@ static bool may_wait_for_wan(const struct ks_group *group, uint64_t now_ms)
 /* After a power cut, the servers can be ready before their WAN link. Members that missed the change of keys
  * would discover it one by one, and lose traffic. The bridge key is therefore repeated until a member is heard,
  * and then until the others have switched to it. Returns that monotonic time, or 0. */
-static uint64_t wait_for_wan(const struct core *core, const struct ks_group *group, struct delivery *run)
+static uint64_t wait_for_wan(const struct core *core, const struct ks_group *group,
+                             const struct delivery *run)
 {
     if (!may_wait_for_wan(group, core_cluster_now(core)))
         return 0;
-    if (run->round == run->round_count && run->wants_ack && run->awaited != 0 && run->acked == 0 &&
-        !run->heard_registration)
-        run->wan_wait_ms = core->now_ms + run->period_ms + timing_activation_ms(group) + KEYS_SETTLE_MS;
+    bool expects_answer = (run->wants_ack && run->awaited != 0) || run->in_band != 0 ||
+                          (group->keys.replacement.expedited && group->members.count != 0);
+    bool has_answer = run->acked != 0 || run->in_band_acked != 0 || run->heard_registration;
+    if (expects_answer && !has_answer && core->now_ms >= run->begun_ms + run->period_ms)
+        return core->now_ms + run->period_ms + timing_activation_ms(group) + KEYS_SETTLE_MS;
     return run->wan_wait_ms;
 }
 
@@ -70,9 +73,9 @@ static void keep(struct core *core, struct group_task *task, const struct ks_gro
     uint64_t now_ms = core_cluster_now(core);
     uint64_t needed_ms = tek_limit_push_open_ms(group, task->push->retransmits != 0, now_ms);
     uint64_t until_ms = needed_ms > now_ms ? core->now_ms + needed_ms - now_ms : 0;
-    uint64_t wan_ms = wait_for_wan(core, group, task->push);
+    task->push->wan_wait_ms = wait_for_wan(core, group, task->push);
     if (!task->done_proposed && task->tally == NULL)
-        delivery_keep(task->push, MAX(until_ms, wan_ms), core->now_ms);
+        delivery_keep(task->push, MAX(until_ms, task->push->wan_wait_ms), core->now_ms);
 }
 
 static void log_start(const struct ks_group *group, const struct delivery *run)

@@ -54,6 +54,17 @@ void play_power_cut(struct estate *e)
         renew_kek(e);
 }
 
+/* After a power cut, the servers are ready before their link to the members. */
+void play_late_wan(struct estate *e)
+{
+    grow_usually(e);
+    network_split(e, machines_of(e, e->current), 0);
+    reboot(e, machines_of(e, e->current));
+    run_during(e, draw(e, AFTERMATH_MS));
+    network_heal(e);
+    run_during(e, AFTERMATH_MS);
+}
+
 static const char *snapshot_path(const struct estate *e, unsigned machine, char out[SIM_PATH_MAX])
 {
     snprintf(out, SIM_PATH_MAX, "%.90s/snapshot%u", e->sim->dir, machine);
