@@ -313,8 +313,10 @@ static bool conclude(struct world *w, const struct change *change, unsigned stea
     if (status >= 300)
         return false;
     w->action = change->action;
-    if (change->apply != NULL)
+    if (change->apply != NULL) {
         change->apply(w, change);
+        w->changed_ms = w->sim->now_ms;
+    }
     harm_check_removal(w, change, steady);
     uint64_t busy_until_ms[GROUPS];
     for (int g = 0; g < GROUPS; g++)

@@ -233,10 +233,14 @@ bool scenario_restart_member(struct world *w, struct target t)
 
 static void crash(struct world *w, struct sim_server *s)
 {
+    enum { ACKNOWLEDGED_MS = 300, ABSENT_MS = 2800 }; /* two heartbeats; 3 s less the time to reconnect */
     unsigned down_ms = 500 + draw(w, 3000);
     bool power = draw(w, 2) == 0;
     w->disturbed = true;
     if (power && w->sim->server_count == 1) /* It cannot tell this from a start from a snapshot. */
+        harm_holders_unknown(w);
+    /* The others cannot tell this from a server that missed the change and is serving keys on its own. */
+    if (w->sim->server_count > 1 && w->sim->now_ms < w->changed_ms + ACKNOWLEDGED_MS && down_ms >= ABSENT_MS)
         harm_holders_unknown(w);
     server_crash(s, power, down_ms);
     run_prepare_server(s);

@@ -103,6 +103,7 @@ struct world {
     int party_count;
     struct group_watch groups[GROUPS];
     const char *action;    /* the latest */
+    uint64_t changed_ms;   /* when a request last changed the model */
     unsigned pending;      /* requests that the model does not reflect yet */
     bool outage;           /* a partition or a loss of quorum */
     uint64_t recovered_ms; /* the end of the latest one; 0: there was none */
