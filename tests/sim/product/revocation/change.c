@@ -315,7 +315,8 @@ static bool conclude(struct world *w, const struct change *change, unsigned stea
     w->action = change->action;
     if (change->apply != NULL) {
         change->apply(w, change);
-        w->changed_ms = w->sim->now_ms;
+        if (!json_is_false(json_object_get(change->call.response, "changed")))
+            w->changed_ms = w->sim->now_ms;
     }
     harm_check_removal(w, change, steady);
     uint64_t busy_until_ms[GROUPS];
@@ -363,7 +364,7 @@ static unsigned in_quiet_groups(const struct world *w)
     return w->disturbed ? 0 : parties;
 }
 
-/* A party that has been offline since before a reset is excluded already, so a later change need not evict it. */
+/* An offline party that has missed a reset is excluded already, so a later change need not evict it. */
 static unsigned parties_up_to_date(const struct world *w)
 {
     unsigned parties = 0;

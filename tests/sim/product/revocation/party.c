@@ -38,8 +38,6 @@ struct target party_target(struct party *p)
 
 void party_go_offline(struct party *p, uint64_t duration_ms)
 {
-    if (party_is_online(p))
-        p->resets_seen = p->world->groups[p->group].resets;
     p->steady = false;
     p->offline_until_ms = p->world->sim->now_ms + duration_ms;
     sim_trace(p->world->sim, "party %d: offline until %llu", p->index,
@@ -94,6 +92,7 @@ static void observe(struct host *host)
     if (p->registrations != p->host.agent.stats.registrations) {
         p->registrations = p->host.agent.stats.registrations;
         sim_trace(p->world->sim, "party %d: registered", p->index);
+        p->resets_seen = p->world->groups[p->group].resets;
         oracle_registered(p);
     }
 }

@@ -78,7 +78,7 @@ struct party {
     bool isolated;                       /* It reaches only the isolated server. */
     bool straddles;                      /* It reaches both sides of a partition. */
     uint64_t offline_until_ms;
-    unsigned resets_seen; /* of its group, when it went offline */
+    unsigned resets_seen; /* of its group, when it last registered */
     uint32_t registrations;
 };
 
