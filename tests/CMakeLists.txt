@@ -304,7 +304,7 @@ if(NOT QUORATE_FUZZ)
     foreach(scenario removed_server outage restore recover rehearsal clone failing_peer)
         add_test(NAME sim_product_one_cluster_${scenario} COMMAND sim_fast --one-cluster --only ${scenario} --seeds 1..14)
     endforeach()
-    foreach(scenario two_restores chain way_back false_successor replace_servers rolling_reboot)
+    foreach(scenario two_restores chain way_back false_successor replace_servers rolling_reboot lost_terms)
         add_test(NAME sim_product_one_cluster_${scenario} COMMAND sim_fast --one-cluster --only ${scenario} --seeds 1..8)
     endforeach()
     # A server that was down during a join, and a rehearsal that is connected during its group reset.

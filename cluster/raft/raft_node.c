@@ -236,6 +236,24 @@ static bool changes_configuration(const struct raft_node *node, const struct raf
     return false;
 }
 
+void raft_node_skip_terms(struct raft_node *node, uint32_t count)
+{
+    node->skipped_terms = count;
+}
+
+/* A candidate may choose any higher term. The one that libraft has just chosen is not yet stored or sent. */
+static void raise_candidate_term(struct raft_node *node, struct raft_update *from)
+{
+    struct raft *raft = &node->raft;
+    if ((from->flags & (RAFT_UPDATE_CURRENT_TERM)) == 0 || (from->flags & (RAFT_UPDATE_MESSAGES)) == 0 ||
+        raft->state != RAFT_CANDIDATE || raft->candidate_state.in_pre_vote)
+        return;
+    raft->current_term += node->skipped_terms;
+    for (unsigned i = 0; i < from->messages.n; i++)
+        if (from->messages.batch[i].type == RAFT_REQUEST_VOTE)
+            from->messages.batch[i].request_vote.term = raft->current_term;
+}
+
 err_t raft_node_step(struct raft_node *node, uint64_t now_ms, struct raft_event *event,
                      struct raft_node_update *update)
 {
@@ -246,6 +264,7 @@ err_t raft_node_step(struct raft_node *node, uint64_t now_ms, struct raft_event 
     int rc = raft_step(&node->raft, event, &from);
     if (rc != 0)
         return raft_node_err(rc);
+    raise_candidate_term(node, &from);
     update->term_changed =
         (from.flags & (RAFT_UPDATE_CURRENT_TERM)) != 0 || (from.flags & (RAFT_UPDATE_VOTED_FOR)) != 0;
     update->term = raft_current_term(&node->raft);

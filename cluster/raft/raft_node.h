@@ -137,6 +137,8 @@ void raft_node_silence(struct raft_node *node, bool silent);
 /* While it abstains it takes entries and acknowledges them, but gives no vote and does not stand; the last request is answered afterwards. Also
  * before raft_node_start. */
 void raft_node_abstain(struct raft_node *node, bool abstains);
+/* Sets how many terms this server skips whenever it stands for election. */
+void raft_node_skip_terms(struct raft_node *node, uint32_t count);
 /* The transport knows that the leader's process is gone: a follower of it no longer refuses votes for its sake, and
  * stands for election itself in delay_ms instead of an election time-out. Raft is safe whatever the timers do.
  * Raft's deadline changes. */

@@ -62,6 +62,7 @@ struct raft_node {
     bool started;
     bool silent; /* to the others it has crashed */
     bool abstains;
+    uint32_t skipped_terms;
     struct held_request held;
     struct raft_buffer install;    /* stream that is being installed */
     struct pending_write *pending; /* ring of RAFT_PENDING_MAX */

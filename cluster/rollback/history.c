@@ -31,13 +31,13 @@ static bool was_single_voter(const struct cluster *c)
 
 /* Returns the seconds since the log was last known to be complete, or UINT32_MAX if the clock cannot tell.
  * Whole timestamps are subtracted, so that consecutive periods add up to no more than their total. */
-static uint32_t unrecorded_time_s(const struct cluster *c, bool is_single_voter)
+static uint32_t unrecorded_time_s(const struct cluster *c, bool since_clock_mark)
 {
     const struct clock_mark *mark = &c->time.mark;
     /* A leader of an earlier release commits commands without checking the history first. */
     bool trusts_new_commands = c->state.level >= HISTORY_LEVEL || history_is_intact(c);
     uint64_t known_ms = trusts_new_commands ? c->state.cluster.time_ms : c->rollback->history.found_ms;
-    if (is_single_voter) /* Nothing can have been committed without it while it ran. */
+    if (since_clock_mark) /* While it was ready, it missed no term and, as a single voter, no commit. */
         known_ms = MAX(known_ms, mark->cluster_ms);
     uint64_t found_ms = MAX(c->rollback->history.found_ms, mark->cluster_ms);
     bool clock_is_behind = mark->cluster_ms != 0 ? clock_wall_ms(c->options.clock) <
@@ -185,9 +185,18 @@ static bool knows_state_and_time(const struct cluster *c)
     return leader->leads && c->applied_index >= leader->commit_index && node_own_row(c) != NULL;
 }
 
+/* Raft treats entries with the same index and term as equal. If a lost term were reused, a server that still
+ * has its entries would keep them and diverge. As in raise_term, one term is assumed for each second. */
+static void avoid_lost_terms(struct cluster *c)
+{
+    bool may_have_lost = raft_node_leader(c->raft) == 0 && !is_vouched_for(c);
+    raft_node_skip_terms(c->raft, may_have_lost ? unrecorded_time_s(c, true) : 0);
+}
+
 void history_step(struct cluster *c)
 {
     update_mark(c);
+    avoid_lost_terms(c);
     if (node_is_shutting_down(c) || history_is_settled(c) || c->rollback->history.proposed)
         return;
     bool may_propose = knows_state_and_time(c);

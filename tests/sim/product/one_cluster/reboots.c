@@ -125,6 +125,22 @@ static void revert_majority(struct estate *e, int intact)
     use_sender_ids(e);
 }
 
+/* The lost period includes elections, whose terms the reverted majority must not reuse. */
+void play_lost_terms(struct estate *e)
+{
+    run_during(e, LOOK_MS + draw_delay_ms(e, DOWN_MS));
+    unsigned all = machines_of(e, e->current);
+    take_snapshots(e, all);
+    for (unsigned restarts = 1 + draw(e, 3); restarts > 0; restarts--) {
+        machines_crash(e, all, draw(e, 4) == 0);
+        machines_start(e, all);
+        machines_await_ready(e, e->current);
+    }
+    use_sender_ids(e);
+    if (count_of(machines_voting(e)) >= 3)
+        revert_majority(e, draw_one(e, all));
+}
+
 void play_snapshots(struct estate *e)
 {
     grow_usually(e);

@@ -174,10 +174,16 @@ static void a_certain_rollback_outlasts_a_restart_before_its_commit(void **state
 }
 
 /* The new log is either shorter or longer than the one that the absent server has applied. */
-static void return_to_a_reverted_majority(struct lab *lab, uint32_t new_changes)
+static void return_to_a_reverted_majority(struct lab *lab, uint32_t new_changes, unsigned lost_elections)
 {
     form_cluster(lab, JOIN_VOTER);
     take_snapshots(lab);
+    for (unsigned i = 0; i < lost_elections; i++) {
+        uint64_t next_ms = cluster_now_ms(lab->ks[0].cluster) + 2000; /* Real elections are this slow. */
+        stop(lab, "012", RESTART);
+        start(lab, "012");
+        wait_until(lab, lab->ks[0].ready && cluster_now_ms(lab->ks[0].cluster) >= next_ms);
+    }
     commit_changes(lab, 10);
     stop(lab, "2", RESTART);
     stop(lab, "01", REBOOT | REVERT);
@@ -195,12 +201,17 @@ static void return_to_a_reverted_majority(struct lab *lab, uint32_t new_changes)
 
 static void a_server_that_is_ahead_of_a_reverted_majority_rejoins(void **state)
 {
-    return_to_a_reverted_majority(*state, 0);
+    return_to_a_reverted_majority(*state, 0, 0);
 }
 
 static void a_server_that_a_reverted_majority_has_overtaken_rejoins(void **state)
 {
-    return_to_a_reverted_majority(*state, 20);
+    return_to_a_reverted_majority(*state, 20, 0);
+}
+
+static void a_reverted_majority_skips_the_terms_that_it_has_forgotten(void **state)
+{
+    return_to_a_reverted_majority(*state, 20, 2);
 }
 
 int main(int argc, char **argv)
@@ -212,6 +223,7 @@ int main(int argc, char **argv)
         LAB_TEST(a_certain_rollback_outlasts_a_restart_before_its_commit),
         LAB_TEST(a_server_that_is_ahead_of_a_reverted_majority_rejoins),
         LAB_TEST(a_server_that_a_reverted_majority_has_overtaken_rejoins),
+        LAB_TEST(a_reverted_majority_skips_the_terms_that_it_has_forgotten),
     };
     return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }
