@@ -112,8 +112,11 @@ static void measure_clock(const struct core *core, const struct member_report *r
                                                              : ahead_s);
 }
 
+/* A change of one step from the stored status a may be jitter, but a return to zero must clear the warning. */
 static bool same_clock(const struct member_status *a, const struct member_status *b)
 {
+    if (a->clock_ahead_s != 0 && b->clock_ahead_s == 0)
+        return false;
     int64_t moved_s = (int64_t)a->clock_ahead_s - b->clock_ahead_s;
     return a->clock_known == b->clock_known && moved_s <= CLOCK_STEP_S && moved_s >= -CLOCK_STEP_S;
 }

@@ -266,6 +266,9 @@ static void a_wrong_clock_is_told_in_minutes(void **state)
     assert_int_equal(rig->applied[CMD_MEMBER_REPORT], 2);
     assert_int_equal(told_by(rig, &m)->clock_ahead_s, 7200);
     assert_int_equal(clocks_off(rig->core), 1);
+    report.wall_s = wall_s - 70;
+    ask(rig, &m, &report);
+    assert_int_equal(told_by(rig, &m)->clock_ahead_s, -60);
     report.wall_s = wall_s - 20;
     ask(rig, &m, &report);
     assert_true(told_by(rig, &m)->clock_known);
