@@ -17,7 +17,7 @@ static bool has_caught_up(const struct cluster *c)
                (node_has_peer_port(c) || node_is_self(c, c->state.cluster.primary_id));
     const struct peer *leader = peers_leader(c);
     return leader != NULL && leader->leads && c->applied_index >= leader->commit_index &&
-           node_own_row(c) != NULL;
+           !history_is_lost_by(c, leader, raft_node_term(c->raft)) && node_own_row(c) != NULL;
 }
 
 /* This is the only place where a server becomes ready. */

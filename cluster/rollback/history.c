@@ -237,11 +237,16 @@ bool history_check_applied(struct cluster *c)
 }
 
 /* An established leader has committed every entry that was committed in an earlier term. */
-void history_on_heartbeat(struct cluster *c, const struct peer *peer)
+bool history_is_lost_by(const struct cluster *c, const struct peer *leader, uint64_t term)
 {
     const struct log_position *applied = &c->rollback->history.applied;
-    uint64_t term = peer->confirmation.term;
-    if (peer->leads && peer->level >= HISTORY_LEVEL && term >= raft_node_term(c->raft) &&
-        term > applied->term && peer->commit_index < applied->index)
+    return leader->leads && leader->level >= HISTORY_LEVEL && term > applied->term &&
+           leader->commit_index < applied->index;
+}
+
+void history_on_heartbeat(struct cluster *c, const struct peer *peer)
+{
+    uint64_t term = peer->confirmation.term; /* 0 until the peer's address is verified */
+    if (term >= raft_node_term(c->raft) && history_is_lost_by(c, peer, term))
         history_retire(c);
 }

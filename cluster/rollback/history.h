@@ -34,6 +34,8 @@ void history_on_applied(struct cluster *c, uint64_t term); /* after each entry *
  * It retires its node ID when Raft or one of these checks finds that. */
 void history_retire(struct cluster *c);
 bool history_check_applied(struct cluster *c); /* false if the last applied entry has been replaced */
+/* True if the latest heartbeat of that term's leader shows that it lacks an entry applied here. */
+bool history_is_lost_by(const struct cluster *c, const struct peer *leader, uint64_t term);
 void history_on_heartbeat(struct cluster *c, const struct peer *peer);
 
 #endif
