@@ -311,6 +311,7 @@ if(NOT QUORATE_FUZZ)
     add_test(NAME sim_product_one_cluster_missed_join COMMAND sim_fast --one-cluster --only membership --seed 111)
     add_test(NAME sim_product_one_cluster_late_rehearsal COMMAND sim_fast --one-cluster --only rehearsal --seed 25)
     add_test(NAME sim_product_one_cluster_late_wan COMMAND sim_fast --one-cluster --only late_wan --seeds 1..60)
+    add_test(NAME sim_product_one_cluster_second_hint COMMAND sim_fast --one-cluster --seed 2386)
 
     # G-IKEv2 members, alone and together with GDOI members.
     add_test(NAME sim_product_gikev2 COMMAND sim_fast --gikev2 --seeds 1..16)

@@ -71,6 +71,7 @@ void gm_servers_start_round(struct gm_servers *servers, uint32_t excluded)
 {
     servers->fallback = FALLBACK_NONE;
     servers->tried = excluded;
+    servers->retried = 0;
     select_server(servers, gm_servers_best(servers, excluded));
 }
 
@@ -128,10 +129,11 @@ void gm_servers_note_silent(struct gm_servers *servers, const struct endpoint *s
 
 void gm_servers_note_hint(struct gm_servers *servers, size_t server)
 {
-    /* The server may have started since this round tried it. Only the first hint of a series allows another
-     * attempt, so that forged ones cannot keep a round from ending. */
-    if (!is_recent(servers, servers->hint_ms))
-        servers->tried &= ~bit(server);
+    /* The server may have started since this round tried it. Each server gets only one more attempt, so that
+     * forged hints cannot keep a round from ending. */
+    uint32_t again = bit(server) & servers->tried & ~servers->retried;
+    servers->tried &= ~again;
+    servers->retried |= again;
     servers->hint_from = servers->env->config->servers[server].addr;
     servers->hint_ms = servers->env->now_ms;
 }

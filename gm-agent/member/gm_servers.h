@@ -22,6 +22,7 @@ struct gm_servers {
     struct endpoint address; /* its address when that attempt started; DNS may change the list */
     uint64_t started_ms;
     uint32_t tried;                    /* in this round */
+    uint32_t retried;                  /* given another attempt in this round by a liveness hint */
     uint32_t preferred;                /* the server whose answer made a registration necessary */
     uint64_t silent_ms[GM_SERVER_MAX]; /* when each last failed to respond; 0 if it has responded since */
     struct addr hint_from;             /* the unauthenticated source of the latest liveness hint */
