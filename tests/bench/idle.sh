@@ -4,7 +4,7 @@
 #   tests/bench/idle.sh refusal                    memory after two refused policies of 1 MB
 #   tests/bench/idle.sh churn [MINUTES]            memory under accelerated churn; default: 60
 # QUORATE_BASELINE may name a directory with the ksd and ksctl of another optimized build (see compare.sh). That build then runs at the
-# same time, and ratios are printed. Asserts nothing about time. Needs root, loop devices, and 7 GB per build for 100,000 agents.
+# same time, and ratios are printed. Asserts nothing about time. Needs root, loop devices, and 10 GB of memory per build for 100,000 agents.
 set -eu
 cd "$(dirname "$(readlink -f "$0")")/../.."
 part=${1:?writes, refusal or churn}
