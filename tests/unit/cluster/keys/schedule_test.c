@@ -306,7 +306,8 @@ static void a_member_served_an_old_kek_gets_the_deletion_notice(void **state)
 
 static err_t request_as(struct ks *ks, uint64_t operation, uint32_t seen_seq)
 {
-    struct command c = {.type = CMD_KEYS_ASKED, .u.keys_asked = {1, REQUEST_REKEY, operation, seen_seq}};
+    struct command c = {.type = CMD_KEYS_ASKED,
+                        .u.keys_asked = {1, REQUEST_REKEY, operation, seen_seq, false}};
     return apply(ks, &c);
 }
 

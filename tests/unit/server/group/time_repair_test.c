@@ -386,8 +386,9 @@ static void a_retransmitted_rekey_is_installed_before_others_send_with_it(void *
         struct site *site = &n->sites[0];
         const struct group_record *group = &rig_g1(n->rig)->record;
         uint32_t old_spi = site->agent.keys.teks.out_spi;
-        struct command rekey = {
-            .type = CMD_KEYS_ASKED, .time_ms = rig_wall(n->rig), .u.keys_asked = {group->id, REQUEST_REKEY}};
+        struct command rekey = {.type = CMD_KEYS_ASKED,
+                                .time_ms = rig_wall(n->rig),
+                                .u.keys_asked = {.group_id = group->id, .kind = REQUEST_REKEY}};
         site->is_mute = true;
         site->deaf_until_ms = site->mono_ms + 1000 * (lost_copies * group->config.retransmit_s - 1);
         rig_apply(n->rig, &rekey, NULL, NULL);
