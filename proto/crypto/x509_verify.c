@@ -56,7 +56,7 @@ static err_t check_path(const struct x509_trust *trust, X509 *cert, STACK_OF(X50
     err_t err = x509_chain_find(trust, cert, shown, now_s, &chain);
     if (err == E_CERT_UNKNOWN_CA && reason != NULL && chain.orphan != NULL &&
         x509_name_text(X509_get_issuer_name(chain.orphan), issuer) == E_OK)
-        snprintf(reason, X509_REASON_MAX, "not issued by a trusted CA; missing intermediate or root CA %.67s",
+        snprintf(reason, X509_REASON_MAX, "%.46s; missing intermediate or root CA %.47s", err_text(err),
                  issuer);
     if (err != E_OK)
         return err;
