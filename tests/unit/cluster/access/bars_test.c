@@ -364,7 +364,7 @@ static void an_enrolled_router_is_removed_as_a_branch_and_readmitted_by_a_token(
     assert_true(is_excluded(ks, "blue", "10.2.2.1"));
 }
 
-static err_t register_certificate(struct ks *ks, const char *name, struct addr from)
+static err_t register_named(struct ks *ks, const char *name, struct addr from, enum member_proof proof)
 {
     const struct group_record *group = &group_of(ks, 1)->record;
     struct cmd_member_admitted c = {.registered = {1,
@@ -372,9 +372,9 @@ static err_t register_certificate(struct ks *ks, const char *name, struct addr f
                                                    {from, 848},
                                                    .offered_generation = group->generation,
                                                    .offered_seq = group->seq},
-                                    .proof = PROOF_CERT,
-                                    .proof_mark = from.bytes[3],
-                                    .proof_tag = ks_claim_tag(&ks->state, PROOF_CERT, &from)};
+                                    .proof = proof,
+                                    .proof_mark = proof == PROOF_CERT ? from.bytes[3] : 0,
+                                    .proof_tag = ks_claim_tag(&ks->state, proof, &from)};
     return apply(ks, &(struct command){.type = CMD_MEMBER_ADMITTED, .u.member_admitted = c});
 }
 
@@ -399,7 +399,7 @@ static void a_removal_covers_the_address_of_the_router_but_not_its_successor(voi
     assert_ok(issue_token(ks, 2));
     for (uint8_t n = 1; n <= 2; n++) {
         const char *name = n == 1 ? "shop.example.net" : "depot.example.net";
-        assert_ok(register_certificate(ks, name, addr_v4(10, 2, 2, n)));
+        assert_ok(register_named(ks, name, addr_v4(10, 2, 2, n), PROOF_CERT));
         assert_ok(edit_branch(ks, name, REMOVE));
         assert_int_equal(address_is_excluded(ks, addr_v4(10, 2, 2, n)), n == 1);
     }
@@ -408,16 +408,7 @@ static void a_removal_covers_the_address_of_the_router_but_not_its_successor(voi
 /* Registers from one address of a pool, with the pool's key. */
 static err_t register_leased(struct ks *ks, const char *name)
 {
-    const struct addr from = addr_v4(10, 2, 2, 9);
-    const struct group_record *group = &group_of(ks, 1)->record;
-    struct cmd_member_admitted c = {.registered = {1,
-                                                   identity_of(name),
-                                                   {from, 848},
-                                                   .offered_generation = group->generation,
-                                                   .offered_seq = group->seq},
-                                    .proof = PROOF_PSK,
-                                    .proof_tag = ks_claim_tag(&ks->state, PROOF_PSK, &from)};
-    return apply(ks, &(struct command){.type = CMD_MEMBER_ADMITTED, .u.member_admitted = c});
+    return register_named(ks, name, addr_v4(10, 2, 2, 9), PROOF_PSK);
 }
 
 enum authorization { BY_WILDCARD, BY_LIST, BY_BRANCH };
@@ -488,8 +479,8 @@ static void after_an_upgrade_a_removal_resets_groups_that_the_branch_does_not_li
 {
     struct ks *ks = *state;
     assert_ok(edit_branch(ks, "shop.example.net", ADD));
-    assert_ok(
-        register_certificate(ks, "10.2.2.1", addr_v4(10, 2, 2, 1))); /* Its other names are not recorded. */
+    assert_ok(register_named(ks, "10.2.2.1", addr_v4(10, 2, 2, 1),
+                             PROOF_CERT)); /* Its other names are not recorded. */
     assert_ok(ks_raise_level(ks, REMOVALS_LEVEL));
     assert_false(timeline_has_request(group_of(ks, 1), REQUEST_RESET));
     assert_ok(edit_branch(ks, "shop.example.net", REMOVE));
