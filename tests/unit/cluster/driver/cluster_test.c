@@ -227,10 +227,13 @@ static void snapshots_compact_the_log_and_restore_the_state(void **state)
     node_stop(node);
     assert_true(count_log_files(node, "snapshot-") <= 2); /* The older one may remain until the next write. */
     assert_true(count_log_files(node, "wal-") < 20);
+    node->snapshot_entries = 10000; /* No further snapshot is taken. */
     node_start(node);
     assert_int_equal(node->applied, 0);
     assert_ok(ks_state_hash(cluster_state(node->cluster), after));
     assert_memory_equal(before, after, sizeof(before));
+    commit_many(node, 1500, 1); /* The last snapshot may contain all earlier commands. */
+    assert_ok(ks_state_hash(cluster_state(node->cluster), before));
     node_stop(node);
     /* Without the store, the state is rebuilt from the snapshot and the rest of the log. */
     char path[128];
