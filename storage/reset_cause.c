@@ -27,7 +27,7 @@ const char *obstacle_text(enum obstacle obstacle)
             "a key server's IKE certificate or its CA is missing, revoked or out of date",
         [OBSTACLE_NO_IKEV1] = "members use GDOI, but ike.ikev1 is false on a key server",
         [OBSTACLE_NO_PPK] = "members use a PPK, but ike.ppk is empty on a key server",
-        [OBSTACLE_NOT_SERVING] = "no key server accepts registrations",
+        [OBSTACLE_NOT_SERVING] = "a key server is unreachable or accepts no registrations",
     };
     return texts[obstacle];
 }

@@ -249,8 +249,9 @@ err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
         apply_set_kek(a, r, &rekey->kek);
     /* All holders of a KEK can read its renewal, so a reset must follow to exclude a stale credential. */
     if (pushes && rekey->has_kek && holders_are_stale(a->state, group, a->now_ms))
-        apply_record_reset(a->state, group, REQUEST_RESET,
-                           group->holders.unknown ? RESET_UNKNOWN_HOLDERS : RESET_STALE_CREDENTIAL);
+        apply_record_reset(a->state, group, REQUEST_RESET, RESET_STALE_CREDENTIAL);
+    else if (pushes && rekey->has_kek && a->state->level >= HOLDERS_LEVEL && group->holders.unknown)
+        apply_record_reset(a->state, group, REQUEST_RESET, RESET_UNKNOWN_HOLDERS);
     if (rekey->kind == REKEY_INITIAL && !first_keys)
         after_kek_expiry(a, group);
     keys->made = last_served(a, keys, c);

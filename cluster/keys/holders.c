@@ -264,7 +264,7 @@ bool holders_are_stale(const struct ks_state *state, const struct ks_group *grou
     uint64_t calendar_s = ks_state_calendar_ms(state, now_ms) / 1000;
     if (state->level < HOLDERS_LEVEL)
         return false;
-    bool stale = group->holders.unknown;
+    bool stale = false;
     for (size_t at = 0; !stale && (member = map_next(&group->members, &at)) != NULL;)
         stale =
             timeline_holds_kek(group, &member->record) && is_stale(ks_claim_of(&member->record), calendar_s);

@@ -2,7 +2,7 @@
  * members that cannot register again (docs/design/decisions/0055-key-holders.md).
  *
  * The only evidence is what key servers report about themselves. Anybody can cause failed registrations or
- * make a server unreachable, so neither is an obstacle. */
+ * make a server unreachable, so neither delays a reset that excludes a known credential. */
 #include <string.h>
 #include <strings.h>
 
@@ -85,6 +85,21 @@ static unsigned obstacles_for(const struct servers *servers, const struct member
     return found;
 }
 
+static bool needs_sender_ids(const struct core *core, const struct ks_group *group)
+{
+    const struct timeline t = timeline_at(group, core_cluster_now(core));
+    enum sid_state sids = sender_ids_status(&t).state;
+    return sids != SID_OK && sids != SID_UNUSED;
+}
+
+/* Members that reach only a partitioned server cannot obtain new keys. A reset that merely completes the
+ * record of holders can wait for them, because any withdrawal resets the group meanwhile. */
+static bool waits_for_partition(const struct core *core, const struct ks_group *group)
+{
+    return core->manager->minority.contact == CONTACT_SPLIT &&
+           group->keys.reset_causes == 1U << RESET_UNKNOWN_HOLDERS && !needs_sender_ids(core, group);
+}
+
 enum obstacle postponement_find_obstacle(const struct core *core, const struct ks_group *group)
 {
     const struct ks_state *state = core_state(core);
@@ -104,14 +119,14 @@ enum obstacle postponement_find_obstacle(const struct core *core, const struct k
     for (size_t at = 0; found == 0 && (member = map_next(&group->members, &at)) != NULL;)
         if (timeline_holds_kek(group, &member->record))
             found = obstacles_for(&servers, &member->record);
+    if (found == 0 && waits_for_partition(core, group))
+        return OBSTACLE_NOT_SERVING;
     return (enum obstacle)ffs((int)found);
 }
 
 bool postponement_has_reset(const struct core *core, const struct ks_group *group)
 {
-    const struct timeline t = timeline_at(group, core_cluster_now(core));
-    enum sid_state sids = sender_ids_status(&t).state;
-    return group->keys.reset_causes != 0 || (sids != SID_OK && sids != SID_UNUSED);
+    return group->keys.reset_causes != 0 || needs_sender_ids(core, group);
 }
 
 void postponement_log(const struct ks_group *group)

@@ -243,6 +243,25 @@ static void a_registration_a_removal_or_time_ends_the_wait_for_the_wan(void **st
     }
 }
 
+static void only_the_reset_for_unknown_holders_waits_for_a_partition(void **state)
+{
+    (void)state;
+    for (unsigned is_stale = 0; is_stale <= 1; is_stale++) {
+        struct network *n = open_certified(false);
+        struct ks_member *member = map_next(&rig_g1(n->rig)->members, &(size_t){0});
+        member->record.key.replaced = is_stale;
+        reboot(n->rig);
+        n->rig->contact = CONTACT_SPLIT;
+        run(n, KEK_LIFETIME_MS);
+        assert_int_equal(events_since(KS_GROUP_RESET), is_stale);
+        assert_int_equal(events_since(KS_RESET_POSTPONED), !is_stale);
+        n->rig->contact = CONTACT_WHOLE;
+        run(n, DEADLINE_MS);
+        assert_int_equal(events_since(KS_GROUP_RESET), 1);
+        close_certified(n);
+    }
+}
+
 static struct peer_verdict peer = {.id = {0x55}, .source = VERDICT_RECEIVED};
 
 static const struct peer_verdict *find_peer(void *context, const uint8_t id[NODE_ID_LEN])
@@ -348,6 +367,7 @@ int main(void)
         cmocka_unit_test(no_traffic_is_lost_if_the_wan_returns_after_the_server),
         cmocka_unit_test(a_registration_a_removal_or_time_ends_the_wait_for_the_wan),
         cmocka_unit_test(the_server_that_registered_a_member_decides_while_it_serves),
+        cmocka_unit_test(only_the_reset_for_unknown_holders_waits_for_a_partition),
         cmocka_unit_test(an_absent_server_keeps_its_obstacle_for_a_limited_time),
         cmocka_unit_test(a_new_ca_is_a_withdrawal_only_if_its_crl_may_apply_to_another_anchor),
     };
