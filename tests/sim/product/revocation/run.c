@@ -44,6 +44,9 @@ void run_applied(struct sim_server *s, const struct command *command, const stru
     }
     if (command->u.keys_made.is_reset) {
         group->resets++;
+        /* A reset that was postponed starts long after its cause, and delays the next one. */
+        if (group->busy_until_ms < s->sim->now_ms)
+            group->busy_until_ms = s->sim->now_ms + DEADLINE_MS;
         tally("case", "group reset");
         sim_trace(s->sim, "committed: reset of %s", record->config.name);
     }
