@@ -311,6 +311,7 @@ if(NOT QUORATE_FUZZ)
     # A server that was down during a join, and a rehearsal that is connected during its group reset.
     add_test(NAME sim_product_one_cluster_missed_join COMMAND sim_fast --one-cluster --only membership --seed 111)
     add_test(NAME sim_product_one_cluster_late_rehearsal COMMAND sim_fast --one-cluster --only rehearsal --seed 25)
+    add_test(NAME sim_product_one_cluster_backup_after_outage COMMAND sim_fast --one-cluster --seed 4565)
     add_test(NAME sim_product_one_cluster_late_wan COMMAND sim_fast --one-cluster --only late_wan --seeds 1..60)
     add_test(NAME sim_product_one_cluster_second_hint COMMAND sim_fast --one-cluster --seed 2386)
 

@@ -148,6 +148,7 @@ void expect_honest_backup(struct estate *e, int machine)
         return;
     err_t err = backup_check((struct bytes){call->file, call->file_len}, &head);
     EXPECT(e, "backup", err == E_OK, "server %d writes a damaged one: %s", machine, err_text(err));
+    servers_note_facts(e); /* The quorum may have returned since the last periodic check. */
     long long ahead_ms = (long long)(head.wall_ms - sim_epoch_ms - e->machines[machine].confirmed_ms);
     EXPECT(e, "backup", ahead_ms <= BACKUP_SLACK_MS,
            "server %d dates it %lld ms after a quorum last confirmed its state", machine, ahead_ms);
