@@ -391,17 +391,20 @@ static unsigned changed_branches(const struct change *change)
 }
 
 /* Concurrent requests must act as if one had followed the other. That is the order of their commits, unless
- * the later one found a branch already as requested, which the earlier one then changed. */
+ * the later one found a branch already as requested or skipped it as removed, which the earlier one
+ * then changed. */
 static bool takes_effect_first(const struct world *w, const struct change *later,
                                const struct change *earlier)
 {
-    unsigned as_requested = 0, changed = changed_branches(earlier);
+    unsigned left_alone = 0, changed = changed_branches(earlier);
     for (const struct branch_row *row = later->rows; row < later->rows + later->row_count; row++) {
         const struct model_branch *branch = &w->model.branches[row->identity];
-        if (branch->kind == row->branch.kind && branch->groups == row->branch.groups)
-            as_requested |= 1U << row->identity;
+        bool is_skipped = json_array_size(json_object_get(later->call.response, "skipped")) > 0 &&
+                          (model_removed(&w->model) >> row->identity & 1) != 0;
+        if (is_skipped || (branch->kind == row->branch.kind && branch->groups == row->branch.groups))
+            left_alone |= 1U << row->identity;
     }
-    return (changed & as_requested) != 0 && (changed & changed_branches(later)) == 0;
+    return (changed & left_alone) != 0 && (changed & changed_branches(later)) == 0;
 }
 
 size_t change_submit(struct world *w, struct change *changes, size_t count)
