@@ -373,11 +373,15 @@ static void check_leader(struct sim *sim, const struct sim_server *s)
     if (!raft_node_is_leader(s->cluster->raft))
         return;
     uint64_t term = raft_node_term(s->cluster->raft), id = s->cluster->raft_id;
-    SIM_CHECK(sim, "terms", term < SIM_TERM_MAX, "term %llu", (unsigned long long)term);
-    SIM_CHECK(sim, "one leader", sim->leader_of[term] == 0 || sim->leader_of[term] == id,
+    size_t at = 0;
+    while (at < SIM_TERM_MAX && sim->leaders[at].id != 0 && sim->leaders[at].term != term)
+        at++;
+    SIM_CHECK(sim, "terms", at < SIM_TERM_MAX, "term %llu", (unsigned long long)term);
+    SIM_CHECK(sim, "one leader", sim->leaders[at].id == 0 || sim->leaders[at].id == id,
               "two leaders of term %llu", (unsigned long long)term);
-    sim->counts.elections += sim->leader_of[term] == 0;
-    sim->leader_of[term] = id;
+    sim->counts.elections += sim->leaders[at].id == 0;
+    sim->leaders[at].term = term;
+    sim->leaders[at].id = id;
 }
 
 static void check_primary(struct sim *sim, const struct ks_state *state)

@@ -127,7 +127,9 @@ struct sim {
     size_t commit_count, commit_cap;
     struct sim_hash *hashes; /* of the state, by applied index */
     size_t hash_cap;
-    uint64_t leader_of[SIM_TERM_MAX];
+    struct {
+        uint64_t term, id;
+    } leaders[SIM_TERM_MAX]; /* in order of election, because terms can jump; ID 0: unused */
     uint8_t primary_of[SIM_TERM_MAX][NODE_ID_LEN];
     uint32_t epoch;
     uint64_t epoch_ms; /* when its first server had it */
