@@ -309,7 +309,8 @@ struct member_record {
     uint32_t seq_base; /* Its registration included the rekeys up to this number. */
     uint32_t rekeys_sent;
     uint32_t acks;
-    uint32_t missed; /* unacknowledged rekeys, in total */
+    uint32_t missed;  /* unacknowledged rekeys, in total */
+    uint32_t retries; /* retransmissions of rekeys to this member, in total; from MEMBER_RETRIES_LEVEL */
     uint8_t missed_in_row;
     uint32_t sent_seq[MEMBER_SEQ_SHOWN];  /* newest first */
     uint32_t acked_seq[MEMBER_SEQ_SHOWN]; /* newest first */
@@ -352,6 +353,7 @@ struct member_status {
     uint64_t since_ms; /* when this status was first reported */
     struct vendor_build build;
     enum report_datapath datapath;
+    enum report_problem problem;
     char backend[REPORT_BACKEND_MAX]; /* These three are printable or empty. */
     char why[REPORT_TEXT_MAX];
     char failure[REPORT_TEXT_MAX];

@@ -4,6 +4,7 @@
 
 #include "storage/audit_chain.h"
 #include "storage/codec.h"
+#include "storage/record_absence.h"
 #include "storage/record_branch.h"
 #include "storage/record_departure.h"
 #include "storage/record_holder.h"
@@ -45,6 +46,7 @@ void codec_node_cert(struct codec *c, struct node_cert *cert);
 void codec_operation_mark(struct codec *c, struct operation_mark *mark);
 void codec_policy_file(struct codec *c, struct policy_file *file);
 void codec_prefix(struct codec *c, struct prefix *prefix);
+void codec_printable(struct codec *c, char *text, size_t size); /* a string of printable ASCII */
 void codec_signing_key(struct codec *c, struct signing_record *key);
 void codec_signing_kind(struct codec *c, struct signing_kind *kind);
 void codec_suite(struct codec *c, struct esp_suite *suite);

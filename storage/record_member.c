@@ -10,7 +10,13 @@ enum {
     MEMBER_VERSION_NAMES = 5,       /* adds the names in the certificate */
 };
 enum { PROOF_HAS_GIKEV2 = 0x10, PROOF_HAS_PPK = 0x20 };
-enum { STATUS_HAS_CLOCK = 1, STATUS_HAS_MODE = 2, STATUS_HAS_HEARTBEAT = 4, STATUS_HAS_SERVERS = 8 };
+enum {
+    STATUS_HAS_CLOCK = 1,
+    STATUS_HAS_MODE = 2,
+    STATUS_HAS_HEARTBEAT = 4,
+    STATUS_HAS_SERVERS = 8,
+    STATUS_HAS_PROBLEM = 16,
+};
 enum { MEMBER_HAS_KEY = 1, MEMBER_HAS_FORMER_SERVER = 2 };
 
 /* The protocol is stored as flags in the proof byte. Without them, the member would be sent GDOI rekeys. */
@@ -180,7 +186,7 @@ const struct x509_path *member_cert_path(const struct member_record *member)
     return member->path != NULL ? member->path : &none;
 }
 
-static void codec_printable(struct codec *c, char *text, size_t size)
+void codec_printable(struct codec *c, char *text, size_t size)
 {
     codec_text(c, text, size);
     for (size_t i = 0; codec_is_decoding(c) && text[i] != '\0'; i++)
@@ -196,13 +202,15 @@ void codec_member_status(struct codec *c, struct member_status *status)
         flags |= STATUS_HAS_HEARTBEAT;
     if (codec_omit_below(c, KNOWN_SERVERS_LEVEL, status->servers.count != 0))
         flags |= STATUS_HAS_SERVERS;
+    if (codec_omit_below(c, REPORT_PROBLEM_LEVEL, status->problem != REPORT_PROBLEM_NONE))
+        flags |= STATUS_HAS_PROBLEM;
     codec_u8(c, &status->build.level);
     codec_bytes(c, status->build.version, sizeof(status->build.version));
     codec_enum(c, &status->datapath, REPORT_DATAPATH_NONE);
     codec_printable(c, status->backend, sizeof(status->backend));
     codec_printable(c, status->why, sizeof(status->why));
     codec_printable(c, status->failure, sizeof(status->failure));
-    codec_u8_max(c, &flags, STATUS_HAS_CLOCK | STATUS_HAS_MODE | STATUS_HAS_HEARTBEAT | STATUS_HAS_SERVERS);
+    codec_u8_max(c, &flags, 2 * STATUS_HAS_PROBLEM - 1);
     codec_implied(c, &status->clock_known, flags & STATUS_HAS_CLOCK);
     codec_u32(c, (uint32_t *)&status->clock_ahead_s);
     if (codec_implied(c, &status->mode_known, flags & STATUS_HAS_MODE))
@@ -216,6 +224,10 @@ void codec_member_status(struct codec *c, struct member_status *status)
         for (size_t i = 0, n = codec_u8_max(c, &status->servers.count, SERVER_LIST_MAX); i < n; i++)
             codec_u32(c, &status->servers.tags[i]);
         codec_require(c, status->servers.count != 0);
+    }
+    if (flags & STATUS_HAS_PROBLEM) {
+        codec_enum(c, &status->problem, REPORT_PROBLEM_COUNT - 1);
+        codec_require(c, status->problem != REPORT_PROBLEM_NONE);
     }
 }
 

@@ -16,6 +16,7 @@ static const enum health_cause causes[OBSERVATION_KIND_COUNT] = {
     [OBSERVED_BARRED] = CAUSE_BARRED,
     [OBSERVED_UPSTREAM] = CAUSE_UPSTREAM,
     [OBSERVED_PEER_CLUSTER] = CAUSE_PEER_CLUSTER,
+    [OBSERVED_REPLACED] = CAUSE_REPLACED,
 };
 
 static uint64_t observed_at(const struct health *health, uint64_t age_ms)

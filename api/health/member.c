@@ -20,6 +20,15 @@ static uint32_t first_missed(const struct member_record *member)
     return member->sent_seq[at - 1];
 }
 
+static const enum health_cause problem_causes[REPORT_PROBLEM_COUNT] = {
+    [REPORT_PROBLEM_NONE] = CAUSE_TRAFFIC, /* An older agent sends only a text. */
+    [REPORT_PROBLEM_TRAFFIC] = CAUSE_TRAFFIC,
+    [REPORT_PROBLEM_BLOCKED] = CAUSE_BLOCKED,
+    [REPORT_PROBLEM_UNPROTECTED] = CAUSE_UNPROTECTED,
+    [REPORT_PROBLEM_KEYS] = CAUSE_OUTDATED_KEYS,
+    [REPORT_PROBLEM_REPLACED] = CAUSE_REPLACED,
+};
+
 static bool find_failure(const struct member_record *member, const struct member_status *told,
                          struct health_verdict *out)
 {
@@ -58,7 +67,7 @@ static void judge_report(const struct member_status *told, struct health_verdict
                     told->datapath == REPORT_DATAPATH_OPEN ? "it has no policy and fails open"
                                                            : "it is in receive-only mode");
     } else if (told->why[0] != '\0') {
-        verdict_set(out, CAUSE_TRAFFIC, "%s", told->why);
+        verdict_set(out, problem_causes[told->problem], "%s", told->why);
         out->since_ms = told->since_ms;
     } else if (told->mode == GROUP_MODE_PASSIVE) {
         verdict_set(out, CAUSE_PASSIVE, "it is in passive mode, so it accepts unencrypted traffic");

@@ -7,6 +7,7 @@
 #include "cluster/keys/holders.h"
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/tek_limit.h"
+#include "cluster/state/ks_absence.h"
 #include "cluster/state/ks_anchor.h"
 #include "cluster/state/ks_audit.h"
 #include "cluster/state/ks_branch.h"
@@ -199,6 +200,17 @@ static err_t load_holder(struct ks_state *state, struct bytes key, struct bytes 
     if (group == NULL || !row_key_equal(holder_row_key(&record), key))
         return E_CORRUPT;
     return holders_load(group, &record);
+}
+
+static err_t load_absence(struct ks_state *state, struct bytes key, struct bytes value)
+{
+    struct absence_record record;
+    struct x509_path path;
+    err_t err = absence_record_decode_path(&record, &path, value);
+    struct ks_group *group = err == E_OK ? find_group(state, record.registration.group_id) : NULL;
+    if (group == NULL || !row_key_equal(member_row_key(group->record.id, &record.registration.identity), key))
+        return E_CORRUPT;
+    return ks_absence_load(group, &record);
 }
 
 static err_t load_holders(const struct ks_apply *a, const struct holders_record *holders)

@@ -176,6 +176,9 @@ static void write_group(const struct ks_apply *a, struct ks_group *group)
         ks_write_holder(a, &holder->record);
     if (group->holders.group_id != 0)
         ks_write_holders(a, &group->holders);
+    const struct absence_record *absence;
+    for (size_t at = 0; (absence = map_next(&group->absent, &at)) != NULL;)
+        ks_write_absence(a, absence);
 }
 
 void ks_restore_rows(struct ks_state *state, struct store_txn *txn)

@@ -15,12 +15,23 @@ struct ks_group *ks_group_new(size_t member_max, const uint64_t map_seed[2])
         return NULL;
     map_init(&group->members, member_max, map_seed);
     map_init(&group->former, HOLDER_MAX, map_seed);
+    /* Between two calls of ks_absence_prune, every member may be dropped more than once. */
+    map_init(&group->absent, 4 * (size_t)GROUP_MEMBER_MAX, map_seed);
     return group;
+}
+
+void ks_group_free_absence(struct absence_record *absence)
+{
+    free((void *)(uintptr_t)absence->registration.path);
+    free(absence);
 }
 
 void ks_group_free(struct ks_group *group)
 {
     void *entry;
+    for (size_t at = 0; (entry = map_next(&group->absent, &at)) != NULL;)
+        ks_group_free_absence(entry);
+    map_close(&group->absent);
     for (size_t at = 0; (entry = map_next(&group->former, &at)) != NULL;)
         ks_group_free_holder(entry);
     map_close(&group->former);

@@ -4,7 +4,7 @@
 
 #include "base/map.h"
 #include "cluster/state/ks_member.h"
-#include "storage/record_holder.h"
+#include "storage/record_absence.h"
 #include "storage/record_upstream.h"
 
 enum { CREDENTIAL_BUCKETS = GROUP_MEMBER_MAX / 8 };
@@ -34,9 +34,13 @@ struct ks_group {
     struct map members;            /* member_row_key -> struct ks_member */
     struct map former;             /* holder_row_key -> struct ks_holder (cluster/keys/holders.h) */
     struct holders_record holders; /* whether all holders are known; group_id 0: no row */
+    /* member_row_key -> struct absence_record (ks_absence.h), which owns its path like a ks_holder. Its key
+     * follows the used identity bytes. */
+    struct map absent;
 
     /* The remaining fields are derived, and are not stored. */
     uint64_t member_sum, former_sum; /* of the rows' checksums */
+    uint64_t absent_sum;             /* likewise */
     size_t rekey_len;                /* estimated size of a rekey with this policy */
     size_t limited_members;          /* third-party members and older agents (cluster/keys/tek_limit.h) */
     size_t limited_teks;             /* TEKs that one registration delivers to them with this ACL */
@@ -54,6 +58,7 @@ struct ks_group {
 struct ks_group *ks_group_new(size_t member_max, const uint64_t map_seed[2]); /* NULL: out of memory */
 void ks_group_free(struct ks_group *group);
 void ks_group_free_holder(struct ks_holder *holder);
+void ks_group_free_absence(struct absence_record *absence);
 err_t ks_group_set_push(struct ks_group *group, struct bytes push) MUST_USE; /* copies push; sets pushing */
 void ks_group_free_push(struct ks_group *group);                             /* also clears pushing */
 

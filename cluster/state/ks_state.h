@@ -13,7 +13,7 @@
  *   cluster       ks_node: key servers and join tokens; ks_ca, ks_signing
  *   policy        ks_staging: staged changes; ks_revision: the history
  *   API           ks_api_token, ks_operation, ks_audit, ks_departure: members that have left
- *   health        ks_report_time
+ *   health        ks_report_time, ks_absence: routers that have stopped answering
  *   comparison    ks_state_hash
  *
  * A command's proposer is the server that built it. Cluster time is the clock that commands carry. Each

@@ -204,6 +204,12 @@ static void add_departures(struct chain *chain, const struct ks_departures *depa
         add_pair(chain, departures->first, departures->last);
 }
 
+static void add_absences(struct chain *chain, const struct ks_group *group)
+{
+    if (group->absent.count != 0)
+        add_pair(chain, group->absent.count, group->absent_sum);
+}
+
 static void add_report_times(struct chain *chain, const struct ks_report_times *times)
 {
     if (times->len != 0)

@@ -48,6 +48,7 @@ enum observation_kind {
     OBSERVED_BARRED,
     OBSERVED_UPSTREAM, /* A group is out of sync with the external key server that it follows. */
     OBSERVED_PEER_CLUSTER,
+    OBSERVED_REPLACED, /* The member refuses this cluster, because it has used a restored copy. */
     OBSERVATION_KIND_COUNT
 };
 

@@ -72,25 +72,32 @@ void member_report_encode(struct writer *w, const struct member_report *report)
     if (report->interval_s == 0 || report->keys.in_count == 0)
         return;
     key_status_write(w, &report->keys);
-    if (report->time.pseudotime_us == 0 && report->servers.count == 0)
+    bool has_problem = report->problem != REPORT_PROBLEM_NONE;
+    if (report->time.pseudotime_us == 0 && report->servers.count == 0 && !has_problem)
         return;
     write_u64(w, report->time.pseudotime_us);
     write_u8(w, report->time.needs_key && report->time.pseudotime_us != 0);
-    if (report->servers.count != 0)
+    if (report->servers.count != 0 || has_problem)
         write_u8(w, report->servers.count);
     for (size_t i = 0; i < report->servers.count; i++)
         write_u32(w, report->servers.tags[i]);
+    if (has_problem)
+        write_u8(w, (uint8_t)report->problem);
 }
 
-static void read_time_and_servers(struct reader *r, struct member_report *out)
+static void read_optional_fields(struct reader *r, struct member_report *out)
 {
     out->time.pseudotime_us = read_u64(r);
     uint8_t needs_key = read_u8(r);
     out->time.needs_key = out->time.pseudotime_us != 0 && needs_key == 1;
     /* After an unknown value, the rest is unknown too. */
-    size_t count = needs_key == out->time.needs_key && reader_left(r) > 0 ? read_u8(r) : 0;
-    while (count <= SERVER_LIST_MAX && out->servers.count < count)
+    size_t count = needs_key == out->time.needs_key && reader_left(r) > 0 ? read_u8(r) : SIZE_MAX;
+    if (count > SERVER_LIST_MAX)
+        return;
+    while (out->servers.count < count)
         out->servers.tags[out->servers.count++] = read_u32(r);
+    uint8_t problem = reader_left(r) > 0 ? read_u8(r) : REPORT_PROBLEM_NONE;
+    out->problem = problem < REPORT_PROBLEM_COUNT ? (enum report_problem)problem : REPORT_PROBLEM_TRAFFIC;
 }
 
 err_t member_report_decode(struct member_report *out, struct bytes data)
@@ -125,7 +132,7 @@ err_t member_report_decode(struct member_report *out, struct bytes data)
     if (out->interval_s != 0 && reader_left(&r) > 0)
         key_status_read(&r, &out->keys);
     if (out->keys.in_count != 0 && reader_left(&r) >= 9)
-        read_time_and_servers(&r, out);
+        read_optional_fields(&r, out);
     return r.err == E_OK ? identity_from_payload(&out->group, &group) : r.err;
 }
 

@@ -9,6 +9,7 @@
  *           | optionally the average time between reports in seconds (2), and then its keys (key_status.h)
  *           | optionally the pseudotime under its outbound key in microseconds (8), and 1 if it needs a new key, else 0 (1)
  *           | optionally the key servers that it knows: count (1), tags (4 each). The pseudotime before them may be 0.
+ *           | optionally the kind of its problem (1). The count before it may be 0.
  *   answer: "quorate3" | number (4) | KEK SPI (16) | newest push (4) | register again (1) | its wall clock, as above (8)
  *           | optionally the cluster's servers (server_list.h), and then optionally 1 to request an early report, else 0 (1)
  *           | optionally a directive for its keys (key_status.h), and then optionally 1 if the server has no quorum, else 0 (1)
@@ -27,7 +28,7 @@ enum {
     REPORT_BACKEND_MAX = 16, /* bytes with NUL */
     REPORT_TEXT_MAX = 96,    /* the same */
     REPORT_LEN_MAX = 8 + 4 + 2 + ID_DATA_MAX + 4 + 1 + KEK_SPI_LEN + 4 + 4 + REPORT_BACKEND_MAX +
-                     2 * REPORT_TEXT_MAX + 8 + 9 + 2 + KEY_STATUS_LEN_MAX + 9 + 1 + 4 * SERVER_LIST_MAX,
+                     2 * REPORT_TEXT_MAX + 8 + 9 + 2 + KEY_STATUS_LEN_MAX + 9 + 1 + 4 * SERVER_LIST_MAX + 1,
     REPORT_INTERVAL_S = 240,                             /* of an agent that sends none */
     REPORT_ANSWER_LEN = 8 + 4 + KEK_SPI_LEN + 4 + 1 + 8, /* without servers */
     REPORT_ANSWER_LEN_MAX = REPORT_ANSWER_LEN + SERVER_LIST_LEN_MAX + 1 + KEY_DIRECTIVE_LEN_MAX + 1 + 8,
@@ -42,6 +43,18 @@ enum report_datapath {
     REPORT_DATAPATH_NONE,   /* it fetches keys and touches no packet */
 };
 const char *report_datapath_name(enum report_datapath state); /* "works", "failed" ...: static */
+
+/* The kind of a member's worst condition, whose text is in member_report.why. A key server needs only the kind
+ * to judge it. The values are sent and stored; an unknown one is read as REPORT_PROBLEM_TRAFFIC. */
+enum report_problem {
+    REPORT_PROBLEM_NONE,
+    REPORT_PROBLEM_TRAFFIC,     /* Some protected traffic is lost, or is at risk. */
+    REPORT_PROBLEM_BLOCKED,     /* Protected traffic does not flow, although keys and policy are installed. */
+    REPORT_PROBLEM_UNPROTECTED, /* The ACL protects none of its traffic. */
+    REPORT_PROBLEM_KEYS,        /* Its keys are out of date, and it fails to register. */
+    REPORT_PROBLEM_REPLACED,    /* It refuses this cluster, which a restore or recovery has replaced. */
+    REPORT_PROBLEM_COUNT
+};
 
 struct report_time {
     uint64_t pseudotime_us; /* 0: not sent */
@@ -63,11 +76,12 @@ struct member_report {
     char failure[REPORT_TEXT_MAX]; /* likewise */
     uint64_t wall_s;               /* 0: not told */
     enum group_mode mode;
-    uint64_t terms_digest;      /* see policy_terms_digest; 0: neither it nor the mode was sent */
-    uint16_t interval_s;        /* 0: not sent */
-    struct key_status keys;     /* sent only with interval_s */
-    struct report_time time;    /* sent only with keys */
-    struct server_tags servers; /* configured and learned; sent only with keys; empty: not sent */
+    uint64_t terms_digest;       /* see policy_terms_digest; 0: neither it nor the mode was sent */
+    uint16_t interval_s;         /* 0: not sent */
+    struct key_status keys;      /* sent only with interval_s */
+    struct report_time time;     /* sent only with keys */
+    struct server_tags servers;  /* configured and learned; sent only with keys; empty: not sent */
+    enum report_problem problem; /* sent only with keys */
 };
 
 struct report_answer {

@@ -126,7 +126,7 @@ static bool same(const struct member_status *a, const struct member_status *b)
     return same_clock(a, b) && a->interval_s == b->interval_s && a->build.level == b->build.level &&
            memcmp(a->build.version, b->build.version, sizeof(a->build.version)) == 0 &&
            a->mode_known == b->mode_known && a->mode == b->mode && a->datapath == b->datapath &&
-           strcmp(a->backend, b->backend) == 0 && strcmp(a->why, b->why) == 0 &&
+           a->problem == b->problem && strcmp(a->backend, b->backend) == 0 && strcmp(a->why, b->why) == 0 &&
            strcmp(a->failure, b->failure) == 0 && server_tags_equal(&a->servers, &b->servers);
 }
 
@@ -191,6 +191,7 @@ static bool replicate(struct core *core, const struct ks_group *group, const str
     struct member_status *told = &command.u.member_report.status;
     told->build = report->build;
     told->datapath = report->datapath;
+    told->problem = report->problem;
     memcpy(told->backend, report->backend, sizeof(told->backend));
     memcpy(told->why, report->why, sizeof(told->why));
     memcpy(told->failure, report->failure, sizeof(told->failure));

@@ -101,12 +101,14 @@ static void extend_status(struct draw *d, struct member_status *status)
     status->heard_ms = draw_u64(d);
     draw_bytes(d, status->servers.tags, sizeof(status->servers.tags));
     status->servers.count = coin(d) ? (uint8_t)draw_below(d, SERVER_LIST_MAX + 1) : 0;
+    status->problem =
+        coin(d) ? (enum report_problem)draw_below(d, REPORT_PROBLEM_COUNT) : REPORT_PROBLEM_NONE;
 }
 
 static void status_levels(struct levels *l, const struct member_status *status)
 {
     optional(l, 3, status->mode_known || status->interval_s != 0);
-    optional(l, 5, status->servers.count != 0);
+    optional(l, 5, status->servers.count != 0 || status->problem != REPORT_PROBLEM_NONE);
 }
 
 static void extend_anchor(struct draw *d, struct anchor_record *anchor)
@@ -282,6 +284,14 @@ static void draw_holder_record(struct draw *d, struct holder_record *r)
                                 .key = draw_key_ref(d, &m.endpoint.addr),
                                 .addr = m.endpoint.addr,
                                 .identity = m.identity};
+}
+
+static void draw_absence_record(struct draw *d, struct absence_record *r)
+{
+    const struct member_status told = draw_told(d);
+    *r = (struct absence_record){.is_anonymous = coin(d), .contact_ms = draw_u64(d), .build = told.build};
+    memcpy(r->backend, told.backend, sizeof(r->backend));
+    draw_holder_record(d, &r->registration);
 }
 
 static void draw_holders_record(struct draw *d, struct holders_record *r)

@@ -1,0 +1,131 @@
+#include "cluster/state/ks_absence.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "cluster/state/ks_branch.h"
+#include "cluster/state/ks_report_time.h"
+
+static uint64_t checksum_of(const struct absence_record *record)
+{
+    uint8_t row[ABSENCE_ROW_MAX];
+    struct writer w = writer_over(row, sizeof(row));
+    absence_record_encode(&w, record);
+    return ks_write_checksum(writer_bytes(&w));
+}
+
+err_t ks_absence_load(struct ks_group *group, const struct absence_record *record)
+{
+    const struct holder_record *from = &record->registration;
+    const struct row_key key = member_row_key(from->group_id, &from->identity);
+    size_t len = offsetof(struct absence_record, registration.identity.data) + from->identity.len;
+    struct absence_record *copy = malloc(roundup(len + key.len, _Alignof(struct absence_record)));
+    if (copy == NULL)
+        return E_NO_MEMORY;
+    memcpy(copy, record, len);
+    const struct bytes own_key = {memcpy((uint8_t *)copy + len, key.data, key.len), key.len};
+    copy->registration.path = from->path != NULL ? x509_path_clone(from->path) : NULL;
+    err_t err = from->path != NULL && copy->registration.path == NULL
+                    ? E_NO_MEMORY
+                    : map_insert(&group->absent, own_key, copy);
+    if (err != E_OK)
+        ks_group_free_absence(copy);
+    else
+        group->absent_sum += checksum_of(record);
+    return err;
+}
+
+void ks_absence_end(const struct ks_apply *a, struct ks_group *group, const struct identity *identity)
+{
+    if (group->absent.count == 0)
+        return;
+    const struct row_key key = member_row_key(group->record.id, identity);
+    struct absence_record *record = map_remove(&group->absent, row_key_bytes(&key));
+    if (record == NULL)
+        return;
+    ks_write_delete(a, TABLE_ABSENCE, key);
+    group->absent_sum -= checksum_of(record);
+    ks_group_free_absence(record);
+}
+
+static bool is_anonymous(const struct ks_state *state, const struct ks_group *group,
+                         const struct ks_claim *claim)
+{
+    const struct group_config *config = &group->record.config;
+    const size_t host_bits = 8 * addr_len(claim->peer);
+    struct branch_record branch;
+    struct addr addr;
+    if (claim->proof == PROOF_CERT || identity_addr(claim->identity, &addr) != E_OK ||
+        (claim->key.known && claim->key.bits == host_bits) || ks_branch_of(state, claim, &branch))
+        return false;
+    for (const struct member_rule *rule = config->rules; rule < config->rules + config->rule_count; rule++)
+        if (rule->is_prefix && rule->prefix.bits == host_bits && addr_equal(&rule->prefix.addr, &addr))
+            return false;
+    return true;
+}
+
+static uint64_t last_contact_ms(const struct ks_apply *a, const struct ks_member *member)
+{
+    const struct member_status *report = member->report;
+    if (report == NULL)
+        return member->record.last_ms;
+    uint64_t heard_ms = MAX(report->heard_ms, 1000 * (uint64_t)ks_report_time_s(a->state, report->time_slot));
+    uint64_t calendar_ms = ks_state_calendar_ms(a->state, a->now_ms);
+    uint64_t age_ms = calendar_ms - MIN(heard_ms, calendar_ms);
+    return MAX(member->record.last_ms, a->now_ms - MIN(age_ms, a->now_ms));
+}
+
+void ks_absence_add(struct ks_apply *a, struct ks_group *group, const struct ks_member *member)
+{
+    if (a->state->level < ABSENCES_LEVEL)
+        return;
+    const struct member_record *m = &member->record;
+    const struct ks_claim claim = ks_claim_of(m);
+    /* Its pre-shared key is left out. Any key for its address lets it return, so any keeps the entry. */
+    struct absence_record record = {.is_anonymous = is_anonymous(a->state, group, &claim),
+                                    .contact_ms = last_contact_ms(a, member),
+                                    .registration = {.group_id = group->record.id,
+                                                     .first_ms = m->first_ms,
+                                                     .last_ms = m->last_ms,
+                                                     .left_ms = a->now_ms,
+                                                     .proof_mark = m->proof_mark,
+                                                     .path = claim.cert->until_s != 0 ? claim.cert : NULL,
+                                                     .proof = m->proof,
+                                                     .protocol = m->protocol,
+                                                     .addr = m->endpoint.addr,
+                                                     .identity = ks_member_copy_identity(&m->identity)}};
+    if (member->report != NULL) {
+        record.build = member->report->build;
+        memcpy(record.backend, member->report->backend, sizeof(record.backend));
+    }
+    err_t err = ks_absence_load(group, &record);
+    if (err == E_OK)
+        ks_write_absence(a, &record);
+    else if (err == E_NO_MEMORY)
+        a->fatal = E_NO_MEMORY;
+}
+
+void ks_absence_clear(const struct ks_apply *a, struct ks_group *group)
+{
+    const struct absence_record *record;
+    for (size_t at = 0; (record = map_next(&group->absent, &at)) != NULL;)
+        ks_absence_end(a, group, &record->registration.identity);
+}
+
+/* Servers visit the entries in different orders, so each step deletes a whole class of them. */
+void ks_absence_prune(const struct ks_apply *a, struct ks_group *group)
+{
+    const bool is_full = group->absent.count > GROUP_MEMBER_MAX;
+    const struct absence_record *record;
+    struct branch_record branch;
+    for (size_t at = 0; (record = map_next(&group->absent, &at)) != NULL;)
+        if (record->is_anonymous &&
+            (is_full || record->registration.left_ms + ABSENCE_ANONYMOUS_MS <= a->now_ms))
+            ks_absence_end(a, group, &record->registration.identity);
+    if (group->absent.count <= GROUP_MEMBER_MAX)
+        return;
+    for (size_t at = 0; (record = map_next(&group->absent, &at)) != NULL;)
+        if (!ks_branch_find(a->state, &record->registration.identity, &branch))
+            ks_absence_end(a, group, &record->registration.identity);
+}

@@ -1,0 +1,24 @@
+/* ks_absence.h - the routers that a group has dropped although they still belong in it, from ABSENCES_LEVEL on.
+ * Health reports them however long ago they left. An entry ends when its router registers again, or when an
+ * operator withdraws its access (cluster/access/revoke.c). */
+#ifndef CLUSTER_STATE_KS_ABSENCE_H
+#define CLUSTER_STATE_KS_ABSENCE_H
+
+#include "cluster/state/ks_write.h"
+
+/* An anonymous router may have moved to another address, where it counts as a different router. Its entry
+ * would then never end, so it expires. */
+enum { ABSENCE_ANONYMOUS_MS = 7 * 24 * 3600 * 1000 };
+
+/* Records a member that is being dropped. Must precede the release of its report time. */
+void ks_absence_add(struct ks_apply *a, struct ks_group *group, const struct ks_member *member);
+/* Deletes the entry of that identity, if there is one. identity may point into the entry. */
+void ks_absence_end(const struct ks_apply *a, struct ks_group *group, const struct identity *identity);
+void ks_absence_clear(const struct ks_apply *a, struct ks_group *group);
+/* Deletes the expired entries, and keeps the table within GROUP_MEMBER_MAX. Reads all entries. */
+void ks_absence_prune(const struct ks_apply *a, struct ks_group *group);
+
+/* Adds an entry in memory, without writing its row. */
+err_t ks_absence_load(struct ks_group *group, const struct absence_record *record) MUST_USE;
+
+#endif
