@@ -141,6 +141,7 @@ in readable form. `GET /v1/openapi.json` returns the [OpenAPI 3.1 description](.
 ## Routes
 
 `{g}` is a group name and `{identity}` is a member identity as shown in the member list, both percent-encoded.
+In a query, `+` means a space, so write a plus sign as `%2B`. In a path, `+` is a plus sign.
 Every GET route also supports HEAD.
 
 | Method | Path | Description | Role | ksctl |

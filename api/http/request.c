@@ -60,8 +60,8 @@ bool text_is_plain(const char *text, size_t len)
 }
 
 /* Decodes from *in up to one of the stop characters or the end, to *out with a NUL behind; *in is left at the
- * stop. */
-static err_t decode_part(const char **in, const char *stops, char **out)
+ * stop. A '+' is decoded to plus: in a query it is a space (application/x-www-form-urlencoded). */
+static err_t decode_part(const char **in, const char *stops, char plus, char **out)
 {
     char *start = *out;
     const char *p = *in;
@@ -69,7 +69,8 @@ static err_t decode_part(const char **in, const char *stops, char **out)
         if (*p == ' ')
             return E_RANGE; /* it ends the target (RFC 9112 3) */
         if (*p != '%') {
-            *(*out)++ = *p++;
+            *(*out)++ = *p == '+' ? plus : *p;
+            p++;
             continue;
         }
         int high = hex_digit(p[1]);
@@ -98,7 +99,7 @@ static err_t parse_path(struct request *out, const char **in, char **text)
             return E_LIMIT;
         (*in)++;
         const char *segment = *text;
-        err_t err = decode_part(in, "/?", text);
+        err_t err = decode_part(in, "/?", '+', text);
         if (err != E_OK)
             return err;
         if (*segment == '\0')
@@ -117,11 +118,11 @@ static err_t parse_query(struct request *out, const char **in, char **text)
         if (out->query_count == QUERY_MAX)
             return E_LIMIT;
         struct parameter p = {*text, ""};
-        err_t err = decode_part(in, "=&", text);
+        err_t err = decode_part(in, "=&", ' ', text);
         if (err == E_OK && **in == '=') {
             (*in)++;
             p.value = *text;
-            err = decode_part(in, "&", text);
+            err = decode_part(in, "&", ' ', text);
         }
         if (err != E_OK)
             return err;

@@ -41,11 +41,16 @@ static void random_word(char out[WORD_MAX])
         len += (size_t)snprintf(out + len, WORD_MAX - len, "%s", pieces[draw(ARRAY_LEN(pieces))]);
 }
 
-/* Plain where it may be and the draw says so; hexadecimal digits in either case. */
-static size_t escape(char *out, const char *word)
+/* Plain where it may be and the draw says so; hexadecimal digits in either case. plus is the character that '+'
+ * stands for in this part of the target. */
+static size_t escape(char *out, const char *word, char plus)
 {
     size_t len = 0;
     for (; *word != '\0'; word++) {
+        if (*word == plus && draw(2) == 0) {
+            out[len++] = '+';
+            continue;
+        }
         bool plain = (*word >= 'a' && *word <= 'z') || (*word >= 'A' && *word <= 'Z') ||
                      (*word >= '0' && *word <= '9');
         len += (size_t)snprintf(out + len, 4,
@@ -70,12 +75,12 @@ static void targets_come_apart_as_they_were_put_together(void **state)
         for (size_t i = 0; i < segments; i++) {
             random_word(words[i]);
             target[len++] = '/';
-            len += escape(target + len, words[i]);
+            len += escape(target + len, words[i], '+');
         }
         for (size_t i = 0; i < parameters; i++) {
             random_word(words[segments + i]);
             len += (size_t)snprintf(target + len, 8, "%cp%zu=", i == 0 ? '?' : '&', i);
-            len += escape(target + len, words[segments + i]);
+            len += escape(target + len, words[segments + i], ' ');
         }
         target[len] = '\0';
         assert_ok(request_parse(&request, target));
