@@ -71,21 +71,22 @@ json_t *view_member(const struct member_record *member, const struct member_stat
                     const uint8_t node_id[NODE_ID_LEN])
 {
     return with_told(
-        json_pack("{s:o, s:s, s:o, s:o, s:s, s:b, s:b, s:I, s:o, s:o, s:I, s:I, s:I, s:i, s:o, s:o, s:I, "
-                  "s:o, s:o, s:o*}",
-                  "identity", view_identity(&member->identity), "identity_type",
-                  id_type_name(member->identity.type), "endpoint", view_endpoint(&member->endpoint),
-                  "key_server", view_hex(member->key_server, NODE_ID_LEN, ""), "protocol",
-                  member->protocol.gikev2 ? "gikev2" : "gdoi", "ppk", member->protocol.has_ppk,
-                  "registered_here", memcmp(member->key_server, node_id, NODE_ID_LEN) == 0, "registrations",
-                  (json_int_t)member->registrations, "first_registered", view_time(member->first_ms),
-                  "last_registered", view_time(member->last_ms), "rekeys_sent",
-                  (json_int_t)member->rekeys_sent, "acks", (json_int_t)member->acks, "missed",
-                  (json_int_t)member->missed, "missed_in_row", member->missed_in_row, "sent_seq",
-                  view_numbers(member->sent_seq, MEMBER_SEQ_SHOWN), "acked_seq",
-                  view_numbers(member->acked_seq, MEMBER_SEQ_SHOWN), "seq_base", (json_int_t)member->seq_base,
-                  "sids", view_sids(member), "quarantine", view_quarantine(member), "certificate_expires",
-                  member->cert_until_s != 0 ? view_date(member->cert_until_s * 1000) : NULL),
+        json_pack(
+            "{s:o, s:s, s:o, s:o, s:s, s:b, s:b, s:I, s:o, s:o, s:I, s:I, s:I, s:I, s:i, s:o, s:o, s:I, "
+            "s:o, s:o, s:o*}",
+            "identity", view_identity(&member->identity), "identity_type",
+            id_type_name(member->identity.type), "endpoint", view_endpoint(&member->endpoint), "key_server",
+            view_hex(member->key_server, NODE_ID_LEN, ""), "protocol",
+            member->protocol.gikev2 ? "gikev2" : "gdoi", "ppk", member->protocol.has_ppk, "registered_here",
+            memcmp(member->key_server, node_id, NODE_ID_LEN) == 0, "registrations",
+            (json_int_t)member->registrations, "first_registered", view_time(member->first_ms),
+            "last_registered", view_time(member->last_ms), "rekeys_sent", (json_int_t)member->rekeys_sent,
+            "acks", (json_int_t)member->acks, "missed", (json_int_t)member->missed, "retries",
+            (json_int_t)member->retries, "missed_in_row", member->missed_in_row, "sent_seq",
+            view_numbers(member->sent_seq, MEMBER_SEQ_SHOWN), "acked_seq",
+            view_numbers(member->acked_seq, MEMBER_SEQ_SHOWN), "seq_base", (json_int_t)member->seq_base,
+            "sids", view_sids(member), "quarantine", view_quarantine(member), "certificate_expires",
+            member->cert_until_s != 0 ? view_date(member->cert_until_s * 1000) : NULL),
         told);
 }
 

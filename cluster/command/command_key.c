@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "cluster/command/command_internal.h"
+#include "cluster/command/tally_entry.h"
 #include "proto/group/rekey_bundle.h"
 
 enum {
@@ -98,24 +99,11 @@ void cmd_push_done_fields(struct codec *c, struct cmd_push_done *cmd)
         codec_identity(c, (struct identity *)&cmd->silent[i]);
 }
 
-static bool is_tally(struct bytes entries)
-{
-    struct reader r = reader_over(entries);
-    while (reader_left(&r) > 0) {
-        struct identity identity;
-        identity_decode(&r, &identity);
-        bool_decode(&r);
-    }
-    return r.err == E_OK;
-}
-
 void cmd_push_tally_fields(struct codec *c, struct cmd_push_tally *cmd)
 {
     codec_u32(c, &cmd->group_id);
     codec_u32(c, &cmd->seq);
-    codec_rest(c, &cmd->entries, SIZE_MAX);
-    if (codec_is_decoding(c))
-        codec_require(c, is_tally(cmd->entries));
+    codec_tally_entries(c, &cmd->entries);
 }
 
 static void codec_confirmation(struct codec *c, struct key_confirmation *confirmation)

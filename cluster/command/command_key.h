@@ -67,7 +67,7 @@ struct cmd_push_done {
 struct cmd_push_tally {
     uint32_t group_id;
     uint32_t seq;
-    struct bytes entries; /* for each member, its identity and a byte that is 1 if it was silent */
+    struct bytes entries; /* see tally_entry.h */
 };
 struct key_confirmation {
     uint32_t group_id;

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/command/tally_entry.h"
 #include "cluster/keys/apply.h"
 #include "cluster/keys/holders.h"
 #include "cluster/keys/replacement.h"
@@ -159,13 +160,17 @@ err_t ks_apply_push_tally(struct ks_apply *a, const struct cmd_push_tally *c)
         return E_UNKNOWN_GROUP;
     if (!group->pushing || c->seq != group->rekey.seq)
         return E_STALE;
-    for (struct reader r = reader_over(c->entries); r.err == E_OK && reader_left(&r) > 0;) {
-        struct identity identity;
-        identity_decode(&r, &identity);
-        bool silent = read_u8(&r) != 0;
-        struct ks_member *member = ks_group_mutable_member(group, &identity);
-        if (member != NULL && awaits_count(a, group, member))
-            count_member(a, group, member, silent);
+    struct reader r = reader_over(c->entries);
+    for (struct tally_entry entry; tally_entry_next(&r, &entry);) {
+        struct ks_member *member = ks_group_mutable_member(group, &entry.identity);
+        if (member == NULL || !awaits_count(a, group, member))
+            continue;
+        if (timeline_holds_kek(group, &member->record)) /* Otherwise its row is not written. */
+            member->record.retries += entry.retries;
+        if (entry.outcome == TALLY_PENDING)
+            ks_write_member(a, group, member);
+        else
+            count_member(a, group, member, entry.outcome == TALLY_SILENT);
     }
     ks_write_rekey(a, &group->rekey);
     return E_OK;

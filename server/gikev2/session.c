@@ -211,7 +211,7 @@ static bool run_timer(struct core *core, struct session *s)
     ike2_session_timer(&s->ike, &c, &effects);
     session_send(core, &s->path, effects.send);
     if (effects.send.len != 0 && s->updating != NULL)
-        core_count(core, METRIC_REKEY_RETRANSMITS);
+        channel_retransmitted(core, s->updating);
     if (effects.event != IKE2_FAILED)
         return true;
     if (!s->deleting) { /* This is not a failed negotiation, so it has its own name in the traces. */

@@ -34,6 +34,7 @@ struct channel {
     uint64_t reset_ms;    /* when it is ended for a group reset; 0: not planned */
     uint64_t sent_ms;     /* of the outstanding update; 0: none */
     uint32_t counted_seq; /* the latest rekey that needs no further acknowledgement */
+    uint8_t retries;      /* retransmissions that no tally entry has counted yet */
     bool in_band, has_ppk;
     struct inband_held held;
     uint8_t id_type, id_len; /* the member's identity, without its unused part */
@@ -102,14 +103,24 @@ static void revisit(struct core *core, struct channel_group *list, uint64_t at_m
     core_wake_at(core, at_ms);
 }
 
+/* Queues an entry for the rekey in progress. Returns false if there is no room yet. */
+static bool add_to_tally(struct core *core, const struct ks_group *group, struct channel *channel,
+                         enum tally_outcome outcome)
+{
+    struct tally_entry entry = {outcome, channel->retries, identity_of(channel)};
+    if (!channel_acks_add(&channel->list->acks, group->record.seq, &entry, core->now_ms))
+        return false;
+    channel->retries = 0;
+    return true;
+}
+
 /* The acknowledgement counts once the member has everything that the rekey in progress brings. */
 static void count_ack(struct core *core, const struct ks_group *group, struct channel *channel)
 {
     uint32_t seq = group->record.seq;
     if (!channel->in_band || !group->pushing || channel->held.seq != seq || channel->counted_seq == seq)
         return;
-    struct identity identity = identity_of(channel);
-    if (channel_acks_add(&channel->list->acks, seq, &identity, core->now_ms))
+    if (add_to_tally(core, group, channel, TALLY_ACKED))
         channel->counted_seq = seq;
     else
         revisit(core, channel->list, core->now_ms + PASS_BUSY_MS);
@@ -156,6 +167,18 @@ void channel_close(struct channel *channel)
 uint32_t channel_group_id(const struct channel *channel)
 {
     return channel->list->group_id;
+}
+
+/* The count does not wait for the acknowledgement, which may never come. Between rekeys, it waits for the next one. */
+void channel_retransmitted(struct core *core, struct channel *channel)
+{
+    const struct ks_group *group = group_of(core, channel->list);
+    core_count(core, METRIC_REKEY_RETRANSMITS);
+    if (group == NULL || core_state(core)->level < MEMBER_RETRIES_LEVEL)
+        return;
+    channel->retries += channel->retries < UINT8_MAX;
+    if (group->pushing && add_to_tally(core, group, channel, TALLY_PENDING))
+        core_wake_at(core, core->now_ms + CHANNEL_ACKS_WAIT_MS);
 }
 
 void channel_answered(struct core *core, struct channel *channel, bool accepted)

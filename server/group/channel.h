@@ -26,6 +26,7 @@ struct channel_ops {
 struct channel *channel_open(struct core *core, const struct group_peer *peer,
                              const struct admit_grant *grant, const struct channel_ops *ops, void *owner);
 void channel_close(struct channel *channel); /* accepts NULL */
+void channel_retransmitted(struct core *core, struct channel *channel);
 void channel_answered(struct core *core, struct channel *channel, bool accepted);
 /* Deregisters the member. The group replaces the keys that it holds. */
 void channel_leave(struct core *core, const struct channel *channel);

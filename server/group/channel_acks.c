@@ -5,14 +5,14 @@
 
 enum { RETRY_MS = 500, BATCH_MS = 200 };
 
-bool channel_acks_add(struct channel_acks *acks, uint32_t seq, const struct identity *member, uint64_t now_ms)
+bool channel_acks_add(struct channel_acks *acks, uint32_t seq, const struct tally_entry *entry,
+                      uint64_t now_ms)
 {
     if (acks->seq != seq) /* The previous rekey is over. */
         acks->len = acks->proposed_len = 0;
     struct writer w = writer_over(acks->entries + acks->len, sizeof(acks->entries) - acks->len);
-    identity_encode(&w, member);
-    write_u8(&w, 0);
-    if (w.err != E_OK)
+    tally_entry_encode(&w, entry);
+    if (w.err != E_OK || (entry->outcome == TALLY_PENDING && acks->len >= sizeof(acks->entries) / 2))
         return false;
     if (acks->len == acks->proposed_len) {
         acks->oldest_ms = now_ms;

@@ -1,4 +1,4 @@
-/* channel_acks.h - commits the acknowledgements that a server receives over its channels, in PUSH_TALLY batches.
+/* channel_acks.h - commits the acknowledgements and retransmissions of a server's channels, in PUSH_TALLY batches.
  * The primary learns from those which members have a rekey. */
 #ifndef SERVER_GROUP_CHANNEL_ACKS_H
 #define SERVER_GROUP_CHANNEL_ACKS_H
@@ -17,8 +17,8 @@ struct channel_acks {
     uint8_t entries[TALLY_BATCH_BYTES / 4]; /* at most about TALLY_BATCH_MEMBERS */
 };
 
-/* Returns false if there is no room yet. */
-bool channel_acks_add(struct channel_acks *acks, uint32_t seq, const struct identity *member,
+/* Returns false if there is no room yet. Half of the room is reserved for acknowledgements. */
+bool channel_acks_add(struct channel_acks *acks, uint32_t seq, const struct tally_entry *entry,
                       uint64_t now_ms);
 /* While updates are still being sent, fewer and larger commits leave more time for sending. */
 bool channel_acks_can_wait(const struct channel_acks *acks, uint64_t now_ms);

@@ -560,10 +560,12 @@ static bool is_silent(const struct delivery *run, const struct delivery_target *
     return !target->closed && !target->acked && (run->wants_ack || target->in_band);
 }
 
-bool delivery_is_silent(struct delivery *run, const struct identity *member)
+void delivery_result(struct delivery *run, struct tally_entry *entry)
 {
-    const struct delivery_target *target = run->open > 0 ? target_find(run, member) : NULL;
-    return target != NULL && is_silent(run, target);
+    bool is_clean = run->open == 0 && run->retransmits == 0;
+    const struct delivery_target *target = is_clean ? NULL : target_find(run, &entry->identity);
+    entry->outcome = target != NULL && is_silent(run, target) ? TALLY_SILENT : TALLY_ACKED;
+    entry->retries = target != NULL && target->copies > 1 ? target->copies - 1 : 0;
 }
 
 err_t delivery_silent(const struct delivery *run, struct identity **out, size_t *count)

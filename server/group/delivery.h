@@ -14,6 +14,7 @@
 #ifndef SERVER_GROUP_DELIVERY_H
 #define SERVER_GROUP_DELIVERY_H
 
+#include "cluster/command/tally_entry.h"
 #include "cluster/state/ks_state.h"
 #include "server/group/pacer.h"
 
@@ -135,7 +136,8 @@ uint64_t delivery_prompt(struct delivery *run, const struct delivery_sink *sink,
 /* Returns the throughput of the path, or 0 if too few members acknowledged to measure it. */
 uint32_t delivery_measured_kbps(const struct delivery *run);
 
-bool delivery_is_silent(struct delivery *run, const struct identity *member);
+/* Sets the outcome and the retries of the member that entry->identity names. */
+void delivery_result(struct delivery *run, struct tally_entry *entry);
 /* Lists the members that have not acknowledged. The caller frees *out. */
 err_t delivery_silent(const struct delivery *run, struct identity **out, size_t *count) MUST_USE;
 

@@ -128,12 +128,10 @@ void delivery_driver_tallied(struct core *core, const struct cmd_push_tally *tal
     struct group_task *task = group_task_find(core, tally->group_id);
     if (task == NULL || task->push == NULL || task->push->seq != tally->seq)
         return;
-    for (struct reader r = reader_over(tally->entries); r.err == E_OK && reader_left(&r) > 0;
-         read_skip(&r, 1)) {
-        struct identity member;
-        identity_decode(&r, &member);
-        delivery_counted(task->push, &member, core->now_ms);
-    }
+    struct reader r = reader_over(tally->entries);
+    for (struct tally_entry entry; tally_entry_next(&r, &entry);)
+        if (entry.outcome != TALLY_PENDING)
+            delivery_counted(task->push, &entry.identity, core->now_ms);
 }
 
 struct done_proposed {
@@ -221,7 +219,9 @@ static void run_done(struct core *core, struct group_task *task, const struct ks
     struct delivery *run = task->push;
     struct identity *silent = NULL;
     size_t count = 0;
-    bool in_batches = task->tally != NULL || group->members.count > GROUP_MEMBER_FIRST;
+    bool has_retries = run->retransmits != 0 && run->group.addr.family == 0 &&
+                       core_state(core)->level >= MEMBER_RETRIES_LEVEL;
+    bool in_batches = task->tally != NULL || group->members.count > GROUP_MEMBER_FIRST || has_retries;
     err_t err = in_batches ? E_OK : delivery_silent(run, &silent, &count);
     task->done_proposed = true;
     if (err == E_OK)

@@ -5,7 +5,7 @@
 
 #include "storage/record_part.h"
 
-enum { IDENTITY_HEAD = 2, ENTRY_MAX = IDENTITY_HEAD + ID_DATA_MAX + 1 };
+enum { IDENTITY_HEAD = 2 };
 
 struct entry {
     uint64_t head;           /* the first bytes of identity, which decide most comparisons */
@@ -71,12 +71,14 @@ struct bytes delivery_tally_batch(struct delivery_tally *tally, struct delivery 
 {
     struct writer w = writer_over(tally->batch, sizeof(tally->batch));
     size_t at = tally->first;
-    for (; at < tally->count && at - tally->first < TALLY_BATCH_MEMBERS && w.len + ENTRY_MAX <= w.cap; at++) {
-        struct identity identity;
+    for (;
+         at < tally->count && at - tally->first < TALLY_BATCH_MEMBERS && w.len + TALLY_ENTRY_LEN_MAX <= w.cap;
+         at++) {
+        struct tally_entry entry;
         struct reader r = reader_over(encoded(&tally->entries[at]));
-        identity_decode(&r, &identity);
-        identity_encode(&w, &identity);
-        write_u8(&w, delivery_is_silent(run, &identity));
+        identity_decode(&r, &entry.identity);
+        delivery_result(run, &entry);
+        tally_entry_encode(&w, &entry);
     }
     tally->end = at;
     return writer_bytes(&w);

@@ -1,5 +1,6 @@
 /* delivery_tally.h - splits the result of a rekey into PUSH_TALLY commands. Recording it rewrites every
- * member's row, which in a large group takes too long for one iteration of the event loop. */
+ * member's row, which in a large group takes too long for one iteration of the event loop. A rekey with
+ * retransmissions is recorded in the same way, because PUSH_DONE cannot say to which members they went. */
 #ifndef SERVER_GROUP_DELIVERY_TALLY_H
 #define SERVER_GROUP_DELIVERY_TALLY_H
 

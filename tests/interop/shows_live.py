@@ -71,7 +71,7 @@ class Server:
                 same('Rekeys sent', one['sent'], value['rekeys_sent'])
                 same('Rekey Acks Rcvd', one['acks'], value['acks'])
                 same('Rekey Acks missed', one['missed'], value['missed'])
-                same('Rekeys retries', one['retries'], value['missed'] * told['config']['rekey']['retransmit_count'])
+                same('Rekeys retries', one['retries'], value['retries'])
                 same('Sent seq num', one['sent_seq'].split(), [str(seq) for seq in value['sent_seq']])
                 same('Rcvd seq num', one['acked_seq'].split(), [str(seq) for seq in value['acked_seq']])
 

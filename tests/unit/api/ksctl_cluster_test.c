@@ -38,6 +38,14 @@ static void a_hash_that_was_not_taken_yet_is_not_shown(void **state)
     run_close(&run);
 }
 
+/* The golden files of ksctl_test.c have the estimate for an older cluster. */
+static void retries_are_the_count_of_the_server(void **state)
+{
+    struct run run = ksctl(*state, "show crypto gdoi ks members 10.1.14.2");
+    assert_non_null(strstr(run.out, "Rekeys retries    : 5\n"));
+    run_close(&run);
+}
+
 static void levels_and_clocks_are_shown(void **state)
 {
     struct run run = ksctl(*state, "cluster status");
@@ -68,6 +76,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup_young, teardown_server)
     const struct CMUnitTest tests[] = {
         TEST(a_hash_that_was_not_taken_yet_is_not_shown),
+        TEST(retries_are_the_count_of_the_server),
         TEST(levels_and_clocks_are_shown),
         TEST(service_without_a_quorum_is_shown),
     };

@@ -4,6 +4,7 @@
  * generator has an oracle next to it, which states the levels of the newer fields independently of the codecs. */
 #include "cluster/command/command.h"
 #include "cluster/command/level.h"
+#include "cluster/command/tally_entry.h"
 
 #include "proto/crypto/crl_index.h"
 #include "storage/record_fields.h"
@@ -304,6 +305,7 @@ static void draw_member_record(struct draw *d, struct member_record *r)
     *r = draw_member(d);
     r->key = draw_key_ref(d, &r->endpoint.addr);
     r->former_server = coin(d) ? draw_u32(d) : 0;
+    r->retries = coin(d) ? draw_u32(d) : 0;
     r->confirmed_seq = draw_below(d, 3);
     r->confirmed_step = r->confirmed_seq != 0 ? 1 + draw_below(d, REPLACEMENT_DELETING) : REPLACEMENT_NONE;
     r->protocol = draw_protocol(d);
@@ -425,7 +427,7 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
         optional(l, 5, v->ca_rollover.retired_count != 0);
         break;
     case ROW_member_record:
-        optional(l, 5, v->member_record.former_server != 0);
+        optional(l, 5, v->member_record.former_server != 0 || v->member_record.retries != 0);
         optional(l, 4, v->member_record.confirmed_seq != 0 || v->member_record.key.known);
         essential(l, 2, v->member_record.proof != PROOF_UNKNOWN);
         essential(l, 3, v->member_record.protocol.gikev2);
@@ -465,6 +467,30 @@ static void extend_served(struct draw *d, struct cmd_member_served *served)
     extend_path(d, &served->path);
 }
 
+/* Writes the bytes directly, so that this test also fixes the format. They are valid until the next call. */
+static struct bytes draw_tally(struct draw *d)
+{
+    static uint8_t data[3 * TALLY_ENTRY_LEN_MAX];
+    struct writer w = writer_over(data, sizeof(data));
+    for (uint32_t count = draw_below(d, 4); count > 0; count--) {
+        struct identity identity = draw_identity(d);
+        bool has_retries = coin(d);
+        identity_encode(&w, &identity);
+        write_u8(&w, (uint8_t)(has_retries ? 0x80 + draw_below(d, 3) : draw_below(d, 2)));
+        if (has_retries)
+            write_u8(&w, (uint8_t)(1 + draw_below(d, UINT8_MAX)));
+    }
+    return writer_bytes(&w);
+}
+
+static void tally_levels(struct levels *l, struct bytes entries)
+{
+    struct reader r = reader_over(entries);
+    for (struct tally_entry entry; tally_entry_next(&r, &entry);)
+        optional(l, 5, entry.retries != 0 || entry.outcome == TALLY_PENDING);
+    assert_ok(reader_end(&r));
+}
+
 static void extend_command(struct draw *d, struct command *c)
 {
     if (c->type == CMD_ANCHOR_SET)
@@ -493,6 +519,8 @@ static void extend_command(struct draw *d, struct command *c)
         snprintf(c->u.psk_set.psk.names, PSK_NAMES_MAX, "vault%u.example.net", draw_u32(d));
     if (c->type == CMD_KEYS_ASKED)
         c->u.keys_asked.repairs_time = coin(d);
+    if (c->type == CMD_PUSH_TALLY)
+        c->u.push_tally.entries = draw_tally(d);
     if (c->type == CMD_PUSH_DONE && coin(d))
         c->u.push_done.measured_kbps = draw_u32(d);
     if (c->type == CMD_REKEY && draw_below(d, 3) == 0) {
@@ -547,6 +575,9 @@ static void command_levels(struct levels *l, const struct command *c)
         break;
     case CMD_KEYS_ASKED:
         optional(l, 5, c->u.keys_asked.repairs_time);
+        break;
+    case CMD_PUSH_TALLY:
+        tally_levels(l, c->u.push_tally.entries);
         break;
     case CMD_PUSH_DONE:
         optional(l, 3, c->u.push_done.measured_kbps != 0);
@@ -712,7 +743,7 @@ static size_t shortest_len(const struct format *f, size_t len)
         drawn.departure_record.from_ms = 0;
     if (f->id == ROW_member_record) {
         member->key.known = false;
-        member->confirmed_seq = member->former_server = 0;
+        member->confirmed_seq = member->former_server = member->retries = 0;
     }
     return encode(f, &drawn, CLUSTER_LEVEL, again_buf).len;
 }

@@ -49,6 +49,7 @@ static void every_member_is_counted_once_despite_a_restart_and_a_lost_batch(void
         turn(rig, false);
     assert_int_equal(g1->rekey.acked + g1->rekey.silent, TALLY_BATCH_MEMBERS);
 
+    rig_upgrade(rig, MEMBER_RETRIES_LEVEL);                          /* The first batch had no retries. */
     delivery_driver_stop(group_task_find(rig->core, g1->record.id)); /* A new primary starts over. */
     for (size_t i = 0; i < STEPS_MAX && g1->rekey.silent < TALLY_BATCH_MEMBERS; i++)
         turn(rig, false);
@@ -59,8 +60,12 @@ static void every_member_is_counted_once_despite_a_restart_and_a_lost_batch(void
     assert_false(g1->pushing);
     assert_int_equal(g1->rekey.acked, ACKED);
     assert_int_equal(g1->rekey.silent, MEMBERS - ACKED); /* more than PUSH_DONE can list */
-    for (size_t i = 0; (member = map_next(&g1->members, &i)) != NULL;)
+    size_t retries = 0;
+    for (size_t i = 0; (member = map_next(&g1->members, &i)) != NULL;) {
         assert_int_equal(member->record.acks + member->record.missed, 1);
+        retries += member->record.retries;
+    }
+    assert_int_equal(retries, (size_t)(MEMBERS - TALLY_BATCH_MEMBERS) * g1->record.config.retransmit_count);
     rig_free(rig);
 }
 

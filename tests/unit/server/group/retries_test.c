@@ -1,0 +1,82 @@
+/* A member's retries are the copies of rekeys that were sent to it after the first, as counted on the wire. */
+#include "tests/unit/server/group/network.h"
+
+enum { REKEY_MS_MAX = 100000 };
+
+/* Runs one rekey. Site i loses the first losses[i] datagrams, and copies[i] counts those of the first one's length,
+ * which excludes liveness hints. */
+static void rekey(struct network *n, const unsigned losses[AGENTS], unsigned copies[AGENTS])
+{
+    static uint8_t buffer[ISAKMP_MESSAGE_MAX];
+    struct agent_event event = {.kind = AGENT_EVENT_DATAGRAM, .from = n->rig->config.listen};
+    const struct ks_group *group = rig_g1(n->rig);
+    uint32_t seq = group->record.seq;
+    size_t rekey_len[AGENTS] = {0};
+    assert_ok(core_rekey(n->rig->core, "G1", NULL, NULL));
+    for (uint64_t passed_ms = 0; group->record.seq == seq || group->pushing; passed_ms += TICK_MS) {
+        assert_true(passed_ms < REKEY_MS_MAX);
+        rig_pass(n->rig, TICK_MS);
+        for (size_t i = 0; i < AGENTS; i++)
+            while (rig_out(n->rig, &n->sites[i].config.local, buffer, &event.datagram)) {
+                if (rekey_len[i] == 0)
+                    rekey_len[i] = event.datagram.len;
+                copies[i] += event.datagram.len == rekey_len[i];
+                if (copies[i] > losses[i])
+                    step(n->rig, &n->sites[i], event);
+            }
+    }
+}
+
+static void check_retries(bool gikev2, uint32_t level)
+{
+    static const unsigned losses[AGENTS] = {0, 1, 2, UINT8_MAX};
+    unsigned copies[AGENTS] = {0};
+    struct network *n = network_new(level);
+    n->rig->groups[0].protocol = gikev2 ? GROUP_PROTOCOL_GIKEV2 : GROUP_PROTOCOL_GDOI;
+    rig_reload(n->rig);
+    rig_pass(n->rig, DEADLINE_MS);
+    for (size_t i = 0; i < AGENTS; i++)
+        n->sites[i].config.gikev2 = gikev2;
+    rekey(network_start(n), losses, copies);
+    for (size_t i = 0; i < AGENTS; i++) {
+        struct identity identity = identity_from_addr(&n->sites[i].config.local.addr);
+        const struct ks_member *member = ks_group_member(rig_g1(n->rig), &identity);
+        bool is_silent = i == AGENTS - 1;
+        assert_non_null(member);
+        assert_true(is_silent ? copies[i] > 2 : copies[i] == losses[i] + 1);
+        assert_int_equal(member->record.retries, level >= 5 ? copies[i] - 1 : 0);
+        assert_int_equal(member->record.rekeys_sent, 1);
+        assert_int_equal(member->record.acks, !is_silent);
+        assert_int_equal(member->record.missed, is_silent);
+    }
+    network_close(n);
+}
+
+static void unicast_retransmissions_are_counted_for_each_member(void **state)
+{
+    (void)state;
+    check_retries(false, CLUSTER_LEVEL);
+}
+
+static void in_band_retransmissions_are_counted_for_each_member(void **state)
+{
+    (void)state;
+    check_retries(true, CLUSTER_LEVEL);
+}
+
+static void an_older_cluster_counts_only_acknowledgements(void **state)
+{
+    (void)state;
+    check_retries(false, 4);
+    check_retries(true, 4);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(unicast_retransmissions_are_counted_for_each_member),
+        cmocka_unit_test(in_band_retransmissions_are_counted_for_each_member),
+        cmocka_unit_test(an_older_cluster_counts_only_acknowledgements),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
