@@ -165,14 +165,14 @@ static bool finish(const struct enrol_job *job, const char *unit)
     return done;
 }
 
-int enrol_command(const char *config_path, const char *instance, int count, char **words)
+int enrol_command(const char *config_path, const char *instance, const struct command_arguments *arguments)
 {
     struct enrol_job job;
     char unit[UNIT_NAME_MAX];
     snprintf(unit, sizeof(unit), "gm-agent%s%s", instance != NULL ? "@" : "",
              instance != NULL ? instance : "");
-    const bool enrolled = enrol_job_init(&job, config_path, instance, count, words) &&
-                          check_host(&job, unit) && enrol_job_run(&job);
+    const bool enrolled = enrol_job_init(&job, config_path, instance, arguments) && check_host(&job, unit) &&
+                          enrol_job_run(&job);
     enrol_job_close(&job);
     return enrolled && finish(&job, unit) ? EXIT_SUCCESS : EXIT_FAILURE;
 }

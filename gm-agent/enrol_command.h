@@ -2,7 +2,9 @@
 #ifndef GM_AGENT_ENROL_COMMAND_H
 #define GM_AGENT_ENROL_COMMAND_H
 
-/* words[0] is "enrol", and instance is NULL for the default agent. Returns the exit status. */
-int enrol_command(const char *config_path, const char *instance, int count, char **words);
+#include "base/text/command_options.h"
+
+/* instance is NULL for the default agent. Returns the exit status. */
+int enrol_command(const char *config_path, const char *instance, const struct command_arguments *arguments);
 
 #endif

@@ -1,10 +1,8 @@
 /* main.c - gm-agent: the member daemon, and its questions to a running one. */
-#include <getopt.h>
 #include <glob.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <strings.h>
 #include <sys/prctl.h>
 #include <syslog.h>
 #include <unistd.h>
@@ -13,7 +11,7 @@
 #include "base/event.h"
 #include "base/ignore.h"
 #include "base/sandbox.h"
-#include "base/text/rounds.h"
+#include "base/text/json_lines.h"
 #include "base/trail/log_send.h"
 #include "base/trail/trail.h"
 #include "base/version.h"
@@ -44,15 +42,6 @@ static int usage(FILE *to, int code)
 {
     fputs(command_line_help.overview, to);
     return code;
-}
-
-static int help(char **words, size_t count)
-{
-    char error[COMMAND_SAID_MAX];
-    if (command_help_run(&command_line_help, words, count, stdout, error) == E_OK)
-        return EXIT_FINE;
-    fprintf(stderr, "gm-agent: %s\n", error);
-    return EXIT_USAGE;
 }
 
 static int complain(const struct conf_error *error)
@@ -184,13 +173,13 @@ static int show_tech(const char *socket_path, const char *config_path)
     return show_traces(socket_path, config_path, &traces);
 }
 
-static int capture(const char *config_path, int count, char **words)
+static int capture(const char *config_path, size_t count, char **words)
 {
     static struct gm_config config;
     struct conf_error error;
     struct capture_request request;
     const char *why = NULL;
-    if (capture_parse(words, (size_t)count, &request, &why) != E_OK) {
+    if (capture_parse(words, count, &request, &why) != E_OK) {
         fprintf(stderr, "gm-agent: capture: %s\n", why);
         return EXIT_USAGE;
     }
@@ -381,31 +370,39 @@ static int load_and_run(const char *path, bool is_instance, bool only_check)
     return code;
 }
 
-/* words: from the first that is no option. */
-static int command(const char *config_path, const char *instance, const char *socket_path, int count, char **words)
-{
+struct invocation {
+    struct command_call call;
+    const char *config_path, *socket_path, *instance; /* NULL if not given */
+    enum command_line_kind kind;
     char line[STATUS_COMMAND_MAX];
     struct trail_request traces;
-    const char *config = config_path != NULL ? config_path : GM_DEFAULT_CONFIG;
-    switch (command_line_read(words, (size_t)count, line, &traces)) {
-    case COMMAND_LINE_DONE:
-        return EXIT_FINE;
+};
+
+static const char *config_or_default(const struct invocation *in)
+{
+    return in->config_path != NULL ? in->config_path : GM_DEFAULT_CONFIG;
+}
+
+static int run_command(struct invocation *in)
+{
+    const struct command_call *call = &in->call;
+    const char *config = config_or_default(in);
+    switch (in->kind) {
     case COMMAND_LINE_ASK:
-        return ask(socket_path, config_path, line);
+    case COMMAND_LINE_DEBUG:
+        return ask(in->socket_path, in->config_path, in->line);
     case COMMAND_LINE_TRACES:
-        return show_traces(socket_path, config_path, &traces);
+        return show_traces(in->socket_path, in->config_path, &in->traces);
     case COMMAND_LINE_TECH:
-        return show_tech(socket_path, config_path);
+        return show_tech(in->socket_path, in->config_path);
     case COMMAND_LINE_CAPTURE:
-        return capture(config, count - 1, words + 1);
+        return capture(config, call->word_count - 1, call->words + 1);
     case COMMAND_LINE_CLOSE:
-        return count == 1 ? close_branch(config) : usage(stderr, EXIT_USAGE);
+        return close_branch(config);
     case COMMAND_LINE_OPEN:
-        return count == 1 || (count == 2 && strcmp(words[1], "--revert-forwarding") == 0)
-                   ? open_branch(config, count == 2)
-                   : usage(stderr, EXIT_USAGE);
+        return open_branch(config, command_option_value(&call->arguments, "--revert-forwarding") != NULL);
     case COMMAND_LINE_ENROL:
-        return enrol_command(config, instance, count, words);
+        return enrol_command(config, in->instance, &call->arguments);
     case COMMAND_LINE_HELP:
         return usage(stdout, EXIT_FINE);
     default:
@@ -413,70 +410,73 @@ static int command(const char *config_path, const char *instance, const char *so
     }
 }
 
-/* One, or one several times. */
-static int commands(const char *config_path, const char *instance, const char *socket_path, size_t count, char **words)
+static int check_config(struct invocation *in)
 {
-    struct rounds rounds;
-    int code = EXIT_FINE;
-    if (command_help_is_requested(words, count))
-        return help(words, count);
-    if (rounds_terminal(words, count, stdout))
-        return EXIT_FINE;
-    if (rounds_take(&rounds, &words, &count) != E_OK) {
-        fprintf(stderr, "gm-agent: repeat: expected repeat N every SECONDS show ...\n");
-        return EXIT_USAGE;
+    return load_and_run(config_or_default(in), in->instance != NULL, true);
+}
+
+/* For an action that prints only text. */
+static int run_as_json(int (*action)(struct invocation *in), struct invocation *in)
+{
+    struct json_lines lines;
+    if (json_lines_begin(&lines) != E_OK) {
+        fprintf(stderr, "gm-agent: cannot buffer the JSON output\n");
+        return EXIT_RUNTIME;
     }
-    bool json = strcasecmp(words[count - 1], "json") == 0 || strcasecmp(words[0], "json") == 0;
-    for (unsigned i = 0; i < rounds.count && code == EXIT_FINE; i++) {
-        rounds_begin(&rounds, i, json ? stderr : stdout);
-        code = command(config_path, instance, socket_path, (int)count, words);
+    const int code = action(in);
+    json_lines_end(&lines);
+    return code;
+}
+
+static int run_rounds(struct invocation *in)
+{
+    const struct command_call *call = &in->call;
+    int code = EXIT_FINE;
+    for (unsigned i = 0; i < call->rounds.count && code == EXIT_FINE; i++) {
+        rounds_begin(&call->rounds, i, call->json ? stderr : stdout);
+        in->kind = command_line_read(call, in->line, &in->traces);
+        if (in->kind == COMMAND_LINE_WRONG)
+            return EXIT_USAGE;
+        code = call->json && in->kind != COMMAND_LINE_ASK ? run_as_json(run_command, in) : run_command(in);
     }
     return code;
 }
 
+static int run_without_command(struct invocation *in, bool only_check)
+{
+    if (in->socket_path != NULL || (in->call.json && !only_check))
+        return usage(stderr, EXIT_USAGE);
+    if (event_add_sink(event_sink_stderr, NULL) != E_OK)
+        return EXIT_RUNTIME;
+    if (only_check)
+        return in->call.json ? run_as_json(check_config, in) : check_config(in);
+    return load_and_run(config_or_default(in), in->instance != NULL, false);
+}
+
 int main(int argc, char **argv)
 {
-    static const struct option names[] = {
-        {"help", no_argument, NULL, 'h'}, {"version", no_argument, NULL, 'V'}, {0}};
-    const char *config_path = NULL, *socket_path = NULL, *instance = NULL;
-    char instance_path[INSTANCE_PATH_MAX];
-    bool only_check = false;
-    int option;
-    while ((option = getopt_long(argc, argv, "+c:i:s:thV", names, NULL)) != -1) {
-        switch (option) {
-        case 'c':
-            config_path = optarg;
-            break;
-        case 'i':
-            instance = optarg;
-            break;
-        case 's':
-            socket_path = optarg;
-            break;
-        case 't':
-            only_check = true;
-            break;
-        case 'V':
-            printf("gm-agent %s\n", version_text);
-            return EXIT_FINE;
-        case 'h':
-            return usage(stdout, EXIT_FINE);
-        default:
-            return usage(stderr, EXIT_USAGE);
-        }
-    }
-    if (instance != NULL && !instance_config_path(instance, instance_path)) {
+    static struct invocation in;
+    static char instance_path[INSTANCE_PATH_MAX];
+    const struct command_arguments *arguments = &in.call.arguments;
+    const enum command_outcome outcome =
+        command_call_parse(&in.call, &command_line_help, version_text, argv + 1, argc > 0 ? (size_t)argc - 1 : 0);
+    if (outcome != COMMAND_FOUND && outcome != COMMAND_ABSENT)
+        return outcome == COMMAND_INVALID ? EXIT_USAGE : EXIT_FINE;
+    const bool only_check = command_option_value(arguments, "-t") != NULL;
+    in.config_path = command_option_value(arguments, "-c");
+    in.socket_path = command_option_value(arguments, "-s");
+    in.instance = command_option_value(arguments, "-i");
+    if (in.instance != NULL && !instance_config_path(in.instance, instance_path)) {
         fprintf(stderr, "gm-agent: -i: expected a name of 1 to %d letters, digits, '-' and '_'\n",
                 INSTANCE_NAME_MAX - 1);
         return EXIT_USAGE;
     }
-    if (instance != NULL && config_path == NULL)
-        config_path = instance_path;
-    if (optind < argc)
-        return commands(config_path, instance, socket_path, (size_t)(argc - optind), argv + optind);
-    if (socket_path != NULL)
-        return usage(stderr, EXIT_USAGE);
-    if (event_add_sink(event_sink_stderr, NULL) != E_OK)
-        return EXIT_RUNTIME;
-    return load_and_run(config_path != NULL ? config_path : GM_DEFAULT_CONFIG, instance != NULL, only_check);
+    if (in.instance != NULL && in.config_path == NULL)
+        in.config_path = instance_path;
+    if (outcome == COMMAND_ABSENT)
+        return run_without_command(&in, only_check);
+    if (!only_check)
+        return run_rounds(&in);
+    fprintf(stderr, "gm-agent: -t checks the configuration and cannot be combined with a command\n");
+    return EXIT_USAGE;
 }

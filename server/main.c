@@ -96,6 +96,20 @@ static const char *take_token(struct arguments *out, char *shown)
     return out->token;
 }
 
+/* ksd would otherwise carry out one of them and ignore the rest. -t may check the options of a first start. */
+static bool has_one_mode(const struct arguments *a)
+{
+    const bool starts = a->found || a->join != NULL;
+    const int modes =
+        (starts || a->test) + (a->restore != NULL) + (a->check != NULL) + (a->node_key != NULL) + a->recover;
+    if (modes <= 1)
+        return true;
+    fputs("ksd: --restore, --recover, --check and --make-node-key cannot be combined with each other, -t, --init "
+          "or --join\n",
+          stderr);
+    return false;
+}
+
 static bool arguments_read(int argc, char **argv, struct arguments *out)
 {
     static const struct option options[] = {{"config", required_argument, NULL, 'c'},
@@ -114,6 +128,11 @@ static bool arguments_read(int argc, char **argv, struct arguments *out)
     *out = (struct arguments){.config = CONFIG_PATH_DEFAULT};
     int c;
     while ((c = getopt_long(argc, argv, "c:tj:hV", options, NULL)) != -1) {
+        /* "--make-node-key --help" must not create a file of that name. */
+        if (optarg != NULL && optarg == argv[optind - 1] && strncmp(optarg, "--", 2) == 0) {
+            fprintf(stderr, "ksd: %s: expected a value\n", argv[optind - 2]);
+            return false;
+        }
         switch (c) {
         case 'c':
             out->config = optarg;
@@ -159,9 +178,7 @@ static bool arguments_read(int argc, char **argv, struct arguments *out)
             return false;
         }
     }
-    bool other_mode = out->found || out->test || out->join != NULL || out->restore != NULL ||
-                      out->check != NULL || out->node_key != NULL;
-    if (out->recover ? other_mode : out->yes)
+    if (!has_one_mode(out) || (out->yes && !out->recover))
         return false;
     return optind == argc && !(out->found && out->join != NULL);
 }

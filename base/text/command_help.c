@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include "base/compiler.h"
+#include "base/text/command_options.h"
 
 /* Commands that every program handles before it consults its own table. They cannot be abbreviated. */
 static const struct {
@@ -52,44 +53,45 @@ static bool is_builtin(char *const *typed, size_t count)
     return false;
 }
 
-/* Drops the first word if it is the given one. */
-static bool skip(char *const **typed, size_t *count, const char *word)
-{
-    if (!starts_with(*typed, *count, word))
-        return false;
-    ++*typed;
-    --*count;
-    return true;
-}
-
 /* ---- help ---- */
 
-static size_t words_before_help_flag(char *const *typed, size_t count)
+/* Breaks lines only before an option. */
+static void print_usage(const char *program, const char *synopsis, FILE *out)
 {
-    size_t i = 0;
-    while (i < count && strcmp(typed[i], "--help") != 0 && strcmp(typed[i], "-h") != 0)
-        i++;
-    return i;
+    enum { WIDTH = 80, INDENT = 8 };
+    size_t len = command_words_len(synopsis);
+    int column = fprintf(out, "usage: %s %.*s", program, (int)len, synopsis);
+    for (synopsis += len; *synopsis != '\0'; synopsis += len) {
+        len = 1;
+        while (synopsis[len] != '\0' && (synopsis[len] != ' ' || strchr("-[", synopsis[len + 1]) == NULL))
+            len++;
+        if (column + (int)len > WIDTH)
+            column = fprintf(out, "\n%*s", INDENT, "") - 1;
+        column += fprintf(out, "%.*s", (int)len, synopsis);
+    }
+    fputc('\n', out);
 }
 
 static void print_entry(const struct command_help *help, size_t index, FILE *out)
 {
     const char *words = help->list->words(index), *example = help->example(index);
     const char *line = help->list->summary(index), *end = ".";
-    fprintf(out, "usage: %s %s\n", help->program, words);
+    print_usage(help->program, words, out);
     while (*line != '\0') {
         size_t len = strcspn(line, "\n");
         fprintf(out, "  %.*s%s\n", (int)len, line, end);
         line += len + (line[len] == '\n');
         end = "";
     }
-    fprintf(out, "  Example: %s %s\n", help->program, example != NULL ? example : words);
+    fprintf(out, "  Example: %s %.*s\n", help->program,
+            (int)(example != NULL ? strlen(example) : command_words_len(words)),
+            example != NULL ? example : words);
 }
 
 static bool has_subcommand_at(const char *words, size_t position)
 {
     char word[COMMAND_WORD_MAX];
-    return command_word_at(words, position, word) && !command_is_argument(word) && word[0] != '-';
+    return command_word_at(words, position, word) && !command_is_argument(word);
 }
 
 /* Describes each form of the named command in full, then lists its subcommands. */
@@ -171,59 +173,35 @@ static void print_next_words(const struct command_list *list, char *const *typed
     char word[COMMAND_WORD_MAX], error[COMMAND_SAID_MAX];
     if (command_match(list, typed, count, &matches, error) != E_OK)
         return;
-    for (size_t i = 0; i < matches.count; i++)
-        if (command_word_at(list->words(matches.index[i]), count, word))
+    for (size_t i = 0; i < matches.count; i++) {
+        const char *synopsis = list->words(matches.index[i]);
+        const bool has_word = command_word_at(synopsis, count, word);
+        if (has_word)
             fprintf(out, "%s\n", word);
+        if (has_word && strcmp(word, "...") != 0)
+            continue;
+        for (struct command_option option; command_option_next(&synopsis, &option);)
+            fprintf(out, "%s\n", option.name);
+    }
 }
 
-/* Prints the keywords and argument names that may follow the typed words, one per line. */
-static void complete(const struct command_list *list, char *const *typed, size_t count, FILE *out)
+void command_help_complete(const struct command_help *help, char *const *typed, size_t count, FILE *out)
 {
-    enum { REPEAT_WORDS = 4 }; /* repeat N every SECONDS */
     if (count == 0)
         fputs("help\njson\n", out);
-    skip(&typed, &count, "json");
-    skip(&typed, &count, "help");
-    if (count > REPEAT_WORDS && starts_with(typed, count, "repeat")) {
-        typed += REPEAT_WORDS;
-        count -= REPEAT_WORDS;
-    }
     if (count == 0 || is_builtin(typed, count))
         print_next_words(&builtin_list, typed, count, out);
-    print_next_words(list, typed, count, out);
+    print_next_words(help->list, typed, count, out);
 }
 
-static err_t run_completion(const struct command_help *help, char *const *typed, size_t count, FILE *out,
-                            char error[COMMAND_SAID_MAX])
+void command_help_print_script(const struct command_help *help, FILE *out)
 {
-    if (skip(&typed, &count, "next")) {
-        complete(help->list, typed, count, out);
-        return E_OK;
-    }
-    if (count == 1 && starts_with(typed, count, "bash")) {
-        fprintf(out, "%scomplete -F _quorate_complete %s\n", bash_function, help->program);
-        return E_OK;
-    }
-    snprintf(error, COMMAND_SAID_MAX, "completion: expected bash, the only supported shell");
-    return E_RANGE;
+    fprintf(out, "%scomplete -F _quorate_complete %s\n", bash_function, help->program);
 }
 
-bool command_help_is_requested(char *const *typed, size_t count)
+err_t command_help_print(const struct command_help *help, char *const *typed, size_t count, FILE *out,
+                         char error[COMMAND_SAID_MAX])
 {
-    skip(&typed, &count, "json");
-    return starts_with(typed, count, "help") || starts_with(typed, count, "completion") ||
-           words_before_help_flag(typed, count) < count;
-}
-
-err_t command_help_run(const struct command_help *help, char *const *typed, size_t count, FILE *out,
-                       char error[COMMAND_SAID_MAX])
-{
-    skip(&typed, &count, "json");
-    bool has_flag = words_before_help_flag(typed, count) < count;
-    count = words_before_help_flag(typed, count);
-    if (starts_with(typed, count, "completion") && (!has_flag || starts_with(typed + 1, count - 1, "next")))
-        return run_completion(help, typed + 1, count - 1, out, error);
-    skip(&typed, &count, "help");
     if (count == 0) {
         fputs(help->overview, out);
         return E_OK;
@@ -231,6 +209,9 @@ err_t command_help_run(const struct command_help *help, char *const *typed, size
     if (count == 1 && starts_with(typed, count, "all")) {
         list_all(help->list, out);
         list_all(&builtin_list, out);
+        fputs("\nEvery command accepts --help and --json. The word json before or after a\n"
+              "command is the same as --json.\n",
+              out);
         return E_OK;
     }
     struct command_help builtin = {

@@ -8,16 +8,19 @@
 struct command_help {
     const char *program;
     const char *overview; /* printed by "help" and "--help"; fits on one screen */
+    const char *options;  /* the synopsis of the options that every command accepts */
     const struct command_list *list;
     /* A sample command line without the program name, or NULL if the command has no arguments. */
     const char *(*example)(size_t index);
 };
 
-/* True for "help ...", "completion ..." and any command line that contains --help or -h. */
-bool command_help_is_requested(char *const *typed, size_t count);
-
-/* Answers such a command line. Returns E_RANGE with a message in error if it names no command. */
-err_t command_help_run(const struct command_help *help, char *const *typed, size_t count, FILE *out,
-                       char error[COMMAND_SAID_MAX]) MUST_USE;
+/* Prints the overview if there are no words, every command for "all", and otherwise the commands that begin with
+ * the words. Returns E_RANGE with a message in error if there is none. */
+err_t command_help_print(const struct command_help *help, char *const *typed, size_t count, FILE *out,
+                         char error[COMMAND_SAID_MAX]) MUST_USE;
+/* Prints the keywords, argument names and options that may follow the typed words, one per line. */
+void command_help_complete(const struct command_help *help, char *const *typed, size_t count, FILE *out);
+/* Prints the bash completion script. */
+void command_help_print_script(const struct command_help *help, FILE *out);
 
 #endif

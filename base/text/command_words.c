@@ -23,7 +23,22 @@ static struct live all_of(const struct command_list *list)
 
 static bool is_open_end(const char *words)
 {
-    return strcmp(words, "...") == 0;
+    return strncmp(words, "...", strlen("...")) == 0;
+}
+
+static bool is_option(const char *words)
+{
+    return *words == '-' || *words == '[';
+}
+
+size_t command_words_len(const char *synopsis)
+{
+    size_t len = 0;
+    for (const char *at = synopsis; *at != '\0' && !is_option(at); at += strspn(at, " ")) {
+        at += strcspn(at, " ");
+        len = (size_t)(at - synopsis);
+    }
+    return len;
 }
 
 bool command_word_at(const char *words, size_t index, char out[COMMAND_WORD_MAX])
@@ -32,7 +47,8 @@ bool command_word_at(const char *words, size_t index, char out[COMMAND_WORD_MAX]
         words += strcspn(words, " ");
         if (*words == '\0')
             return false;
-        words++;
+        if (is_option(++words))
+            return false;
     }
     size_t len = strcspn(words, " ");
     if (len == 0 || len >= COMMAND_WORD_MAX)
@@ -59,6 +75,15 @@ static int fit(const char *typed, const char *word)
     if (strcasecmp(typed, word) == 0)
         return 3;
     return *typed != '\0' && strncasecmp(typed, word, strlen(typed)) == 0 ? 2 : 0;
+}
+
+size_t command_fitting_words(const char *synopsis, char *const *typed, size_t count)
+{
+    char word[COMMAND_WORD_MAX];
+    size_t i = 0;
+    while (i < count && command_word_at(synopsis, i, word) && fit(typed[i], word) > 0)
+        i++;
+    return i;
 }
 
 /* ---- saying what is wrong ---- */
@@ -198,15 +223,17 @@ err_t command_find(const struct command_list *list, char *const *typed, size_t c
     return E_RANGE;
 }
 
-err_t command_first(const struct command_list *list, const char *typed, char out[COMMAND_WORD_MAX],
-                    char said[COMMAND_SAID_MAX])
+void command_print_keywords(const struct command_list *list, char *const *typed, size_t count, FILE *out)
 {
     struct live live = all_of(list);
-    size_t i = 0;
-    err_t err = narrow(&live, 0, typed, said);
-    while (err == E_OK && !live.is[i])
-        i++;
-    return err == E_OK && command_word_at(list->words(i), 0, out) ? E_OK : E_RANGE;
+    char word[COMMAND_WORD_MAX], error[COMMAND_SAID_MAX];
+    for (size_t i = 0, first = 0; i < count && narrow(&live, i, typed[i], error) == E_OK; i++) {
+        while (!live.is[first])
+            first++;
+        if (!command_word_at(list->words(first), i, word) || command_is_argument(word))
+            return;
+        fprintf(out, "%s ", word);
+    }
 }
 
 err_t command_match(const struct command_list *list, char *const *typed, size_t count,
@@ -227,8 +254,15 @@ err_t command_match(const struct command_list *list, char *const *typed, size_t 
 
 void command_print_summary(const struct command_list *list, size_t index, FILE *out)
 {
-    const char *summary = list->summary(index);
-    fprintf(out, "  %-37s %.*s\n", list->words(index), (int)strcspn(summary, "\n"), summary);
+    enum { WIDTH = 37, SYNOPSIS_MAX = 56 };
+    char shortened[COMMAND_SAID_MAX];
+    const char *synopsis = list->words(index), *summary = list->summary(index);
+    const char *optional = strchr(synopsis, '[');
+    if (strlen(synopsis) > SYNOPSIS_MAX && optional != NULL) {
+        snprintf(shortened, sizeof(shortened), "%.*s[OPTIONS]", (int)(optional - synopsis), synopsis);
+        synopsis = shortened;
+    }
+    fprintf(out, "  %-*s  %.*s\n", WIDTH - 1, synopsis, (int)strcspn(summary, "\n"), summary);
 }
 
 bool command_asks(char *const *typed, size_t count)

@@ -16,8 +16,8 @@ enum {
 };
 
 struct command_list {
-    /* "show crypto gdoi ks members IP": a word in capitals stands for an argument; "..." at the end for any words, or none. NULL behind
-     * the last. */
+    /* "show crypto gdoi ks members IP": a word in capitals stands for an argument; "..." at the end for any words, or none. Options
+     * follow the words (command_options.h). NULL after the last. */
     const char *(*words)(size_t index);
     /* One line without a final period. Any further lines appear only in the command's own help. */
     const char *(*summary)(size_t index);
@@ -26,9 +26,6 @@ struct command_list {
 /* Which command it is. E_RANGE: none; said names the word, and what was expected. */
 err_t command_find(const struct command_list *list, char *const *typed, size_t count, size_t *index,
                    char said[COMMAND_SAID_MAX]) MUST_USE;
-/* The word that the first one stands for. E_RANGE as command_find. */
-err_t command_first(const struct command_list *list, const char *typed, char out[COMMAND_WORD_MAX],
-                    char said[COMMAND_SAID_MAX]) MUST_USE;
 /* Does the line ask for a list: "show ?", "show cry?", "?"? */
 bool command_asks(char *const *typed, size_t count);
 /* The commands that such a line may become, one a line; E_RANGE as command_find. */
@@ -47,5 +44,11 @@ void command_print_summary(const struct command_list *list, size_t index, FILE *
 /* Copies the index-th word of a command; false if the command is shorter. */
 bool command_word_at(const char *words, size_t index, char out[COMMAND_WORD_MAX]);
 bool command_is_argument(const char *word);
+/* The length of a synopsis without its options. */
+size_t command_words_len(const char *synopsis);
+/* How many of the typed words, from the first, the command could accept. */
+size_t command_fitting_words(const char *synopsis, char *const *typed, size_t count);
+/* Prints the leading typed words that are clearly keywords, in full and each followed by a space. */
+void command_print_keywords(const struct command_list *list, char *const *typed, size_t count, FILE *out);
 
 #endif

@@ -31,14 +31,18 @@ err_t rounds_take(struct rounds *out, char ***words, size_t *count)
     return E_OK;
 }
 
-bool rounds_terminal(char **words, size_t count, FILE *out)
+bool rounds_is_terminal(char *const *words, size_t count)
 {
     static const char *const line[] = {"terminal", "exec", "prompt", "timestamp"};
     for (size_t i = 0; i < 4; i++)
         if (count != 4 || strncasecmp(words[i], line[i], strlen(words[i])) != 0)
             return false;
-    fprintf(out, "export " ROUNDS_VARIABLE "=1 # apply to this shell with eval \"$(...)\"\n");
     return true;
+}
+
+void rounds_print_terminal(FILE *out)
+{
+    fprintf(out, "export " ROUNDS_VARIABLE "=1 # apply to this shell with eval \"$(...)\"\n");
 }
 
 static bool is_synchronised(void)

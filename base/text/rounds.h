@@ -21,8 +21,10 @@ struct rounds {
 
 /* Takes "repeat N every S" from the front of the words, if it stands there. E_RANGE: it is not complete. */
 err_t rounds_take(struct rounds *out, char ***words, size_t *count) MUST_USE;
-/* Is it "terminal exec prompt timestamp"? Then what a shell has to evaluate was printed. */
-bool rounds_terminal(char **words, size_t count, FILE *out);
+/* True for "terminal exec prompt timestamp". */
+bool rounds_is_terminal(char *const *words, size_t count);
+/* Prints the assignment that a shell evaluates for that command. */
+void rounds_print_terminal(FILE *out);
 /* Before round 0, 1 ...: waits for its time, and prints "Time source is NTP, 15:55:16.117 UTC Fri Nov 6 2026". */
 void rounds_begin(const struct rounds *rounds, unsigned round, FILE *out);
 

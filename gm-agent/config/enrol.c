@@ -1,7 +1,6 @@
 #include "gm-agent/config/enrol.h"
 
 #include <errno.h>
-#include <getopt.h>
 #include <ifaddrs.h>
 #include <net/if.h>
 #include <stdio.h>
@@ -21,14 +20,6 @@ enum {
     DEVICE_COUNT_MAX = 1024,
 };
 enum { TIMEOUT_S_DEFAULT = 60, TIMEOUT_S_MAX = 3600 };
-
-static void usage(void)
-{
-    fprintf(stderr,
-            "usage: gm-agent [-c FILE | -i NAME] enrol --server HOST[:PORT] --token TOKEN|- [--vrf NAME]\n"
-            "           [--lan INTERFACE]... [--wan INTERFACE] [--backend auto|user|xfrm|none]\n"
-            "           [--protocol gdoi|gikev2] [--force] [--start [--timeout SECONDS]]\n");
-}
 
 static bool complain(const char *what, const char *value)
 {
@@ -78,68 +69,49 @@ static bool read_timeout(struct enrol_job *a, const char *text)
            complain("--timeout: expected 1 to 3600 seconds", text);
 }
 
-static bool take_option(struct enrol_job *a, int option, char *value)
+static bool read_backend(struct enrol_job *a, const char *value)
 {
-    switch (option) {
-    case 's':
-        return add_server(a, value);
-    case 't':
-        return read_token(a, value);
-    case 'w':
-        return name_device(a->site.wan, value);
-    case 'v':
-        return name_device(a->site.vrf, value);
-    case 'l':
-        return (a->site.lan_count < GM_LAN_MAX || complain("--lan: too many interfaces", "")) &&
-               name_device(a->site.lan[a->site.lan_count++], value);
-    case 'b':
-        a->has_backend = true;
-        a->site.backend = value;
-        return strcmp(value, "auto") == 0 || strcmp(value, "user") == 0 || strcmp(value, "xfrm") == 0 ||
-               strcmp(value, "none") == 0 || complain("--backend: expected auto, user, xfrm or none", value);
-    case 'p':
-        a->has_protocol = true;
-        a->site.gikev2 = strcmp(value, "gikev2") == 0;
-        return a->site.gikev2 || strcmp(value, "gdoi") == 0 ||
-               complain("--protocol: expected gdoi or gikev2", value);
-    case 'S':
-        a->start = true;
-        return true;
-    case 'T':
-        return read_timeout(a, value);
-    default:
-        a->force = true;
-        return true;
-    }
+    a->has_backend = true;
+    a->site.backend = value;
+    return strcmp(value, "auto") == 0 || strcmp(value, "user") == 0 || strcmp(value, "xfrm") == 0 ||
+           strcmp(value, "none") == 0 || complain("--backend: expected auto, user, xfrm or none", value);
 }
 
-static bool read_options(struct enrol_job *a, int count, char **words)
+static bool read_protocol(struct enrol_job *a, const char *value)
 {
-    static const struct option options[] = {{"server", required_argument, NULL, 's'},
-                                            {"token", required_argument, NULL, 't'},
-                                            {"wan", required_argument, NULL, 'w'},
-                                            {"vrf", required_argument, NULL, 'v'},
-                                            {"lan", required_argument, NULL, 'l'},
-                                            {"backend", required_argument, NULL, 'b'},
-                                            {"protocol", required_argument, NULL, 'p'},
-                                            {"force", no_argument, NULL, 'f'},
-                                            {"start", no_argument, NULL, 'S'},
-                                            {"timeout", required_argument, NULL, 'T'},
-                                            {NULL, 0, NULL, 0}};
-    int option;
-    optind = 0; /* a new list of words */
-    while ((option = getopt_long(count, words, "+", options, NULL)) != -1) {
-        if (option == '?') {
-            usage();
+    a->has_protocol = true;
+    a->site.gikev2 = strcmp(value, "gikev2") == 0;
+    return a->site.gikev2 || strcmp(value, "gdoi") == 0 ||
+           complain("--protocol: expected gdoi or gikev2", value);
+}
+
+static bool read_option(struct enrol_job *a, const char *name, char *value)
+{
+    if (strcmp(name, "--server") == 0)
+        return add_server(a, value);
+    if (strcmp(name, "--token") == 0)
+        return read_token(a, value);
+    if (strcmp(name, "--wan") == 0)
+        return name_device(a->site.wan, value);
+    if (strcmp(name, "--vrf") == 0)
+        return name_device(a->site.vrf, value);
+    if (strcmp(name, "--lan") == 0)
+        return (a->site.lan_count < GM_LAN_MAX || complain("--lan: too many interfaces", "")) &&
+               name_device(a->site.lan[a->site.lan_count++], value);
+    if (strcmp(name, "--backend") == 0)
+        return read_backend(a, value);
+    if (strcmp(name, "--protocol") == 0)
+        return read_protocol(a, value);
+    return strcmp(name, "--timeout") != 0 || read_timeout(a, value);
+}
+
+static bool read_options(struct enrol_job *a, const struct command_arguments *arguments)
+{
+    a->start = command_option_value(arguments, "--start") != NULL;
+    a->force = command_option_value(arguments, "--force") != NULL;
+    for (size_t i = 0; i < arguments->option_count; i++)
+        if (!read_option(a, arguments->options[i].name, arguments->options[i].value))
             return false;
-        }
-        if (!take_option(a, option, optarg))
-            return false;
-    }
-    if (optind < count || a->server_count == 0 || a->token.secret.len == 0) {
-        usage();
-        return false;
-    }
     return true;
 }
 
@@ -406,14 +378,14 @@ static bool identify_token(struct enrol_job *job)
     return true;
 }
 
-bool enrol_job_init(struct enrol_job *job, const char *config_path, const char *instance, int count,
-                    char **words)
+bool enrol_job_init(struct enrol_job *job, const char *config_path, const char *instance,
+                    const struct command_arguments *arguments)
 {
     *job = (struct enrol_job){.config_path = config_path,
                               .timeout_s = TIMEOUT_S_DEFAULT,
                               .site.instance = instance,
                               .site.backend = "auto"};
-    if (!read_options(job, count, words) || !identify_token(job))
+    if (!read_options(job, arguments) || !identify_token(job))
         return false;
     job->is_enrolled = job->start && enrol_is_installed(&job->site, config_path);
     return job->is_enrolled || look_around(job);

@@ -6,6 +6,7 @@
 #ifndef GM_AGENT_CONFIG_ENROL_H
 #define GM_AGENT_CONFIG_ENROL_H
 
+#include "base/text/command_options.h"
 #include "gm-agent/config/config.h"
 #include "proto/group/policy.h"
 #include "proto/ike/enrol.h"
@@ -44,9 +45,9 @@ struct enrol_job {
     bool is_enrolled; /* The command is being repeated: this token has already produced the configuration. */
 };
 
-/* Reads the options, where words[0] is "enrol", and detects the interfaces. Call enrol_job_close in any case. */
-bool enrol_job_init(struct enrol_job *job, const char *config_path, const char *instance, int count,
-                    char **words) MUST_USE;
+/* Reads the options and detects the interfaces. Call enrol_job_close in any case. */
+bool enrol_job_init(struct enrol_job *job, const char *config_path, const char *instance,
+                    const struct command_arguments *arguments) MUST_USE;
 /* Uses the token and writes the files. If the job is_enrolled, only checks that its options match the file. */
 bool enrol_job_run(struct enrol_job *job) MUST_USE;
 /* Wipes the token. */

@@ -1,10 +1,8 @@
 #include "gm-agent/show/command_line.h"
 
 #include <string.h>
-#include <strings.h>
 
 #include "base/clock.h"
-#include "base/text/command_words.h"
 #include "gm-agent/show/trace.h"
 
 /* Behind those that a running agent answers. */
@@ -25,25 +23,25 @@ static const struct {
      "RANGE: all, latest, back MINUTES, clock HH:MM or from-boot SECONDS.",
      "show monitor event-trace gdoi rekey back 10", COMMAND_LINE_TRACES},
     {"show tech", "Collect diagnostics for support, without secrets", NULL, COMMAND_LINE_TECH},
-    {"show debug", "Show enabled debugs", NULL, COMMAND_LINE_ASK},
-    {"show crypto gdoi debug-condition", "Show active debug filters", NULL, COMMAND_LINE_ASK},
+    {"show debug", "Show enabled debugs", NULL, COMMAND_LINE_DEBUG},
+    {"show crypto gdoi debug-condition", "Show active debug filters", NULL, COMMAND_LINE_DEBUG},
     {"debug crypto gdoi ...",
      "Enable GDOI debug logging, or set a filter\n"
      "Enable: gm [FEATURE] [LEVEL] [for MINUTES]. Debugging stops automatically.\n"
      "FEATURE: infrastructure, registration, rekey, replay or all-features.\n"
      "LEVEL: error, terse, event, detail, packet or all-levels.\n"
      "Filter: condition {peer | group} {add | remove} VALUE.",
-     "debug crypto gdoi gm registration detail for 5", COMMAND_LINE_ASK},
+     "debug crypto gdoi gm registration detail for 5", COMMAND_LINE_DEBUG},
     {"debug crypto isakmp ...",
      "Enable IKE phase 1 debug logging\n"
      "Arguments: [LEVEL] [for MINUTES]. Debugging stops automatically.\n"
      "LEVEL: error, terse, event, detail, packet or all-levels.",
-     "debug crypto isakmp detail", COMMAND_LINE_ASK},
-    {"undebug all", "Disable all debug logging", NULL, COMMAND_LINE_ASK},
+     "debug crypto isakmp detail", COMMAND_LINE_DEBUG},
+    {"undebug all", "Disable all debug logging", NULL, COMMAND_LINE_DEBUG},
     {"undebug crypto ...",
      "Disable one debug\n"
      "Accepts the same arguments as \"debug crypto\".",
-     "undebug crypto isakmp", COMMAND_LINE_ASK},
+     "undebug crypto isakmp", COMMAND_LINE_DEBUG},
     {"capture FILE ...",
      "Capture LAN and WAN packets to a new pcapng file\n"
      "Filters: lan or wan, host ADDRESS, proto PROTOCOL, port PORT.\n"
@@ -54,16 +52,14 @@ static const struct {
      "Run at boot by gm-agent-closed.service. If the configuration cannot be read,\n"
      "all IP forwarding is disabled until close succeeds or the agent starts.",
      NULL, COMMAND_LINE_CLOSE},
-    {"open",
+    {"open [--revert-forwarding]",
      "Unblock a stopped member; traffic is unencrypted\n"
      "Removes the rules, routes and keys that the agent left in the kernel.\n"
-     "Refused while the agent is running.",
+     "Refused while the agent is running. --revert-forwarding first undoes\n"
+     "datapath.enable_forwarding.",
      NULL, COMMAND_LINE_OPEN},
-    {"open --revert-forwarding",
-     "Also disable the forwarding that agents enabled\n"
-     "Undoes datapath.enable_forwarding before the rules are removed.",
-     NULL, COMMAND_LINE_OPEN},
-    {"enrol ...",
+    {"enrol --server HOST --token TOKEN [--start] [--timeout SECONDS] [--lan INTERFACE]... [--wan INTERFACE] "
+     "[--vrf NAME] [--backend BACKEND] [--protocol PROTOCOL] [--force]",
      "Enrol this host and write its configuration\n"
      "--server HOST[:PORT]     key server (required; up to 4; default port 8482)\n"
      "--token TOKEN            one-time token (required; - reads stdin)\n"
@@ -111,7 +107,7 @@ static const char *example_at(size_t index)
 
 static const char overview[] =
     "usage: gm-agent [-c FILE] [-t]                         run the group member\n"
-    "       gm-agent [-c FILE | -s SOCKET] COMMAND [json]   run a command\n"
+    "       gm-agent COMMAND [OPTIONS]                      run a command\n"
     "\n"
     "Set up        enrol           Enrol this host with a one-time token\n"
     "Monitor       show            Show registration, keys, ACLs, counters and logs\n"
@@ -128,13 +124,16 @@ static const char overview[] =
     "  -i NAME        instance: use /etc/quorate/gm-agent-NAME.conf\n"
     "  -t             check the configuration and this host, then exit\n"
     "  -s SOCKET      status socket of the agent to query\n"
+    "  --json         print JSON\n"
     "  -V, --version  print the version\n"
     "\n"
     "'gm-agent COMMAND --help' shows an example; 'gm-agent help all' lists commands.\n"
     "Keywords can be abbreviated (sh cry gd); a trailing ? lists what can follow.\n"
     "Exit status: 0 success, 1 failure or usage error, 2 invalid configuration.\n";
 
-const struct command_help command_line_help = {"gm-agent", overview, &list, example_at};
+static const char options[] = "[-c FILE] [-i NAME] [-s SOCKET] [-t] " COMMAND_COMMON_OPTIONS;
+
+const struct command_help command_line_help = {"gm-agent", overview, options, &list, example_at};
 
 static enum command_line_kind wrong(const char *what)
 {
@@ -183,45 +182,23 @@ static enum command_line_kind read_own(size_t index, char **words, size_t count,
                                    said) == E_OK
                    ? COMMAND_LINE_TRACES
                    : wrong(said);
-    if (own[index - status_count()].kind == COMMAND_LINE_TECH)
-        return COMMAND_LINE_TECH;
+    if (own[index - status_count()].kind != COMMAND_LINE_DEBUG)
+        return own[index - status_count()].kind;
     snprintf(command, STATUS_COMMAND_MAX, "%.*s", (int)len, text);
     for (size_t i = fixed; i < count; i++)
         if (!join(command, words[i]))
             return wrong("the command is too long");
-    return COMMAND_LINE_ASK;
+    return COMMAND_LINE_DEBUG;
 }
 
-/* "json" stands behind, or in front as with ksctl. */
-static bool takes_json(char ***words, size_t *count)
-{
-    if (*count > 1 && strcasecmp((*words)[0], "json") == 0) {
-        ++*words;
-        --*count;
-        return true;
-    }
-    bool last = *count > 1 && strcasecmp((*words)[*count - 1], "json") == 0;
-    *count -= last;
-    return last;
-}
-
-enum command_line_kind command_line_read(char **words, size_t count, char command[STATUS_COMMAND_MAX],
+enum command_line_kind command_line_read(const struct command_call *call, char command[STATUS_COMMAND_MAX],
                                          struct trail_request *traces)
 {
-    char said[COMMAND_SAID_MAX], first[COMMAND_WORD_MAX];
-    size_t index;
-    if (command_asks(words, count))
-        return command_choices(&list, words, count, stdout, said) == E_OK ? COMMAND_LINE_DONE : wrong(said);
-    bool json = takes_json(&words, &count);
-    if (command_first(&list, words[0], first, said) != E_OK)
-        return wrong(said);
-    if (strcmp(first, "trace") == 0)
+    char **words = call->words;
+    const size_t index = call->index, count = call->word_count;
+    const bool json = call->json;
+    if (strcmp(words_at(index), "trace ...") == 0)
         return read_trace(words, count, json, command);
-    for (size_t i = 0; i < ARRAY_LEN(own); i++)
-        if (own[i].kind >= COMMAND_LINE_CAPTURE && strncmp(own[i].words, first, strlen(first)) == 0)
-            return own[i].kind;
-    if (command_find(&list, words, count, &index, said) != E_OK)
-        return wrong(said);
     if (index >= status_count())
         return read_own(index, words, count, command, traces);
     const char *full = words_at(index), *last = strrchr(full, ' ');

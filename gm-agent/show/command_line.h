@@ -2,14 +2,14 @@
 #ifndef GM_AGENT_SHOW_COMMAND_LINE_H
 #define GM_AGENT_SHOW_COMMAND_LINE_H
 
-#include "base/text/command_help.h"
+#include "base/text/command_call.h"
 #include "base/trail/trail_show.h"
 #include "gm-agent/show/status.h"
 
 enum command_line_kind {
     COMMAND_LINE_WRONG,   /* said on stderr */
-    COMMAND_LINE_DONE,    /* was a question, and is answered */
     COMMAND_LINE_ASK,     /* for a running agent: command */
+    COMMAND_LINE_DEBUG,   /* likewise, but the agent answers only in text */
     COMMAND_LINE_TRACES,  /* traces */
     COMMAND_LINE_TECH,    /* all that the agent shows */
     COMMAND_LINE_CAPTURE, /* these read the words behind the first themselves */
@@ -22,7 +22,7 @@ enum command_line_kind {
 extern const struct command_help command_line_help;
 
 /* command: in full, as status_parse has it. traces: which are to be shown. */
-enum command_line_kind command_line_read(char **words, size_t count, char command[STATUS_COMMAND_MAX],
+enum command_line_kind command_line_read(const struct command_call *call, char command[STATUS_COMMAND_MAX],
                                          struct trail_request *traces);
 
 #endif

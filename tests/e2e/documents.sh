@@ -44,7 +44,7 @@ gm_agent_understands() {
     line=${line#-c .lab/gm1.conf }
     line=${line#-i red }
     case $line in ...* | 'show ...') return 0 ;;
-    enrol*) "$NETLAB_BIN/gm-agent" $line 2>&1 | grep -qE "invalid token|no such interface|FILE\\] enrol"; return ;;
+    enrol*) "$NETLAB_BIN/gm-agent" $line 2>&1 | grep -qE "invalid token|no such interface|incomplete command: expected --"; return ;;
     close) "$NETLAB_BIN/gm-agent" -h | grep -q ' close '; return ;; # run here it would stop this machine's forwarding
     open*) "$NETLAB_BIN/gm-agent" -h | grep -q ' open '; return ;;
     -t* | -c*) "$NETLAB_BIN/gm-agent" -h | grep -q -- "${line%% *}"; return ;; esac

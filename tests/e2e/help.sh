@@ -11,8 +11,8 @@ cd "$dir" || exit 1
 echo 'groups = ();' > groups.conf
 cp "$root/tests/unit/ios/samples/plain.cfg" ks1.cfg
 
-# Prints the leading keywords of each command. Arguments and summaries begin with a capital letter.
-commands() { "$1" help all | sed -E 's/^ +//; s/ +[A-Z.].*//' | grep -vx help | sort -u; }
+# Prints the leading keywords of each command. Arguments and summaries begin with a capital letter, and options with - or [.
+commands() { "$1" help all | sed -nE 's/^  //; T; s/ +[-[A-Z.].*//; p' | grep -vx help | sort -u; }
 for_each_command() { # PROGRAM FUNCTION
     local words count=0
     while read -ra words; do
@@ -62,7 +62,8 @@ check "help needs no valid profile" grep -q Example <(ksctl -p missing rekey G1 
 check "help for an unknown command suggests one" grep -q 'did you mean "rekey"' <(ksctl rkeey --help 2>&1)
 check "completion skips options" offers "ksctl -s http://[::1]:9 --ca=x -g show json show crypto isakmp " sa
 check "completion accepts abbreviations" offers "ksctl sh cry gd ks me" members
-check "completion continues after an argument" offers "ksctl token create noc " --role
+check "completion continues after an argument" offers "ksctl token create noc " "--expires --role"
+check "completion continues after an option" offers "ksctl token --role viewer cr" create
 check "completion continues after repeat" offers "gm-agent repeat 3 every 1 show lo" logging
 check "an invalid command has no completions" offers "ksctl show frob " ""
 check "an option's value is not a command" offers "gm-agent -c " ""

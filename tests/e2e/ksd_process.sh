@@ -133,6 +133,8 @@ check "--version" exits 0 "$ksd" --version
 check "the version is told" says '^ksd [0-9]' out
 check "--help" exits 0 "$ksd" --help
 check "an unknown argument ends with 2" exits 2 "$ksd" --nonsense
+check "an option is not a file name" exits 2 "$ksd" --make-node-key --test
+check "two modes are rejected" exits 2 "$ksd" --make-node-key "$dir/unwanted.key" -t
 check "a good file passes -t" exits 0 "$ksd" -c "$dir/ksd.conf" -t
 check "and nothing was made" test ! -e "$dir/data"
 check "a missing file ends with 2" exits 2 "$ksd" -c "$dir/nothing.conf"

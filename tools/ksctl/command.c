@@ -2,11 +2,9 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include "tools/ksctl/ksctl.h"
 #include "base/ignore.h"
-#include "base/text/command_words.h"
 #include "base/text/ip_traffic.h"
 
 enum exit_code print_json(struct ksctl *k, const json_t *json)
@@ -251,13 +249,13 @@ static const char *example_at(size_t index)
 }
 
 static const char overview[] =
-    "usage: ksctl [OPTIONS] [json] COMMAND\n"
+    "usage: ksctl COMMAND [OPTIONS]\n"
     "\n"
     "Monitor       status, show    Show health, groups, members, keys and logs\n"
-    "Troubleshoot  explain         Diagnose a member step by step\n"
-    "              debug, undebug  Enable or disable debug logging\n"
+    "Troubleshoot  explain, debug, undebug  Diagnose a router; set debug logging\n"
     "Policy        policy          Show, apply, compare or roll back the policy\n"
-    "Members       branch, enrol, members  Add, enrol, remove or readmit a member\n"
+    "Routers       branch, enrol   List, add, enrol (enrol command) or remove routers\n"
+    "              members         Bar a router from one group, or readmit it\n"
     "Keys          rekey, clear    Send new keys, or make all members re-register\n"
     "              signing-key     Rotate the key that signs rekeys\n"
     "Cluster       cluster         Bootstrap, join, inspect or back up the cluster\n"
@@ -270,48 +268,33 @@ static const char overview[] =
     "  --token-file FILE, --cert FILE  authenticate by token or client certificate\n"
     "  -p NAME                         use a profile from ~/.config/ksctl.conf\n"
     "  -g GROUP                        limit output to one group\n"
-    "  -V, --version                   print the version\n"
+    "  --json, --version               print JSON; print the version\n"
     "\n"
     "'ksctl COMMAND --help' shows an example; 'ksctl help all' lists all commands.\n"
     "Keywords can be abbreviated (sh cry gd); a trailing ? lists what can follow.\n";
 
-const struct command_help ksctl_help = {"ksctl", overview, &list, example_at};
+static const char options[] = "[-s URL] [-p,--profile NAME] [-g GROUP] [--ca FILE] [--pin PIN] [--cert FILE] "
+                              "[--token-file FILE] " COMMAND_COMMON_OPTIONS;
 
-static enum exit_code usage(const char *what)
+const struct command_help ksctl_help = {"ksctl", overview, options, &list, example_at};
+
+char *option_of(const struct ksctl *k, const char *name)
 {
-    bool asks = what[0] != '\0' && what[strlen(what) - 1] == '?';
-    fprintf(stderr, "ksctl: %s%s\n", what, asks ? "" : "; see 'ksctl --help'");
-    return EXIT_USAGE;
+    return command_option_value(k->arguments, name);
 }
 
-/* "json" may stand in front, or behind as on members. */
-static err_t find(struct ksctl *k, char **words, size_t *count, size_t *index, char said[COMMAND_SAID_MAX])
+static const char *last_argument(const struct ksctl *k, const struct command *command)
 {
-    char other[COMMAND_SAID_MAX];
-    err_t err = command_find(&list, words, *count, index, said);
-    if (err == E_OK || *count < 2 || strcasecmp(words[*count - 1], "json") != 0 ||
-        command_find(&list, words, *count - 1, index, other) != E_OK)
-        return err;
-    k->json = true;
-    --*count;
-    return E_OK;
+    char word[COMMAND_WORD_MAX];
+    const size_t last = k->word_count - 1;
+    return command_word_at(command->words, last, word) && command_is_argument(word) ? k->words[last] : "";
 }
 
-enum exit_code command_run(struct ksctl *k, char **words, size_t count)
+enum exit_code command_run(struct ksctl *k, const struct command *command)
 {
-    char said[COMMAND_SAID_MAX];
-    size_t index;
-    if (command_asks(words, count))
-        return command_choices(&list, words, count, k->out, said) == E_OK ? EXIT_DONE : usage(said);
-    if (find(k, words, &count, &index, said) != E_OK)
-        return usage(said);
-    k->words = words;
-    k->word_count = count;
-    const char *last = strrchr(command_words(index), ' ');
-    const char *argument = last != NULL && last[1] >= 'A' && last[1] <= 'Z' ? words[count - 1] : "";
     enum exit_code code = client_open(&k->client, &k->profile);
     if (code == EXIT_DONE)
-        code = command_at(index)->run(k, argument);
+        code = command->run(k, last_argument(k, command));
     client_free(k->client);
     return code;
 }

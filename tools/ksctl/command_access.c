@@ -67,9 +67,10 @@ static json_int_t seconds_of(const char *text)
     return number > 0 && number <= 100000 && unit != 0 && end[1] == '\0' ? number * unit : 0;
 }
 
-static enum exit_code create(struct ksctl *k, const char *role, const char *life)
+static enum exit_code create(struct ksctl *k, const char *name)
 {
-    json_t *answer, *body = json_pack("{s:s, s:s}", "name", k->words[2], "role", role);
+    const char *life = option_of(k, "--expires");
+    json_t *answer, *body = json_pack("{s:s, s:s}", "name", name, "role", option_of(k, "--role"));
     json_int_t life_s = life != NULL ? seconds_of(life) : 0;
     if (life != NULL && life_s == 0) {
         fprintf(stderr, "ksctl: --expires %s: expected a time such as 90d, 12h or 30m\n", life);
@@ -90,16 +91,6 @@ static enum exit_code create(struct ksctl *k, const char *role, const char *life
                 text_at(answer, "name"), text_at(answer, "role"), text_at(answer, "expires"));
     json_decref(answer);
     return code;
-}
-
-static enum exit_code create_for(struct ksctl *k, const char *argument)
-{
-    return create(k, k->words[4], argument);
-}
-
-static enum exit_code create_default(struct ksctl *k, const char *argument)
-{
-    return create(k, argument, NULL);
 }
 
 static enum exit_code revoke(struct ksctl *k, const char *argument)
@@ -185,16 +176,12 @@ static bool parse_number(const char *text, json_int_t *out)
     return false;
 }
 
-static enum exit_code export_after(struct ksctl *k, const char *argument)
+static enum exit_code export_records(struct ksctl *k, const char *argument)
 {
-    json_int_t after;
-    return parse_number(argument, &after) ? audit_of(k, NULL, after, true) : EXIT_USAGE;
-}
-
-static enum exit_code export_all(struct ksctl *k, const char *argument)
-{
+    const char *text = option_of(k, "--after");
+    json_int_t after = 0;
     (void)argument;
-    return audit_of(k, NULL, 0, true);
+    return text == NULL || parse_number(text, &after) ? audit_of(k, NULL, after, true) : EXIT_USAGE;
 }
 
 static enum exit_code set_retention(struct ksctl *k, const char *argument)
@@ -339,20 +326,18 @@ const struct command access_commands[] = {
      "Save it to a file and pass it with --ca on remote hosts.",
      NULL},
     {"token list", list_tokens, "List API tokens", NULL},
-    {"token create NAME --role ROLE", create_default,
-     "Create an API token valid for 90 days\n"
-     "ROLE is viewer, operator, crypto-officer or auditor. The token is printed\n"
-     "only once.",
-     "token create noc --role viewer"},
-    {"token create NAME --role ROLE --expires TIME", create_for,
-     "Create an API token with a custom lifetime\n"
-     "TIME is a number followed by d (days), h (hours) or m (minutes).",
+    {"token create NAME --role ROLE [--expires TIME]", create,
+     "Create an API token\n"
+     "ROLE is viewer, operator, crypto-officer or auditor. TIME is a number followed\n"
+     "by d (days), h (hours) or m (minutes); the default is 90d. The token is\n"
+     "printed only once.",
      "token create ci --role operator --expires 30d"},
     {"token revoke NAME", revoke, "Revoke an API token", "token revoke noc"},
     {"audit", audit, "Show the audit log", NULL},
     {"audit who NAME", audit_who, "Show the audit records of one user", "audit who noc"},
-    {"audit export", export_all, "Export the audit log as JSON Lines", NULL},
-    {"audit export --after N", export_after, "Export the audit records after record N",
+    {"audit export [--after N]", export_records,
+     "Export the audit log as JSON Lines\n"
+     "--after starts after record N.",
      "audit export --after 4200"},
     {"audit retention DAYS MIB", set_retention,
      "Set how long the audit log keeps changes\n"

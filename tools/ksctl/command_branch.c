@@ -1,10 +1,8 @@
 /* command_branch.c - ksctl branch add, list, show and remove. */
-#include <getopt.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/addr.h"
-#include "base/secret_path.h"
 #include "tools/ksctl/branch_csv.h"
 #include "tools/ksctl/branch_enrol.h"
 #include "tools/ksctl/branch_wait.h"
@@ -65,62 +63,42 @@ static json_t *read_secret(const char *path)
     return secret;
 }
 
-static bool read_option(struct add_options *out, int option, char *value)
+/* Options that do not describe the branch are read by the caller. */
+static bool read_field(json_t *fields, const struct command_option *option)
 {
-    switch (option) {
-    case 1:
-        return !is_there(out->fields, "identity") &&
-               json_object_set_new(out->fields, "identity", json_string(value)) == 0;
-    case 'g':
-        return branch_add_groups(out->fields, value);
-    case 's':
-    case 'c':
-        return json_object_set_new(out->fields, option == 's' ? "site" : "credential", json_string(value)) ==
-               0;
-    case 'k':
-        return json_object_set_new(out->fields, "secret", read_secret(value)) == 0;
-    case 'l': {
-        const char *key = strsep(&value, "=");
-        return value != NULL && branch_add_label(out->fields, key, value);
-    }
-    case 'f':
-        out->csv = value;
+    const char *name = option->name;
+    char *value = option->value;
+    if (strcmp(name, "--group") == 0)
+        return branch_add_groups(fields, value);
+    if (strcmp(name, "--site") == 0 || strcmp(name, "--credential") == 0)
+        return json_object_set_new(fields, name + strlen("--"), json_string(value)) == 0;
+    if (strcmp(name, "--secret-file") == 0)
+        return json_object_set_new(fields, "secret", read_secret(value)) == 0;
+    if (strcmp(name, "--label") != 0)
         return true;
-    case 'e':
-        out->commands = value;
-        return true;
-    case 'p':
-        out->append = true;
-        return true;
-    default:
-        out->replace |= option == 'r';
-        out->dry_run |= option == 'n';
-        out->readmit |= option == 'a';
-        return option == 'r' || option == 'n' || option == 'a';
-    }
+    const char *key = strsep(&value, "=");
+    return value != NULL && branch_add_label(fields, key, value);
 }
 
-static bool read_options(struct ksctl *k, struct add_options *out)
+static bool read_options(struct ksctl *k, const char *identity, struct add_options *out)
 {
-    static const struct option options[] = {
-        {"group", required_argument, NULL, 'g'},      {"site", required_argument, NULL, 's'},
-        {"credential", required_argument, NULL, 'c'}, {"secret-file", required_argument, NULL, 'k'},
-        {"label", required_argument, NULL, 'l'},      {"csv", required_argument, NULL, 'f'},
-        {"replace", no_argument, NULL, 'r'},          {"readmit", no_argument, NULL, 'a'},
-        {"dry-run", no_argument, NULL, 'n'},          {"enrol-commands", required_argument, NULL, 'e'},
-        {"append", no_argument, NULL, 'p'},           {0}};
-    optind = opterr = 0;
-    for (int option;
-         (option = getopt_long((int)k->word_count - 1, k->words + 1, "-", options, NULL)) != -1;) {
-        if (option == 1 && optarg != NULL && strcmp(optarg, "json") == 0) {
-            k->json = true;
-        } else if (!read_option(out, option, optarg)) {
-            fprintf(stderr, "ksctl: invalid argument '%s'; see 'ksctl branch add --help'\n",
-                    option == 'k' ? secret_path_text(optarg) : k->words[optind]);
+    const size_t identity_count = k->word_count - 2;
+    out->csv = option_of(k, "--csv");
+    out->commands = option_of(k, "--enrol-commands");
+    out->replace = option_of(k, "--replace") != NULL;
+    out->readmit = option_of(k, "--readmit") != NULL;
+    out->dry_run = option_of(k, "--dry-run") != NULL;
+    out->append = option_of(k, "--append") != NULL;
+    for (size_t i = 0; i < k->arguments->option_count; i++) {
+        const struct command_option *option = &k->arguments->options[i];
+        if (!read_field(out->fields, option)) {
+            fprintf(stderr, "ksctl: %s: invalid %s; see 'ksctl branch add --help'\n", option->name,
+                    option->type);
             return false;
         }
     }
-    if (is_there(out->fields, "identity") == (out->csv != NULL)) {
+    if (identity_count + (out->csv != NULL) != 1 ||
+        (out->csv == NULL && json_object_set_new(out->fields, "identity", json_string(identity)) != 0)) {
         fprintf(stderr, "ksctl: expected either an identity or --csv FILE; see 'ksctl branch add --help'\n");
         return false;
     }
@@ -233,8 +211,7 @@ static enum exit_code add(struct ksctl *k, const char *argument)
 {
     struct add_options options = {.fields = json_object()};
     struct branch_table table = {0};
-    (void)argument;
-    bool valid = read_options(k, &options);
+    bool valid = read_options(k, argument, &options);
     if (options.csv == NULL)
         table.branches = json_pack("[{}]");
     else if (valid)
@@ -288,8 +265,27 @@ static void print_list(struct ksctl *k, const json_t *response)
     }
 }
 
+static void print_removed(struct ksctl *k, const json_t *response)
+{
+    size_t i;
+    json_t *branch;
+    fprintf(k->out, "%-24s %s\n", "Identity", "Removed");
+    json_array_foreach(value_at(response, "branches"), i, branch)
+        fprintf(k->out, "%-24s %s%s\n", text_at(branch, "identity"), text_at(branch, "removed"),
+                true_at(branch, "partly_readmitted") ? "  (admitted to some groups)" : "");
+}
+
+static enum exit_code list_removed(struct ksctl *k)
+{
+    json_t *response;
+    enum exit_code code = fetch_pages(k, PATH_removed_branches, "?limit=1000", "", &response);
+    return finish(k, code, response, print_removed);
+}
+
 static enum exit_code list(struct ksctl *k, const char *filter)
 {
+    if (option_of(k, "--removed") != NULL)
+        return list_removed(k);
     char *text = client_escape(k->client, filter),
          *group = client_escape(k->client, k->group != NULL ? k->group : "");
     json_t *response = NULL,
@@ -302,24 +298,6 @@ static enum exit_code list(struct ksctl *k, const char *filter)
     free(text);
     free(group);
     return finish(k, code, response, print_list);
-}
-
-static void print_removed(struct ksctl *k, const json_t *response)
-{
-    size_t i;
-    json_t *branch;
-    fprintf(k->out, "%-24s %s\n", "Identity", "Removed");
-    json_array_foreach(value_at(response, "branches"), i, branch)
-        fprintf(k->out, "%-24s %s%s\n", text_at(branch, "identity"), text_at(branch, "removed"),
-                true_at(branch, "partly_readmitted") ? "  (admitted to some groups)" : "");
-}
-
-static enum exit_code list_removed(struct ksctl *k, const char *argument)
-{
-    json_t *response;
-    (void)argument;
-    enum exit_code code = fetch_pages(k, PATH_removed_branches, "?limit=1000", "", &response);
-    return finish(k, code, response, print_removed);
 }
 
 static void print_branch(struct ksctl *k, const json_t *branch)
@@ -359,28 +337,10 @@ static void print_removal(struct ksctl *k, const json_t *result)
     fflush(k->out);
 }
 
-static enum exit_code remove_branch(struct ksctl *k, const char *identity)
-{
-    json_t *response;
-    enum exit_code code = client_delete(k->client, PATH_branch_delete, identity, &response);
-    if (code == EXIT_REFUSED)
-        client_explain(response);
-    if (code == EXIT_DONE && !k->json) {
-        print_removal(k, response);
-        if (is_there(response, "evictions") && json_array_size(value_at(response, "evictions")) == 0)
-            fputs("Access has ended: it holds no valid keys\n", k->out);
-    } else if (k->json && response != NULL) {
-        print_json(k, response);
-    }
-    json_decref(response);
-    return code;
-}
-
 /* The problem for a branch that is already removed lists its evictions too. This resumes an interrupted wait,
  * and covers a removal whose response was lost in a failover. */
-static enum exit_code remove_and_wait(struct ksctl *k, const char *argument)
+static enum exit_code remove_and_wait(struct ksctl *k, const char *identity)
 {
-    const char *identity = *argument != '\0' ? argument : k->words[2];
     json_t *response;
     enum exit_code code = client_delete(k->client, PATH_branch_delete, identity, &response);
     if (code == EXIT_REFUSED && is_there(response, "evictions")) {
@@ -409,8 +369,30 @@ static enum exit_code remove_and_wait(struct ksctl *k, const char *argument)
     return code;
 }
 
+static enum exit_code remove_branch(struct ksctl *k, const char *identity)
+{
+    if (option_of(k, "--wait") != NULL)
+        return remove_and_wait(k, identity);
+    json_t *response;
+    enum exit_code code = client_delete(k->client, PATH_branch_delete, identity, &response);
+    if (code == EXIT_REFUSED)
+        client_explain(response);
+    if (code == EXIT_DONE && !k->json) {
+        print_removal(k, response);
+        if (is_there(response, "evictions") && json_array_size(value_at(response, "evictions")) == 0)
+            fputs("Access has ended: it holds no valid keys\n", k->out);
+    } else if (k->json && response != NULL) {
+        print_json(k, response);
+    }
+    json_decref(response);
+    return code;
+}
+
 const struct command branch_commands[] = {
-    {"branch add ...", add,
+    {"branch add ... [--csv FILE] [--group GROUP]... [--site TEXT] [--label KEY=VALUE]... [--credential "
+     "TYPE] "
+     "[--secret-file FILE] [--replace] [--readmit] [--enrol-commands FILE] [--append] [--dry-run]",
+     add,
      "Add a branch, or all branches in a CSV file\n"
      "Give an address or a name, or --csv FILE. Options:\n"
      "  --group GROUP        a group that the branch may join; repeatable\n"
@@ -429,19 +411,14 @@ const struct command branch_commands[] = {
      "ADDRESS is the branch's WAN address. Run the command there, as root. It\n"
      "contains a new one-time token, which is valid for 24 hours.",
      "enrol command G1 10.1.13.2"},
-    {"branch list", list, "List branches and their state", NULL},
-    {"branch list --removed", list_removed, "List removed branches", NULL},
+    {"branch list [--removed]", list, "List branches and their state", NULL},
     {"branch list TEXT", list, "Find branches by identity, site or label", "branch list region=north"},
     {"branch show IDENTITY", show, "Show a branch", "branch show 10.1.13.2"},
-    {"branch remove IDENTITY", remove_branch,
+    {"branch remove IDENTITY [--wait]", remove_branch,
      "Revoke a router's access to all groups\n"
-     "Works for branches, enrolled routers, and current or former members.",
-     "branch remove 10.1.13.2"},
-    {"branch remove IDENTITY --wait", remove_and_wait,
-     "Revoke a router and wait until access ends\n"
-     "Exits with 0 only when the keys that it holds are deleted in every group.",
+     "Works for branches, enrolled routers, and current or former members.\n"
+     "With --wait, exits with 0 only when the keys that the router holds are\n"
+     "deleted in every group.",
      "branch remove 10.1.13.2 --wait"},
-    {"branch remove --wait IDENTITY", remove_and_wait, "Revoke a router and wait until access ends",
-     "branch remove --wait 10.1.13.2"},
 };
 const size_t branch_command_count = ARRAY_LEN(branch_commands);

@@ -82,12 +82,8 @@ static enum exit_code join_cluster(struct ksctl *k, const char *argument)
 static enum exit_code make_token(struct ksctl *k, const char *argument)
 {
     (void)argument;
-    return post(k, PATH_cluster_token, "", NULL, "", "token", "");
-}
-
-static enum exit_code make_token_for(struct ksctl *k, const char *argument)
-{
-    return post(k, PATH_cluster_token, "", json_pack("{s:s}", "role", argument), "", "token", "");
+    const char *role = option_of(k, "--role");
+    return post(k, PATH_cluster_token, "", role != NULL ? json_pack("{s:s}", "role", role) : NULL, "", "token", "");
 }
 
 static enum exit_code remove_node(struct ksctl *k, const char *argument)
@@ -211,9 +207,8 @@ const struct command cluster_commands[] = {
      "process list.",
      "cluster join 10.1.11.2 -"},
     {"cluster status", cluster_status, "Show key servers, roles and replication state", NULL},
-    {"cluster token", make_token, "Create a one-time join token for a key server", NULL},
-    {"cluster token --role ROLE", make_token_for,
-     "Create a join token for a given role\n"
+    {"cluster token [--role ROLE]", make_token,
+     "Create a one-time join token for a key server\n"
      "ROLE is voter, witness or standby.",
      "cluster token --role witness"},
     {"cluster remove NODE", remove_node,

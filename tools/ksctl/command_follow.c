@@ -342,21 +342,25 @@ static enum exit_code compare(struct ksctl *k, const char *argument)
 /* Only if as many are left as the operator thinks. */
 static enum exit_code lead_checked(struct ksctl *k, const char *argument)
 {
+    const char *expected = option_of(k, "--left"), *list = option_of(k, "--list");
     json_t *answer;
-    enum exit_code code = sort_members(k, argument, &answer);
+    (void)argument;
+    if (list == NULL)
+        return lead(k, expected);
+    enum exit_code code = sort_members(k, list, &answer);
     const json_t *left = json_object_get(answer, "only_there");
     size_t count = json_array_size(left);
     char number[WORD_MAX_LEN];
     snprintf(number, sizeof(number), "%zu", count);
-    if (code == EXIT_DONE && strcmp(number, k->words[4]) != 0) {
+    if (code == EXIT_DONE && strcmp(number, expected) != 0) {
         fprintf(stderr,
                 "ksctl: nothing was changed: --left is %s, but the list shows %s registered only upstream\n",
-                k->words[4], number);
+                expected, number);
         print_list(stderr, "Registered only upstream", left);
         code = EXIT_REFUSED;
     }
     json_decref(answer);
-    return code == EXIT_DONE ? lead(k, k->words[4]) : code;
+    return code == EXIT_DONE ? lead(k, expected) : code;
 }
 
 const struct command follow_commands[] = {
@@ -367,15 +371,12 @@ const struct command follow_commands[] = {
      "The servers are listed in the group's \"upstream\" setting in ksd.conf. See\n"
      "docs/how-to/migrate-from-cisco.md.",
      "upstream follow G1"},
-    {"upstream lead GROUP --left N", lead,
+    {"upstream lead GROUP --left N [--list FILE]", lead_checked,
      "Generate the traffic keys in this cluster again\n"
      "N confirms how many members remain upstream. From the next key on, they\n"
-     "cannot exchange traffic with this cluster's members.",
+     "cannot exchange traffic with this cluster's members. With --list, refused\n"
+     "unless exactly N members in FILE are registered only upstream.",
      "upstream lead G1 --left 0"},
-    {"upstream lead GROUP --left N --list FILE", lead_checked,
-     "Check N against a member list, then lead\n"
-     "Refused unless exactly N members in FILE are registered only upstream.",
-     "upstream lead G1 --left 0 --list members.txt"},
     {"upstream compare GROUP FILE", compare,
      "Compare upstream and local member lists\n"
      "FILE holds the upstream server's \"show crypto gdoi ks members\" output.",

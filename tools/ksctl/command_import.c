@@ -2,7 +2,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <getopt.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -33,34 +32,28 @@ static bool accept_codes(struct ios_request *request, char *codes)
 
 static bool parse_arguments(struct ksctl *k, struct ios_request *out)
 {
-    static const struct option options[] = {{"out", required_argument, NULL, 'o'},
-                                            {"group", required_argument, NULL, 'g'},
-                                            {"accept", required_argument, NULL, 'c'},
-                                            {"address", required_argument, NULL, 'a'},
-                                            {0}};
-    bool valid = true;
-    out->group = k->group;
-    optind = 0;
-    for (int option;
-         valid && (option = getopt_long((int)k->word_count - 1, k->words + 1, "-", options, NULL)) != -1;) {
-        if (option == 1 && out->input_count < IOS_INPUT_MAX)
-            out->inputs[out->input_count++].name = optarg;
-        else if (option == 'o')
-            out->directory = optarg;
-        else if (option == 'g')
-            out->group = optarg;
-        else if (option == 'c')
-            valid = accept_codes(out, optarg);
-        else
-            valid = option == 'a' && addr_parse(&out->address, optarg) == E_OK;
+    const size_t first_file = 2;
+    const char *address = option_of(k, "--address"), *group = option_of(k, "--group");
+    out->group = group != NULL ? group : k->group;
+    out->directory = option_of(k, "--out");
+    if (k->word_count - first_file > IOS_INPUT_MAX) {
+        fprintf(stderr,
+                "ksctl: expected up to %d files of redundant key servers, or the file of one member\n",
+                IOS_INPUT_MAX);
+        return false;
     }
-    if (valid && out->input_count > 0 && out->directory != NULL)
-        return true;
-    fprintf(stderr,
-            "usage: ksctl policy import FILE... --out DIR [--address IP] [--group NAME] [--accept CODE,...]\n"
-            "Up to %d files of redundant key servers, or the file of one member.\n",
-            IOS_INPUT_MAX);
-    return false;
+    if (address != NULL && addr_parse(&out->address, address) != E_OK) {
+        fprintf(stderr, "ksctl: --address: expected an IP address, found \"%s\"\n", address);
+        return false;
+    }
+    for (size_t i = 0; i < k->arguments->option_count; i++) {
+        const struct command_option *option = &k->arguments->options[i];
+        if (strcmp(option->name, "--accept") == 0 && !accept_codes(out, option->value))
+            return false;
+    }
+    for (size_t i = first_file; i < k->word_count; i++)
+        out->inputs[out->input_count++].name = k->words[i];
+    return true;
 }
 
 static bool fail(const char *path)

@@ -171,7 +171,7 @@ static void render_coverage(FILE *out, const json_t *answer)
         abridged |= last_word != NULL && strcmp(last_word, " more") == 0;
     }
     if (abridged && true_at(answer, "dry_run"))
-        fputs("  To list the rest, repeat the command as: ksctl json policy ... --dry-run\n", out);
+        fputs("  To list the rest, repeat the command with --json\n", out);
     json_array_foreach(value_at(answer, "coverage.groups"), i, group)
     {
         if (json_array_size(value_at(group, "starts")) == 0)
@@ -215,12 +215,6 @@ static void render_outcome(struct ksctl *k, const json_t *answer)
     if (!dry && count > 0)
         fprintf(k->out, "To undo: ksctl policy undo %lld\n", revision);
 }
-
-enum approval {
-    APPROVAL_ASK, /* on a terminal, if the change loses protection or restores access */
-    APPROVAL_GIVEN,
-    APPROVAL_DRY_RUN,
-};
 
 struct change {
     enum path path;
@@ -320,13 +314,13 @@ static bool is_interactive(void)
     return getenv("KSCTL_INTERACTIVE") != NULL || (isatty(STDIN_FILENO) && isatty(STDERR_FILENO));
 }
 
-static enum exit_code act(struct ksctl *k, const struct change *change, enum approval approval)
+static enum exit_code act(struct ksctl *k, const struct change *change)
 {
+    const bool dry_run = option_of(k, "--dry-run") != NULL;
     json_t *answer = NULL;
-    enum exit_code code =
-        approval == APPROVAL_ASK && is_interactive()
-            ? preview_and_send(k, *change, &answer)
-            : send_change(k, change, approval == APPROVAL_DRY_RUN ? "&dry_run=true" : "", &answer);
+    enum exit_code code = !dry_run && option_of(k, "--yes") == NULL && is_interactive()
+                              ? preview_and_send(k, *change, &answer)
+                              : send_change(k, change, dry_run ? "&dry_run=true" : "", &answer);
     if (code == EXIT_REFUSED && answer != NULL)
         client_explain(answer);
     if (code == EXIT_REFUSED && is_conflict(answer) && change->path == PATH_policy_put)
@@ -340,14 +334,6 @@ static enum exit_code act(struct ksctl *k, const struct change *change, enum app
         render_outcome(k, answer);
     json_decref(answer);
     return code;
-}
-
-/* The optional last word of a command, which may be abbreviated. */
-static enum approval approval_at(const struct ksctl *k, size_t word)
-{
-    if ((size_t)k->word_count <= word)
-        return APPROVAL_ASK;
-    return strncmp(k->words[word], "--y", 3) == 0 ? APPROVAL_GIVEN : APPROVAL_DRY_RUN;
 }
 
 /* As its editor saved it: JSON takes UTF-8 alone. Keys that it names go as they are. */
@@ -367,8 +353,9 @@ static bool make_plain(struct input_file *file, const char *path)
     return true;
 }
 
-static enum exit_code apply_file(struct ksctl *k, const char *path, const char *over, enum approval approval)
+static enum exit_code apply(struct ksctl *k, const char *path)
 {
+    const char *over = option_of(k, "--over");
     struct input_file file;
     if (!input_file_open(&file, path) || !make_plain(&file, path))
         return EXIT_REFUSED;
@@ -382,21 +369,9 @@ static enum exit_code apply_file(struct ksctl *k, const char *path, const char *
     struct change change = {.path = PATH_policy_put, .method = "PUT", .body = body};
     if (over != NULL)
         snprintf(change.match, sizeof(change.match), "\"%.20s\"", over);
-    enum exit_code code = body != NULL ? act(k, &change, approval) : EXIT_REFUSED;
+    enum exit_code code = body != NULL ? act(k, &change) : EXIT_REFUSED;
     json_decref(body);
     return code;
-}
-
-static enum exit_code apply(struct ksctl *k, const char *argument)
-{
-    (void)argument;
-    return apply_file(k, k->words[2], NULL, approval_at(k, 3));
-}
-
-static enum exit_code apply_over(struct ksctl *k, const char *argument)
-{
-    (void)argument;
-    return apply_file(k, k->words[2], k->words[4], approval_at(k, 5));
 }
 
 /* An argument that is not a number is sent unchanged, and the server reports the error. */
@@ -408,8 +383,7 @@ static enum exit_code reverse(struct ksctl *k, enum path path)
     bool is_number = *number >= '0' && *number <= '9' && *end == '\0';
     json_t *body = is_number ? json_pack("{s:I}", "revision", (json_int_t)revision)
                              : json_pack("{s:s}", "revision", number);
-    enum exit_code code =
-        act(k, &(struct change){.path = path, .method = "POST", .body = body}, approval_at(k, 3));
+    enum exit_code code = act(k, &(struct change){.path = path, .method = "POST", .body = body});
     json_decref(body);
     return code;
 }
@@ -459,6 +433,7 @@ static enum exit_code export_file(struct ksctl *k, const char *argument)
     FILE *out = k->out, *memory = open_memstream(&text, &len);
     if (memory == NULL)
         return EXIT_REFUSED;
+    const bool json = k->json;
     k->out = memory;
     k->json = false;
     enum exit_code code = show(k, "");
@@ -468,6 +443,10 @@ static enum exit_code export_file(struct ksctl *k, const char *argument)
         fprintf(stderr, "ksctl: %s: %s\n", argument, strerror(errno));
         code = EXIT_REFUSED;
     }
+    json_t *result = json_pack("{s:s, s:I}", "file", argument, "bytes", (json_int_t)len);
+    if (code == EXIT_DONE && json)
+        print_json(k, result);
+    json_decref(result);
     free(text);
     return code;
 }
@@ -533,59 +512,44 @@ static enum exit_code history(struct ksctl *k, const char *argument)
     return code;
 }
 
+#define APPROVAL_HELP                                                                                        \
+    "  --dry-run   preview the change\n"                                                                     \
+    "  --yes       do not ask for confirmation, which is required on a terminal if\n"                        \
+    "              the change reduces protection or restores access"
+
 const struct command policy_commands[] = {
     {"policy show", show, "Show the cluster policy in ksd.conf syntax", NULL},
     {"policy show N", show, "Show policy revision N", "policy show 3"},
-    {"policy apply FILE", apply,
+    {"policy apply FILE [--over N] [--dry-run] [--yes]", apply,
      "Apply a policy file to the cluster\n"
      "FILE uses ksd.conf syntax. Files that it refers to are read on this host.\n"
      "Refused if it conflicts with a newer revision.\n"
-     "On a terminal, asks for confirmation if this reduces protection.",
-     "policy apply groups.conf"},
-    {"policy apply FILE --dry-run", apply, "Preview the changes in a policy file",
+     "  --over N    override revision N, which must be the current one\n" APPROVAL_HELP,
      "policy apply groups.conf --dry-run"},
-    {"policy apply FILE --yes", apply, "Apply a policy file without asking for confirmation",
-     "policy apply groups.conf --yes"},
-    {"policy apply FILE --over N", apply_over,
-     "Apply a policy file, overriding revision N\n"
-     "N must be the current revision.",
-     "policy apply groups.conf --over 4"},
-    {"policy apply FILE --over N --dry-run", apply_over, "Preview overriding revision N",
-     "policy apply groups.conf --over 4 --dry-run"},
-    {"policy apply FILE --over N --yes", apply_over, "Override revision N without asking for confirmation",
-     "policy apply groups.conf --over 4 --yes"},
     {"policy diff", diff, "Show the changes in the latest revision", NULL},
     {"policy diff N", diff, "Show the changes since revision N", "policy diff 3"},
     {"policy diff N M", diff_two, "Compare two policy revisions", "policy diff 3 5"},
     {"policy diff file", diff_file, "Compare the policy with the server's ksd.conf", NULL},
     {"policy history", history, "List policy revisions with authors and changes", NULL},
-    {"policy rollback N", rollback,
-     "Restore revision N as a new revision\n"
-     "On a terminal, asks for confirmation if this reduces protection or restores access.",
-     "policy rollback 3"},
-    {"policy rollback N --dry-run", rollback, "Preview a rollback to revision N",
-     "policy rollback 3 --dry-run"},
-    {"policy rollback N --yes", rollback, "Roll back without asking for confirmation",
-     "policy rollback 3 --yes"},
-    {"policy undo N", undo,
+    {"policy rollback N [--dry-run] [--yes]", rollback,
+     "Restore revision N as a new revision\n" APPROVAL_HELP, "policy rollback 3"},
+    {"policy undo N [--dry-run] [--yes]", undo,
      "Reverse revision N and keep later changes\n"
-     "Refused if a later revision changed the same setting or entry.\n"
-     "On a terminal, asks for confirmation if this reduces protection or restores access.",
+     "Refused if a later revision changed the same setting or entry.\n" APPROVAL_HELP,
      "policy undo 4"},
-    {"policy undo N --dry-run", undo, "Preview undoing revision N", "policy undo 4 --dry-run"},
-    {"policy undo N --yes", undo, "Undo without asking for confirmation", "policy undo 4 --yes"},
     {"policy export", show, "Print the policy for editing, without secrets", NULL},
     {"policy export FILE", export_file, "Save the policy to a file, without secrets",
      "policy export groups.conf"},
-    {"policy import ...", policy_import,
+    {"policy import FILE ... --out DIR [--address IP] [--group NAME] [--accept CODE,...]", policy_import,
      "Convert IOS configurations; nothing is applied\n"
-     "FILE... --out DIR [--address IP] [--group NAME] [--accept CODE,...]\n"
      "--address is that of a Quorate key server.\n"
      "Exits with status 1 while decisions are open, and 2 on errors.",
      "policy import ks1.cfg --out imported --address 192.0.2.10"},
-    {"policy router-config GROUP ...", policy_router_config,
+    {"policy router-config GROUP --member ADDRESS --interface NAME [--for OS] [--ike PROPOSAL] "
+     "[--fail-close]",
+     policy_router_config,
      "Print the IOS configuration of a member\n"
-     "[--for ios] --member IP --interface NAME [--ike PROPOSAL] [--fail-close]",
+     "OS is ios, the default. PROPOSAL is an IKE proposal, as in ksd.conf.",
      "policy router-config G1 --member 192.0.2.7 --interface Gi0/1"},
 };
 const size_t policy_command_count = sizeof(policy_commands) / sizeof(policy_commands[0]);

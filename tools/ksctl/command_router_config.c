@@ -1,10 +1,10 @@
 /* command_router_config.c - "policy router-config": fetches a group and prints the configuration of an IOS member. */
 #include <ctype.h>
-#include <getopt.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
+#include "base/text/json_lines.h"
 #include "tools/ios/router_config.h"
 #include "tools/ksctl/command_ios.h"
 
@@ -16,52 +16,28 @@ static bool is_interface_name(const char *name)
     return isalpha((unsigned char)name[0]);
 }
 
-/* Returns what the value should have been, or NULL if it is valid. */
-static const char *apply_option(int option, const char *value, struct ios_router *out)
+static bool reject(const struct ksctl *k, const char *option, const char *expected)
 {
-    struct ike_policy ike = {.legacy = true};
-    switch (option) {
-    case 'f':
-        return strcasecmp(value, "ios") == 0 ? NULL : "ios";
-    case 'm':
-        return addr_parse(&out->address, value) == E_OK && out->address.family == AF_INET ? NULL
-                                                                                          : "an IPv4 address";
-    case 'i':
-        out->interface = value;
-        return is_interface_name(value) ? NULL : "an interface name";
-    case 'k':
-        if (ike_policy_add(&ike, value) != E_OK)
-            return "an IKE proposal, as in ksd.conf";
-        out->ike = ike.suites[0];
-        return NULL;
-    case 'c':
-        out->fail_close = true;
-        return NULL;
-    default:
-        return "an option";
-    }
+    fprintf(stderr, "ksctl: %s: expected %s, found \"%s\"\n", option, expected, option_of(k, option));
+    return false;
 }
 
 static bool parse_arguments(struct ksctl *k, struct ios_router *out)
 {
-    static const struct option options[] = {
-        {"for", required_argument, NULL, 'f'},       {"member", required_argument, NULL, 'm'},
-        {"interface", required_argument, NULL, 'i'}, {"ike", required_argument, NULL, 'k'},
-        {"fail-close", no_argument, NULL, 'c'},      {0}};
-    const char *expected = apply_option('k', ios_default_proposal, out);
-    char **words = k->words + 2;
-    optind = 0;
-    for (int option; expected == NULL &&
-                     (option = getopt_long((int)k->word_count - 2, words, "-:", options, NULL)) != -1;)
-        expected = apply_option(option, optarg, out);
-    if (expected != NULL)
-        fprintf(stderr, "ksctl: expected %s, found \"%s\"\n", expected, words[optind - 1]);
-    else if (out->address.family != 0 && out->interface != NULL)
-        return true;
-    fputs("usage: ksctl policy router-config GROUP [--for ios] --member IP --interface NAME [--ike PROPOSAL] "
-          "[--fail-close]\n",
-          stderr);
-    return false;
+    struct ike_policy ike = {.legacy = true};
+    const char *os = option_of(k, "--for"), *proposal = option_of(k, "--ike");
+    out->interface = option_of(k, "--interface");
+    out->fail_close = option_of(k, "--fail-close") != NULL;
+    if (os != NULL && strcasecmp(os, "ios") != 0)
+        return reject(k, "--for", "ios");
+    if (addr_parse(&out->address, option_of(k, "--member")) != E_OK || out->address.family != AF_INET)
+        return reject(k, "--member", "an IPv4 address");
+    if (!is_interface_name(out->interface))
+        return reject(k, "--interface", "an interface name");
+    if (ike_policy_add(&ike, proposal != NULL ? proposal : ios_default_proposal) != E_OK)
+        return reject(k, "--ike", "an IKE proposal, as in ksd.conf");
+    out->ike = ike.suites[0];
+    return true;
 }
 
 static void add_server(struct ios_router *router, const char *text)
@@ -109,18 +85,28 @@ static char *join_lines(const json_t *lines)
     return text;
 }
 
-enum exit_code policy_router_config(struct ksctl *k, const char *argument)
+static bool print_config(const struct ksctl *k, const char *policy, const struct ios_router *router,
+                         char reason[IOS_REASON_MAX])
+{
+    struct json_lines lines;
+    if (k->json && json_lines_begin(&lines) != E_OK)
+        return false;
+    const bool printed = ios_router_config(stdout, policy, router, reason);
+    if (k->json)
+        json_lines_end(&lines);
+    return printed;
+}
+
+enum exit_code policy_router_config(struct ksctl *k, const char *group)
 {
     struct ios_router router = {0};
-    const char *group = k->words[2];
     char reason[IOS_REASON_MAX] = "out of memory";
     json_t *answer = NULL;
-    (void)argument;
     enum exit_code code = parse_arguments(k, &router) ? fetch_servers(k, group, &router) : EXIT_USAGE;
     if (code == EXIT_DONE)
         code = client_get(k->client, PATH_policy_group, group, "", "?as=file", false, &answer);
     char *policy = join_lines(value_at(answer, "lines"));
-    if (code == EXIT_DONE && (policy == NULL || !ios_router_config(k->out, policy, &router, reason))) {
+    if (code == EXIT_DONE && (policy == NULL || !print_config(k, policy, &router, reason))) {
         fprintf(stderr, "ksctl: group %s: %s\n", group, reason);
         code = EXIT_REFUSED;
     }

@@ -52,7 +52,7 @@ static void render_group_table(FILE *out, const json_t *groups)
                 (long long)number_at(g, "tek_remaining_s"), (long long)number_at(g, "kek_remaining_s"));
     }
     if (json_array_size(groups) > GROUPS_SHOWN)
-        fprintf(out, "and %zu more; ksctl json status lists all\n", json_array_size(groups) - GROUPS_SHOWN);
+        fprintf(out, "and %zu more; ksctl status --json lists all\n", json_array_size(groups) - GROUPS_SHOWN);
 }
 
 static void render_servers(FILE *out, const json_t *servers)

@@ -71,8 +71,12 @@ static enum exit_code show_traces(struct ksctl *k, const char *argument)
         if (request.kinds == 1u << i)
             snprintf(kind, sizeof(kind), "&kind=%s", trail_kind_name((enum trail_kind)i));
     enum exit_code code = begin(k, &request, &page);
-    if (code == EXIT_DONE && request.parameters)
+    json_t *sizes = json_pack("{s:O?}", "entries", json_object_get(page, "entries"));
+    if (code == EXIT_DONE && request.parameters && k->json)
+        print_json(k, sizes);
+    else if (code == EXIT_DONE && request.parameters)
         render_parameters(k->out, &request, page);
+    json_decref(sizes);
     json_int_t after = 0;
     for (unsigned i = 0; i < PAGES_MAX && code == EXIT_DONE && !request.parameters; i++) {
         json_decref(page);

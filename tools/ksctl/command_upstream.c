@@ -2,7 +2,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 #include <time.h>
 
 #include "base/file_save.h"
@@ -116,13 +115,12 @@ static enum exit_code print_result(struct ksctl *k, const json_t *result)
 
 /* ---- Options ---- */
 
-struct options {
-    const char *report; /* a file name; NULL: none */
-    json_t *body;       /* of the request; NULL if the command starts no probe */
-};
-
-static bool set_number(json_t *body, const char *key, const char *option, const char *text)
+/* Does nothing if the option was not given. */
+static bool set_number(const struct ksctl *k, json_t *body, const char *key, const char *option)
 {
+    const char *text = option_of(k, option);
+    if (text == NULL)
+        return true;
     char *end;
     errno = 0;
     long long value = strtoll(text, &end, 10);
@@ -132,33 +130,12 @@ static bool set_number(json_t *body, const char *key, const char *option, const 
     return false;
 }
 
-static bool parse_option(const char *option, const char *value, struct options *out)
+static bool read_options(const struct ksctl *k, json_t *body)
 {
-    bool probes = out->body != NULL, waits_kek = strcmp(option, "--wait-kek") == 0;
-    if (value != NULL && strcmp(option, "--report") == 0) {
-        out->report = value;
-        return true;
-    }
-    if (value != NULL && probes && strcmp(option, "--identity") == 0)
-        return set_number(out->body, "identity", option, value);
-    if (value != NULL && probes && (waits_kek || strcmp(option, "--wait") == 0))
-        return set_number(out->body, "wait_s", option, value) &&
-               (!waits_kek || json_object_set_new(out->body, "wait_kek", json_true()) == 0);
-    fprintf(stderr, "ksctl: %s: expected %s--report FILE\n", option,
-            probes ? "--identity N, --wait SECONDS, --wait-kek SECONDS or " : "");
-    return false;
-}
-
-static bool parse_options(struct ksctl *k, size_t first, struct options *out)
-{
-    for (size_t i = first; i < k->word_count; i += 2) {
-        bool is_last = i + 1 == k->word_count;
-        if (is_last && strcasecmp(k->words[i], "json") == 0)
-            k->json = true;
-        else if (!parse_option(k->words[i], is_last ? NULL : k->words[i + 1], out))
-            return false;
-    }
-    return true;
+    if (option_of(k, "--wait-kek") != NULL)
+        json_object_set_new(body, "wait_kek", json_true());
+    return set_number(k, body, "identity", "--identity") && set_number(k, body, "wait_s", "--wait") &&
+           set_number(k, body, "wait_s", "--wait-kek");
 }
 
 /* ---- Commands ---- */
@@ -210,48 +187,45 @@ static enum exit_code await_rekeys(struct ksctl *k, json_t **result)
     return EXIT_DONE;
 }
 
-static enum exit_code finish(struct ksctl *k, const struct options *options, enum exit_code code)
+static enum exit_code finish(struct ksctl *k, enum exit_code code)
 {
-    enum exit_code saved = options->report != NULL ? save_report(k, options->report) : EXIT_DONE;
+    const char *report = option_of(k, "--report");
+    enum exit_code saved = report != NULL ? save_report(k, report) : EXIT_DONE;
     return code != EXIT_DONE ? code : saved;
 }
 
-static enum exit_code run_probe(struct ksctl *k, const struct options *options)
+static enum exit_code run_probe(struct ksctl *k, const json_t *body)
 {
     json_t *result;
-    enum exit_code code = client_post(k->client, PATH_upstream_probe, k->words[2], options->body, &result);
+    enum exit_code code = client_post(k->client, PATH_upstream_probe, k->words[2], body, &result);
     if (code != EXIT_DONE && k->json && result != NULL)
         print_json(k, result);
     if (code == EXIT_DONE)
         code = await_rekeys(k, &result);
     if (code == EXIT_DONE)
-        code = finish(k, options, print_result(k, result));
+        code = finish(k, print_result(k, result));
     else if (strstr(text_at(result, "type"), "no-keys-there") != NULL) /* The probe ran, and has a report. */
-        code = finish(k, options, code);
+        code = finish(k, code);
     json_decref(result);
     return code;
 }
 
 static enum exit_code probe(struct ksctl *k, const char *argument)
 {
-    (void)argument;
-    struct options options = {.body = json_pack("{s:s}", "server", k->words[3])};
-    enum exit_code code = parse_options(k, 4, &options) ? run_probe(k, &options) : EXIT_USAGE;
-    json_decref(options.body);
+    json_t *body = json_pack("{s:s}", "server", argument);
+    enum exit_code code = read_options(k, body) ? run_probe(k, body) : EXIT_USAGE;
+    json_decref(body);
     return code;
 }
 
 static enum exit_code show_result(struct ksctl *k, const char *argument)
 {
-    struct options options = {0};
     json_t *result;
     (void)argument;
-    if (!parse_options(k, 3, &options))
-        return EXIT_USAGE;
     enum exit_code code =
         client_get(k->client, PATH_upstream_probe_result, k->words[2], "", "", false, &result);
     if (code == EXIT_DONE)
-        code = finish(k, &options, print_result(k, result));
+        code = finish(k, print_result(k, result));
     else if (k->json && result != NULL)
         print_json(k, result);
     json_decref(result);
@@ -259,17 +233,16 @@ static enum exit_code show_result(struct ksctl *k, const char *argument)
 }
 
 const struct command upstream_commands[] = {
-    {"upstream probe GROUP SERVER ...", probe,
+    {"upstream probe GROUP SERVER [--identity N] [--wait SECONDS] [--wait-kek SECONDS] [--report FILE]",
+     probe,
      "Show another key server's policy and dialect\n"
-     "[--identity N] [--wait SECONDS | --wait-kek SECONDS] [--report FILE]\n"
      "Registers with SERVER as a member, and prints the settings that imitate it.\n"
      "--identity is the group's number on SERVER, if it differs.\n"
      "--wait also observes the next rekey, and --wait-kek the next KEK change.\n"
      "--report saves the structure of the messages, without secrets.",
      "upstream probe G1 10.1.10.2 --wait 600"},
-    {"upstream result GROUP ...", show_result,
+    {"upstream result GROUP [--report FILE]", show_result,
      "Show the result of this server's latest probe\n"
-     "[--report FILE]\n"
      "A probe keeps waiting after 'ksctl upstream probe' is interrupted.",
      "upstream result G1 --report probe.json"},
 };

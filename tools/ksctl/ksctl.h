@@ -9,7 +9,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#include "base/text/command_help.h"
+#include "base/text/command_call.h"
 
 extern const char ksctl_default_server[];
 
@@ -21,6 +21,7 @@ enum exit_code {
 };
 
 struct client;
+struct command;
 
 /* profile.c: which key server, and who asks it. Empty texts: not told. */
 enum { PROFILE_TEXT_MAX = 512 };
@@ -41,8 +42,9 @@ struct ksctl {
     bool json;
     struct client *client;
     FILE *out;
-    char **words; /* of the command, as typed */
+    char **words; /* of the command, without its options */
     size_t word_count;
+    struct command_arguments *arguments;
 };
 
 /* The paths of routes.def, by name. */
@@ -162,7 +164,9 @@ const char *transform_text(const char *word, char out[TRANSFORM_TEXT_MAX]);
 
 /* command.c */
 enum exit_code print_json(struct ksctl *k, const json_t *json);
-enum exit_code command_run(struct ksctl *k, char **words, size_t count);
+/* The last value of an option of the command, or NULL if it was not given. */
+char *option_of(const struct ksctl *k, const char *name);
+enum exit_code command_run(struct ksctl *k, const struct command *command);
 extern const struct command_help ksctl_help;
 /* Words of each command in turn, NULL at the end. */
 const char *command_words(size_t index);

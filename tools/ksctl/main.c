@@ -1,30 +1,9 @@
 /* ksctl - the key server's state and actions from the shell. */
-#include <getopt.h>
-#include <string.h>
-#include <strings.h>
-#include <unistd.h>
-
 #include "tools/ksctl/ksctl.h"
-#include "base/text/rounds.h"
 #include "base/secret.h"
 #include "base/version.h"
 
 const char ksctl_default_server[] = "http://127.0.0.1:8480";
-
-static enum exit_code help(char **words, size_t count)
-{
-    char error[COMMAND_SAID_MAX];
-    if (command_help_run(&ksctl_help, words, count, stdout, error) == E_OK)
-        return EXIT_DONE;
-    fprintf(stderr, "ksctl: %s\n", error);
-    return EXIT_USAGE;
-}
-
-/* The completion script uses this to offer group names. */
-static bool is_group_completion(char **words, size_t count)
-{
-    return count == 2 && strcmp(words[0], "completion") == 0 && strcmp(words[1], "groups") == 0;
-}
 
 static enum exit_code complete_groups(struct ksctl *k)
 {
@@ -40,100 +19,57 @@ static enum exit_code complete_groups(struct ksctl *k)
     return code;
 }
 
-static enum exit_code run(struct ksctl *k, char **words, size_t count)
+static enum exit_code run(struct ksctl *k, const struct command_call *call)
 {
-    if (count > 0 && strcasecmp(words[0], "json") == 0) {
-        k->json = true;
-        words++;
-        count--;
-    }
-    if (count > 0 && strcmp(words[0], "?") == 0) {
-        fputs(ksctl_help.overview, k->out);
-        return EXIT_DONE;
-    }
-    if (is_group_completion(words, count))
-        return complete_groups(k);
-    if (count == 0) {
-        fputs(ksctl_help.overview, stderr);
-        return EXIT_USAGE;
-    }
-    struct rounds rounds;
     enum exit_code code = EXIT_DONE;
-    if (rounds_terminal(words, count, k->out))
-        return EXIT_DONE;
-    if (rounds_take(&rounds, &words, &count) != E_OK) {
-        fprintf(stderr, "ksctl: repeat: expected repeat N every SECONDS show ...\n");
-        return EXIT_USAGE;
-    }
-    for (unsigned i = 0; i < rounds.count && code == EXIT_DONE; i++) {
-        rounds_begin(&rounds, i, k->json ? stderr : k->out);
-        code = command_run(k, words, count);
+    for (unsigned i = 0; i < call->rounds.count && code == EXIT_DONE; i++) {
+        rounds_begin(&call->rounds, i, k->json ? stderr : k->out);
+        k->words = call->words;
+        k->word_count = call->word_count;
+        code = command_run(k, command_at(call->index));
     }
     return code;
 }
 
-static void take(char out[PROFILE_TEXT_MAX], const char *value)
+static void copy_option(const struct ksctl *k, const char *name, char out[PROFILE_TEXT_MAX])
 {
-    snprintf(out, PROFILE_TEXT_MAX, "%s", value);
+    const char *value = option_of(k, name);
+    snprintf(out, PROFILE_TEXT_MAX, "%s", value != NULL ? value : "");
 }
 
-enum { OPTION_CA = 256, OPTION_PIN, OPTION_CERT, OPTION_TOKEN_FILE };
-static const struct option long_options[] = {{"ca", required_argument, NULL, OPTION_CA},
-                                             {"pin", required_argument, NULL, OPTION_PIN},
-                                             {"cert", required_argument, NULL, OPTION_CERT},
-                                             {"token-file", required_argument, NULL, OPTION_TOKEN_FILE},
-                                             {"profile", required_argument, NULL, 'p'},
-                                             {"help", no_argument, NULL, 'h'},
-                                             {"version", no_argument, NULL, 'V'},
-                                             {NULL, 0, NULL, 0}};
+static enum exit_code read_profile(struct ksctl *k)
+{
+    copy_option(k, "-s", k->profile.server);
+    copy_option(k, "--ca", k->profile.ca);
+    copy_option(k, "--pin", k->profile.pin);
+    copy_option(k, "--cert", k->profile.cert);
+    copy_option(k, "--token-file", k->profile.token_file);
+    return profile_complete(&k->profile, option_of(k, "-p"));
+}
+
+/* Help is answered first, so that it works even if the profile or the token file is broken. */
+static enum exit_code parse_and_run(struct ksctl *k, char **arguments, size_t count)
+{
+    static struct command_call call;
+    const enum command_outcome outcome = command_call_parse(&call, &ksctl_help, version_text, arguments, count);
+    if (outcome == COMMAND_ABSENT)
+        fputs(ksctl_help.overview, stderr);
+    if (outcome != COMMAND_FOUND && outcome != COMMAND_GROUPS)
+        return outcome == COMMAND_ANSWERED ? EXIT_DONE : EXIT_USAGE;
+    k->arguments = &call.arguments;
+    k->json = call.json;
+    k->group = option_of(k, "-g");
+    const enum exit_code code = read_profile(k);
+    if (code != EXIT_DONE)
+        return code;
+    return outcome == COMMAND_GROUPS ? complete_groups(k) : run(k, &call);
+}
 
 int main(int argc, char **argv)
 {
     static struct ksctl k;
-    const char *profile = NULL;
-    int option;
     k.out = stdout;
-    while ((option = getopt_long(argc, argv, "+s:p:g:hV", long_options, NULL)) != -1) {
-        switch (option) {
-        case 's':
-            take(k.profile.server, optarg);
-            break;
-        case 'p':
-            profile = optarg;
-            break;
-        case OPTION_CA:
-            take(k.profile.ca, optarg);
-            break;
-        case OPTION_PIN:
-            take(k.profile.pin, optarg);
-            break;
-        case OPTION_CERT:
-            take(k.profile.cert, optarg);
-            break;
-        case OPTION_TOKEN_FILE:
-            take(k.profile.token_file, optarg);
-            break;
-        case 'g':
-            k.group = optarg;
-            break;
-        case 'h':
-            fputs(ksctl_help.overview, stdout);
-            return EXIT_DONE;
-        case 'V':
-            printf("ksctl %s\n", version_text);
-            return EXIT_DONE;
-        default:
-            fprintf(stderr, "Try 'ksctl --help'.\n");
-            return EXIT_USAGE;
-        }
-    }
-    char **words = argv + optind;
-    size_t count = (size_t)(argc - optind);
-    /* Help must work even if the profile or the token file is broken. */
-    bool is_help = command_help_is_requested(words, count) && !is_group_completion(words, count);
-    enum exit_code code = is_help ? help(words, count) : profile_complete(&k.profile, profile);
-    if (code == EXIT_DONE && !is_help)
-        code = run(&k, words, count);
+    const enum exit_code code = parse_and_run(&k, argv + 1, argc > 0 ? (size_t)argc - 1 : 0);
     secret_wipe(&k.profile, sizeof(k.profile));
     if (fflush(stdout) != 0 || ferror(stdout)) {
         fprintf(stderr, "ksctl: cannot write to standard output\n");

@@ -154,8 +154,9 @@ static void json_is_what_the_api_says(void **state)
     json_decref(groups.json);
     answer_close(&api);
     run_close(&run);
-    run = ksctl(*state, "json -g G1 show groups"); /* options stand in front */
-    assert_int_equal(run.code, 2);
+    run = ksctl(*state, "json -g G1 show groups");
+    assert_int_equal(run.code, 0);
+    assert_null(strstr(run.out, "vpn 2"));
     run_close(&run);
     run = ksctl(*state, "json show readyz");
     struct answer ready = {.json = json_loads(run.out, 0, NULL)};
@@ -281,6 +282,12 @@ static void the_wrong_word_is_named_and_a_question_answered(void **state)
         int code;
         const char *said;
     } rows[] = {
+        {"cluster backup --dry-run", 2, "--dry-run: unknown option for this command; see 'ksctl cluster backup --help'"},
+        {"upstream result G1 --report --json", 2, "--report: expected a value (FILE)"},
+        {"show groups --json=yes", 2, "--json: this option takes no value"},
+        {"show groups --c x", 2, "--c: ambiguous option"},
+        {"token create noc", 2, "incomplete command: expected --role ROLE"},
+        {"show crypto gdoi group -- --json", 1, "--json"},
         {"shwo groups", 2, "ksctl: \"shwo\": did you mean \"show\"?\n"},
         {"show groups now", 2, "\"now\": unexpected argument"},
         {"SHOW Groups", 0, "G1"},

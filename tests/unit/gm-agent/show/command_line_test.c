@@ -17,7 +17,9 @@ static enum command_line_kind read_line(const char *line, char command[STATUS_CO
     for (char *rest = NULL, *word = strtok_r(copy, " ", &rest); word != NULL;
          word = strtok_r(NULL, " ", &rest))
         words[count++] = word;
-    return command_line_read(words, count, command, &traces);
+    static struct command_call call;
+    assert_int_equal(command_call_parse(&call, &command_line_help, "", words, count), COMMAND_FOUND);
+    return command_line_read(&call, command, &traces);
 }
 
 static void traces_are_read_here(void **state)
@@ -51,7 +53,8 @@ static void a_running_agent_is_asked_in_full_words(void **state)
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         char command[STATUS_COMMAND_MAX];
         bool json;
-        assert_int_equal(read_line(rows[i].line, command), COMMAND_LINE_ASK);
+        const bool is_debug = strstr(rows[i].command, "debug") != NULL;
+        assert_int_equal(read_line(rows[i].line, command), is_debug ? COMMAND_LINE_DEBUG : COMMAND_LINE_ASK);
         assert_string_equal(command, rows[i].command);
         assert_int_not_equal(status_parse(command, &json), STATUS_UNKNOWN);
     }
@@ -64,8 +67,8 @@ static void the_agent_s_own_commands_are_told_apart(void **state)
     assert_int_equal(read_line("capture /tmp/x.pcapng lan", command), COMMAND_LINE_CAPTURE);
     assert_int_equal(read_line("clo", command), COMMAND_LINE_CLOSE);
     assert_int_equal(read_line("open", command), COMMAND_LINE_OPEN);
-    assert_int_equal(read_line("enrol --server 10.1.11.2", command), COMMAND_LINE_ENROL);
-    assert_int_equal(read_line("Help", command), COMMAND_LINE_HELP);
+    assert_int_equal(read_line("enrol --server 10.1.11.2 --token -", command), COMMAND_LINE_ENROL);
+    assert_int_equal(read_line("Hel", command), COMMAND_LINE_HELP);
 }
 
 /* Whole: with its exit code. 0: it was answered; 1: it was not, or the command line is wrong. */
