@@ -6,6 +6,7 @@
 
 #include "api/handlers/handlers.h"
 #include "api/handlers/lookup.h"
+#include "api/handlers/member_judge.h"
 #include "cluster/keys/timeline.h"
 
 enum {
@@ -76,22 +77,36 @@ static json_t *servers_json(struct tally *t)
     return servers;
 }
 
+static void add_health(struct member_judge *judge, size_t group, const struct member_record *member)
+{
+    struct health_subject subject = {.identity = &member->identity, .address = member->endpoint.addr};
+    struct health_verdict verdict;
+    struct status_record report;
+    struct branch_record branch;
+    member_judge(judge, member, &report, &verdict);
+    if (verdict.cause != CAUSE_NONE && lookup_branch(judge->txn, &member->identity, &branch))
+        subject.site = branch.site;
+    health_add_member(judge->health, group, &subject, &verdict);
+}
+
 static json_t *group_json(struct call *call, struct health *health, const struct group_record *group,
                           err_t *err)
 {
     struct tally t = {0};
     struct member_record member;
+    struct member_judge judge;
     struct rekey_record rekey;
     char suite[SUITE_TEXT_MAX];
     bool has_rekey = lookup_last_rekey(call->txn, group->id, &rekey) == E_OK;
     t.reset_seq = has_rekey && rekey.kind == REKEY_RESET ? rekey.seq : 0;
-    health_add_group(health, group);
+    size_t position = health_add_group(health, group);
+    member_judge_init(&judge, call->txn, health, group);
     struct ks_rows rows = ks_rows_of_group(call->txn, TABLE_MEMBER, group->id, NULL, err);
     while (ks_rows_next_member_record(&rows, &member)) {
         t.all++;
         t.registered_again += member.seq_base >= t.reset_seq;
         count_server(&t, member.key_server);
-        lookup_add_health(call->txn, health, &member);
+        add_health(&judge, position, &member);
     }
     json_t *causes = health_troubles_json(health), *servers = servers_json(&t);
     *err = *err == E_OK ? t.err : *err;

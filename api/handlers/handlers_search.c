@@ -5,6 +5,7 @@
 
 #include "api/handlers/handlers.h"
 #include "api/handlers/lookup.h"
+#include "api/handlers/member_judge.h"
 #include "base/text/hex.h"
 
 enum { PAGE_DEFAULT = 100, PAGE_MAX = 1000, CURSOR_MAX = 2 * ROW_KEY_MAX + 1 };
@@ -14,6 +15,7 @@ struct search {
     const char *text; /* "": any */
     bool only_trouble, any_trouble;
     struct health *health;
+    struct member_judge judge; /* of the current group */
     enum health_cause trouble;
     struct row_key after; /* len 0: from the first */
     size_t limit, count;  /* of this page */
@@ -52,7 +54,7 @@ static bool is_named(const struct search *s, const struct member_record *member)
            has_text(site_of(s->call, member, site), s->text);
 }
 
-static bool is_wanted(const struct search *s, const struct member_record *member)
+static bool is_wanted(struct search *s, const struct member_record *member)
 {
     struct status_record told;
     struct health_verdict trouble;
@@ -60,24 +62,26 @@ static bool is_wanted(const struct search *s, const struct member_record *member
         return false;
     if (!s->only_trouble)
         return true;
-    lookup_health(s->call->txn, s->health, member, &told, &trouble);
-    return s->any_trouble ? trouble.cause != CAUSE_NONE : trouble.cause == s->trouble;
+    member_judge(&s->judge, member, &told, &trouble);
+    return s->any_trouble ? health_needs_attention(trouble.state, trouble.cause)
+                          : trouble.cause == s->trouble;
 }
 
 /* As /v1/groups/{g}/members has it, with its group and its trouble. NULL: no memory. */
-static json_t *member_found(struct call *call, struct health *health, const struct member_record *member,
+static json_t *member_found(struct call *call, struct member_judge *judge, const struct member_record *member,
                             const char *group, const uint8_t node_id[NODE_ID_LEN])
 {
     struct status_record told;
     struct health_verdict trouble;
     char site[BRANCH_SITE_MAX + 1];
-    bool has_told = lookup_health(call->txn, health, member, &told, &trouble);
-    json_t *what = trouble.cause == CAUSE_NONE
+    bool has_told = member_judge(judge, member, &told, &trouble);
+    json_t *what = !health_needs_attention(trouble.state, trouble.cause)
                        ? json_null()
                        : json_pack("{s:s, s:o, s:o}", "trouble", health_cause_name(trouble.cause), "since",
                                    view_time(trouble.since_ms), "detail", view_text(trouble.reason));
-    json_t *more = json_pack("{s:o, s:o, s:o, s:s}", "group", view_text(group), "attention", what, "health",
-                             health_verdict_json(health, &trouble), "site", site_of(call, member, site));
+    json_t *more =
+        json_pack("{s:o, s:o, s:o, s:s}", "group", view_text(group), "attention", what, "health",
+                  health_verdict_json(judge->health, &trouble), "site", site_of(call, member, site));
     json_t *json = view_member(member, has_told ? &told.status : NULL, node_id);
     if (json != NULL && (more == NULL || json_object_update(json, more) != 0)) {
         json_decref(json);
@@ -91,6 +95,7 @@ static err_t search_group(struct search *s, const struct group_record *group)
 {
     struct member_record member;
     err_t err = E_OK;
+    member_judge_init(&s->judge, s->call->txn, s->health, group);
     struct ks_rows rows = ks_rows_of_group(s->call->txn, TABLE_MEMBER, group->id, NULL, &err);
     while (ks_rows_next_member_record(&rows, &member)) {
         if (!is_wanted(s, &member))
@@ -101,7 +106,7 @@ static err_t search_group(struct search *s, const struct group_record *group)
         s->more = s->count == s->limit;
         if (s->more)
             continue;
-        json_t *json = member_found(s->call, s->health, &member, group->config.name, s->node_id);
+        json_t *json = member_found(s->call, &s->judge, &member, group->config.name, s->node_id);
         if (json_array_append_new(s->array, json) != 0)
             return E_NO_MEMORY;
         s->count++;

@@ -64,33 +64,6 @@ bool lookup_own_key(struct store_txn *txn, const struct identity *identity, stru
            ks_rows_get_psk_record(txn, TABLE_PSK, psk_row_key(&host), out) == E_OK;
 }
 
-bool lookup_health(struct store_txn *txn, struct health *health, const struct member_record *member,
-                   struct status_record *told, struct health_verdict *out)
-{
-    bool has_told = ks_rows_get_status_record(
-                        txn, TABLE_REPORT, member_row_key(member->group_id, &member->identity), told) == E_OK;
-    if (has_told)
-        told->status.heard_ms = health_last_report_ms(health, txn, &told->status);
-    health_judge_member(health, member, has_told ? &told->status : NULL, out);
-    struct row_key key = rekey_row_key(member->group_id, out->since_seq);
-    struct rekey_record rekey;
-    if (out->since_seq != 0 && ks_rows_get_rekey_record(txn, TABLE_REKEY, key, &rekey) == E_OK)
-        out->since_ms = rekey.created_ms;
-    return has_told;
-}
-
-void lookup_add_health(struct store_txn *txn, struct health *health, const struct member_record *member)
-{
-    struct health_subject subject = {.identity = &member->identity, .address = member->endpoint.addr};
-    struct health_verdict verdict;
-    struct status_record told;
-    struct branch_record branch;
-    lookup_health(txn, health, member, &told, &verdict);
-    if (verdict.cause != CAUSE_NONE && lookup_branch(txn, &member->identity, &branch))
-        subject.site = branch.site;
-    health_add_member(health, &subject, &verdict);
-}
-
 err_t lookup_signing(struct store_txn *txn, uint32_t version, struct signing_record *out)
 {
     err_t err = ks_rows_get_signing_record(txn, TABLE_SIGNING, single_row_key(), out);

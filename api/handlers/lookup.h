@@ -3,7 +3,6 @@
 #ifndef API_HANDLERS_LOOKUP_H
 #define API_HANDLERS_LOOKUP_H
 
-#include "api/health/health.h"
 #include "api/view/view.h"
 #include "cluster/state/ks_rows.h"
 #include "storage/record_branch.h"
@@ -23,11 +22,6 @@ bool lookup_branch(struct store_txn *txn, const struct identity *identity, struc
 bool lookup_own_key(struct store_txn *txn, const struct identity *identity, struct psk_record *out);
 /* Whether the group has a bar on exactly this identity, or a branch with it was removed and not admitted since. */
 bool lookup_barred(struct store_txn *txn, uint32_t group_id, const struct identity *identity);
-/* Judges a member. Its last report is left in *told; false if there is none. */
-bool lookup_health(struct store_txn *txn, struct health *health, const struct member_record *member,
-                   struct status_record *told, struct health_verdict *out);
-/* Judges a member and adds it to the report. */
-void lookup_add_health(struct store_txn *txn, struct health *health, const struct member_record *member);
 err_t lookup_signing(struct store_txn *txn, uint32_t version, struct signing_record *out) MUST_USE;
 err_t lookup_member_count(struct store_txn *txn, uint32_t group_id, const uint8_t node_id[NODE_ID_LEN],
                           struct member_count *out) MUST_USE;

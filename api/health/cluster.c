@@ -19,7 +19,7 @@ static void judge_key_sharing(struct health *h, struct health_group *group)
     }
 }
 
-void health_add_group(struct health *health, const struct group_record *record)
+size_t health_add_group(struct health *health, const struct group_record *record)
 {
     health->group_count += health->group_count < GROUP_MAX;
     struct health_group *group = &health->groups[health->group_count];
@@ -36,6 +36,7 @@ void health_add_group(struct health *health, const struct group_record *record)
     }
     judge_key_sharing(health, group);
     health->warnings = view_warnings(health->warnings, &record->config);
+    return health->group_count - 1;
 }
 
 void health_add_postponed_reset(struct health *health, enum obstacle obstacle)
@@ -66,6 +67,11 @@ struct health *health_open(const struct api_options *server, const struct addr *
     servers_judge(health);
     attempts_read(health);
     return health;
+}
+
+uint64_t health_now_ms(const struct health *health)
+{
+    return health->now_ms;
 }
 
 void health_free(struct health *health)

@@ -9,8 +9,17 @@
 #include <stdio.h>
 
 #include "api/http/http_server.h"
+#include "storage/record_absence.h"
 
-enum health_state { HEALTH_HEALTHY, HEALTH_UNKNOWN, HEALTH_DEGRADED, HEALTH_FAILED, HEALTH_STATE_COUNT };
+/* From best to worst. */
+enum health_state {
+    HEALTH_HEALTHY,
+    HEALTH_INACTIVE, /* A router is not protected, as the operator intends. It raises no alarm. */
+    HEALTH_UNKNOWN,
+    HEALTH_DEGRADED,
+    HEALTH_FAILED,
+    HEALTH_STATE_COUNT
+};
 
 enum health_cause {
 #define CAUSE(id, ...) CAUSE_##id,
@@ -25,8 +34,8 @@ struct health_verdict {
     enum health_state state;
     enum health_cause cause; /* CAUSE_NONE if healthy, or unknown because the member never reports. */
     uint64_t since_ms;       /* 0: not known. */
-    uint32_t since_seq;      /* If not 0, the caller may set since_ms to the time of this rekey. */
     uint64_t evidence_ms;
+    uint64_t contact_ms; /* a member's latest registration, report or acknowledgement */
     char reason[HEALTH_REASON_MAX];
 };
 
@@ -38,28 +47,63 @@ struct health_subject {
     const char *server; /* the name of a key server, or NULL */
 };
 
+/* What a group requires of its members now. */
+struct health_terms {
+    enum group_mode mode;
+    uint32_t seq;      /* A member that registered before this rekey has no key that the others send with. */
+    uint64_t since_ms; /* since when; 0: not known */
+};
+
+struct health_evidence {
+    const struct member_record *member;
+    const struct member_status *report; /* NULL: none. Its heard_ms is from health_last_report_ms. */
+    uint64_t acked_ms;                  /* the last rekey that it acknowledged; 0: none, or not known */
+    uint64_t missed_ms, missed_done_ms; /* the start and end of the first rekey of missed_in_row; likewise */
+};
+
+/* Why an expected router is neither a member nor absent. */
+enum unconnected { UNCONNECTED_NOT_ENROLLED, UNCONNECTED_NOT_REGISTERED, UNCONNECTED_BARRED };
+
+struct health_counts {
+    uint32_t states[HEALTH_STATE_COUNT];
+    uint32_t attention, never_connected;
+};
+
 struct health;
 
 /* Judges the key servers and reads recent registration attempts. only: limits members and attempts to one
  * address; may be NULL. Returns NULL if there is no memory. */
 struct health *health_open(const struct api_options *server, const struct addr *only);
 void health_free(struct health *health);
+uint64_t health_now_ms(const struct health *health);
 
 /* Returns the calendar time at which a member last sent this stored status, to any server. */
 uint64_t health_last_report_ms(const struct health *health, struct store_txn *txn,
                                const struct member_status *status);
-/* told is the member's last report, or NULL. */
-void health_judge_member(struct health *health, const struct member_record *member,
-                         const struct member_status *told, struct health_verdict *out);
-/* Judges a branch that was a member until left_ms. */
-void health_judge_absent(struct health *health, const struct addr *address, uint64_t left_ms,
-                         struct health_verdict *out);
+/* keys is NULL at cluster level 1. */
+struct health_terms health_terms_of(const struct health *health, const struct group_record *group,
+                                    const struct keys_record *keys);
 
-/* To build a report, add each group followed by its members, and then the peers that failed to become members. */
-void health_add_group(struct health *health, const struct group_record *group);
+/* A router is a member of a group, absent from it, or has not connected to any. */
+void health_judge_member(struct health *health, const struct health_terms *terms,
+                         const struct health_evidence *evidence, struct health_verdict *out);
+void health_judge_absent(struct health *health, const struct absence_record *absence,
+                         struct health_verdict *out);
+/* address has family 0 if the router is known only by its name. */
+void health_judge_unconnected(struct health *health, const struct addr *address, enum unconnected why,
+                              struct health_verdict *out);
+
+/* To build a report, add the groups and the routers, and then the peers that failed to become members. The
+ * functions without a group parameter refer to the group that was added last. Returns the group's position. */
+size_t health_add_group(struct health *health, const struct group_record *group);
 void health_add_postponed_reset(struct health *health, enum obstacle obstacle); /* ignores OBSTACLE_NONE */
-void health_add_member(struct health *health, const struct health_subject *subject,
-                       const struct health_verdict *verdict);
+void health_add_member(struct health *health, size_t group, const struct health_subject *subject,
+                       const struct health_verdict *verdict); /* present or absent */
+void health_add_unconnected(struct health *health, const struct health_subject *subject,
+                            const struct health_verdict *verdict);
+/* Counts a router once, with the worst of its verdicts. */
+void health_count_branch(struct health *health, const struct addr *address, enum health_state state,
+                         enum health_cause cause);
 /* Adds a holder of the group's keys whose certificate is on a CRL of that trust anchor. */
 void health_add_listed(struct health *health, const struct health_subject *subject, const char *anchor);
 void health_add_attempts(struct health *health);
@@ -75,6 +119,13 @@ health_troubles_json(const struct health *health); /* The member problems of the
 json_t *health_verdict_json(const struct health *health, const struct health_verdict *verdict);
 bool health_put_metrics(const struct health *health, FILE *out); /* false: the report is incomplete. */
 
+void health_counts_add(struct health_counts *counts, enum health_state state, enum health_cause cause);
+json_t *health_counts_json(const struct health_counts *counts);
+
+/* True if the verdict affects the overall state. A member that never reports is unknown without a cause. */
+bool health_needs_attention(enum health_state state, enum health_cause cause);
+unsigned health_rank(enum health_state state, enum health_cause cause); /* higher is worse */
+const char *health_state_name(enum health_state state);
 const char *health_cause_name(enum health_cause cause);
 enum health_cause health_cause_find(const char *name); /* CAUSE_NONE if there is none. */
 

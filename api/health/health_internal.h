@@ -64,6 +64,7 @@ struct health {
     size_t group_count;
     struct current_servers current;                        /* empty without a quorum */
     struct known_servers_tally known[KNOWN_SERVERS_COUNT]; /* since health_add_server_list_warnings */
+    struct health_counts branches;
     json_t *warnings;
     bool out_of_memory;
 };

@@ -11,15 +11,6 @@
 /* Reports come at most 1.5 intervals apart, and the stored time may lag by half an interval. */
 enum { MISSED_INTERVALS = 3 };
 
-/* The first of the consecutive rekeys that it missed, as far as they are recorded. */
-static uint32_t first_missed(const struct member_record *member)
-{
-    size_t at = member->missed_in_row < MEMBER_SEQ_SHOWN ? member->missed_in_row : MEMBER_SEQ_SHOWN;
-    while (at > 1 && member->sent_seq[at - 1] == 0)
-        at--;
-    return member->sent_seq[at - 1];
-}
-
 static const enum health_cause problem_causes[REPORT_PROBLEM_COUNT] = {
     [REPORT_PROBLEM_NONE] = CAUSE_TRAFFIC, /* An older agent sends only a text. */
     [REPORT_PROBLEM_TRAFFIC] = CAUSE_TRAFFIC,
@@ -29,8 +20,21 @@ static const enum health_cause problem_causes[REPORT_PROBLEM_COUNT] = {
     [REPORT_PROBLEM_REPLACED] = CAUSE_REPLACED,
 };
 
-static bool find_failure(const struct member_record *member, const struct member_status *told,
-                         struct health_verdict *out)
+struct health_terms health_terms_of(const struct health *health, const struct group_record *group,
+                                    const struct keys_record *keys)
+{
+    struct health_terms terms = {.mode = group->config.mode};
+    if (keys != NULL && keys->reset_activate_ms <= health->now_ms) {
+        terms.seq = keys->reset_seq;
+        terms.since_ms = keys->reset_activate_ms;
+    } else if (keys != NULL) {
+        terms.seq = keys->replacement.awaited_seq; /* of the reset before this one */
+    }
+    return terms;
+}
+
+static bool find_reported_failure(const struct member_record *member, const struct member_status *told,
+                                  struct health_verdict *out)
 {
     if (told->datapath == REPORT_DATAPATH_FAILED || told->datapath == REPORT_DATAPATH_CLOSED) {
         verdict_set(out, CAUSE_DATAPATH, "%s: %s", report_datapath_name(told->datapath), told->why);
@@ -38,43 +42,76 @@ static bool find_failure(const struct member_record *member, const struct member
     } else if (member->quarantined_ms != 0) {
         verdict_set(out, CAUSE_POLICY, "%s", member->quarantine);
         out->since_ms = member->quarantined_ms;
-    } else if (member->missed_in_row > 0) {
-        verdict_set(out, CAUSE_SILENT, "did not acknowledge %u rekey%s", member->missed_in_row,
-                    member->missed_in_row == 1 ? "" : "s in a row");
-        out->since_seq = first_missed(member);
+    } else if (health_causes[problem_causes[told->problem]].state == HEALTH_FAILED) {
+        verdict_set(out, problem_causes[told->problem], "%s", told->why);
+        out->since_ms = told->since_ms;
     }
     return out->cause != CAUSE_NONE;
 }
 
-/* What a member last reported says nothing once it is overdue. */
-static bool find_silence(const struct health *health, const struct member_status *told,
-                         struct health_verdict *out)
+/* A report after a single missed rekey is newer evidence: if the member lacks the keys, the answer makes it
+ * register, and it reports any failure to do so. */
+static bool find_missing_keys(const struct health_terms *terms, const struct health_evidence *evidence,
+                              uint64_t heard_ms, struct health_verdict *out)
 {
-    unsigned long long age_s = seconds_between(out->evidence_ms, health->now_ms);
-    if (told->interval_s == 0 || age_s <= MISSED_INTERVALS * (uint64_t)told->interval_s)
-        return false;
-    verdict_set(out, CAUSE_NO_REPORT, "no report for %llu s; one is due every %u s%s", age_s,
-                told->interval_s,
-                health->server.has_quorum ? "" : ", but reports are not recorded without a quorum");
-    out->since_ms = out->evidence_ms;
-    return true;
+    const struct member_record *member = evidence->member;
+    bool has_reported_since =
+        member->missed_in_row == 1 && evidence->missed_done_ms != 0 && heard_ms > evidence->missed_done_ms;
+    if (member->seq_base < terms->seq) {
+        verdict_set(out, CAUSE_MISSED_RESET, "it did not fetch the new keys when the group was reset");
+        out->since_ms = terms->since_ms;
+    } else if (member->missed_in_row > 0 && !has_reported_since) {
+        verdict_set(out, CAUSE_SILENT, "did not acknowledge %u rekey%s", member->missed_in_row,
+                    member->missed_in_row == 1 ? "" : "s in a row");
+        out->since_ms = evidence->missed_ms;
+    }
+    return out->cause != CAUSE_NONE;
 }
 
-static void judge_report(const struct member_status *told, struct health_verdict *out)
+/* Returns the seconds between a member's reports if the next is overdue, and otherwise 0. An agent that has sent
+ * none yet is given the default interval. */
+static unsigned overdue_interval_s(const struct health *health, const struct health_evidence *evidence,
+                                   uint64_t evidence_ms)
 {
-    if (told->datapath == REPORT_DATAPATH_OPEN || told->mode == GROUP_MODE_RECEIVE_ONLY) {
-        verdict_set(out, CAUSE_CLEARTEXT, "%s, so its traffic is not encrypted",
-                    told->datapath == REPORT_DATAPATH_OPEN ? "it has no policy and fails open"
-                                                           : "it is in receive-only mode");
+    unsigned interval_s = evidence->report != NULL                       ? evidence->report->interval_s
+                          : evidence->member->peer_level >= PEER_REPORTS ? REPORT_INTERVAL_S
+                                                                         : 0;
+    return seconds_between(evidence_ms, health->now_ms) > MISSED_INTERVALS * (uint64_t)interval_s ? interval_s
+                                                                                                  : 0;
+}
+
+static void judge_overdue(const struct health *health, unsigned interval_s, struct health_verdict *out)
+{
+    verdict_set(out, CAUSE_NO_REPORT, "no report for %llu s; one is due every %u s%s",
+                (unsigned long long)seconds_between(out->evidence_ms, health->now_ms), interval_s,
+                health->server.has_quorum ? "" : ", but reports are not recorded without a quorum");
+    out->since_ms = out->evidence_ms;
+}
+
+static void judge_report(const struct health_terms *terms, const struct member_status *told,
+                         struct health_verdict *out)
+{
+    static const char *const modes[] = {
+        [GROUP_MODE_PASSIVE] = "it is in passive mode, so it accepts unencrypted traffic",
+        [GROUP_MODE_RECEIVE_ONLY] = "it is in receive-only mode, so its traffic is not encrypted"};
+    const bool is_rollout = terms->mode != GROUP_MODE_ENCRYPT;
+    if (told->datapath == REPORT_DATAPATH_OPEN) {
+        verdict_set(out, CAUSE_CLEARTEXT, "it has no policy and fails open, so its traffic is not encrypted");
+    } else if (told->mode == GROUP_MODE_RECEIVE_ONLY && !is_rollout) {
+        verdict_set(out, CAUSE_CLEARTEXT, "%s", modes[told->mode]);
     } else if (told->why[0] != '\0') {
         verdict_set(out, problem_causes[told->problem], "%s", told->why);
         out->since_ms = told->since_ms;
-    } else if (told->mode == GROUP_MODE_PASSIVE) {
-        verdict_set(out, CAUSE_PASSIVE, "it is in passive mode, so it accepts unencrypted traffic");
+    } else if (told->mode == GROUP_MODE_PASSIVE && !is_rollout) {
+        verdict_set(out, CAUSE_PASSIVE, "%s", modes[told->mode]);
     } else if (told->clock_known && told->clock_ahead_s != 0) {
         verdict_set(out, CAUSE_CLOCK, "%lld min %s", llabs(told->clock_ahead_s) / 60,
                     told->clock_ahead_s < 0 ? "behind" : "ahead");
-    } else if (told->interval_s != 0) {
+    } else if (told->datapath == REPORT_DATAPATH_NONE) {
+        verdict_set(out, CAUSE_NO_DATAPATH, "its backend is none, so it protects no traffic");
+    } else if (told->mode != GROUP_MODE_ENCRYPT) {
+        verdict_set(out, CAUSE_ROLLOUT, "%s", modes[told->mode]);
+    } else if (told->interval_s != 0 && told->datapath == REPORT_DATAPATH_WORKS) {
         verdict_set(out, CAUSE_NONE, "it reports no problem");
     } else {
         verdict_set(out, CAUSE_NONE, "registered; periodic reports require gm-agent and cluster level 3");
@@ -136,34 +173,60 @@ void health_add_server_list_warnings(struct health *health, const char *group)
     memset(health->known, 0, sizeof(health->known));
 }
 
-void health_judge_member(struct health *health, const struct member_record *member,
-                         const struct member_status *told, struct health_verdict *out)
+void health_judge_member(struct health *health, const struct health_terms *terms,
+                         const struct health_evidence *evidence, struct health_verdict *out)
 {
     static const struct member_status nothing;
-    told = told != NULL ? told : &nothing;
+    const struct member_record *member = evidence->member;
+    const struct member_status *told = evidence->report != NULL ? evidence->report : &nothing;
     uint64_t heard_ms = told->interval_s != 0 ? api_key_time_ms(told->heard_ms) : 0;
     const struct health_verdict *attempt = take_attempt(health, member, heard_ms);
     *out = (struct health_verdict){.cause = CAUSE_NONE,
                                    .evidence_ms = heard_ms != 0 ? heard_ms : member->last_ms};
+    const unsigned overdue_s = overdue_interval_s(health, evidence, out->evidence_ms);
     /* A later report or registration, possibly at another server, ends the failure. But a registration is
-     * committed even if its last reply is lost. */
+     * committed even if its last reply is lost. What a member has reported says nothing once it is overdue. */
     if (attempt != NULL && attempt->evidence_ms > heard_ms &&
         (attempt->evidence_ms > member->last_ms || attempt->cause == CAUSE_REPLY_LOST))
         *out = *attempt;
-    else if (!find_silence(health, told, out) && !find_failure(member, told, out))
-        judge_report(told, out);
+    else if (overdue_s != 0 && !find_missing_keys(terms, evidence, heard_ms, out))
+        judge_overdue(health, overdue_s, out);
+    else if (overdue_s == 0 && !find_reported_failure(member, told, out) &&
+             !find_missing_keys(terms, evidence, heard_ms, out))
+        judge_report(terms, told, out);
     judge_server_list(health, member, told, out);
+    out->contact_ms = MAX(MAX(heard_ms, member->last_ms), evidence->acked_ms);
 }
 
-void health_judge_absent(struct health *health, const struct addr *address, uint64_t left_ms,
-                         struct health_verdict *out)
+/* A router that is not a member is best described by its failed attempts to become one. */
+static bool find_attempt(struct health *health, const struct addr *address, struct health_verdict *out)
 {
     struct health_attempt *attempt = attempts_find(health, address);
-    *out = (struct health_verdict){.since_ms = left_ms, .evidence_ms = left_ms};
-    if (attempt == NULL) {
-        verdict_set(out, CAUSE_ABSENT, "it was dropped from the group and has not registered again");
-        return;
-    }
+    if (attempt == NULL)
+        return false;
     attempt->attributed = true;
     *out = attempt->verdict;
+    return true;
+}
+
+void health_judge_absent(struct health *health, const struct absence_record *absence,
+                         struct health_verdict *out)
+{
+    const uint64_t left_ms = absence->registration.left_ms;
+    *out = (struct health_verdict){.since_ms = left_ms, .evidence_ms = left_ms};
+    if (!find_attempt(health, &absence->registration.addr, out))
+        verdict_set(out, absence->is_anonymous ? CAUSE_DEPARTED : CAUSE_ABSENT,
+                    "it was dropped from the group and has not registered again");
+}
+
+void health_judge_unconnected(struct health *health, const struct addr *address, enum unconnected why,
+                              struct health_verdict *out)
+{
+    static const char *const reasons[] = {[UNCONNECTED_NOT_ENROLLED] = "it has not enrolled",
+                                          [UNCONNECTED_NOT_REGISTERED] = "it has not registered",
+                                          [UNCONNECTED_BARRED] = "an operator has removed it from its group"};
+    *out = (struct health_verdict){.evidence_ms = health->now_ms};
+    if (!find_attempt(health, address, out))
+        verdict_set(out, why == UNCONNECTED_BARRED ? CAUSE_ACCESS_WITHDRAWN : CAUSE_NEVER_CONNECTED, "%s",
+                    reasons[why]);
 }

@@ -5,7 +5,9 @@
 
 enum { NETWORK_BITS_MIN = 8 };
 
-static const char *const states[HEALTH_STATE_COUNT] = {"healthy", "unknown", "degraded", "failed"};
+/* The values of the state metrics. Neither a cluster nor a server can be inactive. */
+static const int gauges[HEALTH_STATE_COUNT] = {
+    [HEALTH_UNKNOWN] = 1, [HEALTH_DEGRADED] = 2, [HEALTH_FAILED] = 3};
 static const char *const scopes[] = {"server", "group", "registration", "member"};
 
 static enum health_state worst_state(const struct health *health)
@@ -15,7 +17,7 @@ static enum health_state worst_state(const struct health *health)
         for (size_t cause = 0; cause < CAUSE_NONE; cause++)
             if (health->groups[i].problems[cause].count > 0 && health_causes[cause].state > worst)
                 worst = health_causes[cause].state;
-    return worst;
+    return worst != HEALTH_INACTIVE ? worst : HEALTH_HEALTHY;
 }
 
 static json_t *network_json(const struct health_problem *problem)
@@ -34,9 +36,9 @@ static json_t *network_json(const struct health_problem *problem)
 json_t *health_verdict_json(const struct health *health, const struct health_verdict *verdict)
 {
     const struct cause_info *info = &health_causes[verdict->cause];
-    return json_pack("{s:s, s:s?, s:s?, s:s?, s:o, s:I}", "state", states[verdict->state], "cause",
-                     info->name, "summary", info->summary, "remedy", info->remedy, "reason",
-                     view_text(verdict->reason), "evidence_age_s",
+    return json_pack("{s:s, s:s?, s:s?, s:s?, s:o, s:o, s:I}", "state", health_state_name(verdict->state),
+                     "cause", info->name, "summary", info->summary, "remedy", info->remedy, "reason",
+                     view_text(verdict->reason), "since", view_time(verdict->since_ms), "evidence_age_s",
                      (json_int_t)seconds_between(verdict->evidence_ms, health->now_ms));
 }
 
@@ -44,34 +46,65 @@ static json_t *problem_json(const struct health *health, const struct health_gro
 {
     const struct cause_info *info = &health_causes[cause];
     const struct health_problem *problem = &group->problems[cause];
-    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s?, s:I, s:o, s:I, s:o, s:O}", "state", states[info->state],
-                     "cause", info->name, "scope", scopes[info->scope], "summary", info->summary, "remedy",
-                     info->remedy, "group", group != health->groups ? group->name : NULL, "count",
-                     (json_int_t)problem->count, "since", view_time(problem->since_ms), "evidence_age_s",
+    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s?, s:I, s:o, s:I, s:o, s:O}", "state",
+                     health_state_name(info->state), "cause", info->name, "scope", scopes[info->scope],
+                     "summary", info->summary, "remedy", info->remedy, "group",
+                     group != health->groups ? group->name : NULL, "count", (json_int_t)problem->count,
+                     "since", view_time(problem->since_ms), "evidence_age_s",
                      (json_int_t)seconds_between(problem->evidence_ms, health->now_ms), "network",
                      network_json(problem), "examples", problem->examples);
 }
 
+static json_t *states_json(const uint32_t counts[HEALTH_STATE_COUNT])
+{
+    return json_pack("{s:I, s:I, s:I, s:I, s:I}", "healthy", (json_int_t)counts[HEALTH_HEALTHY], "inactive",
+                     (json_int_t)counts[HEALTH_INACTIVE], "unknown", (json_int_t)counts[HEALTH_UNKNOWN],
+                     "degraded", (json_int_t)counts[HEALTH_DEGRADED], "failed",
+                     (json_int_t)counts[HEALTH_FAILED]);
+}
+
+json_t *health_counts_json(const struct health_counts *counts)
+{
+    json_int_t total = 0;
+    for (size_t state = 0; state < HEALTH_STATE_COUNT; state++)
+        total += counts->states[state];
+    json_t *json = json_pack("{s:I, s:I, s:I}", "total", total, "attention", (json_int_t)counts->attention,
+                             "never_connected", (json_int_t)counts->never_connected);
+    if (json_object_update_new(json, states_json(counts->states)) == 0)
+        return json;
+    json_decref(json);
+    return NULL;
+}
+
+/* Lists the problems with states from worst down to best. */
+static json_t *problems_json(const struct health *health, enum health_state worst, enum health_state best)
+{
+    json_t *problems = json_array();
+    for (enum health_state state = worst; state >= best; state--)
+        for (size_t cause = 0; cause < CAUSE_NONE; cause++)
+            for (size_t i = 0; i <= health->group_count; i++)
+                if (health_causes[cause].state == state && health->groups[i].problems[cause].count > 0)
+                    problems = view_append(problems, problem_json(health, &health->groups[i], cause));
+    return problems;
+}
+
 static json_t *group_json(const struct health_group *group)
 {
-    const uint32_t *members = group->members;
-    return json_pack(
-        "{s:s, s:I, s:I, s:{s:I, s:I, s:I, s:I}}", "name", group->name, "tek_remaining_s",
-        (json_int_t)group->tek_remaining_s, "kek_remaining_s", (json_int_t)group->kek_remaining_s, "members",
-        "healthy", (json_int_t)members[HEALTH_HEALTHY], "unknown", (json_int_t)members[HEALTH_UNKNOWN],
-        "degraded", (json_int_t)members[HEALTH_DEGRADED], "failed", (json_int_t)members[HEALTH_FAILED]);
+    return json_pack("{s:s, s:I, s:I, s:o}", "name", group->name, "tek_remaining_s",
+                     (json_int_t)group->tek_remaining_s, "kek_remaining_s",
+                     (json_int_t)group->kek_remaining_s, "members", states_json(group->members));
 }
 
 static json_t *servers_json(const struct health *health)
 {
     json_t *list = json_array();
     for (const struct health_server *s = health->servers; s < health->servers + health->server_count; s++)
-        list =
-            view_append(list, json_pack("{s:s, s:o, s:b, s:s, s:s?, s:o, s:I}", "name", s->name, "node_id",
-                                        view_hex(s->id, NODE_ID_LEN, ""), "self", s->self, "state",
-                                        states[s->worst.state], "cause", health_causes[s->worst.cause].name,
-                                        "reason", view_text(s->worst.reason), "evidence_age_s",
-                                        (json_int_t)seconds_between(s->worst.evidence_ms, health->now_ms)));
+        list = view_append(
+            list, json_pack("{s:s, s:o, s:b, s:s, s:s?, s:o, s:I}", "name", s->name, "node_id",
+                            view_hex(s->id, NODE_ID_LEN, ""), "self", s->self, "state",
+                            health_state_name(s->worst.state), "cause", health_causes[s->worst.cause].name,
+                            "reason", view_text(s->worst.reason), "evidence_age_s",
+                            (json_int_t)seconds_between(s->worst.evidence_ms, health->now_ms)));
     return list;
 }
 
@@ -79,22 +112,20 @@ json_t *health_report_json(const struct health *health)
 {
     if (health->out_of_memory)
         return NULL;
-    json_t *problems = json_array(), *groups = json_array();
-    for (enum health_state state = HEALTH_FAILED; state != HEALTH_HEALTHY; state--)
-        for (size_t cause = 0; cause < CAUSE_NONE; cause++)
-            for (size_t i = 0; i <= health->group_count; i++)
-                if (health_causes[cause].state == state && health->groups[i].problems[cause].count > 0)
-                    problems = view_append(problems, problem_json(health, &health->groups[i], cause));
+    json_t *groups = json_array();
     for (size_t i = 1; i <= health->group_count; i++)
         groups = view_append(groups, group_json(&health->groups[i]));
     json_int_t servers = health->cluster.node_count > 0 ? (json_int_t)health->cluster.node_count : 1;
     json_int_t reachable =
         health->server.removed ? 1 : servers - health->groups[0].problems[CAUSE_PEER_UNREACHABLE].count;
-    return json_pack("{s:s, s:o, s:{s:I, s:I, s:b, s:o}, s:o, s:o, s:O, s:I}", "state",
-                     states[worst_state(health)], "now", view_time(health->now_ms), "servers", "count",
-                     servers, "reachable", reachable, "quorum", health->server.has_quorum, "list",
-                     servers_json(health), "groups", groups, "problems", problems, "warnings",
-                     health->warnings, "omitted", (json_int_t)health->observations.omitted);
+    return json_pack("{s:s, s:o, s:{s:I, s:I, s:b, s:o}, s:o, s:o, s:o, s:o, s:O, s:I}", "state",
+                     health_state_name(worst_state(health)), "now", view_time(health->now_ms), "servers",
+                     "count", servers, "reachable", reachable, "quorum", health->server.has_quorum, "list",
+                     servers_json(health), "groups", groups, "branches",
+                     health_counts_json(&health->branches), "problems",
+                     problems_json(health, HEALTH_FAILED, HEALTH_UNKNOWN), "inactive",
+                     problems_json(health, HEALTH_INACTIVE, HEALTH_INACTIVE), "warnings", health->warnings,
+                     "omitted", (json_int_t)health->observations.omitted);
 }
 
 json_t *health_troubles_json(const struct health *health)
@@ -102,7 +133,8 @@ json_t *health_troubles_json(const struct health *health)
     json_t *troubles = health->out_of_memory ? NULL : json_array();
     for (size_t cause = 0; cause < CAUSE_NONE; cause++) {
         const struct health_problem *problem = &health->groups[health->group_count].problems[cause];
-        if (problem->count > 0 && health_causes[cause].scope != SCOPE_GROUP)
+        if (problem->count > 0 && health_causes[cause].scope != SCOPE_GROUP &&
+            health_causes[cause].state != HEALTH_INACTIVE)
             troubles = view_append(troubles,
                                    json_pack("{s:s, s:I, s:o, s:o, s:O}", "trouble",
                                              health_causes[cause].name, "members", (json_int_t)problem->count,
@@ -123,34 +155,38 @@ static void put_servers(const struct health *health, FILE *out)
     put_header(out, "quorate_server_health_state",
                "Health of each key server: 0 healthy, 1 unknown, 2 degraded, 3 failed.");
     for (s = first; s < end; s++)
-        fprintf(out, "quorate_server_health_state{server=\"%s\"} %d\n", s->name, (int)s->worst.state);
+        fprintf(out, "quorate_server_health_state{server=\"%s\"} %d\n", s->name, gauges[s->worst.state]);
     put_header(out, "quorate_server_problems", "Causes that affect each key server.");
     for (s = first; s < end; s++)
         for (size_t cause = 0; cause < CAUSE_NONE; cause++)
             if (s->has_cause[cause])
                 fprintf(out, "quorate_server_problems{server=\"%s\",cause=\"%s\",state=\"%s\"} 1\n", s->name,
-                        health_causes[cause].name, states[health_causes[cause].state]);
+                        health_causes[cause].name, health_state_name(health_causes[cause].state));
 }
 
 bool health_put_metrics(const struct health *health, FILE *out)
 {
     const struct health_group *first = health->groups + 1, *end = first + health->group_count, *g;
     put_header(out, "quorate_health_state", "Overall health: 0 healthy, 1 unknown, 2 degraded, 3 failed.");
-    fprintf(out, "quorate_health_state %d\n", (int)worst_state(health));
+    fprintf(out, "quorate_health_state %d\n", gauges[worst_state(health)]);
     put_header(out, "quorate_health_problems", "Servers, groups or members that are affected by a cause.");
     for (g = health->groups; g < end; g++)
         for (const struct cause_info *info = health_causes; info->name != NULL; info++)
-            if (g->problems[info - health_causes].count > 0)
+            if (g->problems[info - health_causes].count > 0 && info->state != HEALTH_INACTIVE)
                 fprintf(out,
                         "quorate_health_problems{cause=\"%s\",scope=\"%s\",state=\"%s\",group=\"%s\"} %u\n",
-                        info->name, scopes[info->scope], states[info->state], g->name,
+                        info->name, scopes[info->scope], health_state_name(info->state), g->name,
                         g->problems[info - health_causes].count);
     put_servers(health, out);
     put_header(out, "quorate_health_members", "Members by health state.");
     for (g = first; g < end; g++)
         for (size_t state = 0; state < HEALTH_STATE_COUNT; state++)
-            fprintf(out, "quorate_health_members{group=\"%s\",state=\"%s\"} %u\n", g->name, states[state],
-                    g->members[state]);
+            fprintf(out, "quorate_health_members{group=\"%s\",state=\"%s\"} %u\n", g->name,
+                    health_state_name(state), g->members[state]);
+    put_header(out, "quorate_branches", "Routers in the branch list, by health state.");
+    for (size_t state = 0; state < HEALTH_STATE_COUNT; state++)
+        fprintf(out, "quorate_branches{state=\"%s\"} %u\n", health_state_name(state),
+                health->branches.states[state]);
     put_header(out, "quorate_key_remaining_seconds", "Time until a group's last TEK or its KEK expires.");
     for (g = first; g < end; g++)
         fprintf(out,

@@ -11,6 +11,23 @@ const struct cause_info health_causes[CAUSE_NONE + 1] = {
 #undef CAUSE
 };
 
+bool health_needs_attention(enum health_state state, enum health_cause cause)
+{
+    return state > HEALTH_INACTIVE && cause != CAUSE_NONE;
+}
+
+unsigned health_rank(enum health_state state, enum health_cause cause)
+{
+    return 2 * (unsigned)state + (cause != CAUSE_NONE);
+}
+
+const char *health_state_name(enum health_state state)
+{
+    static const char *const names[HEALTH_STATE_COUNT] = {"healthy", "inactive", "unknown", "degraded",
+                                                          "failed"};
+    return names[state];
+}
+
 const char *health_cause_name(enum health_cause cause)
 {
     return health_causes[cause].name;
@@ -63,22 +80,47 @@ void health_tally(struct health *health, struct health_group *group, const struc
             json_array_append_new(problem->examples, example_json(subject, verdict)) != 0;
 }
 
-void health_add_member(struct health *health, const struct health_subject *subject,
+static bool is_reported(const struct health *health, const struct addr *address)
+{
+    return health->only.family == 0 || addr_equal(&health->only, address);
+}
+
+void health_add_member(struct health *health, size_t group, const struct health_subject *subject,
                        const struct health_verdict *verdict)
 {
-    struct health_group *group = &health->groups[health->group_count];
-    if (health->only.family != 0 && !addr_equal(&health->only, &subject->address))
+    if (!is_reported(health, &subject->address))
         return;
-    group->members[verdict->state]++;
+    health->groups[1 + group].members[verdict->state]++;
     if (verdict->cause != CAUSE_NONE)
-        health_tally(health, group, subject, verdict);
+        health_tally(health, &health->groups[1 + group], subject, verdict);
+}
+
+void health_add_unconnected(struct health *health, const struct health_subject *subject,
+                            const struct health_verdict *verdict)
+{
+    if (is_reported(health, &subject->address))
+        health_tally(health, &health->groups[0], subject, verdict);
+}
+
+void health_counts_add(struct health_counts *counts, enum health_state state, enum health_cause cause)
+{
+    counts->states[state]++;
+    counts->attention += health_needs_attention(state, cause);
+    counts->never_connected += cause == CAUSE_NEVER_CONNECTED;
+}
+
+void health_count_branch(struct health *health, const struct addr *address, enum health_state state,
+                         enum health_cause cause)
+{
+    if (is_reported(health, address))
+        health_counts_add(&health->branches, state, cause);
 }
 
 void health_add_listed(struct health *health, const struct health_subject *subject, const char *anchor)
 {
     char name[ID_TEXT_MAX];
     struct health_verdict verdict = {.evidence_ms = health->now_ms};
-    if (health->only.family != 0 && !addr_equal(&health->only, &subject->address))
+    if (!is_reported(health, &subject->address))
         return;
     verdict_set(&verdict, CAUSE_LISTED_CERTIFICATE,
                 "a CRL of trust anchor %s lists %s, but another CA key signed it", anchor,

@@ -92,8 +92,10 @@ static bool has_identity(const struct affected *affected, const struct ks_claim 
     return identity_alike(&affected->identity, &alias);
 }
 
-static bool covers(const struct affected *affected, const struct ks_claim *claim)
+bool affected_covers(const struct affected *affected, const struct ks_claim *claim)
 {
+    if (affected->everyone)
+        return true;
     if (claim->proof != PROOF_PSK &&
         (affected->certificates || (claim->mark != 0 && claim->mark == affected->mark)))
         return true;
@@ -138,14 +140,14 @@ void affected_visit(struct affected *affected, const struct ks_group *group, boo
     /* Former members come first, so that the caller can still see whether their identity is registered. */
     for (size_t at = 0; (holder.former = map_next(&group->former, &at)) != NULL;) {
         holder.claim = ks_claim_of_holder(&holder.former->record);
-        if (everyone || covers(affected, &holder.claim))
+        if (everyone || affected_covers(affected, &holder.claim))
             visit(context, &holder);
     }
     if (!full_scan && group->members.count > 0)
         visit_hosts(affected, group, visit, context);
     for (size_t at = 0; full_scan && (holder.member = map_next(&group->members, &at)) != NULL;) {
         holder.claim = ks_claim_of(&holder.member->record);
-        if (everyone || covers(affected, &holder.claim))
+        if (everyone || affected_covers(affected, &holder.claim))
             visit(context, &holder);
     }
 }

@@ -40,5 +40,7 @@ typedef void (*holder_fn)(void *context, const struct holder *holder);
 /* Visits each affected member and former member of the group once; all of them if everyone is true. */
 void affected_visit(struct affected *affected, const struct ks_group *group, bool everyone, holder_fn visit,
                     void *context);
+/* Whether the change may affect this peer. Valid only after affected_visit, which sorts the addresses. */
+bool affected_covers(const struct affected *affected, const struct ks_claim *claim);
 
 #endif

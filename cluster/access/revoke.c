@@ -7,6 +7,8 @@
 #include "cluster/keys/apply.h"
 #include "cluster/keys/holders.h"
 #include "cluster/keys/timeline.h"
+#include "cluster/state/ks_absence.h"
+#include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_psk.h"
 
 /* ---- Reporting changes ---- */
@@ -132,6 +134,22 @@ static void list_evicted(struct enforcement *e, const struct holder *holder)
     result->evicted_count++;
 }
 
+/* A branch that loses its credential is still expected in its groups, until it is removed or barred. */
+static bool stays_expected(const struct enforcement *e, const struct ks_claim *claim, enum denial denial)
+{
+    const struct ks_state *state = e->a->state;
+    const uint32_t group_id = e->group->record.id;
+    struct branch_record branch;
+    struct identity name;
+    if (denial == DENIAL_BARRED)
+        return false;
+    bool is_listed = ks_branch_of(state, claim, &branch) && branch_has_group(&branch, group_id);
+    for (size_t at = 0;
+         !is_listed && claim->cert != NULL && x509_names_next(&claim->cert->names, &at, &name);)
+        is_listed = ks_branch_find(state, &name, &branch) && branch_has_group(&branch, group_id);
+    return is_listed;
+}
+
 static void evict(struct enforcement *e, const struct holder *holder, enum denial denial)
 {
     list_evicted(e, holder);
@@ -145,6 +163,8 @@ static void evict(struct enforcement *e, const struct holder *holder, enum denia
     /* A member that has not registered since the last reset holds only keys that this reset deletes. */
     e->exposed |= timeline_holds_kek(e->group, &holder->member->record);
     holder->member->denial = denial;
+    if (stays_expected(e, &holder->claim, denial))
+        ks_absence_add(e->a, e->group, holder->member);
     holders_drop_member(e->a, e->group, &holder->member->record.identity);
 }
 
@@ -176,6 +196,22 @@ static void enforce_holder(void *context, const struct holder *holder)
         update_key(e, holder);
 }
 
+/* A router that has lost its access is no longer missed. */
+static void enforce_absences(struct enforcement *e)
+{
+    struct absence_record *absence;
+    for (size_t at = 0; (absence = map_next(&e->group->absent, &at)) != NULL;) {
+        const struct ks_claim claim = ks_claim_of_holder(&absence->registration);
+        if (!e->group->pending.everyone && !affected_covers(&e->a->changes->affected, &claim))
+            continue;
+        enum denial denial = access_decide(&e->view, &claim, ACCESS_HOLD);
+        if (denial != DENIAL_NONE && !stays_expected(e, &claim, denial))
+            ks_absence_end(e->a, e->group, claim.identity);
+        else if (e->a->changes->keys)
+            ks_absence_set_key(e->a, e->group, absence, access_key_after(&e->view, &claim));
+    }
+}
+
 /* The member list and bars of policy_group decide. It differs from group only for a removed group. */
 static void enforce_group(struct ks_apply *a, struct ks_group *group, const struct ks_group *policy_group,
                           struct eviction_counts *counts)
@@ -184,6 +220,7 @@ static void enforce_group(struct ks_apply *a, struct ks_group *group, const stru
         .a = a, .group = group, .view = access_view_of(a->state, policy_group), .counts = counts};
     bool withdrawal = group->pending.withdrawal;
     affected_visit(&a->changes->affected, group, group->pending.everyone, enforce_holder, &e);
+    enforce_absences(&e);
     group->pending.everyone = group->pending.withdrawal = false;
     if (withdrawal)
         holders_note_withdrawal(a, group);

@@ -13,6 +13,7 @@
 #include "cluster/keys/holders.h"
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/tek_limit.h"
+#include "cluster/state/ks_absence.h"
 
 /* Checks that the policy offered in GROUPKEY-PULL message 2 is still usable. A rekey that was committed since
  * then reaches the member only if it is still being sent. */
@@ -34,6 +35,7 @@ static err_t add_member(struct ks_apply *a, struct ks_group *group, const struct
 {
     struct member_record record = {.group_id = group->record.id, .first_ms = first_ms, .identity = *identity};
     a->result->created = true;
+    ks_absence_end(a, group, identity);
     return member_index_insert(group, &record, out);
 }
 

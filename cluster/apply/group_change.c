@@ -9,6 +9,7 @@
 #include "cluster/keys/holders.h"
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/tek_limit.h"
+#include "cluster/state/ks_absence.h"
 #include "cluster/state/ks_departure.h"
 #include "cluster/state/ks_report_time.h"
 #include "cluster/state/ks_signing.h"
@@ -96,6 +97,7 @@ void group_change_clear_members(struct ks_apply *a, struct ks_group *group)
 void group_change_discard(struct ks_apply *a, struct ks_group *group)
 {
     group_change_clear_members(a, group);
+    ks_absence_clear(a, group);
     for (uint32_t age = 0; age <= REKEY_HISTORY_MAX && age <= group->record.seq; age++) {
         struct row_key key = rekey_row_key(group->record.id, group->record.seq - age);
         ks_write_delete(a, TABLE_REKEY, key);

@@ -9,6 +9,7 @@
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/tek_limit.h"
 #include "cluster/keys/timing.h"
+#include "cluster/state/ks_absence.h"
 #include "cluster/state/ks_operation.h"
 
 static void open_history_row(const struct ks_apply *a, struct ks_group *group, const struct cmd_rekey *c)
@@ -55,6 +56,7 @@ static void end_push(struct ks_apply *a, struct ks_group *group, uint32_t retran
     ks_write_delete(a, TABLE_PUSH, rekey_row_key(group->record.id, rekey->seq));
     close_history_row(a, rekey);
     ks_operation_delivered(a, group);
+    ks_absence_prune(a, group);
 }
 
 void apply_push_abandon(struct ks_apply *a, struct ks_group *group)
@@ -121,10 +123,12 @@ static bool awaits_count(const struct ks_apply *a, const struct ks_group *group,
 static void count_member(struct ks_apply *a, struct ks_group *group, struct ks_member *member, bool silent)
 {
     bool holds_kek = timeline_holds_kek(group, &member->record);
-    if (holds_kek ? count_response(group, member, silent, a->now_ms) : is_unreachable(group, member))
+    if (holds_kek ? count_response(group, member, silent, a->now_ms) : is_unreachable(group, member)) {
+        ks_absence_add(a, group, member);
         holders_drop_member(a, group, &member->record.identity);
-    else if (holds_kek)
+    } else if (holds_kek) {
         ks_write_member(a, group, member);
+    }
 }
 
 static int compare_keys(const void *a, const void *b)

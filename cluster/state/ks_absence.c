@@ -82,7 +82,6 @@ void ks_absence_add(struct ks_apply *a, struct ks_group *group, const struct ks_
         return;
     const struct member_record *m = &member->record;
     const struct ks_claim claim = ks_claim_of(m);
-    /* Its pre-shared key is left out. Any key for its address lets it return, so any keeps the entry. */
     struct absence_record record = {.is_anonymous = is_anonymous(a->state, group, &claim),
                                     .contact_ms = last_contact_ms(a, member),
                                     .registration = {.group_id = group->record.id,
@@ -93,6 +92,7 @@ void ks_absence_add(struct ks_apply *a, struct ks_group *group, const struct ks_
                                                      .path = claim.cert->until_s != 0 ? claim.cert : NULL,
                                                      .proof = m->proof,
                                                      .protocol = m->protocol,
+                                                     .key = m->key,
                                                      .addr = m->endpoint.addr,
                                                      .identity = ks_member_copy_identity(&m->identity)}};
     if (member->report != NULL) {
@@ -104,6 +104,15 @@ void ks_absence_add(struct ks_apply *a, struct ks_group *group, const struct ks_
         ks_write_absence(a, &record);
     else if (err == E_NO_MEMORY)
         a->fatal = E_NO_MEMORY;
+}
+
+void ks_absence_set_key(const struct ks_apply *a, struct ks_group *group, struct absence_record *record,
+                        struct key_ref key)
+{
+    group->absent_sum -= checksum_of(record);
+    record->registration.key = key;
+    group->absent_sum += checksum_of(record);
+    ks_write_absence(a, record);
 }
 
 void ks_absence_clear(const struct ks_apply *a, struct ks_group *group)

@@ -126,15 +126,19 @@ static void parse_many(struct op *op, struct call *call)
     }
     if (!parse_common(op, call, count))
         return;
+    r->count = 0;
     for (size_t i = 0; i < count; i++) {
-        const char *error = branch_input_read(&r->inputs[i], json_array_get(list, i));
-        r->inputs[i].index = i;
+        if (branch_input_is_read_only(json_array_get(list, i))) /* The whole list can be written back. */
+            continue;
+        struct branch_input *input = &r->inputs[r->count++];
+        const char *error = branch_input_read(input, json_array_get(list, i));
+        input->index = i;
         if (error != NULL)
-            reject(op, &r->inputs[i], json_string(error));
+            reject(op, input, json_string(error));
     }
-    qsort(r->inputs, count, sizeof(*r->inputs), by_identity);
+    qsort(r->inputs, r->count, sizeof(*r->inputs), by_identity);
     char text[ID_TEXT_MAX];
-    for (size_t i = 1; i < count; i++)
+    for (size_t i = 1; i < r->count; i++)
         if (r->inputs[i].identity.len != 0 &&
             identity_alike(&r->inputs[i - 1].identity, &r->inputs[i].identity))
             reject(op, &r->inputs[i],
@@ -286,6 +290,20 @@ static bool find_enrolled(const struct ks_state *state, const struct branch_reco
     return true;
 }
 
+/* Whether the branch has the groups that the list shows for a router that only the policy admits. */
+static bool has_policy_groups(const struct ks_state *state, const struct branch_record *branch)
+{
+    for (size_t i = 0; i < state->group_count; i++) {
+        const struct ks_group *group = state->groups[i];
+        const struct row_key key = member_row_key(group->record.id, &branch->identity);
+        bool is_listed = ks_group_member(group, &branch->identity) != NULL ||
+                         map_find(&group->absent, row_key_bytes(&key)) != NULL;
+        if (is_listed != branch_has_group(branch, group->record.id))
+            return false;
+    }
+    return true;
+}
+
 /* current is the branch as the list shows it, or NULL. An enrolled router can still be created. */
 static bool meets_preconditions(struct op *op, const struct branch_record *current, bool has_row)
 {
@@ -367,6 +385,8 @@ static err_t evaluate(struct op *op, const struct branch_input *input)
         return E_OK;
     err_t err = input->secret.len != 0 ? seal_secret(op, input->secret, &edit) : E_OK;
     bool listed = exists || find_enrolled(state, &edit.branch, &old);
+    if (!listed && input->is_policy_entry && has_policy_groups(state, &edit.branch))
+        return err; /* Writing back its entry must not provision it. */
     /* Writing back the entry of an enrolled router must not fix its groups, but adding it as a branch does. */
     bool overwrites = exists || (listed && input->is_enrolled_entry);
     bool is_same = overwrites && is_unchanged(&old, &edit), in_effect = is_same && !edit.readmit;

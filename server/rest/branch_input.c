@@ -73,11 +73,27 @@ static bool is_name_list(const json_t *list)
     return json_is_array(list) && json_array_size(list) <= GROUP_MAX;
 }
 
+static bool is_policy_entry(const json_t *json)
+{
+    const char *origin = json_string_value(json_object_get(json_object_get(json, "status"), "origin"));
+    return origin != NULL && strcmp(origin, "policy") == 0 && json_object_get(json, "secret") == NULL &&
+           json_string_length(json_object_get(json, "site")) == 0 &&
+           json_object_size(json_object_get(json, "labels")) == 0;
+}
+
+bool branch_input_is_read_only(const json_t *json)
+{
+    const char *text = json_string_value(json_object_get(json, "identity"));
+    struct identity identity;
+    return is_policy_entry(json) && text != NULL && !branch_identity_parse(&identity, text);
+}
+
 const char *branch_input_read(struct branch_input *out, json_t *json)
 {
-    /* status is read-only, and accepted so that a response can be sent back. */
-    static const char *const fields[] = {"identity", "credential", "groups", "site",
-                                         "labels",   "secret",     "status"};
+    /* The fields from status on are read-only, and accepted so that a response can be sent back. */
+    static const char *const fields[] = {"identity", "credential", "groups",  "site",
+                                         "labels",   "secret",     "status",  "health",
+                                         "address",  "backend",    "version", "last_contact"};
     const json_t *secret = json_object_get(json, "secret");
     size_t known = 0;
     for (size_t i = 0; i < ARRAY_LEN(fields); i++)
@@ -99,5 +115,6 @@ const char *branch_input_read(struct branch_input *out, json_t *json)
     if (secret != NULL && out->credential != BRANCH_PSK)
         return "secret: requires the credential psk";
     out->is_enrolled_entry = json_is_false(json_object_get(json_object_get(json, "status"), "provisioned"));
+    out->is_policy_entry = is_policy_entry(json);
     return read_labels(out, json_object_get(json, "labels"));
 }

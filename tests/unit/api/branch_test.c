@@ -91,6 +91,7 @@ static void every_router_is_listed_once_and_in_order(void **state)
     json_t *all = json_array(), *in_g1 = json_array();
     struct store_txn *txn = begin(*state);
     uint32_t seed = 37;
+    store_clear(txn, TABLE_MEMBER); /* branch_list_test.c covers registered routers. */
     for (int i = 0; i < ROUTER_COUNT; i++) {
         char name[64];
         int family = i / (ROUTER_COUNT / 4);

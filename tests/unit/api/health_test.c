@@ -193,7 +193,8 @@ static void a_working_member_does_not_hide_a_refused_agent_at_its_address(void *
         struct health_verdict verdict;
         struct health *health = health_open(&options, NULL);
         member.last_ms = now_ms(NULL) - registered_ago_ms;
-        health_judge_member(health, &member, &told, &verdict);
+        health_judge_member(health, &(struct health_terms){0},
+                            &(struct health_evidence){.member = &member, .report = &told}, &verdict);
         health_add_attempts(health);
         json_decref(report);
         report = health_report_json(health);

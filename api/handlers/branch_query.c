@@ -1,0 +1,302 @@
+#include "api/handlers/branch_query.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/param.h>
+
+#include "api/handlers/handlers.h"
+#include "api/view/view.h"
+#include "base/text/hex.h"
+
+enum { PAGE_DEFAULT = 100, PAGE_MAX = 1000, ATTENTION_BIT = 1 << HEALTH_STATE_COUNT };
+enum { CURSOR_MARK = '~' }; /* begins an encoded place, and no identity */
+
+/* ---- Parameters ---- */
+
+/* A form sends its empty fields too. */
+static const char *parameter(const struct call *call, const char *name)
+{
+    const char *value = request_parameter(call->request, name);
+    return value != NULL && value[0] != '\0' ? value : NULL;
+}
+
+static bool read_states(unsigned *out, const char *list)
+{
+    for (size_t len; list != NULL; list = list[len] == ',' ? list + len + 1 : NULL) {
+        len = strcspn(list, ",");
+        const struct bytes word = {(const uint8_t *)list, len};
+        enum health_state state = 0;
+        while (state < HEALTH_STATE_COUNT && !bytes_equal(word, bytes_of_text(health_state_name(state))))
+            state++;
+        if (state == HEALTH_STATE_COUNT && !bytes_equal(word, bytes_of_text("attention")))
+            return false;
+        *out |= 1U << state;
+    }
+    return true;
+}
+
+static bool read_sort(struct branch_query *query, const char *text)
+{
+    static const char *const names[SORT_COUNT] = {"identity", "site",    "state",
+                                                  "backend",  "version", "last_contact"};
+    if (text == NULL)
+        return true;
+    query->descending = text[0] == '-';
+    while (query->sort < SORT_COUNT && strcmp(text + query->descending, names[query->sort]) != 0)
+        query->sort++;
+    return query->sort < SORT_COUNT;
+}
+
+static bool read_cursor(struct branch_query *query, const char *text)
+{
+    struct identity identity;
+    if (text == NULL)
+        return true;
+    if (text[0] != CURSOR_MARK) {
+        if (query->sort != SORT_IDENTITY || !branch_identity_parse(&identity, text))
+            return false;
+        const struct row_key key = branch_row_key(&identity);
+        query->first.key = (struct bytes){memcpy(query->cursor, key.data, key.len), key.len};
+        return true;
+    }
+    size_t digits = strlen(++text);
+    if (digits % 2 != 0 || digits / 2 > sizeof(query->cursor) ||
+        !hex_read(query->cursor, (const uint8_t *)text, digits / 2))
+        return false;
+    struct reader r = reader_over((struct bytes){query->cursor, digits / 2});
+    query->first.number = read_u64(&r);
+    query->first.text = read_bytes(&r, read_u8(&r));
+    query->first.key = read_rest(&r);
+    return reader_end(&r) == E_OK && query->first.key.len != 0;
+}
+
+json_t *branch_query_cursor(const struct branch_query *query, const struct branch_place *place)
+{
+    char text[MAX(ID_TEXT_MAX, 2 * BRANCH_PLACE_MAX + 2)];
+    uint8_t encoded[BRANCH_PLACE_MAX];
+    struct identity identity = router_identity(place->router), parsed;
+    if (query->sort == SORT_IDENTITY && branch_identity_parse(&parsed, identity_format(&identity, text)) &&
+        identity_equal(&parsed, &identity))
+        return json_string(text);
+    struct writer w = writer_over(encoded, sizeof(encoded));
+    write_u64(&w, place->number);
+    write_u8(&w, (uint8_t)place->text.len);
+    write_bytes(&w, place->text);
+    write_bytes(&w, place->key);
+    text[0] = CURSOR_MARK;
+    hex_text(text + 1, encoded, w.len);
+    return json_string(text);
+}
+
+bool branch_query_read(struct branch_query *out, const struct call *call, struct reply *reply)
+{
+    static const char *const names[] = {"limit", "cursor", "group", "q", "name",
+                                        "state", "cause",  "sort",  NULL};
+    const char *cause = parameter(call, "cause");
+    *out = (struct branch_query){.text = parameter(call, "q"),
+                                 .name = request_parameter(call->request, "name"),
+                                 .group = request_parameter(call->request, "group"),
+                                 .cause = cause != NULL ? health_cause_find(cause) : CAUSE_NONE,
+                                 .limit = PAGE_DEFAULT};
+    if (handler_refuses_query(call, reply, names))
+        return false;
+    if (request_number(call->request, "limit", 1, PAGE_MAX, &out->limit) != E_OK)
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "limit: expected a number from 1 to %d", PAGE_MAX);
+    else if (!read_states(&out->states, parameter(call, "state")))
+        reply_problem(reply, PROBLEM_BAD_REQUEST,
+                      "state: expected attention, healthy, inactive, unknown, degraded or failed, or several "
+                      "of them separated by commas");
+    else if (cause != NULL && out->cause == CAUSE_NONE)
+        reply_problem(reply, PROBLEM_BAD_REQUEST,
+                      "cause: expected the name of a health cause, such as absent");
+    else if (!read_sort(out, parameter(call, "sort")))
+        reply_problem(
+            reply, PROBLEM_BAD_REQUEST,
+            "sort: expected identity, site, state, backend, version or last_contact, with a leading "
+            "- for the reverse order");
+    else if (!read_cursor(out, request_parameter(call->request, "cursor")))
+        reply_problem(reply, PROBLEM_BAD_REQUEST,
+                      "cursor: expected the value of next from the previous page");
+    return !reply->is_problem;
+}
+
+/* ---- Filters ---- */
+
+static void read_branch(const struct router *router, struct branch_record *out)
+{
+    if (router->branch.len == 0 || branch_record_decode(out, router->branch) != E_OK)
+        out->site = out->labels = (struct bytes){0};
+}
+
+static const char *address_text(const struct router *router, char out[ADDR_TEXT_MAX])
+{
+    return router->address.family != 0 ? addr_format(&router->address, out) : "";
+}
+
+static bool has_text(const struct router *router, const char *wanted)
+{
+    char text[2 * ID_TEXT_MAX + BRANCH_SITE_MAX + BRANCH_LABELS_MAX + ADDR_TEXT_MAX + 3];
+    char name[ID_TEXT_MAX], member[ID_TEXT_MAX] = "", address[ADDR_TEXT_MAX];
+    const struct identity identity = router_identity(router);
+    struct router_registration registration;
+    struct branch_record branch;
+    read_branch(router, &branch);
+    survey_read_registration(router, &registration);
+    if (registration.identity.len != 0 && !identity_alike(&registration.identity, &identity))
+        identity_format(&registration.identity, member);
+    struct writer w = writer_over((uint8_t *)text, sizeof(text));
+    write_bytes(&w, branch.labels);
+    write_bytes(&w, branch.site);
+    snprintf(text + w.len, sizeof(text) - w.len, "\n%s\n%s\n%s", identity_format(&identity, name), member,
+             address_text(router, address));
+    return strcasestr(text, wanted) != NULL;
+}
+
+/* parsed is the name as an address or host name, and has length 0 if it is neither. */
+static bool has_identity(const struct router *router, const char *name, const struct identity *parsed)
+{
+    const struct identity identity = router_identity(router);
+    return parsed->len != 0 ? identity_alike(&identity, parsed) : identity_is(&identity, name);
+}
+
+static bool has_other_name(const struct router *router, const char *name, const struct identity *parsed)
+{
+    struct router_registration registration;
+    struct branch_record branch;
+    struct identity other;
+    struct addr address;
+    read_branch(router, &branch);
+    if ((branch.site.len != 0 && name_equal(branch.site, bytes_of_text(name))) ||
+        (identity_addr(parsed, &address) == E_OK && addr_equal(&address, &router->address)))
+        return true;
+    survey_read_registration(router, &registration);
+    other = ks_claim_alias(&(struct ks_claim){
+        .identity = &registration.identity, .proof = PROOF_CERT, .cert = &registration.path});
+    bool found = registration.identity.len != 0 &&
+                 (identity_is(&registration.identity, name) || (other.len != 0 && identity_is(&other, name)));
+    for (size_t at = 0; !found && x509_names_next(&registration.path.names, &at, &other);)
+        found = identity_is(&other, name);
+    return found;
+}
+
+/* The filters, as resolved against one survey. */
+struct filter {
+    const struct branch_query *query;
+    const struct survey *survey;
+    uint32_t group_id;          /* 0: any */
+    struct identity name;       /* as in has_identity */
+    const struct router *owner; /* whose identity is the name, or NULL */
+};
+
+static err_t filter_init(struct filter *out, const struct branch_query *query, const struct survey *survey)
+{
+    *out = (struct filter){.query = query, .survey = survey};
+    for (size_t i = 0; i < survey->group_count && query->group != NULL; i++)
+        if (strcmp(survey->groups[i]->record.config.name, query->group) == 0)
+            out->group_id = survey->groups[i]->record.id;
+    if (query->name != NULL && !branch_identity_parse(&out->name, query->name))
+        out->name = (struct identity){0};
+    for (const struct router *r = STAILQ_FIRST(&survey->routers.list);
+         r != NULL && query->name != NULL && out->owner == NULL; r = STAILQ_NEXT(r, link))
+        out->owner = has_identity(r, query->name, &out->name) ? r : NULL;
+    return query->group != NULL && out->group_id == 0 ? E_UNKNOWN_GROUP : E_OK;
+}
+
+static bool is_selected(const struct filter *filter, const struct router *router)
+{
+    const struct branch_query *query = filter->query;
+    struct router_settings settings;
+    if (query->name != NULL && (filter->owner != NULL ? router != filter->owner
+                                                      : !has_other_name(router, query->name, &filter->name)))
+        return false;
+    if (query->text != NULL && !has_text(router, query->text))
+        return false;
+    if (filter->group_id == 0)
+        return true;
+    survey_read_settings(filter->survey, router, &settings);
+    return branch_has_group(&settings.branch, filter->group_id);
+}
+
+static bool has_wanted_verdict(const struct branch_query *query, const struct router *router)
+{
+    unsigned states = 1U << router->state;
+    if (health_needs_attention(router->state, router->cause))
+        states |= ATTENTION_BIT;
+    return (query->states == 0 || (query->states & states) != 0) &&
+           (query->cause == CAUSE_NONE || query->cause == router->cause);
+}
+
+/* ---- Order ---- */
+
+static struct branch_place place_of(const struct router *router, enum branch_sort sort)
+{
+    struct branch_place place = {.key = router_key(router), .router = router};
+    struct branch_record branch;
+    switch (sort) {
+    case SORT_SITE:
+        read_branch(router, &branch);
+        place.text = branch.site;
+        place.number = branch.site.len == 0; /* Routers without a value come last. */
+        break;
+    case SORT_BACKEND:
+        place.text = bytes_of_text(router->backend);
+        place.number = place.text.len == 0;
+        break;
+    case SORT_STATE:
+        place.number = UINT8_MAX - health_rank(router->state, router->cause);
+        break;
+    case SORT_VERSION:
+        place.number = router->backend[0] == '\0';
+        for (size_t i = 0; i < sizeof(router->version); i++)
+            place.number = place.number << 8 | router->version[i];
+        break;
+    case SORT_CONTACT:
+        place.number = router->contact_ms;
+        break;
+    default:
+        break;
+    }
+    return place;
+}
+
+static int compare_places(const void *first, const void *second)
+{
+    const struct branch_place *a = first, *b = second;
+    if (a->number != b->number)
+        return a->number < b->number ? -1 : 1;
+    for (size_t i = 0; i < a->text.len && i < b->text.len; i++)
+        if (tolower(a->text.data[i]) != tolower(b->text.data[i]))
+            return tolower(a->text.data[i]) - tolower(b->text.data[i]);
+    if (a->text.len != b->text.len)
+        return a->text.len < b->text.len ? -1 : 1;
+    return row_key_order(a->key, b->key);
+}
+
+static int compare_reversed(const void *a, const void *b)
+{
+    return compare_places(b, a);
+}
+
+err_t branch_query_run(const struct branch_query *query, const struct survey *survey, struct branch_page *out)
+{
+    int (*compare)(const void *, const void *) = query->descending ? compare_reversed : compare_places;
+    struct filter filter;
+    *out = (struct branch_page){.places = malloc((survey->routers.by_key.count + 1) * sizeof(*out->places))};
+    err_t err = out->places != NULL ? filter_init(&filter, query, survey) : E_NO_MEMORY;
+    if (err != E_OK)
+        return err;
+    for (const struct router *r = STAILQ_FIRST(&survey->routers.list); r != NULL; r = STAILQ_NEXT(r, link)) {
+        if (!is_selected(&filter, r))
+            continue;
+        health_counts_add(&out->counts, r->state, r->cause);
+        if (!has_wanted_verdict(query, r))
+            continue;
+        out->total++;
+        out->places[out->count] = place_of(r, query->sort);
+        out->count += query->first.key.len == 0 || compare(&out->places[out->count], &query->first) >= 0;
+    }
+    qsort(out->places, out->count, sizeof(*out->places), compare);
+    return E_OK;
+}

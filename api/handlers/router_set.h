@@ -1,0 +1,64 @@
+/* router_set.h - the routers that one request has found, each once, whatever its number of groups. It only
+ * collects them; survey.h fills it. Rows are borrowed from the request's transaction. */
+#ifndef API_HANDLERS_ROUTER_SET_H
+#define API_HANDLERS_ROUTER_SET_H
+
+#include <sys/queue.h>
+
+#include "api/health/health.h"
+#include "base/map.h"
+#include "cluster/state/ks_claim.h"
+#include "storage/record_branch.h"
+
+/* The table of the row on which a router's verdict rests. */
+enum router_source { SOURCE_NONE, SOURCE_MEMBER, SOURCE_ABSENCE, SOURCE_DEPARTURE };
+
+struct router {
+    STAILQ_ENTRY(router) link;
+    struct bytes branch;         /* its row in TABLE_BRANCH; empty if it is not provisioned */
+    uint64_t registered, absent; /* sets of groups, by their position in the survey */
+    uint64_t first_ms;           /* when it last became a member of a group; 0 if it is none */
+    uint64_t contact_ms;         /* 0: never */
+    /* These describe the group in which its verdict is worst. */
+    struct bytes row;
+    struct addr address; /* family 0: unknown */
+    uint8_t source;      /* enum router_source */
+    uint8_t state;       /* enum health_state */
+    uint8_t cause;       /* enum health_cause */
+    uint8_t version[3];
+    char backend[REPORT_BACKEND_MAX]; /* empty if it has sent no report */
+    uint16_t key_len;
+    uint8_t key[]; /* its branch_row_key */
+};
+_Static_assert(GROUP_MAX <= 64 && CAUSE_NONE <= UINT8_MAX, "groups and causes fit in struct router");
+
+struct router_set {
+    STAILQ_HEAD(, router) list; /* in order of discovery */
+    struct map by_key;
+    struct map by_address; /* built on demand */
+    bool has_addresses;
+    size_t provisioned;
+};
+
+void router_set_init(struct router_set *set, const uint64_t seed[2]);
+void router_set_close(struct router_set *set);
+
+/* key is a branch_row_key. The router must be new. Returns NULL if there is no memory. */
+struct router *router_set_add(struct router_set *set, struct bytes key, struct bytes branch_row);
+struct router *router_set_find(const struct router_set *set, const struct identity *identity);
+/* Finds the router that a peer represents in a group: a provisioned branch that one of its names identifies,
+ * or else the router with its own identity. */
+struct router *router_set_find_claimed(const struct router_set *set, const struct ks_claim *claim,
+                                       uint32_t group_id);
+/* Finds the router that most recently became a member from this address. *out may be NULL. Call it only after
+ * all members have been recorded. E_NO_MEMORY. */
+err_t router_set_find_at(struct router_set *set, const struct addr *address,
+                         const struct router **out) MUST_USE;
+
+struct identity router_identity(const struct router *router); /* A name is in lower case. */
+static inline struct bytes router_key(const struct router *router)
+{
+    return (struct bytes){router->key, router->key_len};
+}
+
+#endif

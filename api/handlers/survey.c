@@ -1,0 +1,467 @@
+#include "api/handlers/survey.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "api/handlers/enrolled_branch.h"
+#include "api/handlers/lookup.h"
+#include "api/handlers/stale_holders.h"
+#include "api/http/api_calendar.h"
+
+/* A router's standing in one group. */
+struct standing {
+    size_t group;
+    enum router_source source;
+    struct bytes row;
+    const struct identity *identity;
+    const struct addr *address;
+    const struct vendor_build *build; /* NULL, like backend, if it has sent no report */
+    const char *backend;
+    uint64_t contact_ms;
+    struct health_verdict verdict;
+};
+
+static uint64_t group_bit(size_t group)
+{
+    return UINT64_C(1) << group;
+}
+
+/* Returns group_count if the group is gone. */
+static size_t find_group(const struct survey *s, uint32_t id)
+{
+    size_t at = 0;
+    while (at < s->group_count && s->groups[at]->record.id != id)
+        at++;
+    return at;
+}
+
+static struct bytes site_of(const struct router *router)
+{
+    struct branch_record branch;
+    return router->branch.len != 0 && branch_record_decode(&branch, router->branch) == E_OK
+               ? branch.site
+               : (struct bytes){0};
+}
+
+static void record_standing(struct survey *s, struct router *router, const struct standing *standing)
+{
+    const struct health_verdict *verdict = &standing->verdict;
+    struct health_subject subject = {standing->identity, .address = *standing->address};
+    if (verdict->cause != CAUSE_NONE)
+        subject.site = site_of(router);
+    health_add_member(s->health, standing->group, &subject, verdict);
+    *(standing->source == SOURCE_MEMBER ? &router->registered : &router->absent) |=
+        group_bit(standing->group);
+    router->contact_ms = MAX(router->contact_ms, standing->contact_ms);
+    if (router->source != SOURCE_NONE &&
+        health_rank(verdict->state, verdict->cause) <= health_rank(router->state, router->cause))
+        return;
+    router->source = (uint8_t)standing->source;
+    router->row = standing->row;
+    router->address = *standing->address;
+    router->state = (uint8_t)verdict->state;
+    router->cause = (uint8_t)verdict->cause;
+    if (standing->backend != NULL) {
+        memcpy(router->version, standing->build->version, sizeof(router->version));
+        memcpy(router->backend, standing->backend, sizeof(router->backend));
+    }
+}
+
+/* *out stays NULL for a router that the survey is not about. */
+static err_t find_or_add(struct survey *s, const struct ks_claim *claim, uint32_t group_id,
+                         const struct identity *only, struct router **out)
+{
+    *out = router_set_find_claimed(&s->routers, claim, group_id);
+    if (*out != NULL || (only != NULL && !identity_alike(only, claim->identity)))
+        return E_OK;
+    const struct row_key key = branch_row_key(claim->identity);
+    *out = router_set_add(&s->routers, row_key_bytes(&key), (struct bytes){0});
+    return *out != NULL ? E_OK : E_NO_MEMORY;
+}
+
+/* ---- Members ---- */
+
+static err_t add_member(struct survey *s, size_t group, const struct member_record *member, struct bytes row,
+                        struct bytes report_row, const struct identity *only)
+{
+    const struct ks_claim claim = ks_claim_of(member);
+    struct status_record report;
+    struct standing standing = {group, SOURCE_MEMBER, row, &member->identity, .address = claim.peer};
+    struct router *router;
+    err_t err = find_or_add(s, &claim, member->group_id, only, &router);
+    if (router == NULL)
+        return err;
+    if (member_judge_row(&s->groups[group]->judge, member, report_row, &report, &standing.verdict)) {
+        standing.build = &report.status.build;
+        standing.backend = report.status.backend;
+    }
+    standing.contact_ms = standing.verdict.contact_ms;
+    router->first_ms = MAX(router->first_ms, member->first_ms);
+    record_standing(s, router, &standing);
+    return E_OK;
+}
+
+/* Reports have the keys of their members, so both tables are read in step. */
+static err_t add_members(struct survey *s, size_t group, struct stale_holders *stale,
+                         const struct identity *only)
+{
+    const uint32_t id = s->groups[group]->record.id;
+    struct member_record member;
+    struct x509_path path;
+    err_t err = E_OK;
+    struct ks_rows rows = ks_rows_of_group(s->txn, TABLE_MEMBER, id, NULL, &err);
+    struct ks_rows reports = ks_rows_of_group(s->txn, TABLE_REPORT, id, NULL, &err);
+    bool has_report = ks_rows_next(&reports);
+    while (ks_rows_next(&rows) &&
+           ks_rows_check(&rows, member_record_decode_path(&member, &path, rows.value))) {
+        while (has_report && row_key_order(reports.key, rows.key) < 0)
+            has_report = ks_rows_next(&reports);
+        bool is_own = has_report && bytes_equal(reports.key, rows.key);
+        if (err == E_OK)
+            err = add_member(s, group, &member, rows.value, is_own ? reports.value : (struct bytes){0}, only);
+        if (stale != NULL)
+            stale_holders_add_member(stale, &member, s->health);
+    }
+    return err;
+}
+
+/* Searches the whole group only for a branch that may have registered under another of its names. */
+static err_t add_one_member(struct survey *s, size_t group, const struct identity *only)
+{
+    const uint32_t id = s->groups[group]->record.id;
+    const struct row_key key = member_row_key(id, only);
+    struct bytes row, report = {0};
+    struct branch_record branch;
+    struct member_record member;
+    err_t err = ks_rows_get(s->txn, TABLE_MEMBER, key, &row);
+    if (err == E_NOT_FOUND)
+        return lookup_branch(s->txn, only, &branch) && branch_has_group(&branch, id)
+                   ? add_members(s, group, NULL, only)
+                   : E_OK;
+    if (err != E_OK || member_record_decode(&member, row) != E_OK)
+        return err != E_OK ? err : E_CORRUPT;
+    err = ks_rows_get(s->txn, TABLE_REPORT, key, &report);
+    return err == E_OK || err == E_NOT_FOUND ? add_member(s, group, &member, row, report, only) : err;
+}
+
+static err_t add_group(struct survey *s, size_t at, const struct identity *only)
+{
+    struct survey_group *group = s->groups[at];
+    member_judge_init(&group->judge, s->txn, s->health, &group->record);
+    health_add_group(s->health, &group->record);
+    if (only != NULL)
+        return add_one_member(s, at, only);
+    struct stale_holders *stale = malloc(sizeof(*stale));
+    err_t err = stale != NULL ? stale_holders_init(stale, s->txn, &group->record,
+                                                   api_calendar_ms(health_now_ms(s->health)))
+                              : E_NO_MEMORY;
+    if (err == E_OK)
+        err = add_members(s, at, stale, NULL);
+    health_add_server_list_warnings(s->health, group->record.config.name);
+    if (err == E_OK)
+        err = stale_holders_report(stale, s->health);
+    free(stale);
+    return err;
+}
+
+static err_t add_groups(struct survey *s, const struct identity *only)
+{
+    err_t err = E_OK;
+    struct ks_rows rows = ks_rows_all(s->txn, TABLE_GROUP, &err);
+    while (s->group_count < GROUP_MAX && ks_rows_next(&rows)) {
+        struct survey_group *group = malloc(sizeof(*group));
+        if (group == NULL)
+            return E_NO_MEMORY;
+        s->groups[s->group_count++] = group;
+        if (ks_rows_check(&rows, group_record_decode(&group->record, rows.value)))
+            err = add_group(s, s->group_count - 1, only);
+    }
+    return err;
+}
+
+/* ---- Routers that are expected ---- */
+
+static err_t add_provisioned(struct survey *s, const struct identity *only)
+{
+    const struct row_key first = only != NULL ? branch_row_key(only) : (struct row_key){0};
+    err_t err = E_OK;
+    struct ks_rows rows = ks_rows_from(s->txn, TABLE_BRANCH, first, &err);
+    while (ks_rows_next(&rows) && (only == NULL || row_key_equal(first, rows.key)))
+        if (router_set_add(&s->routers, rows.key, rows.value) == NULL)
+            return E_NO_MEMORY;
+    return err;
+}
+
+static err_t add_if_enrolled(struct survey *s, const struct psk_record *psk)
+{
+    if (!psk->enrolment.is_set)
+        return E_OK;
+    const struct identity identity = identity_from_addr(&psk->peer.addr);
+    const struct row_key key = branch_row_key(&identity);
+    bool is_listed = router_set_find(&s->routers, &identity) != NULL ||
+                     router_set_add(&s->routers, row_key_bytes(&key), (struct bytes){0}) != NULL;
+    return is_listed ? E_OK : E_NO_MEMORY;
+}
+
+static err_t add_enrolled(struct survey *s, const struct identity *only)
+{
+    struct psk_record psk;
+    if (only != NULL)
+        return lookup_own_key(s->txn, only, &psk) ? add_if_enrolled(s, &psk) : E_OK;
+    err_t err = E_OK;
+    struct ks_rows rows = ks_rows_all(s->txn, TABLE_PSK, &err);
+    while (ks_rows_next_psk_record(&rows, &psk))
+        err = add_if_enrolled(s, &psk);
+    return err;
+}
+
+/* ---- Routers that were dropped ---- */
+
+/* Whether the router has since moved to another group, or its successor has registered from its address. Only a
+ * provisioned branch states where it belongs. */
+static err_t check_superseded(struct survey *s, const struct router *router,
+                              const struct absence_record *left, bool *out)
+{
+    const struct router *successor = router;
+    err_t err = E_OK;
+    if (router == NULL || (router->registered == 0 && router->branch.len == 0))
+        err = router_set_find_at(&s->routers, &left->registration.addr, &successor);
+    *out = successor != NULL && (router == NULL || router->branch.len == 0) &&
+           successor->first_ms > left->contact_ms;
+    return err;
+}
+
+/* Whether it has enrolled in another group since, or must enrol again. */
+static bool has_new_enrolment(const struct survey *s, const struct router *router,
+                              const struct holder_record *registration)
+{
+    struct branch_record branch;
+    struct psk_record key;
+    bool has_row = lookup_own_key(s->txn, &registration->identity, &key);
+    if (router != NULL && router->branch.len != 0)
+        return branch_record_decode(&branch, router->branch) == E_OK &&
+               branch.credential == BRANCH_ENROLMENT && (!has_row || key.psk.len == 0);
+    return has_row && enrolled_branch_from_key(&key, &branch) &&
+           (key.psk.len == 0 || (key.enrolment.used && key.enrolment.group_id != registration->group_id &&
+                                 registration->last_ms < branch.modified_ms));
+}
+
+static err_t add_absence(struct survey *s, const struct absence_record *left, enum router_source source,
+                         struct bytes row, const struct identity *only)
+{
+    const struct holder_record *registration = &left->registration;
+    const struct ks_claim claim = ks_claim_of_holder(registration);
+    const size_t group = find_group(s, registration->group_id);
+    struct router *router = router_set_find_claimed(&s->routers, &claim, registration->group_id);
+    bool is_superseded = false;
+    if (group == s->group_count ||
+        (router == NULL && only != NULL && !identity_alike(only, claim.identity)) ||
+        (router != NULL && ((router->registered | router->absent) & group_bit(group)) != 0))
+        return E_OK;
+    err_t err = check_superseded(s, router, left, &is_superseded);
+    if (err != E_OK || is_superseded || has_new_enrolment(s, router, registration))
+        return err;
+    if (router == NULL && (err = find_or_add(s, &claim, registration->group_id, only, &router)) != E_OK)
+        return err;
+    struct standing standing = {group,      source,       row,           claim.identity,
+                                claim.peer, &left->build, left->backend, .contact_ms = left->contact_ms};
+    health_judge_absent(s->health, left, &standing.verdict);
+    if (router != NULL)
+        record_standing(s, router, &standing);
+    return E_OK;
+}
+
+static err_t add_absences(struct survey *s, const struct identity *only)
+{
+    struct absence_record left;
+    struct x509_path path;
+    err_t err = E_OK;
+    struct ks_rows rows = ks_rows_all(s->txn, TABLE_ABSENCE, &err);
+    while (ks_rows_next(&rows) && ks_rows_check(&rows, absence_record_decode_path(&left, &path, rows.value)))
+        err = add_absence(s, &left, SOURCE_ABSENCE, rows.value, only);
+    return err;
+}
+
+static bool decode_departure(struct absence_record *out, struct bytes row)
+{
+    struct departure_record left;
+    if (departure_record_decode(&left, row) != E_OK)
+        return false; /* Row 0 is not a member. */
+    *out = (struct absence_record){.contact_ms = left.last_ms,
+                                   .registration = {.group_id = left.group_id,
+                                                    .first_ms = left.first_ms,
+                                                    .last_ms = left.last_ms,
+                                                    .left_ms = left.left_ms,
+                                                    .addr = left.addr,
+                                                    .identity = left.identity}};
+    return true;
+}
+
+struct history_scan {
+    struct survey *survey;
+    err_t err;
+};
+
+/* Below ABSENCES_LEVEL, and for routers that were dropped before the cluster reached it, the bounded history of
+ * departures is the only record. It does not say why a member left, so only expected routers are looked up. */
+static bool add_departure(void *context, struct bytes key, struct bytes row)
+{
+    struct history_scan *scan = context;
+    struct survey *s = scan->survey;
+    struct router_settings settings;
+    struct absence_record left;
+    (void)key;
+    const struct router *router =
+        decode_departure(&left, row) ? router_set_find(&s->routers, &left.registration.identity) : NULL;
+    size_t group = router != NULL ? find_group(s, left.registration.group_id) : s->group_count;
+    if (group == s->group_count || ((router->registered | router->absent) & group_bit(group)) != 0)
+        return true;
+    survey_read_settings(s, router, &settings);
+    if (branch_has_group(&settings.branch, left.registration.group_id) &&
+        !lookup_barred(s->txn, left.registration.group_id, &left.registration.identity))
+        scan->err = add_absence(s, &left, SOURCE_DEPARTURE, row, NULL);
+    return scan->err == E_OK;
+}
+
+static err_t add_departures(struct survey *s)
+{
+    const struct row_key newest = audit_row_key(UINT64_MAX);
+    struct history_scan scan = {s, E_OK};
+    err_t err = store_each_before(s->txn, TABLE_DEPARTURE, row_key_bytes(&newest), add_departure, &scan);
+    return scan.err != E_OK ? scan.err : err;
+}
+
+/* ---- The survey ---- */
+
+static void judge_unconnected(const struct survey *s, const struct router *router, struct health_verdict *out)
+{
+    struct router_settings settings;
+    survey_read_settings(s, router, &settings);
+    bool must_enrol = settings.branch.credential == BRANCH_ENROLMENT && !settings.has_key;
+    health_judge_unconnected(s->health, &router->address,
+                             settings.is_barred ? UNCONNECTED_BARRED
+                             : must_enrol       ? UNCONNECTED_NOT_ENROLLED
+                                                : UNCONNECTED_NOT_REGISTERED,
+                             out);
+}
+
+static void add_router(struct survey *s, struct router *router)
+{
+    if (router->source == SOURCE_NONE) {
+        const struct identity identity = router_identity(router);
+        struct health_verdict verdict;
+        if (identity_addr(&identity, &router->address) != E_OK)
+            router->address = (struct addr){0};
+        judge_unconnected(s, router, &verdict);
+        router->state = (uint8_t)verdict.state;
+        router->cause = (uint8_t)verdict.cause;
+        health_add_unconnected(
+            s->health, &(struct health_subject){&identity, router->address, site_of(router), NULL}, &verdict);
+    }
+    health_count_branch(s->health, &router->address, router->state, router->cause);
+}
+
+err_t survey_init(struct survey *s, struct store_txn *txn, struct health *health, const struct identity *only)
+{
+    *s = (struct survey){.txn = txn, .health = health};
+    /* Only authenticated identities become keys, so the seed need not be secret. */
+    router_set_init(&s->routers, (const uint64_t[2]){health_now_ms(health), (uintptr_t)s});
+    err_t err = add_provisioned(s, only);
+    if (err == E_OK)
+        err = add_groups(s, only);
+    if (err == E_OK)
+        err = add_enrolled(s, only);
+    if (err == E_OK)
+        err = add_absences(s, only);
+    if (err == E_OK)
+        err = add_departures(s);
+    for (struct router *r = STAILQ_FIRST(&s->routers.list); r != NULL && err == E_OK;
+         r = STAILQ_NEXT(r, link))
+        add_router(s, r);
+    health_add_attempts(health);
+    return err;
+}
+
+void survey_close(struct survey *s)
+{
+    while (s->group_count > 0)
+        free(s->groups[--s->group_count]);
+    router_set_close(&s->routers);
+}
+
+/* ---- One router ---- */
+
+/* The survey has decoded these rows before, so they are valid. */
+static bool read_absence(const struct router *router, struct absence_record *out, struct x509_path *path)
+{
+    if (router->source == SOURCE_ABSENCE)
+        return absence_record_decode_path(out, path, router->row) == E_OK;
+    return router->source == SOURCE_DEPARTURE && decode_departure(out, router->row);
+}
+
+void survey_read_registration(const struct router *router, struct router_registration *out)
+{
+    struct member_record member;
+    struct absence_record left;
+    *out = (struct router_registration){0};
+    if (router->source == SOURCE_MEMBER &&
+        member_record_decode_path(&member, &out->path, router->row) == E_OK) {
+        out->identity = member.identity;
+        out->proof = member.proof;
+        out->first_ms = member.first_ms;
+    } else if (read_absence(router, &left, &out->path)) {
+        out->identity = left.registration.identity;
+        out->proof = left.registration.proof;
+        out->first_ms = left.registration.first_ms;
+    }
+}
+
+static void derive_from_registrations(const struct survey *s, const struct router *router,
+                                      struct branch_record *out)
+{
+    struct router_registration registration;
+    survey_read_registration(router, &registration);
+    *out = (struct branch_record){.identity = registration.identity,
+                                  .credential =
+                                      registration.proof == PROOF_CERT ? BRANCH_CERTIFICATE : BRANCH_PSK,
+                                  .modified_ms = registration.first_ms};
+    for (size_t i = 0; i < s->group_count; i++)
+        if (((router->registered | router->absent) & group_bit(i)) != 0)
+            out->groups[out->group_count++] = s->groups[i]->record.id;
+}
+
+void survey_read_settings(const struct survey *s, const struct router *router, struct router_settings *out)
+{
+    const struct identity identity = router_identity(router);
+    struct psk_record key;
+    bool has_row = lookup_own_key(s->txn, &identity, &key);
+    out->has_key = has_row && key.psk.len != 0;
+    if (router->branch.len != 0 && branch_record_decode(&out->branch, router->branch) == E_OK) {
+        out->origin = ORIGIN_PROVISIONED;
+    } else if (has_row && enrolled_branch_from_key(&key, &out->branch)) {
+        out->origin = ORIGIN_ENROLLED;
+        for (size_t i = 0; i < s->group_count; i++)
+            enrolled_branch_add_group(&out->branch, &s->groups[i]->record);
+    } else {
+        out->origin = ORIGIN_POLICY;
+        derive_from_registrations(s, router, &out->branch);
+    }
+    out->is_barred = false;
+    for (size_t i = 0; i < out->branch.group_count && !out->is_barred; i++)
+        out->is_barred = lookup_barred(s->txn, out->branch.groups[i], &out->branch.identity);
+}
+
+void survey_judge(struct survey *s, const struct router *router, struct health_verdict *out)
+{
+    struct member_record member;
+    struct status_record report;
+    struct absence_record left;
+    struct x509_path path;
+    if (router->source == SOURCE_MEMBER && member_record_decode(&member, router->row) == E_OK)
+        member_judge(&s->groups[find_group(s, member.group_id)]->judge, &member, &report, out);
+    else if (read_absence(router, &left, &path))
+        health_judge_absent(s->health, &left, out);
+    else
+        judge_unconnected(s, router, out);
+}

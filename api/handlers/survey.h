@@ -1,0 +1,53 @@
+/* survey.h - reads the store once and judges every router. The health report, the metrics and the branch list
+ * are all views of a survey, so they cannot disagree. */
+#ifndef API_HANDLERS_SURVEY_H
+#define API_HANDLERS_SURVEY_H
+
+#include "api/handlers/member_judge.h"
+#include "api/handlers/router_set.h"
+
+struct survey_group {
+    struct group_record record;
+    struct member_judge judge;
+};
+
+struct survey {
+    struct store_txn *txn;
+    struct health *health;
+    struct survey_group *groups[GROUP_MAX]; /* in the order of their IDs */
+    size_t group_count;
+    struct router_set routers;
+};
+
+/* Fills the set of routers, and adds the groups, routers and failed registrations to health. If only is not NULL, the
+ * set has at most the router with that identity, and the report is incomplete. Call survey_close even after
+ * an error. E_NO_MEMORY, E_CORRUPT, and the errors of store.h. */
+err_t survey_init(struct survey *survey, struct store_txn *txn, struct health *health,
+                  const struct identity *only) MUST_USE;
+void survey_close(struct survey *survey);
+
+enum router_origin { ORIGIN_PROVISIONED, ORIGIN_ENROLLED, ORIGIN_POLICY };
+
+/* A router's settings. Unless it is provisioned, they are derived from its key or its registrations. */
+struct router_settings {
+    enum router_origin origin;
+    struct branch_record branch;
+    bool has_key;
+    bool is_barred; /* from one of its groups */
+};
+void survey_read_settings(const struct survey *survey, const struct router *router,
+                          struct router_settings *out);
+
+/* The registration on which a router's verdict rests. */
+struct router_registration {
+    struct identity identity; /* len 0: it has none */
+    enum member_proof proof;
+    uint64_t first_ms;
+    struct x509_path path; /* zeroed without a certificate */
+};
+void survey_read_registration(const struct router *router, struct router_registration *out);
+
+/* The whole verdict, of which struct router keeps only the state and the cause. */
+void survey_judge(struct survey *survey, const struct router *router, struct health_verdict *out);
+
+#endif

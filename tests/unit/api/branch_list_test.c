@@ -1,0 +1,355 @@
+/* The branch list has every router once, in the requested order, and agrees with the health report and the
+ * metrics. Routers are generated from a fate and an origin, which alone give the expected entry. */
+#include "storage/record_absence.h"
+#include "storage/record_branch.h"
+#include "tests/lib/seeded.h"
+#include "tests/unit/api/api_fixture.h"
+
+#include <strings.h>
+
+enum { G1 = 7, G2 = 9, ROUTER_COUNT = 150, RESET_SEQ = 5, LAST_SEQ = 10, NAME_MAX_LEN = 64 };
+
+enum origin { PROVISIONED, ENROLLED, POLICY, ORIGIN_COUNT };
+enum naming { BY_IPV4, BY_IPV6, BY_NAME, BY_SUBJECT, NAMING_COUNT };
+
+static const struct fate {
+    const char *state, *cause;
+    bool is_member, is_absent, reports, is_anonymous;
+    enum report_problem problem;
+    enum report_datapath datapath;
+    unsigned silent_s, missed_in_row, seq_base;
+} fates[] = {
+    {"healthy", NULL, true, .reports = true},
+    /* It missed a rekey long ago, but has reported since. */
+    {"healthy", NULL, true, .reports = true, .missed_in_row = 1},
+    {"unknown", NULL, .is_member = true},
+    {"inactive", "no-datapath", true, .reports = true, .datapath = REPORT_DATAPATH_NONE},
+    {"degraded", "traffic", true, .reports = true, .problem = REPORT_PROBLEM_TRAFFIC},
+    {"failed", "unprotected", true, .reports = true, .problem = REPORT_PROBLEM_UNPROTECTED},
+    {"failed", "datapath", true, .reports = true, .datapath = REPORT_DATAPATH_CLOSED},
+    {"unknown", "no-report", true, .reports = true, .silent_s = 800},
+    {"failed", "silent", true, .reports = true, .silent_s = 5000, .missed_in_row = 1},
+    {"failed", "silent", true, .reports = true, .missed_in_row = 2},
+    {"failed", "missed-reset", true, .reports = true, .seq_base = RESET_SEQ - 1},
+    {"failed", "absent", .is_absent = true, .reports = true, .silent_s = 9000},
+    {"unknown", "departed", .is_absent = true, .is_anonymous = true, .silent_s = 9000},
+    {.state = "inactive", .cause = "never-connected"},
+};
+
+static struct router {
+    const struct fate *fate;
+    enum origin origin;
+    char name[ID_TEXT_MAX], site[NAME_MAX_LEN], address[ADDR_TEXT_MAX];
+    bool in_g2; /* It is also a healthy member of G2. */
+} routers[ROUTER_COUNT];
+
+static struct identity subject_of(unsigned n)
+{
+    struct identity id = {ID_DER_ASN1_DN, 17, {0x30, 15, 0x31, 13, 0x30, 11, 6, 3, 0x55, 4, 3, 0x0c, 4, 'r'}};
+    snprintf((char *)id.data + 14, 4, "%03u", n % 1000);
+    return id;
+}
+
+static void put_report(struct store_txn *txn, const struct member_record *member, const struct fate *fate,
+                       unsigned n)
+{
+    uint8_t row[2048];
+    struct writer w = writer_over(row, sizeof(row));
+    struct status_record report = {
+        member->group_id, member->identity,
+        .status = {.build = {PEER_LEVEL, {0, (uint8_t)(n % 12), 0}},
+                   .datapath = fate->datapath != 0 ? fate->datapath : REPORT_DATAPATH_WORKS,
+                   .problem = fate->problem,
+                   .interval_s = 240,
+                   .heard_ms = FIXTURE_NOW_MS - 1000 * (uint64_t)(fate->silent_s + n % 50)}};
+    strcpy(report.status.backend, n % 3 == 0 ? "user" : "xfrm");
+    strcpy(report.status.why, fate->problem != REPORT_PROBLEM_NONE ? "a reason" : "");
+    status_record_encode(&w, &report);
+    fixture_put(txn, TABLE_REPORT, member_row_key(member->group_id, &member->identity), &w);
+}
+
+static void put_registration(struct store_txn *txn, struct member_record member, const struct fate *fate,
+                             unsigned n)
+{
+    uint8_t row[ABSENCE_ROW_MAX];
+    struct writer w = writer_over(row, sizeof(row));
+    member.missed_in_row = (uint8_t)fate->missed_in_row;
+    member.seq_base = fate->seq_base != 0 ? fate->seq_base : RESET_SEQ;
+    if (fate->is_member)
+        put_member(txn, &member);
+    if (fate->is_member && fate->reports)
+        put_report(txn, &member, fate, n);
+    if (!fate->is_absent)
+        return;
+    struct absence_record absence = {.is_anonymous = fate->is_anonymous,
+                                     .contact_ms = FIXTURE_NOW_MS - 1000 * (uint64_t)fate->silent_s,
+                                     .registration = {.group_id = member.group_id,
+                                                      .first_ms = member.first_ms,
+                                                      .last_ms = member.last_ms,
+                                                      .left_ms = FIXTURE_NOW_MS - 1000,
+                                                      .path = member.path,
+                                                      .proof = member.proof,
+                                                      .addr = member.endpoint.addr,
+                                                      .identity = member.identity}};
+    strcpy(absence.backend, fate->reports ? "xfrm" : "");
+    absence_record_encode(&w, &absence);
+    fixture_put(txn, TABLE_ABSENCE, member_row_key(member.group_id, &member.identity), &w);
+}
+
+static void put_inventory(struct store_txn *txn, const struct router *r, const struct identity *identity)
+{
+    uint8_t row[BRANCH_ROW_MAX];
+    struct writer w = writer_over(row, sizeof(row));
+    if (r->origin == PROVISIONED) {
+        branch_record_encode(&w, &(struct branch_record){*identity, BRANCH_CERTIFICATE, .modified_ms = 1,
+                                                         .group_count = 1U + r->in_g2, .groups = {G1, G2},
+                                                         .site = bytes_of_text(r->site)});
+        fixture_put(txn, TABLE_BRANCH, branch_row_key(identity), &w);
+    } else if (r->origin == ENROLLED) {
+        struct psk_record key = {.peer = prefix_of(r->address), .psk.len = KEYWRAP_OVERHEAD + 32};
+        key.enrolment = (struct enrolment){.is_set = true, .used = true, .group_id = G1, .key = key.psk};
+        psk_record_encode(&w, &key);
+        fixture_put(txn, TABLE_PSK, psk_row_key(&key.peer), &w);
+    }
+}
+
+static void put_router(struct store_txn *txn, unsigned n)
+{
+    static const char *const sites[] = {"", "New York", "leeds", "Leiden", "York"};
+    struct router *r = &routers[n];
+    const enum naming naming = seeded_below(NAMING_COUNT);
+    *r = (struct router){&fates[seeded_below(ARRAY_LEN(fates))], .origin = seeded_below(ORIGIN_COUNT)};
+    const bool has_registered = r->fate->is_member || r->fate->is_absent;
+    if ((r->origin == ENROLLED && naming != BY_IPV4) || (r->origin == POLICY && !has_registered))
+        r->origin = PROVISIONED;
+    r->in_g2 = has_registered && r->fate->cause != NULL && seeded_below(3) == 0;
+    strcpy(r->site, r->origin == PROVISIONED ? sites[seeded_below(ARRAY_LEN(sites))] : "");
+    snprintf(r->address, sizeof(r->address), naming == BY_IPV6 ? "2001:db8::1:%u" : "10.1.13.%u", n + 1);
+    snprintf(r->name, sizeof(r->name), "r%u.example.net", n);
+    struct member_record member = fixture_member(G1, r->address, 0x0a);
+    struct identity listed = member.identity;
+    struct x509_path path = {.until_s = UINT32_MAX, .cas[0].id = 1};
+    member.first_ms = member.last_ms = FIXTURE_NOW_MS - 86400000;
+    member.sent_seq[0] = LAST_SEQ;
+    member.acked_seq[0] = 0;
+    member.proof = naming >= BY_NAME ? PROOF_CERT : PROOF_PSK;
+    if (naming >= BY_NAME) {
+        assert_true(branch_identity_parse(&listed, r->name));
+        x509_names_add(&path.names, &listed);
+        member.path = &path;
+        member.identity = naming == BY_SUBJECT ? subject_of(n) : listed;
+    }
+    listed = r->origin == POLICY ? member.identity : listed;
+    identity_format(&listed, r->name);
+    put_inventory(txn, r, &listed);
+    put_registration(txn, member, r->fate, n);
+    member.group_id = G2;
+    if (r->in_g2)
+        put_registration(txn, member, &fates[0], n);
+}
+
+static int setup_routers(void **state)
+{
+    struct store_txn *txn;
+    uint8_t row[4096];
+    struct writer w = writer_over(row, sizeof(row));
+    seeded_setup(state);
+    setup_server(state);
+    assert_ok(store_begin_write(((struct fixture *)*state)->store, &txn));
+    store_clear(txn, TABLE_MEMBER);
+    store_clear(txn, TABLE_REPORT);
+    keys_record_encode(&w, &(struct keys_record){G1, .reset_seq = RESET_SEQ, .reset_activate_ms = 1});
+    fixture_put(txn, TABLE_KEYS, group_row_key(G1), &w);
+    for (unsigned n = 0; n < ROUTER_COUNT; n++)
+        put_router(txn, n);
+    assert_ok(store_commit(txn));
+    return 0;
+}
+
+static const char *text_in(const json_t *row, const char *object, const char *field)
+{
+    const char *text =
+        json_string_value(json_object_get(object != NULL ? json_object_get(row, object) : row, field));
+    return text != NULL ? text : "";
+}
+
+static const struct router *router_of(const json_t *row)
+{
+    const struct router *r = routers;
+    while (r < routers + ROUTER_COUNT && strcmp(r->name, text_in(row, NULL, "identity")) != 0)
+        r++;
+    seeded_check(r < routers + ROUTER_COUNT, "%s is not a router", text_in(row, NULL, "identity"));
+    return r;
+}
+
+static bool needs_attention(const struct fate *fate)
+{
+    return fate->cause != NULL && strcmp(fate->state, "inactive") != 0;
+}
+
+/* Returns the rows of all pages, each of which must have the same total. */
+static json_t *list_all(struct fixture *f, unsigned limit, const char *query)
+{
+    json_t *rows = json_array();
+    json_int_t total = -1;
+    char cursor[1024] = "", target[1200];
+    do {
+        snprintf(target, sizeof(target), "/v1/branches?limit=%u&%s%s", limit, query, cursor);
+        struct answer a = get(f, target);
+        const char *next = json_string_value(at(&a, "next"));
+        assert_int_equal(a.status, 200);
+        assert_true(total < 0 || total == json_integer_value(at(&a, "total")));
+        assert_true(next == NULL || json_array_size(at(&a, "branches")) == limit);
+        total = json_integer_value(at(&a, "total"));
+        json_array_extend(rows, (json_t *)at(&a, "branches"));
+        snprintf(cursor, sizeof(cursor), "%s%s", next != NULL ? "&cursor=" : "", next != NULL ? next : "");
+        answer_close(&a);
+    } while (cursor[0] != '\0' && json_array_size(rows) <= ROUTER_COUNT);
+    assert_int_equal(json_array_size(rows), total);
+    return rows;
+}
+
+static void expect_listed(struct fixture *f, const char *query, bool (*is_wanted)(const struct router *r))
+{
+    unsigned times[ROUTER_COUNT] = {0}, wanted = 0;
+    json_t *rows = list_all(f, 20, query);
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        times[router_of(json_array_get(rows, i)) - routers]++;
+    for (size_t n = 0; n < ROUTER_COUNT; n++) {
+        seeded_check(times[n] == is_wanted(&routers[n]), "%s: %s %u times", query, routers[n].name, times[n]);
+        wanted += times[n];
+    }
+    assert_int_not_equal(wanted, 0);
+    json_decref(rows);
+}
+
+#define FILTER(name, condition)                                                                              \
+    static bool name(const struct router *r)                                                                 \
+    {                                                                                                        \
+        return condition;                                                                                    \
+    }
+FILTER(is_any, r != NULL)
+FILTER(is_troubled, needs_attention(r->fate))
+FILTER(is_quiet, strcmp(r->fate->state, "healthy") == 0 || strcmp(r->fate->state, "inactive") == 0)
+FILTER(is_absent, r->fate->is_absent && !r->fate->is_anonymous)
+FILTER(is_in_g2, r->in_g2 || r->origin == ENROLLED) /* G2 admits every peer. */
+FILTER(has_york, strstr(r->site, "York") != NULL)
+FILTER(is_york, strcmp(r->site, "York") == 0)
+
+static void filters_select_each_matching_router_once(void **state)
+{
+    expect_listed(*state, "state=", is_any);
+    expect_listed(*state, "state=attention", is_troubled);
+    expect_listed(*state, "state=healthy,inactive", is_quiet);
+    expect_listed(*state, "cause=absent", is_absent);
+    expect_listed(*state, "group=vpn%202%2F%C3%A9", is_in_g2);
+    expect_listed(*state, "q=york", has_york);
+    expect_listed(*state, "name=YORK", is_york);
+}
+
+static void every_view_has_the_same_verdict(void **state)
+{
+    static const char *const origins[] = {"provisioned", "enrolled", "policy"};
+    json_t *rows = list_all(*state, 1000, "sort=identity");
+    unsigned attention = 0, never_connected = 0, failed = 0;
+    char target[256];
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        const struct router *r = router_of(row);
+        const char *cause = text_in(row, "health", "cause");
+        bool has_registered = r->fate->is_member || r->fate->is_absent;
+        seeded_check(strcmp(cause, r->fate->cause != NULL ? r->fate->cause : "") == 0, "%s: %s", r->name,
+                     cause);
+        assert_string_equal(text_in(row, "health", "state"), r->fate->state);
+        assert_string_equal(text_in(row, "status", "origin"), origins[r->origin]);
+        assert_int_equal(text_in(row, NULL, "last_contact")[0] != '\0', has_registered);
+        assert_true(!r->fate->reports || text_in(row, NULL, "backend")[0] != '\0');
+        attention += needs_attention(r->fate);
+        never_connected += !has_registered;
+        failed += strcmp(r->fate->state, "failed") == 0;
+        snprintf(target, sizeof(target), "/v1/branches/%s", r->name);
+        struct answer a = get(*state, target);
+        seeded_check(json_equal(a.json, row), "%s differs from its row", target);
+        answer_close(&a);
+        snprintf(target, sizeof(target), "/v1/branches?name=%s", has_registered ? r->address : r->name);
+        a = get(*state, target);
+        seeded_check(json_equal(at(&a, "branches.0"), row) && json_array_size(at(&a, "branches")) == 1, "%s",
+                     target);
+        answer_close(&a);
+    }
+    json_decref(rows);
+    struct answer health = get(*state, "/v1/health"), list = get(*state, "/v1/branches?state=failed");
+    assert_true(json_equal(at(&health, "branches"), at(&list, "counts")));
+    assert_int_equal(json_integer_value(at(&health, "branches.total")), ROUTER_COUNT);
+    assert_int_equal(json_integer_value(at(&health, "branches.attention")), attention);
+    assert_int_equal(json_integer_value(at(&health, "branches.never_connected")), never_connected);
+    answer_close(&health);
+    answer_close(&list);
+    struct answer metrics = get(*state, "/metrics");
+    snprintf(target, sizeof(target), "\nquorate_branches{state=\"failed\"} %u\n", failed);
+    assert_non_null(strstr(metrics.body, target));
+    assert_null(strstr(metrics.body, "cause=\"never-connected\""));
+    answer_close(&metrics);
+}
+
+static int compare_rows(const json_t *a, const json_t *b, const char *field)
+{
+    static const char states[] = "failed degraded unknown inactive healthy";
+    const char *x = text_in(a, NULL, field), *y = text_in(b, NULL, field);
+    if (strcmp(field, "state") == 0)
+        return (int)(strstr(states, text_in(a, "health", field)) -
+                     strstr(states, text_in(b, "health", field)));
+    if (strcmp(field, "last_contact") == 0)
+        return strcmp(x, y);
+    if (x[0] == '\0' || y[0] == '\0')
+        return (x[0] == '\0') - (y[0] == '\0');
+    return strcmp(field, "version") == 0 ? strverscmp(x, y) : strcasecmp(x, y);
+}
+
+static void pages_follow_the_requested_order(void **state)
+{
+    static const char *const fields[] = {"identity", "site", "state", "backend", "version", "last_contact"};
+    char query[64];
+    for (size_t i = 0; i < ARRAY_LEN(fields); i++) {
+        snprintf(query, sizeof(query), "sort=%s", fields[i]);
+        json_t *whole = list_all(*state, 1000, query), *paged = list_all(*state, 7, query);
+        snprintf(query, sizeof(query), "sort=-%s", fields[i]);
+        json_t *reversed = list_all(*state, 11, query);
+        assert_true(json_equal(whole, paged));
+        for (size_t n = 0; n < ROUTER_COUNT; n++) {
+            const json_t *row = json_array_get(whole, n);
+            assert_true(json_equal(row, json_array_get(reversed, ROUTER_COUNT - 1 - n)));
+            seeded_check(i == 0 || n == 0 || compare_rows(json_array_get(whole, n - 1), row, fields[i]) <= 0,
+                         "row %zu by %s", n, fields[i]);
+        }
+        json_decref(whole);
+        json_decref(paged);
+        json_decref(reversed);
+    }
+}
+
+static void a_bad_parameter_is_named(void **state)
+{
+    static const char *const queries[] = {
+        "state=broken", "state=failed,", "cause=x",    "sort=-",
+        "cursor=~00",   "cursor=~0",     "cursor=~zz", "cursor=a.net&sort=site"};
+    char target[64];
+    for (size_t i = 0; i < ARRAY_LEN(queries); i++) {
+        snprintf(target, sizeof(target), "/v1/branches?%s", queries[i]);
+        struct answer a = get(*state, target);
+        assert_int_equal(a.status, 400);
+        assert_memory_equal(json_string_value(at(&a, "detail")), queries[i], strcspn(queries[i], "="));
+        answer_close(&a);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(filters_select_each_matching_router_once),
+        cmocka_unit_test(every_view_has_the_same_verdict),
+        cmocka_unit_test(pages_follow_the_requested_order),
+        cmocka_unit_test(a_bad_parameter_is_named),
+    };
+    return cmocka_run_group_tests(tests, setup_routers, teardown_server);
+}
