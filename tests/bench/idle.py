@@ -33,7 +33,8 @@ def total(metric):
 
 
 def healthy(n):
-    return request(n, "GET", "/v1/health")["groups"][0]["members"]["healthy"]
+    members = request(n, "GET", "/v1/health")["groups"][0]["members"]
+    return members["healthy"] + members.get("inactive", 0)  # The agents have no data path.
 
 
 def start_agents(size, *options):

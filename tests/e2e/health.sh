@@ -228,8 +228,8 @@ start_cluster() {
     netlab_wait 30 netlab_voters 1 3
 }
 stop_members() { for name in gm{{1..8},{21..23},25,26,27,30,{32..38},{64..66}} ping{1..7} replay; do netlab_stop "$name"; done; }
-is_healthy() { netlab_api 1 "/v1/health?address=$(address_of "$n")" | json_test 'any(.groups[]; .members.healthy > 0)'; }
-all_healthy() { netlab_api 1 /v1/health | json_test '.state == "healthy" and ([.groups[].members.healthy] | add) == 14'; }
+is_healthy() { netlab_api 1 "/v1/health?address=$(address_of "$n")" | json_test '.branches.healthy + .branches.inactive > 0'; }
+all_healthy() { netlab_api 1 /v1/health | json_test '.state == "healthy" and .branches.healthy == 7 and [.inactive[] | .cause, .count] == ["no-datapath", 7]'; }
 has_acknowledged() { grep -q GM_RECV_REKEY gm20.log || { netlab_registered 20 && netlab_ksctl 1 rekey G1; false; }; }
 rekey_until_absent() { netlab_ksctl 1 rekey G1; rest_names 10.1.64.20 absent dropped; }
 

@@ -35,7 +35,8 @@ api_says() { netlab_api "$1" "$2" | json_test "$3"; }
 health_is() { api_says 1 /v1/health "$1"; }
 becomes() { netlab_wait "$1" health_is "$2" || { ks status; return 1; }; }
 # The slow disk and the shop's clock are real problems, and the only ones.
-healthy() { becomes "$1" ".groups[0].members.healthy == $2 - 1 and ([.problems[].cause] | sort) == [\"clock\", \"slow-disk\"]"; }
+# The simulated branches have no data path, so they are inactive.
+healthy() { becomes "$1" "(.groups[0].members | .healthy + .inactive) == $2 - 1 and ([.problems[].cause] | sort) == [\"clock\", \"slow-disk\"]"; }
 all_have() { becomes 60 "any(.problems[]; .cause == \"$1\" and .count == $members)"; }
 edit_policy() { sed -i "$1" policy.conf && ks policy apply policy.conf > /dev/null; }
 gets_lease() {

@@ -1,0 +1,60 @@
+"""health.py PART SIZE - called by health.sh, in the network that it made: provision, baseline or current."""
+import json
+import os
+import statistics
+import sys
+import time
+
+import lab
+from cluster import cpu_s
+from scale import BULK, DIR, PSK, address, branch, request, wait
+
+PATHS = "/v1/health", "/metrics", "/v1/branches"
+NEW_PATHS = "/v1/branches?state=attention", "/v1/branches?sort=last_contact", "/v1/branches?q=York"
+ROUNDS = 21
+
+
+def provision(size):
+    for first in range(0, size, BULK):
+        request(1, "POST", "/v1/branches", {"branches": [branch(i) for i in range(first, min(first + BULK, size))]})
+    (DIR / "crowd.csv").write_text("address,secret\n" + "".join(f"{address(i)},{PSK}{address(i)}\n" for i in range(size)))
+
+
+def request_cpu_ms(path):
+    """The event loop is left out, because it serves the agents meanwhile."""
+    pid = int((DIR / "ksd1.pid").read_text())
+
+    def worker_cpu_s():
+        with open(f"/proc/{pid}/schedstat") as file:
+            return cpu_s(pid) - int(file.read().split()[0]) / 1e9
+
+    before = worker_cpu_s()
+    request(1, "GET", path)
+    return (worker_cpu_s() - before) * 1e3
+
+
+def measure(paths):
+    return {path: statistics.median(request_cpu_ms(path) for _ in range(ROUNDS)) for path in paths}
+
+
+def baseline(size):
+    wait("the first reports", lambda: request(1, "GET", "/v1/health")["groups"][0]["members"]["healthy"] == size, 5)
+    (DIR / "baseline.json").write_text(json.dumps(measure(PATHS)))
+
+
+def current(size):
+    upgraded = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime())
+
+    def all_have_reported():
+        page = request(1, "GET", "/v1/branches?sort=last_contact&limit=1")
+        return page["counts"]["healthy"] == size and page["branches"][0]["last_contact"] >= upgraded
+
+    wait("a report from every branch", all_have_reported, 10)
+    before = json.loads((DIR / "baseline.json").read_text())
+    lab.table([(path, f"{ms:.1f}", *((f"{before[path]:.1f}", f"{ms / before[path]:.2f}") if path in before else ("", "")))
+               for path, ms in measure(PATHS + NEW_PATHS).items()],
+              (f"CPU ms, {size} branches, load average {os.getloadavg()[0]:.1f}", "current", "baseline", "ratio"))
+
+
+if __name__ == "__main__":
+    {"provision": provision, "baseline": baseline, "current": current}[sys.argv[1]](int(sys.argv[2]))

@@ -1,0 +1,173 @@
+/* Random histories of routers that register, fall silent and lose their access. After every step, exactly the
+ * routers that were dropped and are still expected are recorded as absent.
+ *
+ * Router n has the address 10.2.2.n. apply() asserts that reloading the store reproduces the state. */
+#include "cluster/apply/ks_restore.h"
+#include "cluster/state/ks_absence.h"
+#include "cluster/state/ks_branch.h"
+#include "tests/lib/seeded.h"
+#include "tests/unit/cluster/policy/policy_fixture.h"
+
+enum { ROUTERS = 8, STEPS = 500, WEEK_MS = 7 * 24 * 3600 * 1000 };
+
+static struct ks *ks;
+static struct router {
+    bool is_member, is_absent, is_dead, is_barred, is_provisioned, has_acknowledged, is_anonymous;
+    unsigned missed;
+    uint64_t left_ms;
+} routers[ROUTERS];
+static unsigned drops, expiries, withdrawals;
+
+static void admit(uint8_t n)
+{
+    const struct group_record *group = &group_of(ks, 1)->record;
+    struct cmd_member_admitted c = {.registered = {1,
+                                                   member_id(n),
+                                                   {addr_v4(10, 2, 2, n), 848},
+                                                   .offered_generation = group->generation,
+                                                   .offered_seq = group->seq},
+                                    .proof = PROOF_PSK};
+    c.proof_tag = ks_claim_tag(&ks->state, c.proof, &c.registered.endpoint.addr);
+    assert_ok(apply(ks, &(struct command){.type = CMD_MEMBER_ADMITTED, .u.member_admitted = c}));
+    routers[n].has_acknowledged &= routers[n].is_member;
+    routers[n].is_member = true;
+    routers[n].is_absent = routers[n].is_dead = false;
+    routers[n].missed = 0;
+}
+
+static void note_drop(struct router *r)
+{
+    r->is_member = false;
+    r->is_absent = true;
+    r->is_anonymous = !r->is_provisioned;
+    r->left_ms = ks->now_ms;
+    drops++;
+}
+
+/* Evictions request resets, which are left undone here, so that only silence drops a member. */
+static void send_rekey(void)
+{
+    struct identity silent[ROUTERS];
+    struct command command;
+    size_t count = 0;
+    ks->now_ms += 1000 * (uint64_t)group_of(ks, 1)->record.config.tek_lifetime_s;
+    assert_ok(commit_rekey_as(ks, &(struct rekey_due){.group_id = 1, .kind = REKEY_KEK, .new_kek = true},
+                              &command));
+    ks->now_ms += 600000; /* All retransmissions are over. */
+    for (uint8_t n = 0; n < ROUTERS; n++) {
+        struct router *r = &routers[n];
+        r->has_acknowledged |= r->is_member && !r->is_dead;
+        if (r->is_member && r->is_dead) {
+            silent[count++] = member_id(n);
+            if (++r->missed >= REKEY_LOST_AFTER && r->has_acknowledged)
+                note_drop(r);
+        }
+        if (r->is_absent && r->is_anonymous && ks->now_ms >= r->left_ms + WEEK_MS) {
+            r->is_absent = false;
+            expiries++;
+        }
+    }
+    if (group_of(ks, 1)->pushing)
+        assert_ok(push_done(ks, 1, group_of(ks, 1)->record.seq, silent, count));
+}
+
+static void edit_branch(uint8_t n, bool remove)
+{
+    uint8_t encoded[BRANCH_EDIT_MAX];
+    struct writer w = writer_over(encoded, sizeof(encoded));
+    struct branch_edit edit = {
+        {member_id(n), BRANCH_PSK, .group_count = 1, .groups = {1}}, .remove = remove, .readmit = !remove};
+    struct branch_record old;
+    if (ks_branch_find(&ks->state, &edit.branch.identity, &old))
+        edit.branch.modified_ms = old.modified_ms;
+    branch_edit_encode(&w, &edit);
+    assert_ok(apply(ks, &(struct command){CMD_BRANCH_CHANGE, .u.branch_change.edits = writer_bytes(&w)}));
+    routers[n].is_provisioned = !remove;
+}
+
+static void withdraw(uint8_t n)
+{
+    struct router *r = &routers[n];
+    if (seeded_below(2) == 0)
+        edit_branch(n, true);
+    else
+        assert_ok(apply(ks, &(struct command){CMD_MEMBER_BARRED, .u.member_barred = {1, member_id(n), "x"}}));
+    withdrawals += r->is_absent;
+    r->is_barred = true;
+    r->is_member = r->is_absent = false;
+}
+
+static void readmit(uint8_t n)
+{
+    apply(ks, &(struct command){CMD_MEMBER_READMITTED, .u.member_readmitted = {1, member_id(n)}});
+    routers[n].is_barred = false;
+}
+
+static void write_rows_as_a_restore_does(void)
+{
+    struct store_txn *txn;
+    assert_ok(store_begin_write(ks->store, &txn));
+    store_clear(txn, TABLE_ABSENCE);
+    ks->state.departures = (struct ks_departures){0};
+    store_clear(txn, TABLE_DEPARTURE);
+    ks_restore_rows(&ks->state, txn);
+    assert_ok(store_commit(txn));
+    compare_with_rows(ks);
+}
+
+static void take_step(uint8_t n)
+{
+    const size_t choice = seeded_below(40);
+    if (choice < 16)
+        send_rekey();
+    else if (choice < 23)
+        routers[n].is_dead = true;
+    else if (routers[n].is_barred)
+        readmit(n);
+    else if (choice < 32)
+        admit(n);
+    else if (choice < 34 && n % 2 == 0)
+        edit_branch(n, false);
+    else if (choice < 36)
+        withdraw(n);
+    else if (choice < 39)
+        ks->now_ms += WEEK_MS / 2;
+    else
+        write_rows_as_a_restore_does();
+}
+
+static void expect_model(unsigned step)
+{
+    for (uint8_t n = 0; n < ROUTERS; n++) {
+        const struct identity identity = member_id(n);
+        const struct row_key key = member_row_key(1, &identity);
+        const struct absence_record *found = map_find(&group_of(ks, 1)->absent, row_key_bytes(&key));
+        seeded_check((member_of(ks, 1, n) != NULL) == routers[n].is_member, "step %u, router %u", step, n);
+        seeded_check((found != NULL) == routers[n].is_absent, "step %u, router %u", step, n);
+        seeded_check(found == NULL || (found->is_anonymous == routers[n].is_anonymous &&
+                                       found->registration.left_ms == routers[n].left_ms),
+                     "step %u, router %u", step, n);
+    }
+}
+
+static void a_dropped_router_is_recorded_while_it_is_expected(void **state)
+{
+    ks = *state;
+    seeded_setup(NULL);
+    assert_ok(ks_raise_level(ks, ABSENCES_LEVEL));
+    add_shared_key(ks);
+    for (unsigned step = 0; step < STEPS; step++) {
+        take_step((uint8_t)seeded_below(ROUTERS));
+        expect_model(step);
+    }
+    seeded_check(drops > 0 && expiries > 0 && withdrawals > 0, "%u, %u, %u", drops, expiries, withdrawals);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_dropped_router_is_recorded_while_it_is_expected, keys_setup,
+                                        ks_teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
