@@ -30,16 +30,20 @@ groups:
         annotations:
           summary: "{{ $value }} key servers are primary; expected one"
           description: "The cluster cannot generate new keys without a primary. Run 'ksctl cluster status'."
+      # Rekeys are normally hours apart, so the first condition uses the result of the last one. The second detects continuous
+      # retransmission. Its range is too short to fire for a single rekey, because multicast rekeys are always repeated.
       - alert: QuorateMembersSilent
-        expr: rate(quorate_rekey_retransmits_total[10m]) > 0.2 * rate(quorate_rekey_datagrams_total[10m]) and rate(quorate_rekey_datagrams_total[10m]) > 0
+        expr: >-
+          max by (job, group) (quorate_members_silent) > 0.2 * max by (job, group) (quorate_members)
+          or rate(quorate_rekey_retransmits_total[5m]) > 0.2 * rate(quorate_rekey_datagrams_total[5m])
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Many rekeys from {{ $labels.instance }} are not acknowledged"
+          summary: "Many rekeys {{ if $labels.group }}of group {{ $labels.group }}{{ else }}from {{ $labels.instance }}{{ end }} are not acknowledged"
           description: "Run 'ksctl show crypto gdoi ks members' to see which members missed them."
       - alert: QuorateRefusedNegotiations
         expr: rate(quorate_phase1_unauthorized_total[10m]) + rate(quorate_phase1_failed_total[10m]) > 0.1
-        for: 10m
+        for: 5m # Shorter than the range, or a single burst would never fire.
         labels: {severity: warning}
         annotations:
           summary: "IKE negotiations are failing or being rejected at {{ $labels.instance }}"
@@ -114,7 +118,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ if $labels.server }}Key server {{ $labels.server }} is{{ else }}{{ $value }} key servers or members are{{ end }} {{ $labels.state }}: {{ $labels.cause }} {{ $labels.group }}"
-          description: "Run 'ksctl status' for the reason and the remedy."
+          description: "Run 'ksctl status' for the reason and the remedy.{{ if $labels.group }} 'ksctl branch list --state attention' lists the affected branches.{{ end }}"
+      # Unlike QuorateProblem, this keeps firing when the cause changes. Inactive branches, such as those not installed yet, raise no alert.
+      - alert: QuorateBranchFailed
+        expr: max by (job) (quorate_branches{state="failed"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Branches whose traffic is interrupted or unprotected: {{ $value }}"
+          description: "Run 'ksctl branch list --state attention' to list them with their causes."
       - alert: QuorateDiskFilling
         expr: predict_linear(quorate_disk_free_bytes[1h], 6 * 3600) < 0 and quorate_disk_free_bytes < 0.4 * quorate_disk_size_bytes
         for: 30m

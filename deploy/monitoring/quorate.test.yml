@@ -138,7 +138,7 @@ tests:
           - exp_labels: {severity: warning, job: quorate, cause: silent, state: failed, group: G1}
             exp_annotations:
               summary: "7 key servers or members are failed: silent G1"
-              description: "Run 'ksctl status' for the reason and the remedy."
+              description: "Run 'ksctl status' for the reason and the remedy. 'ksctl branch list --state attention' lists the affected branches."
   - name: one disk is filling, and another is as full but stable
     interval: 1m
     input_series:
@@ -154,3 +154,61 @@ tests:
             exp_annotations:
               summary: "At the current rate, the disk of key server ks1 is full within six hours"
               description: "A server stops when it cannot write. Free some space on the file system of node.data_dir, or enlarge it."
+  - name: one rekey in two hours is missed by most of G1 and by a few members of G2
+    interval: 1m
+    input_series:
+      - {series: 'quorate_rekey_datagrams_total{job="quorate",instance="ks1"}', values: '0x30 7000x149'}
+      - {series: 'quorate_rekey_retransmits_total{job="quorate",instance="ks1"}', values: '0x30 4000x149'}
+      - {series: 'quorate_members{job="quorate",instance="ks1",group="G1"}', values: '1000x180'}
+      - {series: 'quorate_members{job="quorate",instance="ks2",group="G1"}', values: '1000x180'}
+      - {series: 'quorate_members_silent{job="quorate",instance="ks1",group="G1"}', values: '0x30 900x119 0x29'}
+      - {series: 'quorate_members_silent{job="quorate",instance="ks2",group="G1"}', values: '0x30 900x119 0x29'}
+      - {series: 'quorate_members{job="quorate",instance="ks1",group="G2"}', values: '1000x180'}
+      - {series: 'quorate_members_silent{job="quorate",instance="ks1",group="G2"}', values: '0x30 100x149'}
+    alert_rule_test:
+      - {eval_time: 30m, alertname: QuorateMembersSilent}
+      - eval_time: 41m
+        alertname: QuorateMembersSilent
+        exp_alerts: &silent
+          - exp_labels: {severity: warning, job: quorate, group: G1}
+            exp_annotations:
+              summary: "Many rekeys of group G1 are not acknowledged"
+              description: "Run 'ksctl show crypto gdoi ks members' to see which members missed them."
+      - {eval_time: 150m, alertname: QuorateMembersSilent, exp_alerts: *silent}
+      - {eval_time: 152m, alertname: QuorateMembersSilent}
+  - name: events between two scrapes raise their alerts, but a repeated multicast rekey and a few failed negotiations do not
+    interval: 1m
+    input_series:
+      - {series: 'quorate_phase1_unauthorized_total{job="quorate",instance="ks1"}', values: '0x30 500x59'}
+      - {series: 'quorate_phase1_failed_total{job="quorate",instance="ks1"}', values: '0x90'}
+      - {series: 'quorate_phase1_unauthorized_total{job="quorate",instance="ks2"}', values: '0x90'}
+      - {series: 'quorate_phase1_failed_total{job="quorate",instance="ks2"}', values: '0x30 20x59'}
+      - {series: 'quorate_engine_stuck_total{job="quorate",instance="ks1"}', values: '0x30 1x59'}
+      - {series: 'quorate_key_remaining_seconds{job="quorate",instance="ks1",group="G1",key="tek"}', values: '1850-60x30 0x59'}
+      - {series: 'quorate_key_remaining_seconds{job="quorate",instance="ks1",group="G2",key="tek"}', values: '2520-60x30 7200-60x59'}
+      - {series: 'quorate_rekey_datagrams_total{job="quorate",instance="ks1"}', values: '0x30 2 3x58'}
+      - {series: 'quorate_rekey_retransmits_total{job="quorate",instance="ks1"}', values: '0x30 1 2x58'}
+    promql_expr_test:
+      - expr: count by (alertname, instance, group) (max_over_time(ALERTS{alertstate="firing",job="quorate"}[90m]))
+        eval_time: 90m
+        exp_samples:
+          - {labels: '{alertname="QuorateRefusedNegotiations",instance="ks1"}', value: 1}
+          - {labels: '{alertname="QuorateRekeyEngineStuck",instance="ks1"}', value: 1}
+          - {labels: '{alertname="QuorateKeyExpiring",group="G1"}', value: 1}
+  - name: failed branches raise one alert, and inactive or third-party ones raise none
+    interval: 1m
+    input_series:
+      - {series: 'quorate_branches{job="quorate",instance="ks1",state="failed"}', values: '0x30 2x29'}
+      - {series: 'quorate_branches{job="quorate",instance="ks2",state="failed"}', values: '0x30 2x29'}
+      - {series: 'quorate_branches{job="quorate",instance="ks1",state="inactive"}', values: '40x60'}
+      - {series: 'quorate_branches{job="quorate",instance="ks1",state="unknown"}', values: '5x60'}
+    promql_expr_test:
+      - {expr: 'ALERTS{job="quorate"}', eval_time: 30m, exp_samples: []}
+    alert_rule_test:
+      - eval_time: 33m
+        alertname: QuorateBranchFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: quorate}
+            exp_annotations:
+              summary: "Branches whose traffic is interrupted or unprotected: 2"
+              description: "Run 'ksctl branch list --state attention' to list them with their causes."
