@@ -24,6 +24,10 @@ check "a loopback address is rejected" rejects 1 "cannot reach 127.0.0.1" "up --
 check "a repeated peer is rejected" rejects 1 "three different" "up --peers 10.1.11.2,10.1.12.2,10.1.12.2"
 check "a peer list without this host is rejected" rejects 1 "must be this host" "up --peers 10.1.12.2,10.1.12.3,10.1.12.4"
 check "a mistyped branch address is rejected" rejects 1 "--branch requires" "up --branch 10.1.13"
+check "a mistyped prefix is rejected" rejects 1 "host bits" "up --branch 10.1.13.2 --protect=10.1.0.0/8"
+check "--protect excludes --policy" rejects 1 "cannot be combined" "up --policy deploy/container/group.conf --protect 10.0.0.0/8"
+check "an unknown option is rejected" rejects 1 "unknown option --protects" "up --wait 5 --protects 10.0.0.0/8"
+check "--help works after other options" run_on 1 "deploy/container/quorate up --wait 5 --help | grep -e --protect"
 check "rejected commands leave nothing behind" test ! -e "$dir/d1/etc"
 
 require "guide: start on one host" guide 1 "Start on one host"
@@ -31,6 +35,7 @@ if [ -z "${QUORATE_PREBUILT:-}" ]; then
     check "the build shows its steps" grep -q 'Installing the build tools' "$dir/out1.log"
     [ -z "${QUORATE_LONG:-}" ] || check "and the progress of the compilation" grep -q 'Compiling: 50%' "$dir/out1.log"
 fi
+check "it prints what is encrypted" grep -q 'G1 encrypts .*: 192.168.0.0/16, 172.16.0.0/12$' "$dir/out1.log"
 curl=$(printed 1 curl)
 for port in 8443 8444 8445; do check "the printed curl line works on port $port" netlab_wait 5 is_whole "${curl/:8443/:$port}"; done
 enrol_branches 1 1
@@ -75,6 +80,7 @@ check "docker inspect shows no secret" hides_secrets
 is_healthy() { [ "$(on 1 docker inspect -f '{{.State.Health.Status}}' "quorate-ks$1")" = healthy ]; }
 for n in 1 2 3; do check "Docker reports ks$n as healthy" netlab_wait 30 is_healthy $n; done
 check "another address does not overwrite the deployment" rejects 1 differs "up --address 10.1.11.9"
+check "nor does another ACL" rejects 1 "differs from the ACL" "up --protect 10.0.0.0/8"
 check "destroy requires confirmation" rejects 1 permanently destroy
 
 printf '%s\n' BACKUP_KEEP=2 CRL_URLS=http://127.0.0.1:8443/ca.crl no_proxy=127.0.0.1 > "$dir/d1/etc/timers.env"
