@@ -12,7 +12,7 @@
 #include "base/clock.h"
 #include "gm-agent/config/enrol.h"
 #include "gm-agent/config/instance.h"
-#include "gm-agent/explain/explain.h"
+#include "gm-agent/explain/summary.h"
 #include "gm-agent/host_check.h"
 #include "gm-agent/show/status_socket.h"
 
@@ -110,6 +110,33 @@ static bool wait_for_registration(const char *socket_path, unsigned timeout_s)
     return registered;
 }
 
+/* Prints the diagnosis. Returns true if the branch works. Traffic from outside can fail a step of "explain", so
+ * that alone does not fail the enrolment. */
+static bool judge(const struct enrol_job *job, const char *unit, const char *socket_path, bool registered)
+{
+    enum agent_state state = AGENT_FAILED;
+    char *steps = status_query(socket_path, "explain"), *summary = status_query(socket_path, "status");
+    const bool answers = steps != NULL && summary != NULL && summary_read_state(summary, &state);
+    const bool step_fails = answers && explain_text_fails(steps);
+    const bool works = registered && answers && state < (step_fails ? AGENT_DEGRADED : AGENT_FAILED);
+    if (steps != NULL)
+        printf("%s\n", steps);
+    fflush(stdout);
+    if (!answers)
+        fprintf(stderr, "gm-agent: the agent does not respond; see journalctl -u %s\n", unit);
+    else if (!registered)
+        fprintf(stderr, "gm-agent: not registered after %u s; the agent keeps trying\n", job->timeout_s);
+    else if (!works)
+        fputs("gm-agent: the branch is registered, but a check failed\n", stderr);
+    else if (step_fails || state == AGENT_DEGRADED)
+        printf("The branch is registered and %s; see the findings above.\n", agent_state_name(state));
+    else
+        puts("The branch is registered, and no check failed.");
+    free(steps);
+    free(summary);
+    return works;
+}
+
 /* "restart" also starts a stopped agent, and makes a running one read its new key without losing traffic. */
 static bool start(const struct enrol_job *job, const char *unit, struct gm_config *config)
 {
@@ -126,21 +153,7 @@ static bool start(const struct enrol_job *job, const char *unit, struct gm_confi
     printf("Enabled and started %s. Waiting up to %u s for registration.\n\n", unit, job->timeout_s);
     fflush(stdout);
     const bool registered = wait_for_registration(config->status_socket, job->timeout_s);
-    char *verdict = status_query(config->status_socket, "explain");
-    const bool passes = registered && verdict != NULL && !explain_text_fails(verdict);
-    if (verdict != NULL)
-        printf("%s\n", verdict);
-    fflush(stdout);
-    if (passes)
-        puts("The branch is registered, and no check failed.");
-    else if (verdict == NULL)
-        fprintf(stderr, "gm-agent: the agent does not respond; see journalctl -u %s\n", unit);
-    else if (registered)
-        fputs("gm-agent: the branch is registered, but a check failed\n", stderr);
-    else
-        fprintf(stderr, "gm-agent: not registered after %u s; the agent keeps trying\n", job->timeout_s);
-    free(verdict);
-    return passes;
+    return judge(job, unit, config->status_socket, registered);
 }
 
 static bool finish(const struct enrol_job *job, const char *unit)
@@ -149,6 +162,7 @@ static bool finish(const struct enrol_job *job, const char *unit)
     struct conf_error error;
     bool done = gm_config_load(&config, job->config_path, &error) == E_OK;
     if (done) {
+        host_check_print_networks(&config, job->acl, job->acl_count);
         if (job->start)
             done = start(job, unit, &config);
         else

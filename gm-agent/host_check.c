@@ -10,6 +10,8 @@
 #include "base/local_address.h"
 #include "gm-agent/datapath/backend_choice.h"
 #include "gm-agent/host/nft_table.h"
+#include "gm-agent/member/agent_condition.h"
+#include "gm-agent/router/router_networks.h"
 #include "gm-agent/show/status_socket.h"
 #include "gm-agent/state_file.h"
 #include "gm-agent/upgrade/older_agent.h"
@@ -86,6 +88,35 @@ static void print_findings(const struct gm_config *config, const struct learned 
         printf("%s%s\n", prefix, report.lines[i]);
 }
 
+static void print_networks(const struct gm_config *config, const struct selector *acl, size_t count,
+                           const char *prefix)
+{
+    static struct topology topology;
+    static struct lan_routes routes;
+    static struct local_networks networks;
+    char text[NETWORKS_TEXT_MAX];
+    if (count == 0 || config->datapath.backend == GM_BACKEND_NONE)
+        return;
+    router_read_routes(&topology, &routes, &config->datapath);
+    router_networks_find(&(struct router_check){&config->datapath, &topology, acl, .acl_count = count},
+                         &routes, &networks);
+    for (enum protection p = PROTECTION_COUNT; p-- > 0;)
+        if (router_networks_text(&networks, p, text)[0] != '\0')
+            printf("%s: %s\n", protection_label(p), text);
+    if (router_networks_unprotected(&networks))
+        printf("%sno local network is protected, so LAN traffic leaves in cleartext: %s\n", prefix,
+               agent_condition_table[networks.denied_locally ? COND_ALL_DENIED : COND_UNPROTECTED].remedy);
+}
+
+void host_check_print_networks(struct gm_config *config, const struct selector *acl, size_t count)
+{
+    static struct learned learned;
+    if (count == 0)
+        state_file_load(&learned, config);
+    print_networks(config, count != 0 ? acl : learned.acl, count != 0 ? count : learned.acl_count,
+                   "Warning: ");
+}
+
 bool host_check_enrolled(struct gm_config *config, const struct selector *acl, size_t count,
                          const char *prefix)
 {
@@ -113,6 +144,7 @@ void host_check_report(struct gm_config *config)
     router_read_topology(&topology, &config->datapath);
     const bool keeps_user = backend_predict(&config->datapath, &topology);
     const bool upgrades = older_agent_find(config, &learned, state_file_is_older(config));
+    print_networks(config, learned.acl, learned.acl_count, "this router: ");
     print_findings(config, &learned, &topology, "this router: ");
     if (keeps_user && config->state_file[0] != '\0')
         printf("backend: this site keeps the user backend from before the upgrade. To switch to xfrm, add "

@@ -139,6 +139,7 @@ void loop_step(struct gm_loop *loop, const struct agent_event *event)
         const struct agent_event applied = loop_datapath_apply(loop);
         agent_step(&loop->agent, &applied, clock_mono_ms(&clock_system), &loop->effects);
         loop_state_save(loop);
+        loop_health_check_soon(loop); /* The ACL may have changed. */
     }
     if (!gm_phase_is_in_round(loop->agent.phase)) /* A round refers to servers by their position. */
         learned_extend_servers(&loop->agent.learned, loop->config);
@@ -241,8 +242,10 @@ err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, const char *c
         err = loop_status_open(loop, why, why_size);
     if (err == E_OK)
         err = loop_probe_open(loop, why, why_size);
-    if (err == E_OK)
+    if (err == E_OK) {
         loop_look_open(loop);
+        loop_health_open(loop);
+    }
     if (err == E_OK && (uv_signal_start(&loop->sigterm, on_signal, SIGTERM) != 0 ||
                         uv_signal_start(&loop->sigint, on_signal, SIGINT) != 0 ||
                         uv_signal_start(&loop->sigusr2, on_signal, SIGUSR2) != 0 ||
@@ -283,7 +286,6 @@ bool gm_loop_run(struct gm_loop *loop)
         return loop->hands_over;
     sd_notify(0, "READY=1");
     start_watchdog(loop);
-    loop_self_check_open(loop);
     uv_run(&loop->uv, UV_RUN_DEFAULT);
     return loop->hands_over;
 }

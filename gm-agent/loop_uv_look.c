@@ -41,6 +41,8 @@ void loop_router_look(struct gm_loop *loop)
         event(GM_ROUTER, now.lines[i]);
         loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_REPORT, .why = now.lines[i]});
     }
+    if (memcmp(now.lines, loop->router.lines, sizeof(now.lines)) != 0)
+        loop_health_inspect(loop);
     memcpy(&loop->router, &now, sizeof(now));
 }
 
@@ -86,6 +88,7 @@ static void on_look(uv_timer_t *timer)
         loop_step(loop, &event);
     if (needs_sids)
         loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_NEEDS_SIDS});
+    loop_health_check(loop);
     loop_datapath_schedule(loop);
 }
 

@@ -5,10 +5,11 @@
 #include <uv.h>
 
 #include "gm-agent/datapath/guard/drop_log.h"
+#include "gm-agent/explain/traffic.h"
 #include "gm-agent/loop_uv.h"
 #include "gm-agent/member/path_probe.h"
 #include "gm-agent/reconciler.h"
-#include "gm-agent/router/router.h"
+#include "gm-agent/router/router_networks.h"
 #include "gm-agent/show/status.h"
 #include "gm-agent/show/status_socket.h"
 
@@ -35,9 +36,7 @@ struct status_client {
     size_t line_len;
     char answer[STATUS_ANSWER_MAX];
     bool json;
-    struct datapath_counter before[DP_COUNTER_COUNT]; /* explain: when it was asked */
-    struct guard_drops drops_before;                  /* the guard's drops, likewise */
-    uint64_t lost_before;                             /* fragments, likewise */
+    struct traffic_sample before; /* when "explain" was requested */
 };
 
 /* Echo requests against black holes. */
@@ -93,22 +92,34 @@ struct loop_state {
     uv_work_t work;
     bool writing;
     bool failed;
-    int error;
+    int error, last_error;
     size_t len;
     uint8_t data[LEARNED_LEN_MAX];
     enum gm_history history;
     bool acl_inherited; /* See loop_state_inherit_acl. */
 };
 
-struct loop_self_check {
-    uv_timer_t timer;
-    struct datapath_counter before[DP_COUNTER_COUNT];
-    struct guard_drops drops_before;
-    size_t last_result, reported_result; /* They identify the check that failed; 0: none. */
+struct loop_health {
+    uv_timer_t period, soon;
+    struct traffic_sample sample; /* at the start of this period */
+    bool worked;                  /* The data path had keys then. */
+    struct traffic_watch watch;
+    uint64_t received, received_ms; /* DP_DECAPS, and when it last changed */
+
+    struct local_networks networks;
+    uint64_t acl_digest, accepted; /* at the latest check */
+    bool acl_in_use;
+
+    struct router_report findings; /* of the latest inspection */
+    uint64_t inspected_digest; /* of its ACL */
+    bool inspecting;
+    unsigned periods_since_inspection;
+    uint64_t rest_until_ms; /* No periodic inspection starts earlier. */
+    uint64_t finding_ms, finding_sent, finding_received; /* when the first FINDING_BLOCKS appeared */
 };
 
 struct gm_loop {
-    struct loop_self_check self_check;
+    struct loop_health health;
     struct loop_state state;
     struct loop_probe probe;
     struct loop_name names[GM_SERVER_MAX];
@@ -124,8 +135,6 @@ struct gm_loop {
     int send_error;                   /* of the latest datagram, 0: it went out */
     char waits[ROUTER_TEXT_MAX];      /* for what, as the log has it; empty: nothing */
     struct router_report router;      /* as of the latest look */
-    struct router_report inspected;   /* The result of the latest firewall inspection. */
-    bool inspecting;
     uint64_t router_ms;               /* monotonic: when the next one is due */
     struct loop_group group;
     struct loop_look look;
@@ -203,10 +212,22 @@ void loop_on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buffer);
 void loop_on_datagram(uv_udp_t *udp, ssize_t got, const uv_buf_t *buffer, const struct sockaddr *from,
                       unsigned flags);
 /* loop_uv_status.c: what all answers know; and the end of one, with what stands in client->answer. */
-void loop_self_check_open(struct gm_loop *loop);
 void loop_status_look(struct gm_loop *loop, struct status_view *out);
 void loop_status_answer(struct status_client *client, size_t len);
-/* loop_uv_explain.c: answers in a few seconds, behind a look at the counters and a question to the key server. */
+
+/* loop_uv_health.c */
+void loop_health_open(struct gm_loop *loop);
+/* Tells the member if the host's worst condition has changed. The second form may be called within a step. */
+void loop_health_check(struct gm_loop *loop);
+void loop_health_check_soon(struct gm_loop *loop);
+/* Starts an inspection of the firewall and the router's settings, unless one is in progress. */
+void loop_health_inspect(struct gm_loop *loop);
+void loop_health_sample(struct gm_loop *loop, struct traffic_sample *out);
+/* Fills *status, and adds all standing conditions. */
+void loop_health_conditions(struct gm_loop *loop, struct status_view *status, struct condition_list *out);
+
+/* loop_uv_explain.c: "status" is answered at once, and "explain" after a few seconds. */
+void loop_summary(struct status_client *client);
 void loop_explain(struct status_client *client);
 err_t loop_status_open(struct gm_loop *loop, char *why, size_t why_size) MUST_USE;
 

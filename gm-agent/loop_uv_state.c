@@ -48,6 +48,7 @@ static void on_written(uv_work_t *work, int status)
     if (state->error != 0 && !state->failed)
         event(GM_STATE_FILE, "write", loop->config->state_file, strerror(state->error));
     state->failed = state->error != 0;
+    state->last_error = state->error;
     if (!state->failed)
         loop_state_save(loop); /* It may have changed meanwhile. */
 }

@@ -128,9 +128,9 @@ static void answer(struct status_client *client)
         answer_debug(client);
         return;
     }
-    if (command == STATUS_EXPLAIN) {
+    if (command == STATUS_EXPLAIN || command == STATUS_SUMMARY) {
         client->json = json;
-        loop_explain(client);
+        (command == STATUS_EXPLAIN ? loop_explain : loop_summary)(client);
         return;
     }
     if (command == STATUS_CLEAR)

@@ -26,6 +26,7 @@
 #include "gm-agent/show/status.h"
 #include "gm-agent/show/status_socket.h"
 #include "gm-agent/state_file.h"
+#include "gm-agent/status_command.h"
 
 enum {
     EXIT_FINE = 0,
@@ -92,13 +93,17 @@ static int find_socket(const char *config_path, char out[GM_PATH_MAX])
 static int ask(const char *socket_path, const char *config_path, const char *command)
 {
     char path[GM_PATH_MAX] = "";
+    bool json;
+    const bool is_status = status_parse(command, &json) == STATUS_SUMMARY;
     if (socket_path != NULL) {
         snprintf(path, sizeof(path), "%s", socket_path);
     } else {
         int code = find_socket(config_path, path);
         if (code != EXIT_FINE)
-            return code;
+            return is_status ? STATUS_EXIT_NO_ANSWER : code;
     }
+    if (is_status)
+        return status_command_run(path, command);
     err_t err = status_ask(path, command, stdout);
     if (err == E_OK)
         return EXIT_FINE;

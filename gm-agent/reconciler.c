@@ -249,7 +249,7 @@ struct reconcile_outcome reconciler_apply(struct reconciler *r, const struct dat
     const uint64_t start_ms = now_ms();
     state.topology = host_snapshot(r->monitor);
     state.rules = &r->rules;
-    state.unguarded = r->guard != NULL && !guard_is_supported(r->guard);
+    state.unguarded = reconciler_is_unguarded(r);
     outcome.err = apply(r, &state, &outcome);
     const unsigned changes = drain(r);
     reconcile_pace_passed(&r->pace, outcome.err != E_OK, changes, start_ms, now_ms());
@@ -280,6 +280,22 @@ struct datapath *reconciler_backend(const struct reconciler *r)
 const struct topology *reconciler_snapshot(const struct reconciler *r)
 {
     return host_snapshot(r->monitor);
+}
+
+const struct lan_routes *reconciler_lan_routes(const struct reconciler *r)
+{
+    return host_lan_routes(r->monitor);
+}
+
+bool reconciler_is_unguarded(const struct reconciler *r)
+{
+    return r->guard != NULL && !guard_is_supported(r->guard);
+}
+
+const char *reconciler_limitation(const struct reconciler *r)
+{
+    const char *text = r->guard != NULL ? guard_limitation(r->guard) : NULL;
+    return text == NULL && r->backend != NULL ? r->backend->limitation : text;
 }
 
 void reconciler_counters(struct reconciler *r, struct datapath_counter out[DP_COUNTER_COUNT],

@@ -38,6 +38,11 @@ uint64_t reconciler_due_ms(const struct reconciler *r);
 struct datapath *reconciler_backend(const struct reconciler *r);
 /* Valid until the next pass. */
 const struct topology *reconciler_snapshot(const struct reconciler *r);
+const struct lan_routes *reconciler_lan_routes(const struct reconciler *r);
+/* True if the kernel has no nftables. */
+bool reconciler_is_unguarded(const struct reconciler *r);
+/* Static text on a feature of the guard or backend that this host lacks, or NULL. */
+const char *reconciler_limitation(const struct reconciler *r);
 /* The backend's counters plus the guard's drops, which *drops lists by reason. */
 void reconciler_counters(struct reconciler *r, struct datapath_counter out[DP_COUNTER_COUNT],
                          struct guard_drops *drops);

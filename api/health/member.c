@@ -36,7 +36,8 @@ struct health_terms health_terms_of(const struct health *health, const struct gr
 static bool find_reported_failure(const struct member_record *member, const struct member_status *told,
                                   struct health_verdict *out)
 {
-    if (told->datapath == REPORT_DATAPATH_FAILED || told->datapath == REPORT_DATAPATH_CLOSED) {
+    if (told->problem != REPORT_PROBLEM_REPLACED &&
+        (told->datapath == REPORT_DATAPATH_FAILED || told->datapath == REPORT_DATAPATH_CLOSED)) {
         verdict_set(out, CAUSE_DATAPATH, "%s: %s", report_datapath_name(told->datapath), told->why);
         out->since_ms = told->since_ms;
     } else if (member->quarantined_ms != 0) {
@@ -185,9 +186,10 @@ void health_judge_member(struct health *health, const struct health_terms *terms
                                    .evidence_ms = heard_ms != 0 ? heard_ms : member->last_ms};
     const unsigned overdue_s = overdue_interval_s(health, evidence, out->evidence_ms);
     /* A later report or registration, possibly at another server, ends the failure. But a registration is
-     * committed even if its last reply is lost. What a member has reported says nothing once it is overdue. */
+     * committed even if its last reply is lost or refused. What a member has reported says nothing once it is overdue. */
     if (attempt != NULL && attempt->evidence_ms > heard_ms &&
-        (attempt->evidence_ms > member->last_ms || attempt->cause == CAUSE_REPLY_LOST))
+        (attempt->evidence_ms > member->last_ms || attempt->cause == CAUSE_REPLY_LOST ||
+         attempt->cause == CAUSE_REPLACED))
         *out = *attempt;
     else if (overdue_s != 0 && !find_missing_keys(terms, evidence, heard_ms, out))
         judge_overdue(health, overdue_s, out);

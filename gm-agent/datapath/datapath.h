@@ -198,6 +198,9 @@ struct datapath {
     bool inherited;
     /* Set by a back end while rules that no other program can change take protected cleartext in postrouting. */
     bool guards_outbound;
+    /* Static texts, or NULL: why the back end cannot send, which any thread may set, and what this host lacks. */
+    const char *_Atomic fault;
+    const char *limitation;
 };
 
 /* A back end as configured. Needs CAP_NET_ADMIN and CAP_NET_RAW for "user". E_PERMISSION, E_NOT_FOUND (a

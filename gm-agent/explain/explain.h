@@ -1,50 +1,44 @@
-/* explain.h - "gm-agent explain": the questions that an engineer asks one after the other, answered from the member's state and from what its
- * counters did in the last seconds. It ends at the first that fails, with what was seen and what to do. Pure. */
+/* explain.h - "gm-agent explain": the member's conditions, arranged in the order in which an engineer would check
+ * them. A step without a condition shows its evidence. The list ends at the first step that fails. Pure. */
 #ifndef GM_AGENT_EXPLAIN_EXPLAIN_H
 #define GM_AGENT_EXPLAIN_EXPLAIN_H
 
+#include "gm-agent/explain/traffic.h"
+#include "gm-agent/router/router_networks.h"
 #include "gm-agent/show/status.h"
 
-enum {
-    EXPLAIN_STEP_MAX = 16,
-    EXPLAIN_TEXT_MAX = 320,  /* bytes with NUL */
-    EXPLAIN_WATCH_MS = 3000, /* so long the counters are watched */
-};
-
-enum explain_verdict {
-    EXPLAIN_GOOD,
-    EXPLAIN_OPEN,  /* nothing says anything about it now */
-    EXPLAIN_ODD,   /* worth a look, and not what stops it */
-    EXPLAIN_FAILS, /* the last one */
-};
+enum { EXPLAIN_WATCH_MS = 3000 }; /* how long the counters are observed */
 
 struct explain_step {
     const char *name;
     enum explain_verdict verdict;
-    char found[EXPLAIN_TEXT_MAX];
-    char remedy[EXPLAIN_TEXT_MAX]; /* empty where all is well */
+    char found[2 * CONDITION_TEXT_MAX];
+    const char *remedy; /* empty if none is needed */
 };
 
 struct explain_view {
     const struct status_view *status;
-    const struct datapath_counter *before; /* DP_COUNTER_COUNT of them, of a few seconds ago */
-    struct guard_drops drops, drops_before;
-    const char *finding;     /* The first conflict with the router's settings or firewall, or NULL. */
+    const struct condition_list *conditions;
+    const struct local_networks *networks;
+    uint64_t sent, received; /* ESP packets within EXPLAIN_WATCH_MS */
     bool legacy_unread;      /* The agent may not read iptables-legacy. */
-    uint64_t fragments_lost; /* packets that could not be put together again meanwhile */
 };
 
 struct explain {
-    struct explain_step steps[EXPLAIN_STEP_MAX];
+    struct explain_step steps[EXPLAIN_STEP_COUNT];
     size_t count;
 };
 
 void explain_member(const struct explain_view *view, struct explain *out);
-/* Does the last step fail? */
+/* True if the last step fails. */
 bool explain_fails(const struct explain *explain);
 size_t explain_text(const struct explain *explain, char *out, size_t cap);
 /* The same verdict, from the output of explain_text. */
 bool explain_text_fails(const char *text);
 size_t explain_json(const struct explain *explain, char *out, size_t cap);
+
+struct json_t;
+/* Writes and releases a JSON answer, which may be NULL. Returns the length. */
+size_t explain_dump(struct json_t *root, char *out, size_t cap);
 
 #endif

@@ -22,6 +22,7 @@ struct host_monitor {
     struct netlink_socket *route;
     struct netlink_socket *watchers[HOST_MONITOR_FD_MAX]; /* By source; NULL if unavailable or not needed. */
     struct topology *snapshot;
+    struct lan_routes lan_routes;
 };
 
 static bool on_routing(const struct nlmsghdr *message, void *context)
@@ -142,12 +143,19 @@ unsigned host_monitor_drain(struct host_monitor *monitor)
 err_t host_monitor_refresh(struct host_monitor *monitor, const struct topology_peers *peers, bool *changed)
 {
     struct topology *next = malloc(sizeof(*next));
-    err_t err = next != NULL ? topology_read(next, monitor->config, monitor->route, peers) : E_NO_MEMORY;
+    err_t err = next != NULL ? topology_read_with_routes(next, &monitor->lan_routes, monitor->config,
+                                                         monitor->route, peers)
+                             : E_NO_MEMORY;
     *changed = err == E_OK && memcmp((const void *)next, (const void *)monitor->snapshot, sizeof(*next)) != 0;
     free(*changed ? monitor->snapshot : next);
     if (*changed)
         monitor->snapshot = next;
     return err;
+}
+
+const struct lan_routes *host_lan_routes(const struct host_monitor *monitor)
+{
+    return &monitor->lan_routes;
 }
 
 const struct topology *host_snapshot(const struct host_monitor *monitor)

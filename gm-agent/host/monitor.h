@@ -30,5 +30,6 @@ err_t host_monitor_refresh(struct host_monitor *monitor, const struct topology_p
                            bool *changed) MUST_USE;
 /* Unchanged and valid until the next refresh. */
 const struct topology *host_snapshot(const struct host_monitor *monitor);
+const struct lan_routes *host_lan_routes(const struct host_monitor *monitor);
 
 #endif

@@ -13,6 +13,12 @@
 
 enum { DEFAULT_ROUTE_BITS_MAX = 3 }; /* 0.0.0.0/1 and 2000::/3 serve as default routes too. */
 
+/* The context of the dumps. Those of links and addresses use only its first member. */
+struct reading {
+    struct topology topology;
+    struct lan_routes lan_routes;
+};
+
 static int compare_links(const void *left, const void *right)
 {
     const struct topology_link *a = left, *b = right;
@@ -289,8 +295,25 @@ static void note_reject(struct topology *t, const struct prefix *dst)
         t->rejects[t->reject_count++] = *dst;
 }
 
-static void note_route(struct topology *t, const struct table_route *route, uint32_t table)
+/* The kernel's own routes only repeat the connected networks. */
+static void note_lan_route(struct reading *reading, const struct table_route *route)
 {
+    static const struct prefix link_local = {{AF_INET6, {0xfe, 0x80}}, 10};
+    const struct topology_link *link = link_at(&reading->topology, route->index);
+    struct lan_routes *routes = &reading->lan_routes;
+    if (link == NULL || (link->role != LINK_LAN && !link->on_lan) || route->protocol == RTPROT_KERNEL ||
+        addr_is_multicast(&route->dst.addr) || prefix_covers(&link_local, &route->dst))
+        return;
+    if (routes->count < TOPOLOGY_LAN_ROUTE_MAX)
+        routes->networks[routes->count++] = route->dst;
+    else
+        routes->incomplete = true;
+}
+
+static void note_route(struct reading *reading, const struct table_route *route, uint32_t table)
+{
+    struct topology *t = &reading->topology;
+    note_lan_route(reading, route);
     note_next_hop(t, route, table);
     note_mtu(t, route, table);
     note_default(t, route, table);
@@ -298,7 +321,8 @@ static void note_route(struct topology *t, const struct table_route *route, uint
 
 static bool on_route(const struct nlmsghdr *message, void *context)
 {
-    struct topology *t = context;
+    struct reading *reading = context;
+    struct topology *t = &reading->topology;
     const struct rtmsg *header = mnl_nlmsg_get_payload(message);
     if (mnl_nlmsg_get_payload_len(message) < sizeof(*header) || (header->rtm_flags & RTM_F_CLONED) != 0 ||
         (header->rtm_family != AF_INET && header->rtm_family != AF_INET6))
@@ -313,7 +337,7 @@ static bool on_route(const struct nlmsghdr *message, void *context)
         return true;
     const struct bytes hops = netlink_bytes(netlink_route_attribute(message, RTA_MULTIPATH));
     if (hops.len == 0)
-        note_route(t, &route, table);
+        note_route(reading, &route, table);
     struct rtnexthop hop;
     for (size_t at = 0; at + sizeof(hop) <= hops.len; at += hop.rtnh_len) {
         memcpy(&hop, hops.data + at, sizeof(hop));
@@ -321,7 +345,7 @@ static bool on_route(const struct nlmsghdr *message, void *context)
             break;
         route.index = (uint32_t)hop.rtnh_ifindex;
         route.gateway.family = header->rtm_family; /* Each next hop counts as another router. */
-        note_route(t, &route, table);
+        note_route(reading, &route, table);
     }
     return true;
 }
@@ -387,17 +411,26 @@ static err_t read_all(struct topology *t, const struct gm_datapath_config *confi
                        : err;
 }
 
+err_t topology_read_with_routes(struct topology *out, struct lan_routes *lan_routes,
+                                const struct gm_datapath_config *config, struct netlink_socket *route,
+                                const struct topology_peers *peers)
+{
+    struct reading *reading = calloc(1, sizeof(*reading));
+    err_t err = reading != NULL ? read_all(&reading->topology, config, route, peers) : E_NO_MEMORY;
+    if (err == E_OK) {
+        drop_unused_links(&reading->topology);
+        memcpy(out, &reading->topology, sizeof(*out));
+        if (lan_routes != NULL)
+            *lan_routes = reading->lan_routes;
+    }
+    free(reading);
+    return err;
+}
+
 err_t topology_read(struct topology *out, const struct gm_datapath_config *config,
                     struct netlink_socket *route, const struct topology_peers *peers)
 {
-    struct topology *t = calloc(1, sizeof(*t));
-    err_t err = t != NULL ? read_all(t, config, route, peers) : E_NO_MEMORY;
-    if (err == E_OK) {
-        drop_unused_links(t);
-        memcpy(out, t, sizeof(*t));
-    }
-    free(t);
-    return err;
+    return topology_read_with_routes(out, NULL, config, route, peers);
 }
 
 const struct addr *topology_lan_address(const struct topology *topology, const struct prefix *within)

@@ -12,6 +12,7 @@ enum {
     TOPOLOGY_MTU_ROUTE_MAX = 256,
     TOPOLOGY_REJECT_MAX = 32,
     TOPOLOGY_PEER_MAX = 4096,
+    TOPOLOGY_LAN_ROUTE_MAX = 256,
 };
 
 enum link_role {
@@ -85,11 +86,23 @@ struct topology {
     struct topology_mtu_route mtu_routes[TOPOLOGY_MTU_ROUTE_MAX];
 };
 
+/* The networks that are routed through listed LANs. They are not part of the topology, because no rule depends
+ * on them and dynamic routing changes them often. */
+struct lan_routes {
+    size_t count;
+    struct prefix networks[TOPOLOGY_LAN_ROUTE_MAX];
+    bool incomplete;
+};
+
 struct netlink_socket;
 
 /* route is a request socket; peers may be NULL. Errors leave *out unchanged. */
 err_t topology_read(struct topology *out, const struct gm_datapath_config *config,
                     struct netlink_socket *route, const struct topology_peers *peers) MUST_USE;
+/* The same, and also fills *lan_routes unless that is NULL. */
+err_t topology_read_with_routes(struct topology *out, struct lan_routes *lan_routes,
+                                const struct gm_datapath_config *config, struct netlink_socket *route,
+                                const struct topology_peers *peers) MUST_USE;
 const struct topology_link *topology_find(const struct topology *topology, const char *name);
 const struct topology_link *topology_find_index(const struct topology *topology, uint32_t index);
 /* True for LINK_WAN and LINK_TRANSIT. */

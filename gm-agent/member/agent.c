@@ -25,6 +25,8 @@ void agent_init(struct agent *agent, const struct gm_config *config, const struc
     agent->servers = (struct gm_servers){env, .schedule = &agent->schedule};
     agent->succession = (struct gm_succession){env, .query_ms = TIME_NEVER};
     agent->datapath.retry_ms = TIME_NEVER;
+    agent->health.host.id = agent->health.reported = AGENT_CONDITION_COUNT;
+    agent->health.report_ms = TIME_NEVER;
     gm_schedule_clear(&agent->schedule);
 }
 
@@ -274,6 +276,9 @@ static void dispatch(struct agent *agent, const struct agent_event *event)
             gm_env_note_failure(&agent->env, "%s", event->why);
         gm_reports_on_status_change(&agent->reports);
         break;
+    case AGENT_EVENT_HOST_CONDITION:
+        gm_reporter_on_host_condition(agent, event->condition);
+        break;
     case AGENT_EVENT_CLEAR:
         on_clear(agent);
         break;
@@ -289,6 +294,7 @@ static uint64_t wake_ms(const struct agent *agent)
 {
     uint64_t at_ms = MIN(agent->datapath.retry_ms, agent->succession.query_ms);
     at_ms = MIN(at_ms, agent->ike.protocol->wake_ms(&agent->ike));
+    at_ms = MIN(at_ms, agent->health.report_ms);
     at_ms = MIN(at_ms, gm_time_wake_ms(&agent->time));
     at_ms = MIN(at_ms, tek_table_next_ms(&agent->keys.teks, agent->env.now_ms));
     if (!gm_phase_is_in_round(agent->phase))
@@ -327,6 +333,7 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
             time_mark_update(&agent->learned.time, &agent->time.clock, &agent->time.key_times,
                              agent->phase == GM_STOPPED, now_ms);
     }
+    gm_reporter_watch_conditions(agent);
     if (out->apply)
         exemptions_derive(&agent->exemptions, agent->config, &agent->learned);
     out->wake_at_ms = wake_ms(agent);

@@ -15,9 +15,9 @@
  * A component's struct starts with pointers to the earlier components that it uses. Only the procedures and
  * agent.c modify the agent as a whole. Each file calls only those listed before it:
  *
- *   helpers      key_times, time_mark, learned, exemptions, path_probe, gm_env
+ *   helpers      key_times, time_mark, learned, exemptions, path_probe, agent_condition, gm_env
  *   components   gm_phase, gm_reports, gm_keys, gm_time, gm_ike*, gm_schedule, gm_servers, gm_succession
- *   queries      agent_status
+ *   queries      agent_status, agent_health
  *   procedures   gm_round: registrations; gm_reporter: reports and their answers; gm_rekey: rekeys
  *   dispatch     agent */
 #ifndef GM_AGENT_MEMBER_AGENT_H
@@ -32,7 +32,9 @@
 enum {
     AGENT_APPLY_RETRY_MS = 5000,  /* after the data path has rejected an update */
     AGENT_NETWORK_WAIT_MS = 500,  /* after a network change, because a link comes up before its routes */
-    AGENT_LOSS_SHOWN_MS = 180000, /* how long one lost rekey or acknowledgement is shown as a fault */
+    AGENT_LOSS_SHOWN_MS = 180000, /* how long one lost rekey or acknowledgement is shown */
+    AGENT_SETTLE_MS = 10000,      /* A condition that ends sooner, as in a group reset, causes no report. */
+    AGENT_SERVERS_TEXT_MAX = 160,
 };
 
 /* The result of applying the keys and policy to the data path. */
@@ -41,9 +43,15 @@ struct agent_datapath {
     bool sids_exhausted; /* The update failed because all sender IDs were used. */
     char why[AGENT_WHY_MAX];
     uint64_t retry_ms;
-    const char *obstacle;        /* why the router does not forward although it has the keys, or NULL */
-    char fault[REPORT_TEXT_MAX]; /* the finding of the event loop's periodic self-check, or empty */
-    uint32_t registrations;      /* stats.registrations at the latest success */
+    const char *obstacle;   /* why the router does not forward although it has the keys, or NULL */
+    uint32_t registrations; /* stats.registrations at the latest success */
+};
+
+/* AGENT_CONDITION_COUNT stands for no condition. */
+struct agent_health {
+    struct held_condition host;    /* the worst that the event loop has found */
+    enum agent_condition reported; /* in the latest report */
+    uint64_t report_ms;            /* when a change is reported if it lasts, or TIME_NEVER */
 };
 
 struct agent {
@@ -59,6 +67,7 @@ struct agent {
     struct gm_succession succession;
     struct gm_rekey rekey;
     struct agent_datapath datapath;
+    struct agent_health health;
     struct learned learned;
     struct exemptions exemptions; /* as of the latest effects.apply */
     struct agent_stats stats;
@@ -90,5 +99,13 @@ uint64_t agent_reregisters_in_ms(const struct agent *agent, uint64_t now_ms);
 void agent_datapath_state(const struct agent *agent, struct datapath_state *out);
 /* Returns the condition of the data path. *why is borrowed, and is empty if the data path works. */
 enum report_datapath agent_datapath_report(const struct agent *agent, const char **why);
+
+/* True if the member has valid keys and no key server has refused to renew them. */
+bool agent_has_access(const struct agent *agent, uint64_t now_ms);
+const char *agent_servers_text(const struct agent *agent, char out[AGENT_SERVERS_TEXT_MAX]);
+/* Adds the conditions that follow from the protocol state. */
+void agent_conditions(const struct agent *agent, uint64_t now_ms, struct condition_list *out);
+/* Returns the worst condition, including the host's, that the current key server should know. */
+struct held_condition agent_reportable_condition(const struct agent *agent);
 
 #endif

@@ -5,6 +5,7 @@
 #include "base/event.h"
 #include "base/trail/trail.h"
 #include "gm-agent/datapath/packet/tek_table.h"
+#include "gm-agent/member/agent_condition.h"
 #include "gm-agent/member/learned.h"
 #include "proto/ike/main_mode.h"
 
@@ -31,6 +32,7 @@ enum agent_event_kind {
     AGENT_EVENT_REPORT,        /* A status report is wanted now (why: a fault of this host, or NULL). */
     AGENT_EVENT_CLEAR,         /* The operator wants the member to drop its keys and register again. */
     AGENT_EVENT_STOP,
+    AGENT_EVENT_HOST_CONDITION, /* The worst condition of the host has changed (condition, or NULL). */
 };
 
 struct agent_event {
@@ -47,6 +49,7 @@ struct agent_event {
     bool sids_lost; /* The data path has lost the sender IDs' counters, so the IDs must not be reused. */
     uint32_t spi;
     bool moved; /* config->local has changed. */
+    const struct held_condition *condition;
 };
 
 struct agent_send {
@@ -67,13 +70,14 @@ struct agent_effects {
 
 /* How far a failed attempt to register got. */
 enum agent_stuck {
-    STUCK_NOWHERE, /* The attempt succeeded, or its only fault was an outdated offer. */
-    STUCK_SILENT,  /* The server never responded. */
-    STUCK_SECRET,  /* Authentication with the pre-shared key failed. */
-    STUCK_PHASE1,  /* IKE failed for another reason. */
-    STUCK_LOST,    /* The server responded to IKE, but the policy did not arrive. */
-    STUCK_REFUSED, /* The server refused the registration. */
-    STUCK_POLICY,  /* The member does not support the policy. */
+    STUCK_NOWHERE,  /* The attempt succeeded, or its only fault was an outdated offer. */
+    STUCK_SILENT,   /* The server never responded. */
+    STUCK_SECRET,   /* Authentication with the pre-shared key failed. */
+    STUCK_PHASE1,   /* IKE failed for another reason. */
+    STUCK_LOST,     /* The server responded to IKE, but the policy did not arrive. */
+    STUCK_REFUSED,  /* The server refused the registration. */
+    STUCK_POLICY,   /* The member does not support the policy. */
+    STUCK_REPLACED, /* The server belongs to a cluster that has been replaced. */
 };
 
 /* Times are monotonic, and 0 means never. */

@@ -40,8 +40,13 @@ struct gm_outcome {
     char why[160];
 };
 
-/* Private notifications to a key server. The refusal of an offer is sent under the attempt's IKE SA. */
-enum gm_notice { GM_NOTICE_REPORT, GM_NOTICE_REKEY_REFUSED, GM_NOTICE_OFFER_REFUSED };
+/* Private notifications to a key server. The last two are sent under the attempt's IKE SA. */
+enum gm_notice {
+    GM_NOTICE_REPORT,
+    GM_NOTICE_REKEY_REFUSED,
+    GM_NOTICE_OFFER_REFUSED,
+    GM_NOTICE_CLUSTER_REFUSED
+};
 
 struct gm_session { /* a G-IKEv2 session */
     struct ike2_session ike;

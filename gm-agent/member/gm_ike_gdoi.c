@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "gm-agent/member/gm_ike.h"
+#include "proto/group/cluster_refusal.h"
 #include "proto/group/quarantine.h"
 
 enum { INFORMATIONAL_OVERHEAD = ISAKMP_HEADER_LEN + 256 }; /* header, hash, payload headers and padding */
@@ -157,9 +158,11 @@ static void adopt_sa(struct gm_ike *ike)
 
 static void notify(struct gm_ike *ike, enum gm_notice notice, struct bytes data)
 {
-    bool in_attempt = notice == GM_NOTICE_OFFER_REFUSED;
+    bool in_attempt = notice == GM_NOTICE_OFFER_REFUSED || notice == GM_NOTICE_CLUSTER_REFUSED;
     const struct isakmp_sa *sa = in_attempt ? &ike->gdoi_attempt.sa : &ike->gdoi_sa;
     uint16_t type = notice == GM_NOTICE_REPORT ? NOTIFY_MEMBER_REPORT : NOTIFY_POLICY_REFUSED;
+    if (notice == GM_NOTICE_CLUSTER_REFUSED)
+        type = NOTIFY_CLUSTER_REFUSED;
     uint32_t message_id = gm_env_random_id(ike->env);
     uint8_t message[INFORMATIONAL_OVERHEAD + REPORT_LEN_MAX + QUARANTINE_LEN_MAX];
     struct writer w = writer_over(message, sizeof(message));

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "gm-agent/member/gm_ike.h"
+#include "proto/group/cluster_refusal.h"
 #include "proto/group/quarantine.h"
 #include "proto/group/rekey_bundle.h"
 
@@ -114,6 +115,8 @@ static void notify(struct gm_ike *ike, enum gm_notice notice, struct bytes data)
 {
     bool in_attempt = ike->gikev2_attempt.ike.state == IKE2_ESTABLISHED;
     uint16_t type = notice == GM_NOTICE_REPORT ? IKE2_N_MEMBER_REPORT : IKE2_N_POLICY_REFUSED;
+    if (notice == GM_NOTICE_CLUSTER_REFUSED)
+        type = IKE2_N_CLUSTER_REFUSED;
     send_request(ike, in_attempt ? &ike->gikev2_attempt : &ike->gikev2_session, type, data);
 }
 

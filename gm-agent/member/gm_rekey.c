@@ -123,6 +123,7 @@ const char *gm_rekey_on_in_band(struct agent *agent, struct push_received *rekey
         why = admit_policy(agent, rekey);
     if (why != NULL) {
         refuse(agent, &agent->ike.server, why);
+        agent->rekey.refusal_sent_ms = agent->env.now_ms;
         gm_env_note_failure(&agent->env, "unsupported policy in a rekey: %s", why);
         return why;
     }

@@ -33,6 +33,21 @@ static void describe_keys(const struct agent *agent, struct member_report *repor
         report->keys.proven_spi = 0;
 }
 
+/* A data path that does not work has its own explanation, which only a refused cluster overrides. */
+static void describe_problem(struct agent *agent, struct member_report *report)
+{
+    const char *why;
+    const struct held_condition worst = agent_reportable_condition(agent);
+    report->datapath = agent_datapath_report(agent, &why);
+    if (worst.id != AGENT_CONDITION_COUNT)
+        report->problem = agent_condition_table[worst.id].problem;
+    if (why[0] == '\0' || worst.id == COND_REPLACED)
+        why = worst.reason;
+    if (snprintf(report->why, sizeof(report->why), "%s", why) >= (int)sizeof(report->why))
+        memcpy(report->why + sizeof(report->why) - sizeof("..."), "...", sizeof("..."));
+    agent->health.reported = worst.id;
+}
+
 static void send_report(struct agent *agent)
 {
     static const char *const backends[] = {
@@ -40,11 +55,9 @@ static void send_report(struct agent *agent)
     struct gm_reports *reports = &agent->reports;
     const uint64_t wait_ms = MAX(agent->ike.rto_ms, GM_REPORT_WAIT_MS);
     const uint64_t lead_us = gm_time_lead_us(&agent->time);
-    const char *why;
     struct member_report report = {.number = gm_env_random_id(&agent->env),
                                    .group = agent->config->group,
                                    .build = vendor_build_read(vendor_id_bytes(VENDOR_QUORATE_BUILD)),
-                                   .datapath = agent_datapath_report(agent, &why),
                                    .interval_s = (uint16_t)(gm_reports_interval_ms(reports) / 1000),
                                    .time.needs_key = lead_us != 0,
                                    .servers = learned_server_tags(&agent->learned, agent->config),
@@ -52,10 +65,8 @@ static void send_report(struct agent *agent)
     describe_keys(agent, &report);
     if (agent->time.window_ms != 0)
         report.time.pseudotime_us = group_clock_us(&agent->time.clock, agent->env.now_ms) + lead_us;
-    if (why[0] == '\0' && report.time.needs_key)
-        why = "its pseudotime is ahead of the key servers' until the group's TEK is replaced";
+    describe_problem(agent, &report);
     snprintf(report.backend, sizeof(report.backend), "%s", backends[agent->config->datapath.backend]);
-    snprintf(report.why, sizeof(report.why), "%s", why[0] != '\0' ? why : agent->datapath.fault);
     snprintf(report.failure, sizeof(report.failure), "%s", agent->stats.failure);
     uint8_t body[REPORT_LEN_MAX];
     struct writer w = writer_over(body, sizeof(body));
@@ -92,6 +103,34 @@ void gm_reporter_on_timer(struct agent *agent)
         send_report(agent);
     else
         reconnect(agent);
+}
+
+/* A new IKE SA starts with a report, so a change must not shorten the back-off of a member that has none. */
+static bool can_report(const struct agent *agent)
+{
+    return agent->reports.supported && gm_ike_has_sa(&agent->ike) && agent->reports.failed_rounds == 0;
+}
+
+void gm_reporter_watch_conditions(struct agent *agent)
+{
+    struct agent_health *health = &agent->health;
+    if (!can_report(agent) || agent->reports.status_changed ||
+        agent_reportable_condition(agent).id == health->reported) {
+        health->report_ms = TIME_NEVER;
+    } else if (health->report_ms == TIME_NEVER) {
+        health->report_ms = agent->env.now_ms + AGENT_SETTLE_MS;
+    } else if (agent->env.now_ms >= health->report_ms) {
+        health->report_ms = TIME_NEVER;
+        gm_reports_on_status_change(&agent->reports);
+    }
+}
+
+void gm_reporter_on_host_condition(struct agent *agent, const struct held_condition *condition)
+{
+    agent->health.host =
+        condition != NULL ? *condition : (struct held_condition){.id = AGENT_CONDITION_COUNT};
+    if (can_report(agent))
+        gm_reports_on_status_change(&agent->reports);
 }
 
 static void learn_time_and_servers(struct agent *agent, const struct report_answer *answer)

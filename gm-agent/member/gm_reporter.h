@@ -14,6 +14,9 @@ enum {
 };
 
 void gm_reporter_on_timer(struct agent *agent);
+/* Requests a report if the worst condition has differed from the reported one for AGENT_SETTLE_MS. */
+void gm_reporter_watch_conditions(struct agent *agent);
+void gm_reporter_on_host_condition(struct agent *agent, const struct held_condition *condition);
 void gm_reporter_on_answer(struct agent *agent, struct bytes data);
 /* spi identifies the unknown TEK, or is 0. why describes for the log what was received. */
 void gm_reporter_on_unknown_key(struct agent *agent, uint32_t spi, const char *why);

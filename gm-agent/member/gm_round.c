@@ -32,6 +32,10 @@ static void record_failure(struct agent *agent, const struct gm_outcome *failure
     agent->stats.failures++;
     agent->stats.stuck = failure->stuck;
     agent->stats.stuck_at = server->addr;
+    servers->replaced &= ~(UINT32_C(1) << servers->current);
+    servers->replaced |= (uint32_t)(failure->stuck == STUCK_REPLACED) << servers->current;
+    if (endpoint_equal(server, &agent->ike.server))
+        servers->sa_replaced = failure->stuck == STUCK_REPLACED;
     if (agent->phase == GM_REGISTERING)
         gm_env_note_failure(&agent->env, "registration with %s: %s", name, failure->why);
     if (silent)
@@ -60,6 +64,8 @@ static void fail_attempt(struct agent *agent, const struct gm_outcome *failure)
         gm_ike_send_refusal(&agent->ike, GM_NOTICE_OFFER_REFUSED, colon != NULL ? colon + 2 : failure->why);
         gm_schedule_on_unsupported_policy(&agent->schedule);
     }
+    if (failure->stuck == STUCK_REPLACED)
+        agent->ike.protocol->notify(&agent->ike, GM_NOTICE_CLUSTER_REFUSED, (struct bytes){0});
     gm_ike_close_attempt(&agent->ike);
     if (gm_servers_advance(&agent->servers, agent->phase))
         return;
@@ -141,6 +147,7 @@ static const char *why_outdated(const struct agent *agent, const struct group_po
 static void adopt_sa(struct agent *agent, uint32_t seq)
 {
     agent->servers.silent_ms[agent->servers.current] = 0;
+    agent->servers.sa_replaced = false; /* Even the same server may have restarted as a new cluster. */
     agent->ike.protocol->adopt_sa(&agent->ike);
     agent->ike.in_band_seq = seq;
     gm_reports_on_new_sa(&agent->reports, agent->ike.server_level);
@@ -181,6 +188,7 @@ static void complete_registration(struct agent *agent, bool overtaken)
     keys->registered_with = agent->servers.address;
     keys->registered_ms = agent->env.now_ms;
     agent->stats.stuck = STUCK_NOWHERE;
+    agent->servers.replaced = 0;
     agent->stats.registrations++;
     agent->stats.rekeys_since = 0;
     agent->stats.repeated_since = 0; /* A group reset is retransmitted until the member has registered. */
@@ -247,7 +255,7 @@ void gm_round_on_outcome(struct agent *agent, struct gm_outcome outcome)
     if (outcome.kind == GM_OUTCOME_OFFER)
         outcome = accept_offer(agent, outcome.policy, outcome.seq);
     if (outcome.kind == GM_OUTCOME_REPLACED)
-        outcome = (struct gm_outcome){GM_OUTCOME_FAILED, .err = E_STALE, .stuck = agent->stats.stuck,
+        outcome = (struct gm_outcome){GM_OUTCOME_FAILED, .err = E_STALE, .stuck = STUCK_REPLACED,
                                       .why = "its cluster was replaced by a restore or recovery"};
     if (outcome.kind == GM_OUTCOME_FAILED) {
         drop_withdrawn_teks(agent, outcome.data);

@@ -23,6 +23,8 @@ struct gm_servers {
     uint64_t started_ms;
     uint32_t tried;                    /* in this round */
     uint32_t retried;                  /* given another attempt in this round by a liveness hint */
+    uint32_t replaced;                 /* refused at their latest attempt, as part of a replaced cluster */
+    bool sa_replaced;                  /* The server of the current IKE SA was refused since that began. */
     uint32_t preferred;                /* the server whose answer made a registration necessary */
     uint64_t silent_ms[GM_SERVER_MAX]; /* when each last failed to respond; 0 if it has responded since */
     struct addr hint_from;             /* the unauthenticated source of the latest liveness hint */

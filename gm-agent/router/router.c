@@ -69,23 +69,31 @@ bool router_has_line(const struct router_report *report, const char *line)
     return false;
 }
 
-void router_say(struct router_report *out, const char *format, ...)
+void router_find(struct router_report *out, enum finding_effect kind, const char *format, ...)
 {
     char line[ROUTER_TEXT_MAX];
     va_list args;
     va_start(args, format);
     vsnprintf(line, sizeof(line), format, args);
     va_end(args);
-    if (out->count < ROUTER_LINE_MAX && !router_has_line(out, line))
-        memcpy(out->lines[out->count++], line, sizeof(line));
+    if (out->count == ROUTER_LINE_MAX || router_has_line(out, line))
+        return;
+    out->kinds[out->count] = kind;
+    memcpy(out->lines[out->count++], line, sizeof(line));
+}
+
+void router_read_routes(struct topology *out, struct lan_routes *routes,
+                        const struct gm_datapath_config *config)
+{
+    struct netlink_socket *route = NULL;
+    if (netlink_socket_open(&route, NETLINK_ROUTE, 0) == E_OK)
+        IGNORE(topology_read_with_routes(out, routes, config, route, NULL));
+    netlink_socket_close(route);
 }
 
 void router_read_topology(struct topology *out, const struct gm_datapath_config *config)
 {
-    struct netlink_socket *route = NULL;
-    if (netlink_socket_open(&route, NETLINK_ROUTE, 0) == E_OK)
-        IGNORE(topology_read(out, config, route, NULL));
-    netlink_socket_close(route);
+    router_read_routes(out, NULL, config);
 }
 
 const struct topology_link *router_link_to(const struct topology *topology, const struct addr *src,

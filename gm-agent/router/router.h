@@ -17,10 +17,18 @@ bool router_has_device(const char *name);
 
 enum { ROUTER_LINE_MAX = 24 };
 
+enum finding_effect {
+    FINDING_ADVICE, /* It may be intended, or matters only in cases that leave other evidence. */
+    FINDING_RISK,   /* Traffic flows, but some may be exposed or take another path. */
+    FINDING_BLOCKS, /* Protected traffic does not flow, unless the counters show that it does. */
+    FINDING_LOSES,  /* Some protected traffic does not flow, even if other traffic does. */
+};
+
 /* What is in the way of the member's traffic, and what to do about it, a line each. */
 struct router_report {
     size_t count;
     char lines[ROUTER_LINE_MAX][ROUTER_TEXT_MAX];
+    enum finding_effect kinds[ROUTER_LINE_MAX];
     bool legacy_unread; /* The rules of iptables-legacy, if any, could not be read. */
 };
 
@@ -38,7 +46,9 @@ struct router_check {
 };
 
 /* Adds a line, unless the report already has it. */
-void router_say(struct router_report *out, const char *format, ...) PRINTF_LIKE(2, 3);
+void router_find(struct router_report *out, enum finding_effect kind, const char *format, ...)
+    PRINTF_LIKE(3, 4);
+#define router_say(out, ...) router_find(out, FINDING_ADVICE, __VA_ARGS__)
 bool router_has_line(const struct router_report *report, const char *line);
 /* Adds the conflicts with kernel settings, routes and the configuration. Fast enough for the event loop. */
 void router_look(const struct router_check *check);
@@ -51,6 +61,8 @@ const struct topology_link *router_link_to(const struct topology *topology, cons
                                            const struct addr *dst);
 /* For commands that have no reconciler. *out stays unchanged if the kernel cannot be queried. */
 void router_read_topology(struct topology *out, const struct gm_datapath_config *config);
+void router_read_routes(struct topology *out, struct lan_routes *routes,
+                        const struct gm_datapath_config *config);
 
 /* Pure. vifs: the text of /proc/net/ip_mr_vif. Does the machine route multicast of its LANs, but by no uplink through which it would be
  * protected? */

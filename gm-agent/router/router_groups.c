@@ -59,10 +59,10 @@ static void look_at_vifs(const struct gm_datapath_config *config, bool protects,
                    "several uplinks route multicast, but xfrm sends protected multicast only through the "
                    "first of them: route it through one uplink, or set backend = \"user\"");
     if (protects && router_groups_stay(config, vifs))
-        router_say(out,
-                   "protected multicast is not routed through %s, so it does not reach the group: add %s to "
-                   "the multicast routing (smcroute, pimd)",
-                   config->wan, config->wan);
+        router_find(out, FINDING_RISK,
+                    "protected multicast is not routed through %s, so it does not reach the group: add %s to "
+                    "the multicast routing (smcroute, pimd)",
+                    config->wan, config->wan);
 }
 
 void router_look_groups(const struct router_check *check)

@@ -7,6 +7,7 @@
 
 #include "base/text/ip_protocol.h"
 #include "gm-agent/datapath/packet/ip_fields.h"
+#include "gm-agent/datapath/packet/policy.h"
 #include "gm-agent/datapath/xfrm/xfrm_probe.h"
 #include "gm-agent/router/firewall_parts.h"
 #include "gm-agent/router/router_checks.h"
@@ -178,6 +179,13 @@ static const char *shown_uplink(const struct router_check *check, const char *up
     return preferred != NULL && preferred->upstream ? preferred->name : uplink;
 }
 
+/* Marks the findings from position first on as blocking protected traffic. */
+static void mark_blocking(struct router_report *out, size_t first)
+{
+    for (size_t i = first; i < out->count; i++)
+        out->kinds[i] = FINDING_BLOCKS;
+}
+
 /* With "user", the uplink sees only ESP, which is untracked and so exempt from NAT. */
 static void ask_lan(const struct router_check *check, const char *lan, const char *uplink)
 {
@@ -191,18 +199,24 @@ static void ask_lan(const struct router_check *check, const char *lan, const cha
     if (!user && check->topology->vrf[0] != '\0') /* The kernel passes decrypted packets to the VRF device. */
         inbound.in = check->topology->vrf;
     leaving.to_ipsec = outbound.to_ipsec = inbound.from_ipsec = !user;
+    const size_t first = check->out->count;
     ask_own(check, "outbound ESP", NULL, shown, (struct selector){sent.src, .protocol = IPPROTO_ESP});
     if (!user)
         router_ask_path(check->firewall, "protected traffic", &leaving, NULL, check->out);
     router_ask_path(check->firewall, "protected traffic", &outbound, NULL, check->out);
     router_ask_path(check->firewall, "protected traffic", &inbound, NULL, check->out);
+    if (router_protects_lan(check, lan))
+        mark_blocking(check->out, first);
     router_look_bypass(check, lan, uplink, outbound.out);
 }
 
 static void ask_uplink(const struct router_check *check, const char *uplink)
 {
     struct selector rekey = {.protocol = IPPROTO_UDP, GDOI_PORT, GDOI_PORT};
+    const size_t first = check->out->count;
     ask_own(check, "ESP", uplink, NULL, (struct selector){.protocol = IPPROTO_ESP});
+    if (policy_acl_has_family(check->acl, check->acl_count, AF_INET))
+        mark_blocking(check->out, first);
     ask_own(check, "rekeys", uplink, NULL, rekey);
     rekey.dst = (struct prefix){check->rekey_group, 32};
     if (check->rekey_group.family == AF_INET)

@@ -38,6 +38,12 @@ bool router_protects(const struct router_check *check, const struct selector *fl
     return false;
 }
 
+bool router_protects_lan(const struct router_check *check, const char *lan)
+{
+    const struct selector sent = {.src = router_network(check->topology, lan), .dst.addr.family = AF_INET};
+    return router_protects(check, &sent, &(struct selector){0});
+}
+
 bool router_wan_is_routed(const struct topology *topology)
 {
     for (const struct topology_link *link = topology->links; link < topology->links + topology->link_count;
@@ -55,8 +61,10 @@ static bool a_lan_forwards(const struct gm_datapath_config *config)
     return false;
 }
 
-static void look_at_forwarding(const struct gm_datapath_config *config, struct router_report *out)
+static void look_at_forwarding(const struct router_check *check)
 {
+    const struct gm_datapath_config *config = check->config;
+    struct router_report *out = check->out;
     if (setting_of("all", "forwarding") == '0' && !a_lan_forwards(config)) {
         router_say(out, "net.ipv4.ip_forward is 0, so LAN traffic is not forwarded: set "
                         "datapath.enable_forwarding = true in gm-agent.conf");
@@ -64,10 +72,10 @@ static void look_at_forwarding(const struct gm_datapath_config *config, struct r
     }
     for (size_t i = 0; i < config->lan_count; i++)
         if (setting_of(config->lan[i], "forwarding") == '0')
-            router_say(out,
-                       "net.ipv4.conf.%s.forwarding is 0, so traffic from that interface is not forwarded: "
-                       "sysctl -w net/ipv4/conf/%s/forwarding=1",
-                       config->lan[i], config->lan[i]);
+            router_find(out, router_protects_lan(check, config->lan[i]) ? FINDING_LOSES : FINDING_ADVICE,
+                        "net.ipv4.conf.%s.forwarding is 0, so traffic from that interface is not forwarded: "
+                        "sysctl -w net/ipv4/conf/%s/forwarding=1",
+                        config->lan[i], config->lan[i]);
 }
 
 static void look_at_uplinks(const struct gm_datapath_config *config, const struct topology *topology,
@@ -96,10 +104,10 @@ static void look_at_uplinks(const struct gm_datapath_config *config, const struc
         if (!topology_is_local(link) && link->has_route[0] &&
             (!routed || link->index == topology->default_route[0].index) &&
             setting_of(link->name, "forwarding") == '0' && a_lan_forwards(config))
-            router_say(out,
-                       "the uplink %s does not forward, so traffic from it fails: sysctl -w "
-                       "net/ipv4/conf/%s/forwarding=1",
-                       link->name, link->name);
+            router_find(out, FINDING_BLOCKS,
+                        "the uplink %s does not forward, so traffic from it fails: sysctl -w "
+                        "net/ipv4/conf/%s/forwarding=1",
+                        link->name, link->name);
     }
     if (config->backend != GM_BACKEND_USER || routed || topology_find(topology, config->wan) == NULL)
         return;
@@ -107,10 +115,11 @@ static void look_at_uplinks(const struct gm_datapath_config *config, const struc
         router_say(out, "no route uses %s, so ESP follows the routes through unlisted interfaces such as %s",
                    config->wan, unlisted);
     else
-        router_say(out,
-                   "no route uses %s, the uplink for all protected traffic: ip route add default via GATEWAY "
-                   "dev %s metric 500",
-                   config->wan, config->wan);
+        router_find(
+            out, FINDING_BLOCKS,
+            "no route uses %s, the uplink for all protected traffic: ip route add default via GATEWAY "
+            "dev %s metric 500",
+            config->wan, config->wan);
 }
 
 /* With "xfrm", inbound ESP is addressed to the router when its source is checked. A policy rule for the LAN then
@@ -130,10 +139,10 @@ static void look_at_rejects(const struct router_check *check)
         if (link != NULL && topology_is_uplink(link) &&
             router_link_to(topology, own, &flow.dst.addr) == NULL &&
             (setting_of("all", "rp_filter") > '0' || setting_of(link->name, "rp_filter") > '0'))
-            router_say(check->out,
-                       "rp_filter drops ESP from %s, to which only the LAN has a route: set it to 0 for %s "
-                       "and for all",
-                       prefix_format(&flow.dst, text), link->name);
+            router_find(check->out, FINDING_LOSES,
+                        "rp_filter drops ESP from %s, to which only the LAN has a route: set it to 0 for %s "
+                        "and for all",
+                        prefix_format(&flow.dst, text), link->name);
     }
 }
 
@@ -145,12 +154,12 @@ void router_look(const struct router_check *check)
     if (config->backend == GM_BACKEND_NONE)
         return;
     if (!config->enable_forwarding)
-        look_at_forwarding(config, check->out);
+        look_at_forwarding(check);
     if (config->backend == GM_BACKEND_XFRM && xfrm_try_repeats(AF_INET))
-        router_say(check->out,
-                   "the kernel module esp4_offload is loaded and would reuse nonces, so AES-GCM traffic "
-                   "is not sent: stop gm-agent, run modprobe -r esp4_offload and start it again, or set "
-                   "backend = \"user\"");
+        router_find(check->out, check->uses_cbc ? FINDING_ADVICE : FINDING_BLOCKS,
+                    "the kernel module esp4_offload is loaded and would reuse nonces, so AES-GCM traffic "
+                    "is not sent: stop gm-agent, run modprobe -r esp4_offload and start it again, or set "
+                    "backend = \"user\"");
     if (config->backend == GM_BACKEND_XFRM) {
         router_look_offload(check->out);
         look_at_rejects(check);
@@ -161,10 +170,10 @@ void router_look(const struct router_check *check)
     router_look_own(check);
     for (size_t i = 0; i < config->fail_close_allow_count; i++)
         if (router_protects(check, &config->fail_close_allow[i], &part))
-            router_say(check->out,
-                       "datapath.fail_close_allow entry %zu overlaps the ACL, so %s passes in cleartext "
-                       "until the member registers: narrow or remove the entry",
-                       i + 1, selector_format(&part, text));
+            router_find(check->out, FINDING_RISK,
+                        "datapath.fail_close_allow entry %zu overlaps the ACL, so %s passes in cleartext "
+                        "until the member registers: narrow or remove the entry",
+                        i + 1, selector_format(&part, text));
 }
 
 void router_look_interfaces(const struct router_check *check)

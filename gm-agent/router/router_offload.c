@@ -24,10 +24,10 @@ static bool on_rule(const struct nlmsghdr *message, void *report)
         checks_route = checks_route || (strcmp(name, "rt") == 0 && ntohl(netlink_u32(key)) == NFT_RT_XFRM);
     }
     if (offloads && !checks_route)
-        router_say(report,
-                   "chain %.32s of table %.32s can offload a protected connection, whose forged cleartext "
-                   "then passes the guard: put \"rt ipsec missing\" before \"flow add\"",
-                   netlink_text(nft_attribute(message, NFTA_RULE_CHAIN)), nft_table_of(message));
+        router_find(report, FINDING_RISK,
+                    "chain %.32s of table %.32s can offload a protected connection, whose forged cleartext "
+                    "then passes the guard: put \"rt ipsec missing\" before \"flow add\"",
+                    netlink_text(nft_attribute(message, NFTA_RULE_CHAIN)), nft_table_of(message));
     return true;
 }
 

@@ -13,8 +13,8 @@ static void check_xfrm(const struct router_check *check, struct netlink_socket *
 {
     struct esp_routing routing;
     if (esp_routing_read(&routing, netlink) == E_OK && routing.unsupported != 0)
-        router_say(
-            check->out,
+        router_find(
+            check->out, FINDING_RISK,
             "the policy rule with priority %u does not apply to ESP: rules on interfaces, protocols or "
             "ports cannot use not or goto, or select more than five tables; match by a mark instead",
             routing.unsupported);
@@ -63,10 +63,10 @@ static void check_rule(const struct router_check *check, struct netlink_socket *
         /* ESP is delivered to the router, so its reverse path does not start at a LAN. */
         if (rule->iif[0] != '\0' && link->index != check->topology->default_route[0].index &&
             router_filters_strictly(link->name))
-            router_say(check->out,
-                       "rp_filter drops ESP from %s, which only policy rule %u selects: "
-                       "sysctl -w net/ipv4/conf/%s/rp_filter=2",
-                       link->name, rule->priority, link->name);
+            router_find(check->out, FINDING_LOSES,
+                        "rp_filter drops ESP from %s, which only policy rule %u selects: "
+                        "sysctl -w net/ipv4/conf/%s/rp_filter=2",
+                        link->name, rule->priority, link->name);
     }
 }
 

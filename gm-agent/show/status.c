@@ -415,6 +415,7 @@ size_t status_text(const struct status_view *view, enum status_command command, 
         status_trace_text(f, view);
         break;
     case STATUS_EXPLAIN:
+    case STATUS_SUMMARY:
     case STATUS_DEBUG:
     case STATUS_UNKNOWN:
         fprintf(f, "%% unknown command; see 'gm-agent help all'\n");

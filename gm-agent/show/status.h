@@ -45,6 +45,7 @@ enum status_command {
     STATUS_SHOW_ELI_DETAIL, /* likewise */
     STATUS_TRACE,           /* line */
     STATUS_EXPLAIN,         /* the shell answers (gm-agent/explain) */
+    STATUS_SUMMARY,         /* likewise */
     STATUS_DEBUG,           /* line; likewise (base/trail/debug.h); the shell answers */
 };
 

@@ -219,6 +219,7 @@ static json_t *build(const struct status_view *view, enum status_command command
     case STATUS_TRACE:
         return status_trace_json(view);
     case STATUS_EXPLAIN:
+    case STATUS_SUMMARY:
     case STATUS_DEBUG:
     case STATUS_UNKNOWN:
         break;

@@ -69,6 +69,10 @@ static const struct {
     {"show ip traffic", "Show kernel IP and UDP counters", NULL, STATUS_SHOW_TRAFFIC},
     {"show crypto eli", "Show the data path's crypto capabilities", NULL, STATUS_SHOW_ELI},
     {"show crypto eli detail", "List each algorithm the data path supports", NULL, STATUS_SHOW_ELI_DETAIL},
+    {"status",
+     "Show whether this member works and what it protects\n"
+     "Exit status: 0 healthy or inactive, 1 degraded, 2 failed, 3 no agent answers.",
+     NULL, STATUS_SUMMARY},
     {"explain",
      "Diagnose this member step by step\n"
      "Observes traffic for three seconds, stops at the first failed check and\n"

@@ -24,6 +24,7 @@ static const struct {
     {"REG_NOT_ALLOWED", OBSERVED_UNAUTHORIZED},
     {"REG_BARRED", OBSERVED_BARRED},
     {"REG_NO_ROOM", OBSERVED_NO_CAPACITY},
+    {"REG_REPLACED", OBSERVED_REPLACED},
 };
 
 static enum observation_kind kind_of(const char *trace)
@@ -103,6 +104,8 @@ void attempts_fail(struct attempts *attempts, const struct addr *peer, const cha
     if (has_succeeded(attempt))
         attempt->failures = 0;
     count_failure(attempts, attempt, kind, now_ms);
+    if (kind == OBSERVED_REPLACED) /* It is deliberate, and in G-IKEv2 each one follows a registration. */
+        attempt->failures = FAILURES_MIN;
     va_start(arguments, format);
     vsnprintf(attempt->text, sizeof(attempt->text), format, arguments);
     va_end(arguments);

@@ -1,5 +1,6 @@
 /* informational.c - informational exchanges (RFC 2409 5.7) and dead peer detection (RFC 3706). Unencrypted
  * messages are only counted and traced. */
+#include "proto/group/cluster_refusal.h"
 #include "server/gdoi/gdoi_internal.h"
 
 void gdoi_notify_clear(struct core *core, const struct ike_path *path, const struct isakmp_header *header,
@@ -46,11 +47,14 @@ static void on_notify(struct core *core, const struct ike_path *path, const stru
     struct writer w = writer_over(body, sizeof(body));
     struct bytes reply;
     const struct addr *from = &path->peer.addr;
-    if (info->notify_type != NOTIFY_MEMBER_REPORT && info->notify_type != NOTIFY_POLICY_REFUSED)
+    if (info->notify_type != NOTIFY_MEMBER_REPORT && info->notify_type != NOTIFY_POLICY_REFUSED &&
+        info->notify_type != NOTIFY_CLUSTER_REFUSED)
         limited_event(core, IKMP_MODE_FAILURE, "Informational", addr_format(from, text),
                       notify_name(info->notify_type));
     else if (!core_rate_allow(core, RATE_VERIFIED, from))
         return;
+    else if (info->notify_type == NOTIFY_CLUSTER_REFUSED)
+        member_status_refuses_cluster(core, from);
     else if (info->notify_type == NOTIFY_POLICY_REFUSED)
         member_status_quarantine(core, &sa->peer_id, &sa->peer_seen.path, info->data);
     else if (member_status_report(core, &sa->peer_id, &sa->peer_seen.path, from, info->data, &w) &&

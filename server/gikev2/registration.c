@@ -5,6 +5,7 @@
 
 #include "cluster/keys/inband.h"
 #include "proto/gikev2/gsa_rekey.h"
+#include "proto/group/cluster_refusal.h"
 #include "server/gikev2/gikev2_internal.h"
 #include "server/succession/succession.h"
 
@@ -257,6 +258,8 @@ static void note_refusal(struct core *core, const struct session *s, const struc
 {
     struct group_peer peer;
     struct bytes data;
+    if (ike2_notify_find(payloads, IKE2_N_CLUSTER_REFUSED, NULL))
+        member_status_refuses_cluster(core, &s->path.peer.addr);
     if (!ike2_notify_find(payloads, IKE2_N_POLICY_REFUSED, &data))
         return;
     session_get_peer(core, s, &peer);

@@ -55,6 +55,8 @@ void admit_commit(struct core *core, const struct group_peer *peer, const struct
 /* Records an encoded status report and writes the reply. Returns false if no reply is to be sent. */
 bool member_status_report(struct core *core, const struct identity *sender, const struct x509_path *cert,
                           const struct addr *from, struct bytes data, struct writer *reply);
+/* Records that an authenticated peer refuses this cluster (proto/group/cluster_refusal.h). */
+void member_status_refuses_cluster(struct core *core, const struct addr *from);
 /* Records that a member does not support its group's policy. */
 void member_status_quarantine(struct core *core, const struct identity *sender, const struct x509_path *cert,
                               struct bytes data);

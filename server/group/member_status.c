@@ -297,6 +297,12 @@ bool member_status_report(struct core *core, const struct identity *sender, cons
     return true;
 }
 
+void member_status_refuses_cluster(struct core *core, const struct addr *from)
+{
+    registration_failed(core, REGISTRATION, "REG_REPLACED", from, NULL,
+                        "it has registered with a restored or recovered copy that replaced this cluster");
+}
+
 void member_status_quarantine(struct core *core, const struct identity *sender, const struct x509_path *cert,
                               struct bytes data)
 {

@@ -220,6 +220,8 @@ static const char *remedy_of(const char *name)
         return "set protocol and ppk in the member's gm-agent.conf to match the group";
     if (strcmp(name, "REG_BARRED") == 0)
         return "run ksctl members admit to allow the member to register again";
+    if (strcmp(name, "REG_REPLACED") == 0)
+        return "start that copy, or see \"Return to the old cluster\" in docs/how-to/recover.md";
     if (strcmp(name, "REG_NO_ROOM") == 0)
         return "ksctl show crypto gdoi ks members summary";
     return "run ksctl cluster status; a majority of key servers must commit each registration";

@@ -36,6 +36,7 @@ struct guard {
     bool has_ipv6;
     uint64_t chains, backup_chains; /* Of the committed batches. Other chains require a new table. */
     bool keeps_backup, backup_is_current;
+    const char *limitation;
     bool backend_guards; /* See guard_keep_backup. */
     enum guard_checks backup_checks;
     bool tracks;     /* Connections have been tracked. */
@@ -237,12 +238,18 @@ static void update_backup(struct guard *guard)
     if (buffer != NULL && err != E_OK)
         err = commit_backup(guard, name, buffer, guard->fallbacks | GUARD_FALLBACK_RECREATE);
     free(buffer);
+    guard->limitation = NULL;
     if (err == E_OK)
         return;
     IGNORE(guard_table_delete(guard->nft, name));
-    event(DATAPATH_STATE, "guard",
-          "cannot install the backup table (needs Linux 5.13): cleartext may pass while the firewall is "
-          "reloaded");
+    guard->limitation = "cannot install the backup table (needs Linux 5.13): cleartext may pass while the "
+                        "firewall is reloaded";
+    event(DATAPATH_STATE, "guard", guard->limitation);
+}
+
+const char *guard_limitation(const struct guard *guard)
+{
+    return guard->limitation;
 }
 
 void guard_keep_backup(struct guard *guard, bool backend_guards)

@@ -22,6 +22,8 @@ void guard_free(struct guard *guard);
 void guard_keep_backup(struct guard *guard, bool backend_guards);
 /* False on a kernel without nftables. */
 bool guard_is_supported(const struct guard *guard);
+/* Static text if the backup table could not be installed, or NULL. */
+const char *guard_limitation(const struct guard *guard);
 /* True if the table existed when the guard was opened. */
 bool guard_is_inherited(const struct guard *guard);
 /* Replaces the rules atomically if they differ from the state. With kernel encryption, a branch that an earlier

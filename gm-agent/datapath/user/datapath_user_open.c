@@ -51,6 +51,7 @@ static err_t keep(void *context, const struct send_ledger *ledger)
 {
     struct user_datapath *dp = context;
     err_t err = send_store_write(&dp->store, ledger);
+    dp->base.fault = err != E_OK ? "cannot write its counter file, so it cannot send with AES-GCM" : NULL;
     if (err != E_OK)
         event(DATAPATH_ERROR, "counter_file", err_text(err));
     return err;

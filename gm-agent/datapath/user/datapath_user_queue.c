@@ -21,10 +21,10 @@ void user_queues_open(struct user_datapath *dp)
     if (err == E_OK)
         return;
     user_queues_close(dp);
-    event(
-        DATAPATH_STATE, "user",
+    dp->base.limitation =
         "nftables queues are unavailable (Linux 5.13, nft_queue): protected traffic that is routed past the "
-        "TUN interface is dropped, and ESP loses packet marks");
+        "TUN interface is dropped, and ESP loses packet marks";
+    event(DATAPATH_STATE, "user", dp->base.limitation);
 }
 
 void user_queues_close(struct user_datapath *dp)

@@ -39,10 +39,13 @@ void xfrm_own_prepare(struct xfrm_datapath *dp)
         return;
     err_t err = make_device(dp, &link);
     dp->own.device = err == E_OK ? link.index : 0;
+    dp->base.limitation =
+        err == E_OK
+            ? NULL
+            : "cannot create a dummy interface (modprobe dummy): local packets without an explicit source "
+              "address are not protected, and ICMP errors about decrypted packets are dropped";
     if (err != E_OK && !dp->told_own)
-        event(DATAPATH_STATE, "xfrm",
-              "cannot create a dummy interface (modprobe dummy): local packets without an explicit source "
-              "address are not protected, and ICMP errors about decrypted packets are dropped");
+        event(DATAPATH_STATE, "xfrm", dp->base.limitation);
     dp->told_own = err != E_OK;
 }
 

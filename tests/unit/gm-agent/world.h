@@ -11,6 +11,7 @@
 #include "proto/gdoi/pull_server.h"
 #include "proto/gdoi/push.h"
 #include "proto/gdoi/push_ack.h"
+#include "proto/group/cluster_refusal.h"
 #include "proto/group/quarantine.h"
 #include "proto/ike/answer_cache.h"
 #include "proto/ike/main_mode.h"
@@ -51,6 +52,7 @@ struct ks {
     unsigned deletes;   /* phase-1 Deletes received */
     unsigned refusals;  /* notifications of an unsupported policy */
     char refusal[QUARANTINE_REASON_MAX];
+    unsigned cluster_refusals; /* notifications that its cluster was replaced */
     unsigned reports;
     struct member_report report; /* the latest */
     unsigned registered;         /* registrations that it has served */

@@ -204,6 +204,7 @@ static inline void ks_datagram(struct ks *ks, const struct endpoint *from, struc
             ks->deletes++;
         if (info.kind == INFO_NOTIFY && info.notify_type == NOTIFY_MEMBER_REPORT)
             ks_report(ks, from, info.data);
+        ks->cluster_refusals += info.kind == INFO_NOTIFY && info.notify_type == NOTIFY_CLUSTER_REFUSED;
         if (info.kind == INFO_NOTIFY && info.notify_type == NOTIFY_POLICY_REFUSED) {
             assert_ok(quarantine_decode(&refusal, info.data));
             assert_true(identity_equal(&refusal.group, &w->config.group));

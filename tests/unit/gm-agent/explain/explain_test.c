@@ -1,27 +1,54 @@
 /* The failures that the guide for routers teaches people to find, made one by one at a member: explain names each. */
-#include "gm-agent/explain/explain.h"
-
+#include "gm-agent/explain/host_conditions.h"
+#include "gm-agent/explain/summary.h"
 #include "tests/unit/gm-agent/world.h"
 
 static uint8_t push_buffer[ISAKMP_MESSAGE_MAX];
-static struct datapath_counter before[DP_COUNTER_COUNT], now[DP_COUNTER_COUNT];
+static struct traffic_sample earlier, later;
+static struct datapath_counter *const before = earlier.counters, *const now = later.counters;
 static const struct path_probe *probe;
+static struct local_networks networks;
+static struct condition_list conditions;
 static struct explain explain;
 
 static int begin(void **state)
 {
     (void)state;
-    memset(before, 0, sizeof(before));
-    memset(now, 0, sizeof(now));
+    earlier = (struct traffic_sample){0};
+    later = (struct traffic_sample){.at_ms = EXPLAIN_WATCH_MS};
+    networks.count = 0;
     probe = NULL;
     return 0;
 }
 
+/* Also checks that "status" gives the state of the conditions in both of its forms. */
 static void look(const struct world *w)
 {
-    struct status_view status = {
+    static char answer[16384];
+    const struct status_view status = {
         .agent = &w->agent, .counters = now, .backend = "user", .now_ms = w->now_ms, .probe = probe};
-    explain_member(&(struct explain_view){.status = &status, .before = before}, &explain);
+    const struct explain_view view = {&status, &conditions, .networks = &networks};
+    conditions.count = 0;
+    traffic_symptoms(&earlier, &later, agent_has_access(&w->agent, w->now_ms), &conditions);
+    host_conditions(
+        &(struct host_facts){&status, &networks, &(struct router_report){0}, .receives_esp = true},
+        &conditions);
+    agent_conditions(&w->agent, w->now_ms, &conditions);
+    explain_member(&view, &explain);
+    for (int json = 0; json <= 1; json++) {
+        enum agent_state state = AGENT_HEALTHY;
+        (json ? summary_json : summary_text)(&view, answer, sizeof(answer));
+        assert_true(summary_read_state(answer, &state));
+        assert_int_equal(state, condition_state(&conditions));
+    }
+}
+
+static void is(const struct world *w, enum agent_state state)
+{
+    look(w);
+    if (condition_state(&conditions) != state)
+        fail_msg("not %s: %s", agent_state_name(state),
+                 conditions.count != 0 ? conditions.items[0].reason : "");
 }
 
 /* It ends at that step, whose answer has this word, and says what to do. */
@@ -67,9 +94,11 @@ static void a_wrong_secret(void **state)
     world_start(w);
     world_run(w, 20000);
     fails_at(w, "Phase 1", "pre-shared keys differ");
+    is(w, AGENT_FAILED);
     w->ks[0].wrong_psk = false;
     world_run(w, 60000);
     all_is_well(w);
+    is(w, AGENT_HEALTHY);
     world_close(w);
 }
 
@@ -94,6 +123,7 @@ static void a_revoked_member_that_still_holds_keys(void **state)
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
     world_run(w, 40000);
     fails_at(w, "Registered", "not authorized");
+    assert_int_equal(w->ks[0].report.problem, REPORT_PROBLEM_KEYS); /* long before the next regular report */
     char text[8192];
     status_text(
         &(struct status_view){.agent = &w->agent, .counters = now, .backend = "user", .now_ms = w->now_ms},
@@ -197,6 +227,9 @@ static void only_repeated_loss_is_a_lasting_fault(void **state)
         world_event(w, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
         world_run(w, 10000);
         fails_at(w, "Rekeyed", "did not arrive");
+        world_run(w, 2 * AGENT_SETTLE_MS);
+        is(w, missed == 1 ? AGENT_HEALTHY : AGENT_DEGRADED);
+        assert_int_equal(w->ks[0].report.problem, missed == 1 ? REPORT_PROBLEM_NONE : REPORT_PROBLEM_TRAFFIC);
     }
     world_run(w, AGENT_LOSS_SHOWN_MS);
     fails_at(w, "Rekeyed", "rekey 3 did not arrive");
@@ -310,18 +343,69 @@ static void each_drop_of_the_guard_is_named_with_its_interface(void **state)
 {
     (void)state;
     struct world *w = world_registered(1);
-    struct status_view status = {.agent = &w->agent, .counters = now, .backend = "user", .now_ms = w->now_ms};
     for (enum guard_drop reason = 0; reason < GUARD_DROP_COUNT; reason++) {
         char text[8192];
-        struct explain_view view = {.status = &status,
-                                    .drops = {.interface = "lte0", .inbound_interface = "lte0"}};
-        view.drops_before.packets[reason] = 5;
-        view.drops.packets[reason] = 12;
-        explain_member(&view, &explain);
+        later.drops = (struct guard_drops){.interface = "lte0", .inbound_interface = "lte0"};
+        earlier.drops.packets[reason] = 5;
+        later.drops.packets[reason] = 12;
+        is(w, reason == GUARD_DROP_QUOTED || reason == GUARD_DROP_INBOUND ? AGENT_HEALTHY : AGENT_FAILED);
         explain_text(&explain, text, sizeof(text));
         assert_non_null(strstr(text, "7 packets dropped in 3 s on lte0: "));
         assert_int_equal(explain_fails(&explain), reason != GUARD_DROP_QUOTED);
     }
+    world_close(w);
+}
+
+/* Tries every combination of counters. */
+static void packets_from_outside_and_one_way_traffic_are_no_fault_by_themselves(void **state)
+{
+    (void)state;
+    static const enum datapath_counter_id ids[] = {DP_ENCAPS,       DP_DECAPS,      DP_NOT_IPSEC,
+                                                   DP_VERIFY_ERROR, DP_INVALID_SPI, DP_TIME_REPLAY};
+    const struct addr peer = addr_v4(192, 168, 14, 10), stranger = addr_v4(203, 0, 113, 9);
+    struct world *w = world_registered(1);
+    for (unsigned set = 0; set < 2U << ARRAY_LEN(ids); set++) {
+        const bool from_peer = set >> ARRAY_LEN(ids) != 0;
+        for (size_t i = 0; i < ARRAY_LEN(ids); i++)
+            now[ids[i]] = (struct datapath_counter){set >> i & 1, .last_src = from_peer ? peer : stranger,
+                                                    .last_dst = peer};
+        const bool only_bad_replies = from_peer && (set & 3) == 1 && (set & 0x3c) != 0;
+        is(w, only_bad_replies ? AGENT_FAILED : AGENT_HEALTHY);
+    }
+    world_close(w);
+}
+
+static void only_a_lasting_symptom_becomes_a_condition(void **state)
+{
+    (void)state;
+    static const char seen[] = "xx.xx.xxx..x...", standing[] = "........xxxxxx.";
+    struct traffic_watch watch = {0};
+    for (size_t i = 0; seen[i] != '\0'; i++) {
+        conditions.count = 0;
+        if (seen[i] == 'x')
+            condition_add(&conditions, COND_DROPS_NAT, "period %zu", i);
+        traffic_watch_update(&watch, &conditions, false);
+        assert_int_equal(watch.standing.count, standing[i] == 'x');
+        if (standing[i] == 'x')
+            assert_string_equal(watch.standing.items[0].reason, "period 8");
+    }
+}
+
+static void an_unprotected_network_is_named_and_fails_only_if_all_are(void **state)
+{
+    (void)state;
+    struct world *w = world_registered(1);
+    networks.list[networks.count++] = (struct local_network){{addr_v4(10, 20, 13, 0), 24}, PROTECTS_NO_HOST};
+    fails_at(w, "Policy taken", "cleartext: 10.20.13.0/24");
+    is(w, AGENT_FAILED);
+    networks.list[networks.count++] =
+        (struct local_network){{addr_v4(192, 168, 13, 0), 24}, PROTECTS_ALL_HOSTS};
+    is(w, AGENT_HEALTHY);
+    assert_non_null(
+        strstr(explain.steps[STEP_POLICY].found, "encrypted: 192.168.13.0/24; not encrypted: 10.20."));
+    assert_non_null(strstr(explain.steps[STEP_ESP].found, "10.20.13.0/24 leaves in cleartext"));
+    w->config.datapath.direction = DATAPATH_RECEIVE_ONLY;
+    is(w, AGENT_INACTIVE);
     world_close(w);
 }
 
@@ -383,6 +467,9 @@ int main(void)
         CASE(an_unknown_spi),
         CASE(esp_that_is_dropped),
         CASE(each_drop_of_the_guard_is_named_with_its_interface),
+        CASE(packets_from_outside_and_one_way_traffic_are_no_fault_by_themselves),
+        CASE(only_a_lasting_symptom_becomes_a_condition),
+        CASE(an_unprotected_network_is_named_and_fails_only_if_all_are),
         CASE(a_wrong_deny_entry),
         CASE(packets_out_of_time),
         CASE(json_has_the_same_steps),

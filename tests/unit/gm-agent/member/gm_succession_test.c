@@ -65,6 +65,42 @@ static void restart(struct world *w)
     world_run(w, ROUND_MS);
 }
 
+static bool has_replaced_condition(const struct world *w)
+{
+    struct condition_list list = {0};
+    agent_conditions(&w->agent, w->now_ms, &list);
+    return list.count != 0 && list.items[0].id == COND_REPLACED;
+}
+
+static void a_running_member_reports_that_it_refuses_the_cluster_that_has_returned(void **state)
+{
+    (void)state;
+    static struct group_policy production;
+    struct world *w = world_open(22, 2);
+    struct family family;
+    generate_family(&family, w);
+    production = w->policy;
+    production.lineage = family.clusters[0];
+    w->policy.lineage = family.clusters[1];
+    restart(w);
+    w->ks[0].dead = true;
+    w->ks[1].old_policy = &production;
+    w->ks[1].requests_registration = true;
+    world_run(w, 2 * (uint64_t)REPORT_INTERVAL_MS);
+    assert_true(w->has_out && has_replaced_condition(w));
+    /* This fixture keeps one IKE SA per server, so each attempt makes it forget the one for reports. */
+    for (unsigned refusals = w->ks[1].cluster_refusals, s = 0; w->ks[1].cluster_refusals == refusals; s++) {
+        assert_true(s < REPORT_INTERVAL_S);
+        world_run(w, 1000);
+    }
+    assert_int_equal(agent_reportable_condition(&w->agent).id, COND_REPLACED);
+    w->ks[0].dead = false;
+    world_run(w, 2 * (uint64_t)REPORT_INTERVAL_MS);
+    assert_false(has_replaced_condition(w));
+    assert_int_equal(w->ks[0].report.problem, REPORT_PROBLEM_NONE);
+    world_close(w);
+}
+
 static void a_member_never_returns_to_a_predecessor(void **state)
 {
     (void)state;
@@ -83,13 +119,18 @@ static void a_member_never_returns_to_a_predecessor(void **state)
                 offers[i] = w->policy;
                 offers[i].lineage = family.clusters[at[i]];
                 w->ks[i].old_policy = &offers[i];
-                w->ks[i].registered = 0;
+                w->ks[i].registered = w->ks[i].cluster_refusals = 0;
                 has_usable_server = has_usable_server || !replaced[at[i]];
             }
             restart(w);
             assert_int_equal(w->agent.keys.registered, has_usable_server);
-            for (size_t i = 0; i < WORLD_SERVERS; i++)
+            for (size_t i = 0; i < WORLD_SERVERS; i++) {
                 assert_false(replaced[at[i]] && w->ks[i].registered != 0);
+                assert_false(!replaced[at[i]] && w->ks[i].cluster_refusals != 0);
+                assert_int_not_equal(w->ks[i].report.problem, REPORT_PROBLEM_REPLACED);
+            }
+            assert_int_equal(w->ks[0].cluster_refusals != 0, replaced[at[0]]);
+            assert_int_equal(has_replaced_condition(w), !has_usable_server);
             refusals += replaced[at[0]];
             size_t server = gm_servers_find_host(&w->agent.servers, &w->agent.keys.registered_with.addr);
             for (size_t c = has_usable_server ? at[server] : 0; c != 0; c = family.parent[c])
@@ -268,6 +309,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_related_clusters_are_ordered_by_age),
+        cmocka_unit_test(a_running_member_reports_that_it_refuses_the_cluster_that_has_returned),
         cmocka_unit_test(a_member_never_returns_to_a_predecessor),
         cmocka_unit_test(a_predecessor_of_an_older_release_is_known_by_its_signing_key),
         cmocka_unit_test(a_restored_clusters_rekey_is_accepted_only_from_a_listed_server),

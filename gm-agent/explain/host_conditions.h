@@ -1,0 +1,21 @@
+/* host_conditions.h - the conditions that follow from the router's interfaces, settings and probes. Pure. */
+#ifndef GM_AGENT_EXPLAIN_HOST_CONDITIONS_H
+#define GM_AGENT_EXPLAIN_HOST_CONDITIONS_H
+
+#include "gm-agent/router/router_networks.h"
+#include "gm-agent/show/status.h"
+
+struct host_facts {
+    const struct status_view *status;
+    const struct local_networks *networks;
+    const struct router_report *findings;
+    bool has_path; /* An uplink and a LAN exist. */
+    /* Traffic overrules what the configuration suggests: */
+    bool acl_in_use;        /* ESP has been accepted under this ACL. */
+    bool finding_confirmed; /* No traffic has passed in both directions since a FINDING_BLOCKS appeared. */
+    bool receives_esp;      /* within the latest round of probes */
+};
+
+void host_conditions(const struct host_facts *facts, struct condition_list *out);
+
+#endif

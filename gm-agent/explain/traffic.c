@@ -1,0 +1,148 @@
+#include "gm-agent/explain/traffic.h"
+
+#include <inttypes.h>
+
+struct period {
+    const struct traffic_sample *before, *now;
+    unsigned seconds;
+    struct condition_list *out;
+};
+
+uint64_t traffic_moved(const struct traffic_sample *before, const struct traffic_sample *now,
+                       enum datapath_counter_id id)
+{
+    const uint64_t earlier = before->counters[id].count, later = now->counters[id].count;
+    return later > earlier ? later - earlier : 0;
+}
+
+static uint64_t moved(const struct period *p, enum datapath_counter_id id)
+{
+    return traffic_moved(p->before, p->now, id);
+}
+
+static const char *sender(const struct period *p, enum datapath_counter_id id, char out[ADDR_TEXT_MAX])
+{
+    const struct addr *src = &p->now->counters[id].last_src;
+    return src->family != 0 ? addr_format(src, out) : "an unknown sender";
+}
+
+static void find_guard_drops(const struct period *p, bool has_keys)
+{
+    static const struct {
+        enum agent_condition id;
+        const char *cause;
+    } reasons[GUARD_DROP_COUNT] = {
+        [GUARD_DROP_CLOSED] = {COND_DROPS_CLOSED, "the branch is closed because no policy is in force"},
+        [GUARD_DROP_ROUTE] = {COND_DROPS_ROUTE, "protected traffic is routed there without encryption"},
+        [GUARD_DROP_NAT] = {COND_DROPS_NAT, "source NAT takes protected traffic out of the policy"},
+        [GUARD_DROP_SOURCE] = {COND_DROPS_SOURCE,
+                               "the router sends to protected hosts from an uplink's address"},
+        [GUARD_DROP_QUOTED] = {COND_DROPS_QUOTED, "cleartext ICMP errors would quote protected packets"},
+        [GUARD_DROP_INBOUND] = {COND_DROPS_INBOUND,
+                                "packets arrive in cleartext, but the policy requires encryption"},
+    };
+    const struct guard_drops *now = &p->now->drops, *before = &p->before->drops;
+    uint64_t outbound = 0;
+    if (!has_keys && moved(p, DP_NO_KEY) != 0) /* The guard's reasons would mislead. */
+        condition_add(p->out, COND_DROPS_CLOSED,
+                      "%" PRIu64 " packets dropped in %u s: there is no key to encrypt them with",
+                      moved(p, DP_NO_KEY), p->seconds);
+    for (enum guard_drop reason = 0; reason < GUARD_DROP_COUNT; reason++) {
+        const bool inbound = reason == GUARD_DROP_INBOUND,
+                   both = !inbound && now->inbound_interface[0] != '\0';
+        if (now->packets[reason] <= before->packets[reason] || (!has_keys && !inbound))
+            continue;
+        const uint64_t count = now->packets[reason] - before->packets[reason];
+        const char *interface = inbound ? now->inbound_interface : now->interface;
+        outbound += inbound ? 0 : count;
+        condition_add(p->out, reasons[reason].id, "%" PRIu64 " packets dropped in %u s on %s: %s%s%s", count,
+                      p->seconds, interface[0] != '\0' ? interface : "an uplink", reasons[reason].cause,
+                      both ? "; inbound cleartext is dropped on " : "", both ? now->inbound_interface : "");
+    }
+    if (moved(p, DP_NO_KEY) > outbound)
+        condition_add(p->out, COND_DROPS_CLOSED,
+                      "%" PRIu64 " packets dropped in %u s: there is no key to encrypt them with",
+                      moved(p, DP_NO_KEY) - outbound, p->seconds);
+}
+
+static void find_rejected(const struct period *p, bool has_keys)
+{
+    char src[ADDR_TEXT_MAX], dst[ADDR_TEXT_MAX];
+    if (moved(p, DP_TIME_REPLAY) != 0)
+        condition_add(p->out, COND_UNTIMELY,
+                      "%" PRIu64 " packets in %u s were outside the anti-replay window, the last from %s",
+                      moved(p, DP_TIME_REPLAY), p->seconds, sender(p, DP_TIME_REPLAY, src));
+    if (has_keys && moved(p, DP_INVALID_SPI) != 0)
+        condition_add(p->out, COND_UNKNOWN_SPI,
+                      "%s is sending with an unknown SPI (%" PRIu64
+                      " packets in %u s): one of the two members missed a rekey",
+                      sender(p, DP_INVALID_SPI, src), moved(p, DP_INVALID_SPI), p->seconds);
+    if (has_keys && moved(p, DP_VERIFY_ERROR) != 0)
+        condition_add(p->out, COND_FORGED,
+                      "packets from %s fail the integrity check: they were modified in transit or forged",
+                      sender(p, DP_VERIFY_ERROR, src));
+    if (moved(p, DP_NOT_IPSEC) != 0)
+        condition_add(p->out, COND_CLEARTEXT,
+                      "packets from %s to %s arrive in cleartext and are dropped because the policy requires "
+                      "encryption",
+                      sender(p, DP_NOT_IPSEC, src),
+                      addr_format(&p->now->counters[DP_NOT_IPSEC].last_dst, dst));
+}
+
+/* The kernel backend does not record every address, so rejected packets may have to be taken for replies. */
+static void find_one_way(const struct period *p)
+{
+    static const struct {
+        enum datapath_counter_id id;
+        const char *fate;
+    } rejections[] = {{DP_NOT_IPSEC, "arrive in cleartext"},
+                      {DP_INVALID_SPI, "have an unknown SPI"},
+                      {DP_VERIFY_ERROR, "fail the integrity check"},
+                      {DP_TIME_REPLAY, "are outside the anti-replay window"}};
+    char text[ADDR_TEXT_MAX];
+    const struct addr *peer = &p->now->counters[DP_ENCAPS].last_dst;
+    if (moved(p, DP_ENCAPS) == 0 || moved(p, DP_DECAPS) != 0)
+        return;
+    for (size_t i = 0; i < ARRAY_LEN(rejections); i++)
+        if (moved(p, rejections[i].id) != 0 &&
+            (peer->family == 0 || addr_equal(peer, &p->now->counters[rejections[i].id].last_src)))
+            condition_add(p->out, COND_REPLIES_REJECTED, "no valid ESP is received: replies from %s %s",
+                          sender(p, rejections[i].id, text), rejections[i].fate);
+    condition_add(p->out, COND_ONE_WAY,
+                  "%" PRIu64
+                  " ESP packets sent in %u s%s%s, and none received: ESP is dropped in transit, or "
+                  "the destination does not reply",
+                  moved(p, DP_ENCAPS), p->seconds, peer->family != 0 ? ", the last to " : "",
+                  peer->family != 0 ? addr_format(peer, text) : "");
+}
+
+void traffic_symptoms(const struct traffic_sample *before, const struct traffic_sample *now, bool has_keys,
+                      struct condition_list *out)
+{
+    const struct period p = {before, now, (unsigned)((now->at_ms - before->at_ms + 500) / 1000), out};
+    find_guard_drops(&p, has_keys);
+    find_rejected(&p, has_keys);
+    find_one_way(&p);
+    if (now->fragments_lost > before->fragments_lost)
+        condition_add(out, COND_FRAGMENTS, "%" PRIu64 " fragmented packets could not be reassembled",
+                      now->fragments_lost - before->fragments_lost);
+}
+
+void traffic_watch_update(struct traffic_watch *watch, const struct condition_list *symptoms,
+                          bool has_finding)
+{
+    const struct condition_list previous = watch->standing;
+    watch->standing.count = 0;
+    for (enum agent_condition id = 0; id < AGENT_CONDITION_COUNT; id++) {
+        const struct held_condition *seen = condition_find(symptoms, id),
+                                    *held = condition_find(&previous, id);
+        const bool explained = has_finding && (id == COND_DROPS_ROUTE || id == COND_DROPS_NAT);
+        watch->seen[id] = seen != NULL ? watch->seen[id] + (watch->seen[id] < UINT8_MAX) : 0;
+        watch->absent[id] = seen == NULL ? watch->absent[id] + (watch->absent[id] < UINT8_MAX) : 0;
+        /* A standing condition keeps its text, because each change costs the key servers a commit. */
+        if (held != NULL && watch->absent[id] < (explained ? TRAFFIC_HOLD_PERIODS : TRAFFIC_CLEAR_PERIODS))
+            condition_add(&watch->standing, id, "%s", held->reason);
+        else if (seen != NULL && (explained || watch->seen[id] >= TRAFFIC_RAISE_PERIODS))
+            condition_add(&watch->standing, id, "%s", seen->reason);
+    }
+}

@@ -1,0 +1,41 @@
+/* traffic.h - the conditions that the data path's counters reveal. Pure.
+ *
+ * Anybody can send packets that the member rejects, and traffic without replies may be intended. Neither is a
+ * fault by itself. Packets that the router drops on their way out are, and so is the combination: the member
+ * sends ESP, and rejects everything that comes back. */
+#ifndef GM_AGENT_EXPLAIN_TRAFFIC_H
+#define GM_AGENT_EXPLAIN_TRAFFIC_H
+
+#include "gm-agent/datapath/datapath.h"
+#include "gm-agent/member/agent_condition.h"
+
+enum {
+    TRAFFIC_RAISE_PERIODS = 3, /* in a row, so that the symptom has lasted for at least one whole period */
+    TRAFFIC_CLEAR_PERIODS = 3,
+    TRAFFIC_HOLD_PERIODS = 16, /* if a finding about the router explains the drops */
+};
+
+struct traffic_sample {
+    uint64_t at_ms;
+    struct datapath_counter counters[DP_COUNTER_COUNT];
+    struct guard_drops drops;
+    uint64_t fragments_lost; /* the host's reassembly failures */
+};
+
+/* Turns the symptoms of consecutive periods into standing conditions. Starts zeroed. */
+struct traffic_watch {
+    struct condition_list standing;
+    uint8_t seen[AGENT_CONDITION_COUNT], absent[AGENT_CONDITION_COUNT]; /* periods in a row */
+};
+
+/* Returns 0 if the counter has started again, as it does with a new backend. */
+uint64_t traffic_moved(const struct traffic_sample *before, const struct traffic_sample *now,
+                       enum datapath_counter_id id);
+/* Adds the symptoms of one period. has_keys is false while the member cannot be expected to decrypt. */
+void traffic_symptoms(const struct traffic_sample *before, const struct traffic_sample *now, bool has_keys,
+                      struct condition_list *out);
+/* If the router has a finding, one period with misrouted or translated packets is enough. */
+void traffic_watch_update(struct traffic_watch *watch, const struct condition_list *symptoms,
+                          bool has_finding);
+
+#endif

@@ -1,0 +1,264 @@
+/* loop_uv_health.c - gathers the evidence for the conditions that the member's protocol logic cannot see, and
+ * passes the worst of them to it for its reports. */
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <time.h>
+
+#include "base/clock.h"
+#include "base/text/ip_traffic.h"
+#include "gm-agent/explain/host_conditions.h"
+#include "gm-agent/loop_uv_parts.h"
+
+enum {
+    PERIODS_PER_REPORT = 16,
+    PERIOD_MS_MIN = 2000, /* longer than the gaps of a ping */
+    PERIODS_PER_INSPECTION = 8,
+    INSPECTION_PAUSE = 50, /* times its CPU time, which a large blocklist can raise to seconds */
+    CONFIRM_PERIODS = 2,   /* for traffic to disprove a finding */
+};
+
+/* The firewall is interpreted in the thread pool, on copies of the loop's state. */
+struct inspection {
+    uv_work_t work;
+    struct router_check check;
+    struct gm_datapath_config config;
+    struct topology topology;
+    struct selector acl[POLICY_SELECTOR_MAX];
+    struct router_report report;
+    uint64_t cpu_ms;
+};
+
+static uint64_t period_ms(const struct gm_loop *loop)
+{
+    return MAX(gm_reports_interval_ms(&loop->agent.reports) / PERIODS_PER_REPORT, PERIOD_MS_MIN);
+}
+
+void loop_health_sample(struct gm_loop *loop, struct traffic_sample *out)
+{
+    struct ip_traffic traffic;
+    out->at_ms = clock_mono_ms(&clock_system);
+    memcpy(out->counters, loop_counters(loop), sizeof(out->counters));
+    out->drops = loop->datapath.drops;
+    out->fragments_lost = ip_traffic_read(&traffic) == E_OK ? traffic.reassembly_failures : 0;
+}
+
+static uint64_t acl_digest(const struct router_check *check)
+{
+    return policy_terms_digest(check->acl, check->acl_count, GROUP_MODE_ENCRYPT);
+}
+
+static bool has_blocking_finding(const struct router_report *report)
+{
+    for (size_t i = 0; i < report->count; i++)
+        if (report->kinds[i] == FINDING_BLOCKS)
+            return true;
+    return false;
+}
+
+static uint64_t thread_cpu_ms(void)
+{
+    struct timespec used = {0};
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+    return (1000 * (uint64_t)used.tv_sec) + ((uint64_t)used.tv_nsec / 1000000);
+}
+
+static void inspect(uv_work_t *work)
+{
+    struct inspection *job = (struct inspection *)work;
+    const uint64_t before_ms = thread_cpu_ms();
+    router_inspect(job->check);
+    job->cpu_ms = thread_cpu_ms() - before_ms;
+}
+
+static void on_inspected(uv_work_t *work, int status)
+{
+    struct gm_loop *loop = work->data;
+    struct loop_health *health = &loop->health;
+    const struct inspection *job = (struct inspection *)work;
+    (void)status;
+    if (!has_blocking_finding(&health->findings)) {
+        health->finding_ms = clock_mono_ms(&clock_system);
+        health->finding_sent = loop->datapath.counters[DP_ENCAPS].count;
+        health->finding_received = loop->datapath.counters[DP_DECAPS].count;
+    }
+    health->findings = job->report;
+    health->rest_until_ms = clock_mono_ms(&clock_system) + (INSPECTION_PAUSE * job->cpu_ms);
+    health->inspecting = false;
+    free(work);
+    loop_health_check(loop);
+}
+
+void loop_health_inspect(struct gm_loop *loop)
+{
+    if (loop->health.inspecting || loop->stopping || loop->config->datapath.backend == GM_BACKEND_NONE)
+        return;
+    struct inspection *job = calloc(1, sizeof(*job));
+    if (job == NULL)
+        return;
+    job->work.data = loop;
+    job->check = loop_router_check(loop, &job->report);
+    job->check.config = memcpy(&job->config, job->check.config, sizeof(job->config));
+    job->check.topology = memcpy(&job->topology, job->check.topology, sizeof(job->topology));
+    job->check.acl = memcpy(job->acl, job->check.acl, job->check.acl_count * sizeof(job->acl[0]));
+    loop->health.inspected_digest = acl_digest(&job->check);
+    loop->health.inspecting = true;
+    loop->health.periods_since_inspection = 0;
+    uv_queue_work(&loop->uv, &job->work, inspect, on_inspected); /* It fails only without a callback. */
+}
+
+/* The kernel also counts packets that it decrypts and then drops because the ACL no longer covers them. */
+static uint64_t accepted(const struct datapath_counter *counters, enum gm_backend backend)
+{
+    const uint64_t received = counters[DP_DECAPS].count, dropped = counters[DP_NO_POLICY].count;
+    return backend != GM_BACKEND_XFRM ? received : received - MIN(received, dropped);
+}
+
+static void find_networks(struct gm_loop *loop, const struct datapath_counter *counters)
+{
+    struct loop_health *health = &loop->health;
+    const struct router_check check = loop_router_check(loop, NULL);
+    const uint64_t digest = acl_digest(&check);
+    const uint64_t count = accepted(counters, check.config->backend);
+    const bool was_unprotected = router_networks_unprotected(&health->networks);
+    if (check.acl_count != 0 && check.config->backend != GM_BACKEND_NONE)
+        router_networks_find(&check, reconciler_lan_routes(loop->datapath.reconciler), &health->networks);
+    /* Traffic shows that the ACL covers something that no interface reveals, such as a NAT pool. */
+    health->acl_in_use =
+        was_unprotected && digest == health->acl_digest && (health->acl_in_use || count > health->accepted);
+    if (digest != health->inspected_digest)
+        loop_health_inspect(loop);
+    health->acl_digest = digest;
+    health->accepted = count;
+}
+
+/* Failures that are logged once, but last. */
+static void find_lasting_errors(const struct gm_loop *loop, struct condition_list *out)
+{
+    char text[ADDR_TEXT_MAX];
+    const struct datapath *backend = loop_backend(loop);
+    const char *fault = backend != NULL ? backend->fault : NULL;
+    const char *limitation = reconciler_limitation(loop->datapath.reconciler);
+    const struct endpoint group = agent_rekey_group(&loop->agent);
+    long long days = 0;
+    if (fault != NULL)
+        condition_add(out, COND_BACKEND_FAULT, "%s", fault);
+    if (reconciler_is_unguarded(loop->datapath.reconciler))
+        condition_add(out, COND_UNGUARDED,
+                      "nftables is unavailable, so protected traffic can leave in cleartext");
+    if (loop->state.failed)
+        condition_add(out, COND_STATE_FILE, "cannot write its state file: %s (%s)",
+                      strerror(loop->state.last_error), loop->config->state_file);
+    if (loop->group.failed && group.addr.family != 0)
+        condition_add(out, COND_MULTICAST_JOIN, "cannot join the multicast group %s, so rekeys do not arrive",
+                      addr_format(&group.addr, text));
+    const uint64_t now_s =
+        learned_time_s(&loop->agent.learned, loop->config, clock_wall_ms(&clock_system) / 1000);
+    const bool expires = gm_config_cert_ends(loop->config, now_s, &days);
+    if (expires && days < 0)
+        condition_add(out, COND_CERTIFICATE_EXPIRED, "its certificate has expired");
+    else if (expires)
+        condition_add(out, COND_CERTIFICATE_EXPIRES, "its certificate expires in %lld days", days);
+    if (limitation != NULL)
+        condition_add(out, COND_LIMITED, "%s", limitation);
+    if (event_count(EV_SANDBOX_OPEN) != 0)
+        condition_add(out, COND_LIMITED, "the agent runs without its sandbox");
+    if (event_count(EV_MEMORY_NOT_LOCKED) != 0)
+        condition_add(out, COND_LIMITED, "the agent cannot lock its memory, so keys may reach swap space");
+}
+
+static void find_on_host(struct gm_loop *loop, struct status_view *status, struct condition_list *out)
+{
+    struct loop_health *health = &loop->health;
+    loop_status_look(loop, status);
+    const struct datapath_counter *counters = status->counters;
+    const uint64_t sent = counters[DP_ENCAPS].count, received = counters[DP_DECAPS].count;
+    const bool two_way = sent != health->finding_sent && received != health->finding_received;
+    /* Probes go unanswered while the member has no keys, and the next round is a minute later. */
+    if (received != health->received || !agent_has_access(&loop->agent, status->now_ms))
+        health->received_ms = status->now_ms;
+    health->received = received;
+    find_networks(loop, counters);
+    const struct host_facts facts = {
+        .status = status,
+        .networks = &health->networks,
+        .findings = &health->findings,
+        .has_path = status->topology == NULL || router_has_a_way(&loop->config->datapath, status->topology),
+        .acl_in_use = health->acl_in_use,
+        .finding_confirmed =
+            !two_way && status->now_ms >= health->finding_ms + CONFIRM_PERIODS * period_ms(loop),
+        .receives_esp = status->now_ms < health->received_ms + PATH_PROBE_ROUND_MS + LOOP_LOOK_MS,
+    };
+    host_conditions(&facts, out);
+    find_lasting_errors(loop, out);
+    const struct condition_list *standing = &health->watch.standing;
+    for (size_t i = 0; i < standing->count; i++)
+        condition_add(out, standing->items[i].id, "%s", standing->items[i].reason);
+}
+
+void loop_health_conditions(struct gm_loop *loop, struct status_view *status, struct condition_list *out)
+{
+    find_on_host(loop, status, out);
+    agent_conditions(&loop->agent, status->now_ms, out);
+}
+
+void loop_health_check(struct gm_loop *loop)
+{
+    struct status_view status;
+    struct condition_list list = {0};
+    const struct held_condition *known = &loop->agent.health.host;
+    if (loop->stopping)
+        return;
+    find_on_host(loop, &status, &list);
+    const struct held_condition *worst = condition_to_report(&list);
+    if (worst == NULL ? known->id != AGENT_CONDITION_COUNT
+                      : worst->id != known->id || strcmp(worst->reason, known->reason) != 0)
+        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_HOST_CONDITION, .condition = worst});
+}
+
+static void on_period(uv_timer_t *timer)
+{
+    struct gm_loop *loop = timer->data;
+    struct loop_health *health = &loop->health;
+    struct condition_list symptoms = {0};
+    struct traffic_sample now;
+    const char *why;
+    loop_health_sample(loop, &now);
+    /* Drops without keys have their own condition, and must not outlast it. */
+    const bool works = agent_datapath_report(&loop->agent, &why) == REPORT_DATAPATH_WORKS;
+    if (works && health->worked) {
+        traffic_symptoms(&health->sample, &now, true, &symptoms);
+        traffic_watch_update(&health->watch, &symptoms, health->findings.count != 0);
+    } else {
+        memset(&health->watch, 0, sizeof(health->watch));
+    }
+    health->sample = now;
+    health->worked = works;
+    /* While a finding raises an alarm, its repair should be noticed soon. */
+    const enum agent_condition worst = loop->agent.health.host.id;
+    const bool is_due = ++health->periods_since_inspection >= PERIODS_PER_INSPECTION ||
+                        worst == COND_ROUTER_BLOCKS || worst == COND_ROUTER_RISK;
+    if (is_due && now.at_ms >= health->rest_until_ms)
+        loop_health_inspect(loop);
+    loop_health_check(loop);
+}
+
+static void on_change(uv_timer_t *timer)
+{
+    loop_health_check(timer->data);
+}
+
+void loop_health_check_soon(struct gm_loop *loop)
+{
+    if (!loop->stopping && !uv_is_active((uv_handle_t *)&loop->health.soon))
+        uv_timer_start(&loop->health.soon, on_change, 0, 0);
+}
+
+void loop_health_open(struct gm_loop *loop)
+{
+    struct loop_health *health = &loop->health;
+    uv_timer_init(&loop->uv, &health->period);
+    uv_timer_init(&loop->uv, &health->soon);
+    health->period.data = health->soon.data = loop;
+    uv_timer_start(&health->period, on_period, period_ms(loop), period_ms(loop));
+}

@@ -1,0 +1,41 @@
+/* router_networks.h - which of this router's local networks the ACL protects. Pure.
+ *
+ * Local networks are those connected to a listed LAN or routed through one. Protected loopback addresses count
+ * too. Other interfaces do not, because a container bridge or a modem's network may lie in the ACL by chance.
+ * A host without a listed LAN has only its own addresses and the networks of its unlisted interfaces. */
+#ifndef GM_AGENT_ROUTER_ROUTER_NETWORKS_H
+#define GM_AGENT_ROUTER_ROUTER_NETWORKS_H
+
+#include "gm-agent/router/router.h"
+
+enum {
+    ROUTER_NETWORK_MAX = 512,
+    NETWORKS_TEXT_MAX = 160, /* bytes with NUL */
+};
+
+/* A host is protected if the ACL encrypts any packet that it can send. */
+enum protection { PROTECTS_NO_HOST, PROTECTS_SOME_HOSTS, PROTECTS_ALL_HOSTS, PROTECTION_COUNT };
+
+struct local_network {
+    struct prefix prefix;
+    enum protection protection;
+};
+
+struct local_networks {
+    size_t count;
+    struct local_network list[ROUTER_NETWORK_MAX];
+    bool incomplete;     /* There are more. */
+    bool denied_locally; /* datapath.deny takes a whole network out of the ACL. */
+};
+
+/* Uses the configuration, topology and ACL of check. */
+void router_networks_find(const struct router_check *check, const struct lan_routes *routes,
+                          struct local_networks *out);
+/* True if there are local networks, and none is protected. */
+bool router_networks_unprotected(const struct local_networks *networks);
+/* Lists those with this protection, as many as fit. The text is empty if there are none. */
+const char *router_networks_text(const struct local_networks *networks, enum protection protection,
+                                 char out[NETWORKS_TEXT_MAX]);
+const char *protection_label(enum protection protection); /* "Encrypted" ... */
+
+#endif

@@ -1,0 +1,153 @@
+/* Generates ACLs, local deny entries and LANs in a small address space, and compares the verdict on each LAN with
+ * the fate of every packet that its hosts can send. */
+#include "gm-agent/router/router_networks.h"
+
+#include <netinet/in.h>
+
+#include "base/rng.h"
+#include "tests/lib/test.h"
+
+enum { ROUNDS = 3000, HOST_BITS = 4, HOSTS = 1 << HOST_BITS, ACL_MAX = 5, DENY_MAX = 2 };
+
+static struct rng rng;
+static struct gm_datapath_config config;
+static struct topology topology;
+static struct lan_routes routes;
+static struct local_networks networks;
+static struct selector acl[ACL_MAX];
+static struct router_check check = {&config, &topology, .acl = acl};
+
+static unsigned draw(unsigned bound)
+{
+    uint8_t value = 0;
+    assert_ok(rng_fill(&rng, &value, 1));
+    return value % bound;
+}
+
+static struct prefix block(uint8_t family, unsigned host, unsigned bits)
+{
+    struct prefix prefix = {.addr = {family, {10}}};
+    const size_t len = addr_len(&prefix.addr);
+    prefix.addr.bytes[len - 1] = (uint8_t)(host >> (HOST_BITS - bits) << (HOST_BITS - bits));
+    prefix.bits = (uint8_t)((8 * len) - HOST_BITS + bits);
+    return prefix;
+}
+
+static struct prefix draw_prefix(uint8_t family)
+{
+    const unsigned host = draw(HOSTS);
+    return block(family, host, draw(3));
+}
+
+static struct selector draw_entry(bool deny)
+{
+    const uint8_t family = draw(4) == 0 ? AF_INET6 : AF_INET;
+    struct selector entry = {.src = draw_prefix(family), .deny = deny};
+    entry.dst = draw_prefix(family);
+    entry.protocol = draw(4) == 0 ? IPPROTO_UDP : 0;
+    return entry;
+}
+
+static bool matches(const struct selector *entry, const struct addr *src, const struct addr *dst,
+                    uint8_t protocol)
+{
+    return prefix_has(&entry->src, src) && prefix_has(&entry->dst, dst) &&
+           (entry->protocol == 0 || entry->protocol == protocol);
+}
+
+static bool is_encrypted(const struct addr *src, const struct addr *dst, uint8_t protocol)
+{
+    for (size_t i = 0; i < config.deny_count; i++)
+        if (matches(&config.deny[i], src, dst, protocol))
+            return false;
+    for (size_t i = 0; i < check.acl_count; i++)
+        if (matches(&acl[i], src, dst, protocol))
+            return !acl[i].deny;
+    return false;
+}
+
+static bool sends_encrypted(const struct addr *src)
+{
+    for (unsigned host = 0; host < HOSTS; host++) {
+        const struct addr dst = block(src->family, host, HOST_BITS).addr;
+        if (is_encrypted(src, &dst, IPPROTO_UDP) || is_encrypted(src, &dst, IPPROTO_TCP))
+            return true;
+    }
+    return false;
+}
+
+static void attach(enum link_role role, struct prefix network)
+{
+    topology.links[topology.link_count] = (struct topology_link){.role = role};
+    topology.addresses[topology.address_count++] =
+        (struct topology_address){network.addr, network, .link = (uint32_t)topology.link_count++};
+}
+
+static void generate(void)
+{
+    check.acl_count = 1 + draw(ACL_MAX);
+    for (size_t i = 0; i < check.acl_count; i++)
+        acl[i] = draw_entry(draw(3) == 0);
+    config.deny_count = draw(DENY_MAX + 1);
+    for (size_t i = 0; i < config.deny_count; i++)
+        config.deny[i] = draw_entry(true);
+    config.lan_count = 1;
+    topology.link_count = topology.address_count = 0;
+    attach(LINK_LAN, draw_prefix(AF_INET));
+    attach(LINK_STUB, draw_prefix(AF_INET)); /* These two must not count. */
+    attach(LINK_WAN, draw_prefix(AF_INET));
+    routes.count = 1;
+    routes.networks[0] = draw_prefix(AF_INET6);
+}
+
+static void a_network_is_protected_if_its_hosts_can_send_encrypted_packets(void **state)
+{
+    (void)state;
+    unsigned seen[PROTECTION_COUNT] = {0};
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        bool any = false;
+        generate();
+        router_networks_find(&check, &routes, &networks);
+        assert_int_equal(networks.count, 2);
+        for (const struct local_network *n = networks.list; n < networks.list + networks.count; n++) {
+            unsigned hosts = 0, senders = 0;
+            for (unsigned host = 0; host < HOSTS; host++) {
+                const struct addr src = block(n->prefix.addr.family, host, HOST_BITS).addr;
+                hosts += prefix_has(&n->prefix, &src);
+                senders += prefix_has(&n->prefix, &src) && sends_encrypted(&src);
+            }
+            const enum protection some = senders == hosts ? PROTECTS_ALL_HOSTS : PROTECTS_SOME_HOSTS;
+            if (n->protection != (senders == 0 ? PROTECTS_NO_HOST : some))
+                fail_msg("round %u: verdict %d, but %u of %u hosts", round, n->protection, senders, hosts);
+            seen[n->protection]++;
+            any = any || senders != 0;
+        }
+        assert_int_equal(router_networks_unprotected(&networks), !any);
+    }
+    for (size_t i = 0; i < PROTECTION_COUNT; i++)
+        assert_true(seen[i] > ROUNDS / 10);
+}
+
+static void a_host_without_a_lan_is_judged_by_its_own_address(void **state)
+{
+    (void)state;
+    config.lan_count = config.deny_count = routes.count = topology.link_count = topology.address_count = 0;
+    attach(LINK_WAN, block(AF_INET, 0, 0));
+    check.acl_count = 1;
+    for (unsigned host = 0; host < 2; host++) {
+        acl[0] = (struct selector){block(AF_INET, host, HOST_BITS), .dst = block(AF_INET, 0, 0)};
+        router_networks_find(&check, &routes, &networks);
+        assert_int_equal(router_networks_unprotected(&networks), host != 0);
+    }
+}
+
+int main(void)
+{
+    static struct rng_seeded seeded;
+    rng = rng_seeded_init(&seeded, 1);
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_network_is_protected_if_its_hosts_can_send_encrypted_packets),
+        cmocka_unit_test(a_host_without_a_lan_is_judged_by_its_own_address),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
