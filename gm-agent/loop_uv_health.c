@@ -91,6 +91,8 @@ static void on_inspected(uv_work_t *work, int status)
 
 void loop_health_inspect(struct gm_loop *loop)
 {
+    if (loop->health.inspecting) /* That one may have missed a change, so another follows it. */
+        loop->health.inspected_digest = 0;
     if (loop->health.inspecting || loop->stopping || loop->config->datapath.backend == GM_BACKEND_NONE)
         return;
     struct inspection *job = calloc(1, sizeof(*job));
@@ -174,8 +176,11 @@ static void find_on_host(struct gm_loop *loop, struct status_view *status, struc
     const struct datapath_counter *counters = status->counters;
     const uint64_t sent = counters[DP_ENCAPS].count, received = counters[DP_DECAPS].count;
     const bool two_way = sent != health->finding_sent && received != health->finding_received;
-    /* Probes go unanswered while the member has no keys, and the next round is a minute later. */
-    if (received != health->received || !agent_has_access(&loop->agent, status->now_ms))
+    const bool has_access = agent_has_access(&loop->agent, status->now_ms);
+    if (!has_access || !health->had_access)
+        health->access_ms = status->now_ms;
+    health->had_access = has_access;
+    if (received != health->received)
         health->received_ms = status->now_ms;
     health->received = received;
     find_networks(loop, counters);
@@ -187,7 +192,9 @@ static void find_on_host(struct gm_loop *loop, struct status_view *status, struc
         .acl_in_use = health->acl_in_use,
         .finding_confirmed =
             !two_way && status->now_ms >= health->finding_ms + CONFIRM_PERIODS * period_ms(loop),
-        .receives_esp = status->now_ms < health->received_ms + PATH_PROBE_ROUND_MS + LOOP_LOOK_MS,
+        .access_ms = health->access_ms,
+        .receives_esp =
+            received != 0 && status->now_ms < health->received_ms + PATH_PROBE_ROUND_MS + LOOP_LOOK_MS,
     };
     host_conditions(&facts, out);
     find_lasting_errors(loop, out);
@@ -238,7 +245,7 @@ static void on_period(uv_timer_t *timer)
     const enum agent_condition worst = loop->agent.health.host.id;
     const bool is_due = ++health->periods_since_inspection >= PERIODS_PER_INSPECTION ||
                         worst == COND_ROUTER_BLOCKS || worst == COND_ROUTER_RISK;
-    if (is_due && now.at_ms >= health->rest_until_ms)
+    if (is_due && !health->inspecting && now.at_ms >= health->rest_until_ms)
         loop_health_inspect(loop);
     loop_health_check(loop);
 }

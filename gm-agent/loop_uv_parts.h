@@ -105,6 +105,8 @@ struct loop_health {
     bool worked;                  /* The data path had keys then. */
     struct traffic_watch watch;
     uint64_t received, received_ms; /* DP_DECAPS, and when it last changed */
+    bool had_access;                /* at the latest check */
+    uint64_t access_ms;
 
     struct local_networks networks;
     uint64_t acl_digest, accepted; /* at the latest check */
@@ -220,7 +222,7 @@ void loop_health_open(struct gm_loop *loop);
 /* Tells the member if the host's worst condition has changed. The second form may be called within a step. */
 void loop_health_check(struct gm_loop *loop);
 void loop_health_check_soon(struct gm_loop *loop);
-/* Starts an inspection of the firewall and the router's settings, unless one is in progress. */
+/* Starts an inspection of the firewall and the router's settings, after any that is in progress. */
 void loop_health_inspect(struct gm_loop *loop);
 void loop_health_sample(struct gm_loop *loop, struct traffic_sample *out);
 /* Fills *status, and adds all standing conditions. */

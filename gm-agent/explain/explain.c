@@ -145,8 +145,7 @@ static void show_esp(const struct asked *a)
     }
     say(a, EXPLAIN_OPEN, "no encrypted traffic in %d s: run gm-agent explain during a ping to another branch",
         EXPLAIN_WATCH_MS / 1000);
-    if (condition_find(a->view->conditions, COND_ROLLOUT) != NULL &&
-        gm_keys_mode(&a->agent->keys) == GROUP_MODE_RECEIVE_ONLY)
+    if (gm_keys_mode(&a->agent->keys) == GROUP_MODE_RECEIVE_ONLY)
         say(a, EXPLAIN_OPEN, "; in receive-only mode, all traffic leaves in cleartext");
     else if (router_networks_text(a->view->networks, PROTECTS_NO_HOST, clear)[0] != '\0')
         say(a, EXPLAIN_OPEN, "; traffic from %s leaves in cleartext", clear);

@@ -66,6 +66,15 @@ static void find_conflicts(const struct host_facts *facts, struct condition_list
     }
 }
 
+/* A round that ran before the member had keys proves nothing, and the next one is a minute later. */
+static bool is_silent(const struct host_facts *facts, const struct path_target *target)
+{
+    const uint64_t round_ms = (uint64_t)PATH_PROBE_TRIES * PATH_PROBE_WAIT_MS;
+    return target->verdict == PATH_SILENT &&
+           (target->since_ms >= facts->access_ms + (round_ms / 2) ||
+            facts->status->now_ms >= facts->access_ms + PATH_PROBE_ROUND_MS + (2 * round_ms));
+}
+
 static void find_paths(const struct host_facts *facts, struct condition_list *out)
 {
     char host[ADDR_TEXT_MAX];
@@ -75,7 +84,7 @@ static void find_paths(const struct host_facts *facts, struct condition_list *ou
         return;
     for (const struct path_target *target = probe->targets; target < probe->targets + probe->count;
          target++) {
-        all_silent = all_silent && target->verdict == PATH_SILENT;
+        all_silent = all_silent && is_silent(facts, target);
         if (target->verdict == PATH_BLACK_HOLE)
             condition_add(
                 out, COND_BLACK_HOLE,

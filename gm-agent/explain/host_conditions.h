@@ -13,6 +13,7 @@ struct host_facts {
     /* Traffic overrules what the configuration suggests: */
     bool acl_in_use;        /* ESP has been accepted under this ACL. */
     bool finding_confirmed; /* No traffic has passed in both directions since a FINDING_BLOCKS appeared. */
+    uint64_t access_ms;     /* when the member last lacked keys */
     bool receives_esp;      /* within the latest round of probes */
 };
 

@@ -185,7 +185,8 @@ static void find_datapath(const struct agent *agent, struct condition_list *out)
         condition_add(out, COND_CANNOT_SEND, "protected traffic is dropped: there is no %s",
                       gm_keys_lack_sid(keys) ? "sender ID" : "outbound key");
     if (gm_keys_mode(keys) != GROUP_MODE_ENCRYPT)
-        condition_add(out, COND_ROLLOUT, "%s mode: this member %s cleartext", gm_keys_mode_name(keys),
+        condition_add(out, keys->group_mode != GROUP_MODE_ENCRYPT ? COND_ROLLOUT : COND_LOCAL_MODE,
+                      "%s mode: this member %s cleartext", gm_keys_mode_name(keys),
                       gm_keys_mode(keys) == GROUP_MODE_PASSIVE ? "accepts" : "sends and accepts");
 }
 

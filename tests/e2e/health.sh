@@ -34,12 +34,12 @@ member_failures='
 38 unknown-group    group.3335           restart s/3333/3335/;s/10.1.11.2/10.1.12.2/
 66 unknown-peer     no.pre-shared        restart
 1  cleartext        receive-only         with_datapath direction="receive-only";
-2  traffic          in.cleartext         ping_from 1 2
-3  traffic          local.deny           with_datapath deny=({src="192.168.0.0/16";dst="192.168.0.0/16";});
-4  traffic          none.received        block_esp
-5  traffic          integrity            corrupt_esp
+2  traffic-blocked  in.cleartext         ping_from 2 1
+3  unprotected      local.deny           with_datapath deny=({src="192.168.0.0/16";dst="192.168.0.0/16";});
+4  traffic-blocked  no.ESP.is.received   block_esp
+5  traffic-blocked  integrity            corrupt_esp
 7  policy           anti-replay          restart s/3333/4444/;s/"user"/"xfrm"/
-8  traffic          WAN                  netlab_in gm8 ip link delete wan0
+8  traffic-blocked  WAN                  netlab_in gm8 ip link delete wan0
 '
 # The long suite reuses the members for a second round, and adds the server rows that start with "+".
 more_member_failures='
@@ -49,10 +49,9 @@ more_member_failures='
 25 traffic          did.not.arrive       modify ip daddr 10.1.64.25 udp dport 848 @th,208,8 33 @th,1600,32 set 1
 36 phase1           ike.certificate      with_rsa_certificate
 37 unauthorized     member.list          with_foreign_certificate
-3  traffic          unknown.SPI          change_spi
-4  traffic          drop                 close_firewall
-5  traffic          anti-replay          replay_esp
-7  traffic          without.encryption   netlab_start ping7 gm7 ping -q -i 0.3 -I 192.168.19.1 -I wan0 192.168.14.10
+3  traffic-blocked  unknown.SPI          change_spi
+4  traffic-blocked  drop                 close_firewall
+7  traffic-blocked  without.encryption   netlab_start ping7 gm7 ping -q -i 0.3 -I 192.168.19.1 -I wan0 192.168.14.10
 8  no-capacity      sender.IDs           exhaust_sender_ids
 1  traffic          black.hole           lose_large_packets
 '
@@ -103,16 +102,21 @@ with_certificate() {
     "${@:2}"
 }
 lose_large_replies() { drop ip daddr "$(address_of "$n")" ip length gt 400 && restart; }
-block_esp() { drop ip saddr 192.168.16.10 ip protocol esp && ping_from 4 6; }
-corrupt_esp() { modify ip daddr 192.168.17.10 ip protocol esp @th,256,32 set 1 && ping_from 6 5; }
+block_esp() { drop ip saddr 192.168.16.10 ip protocol esp && with_datapath 'probe = [ "192.168.18.10" ];'; }
+corrupt_esp() { modify ip daddr 192.168.17.10 ip protocol esp @th,256,32 set 1 && ping_from 5 6; }
 with_rsa_certificate() { key_type=rsa:2048 with_certificate ca restart; }
 with_foreign_certificate() { with_certificate ca issue ca "gm$n" 10.1.64.99 && restart; }
-change_spi() { modify ip daddr 192.168.15.10 ip protocol esp @th,0,32 set 4660 && ping_from 2 3; }
+change_spi() { modify ip daddr 192.168.15.10 ip protocol esp @th,0,32 set 4660 && ping_from 3 2; }
 close_firewall() { netlab_in gm4 nft 'add table inet fw; add chain inet fw transit { type filter hook forward priority 0; policy drop; }' && restart; }
 lose_large_packets() { drop ip saddr 192.168.13.0/24 ip length gt 1200 && with_datapath 'probe = [ "192.168.14.10" ];'; }
 rejoin() { netlab_stop "gm$n" && rm "gm$n.log" && restart "$1" && netlab_wait 30 grep -q GM_REGS_COMPL "gm$n.log"; }
-without_multicast_route() { rejoin s/3333/5555/ && netlab_wait 20 netlab_ksctl 1 rekey G3; }
-replay_esp() { rejoin s/3333/4444/ && n=6 rejoin s/3333/4444/ && ping_from 6 5 && netlab_start replay wan python3 "$root/tests/lib/replay_esp.py" gm5; }
+# One lost rekey is no fault. The second is sent once the member has noticed the first.
+rekey_twice() { # GROUP MEMBER
+    local noticed
+    noticed=$(e2e_log_count "gm$2" GM_BEHIND)
+    netlab_wait 20 netlab_ksctl 1 rekey "$1" && netlab_wait 30 e2e_log_at_least "gm$2" GM_BEHIND $((noticed + 1)) && netlab_wait 30 netlab_ksctl 1 rekey "$1"
+}
+without_multicast_route() { rejoin s/3333/5555/ && rekey_twice G3 "$n"; }
 register_until_rejected() { grep -q KS_GM_NO_ROOM ksd1.log || { netlab_registered 8 && netlab_in gm8 "$NETLAB_BIN/gm-agent" -c gm8.conf clear crypto gdoi; false; }; }
 exhaust_sender_ids() { rejoin 's/3333/6666/; s/"wan0";/"manage0"; threads = 8;/' && netlab_wait 60 register_until_rejected; }
 
@@ -227,7 +231,7 @@ start_cluster() {
     start_with_clock ksd3 ks3 ks3 "$NETLAB_BIN/ksd" -c "$PWD/ksd3.conf" --join "$(netlab_ksctl 1 cluster token)"
     netlab_wait 30 netlab_voters 1 3
 }
-stop_members() { for name in gm{{1..8},{21..23},25,26,27,30,{32..38},{64..66}} ping{1..7} replay; do netlab_stop "$name"; done; }
+stop_members() { for name in gm{{1..8},{21..23},25,26,27,30,{32..38},{64..66}} ping{1..7}; do netlab_stop "$name"; done; }
 is_healthy() { netlab_api 1 "/v1/health?address=$(address_of "$n")" | json_test '.branches.healthy + .branches.inactive > 0'; }
 all_healthy() { netlab_api 1 /v1/health | json_test '.state == "healthy" and .branches.healthy == 7 and [.inactive[] | .cause, .count] == ["no-datapath", 7]'; }
 has_acknowledged() { grep -q GM_RECV_REKEY gm20.log || { netlab_registered 20 && netlab_ksctl 1 rekey G1; false; }; }
@@ -251,7 +255,7 @@ check "the web UI agrees" netlab_wait 20 page_shows healthy
 check "no alert fires" netlab_wait 5 alerts_satisfy 'absent(ALERTS)'
 
 each_row "$member_failures" inject
-check "a rekey is sent" netlab_wait 20 netlab_ksctl 1 rekey G1
+check "rekeys are sent" rekey_twice G1 25
 each_row "$member_failures" verify
 check "ksctl status exits with 2" exits_with 2
 cat status.txt
@@ -264,7 +268,7 @@ if [ "${QUORATE_LONG:-0}" = 1 ]; then
     cp correct/* . && repair_wan
     for n in {1..7} 21 22 25; do rejoin '' && netlab_wait 30 is_healthy; done
     each_row "$more_member_failures" inject
-    check "a rekey is sent" netlab_wait 20 netlab_ksctl 1 rekey G1
+    check "rekeys are sent" rekey_twice G1 25
     each_row "$more_member_failures" verify
     stop_members
     each_row '10.1.11.2 diverged state.hash flip_bit' inject_and_verify

@@ -14,6 +14,7 @@ for i in 1 2; do
 done
 netlab_link wan gm1b 10.2.13.1/24 gm1 wan1 10.2.13.2/24
 sed -i 's/wan = "wan0"/wan = [ "wan0", "wan1" ]/; s/address = "10.1.13.2"; //' "$NETLAB_DIR/gm1.conf"
+echo "report_interval_s = 5;" >> "$NETLAB_DIR/gm1.conf"
 start_all 1 2
 gm1() { netlab_in gm1 "$@"; }
 page() { awk -v head="## $1" '$0 == head { on = 1; next } /^## / { on = 0 } on && /^```/ { fence++; next } on && fence == 1' /suite/firewall.md; }
@@ -23,6 +24,8 @@ says_nothing() { says; ! says | grep '^this router'; }
 both_ways() { pings 2 1 && pings 1 2; }
 check "ping, both ways" netlab_wait 10 both_ways
 check "gm-agent -t has nothing to say" says_nothing
+status_is() { gm1 gm-agent -c "$NETLAB_DIR/gm1.conf" status > /tmp/status; grep -q "$1" /tmp/status; }
+check "the member is healthy" netlab_wait 10 status_is '^State: *healthy'
 
 # ESP leaves through the uplink that the routing rules choose for the cleartext, with the same mark and priority.
 ip -n q-gm1 route add default via 10.2.13.1 table 100
@@ -107,6 +110,7 @@ table ip nat {
 }
 NFT
 check "a firewall stops them" not both_ways
+check "the member has failed" netlab_wait 40 status_is '^State: *failed'
 for why in 'drops ESP from wan0' 'drops rekeys' 'drops protected traffic from lan0 to wan0' 'drops protected traffic from wan0 to lan0' 'masquerades'; do
     check "gm-agent -t: the firewall $why" says_why "$why"
 done
@@ -115,6 +119,7 @@ check "the page has lines" test -s /tmp/lines
 sed 's/wan0/wan1/g' /tmp/lines > /tmp/lines1
 check "which are good" gm1 bash -ec '. /tmp/lines; . /tmp/lines1'
 check "hosts answer each other" netlab_wait 10 both_ways
+check "the member is healthy again" netlab_wait 60 status_is '^State: *healthy'
 check "gm-agent -t has nothing to say" says_nothing
 # The masquerade changes what the kernel's policies no longer stop, and behind it nothing looks protected.
 held 1

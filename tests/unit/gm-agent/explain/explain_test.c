@@ -30,9 +30,8 @@ static void look(const struct world *w)
     const struct explain_view view = {&status, &conditions, .networks = &networks};
     conditions.count = 0;
     traffic_symptoms(&earlier, &later, agent_has_access(&w->agent, w->now_ms), &conditions);
-    host_conditions(
-        &(struct host_facts){&status, &networks, &(struct router_report){0}, .receives_esp = true},
-        &conditions);
+    host_conditions(&(struct host_facts){&status, &networks, .findings = &(struct router_report){0}},
+                    &conditions);
     agent_conditions(&w->agent, w->now_ms, &conditions);
     explain_member(&view, &explain);
     for (int json = 0; json <= 1; json++) {
@@ -316,6 +315,19 @@ static void a_black_hole(void **state)
     world_close(w);
 }
 
+static void probes_that_no_host_answers(void **state)
+{
+    (void)state;
+    struct world *w = world_registered(1);
+    struct path_probe silent = {.count = 2, .targets = {{.verdict = PATH_SILENT, .since_ms = w->now_ms}}};
+    probe = &silent;
+    silent.targets[1].verdict = PATH_CLEAR;
+    is(w, AGENT_HEALTHY);
+    silent.targets[1] = silent.targets[0];
+    is(w, AGENT_FAILED);
+    world_close(w);
+}
+
 static void an_unknown_spi(void **state)
 {
     (void)state;
@@ -405,6 +417,8 @@ static void an_unprotected_network_is_named_and_fails_only_if_all_are(void **sta
         strstr(explain.steps[STEP_POLICY].found, "encrypted: 192.168.13.0/24; not encrypted: 10.20."));
     assert_non_null(strstr(explain.steps[STEP_ESP].found, "10.20.13.0/24 leaves in cleartext"));
     w->config.datapath.direction = DATAPATH_RECEIVE_ONLY;
+    is(w, AGENT_DEGRADED);
+    w->agent.keys.group_mode = GROUP_MODE_RECEIVE_ONLY;
     is(w, AGENT_INACTIVE);
     world_close(w);
 }
@@ -464,6 +478,7 @@ int main(void)
         CASE(a_key_that_ended_at_one_member),
         CASE(a_rekey_that_somebody_replays),
         CASE(a_black_hole),
+        CASE(probes_that_no_host_answers),
         CASE(an_unknown_spi),
         CASE(esp_that_is_dropped),
         CASE(each_drop_of_the_guard_is_named_with_its_interface),
