@@ -13,6 +13,7 @@ struct parser {
     const char *version;
     char *const *arguments;
     size_t count;
+    bool fits_table; /* Some command of the table begins with the first word. */
     bool wants_help; /* The first word was "help". */
     char error[COMMAND_SAID_MAX];
 };
@@ -74,6 +75,7 @@ static void split(struct parser *p)
         if (score > best_score) {
             best = synopsis;
             best_score = score;
+            p->fits_table = fitting > 0;
         }
     }
     split_as(p, best);
@@ -210,16 +212,17 @@ static enum command_outcome parse(struct parser *p)
                                   p->error) == E_OK
                    ? COMMAND_ANSWERED
                    : COMMAND_INVALID;
+    if (!p->fits_table && (call->word_count == 0 || is_builtin(p)))
+        split_as(p, "");
     if (has_option_error(p))
         return COMMAND_INVALID;
     if (call->word_count == 2 && is_completion(call, "groups"))
         return COMMAND_GROUPS;
     if (is_builtin(p))
         return answer(p);
-    if (call->word_count > 0)
-        return find(p) ? COMMAND_FOUND : COMMAND_INVALID;
-    split_as(p, "");
-    return has_option_error(p) ? COMMAND_INVALID : COMMAND_ABSENT;
+    if (call->word_count == 0)
+        return COMMAND_ABSENT;
+    return find(p) ? COMMAND_FOUND : COMMAND_INVALID;
 }
 
 enum command_outcome command_call_parse(struct command_call *out, const struct command_help *help,

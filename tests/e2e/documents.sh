@@ -49,7 +49,7 @@ gm_agent_understands() {
     open*) "$NETLAB_BIN/gm-agent" -h | grep -q ' open '; return ;;
     -t* | -c*) "$NETLAB_BIN/gm-agent" -h | grep -q -- "${line%% *}"; return ;; esac
     # shellcheck disable=SC2086
-    "$NETLAB_BIN/gm-agent" -s "$dir/nobody.sock" $line 2>&1 | grep -q 'no agent is running'
+    "$NETLAB_BIN/gm-agent" -s "$dir/nobody.sock" $line 2>&1 | grep -qE 'no agent (is running|answers)'
 }
 ksd_understands() {
     local word

@@ -76,7 +76,7 @@ check "an unlisted uplink that does not forward is reported" netlab_wait 15 agen
 netlab_in gm1 ip route replace default via 10.1.13.1
 netlab_in gm1 ip link del wan1
 
-check "the enrolled one is listed as a branch" grep -Eq '^10.1.13.2 +enrolment +registered +G1' <(netlab_ksctl 1 branch list)
+check "the enrolled one is listed as a branch" grep -Eq '^10.1.13.2 .*[0-9]Z +G1 ' <(netlab_ksctl 1 branch list)
 
 # The configuration is read again: what enrolled stays.
 kill -HUP "$(cat "$NETLAB_DIR/ksd1.pid")"

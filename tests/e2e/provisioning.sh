@@ -68,7 +68,7 @@ check "and none is lost" netlab_wait 5 gives '.psk | length == 13' api GET /v1/p
 branch=/v1/branches/10.1.13.2
 check "a group admits only branches" gives .changed api PATCH /v1/policy/groups/G1 -d '{"branches_only": true, "members": null}'
 user=noc check "an operator adds a branch" ctl branch add 10.1.13.2 --group G1,G2 --site Köln --label region=west
-check "it is listed before it registers" says '10.1.13.2 +enrolment +not-enrolled +G1,G2 +Köln' ctl branch list region=west
+check "it is listed before it registers" says '10.1.13.2 +inactive +never-connected .* G1,G2 +Köln' ctl branch list region=west
 check "a branch can be written back" round_trip $branch
 check "a stale ETag is rejected" gives '.status == 412' api DELETE $branch -H 'If-Match: "1"'
 check "add does not overwrite" says 'exists with other settings' ctl branch add 10.1.13.2 --group G1

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "tools/ksctl/ksctl.h"
+#include "tools/ksctl/names.h"
 #include "base/ignore.h"
 #include "base/text/ip_traffic.h"
 
@@ -254,8 +255,8 @@ static const char overview[] =
     "Monitor       status, show    Show health, groups, members, keys and logs\n"
     "Troubleshoot  explain, debug, undebug  Diagnose a router; set debug logging\n"
     "Policy        policy          Show, apply, compare or roll back the policy\n"
-    "Routers       branch, enrol   List, add, enrol (enrol command) or remove routers\n"
-    "              members         Bar a router from one group, or readmit it\n"
+    "Routers       branch          List, show, add or remove (revoke) routers\n"
+    "              enrol, members  Enrol a router with 'enrol command'; manage bars\n"
     "Keys          rekey, clear    Send new keys, or make all members re-register\n"
     "              signing-key     Rotate the key that signs rekeys\n"
     "Cluster       cluster         Bootstrap, join, inspect or back up the cluster\n"
@@ -292,9 +293,17 @@ static const char *last_argument(const struct ksctl *k, const struct command *co
 
 enum exit_code command_run(struct ksctl *k, const struct command *command)
 {
+    char *words[COMMAND_ARGUMENT_MAX]; /* Each round of "repeat" resolves the names that were typed. */
+    k->words = memcpy(words, k->words, k->word_count * sizeof(*words));
     enum exit_code code = client_open(&k->client, &k->profile);
     if (code == EXIT_DONE)
+        code = names_resolve(k, command);
+    /* For "explain", an unreachable server is a finding. */
+    if (code == EXIT_DONE || (code == EXIT_UNREACHABLE && k->client != NULL && command == explain_commands))
         code = command->run(k, last_argument(k, command));
     client_free(k->client);
+    json_decref(k->named);
+    k->named = NULL;
+    k->words = NULL;
     return code;
 }

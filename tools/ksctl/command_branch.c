@@ -243,26 +243,10 @@ static enum exit_code enrol_command(struct ksctl *k, const char *address)
 
 /* ---- list, show, remove ---- */
 
-static int print_names(FILE *out, const json_t *names)
-{
-    int len = 0;
-    for (size_t i = 0; i < json_array_size(names); i++)
-        len += fprintf(out, "%s%s", i > 0 ? "," : "", json_string_value(json_array_get(names, i)));
-    return len > 0 ? len : fprintf(out, "-");
-}
-
+/* The server's counts ignore --state, so they would not add up to the total. */
 static void print_list(struct ksctl *k, const json_t *response)
 {
-    size_t i;
-    json_t *branch;
-    fprintf(k->out, "%-24s %-11s %-14s %-12s %s\n", "Identity", "Credential", "State", "Groups", "Site");
-    json_array_foreach(value_at(response, "branches"), i, branch)
-    {
-        fprintf(k->out, "%-24s %-11s %-14s ", text_at(branch, "identity"), text_at(branch, "credential"),
-                text_at(branch, "status.state"));
-        int len = print_names(k->out, value_at(branch, "groups"));
-        fprintf(k->out, "%*s %s\n", len < 12 ? 12 - len : 0, "", text_at(branch, "site"));
-    }
+    render_branches(k->out, response, option_of(k, "--state") == NULL);
 }
 
 static void print_removed(struct ksctl *k, const json_t *response)
@@ -282,41 +266,42 @@ static enum exit_code list_removed(struct ksctl *k)
     return finish(k, code, response, print_removed);
 }
 
+/* Replaces the query by a longer one, or by NULL if memory is exhausted. */
+static void add_parameter(struct ksctl *k, json_t **query, const char *name, const char *value)
+{
+    if (*query == NULL || value == NULL || *value == '\0')
+        return;
+    char *escaped = client_escape(k->client, value);
+    json_t *longer =
+        escaped != NULL ? json_sprintf("%s&%s=%s", json_string_value(*query), name, escaped) : NULL;
+    json_decref(*query);
+    free(escaped);
+    *query = longer;
+}
+
 static enum exit_code list(struct ksctl *k, const char *filter)
 {
-    if (option_of(k, "--removed") != NULL)
-        return list_removed(k);
-    char *text = client_escape(k->client, filter),
-         *group = client_escape(k->client, k->group != NULL ? k->group : "");
-    json_t *response = NULL,
-           *query = text != NULL && group != NULL
-                        ? json_sprintf("?limit=1000&q=%s%s%s", text, *group != '\0' ? "&group=" : "", group)
-                        : NULL;
+    const char *state = option_of(k, "--state"), *sort = option_of(k, "--sort");
+    if (option_of(k, "--removed") != NULL) {
+        if (state == NULL && sort == NULL)
+            return list_removed(k);
+        fputs("ksctl: --removed cannot be combined with --state or --sort\n", stderr);
+        return EXIT_USAGE;
+    }
+    json_t *response = NULL, *query = json_string("?limit=1000");
+    add_parameter(k, &query, "q", filter);
+    add_parameter(k, &query, "group", k->group);
+    add_parameter(k, &query, "state", state);
+    add_parameter(k, &query, "sort", sort);
     enum exit_code code =
         query != NULL ? fetch_pages(k, PATH_branches, json_string_value(query), "", &response) : EXIT_USAGE;
     json_decref(query);
-    free(text);
-    free(group);
     return finish(k, code, response, print_list);
 }
 
 static void print_branch(struct ksctl *k, const json_t *branch)
 {
-    const char *key, *state = text_at(branch, "status.state");
-    const char *group = json_string_value(json_array_get(value_at(branch, "groups"), 0));
-    json_t *value;
-    fprintf(k->out, "Identity      : %s\nSite          : %s\nCredential    : %s\nGroups        : ",
-            text_at(branch, "identity"), text_at(branch, "site"), text_at(branch, "credential"));
-    print_names(k->out, value_at(branch, "groups"));
-    if (json_is_false(value_at(branch, "status.provisioned")))
-        fputs(" (from the groups' member lists)", k->out);
-    fprintf(k->out, "\nState         : %s\nRegistered in : ", state);
-    print_names(k->out, value_at(branch, "status.registered_in"));
-    fprintf(k->out, "\nModified      : %s\n", text_at(branch, "status.modified"));
-    json_object_foreach(json_object_get(branch, "labels"), key, value)
-        fprintf(k->out, "Label         : %s=%s\n", key, json_string_value(value));
-    if (strcmp(state, "not-enrolled") == 0 && group != NULL)
-        fprintf(k->out, "Next step     : ksctl enrol command %s %s\n", group, text_at(branch, "identity"));
+    render_branch(k->out, branch);
 }
 
 static enum exit_code show(struct ksctl *k, const char *identity)
@@ -388,6 +373,8 @@ static enum exit_code remove_branch(struct ksctl *k, const char *identity)
     return code;
 }
 
+#define ROUTER_HELP "ROUTER is an identity, address, site or certificate name."
+
 const struct command branch_commands[] = {
     {"branch add ... [--csv FILE] [--group GROUP]... [--site TEXT] [--label KEY=VALUE]... [--credential "
      "TYPE] "
@@ -411,12 +398,19 @@ const struct command branch_commands[] = {
      "ADDRESS is the branch's WAN address. Run the command there, as root. It\n"
      "contains a new one-time token, which is valid for 24 hours.",
      "enrol command G1 10.1.13.2"},
-    {"branch list [--removed]", list, "List branches and their state", NULL},
-    {"branch list TEXT", list, "Find branches by identity, site or label", "branch list region=north"},
-    {"branch show IDENTITY", show, "Show a branch", "branch show 10.1.13.2"},
-    {"branch remove IDENTITY [--wait]", remove_branch,
-     "Revoke a router's access to all groups\n"
-     "Works for branches, enrolled routers, and current or former members.\n"
+    {"branch list [--state STATE] [--sort KEY] [--removed]", list,
+     "List all routers and their health\n"
+     "  --state STATE  attention, or a list of healthy, inactive, unknown, degraded\n"
+     "                 and failed, separated by commas\n"
+     "  --sort KEY     identity, site, state, backend, version or last_contact;\n"
+     "                 -KEY reverses the order\n"
+     "  --removed      list the removed routers instead",
+     "branch list --state attention --sort site"},
+    {"branch list TEXT [--state STATE] [--sort KEY]", list, "Find routers by identity, site or label",
+     "branch list region=north"},
+    {"branch show ROUTER", show, "Show a router and its health\n" ROUTER_HELP, "branch show 10.1.13.2"},
+    {"branch remove ROUTER [--wait]", remove_branch,
+     "Revoke a router's access to all groups\n" ROUTER_HELP "\n"
      "With --wait, exits with 0 only when the keys that the router holds are\n"
      "deleted in every group.",
      "branch remove 10.1.13.2 --wait"},

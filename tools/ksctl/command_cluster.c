@@ -213,12 +213,12 @@ const struct command cluster_commands[] = {
      "cluster token --role witness"},
     {"cluster remove NODE", remove_node,
      "Remove a key server permanently\n"
-     "NODE is a node ID from \"cluster status\".\n"
+     "NODE is a name, an address, or a node ID or its first digits.\n"
      "Refused for the primary, for the Raft leader, and if quorum would be lost.",
-     "cluster remove 0123456789ABCDEF0123456789ABCDEF"},
+     "cluster remove 10.1.12.2"},
     {"cluster transfer", transfer, "Transfer Raft leadership to the primary", NULL},
     {"cluster transfer NODE", transfer, "Transfer Raft leadership to a key server",
-     "cluster transfer 0123456789ABCDEF0123456789ABCDEF"},
+     "cluster transfer 10.1.12.2"},
     {"cluster step-down", step_down,
      "Hand the primary role to another key server\n"
      "The reachable server with the next highest priority takes over. The role\n"
@@ -227,10 +227,10 @@ const struct command cluster_commands[] = {
     {"cluster priority NODE N", set_priority,
      "Set a key server's election priority\n"
      "N is 1 to 255, or 0 to use the value in the server's ksd.conf.",
-     "cluster priority 0123456789ABCDEF0123456789ABCDEF 100"},
+     "cluster priority 10.1.12.2 100"},
     {"cluster certs", show_certs, "Show the key servers' cluster certificates", NULL},
     {"cluster certs renew NODE", renew, "Renew a key server's cluster certificate",
-     "cluster certs renew 0123456789ABCDEF0123456789ABCDEF"},
+     "cluster certs renew 10.1.12.2"},
     {"cluster authority rotate", rotate_ca,
      "Replace the cluster CA and its certificates\n"
      "Waits for every key server. API clients then need the new CA certificate.",
@@ -241,13 +241,13 @@ const struct command cluster_commands[] = {
      "--check\" and restore it with \"ksd --restore\".",
      "cluster backup /var/backups/quorate.backup"},
     {"enrol token GROUP ADDRESS", enrol_token,
-     "Create a one-time enrolment token for a member\n"
-     "Prints only the token, for scripts. See also \"enrol command\".",
+     "Alternative to \"enrol command\" that prints only the token",
      "enrol token G1 10.1.13.2"},
     {"enrol list", enrol_list, "List enrolled keys and unused enrolment tokens", NULL},
     {"enrol revoke ADDRESS", enrol_revoke,
-     "Revoke a member's enrolled key and enrolment token\n"
-     "The member is evicted and the remaining members receive new keys.",
+     "Alternative to \"branch remove\" for an enrolled key\n"
+     "Deletes only the enrolled key and token. The member is evicted and the\n"
+     "remaining members receive new keys.",
      "enrol revoke 10.1.13.2"},
     {"cluster check", check,
      "Compare the state of all key servers\n"

@@ -1,4 +1,4 @@
-/* command_explain.c - "explain gm ADDRESS": asks for the facts, and prints the answer. */
+/* command_explain.c - "explain gm MEMBER": asks for the facts, and prints the answer. */
 #include <string.h>
 
 #include "base/addr.h"
@@ -8,7 +8,7 @@
 
 enum { GDOI_PORT_DEFAULT = 848 };
 
-static void render(FILE *out, const json_t *answer)
+static void render(FILE *out, const json_t *answer, const json_t *branch)
 {
     size_t i;
     const json_t *step;
@@ -24,10 +24,11 @@ static void render(FILE *out, const json_t *answer)
             fprintf(out, "%-28s %s\n", "", text_at(step, "remedy"));
     }
     const json_t *problems = value_at(answer, "problems");
-    for (i = 0; i < json_array_size(problems); i++) {
-        fputs(i == 0 ? "\n" : "", out);
-        render_problem(out, json_array_get(problems, i), false);
-    }
+    fputs(is_there(branch, "health") || json_array_size(problems) > 0 ? "\n" : "", out);
+    render_verdict(out, branch);
+    for (i = 0; i < json_array_size(problems); i++)
+        if (strcmp(text_at(json_array_get(problems, i), "cause"), text_at(branch, "health.cause")) != 0)
+            render_problem(out, json_array_get(problems, i), false);
 }
 
 /* By its address, whatever it is called. */
@@ -85,7 +86,7 @@ static enum exit_code explain(struct ksctl *k, const char *argument)
     if (code == EXIT_DONE && true_at(health, "ready"))
         code = fetch_groups(k, NEED_MEMBERS | NEED_REKEYS | NEED_BARRED, argument, &groups);
     add_by_address(k, argument, groups);
-    peer_of(argument, groups, peer);
+    peer_of(is_there(k->named, "address") ? text_at(k->named, "address") : argument, groups, peer);
     snprintf(query, sizeof(query), "?limit=4096&peer=%s", peer);
     if (code == EXIT_DONE)
         code = client_get(k->client, PATH_event_traces, "", "", query, false, &traces);
@@ -93,6 +94,7 @@ static enum exit_code explain(struct ksctl *k, const char *argument)
     if (code == EXIT_DONE)
         IGNORE(client_get(k->client, PATH_health, "", "", query, true, &status));
     struct explain_facts facts = {.problems = value_at(status, "problems"),
+                                  .verdict = value_at(k->named, "health"),
                                   .address = argument,
                                   .health = health,
                                   .cluster = cluster,
@@ -101,10 +103,11 @@ static enum exit_code explain(struct ksctl *k, const char *argument)
     bool gone = code == EXIT_UNREACHABLE && health == NULL; /* which is an answer, too */
     json_t *answer = code == EXIT_DONE || gone ? explain_gm(&facts) : NULL;
     json_object_set(answer, "problems", json_object_get(status, "problems"));
+    json_object_set(answer, "health", json_object_get(k->named, "health"));
     if (answer != NULL && k->json)
         print_json(k, answer);
     else if (answer != NULL)
-        render(k->out, answer);
+        render(k->out, answer, k->named);
     json_t *all[] = {health, cluster, groups, traces, status, answer};
     for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++)
         json_decref(all[i]);
@@ -112,9 +115,10 @@ static enum exit_code explain(struct ksctl *k, const char *argument)
 }
 
 const struct command explain_commands[] = {
-    {"explain gm ADDRESS", explain,
+    {"explain gm MEMBER", explain,
      "Diagnose a member step by step\n"
-     "Stops at the first failed check and suggests a fix.",
+     "MEMBER is an address, name or site. Stops at the first failed check, suggests\n"
+     "a fix, and ends with the router's health as in \"branch list\".",
      "explain gm 10.1.13.2"},
 };
 const size_t explain_command_count = sizeof(explain_commands) / sizeof(explain_commands[0]);

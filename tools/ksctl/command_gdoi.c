@@ -126,7 +126,7 @@ const struct command gdoi_commands[] = {
     {"show crypto gdoi ks policy", show_policy, "Show key SPIs, algorithms and lifetimes", NULL},
     {"show crypto gdoi ks members", show_members, "Show members and their rekey counters", NULL},
     {"show crypto gdoi ks members summary", show_members_summary, "List members, one per line", NULL},
-    {"show crypto gdoi ks members IP", show_one_member, "Show one member, by address or name",
+    {"show crypto gdoi ks members MEMBER", show_one_member, "Show one member, by address, name or site",
      "show crypto gdoi ks members 10.1.13.2"},
     {"show crypto gdoi ks rekey", show_rekey, "Show rekey counters and the next rekey time", NULL},
     {"show crypto gdoi ks acl", show_acl, "Show each group's ACL", NULL},

@@ -110,13 +110,15 @@ static enum exit_code show_barred(struct ksctl *k, const char *argument)
 
 const struct command member_commands[] = {
     {"members remove GROUP MEMBER", remove_member,
-     "Remove a member and bar it from registering\n"
-     "MEMBER is an address or a name. If it may hold the group's keys, the\n"
-     "remaining members receive new keys before the old ones are deleted.",
+     "Alternative to \"branch remove\" for one group\n"
+     "Bars the member from registering in GROUP. MEMBER is an address, name or site.\n"
+     "If it may hold the group's keys, the remaining members receive new keys\n"
+     "before the old ones are deleted.",
      "members remove G1 10.1.13.2"},
     {"members admit GROUP MEMBER", admit_member,
      "Allow a barred member to register again\n"
-     "A removed branch is admitted to this group only.",
+     "A removed branch is admitted to this group only. The address of a router that\n"
+     "is barred by name releases only that address.",
      "members admit G1 10.1.13.2"},
     {"members barred GROUP", show_barred, "List a group's barred members and the removed branches",
      "members barred G1"},

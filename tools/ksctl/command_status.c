@@ -3,7 +3,7 @@
 
 #include "tools/ksctl/ksctl.h"
 
-enum { GROUPS_SHOWN = 4, LINES_SHOWN = 12 };
+enum { GROUPS_SHOWN = 4, LINES_SHOWN = 11 };
 
 /* An older server sends no names. */
 static const char *subject_of(const json_t *example)
@@ -40,14 +40,20 @@ void render_problem(FILE *out, const json_t *problem, bool with_remedy)
         fprintf(out, "         %s\n", remedy);
 }
 
+/* The column of inactive members appears only if there are any. */
 static void render_group_table(FILE *out, const json_t *groups)
 {
-    fprintf(out, "\n%-20s %8s %8s %8s %8s %10s %10s\n", "Group", "Healthy", "Unknown", "Degraded", "Failed",
-            "TEK left", "KEK left");
+    bool has_inactive = false;
+    for (size_t i = 0; i < json_array_size(groups) && i < GROUPS_SHOWN; i++)
+        has_inactive |= number_at(json_array_get(groups, i), "members.inactive") > 0;
+    fprintf(out, "\n%-20s %8s%s %8s %8s %8s %10s %10s\n", "Group", "Healthy", has_inactive ? " Inactive" : "",
+            "Unknown", "Degraded", "Failed", "TEK left", "KEK left");
     for (size_t i = 0; i < json_array_size(groups) && i < GROUPS_SHOWN; i++) {
         const json_t *g = json_array_get(groups, i);
-        fprintf(out, "%-20s %8lld %8lld %8lld %8lld %8lld s %8lld s\n", text_at(g, "name"),
-                (long long)number_at(g, "members.healthy"), (long long)number_at(g, "members.unknown"),
+        fprintf(out, "%-20s %8lld", text_at(g, "name"), (long long)number_at(g, "members.healthy"));
+        if (has_inactive)
+            fprintf(out, " %8lld", (long long)number_at(g, "members.inactive"));
+        fprintf(out, " %8lld %8lld %8lld %8lld s %8lld s\n", (long long)number_at(g, "members.unknown"),
                 (long long)number_at(g, "members.degraded"), (long long)number_at(g, "members.failed"),
                 (long long)number_at(g, "tek_remaining_s"), (long long)number_at(g, "kek_remaining_s"));
     }
@@ -67,20 +73,35 @@ static void render_servers(FILE *out, const json_t *servers)
     }
 }
 
+static void render_branch_summary(FILE *out, const json_t *counts)
+{
+    if (counts == NULL)
+        return;
+    fprintf(out, "Branches: %lld in total", (long long)number_at(counts, "total"));
+    render_branch_counts(out, counts);
+}
+
 /* Every problem gets a line. The most serious also get their reason and remedy, as far as the screen allows. */
 static void render_status(FILE *out, const json_t *health)
 {
     const json_t *problems = value_at(health, "problems"), *warnings = value_at(health, "warnings");
-    size_t count = json_array_size(problems);
+    const json_t *inactive = value_at(health, "inactive");
+    const size_t count = json_array_size(problems);
+    /* Inactive entries get only the lines that the problems leave. */
+    const size_t spare = 3 * count < LINES_SHOWN ? LINES_SHOWN - (3 * count) : 0;
+    const size_t inactive_shown = json_array_size(inactive) < spare ? json_array_size(inactive) : spare;
     fprintf(out, "Status: %s\nKey servers: %lld of %lld reachable, %s\n", text_at(health, "state"),
             (long long)number_at(health, "servers.reachable"), (long long)number_at(health, "servers.count"),
             true_at(health, "servers.quorum") ? "with quorum" : "no quorum");
     render_servers(out, value_at(health, "servers.list"));
+    render_branch_summary(out, value_at(health, "branches"));
     if (count <= LINES_SHOWN)
         render_group_table(out, value_at(health, "groups"));
-    fputs(count + json_array_size(warnings) > 0 ? "\n" : "", out);
+    fputs(count + inactive_shown + json_array_size(warnings) > 0 ? "\n" : "", out);
     for (size_t i = 0; i < count; i++)
         render_problem(out, json_array_get(problems, i), count + 2 * (i + 1) <= LINES_SHOWN);
+    for (size_t i = 0; i < inactive_shown; i++)
+        render_problem(out, json_array_get(inactive, i), false);
     if (number_at(health, "omitted") > 0)
         fprintf(out,
                 "note     Other key servers have up to %lld more cases; ksctl status there counts them\n",
@@ -110,7 +131,8 @@ static enum exit_code status(struct ksctl *k, const char *argument)
 
 const struct command status_commands[] = {
     {"status", status,
-     "Show the health of key servers, groups and members\n"
+     "Show the health of key servers, groups and routers\n"
+     "'ksctl branch list --state attention' lists the routers that need attention.\n"
      "Exit status: 0 healthy, 1 degraded, 2 failed, 3 unknown.",
      NULL},
 };

@@ -58,7 +58,10 @@ static bool say_cause(struct asked *a, const char *step, const char *verdict, co
             text_at(json_array_get(value_at(problem, "examples"), 0), "detail"));
         return true;
     }
-    return false;
+    if (a->facts->verdict == NULL || strcmp(text_at(a->facts->verdict, "cause"), cause) != 0)
+        return false;
+    say(a, step, verdict, text_at(a->facts->verdict, "remedy"), "%s", text_at(a->facts->verdict, "reason"));
+    return true;
 }
 
 /* A later registration, possibly at another server, ends a failure. The times are in ISO 8601, so they sort as text. */
@@ -166,6 +169,8 @@ static void ask_clocks(struct asked *a)
 static void ask_reachable(struct asked *a)
 {
     if (say_cause(a, "Reachable", "fails", "no-report") || say_cause(a, "Reachable", "fails", "absent") ||
+        say_cause(a, "Reachable", "fails", "departed") ||
+        say_cause(a, "Reachable", "fails", "missed-reset") ||
         say_cause(a, "Reachable", "fails", "no-known-server"))
         return;
     if (a->past.heard != NULL)
@@ -230,7 +235,8 @@ static const char *remedy_of(const char *name)
 static void ask_registered(struct asked *a)
 {
     const json_t *refused = a->past.refused;
-    if (say_cause(a, "Registered", "fails", "reply-lost"))
+    if (say_cause(a, "Registered", "fails", "reply-lost") ||
+        say_cause(a, "Registered", "fails", "cluster-replaced"))
         return;
     if (refused != NULL)
         say(a, "Registered", "fails", remedy_of(text_at(refused, "name")), "refused at %s: %s",
@@ -358,9 +364,14 @@ static void ask_clock(struct asked *a)
 
 static void ask_traffic(struct asked *a)
 {
-    if (say_cause(a, "Traffic", "fails", "traffic") || say_cause(a, "Traffic", "odd", "cleartext") ||
-        say_cause(a, "Traffic", "odd", "passive"))
-        return;
+    static const char *const failures[] = {"traffic-blocked", "unprotected", "outdated-keys", "traffic"};
+    static const char *const warnings[] = {"cleartext", "passive", "rollout"};
+    for (size_t i = 0; i < ARRAY_LEN(failures); i++)
+        if (say_cause(a, "Traffic", "fails", failures[i]))
+            return;
+    for (size_t i = 0; i < ARRAY_LEN(warnings); i++)
+        if (say_cause(a, "Traffic", "odd", warnings[i]))
+            return;
     say(a, "Traffic", "open", "run gm-agent explain on the member during a ping to another branch",
         "MTU, fragments, SPIs and ESP can be checked only on the member");
 }
@@ -375,5 +386,8 @@ json_t *explain_gm(const struct explain_facts *facts)
     read_traces(&a);
     for (size_t i = 0; i < ARRAY_LEN(questions) && !a.fails; i++)
         questions[i](&a);
+    const char *state = text_at(facts->verdict, "state");
+    if (!a.fails && strcmp(state, "failed") == 0)
+        say_cause(&a, "Health", "fails", text_at(facts->verdict, "cause"));
     return json_pack("{s:o, s:b}", "steps", a.steps, "fails", (int)a.fails);
 }

@@ -12,6 +12,8 @@ struct explain_facts {
     const json_t *groups;   /* fetch_groups with this member, the rekeys and who was put out */
     const json_t *traces;   /* array of /v1/event-traces about it, oldest first */
     const json_t *problems; /* of /v1/health for its address; NULL from an older server */
+    /* Its health in the branch list; NULL if it is not listed, or from an older server. */
+    const json_t *verdict;
 };
 
 /* {"steps": [{"step", "verdict": "good" | "open" | "odd" | "fails", "found", "remedy"}], "fails": bool}; NULL: no memory. */

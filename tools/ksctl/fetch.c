@@ -1,3 +1,4 @@
+#include <stdlib.h>
 #include <string.h>
 
 #include "tools/ksctl/ksctl.h"
@@ -27,7 +28,7 @@ enum exit_code fetch_pages(struct ksctl *k, enum path path, const char *first, c
                        : of_branches           ? "branches"
                        : path == PATH_barred   ? "barred"
                                                : "members";
-    char query[1024];
+    char query[4096];
     snprintf(query, sizeof(query), "%s", first);
     *out = NULL;
     for (unsigned i = 0; i < PAGES_MAX; i++) {
@@ -41,9 +42,14 @@ enum exit_code fetch_pages(struct ksctl *k, enum path path, const char *first, c
             *out = json_incref(page);
         else
             json_array_extend(json_object_get(*out, list), json_object_get(page, list));
-        const char *next = text_at(page, "next");
+        char *next = client_escape(k->client, text_at(page, "next"));
+        if (next == NULL) {
+            json_decref(page);
+            return no_memory();
+        }
         bool more = *next != '\0';
         int len = snprintf(query, sizeof(query), "%s%ccursor=%s", first, *first != '\0' ? '&' : '?', next);
+        free(next);
         json_decref(page);
         if (!more || len >= (int)sizeof(query))
             break;

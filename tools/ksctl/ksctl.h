@@ -45,6 +45,7 @@ struct ksctl {
     char **words; /* of the command, without its options */
     size_t word_count;
     struct command_arguments *arguments;
+    json_t *named; /* the API's object for the router or key server that the command names; NULL: none */
 };
 
 /* The paths of routes.def, by name. */
@@ -144,6 +145,12 @@ void render_cluster(FILE *out, const json_t *cluster);
 void render_certs(FILE *out, const json_t *certs);
 void render_trustpoints(FILE *out, const json_t *trust);
 void render_pki_certificates(FILE *out, const json_t *trust);
+
+/* render_branch.c */
+void render_branches(FILE *out, const json_t *response, bool with_counts);
+void render_branch(FILE *out, const json_t *branch);
+void render_verdict(FILE *out, const json_t *branch); /* nothing if the branch has no health */
+void render_branch_counts(FILE *out, const json_t *counts); /* ends a line: ", 2 healthy, 1 failed" */
 
 /* render_server.c: key servers by what the cluster tells of them. */
 const json_t *node_by_id(const json_t *cluster, const char *node_id); /* NULL: it is none of the cluster */

@@ -12,6 +12,8 @@ static void tell_young(void *context, struct api_cluster *out)
                                                      .level = i == 0 ? 13 : 0,
                                                      .clock_known = i == 0,
                                                      .clock_ahead_ms = -7200001};
+    for (size_t i = 0; i < out->node_count; i++)
+        out->nodes[i].node.id[NODE_ID_LEN - 1] = (uint8_t)i;
     memcpy(out->nodes[0].version, "\1\12\3", BUILD_VERSION_LEN);
     if (out->minority_ms == 0)
         return;
@@ -71,10 +73,21 @@ static void service_without_a_quorum_is_shown(void **state)
     run_close(&run);
 }
 
+static void an_ambiguous_server_is_an_error_that_lists_the_matches(void **state)
+{
+    struct run run = ksctl(*state, "cluster remove 0000000000000000");
+    assert_int_equal(run.code, 1);
+    assert_non_null(strstr(run.err, "is ambiguous"));
+    assert_non_null(strstr(run.err, "\n  00000000000000000000000000000000 "));
+    assert_non_null(strstr(run.err, "\n  00000000000000000000000000000001 "));
+    run_close(&run);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup_young, teardown_server)
     const struct CMUnitTest tests[] = {
+        TEST(an_ambiguous_server_is_an_error_that_lists_the_matches),
         TEST(a_hash_that_was_not_taken_yet_is_not_shown),
         TEST(retries_are_the_count_of_the_server),
         TEST(levels_and_clocks_are_shown),

@@ -1,0 +1,70 @@
+#!/usr/bin/env bash
+# The command lines of ksctl and gm-agent against a real server and agent: names of routers and key servers, the branch list,
+# every order of options, and every form of release 0.4.0. With the argument "record", prints the rows of
+# tests/vectors/0.4.0-commands.tsv instead.
+set -u
+E2E=qcl
+# shellcheck source=tests/lib/e2e.sh
+. "$(dirname "$0")/../lib/e2e.sh"
+dir=$NETLAB_DIR
+ksctl() { netlab_ksctl 1 "$@"; }
+says() { ksctl "${@:2}" > "$dir/out" 2>&1 || return 1; grep -Eqz -- "$1" "$dir/out" || { cat "$dir/out"; return 1; }; }
+refuses() { ! ksctl "${@:2}" > "$dir/out" 2>&1 && { grep -Eqz -- "$1" "$dir/out" || { cat "$dir/out"; return 1; }; }; }
+gives() { ksctl "${@:2}" --json 2> /dev/null | json_test "$1" > /dev/null; }
+# It runs in the namespace of the second router, whose agent is not started, because it closes and opens that branch.
+generated() { # MODE PROGRAM SOCKET
+    netlab_in gm2 env QUORATE_BIN="$NETLAB_BIN" ENROL_TOKEN="$token" python3 "$root/tests/e2e/command_line.py" "$@" "$dir"
+}
+
+netlab_up 2 1
+netlab_psk > /dev/null
+install -m 600 "$dir/psk" "$dir/backup.key"
+require "the key server is ready" netlab_cluster 1
+netlab_gm_conf 1 10.1.11.2
+netlab_gm_conf 2 10.1.11.2
+netlab_start_gm 1
+require "a router registers" netlab_wait 30 netlab_registered 1
+ksctl branch add 10.1.18.2 --group G1 > /dev/null
+token=$(ksctl enrol token G1 10.1.18.2)
+socket=$(find "$dir" -name ksd.sock)
+if [ "${1:-}" = record ]; then
+    generated record gm-agent "$dir/gm1.sock" && generated record ksctl "$socket"
+    finish
+fi
+
+id=$(ksctl cluster status --json | json_test -r '.nodes[0].node_id')
+for name in $(ksctl cluster status --json | json_test -r '.nodes[0] | .name, .address, .cluster_endpoint') "${id:0:16}" "10.1.11.2/${id:0:8}"; do
+    check "key server $name is found" gives ".node == \"${id,,}\"" cluster priority "$name" 0
+done
+check "an unknown key server is an error that lists the known ones" refuses "is not the name.*$id" cluster remove "${id:0:3}"
+
+ksctl branch add 10.1.13.2 --group G1 --site 'New York' --credential psk > /dev/null
+ksctl branch add 10.1.19.2 --group G1 --site Leeds > /dev/null
+ksctl branch add leeds.example --group G1 --site Leeds > /dev/null 2>&1
+check "the list shows each router's health" netlab_wait 30 says '10.1.13.2 +healthy +- +user +[0-9.]+ +[-0-9T:]+Z +G1 +New York' branch list
+check "and the totals" says '10.1.19.2 +inactive +never-connected .*4 in total, 1 healthy, 3 inactive' branch list
+check "it is filtered and sorted" gives '[.branches[].identity] == ["leeds.example", "10.1.19.2", "10.1.18.2"]' \
+    branch list --state inactive --sort -identity
+check "status counts branches that never connected, and stays healthy" says '3 inactive \(3 never connected\).*inactive .*never-connected' status
+check "a router is shown by its site" says 'Identity +: 10.1.13.2.*Health +: healthy' branch show 'new york'
+check "and found as a member" says 'Group Member ID +: 10.1.13.2' show crypto gdoi ks members 'New York'
+for router in 'New York' 10.1.19.2 leeds.example; do
+    verdict=$(ksctl branch show "$router" --json 2> /dev/null | json_test -c '.health | [.state, .cause]')
+    check "explain agrees with the list on $router" gives ".health | [.state, .cause] == $verdict" explain gm "$router"
+done
+check "an ambiguous name is an error that lists the matches" refuses 'is ambiguous.*10.1.19.2.*leeds.example' branch remove Leeds
+check "and removes nothing" gives '.branches == []' branch list --removed
+ksctl branch remove leeds.example > /dev/null 2>&1
+check "a router is enrolled by its site" says 'is router 10.1.19.2.*gm-agent enrol' enrol command G1 Leeds
+check "barred by it" says 'is router 10.1.19.2.*10.1.19.2 removed and barred' members remove G1 Leeds
+check "admitted by it" says '10.1.19.2 may register' members admit G1 Leeds
+ksctl branch add 10.1.20.2 --group G1 --site leeds.example > /dev/null
+check "repeating a removal does not hit another router" refuses 'already removed' branch remove leeds.example
+check "a removal says what the name stands for" says '"Leeds" is router 10.1.19.2.*branch 10.1.19.2 removed' branch remove Leeds
+
+# The agent comes first, because the commands of ksctl reset the group.
+check "gm-agent accepts every form of 0.4.0" generated released gm-agent "$dir/gm1.sock"
+check "gm-agent accepts its options in any order" generated orders gm-agent "$dir/gm1.sock"
+check "ksctl accepts every form of 0.4.0" generated released ksctl "$socket"
+check "ksctl accepts its options in any order" generated orders ksctl "$socket"
+e2e_end

@@ -1,0 +1,227 @@
+#include "tools/ksctl/names.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "base/addr.h"
+
+enum {
+    NODE_ID_DIGITS = 32,
+    NODE_PREFIX_MIN = 4, /* "1" is more likely to mean the first server than the start of an ID. */
+    MATCHES_SHOWN = 20,
+};
+
+/* The text stays valid as long as the object, and commands do not write to their names. */
+static void replace(struct ksctl *k, char **name, json_t *object, const char *text)
+{
+    k->named = json_incref(object);
+    *name = (char *)(uintptr_t)text;
+}
+
+/* ---- key servers ---- */
+
+static bool is_id_prefix(const char *text, const json_t *node)
+{
+    return strlen(text) >= NODE_PREFIX_MIN && strncasecmp(text_at(node, "node_id"), text, strlen(text)) == 0;
+}
+
+static bool is_node_named(const json_t *node, const char *name)
+{
+    static const char *const fields[] = {"address", "cluster_endpoint", "advertised", "host"};
+    for (size_t i = 0; i < ARRAY_LEN(fields); i++)
+        if (is_there(node, fields[i]) && strcasecmp(text_at(node, fields[i]), name) == 0)
+            return true;
+    const char *slash = strrchr(name, '/'); /* Logs print ADDRESS/ID for servers that share an address. */
+    return is_id_prefix(slash != NULL ? slash + 1 : name, node);
+}
+
+/* A server's own name is unique, so it takes precedence over the addresses of the others. */
+static json_t *find_nodes(const json_t *nodes, const char *name)
+{
+    json_t *matches = json_array();
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        json_t *node = json_array_get(nodes, i);
+        if (is_there(node, "name") && strcasecmp(text_at(node, "name"), name) == 0) {
+            json_decref(matches);
+            return json_pack("[O]", node);
+        }
+        if (is_node_named(node, name))
+            json_array_append(matches, node);
+    }
+    return matches;
+}
+
+static enum exit_code reject_node(const char *name, const char *reason, const json_t *nodes)
+{
+    fprintf(stderr, "ksctl: \"%s\" %s\n", name, reason);
+    for (size_t i = 0; i < json_array_size(nodes); i++)
+        fprintf(stderr, "  %s  %s\n", text_at(json_array_get(nodes, i), "node_id"),
+                node_name(json_array_get(nodes, i)));
+    return EXIT_REFUSED;
+}
+
+static enum exit_code resolve_node(struct ksctl *k, char **name)
+{
+    json_t *cluster = NULL;
+    if (strlen(*name) == NODE_ID_DIGITS && strspn(*name, "0123456789abcdefABCDEF") == NODE_ID_DIGITS)
+        return EXIT_DONE;
+    enum exit_code code = client_get(k->client, PATH_cluster, "", "", "", false, &cluster);
+    const json_t *nodes = value_at(cluster, "nodes");
+    json_t *matches = find_nodes(nodes, *name), *node = json_array_get(matches, 0);
+    if (code == EXIT_DONE && node == NULL) {
+        code =
+            reject_node(*name, "is not the name, address or node ID of a key server in this cluster", nodes);
+    } else if (code == EXIT_DONE && json_array_size(matches) > 1) {
+        code =
+            reject_node(*name, "is ambiguous; use the name or node ID of one of these key servers:", matches);
+    } else if (code == EXIT_DONE) {
+        fprintf(stderr, "ksctl: \"%s\" is key server %s, node %s\n", *name, node_name(node),
+                text_at(node, "node_id"));
+        replace(k, name, node, text_at(node, "node_id"));
+    }
+    json_decref(matches);
+    json_decref(cluster);
+    return code;
+}
+
+/* ---- routers ---- */
+
+enum use {
+    USE_IDENTITY,
+    USE_MEMBER,
+    USE_ADDRESS,
+    USE_BAR, /* in one group */
+};
+
+static bool is_address(const char *text)
+{
+    struct addr addr;
+    return addr_parse(&addr, text) == E_OK;
+}
+
+static void print_router(const json_t *router)
+{
+    fputs(text_at(router, "identity"), stderr);
+    if (is_there(router, "address") && strcmp(text_at(router, "address"), text_at(router, "identity")) != 0)
+        fprintf(stderr, ", address %s", text_at(router, "address"));
+    if (text_at(router, "site")[0] != '\0')
+        fprintf(stderr, ", site %s", text_at(router, "site"));
+    fputc('\n', stderr);
+}
+
+static enum exit_code reject_routers(const char *name, const json_t *response)
+{
+    const json_t *routers = value_at(response, "branches");
+    const json_int_t omitted = number_at(response, "total") - (json_int_t)json_array_size(routers);
+    fprintf(stderr, "ksctl: \"%s\" is ambiguous; use the identity of one of these routers:\n", name);
+    for (size_t i = 0; i < json_array_size(routers); i++) {
+        fputs("  ", stderr);
+        print_router(json_array_get(routers, i));
+    }
+    if (omitted > 0)
+        fprintf(stderr, "  and %lld more\n", (long long)omitted);
+    return EXIT_REFUSED;
+}
+
+/* A refusal counts as no match: a 0.4.0 server does not know the parameter, and the command reports other causes. */
+static enum exit_code find_routers(struct ksctl *k, const char *name, const char *group, json_t **out)
+{
+    char *text = client_escape(k->client, name), *in = client_escape(k->client, group);
+    json_t *query = text != NULL && in != NULL ? json_sprintf("?limit=%d&name=%s%s%s", MATCHES_SHOWN, text,
+                                                              *in != '\0' ? "&group=" : "", in)
+                                               : NULL;
+    const enum exit_code code =
+        query != NULL ? client_get(k->client, PATH_branches, "", "", json_string_value(query), true, out)
+                      : EXIT_USAGE;
+    json_decref(query);
+    free(text);
+    free(in);
+    return code == EXIT_REFUSED ? EXIT_DONE : code;
+}
+
+/* A repeated removal must not hit the router that has since received the address or name of the removed one. */
+static enum exit_code is_removed(struct ksctl *k, const char *name, bool *out)
+{
+    json_t *response = NULL;
+    const enum exit_code code = fetch_pages(k, PATH_removed_branches, "?limit=1000", "", &response);
+    const json_t *removed = value_at(response, "branches");
+    for (size_t i = 0; i < json_array_size(removed); i++)
+        *out |= strcasecmp(text_at(json_array_get(removed, i), "identity"), name) == 0;
+    json_decref(response);
+    return code;
+}
+
+static const char *name_for(enum use use, const json_t *router, const char *typed)
+{
+    const char *identity = text_at(router, "identity");
+    if (use == USE_MEMBER && is_there(router, "status.member"))
+        return text_at(router, "status.member");
+    if (use == USE_ADDRESS && !is_address(identity) && is_there(router, "address"))
+        return text_at(router, "address");
+    /* A bar is lifted by the name that set it, and the server itself knows the names in a certificate. */
+    const bool is_known = is_address(typed) ? strcmp(typed, text_at(router, "status.member")) == 0
+                                            : strcasecmp(typed, text_at(router, "site")) != 0;
+    if (use == USE_BAR && is_known)
+        return typed;
+    return identity;
+}
+
+static enum exit_code resolve_router(struct ksctl *k, enum use use, char **name)
+{
+    json_t *response = NULL;
+    bool removed = false;
+    if (**name == '\0')
+        return EXIT_DONE;
+    enum exit_code code = find_routers(k, *name, use == USE_BAR ? k->words[2] : "", &response);
+    const json_t *routers = value_at(response, "branches");
+    json_t *router = json_array_get(routers, 0);
+    const bool is_exact =
+        json_array_size(routers) == 1 && strcasecmp(text_at(router, "identity"), *name) == 0;
+    if (code == EXIT_DONE && router != NULL && !is_exact && use != USE_MEMBER)
+        code = is_removed(k, *name, &removed);
+    if (code == EXIT_DONE && !removed && json_array_size(routers) > 1) {
+        code = reject_routers(*name, response);
+    } else if (code == EXIT_DONE && !removed && router != NULL) {
+        if (!is_exact) {
+            fprintf(stderr, "ksctl: \"%s\" is router ", *name);
+            print_router(router);
+        }
+        replace(k, name, router, name_for(use, router, *name));
+    }
+    json_decref(response);
+    return code;
+}
+
+/* ---- types ---- */
+
+static enum exit_code resolve(struct ksctl *k, const struct command *command, const char *type, char **name)
+{
+    if (strcmp(type, "NODE") == 0)
+        return resolve_node(k, name);
+    if (strcmp(type, "ROUTER") == 0)
+        return resolve_router(k, USE_IDENTITY, name);
+    if (strcmp(type, "ADDRESS") == 0)
+        return is_address(*name) ? EXIT_DONE : resolve_router(k, USE_ADDRESS, name);
+    if (strcmp(type, "MEMBER") != 0)
+        return EXIT_DONE;
+    if (strstr(command->words, "GROUP MEMBER") == NULL)
+        return resolve_router(k, USE_MEMBER, name);
+    /* Admitting an address releases it for another router, and must leave the router that had it barred. */
+    if (strstr(command->words, "members admit") != NULL && is_address(*name))
+        return EXIT_DONE;
+    return resolve_router(k, USE_BAR, name);
+}
+
+/* No command has more than one name. */
+enum exit_code names_resolve(struct ksctl *k, const struct command *command)
+{
+    char type[COMMAND_WORD_MAX];
+    enum exit_code code = EXIT_DONE;
+    for (size_t i = 0; i < k->word_count && code == EXIT_DONE && k->named == NULL; i++)
+        if (command_word_at(command->words, i, type))
+            code = resolve(k, command, type, &k->words[i]);
+    for (size_t i = k->arguments->option_count; i-- > 0 && code == EXIT_DONE && k->named == NULL;)
+        code = resolve(k, command, k->arguments->options[i].type, &k->arguments->options[i].value);
+    return code;
+}
