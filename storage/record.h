@@ -550,6 +550,7 @@ struct row_key group_row_key(uint32_t group_id);
 struct row_key member_row_key(uint32_t group_id, const struct identity *identity);
 struct row_key rekey_row_key(uint32_t group_id, uint32_t seq);
 struct row_key psk_row_key(const struct prefix *peer);
+err_t psk_row_key_decode(struct prefix *out, struct bytes key) MUST_USE;
 struct row_key node_row_key(const uint8_t node_id[NODE_ID_LEN]);
 struct row_key anchor_row_key(const char *name);
 struct row_key level_row_key(void);

@@ -44,6 +44,15 @@ struct row_key psk_row_key(const struct prefix *peer)
     return key;
 }
 
+err_t psk_row_key_decode(struct prefix *out, struct bytes key)
+{
+    struct reader r = reader_over(key);
+    struct codec c = codec_decoder(&r);
+    *out = (struct prefix){0};
+    codec_prefix(&c, out);
+    return reader_end(&r);
+}
+
 struct row_key node_row_key(const uint8_t node_id[NODE_ID_LEN])
 {
     struct row_key key = {.len = NODE_ID_LEN};

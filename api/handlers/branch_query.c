@@ -198,9 +198,9 @@ static err_t filter_init(struct filter *out, const struct branch_query *query, c
             out->group_id = survey->groups[i]->record.id;
     if (query->name != NULL && !branch_identity_parse(&out->name, query->name))
         out->name = (struct identity){0};
-    for (const struct router *r = STAILQ_FIRST(&survey->routers.list);
-         r != NULL && query->name != NULL && out->owner == NULL; r = STAILQ_NEXT(r, link))
-        out->owner = has_identity(r, query->name, &out->name) ? r : NULL;
+    for (size_t i = 0; i < survey->routers.count && query->name != NULL && out->owner == NULL; i++)
+        if (has_identity(survey->routers.all[i], query->name, &out->name))
+            out->owner = survey->routers.all[i];
     return query->group != NULL && out->group_id == 0 ? E_UNKNOWN_GROUP : E_OK;
 }
 
@@ -283,11 +283,12 @@ err_t branch_query_run(const struct branch_query *query, const struct survey *su
 {
     int (*compare)(const void *, const void *) = query->descending ? compare_reversed : compare_places;
     struct filter filter;
-    *out = (struct branch_page){.places = malloc((survey->routers.by_key.count + 1) * sizeof(*out->places))};
+    *out = (struct branch_page){.places = malloc((survey->routers.count + 1) * sizeof(*out->places))};
     err_t err = out->places != NULL ? filter_init(&filter, query, survey) : E_NO_MEMORY;
     if (err != E_OK)
         return err;
-    for (const struct router *r = STAILQ_FIRST(&survey->routers.list); r != NULL; r = STAILQ_NEXT(r, link)) {
+    for (size_t i = 0; i < survey->routers.count; i++) {
+        const struct router *r = survey->routers.all[i];
         if (!is_selected(&filter, r))
             continue;
         health_counts_add(&out->counts, r->state, r->cause);
@@ -297,6 +298,7 @@ err_t branch_query_run(const struct branch_query *query, const struct survey *su
         out->places[out->count] = place_of(r, query->sort);
         out->count += query->first.key.len == 0 || compare(&out->places[out->count], &query->first) >= 0;
     }
-    qsort(out->places, out->count, sizeof(*out->places), compare);
+    if (query->sort != SORT_IDENTITY || query->descending) /* The set is in that order. */
+        qsort(out->places, out->count, sizeof(*out->places), compare);
     return E_OK;
 }

@@ -83,13 +83,12 @@ static void close_survey(struct survey *survey)
 
 static const struct router *find_listed(const struct survey *survey, const char *text)
 {
-    const struct router *router = STAILQ_FIRST(&survey->routers.list);
-    for (; router != NULL; router = STAILQ_NEXT(router, link)) {
-        const struct identity identity = router_identity(router);
+    for (size_t i = 0; i < survey->routers.count; i++) {
+        const struct identity identity = router_identity(survey->routers.all[i]);
         if (identity_is(&identity, text))
-            break;
+            return survey->routers.all[i];
     }
-    return router;
+    return NULL;
 }
 
 /* A branch is found without reading the others. Whether any other name is listed can depend on them all. */
@@ -100,7 +99,7 @@ static err_t find_router(struct call *call, struct reply *reply, struct survey *
     struct identity identity;
     if (branch_identity_parse(&identity, call->params[0])) {
         err_t err = open_survey(call, reply, &identity, survey);
-        *out = err == E_OK ? STAILQ_FIRST(&survey->routers.list) : NULL;
+        *out = err == E_OK ? router_set_find(&survey->routers, &identity) : NULL;
         if (*out != NULL)
             survey_read_settings(survey, *out, &settings);
         if (err != E_OK || (*out != NULL ? settings.origin != ORIGIN_POLICY : identity.type != ID_FQDN))

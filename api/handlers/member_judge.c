@@ -36,7 +36,9 @@ bool member_judge_row(struct member_judge *judge, const struct member_record *me
                       struct status_record *report, struct health_verdict *out)
 {
     struct health_evidence evidence = {.member = member};
-    if (report_row.len != 0 && status_record_decode(report, report_row) == E_OK) {
+    /* A report outlives its agent if a third-party router takes over the identity. */
+    bool is_foreign = member->proof != PROOF_UNKNOWN && member->peer_level == PEER_FOREIGN;
+    if (!is_foreign && report_row.len != 0 && status_record_decode(report, report_row) == E_OK) {
         report->status.heard_ms = health_last_report_ms(judge->health, judge->txn, &report->status);
         evidence.report = &report->status;
     }

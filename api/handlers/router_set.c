@@ -2,49 +2,143 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* The tables bound the routers: branches, keys, and each group's members and absences. */
-enum { ROUTER_SET_MAX = BRANCH_MAX + PSK_ROW_MAX + 5 * GROUP_MAX * GROUP_MEMBER_MAX };
+enum { ROUTER_MAX = BRANCH_MAX + PSK_ROW_MAX + 5 * GROUP_MAX * GROUP_MEMBER_MAX };
+enum { BLOCK_BYTES = 60000, FIRST_CAPACITY = 64 };
+
+struct router_block {
+    struct router_block *previous;
+    size_t used;
+    _Alignas(struct router) uint8_t data[BLOCK_BYTES];
+};
 
 void router_set_init(struct router_set *set, const uint64_t seed[2])
 {
     *set = (struct router_set){0};
-    STAILQ_INIT(&set->list);
-    map_init(&set->by_key, ROUTER_SET_MAX, seed);
-    map_init(&set->by_address, ROUTER_SET_MAX, seed);
+    map_init(&set->by_address, ROUTER_MAX, seed);
 }
 
 void router_set_close(struct router_set *set)
 {
-    for (struct router *next = STAILQ_FIRST(&set->list); next != NULL;) {
-        struct router *router = next;
-        next = STAILQ_NEXT(router, link);
-        free(router);
+    while (set->blocks != NULL) {
+        struct router_block *block = set->blocks;
+        set->blocks = block->previous;
+        free(block);
     }
-    map_close(&set->by_key);
+    free((void *)set->all);
     map_close(&set->by_address);
+}
+
+static bool make_room(struct router_set *set, size_t len)
+{
+    if (set->count == set->capacity) {
+        size_t capacity = MAX(2 * set->capacity, FIRST_CAPACITY);
+        struct router **all = (struct router **)realloc((void *)set->all, capacity * sizeof(struct router *));
+        if (all == NULL)
+            return false;
+        set->all = all;
+        set->capacity = capacity;
+    }
+    if (set->blocks != NULL && set->blocks->used + len <= BLOCK_BYTES)
+        return true;
+    struct router_block *block = calloc(1, sizeof(*block));
+    if (block == NULL)
+        return false;
+    block->previous = set->blocks;
+    set->blocks = block;
+    return true;
 }
 
 struct router *router_set_add(struct router_set *set, struct bytes key, struct bytes branch_row)
 {
-    struct router *router = malloc(sizeof(*router) + key.len);
-    if (router == NULL)
+    const size_t len = roundup(offsetof(struct router, key) + key.len, _Alignof(struct router));
+    if (!make_room(set, len))
         return NULL;
-    *router = (struct router){.branch = branch_row, .cause = CAUSE_NONE, .key_len = (uint16_t)key.len};
+    struct router *router = (struct router *)(void *)(set->blocks->data + set->blocks->used);
+    set->blocks->used += len;
+    router->branch = branch_row;
+    router->cause = CAUSE_NONE;
+    router->key_len = (uint16_t)key.len;
     memcpy(router->key, key.data, key.len);
-    if (map_insert(&set->by_key, router_key(router), router) != E_OK) {
-        free(router);
-        return NULL;
-    }
-    STAILQ_INSERT_TAIL(&set->list, router, link);
+    set->all[set->count++] = router;
     set->provisioned += branch_row.len != 0;
     return router;
 }
 
-struct router *router_set_find(const struct router_set *set, const struct identity *identity)
+static int compare_routers(const void *a, const void *b)
 {
-    const struct row_key key = branch_row_key(identity);
-    return map_find(&set->by_key, row_key_bytes(&key));
+    return row_key_order(router_key(*(struct router *const *)a), router_key(*(struct router *const *)b));
+}
+
+/* Sorts the added routers, unless they are in order already, and merges them in from the end. */
+err_t router_set_sort(struct router_set *set)
+{
+    struct router **all = set->all;
+    size_t old = set->sorted, added = set->count - set->sorted, ordered = 1;
+    while (ordered < added &&
+           compare_routers((void *)&all[old + ordered - 1], (void *)&all[old + ordered]) < 0)
+        ordered++;
+    if (ordered < added)
+        qsort((void *)(all + old), added, sizeof(struct router *), compare_routers);
+    if (old > 0 && added > 0) {
+        struct router **tail = (struct router **)malloc(added * sizeof(struct router *));
+        if (tail == NULL)
+            return E_NO_MEMORY;
+        memcpy((void *)tail, (void *)(all + old), added * sizeof(struct router *));
+        for (size_t at = set->count; added > 0;) {
+            bool is_old = old > 0 && compare_routers((void *)&all[old - 1], (void *)&tail[added - 1]) > 0;
+            all[--at] = is_old ? all[--old] : tail[--added];
+        }
+        free((void *)tail);
+    }
+    set->sorted = set->count;
+    set->next = 0;
+    return E_OK;
+}
+
+/* This is row_key_order for a key in two parts. Most are so short that memcmp would be slower. */
+static int compare_with_router(uint8_t type, struct bytes data, const struct router *router)
+{
+    const size_t len = router->key_len - 1U;
+    int order = type - router->key[0];
+    for (size_t i = 0; order == 0 && i < data.len && i < len; i++)
+        order = data.data[i] - router->key[1 + i];
+    return order != 0 ? order : (int)data.len - (int)len;
+}
+
+static struct router *search(struct router_set *set, uint8_t type, struct bytes data)
+{
+    size_t low = 0, high = set->sorted, at = set->next < high ? set->next : high - 1;
+    for (bool is_first = true; low < high; is_first = false) {
+        int order = compare_with_router(type, data, set->all[at]);
+        if (order == 0) {
+            set->next = at + 1;
+            return set->all[at];
+        }
+        if (order < 0)
+            high = at;
+        else
+            low = at + 1;
+        /* A key that the set lacks usually lies just before the expected router. */
+        at = is_first && order < 0 ? at - 1 : low + (high - low) / 2;
+    }
+    set->next = low;
+    return NULL;
+}
+
+struct router *router_set_find(struct router_set *set, const struct identity *identity)
+{
+    if (identity->type != ID_FQDN)
+        return search(set, identity->type, (struct bytes){identity->data, identity->len});
+    const struct row_key key = branch_row_key(identity); /* in lower case */
+    return search(set, ID_FQDN, (struct bytes){key.data + 1, identity->len});
+}
+
+struct router *router_set_find_address(struct router_set *set, const struct addr *identity)
+{
+    return search(set, identity->family == AF_INET ? ID_IPV4_ADDR : ID_IPV6_ADDR, addr_bytes(identity));
 }
 
 static bool is_branch_of(const struct router *router, uint32_t group_id)
@@ -55,7 +149,7 @@ static bool is_branch_of(const struct router *router, uint32_t group_id)
 }
 
 /* The order of the names is that of the access decision (cluster/access/access.c). */
-struct router *router_set_find_claimed(const struct router_set *set, const struct ks_claim *claim,
+struct router *router_set_find_claimed(struct router_set *set, const struct ks_claim *claim,
                                        uint32_t group_id)
 {
     struct router *own = router_set_find(set, claim->identity);
@@ -72,13 +166,12 @@ struct router *router_set_find_claimed(const struct router_set *set, const struc
 
 static err_t index_addresses(struct router_set *set)
 {
-    struct router *router;
     err_t err = E_OK;
-    STAILQ_FOREACH(router, &set->list, link)
-    {
+    for (size_t i = 0; i < set->count && err == E_OK; i++) {
+        struct router *router = set->all[i];
         const struct bytes key = addr_bytes(&router->address);
         const struct router *other = map_find(&set->by_address, key);
-        if (err != E_OK || router->registered == 0 || (other != NULL && other->first_ms >= router->first_ms))
+        if (router->registered == 0 || (other != NULL && other->first_ms >= router->first_ms))
             continue;
         map_remove(&set->by_address, key);
         err = map_insert(&set->by_address, key, router);

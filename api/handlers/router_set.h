@@ -1,9 +1,10 @@
 /* router_set.h - the routers that one request has found, each once, whatever its number of groups. It only
- * collects them; survey.h fills it. Rows are borrowed from the request's transaction. */
+ * collects them; survey.h fills it. Rows are borrowed from the request's transaction.
+ *
+ * The set is a sorted array. The tables list addresses in the same order, so most searches end at the router
+ * after the previous result, which is several times faster than a hash table of this size. */
 #ifndef API_HANDLERS_ROUTER_SET_H
 #define API_HANDLERS_ROUTER_SET_H
-
-#include <sys/queue.h>
 
 #include "api/health/health.h"
 #include "base/map.h"
@@ -14,7 +15,6 @@
 enum router_source { SOURCE_NONE, SOURCE_MEMBER, SOURCE_ABSENCE, SOURCE_DEPARTURE };
 
 struct router {
-    STAILQ_ENTRY(router) link;
     struct bytes branch;         /* its row in TABLE_BRANCH; empty if it is not provisioned */
     uint64_t registered, absent; /* sets of groups, by their position in the survey */
     uint64_t first_ms;           /* when it last became a member of a group; 0 if it is none */
@@ -33,22 +33,28 @@ struct router {
 _Static_assert(GROUP_MAX <= 64 && CAUSE_NONE <= UINT8_MAX, "groups and causes fit in struct router");
 
 struct router_set {
-    STAILQ_HEAD(, router) list; /* in order of discovery */
-    struct map by_key;
-    struct map by_address; /* built on demand */
-    bool has_addresses;
+    struct router **all; /* The first 'sorted' are in the order of their keys. */
+    size_t count, sorted, capacity;
+    size_t next; /* where the next search looks first */
     size_t provisioned;
+    struct router_block *blocks; /* hold the routers */
+    struct map by_address;       /* built on demand */
+    bool has_addresses;
 };
 
 void router_set_init(struct router_set *set, const uint64_t seed[2]);
 void router_set_close(struct router_set *set);
 
-/* key is a branch_row_key. The router must be new. Returns NULL if there is no memory. */
+/* key is a branch_row_key. The router must be new, and searches find it only after router_set_sort. Returns
+ * NULL if there is no memory. */
 struct router *router_set_add(struct router_set *set, struct bytes key, struct bytes branch_row);
-struct router *router_set_find(const struct router_set *set, const struct identity *identity);
+err_t router_set_sort(struct router_set *set) MUST_USE; /* E_NO_MEMORY */
+
+struct router *router_set_find(struct router_set *set, const struct identity *identity);
+struct router *router_set_find_address(struct router_set *set, const struct addr *identity);
 /* Finds the router that a peer represents in a group: a provisioned branch that one of its names identifies,
  * or else the router with its own identity. */
-struct router *router_set_find_claimed(const struct router_set *set, const struct ks_claim *claim,
+struct router *router_set_find_claimed(struct router_set *set, const struct ks_claim *claim,
                                        uint32_t group_id);
 /* Finds the router that most recently became a member from this address. *out may be NULL. Call it only after
  * all members have been recorded. E_NO_MEMORY. */

@@ -19,7 +19,7 @@ struct standing {
     const struct vendor_build *build; /* NULL, like backend, if it has sent no report */
     const char *backend;
     uint64_t contact_ms;
-    struct health_verdict verdict;
+    const struct health_verdict *verdict;
 };
 
 static uint64_t group_bit(size_t group)
@@ -46,7 +46,7 @@ static struct bytes site_of(const struct router *router)
 
 static void record_standing(struct survey *s, struct router *router, const struct standing *standing)
 {
-    const struct health_verdict *verdict = &standing->verdict;
+    const struct health_verdict *verdict = standing->verdict;
     struct health_subject subject = {standing->identity, .address = *standing->address};
     if (verdict->cause != CAUSE_NONE)
         subject.site = site_of(router);
@@ -87,16 +87,18 @@ static err_t add_member(struct survey *s, size_t group, const struct member_reco
 {
     const struct ks_claim claim = ks_claim_of(member);
     struct status_record report;
-    struct standing standing = {group, SOURCE_MEMBER, row, &member->identity, .address = claim.peer};
+    struct health_verdict verdict;
+    struct standing standing = {group,      SOURCE_MEMBER,      row, &member->identity,
+                                claim.peer, .verdict = &verdict};
     struct router *router;
     err_t err = find_or_add(s, &claim, member->group_id, only, &router);
     if (router == NULL)
         return err;
-    if (member_judge_row(&s->groups[group]->judge, member, report_row, &report, &standing.verdict)) {
+    if (member_judge_row(&s->groups[group]->judge, member, report_row, &report, &verdict)) {
         standing.build = &report.status.build;
         standing.backend = report.status.backend;
     }
-    standing.contact_ms = standing.verdict.contact_ms;
+    standing.contact_ms = verdict.contact_ms;
     router->first_ms = MAX(router->first_ms, member->first_ms);
     record_standing(s, router, &standing);
     return E_OK;
@@ -176,6 +178,8 @@ static err_t add_groups(struct survey *s, const struct identity *only)
         s->groups[s->group_count++] = group;
         if (ks_rows_check(&rows, group_record_decode(&group->record, rows.value)))
             err = add_group(s, s->group_count - 1, only);
+        if (err == E_OK)
+            err = router_set_sort(&s->routers);
     }
     return err;
 }
@@ -190,30 +194,30 @@ static err_t add_provisioned(struct survey *s, const struct identity *only)
     while (ks_rows_next(&rows) && (only == NULL || row_key_equal(first, rows.key)))
         if (router_set_add(&s->routers, rows.key, rows.value) == NULL)
             return E_NO_MEMORY;
-    return err;
+    return err == E_OK ? router_set_sort(&s->routers) : err;
 }
 
-static err_t add_if_enrolled(struct survey *s, const struct psk_record *psk)
-{
-    if (!psk->enrolment.is_set)
-        return E_OK;
-    const struct identity identity = identity_from_addr(&psk->peer.addr);
-    const struct row_key key = branch_row_key(&identity);
-    bool is_listed = router_set_find(&s->routers, &identity) != NULL ||
-                     router_set_add(&s->routers, row_key_bytes(&key), (struct bytes){0}) != NULL;
-    return is_listed ? E_OK : E_NO_MEMORY;
-}
-
+/* Most keys belong to routers that are listed already, and need not be decoded. */
 static err_t add_enrolled(struct survey *s, const struct identity *only)
 {
     struct psk_record psk;
-    if (only != NULL)
-        return lookup_own_key(s->txn, only, &psk) ? add_if_enrolled(s, &psk) : E_OK;
+    struct prefix first = {0}, peer;
+    if (only != NULL && identity_addr(only, &first.addr) != E_OK)
+        return E_OK;
     err_t err = E_OK;
-    struct ks_rows rows = ks_rows_all(s->txn, TABLE_PSK, &err);
-    while (ks_rows_next_psk_record(&rows, &psk))
-        err = add_if_enrolled(s, &psk);
-    return err;
+    struct ks_rows rows =
+        ks_rows_from(s->txn, TABLE_PSK, only != NULL ? psk_row_key(&first) : (struct row_key){0}, &err);
+    while (ks_rows_next(&rows) && ks_rows_check(&rows, psk_row_key_decode(&peer, rows.key)) &&
+           (only == NULL || addr_equal(&first.addr, &peer.addr))) {
+        if (router_set_find_address(&s->routers, &peer.addr) != NULL ||
+            !ks_rows_check(&rows, psk_record_decode(&psk, rows.value)) || !psk.enrolment.is_set)
+            continue;
+        const struct identity identity = identity_from_addr(&peer.addr);
+        const struct row_key key = branch_row_key(&identity);
+        if (router_set_add(&s->routers, row_key_bytes(&key), (struct bytes){0}) == NULL)
+            return E_NO_MEMORY;
+    }
+    return err == E_OK ? router_set_sort(&s->routers) : err;
 }
 
 /* ---- Routers that were dropped ---- */
@@ -247,16 +251,14 @@ static bool has_new_enrolment(const struct survey *s, const struct router *route
                                  registration->last_ms < branch.modified_ms));
 }
 
-static err_t add_absence(struct survey *s, const struct absence_record *left, enum router_source source,
-                         struct bytes row, const struct identity *only)
+static err_t add_absence(struct survey *s, size_t group, const struct absence_record *left,
+                         enum router_source source, struct bytes row, const struct identity *only)
 {
     const struct holder_record *registration = &left->registration;
     const struct ks_claim claim = ks_claim_of_holder(registration);
-    const size_t group = find_group(s, registration->group_id);
     struct router *router = router_set_find_claimed(&s->routers, &claim, registration->group_id);
     bool is_superseded = false;
-    if (group == s->group_count ||
-        (router == NULL && only != NULL && !identity_alike(only, claim.identity)) ||
+    if ((router == NULL && only != NULL && !identity_alike(only, claim.identity)) ||
         (router != NULL && ((router->registered | router->absent) & group_bit(group)) != 0))
         return E_OK;
     err_t err = check_superseded(s, router, left, &is_superseded);
@@ -264,9 +266,11 @@ static err_t add_absence(struct survey *s, const struct absence_record *left, en
         return err;
     if (router == NULL && (err = find_or_add(s, &claim, registration->group_id, only, &router)) != E_OK)
         return err;
-    struct standing standing = {group,      source,       row,           claim.identity,
-                                claim.peer, &left->build, left->backend, .contact_ms = left->contact_ms};
-    health_judge_absent(s->health, left, &standing.verdict);
+    struct health_verdict verdict;
+    const struct standing standing = {group,          source,           row,
+                                      claim.identity, claim.peer,       &left->build,
+                                      left->backend,  left->contact_ms, &verdict};
+    health_judge_absent(s->health, left, &verdict);
     if (router != NULL)
         record_standing(s, router, &standing);
     return E_OK;
@@ -277,9 +281,14 @@ static err_t add_absences(struct survey *s, const struct identity *only)
     struct absence_record left;
     struct x509_path path;
     err_t err = E_OK;
-    struct ks_rows rows = ks_rows_all(s->txn, TABLE_ABSENCE, &err);
-    while (ks_rows_next(&rows) && ks_rows_check(&rows, absence_record_decode_path(&left, &path, rows.value)))
-        err = add_absence(s, &left, SOURCE_ABSENCE, rows.value, only);
+    for (size_t i = 0; i < s->group_count && err == E_OK; i++) {
+        struct ks_rows rows = ks_rows_of_group(s->txn, TABLE_ABSENCE, s->groups[i]->record.id, NULL, &err);
+        while (ks_rows_next(&rows) &&
+               ks_rows_check(&rows, absence_record_decode_path(&left, &path, rows.value)))
+            err = add_absence(s, i, &left, SOURCE_ABSENCE, rows.value, only);
+        if (err == E_OK)
+            err = router_set_sort(&s->routers);
+    }
     return err;
 }
 
@@ -320,7 +329,7 @@ static bool add_departure(void *context, struct bytes key, struct bytes row)
     survey_read_settings(s, router, &settings);
     if (branch_has_group(&settings.branch, left.registration.group_id) &&
         !lookup_barred(s->txn, left.registration.group_id, &left.registration.identity))
-        scan->err = add_absence(s, &left, SOURCE_DEPARTURE, row, NULL);
+        scan->err = add_absence(s, group, &left, SOURCE_DEPARTURE, row, NULL);
     return scan->err == E_OK;
 }
 
@@ -376,9 +385,8 @@ err_t survey_init(struct survey *s, struct store_txn *txn, struct health *health
         err = add_absences(s, only);
     if (err == E_OK)
         err = add_departures(s);
-    for (struct router *r = STAILQ_FIRST(&s->routers.list); r != NULL && err == E_OK;
-         r = STAILQ_NEXT(r, link))
-        add_router(s, r);
+    for (size_t i = 0; i < s->routers.count && err == E_OK; i++)
+        add_router(s, s->routers.all[i]);
     health_add_attempts(health);
     return err;
 }

@@ -77,8 +77,9 @@ struct health *health_open(const struct api_options *server, const struct addr *
 void health_free(struct health *health);
 uint64_t health_now_ms(const struct health *health);
 
-/* Returns the calendar time at which a member last sent this stored status, to any server. */
-uint64_t health_last_report_ms(const struct health *health, struct store_txn *txn,
+/* Returns the calendar time at which a member last sent this stored status, to any server. All calls
+ * must use the same transaction. */
+uint64_t health_last_report_ms(struct health *health, struct store_txn *txn,
                                const struct member_status *status);
 /* keys is NULL at cluster level 1. */
 struct health_terms health_terms_of(const struct health *health, const struct group_record *group,

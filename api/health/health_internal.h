@@ -5,6 +5,7 @@
 #include "api/health/health.h"
 #include "cluster/cluster_status.h"
 #include "cluster/state/known_servers.h"
+#include "cluster/state/ks_report_time.h"
 
 enum { HEALTH_EXAMPLE_MAX = 3 };
 
@@ -64,6 +65,7 @@ struct health {
     size_t group_count;
     struct current_servers current;                        /* empty without a quorum */
     struct known_servers_tally known[KNOWN_SERVERS_COUNT]; /* since health_add_server_list_warnings */
+    struct report_time_rows report_times;
     struct health_counts branches;
     json_t *warnings;
     bool out_of_memory;

@@ -6,7 +6,6 @@
 #include "api/health/health_internal.h"
 #include "api/http/api_calendar.h"
 #include "api/view/view.h"
-#include "cluster/state/ks_report_time.h"
 
 /* Reports come at most 1.5 intervals apart, and the stored time may lag by half an interval. */
 enum { MISSED_INTERVALS = 3 };
@@ -113,9 +112,10 @@ static void judge_report(const struct health_terms *terms, const struct member_s
     } else if (told->mode != GROUP_MODE_ENCRYPT) {
         verdict_set(out, CAUSE_ROLLOUT, "%s", modes[told->mode]);
     } else if (told->interval_s != 0 && told->datapath == REPORT_DATAPATH_WORKS) {
-        verdict_set(out, CAUSE_NONE, "it reports no problem");
+        snprintf(out->reason, sizeof(out->reason), "it reports no problem");
     } else {
-        verdict_set(out, CAUSE_NONE, "registered; periodic reports require gm-agent and cluster level 3");
+        snprintf(out->reason, sizeof(out->reason),
+                 "registered; periodic reports require gm-agent and cluster level 3");
         out->state = HEALTH_UNKNOWN;
     }
 }
@@ -135,11 +135,11 @@ static const struct health_verdict *take_attempt(struct health *health, const st
     return verdict;
 }
 
-uint64_t health_last_report_ms(const struct health *health, struct store_txn *txn,
+uint64_t health_last_report_ms(struct health *health, struct store_txn *txn,
                                const struct member_status *status)
 {
     const struct api_options *options = health->options;
-    uint32_t heard_s = ks_report_time_read_s(txn, status->time_slot);
+    uint32_t heard_s = ks_report_time_read_s(txn, &health->report_times, status->time_slot);
     if (heard_s != 0 && options->report_time_s != NULL)
         heard_s = options->report_time_s(options->context, status->time_slot, heard_s);
     return MAX(status->heard_ms, 1000 * (uint64_t)heard_s);
@@ -182,8 +182,11 @@ void health_judge_member(struct health *health, const struct health_terms *terms
     const struct member_status *told = evidence->report != NULL ? evidence->report : &nothing;
     uint64_t heard_ms = told->interval_s != 0 ? api_key_time_ms(told->heard_ms) : 0;
     const struct health_verdict *attempt = take_attempt(health, member, heard_ms);
-    *out = (struct health_verdict){.cause = CAUSE_NONE,
-                                   .evidence_ms = heard_ms != 0 ? heard_ms : member->last_ms};
+    /* Every path sets the reason. Clearing it first would be a noticeable part of the cost of a member. */
+    out->state = HEALTH_HEALTHY;
+    out->cause = CAUSE_NONE;
+    out->since_ms = 0;
+    out->evidence_ms = heard_ms != 0 ? heard_ms : member->last_ms;
     const unsigned overdue_s = overdue_interval_s(health, evidence, out->evidence_ms);
     /* A later report or registration, possibly at another server, ends the failure. But a registration is
      * committed even if its last reply is lost or refused. What a member has reported says nothing once it is overdue. */

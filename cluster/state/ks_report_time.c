@@ -6,7 +6,7 @@
 
 #include "cluster/state/ks_rows.h"
 
-enum { SLOT_LEN = 4, ROW_LEN = 250 * SLOT_LEN }; /* Four rows fill a page of LMDB. */
+enum { SLOT_LEN = 4, ROW_LEN = REPORT_ROW_SLOTS * SLOT_LEN };
 
 static size_t offset_of(uint32_t slot)
 {
@@ -31,12 +31,16 @@ uint32_t ks_report_time_s(const struct ks_state *state, uint32_t slot)
     return slot != 0 && slot <= times->len / SLOT_LEN ? decode_slot(times->rows + offset_of(slot)) : 0;
 }
 
-uint32_t ks_report_time_read_s(struct store_txn *txn, uint32_t slot)
+uint32_t ks_report_time_read_s(struct store_txn *txn, struct report_time_rows *cache, uint32_t slot)
 {
     struct bytes row;
-    if (slot == 0 || ks_rows_get(txn, TABLE_REPORT_TIME, key_at(offset_of(slot)), &row) != E_OK)
+    if (slot == 0 || slot > REPORT_SLOT_MAX)
         return 0;
-    return row.len == ROW_LEN ? decode_slot(row.data + offset_of(slot) % ROW_LEN) : 0;
+    const uint8_t **data = &cache->rows[offset_of(slot) / ROW_LEN];
+    if (*data == NULL && ks_rows_get(txn, TABLE_REPORT_TIME, key_at(offset_of(slot)), &row) == E_OK &&
+        row.len == ROW_LEN)
+        *data = row.data;
+    return *data != NULL ? decode_slot(*data + offset_of(slot) % ROW_LEN) : 0;
 }
 
 static void write_row_at(const struct ks_apply *a, size_t offset)

@@ -9,11 +9,16 @@
 
 #include "cluster/state/ks_write.h"
 
-enum { REPORT_SLOT_MAX = 1 << 20 };
+enum { REPORT_SLOT_MAX = 1 << 20, REPORT_ROW_SLOTS = 250 }; /* Four rows fill a page of LMDB. */
+
+/* The rows that one transaction has read so far. It starts zeroed. */
+struct report_time_rows {
+    const uint8_t *rows[REPORT_SLOT_MAX / REPORT_ROW_SLOTS + 1];
+};
 
 /* Both return 0 for a slot that is free or does not exist. The second reads the store, on any thread. */
 uint32_t ks_report_time_s(const struct ks_state *state, uint32_t slot);
-uint32_t ks_report_time_read_s(struct store_txn *txn, uint32_t slot);
+uint32_t ks_report_time_read_s(struct store_txn *txn, struct report_time_rows *cache, uint32_t slot);
 
 /* Records status->heard_ms and sets status->time_slot. 'before' is the member's previous report, or NULL. */
 err_t ks_report_time_assign(const struct ks_apply *a, const struct member_status *before,

@@ -73,6 +73,7 @@ static void put_registration(struct store_txn *txn, struct member_record member,
 {
     uint8_t row[ABSENCE_ROW_MAX];
     struct writer w = writer_over(row, sizeof(row));
+    member.peer_level = fate->reports ? PEER_LEVEL : PEER_FOREIGN;
     member.missed_in_row = (uint8_t)fate->missed_in_row;
     member.seq_base = fate->seq_base != 0 ? fate->seq_base : RESET_SEQ;
     if (fate->is_member)
@@ -252,7 +253,7 @@ static void every_view_has_the_same_verdict(void **state)
     static const char *const origins[] = {"provisioned", "enrolled", "policy"};
     json_t *rows = list_all(*state, 1000, "sort=identity");
     unsigned attention = 0, never_connected = 0, failed = 0;
-    char target[256];
+    char target[2 * ID_TEXT_MAX];
     for (size_t i = 0; i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);
         const struct router *r = router_of(row);

@@ -429,11 +429,12 @@ static uint32_t report_time_s(void *cluster, uint32_t slot, uint32_t stored_s)
 static uint64_t oldest_report_ms(const struct ks *ks)
 {
     static struct api_options options = {.report_time_s = report_time_s};
-    static const struct health health = {.options = &options};
+    static struct health health = {.options = &options};
     const struct ks_group *group = ks_state_group_by_name(cluster_state(ks->cluster), "G1");
     struct store_txn *txn;
     uint64_t oldest_ms = UINT64_MAX;
     options.context = ks->cluster;
+    memset(&health.report_times, 0, sizeof(health.report_times));
     assert_ok(store_begin_read(cluster_store(ks->cluster), &txn));
     for (size_t n = 0; n < REPORTERS; n++) {
         struct identity id = reporter(n);

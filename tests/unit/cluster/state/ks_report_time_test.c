@@ -74,7 +74,9 @@ static void each_member_has_the_time_of_its_own_last_report(void **state)
         assert_ok(store_begin_read(ks->store, &txn));
         for (unsigned n = 1; n <= MEMBERS; n++) {
             assert_in_range(slot_of(ks, (uint8_t)n), 0, MEMBERS); /* Slots are reused. */
-            assert_int_equal(ks_report_time_read_s(txn, slot_of(ks, (uint8_t)n)), models[n].heard_s);
+            assert_int_equal(
+                ks_report_time_read_s(txn, &(struct report_time_rows){0}, slot_of(ks, (uint8_t)n)),
+                models[n].heard_s);
         }
         store_abort(txn);
     }
@@ -101,7 +103,7 @@ static void a_restore_keeps_the_times(void **state)
     assert_ok(store_begin_write(ks->store, &txn));
     store_clear(txn, TABLE_REPORT_TIME);
     ks_restore_rows(&ks->state, txn);
-    assert_int_equal(ks_report_time_read_s(txn, slot_of(ks, 1)), heard_s);
+    assert_int_equal(ks_report_time_read_s(txn, &(struct report_time_rows){0}, slot_of(ks, 1)), heard_s);
     store_abort(txn);
 }
 
