@@ -16,7 +16,7 @@ umask 077
 # REST is always asked on ks1, also about ks2, ks3 and member 38, which tries only ks2.
 # Members 1 to 8 are routers. Those from 20 have no data path, and share a host.
 member_failures='
-20 no-report        no.report.for        netlab_stop gm20 KILL
+20 silent           acknowledge          netlab_stop gm20 KILL
 21 wrong-key        authentication       restart s,^psk_file.*,psk="wrong";,
 22 phase1           offered.aes128       restart s/aes256-sha256-ecp256/aes128-sha512-ecp384/
 23 unknown-group    group.3334           restart s/3333/3334/
@@ -43,8 +43,8 @@ member_failures='
 '
 # The long suite reuses the members for a second round, and adds the server rows that start with "+".
 more_member_failures='
-21 no-report        no.report.for        drop ip saddr 10.1.64.21
-22 no-report        no.report.for        restart s/10.1.64.22/10.1.64.122/
+21 silent           acknowledge          drop ip saddr 10.1.64.21
+22 silent           acknowledge          restart s/10.1.64.22/10.1.64.122/
 23 traffic          did.not.arrive       without_multicast_route
 25 traffic          did.not.arrive       modify ip daddr 10.1.64.25 udp dport 848 @th,208,8 33 @th,1600,32 set 1
 36 phase1           ike.certificate      with_rsa_certificate
@@ -102,7 +102,7 @@ with_certificate() {
     "${@:2}"
 }
 lose_large_replies() { drop ip daddr "$(address_of "$n")" ip length gt 400 && restart; }
-block_esp() { drop ip saddr 192.168.16.10 ip protocol esp && with_datapath 'probe = [ "192.168.18.10" ];'; }
+block_esp() { drop ip saddr 192.168.16.0/24 ip protocol esp && with_datapath 'probe = [ "192.168.18.10" ];'; }
 corrupt_esp() { modify ip daddr 192.168.17.10 ip protocol esp @th,256,32 set 1 && ping_from 5 6; }
 with_rsa_certificate() { key_type=rsa:2048 with_certificate ca restart; }
 with_foreign_certificate() { with_certificate ca issue ca "gm$n" 10.1.64.99 && restart; }
@@ -255,6 +255,7 @@ check "the web UI agrees" netlab_wait 20 page_shows healthy
 check "no alert fires" netlab_wait 5 alerts_satisfy 'absent(ALERTS)'
 
 each_row "$member_failures" inject
+n=20 cause=no-report pattern=no.report.for verify # until it misses a rekey
 check "rekeys are sent" rekey_twice G1 25
 each_row "$member_failures" verify
 check "ksctl status exits with 2" exits_with 2

@@ -70,10 +70,13 @@ void user_serve(struct user_datapath *dp, int fd)
 static void user_ready(struct datapath *datapath, int fd)
 {
     struct user_datapath *dp = (struct user_datapath *)datapath;
-    if (fd == dp->dhcp.replies)
-        dhcp_mirror_serve(&dp->dhcp, dp->netlink, dp->topology, dp->config->tun, dp->uplinks.primary);
-    else
+    if (fd != dp->dhcp.replies) {
         user_serve(dp, fd);
+        return;
+    }
+    dhcp_mirror_serve(&dp->dhcp, dp->netlink, dp->topology, dp->config->tun, dp->uplinks.primary);
+    if (dp->dhcp.uplink != 0 && dp->dhcp.tap < 0)
+        datapath->limitation = "a DHCP relay gets no replies: modprobe -a sch_ingress cls_u32 act_mirred";
 }
 
 static size_t user_fds(const struct datapath *datapath, int out[DATAPATH_FD_MAX])
