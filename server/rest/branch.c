@@ -546,8 +546,10 @@ static const char *const many_query[] = {"dry_run", "replace", NULL};
     .subject = "Branch", .flags = OP_QUORUM | OP_RETRYABLE | OP_DEDUPLICATES | OP_SECRET_BODY | OP_SLOW,     \
     .size = sizeof(struct branch_request), .run = run, .close = close_request
 
-const struct op_def op_branch_put = {BRANCH, .query = one_query, .parse = parse_one,
-                                     .fields = "identity credential groups site labels secret status"};
+const struct op_def op_branch_put = {
+    BRANCH, .query = one_query, .parse = parse_one,
+    .fields =
+        "identity credential groups site labels secret status health address backend version last_contact"};
 const struct op_def op_branch_delete = {BRANCH, .query = one_query, .parse = parse_one};
 const struct op_def op_branches_add = {BRANCH, .query = many_query, .parse = parse_many,
                                        .fields = "branches readmit"};
