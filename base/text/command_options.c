@@ -90,7 +90,7 @@ static void add(struct splitter *s, struct command_option *option, char *value)
 /* Another long option is never a value: "--report --dry-run" must not write a file of that name. */
 static void add_with_next(struct splitter *s, struct command_option *option)
 {
-    char reason[COMMAND_SAID_MAX];
+    char reason[2 * COMMAND_WORD_MAX];
     if (s->next < s->count && strncmp(s->arguments[s->next], "--", 2) != 0) {
         add(s, option, s->arguments[s->next++]);
         return;
