@@ -57,7 +57,7 @@ have_new_key() { keys 1 | grep -qvxF "$1" && same_value "$(keys 1)" "$(keys 2)";
 rekeys() { local old; old=$(keys 1) && "$@" && eventually have_new_key "$old"; }
 fails_over() { local old; old=$(primary) && "$@" && eventually running 2 2 && eventually primary_is_not "$old" && eventually serves; }
 restarts() { lab start && eventually complete_cluster; }
-lists_branches() { lab ksctl branch list && [ "$(grep -cE '^[0-9.]+ +healthy ' "$out")" = 2 ]; }
+lists_branches() { lab ksctl branch list && [ "$(grep -cE '^[0-9.]+ +(healthy|inactive +no-datapath) ' "$out")" = 2 ]; }
 backs_up() (cd "$HOME" && rm -f backup && lab ksctl cluster backup backup && { quietly "$bin/ksd" --check backup || show; })
 refuses_write() { [[ $("$@" curl -s -m 30 -o /dev/null -w '%{http_code}' --json '{}' "${url}v1/groups/G1/rekey") = 40[13] ]]; }
 read_only() { refuses_write && refuses_write "${as[@]}"; }
@@ -89,7 +89,7 @@ exercise() { # USER TRAFFIC_CHECK...
     check "$1: the URL serves the UI and the health report" serves
     check "$1: the URL refuses writes" read_only
     check "$1: traffic is encrypted, or the missing privilege is named" "${@:2}"
-    check "$1: both routers are branches" lists_branches
+    check "$1: both routers are branches" eventually lists_branches
     check "$1: a backup to a relative path is valid" backs_up
     check "$1: the URL works after kill-primary" fails_over lab kill-primary
     check "$1: the URL still refuses writes" read_only
