@@ -6,6 +6,7 @@
 
 #include "gm-agent/datapath/kernel/conntrack.h"
 #include "gm-agent/datapath/kernel/esp_routing.h"
+#include "gm-agent/datapath/user/queue_table.h"
 #include "gm-agent/datapath/user/steering_plan.h"
 #include "gm-agent/router/router_checks.h"
 
@@ -70,6 +71,7 @@ static void check_rule(const struct router_check *check, struct netlink_socket *
     }
 }
 
+/* Most connections do not need the queue, so only an actual drop raises an alarm. */
 static void check_bridges(const struct router_check *check)
 {
     if (!conntrack_is_active() || !conntrack_refuses_bridged())
@@ -77,8 +79,9 @@ static void check_bridges(const struct router_check *check)
     for (size_t i = 0; i < check->topology->link_count; i++) {
         const struct topology_link *link = &check->topology->links[i];
         if (link->bridge && link->role == LINK_LAN)
-            router_say(
+            router_find(
                 check->out,
+                queue_table_was_refused(check->config, link->name) ? FINDING_LOSES : FINDING_ADVICE,
                 "br_netfilter drops connections from %s that a policy rule routes past %s, or that only "
                 "source NAT makes protected: sysctl -w net.bridge.bridge-nf-call-ip{,6}tables=0",
                 link->name, check->config->tun);

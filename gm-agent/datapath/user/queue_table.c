@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/ignore.h"
 #include "gm-agent/datapath/guard/guard_rules.h"
 #include "gm-agent/datapath/guard/guard_table.h"
 #include "gm-agent/datapath/kernel/nft_match.h"
@@ -22,7 +23,8 @@ enum {
     PRIORITY_UNTRACK = -300,
     PRIORITY_EARLY = 95,
     PRIORITY_LATE = 299,
-    BATCH_MAX = 6 << 20, /* Only the used part becomes resident. */
+    BATCH_MAX = 6 << 20,         /* Only the used part becomes resident. */
+    REFUSED_TIMEOUT_MS = 600000, /* Longer than the time between two inspections of the router. */
     TOS_PRIORITY_MASK = 0x18,
     TOS_PRIORITY_STEP = 0x08,
 };
@@ -47,10 +49,12 @@ struct queue_table {
     struct netlink_socket *owner;
     char name[NFT_NAME_MAX];
     bool has_connections, installed;
+    bool policy_changed; /* since the last installation */
     unsigned lacks;
     struct wanted wanted;
 };
 
+static const char refused_set[] = "refused_bridges";
 static const uint32_t zero;
 static const uint8_t source_flag[4] = {0, 0, 0x47, 0x51}; /* Follows the port in the priority. */
 
@@ -93,16 +97,54 @@ static void return_if_default_priority(struct nft_batch *b, uint8_t tos)
     nft_rule_finish(b, NFT_RETURN, NULL);
 }
 
-/* The first packet of such a connection loses its mark and priority, but is not dropped. */
-static void return_if_unconfirmed(struct nft_batch *b)
+/* Matches the packets that the kernel drops instead of queueing them, see conntrack_refuses_bridged. */
+static void match_refused(struct nft_batch *b)
 {
     static const uint32_t confirmed = IPS_CONFIRMED;
-    nft_rule_begin(b, "classified");
     nft_match_device(b, NFT_META_IIFKIND, "bridge", true);
     nft_load_ct(b, NFT_CT_STATUS, NFT_REG_1);
     nft_mask(b, NFT_REG_1, &confirmed, sizeof(confirmed));
     nft_compare(b, NFT_REG_1, true, &zero, sizeof(zero));
+}
+
+/* The first packet of such a connection loses its mark and priority, but is not dropped. */
+static void return_if_refused(struct nft_batch *b)
+{
+    nft_rule_begin(b, "classified");
+    match_refused(b);
     nft_rule_finish(b, NFT_RETURN, NULL);
+}
+
+/* The kernel keeps no count of these drops. */
+static void record_refused(struct nft_batch *b, const char *chain)
+{
+    nft_rule_begin(b, chain);
+    match_refused(b);
+    nft_load_meta(b, NFT_META_IIFNAME, NFT_REG_1);
+    nft_set_update(b, NFT_REG_1, refused_set);
+    nft_rule_end(b);
+}
+
+struct bridge_search {
+    const char *bridge;
+    bool found;
+};
+
+static void on_refused(const char *name, void *context)
+{
+    struct bridge_search *search = context;
+    search->found = search->found || strcmp(name, search->bridge) == 0;
+}
+
+bool queue_table_was_refused(const struct gm_datapath_config *config, const char *bridge)
+{
+    static const uint8_t families[] = {NFPROTO_IPV4, NFPROTO_IPV6};
+    struct bridge_search search = {.bridge = bridge};
+    char table[NFT_NAME_MAX];
+    guard_table_owned_name(config, "queue", table);
+    for (size_t i = 0; i < ARRAY_LEN(families); i++)
+        IGNORE(guard_table_read_set(NULL, families[i], table, refused_set, on_refused, &search));
+    return search.found;
 }
 
 static void add_classified(struct nft_batch *b, const struct queue_table *t)
@@ -119,7 +161,7 @@ static void add_classified(struct nft_batch *b, const struct queue_table *t)
          tos += TOS_PRIORITY_STEP)
         return_if_default_priority(b, tos);
     if (t->wanted.refuses_bridged)
-        return_if_unconfirmed(b);
+        return_if_refused(b);
     nft_rule_begin(b, "classified");
     finish_in_queue(b, t, PACKET_QUEUE_HEADERS);
     for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
@@ -170,6 +212,8 @@ static void add_catch(struct nft_batch *b, const struct queue_table *t, const ch
         return;
     if (late && !t->has_connections)
         store_source(b, chain);
+    if (t->wanted.refuses_bridged)
+        record_refused(b, chain);
     nft_rule_begin(b, chain);
     finish_in_queue(b, t, PACKET_QUEUE_WHOLE);
 }
@@ -207,6 +251,11 @@ static void build(struct nft_batch *b, const struct queue_table *t, const struct
     nft_table_use(b, family, t->name);
     nft_table_own(b);
     nft_rules_flush(b);
+    if (t->wanted.refuses_bridged) {
+        nft_name_set_new(b, refused_set, REFUSED_TIMEOUT_MS);
+        if (t->policy_changed)
+            nft_set_flush(b, refused_set);
+    }
     guard_rules_begin_divert(b, &input);
     nft_chain_new(b, "early", &(struct nft_hook){"filter", NF_INET_POST_ROUTING, PRIORITY_EARLY, NULL});
     nft_chain_new(b, "late", &(struct nft_hook){"filter", NF_INET_POST_ROUTING, PRIORITY_LATE, NULL});
@@ -302,10 +351,14 @@ err_t queue_table_apply(struct queue_table *table, const struct datapath_state *
     wanted->refuses_bridged = wanted->tracks && conntrack_refuses_bridged();
     if (memcmp((const void *)wanted, (const void *)&table->wanted, sizeof(*wanted)) != 0)
         table->installed = false;
+    if (memcmp((const void *)&wanted->policy, (const void *)&table->wanted.policy, sizeof(wanted->policy)) !=
+        0)
+        table->policy_changed = true;
     memcpy(&table->wanted, wanted, sizeof(*wanted));
     free(wanted);
     const err_t err = table->installed ? E_OK : install(table, state->topology);
     table->installed = err == E_OK;
+    table->policy_changed = table->policy_changed && !table->installed;
     *forwarded = table->installed && !state->closed;
     return err;
 }

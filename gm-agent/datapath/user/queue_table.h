@@ -23,6 +23,10 @@ bool queue_table_wants_multicast(const struct policy_list *rules);
  * of its mark and priority. Returns false for other packets. */
 bool queue_table_read_source(const struct queued_packet *packet, struct conntrack_source *out);
 
+/* True if the kernel has recently, and under the current policy, dropped a protected packet from this bridge
+ * instead of queueing it. It asks the kernel, so any thread or process may call it. */
+bool queue_table_was_refused(const struct gm_datapath_config *config, const char *bridge);
+
 /* config must outlive the table. has_connections: see packet_queue.h. */
 err_t queue_table_open(const struct gm_datapath_config *config, bool has_connections,
                        struct queue_table **out) MUST_USE;
