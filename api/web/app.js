@@ -2,12 +2,13 @@
 // search, revision) stands in the address alone, so that it can be sent to a colleague.
 import { aclPage, editAcl } from './acl.js';
 import { ask } from './ask.js';
-import { branchesPage } from './branches.js';
+import { branchesPage } from './branch_list.js';
+import { branchPage } from './branch_page.js';
 import { OPERATORS, isLost, link, look, renewAll, signIn, signOut } from './data.js';
 import { h, morph } from './dom.js';
 import { draftOf } from './draft.js';
+import { listUrl, redirectOf } from './links.js';
 import { auditPage, eventsPage } from './log.js';
-import { memberPage, membersPage } from './members.js';
 import { operationsPage } from './operations.js';
 import { headline, overviewPage, problems } from './overview.js';
 import { policyPage } from './policy.js';
@@ -16,7 +17,7 @@ import { ksctlHint, mark, second } from './words.js';
 /** @typedef {import('./types.js').Place} Place */
 
 /** @type {Record<string, (place: Place) => import('./dom.js').Child>} */
-const PAGES = { '': overviewPage, members: membersPage, policy: policyPage, events: eventsPage, audit: auditPage,
+const PAGES = { '': overviewPage, branch: branchPage, policy: policyPage, events: eventsPage, audit: auditPage,
     operations: operationsPage, branches: branchesPage, acl: aclPage };
 /**
  * Who may what, by the act; all others are for OPERATORS.
@@ -38,7 +39,10 @@ const HIDDEN_MS = 15e3;
 /** @returns {Place} */
 function address() {
     const [path, query] = location.hash.replace(/^#\/?/, '').split('?');
-    return { path: path.split('/').map(decodeURIComponent), query: Object.fromEntries(new URLSearchParams(query)) };
+    const place = { path: path.split('/').map(decodeURIComponent), query: Object.fromEntries(new URLSearchParams(query)) }, moved = redirectOf(place);
+    if (moved === null) return place;
+    history.replaceState(null, '', moved);
+    return address();
 }
 
 function signInPage() {
@@ -52,21 +56,20 @@ function signInPage() {
 
 /** @param {Place} place */
 function view(place) {
-    const [name, , id] = place.path;
+    const [name] = place.path;
     if (link.wantsToken) return signInPage();
-    if (name === 'members' && id !== undefined) return memberPage(place);
     return (Object.hasOwn(PAGES, name) ? PAGES[name] : overviewPage)(place);
 }
 
 function draw() {
-    const place = address(), id = link.wantsToken ? 'sign in' : place.path.join('/');
+    const place = address(), id = link.wantsToken ? 'sign in' : [...place.path, place.query.cursor].join('/'); // A further page is read from its top.
     const now = h('main', { id: 'main', tabindex: -1 }, view(place));
     if (id === shown) {
         morph(main, now);
     } else {
         main.replaceChildren(...now.childNodes);
         scrollTo(0, 0);
-        if (shown !== null && document.activeElement !== find) main.focus(); // a screen reader begins with the new page
+        if (shown !== null && document.activeElement !== find) main.focus({ preventScroll: true }); // a screen reader begins with the new page
     }
     shown = id;
     drawFrame(place);
@@ -78,7 +81,7 @@ function drawFrame(place) {
     const servers = look('/v1/cluster')?.nodes ?? [], self = servers.find((s) => s.self)?.name ?? location.host, list = problems();
     if (document.activeElement !== find) find.value = place.query.q ?? '';
     for (const a of /** @type {NodeListOf<HTMLAnchorElement>} */ (document.querySelectorAll('nav a')))
-        a.ariaCurrent = a.hash.slice(2) === place.path[0] ? 'page' : null;
+        a.ariaCurrent = a.hash.slice(2) === (place.path[0] === 'branch' ? 'branches' : place.path[0]) ? 'page' : null;
     document.title = `${link.wantsToken ? 'Sign in' : isLost() ? `✕ ${self} is not responding` : `${list.length ? '▲ ' : ''}${headline(list)}`} - Quorate`;
     /** @type {import('./types.js').User | null} */
     const user = link.wantsToken ? null : look('/v1/user', 30);
@@ -122,8 +125,9 @@ addEventListener('input', ({ target }) => {
     if (field.id === 'draft') { draftOf('/v1/policy').edit(field.value); draw(); }
     if (field.dataset.row) { editAcl(field); draw(); }
     if (target !== find) return;
-    const to = `#/members?q=${encodeURIComponent(find.value)}`;
-    if (address().path[0] === 'members') location.replace(to); else location.assign(to); // one step back, not one a letter
+    const { path, query } = address();
+    if (path.join('/') === 'branches') location.replace(listUrl({ ...query, q: find.value, cursor: '' })); // One step in the history, not one for each letter.
+    else location.assign(listUrl({ q: find.value }));
 });
 addEventListener('submit', (event) => {
     const form = /** @type {HTMLFormElement} */ (event.target);
@@ -137,7 +141,7 @@ addEventListener('submit', (event) => {
         location.assign(`#/${address().path[0]}?${new URLSearchParams([...new FormData(form)].map(([name, value]) => [name, String(value).trim()]))}`);
         return;
     }
-    const links = /** @type {NodeListOf<HTMLAnchorElement>} */ (main.querySelectorAll('tbody:not([aria-busy]) th a')); // Enter opens the member, if there is only one
+    const links = /** @type {NodeListOf<HTMLAnchorElement>} */ (main.querySelectorAll('.branches:not([aria-busy]) tbody th a')); // Enter opens the branch, if there is only one
     if (links.length !== 1) return;
     find.blur();
     location.assign(links[0].hash);

@@ -41,23 +41,9 @@ const ACTS = {
             used !== undefined && `Members that support only RFC 6407 keep using the current key until it expires at ${clock(Date.parse(used.until), Date.now())}.`,
             sick > 0 && `${many(sick, 'member')} with problems may miss the rekey and keep the old key until it expires.`] };
     },
-    remove(on) {
-        const [name, identity] = JSON.parse(on), others = Math.max(0, (group(name)?.members ?? 1) - 1);
-        const wait = 60 + Math.ceil(others / 100); // docs/design/security.md: a minute, and 1 s for each 100
-        return { title: `Remove ${identity}`, button: 'Remove 1 member', type: identity, says: [
-            `Removes this member from ${name} immediately and bars it until you admit it again.`,
-            `New keys are sent to ${many(others, 'other member')}, which takes about ${wait} s.`,
-            `The removed member can still decrypt group traffic for about ${wait + 60} s.`],
-        told({ others_with_that_key: keys, key_of: range, findings = [] }) {
-            const warnings = findings.map((/** @type {string} */ text) => `Warning: ${text}.`);
-            if (keys > 0) warnings.unshift(`It used the pre-shared key for ${range}, which ${many(keys, 'other member has', 'other members have')}: change that key too.`);
-            return warnings.length > 0 && mark('warn', `${identity} was removed. ${warnings.join(' ')}`);
-        },
-        run: () => act('POST', `${at(name)}/members/${encodeURIComponent(identity)}/remove`) };
-    },
     admit(on) {
         const [name, identity] = JSON.parse(on);
-        return { title: `Admit ${identity}`, button: 'Admit 1 member', says: [
+        return { title: `Admit ${identity} to ${name}`, button: 'Admit', says: [
             `The member may register in ${name} again. It does so when it next receives a packet from another site.`,
             'To register immediately, run "gm-agent clear crypto gdoi" on a Linux member.', 'Other members are not affected.'],
         run: () => act('POST', `${at(name)}/members/${encodeURIComponent(identity)}/admit`) };

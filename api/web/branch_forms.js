@@ -79,7 +79,7 @@ function consequences({ identity, credential, groups }, settings, changes) {
 }
 
 /**
- * The edit is bound to the version that the form shows.
+ * The edit is bound to the version that the form shows. A router that only the policy admits has no version, and saving adds it as a branch.
  * @param {string} identity @returns {Promise<Question>}
  */
 export async function editBranch(identity) {
@@ -91,7 +91,7 @@ export async function editBranch(identity) {
 
     /** @param {Settings} settings @param {string} query */
     async function put(settings, query) {
-        const reply = await act('PUT', branchPath(identity) + query, settings, { 'If-Match': found.tag ?? '' });
+        const reply = await act('PUT', branchPath(identity) + query, settings, found.tag ? { 'If-Match': found.tag } : { 'If-None-Match': '*' });
         return reply.body.status === 412 ? refusal('The branch was changed or removed while you were editing. Cancel, and open it again') : reply;
     }
 

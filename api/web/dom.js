@@ -32,12 +32,13 @@ export const select = (attributes, options, chosen) => h('select', { ...attribut
 
 /**
  * A table that scrolls sideways in a narrow window. Inside .cards, its rows wrap instead, and each cell is labelled with its heading.
- * @param {string} label @param {string[]} headings @param {Element[]} rows
+ * @param {string} label @param {(string | Element)[]} headings @param {Element[]} rows
  */
 export function table(label, headings, rows) {
-    for (const row of rows) [...row.children].forEach((cell, i) => cell.setAttribute('data-label', headings[i] ?? ''));
+    const cells = headings.map((heading) => (typeof heading === 'string' ? h('th', heading) : heading));
+    for (const row of rows) [...row.children].forEach((cell, i) => cell.setAttribute('data-label', cells[i]?.textContent ?? ''));
     return h('div.scroll', { tabindex: 0, role: 'group', 'aria-label': label },
-        h('table', h('thead', h('tr', headings.map((heading) => h('th', heading)))), h('tbody', rows)));
+        h('table', h('thead', h('tr', cells)), h('tbody', rows)));
 }
 
 /** @param {Element} field */

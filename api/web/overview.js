@@ -1,9 +1,10 @@
-// overview.js - the first page. In this order: is all well, and if not, what and since when; the key servers;
-// what the keys of each group are doing; the members that need attention, with the next step.
+// overview.js - the first page. In this order: is all well, and if not, what and since when; the branches by state; the key servers;
+// what the keys of each group are doing; the branches that need attention, with the next step; the inactive ones.
 import { clusterNow, isLost, link, look, problemOf } from './data.js';
 import { h } from './dom.js';
+import { branchLink, listLink } from './links.js';
 import { lastOf, operationView } from './operations.js';
-import { SIGN_OF, clock, count, ksctlHint, madeBy, many, mark, milliseconds, second, span, timesIn } from './words.js';
+import { SIGN_OF, STATES, clock, count, ksctlHint, madeBy, many, mark, milliseconds, second, span, stateMark, timesIn } from './words.js';
 
 /** @typedef {import('./types.js').Group} Group */
 /** @typedef {import('./types.js').Server} Server */
@@ -12,16 +13,6 @@ import { SIGN_OF, clock, count, ksctlHint, madeBy, many, mark, milliseconds, sec
 /** @typedef {import('./types.js').HealthProblem} Problem */
 
 const HOUR = 3600e3, SKEW_MS = 1000;
-
-/** @param {string} group @param {string} identity */
-export const memberLink = (group, identity) =>
-    h('a', { href: `#/members/${encodeURIComponent(group)}/${encodeURIComponent(identity)}` }, identity);
-/**
- * A link to a search.
- * @param {Record<string, string>} filter @param {string} text @param {boolean} [current]
- */
-export const membersLink = (filter, text, current) => h('a', { 'aria-current': current && 'true',
-    href: `#/members?${new URLSearchParams(Object.entries(filter).filter(([, value]) => value))}` }, text);
 
 /** known: all of it has come; what has not is no reason to call anything well. */
 function picture() {
@@ -47,13 +38,22 @@ export function headline(list) {
 }
 
 /** @param {Problem} p @param {import('./types.js').Example} example */
-const subject = (p, { identity, address, site, server }) => [p.group && identity ? memberLink(p.group, identity) : server ?? address ?? p.group, site && ` (${site})`];
+function subject(p, { identity, address, site, server }) {
+    const router = p.group || p.scope === 'member' ? identity : site && (identity ?? address); // Only a branch has a site.
+    return [router ? branchLink(router) : server ?? address ?? p.group, site && ` (${site})`];
+}
+
+/**
+ * A peer that fails to register is in the branch list only if it is a known router.
+ * @param {Problem} p @param {string} text
+ */
+const causeLink = (p, text) => (p.group || p.scope === 'member' || p.examples.some((e) => e.site) ? listLink({ group: p.group ?? '', cause: p.cause }, text) : text);
 
 /** @param {Problem} p */
 function affected(p) {
     if (p.scope === 'server' || p.scope === 'group') return h('span', p.examples.map((e) => [...subject(p, e), `: ${timesIn(e.detail)}. `]), p.remedy);
     const all = many(p.count, 'member');
-    return h('span', p.count === 1 ? subject(p, p.examples[0]) : p.group ? membersLink({ group: p.group, trouble: p.cause }, all) : all,
+    return h('span', p.count === 1 ? subject(p, p.examples[0]) : causeLink(p, all),
         p.group && ` of ${p.group}`, p.network && `, all in ${p.network}`);
 }
 
@@ -75,6 +75,18 @@ function verdict(list) {
         (health?.warnings ?? []).map((w) => h('p.quiet', { 'data-note': w.code }, `Note for group ${w.group}: ${w.text}`)));
 }
 
+/** Counts the routers by state. Each count links to those routers. */
+function branchesView() {
+    const counts = picture().health?.branches;
+    if (!counts) return null;
+    const item = (/** @type {import('./links.js').Filter} */ filter, /** @type {number} */ n, /** @type {string} */ text) => listLink(filter, `${count(n)} ${text}`);
+    return h('section', h('h2', 'Branches'), h('p.tabs.counts',
+        item({}, counts.total, 'in total'),
+        counts.attention > 0 && item({ state: 'attention', sort: 'state' }, counts.attention, counts.attention === 1 ? 'needs attention' : 'need attention'),
+        Object.keys(STATES).map((state) => counts[state] > 0 && stateMark(state, item({ state }, counts[state], state))),
+        counts.never_connected > 0 && item({ cause: 'never-connected' }, counts.never_connected, 'never connected')));
+}
+
 /** @param {Server} s @param {number} members @param {string} state the key server's verdict */
 function serverRow(s, members, state) {
     const ahead = s.clock_ahead_ms, skew = ahead === null ? '–' : milliseconds(ahead);
@@ -82,7 +94,7 @@ function serverRow(s, members, state) {
     return h('tr',
         h('th', { scope: 'row' }, h('code', s.name), s.self && h('span.quiet', ' (this server)')),
         h('td', s.self || s.connected ? [role, s.leader && ', Raft leader'] : mark('bad', 'Unreachable')),
-        h('td', mark(SIGN_OF[state], state[0].toUpperCase() + state.slice(1))),
+        h('td', stateMark(state)),
         h('td.num', ahead !== null && Math.abs(ahead) >= SKEW_MS ? mark('warn', skew) : skew),
         h('td.num', count(members)),
         h('td.num', s.link && s.connected ? `${count(s.link.rtt_ms)} ms` : '–'),
@@ -94,7 +106,7 @@ function serversView() {
     const { servers: all, groups, health } = picture();
     const state = (/** @type {string} */ id) => health?.servers.list.find((s) => s.node_id === id)?.state ?? 'unknown';
     const members = (/** @type {string} */ id) => groups.reduce((n, g) => n + (g.key_servers[id] ?? 0), 0);
-    return h('section',
+    return all.length > 0 && h('section', // A server without a cluster section has no peers to compare.
         h('h2', 'Key servers'),
         h('div.scroll', { tabindex: 0, role: 'group', 'aria-label': 'Key servers' }, h('table',
             h('thead', h('tr', h('th', 'Name'), h('th', 'Role'), h('th', 'Health'), h('th.num', 'Clock offset'), h('th.num', 'Members'),
@@ -151,7 +163,7 @@ function progress(g, now) {
         const says = [`${begun}: `, h('b', count(g.registered_again)), ` of ${count(g.members)} re-registered`];
         return h('p', { class: all && 'quiet' }, all || !late ? says : mark('warn', ...says));
     }
-    const late = membersLink({ group: g.name, trouble: 'silent' }, `${count(rekey.silent)} unresponsive`);
+    const late = listLink({ group: g.name, cause: 'silent' }, `${count(rekey.silent)} unresponsive`);
     if (rekey.done)
         return h('p.quiet', `${begun}: ${count(rekey.acked)} of ${count(rekey.members)} acknowledged`, rekey.silent > 0 && [', ', mark('warn', late)]);
     /** @type {Push | null} */
@@ -183,7 +195,7 @@ const USES = { next: 'next', 'in-use': 'in use', ending: 'expiring' };
 
 /** @param {Axis} axis @param {Group} g */
 const group = (axis, g) => h('tbody',
-    h('tr.group', h('th', { colspan: 5, scope: 'rowgroup' }, membersLink({ group: g.name }, g.name),
+    h('tr.group', h('th', { colspan: 5, scope: 'rowgroup' }, listLink({ group: g.name }, g.name),
         h('span.quiet', ` ${many(g.members, 'member')}, ${g.transform}, policy version ${g.policy_version} `),
         h('button', { 'data-ask': 'rekey', 'data-on': g.name }, `Rekey ${g.name}…`))),
     g.keys.map((k) => h('tr',
@@ -216,15 +228,16 @@ const attention = (title, list, none) => h('section',
     h('h2', title),
     list.length === 0 && h('p', none),
     list.map((p) => h('div.cause',
-        h('div', h('h3', mark(SIGN_OF[p.state], p.summary)), h('p', p.remedy.replace('ADDRESS', p.examples[0].address ?? ''))),
+        h('div', h('h3', mark(SIGN_OF[p.state], p.summary)), h('p', p.remedy.replace('ADDRESS', p.examples[0]?.address ?? ''))),
         h('ul.plain',
             p.examples.map((e) => h('li', subject(p, e), h('span.quiet', ` ${e.detail}`))),
-            p.count > p.examples.length && h('li', `${count(p.count - p.examples.length)} more`)))));
+            p.count > p.examples.length && h('li', causeLink(p, `${count(p.count - p.examples.length)} more`))))));
 
 export function overviewPage() {
-    const list = problems();
-    return [verdict(list), serversView(), groupsView(),
-        attention('Members that need attention', list.filter((p) => p.scope === 'member'), 'None. Members with a problem are listed here with a suggested fix.'),
+    const list = problems(), inactive = picture().health?.inactive ?? [];
+    return [verdict(list), h('div', branchesView(), serversView()), groupsView(),
+        attention('Branches that need attention', list.filter((p) => p.scope === 'member'), 'None. Branches with a problem are listed here with a suggested fix.'),
         attention('Failed registrations', list.filter((p) => p.scope === 'registration'), 'None in the last ten minutes.'),
-        list.some((p) => p.remedy.includes('ksctl')) && h('p.quiet.more', 'Run the ', h('code', 'ksctl'), ' commands on a key server or its Docker host.')];
+        inactive.length > 0 && attention('Inactive branches', inactive, ''),
+        [...list, ...inactive].some((p) => p.remedy.includes('ksctl')) && h('p.quiet.more', 'Run the ', h('code', 'ksctl'), ' commands on a key server or its Docker host.')];
 }

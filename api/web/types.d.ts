@@ -5,8 +5,8 @@ export interface HealthProblem {
     evidence_age_s: number; network: string | null; examples: Example[];
 }
 export interface Health {
-    state: string; servers: { list: { node_id: string; state: string }[] }; groups: { members: Record<string, number> }[]; problems: HealthProblem[];
-    warnings: { group: string; code: string; text: string }[];
+    state: string; servers: { list: { node_id: string; name: string; state: string }[] }; groups: { members: Record<string, number> }[]; problems: HealthProblem[];
+    inactive: HealthProblem[]; branches?: Record<string, number>; warnings: { group: string; code: string; text: string }[];
 }
 export interface Server {
     node_id: string; name: string; role: string; priority: number; address: string; self: boolean; primary: boolean; leader: boolean; connected: boolean;
@@ -30,18 +30,19 @@ export interface Operation {
 export interface Barred { identity: string; address: string | null; since: string; by: string }
 export interface Push { seq: number | null; members: number; answered: number; states: string }
 export interface Member {
-    identity: string; identity_type: string; endpoint: string; group: string; key_server: string; first_registered: string; last_registered: string;
+    identity: string; identity_type: string; endpoint: string; key_server: string; first_registered: string; last_registered: string;
     rekeys_sent: number; acks: number; missed: number; missed_in_row: number; sent_seq: number[]; acked_seq: number[]; registrations: number;
     protocol: 'gdoi' | 'gikev2'; ppk: boolean;
     quarantine: { since: string; reason: string } | null; version: string | null; last_failure: string | null; clock_ahead_s: number | null;
     datapath: { state: string; backend: string | null; mode: string | null; why: string | null; since: string } | null;
-    site: string; health: { state: string; cause: string | null; summary: string | null; remedy: string | null; reason: string; evidence_age_s: number };
-    attention: { trouble: string; since: string | null; detail: string } | null;
 }
 export interface Branch {
     identity: string; credential: 'enrolment' | 'psk' | 'certificate'; groups: string[]; site: string; labels: Record<string, string>;
-    status: { state: string; registered_in: string[]; provisioned: boolean };
+    status: { state: string; registered_in: string[]; provisioned: boolean; origin: 'provisioned' | 'enrolled' | 'policy'; member: string | null };
+    health: { state: string; cause: string | null; summary: string | null; remedy: string | null; reason: string; since: string | null; evidence_age_s: number | null };
+    address: string | null; backend: string | null; version: string | null; last_contact: string | null;
 }
+export interface BranchList { total: number; counts: Record<string, number>; branches: Branch[]; next: string | null }
 export interface Traffic { text: string }
 export interface Coverage {
     loses_protection: boolean; complete: boolean;
@@ -54,7 +55,6 @@ export interface Outcome {
 }
 export interface Eviction { group: string; state: string; summary: string; ends: string | null }
 export interface Kek { cipher: string; expires: string; remaining_s: number; renewal_in_s: number | null }
-export interface Found { found: number; members: Member[]; next: string | null }
 export interface Revision { revision: number; time: string; way: string; author: string; server: string; changes: string[] }
 export interface LogEvent { seq: number; time: string; facility: string; name: string; severity: number; line: string }
 export interface AuditRecord {
@@ -63,5 +63,5 @@ export interface AuditRecord {
 }
 export interface User { name: string | null; role: string; by_token: boolean }
 export interface Problem { status: number; title: string; detail?: string; revision?: number; place?: string; socket?: string }
-/** What the address names: #/members/G1/lyon-003?q=x has the path ['members', 'G1', 'lyon-003']. */
+/** What the address names: #/branch/lyon-003?q=x has the path ['branch', 'lyon-003']. */
 export interface Place { path: string[]; query: Record<string, string> }

@@ -1,7 +1,6 @@
 // words.js - all that the page says about states, reasons, numbers and times, so that it says it in one way.
 import { h } from './dom.js';
 
-/** @typedef {import('./types.js').Member} Member */
 /** @typedef {import('./dom.js').Child} Child */
 /** @typedef {'bad' | 'warn' | 'good' | 'wait' | 'none'} State */
 
@@ -71,15 +70,12 @@ export const CREDENTIALS = { enrolment: 'Enrolment token', certificate: 'Certifi
 export const labelsText = (labels) => Object.entries(labels).map((label) => label.join('=')).join(', ');
 
 /** @type {Record<string, State>} */
-export const SIGN_OF = { healthy: 'good', unknown: 'wait', degraded: 'warn', failed: 'bad' };
+export const SIGN_OF = { healthy: 'good', inactive: 'none', unknown: 'wait', degraded: 'warn', failed: 'bad' };
+/** @type {Record<string, string>} The health states, worst first. */
+export const STATES = { failed: 'Failed', degraded: 'Degraded', unknown: 'Unknown', inactive: 'Inactive', healthy: 'Healthy' };
+/** @param {string} state @param {Child} [text] */
+export const stateMark = (state, text = STATES[state]) => mark(SIGN_OF[state], text);
 
-/** @param {Member} m */
-export const status = ({ health }) => mark(SIGN_OF[health.state], health.summary ?? (health.state === 'healthy' ? 'Healthy' : 'Unknown'));
-/**
- * "10.1.13.2:848" is 10.1.13.2.
- * @param {string} endpoint
- */
-export const addressOf = (endpoint) => endpoint.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
 /**
  * Who made a revision of the policy, and how: "ksctl at 10.1.11.2 by ada". Of a file that a key server read the author says both.
  * @param {import('./types.js').Revision} r

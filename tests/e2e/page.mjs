@@ -40,18 +40,19 @@ await check('who does not answer is asked again, and then is what needs attentio
 });
 
 await check('a member is found by a part of its address', async () => {
-    await page.goto(`${url}/#/members`);
+    await page.goto(`${url}/#/branches`);
     await page.locator('tbody th a').nth(99).waitFor();
     let answer = () => {};
     const held = new Promise((go) => { answer = go; });
-    await page.route('**/v1/members?*', (route) => held.then(() => route.continue()));
+    await page.route('**/v1/branches?*', (route) => held.then(() => route.continue()));
     await page.keyboard.press('/');
     await page.keyboard.type('10.1.64.7');
-    await page.getByRole('heading', { name: 'Searching for members matching "10.1.64.7"' }).waitFor();
+    await page.getByRole('heading', { name: 'Branches matching "10.1.64.7"…' }).waitFor();
     if (await page.locator('tbody th a').count() < 100) throw new Error('the list is gone while the next one is on its way');
     answer();
+    await page.locator('.branches:not([aria-busy])').waitFor(); // The links of the previous list are reused for other members.
     await page.locator('tbody th a', { hasText: /^10\.1\.64\.7$/ }).click();
-    await page.getByRole('heading', { name: '10.1.64.7' }).waitFor();
+    await page.getByRole('heading', { name: '10.1.64.7', exact: true }).waitFor();
     await page.locator('ol.path li.good', { hasText: 'Acknowledged' }).waitFor();
     await page.screenshot({ path: `${shots}/member.png`, fullPage: true });
 });
@@ -110,20 +111,18 @@ await check('the audit tells who did it', async () => {
     await page.locator('tr', { hasText: 'PUT /v1/policy' }).first().waitFor();
     await page.screenshot({ path: `${shots}/audit.png`, fullPage: true });
 });
-await check('a member is put out, is found again as such, and let in', async () => {
-    await page.goto(`${url}/#/members/G1/10.1.14.2`);
-    await page.getByRole('button', { name: 'Remove 10.1.14.2…' }).click();
+await check('a member is removed, is found among the removed branches, and is admitted again', async () => {
+    await page.goto(`${url}/#/branch/10.1.14.2`);
+    await page.getByRole('button', { name: 'Remove 10.1.14.2' }).click();
     await page.locator('dialog input').fill('10.1.14.2');
-    await page.getByRole('button', { name: 'Remove 1 member' }).click();
-    await page.locator('dialog', { hasText: 'change that key too' }).getByRole('button', { name: 'Close' }).click();
+    await page.getByRole('button', { name: 'Remove branch' }).click();
+    await page.locator('dialog', { has: page.locator('.warn', { hasText: 'can use the shared key' }) }).getByRole('button', { name: 'Close' }).click();
     await sees('Barred from G1');
-    await page.goto(`${url}/#/members?q=10.1.14`);
-    // The previous list stays while the search runs, and its links are then reused for other members.
-    await page.locator('h1', { hasText: /^(?!Searching).* matching "10\.1\.14"/ }).waitFor();
-    await page.getByRole('group', { name: 'Barred members' }).getByRole('link', { name: '10.1.14.2' }).click();
-    await page.getByRole('button', { name: 'Admit 10.1.14.2…' }).click();
-    await page.getByRole('button', { name: 'Admit 1 member' }).click();
-    await sees('has not re-registered since it was removed');
+    await page.goto(`${url}/#/branches/removed`);
+    await page.getByRole('link', { name: '10.1.14.2' }).click();
+    await page.getByRole('button', { name: 'Admit to G1…' }).click();
+    await page.getByRole('button', { name: 'Admit', exact: true }).click();
+    await page.getByText('Barred from G1').waitFor({ state: 'hidden' });
 });
 await check('from elsewhere one signs in, and a viewer may look alone', async () => {
     const context = await browser.newContext({ ignoreHTTPSErrors: true });

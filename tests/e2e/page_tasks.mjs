@@ -2,17 +2,17 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { browser, check, faults, page, sees, shots } from './browser.mjs';
+import { assertFitsWidth, browser, check, faults, page, sees, shoot } from './browser.mjs';
 
 const url = 'https://10.1.11.2:8443', branch = '10.1.15.2', site = 'Leeds <b>& Co', acl = '/v1/policy/groups/G1/acl';
 const conf = `${process.env.NETLAB_DIR}/gm3.conf`, onBranch = ['netns', 'exec', process.argv[2], `${process.env.NETLAB_BIN}/gm-agent`, '-c', conf];
 const press = (name) => page.getByRole('button', { name, exact: true }).click();
 const open = (name) => page.getByRole('link', { name, exact: true }).click();
 const field = (name) => page.getByLabel(name, { exact: true });
-const shoot = (name) => page.screenshot({ path: `${shots}/${name}.png`, fullPage: true });
 const colleague = (path, method = 'GET', body = undefined) =>
     fetch(`http://127.0.0.1:8480${path}`, { method, headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) });
 const read = async (path) => (await colleague(path)).json();
+const provisioned = async () => (await read('/v1/branches?limit=1000')).branches.filter((b) => b.status.provisioned);
 const dialog = page.locator('dialog'), difference = (kind, within = page.locator('main')) => within.locator(`[data-coverage=${kind}]`);
 const entries = async () => (await (await colleague(acl)).json()).entries;
 
@@ -41,15 +41,6 @@ async function previewCsv(text, ...options) {
     await field('CSV file').setInputFiles({ name: 'sites.csv', mimeType: 'text/csv', buffer: Buffer.from(text) });
     for (const option of options) await page.getByLabel(option).check();
     await press('Preview');
-}
-/** Fails if reaching a control or reading the dialog would require scrolling sideways. */
-async function assertFitsWidth(name) {
-    const outside = await page.evaluate(() => [...document.querySelectorAll('html, dialog[open], .cards .scroll, button, input, select')].filter((element) => {
-        const { left, right } = element.getBoundingClientRect();
-        return left < 0 || right > innerWidth || !element.matches('input') && element.scrollWidth > element.clientWidth + 1;
-    }).map((element) => element.outerHTML.slice(0, 80)));
-    await shoot(name);
-    assert.deepEqual(outside, []);
 }
 async function colleagueAddsGroup() {
     const { groups: [first] } = await read('/v1/policy/groups/G1');
@@ -223,20 +214,19 @@ await check('a crypto officer adds a branch, and copies the command with and wit
     await press('Close');
 });
 await check('search finds a branch that has never registered', async () => {
-    await field('Find a member or branch').fill('leeds');
-    await page.getByRole('group', { name: 'Branches that are not registered' }).locator('tr', { hasText: /Leeds <b>& Co.*Not enrolled/ }).waitFor();
+    await field('Find a branch').fill('leeds');
+    await page.locator('tbody tr:only-child', { hasText: /Leeds <b>& Co.*Inactive.*not enrolled/ }).waitFor();
     await shoot('search');
-    await open('Branches');
 });
 await check('the copied command enrols the branch', async () => {
     assert.match(command, /^gm-agent enrol .* --start$/);
     execFileSync('ip', [...onBranch, ...command.split(' ').slice(1, -1)]); // --start would use the service manager of the test host.
     writeFileSync(conf, readFileSync(conf, 'utf8').replaceAll(/\/run\/quorate|\/var\/lib\/quorate-gm/g, process.env.NETLAB_DIR));
     agent = spawn('ip', onBranch, { stdio: 'ignore' });
-    await page.locator('tr', { hasText: site }).getByText('Registered', { exact: true }).waitFor();
+    await page.locator('tbody tr:only-child', { hasText: /Leeds.*Healthy/ }).waitFor();
     await shoot('branches');
-    await field('Find a member or branch').fill('leeds');
-    await page.locator('tbody tr:only-child', { hasText: /Leeds.*Healthy.*encrypt/ }).waitFor();
+    await field('Find a branch').press('Enter');
+    await page.locator('dd', { hasText: /^encrypt$/ }).waitFor();
 });
 await check('editing a branch keeps its registration, and does not overwrite the edit of a colleague', async () => {
     const path = `/v1/branches/${branch}`;
@@ -288,9 +278,10 @@ await check('the branch is removed', async () => {
     await press('Remove branch');
     await sees('Access is expected to end by');
     await press('Close');
+    await field('Find a branch').fill(branch);
     await sees('No branches found');
     await page.getByRole('link', { name: 'Removed' }).click();
-    await page.locator('tbody tr:only-child', { hasText: branch }).waitFor();
+    await page.getByRole('group', { name: 'Removed branches' }).getByRole('link', { name: branch }).waitFor();
     assert.equal((await colleague(`/v1/groups/G1/members/${branch}`)).status, 404);
 });
 agent?.kill();
@@ -305,7 +296,7 @@ await check('a faulty CSV file is reported by row, and a preview imports nothing
     await previewCsv(csv, 'Issue enrolment commands');
     for (const text of ['4 rows: 3 to add, 0 unchanged, 1 skipped', 'Column 3 is skipped', 'Köln; "Süd"']) await sees(text);
     await assertFitsWidth('phone-import');
-    assert.deepEqual((await read('/v1/branches')).branches, []);
+    assert.deepEqual(await provisioned(), []);
 });
 await page.setViewportSize({ width: 1280, height: 600 });
 await check('the import issues its commands as a file, and does not readmit a removed branch', async () => {
@@ -322,7 +313,7 @@ await check('the import issues its commands as a file, and does not readmit a re
         '\ufeffidentity,group,site,command\r\n10.1.15.7,"G1","\'=1+1","COMMAND"\r\n10.1.15.8,"G1","Köln;\' ""Süd""","COMMAND"\r\n');
     await shoot('imported');
     await press('Close');
-    assert.deepEqual((await read('/v1/branches')).branches.map((b) => [b.identity, b.site, b.credential]),
+    assert.deepEqual((await provisioned()).map((b) => [b.identity, b.site, b.credential]),
         [['10.1.15.7', '=1+1', 'enrolment'], ['10.1.15.8', 'Köln; "Süd"', 'enrolment'], ['shop7.example.net', 'York', 'certificate']]);
 });
 await check('a removal during an import stands', async () => {

@@ -1,0 +1,28 @@
+// links.js - the URLs of the branch list and of one branch, and the redirects from their former URLs.
+import { h } from './dom.js';
+
+/** @typedef {import('./dom.js').Child} Child */
+/** @typedef {Record<string, string | undefined>} Filter The parameters of GET /v1/branches. Empty ones are left out. */
+
+/** @param {Filter} filter */
+export const queryOf = (filter) => new URLSearchParams(Object.entries(filter).flatMap(([name, value]) => (value ? [[name, value]] : [])));
+
+/** @param {Filter} filter */
+export const listUrl = (filter) => `#/branches?${queryOf(filter)}`.replace(/\?$/, '');
+/** @param {Filter} filter @param {Child} text @param {boolean} [current] */
+export const listLink = (filter, text, current) => h('a', { 'aria-current': current && 'true', href: listUrl(filter) }, text);
+
+/** @param {string} name Any name that the API prints for the router. */
+const branchUrl = (name) => `#/branch/${encodeURIComponent(name)}`;
+/** @param {string} name */
+export const branchLink = (name) => h('a', { href: branchUrl(name) }, name);
+
+/**
+ * Returns the current URL for one that release 0.4.0 used, or null.
+ * @param {import('./types.js').Place} place
+ */
+export function redirectOf({ path: [page, , identity], query: { q, group, trouble, match, cursor } }) {
+    if (page === 'branches' && match !== undefined) return listUrl({ q: match, cursor });
+    if (page !== 'members') return null;
+    return identity ? branchUrl(identity) : listUrl({ q, group, ...trouble === 'any' ? { state: 'attention' } : { cause: trouble } });
+}
