@@ -110,11 +110,11 @@ change_spi() { modify ip daddr 192.168.15.10 ip protocol esp @th,0,32 set 4660 &
 close_firewall() { netlab_in gm4 nft 'add table inet fw; add chain inet fw transit { type filter hook forward priority 0; policy drop; }' && restart; }
 lose_large_packets() { drop ip saddr 192.168.13.0/24 ip length gt 1200 && with_datapath 'probe = [ "192.168.14.10" ];'; }
 rejoin() { netlab_stop "gm$n" && rm "gm$n.log" && restart "$1" && netlab_wait 30 grep -q GM_REGS_COMPL "gm$n.log"; }
-# One lost rekey is no fault. The second is sent once the member has noticed the first.
+# One lost rekey is no fault. The second is sent once the member has recovered from the first.
 rekey_twice() { # GROUP MEMBER
-    local noticed
-    noticed=$(e2e_log_count "gm$2" GM_BEHIND)
-    netlab_wait 20 netlab_ksctl 1 rekey "$1" && netlab_wait 30 e2e_log_at_least "gm$2" GM_BEHIND $((noticed + 1)) && netlab_wait 30 netlab_ksctl 1 rekey "$1"
+    local registrations
+    registrations=$(e2e_log_count "gm$2" GM_REGS_COMPL)
+    netlab_wait 20 netlab_ksctl 1 rekey "$1" && netlab_wait 30 e2e_log_at_least "gm$2" GM_REGS_COMPL $((registrations + 1)) && netlab_wait 30 netlab_ksctl 1 rekey "$1"
 }
 without_multicast_route() { rejoin s/3333/5555/ && rekey_twice G3 "$n"; }
 register_until_rejected() { grep -q KS_GM_NO_ROOM ksd1.log || { netlab_registered 8 && netlab_in gm8 "$NETLAB_BIN/gm-agent" -c gm8.conf clear crypto gdoi; false; }; }
