@@ -128,7 +128,7 @@ static bool judge(const struct enrol_job *job, const char *unit, const char *soc
         fprintf(stderr, "gm-agent: not registered after %u s; the agent keeps trying\n", job->timeout_s);
     else if (!works)
         fputs("gm-agent: the branch is registered, but a check failed\n", stderr);
-    else if (step_fails || state == AGENT_DEGRADED)
+    else if (step_fails || state >= AGENT_UNKNOWN)
         printf("The branch is registered and %s; see the findings above.\n", agent_state_name(state));
     else
         puts("The branch is registered, and no check failed.");

@@ -199,8 +199,12 @@ static void find_on_host(struct gm_loop *loop, struct status_view *status, struc
     host_conditions(&facts, out);
     find_lasting_errors(loop, out);
     const struct condition_list *standing = &health->watch.standing;
+    /* During a rollout, replies may come in cleartext. Probes are sent less often than traffic is sampled. */
+    const bool expects_esp = gm_keys_mode(&loop->agent.keys) == GROUP_MODE_ENCRYPT &&
+                             !(status->probe != NULL && facts.receives_esp);
     for (size_t i = 0; i < standing->count; i++)
-        condition_add(out, standing->items[i].id, "%s", standing->items[i].reason);
+        if (expects_esp || standing->items[i].id != COND_ONE_WAY)
+            condition_add(out, standing->items[i].id, "%s", standing->items[i].reason);
 }
 
 void loop_health_conditions(struct gm_loop *loop, struct status_view *status, struct condition_list *out)

@@ -100,7 +100,7 @@ static int ask(const char *socket_path, const char *config_path, const char *com
     } else {
         int code = find_socket(config_path, path);
         if (code != EXIT_FINE)
-            return is_status ? STATUS_EXIT_NO_ANSWER : code;
+            return is_status ? STATUS_EXIT_UNKNOWN : code;
     }
     if (is_status)
         return status_command_run(path, command);

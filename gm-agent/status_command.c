@@ -22,8 +22,8 @@ int status_command_run(const char *socket_path, const char *request)
     else
         fprintf(stderr, "gm-agent: %s: %s\n", socket_path, why);
     free(answer);
-    if (!known)
-        return STATUS_EXIT_NO_ANSWER;
+    if (!known || state == AGENT_UNKNOWN)
+        return STATUS_EXIT_UNKNOWN;
     if (state == AGENT_FAILED)
         return STATUS_EXIT_FAILED;
     return state == AGENT_DEGRADED ? STATUS_EXIT_DEGRADED : EXIT_SUCCESS;

@@ -2,7 +2,7 @@
 #ifndef GM_AGENT_STATUS_COMMAND_H
 #define GM_AGENT_STATUS_COMMAND_H
 
-enum { STATUS_EXIT_DEGRADED = 1, STATUS_EXIT_FAILED = 2, STATUS_EXIT_NO_ANSWER = 3 };
+enum { STATUS_EXIT_DEGRADED = 1, STATUS_EXIT_FAILED = 2, STATUS_EXIT_UNKNOWN = 3 };
 
 /* Sends the request, prints the answer and returns the exit status. */
 int status_command_run(const char *socket_path, const char *request);

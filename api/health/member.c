@@ -17,6 +17,7 @@ static const enum health_cause problem_causes[REPORT_PROBLEM_COUNT] = {
     [REPORT_PROBLEM_UNPROTECTED] = CAUSE_UNPROTECTED,
     [REPORT_PROBLEM_KEYS] = CAUSE_OUTDATED_KEYS,
     [REPORT_PROBLEM_REPLACED] = CAUSE_REPLACED,
+    [REPORT_PROBLEM_NO_REPLIES] = CAUSE_NO_REPLIES,
 };
 
 struct health_terms health_terms_of(const struct health *health, const struct group_record *group,

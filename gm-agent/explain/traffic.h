@@ -1,8 +1,8 @@
 /* traffic.h - the conditions that the data path's counters reveal. Pure.
  *
- * Anybody can send packets that the member rejects, and traffic without replies may be intended. Neither is a
- * fault by itself. Packets that the router drops on their way out are, and so is the combination: the member
- * sends ESP, and rejects everything that comes back. */
+ * Anybody can send packets that the member rejects, so they alone are no fault. Traffic without any replies may be
+ * intended, so it leaves the state unknown. Packets that the router drops on their way out are a fault, and so is
+ * the combination: the member sends ESP, and rejects everything that comes back. */
 #ifndef GM_AGENT_EXPLAIN_TRAFFIC_H
 #define GM_AGENT_EXPLAIN_TRAFFIC_H
 

@@ -56,6 +56,6 @@ enum agent_state condition_state(const struct condition_list *list)
 
 const char *agent_state_name(enum agent_state state)
 {
-    static const char *const names[] = {"healthy", "inactive", "degraded", "failed"};
+    static const char *const names[] = {"healthy", "inactive", "unknown", "degraded", "failed"};
     return names[state];
 }

@@ -11,7 +11,7 @@ enum {
     CONDITION_TEXT_MAX = 320, /* bytes with NUL */
 };
 
-enum agent_state { AGENT_HEALTHY, AGENT_INACTIVE, AGENT_DEGRADED, AGENT_FAILED };
+enum agent_state { AGENT_HEALTHY, AGENT_INACTIVE, AGENT_UNKNOWN, AGENT_DEGRADED, AGENT_FAILED };
 
 enum explain_step_id {
     STEP_MACHINE,

@@ -53,6 +53,7 @@ enum report_problem {
     REPORT_PROBLEM_UNPROTECTED, /* The ACL protects none of its traffic. */
     REPORT_PROBLEM_KEYS,        /* Its keys are out of date, and it fails to register. */
     REPORT_PROBLEM_REPLACED,    /* It refuses this cluster, which a restore or recovery has replaced. */
+    REPORT_PROBLEM_NO_REPLIES,  /* It keeps sending ESP and receives none, which may be intended. */
     REPORT_PROBLEM_COUNT
 };
 

@@ -57,11 +57,11 @@ check "a firewall that drops protected traffic fails" both_say 2 2 router-blocks
 netlab_in gm2 nft delete table inet fw
 check "a protected network behind the LAN is enough" is_healthy 3
 check "the repaired firewall is noticed" is_healthy 2
-check "a ping to a dead host is noted" netlab_wait 30 lists '^note .*none received'
-check "but neither it nor an unprotected second network is a fault" is_healthy 1
+check "a site that only pings a dead host is unknown" both_say 1 3 no-replies no-replies
+netlab_stop ping
+check "an unprotected second network is no fault" is_healthy 1
 check "the protected network is listed" lists '^Encrypted: +192.168.13.0/24'
 check "and so is the other" lists '^Not encrypted: +10.30.0.0/16'
-netlab_stop ping
 
 require "a backup is taken" netlab_ksctl 1 cluster backup "$PWD/backup"
 netlab_stop ksd1

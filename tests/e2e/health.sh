@@ -36,7 +36,7 @@ member_failures='
 1  cleartext        receive-only         with_datapath direction="receive-only";
 2  traffic-blocked  in.cleartext         ping_from 2 1
 3  unprotected      local.deny           with_datapath deny=({src="192.168.0.0/16";dst="192.168.0.0/16";});
-4  traffic-blocked  no.ESP.is.received   block_esp
+4  no-replies       none.received        block_esp
 5  traffic-blocked  integrity            corrupt_esp
 7  policy           anti-replay          restart s/3333/4444/;s/"user"/"xfrm"/
 8  traffic-blocked  WAN                  netlab_in gm8 ip link delete wan0
@@ -51,6 +51,7 @@ more_member_failures='
 37 unauthorized     member.list          with_foreign_certificate
 3  traffic-blocked  unknown.SPI          change_spi
 4  traffic-blocked  drop                 close_firewall
+5  traffic-blocked  no.ESP.is.received   block_probes
 7  traffic-blocked  without.encryption   netlab_start ping7 gm7 ping -q -i 0.3 -I 192.168.19.1 -I wan0 192.168.14.10
 8  no-capacity      sender.IDs           exhaust_sender_ids
 1  traffic          black.hole           lose_large_packets
@@ -102,7 +103,8 @@ with_certificate() {
     "${@:2}"
 }
 lose_large_replies() { drop ip daddr "$(address_of "$n")" ip length gt 400 && restart; }
-block_esp() { drop ip saddr 192.168.16.0/24 ip protocol esp && with_datapath 'probe = [ "192.168.18.10" ];'; }
+block_esp() { drop ip saddr 192.168.16.0/24 ip protocol esp && ping_from 4 6; }
+block_probes() { drop ip saddr 192.168.17.0/24 ip protocol esp && with_datapath 'probe = [ "192.168.18.10" ];'; }
 corrupt_esp() { modify ip daddr 192.168.17.10 ip protocol esp @th,256,32 set 1 && ping_from 5 6; }
 with_rsa_certificate() { key_type=rsa:2048 with_certificate ca restart; }
 with_foreign_certificate() { with_certificate ca issue ca "gm$n" 10.1.64.99 && restart; }

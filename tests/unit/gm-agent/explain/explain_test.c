@@ -382,7 +382,7 @@ static void packets_from_outside_and_one_way_traffic_are_no_fault_by_themselves(
             now[ids[i]] = (struct datapath_counter){set >> i & 1, .last_src = from_peer ? peer : stranger,
                                                     .last_dst = peer};
         const bool only_bad_replies = from_peer && (set & 3) == 1 && (set & 0x3c) != 0;
-        is(w, only_bad_replies ? AGENT_FAILED : AGENT_HEALTHY);
+        is(w, only_bad_replies ? AGENT_FAILED : (set & 3) == 1 ? AGENT_UNKNOWN : AGENT_HEALTHY);
     }
     world_close(w);
 }
