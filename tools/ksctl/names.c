@@ -159,8 +159,10 @@ static const char *name_for(enum use use, const json_t *router, const char *type
         return text_at(router, "status.member");
     if (use == USE_ADDRESS && !is_address(identity) && is_there(router, "address"))
         return text_at(router, "address");
-    /* A bar is lifted by the name that set it, and the server itself knows the names in a certificate. */
-    const bool is_known = is_address(typed) ? strcmp(typed, text_at(router, "status.member")) == 0
+    /* A bar is lifted by the name that set it, and the server itself knows the names in a certificate and
+     * the address of a pre-shared key. */
+    const bool has_key = strcmp(text_at(router, "credential"), "certificate") != 0;
+    const bool is_known = is_address(typed) ? has_key || strcmp(typed, text_at(router, "status.member")) == 0
                                             : strcasecmp(typed, text_at(router, "site")) != 0;
     if (use == USE_BAR && is_known)
         return typed;
