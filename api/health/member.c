@@ -193,7 +193,7 @@ void health_judge_member(struct health *health, const struct health_terms *terms
      * committed even if its last reply is lost or refused. What a member has reported says nothing once it is overdue. */
     if (attempt != NULL && attempt->evidence_ms > heard_ms &&
         (attempt->evidence_ms > member->last_ms || attempt->cause == CAUSE_REPLY_LOST ||
-         attempt->cause == CAUSE_REPLACED))
+         attempt->cause == CAUSE_REPLACED || (attempt->cause == CAUSE_NO_CAPACITY && heard_ms != 0)))
         *out = *attempt;
     else if (overdue_s != 0 && !find_missing_keys(terms, evidence, heard_ms, out))
         judge_overdue(health, overdue_s, out);

@@ -67,6 +67,14 @@ static void on_liveness_hint(struct agent *agent, const struct addr *from)
     gm_ike_limit_timeout(&agent->ike);
 }
 
+static void on_offer(struct agent *agent, struct gm_outcome offer)
+{
+    const struct gm_outcome outcome = gm_round_on_offer(agent, offer);
+    if (outcome.err == E_AGAIN && agent->phase == GM_REGISTERING && agent->config->gikev2)
+        gm_reporter_on_unusable_offer(agent, outcome.why);
+    gm_round_on_outcome(agent, outcome);
+}
+
 static void on_outcome(struct agent *agent, const struct agent_event *event, struct gm_outcome outcome)
 {
     if (outcome.kind == GM_OUTCOME_REKEY)
@@ -81,6 +89,8 @@ static void on_outcome(struct agent *agent, const struct agent_event *event, str
         on_session_end(agent, &outcome, GM_REASON_SESSION_DELETED);
     else if (outcome.kind == GM_OUTCOME_SESSION_FAILED)
         on_session_end(agent, &outcome, GM_REASON_SESSION_FAILED);
+    else if (outcome.kind == GM_OUTCOME_OFFER)
+        on_offer(agent, outcome);
     else if (outcome.kind != GM_OUTCOME_NONE)
         gm_round_on_outcome(agent, outcome);
 }

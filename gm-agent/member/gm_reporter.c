@@ -48,12 +48,11 @@ static void describe_problem(struct agent *agent, struct member_report *report)
     agent->health.reported = worst.id;
 }
 
-static void send_report(struct agent *agent)
+static struct member_report make_report(struct agent *agent)
 {
     static const char *const backends[] = {
         [GM_BACKEND_USER] = "user", [GM_BACKEND_NONE] = "none", [GM_BACKEND_XFRM] = "xfrm"};
-    struct gm_reports *reports = &agent->reports;
-    const uint64_t wait_ms = MAX(agent->ike.rto_ms, GM_REPORT_WAIT_MS);
+    const struct gm_reports *reports = &agent->reports;
     const uint64_t lead_us = gm_time_lead_us(&agent->time);
     struct member_report report = {.number = gm_env_random_id(&agent->env),
                                    .group = agent->config->group,
@@ -68,15 +67,39 @@ static void send_report(struct agent *agent)
     describe_problem(agent, &report);
     snprintf(report.backend, sizeof(report.backend), "%s", backends[agent->config->datapath.backend]);
     snprintf(report.failure, sizeof(report.failure), "%s", agent->stats.failure);
+    return report;
+}
+
+static void transmit(struct agent *agent, const struct member_report *report)
+{
     uint8_t body[REPORT_LEN_MAX];
     struct writer w = writer_over(body, sizeof(body));
-    member_report_encode(&w, &report);
+    member_report_encode(&w, report);
     if (writer_end(&w) == E_OK)
         agent->ike.protocol->notify(&agent->ike, GM_NOTICE_REPORT, writer_bytes(&w));
+}
+
+static void send_report(struct agent *agent)
+{
+    struct gm_reports *reports = &agent->reports;
+    const uint64_t wait_ms = MAX(agent->ike.rto_ms, GM_REPORT_WAIT_MS);
+    const struct member_report report = make_report(agent);
+    transmit(agent, &report);
     reports->awaited = report.number;
     reports->status_changed = false;
     reports->sent_ms = agent->env.now_ms;
     reports->due_ms = reports->sent_ms + (wait_ms << reports->tries++);
+}
+
+void gm_reporter_on_unusable_offer(struct agent *agent, const char *why)
+{
+    struct member_report report = make_report(agent);
+    /* A server that may be outdated must draw no conclusions about the group's keys. */
+    report.seq = report.lacks_spi = 0;
+    report.keys = (struct key_status){0};
+    report.time = (struct report_time){0};
+    snprintf(report.why, sizeof(report.why), "%.*s", (int)sizeof(report.why) - 1, why);
+    transmit(agent, &report);
 }
 
 /* The IKE SA has ended, or its server has lost it or is unreachable. Reports resume with a new one. */

@@ -17,6 +17,9 @@ void gm_reporter_on_timer(struct agent *agent);
 /* Requests a report if the worst condition has differed from the reported one for AGENT_SETTLE_MS. */
 void gm_reporter_watch_conditions(struct agent *agent);
 void gm_reporter_on_host_condition(struct agent *agent, const struct held_condition *condition);
+/* The server has recorded a G-IKEv2 registration that the member cannot use. Reports that under the attempt's IKE SA,
+ * which is about to be closed, so no answer is awaited. */
+void gm_reporter_on_unusable_offer(struct agent *agent, const char *why);
 void gm_reporter_on_answer(struct agent *agent, struct bytes data);
 /* spi identifies the unknown TEK, or is 0. why describes for the log what was received. */
 void gm_reporter_on_unknown_key(struct agent *agent, uint32_t spi, const char *why);

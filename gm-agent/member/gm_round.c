@@ -248,12 +248,15 @@ static void drop_withdrawn_teks(struct agent *agent, struct bytes data)
         gm_keys_keep_valid(&agent->keys, &valid);
 }
 
+struct gm_outcome gm_round_on_offer(struct agent *agent, struct gm_outcome offer)
+{
+    if (offer.incomplete != NULL && !gm_keys_supply_sids(&agent->keys, offer.incomplete))
+        return refusal(E_AGAIN, STUCK_REFUSED, "no sender ID", "the group's IDs are being replaced", "");
+    return accept_offer(agent, offer.policy, offer.seq);
+}
+
 void gm_round_on_outcome(struct agent *agent, struct gm_outcome outcome)
 {
-    if (outcome.incomplete != NULL && !gm_keys_supply_sids(&agent->keys, outcome.incomplete))
-        outcome = refusal(E_AGAIN, STUCK_REFUSED, "no sender ID", "the group's IDs are being replaced", "");
-    if (outcome.kind == GM_OUTCOME_OFFER)
-        outcome = accept_offer(agent, outcome.policy, outcome.seq);
     if (outcome.kind == GM_OUTCOME_REPLACED)
         outcome = (struct gm_outcome){GM_OUTCOME_FAILED, .err = E_STALE, .stuck = STUCK_REPLACED,
                                       .why = "its cluster was replaced by a restore or recovery"};

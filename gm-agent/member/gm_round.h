@@ -11,6 +11,9 @@ void gm_round_register(struct agent *agent);
 void gm_round_connect(struct agent *agent, uint32_t excluded_servers);
 /* Handles an outcome that ends an attempt. */
 void gm_round_on_outcome(struct agent *agent, struct gm_outcome outcome);
+/* Completes the registration, or returns an outcome for gm_round_on_outcome. Its error is E_AGAIN if the offer is
+ * outdated or lacks sender IDs. */
+struct gm_outcome gm_round_on_offer(struct agent *agent, struct gm_outcome offer);
 /* Ends the round, if there is one, without counting a failure against its server. */
 void gm_round_end(struct agent *agent);
 /* Ends the round in the same way, and arranges for it to be repeated later. */

@@ -104,7 +104,8 @@ void attempts_fail(struct attempts *attempts, const struct addr *peer, const cha
     if (has_succeeded(attempt))
         attempt->failures = 0;
     count_failure(attempts, attempt, kind, now_ms);
-    if (kind == OBSERVED_REPLACED) /* It is deliberate, and in G-IKEv2 each one follows a registration. */
+    /* These are deliberate, and the next attempt may go to another server or follow a registration. */
+    if (kind == OBSERVED_REPLACED || kind == OBSERVED_NO_CAPACITY)
         attempt->failures = FAILURES_MIN;
     va_start(arguments, format);
     vsnprintf(attempt->text, sizeof(attempt->text), format, arguments);
@@ -141,8 +142,8 @@ void attempts_step(struct attempts *attempts, const struct addr *peer, enum atte
     case ATTEMPT_RETRANSMITTED:
         attempt->retransmissions += attempt->retransmissions < FAILURES_MIN;
         break;
-    case ATTEMPT_DEFERRED:
-        attempt->authenticated = false;
+    case ATTEMPT_DEFERRED: /* A rekey can overtake a registration after its commit. */
+        attempt->authenticated = attempt->registered = false;
         break;
     case ATTEMPT_REGISTERED:
         attempt->authenticated = attempt->registered = true;

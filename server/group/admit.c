@@ -176,6 +176,12 @@ static const char *no_room_text(const struct core *core, const struct ks_group *
 
 static enum admit_result classify_failure(const struct admission *a, err_t err)
 {
+    const struct ks_group *group = ks_state_group(core_state(a->core), a->group_id);
+    /* Unlike a race with a rekey, this lasts until the group has a new key, so health must show it. */
+    if (err == E_STALE && group != NULL && sender_ids_are_lost(group))
+        registration_failed(a->core, REGISTRATION, "REG_NO_ROOM", &a->peer.endpoint.addr,
+                            group->record.config.name,
+                            "it gets no sender ID until the IDs are replaced after a reboot or restore");
     if (err != E_CANCELED && err != E_NO_QUORUM && err != E_NO_MEMORY)
         return ADMIT_STALE;
     trail(REGISTRATION, ERROR, "REG_NOT_COMMITTED", &a->peer.endpoint.addr, NULL, "%s", err_text(err));
