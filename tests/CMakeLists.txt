@@ -316,6 +316,13 @@ if(NOT QUORATE_FUZZ)
     add_test(NAME sim_product_one_cluster_late_wan COMMAND sim_fast --one-cluster --only late_wan --seeds 1..60)
     add_test(NAME sim_product_one_cluster_second_hint COMMAND sim_fast --one-cluster --seed 2386)
 
+    # "Healthy means protected" is checked in all of the above. These scenarios reach the states that they rarely do.
+    foreach(scenario blocked_reset dead_router retired_router)
+        add_test(NAME sim_product_revocation_${scenario} COMMAND sim_fast --revocation --only ${scenario} --seeds 1..12)
+    endforeach()
+    add_test(NAME sim_product_one_cluster_drill COMMAND sim_fast --one-cluster --only drill --seeds 1..6)
+    add_test(NAME sim_product_one_cluster_outdated_offer COMMAND sim_fast --one-cluster --seed 600)
+
     # G-IKEv2 members, alone and together with GDOI members.
     add_test(NAME sim_product_gikev2 COMMAND sim_fast --gikev2 --seeds 1..16)
     foreach(first RANGE 1 2000 100)

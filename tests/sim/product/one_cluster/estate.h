@@ -4,6 +4,7 @@
 #define TESTS_SIM_PRODUCT_ONE_CLUSTER_ESTATE_H
 
 #include "tests/sim/product/one_cluster/one_cluster.h"
+#include "tests/sim/product/promise/health.h"
 
 /* The times within which the product must act. */
 enum {
@@ -28,10 +29,11 @@ enum {
     WHY_MAX = 160,
 };
 
-enum { NEEDS_PEERS = 1, NEEDS_NAMES = 2, NEEDS_REPLAY = 4, NEEDS_GCM = 8 };
+enum { NEEDS_PEERS = 1, NEEDS_NAMES = 2, NEEDS_REPLAY = 4, NEEDS_GCM = 8, NEEDS_REPORTS = 16 };
 
 struct known_cluster {
     unsigned predecessors;
+    unsigned members; /* the branches whose registration is part of its history */
     bool rehearsal;
     bool was_isolated;       /* The rehearsal started where it could not reach production. */
     bool forked;             /* A majority has lost committed entries that another server still has. */
@@ -85,6 +87,7 @@ struct branch {
 struct backup_copy {
     int cluster;
     struct bytes file;
+    unsigned members;
 };
 
 struct estate {
@@ -92,6 +95,7 @@ struct estate {
     const char *scenario;
     struct known_cluster *clusters[CLUSTERS_MAX];
     int cluster_count, current;
+    int judged; /* the cluster whose health was compared last */
     struct machine machines[SIM_SERVER_MAX];
     int listed; /* Members list the machines below this one. */
     struct branch branches[SIM_MEMBER_MAX];
@@ -209,6 +213,7 @@ void keys_registered(struct branch *branch, int cluster);
 void keys_lose_power(const struct branch *b);
 void keys_installed(struct branch *branch, const struct datapath_state *state);
 bool keys_all_talk(const struct estate *estate, unsigned branches, char why[WHY_MAX]);
+unsigned keys_untimely(const struct branch *to); /* the branches whose packets are outside its window */
 void keys_look(struct estate *estate);
 void expect_talk(struct estate *estate, const char *when);
 
@@ -222,6 +227,7 @@ void harm_check_traffic(struct estate *estate);
 /* ---- oracle_servers.c ---- */
 void servers_note_facts(struct estate *estate); /* Call it when a fault ends: the next may follow at once. */
 void servers_look(struct estate *estate);
+void servers_compare_health(struct estate *estate);
 void expect_healthy(struct estate *estate);
 void expect_honest_backup(struct estate *estate, int machine);
 void expect_retired(struct estate *estate); /* Removed and outvoted servers serve nobody. */

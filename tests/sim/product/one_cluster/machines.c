@@ -234,7 +234,7 @@ struct backup_copy request_backup(struct estate *e, int cluster)
         int machine = draw_one(e, machines_of(e, cluster));
         const struct rest_call *call = request(e, machine, "POST", "/v1/cluster/backup", NULL);
         if (succeeded(call))
-            return (struct backup_copy){cluster, {call->file, call->file_len}};
+            return (struct backup_copy){cluster, {call->file, call->file_len}, e->clusters[cluster]->members};
         EXPECT(e, "backup", tries < TRIES, "server %d answers %u", machine, call->status);
         run_during(e, LOOK_MS);
     }

@@ -5,7 +5,8 @@
  *   oracle_log.c      no two servers of a cluster commit different logs, and the cluster commits when it must
  *   oracle_keys.c     members talk, never return to a predecessor, and reopen no replay window and no nonce
  *   oracle_harm.c     no traffic is lost and the group is not reset without a cause
- *   oracle_servers.c  health agrees with the facts, and removed or replaced servers stop acting
+ *   oracle_servers.c  health agrees with the facts (also through promise/health.c), and removed or replaced
+ *                     servers stop acting
  *
  * The rest drives the product:
  *
@@ -13,7 +14,7 @@
  *   machines.c    what happens to key servers, and what an operator does with them
  *   branches.c    the members
  *   membership.c  concurrent membership commands, removed servers, and outages
- *   succession.c  restores, recoveries and rehearsals
+ *   succession.c  restores, recoveries, rehearsals and failover drills
  *   clones.c      copies of a server
  *   reboots.c     rolling reboots, power cuts, and starts from disk snapshots
  *   replacement.c the replacement of all servers

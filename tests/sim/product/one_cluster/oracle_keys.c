@@ -185,6 +185,17 @@ bool keys_all_talk(const struct estate *e, unsigned branches, char why[WHY_MAX])
     return true;
 }
 
+unsigned keys_untimely(const struct branch *to)
+{
+    unsigned set = 0;
+    EACH (i, branches_all(to->estate)) {
+        const struct branch *from = &to->estate->branches[i];
+        if (from->sends != NULL && accepts(to, from->sends) && !is_in_window(to, next_packet(from)))
+            set |= 1U << i;
+    }
+    return set;
+}
+
 /* The data path reports packets with an unknown SPI, and those that are outside the replay window. */
 static void report_drops(struct estate *e, struct branch *to)
 {

@@ -16,7 +16,6 @@ void log_applied(struct sim_server *s, const struct command *command, const stru
     struct machine *m = machine_of(s);
     uint64_t index = s->cluster->applied_index + 1;
     uint64_t hash = sim_hash(&command->time_ms, sizeof(command->time_ms), command->type);
-    (void)result;
     keys_note_state(e, s);
     if (m->applied_index == index)
         return;
@@ -27,6 +26,8 @@ void log_applied(struct sim_server *s, const struct command *command, const stru
     EXPECT(e, "one log", *seen == 0 || *seen == hash || e->clusters[m->cluster]->forked,
            "server %d commits %s at index %llu, where another server has committed something else", s->index,
            command_name(command->type), (unsigned long long)index);
+    if (*seen == 0 && m->cluster == e->current)
+        health_applied(s, command, result);
     *seen = hash;
 }
 

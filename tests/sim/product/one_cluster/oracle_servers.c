@@ -119,6 +119,47 @@ void servers_look(struct estate *e)
     }
 }
 
+/* Sets *sound to false if a machine gives the cluster cause for an alarm. */
+static unsigned serving_machines(const struct estate *e, bool *sound)
+{
+    unsigned own = machines_of(e, e->current), serving = 0;
+    EACH (i, own) {
+        const struct sim_server *s = &e->sim->servers[i];
+        if (ready_peers(e, i, 1U << i) != 0 && !e->machines[i].uncertain && !s->core->standby)
+            serving |= 1U << i;
+        *sound &= ready_peers(e, i, own) == own && !s->config.ikev1_disabled;
+    }
+    *sound &= serving == own && machines_of(e, NONE) == (ALL_MACHINES & ~own);
+    return e->clusters[e->current]->forked ? 0 : serving;
+}
+
+void servers_compare_health(struct estate *e)
+{
+    struct known_cluster *cluster = e->clusters[e->current];
+    struct health_facts facts = {.step = e->scenario, .sound = true, .router_count = e->branch_count};
+    if (e->judged != e->current)
+        health_begin_again();
+    e->judged = e->current;
+    facts.serving = serving_machines(e, &facts.sound);
+    EACH (i, branches_all(e)) {
+        struct branch *b = &e->branches[i];
+        unsigned peers = 0;
+        EACH (j, branches_all(e))
+            peers |= net_is_cut(e->sim, sim_member_end((int)i), sim_member_end((int)j)) ? 0 : 1U << j;
+        EACH (j, facts.serving)
+            cluster->members |= health_is_member(&e->sim->servers[j], &b->host) ? 1U << i : 0;
+        facts.routers[i] = (struct router_facts){.host = &b->host,
+                                                 .site = (int)i,
+                                                 .role = ROUTER_AUTHORIZED,
+                                                 .known = (cluster->members >> i & 1) != 0,
+                                                 .refuses = (b->left >> e->current & 1) != 0,
+                                                 .elsewhere = b->cluster != e->current,
+                                                 .peers = peers,
+                                                 .untimely = keys_untimely(b)};
+    }
+    health_look(e->sim, &facts);
+}
+
 void expect_healthy(struct estate *e)
 {
     char problem[PROBLEM_TEXT_MAX];

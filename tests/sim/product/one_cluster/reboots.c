@@ -87,6 +87,7 @@ static void revert(struct estate *e, unsigned set)
     struct known_cluster *cluster = e->clusters[e->current];
     machines_crash(e, set, true);
     harm_history_lost(e);
+    health_begin_again();
     memset(cluster->log, 0, sizeof(cluster->log));
     cluster->forked = set != machines_of(e, e->current);
     EACH (i, set)

@@ -46,6 +46,7 @@ static void on_look(struct sim *sim, void *arg, bool live)
     keys_look(arg);
     harm_check_traffic(arg);
     servers_look(arg);
+    servers_compare_health(arg);
     sim_at(sim, sim->now_ms + LOOK_MS, -1, on_look, arg);
 }
 
@@ -160,10 +161,16 @@ static void run_seed(struct sim *sim, const char *only)
     e->scenario = "deployment";
     const struct scenario *first = only != NULL ? find_scenario(only) : draw_scenario(e);
     const struct scenario *second = only == NULL && draw(e, 5) == 0 ? draw_scenario(e) : NULL;
+    if (only == NULL && second == NULL && health_wants_scenario(sim))
+        second = find_scenario("drill");
+    if ((first->needs & NEEDS_REPORTS) != 0)
+        health_use_short_interval();
     deploy(e, first->needs | (second != NULL ? second->needs : 0));
     play(e, first);
     if (second != NULL)
         play(e, second);
+    if (health_interval_s(sim) == HEALTH_SHORT_INTERVAL_S) /* Every router must be healthy again. */
+        run_during(e, health_recovery_ms(sim));
 }
 
 static void trace_answer(struct rest_call *call)

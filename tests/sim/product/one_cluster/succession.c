@@ -70,7 +70,9 @@ static int restore(struct estate *e, int machine, struct backup_copy backup)
     s->rng = rng_seeded_init(&s->seeded, sim_random(e->sim));
     err_t err = backup_restore(s, backup.file);
     EXPECT(e, "restore", err == E_OK, "server %d: %s", machine, err_text(err));
-    return machine_begin_cluster(e, machine, backup.cluster);
+    int cluster = machine_begin_cluster(e, machine, backup.cluster);
+    e->clusters[cluster]->members = backup.members;
+    return cluster;
 }
 
 int succession_recover(struct estate *e, int machine)
@@ -224,6 +226,28 @@ void play_way_back(struct estate *e)
         EXPECT(e, "way back",
                e->branches[i].sends != NULL && (e->branches[i].sends->clusters >> e->current & 1) != 0,
                "member %u does not use a key of the recovered cluster", i);
+}
+
+/* Members move to a restored copy while production is shut down. The copy is then discarded, and they refuse
+ * production until the operator recovers it. */
+void play_drill(struct estate *e)
+{
+    int production = e->current, spare = draw_one(e, machines_empty(e));
+    unsigned servers = machines_of(e, production);
+    struct backup_copy backup = request_backup(e, production);
+    if (spare == NONE)
+        return;
+    harm_history_lost(e);
+    machines_crash(e, servers, false);
+    let_members_move(e, restore(e, spare, backup));
+    expect_talk(e, "the drill has begun");
+    machines_erase(e, machines_of(e, e->current));
+    e->current = production;
+    machines_start(e, servers);
+    branches_restart_during(e, draw_some(e, branches_all(e)), RETURN_MS);
+    run_during(e, health_silence_ms(e->sim));
+    machines_crash(e, servers, false);
+    let_members_move(e, succession_recover(e, draw_one(e, servers & machines_voting(e))));
 }
 
 static bool primary_leads(const struct estate *e)

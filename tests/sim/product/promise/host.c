@@ -2,9 +2,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/sim/product/promise/promise.h"
+#include "proto/wire/numbers.h"
+#include "tests/sim/product/promise/health.h"
 
-enum { DELAY_MAX_MS = 5 };
+enum { DELAY_MAX_MS = 5, EXCHANGE_TYPE_OFFSET = 18 };
 
 struct delivery {
     struct host *host;
@@ -77,15 +78,77 @@ static void on_wake(struct sim *sim, void *arg, bool live)
     host_step(h, (struct agent_event){.kind = AGENT_EVENT_TIMER});
 }
 
+bool host_has_contact(const struct host *h, const struct sim_server *server)
+{
+    return h->filter == FILTER_NONE && h->ops->reaches(h, server);
+}
+
+static bool passes_filter(const struct host *h, const struct agent_send *send)
+{
+    return h->filter == FILTER_NONE ||
+           (h->filter == FILTER_ALL_BUT_ACKS && send->data[EXCHANGE_TYPE_OFFSET] == EXCHANGE_PUSH_ACK);
+}
+
+bool host_accepts(const struct host *h, uint32_t spi)
+{
+    for (size_t i = 0; i < h->keys.in_count; i++)
+        if (h->keys.in[i] == spi)
+            return true;
+    return false;
+}
+
+bool host_fails_to_register(const struct host *h)
+{
+    for (size_t i = 0; i < ARRAY_LEN(h->failures); i++)
+        if (h->failures[i] != 0)
+            return true;
+    return false;
+}
+
+static void note_keys(struct host *h)
+{
+    struct datapath_state state;
+    struct sim_keys keys = {0};
+    agent_datapath_state(&h->agent, &state);
+    for (; keys.in_count < state.in_count; keys.in_count++) {
+        keys.in[keys.in_count] = state.in[keys.in_count]->spi;
+        if (host_accepts(h, keys.in[keys.in_count]))
+            continue;
+        h->new_spi = keys.in[keys.in_count];
+        h->new_key_ms = h->sim->now_ms;
+    }
+    keys.has_out = state.out != NULL && (!tek_is_counter_mode(state.out) || state.sid_count > 0);
+    if (keys.has_out)
+        h->last_spi = keys.out = state.out->spi;
+    h->setbacks += h->keys.has_out && !keys.has_out;
+    h->keys = keys;
+}
+
+static void step_agent(struct host *h, const struct agent_event *event)
+{
+    const struct agent_stats *stats = &h->agent.stats;
+    uint32_t failures = stats->failures, successes = stats->registrations + stats->rekeys;
+    bool was_registering = h->agent.phase == GM_REGISTERING;
+    agent_step(&h->agent, event, host_mono_ms(h), &h->effects);
+    if (stats->registrations + stats->rekeys != successes) /* A rekey can make a registration unnecessary. */
+        memset(h->failures, 0, sizeof(h->failures));
+    h->setbacks += stats->failures - failures;
+    if (!was_registering || stats->failures == failures)
+        return;
+    int server = net_end_of(h->sim, &stats->stuck_at);
+    if (server >= 0 && stats->stuck != STUCK_SILENT && h->sim->servers[server].ready)
+        h->failures[server]++;
+}
+
 void host_step(struct host *h, struct agent_event event)
 {
     struct sim *sim = h->sim;
     struct agent_effects *effects = &h->effects;
     event.now_s = (sim_epoch_ms + sim->now_ms) / 1000;
-    agent_step(&h->agent, &event, host_mono_ms(h), effects);
+    step_agent(h, &event);
     for (size_t i = 0; i < effects->send_count; i++) {
         int server = net_end_of(sim, &effects->sends[i].to.addr);
-        if (server >= 0 && h->ops->reaches(h, &sim->servers[server]))
+        if (server >= 0 && h->ops->reaches(h, &sim->servers[server]) && passes_filter(h, &effects->sends[i]))
             deliver(h, &sim->servers[server],
                     (struct agent_event){.datagram = {effects->sends[i].data, effects->sends[i].len}});
     }
@@ -100,6 +163,7 @@ void host_step(struct host *h, struct agent_event event)
         learned_extend_servers(&h->agent.learned, &h->config);
     h->ops->observe(h);
     if (effects->apply) {
+        note_keys(h);
         h->ops->install(h);
         host_step(h, (struct agent_event){.kind = AGENT_EVENT_APPLIED});
     } else if (effects->wake_at_ms != TIME_NEVER && effects->wake_at_ms + h->lost_ms < h->wake_ms) {
@@ -113,7 +177,8 @@ void host_configure(struct host *h, struct endpoint local, const char *group, bo
 {
     struct gm_config *c = &h->config;
     *c = (struct gm_config){.local = local,
-                            .datapath.backend = GM_BACKEND_NONE,
+                            .datapath.backend = GM_BACKEND_USER,
+                            .report_interval_s = health_interval_s(h->sim),
                             .gikev2 = gikev2,
                             .reregister_before_s = 60,
                             .retry_first_s = 2,
@@ -147,5 +212,8 @@ void host_stop(struct host *h)
 {
     if (h->running)
         agent_close(&h->agent);
+    h->setbacks += h->running;
     h->running = false;
+    h->keys = (struct sim_keys){0};
+    memset(h->failures, 0, sizeof(h->failures));
 }

@@ -5,6 +5,7 @@
  *   host.c    a machine that runs the gm-agent core, and its path to the key servers
  *   resets.c  notices group resets at the members, and finds them in the servers' log
  *   backup.c  the backup key, and restoring a backup
+ *   health.c  the oracle for "Healthy means protected", which both runs use; see health.h
  *
  * Such a run brings its own members and checks, in place of member.c and check.c. */
 #ifndef TESTS_SIM_PRODUCT_PROMISE_PROMISE_H
@@ -56,6 +57,9 @@ struct sim_promise {
     void (*stepped)(struct sim_server *server); /* after each of its events; may be NULL */
 };
 
+/* What a host's firewall drops of the datagrams that it sends to key servers. */
+enum host_filter { FILTER_NONE, FILTER_ALL, FILTER_ALL_BUT_ACKS };
+
 struct host;
 struct host_ops {
     bool (*reaches)(const struct host *host, const struct sim_server *server);
@@ -77,6 +81,15 @@ struct host {
     struct rng rng;
     struct agent agent;
     struct agent_effects effects;
+    enum host_filter filter;
+
+    /* For health.c: */
+    struct sim_keys keys; /* in its data path */
+    uint32_t last_spi;    /* of the latest key that it has sent with; 0: none */
+    uint32_t new_spi;     /* of the latest key that its data path got */
+    uint64_t new_key_ms;  /* when that was */
+    unsigned setbacks;    /* how often it has stopped, lost its key or failed to reach a server */
+    unsigned failures[SIM_SERVER_MAX]; /* attempts that reached the server, since it last got keys */
 };
 
 /* ---- seeds.c ---- */
@@ -100,6 +113,9 @@ void host_step(struct host *host, struct agent_event event);
 /* Delivers a server's datagram if it is for this host and can reach it. */
 void host_offer(struct host *host, const struct sim_server *from, const struct endpoint *to,
                 struct bytes datagram);
+bool host_has_contact(const struct host *host, const struct sim_server *server); /* in both directions */
+bool host_accepts(const struct host *host, uint32_t spi);
+bool host_fails_to_register(const struct host *host);
 static inline uint64_t host_mono_ms(const struct host *host)
 {
     return host->sim->now_ms - host->lost_ms;

@@ -481,7 +481,7 @@ static void apply_backup(struct world *w, const struct change *change)
         w->backup = sim_alloc(sizeof(*w->backup));
     free(w->backup->file);
     *w->backup = (struct backup){sim_copy((struct bytes){change->call.file, change->call.file_len}),
-                                 change->call.file_len, w->model, w->revision};
+                                 change->call.file_len, w->model, w->revision, status_known_parties(w)};
 }
 
 bool action_backup(struct world *w, struct target t, struct change *change)

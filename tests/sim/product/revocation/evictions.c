@@ -202,6 +202,7 @@ static void rebuild_cluster(struct world *w)
     const struct model before = w->model;
     struct change change = {.action = "deploy", .must_succeed = true};
     run_lose_servers(w);
+    status_history_lost(w, 0);
     w->model = (struct model){.policy = before.policy, .linked = before.linked};
     w->revision = w->first_revision = 0;
     oracle_update(w, &before);

@@ -47,6 +47,8 @@ void party_go_offline(struct party *p, uint64_t duration_ms)
 static bool reaches(const struct host *host, const struct sim_server *server)
 {
     const struct party *p = host->context;
+    if (host->filter != FILTER_NONE) /* It counts as offline, but rekeys still arrive. */
+        return true;
     return party_is_online(p) && (p->isolated ? server->index == p->world->isolated_server
                                               : p->straddles || server->index != p->world->isolated_server);
 }
@@ -93,6 +95,7 @@ static void observe(struct host *host)
         p->registrations = p->host.agent.stats.registrations;
         sim_trace(p->world->sim, "party %d: registered", p->index);
         p->resets_seen = p->world->groups[p->group].resets;
+        p->has_registered = true;
         oracle_registered(p);
     }
 }

@@ -12,6 +12,7 @@
  *   crls.c       what CAs revoke, and the routes by which their CRLs arrive
  *   routine.c    scenarios of routine work: renewals, address leases and retired groups
  *   conf_file.c  scenarios that reload ksd.conf
+ *   status.c     the facts for the health oracle (promise/health.h), and its scenarios
  *   change.c     turns a change into a REST request, and its success into a change of the model
  *   party.c      a router: a gm-agent with one credential in one group
  *   pki.c        certificates and CRLs

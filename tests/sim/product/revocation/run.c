@@ -34,6 +34,7 @@ void run_applied(struct sim_server *s, const struct command *command, const stru
     if (position <= w->counted_position)
         return;
     w->counted_position = position;
+    health_applied(s, command, result);
     if (command->type != CMD_KEYS_MADE || result->err != E_OK)
         return;
     const struct group_record *record = &result->group->record;
@@ -102,6 +103,7 @@ static void on_look(struct sim *sim, void *arg, bool live)
     }
     oracle_look(w);
     harm_look(w);
+    status_look(w);
     parties_reconcile(w);
     parties_exchange_traffic(w);
     sim_at(sim, sim->now_ms + LOOK_MS, -1, on_look, w);
@@ -349,6 +351,19 @@ static void finish(struct world *w)
             tally("deadline checked after", w->parties[i]->cause);
 }
 
+static bool is_for_health(const struct step *step)
+{
+    return step != NULL && step >= find_step("blocked_reset");
+}
+
+static void end_with_health_scenario(struct world *w)
+{
+    const struct step *first = find_step("blocked_reset");
+    const struct step *step = first + draw(w, (unsigned)(steps + ARRAY_LEN(steps) - first));
+    for (int draws = 0; draws < DRAWS_MAX && !try_step(w, step); draws++) {
+    }
+}
+
 /* A run of one scenario gets the layout that the scenario needs. */
 static struct pki_layout choose_pki(uint64_t seed, const struct step *only)
 {
@@ -372,9 +387,13 @@ void run_seed(struct sim *sim, const char *only_name)
     w->isolated_server = -1;
     w->pki = choose_pki(sim->seed, only);
     pki_select(w->pki);
+    if (is_for_health(only))
+        health_use_short_interval();
     form_cluster(w, only);
     sim_at(sim, sim->now_ms, -1, on_look, w);
     deploy(w);
     act(w, only);
     finish(w);
+    if (only == NULL && health_wants_scenario(sim))
+        end_with_health_scenario(w);
 }

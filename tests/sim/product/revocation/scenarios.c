@@ -325,6 +325,7 @@ bool scenario_restore(struct world *w, struct target t)
     sim_trace(sim, "restoring the backup");
     w->pending++;
     run_lose_servers(w);
+    status_history_lost(w, w->backup->known);
     w->action = "restore";
     w->model = w->backup->model;
     w->model.linked = before.linked;

@@ -4,6 +4,7 @@
 
 #include <jansson.h>
 
+#include "tests/sim/product/promise/health.h"
 #include "tests/sim/product/revocation/keyring.h"
 #include "tests/sim/product/revocation/model.h"
 #include "tests/sim/product/revocation/revocation.h"
@@ -63,6 +64,8 @@ struct party {
     uint64_t informed_due_ms;      /* From then on, being cut off does not excuse sharing a key with them. */
     uint64_t online_ms;            /* since when it has been able to reach the cluster */
     uint64_t authorized_ms, doubted_ms; /* when it last may have had access, and may have lacked it */
+    bool has_registered;                /* since it was last authorized */
+    bool known;                         /* The cluster's history includes that registration. */
     bool steady;                        /* It must lose no traffic to other steady members. */
     bool spared; /* The latest change was a removal that could have evicted it, and did not name it. */
     bool evicted_with_other;     /* The removal of its address's previous user may apply to it. */
@@ -137,6 +140,7 @@ struct backup {
     size_t len;
     struct model model;
     uint64_t revision;
+    unsigned known; /* parties, by bit */
 };
 
 struct branch_row {
@@ -213,6 +217,11 @@ unsigned harm_steady_parties(const struct world *world); /* by bit */
 void harm_check_removal(struct world *world, const struct change *change, unsigned steady);
 void harm_observe(const struct party *party);
 void harm_look(struct world *world);
+
+/* ---- status.c ---- */
+void status_look(struct world *world);
+unsigned status_known_parties(const struct world *world); /* by bit */
+void status_history_lost(struct world *world, unsigned known_parties);
 
 /* ---- crls.c ---- */
 void crls_install_files(struct world *world);

@@ -1,0 +1,165 @@
+/* status.c - states the facts for the health oracle, and has the scenarios that only that oracle needs. */
+#include "tests/sim/product/revocation/world.h"
+
+_Static_assert((int)PARTY_MAX <= HEALTH_ROUTERS_MAX && (int)IDENTITIES <= HEALTH_UNINSTALLED_MAX,
+               "the health oracle has room for every party and branch");
+
+unsigned status_known_parties(const struct world *w)
+{
+    unsigned parties = 0;
+    for (int i = 0; i < w->party_count; i++)
+        parties |= (unsigned)w->parties[i]->known << i;
+    return parties;
+}
+
+void status_history_lost(struct world *w, unsigned known_parties)
+{
+    health_begin_again();
+    for (int i = 0; i < w->party_count; i++)
+        w->parties[i]->known = (known_parties >> i & 1) != 0;
+}
+
+/* True if another router is in service under the party's identity. */
+static bool has_successor(const struct party *p)
+{
+    for (int i = 0; i < p->world->party_count; i++) {
+        const struct party *other = p->world->parties[i];
+        if (other != p && other->group == p->group && party_is_in_service(other) &&
+            other->credential.presented == p->credential.presented)
+            return true;
+    }
+    return false;
+}
+
+/* A branch that is provisioned for a group is expected there, even if its router's credential is not valid. */
+static bool is_provisioned(const struct party *p)
+{
+    for (int i = 0; i < IDENTITIES; i++)
+        if ((p->credential.identities >> i & 1) != 0 &&
+            (p->world->model.branches[i].groups >> p->group & 1) != 0 &&
+            (p->world->model.barred[p->group] & p->credential.identities) == 0)
+            return true;
+    return false;
+}
+
+static enum router_role role_of(const struct party *p)
+{
+    if (has_successor(p) || (p->standing == WITHDRAWN && !is_provisioned(p)))
+        return ROUTER_RETIRED;
+    if (p->standing != AUTHORIZED || !party_has_group_number(p) || (!p->host.running && !p->closed))
+        return ROUTER_UNDECIDED;
+    return ROUTER_AUTHORIZED;
+}
+
+/* The CRL of a CA with the same name lists its serial number, so a revocation may have had no effect. */
+static bool is_listed_by_namesake(const struct party *p)
+{
+    return p->credential.secret == 0 && p->world->model.policy.items[ITEM_CRL + 1 - p->credential.ca] != 0;
+}
+
+static struct router_facts facts_of(struct party *p, unsigned serving)
+{
+    const struct world *w = p->world;
+    struct router_facts facts = {.host = &p->host,
+                                 .site = p->credential.site,
+                                 .role = role_of(p),
+                                 .elsewhere = p->straddles && w->isolated_server >= 0};
+    for (int i = 0; i < w->party_count; i++)
+        facts.peers |= (unsigned)(w->parties[i]->isolated == p->isolated) << i;
+    for (unsigned i = 0; i < w->sim->server_count; i++)
+        p->known |=
+            (serving >> i & 1) != 0 && p->has_registered && health_is_member(&w->sim->servers[i], &p->host);
+    p->has_registered &= facts.role == ROUTER_AUTHORIZED;
+    p->known &= facts.role == ROUTER_AUTHORIZED;
+    facts.known = p->known;
+    return facts;
+}
+
+/* No request may be pending, because the model lags behind the cluster until it is answered. */
+void status_look(struct world *w)
+{
+    struct health_facts facts = {.step = w->action, .router_count = w->party_count};
+    unsigned installed = 0;
+    if (w->pending > 0)
+        return;
+    for (int i = 0; i < (int)w->sim->server_count; i++) {
+        const struct sim_server *s = &w->sim->servers[i];
+        facts.serving |= (unsigned)(i != w->isolated_server && s->up && !s->dying && s->ready) << i;
+    }
+    facts.sound = facts.serving == (1U << w->sim->server_count) - 1 && !w->servers_expired;
+    for (int i = 0; i < w->party_count; i++) {
+        facts.routers[i] = facts_of(w->parties[i], facts.serving);
+        facts.sound &= !is_listed_by_namesake(w->parties[i]);
+        installed |= w->parties[i]->credential.identities;
+    }
+    for (int i = 0; i < IDENTITIES; i++)
+        if (w->model.branches[i].kind != NO_BRANCH && (installed >> i & 1) == 0 &&
+            w->sim->now_ms >= w->changed_ms + LOOK_MS)
+            identity_text(i, facts.uninstalled[facts.uninstalled_count++]);
+    health_look(w->sim, &facts);
+}
+
+/* ---- scenarios ---- */
+
+static void await_recovery(struct world *w)
+{
+    run_for(w, CATCH_UP_MS + health_recovery_ms(w->sim));
+}
+
+static bool has_company(const struct party *p)
+{
+    for (int i = 0; i < p->world->party_count; i++) {
+        const struct party *other = p->world->parties[i];
+        if (other != p && other->group == p->group && party_is_in_service(other))
+            return true;
+    }
+    return false;
+}
+
+/* A firewall keeps a router from registering during a reset, while rekeys still reach it. */
+bool scenario_blocked_reset(struct world *w, struct target t)
+{
+    if (!party_is_in_service(t.party) || !party_is_online(t.party) || !has_company(t.party))
+        return false;
+    party_go_offline(t.party, UINT32_MAX);
+    t.party->host.filter = draw(w, 2) == 0 ? FILTER_ALL : FILTER_ALL_BUT_ACKS;
+    ACT(w, clear, t);
+    run_for(w, DEADLINE_MS + REKEY_GAP_MS);
+    t.party->host.filter = FILTER_NONE;
+    party_go_offline(t.party, 0);
+    await_recovery(w);
+    return true;
+}
+
+/* A router stays dead until the cluster drops it from its group. All servers may then be lost and restored. */
+bool scenario_dead_router(struct world *w, struct target t)
+{
+    enum { REKEYS = 4 };
+    if (!party_is_in_service(t.party))
+        return false;
+    ACT(w, rekey, t); /* A member that has never acknowledged a rekey is not dropped. */
+    run_for(w, REGISTER_MS);
+    t.party->closed = true;
+    party_stop(t.party);
+    for (int i = 0; i < REKEYS && ACT(w, rekey, t); i++)
+        run_for(w, REKEY_GAP_MS);
+    if (draw(w, 2) == 0 && ACT(w, backup, t) && scenario_restore(w, t))
+        tally("case", "a restore while a router was dead");
+    run_for(w, health_silence_ms(w->sim) + MINORITY_MS);
+    t.party->closed = false;
+    await_recovery(w);
+    return true;
+}
+
+/* A router is removed. It is switched off at once, or after the cluster has rejected it. */
+bool scenario_retired_router(struct world *w, struct target t)
+{
+    bool is_rejected = draw(w, 3) == 0;
+    if (!party_is_in_service(t.party) || !(ACT(w, remove_branch, t) || ACT(w, remove_member, t)))
+        return false;
+    if (!is_rejected)
+        party_stop(t.party);
+    run_until_settled(w);
+    run_for(w, is_rejected ? HEALTH_FORGET_MS : REKEY_GAP_MS);
+    return true;
+}
