@@ -305,6 +305,9 @@ static void watch_contacts(const struct look *l, int router)
         w->working_ms = 0;
         w->troubled = true;
     }
+    for (unsigned i = 0; i < l->sim->server_count; i++)
+        if ((w->contacts >> i & 1) == 0)
+            w->excused[i] = l->facts->routers[router].host->failures[i];
     w->contacts = contacts;
 }
 
