@@ -131,7 +131,7 @@ bool scenario_blocked_reset(struct world *w, struct target t)
     return true;
 }
 
-/* A router stays dead until the cluster drops it from its group. All servers may then be lost and restored. */
+/* A router stays dead or cut off until the cluster drops it from its group. All servers may then be lost and restored. */
 bool scenario_dead_router(struct world *w, struct target t)
 {
     enum { REKEYS = 4 };
@@ -139,14 +139,18 @@ bool scenario_dead_router(struct world *w, struct target t)
         return false;
     ACT(w, rekey, t); /* A member that has never acknowledged a rekey is not dropped. */
     run_for(w, REGISTER_MS);
-    t.party->closed = true;
-    party_stop(t.party);
+    t.party->closed = draw(w, 2) == 0;
+    if (t.party->closed)
+        party_stop(t.party);
+    else
+        party_go_offline(t.party, UINT32_MAX);
     for (int i = 0; i < REKEYS && ACT(w, rekey, t); i++)
         run_for(w, REKEY_GAP_MS);
     if (draw(w, 2) == 0 && ACT(w, backup, t) && scenario_restore(w, t))
         tally("case", "a restore while a router was dead");
     run_for(w, health_silence_ms(w->sim) + MINORITY_MS);
     t.party->closed = false;
+    party_go_offline(t.party, 0);
     await_recovery(w);
     return true;
 }
