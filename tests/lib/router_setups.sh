@@ -7,18 +7,22 @@
 #
 # Each seed draws a router, which is built twice: in a network without agents, whose namespaces start with "p", and in one
 # with agents on "router" and "far". tests/vm/differential.c sends the same flows through both and judges the difference.
+# After each step, what happened to the protected flows is compared with the health that the product reports.
 #
 # The caller sets DIFFERENTIAL to that program. SETUPS_KERNEL=1 adds what only the test VM's kernel has.
 # SETUPS_FORCE="name=value ..." overrides what was drawn, and SETUPS_FLOWS="pattern|..." selects flows by name.
 # SETUPS_FAULTS is the number of faults to print per check, and SETUPS_DEBUG is evaluated after a failure.
 
-server=172.31.0.1 net=10.1 world='' blocked_count=0 bypass_count=0 kernel_release=$(uname -r)
-declare -A setup offered covered excused ran_xfrm
+server=172.31.0.1 net=10.1 world='' kernel_release=$(uname -r)
+declare -A setup offered covered ran_xfrm tally
 # The default number of setups. Only the VM's kernel is certain to have ESP.
-setups_on_host=13 setups_in_vm=17
+setups_on_host=14 setups_in_vm=18
+# Six report intervals: a silent router is reported after three, and a router's own checks take about as long.
+health_deadline_s=30 poll_ms=250
 
 # The ACLs. An entry is ACTION PROTOCOL SOURCE PORT DESTINATION PORT, and port 0 is any port.
-acls=(ipv4 ipv6 dual any ports long-1 long-2)
+# The last one covers no network of the router, and only pinned setups use it.
+acls=(ipv4 ipv6 dual any ports long-1 long-2 foreign)
 acl_entries() {
     local four=192.168.0.0/16 six=fd00::/16 all=0.0.0.0/0 internet=203.0.113.0/24
     case $1 in
@@ -29,6 +33,7 @@ acl_entries() {
         "permit any $all 0 $all 0" 'permit any ::/0 0 ::/0 0') ;;
     ports) entries=("deny udp $four 0 $four 7001" "deny udp $four 7001 $four 0" "deny udp $six 0 $six 7001" "deny udp $six 7001 $six 0"
         "permit udp $four 0 $four 0" "permit udp $six 0 $six 0") ;;
+    foreign) entries=('permit any 172.24.0.0/16 0 172.24.0.0/16 0') ;;
     long-*) draw_entries "${1#*-}"; entries+=("permit any $four 0 $four 0" "permit any $six 0 $six 0") ;;
     esac
 }
@@ -125,6 +130,7 @@ draw() { # NAME VALUE...
 is() { [[ ${setup[$1]:-none} == @($2) ]]; }
 has_stored_acl() { is state 'reboot|waiting'; }
 in_vm() { [ "${SETUPS_KERNEL:-0}" = 1 ]; }
+has_flowtable() { in_vm && is history rollout; }
 
 # Some faults need several dimensions at once. The first seeds have those combinations, and draw the rest.
 pinned_on_host=(
@@ -132,7 +138,7 @@ pinned_on_host=(
     'state=running acl=ipv4 tunnel=vxlan line=modem nat=none disturb-3=added-rules'
     'state=reboot history=saved acl=dual'
     'state=running acl=dual queues=bulk mtu=route nat=none'
-    'state=running acl=ipv4 snat=into switch=netfilter nat=none'
+    'state=running acl=ipv4 snat=into switch=netfilter nat=none history=rollout'
     'state=running acl=dual lan1=unlisted disturb-1=routes disturb-2=saved history=saved'
     'state=running acl=dual routing=rule-iif nat=none snat=none line=none firewall=none history=none churn=none disturb-1=device'
     'state=waiting acl=ports line=default'
@@ -141,6 +147,7 @@ pinned_on_host=(
     'state=killed'
     'state=revived acl=long-1 disturb-2=chain nat=none'
     'state=restarting acl=long-2 routing=single history=rollout'
+    'state=running acl=foreign history=none churn=none queues=none drops=none'
 )
 pinned_in_vm=(
     'state=running backends=xfrm-user acl=any multicast=routed vrf=none nat=none wan1=listed history=rollout'
@@ -160,6 +167,7 @@ pinned_in_vm=(
     'state=running backends=user-xfrm vrf=red'
     'state=reboot acl=dual line=default vrf=none close=early routing=rule-mark snat=into'
     'state=running acl=ipv6 drops=rules'
+    'state=running acl=foreign history=none queues=none drops=none'
 )
 
 setup_draw() { # SEED
@@ -194,7 +202,7 @@ setup_draw() { # SEED
     draw nat none none exempt exempt all
     draw snat none into
     draw identity wan loopback dynamic
-    draw acl "${acls[@]}"
+    draw acl "${acls[@]::${#acls[@]}-1}"
     draw history none none none none none saved saved rollout
     # An ACL is stored in the states "reboot" and "waiting". The agent runs without a key server in "unregistered" and "waiting".
     draw state boot reboot unregistered waiting killed revived restarting running running running running
@@ -202,7 +210,7 @@ setup_draw() { # SEED
     dimension=101 draw aggregate none blackhole
     dimension=103 draw drops none rules
     dimension=104 draw close early early late
-    is state 'running|restarting|revived' || return 0
+    is state 'running|restarting|revived' && ! is acl foreign || return 0
     for ((n = 1; n <= disturbance_count; n++)); do draw "disturb-$n" "${disturbances[@]}"; done
 }
 
@@ -369,7 +377,7 @@ site_rules() {
             meta nfproto ipv4 udp dport 7005 meta priority set 1:34 ; meta nfproto ipv6 udp dport 7005 meta priority set 1:36 ; }
             chain voice { type filter hook postrouting priority 0; oifname { wan0, wan1 } ip dscp ef meta priority set 1:44 ; }; }'
     fi
-    if in_vm && is history rollout; then
+    if has_flowtable; then
         if is lan 'bridge|vlan'; then devices=port0; else devices=lan0; fi
         if is uplink bridge; then devices+=', port9'; else devices+=', wan0'; fi
         echo "table inet site { flowtable fast { hook ingress priority 0; devices = { $devices, wan1 }; }
@@ -553,7 +561,7 @@ plan_family() {
     both_ways outsider h0 "${h0}10" 0 core "$outsider" 0
     flow forged-own core "$outsider" 0 router "$own" 0
     flow forged-uplink core "$outsider" 0 router "$uplink" 0
-    is acl "ipv$((10 - family))" || plan_control_flows
+    is acl "ipv$((10 - family))|foreign" || plan_control_flows
     is drops none || plan_filtered_flows
     ! is acl 'long-*' || plan_acl_samples
     flow link-scope-out router "$uplink" 0 core $group 0 device=wan$((active - 1)) join=up$((active - 1))
@@ -644,7 +652,7 @@ groups = ( $groups );" > "$NETLAB_DIR/ksd.conf"
 }
 
 write_agent_conf() { # NAME GROUP LOCAL DATAPATH
-    echo "group = { name = \"G$2\"; identity = $((100 + $2)); }; servers = ( \"$server\" ); local = { $3 };
+    echo "group = { name = \"G$2\"; identity = $((100 + $2)); }; servers = ( \"$server\" ); local = { $3 }; ${agent_settings:-}
 psk_file = \"$NETLAB_DIR/psk\"; ike = { proposals = [ \"aes256-sha256-ecp256\" ]; };
 datapath = { $4 }; status_socket = \"$NETLAB_DIR/$1.sock\"; state_file = \"$NETLAB_DIR/$1.state\";" > "$NETLAB_DIR/$1.conf"
 }
@@ -662,6 +670,7 @@ write_router_conf() { # [DATAPATH]
     write_agent_conf router "$group" "$identity" "backend = \"$backend\"; wan = [ $wans ]; lan = [ $lans ]; ${1:-}"
 }
 
+add_to_tally() { tally[$1]=$((${tally[$1]:-0} + ${2:-1})); } # NAME [NUMBER]
 complain() { echo "$description: $*"; return 1; }
 logged() { local text; read -rd '' text < "$NETLAB_DIR/$1.log"; [[ $text == *$2* ]]; }
 # As netlab_wait, but without starting a process.
@@ -712,24 +721,122 @@ start_key_server() {
     netlab_wait 30 netlab_in core "$NETLAB_BIN/ksctl" show readyz
 }
 
+# The routers of all setups have the same addresses, and the server would rightly report the earlier ones as silent.
+reset_key_server() {
+    stop_now ksd KILL
+    rm -rf "/dev/shm/quorate-$(< "$NETLAB_DIR/ks.data/node.id").mark" "$NETLAB_DIR"/ks.data/*
+    netlab_start ksd core "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd.conf"
+}
+key_server_is_ready() { ask get /readyz && [[ $body == *'"ready":true'* ]]; }
+
 add_shared_namespaces() {
     new_namespaces core h0 h1
     printf '%s\n' 'link set lo up' "address add "{$server,192.168.100.1,192.168.250.1,fd00:250::1,203.0.113.5}" dev lo" | ip_batch core
     add_far_site far host 203
 }
-setups_begin() { world=p add_shared_namespaces && add_shared_namespaces && start_key_server; }
+setups_begin() {
+    agent_settings='report_interval_s = 5;'
+    world=p add_shared_namespaces && add_shared_namespaces && start_key_server
+}
 
 # Sends a command to differential.c. Succeeds unless it reports a fault, and collects the flows that are excused or meet a drop rule.
+# The answers "body", "encrypted" and "lost" are stored in variables of those names.
 ask() {
     local kind name text faults=0
     echo "$*" >&"${oracle[1]}"
     while read -r kind name text <&"${oracle[0]}" || { complain 'the traffic tool has ended'; return; }; [ "$kind" != 'done' ]; do
         if [ "$kind" = closed ]; then closed_by[$text]+=" $name"
+        elif [[ $kind == @(body|encrypted|lost) ]]; then printf -v "$kind" %s "$name${text:+ $text}"
         elif [ "$kind" = blocked ]; then blocked[$name]=1
         elif [ "$kind" = bypassed ]; then bypassed[$name]=1
         elif ((++faults <= ${SETUPS_FAULTS:-8})); then complain "${stage:+$stage: }$name $text"; fi
     done
     ((faults == 0))
+}
+
+# Health. What is expected follows from the flows alone. The test VM has no jq, so patterns read the JSON.
+
+json_field() { # NAME JSON: sets the variable NAME to the first such string, or to nothing.
+    local pattern="\"$1\": *\"(([^\"\\]|\\\\.)*)\""
+    if [[ $2 =~ $pattern ]]; then printf -v "$1" %s "${BASH_REMATCH[1]}"; else printf -v "$1" ''; fi
+}
+read_verdict() { json_field state "$1"; json_field cause "$1"; json_field reason "$1"; }
+
+# The test's offload rule also matches protected connections. One that it wins from the guard accepts forged cleartext.
+has_unsafe_flowtable() { has_flowtable && is backends 'xfrm-*'; }
+
+# Sets "observed" to what happens to the protected flows.
+observe_protection() { # [REASON]
+    ask protection || return
+    if [ -n "$lost" ]; then observed=lost; elif ((encrypted > 0)); then observed=working; else observed=unprotected; fi
+    [ "$observed" != lost ] || observed=${1:-lost}
+    # With xfrm, the kernel continues to encrypt without the agent, but only until the keys expire.
+    [ "${1:-}" != killed ] || observed=killed
+    ! has_unsafe_flowtable || [[ $observed != @(working|rollout) ]] || observed=at-risk
+}
+
+verdict_fits() {
+    case $observed in
+    working) [ "$state" = healthy ] ;;
+    rollout) [ "$state $cause" = 'inactive rollout' ] ;;
+    at-risk) [[ $state == degraded && $reason == *'chain shortcut'* ]] ;;
+    unprotected) [ "$state $cause" = 'failed unprotected' ] ;;
+    killed) [[ $state == @(unknown|degraded|failed) && -n $cause ]] ;;
+    *) [[ $state == @(degraded|failed) && -n $cause ]] && reason_fits ;;
+    esac
+}
+# An alarm about the test's forged packets must not pass for one about the flows that fail closed.
+reason_fits() {
+    local name
+    [ "$observed" = lost ] && ((${#closed_by[@]} > 0)) && [ "$cause" != datapath ] || return 0
+    for name in "${!closed_by[@]}"; do [[ ! $reason =~ ${cause_patterns[$name]} ]] || return 0; done
+    return 1
+}
+
+# Both the branch list and /v1/health must have the verdict. A router without a fixed identity has a row for each address that it has used.
+server_agrees() {
+    local identity problems
+    ask get "/v1/branches?q=$net.&sort=-last_contact&limit=1" || return
+    json_field identity "$body"
+    json_field last_contact "$body"
+    read_verdict "${body#*\"health\":}"
+    said="the branch list says: $body"
+    [ -n "$identity" ] && verdict_fits && ask get /v1/health || return
+    said="the branch list says $state, but /v1/health says: $body"
+    problems=${body#*\"problems\":} problems=${problems%%\"inactive\":\[*}
+    case $observed in
+    working | rollout) [[ $body == *'"problems":'* && $problems != *\"$identity\"* ]] ;;
+    *) json_field state "$body"; [[ $state != healthy && $problems == *\"cause\":\"$cause\"*\"$identity\"* ]] ;;
+    esac
+}
+
+agent_agrees() {
+    local -A statuses=([healthy]=0 [inactive]=0 [degraded]=1 [failed]=2)
+    local status=0
+    said=$(agent status json 2>&1) || status=$?
+    read_verdict "$said"
+    said="gm-agent status exits with $status and says: $said"
+    verdict_fits && [ "$status" = "${statuses[$state]:-}" ]
+}
+
+# Polls until the verdict agrees with the flows. REASON names what is known to stop them, and "rollout" makes cleartext the expected result.
+# With "after" set to an earlier "last_contact", only a later report of the agent counts.
+compare_health() { # server|agent [REASON]
+    local observed state cause reason said polls=$((health_deadline_s * ${NETLAB_PATIENCE:-1} * 1000 / poll_ms))
+    ! in_vm || return 0
+    ask quiet on || return
+    until observe_protection "${2:-}" && "$1_agrees" && [ "$last_contact" != "${after:-never}" ]; do
+        if ((polls-- == 0)); then
+            if [ "$observed" = working ]; then said="FALSE ALARM: all $encrypted protected flows work, but $said"
+            else said="MISSED FAILURE ($observed${lost:+: ${lost::100}}): $said"; fi
+            ask quiet off
+            complain "${stage:+$stage: }$said"
+            return
+        fi
+        read -rt "0.$poll_ms" -u "$silence" || true
+    done
+    add_to_tally "health comparisons with the outcome $observed"
+    ask quiet off
 }
 
 # Disturbances. What the agent owns is whatever the router has and its twin lacks.
@@ -844,7 +951,7 @@ disturb_router() {
     local n objects tool stage refusal
     for ((n = 1; n <= disturbance_count; n++)); do
         random=$(((seed << 8) + 128 + n))
-        find_disturbances "${setup[disturb-$n]}"
+        find_disturbances "${setup[disturb-$n]:-}"
         ((${#objects[@]} > 0)) || continue
         next_random ${#objects[@]}
         stage=${objects[drawn]%%[;$'\n']*} stage="after ${setup[disturb-$n]} (${stage//\"/})"
@@ -852,6 +959,7 @@ disturb_router() {
         ! is "disturb-$n" device || reload_firewall
         recovers || return
         ask leaks || { leaks_after_repair; return 1; }
+        compare_health server || return
     done
 }
 
@@ -899,12 +1007,13 @@ renew_connections() {
 roll_out() {
     local stage='after receive-only mode' result
     set_group_mode "${setup[acl]}"
-    await_direction 'Inbound Only' && renew_connections && { ask judge open 100 > /dev/null || true; }
+    await_direction 'Inbound Only' && renew_connections && { ask judge open 100 > /dev/null || true; } &&
+        { ((${#closed_by[@]} > 0)) || stage='in receive-only mode' compare_health server rollout; }
     result=$?
     set_group_mode
     await_direction Both && ((result == 0)) && recovers
     result=$?
-    ask forget && return $result
+    ask forget && ((result == 0)) && ask judge open 5000 && compare_health server
 }
 
 # Earlier boots leave a ruleset that was saved in receive-only mode, and the stored ACL.
@@ -922,6 +1031,9 @@ make_history() {
     shut_down
 }
 
+# Until the first report, the key server assumes the default interval of four minutes.
+has_reported() { ask get "/v1/branches?q=$net." && [[ $body == *'"backend":"'* ]]; }
+
 reach_state() {
     local ruleset=()
     ! is history saved || ruleset=("$NETLAB_DIR/saved.nft")
@@ -935,6 +1047,7 @@ reach_state() {
         start_agent router && await 10 logged router GM_CM_ATTACH && check_backend ;;
     *) register && ask start all && check_backend ;;
     esac || return
+    ! is state killed || await 10 has_reported || complain 'the router has sent no report' || return
     # The xfrm backend repeats these rules for ESP, which needs a running agent.
     if is state killed && is backends 'xfrm-*' && is routing 'rule-iif|rule-port'; then
         change_router && ask judge open "${SETUPS_WAIT_MS:-10000}" || return
@@ -965,7 +1078,7 @@ reports_bypassed_rules() {
     for name in "${!bypassed[@]}"; do
         [[ $said == *"drop rule in chain ${name%%-*} "* ]] || missing+=" $name"
     done
-    bypass_count=$((bypass_count + ${#bypassed[@]}))
+    add_to_tally 'flows that bypass their drop rule' ${#bypassed[@]}
     [ -z "$missing" ] || complain "gm-agent -t does not report the drop rules that these flows bypass:$missing"$'\n'"$said"
 }
 
@@ -974,16 +1087,22 @@ judge_registered() {
     ask judge open "${SETUPS_WAIT_MS:-10000}" traced && ask leaks || return
     for cause in "${!closed_by[@]}"; do
         patterns+="|${cause_patterns[$cause]}"
-        excused[$cause]=$((${excused[$cause]:-0} + 1))
+        add_to_tally "setups with flows that failed closed, cause $cause"
     done
     [ -z "$patterns" ] || names_a_cause "${patterns#|}" || return
-    ! is routing ecmp || [ -n "$patterns" ] || ask spread
+    ! is routing ecmp || [ -n "$patterns" ] || ask spread || return
+    compare_health server
 }
 
+# A router is healthy when it registers, so a false alarm may only come with a later report.
+confirm_health() { stage='at the next report' after=$1 compare_health server; }
+
 judge_running() {
+    local first_contact
     judge_registered || return
+    first_contact=$last_contact
     ! is history rollout || roll_out || return
-    disturb_router && { ! is queues bulk || [[ ${closed_by[*]} == *voice4* ]] || has_failed || ask bulk; }
+    disturb_router && confirm_health "$first_contact" && { ! is queues bulk || [[ ${closed_by[*]} == *voice4* ]] || has_failed || ask bulk; }
 }
 
 judge_closed() {
@@ -994,7 +1113,12 @@ judge_closed() {
     # trace takes no interface or mark, so it cannot know whether such routing selects a listed uplink.
     if is state waiting && is wan1 unlisted && is routing 'rule-*|ecmp'; then traced=''; fi
     ask judge $stage "${SETUPS_WAIT_MS:-10000}" $traced || return
-    ! is state 'unregistered|waiting' || names_a_cause 'Registration status *: Regis?tering|FAILS.*(no key|branch is closed|waiting for)'
+    ! is state 'unregistered|waiting' || names_a_cause 'Registration status *: Regis?tering|FAILS.*(no key|branch is closed|waiting for)' || return
+    case ${setup[state]} in
+    unregistered | waiting) compare_health agent keyless ;;
+    killed) compare_health server killed ;;
+    *) ! agent status > /dev/null 2>&1 || complain 'gm-agent status succeeds without an agent' ;;
+    esac
 }
 
 # Registration shows which flows of unbound sockets were secret all along. A restart saves waiting for the next attempt.
@@ -1026,20 +1150,21 @@ measure_baseline() {
     new_router_namespace && build_router && change_router || complain 'cannot be built without the agent' || return
     print_plan >&"${oracle[1]}"
     ask baseline || return
-    blocked_count=$((blocked_count + ${#blocked[@]}))
+    add_to_tally 'flows that the firewall blocks without the agent' ${#blocked[@]}
     is drops none || [ -n "${SETUPS_FLOWS:-}" ] || ((${#blocked[@]} > 0)) || complain 'the drop rules block nothing'
 }
 
 # Checks the setup that setup_draw chose.
 setup_check() {
-    local result=1 stage='' input output pid oracle
+    local result=1 stage='' input output pid oracle body encrypted lost last_contact=''
     local -A closed_by=() blocked=() bypassed=()
     setup_prepare
+    reset_key_server
     coproc tool_process { exec "$DIFFERENTIAL" "$NETLAB-p" "$NETLAB-" "$NETLAB_DIR/router.sock" "${SETUPS_PACE_MS:-1}"; }
     # Unlike a coprocess's own descriptors, these copies are inherited by subshells.
     exec {output}<&"${tool_process[0]}" {input}>&"${tool_process[1]}"
     oracle=("$output" "$input") pid=$!
-    if start_far_agent && measure_baseline && reach_state; then
+    if measure_baseline && { await 30 key_server_is_ready || complain 'the key server is not ready'; } && start_far_agent && reach_state; then
         if is state 'running|restarting|revived'; then judge_running; else judge_closed; fi
         result=$?
         ! has_stored_acl || register_after_reboot || result=1
@@ -1064,17 +1189,30 @@ all_values_were_drawn() {
     [ -z "$missing" ] || { echo "never drawn:$missing"; false; }
 }
 
-setups_run() { # FIRST_SEED COUNT
-    local n cause
-    for ((n = $1; n < $1 + $2; n++)); do
-        setup_draw $n
+all_outcomes_were_compared() {
+    local outcome outcomes=(working lost keyless killed unprotected rollout) missing=''
+    ! in_vm || outcomes+=(at-risk)
+    for outcome in "${outcomes[@]}"; do
+        [ -n "${tally[health comparisons with the outcome $outcome]:-}" ] || missing+=" $outcome"
+    done
+    [ -z "$missing" ] || { echo "never compared:$missing"; false; }
+}
+
+setups_run() { # SEED...
+    local n
+    for n in "$@"; do
+        setup_draw "$n"
         check "$description" setup_check
     done
+}
+
+setups_summarize() {
+    local name
     if [ -z "${SEED:-}${ROUNDS:-}${SETUPS_FORCE:-}" ]; then
         check "the setups cover every value of every dimension" all_values_were_drawn
+        in_vm || check "health was compared with every outcome of the protected flows" all_outcomes_were_compared
         ! in_vm || check "xfrm ran on the router in ${#ran_xfrm[@]} setups, at least half of those on the host and in the VM" \
             [ $((2 * ${#ran_xfrm[@]})) -ge $((setups_on_host + setups_in_vm)) ]
     fi
-    echo "# flows that the firewall blocks without the agent: $blocked_count, of which $bypass_count bypass their rule"
-    for cause in "${!excused[@]}"; do echo "# setups with flows that failed closed, cause $cause: ${excused[$cause]}"; done
+    for name in "${!tally[@]}"; do echo "# $name: ${tally[$name]}"; done | sort
 }

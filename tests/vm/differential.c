@@ -11,6 +11,7 @@
 #define _GNU_SOURCE
 #endif
 #include <arpa/inet.h>
+#include <ctype.h>
 #include <err.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -51,11 +52,13 @@ enum {
     ROUND_MS_MAX = 200,
     BASELINE_MS = 10000,
     EXCUSED_MS = 300,
+    QUIET_PACE_MS = 20,
     DROP_ROUNDS = 3,
     BULK_BURSTS = 120,
     BULK_BURST_LEN = 50,
     VOICE_LOST_MAX = 2,
     VOICE_WAIT_MS = 1000,
+    API_PORT = 8480,
     LIFETIME_S = 600
 };
 enum network { PLAIN, AGENT, NETWORKS };
@@ -125,7 +128,7 @@ static const char *prefix[NETWORKS], *status_socket;
 static char vrf[NAME_LEN], listed_wans[NAME_LEN], listing[BUFFER_LEN];
 static uint8_t buffer[BUFFER_LEN];
 static int poller, wire_socket[NETWORKS], route_socket[NETWORKS];
-static bool started, router_has_acl, booted_with_acl;
+static bool started, router_has_acl, booted_with_acl, is_quiet;
 static enum phase phase;
 
 #define EACH_FLOW(flow) for (struct flow *flow = flows; flow < flows + flow_count; flow++)
@@ -236,6 +239,12 @@ static bool is_blocked_by_firewall(const struct flow *flow)
 static bool is_forged(const struct flow *flow)
 {
     return equal(flow->from, "core");
+}
+
+/* No branch is expected to carry these flows. */
+static bool is_illegitimate(const struct flow *flow)
+{
+    return flow->is_protected && (is_forged(flow) || flow->stray);
 }
 
 static bool is_inbound(const struct flow *flow)
@@ -657,7 +666,7 @@ static const char *difference(const struct flow *flow)
     static const char *const forms[] = {"nothing", "cleartext", "ESP"};
     static char text[TEXT_LEN];
     const struct observation *plain = &flow->seen[PLAIN], *got = &flow->seen[AGENT];
-    if ((is_forged(flow) || flow->stray) && flow->is_protected)
+    if (is_illegitimate(flow))
         return NULL;
     bool encrypted = flow->is_protected ? !(is_exempt(flow) && got->wire == CLEARTEXT)
                                         : is_unbound(flow) && got->wire == ESP;
@@ -1022,6 +1031,62 @@ static void report_leaks(char **word)
     }
 }
 
+/* "core" is not a member, so a flow to it can only be seen to leave as ESP. */
+static bool arrives_encrypted(const struct flow *flow)
+{
+    return flow->seen[AGENT].wire == ESP && (flow->seen[AGENT].delivered > 0 || equal(flow->to, "core"));
+}
+
+/* protection: prints "encrypted COUNT" and "lost FLOW...", for the protected flows since the last "judge" began. */
+static void report_protection(char **word)
+{
+    (void)word;
+    unsigned encrypted = 0;
+    printf("lost");
+    EACH_FLOW(flow)
+    {
+        if (!flow->is_protected || flow->bulk || is_illegitimate(flow) || is_blocked_by_firewall(flow) ||
+            (is_exempt(flow) && flow->seen[AGENT].wire == CLEARTEXT))
+            continue;
+        if (arrives_encrypted(flow))
+            encrypted++;
+        else
+            printf(" %s", flow->name);
+    }
+    printf("\nencrypted %u\n", encrypted);
+}
+
+/* quiet on|off: slows the background traffic, and stops the flows that may rightly raise an alarm. */
+static void set_quiet(char **word)
+{
+    is_quiet = equal(word[0], "on");
+}
+
+/* get PATH: prints "body JSON", without white space, from the key server's API.
+ * The test VM has no curl, and a process is expensive there. */
+static void get_resource(char **word)
+{
+    static char response[BUFFER_LEN];
+    struct sockaddr_in address = {AF_INET, htons(API_PORT), {htonl(INADDR_LOOPBACK)}, {0}};
+    enter(AGENT, "core");
+    int fd = socket(AF_INET, SOCK_STREAM, 0);
+    ssize_t len = 0;
+    if (connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0 &&
+        dprintf(fd, "GET %s HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", word[0]) > 0)
+        len = recv(fd, response, sizeof(response) - 1, MSG_WAITALL);
+    close(fd);
+    response[len > 0 ? len : 0] = '\0';
+    printf("body ");
+    bool is_quoted = false, is_escaped = false;
+    for (const char *at = strchr(response, '{'); at != NULL && *at != '\0'; at++) {
+        is_quoted ^= *at == '"' && !is_escaped;
+        is_escaped = *at == '\\' && !is_escaped;
+        if (is_quoted || !isspace((unsigned char)*at))
+            putchar(*at);
+    }
+    putchar('\n');
+}
+
 /* spread: the ECMP flows must not all use one uplink. */
 static void check_spread(char **word)
 {
@@ -1071,10 +1136,13 @@ static const struct {
     unsigned arguments;
     bool answers;
 } commands[] = {
-    {"acl", add_entry, 6, false},        {"flow", add_flow, 7, false},      {"vrf", set_vrf, 1, false},
-    {"baseline", run_baseline, 0, true}, {"start", start_traffic, 1, true}, {"forget", forget_leaks, 0, true},
-    {"judge", judge, 2, true},           {"leaks", report_leaks, 0, true},  {"spread", check_spread, 0, true},
-    {"bulk", run_bulk, 0, true},         {"wans", set_wans, 1, false},
+    {"acl", add_entry, 6, false},      {"flow", add_flow, 7, false},
+    {"vrf", set_vrf, 1, false},        {"baseline", run_baseline, 0, true},
+    {"start", start_traffic, 1, true}, {"forget", forget_leaks, 0, true},
+    {"judge", judge, 2, true},         {"leaks", report_leaks, 0, true},
+    {"spread", check_spread, 0, true}, {"bulk", run_bulk, 0, true},
+    {"wans", set_wans, 1, false},      {"protection", report_protection, 0, true},
+    {"get", get_resource, 1, true},    {"quiet", set_quiet, 1, true},
 };
 
 static void run_command(char *line)
@@ -1094,6 +1162,12 @@ static void run_command(char *line)
     errx(2, "invalid command %s", line);
 }
 
+/* "core" answers ESP with ICMP errors, which are cleartext from a protected address. */
+static bool provokes_alarm(const struct flow *flow)
+{
+    return is_illegitimate(flow) || (equal(flow->to, "core") && flow->seen[AGENT].wire == ESP);
+}
+
 /* Until they are encrypted, unbound sockets send every time, because a starting agent may expose them only briefly. */
 static void send_background(const struct flow *next)
 {
@@ -1101,7 +1175,7 @@ static void send_background(const struct flow *next)
     {
         bool is_at_risk = is_unbound(flow) && !flow->was_encrypted && !flow->filtered &&
                           equal(flow->to, "host") && acl_protects_destination(&flow->destination);
-        if ((flow == next && !flow->bulk) || is_at_risk)
+        if ((flow == next && !flow->bulk && !(is_quiet && provokes_alarm(flow))) || is_at_risk)
             send_flow(flow, AGENT);
     }
 }
@@ -1125,7 +1199,7 @@ int main(int argc, char **argv)
         for (long due_ms = 0; started && !observe(due_ms > now_ms() ? (int)(due_ms - now_ms()) : 0);)
             if (now_ms() >= due_ms) {
                 send_background(&flows[next++ % flow_count]);
-                due_ms = now_ms() + number(argv[4]);
+                due_ms = now_ms() + (is_quiet ? QUIET_PACE_MS : number(argv[4]));
             }
     }
     return 0;

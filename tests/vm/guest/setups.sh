@@ -13,5 +13,6 @@ CHECK_LOG_BYTES=20000
 modprobe br_netfilter
 ln -s /proc/self/fd/0 /dev/stdin # "nft -j" opens it.
 check "the key server is ready" setups_begin
-[ "$failed" != 0 ] || setups_run "${SEED:-1}" "${ROUNDS:-$((QUORATE_LONG == 1 ? 60 : setups_in_vm))}"
+mapfile -t seeds < <(seq "${SEED:-1}" $((${SEED:-1} + ${ROUNDS:-$((QUORATE_LONG == 1 ? 60 : setups_in_vm))} - 1)))
+[ "$failed" != 0 ] || { setups_run "${seeds[@]}"; setups_summarize; }
 suite_end
