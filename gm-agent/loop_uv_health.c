@@ -48,10 +48,10 @@ static uint64_t acl_digest(const struct router_check *check)
     return policy_terms_digest(check->acl, check->acl_count, GROUP_MODE_ENCRYPT);
 }
 
-static bool has_blocking_finding(const struct router_report *report)
+static bool has_finding(const struct router_report *report, enum finding_effect effect)
 {
     for (size_t i = 0; i < report->count; i++)
-        if (report->kinds[i] == FINDING_BLOCKS)
+        if (report->kinds[i] == effect)
             return true;
     return false;
 }
@@ -77,7 +77,7 @@ static void on_inspected(uv_work_t *work, int status)
     struct loop_health *health = &loop->health;
     const struct inspection *job = (struct inspection *)work;
     (void)status;
-    if (!has_blocking_finding(&health->findings)) {
+    if (!has_finding(&health->findings, FINDING_BLOCKS)) {
         health->finding_ms = clock_mono_ms(&clock_system);
         health->finding_sent = loop->datapath.counters[DP_ENCAPS].count;
         health->finding_received = loop->datapath.counters[DP_DECAPS].count;
@@ -239,7 +239,9 @@ static void on_period(uv_timer_t *timer)
     const bool works = agent_datapath_report(&loop->agent, &why) == REPORT_DATAPATH_WORKS;
     if (works && health->worked) {
         traffic_symptoms(&health->sample, &now, true, &symptoms);
-        traffic_watch_update(&health->watch, &symptoms, health->findings.count != 0);
+        traffic_watch_update(&health->watch, &symptoms,
+                             has_finding(&health->findings, FINDING_DROPS) ||
+                                 has_finding(&health->findings, FINDING_BLOCKS));
     } else {
         memset(&health->watch, 0, sizeof(health->watch));
     }

@@ -34,7 +34,7 @@ uint64_t traffic_moved(const struct traffic_sample *before, const struct traffic
 /* Adds the symptoms of one period. has_keys is false while the member cannot be expected to decrypt. */
 void traffic_symptoms(const struct traffic_sample *before, const struct traffic_sample *now, bool has_keys,
                       struct condition_list *out);
-/* If the router has a finding, one period with misrouted or translated packets is enough. */
+/* If a finding about the router explains them, one period with misrouted or translated packets is enough. */
 void traffic_watch_update(struct traffic_watch *watch, const struct condition_list *symptoms,
                           bool has_finding);
 

@@ -19,6 +19,7 @@ enum { ROUTER_LINE_MAX = 24 };
 
 enum finding_effect {
     FINDING_ADVICE, /* It may be intended, or matters only in cases that leave other evidence. */
+    FINDING_DROPS,  /* The same, and that evidence is the guard's drop counters. */
     FINDING_RISK,   /* Traffic flows, but some may be exposed or take another path. */
     FINDING_BLOCKS, /* Protected traffic does not flow, unless the counters show that it does. */
     FINDING_LOSES,  /* Some protected traffic does not flow, even if other traffic does. */

@@ -91,13 +91,13 @@ static void look_at_uplinks(const struct gm_datapath_config *config, const struc
         unlisted = unlisted != NULL ? unlisted : link->name;
         uplinks += link->up && link->upstream;
         if (uplinks > XFRM_UPLINK_MAX && config->backend == GM_BACKEND_XFRM)
-            router_say(out,
-                       "xfrm serves only %d uplinks, so protected traffic is dropped on the others: "
-                       "add those that must carry it to datapath.wan",
-                       XFRM_UPLINK_MAX);
+            router_find(out, FINDING_DROPS,
+                        "xfrm serves only %d uplinks, so protected traffic is dropped on the others: "
+                        "add those that must carry it to datapath.wan",
+                        XFRM_UPLINK_MAX);
         if (topology_is_local(link) && config->backend == GM_BACKEND_XFRM)
-            router_say(
-                out,
+            router_find(
+                out, FINDING_DROPS,
                 "routes use %s, which is not in the configuration, so protected traffic is dropped there: "
                 "add it to datapath.wan, or to datapath.lan if it leads only to internal networks",
                 link->name);
@@ -193,17 +193,17 @@ void router_look_interfaces(const struct router_check *check)
         const struct selector flow = {.src.addr.family = network->addr.family, .dst = *network};
         if (link->role == LINK_TRANSIT && topology_is_local(link) &&
             router_protects(check, &flow, &(struct selector){0}))
-            router_say(
-                check->out,
+            router_find(
+                check->out, FINDING_DROPS,
                 "protected traffic to %s leaves in cleartext through %s, which leads to other routers: "
                 "add it to datapath.wan if it is an uplink, otherwise to datapath.lan",
                 prefix_format(network, text), link->name);
         if (config->enable_forwarding && (link->role == LINK_STUB || link->role == LINK_TRANSIT) &&
             !(link->has_default[0] || link->has_default[1]) && !link->loopback && !link->on_lan &&
             setting_of(link->name, "forwarding") == '0')
-            router_say(check->out,
-                       "with forwarding, packets can be routed to and from %s: add it to "
-                       "datapath.lan or datapath.wan, or block that traffic in the firewall",
-                       link->name);
+            router_find(check->out, FINDING_DROPS,
+                        "with forwarding, packets can be routed to and from %s: add it to "
+                        "datapath.lan or datapath.wan, or block that traffic in the firewall",
+                        link->name);
     }
 }
