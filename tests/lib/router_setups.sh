@@ -823,7 +823,6 @@ agent_agrees() {
 # With "after" set to an earlier "last_contact", only a later report of the agent counts.
 compare_health() { # server|agent [REASON]
     local observed state cause reason said polls=$((health_deadline_s * ${NETLAB_PATIENCE:-1} * 1000 / poll_ms))
-    ! in_vm || return 0
     ask quiet on || return
     until observe_protection "${2:-}" && "$1_agrees" && [ "$last_contact" != "${after:-never}" ]; do
         if ((polls-- == 0)); then
@@ -1210,7 +1209,7 @@ setups_summarize() {
     local name
     if [ -z "${SEED:-}${ROUNDS:-}${SETUPS_FORCE:-}" ]; then
         check "the setups cover every value of every dimension" all_values_were_drawn
-        in_vm || check "health was compared with every outcome of the protected flows" all_outcomes_were_compared
+        check "health was compared with every outcome of the protected flows" all_outcomes_were_compared
         ! in_vm || check "xfrm ran on the router in ${#ran_xfrm[@]} setups, at least half of those on the host and in the VM" \
             [ $((2 * ${#ran_xfrm[@]})) -ge $((setups_on_host + setups_in_vm)) ]
     fi
