@@ -3,8 +3,6 @@
 #include "base/secret.h"
 #include "base/version.h"
 
-const char ksctl_default_server[] = "http://127.0.0.1:8480";
-
 static enum exit_code complete_groups(struct ksctl *k)
 {
     json_t *groups, *entry;

@@ -12,6 +12,8 @@
 #include "base/secret_path.h"
 #include "tools/ksctl/ksctl.h"
 
+const char ksctl_default_server[] = "http://127.0.0.1:8480";
+
 static const char *const names[] = {"server", "ca", "pin", "cert", "token", "token_file", NULL};
 
 static void set(char out[PROFILE_TEXT_MAX], const char *value)
