@@ -312,6 +312,7 @@ struct member_record {
     uint32_t missed;  /* unacknowledged rekeys, in total */
     uint32_t retries; /* retransmissions of rekeys to this member, in total; from MEMBER_RETRIES_LEVEL */
     uint8_t missed_in_row;
+    bool has_returned;                    /* It was absent before first_ms, so it is not a new router. */
     uint32_t sent_seq[MEMBER_SEQ_SHOWN];  /* newest first */
     uint32_t acked_seq[MEMBER_SEQ_SHOWN]; /* newest first */
     uint32_t confirmed_seq;               /* the key replacement that confirmed_step refers to; 0: none */

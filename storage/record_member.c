@@ -17,7 +17,7 @@ enum {
     STATUS_HAS_SERVERS = 8,
     STATUS_HAS_PROBLEM = 16,
 };
-enum { MEMBER_HAS_KEY = 1, MEMBER_HAS_FORMER_SERVER = 2, MEMBER_HAS_RETRIES = 4 };
+enum { MEMBER_HAS_KEY = 1, MEMBER_HAS_FORMER_SERVER = 2, MEMBER_HAS_RETRIES = 4, MEMBER_HAS_RETURNED = 8 };
 
 /* The protocol is stored as flags in the proof byte. Without them, the member would be sent GDOI rekeys. */
 void codec_member_proof(struct codec *c, enum member_proof *proof, struct member_protocol *protocol)
@@ -155,10 +155,12 @@ void member_record_fields(struct codec *c, struct member_record *r)
     bool has_confirmed = codec_omit_below(c, CONFIRMED_RESET_LEVEL, r->confirmed_seq != 0);
     bool has_former = codec_omit_below(c, KNOWN_SERVERS_LEVEL, r->former_server != 0);
     bool has_retries = codec_omit_below(c, MEMBER_RETRIES_LEVEL, r->retries != 0);
+    bool has_returned = codec_omit_below(c, ABSENCES_LEVEL, r->has_returned);
     uint8_t flags = (has_key ? MEMBER_HAS_KEY : 0) | (has_former ? MEMBER_HAS_FORMER_SERVER : 0) |
-                    (has_retries ? MEMBER_HAS_RETRIES : 0);
+                    (has_retries ? MEMBER_HAS_RETRIES : 0) | (has_returned ? MEMBER_HAS_RETURNED : 0);
     if (codec_tail(c, flags != 0 || has_confirmed)) {
-        codec_u8_max(c, &flags, MEMBER_HAS_KEY | MEMBER_HAS_FORMER_SERVER | MEMBER_HAS_RETRIES);
+        codec_u8_max(c, &flags, 2 * MEMBER_HAS_RETURNED - 1);
+        codec_implied(c, &r->has_returned, flags & MEMBER_HAS_RETURNED);
         if (flags & MEMBER_HAS_KEY)
             codec_key_ref(c, &r->key, &r->endpoint.addr);
         if (flags & MEMBER_HAS_FORMER_SERVER) {

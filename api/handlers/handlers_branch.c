@@ -91,7 +91,7 @@ static const struct router *find_listed(const struct survey *survey, const char 
     return NULL;
 }
 
-/* A branch is found without reading the others. Whether any other name is listed can depend on them all. */
+/* A branch without a problem is judged without reading the others. Any other verdict can depend on them all. */
 static err_t find_router(struct call *call, struct reply *reply, struct survey *survey,
                          const struct router **out)
 {
@@ -102,7 +102,10 @@ static err_t find_router(struct call *call, struct reply *reply, struct survey *
         *out = err == E_OK ? router_set_find(&survey->routers, &identity) : NULL;
         if (*out != NULL)
             survey_read_settings(survey, *out, &settings);
-        if (err != E_OK || (*out != NULL ? settings.origin != ORIGIN_POLICY : identity.type != ID_FQDN))
+        bool is_final = *out == NULL ? identity.type != ID_FQDN
+                                     : settings.origin != ORIGIN_POLICY &&
+                                           !health_needs_attention((*out)->state, (*out)->cause);
+        if (err != E_OK || is_final)
             return err;
         close_survey(survey);
     } else {

@@ -171,7 +171,7 @@ static err_t index_addresses(struct router_set *set)
         struct router *router = set->all[i];
         const struct bytes key = addr_bytes(&router->address);
         const struct router *other = map_find(&set->by_address, key);
-        if (router->registered == 0 || (other != NULL && other->first_ms >= router->first_ms))
+        if (router->registered == 0 || (other != NULL && other->joined_ms >= router->joined_ms))
             continue;
         map_remove(&set->by_address, key);
         err = map_insert(&set->by_address, key, router);

@@ -17,7 +17,7 @@ enum router_source { SOURCE_NONE, SOURCE_MEMBER, SOURCE_ABSENCE, SOURCE_DEPARTUR
 struct router {
     struct bytes branch;         /* its row in TABLE_BRANCH; empty if it is not provisioned */
     uint64_t registered, absent; /* sets of groups, by their position in the survey */
-    uint64_t first_ms;           /* when it last became a member of a group; 0 if it is none */
+    uint64_t joined_ms;          /* when it last joined a group that did not know it; 0 if it has not */
     uint64_t contact_ms;         /* 0: never */
     /* These describe the group in which its verdict is worst. */
     struct bytes row;
@@ -56,7 +56,7 @@ struct router *router_set_find_address(struct router_set *set, const struct addr
  * or else the router with its own identity. */
 struct router *router_set_find_claimed(struct router_set *set, const struct ks_claim *claim,
                                        uint32_t group_id);
-/* Finds the router that most recently became a member from this address. *out may be NULL. Call it only after
+/* Finds the router that most recently joined a group from this address. *out may be NULL. Call it only after
  * all members have been recorded. E_NO_MEMORY. */
 err_t router_set_find_at(struct router_set *set, const struct addr *address,
                          const struct router **out) MUST_USE;

@@ -68,40 +68,109 @@ static void record_standing(struct survey *s, struct router *router, const struc
     }
 }
 
-/* *out stays NULL for a router that the survey is not about. */
-static err_t find_or_add(struct survey *s, const struct ks_claim *claim, uint32_t group_id,
-                         const struct identity *only, struct router **out)
+/* router is the one that the peer represents, or NULL. */
+static bool is_wanted(const struct router *router, const struct ks_claim *claim, const struct identity *only)
 {
-    *out = router_set_find_claimed(&s->routers, claim, group_id);
-    if (*out != NULL || (only != NULL && !identity_alike(only, claim->identity)))
+    return router != NULL || only == NULL || identity_alike(only, claim->identity);
+}
+
+static struct router *add_unprovisioned(struct survey *s, const struct identity *identity)
+{
+    const struct row_key key = branch_row_key(identity);
+    return router_set_add(&s->routers, row_key_bytes(&key), (struct bytes){0});
+}
+
+/* Whether the entry of a router that has not been heard since contact_ms is only left over. That is so if the
+ * router is in the group under another identity, has moved to another group, or has a successor at its address.
+ * The last two do not apply to a provisioned branch, which states where it belongs. router may be NULL. */
+static err_t check_superseded(struct survey *s, const struct router *router, size_t group,
+                              const struct addr *address, uint64_t contact_ms, bool *out)
+{
+    const struct router *successor = router;
+    err_t err = E_OK;
+    *out = router != NULL && ((router->registered | router->absent) & group_bit(group)) != 0;
+    if (*out || (router != NULL && router->branch.len != 0))
         return E_OK;
-    const struct row_key key = branch_row_key(claim->identity);
-    *out = router_set_add(&s->routers, row_key_bytes(&key), (struct bytes){0});
-    return *out != NULL ? E_OK : E_NO_MEMORY;
+    if (router == NULL || router->registered == 0)
+        err = router_set_find_at(&s->routers, address, &successor);
+    *out = successor != NULL && successor->joined_ms > contact_ms;
+    return err;
 }
 
 /* ---- Members ---- */
 
-static err_t add_member(struct survey *s, size_t group, const struct member_record *member, struct bytes row,
-                        struct bytes report_row, const struct identity *only)
+struct member_rows {
+    size_t group;
+    struct bytes row, report_row;
+};
+
+static bool is_quiet(const struct health_verdict *verdict)
+{
+    return verdict->cause == CAUSE_NO_REPORT || verdict->cause == CAUSE_SILENT ||
+           verdict->cause == CAUSE_MISSED_RESET;
+}
+
+static err_t defer_member(struct survey *s, const struct member_rows *member)
+{
+    if (s->quiet_count == s->quiet_capacity) {
+        size_t capacity = (2 * s->quiet_capacity) + 1;
+        struct member_rows *quiet = realloc(s->quiet, capacity * sizeof(*quiet));
+        if (quiet == NULL)
+            return E_NO_MEMORY;
+        s->quiet = quiet;
+        s->quiet_capacity = capacity;
+    }
+    s->quiet[s->quiet_count++] = *member;
+    return E_OK;
+}
+
+/* is_deferred is set in the second pass, when all members that may supersede a quiet one are known. */
+static err_t add_member(struct survey *s, const struct member_rows *rows, const struct member_record *member,
+                        const struct identity *only, bool is_deferred)
 {
     const struct ks_claim claim = ks_claim_of(member);
+    struct router *router = router_set_find_claimed(&s->routers, &claim, member->group_id);
     struct status_record report;
     struct health_verdict verdict;
-    struct standing standing = {group,      SOURCE_MEMBER,      row, &member->identity,
-                                claim.peer, .verdict = &verdict};
-    struct router *router;
-    err_t err = find_or_add(s, &claim, member->group_id, only, &router);
-    if (router == NULL)
-        return err;
-    if (member_judge_row(&s->groups[group]->judge, member, report_row, &report, &verdict)) {
+    struct standing standing = {rows->group,    SOURCE_MEMBER, rows->row,
+                                claim.identity, claim.peer,    .verdict = &verdict};
+    bool is_superseded = false;
+    if (!is_wanted(router, &claim, only))
+        return E_OK;
+    if (member_judge_row(&s->groups[rows->group]->judge, member, rows->report_row, &report, &verdict)) {
         standing.build = &report.status.build;
         standing.backend = report.status.backend;
     }
     standing.contact_ms = verdict.contact_ms;
-    router->first_ms = MAX(router->first_ms, member->first_ms);
+    if (!is_deferred && is_quiet(&verdict))
+        return defer_member(s, rows);
+    err_t err = is_deferred
+                    ? check_superseded(s, router, rows->group, claim.peer, verdict.contact_ms, &is_superseded)
+                    : E_OK;
+    if (err != E_OK || is_superseded)
+        return err;
+    if (router == NULL && (router = add_unprovisioned(s, claim.identity)) == NULL)
+        return E_NO_MEMORY;
+    if (!member->has_returned)
+        router->joined_ms = MAX(router->joined_ms, member->first_ms);
     record_standing(s, router, &standing);
     return E_OK;
+}
+
+static err_t add_quiet_members(struct survey *s, const struct identity *only)
+{
+    struct member_record member;
+    struct x509_path path;
+    err_t err = E_OK;
+    for (size_t i = 0; i < s->quiet_count && err == E_OK; i++) {
+        const struct member_rows *rows = &s->quiet[i];
+        err = member_record_decode_path(&member, &path, rows->row);
+        if (err == E_OK)
+            err = add_member(s, rows, &member, only, true);
+        if (err == E_OK && (i + 1 == s->quiet_count || rows[1].group != rows->group))
+            err = router_set_sort(&s->routers);
+    }
+    return err;
 }
 
 /* Reports have the keys of their members, so both tables are read in step. */
@@ -119,9 +188,11 @@ static err_t add_members(struct survey *s, size_t group, struct stale_holders *s
            ks_rows_check(&rows, member_record_decode_path(&member, &path, rows.value))) {
         while (has_report && row_key_order(reports.key, rows.key) < 0)
             has_report = ks_rows_next(&reports);
-        bool is_own = has_report && bytes_equal(reports.key, rows.key);
+        struct member_rows own = {group, .row = rows.value};
+        if (has_report && bytes_equal(reports.key, rows.key))
+            own.report_row = reports.value;
         if (err == E_OK)
-            err = add_member(s, group, &member, rows.value, is_own ? reports.value : (struct bytes){0}, only);
+            err = add_member(s, &own, &member, only, false);
         if (stale != NULL)
             stale_holders_add_member(stale, &member, s->health);
     }
@@ -133,18 +204,18 @@ static err_t add_one_member(struct survey *s, size_t group, const struct identit
 {
     const uint32_t id = s->groups[group]->record.id;
     const struct row_key key = member_row_key(id, only);
-    struct bytes row, report = {0};
+    struct member_rows rows = {.group = group};
     struct branch_record branch;
     struct member_record member;
-    err_t err = ks_rows_get(s->txn, TABLE_MEMBER, key, &row);
+    err_t err = ks_rows_get(s->txn, TABLE_MEMBER, key, &rows.row);
     if (err == E_NOT_FOUND)
         return lookup_branch(s->txn, only, &branch) && branch_has_group(&branch, id)
                    ? add_members(s, group, NULL, only)
                    : E_OK;
-    if (err != E_OK || member_record_decode(&member, row) != E_OK)
+    if (err != E_OK || member_record_decode(&member, rows.row) != E_OK)
         return err != E_OK ? err : E_CORRUPT;
-    err = ks_rows_get(s->txn, TABLE_REPORT, key, &report);
-    return err == E_OK || err == E_NOT_FOUND ? add_member(s, group, &member, row, report, only) : err;
+    err = ks_rows_get(s->txn, TABLE_REPORT, key, &rows.report_row);
+    return err == E_OK || err == E_NOT_FOUND ? add_member(s, &rows, &member, only, false) : err;
 }
 
 static err_t add_group(struct survey *s, size_t at, const struct identity *only)
@@ -213,28 +284,13 @@ static err_t add_enrolled(struct survey *s, const struct identity *only)
             !ks_rows_check(&rows, psk_record_decode(&psk, rows.value)) || !psk.enrolment.is_set)
             continue;
         const struct identity identity = identity_from_addr(&peer.addr);
-        const struct row_key key = branch_row_key(&identity);
-        if (router_set_add(&s->routers, row_key_bytes(&key), (struct bytes){0}) == NULL)
+        if (add_unprovisioned(s, &identity) == NULL)
             return E_NO_MEMORY;
     }
     return err == E_OK ? router_set_sort(&s->routers) : err;
 }
 
 /* ---- Routers that were dropped ---- */
-
-/* Whether the router has since moved to another group, or its successor has registered from its address. Only a
- * provisioned branch states where it belongs. */
-static err_t check_superseded(struct survey *s, const struct router *router,
-                              const struct absence_record *left, bool *out)
-{
-    const struct router *successor = router;
-    err_t err = E_OK;
-    if (router == NULL || (router->registered == 0 && router->branch.len == 0))
-        err = router_set_find_at(&s->routers, &left->registration.addr, &successor);
-    *out = successor != NULL && (router == NULL || router->branch.len == 0) &&
-           successor->first_ms > left->contact_ms;
-    return err;
-}
 
 /* Whether it has enrolled in another group since, or must enrol again. */
 static bool has_new_enrolment(const struct survey *s, const struct router *router,
@@ -258,21 +314,19 @@ static err_t add_absence(struct survey *s, size_t group, const struct absence_re
     const struct ks_claim claim = ks_claim_of_holder(registration);
     struct router *router = router_set_find_claimed(&s->routers, &claim, registration->group_id);
     bool is_superseded = false;
-    if ((router == NULL && only != NULL && !identity_alike(only, claim.identity)) ||
-        (router != NULL && ((router->registered | router->absent) & group_bit(group)) != 0))
+    if (!is_wanted(router, &claim, only))
         return E_OK;
-    err_t err = check_superseded(s, router, left, &is_superseded);
+    err_t err = check_superseded(s, router, group, claim.peer, left->contact_ms, &is_superseded);
     if (err != E_OK || is_superseded || has_new_enrolment(s, router, registration))
         return err;
-    if (router == NULL && (err = find_or_add(s, &claim, registration->group_id, only, &router)) != E_OK)
-        return err;
+    if (router == NULL && (router = add_unprovisioned(s, claim.identity)) == NULL)
+        return E_NO_MEMORY;
     struct health_verdict verdict;
     const struct standing standing = {group,          source,           row,
                                       claim.identity, claim.peer,       &left->build,
                                       left->backend,  left->contact_ms, &verdict};
     health_judge_absent(s->health, left, &verdict);
-    if (router != NULL)
-        record_standing(s, router, &standing);
+    record_standing(s, router, &standing);
     return E_OK;
 }
 
@@ -309,6 +363,7 @@ static bool decode_departure(struct absence_record *out, struct bytes row)
 
 struct history_scan {
     struct survey *survey;
+    uint32_t level; /* of the cluster */
     err_t err;
 };
 
@@ -327,7 +382,10 @@ static bool add_departure(void *context, struct bytes key, struct bytes row)
     if (group == s->group_count || ((router->registered | router->absent) & group_bit(group)) != 0)
         return true;
     survey_read_settings(s, router, &settings);
-    if (branch_has_group(&settings.branch, left.registration.group_id) &&
+    /* The branch may have been removed and added again. A mere edit would have left its absence in place. */
+    bool is_new = scan->level >= ABSENCES_LEVEL && settings.origin == ORIGIN_PROVISIONED &&
+                  settings.branch.modified_ms > left.registration.left_ms;
+    if (!is_new && branch_has_group(&settings.branch, left.registration.group_id) &&
         !lookup_barred(s->txn, left.registration.group_id, &left.registration.identity))
         scan->err = add_absence(s, group, &left, SOURCE_DEPARTURE, row, NULL);
     return scan->err == E_OK;
@@ -336,23 +394,39 @@ static bool add_departure(void *context, struct bytes key, struct bytes row)
 static err_t add_departures(struct survey *s)
 {
     const struct row_key newest = audit_row_key(UINT64_MAX);
-    struct history_scan scan = {s, E_OK};
+    struct history_scan scan = {s, 1, E_OK};
+    struct bytes level;
+    if (ks_rows_get(s->txn, TABLE_META, level_row_key(), &level) == E_OK &&
+        level_record_decode(&scan.level, level) != E_OK)
+        return E_CORRUPT;
     err_t err = store_each_before(s->txn, TABLE_DEPARTURE, row_key_bytes(&newest), add_departure, &scan);
     return scan.err != E_OK ? scan.err : err;
 }
 
 /* ---- The survey ---- */
 
-static void judge_unconnected(const struct survey *s, const struct router *router, struct health_verdict *out)
+static enum unconnected why_unconnected(struct survey *s, const struct router *router)
 {
+    const struct router *successor = NULL;
     struct router_settings settings;
     survey_read_settings(s, router, &settings);
-    bool must_enrol = settings.branch.credential == BRANCH_ENROLMENT && !settings.has_key;
-    health_judge_unconnected(s->health, &router->address,
-                             settings.is_barred ? UNCONNECTED_BARRED
-                             : must_enrol       ? UNCONNECTED_NOT_ENROLLED
-                                                : UNCONNECTED_NOT_REGISTERED,
-                             out);
+    if (settings.is_barred)
+        return UNCONNECTED_BARRED;
+    if (settings.branch.credential != BRANCH_ENROLMENT)
+        return UNCONNECTED_NOT_REGISTERED;
+    if (!settings.has_key)
+        return UNCONNECTED_NOT_ENROLLED;
+    /* Its key shows that it is installed, unless it has since changed to a certificate or lost its groups. */
+    if (settings.origin == ORIGIN_ENROLLED &&
+        router_set_find_at(&s->routers, &router->address, &successor) != E_OK)
+        successor = NULL;
+    return successor == NULL && settings.branch.group_count != 0 ? UNCONNECTED_ENROLLED
+                                                                 : UNCONNECTED_NOT_REGISTERED;
+}
+
+static void judge_unconnected(struct survey *s, const struct router *router, struct health_verdict *out)
+{
+    health_judge_unconnected(s->health, &router->address, why_unconnected(s, router), out);
 }
 
 static void add_router(struct survey *s, struct router *router)
@@ -380,6 +454,8 @@ err_t survey_init(struct survey *s, struct store_txn *txn, struct health *health
     if (err == E_OK)
         err = add_groups(s, only);
     if (err == E_OK)
+        err = add_quiet_members(s, only);
+    if (err == E_OK)
         err = add_enrolled(s, only);
     if (err == E_OK)
         err = add_absences(s, only);
@@ -396,6 +472,7 @@ void survey_close(struct survey *s)
     while (s->group_count > 0)
         free(s->groups[--s->group_count]);
     router_set_close(&s->routers);
+    free(s->quiet);
 }
 
 /* ---- One router ---- */

@@ -17,6 +17,8 @@ struct survey {
     struct survey_group *groups[GROUP_MAX]; /* in the order of their IDs */
     size_t group_count;
     struct router_set routers;
+    struct member_rows *quiet; /* members that have gone quiet, which are judged after all others */
+    size_t quiet_count, quiet_capacity;
 };
 
 /* Fills the set of routers, and adds the groups, routers and failed registrations to health. If only is not NULL, the

@@ -62,7 +62,12 @@ struct health_evidence {
 };
 
 /* Why an expected router is neither a member nor absent. */
-enum unconnected { UNCONNECTED_NOT_ENROLLED, UNCONNECTED_NOT_REGISTERED, UNCONNECTED_BARRED };
+enum unconnected {
+    UNCONNECTED_NOT_ENROLLED,
+    UNCONNECTED_NOT_REGISTERED,
+    UNCONNECTED_ENROLLED,
+    UNCONNECTED_BARRED
+};
 
 struct health_counts {
     uint32_t states[HEALTH_STATE_COUNT];

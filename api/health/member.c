@@ -228,11 +228,17 @@ void health_judge_absent(struct health *health, const struct absence_record *abs
 void health_judge_unconnected(struct health *health, const struct addr *address, enum unconnected why,
                               struct health_verdict *out)
 {
-    static const char *const reasons[] = {[UNCONNECTED_NOT_ENROLLED] = "it has not enrolled",
-                                          [UNCONNECTED_NOT_REGISTERED] = "it has not registered",
-                                          [UNCONNECTED_BARRED] = "an operator has removed it from its group"};
+    static const struct {
+        enum health_cause cause;
+        const char *reason;
+    } verdicts[] = {
+        [UNCONNECTED_NOT_ENROLLED] = {CAUSE_NEVER_CONNECTED, "it has not enrolled"},
+        [UNCONNECTED_NOT_REGISTERED] = {CAUSE_NEVER_CONNECTED, "it has not registered"},
+        [UNCONNECTED_ENROLLED] = {CAUSE_NOT_REGISTERED,
+                                  "it has fetched its key, but no registration has followed"},
+        [UNCONNECTED_BARRED] = {CAUSE_ACCESS_WITHDRAWN, "an operator has removed it from its group"},
+    };
     *out = (struct health_verdict){.evidence_ms = health->now_ms};
     if (!find_attempt(health, address, out))
-        verdict_set(out, why == UNCONNECTED_BARRED ? CAUSE_ACCESS_WITHDRAWN : CAUSE_NEVER_CONNECTED, "%s",
-                    reasons[why]);
+        verdict_set(out, verdicts[why].cause, "%s", verdicts[why].reason);
 }

@@ -35,7 +35,7 @@ static err_t add_member(struct ks_apply *a, struct ks_group *group, const struct
 {
     struct member_record record = {.group_id = group->record.id, .first_ms = first_ms, .identity = *identity};
     a->result->created = true;
-    ks_absence_end(a, group, identity);
+    record.has_returned = ks_absence_end(a, group, identity);
     return member_index_insert(group, &record, out);
 }
 

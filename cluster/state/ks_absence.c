@@ -36,17 +36,18 @@ err_t ks_absence_load(struct ks_group *group, const struct absence_record *recor
     return err;
 }
 
-void ks_absence_end(const struct ks_apply *a, struct ks_group *group, const struct identity *identity)
+bool ks_absence_end(const struct ks_apply *a, struct ks_group *group, const struct identity *identity)
 {
     if (group->absent.count == 0)
-        return;
+        return false;
     const struct row_key key = member_row_key(group->record.id, identity);
     struct absence_record *record = map_remove(&group->absent, row_key_bytes(&key));
     if (record == NULL)
-        return;
+        return false;
     ks_write_delete(a, TABLE_ABSENCE, key);
     group->absent_sum -= checksum_of(record);
     ks_group_free_absence(record);
+    return true;
 }
 
 static bool is_anonymous(const struct ks_state *state, const struct ks_group *group,

@@ -99,7 +99,8 @@ static err_t target_add(struct delivery *run, const struct member_record *member
     run->targets[run->count] = (struct delivery_target){.endpoint = member->endpoint,
                                                         .id_at = id_at,
                                                         .id_type = member->identity.type,
-                                                        .id_len = member->identity.len};
+                                                        .id_len = member->identity.len,
+                                                        .registered_s = (uint32_t)(member->last_ms / 1000)};
     run->targets[run->count].in_band = in_band;
     run->in_band += in_band;
     bool responsive =
@@ -490,6 +491,15 @@ static bool names_target(const struct delivery *run, const struct delivery_targe
     return addr_equal(claimed, &target->endpoint.addr) || target_is(run, target, &identity);
 }
 
+/* A router that has changed its identity leaves an entry with the same endpoint, which must fall silent. */
+static bool is_likelier_sender(const struct delivery_target *target, const struct delivery_target *other,
+                               uint16_t port)
+{
+    if ((target->endpoint.port == port) != (other->endpoint.port == port))
+        return target->endpoint.port == port;
+    return target->registered_s > other->registered_s;
+}
+
 struct delivery_target *delivery_sender(struct delivery *run, const struct endpoint *from,
                                         const struct addr *claimed)
 {
@@ -500,7 +510,8 @@ struct delivery_target *delivery_sender(struct delivery *run, const struct endpo
         struct delivery_target *target = &run->targets[at - 1];
         if (target->id_type == 0 || target->in_band || !addr_equal(&target->endpoint.addr, &from->addr))
             continue;
-        if (names_target(run, target, claimed) && (best == NULL || target->endpoint.port == from->port))
+        if (names_target(run, target, claimed) &&
+            (best == NULL || is_likelier_sender(target, best, from->port)))
             best = target;
     }
     return best;

@@ -36,9 +36,10 @@ struct delivery_target {
     bool closed; /* acknowledged, or needs no datagram any more */
     bool acked;
     bool in_band;
-    bool responsive;  /* expected to acknowledge */
-    uint8_t copies;   /* sent so far, saturating */
-    uint32_t sent_ms; /* of the first copy, relative to begun_ms */
+    bool responsive;       /* expected to acknowledge */
+    uint8_t copies;        /* sent so far, saturating */
+    uint32_t sent_ms;      /* of the first copy, relative to begun_ms */
+    uint32_t registered_s; /* cluster time of its last registration */
 };
 
 enum push_phase { PUSH_SENDING, PUSH_WAITING, PUSH_OVER };

@@ -18,23 +18,25 @@ static const struct fate {
     enum report_problem problem;
     enum report_datapath datapath;
     unsigned silent_s, missed_in_row, seq_base;
-} fates[] = {
-    {"healthy", NULL, true, .reports = true},
-    /* It missed a rekey long ago, but has reported since. */
-    {"healthy", NULL, true, .reports = true, .missed_in_row = 1},
-    {"unknown", NULL, .is_member = true},
-    {"inactive", "no-datapath", true, .reports = true, .datapath = REPORT_DATAPATH_NONE},
-    {"degraded", "traffic", true, .reports = true, .problem = REPORT_PROBLEM_TRAFFIC},
-    {"failed", "unprotected", true, .reports = true, .problem = REPORT_PROBLEM_UNPROTECTED},
-    {"failed", "datapath", true, .reports = true, .datapath = REPORT_DATAPATH_CLOSED},
-    {"unknown", "no-report", true, .reports = true, .silent_s = 800},
-    {"failed", "silent", true, .reports = true, .silent_s = 5000, .missed_in_row = 1},
-    {"failed", "silent", true, .reports = true, .missed_in_row = 2},
-    {"failed", "missed-reset", true, .reports = true, .seq_base = RESET_SEQ - 1},
-    {"failed", "absent", .is_absent = true, .reports = true, .silent_s = 9000},
-    {"unknown", "departed", .is_absent = true, .is_anonymous = true, .silent_s = 9000},
-    {.state = "inactive", .cause = "never-connected"},
-};
+} fates[] =
+    {
+        {"healthy", NULL, true, .reports = true},
+        /* It missed a rekey long ago, but has reported since. */
+        {"healthy", NULL, true, .reports = true, .missed_in_row = 1},
+        {"unknown", NULL, .is_member = true},
+        {"inactive", "no-datapath", true, .reports = true, .datapath = REPORT_DATAPATH_NONE},
+        {"degraded", "traffic", true, .reports = true, .problem = REPORT_PROBLEM_TRAFFIC},
+        {"failed", "unprotected", true, .reports = true, .problem = REPORT_PROBLEM_UNPROTECTED},
+        {"failed", "datapath", true, .reports = true, .datapath = REPORT_DATAPATH_CLOSED},
+        {"unknown", "no-report", true, .reports = true, .silent_s = 800},
+        {"failed", "silent", true, .reports = true, .silent_s = 5000, .missed_in_row = 1},
+        {"failed", "silent", true, .reports = true, .missed_in_row = 2},
+        {"failed", "missed-reset", true, .reports = true, .seq_base = RESET_SEQ - 1},
+        {"failed", "absent", .is_absent = true, .reports = true, .silent_s = 9000},
+        {"unknown", "departed", .is_absent = true, .is_anonymous = true, .silent_s = 9000},
+        {.state = "inactive", .cause = "never-connected"},
+},
+  enrolled_only = {.state = "unknown", .cause = "not-registered"};
 
 static struct router {
     const struct fate *fate;
@@ -114,6 +116,24 @@ static void put_inventory(struct store_txn *txn, const struct router *r, const s
     }
 }
 
+/* A working router may have left a quiet or absent entry: under an earlier name, or in an earlier group. */
+static void put_leftover(struct store_txn *txn, const struct router *r, struct member_record member,
+                         unsigned n)
+{
+    const unsigned silent_s = 2 * 86400;
+    const struct fate quiet = {.is_member = true,
+                               .reports = true,
+                               .silent_s = silent_s,
+                               .missed_in_row = n % 3},
+                      absent = {.is_absent = true, .silent_s = silent_s};
+    member.first_ms = member.last_ms = FIXTURE_NOW_MS - 1000 * (uint64_t)silent_s;
+    if (r->origin == PROVISIONED || seeded_below(2) == 0)
+        member.identity = subject_of(500 + n);
+    else
+        member.group_id = G2;
+    put_registration(txn, member, seeded_below(2) == 0 ? &quiet : &absent, n);
+}
+
 static void put_router(struct store_txn *txn, unsigned n)
 {
     static const char *const sites[] = {"", "New York", "leeds", "Leiden", "York"};
@@ -123,6 +143,7 @@ static void put_router(struct store_txn *txn, unsigned n)
     const bool has_registered = r->fate->is_member || r->fate->is_absent;
     if ((r->origin == ENROLLED && naming != BY_IPV4) || (r->origin == POLICY && !has_registered))
         r->origin = PROVISIONED;
+    r->fate = r->origin == ENROLLED && !has_registered ? &enrolled_only : r->fate;
     r->in_g2 = has_registered && r->fate->cause != NULL && seeded_below(3) == 0;
     strcpy(r->site, r->origin == PROVISIONED ? sites[seeded_below(ARRAY_LEN(sites))] : "");
     snprintf(r->address, sizeof(r->address), naming == BY_IPV6 ? "2001:db8::1:%u" : "10.1.13.%u", n + 1);
@@ -143,6 +164,8 @@ static void put_router(struct store_txn *txn, unsigned n)
     listed = r->origin == POLICY ? member.identity : listed;
     identity_format(&listed, r->name);
     put_inventory(txn, r, &listed);
+    if (r->fate->is_member && r->fate->cause == NULL)
+        put_leftover(txn, r, member, n);
     put_registration(txn, member, r->fate, n);
     member.group_id = G2;
     if (r->in_g2)
@@ -329,6 +352,25 @@ static void pages_follow_the_requested_order(void **state)
     }
 }
 
+/* Runs last, because it adds routers. */
+static void only_a_new_router_supersedes_an_absent_one_at_its_address(void **state)
+{
+    for (unsigned has_returned = 0; has_returned <= 1; has_returned++) {
+        struct member_record member = fixture_member(G1, "10.1.13.200", 0x0a);
+        struct store_txn *txn;
+        assert_ok(store_begin_write(((struct fixture *)*state)->store, &txn));
+        member.identity = subject_of(998);
+        put_registration(txn, member, &(struct fate){.is_absent = true, .silent_s = 2 * 86400}, 0);
+        member.identity = subject_of(999);
+        member.has_returned = has_returned;
+        put_registration(txn, member, &fates[0], 0);
+        assert_ok(store_commit(txn));
+        struct answer a = get(*state, "/v1/branches/CN=r998");
+        assert_int_equal(a.status, has_returned ? 200 : 404);
+        answer_close(&a);
+    }
+}
+
 static void a_bad_parameter_is_named(void **state)
 {
     static const char *const queries[] = {
@@ -351,6 +393,7 @@ int main(void)
         cmocka_unit_test(every_view_has_the_same_verdict),
         cmocka_unit_test(pages_follow_the_requested_order),
         cmocka_unit_test(a_bad_parameter_is_named),
+        cmocka_unit_test(only_a_new_router_supersedes_an_absent_one_at_its_address),
     };
     return cmocka_run_group_tests(tests, setup_routers, teardown_server);
 }

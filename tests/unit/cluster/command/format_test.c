@@ -306,6 +306,7 @@ static void draw_member_record(struct draw *d, struct member_record *r)
     r->key = draw_key_ref(d, &r->endpoint.addr);
     r->former_server = coin(d) ? draw_u32(d) : 0;
     r->retries = coin(d) ? draw_u32(d) : 0;
+    r->has_returned = draw_below(d, 4) == 0;
     r->confirmed_seq = draw_below(d, 3);
     r->confirmed_step = r->confirmed_seq != 0 ? 1 + draw_below(d, REPLACEMENT_DELETING) : REPLACEMENT_NONE;
     r->protocol = draw_protocol(d);
@@ -427,7 +428,9 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
         optional(l, 5, v->ca_rollover.retired_count != 0);
         break;
     case ROW_member_record:
-        optional(l, 5, v->member_record.former_server != 0 || v->member_record.retries != 0);
+        optional(l, 5,
+                 v->member_record.former_server != 0 || v->member_record.retries != 0 ||
+                     v->member_record.has_returned);
         optional(l, 4, v->member_record.confirmed_seq != 0 || v->member_record.key.known);
         essential(l, 2, v->member_record.proof != PROOF_UNKNOWN);
         essential(l, 3, v->member_record.protocol.gikev2);
@@ -744,6 +747,7 @@ static size_t shortest_len(const struct format *f, size_t len)
     if (f->id == ROW_member_record) {
         member->key.known = false;
         member->confirmed_seq = member->former_server = member->retries = 0;
+        member->has_returned = false;
     }
     return encode(f, &drawn, CLUSTER_LEVEL, again_buf).len;
 }

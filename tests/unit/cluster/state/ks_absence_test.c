@@ -29,6 +29,7 @@ static void admit(uint8_t n)
                                     .proof = PROOF_PSK};
     c.proof_tag = ks_claim_tag(&ks->state, c.proof, &c.registered.endpoint.addr);
     assert_ok(apply(ks, &(struct command){.type = CMD_MEMBER_ADMITTED, .u.member_admitted = c}));
+    assert_true(routers[n].is_member || member_of(ks, 1, n)->has_returned == routers[n].is_absent);
     routers[n].has_acknowledged &= routers[n].is_member;
     routers[n].is_member = true;
     routers[n].is_absent = routers[n].is_dead = false;
