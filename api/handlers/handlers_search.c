@@ -79,9 +79,9 @@ static json_t *member_found(struct call *call, struct member_judge *judge, const
                        ? json_null()
                        : json_pack("{s:s, s:o, s:o}", "trouble", health_cause_name(trouble.cause), "since",
                                    view_time(trouble.since_ms), "detail", view_text(trouble.reason));
-    json_t *more =
-        json_pack("{s:o, s:o, s:o, s:s}", "group", view_text(group), "attention", what, "health",
-                  health_verdict_json(judge->health, &trouble), "site", site_of(call, member, site));
+    json_t *more = json_pack("{s:o, s:o, s:o, s:s}", "group", view_text(group), "attention", what, "health",
+                             health_verdict_json(judge->health, &trouble, &member->endpoint.addr), "site",
+                             site_of(call, member, site));
     json_t *json = view_member(member, has_told ? &told.status : NULL, node_id);
     if (json != NULL && (more == NULL || json_object_update(json, more) != 0)) {
         json_decref(json);

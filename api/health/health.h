@@ -122,7 +122,8 @@ void health_add_warning(struct health *health, const char *group, const char *co
 json_t *health_report_json(const struct health *health);
 json_t *
 health_troubles_json(const struct health *health); /* The member problems of the group that was added last. */
-json_t *health_verdict_json(const struct health *health, const struct health_verdict *verdict);
+json_t *health_verdict_json(const struct health *health, const struct health_verdict *verdict,
+                            const struct addr *address);
 bool health_put_metrics(const struct health *health, FILE *out); /* false: the report is incomplete. */
 
 void health_counts_add(struct health_counts *counts, enum health_state state, enum health_cause cause);

@@ -1,4 +1,6 @@
 /* render.c - a health report as JSON and as Prometheus metrics. */
+#include <string.h>
+
 #include "api/health/health_internal.h"
 #include "api/view/view.h"
 #include "api/view/view_doc.h"
@@ -33,12 +35,24 @@ static json_t *network_json(const struct health_problem *problem)
     return json_string(prefix_format(&network, text));
 }
 
-json_t *health_verdict_json(const struct health *health, const struct health_verdict *verdict)
+static json_t *remedy_json(const char *remedy, const struct addr *address)
+{
+    char text[ADDR_TEXT_MAX];
+    const char *slot = remedy != NULL && address->family != 0 ? strstr(remedy, "ADDRESS") : NULL;
+    if (slot == NULL)
+        return remedy != NULL ? json_string(remedy) : json_null();
+    return json_sprintf("%.*s%s%s", (int)(slot - remedy), remedy, addr_format(address, text),
+                        slot + strlen("ADDRESS"));
+}
+
+json_t *health_verdict_json(const struct health *health, const struct health_verdict *verdict,
+                            const struct addr *address)
 {
     const struct cause_info *info = &health_causes[verdict->cause];
-    return json_pack("{s:s, s:s?, s:s?, s:s?, s:o, s:o, s:I}", "state", health_state_name(verdict->state),
-                     "cause", info->name, "summary", info->summary, "remedy", info->remedy, "reason",
-                     view_text(verdict->reason), "since", view_time(verdict->since_ms), "evidence_age_s",
+    return json_pack("{s:s, s:s?, s:s?, s:o, s:o, s:o, s:I}", "state", health_state_name(verdict->state),
+                     "cause", info->name, "summary", info->summary, "remedy",
+                     remedy_json(info->remedy, address), "reason", view_text(verdict->reason), "since",
+                     view_time(verdict->since_ms), "evidence_age_s",
                      (json_int_t)seconds_between(verdict->evidence_ms, health->now_ms));
 }
 

@@ -89,7 +89,7 @@ function branchView(b) {
         h('div', evictionsView()),
         h('p.lead', stateMark(state, h('b', summary ? `${STATES[state]}: ${summary}` : STATES[state])), since && `, since ${timeOf(since)}`, `: ${timesIn(reason)}. `,
             b.last_contact && age !== null && h('span.quiet', `The evidence is ${span(age * 1000)} old.`)),
-        h('p.lead', remedy?.replace('ADDRESS', b.address ?? b.identity)),
+        h('p.lead', remedy),
         h('div', [...new Set([b.identity, member])].map(barsView)),
         h('div.registrations', b.status.registered_in.map((group) => registrationView(b, group))),
         h('div.columns',

@@ -285,6 +285,7 @@ static void every_view_has_the_same_verdict(void **state)
         seeded_check(strcmp(cause, r->fate->cause != NULL ? r->fate->cause : "") == 0, "%s: %s", r->name,
                      cause);
         assert_string_equal(text_in(row, "health", "state"), r->fate->state);
+        assert_null(strstr(text_in(row, "health", "remedy"), "ADDRESS"));
         assert_string_equal(text_in(row, "status", "origin"), origins[r->origin]);
         assert_int_equal(text_in(row, NULL, "last_contact")[0] != '\0', has_registered);
         assert_true(!r->fate->reports || text_in(row, NULL, "backend")[0] != '\0');

@@ -69,10 +69,41 @@ static void every_member_is_counted_once_despite_a_restart_and_a_lost_batch(void
     rig_free(rig);
 }
 
+/* A router that changes its identity leaves an entry with the same endpoint. */
+static void an_acknowledgement_counts_for_the_latest_registration_at_its_endpoint(void **state)
+{
+    (void)state;
+    enum { ROUTERS = ACKED };
+    struct rig *rig = rig_ready_at(2);
+    const struct group_record *g1 = &rig_g1(rig)->record;
+    for (size_t i = 0; i < ROUTERS; i++)
+        register_one(rig, i, 0);
+    for (uint8_t name = 'a'; name <= 'd'; name++) {
+        for (uint8_t i = 0; i < ROUTERS; i++) {
+            struct command command = {CMD_MEMBER_REGISTERED,
+                                      rig_wall(rig) + (2000 * (uint64_t)(name - 'a' + 1)),
+                                      .u.member_registered = {g1->id,
+                                                              {ID_FQDN, 3, {name, '.', (uint8_t)('a' + i)}},
+                                                              at(i),
+                                                              .offered_generation = g1->generation}};
+            rig_apply(rig, &command, NULL, NULL);
+        }
+    }
+    assert_int_equal(rig_g1(rig)->members.count, 5 * ROUTERS);
+    assert_ok(core_rekey(rig->core, "G1", NULL, NULL));
+    for (size_t i = 0; i < STEPS_MAX && rig_g1(rig)->rekey.acked == 0; i++)
+        turn(rig, false);
+    const struct ks_member *member;
+    for (size_t at = 0; (member = map_next(&rig_g1(rig)->members, &at)) != NULL;)
+        assert_int_equal(member->record.acks, member->record.identity.data[0] == 'd');
+    rig_free(rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_member_is_counted_once_despite_a_restart_and_a_lost_batch),
+        cmocka_unit_test(an_acknowledgement_counts_for_the_latest_registration_at_its_endpoint),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
