@@ -242,6 +242,8 @@ static void on_period(uv_timer_t *timer)
         traffic_watch_update(&health->watch, &symptoms,
                              has_finding(&health->findings, FINDING_DROPS) ||
                                  has_finding(&health->findings, FINDING_BLOCKS));
+        traffic_watch_await_reply(&health->watch, &health->sample, &now,
+                                  gm_reports_interval_ms(&loop->agent.reports));
     } else {
         memset(&health->watch, 0, sizeof(health->watch));
     }

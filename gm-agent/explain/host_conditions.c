@@ -10,6 +10,14 @@ static void find_interfaces(const struct host_facts *facts, struct condition_lis
         const bool works = facts->has_path && agent_has_access(status->agent, status->now_ms);
         condition_add(out, works ? COND_WAITING : COND_CANNOT_START, "waiting for %s", status->waits);
     }
+    if (facts->networks->down_lan[0] != '\0')
+        condition_add(out, COND_LAN_DOWN,
+                      "the LAN interface %s is down, and no other LAN has a protected network",
+                      facts->networks->down_lan);
+    if (facts->networks->empty_lan[0] != '\0')
+        condition_add(out, COND_LAN_EMPTY,
+                      "the LAN interface %s has no address, and no route leads through a LAN",
+                      facts->networks->empty_lan);
     for (size_t i = 0; status->topology != NULL && i < status->topology->link_count; i++) {
         const struct topology_link *link = &status->topology->links[i];
         if (link->role == LINK_LAN && link->running)

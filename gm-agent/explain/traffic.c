@@ -137,12 +137,23 @@ void traffic_watch_update(struct traffic_watch *watch, const struct condition_li
         const struct held_condition *seen = condition_find(symptoms, id),
                                     *held = condition_find(&previous, id);
         const bool explained = has_finding && (id == COND_DROPS_ROUTE || id == COND_DROPS_NAT);
+        const bool awaits_reply = id == COND_ONE_WAY && watch->reply_wait_ends_ms != 0;
         watch->seen[id] = seen != NULL ? watch->seen[id] + (watch->seen[id] < UINT8_MAX) : 0;
         watch->absent[id] = seen == NULL ? watch->absent[id] + (watch->absent[id] < UINT8_MAX) : 0;
         /* A standing condition keeps its text, because each change costs the key servers a commit. */
-        if (held != NULL && watch->absent[id] < (explained ? TRAFFIC_HOLD_PERIODS : TRAFFIC_CLEAR_PERIODS))
+        if (held != NULL &&
+            (awaits_reply || watch->absent[id] < (explained ? TRAFFIC_HOLD_PERIODS : TRAFFIC_CLEAR_PERIODS)))
             condition_add(&watch->standing, id, "%s", held->reason);
         else if (seen != NULL && (explained || watch->seen[id] >= TRAFFIC_RAISE_PERIODS))
             condition_add(&watch->standing, id, "%s", seen->reason);
     }
+}
+
+void traffic_watch_await_reply(struct traffic_watch *watch, const struct traffic_sample *before,
+                               const struct traffic_sample *now, uint64_t report_interval_ms)
+{
+    if (watch->seen[COND_ONE_WAY] >= TRAFFIC_RAISE_PERIODS)
+        watch->reply_wait_ends_ms = now->at_ms + (TRAFFIC_REPLY_WAIT_REPORTS * report_interval_ms);
+    else if (traffic_moved(before, now, DP_DECAPS) != 0 || now->at_ms >= watch->reply_wait_ends_ms)
+        watch->reply_wait_ends_ms = 0;
 }

@@ -12,7 +12,8 @@
 enum {
     TRAFFIC_RAISE_PERIODS = 3, /* in a row, so that the symptom has lasted for at least one whole period */
     TRAFFIC_CLEAR_PERIODS = 3,
-    TRAFFIC_HOLD_PERIODS = 16, /* if a finding about the router explains the drops */
+    TRAFFIC_HOLD_PERIODS = 16,      /* if a finding about the router explains the drops */
+    TRAFFIC_REPLY_WAIT_REPORTS = 2, /* report intervals for which "no-replies" outlasts the traffic */
 };
 
 struct traffic_sample {
@@ -26,6 +27,7 @@ struct traffic_sample {
 struct traffic_watch {
     struct condition_list standing;
     uint8_t seen[AGENT_CONDITION_COUNT], absent[AGENT_CONDITION_COUNT]; /* periods in a row */
+    uint64_t reply_wait_ends_ms;                                        /* 0 unless "no-replies" is held */
 };
 
 /* Returns 0 if the counter has started again, as it does with a new backend. */
@@ -37,5 +39,9 @@ void traffic_symptoms(const struct traffic_sample *before, const struct traffic_
 /* If a finding about the router explains them, one period with misrouted or translated packets is enough. */
 void traffic_watch_update(struct traffic_watch *watch, const struct condition_list *symptoms,
                           bool has_finding);
+/* Senders give up when nothing comes back, so their silence does not end "no-replies" until ESP arrives or the wait
+ * is over. Call it after each traffic_watch_update. */
+void traffic_watch_await_reply(struct traffic_watch *watch, const struct traffic_sample *before,
+                               const struct traffic_sample *now, uint64_t report_interval_ms);
 
 #endif

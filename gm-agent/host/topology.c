@@ -304,10 +304,12 @@ static void note_lan_route(struct reading *reading, const struct table_route *ro
     if (link == NULL || (link->role != LINK_LAN && !link->on_lan) || route->protocol == RTPROT_KERNEL ||
         addr_is_multicast(&route->dst.addr) || prefix_covers(&link_local, &route->dst))
         return;
-    if (routes->count < TOPOLOGY_LAN_ROUTE_MAX)
-        routes->networks[routes->count++] = route->dst;
-    else
+    if (routes->count == TOPOLOGY_LAN_ROUTE_MAX) {
         routes->incomplete = true;
+        return;
+    }
+    routes->indexes[routes->count] = route->index;
+    routes->networks[routes->count++] = route->dst;
 }
 
 static void note_route(struct reading *reading, const struct table_route *route, uint32_t table)
@@ -418,6 +420,8 @@ err_t topology_read_with_routes(struct topology *out, struct lan_routes *lan_rou
     struct reading *reading = calloc(1, sizeof(*reading));
     err_t err = reading != NULL ? read_all(&reading->topology, config, route, peers) : E_NO_MEMORY;
     if (err == E_OK) {
+        for (size_t i = 0; i < reading->topology.link_count; i++)
+            reading->lan_routes.has_macvlan |= reading->topology.links[i].on_lan;
         drop_unused_links(&reading->topology);
         memcpy(out, &reading->topology, sizeof(*out));
         if (lan_routes != NULL)

@@ -91,7 +91,9 @@ struct topology {
 struct lan_routes {
     size_t count;
     struct prefix networks[TOPOLOGY_LAN_ROUTE_MAX];
+    uint32_t indexes[TOPOLOGY_LAN_ROUTE_MAX]; /* Of each route's interface. */
     bool incomplete;
+    bool has_macvlan; /* A listed LAN has one. The topology omits it while it has no address. */
 };
 
 struct netlink_socket;

@@ -89,10 +89,30 @@ static void find_obstacle(const struct agent *agent, struct condition_list *out)
     }
 }
 
+/* A server that responds but does not accept the member says more than the silence of the others. */
+static bool find_not_accepted(const struct agent *agent, struct condition_list *out)
+{
+    char server[ADDR_TEXT_MAX];
+    for (size_t i = 0; i < agent->config->server_count; i++) {
+        const enum agent_stuck stuck = agent->servers.stuck[i];
+        if (stuck != STUCK_SECRET && stuck != STUCK_PHASE1)
+            continue;
+        condition_add(out, COND_NOT_ACCEPTED,
+                      "key server %s responds, but %s. The group may no longer use this member's keys",
+                      addr_format(&agent->config->servers[i].addr, server),
+                      stuck == STUCK_SECRET ? "authentication fails: the pre-shared keys differ"
+                                            : "IKE negotiation or authentication fails");
+        return true;
+    }
+    return false;
+}
+
 static void find_contact(const struct agent *agent, uint64_t now_ms, struct condition_list *out)
 {
     char server[ADDR_TEXT_MAX], all[AGENT_SERVERS_TEXT_MAX];
     const struct gm_reports *reports = &agent->reports;
+    if ((reports->failed_rounds != 0 || agent->schedule.failed_rounds != 0) && find_not_accepted(agent, out))
+        return;
     if (reports->failed_rounds != 0 ||
         (agent->schedule.failed_rounds != 0 && agent->stats.stuck == STUCK_SILENT))
         condition_add(out, COND_NO_CONTACT,

@@ -32,6 +32,7 @@ static void record_failure(struct agent *agent, const struct gm_outcome *failure
     agent->stats.failures++;
     agent->stats.stuck = failure->stuck;
     agent->stats.stuck_at = server->addr;
+    servers->stuck[servers->current] = failure->stuck;
     servers->replaced &= ~(UINT32_C(1) << servers->current);
     servers->replaced |= (uint32_t)(failure->stuck == STUCK_REPLACED) << servers->current;
     if (endpoint_equal(server, &agent->ike.server))
@@ -189,6 +190,7 @@ static void complete_registration(struct agent *agent, bool overtaken)
     keys->registered_ms = agent->env.now_ms;
     agent->stats.stuck = STUCK_NOWHERE;
     agent->servers.replaced = 0;
+    memset(agent->servers.stuck, 0, sizeof(agent->servers.stuck));
     agent->stats.registrations++;
     agent->stats.rekeys_since = 0;
     agent->stats.repeated_since = 0; /* A group reset is retransmitted until the member has registered. */

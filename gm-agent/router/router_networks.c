@@ -1,5 +1,6 @@
 #include "gm-agent/router/router_networks.h"
 
+#include <netinet/in.h>
 #include <stdio.h>
 
 #include "gm-agent/datapath/packet/policy.h"
@@ -14,17 +15,45 @@ static bool stop(void *context, const struct coverage_region *region)
     return false;
 }
 
-/* Subtracts from the ACL the first deny_count local deny entries and all packets from other networks, and looks for
- * a remainder. A search that runs out of comparisons counts as finding one. */
-static bool encrypts_some(const struct router_check *check, const struct prefix *network, size_t deny_count,
-                          struct coverage_walk *walk)
+static const struct selector multicast[] = {
+    {.src.addr.family = AF_INET, .dst = {{AF_INET, {224}}, 4}},
+    {.src.addr.family = AF_INET6, .dst = {{AF_INET6, {0xff}}, 8}},
+};
+
+static bool is_multicast(const struct selector *entry)
 {
-    struct selector ignored[GM_DENY_MAX + 1 + POLICY_EVERYTHING];
+    return prefix_covers(&multicast[0].dst, &entry->dst) || prefix_covers(&multicast[1].dst, &entry->dst);
+}
+
+static bool is_tunnel(const struct selector *entry)
+{
+    return entry->protocol == IPPROTO_GRE || entry->protocol == IPPROTO_IPIP ||
+           entry->protocol == IPPROTO_IPV6;
+}
+
+static bool permits_only(const struct router_check *check, bool (*is_kind)(const struct selector *entry))
+{
+    for (size_t i = 0; i < check->acl_count; i++)
+        if (!check->acl[i].deny && !is_kind(&check->acl[i]))
+            return false;
+    return true;
+}
+
+/* Subtracts from the ACL the first deny_count local deny entries, multicast, and all packets from other networks or
+ * from own, which may be NULL. Looks for a remainder. A search that runs out of comparisons counts as finding one. */
+static bool encrypts_some(const struct router_check *check, const struct prefix *network,
+                          const struct prefix *own, size_t deny_count, struct coverage_walk *walk)
+{
+    struct selector ignored[GM_DENY_MAX + ARRAY_LEN(multicast) + 2 + POLICY_EVERYTHING];
     size_t count = 0;
     for (; count < deny_count; count++) {
         ignored[count] = check->config->deny[count];
         ignored[count].deny = false;
     }
+    for (size_t i = 0; i < ARRAY_LEN(multicast) && !permits_only(check, is_multicast); i++)
+        ignored[count++] = multicast[i];
+    if (own != NULL)
+        ignored[count++] = (struct selector){*own, .dst.addr.family = own->addr.family};
     ignored[count++] = (struct selector){*network, .dst.addr.family = network->addr.family, .deny = true};
     for (size_t i = 0; i < POLICY_EVERYTHING; i++)
         ignored[count++] = policy_everything[i];
@@ -48,31 +77,81 @@ static bool encrypts_all(const struct router_check *check, const struct prefix *
     const struct gm_datapath_config *config = check->config;
     if (!has_source_within(check->acl, check->acl_count, network) &&
         !has_source_within(config->deny, config->deny_count, network))
-        return encrypts_some(check, network, config->deny_count, walk) && walk->budget >= 0;
+        return encrypts_some(check, network, NULL, config->deny_count, walk) && walk->budget >= 0;
     struct prefix low = {network->addr, (uint8_t)(network->bits + 1)}, high = low;
     high.addr.bytes[network->bits / 8] |= (uint8_t)(0x80 >> (network->bits % 8));
     return encrypts_all(check, &low, walk) && encrypts_all(check, &high, walk);
 }
 
-static void add(const struct router_check *check, const struct prefix *network, bool if_protected,
+/* Tests a network, less the router's address if own is not NULL. */
+static enum protection protection_of(const struct router_check *check, const struct prefix *network,
+                                     const struct prefix *own)
+{
+    struct coverage_walk walk = {stop, NULL, COMPARISONS_MAX};
+    if (!encrypts_some(check, network, own, check->config->deny_count, &walk))
+        return PROTECTS_NO_HOST;
+    return encrypts_all(check, network, &walk) ? PROTECTS_ALL_HOSTS : PROTECTS_SOME_HOSTS;
+}
+
+/* Returns true if the network has protected hosts. own is the router's address in it, or NULL if that counts as a
+ * host's. */
+static bool add(const struct router_check *check, const struct prefix *network, const struct prefix *own,
                 struct local_networks *out)
 {
-    for (size_t i = 0; i < out->count; i++)
-        if (prefix_equal(&out->list[i].prefix, network))
-            return;
-    if (out->count == ROUTER_NETWORK_MAX) {
+    size_t i = 0;
+    while (i < out->count && !prefix_equal(&out->list[i].prefix, network))
+        i++;
+    if (i == ROUTER_NETWORK_MAX) {
         out->incomplete = true;
-        return;
+        return false;
     }
-    struct coverage_walk walk = {stop, NULL, COMPARISONS_MAX};
-    enum protection protection = PROTECTS_NO_HOST;
-    if (encrypts_some(check, network, check->config->deny_count, &walk))
-        protection = encrypts_all(check, network, &walk) ? PROTECTS_ALL_HOSTS : PROTECTS_SOME_HOSTS;
-    else if (if_protected)
-        return;
-    else if (check->config->deny_count != 0 && encrypts_some(check, network, 0, &walk))
-        out->denied_locally = true;
-    out->list[out->count++] = (struct local_network){*network, protection};
+    struct local_network *entry = &out->list[i];
+    if (i == out->count) {
+        struct coverage_walk walk = {stop, NULL, COMPARISONS_MAX};
+        const bool router_only = own != NULL && prefix_equal(own, network);
+        own = router_only ? NULL : own;
+        *entry = (struct local_network){*network, protection_of(check, network, own), router_only};
+        out->count++;
+        if (entry->protection == PROTECTS_NO_HOST && check->config->deny_count != 0 &&
+            encrypts_some(check, network, own, 0, &walk))
+            out->denied_locally = true;
+    }
+    return entry->protection != PROTECTS_NO_HOST && !entry->router_only;
+}
+
+/* What the addresses and routes show about the LANs. */
+struct lan_survey {
+    bool has_network;
+    bool reaches_hosts;               /* A LAN with a protected network is up. */
+    const struct topology_link *down; /* One with a protected network that is not. */
+};
+
+static void survey_lan(struct lan_survey *survey, const struct topology_link *link, bool is_protected)
+{
+    survey->has_network = true;
+    if (is_protected && (link == NULL || link->running))
+        survey->reaches_hosts = true;
+    else if (is_protected)
+        survey->down = link;
+}
+
+/* A LAN needs no address if it is a bridge port or a trunk whose hosts are behind an unlisted interface, or if it
+ * carries the virtual MAC of a VRRP standby. */
+static const struct topology_link *find_empty_lan(const struct router_check *check,
+                                                  const struct lan_routes *routes)
+{
+    const struct topology *topology = check->topology;
+    for (size_t i = 0; i < topology->address_count; i++) {
+        const struct topology_address *address = &topology->addresses[i];
+        const struct topology_link *link = &topology->links[address->link];
+        if (topology_is_local(link) && link->role != LINK_PEER && !link->loopback && link->running &&
+            protection_of(check, &address->network, NULL) != PROTECTS_NO_HOST)
+            return NULL;
+    }
+    for (size_t i = 0; i < topology->link_count && !routes->has_macvlan; i++)
+        if (topology->links[i].role == LINK_LAN && topology->links[i].running)
+            return &topology->links[i];
+    return NULL;
 }
 
 void router_networks_find(const struct router_check *check, const struct lan_routes *routes,
@@ -80,29 +159,42 @@ void router_networks_find(const struct router_check *check, const struct lan_rou
 {
     const struct topology *topology = check->topology;
     const bool has_lans = check->config->lan_count != 0;
+    const bool router_is_host = !has_lans || permits_only(check, is_tunnel);
+    struct lan_survey survey = {0};
     out->count = 0;
     out->incomplete = routes->incomplete;
     out->denied_locally = false;
     for (size_t i = 0; i < topology->address_count; i++) {
         const struct topology_address *address = &topology->addresses[i];
         const struct topology_link *link = &topology->links[address->link];
-        const struct prefix own = {address->local, (uint8_t)(8 * addr_len(&address->local))};
-        if (link->role == LINK_LAN || link->on_lan ||
-            (!has_lans && link->role == LINK_STUB && !link->loopback))
-            add(check, &address->network, false, out);
-        else if (link->role != LINK_PEER && (link->loopback || !has_lans))
-            add(check, &own, has_lans, out);
+        const struct prefix local = {address->local, (uint8_t)(8 * addr_len(&address->local))};
+        const struct prefix *own = router_is_host ? NULL : &local;
+        if (link->role == LINK_LAN || link->on_lan)
+            survey_lan(&survey, link, add(check, &address->network, own, out));
+        else if (!has_lans && link->role == LINK_STUB && !link->loopback)
+            add(check, &address->network, own, out);
+        else if (link->role != LINK_PEER &&
+                 (!has_lans || (link->loopback && protection_of(check, &local, NULL) != PROTECTS_NO_HOST)))
+            add(check, &local, own, out);
     }
     for (size_t i = 0; i < routes->count; i++)
-        add(check, &routes->networks[i], false, out);
+        survey_lan(&survey, topology_find_index(topology, routes->indexes[i]),
+                   add(check, &routes->networks[i], NULL, out));
+    const struct topology_link *down = survey.reaches_hosts || out->incomplete ? NULL : survey.down;
+    const struct topology_link *empty = survey.has_network ? NULL : find_empty_lan(check, routes);
+    snprintf(out->down_lan, sizeof(out->down_lan), "%s", down != NULL ? down->name : "");
+    snprintf(out->empty_lan, sizeof(out->empty_lan), "%s", empty != NULL ? empty->name : "");
 }
 
 bool router_networks_unprotected(const struct local_networks *networks)
 {
-    for (size_t i = 0; i < networks->count; i++)
-        if (networks->list[i].protection != PROTECTS_NO_HOST)
+    bool found = false;
+    for (const struct local_network *n = networks->list; n < networks->list + networks->count; n++) {
+        if (n->protection != PROTECTS_NO_HOST && !n->router_only)
             return false;
-    return networks->count != 0 && !networks->incomplete;
+        found = found || n->protection == PROTECTS_NO_HOST;
+    }
+    return found && !networks->incomplete;
 }
 
 const char *router_networks_text(const struct local_networks *networks, enum protection protection,

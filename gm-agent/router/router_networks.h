@@ -1,7 +1,7 @@
 /* router_networks.h - which of this router's local networks the ACL protects. Pure.
  *
- * Local networks are those connected to a listed LAN or routed through one. Protected loopback addresses count
- * too. Other interfaces do not, because a container bridge or a modem's network may lie in the ACL by chance.
+ * Local networks are those connected to a listed LAN or routed through one. Protected loopback addresses are
+ * listed too. Other interfaces are not, because a container bridge or a modem's network may lie in the ACL by chance.
  * A host without a listed LAN has only its own addresses and the networks of its unlisted interfaces. */
 #ifndef GM_AGENT_ROUTER_ROUTER_NETWORKS_H
 #define GM_AGENT_ROUTER_ROUTER_NETWORKS_H
@@ -13,12 +13,14 @@ enum {
     NETWORKS_TEXT_MAX = 160, /* bytes with NUL */
 };
 
-/* A host is protected if the ACL encrypts any packet that it can send. */
+/* A host is protected if the ACL encrypts any unicast packet that it can send. Multicast packets count only if
+ * the ACL protects nothing else. */
 enum protection { PROTECTS_NO_HOST, PROTECTS_SOME_HOSTS, PROTECTS_ALL_HOSTS, PROTECTION_COUNT };
 
 struct local_network {
     struct prefix prefix;
     enum protection protection;
+    bool router_only; /* It is the router's own address, which says nothing about the hosts on its LANs. */
 };
 
 struct local_networks {
@@ -26,12 +28,15 @@ struct local_networks {
     struct local_network list[ROUTER_NETWORK_MAX];
     bool incomplete;     /* There are more. */
     bool denied_locally; /* datapath.deny takes a whole network out of the ACL. */
+    /* The name of a LAN, or empty. Either means that the router cannot reach any protected host. */
+    char down_lan[GM_DEVICE_MAX];  /* It has a protected network, and no LAN that is up has one. */
+    char empty_lan[GM_DEVICE_MAX]; /* No LAN has an address or a route. */
 };
 
 /* Uses the configuration, topology and ACL of check. */
 void router_networks_find(const struct router_check *check, const struct lan_routes *routes,
                           struct local_networks *out);
-/* True if there are local networks, and none is protected. */
+/* True if there are local networks, and no host in them is protected. */
 bool router_networks_unprotected(const struct local_networks *networks);
 /* Lists those with this protection, as many as fit. The text is empty if there are none. */
 const char *router_networks_text(const struct local_networks *networks, enum protection protection,

@@ -43,13 +43,17 @@ echo 'protocol = "gikev2";' >> gm2.conf
 check "without an agent, the exit status is 3" [ "$(agent 1 status 2> /dev/null; echo $?)" = 3 ]
 mkdir state2 state3
 move_lan 10.20.15.1/24
+netlab_in gm3 ip address add 192.168.115.1/32 dev lo
+netlab_namespace guest
+netlab_link gm3 lan1 172.20.0.1/24 guest eth0 172.20.0.10/24
+sed -i 's/"lan0"/&, "lan1"/' gm3.conf
 netlab_in gm2 nft 'add table inet fw; add chain inet fw transit { type filter hook forward priority 0; policy drop; }'
 netlab_in gm1 ip route add 10.30.0.0/16 via 192.168.13.10
 for n in 1 2 3; do netlab_start_gm $n; done
 netlab_start ping h1 ping -q -i 0.2 192.168.99.10
 
-check "an ACL that covers no LAN fails" both_say 3 2 unprotected unprotected
-check "gm-agent -t names the LAN" netlab_wait 10 grep -x 'Not encrypted: 10.20.15.0/24' <(agent 3 -t)
+check "an ACL that covers a loopback address but no LAN fails" both_say 3 2 unprotected unprotected
+check "gm-agent -t names the LAN" netlab_wait 10 grep -x 'Not encrypted: 10.20.15.0/24, 172.20.0.0/24' <(agent 3 -t)
 netlab_in gm3 ip route add 192.168.15.0/24 via 10.20.15.2
 check "a state file that cannot be written degrades" both_say 1 1 state-file traffic
 mkdir state1
@@ -59,6 +63,12 @@ check "a protected network behind the LAN is enough" is_healthy 3
 check "the repaired firewall is noticed" is_healthy 2
 check "a site that only pings a dead host is unknown" both_say 1 3 no-replies no-replies
 netlab_stop ping
+netlab_in gm2 ip address flush dev lan0 scope global
+netlab_in h3 ip link set eth0 down
+check "a LAN that loses its address fails" both_say 2 2 lan-no-network traffic-blocked
+check "so does the protected LAN without carrier, although another is up" both_say 3 2 lan-down traffic-blocked
+netlab_in gm2 ip address add 192.168.14.1/24 dev lan0
+netlab_in h3 ip link set eth0 up
 check "an unprotected second network is no fault" is_healthy 1
 check "the protected network is listed" lists '^Encrypted: +192.168.13.0/24'
 check "and so is the other" lists '^Not encrypted: +10.30.0.0/16'

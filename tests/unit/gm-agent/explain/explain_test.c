@@ -403,15 +403,61 @@ static void only_a_lasting_symptom_becomes_a_condition(void **state)
     }
 }
 
+/* In each period, ESP is sent (s), received (r) or neither. A report interval has four periods. */
+static void no_replies_outlasts_the_senders(void **state)
+{
+    (void)state;
+    static const char traffic[] = "ss..sss..........sss....r..sssrs...",
+                      standing[] = "......xxxxxxxxx....xxxxxx....xxxxx.";
+    struct traffic_watch watch = {0};
+    for (size_t i = 0; traffic[i] != '\0'; i++) {
+        earlier = later;
+        later.at_ms += 1000;
+        now[DP_ENCAPS].count += traffic[i] == 's';
+        now[DP_DECAPS].count += traffic[i] == 'r';
+        conditions.count = 0;
+        traffic_symptoms(&earlier, &later, true, &conditions);
+        traffic_watch_update(&watch, &conditions, false);
+        traffic_watch_await_reply(&watch, &earlier, &later, 4000);
+        if (watch.standing.count != (standing[i] == 'x'))
+            fail_msg("period %zu", i);
+    }
+}
+
+/* As after a restore from a backup that lacks the member's key. The other server is down. */
+static void a_server_that_no_longer_accepts_the_member_is_not_called_silent(void **state)
+{
+    (void)state;
+    for (size_t dead = 0; dead < 2; dead++) {
+        struct world *w = world_open(1, 2);
+        world_start(w);
+        world_run(w, 10000);
+        for (size_t i = 0; i < 2; i++) {
+            isakmp_sa_close(&w->ks[i].sa);
+            w->ks[i].wrong_psk = true;
+        }
+        w->ks[dead].dead = true;
+        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
+        world_run(w, 120000);
+        fails_at(w, "Phase 1", "responds, but authentication fails");
+        assert_null(condition_find(&conditions, COND_NO_CONTACT));
+        w->ks[1 - dead].wrong_psk = false;
+        world_run(w, 600000);
+        is(w, AGENT_HEALTHY);
+        world_close(w);
+    }
+}
+
 static void an_unprotected_network_is_named_and_fails_only_if_all_are(void **state)
 {
     (void)state;
     struct world *w = world_registered(1);
-    networks.list[networks.count++] = (struct local_network){{addr_v4(10, 20, 13, 0), 24}, PROTECTS_NO_HOST};
+    networks.list[networks.count++] =
+        (struct local_network){{addr_v4(10, 20, 13, 0), 24}, .protection = PROTECTS_NO_HOST};
     fails_at(w, "Policy taken", "cleartext: 10.20.13.0/24");
     is(w, AGENT_FAILED);
     networks.list[networks.count++] =
-        (struct local_network){{addr_v4(192, 168, 13, 0), 24}, PROTECTS_ALL_HOSTS};
+        (struct local_network){{addr_v4(192, 168, 13, 0), 24}, .protection = PROTECTS_ALL_HOSTS};
     is(w, AGENT_HEALTHY);
     assert_non_null(
         strstr(explain.steps[STEP_POLICY].found, "encrypted: 192.168.13.0/24; not encrypted: 10.20."));
@@ -484,6 +530,8 @@ int main(void)
         CASE(each_drop_of_the_guard_is_named_with_its_interface),
         CASE(packets_from_outside_and_one_way_traffic_are_no_fault_by_themselves),
         CASE(only_a_lasting_symptom_becomes_a_condition),
+        CASE(no_replies_outlasts_the_senders),
+        CASE(a_server_that_no_longer_accepts_the_member_is_not_called_silent),
         CASE(an_unprotected_network_is_named_and_fails_only_if_all_are),
         CASE(a_wrong_deny_entry),
         CASE(packets_out_of_time),

@@ -78,7 +78,8 @@ static bool sends_encrypted(const struct addr *src)
 
 static void attach(enum link_role role, struct prefix network)
 {
-    topology.links[topology.link_count] = (struct topology_link){.role = role};
+    topology.links[topology.link_count] = (struct topology_link){
+        .name = "lan", .index = (uint32_t)topology.link_count + 1, .role = role, .running = true};
     topology.addresses[topology.address_count++] =
         (struct topology_address){network.addr, network, .link = (uint32_t)topology.link_count++};
 }
@@ -141,6 +142,101 @@ static void a_host_without_a_lan_is_judged_by_its_own_address(void **state)
     }
 }
 
+static struct prefix net(const char *text)
+{
+    struct prefix prefix;
+    assert_ok(prefix_parse(&prefix, text));
+    return prefix;
+}
+
+static void permit(const char *src, const char *dst)
+{
+    acl[check.acl_count++] = (struct selector){net(src), .dst = net(dst)};
+}
+
+static int clear_router(void **state)
+{
+    (void)state;
+    check.acl_count = config.deny_count = routes.count = topology.link_count = topology.address_count = 0;
+    config.lan_count = 1;
+    return 0;
+}
+
+static const struct local_networks *found(void)
+{
+    router_networks_find(&check, &routes, &networks);
+    return &networks;
+}
+
+static void multicast_counts_only_if_the_acl_has_nothing_else(void **state)
+{
+    (void)state;
+    attach(LINK_LAN, net("192.168.14.0/24"));
+    attach(LINK_LAN, net("fd00:14::/64"));
+    permit("0.0.0.0/0", "239.0.0.0/8");
+    permit("::/0", "ff3e::/16");
+    assert_false(router_networks_unprotected(found()));
+    permit("10.50.0.0/16", "10.50.0.0/16");
+    assert_true(router_networks_unprotected(found()));
+    permit("192.168.0.0/16", "0.0.0.0/0");
+    assert_false(router_networks_unprotected(found()));
+}
+
+static void the_routers_addresses_count_only_if_the_acl_has_only_tunnels(void **state)
+{
+    (void)state;
+    static const char *const sources[] = {"10.50.0.0/16", "192.168.14.0/32"};
+    attach(LINK_LAN, net("192.168.14.0/24"));
+    attach(LINK_STUB, net("10.50.0.2/32"));
+    topology.links[1].loopback = true;
+    for (size_t i = 0; i < ARRAY_LEN(sources); i++) {
+        check.acl_count = 0;
+        permit(sources[i], "0.0.0.0/0");
+        assert_true(router_networks_unprotected(found()));
+        acl[0].protocol = IPPROTO_GRE;
+        assert_false(router_networks_unprotected(found()));
+    }
+}
+
+/* Each of two LANs is up or down, and has no protected network, a connected one, or one behind a router. */
+static void a_lan_is_down_if_no_protected_network_is_reachable(void **state)
+{
+    for (unsigned set = 0; set < 6 * 6; set++) {
+        bool exists = false, reachable = false;
+        clear_router(state);
+        permit("192.168.0.0/16", "192.168.0.0/16");
+        for (unsigned i = 0, kind = set % 6; i < 2; i++, kind = set / 6) {
+            attach(LINK_LAN, net(kind / 2 == 1 ? "192.168.14.0/24" : "172.20.0.0/24"));
+            topology.links[i].running = kind % 2 != 0;
+            routes.networks[routes.count] = net("192.168.15.0/24");
+            routes.indexes[routes.count] = topology.links[i].index;
+            routes.count += kind / 2 == 2;
+            exists = exists || kind >= 2;
+            reachable = reachable || (kind >= 2 && topology.links[i].running);
+        }
+        assert_string_equal(found()->down_lan, exists && !reachable ? "lan" : "");
+        assert_string_equal(networks.empty_lan, "");
+    }
+}
+
+static void a_lan_without_an_address_needs_another_way_to_its_hosts(void **state)
+{
+    (void)state;
+    permit("192.168.0.0/16", "192.168.0.0/16");
+    attach(LINK_STUB, net("172.17.0.0/16"));
+    attach(LINK_LAN, net("192.168.14.0/24"));
+    topology.address_count--;
+    assert_string_equal(found()->empty_lan, "lan");
+    routes = (struct lan_routes){1, {net("192.168.14.0/24")}, .indexes = {2}}; /* unnumbered */
+    assert_string_equal(found()->empty_lan, "");
+    routes.count = 0;
+    topology.addresses[0].network = net("192.168.14.0/24"); /* a port of an unlisted bridge */
+    assert_string_equal(found()->empty_lan, "");
+    topology.address_count = 0;
+    routes.has_macvlan = true; /* a VRRP standby */
+    assert_string_equal(found()->empty_lan, "");
+}
+
 int main(void)
 {
     static struct rng_seeded seeded;
@@ -148,6 +244,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_network_is_protected_if_its_hosts_can_send_encrypted_packets),
         cmocka_unit_test(a_host_without_a_lan_is_judged_by_its_own_address),
+        cmocka_unit_test_setup(multicast_counts_only_if_the_acl_has_nothing_else, clear_router),
+        cmocka_unit_test_setup(the_routers_addresses_count_only_if_the_acl_has_only_tunnels, clear_router),
+        cmocka_unit_test_setup(a_lan_is_down_if_no_protected_network_is_reachable, clear_router),
+        cmocka_unit_test_setup(a_lan_without_an_address_needs_another_way_to_its_hosts, clear_router),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
