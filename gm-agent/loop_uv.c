@@ -273,8 +273,9 @@ static void start_watchdog(struct gm_loop *loop)
         uv_timer_start(&loop->watchdog, on_watchdog, 0, limit_us / 2000 + 1);
 }
 
-bool gm_loop_run(struct gm_loop *loop)
+bool gm_loop_run(struct gm_loop *loop, const char *weakness)
 {
+    loop->health.weakness = weakness;
     loop->ran = true;
     loop_waits_tell(loop);
     if (loop->away)

@@ -13,7 +13,7 @@ struct gm_loop;
 err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, const char *config_path,
                    struct event_ring *log, char *why, size_t why_size) MUST_USE;
 /* Until SIGTERM, SIGINT or SIGUSR2. True: by SIGUSR2, so the data path is to be kept for the next agent. */
-bool gm_loop_run(struct gm_loop *loop);
+bool gm_loop_run(struct gm_loop *loop, const char *weakness); /* weakness: as in struct loop_health */
 /* With the data path. NULL is fine. */
 void gm_loop_free(struct gm_loop *loop);
 

@@ -163,10 +163,8 @@ static void find_lasting_errors(const struct gm_loop *loop, struct condition_lis
         condition_add(out, COND_CERTIFICATE_EXPIRES, "its certificate expires in %lld days", days);
     if (limitation != NULL)
         condition_add(out, COND_LIMITED, "%s", limitation);
-    if (event_count(EV_SANDBOX_OPEN) != 0)
-        condition_add(out, COND_LIMITED, "the agent runs without its sandbox");
-    if (event_count(EV_MEMORY_NOT_LOCKED) != 0)
-        condition_add(out, COND_LIMITED, "the agent cannot lock its memory, so keys may reach swap space");
+    if (loop->health.weakness != NULL)
+        condition_add(out, COND_LIMITED, "%s", loop->health.weakness);
 }
 
 static void find_on_host(struct gm_loop *loop, struct status_view *status, struct condition_list *out)

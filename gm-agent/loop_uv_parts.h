@@ -100,6 +100,7 @@ struct loop_state {
 };
 
 struct loop_health {
+    const char *weakness; /* a hardening measure that failed at the start, or NULL; static */
     uv_timer_t period, soon;
     struct traffic_sample sample; /* at the start of this period */
     bool worked;                  /* The data path had keys then. */

@@ -305,7 +305,8 @@ static int run(struct gm_config *config, const char *path)
     signal(SIGPIPE, SIG_IGN);
     /* Queues and thread stacks are mostly unused, and a huge page would lock 2 MB for each touched part. */
     IGNORE(prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0));
-    if (secret_harden_process() != E_OK)
+    const bool is_locked = secret_harden_process() == E_OK;
+    if (!is_locked)
         event(MEMORY_NOT_LOCKED, "mlockall or setting the core dump limit failed");
     struct event_ring *log = open_log(config);
     event(STARTED, "gm-agent", QUORATE_VERSION, config->group_name);
@@ -319,7 +320,10 @@ static int run(struct gm_config *config, const char *path)
         sandbox_enter(config->datapath.backend == GM_BACKEND_NONE ? SANDBOX_MEMBER_NO_DATA : SANDBOX_MEMBER);
     if (err != E_OK)
         event(SANDBOX_OPEN, "gm-agent", err_text(err));
-    bool keep = gm_loop_run(loop);
+    const char *weakness = err != E_OK  ? "the agent runs without its sandbox"
+                           : !is_locked ? "the agent cannot lock its memory, so keys may reach swap space"
+                                        : NULL;
+    bool keep = gm_loop_run(loop, weakness);
     gm_loop_free(loop);
     event(STOPPED, "gm-agent",
           keep ? "by SIGUSR2; kernel state is kept for the next agent"

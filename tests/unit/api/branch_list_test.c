@@ -64,8 +64,9 @@ static void put_report(struct store_txn *txn, const struct member_record *member
                    .problem = fate->problem,
                    .interval_s = 240,
                    .heard_ms = FIXTURE_NOW_MS - 1000 * (uint64_t)(fate->silent_s + n % 50)}};
-    strcpy(report.status.backend, n % 3 == 0 ? "user" : "xfrm");
-    strcpy(report.status.why, fate->problem != REPORT_PROBLEM_NONE ? "a reason" : "");
+    snprintf(report.status.backend, sizeof(report.status.backend), "%s", n % 3 == 0 ? "user" : "xfrm");
+    snprintf(report.status.why, sizeof(report.status.why), "%s",
+             fate->problem != REPORT_PROBLEM_NONE ? "a reason" : "");
     status_record_encode(&w, &report);
     fixture_put(txn, TABLE_REPORT, member_row_key(member->group_id, &member->identity), &w);
 }
@@ -94,7 +95,7 @@ static void put_registration(struct store_txn *txn, struct member_record member,
                                                       .proof = member.proof,
                                                       .addr = member.endpoint.addr,
                                                       .identity = member.identity}};
-    strcpy(absence.backend, fate->reports ? "xfrm" : "");
+    snprintf(absence.backend, sizeof(absence.backend), "%s", fate->reports ? "xfrm" : "");
     absence_record_encode(&w, &absence);
     fixture_put(txn, TABLE_ABSENCE, member_row_key(member.group_id, &member.identity), &w);
 }
@@ -145,7 +146,8 @@ static void put_router(struct store_txn *txn, unsigned n)
         r->origin = PROVISIONED;
     r->fate = r->origin == ENROLLED && !has_registered ? &enrolled_only : r->fate;
     r->in_g2 = has_registered && r->fate->cause != NULL && seeded_below(3) == 0;
-    strcpy(r->site, r->origin == PROVISIONED ? sites[seeded_below(ARRAY_LEN(sites))] : "");
+    snprintf(r->site, sizeof(r->site), "%s",
+             r->origin == PROVISIONED ? sites[seeded_below(ARRAY_LEN(sites))] : "");
     snprintf(r->address, sizeof(r->address), naming == BY_IPV6 ? "2001:db8::1:%u" : "10.1.13.%u", n + 1);
     snprintf(r->name, sizeof(r->name), "r%u.example.net", n);
     struct member_record member = fixture_member(G1, r->address, 0x0a);

@@ -55,7 +55,7 @@ static void send_rekey(void)
     assert_ok(commit_rekey_as(ks, &(struct rekey_due){.group_id = 1, .kind = REKEY_KEK, .new_kek = true},
                               &command));
     ks->now_ms += 600000; /* All retransmissions are over. */
-    for (uint8_t n = 0; n < ROUTERS; n++) {
+    for (uint8_t n = 0; n < (uint8_t)ROUTERS; n++) {
         struct router *r = &routers[n];
         r->has_acknowledged |= r->is_member && !r->is_dead;
         if (r->is_member && r->is_dead) {
@@ -139,7 +139,7 @@ static void take_step(uint8_t n)
 
 static void expect_model(unsigned step)
 {
-    for (uint8_t n = 0; n < ROUTERS; n++) {
+    for (uint8_t n = 0; n < (uint8_t)ROUTERS; n++) {
         const struct identity identity = member_id(n);
         const struct row_key key = member_row_key(1, &identity);
         const struct absence_record *found = map_find(&group_of(ks, 1)->absent, row_key_bytes(&key));

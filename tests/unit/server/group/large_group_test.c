@@ -78,8 +78,8 @@ static void an_acknowledgement_counts_for_the_latest_registration_at_its_endpoin
     const struct group_record *g1 = &rig_g1(rig)->record;
     for (size_t i = 0; i < ROUTERS; i++)
         register_one(rig, i, 0);
-    for (uint8_t name = 'a'; name <= 'd'; name++) {
-        for (uint8_t i = 0; i < ROUTERS; i++) {
+    for (uint8_t name = 'a'; name <= (uint8_t)'d'; name++) {
+        for (uint8_t i = 0; i < (uint8_t)ROUTERS; i++) {
             struct command command = {CMD_MEMBER_REGISTERED,
                                       rig_wall(rig) + (2000 * (uint64_t)(name - 'a' + 1)),
                                       .u.member_registered = {g1->id,
