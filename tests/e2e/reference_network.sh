@@ -37,7 +37,21 @@ becomes() { netlab_wait "$1" health_is "$2" || { ks status; return 1; }; }
 # The slow disk and the shop's clock are real problems, and the only ones.
 # The simulated branches have no data path, so they are inactive.
 healthy() { becomes "$1" "(.groups[0].members | .healthy + .inactive) == $2 - 1 and ([.problems[].cause] | sort) == [\"clock\", \"slow-disk\"]"; }
-all_have() { becomes 60 "any(.problems[]; .cause == \"$1\" and .count == $members)"; }
+count_with_mode() {
+    local cursor='' page count=0
+    while page=$(netlab_api 1 "/v1/groups/G1/members?limit=1000${cursor:+&cursor=$cursor}"); do
+        count=$((count + $(jq --arg mode "$1" '[.members[] | select(.datapath.mode == $mode)] | length' <<< "$page")))
+        cursor=$(jq -r '.next // ""' <<< "$page")
+        [ -n "$cursor" ] || break
+    done
+    echo $count
+}
+all_in_mode() { [ "$(count_with_mode "$1")" = "$members" ]; }
+# A rollout is shown, but is not a problem.
+all_have() {
+    netlab_wait 60 all_in_mode "$1" &&
+        becomes 60 '.branches.healthy == 0 and any(.inactive[]; .cause == "rollout") and all(.problems[]; .cause != "cleartext" and .cause != "passive")'
+}
 edit_policy() { sed -i "$1" policy.conf && ks policy apply policy.conf > /dev/null; }
 gets_lease() {
     netlab_start shop-relay shop dhcrelay -d -4 --no-pid -id lan0 -iu wan0 192.168.1.10
@@ -62,7 +76,7 @@ for name in "${routers[@]}"; do
 done
 refnet_start branches
 require "the other branches register" branches_have_keys
-check "health shows that every member sends cleartext" all_have cleartext
+check "health shows the rollout" all_have receive-only
 check "the sites communicate in receive-only mode" sites_communicate
 expect_site_outages # An agent is closed from its start until it has registered.
 require "the group becomes passive" edit_policy s/receive-only/passive/
