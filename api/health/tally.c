@@ -106,7 +106,7 @@ void health_counts_add(struct health_counts *counts, enum health_state state, en
 {
     counts->states[state]++;
     counts->attention += health_needs_attention(state, cause);
-    counts->never_connected += cause == CAUSE_NEVER_CONNECTED || cause == CAUSE_NOT_REGISTERED;
+    counts->never_connected += cause == CAUSE_NEVER_CONNECTED;
 }
 
 void health_count_branch(struct health *health, const struct addr *address, enum health_state state,

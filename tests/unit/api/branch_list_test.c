@@ -292,7 +292,7 @@ static void every_view_has_the_same_verdict(void **state)
         assert_int_equal(text_in(row, NULL, "last_contact")[0] != '\0', has_registered);
         assert_true(!r->fate->reports || text_in(row, NULL, "backend")[0] != '\0');
         attention += needs_attention(r->fate);
-        never_connected += !has_registered;
+        never_connected += !has_registered && r->origin != ENROLLED;
         failed += strcmp(r->fate->state, "failed") == 0;
         snprintf(target, sizeof(target), "/v1/branches/%s", r->name);
         struct answer a = get(*state, target);

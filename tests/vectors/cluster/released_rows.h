@@ -273,6 +273,7 @@ static const struct {
     [TABLE_HOLDER] = {4, NULL, recode_holder_record},
     [TABLE_HOLDERS] = {4, NULL, recode_holders_record},
     [TABLE_REPORT_TIME] = {5, NULL, NULL},
+    [TABLE_ABSENCE] = {5, NULL, NULL},
 };
 
 static inline void assert_written(const struct writer *w, struct bytes expected)
