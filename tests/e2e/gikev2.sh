@@ -118,5 +118,6 @@ netlab_start_gm 2
 session_at() { agent 2 show crypto ikev2 sa | grep -q "$1.*READY"; }
 check "the member has a session with the third server" netlab_wait 20 session_at 10.1.21.2
 check "that server is removed" netlab_wait 10 netlab_ksctl 1 cluster remove "$(cat "$NETLAB_DIR/ks3.data/node.id")"
-check "it hands its member over" netlab_wait 5 session_at 10.1.12.2
+# The member tries the next server in its list, unless the primary has just sent it a liveness hint.
+check "it hands its member over" netlab_wait 5 session_at '10.1.1[12].2'
 e2e_end
