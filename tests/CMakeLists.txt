@@ -296,6 +296,7 @@ if(NOT QUORATE_FUZZ)
     add_test(NAME sim_product_revocation_retire_many COMMAND sim_fast --revocation --only retire_many --seed 3)
     add_test(NAME sim_product_revocation_deleted_tek COMMAND sim_fast --revocation --seed 973)
     add_test(NAME sim_product_revocation_resumed_reset COMMAND sim_fast --revocation --seed 4986)
+    add_test(NAME sim_product_revocation_enrolled_elsewhere COMMAND sim_fast --revocation --seed 432)
     add_test(NAME sim_product_revocation_skipped_import COMMAND sim_fast --revocation --seed 2891)
 
     # "One cluster": random combinations, and then each scenario alone. A seed takes about 0.2 s.

@@ -416,12 +416,13 @@ static enum unconnected why_unconnected(struct survey *s, const struct router *r
         return UNCONNECTED_NOT_REGISTERED;
     if (!settings.has_key)
         return UNCONNECTED_NOT_ENROLLED;
-    /* Its key shows that it is installed, unless it has since changed to a certificate or lost its groups. */
+    /* Its key shows that it is installed, unless it has since changed to a certificate or lost that group. */
     if (settings.origin == ORIGIN_ENROLLED &&
         router_set_find_at(&s->routers, &router->address, &successor) != E_OK)
         successor = NULL;
-    return successor == NULL && settings.branch.group_count != 0 ? UNCONNECTED_ENROLLED
-                                                                 : UNCONNECTED_NOT_REGISTERED;
+    return successor == NULL && branch_has_group(&settings.branch, settings.enrolled_in)
+               ? UNCONNECTED_ENROLLED
+               : UNCONNECTED_NOT_REGISTERED;
 }
 
 static void judge_unconnected(struct survey *s, const struct router *router, struct health_verdict *out)
@@ -522,6 +523,7 @@ void survey_read_settings(const struct survey *s, const struct router *router, s
     struct psk_record key;
     bool has_row = lookup_own_key(s->txn, &identity, &key);
     out->has_key = has_row && key.psk.len != 0;
+    out->enrolled_in = has_row ? key.enrolment.group_id : 0;
     if (router->branch.len != 0 && branch_record_decode(&out->branch, router->branch) == E_OK) {
         out->origin = ORIGIN_PROVISIONED;
     } else if (has_row && enrolled_branch_from_key(&key, &out->branch)) {

@@ -35,7 +35,8 @@ struct router_settings {
     enum router_origin origin;
     struct branch_record branch;
     bool has_key;
-    bool is_barred; /* from one of its groups */
+    uint32_t enrolled_in; /* the group of its latest enrolment token, or 0 */
+    bool is_barred;       /* from one of its groups */
 };
 void survey_read_settings(const struct survey *survey, const struct router *router,
                           struct router_settings *out);
