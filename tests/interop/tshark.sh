@@ -68,8 +68,10 @@ check "the acknowledgement is of exchange 35 and not" "$(value 12 isakmp.exchang
 check "it is HASH, SEQ, ID" "$(payloads 12)" "Hash,Sequence Number,Identification"
 check "of the member's address" "$(value 12 isakmp.id.data.ipv4_addr)" "10.1.13.2"
 check "nothing is malformed" "$(for frame in $(seq 12); do value "$frame" _ws.malformed; done | sort -u)" ""
-dissect "${keys%????}ffff"
-check "with a wrong key no payload of it is seen but the first, which the header names" "$(payloads 7)/$(payloads 10)" "Hash/Hash"
+# A wrong key yields random bytes, in which tshark sometimes finds a payload. It cannot find the real values.
+dissect "${keys%,*},$(tr 0-9a-f 1-9a-f0 <<< "${keys#*,}")"
+check "with a wrong key, the headers are still read" "$(value 7 isakmp.exchangetype) $(value 10 isakmp.exchangetype)" "32 32"
+check "but neither the group nor the SPI of the KEK" "$(sed -n 7,10p "$work/fields" | grep -cE '00000d05|(c1){16}')" 0
 
 keys=$("$maker" "$work/pull.pcap" long)
 dissect "$keys"
