@@ -110,6 +110,8 @@ void ks_absence_add(struct ks_apply *a, struct ks_group *group, const struct ks_
 void ks_absence_set_key(const struct ks_apply *a, struct ks_group *group, struct absence_record *record,
                         struct key_ref key)
 {
+    if (key.replaced == record->registration.key.replaced && key.bits == record->registration.key.bits)
+        return;
     group->absent_sum -= checksum_of(record);
     record->registration.key = key;
     group->absent_sum += checksum_of(record);
