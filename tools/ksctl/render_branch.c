@@ -90,7 +90,7 @@ void render_branches(FILE *out, const json_t *response, bool with_counts)
 void render_verdict(FILE *out, const json_t *branch)
 {
     const json_t *health = value_at(branch, "health");
-    const char *remedy = text_at(health, "remedy"), *slot = strstr(remedy, "ADDRESS");
+    const char *remedy = text_at(health, "remedy");
     if (!json_is_object(health))
         return;
     fprintf(out, "Health        : %s", text_at(health, "state"));
@@ -101,11 +101,7 @@ void render_verdict(FILE *out, const json_t *branch)
     fputc('\n', out);
     if (text_at(health, "reason")[0] != '\0')
         fprintf(out, "Reason        : %s\n", text_at(health, "reason"));
-    if (slot != NULL)
-        fprintf(out, "Remedy        : %.*s%s%s\n", (int)(slot - remedy), remedy,
-                text_at(branch, is_there(branch, "address") ? "address" : "identity"),
-                slot + strlen("ADDRESS"));
-    else if (*remedy != '\0')
+    if (*remedy != '\0')
         fprintf(out, "Remedy        : %s\n", remedy);
 }
 
