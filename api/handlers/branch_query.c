@@ -124,12 +124,6 @@ bool branch_query_read(struct branch_query *out, const struct call *call, struct
 
 /* ---- Filters ---- */
 
-static void read_branch(const struct router *router, struct branch_record *out)
-{
-    if (router->branch.len == 0 || branch_record_decode(out, router->branch) != E_OK)
-        out->site = out->labels = (struct bytes){0};
-}
-
 static const char *address_text(const struct router *router, char out[ADDR_TEXT_MAX])
 {
     return router->address.family != 0 ? addr_format(&router->address, out) : "";
@@ -142,13 +136,14 @@ static bool has_text(const struct router *router, const char *wanted)
     const struct identity identity = router_identity(router);
     struct router_registration registration;
     struct branch_record branch;
-    read_branch(router, &branch);
     survey_read_registration(router, &registration);
     if (registration.identity.len != 0 && !identity_alike(&registration.identity, &identity))
         identity_format(&registration.identity, member);
     struct writer w = writer_over((uint8_t *)text, sizeof(text));
-    write_bytes(&w, branch.labels);
-    write_bytes(&w, branch.site);
+    if (router_read_branch(router, &branch)) {
+        write_bytes(&w, branch.labels);
+        write_bytes(&w, branch.site);
+    }
     snprintf(text + w.len, sizeof(text) - w.len, "\n%s\n%s\n%s", identity_format(&identity, name), member,
              address_text(router, address));
     return strcasestr(text, wanted) != NULL;
@@ -164,11 +159,10 @@ static bool has_identity(const struct router *router, const char *name, const st
 static bool has_other_name(const struct router *router, const char *name, const struct identity *parsed)
 {
     struct router_registration registration;
-    struct branch_record branch;
     struct identity other;
     struct addr address;
-    read_branch(router, &branch);
-    if ((branch.site.len != 0 && name_equal(branch.site, bytes_of_text(name))) ||
+    const struct bytes site = router_site(router);
+    if ((site.len != 0 && name_equal(site, bytes_of_text(name))) ||
         (identity_addr(parsed, &address) == E_OK && addr_equal(&address, &router->address)))
         return true;
     survey_read_registration(router, &registration);
@@ -233,12 +227,10 @@ static bool has_wanted_verdict(const struct branch_query *query, const struct ro
 static struct branch_place place_of(const struct router *router, enum branch_sort sort)
 {
     struct branch_place place = {.key = router_key(router), .router = router};
-    struct branch_record branch;
     switch (sort) {
     case SORT_SITE:
-        read_branch(router, &branch);
-        place.text = branch.site;
-        place.number = branch.site.len == 0; /* Routers without a value come last. */
+        place.text = router_site(router);
+        place.number = place.text.len == 0; /* Routers without a value come last. */
         break;
     case SORT_BACKEND:
         place.text = bytes_of_text(router->backend);

@@ -4,6 +4,7 @@
 
 #include "api/handlers/branch_query.h"
 #include "api/handlers/handlers.h"
+#include "api/handlers/survey_call.h"
 #include "api/view/view.h"
 #include "api/view/view_doc.h"
 
@@ -64,23 +65,6 @@ static json_t *branch_json(struct survey *survey, const struct router *router,
         status_json(survey, router, settings));
 }
 
-/* Call close_survey even after an error. */
-static err_t open_survey(struct call *call, struct reply *reply, const struct identity *only,
-                         struct survey *out)
-{
-    struct health *health = health_open(call->options, NULL);
-    *out = (struct survey){.health = health};
-    err_t err = health != NULL ? (call->txn != NULL ? E_OK : call_read(call, reply)) : E_NO_MEMORY;
-    reply->tag[0] = '\0'; /* Evidence ages without any change to the store. */
-    return err == E_OK ? survey_init(out, call->txn, health, only) : err;
-}
-
-static void close_survey(struct survey *survey)
-{
-    health_free(survey->health);
-    survey_close(survey);
-}
-
 static const struct router *find_listed(const struct survey *survey, const char *text)
 {
     for (size_t i = 0; i < survey->routers.count; i++) {
@@ -98,7 +82,7 @@ static err_t find_router(struct call *call, struct reply *reply, struct survey *
     struct router_settings settings;
     struct identity identity;
     if (branch_identity_parse(&identity, call->params[0])) {
-        err_t err = open_survey(call, reply, &identity, survey);
+        err_t err = survey_call_init(survey, call, reply, &identity);
         *out = err == E_OK ? router_set_find(&survey->routers, &identity) : NULL;
         if (*out != NULL)
             survey_read_settings(survey, *out, &settings);
@@ -107,11 +91,11 @@ static err_t find_router(struct call *call, struct reply *reply, struct survey *
                                            !health_needs_attention((*out)->state, (*out)->cause);
         if (err != E_OK || is_final)
             return err;
-        close_survey(survey);
+        survey_call_close(survey);
     } else {
         identity.len = 0;
     }
-    err_t err = open_survey(call, reply, NULL, survey);
+    err_t err = survey_call_init(survey, call, reply, NULL);
     if (err == E_OK)
         *out = identity.len != 0 ? router_set_find(&survey->routers, &identity)
                                  : find_listed(survey, call->params[0]);
@@ -138,7 +122,7 @@ void handle_branch(struct call *call, struct reply *reply)
         call->if_none_match = NULL; /* The tag does not cover the status. */
         reply_json(reply, 200, branch_json(&survey, router, &settings));
     }
-    close_survey(&survey);
+    survey_call_close(&survey);
 }
 
 static json_t *page_json(struct survey *survey, const struct branch_query *query,
@@ -163,7 +147,7 @@ void handle_branches(struct call *call, struct reply *reply)
     struct survey survey;
     if (!branch_query_read(&query, call, reply))
         return;
-    err_t err = open_survey(call, reply, NULL, &survey);
+    err_t err = survey_call_init(&survey, call, reply, NULL);
     if (err == E_OK)
         err = branch_query_run(&query, &survey, &page);
     if (err == E_OK)
@@ -173,5 +157,5 @@ void handle_branches(struct call *call, struct reply *reply)
     else
         reply_error(reply, err, "Reading the branches");
     free(page.places);
-    close_survey(&survey);
+    survey_call_close(&survey);
 }

@@ -1,12 +1,10 @@
-/* handlers_overview.c - what a person looks at first: what the keys of each group do, and the members that need attention, by cause. One
- * pass over all members. */
+/* handlers_overview.c - each group's keys, its members by key server, and the routers that need attention, by cause. */
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "api/handlers/handlers.h"
 #include "api/handlers/lookup.h"
-#include "api/handlers/member_judge.h"
+#include "api/handlers/survey_call.h"
 #include "cluster/keys/timeline.h"
 
 enum {
@@ -77,38 +75,22 @@ static json_t *servers_json(struct tally *t)
     return servers;
 }
 
-static void add_health(struct member_judge *judge, size_t group, const struct member_record *member)
+static json_t *group_json(struct call *call, const struct survey *survey, size_t position, err_t *err)
 {
-    struct health_subject subject = {.identity = &member->identity, .address = member->endpoint.addr};
-    struct health_verdict verdict;
-    struct status_record report;
-    struct branch_record branch;
-    member_judge(judge, member, &report, &verdict);
-    if (verdict.cause != CAUSE_NONE && lookup_branch(judge->txn, &member->identity, &branch))
-        subject.site = branch.site;
-    health_add_member(judge->health, group, &subject, &verdict);
-}
-
-static json_t *group_json(struct call *call, struct health *health, const struct group_record *group,
-                          err_t *err)
-{
+    const struct group_record *group = &survey->groups[position]->record;
     struct tally t = {0};
     struct member_record member;
-    struct member_judge judge;
     struct rekey_record rekey;
     char suite[SUITE_TEXT_MAX];
     bool has_rekey = lookup_last_rekey(call->txn, group->id, &rekey) == E_OK;
     t.reset_seq = has_rekey && rekey.kind == REKEY_RESET ? rekey.seq : 0;
-    size_t position = health_add_group(health, group);
-    member_judge_init(&judge, call->txn, health, group);
     struct ks_rows rows = ks_rows_of_group(call->txn, TABLE_MEMBER, group->id, NULL, err);
     while (ks_rows_next_member_record(&rows, &member)) {
         t.all++;
         t.registered_again += member.seq_base >= t.reset_seq;
         count_server(&t, member.key_server);
-        add_health(&judge, position, &member);
     }
-    json_t *causes = health_troubles_json(health), *servers = servers_json(&t);
+    json_t *causes = health_troubles_json(survey->health, position), *servers = servers_json(&t);
     *err = *err == E_OK ? t.err : *err;
     return json_pack("{s:o, s:I, s:s, s:I, s:o, s:o, s:o, s:o, s:o}", "name", view_text(group->config.name),
                      "members", (json_int_t)t.all, "transform", suite_word(&group->config.suite, suite),
@@ -122,15 +104,12 @@ void handle_overview(struct call *call, struct reply *reply)
 {
     if (handler_refuses_query(call, reply, NULL))
         return;
-    struct group_record *group = malloc(sizeof(*group));
+    struct survey survey;
     json_t *groups = json_array();
-    struct health *health = health_open(call->options, NULL);
-    err_t err = group != NULL && groups != NULL && health != NULL ? call_read(call, reply) : E_NO_MEMORY;
-    struct ks_rows rows = ks_rows_all(call->txn, TABLE_GROUP, &err);
-    while (group != NULL && ks_rows_next_group_record(&rows, group))
-        if (json_array_append_new(groups, group_json(call, health, group, &err)) != 0 && err == E_OK)
+    err_t err = survey_call_init(&survey, call, reply, NULL);
+    for (size_t i = 0; i < survey.group_count && err == E_OK; i++)
+        if (json_array_append_new(groups, group_json(call, &survey, i, &err)) != 0 && err == E_OK)
             err = E_NO_MEMORY;
-    reply->tag[0] = '\0'; /* what a key is used for changes by time alone */
     if (err == E_OK)
         reply_json(reply, 200,
                    json_pack("{s:o, s:O}", "now", view_time(call->options->now_ms(call->options->context)),
@@ -138,6 +117,5 @@ void handle_overview(struct call *call, struct reply *reply)
     else
         reply_error(reply, err, "Reading the groups and their members");
     json_decref(groups);
-    health_free(health);
-    free(group);
+    survey_call_close(&survey);
 }

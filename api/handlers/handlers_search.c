@@ -1,11 +1,10 @@
 /* handlers_search.c - members of all groups, by a part of their name, a beginning of their address, their group, or what troubles them. */
-#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
 #include "api/handlers/handlers.h"
 #include "api/handlers/lookup.h"
-#include "api/handlers/member_judge.h"
+#include "api/handlers/survey_call.h"
 #include "base/text/hex.h"
 
 enum { PAGE_DEFAULT = 100, PAGE_MAX = 1000, CURSOR_MAX = 2 * ROW_KEY_MAX + 1 };
@@ -14,8 +13,7 @@ struct search {
     struct call *call;
     const char *text; /* "": any */
     bool only_trouble, any_trouble;
-    struct health *health;
-    struct member_judge judge; /* of the current group */
+    struct survey survey;
     enum health_cause trouble;
     struct row_key after; /* len 0: from the first */
     size_t limit, count;  /* of this page */
@@ -62,25 +60,25 @@ static bool is_wanted(struct search *s, const struct member_record *member)
         return false;
     if (!s->only_trouble)
         return true;
-    member_judge(&s->judge, member, &told, &trouble);
+    survey_judge_member(&s->survey, member, &told, &trouble);
     return s->any_trouble ? health_needs_attention(trouble.state, trouble.cause)
                           : trouble.cause == s->trouble;
 }
 
 /* As /v1/groups/{g}/members has it, with its group and its trouble. NULL: no memory. */
-static json_t *member_found(struct call *call, struct member_judge *judge, const struct member_record *member,
+static json_t *member_found(struct call *call, struct survey *survey, const struct member_record *member,
                             const char *group, const uint8_t node_id[NODE_ID_LEN])
 {
     struct status_record told;
     struct health_verdict trouble;
     char site[BRANCH_SITE_MAX + 1];
-    bool has_told = member_judge(judge, member, &told, &trouble);
+    bool has_told = survey_judge_member(survey, member, &told, &trouble);
     json_t *what = !health_needs_attention(trouble.state, trouble.cause)
                        ? json_null()
                        : json_pack("{s:s, s:o, s:o}", "trouble", health_cause_name(trouble.cause), "since",
                                    view_time(trouble.since_ms), "detail", view_text(trouble.reason));
     json_t *more = json_pack("{s:o, s:o, s:o, s:s}", "group", view_text(group), "attention", what, "health",
-                             health_verdict_json(judge->health, &trouble, &member->endpoint.addr), "site",
+                             health_verdict_json(survey->health, &trouble, &member->endpoint.addr), "site",
                              site_of(call, member, site));
     json_t *json = view_member(member, has_told ? &told.status : NULL, node_id);
     if (json != NULL && (more == NULL || json_object_update(json, more) != 0)) {
@@ -95,7 +93,6 @@ static err_t search_group(struct search *s, const struct group_record *group)
 {
     struct member_record member;
     err_t err = E_OK;
-    member_judge_init(&s->judge, s->call->txn, s->health, group);
     struct ks_rows rows = ks_rows_of_group(s->call->txn, TABLE_MEMBER, group->id, NULL, &err);
     while (ks_rows_next_member_record(&rows, &member)) {
         if (!is_wanted(s, &member))
@@ -106,7 +103,7 @@ static err_t search_group(struct search *s, const struct group_record *group)
         s->more = s->count == s->limit;
         if (s->more)
             continue;
-        json_t *json = member_found(s->call, &s->judge, &member, group->config.name, s->node_id);
+        json_t *json = member_found(s->call, &s->survey, &member, group->config.name, s->node_id);
         if (json_array_append_new(s->array, json) != 0)
             return E_NO_MEMORY;
         s->count++;
@@ -158,21 +155,18 @@ void handle_search(struct call *call, struct reply *reply)
     if (!take_query(call, reply, &s))
         return;
     const char *group = request_parameter(call->request, "group");
-    struct group_record *record = malloc(sizeof(*record));
     bool in_all_groups = group == NULL || *group == '\0', group_exists = false;
     s.array = json_array();
     handler_node_id(call, s.node_id);
-    s.health = health_open(call->options, NULL);
-    err_t err = s.health != NULL && record != NULL && s.array != NULL ? call_read(call, reply) : E_NO_MEMORY;
-    struct ks_rows rows = ks_rows_all(call->txn, TABLE_GROUP, &err);
-    while (record != NULL && ks_rows_next_group_record(&rows, record)) {
+    err_t err = survey_call_init(&s.survey, call, reply, NULL);
+    for (size_t i = 0; i < s.survey.group_count && err == E_OK; i++) {
+        const struct group_record *record = &s.survey.groups[i]->record;
         if (in_all_groups || strcmp(record->config.name, group) == 0) {
             group_exists = true;
             err = search_group(&s, record);
         }
     }
-    reply->tag[0] = '\0'; /* Evidence ages without any change to the store. */
-    health_free(s.health);
+    survey_call_close(&s.survey);
     if (s.more)
         hex_text(cursor, s.last.data, s.last.len);
     if (err == E_OK && !in_all_groups && !group_exists)
@@ -184,5 +178,4 @@ void handle_search(struct call *call, struct reply *reply)
     else
         reply_error(reply, err, "Reading the members");
     json_decref(s.array);
-    free(record);
 }

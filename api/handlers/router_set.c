@@ -141,11 +141,15 @@ struct router *router_set_find_address(struct router_set *set, const struct addr
     return search(set, identity->family == AF_INET ? ID_IPV4_ADDR : ID_IPV6_ADDR, addr_bytes(identity));
 }
 
+bool router_read_branch(const struct router *router, struct branch_record *out)
+{
+    return router->branch.len != 0 && branch_record_decode(out, router->branch) == E_OK;
+}
+
 static bool is_branch_of(const struct router *router, uint32_t group_id)
 {
     struct branch_record branch;
-    return router != NULL && router->branch.len != 0 &&
-           branch_record_decode(&branch, router->branch) == E_OK && branch_has_group(&branch, group_id);
+    return router != NULL && router_read_branch(router, &branch) && branch_has_group(&branch, group_id);
 }
 
 /* The order of the names is that of the access decision (cluster/access/access.c). */
@@ -180,11 +184,11 @@ static err_t index_addresses(struct router_set *set)
     return err;
 }
 
-err_t router_set_find_at(struct router_set *set, const struct addr *address, const struct router **out)
+const struct router *router_set_find_at(struct router_set *set, const struct addr *address)
 {
-    err_t err = set->has_addresses ? E_OK : index_addresses(set);
-    *out = map_find(&set->by_address, addr_bytes(address));
-    return err;
+    if (!set->has_addresses)
+        set->index_err = index_addresses(set);
+    return map_find(&set->by_address, addr_bytes(address));
 }
 
 struct identity router_identity(const struct router *router)
@@ -192,4 +196,10 @@ struct identity router_identity(const struct router *router)
     struct identity identity = {.type = router->key[0], .len = (uint8_t)(router->key_len - 1)};
     memcpy(identity.data, router->key + 1, identity.len);
     return identity;
+}
+
+struct bytes router_site(const struct router *router)
+{
+    struct branch_record branch;
+    return router_read_branch(router, &branch) ? branch.site : (struct bytes){0};
 }

@@ -40,6 +40,7 @@ struct router_set {
     struct router_block *blocks; /* hold the routers */
     struct map by_address;       /* built on demand */
     bool has_addresses;
+    err_t index_err; /* E_NO_MEMORY if by_address is incomplete */
 };
 
 void router_set_init(struct router_set *set, const uint64_t seed[2]);
@@ -56,12 +57,14 @@ struct router *router_set_find_address(struct router_set *set, const struct addr
  * or else the router with its own identity. */
 struct router *router_set_find_claimed(struct router_set *set, const struct ks_claim *claim,
                                        uint32_t group_id);
-/* Finds the router that most recently joined a group from this address. *out may be NULL. Call it only after
- * all members have been recorded. E_NO_MEMORY. */
-err_t router_set_find_at(struct router_set *set, const struct addr *address,
-                         const struct router **out) MUST_USE;
+/* Finds the router that most recently joined a group from this address. Call it only after all members have
+ * been recorded, and check index_err after the last call. */
+const struct router *router_set_find_at(struct router_set *set, const struct addr *address);
 
 struct identity router_identity(const struct router *router); /* A name is in lower case. */
+bool router_read_branch(const struct router *router,
+                        struct branch_record *out);    /* false if not provisioned */
+struct bytes router_site(const struct router *router); /* empty if it is not provisioned */
 static inline struct bytes router_key(const struct router *router)
 {
     return (struct bytes){router->key, router->key_len};

@@ -36,20 +36,12 @@ static size_t find_group(const struct survey *s, uint32_t id)
     return at;
 }
 
-static struct bytes site_of(const struct router *router)
-{
-    struct branch_record branch;
-    return router->branch.len != 0 && branch_record_decode(&branch, router->branch) == E_OK
-               ? branch.site
-               : (struct bytes){0};
-}
-
 static void record_standing(struct survey *s, struct router *router, const struct standing *standing)
 {
     const struct health_verdict *verdict = standing->verdict;
     struct health_subject subject = {standing->identity, .address = *standing->address};
     if (verdict->cause != CAUSE_NONE)
-        subject.site = site_of(router);
+        subject.site = router_site(router);
     health_add_member(s->health, standing->group, &subject, verdict);
     *(standing->source == SOURCE_MEMBER ? &router->registered : &router->absent) |=
         group_bit(standing->group);
@@ -83,25 +75,24 @@ static struct router *add_unprovisioned(struct survey *s, const struct identity 
 /* Whether the entry of a router that has not been heard since contact_ms is only left over. That is so if the
  * router is in the group under another identity, has moved to another group, or has a successor at its address.
  * The last two do not apply to a provisioned branch, which states where it belongs. router may be NULL. */
-static err_t check_superseded(struct survey *s, const struct router *router, size_t group,
-                              const struct addr *address, uint64_t contact_ms, bool *out)
+static bool is_superseded(struct survey *s, const struct router *router, size_t group,
+                          const struct addr *address, uint64_t contact_ms)
 {
-    const struct router *successor = router;
-    err_t err = E_OK;
-    *out = router != NULL && ((router->registered | router->absent) & group_bit(group)) != 0;
-    if (*out || (router != NULL && router->branch.len != 0))
-        return E_OK;
-    if (router == NULL || router->registered == 0)
-        err = router_set_find_at(&s->routers, address, &successor);
-    *out = successor != NULL && successor->joined_ms > contact_ms;
-    return err;
+    if (router != NULL && ((router->registered | router->absent) & group_bit(group)) != 0)
+        return true;
+    if (router != NULL && router->branch.len != 0)
+        return false;
+    const struct router *successor =
+        router != NULL && router->registered != 0 ? router : router_set_find_at(&s->routers, address);
+    return successor != NULL && successor->joined_ms > contact_ms;
 }
 
 /* ---- Members ---- */
 
 struct member_rows {
     size_t group;
-    struct bytes row, report_row;
+    struct bytes key, row, report_row;
+    bool is_superseded;
 };
 
 static bool is_quiet(const struct health_verdict *verdict)
@@ -125,7 +116,7 @@ static err_t defer_member(struct survey *s, const struct member_rows *member)
 }
 
 /* is_deferred is set in the second pass, when all members that may supersede a quiet one are known. */
-static err_t add_member(struct survey *s, const struct member_rows *rows, const struct member_record *member,
+static err_t add_member(struct survey *s, struct member_rows *rows, const struct member_record *member,
                         const struct identity *only, bool is_deferred)
 {
     const struct ks_claim claim = ks_claim_of(member);
@@ -134,7 +125,6 @@ static err_t add_member(struct survey *s, const struct member_rows *rows, const 
     struct health_verdict verdict;
     struct standing standing = {rows->group,    SOURCE_MEMBER, rows->row,
                                 claim.identity, claim.peer,    .verdict = &verdict};
-    bool is_superseded = false;
     if (!is_wanted(router, &claim, only))
         return E_OK;
     if (member_judge_row(&s->groups[rows->group]->judge, member, rows->report_row, &report, &verdict)) {
@@ -144,11 +134,10 @@ static err_t add_member(struct survey *s, const struct member_rows *rows, const 
     standing.contact_ms = verdict.contact_ms;
     if (!is_deferred && is_quiet(&verdict))
         return defer_member(s, rows);
-    err_t err = is_deferred
-                    ? check_superseded(s, router, rows->group, claim.peer, verdict.contact_ms, &is_superseded)
-                    : E_OK;
-    if (err != E_OK || is_superseded)
-        return err;
+    rows->is_superseded =
+        is_deferred && is_superseded(s, router, rows->group, claim.peer, verdict.contact_ms);
+    if (rows->is_superseded)
+        return E_OK;
     if (router == NULL && (router = add_unprovisioned(s, claim.identity)) == NULL)
         return E_NO_MEMORY;
     if (!member->has_returned)
@@ -163,7 +152,7 @@ static err_t add_quiet_members(struct survey *s, const struct identity *only)
     struct x509_path path;
     err_t err = E_OK;
     for (size_t i = 0; i < s->quiet_count && err == E_OK; i++) {
-        const struct member_rows *rows = &s->quiet[i];
+        struct member_rows *rows = &s->quiet[i];
         err = member_record_decode_path(&member, &path, rows->row);
         if (err == E_OK)
             err = add_member(s, rows, &member, only, true);
@@ -188,7 +177,7 @@ static err_t add_members(struct survey *s, size_t group, struct stale_holders *s
            ks_rows_check(&rows, member_record_decode_path(&member, &path, rows.value))) {
         while (has_report && row_key_order(reports.key, rows.key) < 0)
             has_report = ks_rows_next(&reports);
-        struct member_rows own = {group, .row = rows.value};
+        struct member_rows own = {group, rows.key, .row = rows.value};
         if (has_report && bytes_equal(reports.key, rows.key))
             own.report_row = reports.value;
         if (err == E_OK)
@@ -299,9 +288,8 @@ static bool has_new_enrolment(const struct survey *s, const struct router *route
     struct branch_record branch;
     struct psk_record key;
     bool has_row = lookup_own_key(s->txn, &registration->identity, &key);
-    if (router != NULL && router->branch.len != 0)
-        return branch_record_decode(&branch, router->branch) == E_OK &&
-               branch.credential == BRANCH_ENROLMENT && (!has_row || key.psk.len == 0);
+    if (router != NULL && router_read_branch(router, &branch))
+        return branch.credential == BRANCH_ENROLMENT && (!has_row || key.psk.len == 0);
     return has_row && enrolled_branch_from_key(&key, &branch) &&
            (key.psk.len == 0 || (key.enrolment.used && key.enrolment.group_id != registration->group_id &&
                                  registration->last_ms < branch.modified_ms));
@@ -313,12 +301,9 @@ static err_t add_absence(struct survey *s, size_t group, const struct absence_re
     const struct holder_record *registration = &left->registration;
     const struct ks_claim claim = ks_claim_of_holder(registration);
     struct router *router = router_set_find_claimed(&s->routers, &claim, registration->group_id);
-    bool is_superseded = false;
-    if (!is_wanted(router, &claim, only))
+    if (!is_wanted(router, &claim, only) || is_superseded(s, router, group, claim.peer, left->contact_ms) ||
+        has_new_enrolment(s, router, registration))
         return E_OK;
-    err_t err = check_superseded(s, router, group, claim.peer, left->contact_ms, &is_superseded);
-    if (err != E_OK || is_superseded || has_new_enrolment(s, router, registration))
-        return err;
     if (router == NULL && (router = add_unprovisioned(s, claim.identity)) == NULL)
         return E_NO_MEMORY;
     struct health_verdict verdict;
@@ -407,7 +392,6 @@ static err_t add_departures(struct survey *s)
 
 static enum unconnected why_unconnected(struct survey *s, const struct router *router)
 {
-    const struct router *successor = NULL;
     struct router_settings settings;
     survey_read_settings(s, router, &settings);
     if (settings.is_barred)
@@ -417,10 +401,9 @@ static enum unconnected why_unconnected(struct survey *s, const struct router *r
     if (!settings.has_key)
         return UNCONNECTED_NOT_ENROLLED;
     /* Its key shows that it is installed, unless it has since changed to a certificate or lost that group. */
-    if (settings.origin == ORIGIN_ENROLLED &&
-        router_set_find_at(&s->routers, &router->address, &successor) != E_OK)
-        successor = NULL;
-    return successor == NULL && branch_has_group(&settings.branch, settings.enrolled_in)
+    bool has_successor =
+        settings.origin == ORIGIN_ENROLLED && router_set_find_at(&s->routers, &router->address) != NULL;
+    return !has_successor && branch_has_group(&settings.branch, settings.enrolled_in)
                ? UNCONNECTED_ENROLLED
                : UNCONNECTED_NOT_REGISTERED;
 }
@@ -441,7 +424,8 @@ static void add_router(struct survey *s, struct router *router)
         router->state = (uint8_t)verdict.state;
         router->cause = (uint8_t)verdict.cause;
         health_add_unconnected(
-            s->health, &(struct health_subject){&identity, router->address, site_of(router), NULL}, &verdict);
+            s->health, &(struct health_subject){&identity, router->address, router_site(router), NULL},
+            &verdict);
     }
     health_count_branch(s->health, &router->address, router->state, router->cause);
 }
@@ -465,7 +449,7 @@ err_t survey_init(struct survey *s, struct store_txn *txn, struct health *health
     for (size_t i = 0; i < s->routers.count && err == E_OK; i++)
         add_router(s, s->routers.all[i]);
     health_add_attempts(health);
-    return err;
+    return err != E_OK ? err : s->routers.index_err;
 }
 
 void survey_close(struct survey *s)
@@ -524,7 +508,7 @@ void survey_read_settings(const struct survey *s, const struct router *router, s
     bool has_row = lookup_own_key(s->txn, &identity, &key);
     out->has_key = has_row && key.psk.len != 0;
     out->enrolled_in = has_row ? key.enrolment.group_id : 0;
-    if (router->branch.len != 0 && branch_record_decode(&out->branch, router->branch) == E_OK) {
+    if (router_read_branch(router, &out->branch)) {
         out->origin = ORIGIN_PROVISIONED;
     } else if (has_row && enrolled_branch_from_key(&key, &out->branch)) {
         out->origin = ORIGIN_ENROLLED;
@@ -537,6 +521,29 @@ void survey_read_settings(const struct survey *s, const struct router *router, s
     out->is_barred = false;
     for (size_t i = 0; i < out->branch.group_count && !out->is_barred; i++)
         out->is_barred = lookup_barred(s->txn, out->branch.groups[i], &out->branch.identity);
+}
+
+static int compare_with_member(const void *key, const void *member)
+{
+    return row_key_order(row_key_bytes(key), ((const struct member_rows *)member)->key);
+}
+
+static bool is_member_superseded(const struct survey *s, const struct member_record *member)
+{
+    const struct row_key key = member_row_key(member->group_id, &member->identity);
+    const struct member_rows *rows =
+        s->quiet_count > 0 ? bsearch(&key, s->quiet, s->quiet_count, sizeof(*rows), compare_with_member)
+                           : NULL;
+    return rows != NULL && rows->is_superseded;
+}
+
+bool survey_judge_member(struct survey *s, const struct member_record *member, struct status_record *report,
+                         struct health_verdict *out)
+{
+    bool has_report = member_judge(&s->groups[find_group(s, member->group_id)]->judge, member, report, out);
+    if (is_quiet(out) && is_member_superseded(s, member))
+        health_judge_superseded(out);
+    return has_report;
 }
 
 void survey_judge(struct survey *s, const struct router *router, struct health_verdict *out)

@@ -1,5 +1,5 @@
-/* survey.h - reads the store once and judges every router. The health report, the metrics and the branch list
- * are all views of a survey, so they cannot disagree. */
+/* survey.h - reads the store once and judges every router. Every route that shows health is a view of a
+ * survey, so they cannot disagree. */
 #ifndef API_HANDLERS_SURVEY_H
 #define API_HANDLERS_SURVEY_H
 
@@ -17,7 +17,7 @@ struct survey {
     struct survey_group *groups[GROUP_MAX]; /* in the order of their IDs */
     size_t group_count;
     struct router_set routers;
-    struct member_rows *quiet; /* members that have gone quiet, which are judged after all others */
+    struct member_rows *quiet; /* members that have gone quiet, in key order; judged after all others */
     size_t quiet_count, quiet_capacity;
 };
 
@@ -52,5 +52,9 @@ void survey_read_registration(const struct router *router, struct router_registr
 
 /* The whole verdict, of which struct router keeps only the state and the cause. */
 void survey_judge(struct survey *survey, const struct router *router, struct health_verdict *out);
+/* The verdict of one entry in a group's member table, which may be superseded. Requires a survey of all
+ * routers. The member's last report is left in *report; returns false if there is none. */
+bool survey_judge_member(struct survey *survey, const struct member_record *member,
+                         struct status_record *report, struct health_verdict *out);
 
 #endif

@@ -19,7 +19,7 @@ static void judge_key_sharing(struct health *h, struct health_group *group)
     }
 }
 
-size_t health_add_group(struct health *health, const struct group_record *record)
+void health_add_group(struct health *health, const struct group_record *record)
 {
     health->group_count += health->group_count < GROUP_MAX;
     struct health_group *group = &health->groups[health->group_count];
@@ -36,7 +36,6 @@ size_t health_add_group(struct health *health, const struct group_record *record
     }
     judge_key_sharing(health, group);
     health->warnings = view_warnings(health->warnings, &record->config);
-    return health->group_count - 1;
 }
 
 void health_add_postponed_reset(struct health *health, enum obstacle obstacle)

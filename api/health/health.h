@@ -95,13 +95,15 @@ void health_judge_member(struct health *health, const struct health_terms *terms
                          const struct health_evidence *evidence, struct health_verdict *out);
 void health_judge_absent(struct health *health, const struct absence_record *absence,
                          struct health_verdict *out);
+/* Changes the verdict of a member entry that no router uses any more. */
+void health_judge_superseded(struct health_verdict *verdict);
 /* address has family 0 if the router is known only by its name. */
 void health_judge_unconnected(struct health *health, const struct addr *address, enum unconnected why,
                               struct health_verdict *out);
 
 /* To build a report, add the groups and the routers, and then the peers that failed to become members. The
- * functions without a group parameter refer to the group that was added last. Returns the group's position. */
-size_t health_add_group(struct health *health, const struct group_record *group);
+ * functions without a group parameter refer to the group that was added last. Groups are numbered from 0. */
+void health_add_group(struct health *health, const struct group_record *group);
 void health_add_postponed_reset(struct health *health, enum obstacle obstacle); /* ignores OBSTACLE_NONE */
 void health_add_member(struct health *health, size_t group, const struct health_subject *subject,
                        const struct health_verdict *verdict); /* present or absent */
@@ -120,8 +122,7 @@ void health_add_warning(struct health *health, const char *group, const char *co
 
 /* These return NULL if there is no memory. */
 json_t *health_report_json(const struct health *health);
-json_t *
-health_troubles_json(const struct health *health); /* The member problems of the group that was added last. */
+json_t *health_troubles_json(const struct health *health, size_t group); /* the problems of its routers */
 json_t *health_verdict_json(const struct health *health, const struct health_verdict *verdict,
                             const struct addr *address);
 bool health_put_metrics(const struct health *health, FILE *out); /* false: the report is incomplete. */

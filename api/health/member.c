@@ -204,6 +204,11 @@ void health_judge_member(struct health *health, const struct health_terms *terms
     out->contact_ms = MAX(MAX(heard_ms, member->last_ms), evidence->acked_ms);
 }
 
+void health_judge_superseded(struct health_verdict *verdict)
+{
+    verdict_set(verdict, CAUSE_SUPERSEDED, "its router was renamed, moved to another group or replaced");
+}
+
 /* A router that is not a member is best described by its failed attempts to become one. */
 static bool find_attempt(struct health *health, const struct addr *address, struct health_verdict *out)
 {

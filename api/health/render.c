@@ -142,11 +142,11 @@ json_t *health_report_json(const struct health *health)
                      "omitted", (json_int_t)health->observations.omitted);
 }
 
-json_t *health_troubles_json(const struct health *health)
+json_t *health_troubles_json(const struct health *health, size_t group)
 {
     json_t *troubles = health->out_of_memory ? NULL : json_array();
     for (size_t cause = 0; cause < CAUSE_NONE; cause++) {
-        const struct health_problem *problem = &health->groups[health->group_count].problems[cause];
+        const struct health_problem *problem = &health->groups[1 + group].problems[cause];
         if (problem->count > 0 && health_causes[cause].scope != SCOPE_GROUP &&
             health_causes[cause].state != HEALTH_INACTIVE)
             troubles = view_append(troubles,

@@ -35,7 +35,7 @@ const ACTS = {
     ...BRANCH_ACTS,
     rekey(name) {
         const g = group(name), hit = many(g?.members ?? 0, 'member'), used = g?.keys.find((k) => k.use === 'in-use');
-        const sick = g?.troubles.reduce((n, t) => n + t.members, 0) ?? 0;
+        const sick = g?.troubles.filter((t) => !['absent', 'departed'].includes(t.trouble)).reduce((n, t) => n + t.members, 0) ?? 0;
         return { title: `Rekey ${name}`, button: `Rekey ${hit}`, run: () => act('POST', `${at(name)}/rekey`), says: [
             `Sends a new traffic key to ${hit}.`,
             used !== undefined && `Members that support only RFC 6407 keep using the current key until it expires at ${clock(Date.parse(used.until), Date.now())}.`,

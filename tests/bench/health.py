@@ -9,7 +9,7 @@ import lab
 from cluster import cpu_s
 from scale import BULK, DIR, PSK, address, branch, request, wait
 
-PATHS = "/v1/health", "/metrics", "/v1/branches"
+PATHS = "/v1/health", "/metrics", "/v1/overview", "/v1/members?trouble=any", "/v1/members", "/v1/branches"
 NEW_PATHS = "/v1/branches?state=attention", "/v1/branches?sort=last_contact", "/v1/branches?q=York"
 ROUNDS = 21
 

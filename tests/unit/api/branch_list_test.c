@@ -1,5 +1,5 @@
-/* The branch list has every router once, in the requested order, and agrees with the health report and the
- * metrics. Routers are generated from a fate and an origin, which alone give the expected entry. */
+/* The branch list has every router once, in the requested order, and every other view of health agrees with it.
+ * Routers are generated from a fate and an origin, which alone give the expected entry. */
 #include "storage/record_absence.h"
 #include "storage/record_branch.h"
 #include "tests/lib/seeded.h"
@@ -44,6 +44,7 @@ static struct router {
     char name[ID_TEXT_MAX], site[NAME_MAX_LEN], address[ADDR_TEXT_MAX];
     bool in_g2; /* It is also a healthy member of G2. */
 } routers[ROUTER_COUNT];
+static unsigned leftover_members;
 
 static struct identity subject_of(unsigned n)
 {
@@ -132,7 +133,9 @@ static void put_leftover(struct store_txn *txn, const struct router *r, struct m
         member.identity = subject_of(500 + n);
     else
         member.group_id = G2;
-    put_registration(txn, member, seeded_below(2) == 0 ? &quiet : &absent, n);
+    const struct fate *fate = seeded_below(2) == 0 ? &quiet : &absent;
+    leftover_members += fate->is_member;
+    put_registration(txn, member, fate, n);
 }
 
 static void put_router(struct store_txn *txn, unsigned n)
@@ -319,6 +322,55 @@ static void every_view_has_the_same_verdict(void **state)
     answer_close(&metrics);
 }
 
+/* Counts the routers that have registered and need attention for this cause, which may be "any". */
+static unsigned count_troubled(const char *cause, bool with_absent)
+{
+    unsigned count = 0;
+    for (const struct router *r = routers; r < routers + ROUTER_COUNT; r++)
+        count += needs_attention(r->fate) && (r->fate->is_member || (with_absent && r->fate->is_absent)) &&
+                 (strcmp(cause, "any") == 0 || strcmp(cause, r->fate->cause) == 0);
+    return count;
+}
+
+static void the_overview_counts_absent_routers_but_no_leftovers(void **state)
+{
+    struct answer a = get(*state, "/v1/overview");
+    const json_t *troubles = at(&a, "groups.0.troubles");
+    json_int_t total = 0;
+    for (size_t i = 0; i < json_array_size(troubles); i++) {
+        const char *cause = text_in(json_array_get(troubles, i), NULL, "trouble");
+        json_int_t count = json_integer_value(json_object_get(json_array_get(troubles, i), "members"));
+        seeded_check(count == count_troubled(cause, true), "%s: %lld routers", cause, (long long)count);
+        total += count;
+    }
+    assert_int_equal(total, count_troubled("any", true));
+    assert_true(json_is_array(at(&a, "groups.1.troubles")));
+    assert_int_equal(json_array_size(at(&a, "groups.1.troubles")), 0);
+    answer_close(&a);
+}
+
+static void expect_members(struct fixture *f, const char *cause, unsigned count, bool attention)
+{
+    char target[64];
+    snprintf(target, sizeof(target), "/v1/members?limit=1000&trouble=%s", cause);
+    struct answer a = get(f, target);
+    const json_t *rows = at(&a, "members");
+    seeded_check(a.status == 200 && json_array_size(rows) == count, "%s: %zu members instead of %u", cause,
+                 json_array_size(rows), count);
+    for (size_t i = 0; i < count; i++)
+        assert_int_equal(json_is_object(json_object_get(json_array_get(rows, i), "attention")), attention);
+    answer_close(&a);
+}
+
+static void the_member_search_lists_leftovers_without_an_alarm(void **state)
+{
+    expect_members(*state, "any", count_troubled("any", false), true);
+    for (const struct fate *fate = fates; fate < fates + ARRAY_LEN(fates); fate++)
+        if (needs_attention(fate))
+            expect_members(*state, fate->cause, count_troubled(fate->cause, false), true);
+    expect_members(*state, "superseded", leftover_members, false);
+}
+
 static int compare_rows(const json_t *a, const json_t *b, const char *field)
 {
     static const char states[] = "failed degraded unknown inactive healthy";
@@ -394,6 +446,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(filters_select_each_matching_router_once),
         cmocka_unit_test(every_view_has_the_same_verdict),
+        cmocka_unit_test(the_overview_counts_absent_routers_but_no_leftovers),
+        cmocka_unit_test(the_member_search_lists_leftovers_without_an_alarm),
         cmocka_unit_test(pages_follow_the_requested_order),
         cmocka_unit_test(a_bad_parameter_is_named),
         cmocka_unit_test(only_a_new_router_supersedes_an_absent_one_at_its_address),
