@@ -13,11 +13,15 @@
 #include "server/group/group_internal.h"
 #include "storage/group_setting.h"
 
-/* True if the member lacks a current key that no pending rekey will bring. */
-static bool lacks_key(const struct group_record *group, const struct member_report *report, uint64_t now_ms)
+/* True if the member lacks a current key that no pending rekey will bring. An evicted router continues to send
+ * with a withdrawn TEK, which the group lists until a rekey deletes it, but which registrations omit. */
+static bool lacks_key(const struct ks_group *group, const struct member_report *report, uint64_t now_ms)
 {
-    const struct tek_record *tek = timeline_record(group, report->lacks_spi);
-    return report->lacks_spi != 0 && tek != NULL && report->seq >= group->seq && now_ms < tek_end_ms(tek);
+    if (report->lacks_spi == 0 || report->seq < group->record.seq)
+        return false;
+    const struct timeline timeline = timeline_at(group, now_ms);
+    const struct timeline_tek *tek = timeline_find(&timeline, report->lacks_spi);
+    return tek != NULL && !tek->rejected && now_ms < tek_end_ms(tek->record);
 }
 
 /* Rekeys of the routers profile omit deny entries and the mode, so agents register to receive a change. */
@@ -89,7 +93,7 @@ static struct report_answer answer_to(const struct core *core, const struct ks_g
     if (group->record.has_kek)
         memcpy(answer.kek_spi, group->record.kek.spi, KEK_SPI_LEN);
     answer.register_again = is_ahead(group, report) || has_old_terms(&group->record, report) ||
-                            lacks_key(&group->record, report, core_cluster_now(core));
+                            lacks_key(group, report, core_cluster_now(core));
     return answer;
 }
 
