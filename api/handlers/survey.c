@@ -281,18 +281,16 @@ static err_t add_enrolled(struct survey *s, const struct identity *only)
 
 /* ---- Routers that were dropped ---- */
 
-/* Whether it has enrolled in another group since, or must enrol again. */
-static bool has_new_enrolment(const struct survey *s, const struct router *router,
-                              const struct holder_record *registration)
+/* Whether a router that is not provisioned has since enrolled for another group. */
+static bool has_enrolled_elsewhere(const struct survey *s, const struct router *router,
+                                   const struct holder_record *registration)
 {
     struct branch_record branch;
     struct psk_record key;
-    bool has_row = lookup_own_key(s->txn, &registration->identity, &key);
-    if (router != NULL && router_read_branch(router, &branch))
-        return branch.credential == BRANCH_ENROLMENT && (!has_row || key.psk.len == 0);
-    return has_row && enrolled_branch_from_key(&key, &branch) &&
-           (key.psk.len == 0 || (key.enrolment.used && key.enrolment.group_id != registration->group_id &&
-                                 registration->last_ms < branch.modified_ms));
+    return (router == NULL || router->branch.len == 0) &&
+           lookup_own_key(s->txn, &registration->identity, &key) && enrolled_branch_from_key(&key, &branch) &&
+           key.enrolment.used && key.enrolment.group_id != registration->group_id &&
+           registration->last_ms < branch.modified_ms;
 }
 
 static err_t add_absence(struct survey *s, size_t group, const struct absence_record *left,
@@ -302,7 +300,7 @@ static err_t add_absence(struct survey *s, size_t group, const struct absence_re
     const struct ks_claim claim = ks_claim_of_holder(registration);
     struct router *router = router_set_find_claimed(&s->routers, &claim, registration->group_id);
     if (!is_wanted(router, &claim, only) || is_superseded(s, router, group, claim.peer, left->contact_ms) ||
-        has_new_enrolment(s, router, registration))
+        has_enrolled_elsewhere(s, router, registration))
         return E_OK;
     if (router == NULL && (router = add_unprovisioned(s, claim.identity)) == NULL)
         return E_NO_MEMORY;
@@ -310,7 +308,7 @@ static err_t add_absence(struct survey *s, size_t group, const struct absence_re
     const struct standing standing = {group,          source,           row,
                                       claim.identity, claim.peer,       &left->build,
                                       left->backend,  left->contact_ms, &verdict};
-    health_judge_absent(s->health, left, &verdict);
+    health_judge_absent(s->health, left, router->branch.len != 0, &verdict);
     record_standing(s, router, &standing);
     return E_OK;
 }
@@ -352,13 +350,30 @@ struct history_scan {
     err_t err;
 };
 
+/* Whether an operator may have caused a departure. The history does not say why a member left. */
+static bool may_be_intended(const struct history_scan *scan, const struct router *router,
+                            const struct holder_record *left)
+{
+    struct router_settings settings;
+    survey_read_settings(scan->survey, router, &settings);
+    if (!branch_has_group(&settings.branch, left->group_id) ||
+        lookup_barred(scan->survey->txn, left->group_id, &left->identity) ||
+        (settings.branch.credential == BRANCH_ENROLMENT && !settings.has_key))
+        return true;
+    if (scan->level < ABSENCES_LEVEL)
+        return false;
+    /* Silence would have left an absence. So a branch that has changed since was removed and added again, and
+     * another router that is still a member has lost its access to this group. */
+    return settings.origin == ORIGIN_PROVISIONED ? settings.branch.modified_ms > left->left_ms
+                                                 : router->registered != 0;
+}
+
 /* Below ABSENCES_LEVEL, and for routers that were dropped before the cluster reached it, the bounded history of
- * departures is the only record. It does not say why a member left, so only expected routers are looked up. */
+ * departures is the only record. Only expected routers are looked up. */
 static bool add_departure(void *context, struct bytes key, struct bytes row)
 {
     struct history_scan *scan = context;
     struct survey *s = scan->survey;
-    struct router_settings settings;
     struct absence_record left;
     (void)key;
     const struct router *router =
@@ -366,12 +381,7 @@ static bool add_departure(void *context, struct bytes key, struct bytes row)
     size_t group = router != NULL ? find_group(s, left.registration.group_id) : s->group_count;
     if (group == s->group_count || ((router->registered | router->absent) & group_bit(group)) != 0)
         return true;
-    survey_read_settings(s, router, &settings);
-    /* The branch may have been removed and added again. A mere edit would have left its absence in place. */
-    bool is_new = scan->level >= ABSENCES_LEVEL && settings.origin == ORIGIN_PROVISIONED &&
-                  settings.branch.modified_ms > left.registration.left_ms;
-    if (!is_new && branch_has_group(&settings.branch, left.registration.group_id) &&
-        !lookup_barred(s->txn, left.registration.group_id, &left.registration.identity))
+    if (!may_be_intended(scan, router, &left.registration))
         scan->err = add_absence(s, group, &left, SOURCE_DEPARTURE, row, NULL);
     return scan->err == E_OK;
 }
@@ -390,27 +400,29 @@ static err_t add_departures(struct survey *s)
 
 /* ---- The survey ---- */
 
-static enum unconnected why_unconnected(struct survey *s, const struct router *router)
+static enum unconnected why_unconnected(struct survey *s, const struct router *router,
+                                        const struct router_settings *settings)
 {
-    struct router_settings settings;
-    survey_read_settings(s, router, &settings);
-    if (settings.is_barred)
+    if (settings->is_barred)
         return UNCONNECTED_BARRED;
-    if (settings.branch.credential != BRANCH_ENROLMENT)
+    if (settings->branch.credential != BRANCH_ENROLMENT)
         return UNCONNECTED_NOT_REGISTERED;
-    if (!settings.has_key)
+    if (!settings->has_key)
         return UNCONNECTED_NOT_ENROLLED;
     /* Its key shows that it is installed, unless it has since changed to a certificate or lost that group. */
     bool has_successor =
-        settings.origin == ORIGIN_ENROLLED && router_set_find_at(&s->routers, &router->address) != NULL;
-    return !has_successor && branch_has_group(&settings.branch, settings.enrolled_in)
+        settings->origin == ORIGIN_ENROLLED && router_set_find_at(&s->routers, &router->address) != NULL;
+    return !has_successor && branch_has_group(&settings->branch, settings->enrolled_in)
                ? UNCONNECTED_ENROLLED
                : UNCONNECTED_NOT_REGISTERED;
 }
 
 static void judge_unconnected(struct survey *s, const struct router *router, struct health_verdict *out)
 {
-    health_judge_unconnected(s->health, &router->address, why_unconnected(s, router), out);
+    struct router_settings settings;
+    survey_read_settings(s, router, &settings);
+    health_judge_unconnected(s->health, &router->address, why_unconnected(s, router, &settings),
+                             settings.branch.modified_ms, out);
 }
 
 static void add_router(struct survey *s, struct router *router)
@@ -555,7 +567,7 @@ void survey_judge(struct survey *s, const struct router *router, struct health_v
     if (router->source == SOURCE_MEMBER && member_record_decode(&member, router->row) == E_OK)
         member_judge(&s->groups[find_group(s, member.group_id)]->judge, &member, &report, out);
     else if (read_absence(router, &left, &path))
-        health_judge_absent(s->health, &left, out);
+        health_judge_absent(s->health, &left, router->branch.len != 0, out);
     else
         judge_unconnected(s, router, out);
 }

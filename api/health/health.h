@@ -93,13 +93,14 @@ struct health_terms health_terms_of(const struct health *health, const struct gr
 /* A router is a member of a group, absent from it, or has not connected to any. */
 void health_judge_member(struct health *health, const struct health_terms *terms,
                          const struct health_evidence *evidence, struct health_verdict *out);
-void health_judge_absent(struct health *health, const struct absence_record *absence,
+void health_judge_absent(struct health *health, const struct absence_record *absence, bool is_provisioned,
                          struct health_verdict *out);
 /* Changes the verdict of a member entry that no router uses any more. */
 void health_judge_superseded(struct health_verdict *verdict);
-/* address has family 0 if the router is known only by its name. */
+/* address has family 0 if the router is known only by its name. modified_ms is when its branch or its
+ * enrolment token was last changed. */
 void health_judge_unconnected(struct health *health, const struct addr *address, enum unconnected why,
-                              struct health_verdict *out);
+                              uint64_t modified_ms, struct health_verdict *out);
 
 /* To build a report, add the groups and the routers, and then the peers that failed to become members. The
  * functions without a group parameter refer to the group that was added last. Groups are numbered from 0. */

@@ -220,18 +220,18 @@ static bool find_attempt(struct health *health, const struct addr *address, stru
     return true;
 }
 
-void health_judge_absent(struct health *health, const struct absence_record *absence,
+void health_judge_absent(struct health *health, const struct absence_record *absence, bool is_provisioned,
                          struct health_verdict *out)
 {
     const uint64_t left_ms = absence->registration.left_ms;
     *out = (struct health_verdict){.since_ms = left_ms, .evidence_ms = left_ms};
     if (!find_attempt(health, &absence->registration.addr, out))
-        verdict_set(out, absence->is_anonymous ? CAUSE_DEPARTED : CAUSE_ABSENT,
+        verdict_set(out, absence->is_anonymous && !is_provisioned ? CAUSE_DEPARTED : CAUSE_ABSENT,
                     "it was dropped from the group and has not registered again");
 }
 
 void health_judge_unconnected(struct health *health, const struct addr *address, enum unconnected why,
-                              struct health_verdict *out)
+                              uint64_t modified_ms, struct health_verdict *out)
 {
     static const struct {
         enum health_cause cause;
@@ -243,7 +243,11 @@ void health_judge_unconnected(struct health *health, const struct addr *address,
                                   "it has fetched its key, but no registration has followed"},
         [UNCONNECTED_BARRED] = {CAUSE_ACCESS_WITHDRAWN, "an operator has removed it from its group"},
     };
+    if (find_attempt(health, address, out)) {
+        bool is_readmitted = why != UNCONNECTED_BARRED && out->evidence_ms < modified_ms;
+        if (out->cause != CAUSE_BARRED || !is_readmitted)
+            return;
+    }
     *out = (struct health_verdict){.evidence_ms = health->now_ms};
-    if (!find_attempt(health, address, out))
-        verdict_set(out, verdicts[why].cause, "%s", verdicts[why].reason);
+    verdict_set(out, verdicts[why].cause, "%s", verdicts[why].reason);
 }

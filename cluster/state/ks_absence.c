@@ -133,7 +133,8 @@ void ks_absence_prune(const struct ks_apply *a, struct ks_group *group)
     struct branch_record branch;
     for (size_t at = 0; (record = map_next(&group->absent, &at)) != NULL;)
         if (record->is_anonymous &&
-            (is_full || record->registration.left_ms + ABSENCE_ANONYMOUS_MS <= a->now_ms))
+            (is_full || record->registration.left_ms + ABSENCE_ANONYMOUS_MS <= a->now_ms) &&
+            !ks_branch_find(a->state, &record->registration.identity, &branch))
             ks_absence_end(a, group, &record->registration.identity);
     if (group->absent.count <= GROUP_MEMBER_MAX)
         return;

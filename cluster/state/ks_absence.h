@@ -7,7 +7,7 @@
 #include "cluster/state/ks_write.h"
 
 /* An anonymous router may have moved to another address, where it counts as a different router. Its entry
- * would then never end, so it expires. */
+ * would then never end, so it expires unless that address has been provisioned since. */
 enum { ABSENCE_ANONYMOUS_MS = 7 * 24 * 3600 * 1000 };
 
 /* Records a member that is being dropped. Must precede the release of its report time. */

@@ -36,7 +36,8 @@ static const struct fate {
         {"unknown", "departed", .is_absent = true, .is_anonymous = true, .silent_s = 9000},
         {.state = "inactive", .cause = "never-connected"},
 },
-  enrolled_only = {.state = "unknown", .cause = "not-registered"};
+  enrolled_only = {.state = "unknown", .cause = "not-registered"},
+  provisioned_later = {"failed", "absent", .is_absent = true, .is_anonymous = true, .silent_s = 9000};
 
 static struct router {
     const struct fate *fate;
@@ -105,14 +106,21 @@ static void put_inventory(struct store_txn *txn, const struct router *r, const s
 {
     uint8_t row[BRANCH_ROW_MAX];
     struct writer w = writer_over(row, sizeof(row));
+    /* An enrolment that is prepared for a dead router does not repair it. */
+    const bool awaits_enrolment =
+        r->fate->is_absent && identity->type == ID_IPV4_ADDR && seeded_below(3) != 0;
     if (r->origin == PROVISIONED) {
-        branch_record_encode(&w, &(struct branch_record){*identity, BRANCH_CERTIFICATE, .modified_ms = 1,
+        const enum branch_credential credential = awaits_enrolment ? BRANCH_ENROLMENT : BRANCH_CERTIFICATE;
+        branch_record_encode(&w, &(struct branch_record){*identity, credential, .modified_ms = 1,
                                                          .group_count = 1U + r->in_g2, .groups = {G1, G2},
                                                          .site = bytes_of_text(r->site)});
         fixture_put(txn, TABLE_BRANCH, branch_row_key(identity), &w);
     } else if (r->origin == ENROLLED) {
         struct psk_record key = {.peer = prefix_of(r->address), .psk.len = KEYWRAP_OVERHEAD + 32};
-        key.enrolment = (struct enrolment){.is_set = true, .used = true, .group_id = G1, .key = key.psk};
+        key.enrolment =
+            (struct enrolment){.is_set = true, .used = !awaits_enrolment, .group_id = G1, .key = key.psk};
+        if (awaits_enrolment)
+            key.psk.len = 0;
         psk_record_encode(&w, &key);
         fixture_put(txn, TABLE_PSK, psk_row_key(&key.peer), &w);
     }
@@ -148,6 +156,7 @@ static void put_router(struct store_txn *txn, unsigned n)
     if ((r->origin == ENROLLED && naming != BY_IPV4) || (r->origin == POLICY && !has_registered))
         r->origin = PROVISIONED;
     r->fate = r->origin == ENROLLED && !has_registered ? &enrolled_only : r->fate;
+    r->fate = r->origin == PROVISIONED && r->fate->is_anonymous ? &provisioned_later : r->fate;
     r->in_g2 = has_registered && r->fate->cause != NULL && seeded_below(3) == 0;
     snprintf(r->site, sizeof(r->site), "%s",
              r->origin == PROVISIONED ? sites[seeded_below(ARRAY_LEN(sites))] : "");
@@ -260,7 +269,7 @@ static void expect_listed(struct fixture *f, const char *query, bool (*is_wanted
 FILTER(is_any, r != NULL)
 FILTER(is_troubled, needs_attention(r->fate))
 FILTER(is_quiet, strcmp(r->fate->state, "healthy") == 0 || strcmp(r->fate->state, "inactive") == 0)
-FILTER(is_absent, r->fate->is_absent && !r->fate->is_anonymous)
+FILTER(is_absent, r->fate->is_absent &&strcmp(r->fate->cause, "absent") == 0)
 FILTER(is_in_g2, r->in_g2 || r->origin == ENROLLED) /* G2 admits every peer. */
 FILTER(has_york, strstr(r->site, "York") != NULL)
 FILTER(is_york, strcmp(r->site, "York") == 0)

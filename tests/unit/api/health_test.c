@@ -204,6 +204,35 @@ static void a_working_member_does_not_hide_a_refused_agent_at_its_address(void *
     }
 }
 
+static void a_readmitted_branch_is_not_barred_by_its_earlier_attempts(void **state)
+{
+    (void)state;
+    static const struct {
+        enum observation_kind kind;
+        enum unconnected why;
+        uint64_t modified_ago_ms;
+        enum health_cause cause;
+    } cases[] = {
+        {OBSERVED_BARRED, UNCONNECTED_NOT_ENROLLED, 1000, CAUSE_NEVER_CONNECTED},
+        {OBSERVED_BARRED, UNCONNECTED_NOT_ENROLLED, 3000, CAUSE_BARRED},
+        {OBSERVED_BARRED, UNCONNECTED_BARRED, 1000, CAUSE_BARRED},
+        {OBSERVED_WRONG_KEY, UNCONNECTED_NOT_ENROLLED, 1000, CAUSE_WRONG_KEY},
+    };
+    const struct api_options options = {
+        .health = read_own, .peers = read_cluster, .observations = read_observations, .now_ms = now_ms};
+    const struct addr address = addr_v4(10, 1, 13, 2);
+    observed.count = 1;
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        struct health_verdict verdict;
+        observed.list[0] = (struct observation){.kind = cases[i].kind, .address = address, .age_ms = 2000};
+        struct health *health = health_open(&options, NULL);
+        health_judge_unconnected(health, &address, cases[i].why, now_ms(NULL) - cases[i].modified_ago_ms,
+                                 &verdict);
+        health_free(health);
+        assert_int_equal(verdict.cause, cases[i].cause);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -212,6 +241,7 @@ int main(void)
         cmocka_unit_test_setup(a_peer_that_is_not_at_its_address_counts_as_unreachable, all_well),
         cmocka_unit_test_setup(a_missing_or_stale_verdict_is_unknown, all_well),
         cmocka_unit_test_setup(a_broken_link_between_two_peers_is_reported, all_well),
+        cmocka_unit_test_setup(a_readmitted_branch_is_not_barred_by_its_earlier_attempts, all_well),
         cmocka_unit_test_setup(an_address_that_fails_at_several_servers_counts_once, all_well),
         cmocka_unit_test_setup(a_working_member_does_not_hide_a_refused_agent_at_its_address, all_well),
     };

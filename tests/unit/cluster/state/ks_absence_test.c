@@ -8,7 +8,7 @@
 #include "tests/lib/seeded.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
-enum { ROUTERS = 8, STEPS = 500, WEEK_MS = 7 * 24 * 3600 * 1000 };
+enum { ROUTERS = 8, STEPS = 2000, WEEK_MS = 7 * 24 * 3600 * 1000 };
 
 static struct ks *ks;
 static struct router {
@@ -63,7 +63,7 @@ static void send_rekey(void)
             if (++r->missed >= REKEY_LOST_AFTER && r->has_acknowledged)
                 note_drop(r);
         }
-        if (r->is_absent && r->is_anonymous && ks->now_ms >= r->left_ms + WEEK_MS) {
+        if (r->is_absent && r->is_anonymous && !r->is_provisioned && ks->now_ms >= r->left_ms + WEEK_MS) {
             r->is_absent = false;
             expiries++;
         }
