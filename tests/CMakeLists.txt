@@ -298,6 +298,12 @@ if(NOT QUORATE_FUZZ)
     add_test(NAME sim_product_revocation_resumed_reset COMMAND sim_fast --revocation --seed 4986)
     add_test(NAME sim_product_revocation_enrolled_elsewhere COMMAND sim_fast --revocation --seed 432)
     add_test(NAME sim_product_revocation_skipped_import COMMAND sim_fast --revocation --seed 2891)
+    add_test(NAME sim_product_revocation_withdrawn_tek_received COMMAND sim_fast --revocation --seed 5504)
+    add_test(NAME sim_product_revocation_evicted_from_one_group COMMAND sim_fast --revocation --seed 5556)
+    # A router's state changes and changes back between two looks of the health oracle.
+    foreach(seed 5003 5120 5664 5688)
+        add_test(NAME sim_product_revocation_between_looks_${seed} COMMAND sim_fast --revocation --seed ${seed})
+    endforeach()
 
     # "One cluster": random combinations, and then each scenario alone. A seed takes about 0.2 s.
     add_test(NAME sim_product_one_cluster COMMAND sim_fast --one-cluster --seeds 1..30)

@@ -275,14 +275,15 @@ static void watch_router(const struct look *l, int router)
                  is_cluster_key(l, r->host, r->host->keys.out) && !host_fails_to_register(r->host);
 
     w->troubled |= (w->working_ms != 0 && !works) || !authorized || r->host->setbacks > 0;
-    w->rejected |= host_fails_to_register(r->host) || (r->host->running && !authorized);
+    const bool has_run = r->host->running || w->setbacks != r->host->setbacks; /* since the last look */
+    w->rejected |= host_fails_to_register(r->host) || (has_run && !authorized);
     /* A router that returns from an outage learns only then that it cannot talk. */
     track(l, &w->faulty_ms, authorized && fault != NO_FAULT && (fault == CANNOT_TALK) == w->blamed);
     w->blamed = fault == CANNOT_TALK;
     track(l, &w->missed_ms, authorized && has_missed_reset(l, router));
     track(l, &w->failing_ms, count_failures(l, router) >= FAILED_ATTEMPTS);
     track(l, &w->working_ms, works && w->setbacks == r->host->setbacks);
-    track(l, &w->off_ms, r->role == ROUTER_RETIRED && !r->host->running);
+    track(l, &w->off_ms, r->role == ROUTER_RETIRED && !has_run);
     w->setbacks = r->host->setbacks;
 
     if (r->known && has_lasted(l, w->faulty_ms, health_silence_ms(l->sim)))

@@ -46,7 +46,8 @@ static enum router_role role_of(const struct party *p)
 {
     if (has_successor(p) || (p->standing == WITHDRAWN && !is_provisioned(p)))
         return ROUTER_RETIRED;
-    if (p->standing != AUTHORIZED || !party_has_group_number(p) || (!p->host.running && !p->closed))
+    if (p->standing != AUTHORIZED || p->was_withdrawn || !party_has_group_number(p) ||
+        (!p->host.running && !p->closed))
         return ROUTER_UNDECIDED;
     return ROUTER_AUTHORIZED;
 }
@@ -72,6 +73,7 @@ static struct router_facts facts_of(struct party *p, unsigned serving)
     p->has_registered &= facts.role == ROUTER_AUTHORIZED;
     p->known &= facts.role == ROUTER_AUTHORIZED;
     facts.known = p->known;
+    p->was_withdrawn = false;
     return facts;
 }
 

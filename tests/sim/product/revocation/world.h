@@ -64,6 +64,7 @@ struct party {
     uint64_t informed_due_ms;      /* From then on, being cut off does not excuse sharing a key with them. */
     uint64_t online_ms;            /* since when it has been able to reach the cluster */
     uint64_t authorized_ms, doubted_ms; /* when it last may have had access, and may have lacked it */
+    bool was_withdrawn;                 /* since the health oracle last looked */
     bool has_registered;                /* since it was last authorized */
     bool known;                         /* The cluster's history includes that registration. */
     bool steady;                        /* It must lose no traffic to other steady members. */
