@@ -489,6 +489,8 @@ static void check_router(const struct look *l, int router)
     const struct router_watch *w = &watches[router];
     const struct identity own = gm_config_identity(&r->host->config);
     const json_t *row = find_row(l, identity_format(&own, identity), r->host->config.group_name);
+    if (row == NULL && r->other_name[0] != '\0') /* A row shows only one of its branch's member identities. */
+        row = find_row(l, r->other_name, r->host->config.group_name);
     if (w->due != NO_FAULT && !has_double(l, router) && !is_getting_keys(l, r->host)) {
         check_failure(l, router, identity, row);
     } else if (w->healthy && is_site_quiet(l, r->site)) {

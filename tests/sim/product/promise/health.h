@@ -22,6 +22,7 @@ enum router_role {
 /* One agent in one group. Agents of the same site may share a row of the branch list. */
 struct router_facts {
     struct host *host;
+    char other_name[ID_TEXT_MAX]; /* in its certificate, if that is a provisioned branch; or empty */
     int site;
     enum router_role role;
     bool known;        /* The cluster's history includes its registration. */

@@ -65,6 +65,10 @@ static struct router_facts facts_of(struct party *p, unsigned serving)
                                  .site = p->credential.site,
                                  .role = role_of(p),
                                  .elsewhere = p->straddles && w->isolated_server >= 0};
+    for (int i = 0; i < IDENTITIES; i++)
+        if (i != p->credential.presented && (p->credential.identities >> i & 1) != 0 &&
+            (w->model.branches[i].groups >> p->group & 1) != 0)
+            identity_text(i, facts.other_name);
     for (int i = 0; i < w->party_count; i++)
         facts.peers |= (unsigned)(w->parties[i]->isolated == p->isolated) << i;
     for (unsigned i = 0; i < w->sim->server_count; i++)
