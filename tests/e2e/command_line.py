@@ -5,7 +5,7 @@ usage: command_line.py orders|released|record PROGRAM SOCKET DIRECTORY
 
 orders    Runs each command of "help all" with all its options, and then in shuffled orders and spellings. The first run reaches
           the real server through a recording proxy. The others receive the recorded responses, and must send the same requests
-          and print the same output.
+          and print the same output. ksctl must also use -g or warn that it has no effect.
 released  Runs each form of tests/vectors/0.4.0-commands.tsv, and compares the change that it requests with that of 0.4.0.
 record    Prints the rows of that file, given the programs of the release in QUORATE_BIN.
 """
@@ -26,6 +26,8 @@ ROOT = Path(__file__).resolve().parents[2]
 VECTOR = ROOT / "tests/vectors/0.4.0-commands.tsv"
 SHUFFLES = 3  # of a command that has options of its own; the others get one
 OPTIONS_OF_OTHERS = {"ksctl": ("--dry-run", "--removed"), "gm-agent": ("--force", "--revert-forwarding")}
+# command_line.sh checks -g with the revocations. The other two commands only print shell code.
+WITHOUT_GROUP_CHECK = ("branch remove", "enrol revoke", "terminal", "completion")
 
 # Sample values: by "FIRST_WORD PLACEHOLDER", by option, or by placeholder.
 VALUES = {
@@ -191,6 +193,15 @@ def declared_options(program, dice, form, positional, words):
             for name, placeholder in re.findall(r"(--[a-z-]+)(?: ([A-Z]+))?", form)]
 
 
+def check_group_option(program, arguments, plain):
+    """Unless the command names the same group, -g either changes the requests or adds only a warning."""
+    result = program.run(["-g", "G1", *arguments], replay=True)
+    warning = "ksctl: warning: -g G1 has no effect on this command\n"
+    is_ignored = result.requests == plain.requests and "G1" not in arguments
+    require((warning in result.stderr) == is_ignored, arguments, result)
+    require(not is_ignored or result._replace(stderr=result.stderr.replace(warning, "")) == plain, arguments, result, plain)
+
+
 def check_command(program, dice, form):
     positional = re.split(r" [-[]", form)[0]
     words = fill(positional, TAILS)
@@ -209,6 +220,8 @@ def check_command(program, dice, form):
     first = program.run(arguments)
     require(not is_usage_error(first), arguments, first)
     require(is_json(first.stdout, form) or (first.status != 0 and not first.stdout), arguments, first)
+    if program.name == "ksctl" and not form.startswith(WITHOUT_GROUP_CHECK):
+        check_group_option(program, arguments, first)
     orders = [shuffled(dice, words, options) for _ in range(SHUFFLES if own else 1)]
     if own:
         orders += [[*flatten(options), "--", *words], ["json", *words, *flatten(options[:-1])], [*flatten(options[:-1]), *words, "json"]]

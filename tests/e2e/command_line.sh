@@ -62,6 +62,20 @@ ksctl branch add 10.1.20.2 --group G1 --site leeds.example > /dev/null
 check "repeating a removal does not hit another router" refuses 'already removed' branch remove leeds.example
 check "a removal says what the name stands for" says '"Leeds" is router 10.1.19.2.*branch 10.1.19.2 removed' branch remove Leeds
 
+ksctl policy export | sed 's|^groups = (|& { name = "G2"; identity = 2; server_address = "10.1.11.2"; members = [ "10.1.30.0/24" ]; \
+    policy = ( { src = "172.16.0.0/12"; dst = "172.16.0.0/12"; } ); },|' > "$dir/two.conf"
+check "a second group is added" says G2 policy apply "$dir/two.conf"
+ksctl branch add 10.1.30.2 --group G1,G2 --site York > /dev/null
+ksctl branch add 10.1.30.3 --group G2 > /dev/null
+ksctl enrol token G1 10.1.30.2 > /dev/null
+check "-g stops a revocation that affects another group" refuses 'group G1.*ksctl members remove G2 10.1.30.2' -g G2 enrol revoke 10.1.30.2
+check "and such a removal" refuses 'group G1.*ksctl members remove G2 10.1.30.2' -g G2 branch remove York --wait
+check "the router keeps its groups" gives '.groups | length == 2' branch show York
+check "-g allows the removal of a router that has no other group" says 'branch 10.1.30.3 removed' -g G2 branch remove 10.1.30.3
+check "and its repetition" says 'Access has ended' -g G2 branch remove 10.1.30.3 --wait
+check "-g does not override a group argument" says '-g G2 has no effect' -g G2 members barred G1
+check "or filter the removed routers" says '-g G2 has no effect' -g G2 branch list --removed
+
 # The agent comes first, because the commands of ksctl reset the group.
 check "gm-agent accepts every form of 0.4.0" generated released gm-agent "$dir/gm1.sock"
 check "gm-agent accepts its options in any order" generated orders gm-agent "$dir/gm1.sock"

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tools/ksctl/group_option.h"
 #include "tools/ksctl/ksctl.h"
 #include "tools/ksctl/names.h"
 #include "base/ignore.h"
@@ -268,7 +269,7 @@ static const char overview[] =
     "  --ca FILE, --pin PIN            verify an HTTPS server by CA or public key\n"
     "  --token-file FILE, --cert FILE  authenticate by token or client certificate\n"
     "  -p NAME                         use a profile from ~/.config/ksctl.conf\n"
-    "  -g GROUP                        limit output to one group\n"
+    "  -g GROUP                        limit per-group output to one group\n"
     "  --json, --version               print JSON; print the version\n"
     "\n"
     "'ksctl COMMAND --help' shows an example; 'ksctl help all' lists all commands.\n"
@@ -298,6 +299,8 @@ enum exit_code command_run(struct ksctl *k, const struct command *command)
     enum exit_code code = client_open(&k->client, &k->profile);
     if (code == EXIT_DONE)
         code = names_resolve(k, command);
+    if (code == EXIT_DONE)
+        code = group_option_check(k, command);
     /* For "explain", an unreachable server is a finding. */
     if (code == EXIT_DONE || (code == EXIT_UNREACHABLE && k->client != NULL && command == explain_commands))
         code = command->run(k, last_argument(k, command));
