@@ -76,6 +76,12 @@ check "and its repetition" says 'Access has ended' -g G2 branch remove 10.1.30.3
 check "-g does not override a group argument" says '-g G2 has no effect' -g G2 members barred G1
 check "or filter the removed routers" says '-g G2 has no effect' -g G2 branch list --removed
 
+ksctl branch add shop.example --group G1 --site Shop > /dev/null 2>&1
+check "--replace does not turn a site into an identity" refuses 'is a site.*shop.example' branch add shop --group G1 --site Shop2 --replace
+check "it adds a new identity" says 'branch depot added' branch add depot --group G1 --site depot --replace
+check "and changes a branch whose identity is also a site" gives .changed branch add depot --group G1 --site 10.1.31.2 --replace
+check "an address never stands for another branch" says 'branch 10.1.31.2 added' branch add 10.1.31.2 --group G1 --replace
+
 # The agent comes first, because the commands of ksctl reset the group.
 check "gm-agent accepts every form of 0.4.0" generated released gm-agent "$dir/gm1.sock"
 check "gm-agent accepts its options in any order" generated orders gm-agent "$dir/gm1.sock"

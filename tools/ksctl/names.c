@@ -195,6 +195,32 @@ static enum exit_code resolve_router(struct ksctl *k, enum use use, char **name)
     return code;
 }
 
+/* The argument of "branch add" may be a new identity, so it is never replaced by that of another router. */
+static enum exit_code reject_site(struct ksctl *k, const char *name)
+{
+    json_t *response = NULL;
+    if (*name == '\0' || is_address(name))
+        return EXIT_DONE;
+    enum exit_code code = find_routers(k, name, "", &response);
+    const json_t *routers = value_at(response, "branches");
+    for (size_t i = 0; i < json_array_size(routers); i++) {
+        const json_t *router = json_array_get(routers, i);
+        if (strcasecmp(text_at(router, "site"), name) != 0 ||
+            strcasecmp(text_at(router, "identity"), name) == 0)
+            continue;
+        if (code == EXIT_DONE)
+            fprintf(stderr,
+                    "ksctl: \"%s\" is a site; omit --replace to add a new branch, or give the identity of "
+                    "the branch to change:\n",
+                    name);
+        fputs("  ", stderr);
+        print_router(router);
+        code = EXIT_REFUSED;
+    }
+    json_decref(response);
+    return code;
+}
+
 /* ---- types ---- */
 
 static enum exit_code resolve(struct ksctl *k, const struct command *command, const char *type, char **name)
@@ -220,6 +246,9 @@ enum exit_code names_resolve(struct ksctl *k, const struct command *command)
 {
     char type[COMMAND_WORD_MAX];
     enum exit_code code = EXIT_DONE;
+    if (strstr(command->words, "branch add") != NULL && k->word_count == 3 &&
+        command_option_value(k->arguments, "--replace") != NULL)
+        return reject_site(k, k->words[2]);
     for (size_t i = 0; i < k->word_count && code == EXIT_DONE && k->named == NULL; i++)
         if (command_word_at(command->words, i, type))
             code = resolve(k, command, type, &k->words[i]);
