@@ -82,6 +82,12 @@ check "it adds a new identity" says 'branch depot added' branch add depot --grou
 check "and changes a branch whose identity is also a site" gives .changed branch add depot --group G1 --site 10.1.31.2 --replace
 check "an address never stands for another branch" says 'branch 10.1.31.2 added' branch add 10.1.31.2 --group G1 --replace
 
+check "a debug filter accepts a site" says 'Condition added' debug crypto gdoi condition peer add 'New York'
+check "and holds its address" says 10.1.13.2 show crypto gdoi debug-condition
+check "undebug accepts it too, with abbreviated keywords" says 'Condition removed' undeb cry gd cond add ipv4 'New York'
+ksctl debug crypto gdoi condition group add York > /dev/null
+check "a group filter keeps a name that is also a site" says York show crypto gdoi debug-condition
+
 # The agent comes first, because the commands of ksctl reset the group.
 check "gm-agent accepts every form of 0.4.0" generated released gm-agent "$dir/gm1.sock"
 check "gm-agent accepts its options in any order" generated orders gm-agent "$dir/gm1.sock"

@@ -241,6 +241,27 @@ static enum exit_code resolve(struct ksctl *k, const struct command *command, co
     return resolve_router(k, USE_BAR, name);
 }
 
+static bool abbreviates(const char *typed, const char *keyword)
+{
+    return *typed != '\0' && strncasecmp(typed, keyword, strlen(typed)) == 0;
+}
+
+/* Recognizes "[un]debug crypto gdoi condition KEYWORD... PEER", which the server parses in debug_words.c. */
+static bool is_peer_filter(const struct ksctl *k, const struct command *command)
+{
+    const size_t condition = 3;
+    bool has_peer = false;
+    if (strstr(command->words, "debug crypto") == NULL)
+        return false;
+    for (size_t i = condition + 1; i + 1 < k->word_count; i++) {
+        const char *word = k->words[i];
+        if (abbreviates(word, "group"))
+            return false;
+        has_peer |= abbreviates(word, "peer") || abbreviates(word, "ipv4") || abbreviates(word, "ipv6");
+    }
+    return has_peer && abbreviates(k->words[condition], "condition");
+}
+
 /* No command has more than one name. */
 enum exit_code names_resolve(struct ksctl *k, const struct command *command)
 {
@@ -249,6 +270,8 @@ enum exit_code names_resolve(struct ksctl *k, const struct command *command)
     if (strstr(command->words, "branch add") != NULL && k->word_count == 3 &&
         command_option_value(k->arguments, "--replace") != NULL)
         return reject_site(k, k->words[2]);
+    if (is_peer_filter(k, command))
+        return resolve(k, command, "ADDRESS", &k->words[k->word_count - 1]);
     for (size_t i = 0; i < k->word_count && code == EXIT_DONE && k->named == NULL; i++)
         if (command_word_at(command->words, i, type))
             code = resolve(k, command, type, &k->words[i]);
