@@ -11,7 +11,7 @@ ksctl() { netlab_ksctl 1 "$@"; }
 says() { ksctl "${@:2}" > "$dir/out" 2>&1 || return 1; grep -Eqz -- "$1" "$dir/out" || { cat "$dir/out"; return 1; }; }
 refuses() { ! ksctl "${@:2}" > "$dir/out" 2>&1 && { grep -Eqz -- "$1" "$dir/out" || { cat "$dir/out"; return 1; }; }; }
 gives() { ksctl "${@:2}" --json 2> /dev/null | json_test "$1" > /dev/null; }
-# It runs in the namespace of the second router, whose agent is not started, because it closes and opens that branch.
+# It runs in the namespace of the second router, whose agent is not running, because it closes and opens that branch.
 generated() { # MODE PROGRAM SOCKET
     netlab_in gm2 env QUORATE_BIN="$NETLAB_BIN" ENROL_TOKEN="$token" python3 "$root/tests/e2e/command_line.py" "$@" "$dir"
 }
@@ -87,6 +87,24 @@ check "and holds its address" says 10.1.13.2 show crypto gdoi debug-condition
 check "undebug accepts it too, with abbreviated keywords" says 'Condition removed' undeb cry gd cond add ipv4 'New York'
 ksctl debug crypto gdoi condition group add York > /dev/null
 check "a group filter keeps a name that is also a site" says York show crypto gdoi debug-condition
+
+check "explain reports an unknown name" says 'FAILS +no router is known by the name Typo.*branch list' explain gm Typo
+ksctl branch remove depot > /dev/null 2>&1
+check "and a removed router" says 'FAILS +barred' explain gm depot
+check "but not a listed router as unknown" says 'no packet from shop.example' explain gm Shop
+check "explain accepts an address with a port" gives '(.fails | not) and .health.state == "healthy"' explain gm 10.1.13.2:848
+check "also of an unlisted peer" says 'no packet from 2001:db8::1[^]]' explain gm '[2001:db8::1]:848'
+check "so does branch show" gives '.site == "New York"' branch show 10.1.13.2:848
+check "and a debug filter" says 'Condition added' debug crypto gdoi condition peer add 10.1.13.2:848
+ksctl policy export | sed "s|^psk = (|& { peer = \"10.1.14.2\"; names = [ \"new.example\" ]; secret_file = \"$dir/psk\"; },|" > "$dir/named.conf"
+check "a key proves a name" says . policy apply "$dir/named.conf"
+sed -i 's/"G1"; identity = 3333/"G2"; identity = 2/; s/^local = {/& name = "new.example";/' "$dir/gm2.conf"
+netlab_start_gm 2
+for peer in 10.1.14.2 10.1.14.2:848 new.example; do
+    check "the refusal of the unlisted peer $peer is explained" netlab_wait 10 says 'Registered +FAILS +refused' explain gm "$peer"
+done
+netlab_stop gm2
+netlab_gm_conf 2 10.1.11.2
 
 # The agent comes first, because the commands of ksctl reset the group.
 check "gm-agent accepts every form of 0.4.0" generated released gm-agent "$dir/gm1.sock"

@@ -1,5 +1,6 @@
 /* command_explain.c - "explain gm MEMBER": asks for the facts, and prints the answer. */
 #include <string.h>
+#include <strings.h>
 
 #include "base/addr.h"
 #include "base/ignore.h"
@@ -7,6 +8,8 @@
 #include "tools/ksctl/ksctl.h"
 
 enum { GDOI_PORT_DEFAULT = 848 };
+
+static const char no_peer[] = "0.0.0.0";
 
 static void render(FILE *out, const json_t *answer, const json_t *branch)
 {
@@ -38,13 +41,29 @@ static void peer_of(const char *argument, const json_t *groups, char out[ADDR_TE
     const json_t *entry;
     struct endpoint endpoint;
     struct addr addr;
-    snprintf(out, ADDR_TEXT_MAX, "%s", addr_parse(&addr, argument) == E_OK ? argument : "0.0.0.0");
+    snprintf(out, ADDR_TEXT_MAX, "%s", addr_parse(&addr, argument) == E_OK ? argument : no_peer);
     json_array_foreach(groups, i, entry)
     {
         const json_t *member = json_array_get(value_at(entry, "members.members"), 0);
         if (endpoint_parse(&endpoint, text_at(member, "endpoint"), GDOI_PORT_DEFAULT) == E_OK)
             addr_format(&endpoint.addr, out);
     }
+}
+
+/* The name of an unlisted peer appears only in the traces of its refusals, as "NAME: reason". */
+static void find_refused_peer(struct ksctl *k, const char *name, char out[ADDR_TEXT_MAX])
+{
+    json_t *response = NULL;
+    IGNORE(client_get(k->client, PATH_event_traces, "", "", "?limit=4096&kind=exit", true, &response));
+    const json_t *traces = value_at(response, "traces");
+    for (size_t i = 0; i < json_array_size(traces); i++) {
+        const json_t *trace = json_array_get(traces, i);
+        const char *text = text_at(trace, "text");
+        if (is_there(trace, "peer") && strncasecmp(text, name, strlen(name)) == 0 &&
+            text[strlen(name)] == ':')
+            snprintf(out, ADDR_TEXT_MAX, "%s", text_at(trace, "peer"));
+    }
+    json_decref(response);
 }
 
 /* Adds members that are at this address but registered under a name or subject. */
@@ -87,6 +106,8 @@ static enum exit_code explain(struct ksctl *k, const char *argument)
         code = fetch_groups(k, NEED_MEMBERS | NEED_REKEYS | NEED_BARRED, argument, &groups);
     add_by_address(k, argument, groups);
     peer_of(is_there(k->named, "address") ? text_at(k->named, "address") : argument, groups, peer);
+    if (code == EXIT_DONE && strcmp(peer, no_peer) == 0)
+        find_refused_peer(k, argument, peer);
     snprintf(query, sizeof(query), "?limit=4096&peer=%s", peer);
     if (code == EXIT_DONE)
         code = client_get(k->client, PATH_event_traces, "", "", query, false, &traces);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/addr.h"
 #include "base/compiler.h"
 #include "tools/ksctl/ksctl.h"
 
@@ -164,6 +165,23 @@ static void ask_clocks(struct asked *a)
             "certificate validation uses the local clock",
             "the clock of %s is off by %lld s", node_name(node), (long long)ahead_ms / 1000);
     }
+}
+
+/* Packets are traced by address, so a name without one is no evidence of a network fault. */
+static void ask_name(struct asked *a)
+{
+    struct addr addr;
+    if (a->facts->verdict != NULL || a->member != NULL || a->past.heard != NULL ||
+        addr_parse(&addr, a->facts->address) == E_OK)
+        return;
+    if (a->barred != NULL)
+        say(a, "Registered", "fails", "run ksctl members admit to allow the member to register again",
+            "barred by %s at %s", text_at(a->barred, "by"), text_at(a->barred, "since"));
+    else
+        say(a, "Name", "fails",
+            "look it up with ksctl branch list, or ksctl branch list --removed; for a router that has never "
+            "registered, give its address",
+            "no router is known by the name %s", a->facts->address);
 }
 
 static void ask_reachable(struct asked *a)
@@ -379,8 +397,8 @@ static void ask_traffic(struct asked *a)
 json_t *explain_gm(const struct explain_facts *facts)
 {
     static void (*const questions[])(struct asked * a) = {
-        ask_server,   ask_clocks,   ask_reachable, ask_phase1, ask_registered, ask_policy,
-        ask_warnings, ask_datapath, ask_rekeyed,   ask_clock,  ask_traffic};
+        ask_server, ask_clocks,   ask_name,     ask_reachable, ask_phase1, ask_registered,
+        ask_policy, ask_warnings, ask_datapath, ask_rekeyed,   ask_clock,  ask_traffic};
     struct asked a = {.facts = facts, .steps = json_array()};
     find_member(&a);
     read_traces(&a);

@@ -9,6 +9,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "base/addr.h"
 #include "base/text/command_call.h"
 
 extern const char ksctl_default_server[];
@@ -46,6 +47,7 @@ struct ksctl {
     size_t word_count;
     struct command_arguments *arguments;
     json_t *named; /* the API's object for the router or key server that the command names; NULL: none */
+    char address[ADDR_TEXT_MAX]; /* replaces an argument of the form ADDRESS:PORT */
 };
 
 /* The paths of routes.def, by name. */

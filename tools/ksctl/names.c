@@ -262,6 +262,22 @@ static bool is_peer_filter(const struct ksctl *k, const struct command *command)
     return has_peer && abbreviates(k->words[condition], "condition");
 }
 
+/* Logs print a peer as ADDRESS:PORT. Commands that change access do not drop the port, because behind a NAT
+ * the address alone can identify another router. */
+static void drop_port(struct ksctl *k, const struct command *command)
+{
+    struct endpoint endpoint;
+    char **name = &k->words[k->word_count - 1];
+    const bool is_diagnostic = strcmp(command->words, "explain gm MEMBER") == 0 ||
+                               strcmp(command->words, "branch show ROUTER") == 0 ||
+                               strcmp(command->words, "show crypto gdoi ks members MEMBER") == 0 ||
+                               is_peer_filter(k, command);
+    if (is_diagnostic && endpoint_parse(&endpoint, *name, 0) == E_OK) {
+        addr_format(&endpoint.addr, k->address);
+        *name = k->address;
+    }
+}
+
 /* No command has more than one name. */
 enum exit_code names_resolve(struct ksctl *k, const struct command *command)
 {
@@ -270,6 +286,7 @@ enum exit_code names_resolve(struct ksctl *k, const struct command *command)
     if (strstr(command->words, "branch add") != NULL && k->word_count == 3 &&
         command_option_value(k->arguments, "--replace") != NULL)
         return reject_site(k, k->words[2]);
+    drop_port(k, command);
     if (is_peer_filter(k, command))
         return resolve(k, command, "ADDRESS", &k->words[k->word_count - 1]);
     for (size_t i = 0; i < k->word_count && code == EXIT_DONE && k->named == NULL; i++)

@@ -10,8 +10,8 @@
 
 #include "tools/ksctl/ksctl.h"
 
-/* Replaces the names among the command's words and options. They then point into k->named, which the caller
- * releases after the command. A router's name that matches nothing stays as typed. Prints its errors. */
+/* Replaces the names among the command's words and options. They then point into k, and the caller releases
+ * k->named after the command. A router's name that matches nothing stays as typed. Prints its errors. */
 enum exit_code names_resolve(struct ksctl *k, const struct command *command);
 
 #endif
