@@ -106,9 +106,17 @@ done
 netlab_stop gm2
 netlab_gm_conf 2 10.1.11.2
 
+for site in Leeds 'Old Town'; do
+    check "removing the unknown site $site points to the removed routers" refuses 'branch list --removed' branch remove "$site" --wait
+done
+
 # The agent comes first, because the commands of ksctl reset the group.
 check "gm-agent accepts every form of 0.4.0" generated released gm-agent "$dir/gm1.sock"
 check "gm-agent accepts its options in any order" generated orders gm-agent "$dir/gm1.sock"
 check "ksctl accepts every form of 0.4.0" generated released ksctl "$socket"
 check "ksctl accepts its options in any order" generated orders ksctl "$socket"
+
+netlab_start removal ks1 "$NETLAB_BIN/ksctl" branch remove 'New York' --wait
+check "a wait begins with the command that resumes it" netlab_wait 10 grep -q 'ksctl branch remove 10.1.13.2 --wait' "$dir/removal.log"
+netlab_stop removal
 e2e_end

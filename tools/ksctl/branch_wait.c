@@ -97,8 +97,8 @@ enum exit_code branch_wait(struct ksctl *k, json_t *evictions, FILE *out)
     while (any(evictions, is_pending)) {
         uint64_t now_ms = clock_mono_ms(&clock_system);
         if (now_ms - answered_ms > OUTAGE_MS_MAX)
-            return give_up(EXIT_UNREACHABLE, "no key server has reported on its groups for a minute; repeat "
-                                             "the command to continue waiting");
+            return give_up(EXIT_UNREACHABLE, "no key server has reported on its groups for a minute; run "
+                                             "the command above to continue waiting");
         if (now_ms - start_ms > WAIT_MS_MAX)
             return give_up(EXIT_REFUSED, "the keys were not replaced within an hour; see 'ksctl status'");
         sleep(POLL_S);
@@ -108,7 +108,7 @@ enum exit_code branch_wait(struct ksctl *k, json_t *evictions, FILE *out)
     if (any(evictions, is_expiring))
         return give_up(EXIT_REFUSED,
                        "the keys of a deleted group have not expired; reconfigure its other members, "
-                       "or restore the group and repeat the command");
+                       "or restore the group and run the command above");
     if (any(evictions, is_unfinished))
         return give_up(EXIT_REFUSED, "remove it on the external key servers too, and replace the keys there");
     return EXIT_DONE;

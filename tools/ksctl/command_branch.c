@@ -1,4 +1,5 @@
 /* command_branch.c - ksctl branch add, list, show and remove. */
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -322,6 +323,33 @@ static void print_removal(struct ksctl *k, const json_t *result)
     fflush(k->out);
 }
 
+/* A site is deleted with its branch. The server then reports it as unknown, or as an invalid identity. */
+static void explain_removal(const json_t *problem)
+{
+    const char *type = text_at(problem, "type");
+    client_explain(problem);
+    if (!is_there(problem, "evictions") &&
+        (strstr(type, ":no-such-branch") != NULL || strstr(type, ":bad-request") != NULL))
+        fputs("ksctl: a removed router is known only by its identity; see 'ksctl branch list --removed'\n",
+              stderr);
+}
+
+/* A certificate subject can contain any character, so the identity is quoted for the shell. */
+static void print_resume_command(const char *identity)
+{
+    const char *quote = "";
+    for (const char *at = identity; *at != '\0'; at++)
+        if (!isalnum((unsigned char)*at) && strchr(".:-", *at) == NULL)
+            quote = "'";
+    fprintf(stderr, "ksctl: to resume an interrupted wait, run: ksctl branch remove %s", quote);
+    for (const char *at = identity; *at != '\0'; at++)
+        if (*at == '\'')
+            fputs("'\\''", stderr);
+        else
+            fputc(*at, stderr);
+    fprintf(stderr, "%s --wait\n", quote);
+}
+
 /* The problem for a branch that is already removed lists its evictions too. This resumes an interrupted wait,
  * and covers a removal whose response was lost in a failover. */
 static enum exit_code remove_and_wait(struct ksctl *k, const char *identity)
@@ -339,9 +367,11 @@ static enum exit_code remove_and_wait(struct ksctl *k, const char *identity)
         code = EXIT_DONE;
     }
     if (code == EXIT_REFUSED)
-        client_explain(response);
+        explain_removal(response);
     if (code == EXIT_DONE && !k->json)
         print_removal(k, response);
+    if (code == EXIT_DONE)
+        print_resume_command(identity);
     if (code == EXIT_DONE)
         code = branch_wait(k, json_object_get(response, "evictions"), k->json ? stderr : k->out);
     if (k->json && response != NULL) {
@@ -361,7 +391,7 @@ static enum exit_code remove_branch(struct ksctl *k, const char *identity)
     json_t *response;
     enum exit_code code = client_delete(k->client, PATH_branch_delete, identity, &response);
     if (code == EXIT_REFUSED)
-        client_explain(response);
+        explain_removal(response);
     if (code == EXIT_DONE && !k->json) {
         print_removal(k, response);
         if (is_there(response, "evictions") && json_array_size(value_at(response, "evictions")) == 0)
