@@ -73,6 +73,8 @@ check "and such a removal" refuses 'group G1.*ksctl members remove G2 10.1.30.2'
 check "the router keeps its groups" gives '.groups | length == 2' branch show York
 check "-g allows the removal of a router that has no other group" says 'branch 10.1.30.3 removed' -g G2 branch remove 10.1.30.3
 check "and its repetition" says 'Access has ended' -g G2 branch remove 10.1.30.3 --wait
+check "explain claims nothing about the groups that -g hides" says 'not in group G2' -g G2 explain gm 10.1.13.2
+check "nor does show" refuses 'not registered in group G2' -g G2 show crypto gdoi ks members 10.1.13.2
 check "-g does not override a group argument" says '-g G2 has no effect' -g G2 members barred G1
 check "or filter the removed routers" says '-g G2 has no effect' -g G2 branch list --removed
 

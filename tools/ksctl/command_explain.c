@@ -117,6 +117,7 @@ static enum exit_code explain(struct ksctl *k, const char *argument)
     struct explain_facts facts = {.problems = value_at(status, "problems"),
                                   .verdict = value_at(k->named, "health"),
                                   .address = argument,
+                                  .group = k->group,
                                   .health = health,
                                   .cluster = cluster,
                                   .groups = groups,

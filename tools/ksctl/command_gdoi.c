@@ -49,9 +49,8 @@ static enum exit_code show_member(struct ksctl *k, unsigned needs, const char *m
                 json_array_size(value_at(json_array_get(groups, i), "elsewhere.members")) == 0)
                 json_array_remove(groups, i);
         if (json_array_size(groups) == 0) {
-            fprintf(stderr,
-                    "ksctl: member %s is not registered in any group; 'ksctl explain gm' can show why\n",
-                    member);
+            fprintf(stderr, "ksctl: member %s is not registered in %s%s; 'ksctl explain gm' can show why\n",
+                    member, k->group != NULL ? "group " : "any group", k->group != NULL ? k->group : "");
             code = EXIT_REFUSED;
         }
     }

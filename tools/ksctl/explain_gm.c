@@ -265,6 +265,8 @@ static void ask_registered(struct asked *a)
     else if (a->barred != NULL)
         say(a, "Registered", "fails", remedy_of("REG_BARRED"), "barred by %s at %s", text_at(a->barred, "by"),
             text_at(a->barred, "since"));
+    else if (a->facts->group != NULL && (a->past.up == NULL || a->past.done != NULL))
+        say(a, "Registered", "fails", "omit -g to check all groups", "not in group %s", a->facts->group);
     else if (a->past.up == NULL || a->past.done != NULL)
         say(a, "Registered", "fails",
             "the member re-registers automatically at the next key change; to force it now, run gm-agent "

@@ -14,6 +14,7 @@ struct explain_facts {
     const json_t *problems; /* of /v1/health for its address; NULL from an older server */
     /* Its health in the branch list; NULL if it is not listed, or from an older server. */
     const json_t *verdict;
+    const char *group; /* the only group that was fetched; NULL: all */
 };
 
 /* {"steps": [{"step", "verdict": "good" | "open" | "odd" | "fails", "found", "remedy"}], "fails": bool}; NULL: no memory. */

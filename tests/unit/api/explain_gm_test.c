@@ -41,7 +41,7 @@ static void expect(const char *health, const char *cluster, const char *groups, 
 {
     json_t *all[] = {health != NULL ? read_json(health) : NULL, read_json(cluster), read_json(groups),
                      read_json(traces)};
-    struct explain_facts facts = {"10.1.13.2", all[0], all[1], all[2], all[3], NULL, NULL};
+    struct explain_facts facts = {"10.1.13.2", all[0], all[1], all[2], all[3], NULL, NULL, NULL};
     json_t *answer = explain_gm(&facts);
     size_t i;
     const json_t *one;
