@@ -240,8 +240,8 @@ static void on_period(uv_timer_t *timer)
         traffic_watch_update(&health->watch, &symptoms,
                              has_finding(&health->findings, FINDING_DROPS) ||
                                  has_finding(&health->findings, FINDING_BLOCKS));
-        traffic_watch_await_reply(&health->watch, &health->sample, &now,
-                                  gm_reports_interval_ms(&loop->agent.reports));
+        traffic_watch_hold(&health->watch, &symptoms, &health->sample, &now,
+                           gm_reports_interval_ms(&loop->agent.reports));
     } else {
         memset(&health->watch, 0, sizeof(health->watch));
     }

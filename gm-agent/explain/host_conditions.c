@@ -104,6 +104,10 @@ static void find_paths(const struct host_facts *facts, struct condition_list *ou
         condition_add(out, COND_PROBES_SILENT,
                       "no ESP is received, and no host in datapath.probe answers, such as %s",
                       addr_format(&probe->targets[0].addr, host));
+    else if (all_silent)
+        condition_add(out, COND_PROBES_ONE_WAY,
+                      "ESP arrives, but no host in datapath.probe answers, such as %s",
+                      addr_format(&probe->targets[0].addr, host));
 }
 
 void host_conditions(const struct host_facts *facts, struct condition_list *out)

@@ -137,23 +137,41 @@ void traffic_watch_update(struct traffic_watch *watch, const struct condition_li
         const struct held_condition *seen = condition_find(symptoms, id),
                                     *held = condition_find(&previous, id);
         const bool explained = has_finding && (id == COND_DROPS_ROUTE || id == COND_DROPS_NAT);
-        const bool awaits_reply = id == COND_ONE_WAY && watch->reply_wait_ends_ms != 0;
+        const bool outlasts = watch->recurrences[id].hold_ends_ms != 0;
         watch->seen[id] = seen != NULL ? watch->seen[id] + (watch->seen[id] < UINT8_MAX) : 0;
         watch->absent[id] = seen == NULL ? watch->absent[id] + (watch->absent[id] < UINT8_MAX) : 0;
         /* A standing condition keeps its text, because each change costs the key servers a commit. */
         if (held != NULL &&
-            (awaits_reply || watch->absent[id] < (explained ? TRAFFIC_HOLD_PERIODS : TRAFFIC_CLEAR_PERIODS)))
+            (outlasts || watch->absent[id] < (explained ? TRAFFIC_HOLD_PERIODS : TRAFFIC_CLEAR_PERIODS)))
             condition_add(&watch->standing, id, "%s", held->reason);
         else if (seen != NULL && (explained || watch->seen[id] >= TRAFFIC_RAISE_PERIODS))
             condition_add(&watch->standing, id, "%s", seen->reason);
     }
 }
 
-void traffic_watch_await_reply(struct traffic_watch *watch, const struct traffic_sample *before,
-                               const struct traffic_sample *now, uint64_t report_interval_ms)
+void traffic_watch_hold(struct traffic_watch *watch, const struct condition_list *symptoms,
+                        const struct traffic_sample *before, const struct traffic_sample *now,
+                        uint64_t report_interval_ms)
 {
-    if (watch->seen[COND_ONE_WAY] >= TRAFFIC_RAISE_PERIODS)
-        watch->reply_wait_ends_ms = now->at_ms + (TRAFFIC_REPLY_WAIT_REPORTS * report_interval_ms);
-    else if (traffic_moved(before, now, DP_DECAPS) != 0 || now->at_ms >= watch->reply_wait_ends_ms)
-        watch->reply_wait_ends_ms = 0;
+    const uint64_t gap_ms = report_interval_ms * TRAFFIC_GAP_PERCENT / 100;
+    const uint64_t reply_wait_ms = TRAFFIC_REPLY_WAIT_REPORTS * report_interval_ms;
+    for (enum agent_condition id = 0; id < AGENT_CONDITION_COUNT; id++) {
+        struct traffic_recurrence *recurrence = &watch->recurrences[id];
+        const struct held_condition *seen = condition_find(symptoms, id);
+        const bool continuous = watch->seen[id] >= TRAFFIC_RAISE_PERIODS;
+        const bool answered =
+            (id == COND_ONE_WAY || id == COND_REPLIES_REJECTED) && traffic_moved(before, now, DP_DECAPS) != 0;
+        if (answered || continuous || now->at_ms > recurrence->seen_ms + gap_ms)
+            recurrence->periods = 0;
+        if (answered || continuous || now->at_ms >= recurrence->hold_ends_ms)
+            recurrence->hold_ends_ms = 0;
+        if (seen == NULL)
+            continue;
+        recurrence->seen_ms = now->at_ms;
+        recurrence->periods += recurrence->periods < TRAFFIC_SPARSE_PERIODS;
+        if (recurrence->periods == TRAFFIC_SPARSE_PERIODS || (continuous && id == COND_ONE_WAY)) {
+            recurrence->hold_ends_ms = now->at_ms + (id == COND_ONE_WAY ? reply_wait_ms : gap_ms);
+            condition_add(&watch->standing, id, "%s", seen->reason);
+        }
+    }
 }

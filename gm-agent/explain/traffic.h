@@ -12,6 +12,9 @@
 enum {
     TRAFFIC_RAISE_PERIODS = 3, /* in a row, so that the symptom has lasted for at least one whole period */
     TRAFFIC_CLEAR_PERIODS = 3,
+    TRAFFIC_SPARSE_PERIODS = 5, /* with idle ones between them */
+    TRAFFIC_GAP_PERCENT =
+        150, /* of the report interval; by default longer than a five-minute polling cycle */
     TRAFFIC_HOLD_PERIODS = 16,      /* if a finding about the router explains the drops */
     TRAFFIC_REPLY_WAIT_REPORTS = 2, /* report intervals for which "no-replies" outlasts the traffic */
 };
@@ -27,7 +30,11 @@ struct traffic_sample {
 struct traffic_watch {
     struct condition_list standing;
     uint8_t seen[AGENT_CONDITION_COUNT], absent[AGENT_CONDITION_COUNT]; /* periods in a row */
-    uint64_t reply_wait_ends_ms;                                        /* 0 unless "no-replies" is held */
+    struct traffic_recurrence {
+        uint8_t periods; /* with the symptom, each within the gap after the previous one */
+        uint64_t seen_ms;
+        uint64_t hold_ends_ms; /* 0 unless the condition outlasts its symptom */
+    } recurrences[AGENT_CONDITION_COUNT];
 };
 
 /* Returns 0 if the counter has started again, as it does with a new backend. */
@@ -39,9 +46,11 @@ void traffic_symptoms(const struct traffic_sample *before, const struct traffic_
 /* If a finding about the router explains them, one period with misrouted or translated packets is enough. */
 void traffic_watch_update(struct traffic_watch *watch, const struct condition_list *symptoms,
                           bool has_finding);
-/* Senders give up when nothing comes back, so their silence does not end "no-replies" until ESP arrives or the wait
- * is over. Call it after each traffic_watch_update. */
-void traffic_watch_await_reply(struct traffic_watch *watch, const struct traffic_sample *before,
-                               const struct traffic_sample *now, uint64_t report_interval_ms);
+/* Idle periods do not show that a fault has ended. A symptom that keeps recurring therefore becomes a condition, which
+ * lasts through the gaps. Senders give up when nothing comes back, so "no-replies" lasts until ESP arrives or the
+ * wait is over. Call it after each traffic_watch_update. */
+void traffic_watch_hold(struct traffic_watch *watch, const struct condition_list *symptoms,
+                        const struct traffic_sample *before, const struct traffic_sample *now,
+                        uint64_t report_interval_ms);
 
 #endif

@@ -30,7 +30,8 @@ static void look(const struct world *w)
     const struct explain_view view = {&status, &conditions, .networks = &networks};
     conditions.count = 0;
     traffic_symptoms(&earlier, &later, agent_has_access(&w->agent, w->now_ms), &conditions);
-    host_conditions(&(struct host_facts){&status, &networks, .findings = &(struct router_report){0}},
+    host_conditions(&(struct host_facts){&status, &networks, .findings = &(struct router_report){0},
+                                         .receives_esp = now[DP_DECAPS].count != 0},
                     &conditions);
     agent_conditions(&w->agent, w->now_ms, &conditions);
     explain_member(&view, &explain);
@@ -325,6 +326,9 @@ static void probes_that_no_host_answers(void **state)
     is(w, AGENT_HEALTHY);
     silent.targets[1] = silent.targets[0];
     is(w, AGENT_FAILED);
+    now[DP_DECAPS].count = 1;
+    is(w, AGENT_UNKNOWN);
+    fails_at(w, "ESP both ways", "ESP arrives, but no host in datapath.probe answers");
     world_close(w);
 }
 
@@ -418,9 +422,43 @@ static void no_replies_outlasts_the_senders(void **state)
         conditions.count = 0;
         traffic_symptoms(&earlier, &later, true, &conditions);
         traffic_watch_update(&watch, &conditions, false);
-        traffic_watch_await_reply(&watch, &earlier, &later, 4000);
+        traffic_watch_hold(&watch, &conditions, &earlier, &later, 4000);
         if (watch.standing.count != (standing[i] == 'x'))
             fail_msg("period %zu", i);
+    }
+}
+
+/* Sends one packet every gap periods. Returns the period from which the alarm stands without a break, or 0. */
+static unsigned first_alarm(unsigned gap, enum datapath_counter_id fate, bool answered)
+{
+    enum { PERIOD_MS = 15000, REPORT_MS = 240000, PERIODS = 1000, IDLE_PERIODS = 36 };
+    struct traffic_watch watch = {0};
+    unsigned first = 0;
+    for (unsigned i = 0; i < PERIODS + IDLE_PERIODS; i++) {
+        earlier = later;
+        later.at_ms += PERIOD_MS;
+        now[fate].count += i < PERIODS && i % gap == 0;
+        now[DP_DECAPS].count += answered && i % gap == 1 % gap;
+        conditions.count = 0;
+        traffic_symptoms(&earlier, &later, true, &conditions);
+        traffic_watch_update(&watch, &conditions, false);
+        traffic_watch_hold(&watch, &conditions, &earlier, &later, REPORT_MS);
+        if (first == 0 && watch.standing.count != 0)
+            first = i;
+        assert_true(first == 0 || i >= PERIODS || watch.standing.count != 0);
+    }
+    assert_int_equal(watch.standing.count, 0);
+    return first;
+}
+
+static void sparse_traffic_raises_an_alarm_but_stray_packets_do_not(void **state)
+{
+    (void)state;
+    for (unsigned gap = 1; gap <= 240; gap++) {
+        const unsigned expected = gap == 1 ? 2 : gap <= 24 ? 4 * gap : 0;
+        assert_int_equal(first_alarm(gap, DP_ENCAPS, false), expected);
+        assert_int_equal(first_alarm(gap, DP_ENCAPS, true), 0);
+        assert_int_equal(first_alarm(gap, DP_NO_KEY, true), expected);
     }
 }
 
@@ -531,6 +569,7 @@ int main(void)
         CASE(packets_from_outside_and_one_way_traffic_are_no_fault_by_themselves),
         CASE(only_a_lasting_symptom_becomes_a_condition),
         CASE(no_replies_outlasts_the_senders),
+        CASE(sparse_traffic_raises_an_alarm_but_stray_packets_do_not),
         CASE(a_server_that_no_longer_accepts_the_member_is_not_called_silent),
         CASE(an_unprotected_network_is_named_and_fails_only_if_all_are),
         CASE(a_wrong_deny_entry),
