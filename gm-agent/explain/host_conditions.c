@@ -50,15 +50,18 @@ static void find_coverage(const struct host_facts *facts, struct condition_list 
         return;
     const bool unprotected = router_networks_unprotected(facts->networks);
     router_networks_text(facts->networks, PROTECTS_NO_HOST, networks);
-    if (unprotected && facts->networks->denied_locally) {
+    if (unprotected && facts->networks->denied_locally && !facts->networks->incomplete) {
         find_denied_entry(agent, COND_ALL_DENIED, out);
         condition_add(out, COND_ALL_DENIED, "local deny entries send all traffic of %s in cleartext",
                       networks);
         return;
     }
     if (unprotected && !facts->acl_in_use)
-        condition_add(out, COND_UNPROTECTED,
-                      "no local network is in the ACL; traffic leaves in cleartext: %s", networks);
+        condition_add(out, COND_UNPROTECTED, "%s: %s",
+                      facts->networks->incomplete
+                          ? "too many local networks to check, and the first are not in the ACL"
+                          : "no local network is in the ACL; traffic leaves in cleartext",
+                      networks);
     find_denied_entry(agent, COND_ENTRY_DENIED, out);
 }
 

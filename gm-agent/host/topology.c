@@ -312,11 +312,23 @@ static void note_lan_route(struct reading *reading, const struct table_route *ro
     routes->networks[routes->count++] = route->dst;
 }
 
+static void note_remote_part(struct topology *t, const struct table_route *route)
+{
+    const struct topology_link *link = link_at(t, route->index);
+    if (link == NULL || !topology_is_uplink(link))
+        return;
+    for (struct topology_address *address = t->addresses; address < t->addresses + t->address_count;
+         address++)
+        if (route->dst.bits > address->network.bits && prefix_covers(&address->network, &route->dst))
+            address->spans_sites = !topology_is_uplink(link_at(t, address->link));
+}
+
 static void note_route(struct reading *reading, const struct table_route *route, uint32_t table)
 {
     struct topology *t = &reading->topology;
     note_lan_route(reading, route);
     note_next_hop(t, route, table);
+    note_remote_part(t, route);
     note_mtu(t, route, table);
     note_default(t, route, table);
 }

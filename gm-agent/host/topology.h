@@ -12,7 +12,7 @@ enum {
     TOPOLOGY_MTU_ROUTE_MAX = 256,
     TOPOLOGY_REJECT_MAX = 32,
     TOPOLOGY_PEER_MAX = 4096,
-    TOPOLOGY_LAN_ROUTE_MAX = 256,
+    TOPOLOGY_LAN_ROUTE_MAX = 4096,
 };
 
 enum link_role {
@@ -50,7 +50,8 @@ struct topology_address {
     struct addr local;
     struct prefix network;
     bool tentative;
-    uint32_t link; /* Position in links. */
+    bool spans_sites; /* A part of this LAN network is routed through an uplink, as with proxy ARP. */
+    uint32_t link;    /* Position in links. */
 };
 
 /* A unicast route through an uplink that has an MTU metric. A multipath route has one entry per next hop. */

@@ -6,7 +6,12 @@
 #include "gm-agent/datapath/packet/policy.h"
 #include "proto/group/coverage.h"
 
-enum { COMPARISONS_MAX = 100000 }; /* for one network */
+enum {
+    COMPARISONS_MAX = 100000, /* for one network */
+    LISTED_ROUTES_MAX = 256,
+    SEARCH_COMPARISONS_MAX = 400000, /* for all further routes together */
+    CONNECTED_MAX = 16,              /* LAN networks that are ruled out as destinations */
+};
 
 static bool stop(void *context, const struct coverage_region *region)
 {
@@ -39,12 +44,30 @@ static bool permits_only(const struct router_check *check, bool (*is_kind)(const
     return true;
 }
 
-/* Subtracts from the ACL the first deny_count local deny entries, multicast, and all packets from other networks or
- * from own, which may be NULL. Looks for a remainder. A search that runs out of comparisons counts as finding one. */
+/* Selects the packets to connected LANs, which cross no uplink. The last place is kept for the sender's network.
+ * Routed networks are left out, because a summary route may include other sites. */
+static size_t select_local(const struct topology *topology, const struct prefix *sender,
+                           struct selector out[CONNECTED_MAX])
+{
+    size_t count = 0;
+    for (size_t i = 0; i < topology->address_count && count < CONNECTED_MAX; i++) {
+        const struct topology_address *address = &topology->addresses[i];
+        const struct topology_link *link = &topology->links[address->link];
+        if ((link->role == LINK_LAN || link->on_lan) && !address->spans_sites &&
+            address->local.family == sender->addr.family &&
+            (count < CONNECTED_MAX - 1 || prefix_covers(&address->network, sender)))
+            out[count++] = (struct selector){.src.addr.family = sender->addr.family, .dst = address->network};
+    }
+    return count;
+}
+
+/* Subtracts from the ACL the first deny_count local deny entries, multicast, local traffic, and all packets from other
+ * networks or from own, which may be NULL. Looks for a remainder. A search that runs out of comparisons counts as
+ * finding one. */
 static bool encrypts_some(const struct router_check *check, const struct prefix *network,
                           const struct prefix *own, size_t deny_count, struct coverage_walk *walk)
 {
-    struct selector ignored[GM_DENY_MAX + ARRAY_LEN(multicast) + 2 + POLICY_EVERYTHING];
+    struct selector ignored[GM_DENY_MAX + CONNECTED_MAX + ARRAY_LEN(multicast) + 2 + POLICY_EVERYTHING];
     size_t count = 0;
     for (; count < deny_count; count++) {
         ignored[count] = check->config->deny[count];
@@ -52,6 +75,7 @@ static bool encrypts_some(const struct router_check *check, const struct prefix 
     }
     for (size_t i = 0; i < ARRAY_LEN(multicast) && !permits_only(check, is_multicast); i++)
         ignored[count++] = multicast[i];
+    count += select_local(check->topology, network, &ignored[count]);
     if (own != NULL)
         ignored[count++] = (struct selector){*own, .dst.addr.family = own->addr.family};
     ignored[count++] = (struct selector){*network, .dst.addr.family = network->addr.family, .deny = true};
@@ -135,6 +159,35 @@ static void survey_lan(struct lan_survey *survey, const struct topology_link *li
         survey->down = link;
 }
 
+static bool overlaps_permit(const struct router_check *check, const struct prefix *network)
+{
+    for (const struct selector *entry = check->acl; entry < check->acl + check->acl_count; entry++)
+        if (!entry->deny && (prefix_covers(&entry->src, network) || prefix_covers(network, &entry->src)))
+            return true;
+    return false;
+}
+
+/* Lists the first routes. The others are only searched until a protected network is reachable. */
+static void survey_routes(const struct router_check *check, const struct lan_routes *routes,
+                          struct lan_survey *survey, struct local_networks *out)
+{
+    struct coverage_walk walk = {stop, NULL, SEARCH_COMPARISONS_MAX};
+    for (size_t i = 0; i < routes->count && (i < LISTED_ROUTES_MAX || !survey->reaches_hosts); i++) {
+        const struct prefix *network = &routes->networks[i];
+        const bool listed =
+            i < LISTED_ROUTES_MAX || (overlaps_permit(check, network) &&
+                                      encrypts_some(check, network, NULL, check->config->deny_count, &walk));
+        walk.budget -= (int64_t)check->acl_count;
+        if (walk.budget < 0) {
+            out->incomplete = true;
+            return;
+        }
+        if (listed)
+            survey_lan(survey, topology_find_index(check->topology, routes->indexes[i]),
+                       add(check, network, NULL, out));
+    }
+}
+
 /* A LAN needs no address if it is a bridge port or a trunk whose hosts are behind an unlisted interface, or if it
  * carries the virtual MAC of a VRRP standby. */
 static const struct topology_link *find_empty_lan(const struct router_check *check,
@@ -177,9 +230,7 @@ void router_networks_find(const struct router_check *check, const struct lan_rou
                  (!has_lans || (link->loopback && protection_of(check, &local, NULL) != PROTECTS_NO_HOST)))
             add(check, &local, own, out);
     }
-    for (size_t i = 0; i < routes->count; i++)
-        survey_lan(&survey, topology_find_index(topology, routes->indexes[i]),
-                   add(check, &routes->networks[i], NULL, out));
+    survey_routes(check, routes, &survey, out);
     const struct topology_link *down = survey.reaches_hosts || out->incomplete ? NULL : survey.down;
     const struct topology_link *empty = survey.has_network ? NULL : find_empty_lan(check, routes);
     snprintf(out->down_lan, sizeof(out->down_lan), "%s", down != NULL ? down->name : "");
@@ -194,7 +245,7 @@ bool router_networks_unprotected(const struct local_networks *networks)
             return false;
         found = found || n->protection == PROTECTS_NO_HOST;
     }
-    return found && !networks->incomplete;
+    return found;
 }
 
 const char *router_networks_text(const struct local_networks *networks, enum protection protection,

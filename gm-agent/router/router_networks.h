@@ -13,8 +13,8 @@ enum {
     NETWORKS_TEXT_MAX = 160, /* bytes with NUL */
 };
 
-/* A host is protected if the ACL encrypts any unicast packet that it can send. Multicast packets count only if
- * the ACL protects nothing else. */
+/* A host is protected if the ACL encrypts any unicast packet that it can send beyond the connected LANs.
+ * Multicast packets count only if the ACL protects nothing else. */
 enum protection { PROTECTS_NO_HOST, PROTECTS_SOME_HOSTS, PROTECTS_ALL_HOSTS, PROTECTION_COUNT };
 
 struct local_network {
@@ -26,7 +26,7 @@ struct local_network {
 struct local_networks {
     size_t count;
     struct local_network list[ROUTER_NETWORK_MAX];
-    bool incomplete;     /* There are more. */
+    bool incomplete;     /* Some were not examined. */
     bool denied_locally; /* datapath.deny takes a whole network out of the ACL. */
     /* The name of a LAN, or empty. Either means that the router cannot reach any protected host. */
     char down_lan[GM_DEVICE_MAX];  /* It has a protected network, and no LAN that is up has one. */
@@ -36,7 +36,7 @@ struct local_networks {
 /* Uses the configuration, topology and ACL of check. */
 void router_networks_find(const struct router_check *check, const struct lan_routes *routes,
                           struct local_networks *out);
-/* True if there are local networks, and no host in them is protected. */
+/* True if there are local networks, and no host in those that were examined is protected. */
 bool router_networks_unprotected(const struct local_networks *networks);
 /* Lists those with this protection, as many as fit. The text is empty if there are none. */
 const char *router_networks_text(const struct local_networks *networks, enum protection protection,

@@ -70,6 +70,8 @@ static bool sends_encrypted(const struct addr *src)
 {
     for (unsigned host = 0; host < HOSTS; host++) {
         const struct addr dst = block(src->family, host, HOST_BITS).addr;
+        if (prefix_has(&topology.addresses[0].network, &dst) && !topology.addresses[0].spans_sites)
+            continue; /* The packet stays in the LAN. */
         if (is_encrypted(src, &dst, IPPROTO_UDP) || is_encrypted(src, &dst, IPPROTO_TCP))
             return true;
     }
@@ -95,6 +97,7 @@ static void generate(void)
     config.lan_count = 1;
     topology.link_count = topology.address_count = 0;
     attach(LINK_LAN, draw_prefix(AF_INET));
+    topology.addresses[0].spans_sites = draw(2) == 0;
     attach(LINK_STUB, draw_prefix(AF_INET)); /* These two must not count. */
     attach(LINK_WAN, draw_prefix(AF_INET));
     routes.count = 1;
@@ -198,6 +201,24 @@ static void the_routers_addresses_count_only_if_the_acl_has_only_tunnels(void **
     }
 }
 
+static void one_protected_route_is_found_among_many(void **state)
+{
+    (void)state;
+    attach(LINK_LAN, net("172.20.0.0/24"));
+    permit("192.168.0.0/16", "192.168.0.0/16");
+    for (size_t count = 1; count <= TOPOLOGY_LAN_ROUTE_MAX; count *= 2) {
+        for (size_t i = 0; i < count; i++)
+            routes.networks[i] = (struct prefix){addr_v4(10, (uint8_t)(i >> 8), (uint8_t)i, 0), 24};
+        routes.count = count;
+        routes.incomplete = count == TOPOLOGY_LAN_ROUTE_MAX;
+        assert_true(router_networks_unprotected(found()));
+        assert_int_equal(networks.incomplete, routes.incomplete);
+        routes.networks[count - 1] = net("192.168.0.0/16"); /* A summary may include the other sites. */
+        assert_false(router_networks_unprotected(found()));
+    }
+    routes.incomplete = false;
+}
+
 /* Each of two LANs is up or down, and has no protected network, a connected one, or one behind a router. */
 static void a_lan_is_down_if_no_protected_network_is_reachable(void **state)
 {
@@ -246,6 +267,7 @@ int main(void)
         cmocka_unit_test(a_host_without_a_lan_is_judged_by_its_own_address),
         cmocka_unit_test_setup(multicast_counts_only_if_the_acl_has_nothing_else, clear_router),
         cmocka_unit_test_setup(the_routers_addresses_count_only_if_the_acl_has_only_tunnels, clear_router),
+        cmocka_unit_test_setup(one_protected_route_is_found_among_many, clear_router),
         cmocka_unit_test_setup(a_lan_is_down_if_no_protected_network_is_reachable, clear_router),
         cmocka_unit_test_setup(a_lan_without_an_address_needs_another_way_to_its_hosts, clear_router),
     };
