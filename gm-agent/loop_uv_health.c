@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/text/ip_traffic.h"
 #include "gm-agent/explain/host_conditions.h"
+#include "gm-agent/host/digest.h"
 #include "gm-agent/loop_uv_parts.h"
 
 enum {
@@ -16,6 +17,8 @@ enum {
     PERIODS_PER_INSPECTION = 8,
     INSPECTION_PAUSE = 50, /* times its CPU time, which a large blocklist can raise to seconds */
     CONFIRM_PERIODS = 2,   /* for traffic to disprove a finding */
+    SEEN_INBOUND = PASSAGE_BIT(PASSAGE_FORWARDED_IN),
+    SEEN_OUTBOUND = PASSAGE_BIT(PASSAGE_FORWARDED_OUT) | PASSAGE_BIT(PASSAGE_ESP_OUT),
 };
 
 /* The firewall is interpreted in the thread pool, on copies of the loop's state. */
@@ -77,11 +80,6 @@ static void on_inspected(uv_work_t *work, int status)
     struct loop_health *health = &loop->health;
     const struct inspection *job = (struct inspection *)work;
     (void)status;
-    if (!has_finding(&health->findings, FINDING_BLOCKS)) {
-        health->finding_ms = clock_mono_ms(&clock_system);
-        health->finding_sent = loop->datapath.counters[DP_ENCAPS].count;
-        health->finding_received = loop->datapath.counters[DP_DECAPS].count;
-    }
     health->findings = job->report;
     health->rest_until_ms = clock_mono_ms(&clock_system) + (INSPECTION_PAUSE * job->cpu_ms);
     health->inspecting = false;
@@ -116,22 +114,83 @@ static uint64_t accepted(const struct datapath_counter *counters, enum gm_backen
     return backend != GM_BACKEND_XFRM ? received : received - MIN(received, dropped);
 }
 
-static void find_networks(struct gm_loop *loop, const struct datapath_counter *counters)
+/* Returns the digest of the ACL. */
+static uint64_t find_networks(struct gm_loop *loop)
 {
-    struct loop_health *health = &loop->health;
     const struct router_check check = loop_router_check(loop, NULL);
     const uint64_t digest = acl_digest(&check);
-    const uint64_t count = accepted(counters, check.config->backend);
-    const bool was_unprotected = router_networks_unprotected(&health->networks);
     if (check.acl_count != 0 && check.config->backend != GM_BACKEND_NONE)
-        router_networks_find(&check, reconciler_lan_routes(loop->datapath.reconciler), &health->networks);
-    /* Traffic shows that the ACL covers something that no interface reveals, such as a NAT pool. */
-    health->acl_in_use =
-        was_unprotected && digest == health->acl_digest && (health->acl_in_use || count > health->accepted);
-    if (digest != health->inspected_digest)
+        router_networks_find(&check, reconciler_lan_routes(loop->datapath.reconciler),
+                             &loop->health.networks);
+    if (digest != loop->health.inspected_digest)
         loop_health_inspect(loop);
-    health->acl_digest = digest;
-    health->accepted = count;
+    return digest;
+}
+
+static bool needs_meter(const struct loop_health *health)
+{
+    return !health->networks.router_is_host && (health->unprotected.missing | health->blocked.missing) != 0;
+}
+
+/* Returns the passages since the previous check. Without the meter, any ESP has to count. */
+static unsigned read_passages(struct gm_loop *loop, const struct datapath_counter *counters)
+{
+    struct loop_health *health = &loop->health;
+    const uint64_t sent = counters[DP_ENCAPS].count,
+                   received = accepted(counters, loop->config->datapath.backend);
+    unsigned seen = 0;
+    if (!reconciler_meter(loop->datapath.reconciler, needs_meter(health), &seen))
+        seen = (sent > health->sent ? SEEN_OUTBOUND : 0) | (received > health->accepted ? SEEN_INBOUND : 0);
+    health->sent = sent;
+    health->accepted = received;
+    if (!router_networks_unprotected(&health->networks))
+        return seen;
+    /* LAN traffic enters the ACL only through NAT or a tunnel, so the meter cannot recognize it on its way out. */
+    return seen | PASSAGE_BIT(PASSAGE_FORWARDED_OUT) |
+           ((seen & PASSAGE_BIT(PASSAGE_TUNNEL_IN)) != 0 ? SEEN_INBOUND : 0);
+}
+
+/* Returns 0 if no finding blocks traffic. */
+static uint64_t blocking_digest(const struct router_report *report)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; i < report->count; i++)
+        if (report->kinds[i] == FINDING_BLOCKS)
+            sum += digest_add(report->firewall_digest, report->lines[i], strlen(report->lines[i]));
+    return sum;
+}
+
+static bool suspicion_holds(struct gm_loop *loop, struct suspicion *suspicion,
+                            const struct suspicion_facts *evidence)
+{
+    const bool was_open = suspicion->missing != 0;
+    const bool holds = suspicion_update(suspicion, evidence);
+    if (was_open && suspicion->just_disproved)
+        loop_health_inspect(loop);
+    return holds;
+}
+
+/* The ACL may cover something that no interface reveals, such as a NAT pool, and the firewall may admit packets other
+ * than those that the inspection tries. */
+static void weigh_evidence(struct gm_loop *loop, uint64_t acl, struct host_facts *facts)
+{
+    struct loop_health *health = &loop->health;
+    const bool metered = needs_meter(health);
+    struct suspicion_facts evidence = {
+        .basis = router_networks_unprotected(&health->networks) ? acl + health->findings.firewall_digest : 0,
+        .needed = SEEN_INBOUND,
+        .seen = read_passages(loop, facts->status->counters),
+        .now_ms = facts->status->now_ms,
+        .renewal_wait_ms = CONFIRM_PERIODS * period_ms(loop),
+        .rereading = health->inspecting,
+    };
+    facts->acl_in_use = !suspicion_holds(loop, &health->unprotected, &evidence);
+    evidence.basis = blocking_digest(&health->findings);
+    evidence.needed = SEEN_INBOUND | SEEN_OUTBOUND;
+    evidence.first_wait_ms = evidence.renewal_wait_ms;
+    facts->finding_confirmed = suspicion_holds(loop, &health->blocked, &evidence);
+    if (metered != needs_meter(health)) /* The next check starts or stops the meter. */
+        loop_health_check_soon(loop);
 }
 
 /* Failures that are logged once, but last. */
@@ -171,9 +230,7 @@ static void find_on_host(struct gm_loop *loop, struct status_view *status, struc
 {
     struct loop_health *health = &loop->health;
     loop_status_look(loop, status);
-    const struct datapath_counter *counters = status->counters;
-    const uint64_t sent = counters[DP_ENCAPS].count, received = counters[DP_DECAPS].count;
-    const bool two_way = sent != health->finding_sent && received != health->finding_received;
+    const uint64_t received = status->counters[DP_DECAPS].count;
     const bool has_access = agent_has_access(&loop->agent, status->now_ms);
     if (!has_access || !health->had_access)
         health->access_ms = status->now_ms;
@@ -181,19 +238,17 @@ static void find_on_host(struct gm_loop *loop, struct status_view *status, struc
     if (received != health->received)
         health->received_ms = status->now_ms;
     health->received = received;
-    find_networks(loop, counters);
-    const struct host_facts facts = {
+    const uint64_t acl = find_networks(loop);
+    struct host_facts facts = {
         .status = status,
         .networks = &health->networks,
         .findings = &health->findings,
         .has_path = status->topology == NULL || router_has_a_way(&loop->config->datapath, status->topology),
-        .acl_in_use = health->acl_in_use,
-        .finding_confirmed =
-            !two_way && status->now_ms >= health->finding_ms + CONFIRM_PERIODS * period_ms(loop),
         .access_ms = health->access_ms,
         .receives_esp =
             received != 0 && status->now_ms < health->received_ms + PATH_PROBE_ROUND_MS + LOOP_LOOK_MS,
     };
+    weigh_evidence(loop, acl, &facts);
     host_conditions(&facts, out);
     find_lasting_errors(loop, out);
     const struct condition_list *standing = &health->watch.standing;

@@ -5,6 +5,7 @@
 #include <uv.h>
 
 #include "gm-agent/datapath/guard/drop_log.h"
+#include "gm-agent/explain/suspicion.h"
 #include "gm-agent/explain/traffic.h"
 #include "gm-agent/loop_uv.h"
 #include "gm-agent/member/path_probe.h"
@@ -110,15 +111,14 @@ struct loop_health {
     uint64_t access_ms;
 
     struct local_networks networks;
-    uint64_t acl_digest, accepted; /* at the latest check */
-    bool acl_in_use;
+    uint64_t sent, accepted; /* ESP packets at the latest check */
+    struct suspicion unprotected, blocked;
 
     struct router_report findings; /* of the latest inspection */
     uint64_t inspected_digest; /* of its ACL */
     bool inspecting;
     unsigned periods_since_inspection;
     uint64_t rest_until_ms; /* No periodic inspection starts earlier. */
-    uint64_t finding_ms, finding_sent, finding_received; /* when the first FINDING_BLOCKS appeared */
 };
 
 struct gm_loop {

@@ -13,6 +13,7 @@
 #include "gm-agent/datapath/guard/guard.h"
 #include "gm-agent/datapath/guard/guard_rules.h"
 #include "gm-agent/datapath/policy_build.h"
+#include "gm-agent/datapath/xfrm/xfrm_plan.h"
 #include "gm-agent/forwarding.h"
 #include "gm-agent/reconcile_pace.h"
 #include "gm-agent/router/router.h"
@@ -307,6 +308,13 @@ void reconciler_counters(struct reconciler *r, struct datapath_counter out[DP_CO
     *drops = r->guard != NULL ? *guard_drops(r->guard) : (struct guard_drops){0};
     for (enum guard_drop reason = 0; reason < GUARD_DROP_COUNT; reason++)
         out[reason == GUARD_DROP_INBOUND ? DP_NOT_IPSEC : DP_NO_KEY].count += drops->packets[reason];
+}
+
+bool reconciler_meter(struct reconciler *r, bool wanted, unsigned *out)
+{
+    if (r->guard != NULL && !wanted)
+        guard_stop_meter(r->guard);
+    return r->guard != NULL && wanted && guard_poll_meter(r->guard, xfrm_plan_reqid_in(), out);
 }
 
 static err_t open_parts(struct reconciler *r, const char **why)

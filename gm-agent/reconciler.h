@@ -46,5 +46,7 @@ const char *reconciler_limitation(const struct reconciler *r);
 /* The backend's counters plus the guard's drops, which *drops lists by reason. */
 void reconciler_counters(struct reconciler *r, struct datapath_counter out[DP_COUNTER_COUNT],
                          struct guard_drops *drops);
+/* Starts or stops the guard's meter. Returns true if it runs; *out then is as for guard_poll_meter. */
+bool reconciler_meter(struct reconciler *r, bool wanted, unsigned *out) MUST_USE;
 
 #endif

@@ -103,6 +103,16 @@ enum guard_drop {
     GUARD_DROP_COUNT,
 };
 
+/* The ways in which protected traffic passes the router's firewall. */
+enum passage {
+    PASSAGE_FORWARDED_IN,  /* It was decrypted and forwarded into the site. */
+    PASSAGE_FORWARDED_OUT, /* It was forwarded from the site, to be encrypted. */
+    PASSAGE_TUNNEL_IN,     /* It was decrypted, and belongs to a tunnel that ends at the router. */
+    PASSAGE_ESP_OUT,
+    PASSAGE_COUNT,
+};
+#define PASSAGE_BIT(passage) (1U << (passage))
+
 enum { GUARD_INTERFACES_MAX = 5 * GM_DEVICE_MAX };
 
 struct guard_drops {

@@ -11,8 +11,8 @@ struct host_facts {
     const struct router_report *findings;
     bool has_path; /* An uplink and a LAN exist. */
     /* Traffic overrules what the configuration suggests: */
-    bool acl_in_use;        /* ESP has been accepted under this ACL. */
-    bool finding_confirmed; /* No traffic has passed in both directions since a FINDING_BLOCKS appeared. */
+    bool acl_in_use;        /* Protected traffic reaches the site under this ACL. */
+    bool finding_confirmed; /* No forwarded traffic has disproved a FINDING_BLOCKS. */
     uint64_t access_ms;     /* when the member last lacked keys */
     bool receives_esp;      /* within the latest round of probes */
 };

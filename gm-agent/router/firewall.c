@@ -13,7 +13,7 @@ static const char *table_of(const struct nftnl_chain *chain)
     return nftnl_chain_get_str(chain, NFTNL_CHAIN_TABLE);
 }
 
-static bool is_in(struct nftnl_rule *rule, const struct nftnl_chain *chain, const char *name)
+bool firewall_rule_is_in(struct nftnl_rule *rule, const struct nftnl_chain *chain, const char *name)
 {
     return nftnl_rule_get_u32(rule, NFTNL_RULE_FAMILY) == nftnl_chain_get_u32(chain, NFTNL_CHAIN_FAMILY) &&
            strcmp(nftnl_rule_get_str(rule, NFTNL_RULE_TABLE), table_of(chain)) == 0 &&
@@ -30,7 +30,7 @@ static unsigned walk(struct firewall *f, const struct nftnl_chain *base, const c
         return MAY_PASS | MAY_DROP | MAY_GO_ON;
     for (size_t i = 0; i < f->rule_count; i++) {
         struct firewall_verdict verdict;
-        if (!is_in(f->rules[i], base, name))
+        if (!firewall_rule_is_in(f->rules[i], base, name))
             continue;
         enum firewall_match match = firewall_follow(f, f->rules[i], packet, &verdict);
         if (match == MATCH_NO)

@@ -54,5 +54,8 @@ bool firewall_drops(struct firewall *firewall, unsigned hook, const struct firew
 /* Does its source surely become another one behind routing? */
 bool firewall_masquerades(struct firewall *firewall, const struct firewall_packet *packet,
                           struct firewall_place *where) MUST_USE;
+/* A digest of the forward and postrouting chains, and of those that their rules jump to. It omits counters, set
+ * elements and the options of iptables extensions. */
+uint64_t firewall_forwarding_digest(const struct firewall *f);
 
 #endif

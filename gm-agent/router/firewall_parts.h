@@ -36,6 +36,8 @@ struct firewall_verdict {
     bool leaves;                   /* the chain of the rule is over */
 };
 
+/* firewall.c: true if the rule is in the chain of that name, in the same table as chain. */
+bool firewall_rule_is_in(struct nftnl_rule *rule, const struct nftnl_chain *chain, const char *name);
 /* firewall_rule.c */
 enum firewall_match firewall_follow(struct firewall *firewall, struct nftnl_rule *rule,
                                     const struct firewall_packet *packet, struct firewall_verdict *out);

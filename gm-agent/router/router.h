@@ -21,7 +21,7 @@ enum finding_effect {
     FINDING_ADVICE, /* It may be intended, or matters only in cases that leave other evidence. */
     FINDING_DROPS,  /* The same, and that evidence is the guard's drop counters. */
     FINDING_RISK,   /* Traffic flows, but some may be exposed or take another path. */
-    FINDING_BLOCKS, /* Protected traffic does not flow, unless the counters show that it does. */
+    FINDING_BLOCKS, /* Protected traffic does not flow, unless the guard's meter shows that it does. */
     FINDING_LOSES,  /* Some protected traffic does not flow, even if other traffic does. */
 };
 
@@ -30,7 +30,8 @@ struct router_report {
     size_t count;
     char lines[ROUTER_LINE_MAX][ROUTER_TEXT_MAX];
     enum finding_effect kinds[ROUTER_LINE_MAX];
-    bool legacy_unread; /* The rules of iptables-legacy, if any, could not be read. */
+    uint64_t firewall_digest; /* See firewall_forwarding_digest. */
+    bool legacy_unread;       /* The rules of iptables-legacy, if any, could not be read. */
 };
 
 /* The inputs of the checks, which are borrowed, and their result. */

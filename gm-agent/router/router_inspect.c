@@ -267,6 +267,7 @@ static void ask_firewall(const struct router_check *check)
         router_say(check->out, "the firewall has further conflicts: correct these, and repeat the check");
     }
     router_look_nat(check);
+    check->out->firewall_digest = firewall_forwarding_digest(check->firewall);
     check->out->legacy_unread = check->firewall->legacy_unread;
 }
 

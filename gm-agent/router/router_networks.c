@@ -212,8 +212,8 @@ void router_networks_find(const struct router_check *check, const struct lan_rou
 {
     const struct topology *topology = check->topology;
     const bool has_lans = check->config->lan_count != 0;
-    const bool router_is_host = !has_lans || permits_only(check, is_tunnel);
     struct lan_survey survey = {0};
+    out->router_is_host = !has_lans || permits_only(check, is_tunnel);
     out->count = 0;
     out->incomplete = routes->incomplete;
     out->denied_locally = false;
@@ -221,7 +221,7 @@ void router_networks_find(const struct router_check *check, const struct lan_rou
         const struct topology_address *address = &topology->addresses[i];
         const struct topology_link *link = &topology->links[address->link];
         const struct prefix local = {address->local, (uint8_t)(8 * addr_len(&address->local))};
-        const struct prefix *own = router_is_host ? NULL : &local;
+        const struct prefix *own = out->router_is_host ? NULL : &local;
         if (link->role == LINK_LAN || link->on_lan)
             survey_lan(&survey, link, add(check, &address->network, own, out));
         else if (!has_lans && link->role == LINK_STUB && !link->loopback)

@@ -27,6 +27,7 @@ struct local_networks {
     size_t count;
     struct local_network list[ROUTER_NETWORK_MAX];
     bool incomplete;     /* Some were not examined. */
+    bool router_is_host; /* It has no LAN, or the ACL permits only tunnels. */
     bool denied_locally; /* datapath.deny takes a whole network out of the ACL. */
     /* The name of a LAN, or empty. Either means that the router cannot reach any protected host. */
     char down_lan[GM_DEVICE_MAX];  /* It has a protected network, and no LAN that is up has one. */

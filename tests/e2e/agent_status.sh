@@ -54,6 +54,9 @@ netlab_start ping h1 ping -q -i 0.2 192.168.99.10
 
 check "an ACL that covers a loopback address but no LAN fails" both_say 3 2 unprotected unprotected
 check "gm-agent -t names the LAN" netlab_wait 10 grep -x 'Not encrypted: 10.20.15.0/24, 172.20.0.0/24' <(agent 3 -t)
+printf 'route add %s via 10.20.15.2\n' 10.3{1,2}.{1..150}.0/24 | netlab_in gm3 ip -batch -
+has_many_routes() { agent 3 status | grep -q 'Not encrypted:.* and 2[0-9][0-9] more' && agent_is 3 2 unprotected; }
+check "also with 300 routes" netlab_wait 30 has_many_routes
 netlab_in gm3 ip route add 192.168.15.0/24 via 10.20.15.2
 check "a state file that cannot be written degrades" both_say 1 1 state-file traffic
 mkdir state1
@@ -67,7 +70,10 @@ netlab_in gm2 ip address flush dev lan0 scope global
 netlab_in h3 ip link set eth0 down
 check "a LAN that loses its address fails" both_say 2 2 lan-no-network traffic-blocked
 check "so does the protected LAN without carrier, although another is up" both_say 3 2 lan-down traffic-blocked
-netlab_in gm2 ip address add 192.168.14.1/24 dev lan0
+netlab_in gm2 ip address add 192.168.14.1/16 dev lan0
+check "an ACL that covers only traffic within the LAN fails" netlab_wait 30 agent_is 2 2 unprotected
+netlab_in gm2 ip route add 192.168.13.0/24 via 10.1.14.1
+check "unless another site has a part of the prefix" netlab_wait 30 agent_is 2 0 none
 netlab_in h3 ip link set eth0 up
 check "an unprotected second network is no fault" is_healthy 1
 check "the protected network is listed" lists '^Encrypted: +192.168.13.0/24'

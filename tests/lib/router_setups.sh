@@ -21,7 +21,7 @@ setups_on_host=14 setups_in_vm=18
 health_deadline_s=30 poll_ms=250
 
 # The ACLs. An entry is ACTION PROTOCOL SOURCE PORT DESTINATION PORT, and port 0 is any port.
-# The last one covers no network of the router, and only pinned setups use it.
+# The last one covers only a loopback address of the router and the NAT pool around it, and only pinned setups use it.
 acls=(ipv4 ipv6 dual any ports long-1 long-2 foreign)
 acl_entries() {
     local four=192.168.0.0/16 six=fd00::/16 all=0.0.0.0/0 internet=203.0.113.0/24
@@ -33,7 +33,7 @@ acl_entries() {
         "permit any $all 0 $all 0" 'permit any ::/0 0 ::/0 0') ;;
     ports) entries=("deny udp $four 0 $four 7001" "deny udp $four 7001 $four 0" "deny udp $six 0 $six 7001" "deny udp $six 7001 $six 0"
         "permit udp $four 0 $four 0" "permit udp $six 0 $six 0") ;;
-    foreign) entries=('permit any 172.24.0.0/16 0 172.24.0.0/16 0') ;;
+    foreign) entries=('permit any 172.24.0.0/16 0 192.168.203.0/24 0' 'permit any 192.168.203.0/24 0 172.24.0.0/16 0') ;;
     long-*) draw_entries "${1#*-}"; entries+=("permit any $four 0 $four 0" "permit any $six 0 $six 0") ;;
     esac
 }
@@ -140,14 +140,14 @@ pinned_on_host=(
     'state=running acl=dual queues=bulk mtu=route nat=none'
     'state=running acl=ipv4 snat=into switch=netfilter nat=none history=rollout'
     'state=running acl=dual lan1=unlisted disturb-1=routes disturb-2=saved history=saved'
-    'state=running acl=dual routing=rule-iif nat=none snat=none line=none firewall=none history=none churn=none disturb-1=device'
+    'state=running acl=dual routing=rule-iif nat=none snat=none line=none firewall=none history=none churn=none disturb-1=device evidence=firewall'
     'state=waiting acl=ports line=default'
     'state=boot line=default'
     'state=unregistered'
     'state=killed'
     'state=revived acl=long-1 disturb-2=chain nat=none'
     'state=restarting acl=long-2 routing=single history=rollout'
-    'state=running acl=foreign history=none churn=none queues=none drops=none'
+    'state=running acl=foreign history=none churn=none queues=none drops=none evidence=pool'
 )
 pinned_in_vm=(
     'state=running backends=xfrm-user acl=any multicast=routed vrf=none nat=none wan1=listed history=rollout'
@@ -167,7 +167,7 @@ pinned_in_vm=(
     'state=running backends=user-xfrm vrf=red'
     'state=reboot acl=dual line=default vrf=none close=early routing=rule-mark snat=into'
     'state=running acl=ipv6 drops=rules'
-    'state=running acl=foreign history=none queues=none drops=none'
+    'state=running acl=foreign history=none queues=none drops=none evidence=pool'
 )
 
 setup_draw() { # SEED
@@ -210,6 +210,7 @@ setup_draw() { # SEED
     dimension=101 draw aggregate none blackhole
     dimension=103 draw drops none rules
     dimension=104 draw close early early late
+    dimension=105 draw evidence none # Pinned setups also have "pool" and "firewall".
     is state 'running|restarting|revived' && ! is acl foreign || return 0
     for ((n = 1; n <= disturbance_count; n++)); do draw "disturb-$n" "${disturbances[@]}"; done
 }
@@ -259,6 +260,7 @@ router_commands() {
     echo 'link set lo up'
     is vrf none || { echo 'link add red up type vrf table 10'; loopback=red; }
     ! is identity loopback || echo "address add $net.9.9/32 dev $loopback"
+    ! is acl foreign || echo "address add 172.24.0.1/32 dev $loopback"
     if is uplink bridge; then bridged wan0 port9 core up0; else veth wan0 core up0; fi
     veth wan1 core up1
     case ${setup[lan]} in
@@ -319,7 +321,7 @@ h0_commands() {
     is switch none || lan_address switched 70 1
 }
 
-return_routes() { printf 'route replace %s\n' {192.168.0.0/22,172.20.0.0/24,"$net.9.9"}" via $net.$1.2" "fd00::/30 via fd99:$1::2"; }
+return_routes() { printf 'route replace %s\n' {192.168.0.0/22,172.{20,24}.0.0/24,"$net.9.9"}" via $net.$1.2" "fd00::/30 via fd99:$1::2"; }
 core_commands() {
     wan_address up0 $net 1 1
     wan_address up1 $net 2 1
@@ -838,6 +840,42 @@ compare_health() { # server|agent [REASON]
     ask quiet off
 }
 
+# Evidence. Only forwarded traffic may overrule what the configuration shows. These steps run after the flows have ended.
+
+answers() { netlab_in "$1" ping -q -c 1 -W 1 "$2" > /dev/null; } # NAMESPACE ADDRESS
+inspect_now() { agent explain > /dev/null 2>&1 || true; }
+has_verdict() { # CAUSE [COMMAND...]: the command must succeed first.
+    local state cause reason
+    said="${*:2} fails"
+    "${@:2}" || return
+    said=$(agent status json 2>&1)
+    read_verdict "$said"
+    [ "$state" != healthy ] || cause=healthy
+    [ "$cause" = "$1" ]
+}
+await_verdict() { netlab_wait $health_deadline_s has_verdict "$@" || complain "the verdict does not become $1: $said"; }
+keeps_verdict() { has_verdict "$@" && has_verdict "$@" || complain "the verdict does not remain $1: $said"; }
+
+# The rule lets the LAN's pings cross the WAN encrypted, which the configuration does not reveal.
+overrule_with() { # CAUSE ROUTER_ADDRESS HOOK RULE
+    local said
+    netlab_in router nft "table ip evidence { chain lan { type $3; }; }" && { is evidence pool || inspect_now; } &&
+        await_verdict "$1" answers host "$2" && keeps_verdict "$1" answers host "$2" || return
+    netlab_in router nft list ruleset 2> /dev/null > "$NETLAB_DIR/saved.nft"
+    netlab_in router nft -c "flush ruleset; include \"$NETLAB_DIR/saved.nft\"" || complain 'the saved ruleset cannot be loaded' || return
+    netlab_in router nft "add rule ip evidence lan $4" && await_verdict healthy answers h0 192.168.203.10 && keeps_verdict healthy || return
+    # The evidence must outlast a periodic inspection at an idle site, but not the rule.
+    if [ "${QUORATE_LONG:-0}" = 1 ]; then read -rt 25 -u "$silence"; elif in_vm; then return 0; fi
+    keeps_verdict healthy && netlab_in router nft flush chain ip evidence lan && inspect_now && await_verdict "$1" answers host "$2"
+}
+
+judge_evidence() {
+    case ${setup[evidence]} in
+    pool) overrule_with unprotected 172.24.0.1 'nat hook postrouting priority 99' 'ip saddr 192.168.1.0/24 ip protocol icmp snat to 172.24.0.9' ;;
+    firewall) overrule_with router-blocks 192.168.1.1 'filter hook forward priority 500; policy drop' 'ip protocol icmp accept' ;;
+    esac
+}
+
 # Disturbances. What the agent owns is whatever the router has and its twin lacks.
 
 added_lines() { # COMMAND...: sets "objects".
@@ -1153,6 +1191,8 @@ measure_baseline() {
     is drops none || [ -n "${SETUPS_FLOWS:-}" ] || ((${#blocked[@]} > 0)) || complain 'the drop rules block nothing'
 }
 
+debug_setup() { eval "${SETUPS_DEBUG:-tail -n 3 \"\$NETLAB_DIR/router.log\"}"; }
+
 # Checks the setup that setup_draw chose.
 setup_check() {
     local result=1 stage='' input output pid oracle body encrypted lost last_contact=''
@@ -1170,10 +1210,11 @@ setup_check() {
         ask leaks || result=1
         reports_bypassed_rules || result=1
     fi
-    [ $result = 0 ] || eval "${SETUPS_DEBUG:-tail -n 3 \"\$NETLAB_DIR/router.log\"}"
+    [ $result = 0 ] || debug_setup
     kill "$pid"
     wait "$pid" 2> /dev/null
     exec {input}>&- {output}<&-
+    [ $result != 0 ] || judge_evidence || { result=1; debug_setup; }
     stop_now far TERM
     shut_down
     world=p remove_router

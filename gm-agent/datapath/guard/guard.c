@@ -9,6 +9,7 @@
 #include "base/event.h"
 #include "base/ignore.h"
 #include "gm-agent/datapath/guard/flow_offload.h"
+#include "gm-agent/datapath/guard/guard_meter.h"
 #include "gm-agent/datapath/guard/guard_rules.h"
 #include "gm-agent/datapath/guard/guard_table.h"
 #include "gm-agent/datapath/kernel/conntrack.h"
@@ -41,6 +42,10 @@ struct guard {
     enum guard_checks backup_checks;
     bool tracks;     /* Connections have been tracked. */
     bool translates; /* The router may use NAT, or no agent will notice when it does. */
+    struct {
+        bool started, is_current, rejected;
+        uint64_t counts[PASSAGE_COUNT];
+    } meter;
     struct flow_sweep sweep;
     struct guard_policy policy;
     struct topology topology;
@@ -171,6 +176,7 @@ static err_t install(struct guard *guard, enum nft_table_state state)
     }
     free(buffer);
     guard->installed = err == E_OK;
+    guard->meter.is_current = false;
     return err == E_UNSUPPORTED ? E_IO : err;
 }
 
@@ -369,6 +375,54 @@ const struct guard_drops *guard_drops(struct guard *guard)
     for (enum guard_drop reason = 0; reason < GUARD_DROP_COUNT; reason++)
         guard->drops.packets[reason] += guard->earlier.packets[reason];
     return &guard->drops;
+}
+
+static err_t commit_meter(struct guard *guard, const char *name, uint32_t reqid)
+{
+    const struct guard_input input = input_of(guard, guard->fallbacks);
+    struct nft_batch b;
+    uint8_t *buffer = malloc(BATCH_MAX);
+    if (buffer == NULL)
+        return E_NO_MEMORY;
+    nft_batch_begin(&b, buffer, BATCH_MAX, netlink_socket_next_seq(guard->nft));
+    for (int six = 0; six <= guard->has_ipv6; six++) {
+        nft_table_use(&b, six != 0 ? NFPROTO_IPV6 : NFPROTO_IPV4, name);
+        guard_meter_build(&b, &input, reqid);
+    }
+    err_t err = guard_table_send(guard->nft, &b);
+    if (err == E_LIMIT && b.err == E_OK)
+        err = nft_table_commit_in_pieces(guard->nft, name, (struct bytes){b.data, b.len});
+    free(buffer);
+    return err;
+}
+
+bool guard_poll_meter(struct guard *guard, uint32_t reqid, unsigned *out)
+{
+    char name[NFT_NAME_MAX];
+    if (guard->nft == NULL)
+        return false;
+    guard_table_owned_name(guard->config, "meter", name);
+    *out = guard_meter_read(guard->nft, name, guard->meter.counts);
+    if (guard->installed && !guard->meter.is_current) {
+        const bool rejected = commit_meter(guard, name, reqid) != E_OK;
+        if (rejected && !guard->meter.rejected)
+            event(DATAPATH_STATE, "guard",
+                  "cannot install the meter table (needs Linux 5.13): the status takes the router's own "
+                  "traffic for that of its LANs");
+        guard->meter.rejected = rejected;
+        guard->meter.started = guard->meter.is_current = true;
+    }
+    return !guard->meter.rejected;
+}
+
+void guard_stop_meter(struct guard *guard)
+{
+    char name[NFT_NAME_MAX];
+    if (!guard->meter.started)
+        return;
+    guard_table_owned_name(guard->config, "meter", name);
+    IGNORE(guard_table_delete(guard->nft, name));
+    memset(&guard->meter, 0, sizeof(guard->meter));
 }
 
 err_t guard_remove(const struct gm_datapath_config *config)

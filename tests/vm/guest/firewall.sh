@@ -114,6 +114,14 @@ check "the member has failed" netlab_wait 40 status_is '^State: *failed'
 for why in 'drops ESP from wan0' 'drops rekeys' 'drops protected traffic from lan0 to wan0' 'drops protected traffic from wan0 to lan0' 'masquerades'; do
     check "gm-agent -t: the firewall $why" says_why "$why"
 done
+gm1 nft 'add chain inet filter pings; insert rule inet filter input jump pings; add rule inet filter pings meta l4proto esp accept
+    insert rule inet filter forward jump pings; add chain ip nat pings; insert rule ip nat postrouting jump pings; add rule ip nat pings accept'
+check "the router itself answers" netlab_wait 10 netlab_in h2 ping -q -c 1 -W 2 192.168.13.1
+check "which does not clear the alarm" netlab_wait 20 status_is '(router-blocks)'
+gm1 nft add rule inet filter pings ip protocol icmp accept
+is_overruled() { pings 1 2 1 && status_is '(router-advice)' && ! grep '(router-blocks)' /tmp/status; }
+check "forwarded traffic does" netlab_wait 20 is_overruled
+gm1 nft 'flush chain inet filter pings; flush chain ip nat pings'
 page nftables | sed -n 's/^insert/nft &/p' > /tmp/lines
 check "the page has lines" test -s /tmp/lines
 sed 's/wan0/wan1/g' /tmp/lines > /tmp/lines1

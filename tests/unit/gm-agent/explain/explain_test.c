@@ -1,6 +1,7 @@
 /* The failures that the guide for routers teaches people to find, made one by one at a member: explain names each. */
 #include "gm-agent/explain/host_conditions.h"
 #include "gm-agent/explain/summary.h"
+#include "gm-agent/explain/suspicion.h"
 #include "tests/unit/gm-agent/world.h"
 
 static uint8_t push_buffer[ISAKMP_MESSAGE_MAX];
@@ -462,6 +463,22 @@ static void sparse_traffic_raises_an_alarm_but_stray_packets_do_not(void **state
     }
 }
 
+/* Each column is one check: the configuration, the bits of evidence, and whether the fault is reported.
+ * Configuration 4 is read directly after the traffic has passed. */
+static void evidence_lasts_as_long_as_the_configuration(void **state)
+{
+    (void)state;
+    static const char basis[] = "0111111444222233330011", seen[] = "3301120000300000303000",
+                      fault[] = "..xxx.......xxxx.....x";
+    struct suspicion suspicion = {0};
+    for (size_t i = 0; basis[i] != '\0'; i++) {
+        const struct suspicion_facts facts = {
+            (uint64_t)(basis[i] - '0'), 3, (unsigned)(seen[i] - '0'), i, 1, 2, .rereading = i == 6};
+        if (suspicion_update(&suspicion, &facts) != (fault[i] == 'x'))
+            fail_msg("check %zu", i);
+    }
+}
+
 /* As after a restore from a backup that lacks the member's key. The other server is down. */
 static void a_server_that_no_longer_accepts_the_member_is_not_called_silent(void **state)
 {
@@ -569,6 +586,7 @@ int main(void)
         CASE(packets_from_outside_and_one_way_traffic_are_no_fault_by_themselves),
         CASE(only_a_lasting_symptom_becomes_a_condition),
         CASE(no_replies_outlasts_the_senders),
+        CASE(evidence_lasts_as_long_as_the_configuration),
         CASE(sparse_traffic_raises_an_alarm_but_stray_packets_do_not),
         CASE(a_server_that_no_longer_accepts_the_member_is_not_called_silent),
         CASE(an_unprotected_network_is_named_and_fails_only_if_all_are),

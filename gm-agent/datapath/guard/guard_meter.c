@@ -1,0 +1,137 @@
+#include <netinet/in.h> /* Before the kernel's headers. */
+
+#include "gm-agent/datapath/guard/guard_meter.h"
+
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
+#include <string.h>
+
+#include "gm-agent/datapath/guard/guard_parts.h"
+#include "gm-agent/datapath/kernel/nft_match.h"
+#include "gm-agent/host/nft_table.h"
+
+enum { PRIORITY_LAST = INT32_MAX - 1, VXLAN_PORT = 4789 };
+
+/* Each passage has a counter and a chain of the same name. */
+static const char *const passage_names[PASSAGE_COUNT] = {
+    [PASSAGE_FORWARDED_IN] = "forwarded_in",
+    [PASSAGE_FORWARDED_OUT] = "forwarded_out",
+    [PASSAGE_TUNNEL_IN] = "tunnel_in",
+    [PASSAGE_ESP_OUT] = "esp_out",
+};
+
+static void begin_decrypted(struct nft_batch *b, const struct guard_input *in, const char *chain,
+                            uint32_t reqid)
+{
+    nft_rule_begin(b, chain);
+    if (in->policy->kernel_encrypts)
+        nft_match_reqid(b, false, reqid);
+    else
+        nft_match_device(b, guard_ingress_key(in), in->config->tun, true);
+}
+
+/* Counts packets that the ACL protects if their input or output interface, as key selects, is an uplink. */
+static void count_on_uplink(struct nft_batch *b, const struct guard_input *in, const char *chain,
+                            uint32_t key, enum passage passage)
+{
+    const bool inbound = passage == PASSAGE_FORWARDED_IN;
+    nft_chain_new(b, chain, NULL);
+    guard_acl_check(b, chain, in, inbound ? POLICY_FORWARD_IN : POLICY_SENT,
+                    (struct nft_action){NFT_GOTO, passage_names[passage]});
+    nft_rule_begin(b, "through");
+    if (inbound)
+        guard_match_network(b, guard_multicast(b), true);
+    nft_match_device_in(b, key, "uplinks");
+    nft_rule_finish(b, NFT_GOTO, chain);
+}
+
+static void count_forwarded(struct nft_batch *b, const struct guard_input *in, uint32_t reqid)
+{
+    guard_add_hook(b, in, "through", NF_INET_FORWARD, PRIORITY_LAST);
+    guard_accept_unrelated(b, in, "through");
+    begin_decrypted(b, in, "through", reqid);
+    nft_match_device_not_in(b, NFT_META_OIFNAME, "wan");
+    nft_rule_finish(b, NFT_GOTO, passage_names[PASSAGE_FORWARDED_IN]);
+    if (!in->policy->kernel_encrypts) {
+        nft_rule_begin(b, "through");
+        nft_match_device(b, NFT_META_OIFNAME, in->config->tun, true);
+        nft_rule_finish(b, NFT_GOTO, passage_names[PASSAGE_FORWARDED_OUT]);
+        /* Multicast is decrypted in place, and the guard has dropped any that arrived in cleartext. */
+        count_on_uplink(b, in, "multicast", guard_ingress_key(in), PASSAGE_FORWARDED_IN);
+    }
+    count_on_uplink(b, in, "leaving", NFT_META_OIFNAME, PASSAGE_FORWARDED_OUT);
+}
+
+static void count_tunnels(struct nft_batch *b, const struct guard_input *in, uint32_t reqid)
+{
+    static const uint8_t protocols[] = {IPPROTO_GRE, IPPROTO_IPIP, IPPROTO_IPV6, IPPROTO_UDP};
+    guard_add_hook(b, in, "to_router", NF_INET_LOCAL_IN, PRIORITY_LAST);
+    guard_accept_unrelated(b, in, "to_router");
+    for (size_t i = 0; i < ARRAY_LEN(protocols); i++) {
+        begin_decrypted(b, in, "to_router", reqid);
+        nft_match_transport(b, protocols[i]);
+        nft_match_port(b, sizeof(uint16_t), protocols[i] == IPPROTO_UDP ? VXLAN_PORT : 0);
+        nft_rule_finish(b, NFT_GOTO, passage_names[PASSAGE_TUNNEL_IN]);
+    }
+}
+
+void guard_meter_build(struct nft_batch *b, const struct guard_input *in, uint32_t reqid)
+{
+    nft_table_own(b);
+    nft_rules_flush(b);
+    if (guard_acl_is_closed(b, in->policy) || !guard_acl_protects(b, in->policy, POLICY_ANY_PATH))
+        return;
+    for (enum passage passage = 0; passage < PASSAGE_COUNT; passage++) {
+        nft_counter_new(b, passage_names[passage]);
+        nft_chain_new(b, passage_names[passage], NULL);
+        nft_rule_begin(b, passage_names[passage]);
+        nft_count(b, passage_names[passage]);
+        nft_rule_finish(b, NF_ACCEPT, NULL);
+    }
+    guard_add_interface_sets(b, in);
+    guard_acl_create(b, in);
+    count_forwarded(b, in, reqid);
+    count_tunnels(b, in, reqid);
+    guard_add_hook(b, in, "sent", NF_INET_POST_ROUTING, PRIORITY_LAST);
+    nft_rule_begin(b, "sent");
+    guard_match_esp(b, true);
+    nft_match_device_in(b, NFT_META_OIFNAME, "members");
+    nft_rule_finish(b, NFT_GOTO, passage_names[PASSAGE_ESP_OUT]);
+}
+
+struct meter_reader {
+    const char *table;
+    uint64_t counts[PASSAGE_COUNT];
+};
+
+static bool on_meter_counter(const struct nlmsghdr *message, void *context)
+{
+    struct meter_reader *reader = context;
+    struct nft_counter counter;
+    if (nft_parse_counter(&counter, message) != E_OK || strcmp(counter.table, reader->table) != 0)
+        return true;
+    for (enum passage passage = 0; passage < PASSAGE_COUNT; passage++)
+        if (strcmp(counter.name, passage_names[passage]) == 0)
+            reader->counts[passage] += counter.packets;
+    return true;
+}
+
+static void forget_meter_counters(void *context)
+{
+    struct meter_reader *reader = context;
+    memset(reader->counts, 0, sizeof(reader->counts));
+}
+
+unsigned guard_meter_read(struct netlink_socket *nft, const char *table, uint64_t counts[PASSAGE_COUNT])
+{
+    struct meter_reader reader = {.table = table};
+    unsigned grown = 0;
+    if (nft_dump(nft, (struct nft_query){NFT_MSG_GETOBJ, .family = NFPROTO_UNSPEC}, on_meter_counter,
+                 forget_meter_counters, &reader) != E_OK)
+        return 0;
+    for (enum passage passage = 0; passage < PASSAGE_COUNT; passage++) {
+        grown |= reader.counts[passage] > counts[passage] ? PASSAGE_BIT(passage) : 0;
+        counts[passage] = reader.counts[passage];
+    }
+    return grown;
+}
