@@ -68,11 +68,9 @@ check "a second group is added" says G2 policy apply "$dir/two.conf"
 ksctl branch add 10.1.30.2 --group G1,G2 --site York > /dev/null
 ksctl branch add 10.1.30.3 --group G2 > /dev/null
 ksctl enrol token G1 10.1.30.2 > /dev/null
-check "-g stops a revocation that affects another group" refuses 'group G1.*ksctl members remove G2 10.1.30.2' -g G2 enrol revoke 10.1.30.2
-check "and such a removal" refuses 'group G1.*ksctl members remove G2 10.1.30.2' -g G2 branch remove York --wait
-check "the router keeps its groups" gives '.groups | length == 2' branch show York
-check "-g allows the removal of a router that has no other group" says 'branch 10.1.30.3 removed' -g G2 branch remove 10.1.30.3
-check "and its repetition" says 'Access has ended' -g G2 branch remove 10.1.30.3 --wait
+check "-g does not stop or limit a revocation" says 'applies to all groups.*ksctl members remove' -g G2 enrol revoke 10.1.30.2
+check "or a removal" says 'applies to all groups.*branch 10.1.30.3 removed' -g G1 branch remove 10.1.30.3
+check "or its repetition" says 'Access has ended' -g G2 branch remove 10.1.30.3 --wait
 check "explain claims nothing about the groups that -g hides" says 'not in group G2' -g G2 explain gm 10.1.13.2
 check "nor does show" refuses 'not registered in group G2' -g G2 show crypto gdoi ks members 10.1.13.2
 check "-g does not override a group argument" says '-g G2 has no effect' -g G2 members barred G1

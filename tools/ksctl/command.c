@@ -300,7 +300,7 @@ enum exit_code command_run(struct ksctl *k, const struct command *command)
     if (code == EXIT_DONE)
         code = names_resolve(k, command);
     if (code == EXIT_DONE)
-        code = group_option_check(k, command);
+        group_option_warn(k, command);
     /* For "explain", an unreachable server is a finding. */
     if (code == EXIT_DONE || (code == EXIT_UNREACHABLE && k->client != NULL && command == explain_commands))
         code = command->run(k, last_argument(k, command));

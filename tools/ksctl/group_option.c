@@ -5,8 +5,6 @@
 
 #include "base/compiler.h"
 
-enum { HTTP_NOT_FOUND = 404 };
-
 static bool matches(const struct command *command, const char *pattern)
 {
     return fnmatch(pattern, command->words, 0) == 0;
@@ -36,39 +34,13 @@ static bool uses_group(const struct ksctl *k, const struct command *command)
     return false;
 }
 
-static enum exit_code check_revocation(struct ksctl *k, const char *identity)
-{
-    json_t *response = NULL;
-    enum exit_code code = client_get(k->client, PATH_branch, "", identity, "", true, &response);
-    if (code == EXIT_REFUSED && number_at(response, "status") == HTTP_NOT_FOUND)
-        code = EXIT_DONE; /* It is in no group, for example because this command repeats its removal. */
-    else if (code == EXIT_REFUSED)
-        client_explain(response);
-    const json_t *groups = value_at(response, "groups");
-    for (size_t i = 0; i < json_array_size(groups) && code == EXIT_DONE; i++) {
-        const char *group = json_string_value(json_array_get(groups, i));
-        if (group == NULL || strcmp(group, k->group) == 0)
-            continue;
-        fprintf(
-            stderr,
-            "ksctl: -g does not limit this command, and %s would lose access to group %s; nothing was "
-            "changed\n"
-            "ksctl: omit -g to revoke it in all groups, or run 'ksctl members remove %s %s' for one group\n",
-            identity, group, k->group, identity);
-        code = EXIT_REFUSED;
-    }
-    json_decref(response);
-    return code;
-}
-
-enum exit_code group_option_check(struct ksctl *k, const struct command *command)
+void group_option_warn(const struct ksctl *k, const struct command *command)
 {
     const char *own = own_group(k, command);
     if (k->group == NULL || (own != NULL ? strcmp(own, k->group) == 0 : uses_group(k, command)))
-        return EXIT_DONE;
-    const bool revokes = matches(command, "branch remove *") || matches(command, "enrol revoke *");
-    const enum exit_code code = revokes ? check_revocation(k, k->words[2]) : EXIT_DONE;
-    if (code == EXIT_DONE)
-        fprintf(stderr, "ksctl: warning: -g %s has no effect on this command\n", k->group);
-    return code;
+        return;
+    fprintf(stderr, "ksctl: warning: -g %s has no effect on this command\n", k->group);
+    if (matches(command, "branch remove *") || matches(command, "enrol revoke *"))
+        fputs("ksctl: it applies to all groups; 'ksctl members remove GROUP ROUTER' applies to one\n",
+              stderr);
 }
