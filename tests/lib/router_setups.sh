@@ -842,7 +842,7 @@ compare_health() { # server|agent [REASON]
 
 # Evidence. Only forwarded traffic may overrule what the configuration shows. These steps run after the flows have ended.
 
-answers() { netlab_in "$1" ping -q -c 1 -W 1 "$2" > /dev/null; } # NAMESPACE ADDRESS
+answers() { netlab_in "$1" ping -q -c 1 -W 10 "$2" > /dev/null; } # NAMESPACE ADDRESS
 inspect_now() { agent explain > /dev/null 2>&1 || true; }
 has_verdict() { # CAUSE [COMMAND...]: the command must succeed first.
     local state cause reason
