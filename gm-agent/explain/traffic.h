@@ -12,9 +12,8 @@
 enum {
     TRAFFIC_RAISE_PERIODS = 3, /* in a row, so that the symptom has lasted for at least one whole period */
     TRAFFIC_CLEAR_PERIODS = 3,
-    TRAFFIC_SPARSE_PERIODS = 5, /* with idle ones between them */
-    TRAFFIC_GAP_PERCENT =
-        150, /* of the report interval; by default longer than a five-minute polling cycle */
+    TRAFFIC_SPARSE_PERIODS = 5,     /* with idle ones between them */
+    TRAFFIC_GAP_PERCENT = 150,      /* of the report interval, so that five-minute polling counts */
     TRAFFIC_HOLD_PERIODS = 16,      /* if a finding about the router explains the drops */
     TRAFFIC_REPLY_WAIT_REPORTS = 2, /* report intervals for which "no-replies" outlasts the traffic */
 };
