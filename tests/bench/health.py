@@ -11,7 +11,7 @@ from scale import BULK, DIR, PSK, address, branch, request, wait
 
 PATHS = "/v1/health", "/metrics", "/v1/overview", "/v1/members?trouble=any", "/v1/members", "/v1/branches"
 NEW_PATHS = "/v1/branches?state=attention", "/v1/branches?sort=last_contact", "/v1/branches?q=York"
-ROUNDS = 21
+ROUNDS = 61
 
 
 def provision(size):
@@ -34,7 +34,9 @@ def request_cpu_ms(path):
 
 
 def measure(paths):
-    return {path: statistics.median(request_cpu_ms(path) for _ in range(ROUNDS)) for path in paths}
+    """Returns each path's lowest and median time. The paths take turns, so that a slow period affects all alike."""
+    rounds = [[request_cpu_ms(path) for path in paths] for _ in range(ROUNDS)]
+    return {path: (min(times), statistics.median(times)) for path, times in zip(paths, zip(*rounds))}
 
 
 def baseline(size):
@@ -51,9 +53,11 @@ def current(size):
 
     wait("a report from every branch", all_have_reported, 10)
     before = json.loads((DIR / "baseline.json").read_text())
-    lab.table([(path, f"{ms:.1f}", *((f"{before[path]:.1f}", f"{ms / before[path]:.2f}") if path in before else ("", "")))
-               for path, ms in measure(PATHS + NEW_PATHS).items()],
-              (f"CPU ms, {size} branches, load average {os.getloadavg()[0]:.1f}", "current", "baseline", "ratio"))
+    after = measure(PATHS + NEW_PATHS)
+    for i, statistic in enumerate(("lowest", "median")):
+        lab.table([(path, f"{ms[i]:.1f}", *((f"{before[path][i]:.1f}", f"{ms[i] / before[path][i]:.2f}") if path in before else ("", "")))
+                   for path, ms in after.items()],
+                  (f"{statistic} CPU ms, {size} branches, load average {os.getloadavg()[0]:.1f}", "current", "baseline", "ratio"))
 
 
 if __name__ == "__main__":
