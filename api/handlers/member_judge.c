@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "api/http/api_calendar.h"
 #include "cluster/state/ks_rows.h"
 
 void member_judge_init(struct member_judge *judge, struct store_txn *txn, struct health *health,
@@ -32,15 +33,22 @@ static uint32_t first_missed(const struct member_record *member)
     return member->sent_seq[at - 1];
 }
 
+/* A report outlives its agent if a third-party router takes over the identity. A registration without a quorum
+ * records no peer level either, but an agent then shows itself by reporting. */
+static bool is_own_report(const struct member_record *member, const struct member_status *report)
+{
+    return member->proof == PROOF_UNKNOWN || member->peer_level != PEER_FOREIGN ||
+           api_key_time_ms(report->heard_ms) >= member->last_ms;
+}
+
 bool member_judge_row(struct member_judge *judge, const struct member_record *member, struct bytes report_row,
                       struct status_record *report, struct health_verdict *out)
 {
     struct health_evidence evidence = {.member = member};
-    /* A report outlives its agent if a third-party router takes over the identity. */
-    bool is_foreign = member->proof != PROOF_UNKNOWN && member->peer_level == PEER_FOREIGN;
-    if (!is_foreign && report_row.len != 0 && status_record_decode(report, report_row) == E_OK) {
+    if (report_row.len != 0 && status_record_decode(report, report_row) == E_OK) {
         report->status.heard_ms = health_last_report_ms(judge->health, judge->txn, &report->status);
-        evidence.report = &report->status;
+        if (is_own_report(member, &report->status))
+            evidence.report = &report->status;
     }
     if (member->acked_seq[0] != 0)
         evidence.acked_ms = find_rekey(judge, member->group_id, member->acked_seq[0])->created_ms;

@@ -78,13 +78,16 @@ static void put_registration(struct store_txn *txn, struct member_record member,
 {
     uint8_t row[ABSENCE_ROW_MAX];
     struct writer w = writer_over(row, sizeof(row));
-    member.peer_level = fate->reports ? PEER_LEVEL : PEER_FOREIGN;
+    /* A registration without a quorum records no level. */
+    member.peer_level = fate->reports && n % 4 != 1 ? PEER_LEVEL : PEER_FOREIGN;
     member.missed_in_row = (uint8_t)fate->missed_in_row;
     member.seq_base = fate->seq_base != 0 ? fate->seq_base : RESET_SEQ;
     if (fate->is_member)
         put_member(txn, &member);
     if (fate->is_member && fate->reports)
         put_report(txn, &member, fate, n);
+    else if (fate->is_member && n % 2 == 0) /* The third-party router has replaced an agent. */
+        put_report(txn, &member, &(struct fate){.silent_s = 2 * 86400}, n);
     if (!fate->is_absent)
         return;
     struct absence_record absence = {.is_anonymous = fate->is_anonymous,
@@ -136,7 +139,7 @@ static void put_leftover(struct store_txn *txn, const struct router *r, struct m
                                .silent_s = silent_s,
                                .missed_in_row = n % 3},
                       absent = {.is_absent = true, .silent_s = silent_s};
-    member.first_ms = member.last_ms = FIXTURE_NOW_MS - 1000 * (uint64_t)silent_s;
+    member.first_ms = member.last_ms = FIXTURE_NOW_MS - 1000 * (uint64_t)(silent_s + 60);
     if (r->origin == PROVISIONED || seeded_below(2) == 0)
         member.identity = subject_of(500 + n);
     else
