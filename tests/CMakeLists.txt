@@ -300,6 +300,7 @@ if(NOT QUORATE_FUZZ)
     add_test(NAME sim_product_revocation_skipped_import COMMAND sim_fast --revocation --seed 2891)
     add_test(NAME sim_product_revocation_withdrawn_tek_received COMMAND sim_fast --revocation --seed 5504)
     add_test(NAME sim_product_revocation_evicted_from_one_group COMMAND sim_fast --revocation --seed 5556)
+    add_test(NAME sim_product_revocation_two_kek_renewals COMMAND sim_fast --revocation --seed 20983)
     add_test(NAME sim_product_revocation_branch_with_two_names COMMAND sim_fast --revocation --seed 6372)
     # A router's state changes and changes back between two looks of the health oracle.
     foreach(seed 5003 5120 5664 5688)

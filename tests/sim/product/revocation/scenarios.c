@@ -380,10 +380,12 @@ bool scenario_bar_stranger(struct world *w, struct target t)
     return true;
 }
 
-/* Routers get new keys of their own, one after another. One KEK renewal may fall into that time. */
+/* Routers get new keys of their own, one after another. Only a KEK renewal may reset the group meanwhile, and
+ * one is due after each half of the lifetime. */
 bool scenario_renew_keys(struct world *w, struct target t)
 {
     unsigned resets = w->groups[t.group].resets, renewed = 0;
+    const uint64_t start_ms = w->sim->now_ms;
     if (!is_quiet(w, t.group))
         return false;
     for (int i = w->party_count; i-- > 0 && renewed < 3;) {
@@ -399,7 +401,10 @@ bool scenario_renew_keys(struct world *w, struct target t)
             run_for(w, 2 * (uint64_t)RESET_BEGINS_MS);
         }
     }
-    SIM_CHECK(w->sim, "no needless reset", w->groups[t.group].resets <= resets + 1,
+    const json_t *kek = json_object_get(w->group_settings[t.group], "kek");
+    const uint64_t period_ms = 500 * (uint64_t)json_integer_value(json_object_get(kek, "lifetime_s"));
+    const uint64_t renewals = 1 + (period_ms != 0 ? (w->sim->now_ms - start_ms) / period_ms : 0);
+    SIM_CHECK(w->sim, "no needless reset", w->groups[t.group].resets <= resets + renewals,
               "renewing %u keys reset %s %u times", renewed, group_name(t.group),
               w->groups[t.group].resets - resets);
     return renewed > 1;
