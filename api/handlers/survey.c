@@ -87,6 +87,18 @@ static bool is_superseded(struct survey *s, const struct router *router, size_t 
     return successor != NULL && successor->joined_ms > contact_ms;
 }
 
+/* A provisioned branch is never superseded, but its reason names a router that has since joined from its address. */
+static void name_successor(struct survey *s, const struct router *router, const struct addr *address,
+                           uint64_t contact_ms, struct health_verdict *verdict)
+{
+    const struct router *successor =
+        router->branch.len != 0 ? router_set_find_at(&s->routers, address) : NULL;
+    if (successor == NULL || successor == router || successor->joined_ms <= contact_ms)
+        return;
+    const struct identity identity = router_identity(successor);
+    health_name_successor(verdict, &identity);
+}
+
 /* ---- Members ---- */
 
 struct member_rows {
@@ -140,6 +152,8 @@ static err_t add_member(struct survey *s, struct member_rows *rows, const struct
         return E_OK;
     if (router == NULL && (router = add_unprovisioned(s, claim.identity)) == NULL)
         return E_NO_MEMORY;
+    if (is_deferred)
+        name_successor(s, router, claim.peer, verdict.contact_ms, &verdict);
     if (!member->has_returned)
         router->joined_ms = MAX(router->joined_ms, member->first_ms);
     record_standing(s, router, &standing);
@@ -309,6 +323,7 @@ static err_t add_absence(struct survey *s, size_t group, const struct absence_re
                                       claim.identity, claim.peer,       &left->build,
                                       left->backend,  left->contact_ms, &verdict};
     health_judge_absent(s->health, left, router->branch.len != 0, &verdict);
+    name_successor(s, router, claim.peer, left->contact_ms, &verdict);
     record_standing(s, router, &standing);
     return E_OK;
 }
@@ -570,4 +585,6 @@ void survey_judge(struct survey *s, const struct router *router, struct health_v
         health_judge_absent(s->health, &left, router->branch.len != 0, out);
     else
         judge_unconnected(s, router, out);
+    if (is_quiet(out) || out->cause == CAUSE_ABSENT)
+        name_successor(s, router, &router->address, router->contact_ms, out);
 }

@@ -97,6 +97,8 @@ void health_judge_absent(struct health *health, const struct absence_record *abs
                          struct health_verdict *out);
 /* Changes the verdict of a member entry that no router uses any more. */
 void health_judge_superseded(struct health_verdict *verdict);
+void health_name_successor(struct health_verdict *verdict,
+                           const struct identity *successor); /* in its reason */
 /* address has family 0 if the router is known only by its name. modified_ms is when its branch or its
  * enrolment token was last changed. */
 void health_judge_unconnected(struct health *health, const struct addr *address, enum unconnected why,

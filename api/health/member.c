@@ -209,6 +209,15 @@ void health_judge_superseded(struct health_verdict *verdict)
     verdict_set(verdict, CAUSE_SUPERSEDED, "its router was renamed, moved to another group or replaced");
 }
 
+void health_name_successor(struct health_verdict *verdict, const struct identity *successor)
+{
+    char name[ID_TEXT_MAX];
+    const size_t len = strlen(verdict->reason);
+    snprintf(verdict->reason + len, sizeof(verdict->reason) - len,
+             "; %.64s now registers from its address, so remove this branch if it was replaced",
+             identity_format(successor, name));
+}
+
 /* A router that is not a member is best described by its failed attempts to become one. */
 static bool find_attempt(struct health *health, const struct addr *address, struct health_verdict *out)
 {

@@ -419,7 +419,7 @@ static void pages_follow_the_requested_order(void **state)
     }
 }
 
-/* Runs last, because it adds routers. */
+/* This test and the next run last, because they add routers. */
 static void only_a_new_router_supersedes_an_absent_one_at_its_address(void **state)
 {
     for (unsigned has_returned = 0; has_returned <= 1; has_returned++) {
@@ -434,6 +434,34 @@ static void only_a_new_router_supersedes_an_absent_one_at_its_address(void **sta
         assert_ok(store_commit(txn));
         struct answer a = get(*state, "/v1/branches/CN=r998");
         assert_int_equal(a.status, has_returned ? 200 : 404);
+        answer_close(&a);
+    }
+}
+
+/* The router was provisioned by its address, and has changed to a certificate that does not contain it. */
+static void a_provisioned_branch_names_its_successor(void **state)
+{
+    const struct fate old[] = {{.is_absent = true, .silent_s = 2 * 86400},
+                               {.is_member = true, .reports = true, .silent_s = 2 * 86400}};
+    for (unsigned i = 0; i < ARRAY_LEN(old); i++) {
+        char address[ADDR_TEXT_MAX], target[ID_TEXT_MAX], successor[ID_TEXT_MAX];
+        snprintf(address, sizeof(address), "10.1.14.%u", 1 + i);
+        struct member_record member = fixture_member(G1, address, 0x0a), renamed = member;
+        struct store_txn *txn;
+        member.first_ms = member.last_ms = FIXTURE_NOW_MS - (3 * 86400000);
+        member.acked_seq[0] = 0;
+        renamed.identity = subject_of(990 + i);
+        renamed.first_ms = renamed.last_ms = FIXTURE_NOW_MS - 86400000;
+        assert_ok(store_begin_write(((struct fixture *)*state)->store, &txn));
+        put_inventory(txn, &(struct router){&old[i], .origin = PROVISIONED}, &member.identity);
+        put_registration(txn, member, &old[i], 0);
+        put_registration(txn, renamed, &fates[0], 0);
+        assert_ok(store_commit(txn));
+        snprintf(target, sizeof(target), "/v1/branches?name=%s&sort=state", address);
+        struct answer a = get(*state, target);
+        assert_int_equal(json_array_size(at(&a, "branches")), 2);
+        assert_non_null(strstr(text_in(at(&a, "branches.0"), "health", "reason"),
+                               identity_format(&renamed.identity, successor)));
         answer_close(&a);
     }
 }
@@ -463,6 +491,7 @@ int main(void)
         cmocka_unit_test(pages_follow_the_requested_order),
         cmocka_unit_test(a_bad_parameter_is_named),
         cmocka_unit_test(only_a_new_router_supersedes_an_absent_one_at_its_address),
+        cmocka_unit_test(a_provisioned_branch_names_its_successor),
     };
     return cmocka_run_group_tests(tests, setup_routers, teardown_server);
 }
