@@ -21,6 +21,8 @@ enum {
 };
 enum { TIMEOUT_S_DEFAULT = 60, TIMEOUT_S_MAX = 3600 };
 
+enum { CANDIDATES_TEXT_MAX = 256 };
+
 static bool complain(const char *what, const char *value)
 {
     fprintf(stderr, "gm-agent: %s%s%s\n", what, value[0] != '\0' ? ": " : "", value);
@@ -129,7 +131,8 @@ static bool is_in_scope(const struct enrol_site *site, const char *device)
  * are down count, or a management interface would be chosen while the LAN is down. */
 static bool look_at_devices(struct enrol_site *site, const struct ifaddrs *list)
 {
-    char text[ADDR_TEXT_MAX], lan[GM_DEVICE_MAX] = "", wan[GM_DEVICE_MAX] = "";
+    char text[ADDR_TEXT_MAX], lan[GM_DEVICE_MAX] = "", wan[GM_DEVICE_MAX] = "",
+                              candidates[CANDIDATES_TEXT_MAX] = "";
     bool several = false;
     size_t seen = 0;
     for (const struct ifaddrs *i = list; i != NULL && seen < DEVICE_COUNT_MAX; i = i->ifa_next, seen++) {
@@ -157,13 +160,21 @@ static bool look_at_devices(struct enrol_site *site, const struct ifaddrs *list)
             strlen(i->ifa_name) >= GM_DEVICE_MAX || strcmp(i->ifa_name, site->wan) == 0 ||
             !is_in_scope(site, i->ifa_name))
             continue;
-        several |= lan[0] != '\0' && strcmp(lan, i->ifa_name) != 0;
+        if (strcmp(lan, i->ifa_name) == 0)
+            continue;
+        several = lan[0] != '\0';
+        snprintf(candidates + strlen(candidates), sizeof(candidates) - strlen(candidates), "%s%s",
+                 several ? ", " : "", i->ifa_name);
         memcpy(lan, i->ifa_name, strlen(i->ifa_name) + 1);
     }
     if (site->lan_count > 0 || strcmp(site->backend, "none") == 0)
         return true;
-    if (lan[0] == '\0' || several)
+    if (lan[0] == '\0')
         return complain("cannot determine the LAN interface; specify it with --lan", "");
+    if (several)
+        return complain(
+            "cannot determine the LAN interface; specify it with --lan, once for each LAN. Candidates",
+            candidates);
     memcpy(site->lan[site->lan_count++], lan, sizeof(lan));
     return true;
 }

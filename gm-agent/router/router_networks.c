@@ -2,6 +2,7 @@
 
 #include <netinet/in.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "gm-agent/datapath/packet/policy.h"
 #include "proto/group/coverage.h"
@@ -117,14 +118,21 @@ static enum protection protection_of(const struct router_check *check, const str
     return encrypts_all(check, network, &walk) ? PROTECTS_ALL_HOSTS : PROTECTS_SOME_HOSTS;
 }
 
+/* Returns count if the network is not listed yet. */
+static size_t position_of(const struct local_networks *networks, const struct prefix *network)
+{
+    size_t i = 0;
+    while (i < networks->count && !prefix_equal(&networks->list[i].prefix, network))
+        i++;
+    return i;
+}
+
 /* Returns true if the network has protected hosts. own is the router's address in it, or NULL if that counts as a
  * host's. */
 static bool add(const struct router_check *check, const struct prefix *network, const struct prefix *own,
                 struct local_networks *out)
 {
-    size_t i = 0;
-    while (i < out->count && !prefix_equal(&out->list[i].prefix, network))
-        i++;
+    const size_t i = position_of(out, network);
     if (i == ROUTER_NETWORK_MAX) {
         out->incomplete = true;
         return false;
@@ -134,7 +142,7 @@ static bool add(const struct router_check *check, const struct prefix *network, 
         struct coverage_walk walk = {stop, NULL, COMPARISONS_MAX};
         const bool router_only = own != NULL && prefix_equal(own, network);
         own = router_only ? NULL : own;
-        *entry = (struct local_network){*network, protection_of(check, network, own), router_only};
+        *entry = (struct local_network){*network, protection_of(check, network, own), router_only, ""};
         out->count++;
         if (entry->protection == PROTECTS_NO_HOST && check->config->deny_count != 0 &&
             encrypts_some(check, network, own, 0, &walk))
@@ -188,6 +196,26 @@ static void survey_routes(const struct router_check *check, const struct lan_rou
     }
 }
 
+static bool is_internal(const struct topology_link *link)
+{
+    return topology_is_local(link) && link->role != LINK_PEER && !link->loopback;
+}
+
+/* Uses the room that the networks of the listed LANs have left. */
+static void add_unlisted(const struct router_check *check, struct local_networks *out)
+{
+    const struct topology *topology = check->topology;
+    for (size_t i = 0; i < topology->address_count && out->count < ROUTER_NETWORK_MAX; i++) {
+        const struct prefix *network = &topology->addresses[i].network;
+        const struct topology_link *link = &topology->links[topology->addresses[i].link];
+        if (!is_internal(link) || position_of(out, network) < out->count)
+            continue;
+        struct local_network *entry = &out->list[out->count++];
+        *entry = (struct local_network){*network, .protection = protection_of(check, network, NULL)};
+        snprintf(entry->unlisted_link, sizeof(entry->unlisted_link), "%s", link->name);
+    }
+}
+
 /* A LAN needs no address if it is a bridge port or a trunk whose hosts are behind an unlisted interface, or if it
  * carries the virtual MAC of a VRRP standby. */
 static const struct topology_link *find_empty_lan(const struct router_check *check,
@@ -197,7 +225,7 @@ static const struct topology_link *find_empty_lan(const struct router_check *che
     for (size_t i = 0; i < topology->address_count; i++) {
         const struct topology_address *address = &topology->addresses[i];
         const struct topology_link *link = &topology->links[address->link];
-        if (topology_is_local(link) && link->role != LINK_PEER && !link->loopback && link->running &&
+        if (is_internal(link) && link->running &&
             protection_of(check, &address->network, NULL) != PROTECTS_NO_HOST)
             return NULL;
     }
@@ -231,6 +259,8 @@ void router_networks_find(const struct router_check *check, const struct lan_rou
             add(check, &local, own, out);
     }
     survey_routes(check, routes, &survey, out);
+    if (has_lans)
+        add_unlisted(check, out);
     const struct topology_link *down = survey.reaches_hosts || out->incomplete ? NULL : survey.down;
     const struct topology_link *empty = survey.has_network ? NULL : find_empty_lan(check, routes);
     snprintf(out->down_lan, sizeof(out->down_lan), "%s", down != NULL ? down->name : "");
@@ -241,6 +271,8 @@ bool router_networks_unprotected(const struct local_networks *networks)
 {
     bool found = false;
     for (const struct local_network *n = networks->list; n < networks->list + networks->count; n++) {
+        if (n->unlisted_link[0] != '\0')
+            continue;
         if (n->protection != PROTECTS_NO_HOST && !n->router_only)
             return false;
         found = found || n->protection == PROTECTS_NO_HOST;
@@ -258,11 +290,13 @@ const char *router_networks_text(const struct local_networks *networks, enum pro
     for (const struct local_network *n = networks->list; n < networks->list + networks->count; n++) {
         if (n->protection != protection)
             continue;
-        if (len + PREFIX_TEXT_MAX + sizeof(",  and 999 more") > NETWORKS_TEXT_MAX)
+        const char *separator = n->unlisted_link[0] != '\0' ? " on " : "";
+        prefix_format(&n->prefix, text);
+        if (len + strlen(text) + strlen(n->unlisted_link) + sizeof(",  on  and 999 more") > NETWORKS_TEXT_MAX)
             omitted++;
         else
-            len += (size_t)snprintf(out + len, NETWORKS_TEXT_MAX - len, "%s%s", len != 0 ? ", " : "",
-                                    prefix_format(&n->prefix, text));
+            len += (size_t)snprintf(out + len, NETWORKS_TEXT_MAX - len, "%s%s%s%s", len != 0 ? ", " : "",
+                                    text, separator, n->unlisted_link);
     }
     if (omitted != 0)
         snprintf(out + len, NETWORKS_TEXT_MAX - len, " and %u more", omitted);

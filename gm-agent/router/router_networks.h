@@ -1,7 +1,8 @@
 /* router_networks.h - which of this router's local networks the ACL protects. Pure.
  *
  * Local networks are those connected to a listed LAN or routed through one. Protected loopback addresses are
- * listed too. Other interfaces are not, because a container bridge or a modem's network may lie in the ACL by chance.
+ * listed too. The networks of other internal interfaces are shown, but do not count as protected or unprotected,
+ * because a container bridge may lie in the ACL by chance.
  * A host without a listed LAN has only its own addresses and the networks of its unlisted interfaces. */
 #ifndef GM_AGENT_ROUTER_ROUTER_NETWORKS_H
 #define GM_AGENT_ROUTER_ROUTER_NETWORKS_H
@@ -21,6 +22,7 @@ struct local_network {
     struct prefix prefix;
     enum protection protection;
     bool router_only; /* It is the router's own address, which says nothing about the hosts on its LANs. */
+    char unlisted_link[GM_DEVICE_MAX]; /* Its interface, if that is not a listed LAN and it is only shown. */
 };
 
 struct local_networks {

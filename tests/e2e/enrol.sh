@@ -36,6 +36,7 @@ netlab_link gm1 mgmt0 172.20.0.1/24 management eth0 172.20.0.10/24
 netlab_in gm1 ip link set lan0 down
 check "a management interface is not mistaken for a LAN that is down" refused "$token"
 check "the command asks for the LAN" says 'specify it with --lan'
+check "and names the candidates" says 'Candidates: lan0, mgmt0$'
 netlab_in gm1 ip link set lan0 up
 netlab_start sshd gm1 python3 -c 'import signal, socket; s = socket.create_server(("", 22)); signal.pause()'
 listens() { netlab_in gm1 ss -Hltn sport = 22 | grep -q .; }
@@ -49,6 +50,8 @@ check "with the remedy" grep -F '{ src = "192.168.13.1/32"; dst = "192.168.14.10
 check "but not the session from the LAN" output_lacks 192.168.13.10 cat "$NETLAB_DIR/enrol.log"
 for name in ssh_h1 ssh_h2 sshd; do netlab_stop $name; done
 check "it names the interfaces" grep -qx 'WAN: wan0; LAN: lan0' "$NETLAB_DIR/enrol.log"
+check "it lists the networks of all internal interfaces" \
+    grep -Pzq 'Encrypted: 192.168.13.0/24.*\nNot encrypted: .*172.20.0.0/24 on mgmt0\n' "$NETLAB_DIR/enrol.log"
 check "it names the network that forwarding makes reachable" grep -q 'can be routed to and from mgmt0: ' "$NETLAB_DIR/enrol.log"
 netlab_in gm1 ip link del mgmt0
 check "it lists the remaining step" grep -q -- "- Start the agent.*gm-agent -c $conf$" "$NETLAB_DIR/enrol.log"

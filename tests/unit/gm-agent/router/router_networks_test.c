@@ -98,7 +98,7 @@ static void generate(void)
     topology.link_count = topology.address_count = 0;
     attach(LINK_LAN, draw_prefix(AF_INET));
     topology.addresses[0].spans_sites = draw(2) == 0;
-    attach(LINK_STUB, draw_prefix(AF_INET)); /* These two must not count. */
+    attach(LINK_STUB, draw_prefix(AF_INET)); /* This one is only shown, and the next is omitted. */
     attach(LINK_WAN, draw_prefix(AF_INET));
     routes.count = 1;
     routes.networks[0] = draw_prefix(AF_INET6);
@@ -112,7 +112,9 @@ static void a_network_is_protected_if_its_hosts_can_send_encrypted_packets(void 
         bool any = false;
         generate();
         router_networks_find(&check, &routes, &networks);
-        assert_int_equal(networks.count, 2);
+        assert_int_equal(networks.count,
+                         prefix_equal(&topology.addresses[0].network, &topology.addresses[1].network) ? 2
+                                                                                                      : 3);
         for (const struct local_network *n = networks.list; n < networks.list + networks.count; n++) {
             unsigned hosts = 0, senders = 0;
             for (unsigned host = 0; host < HOSTS; host++) {
@@ -124,7 +126,7 @@ static void a_network_is_protected_if_its_hosts_can_send_encrypted_packets(void 
             if (n->protection != (senders == 0 ? PROTECTS_NO_HOST : some))
                 fail_msg("round %u: verdict %d, but %u of %u hosts", round, n->protection, senders, hosts);
             seen[n->protection]++;
-            any = any || senders != 0;
+            any = any || (senders != 0 && n < networks.list + 2);
         }
         assert_int_equal(router_networks_unprotected(&networks), !any);
     }
