@@ -2,6 +2,7 @@
 #include <glob.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <syslog.h>
@@ -104,9 +105,13 @@ static int ask(const char *socket_path, const char *config_path, const char *com
     }
     if (is_status)
         return status_command_run(path, command);
-    err_t err = status_ask(path, command, stdout);
-    if (err == E_OK)
-        return EXIT_FINE;
+    char *answer;
+    err_t err = status_fetch(path, command, &answer);
+    if (err == E_OK) {
+        const bool failed = fputs(answer, stdout) == EOF || fflush(stdout) != 0 || status_is_error(answer);
+        free(answer);
+        return failed ? EXIT_RUNTIME : EXIT_FINE;
+    }
     fprintf(stderr, "gm-agent: %s: %s\n", path,
             err == E_NOT_FOUND ? "no agent is running on this socket; check systemctl status gm-agent"
                                : err_text(err));

@@ -309,7 +309,7 @@ static void add_rekey_detail(FILE *f, const struct status_view *view)
     status_rekey_cookies(f, view);
 }
 
-static bool is_our_group(const struct status_view *view)
+bool status_is_own_group(const struct status_view *view)
 {
     char words[STATUS_COMMAND_MAX];
     const char *asked = status_words(view->line, words), *name = strstr(asked, "group ");
@@ -319,7 +319,7 @@ static bool is_our_group(const struct status_view *view)
 /* Without the title. */
 static void add_group(FILE *f, const struct status_view *view)
 {
-    if (is_our_group(view))
+    if (status_is_own_group(view))
         add_group_of(f, view);
     else
         fprintf(f, "%% no such group; this member belongs to %s\n", view->agent->config->group_name);

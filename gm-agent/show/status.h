@@ -87,6 +87,10 @@ const char *status_command_summary(size_t index);
 const char *status_command_example(size_t index);
 /* What stands behind the first word of a command, without "json". */
 const char *status_words(const char *line, char out[STATUS_COMMAND_MAX]);
+/* False if the command names a group other than the member's. */
+bool status_is_own_group(const struct status_view *view);
+/* Whether an answer, in either format, rejects the command. */
+bool status_is_error(const char *answer);
 /* NUL-ended, cut at cap. Returns the length. CLEAR and UNKNOWN have answers too: what was done is up to the
  * caller. */
 size_t status_text(const struct status_view *view, enum status_command command, char *out, size_t cap);

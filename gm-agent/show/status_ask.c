@@ -59,15 +59,27 @@ err_t status_ask(const char *path, const char *command, FILE *out)
     return err;
 }
 
+err_t status_fetch(const char *socket_path, const char *command, char **out)
+{
+    size_t len = 0;
+    *out = NULL;
+    FILE *stream = open_memstream(out, &len);
+    if (stream == NULL)
+        return E_NO_MEMORY;
+    err_t err = status_ask(socket_path, command, stream);
+    if (fclose(stream) != 0 && err == E_OK)
+        err = E_NO_MEMORY;
+    if (err != E_OK) {
+        free(*out);
+        *out = NULL;
+    }
+    return err;
+}
+
 char *status_query(const char *socket_path, const char *command)
 {
-    char *text = NULL;
-    size_t len = 0;
-    FILE *out = open_memstream(&text, &len);
-    if (out == NULL)
-        return NULL;
-    const err_t err = status_ask(socket_path, command, out);
-    if (fclose(out) == 0 && err == E_OK && len != 0)
+    char *text;
+    if (status_fetch(socket_path, command, &text) == E_OK && text[0] != '\0')
         return text;
     free(text);
     return NULL;

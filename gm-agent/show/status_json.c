@@ -171,6 +171,8 @@ static json_t *replay(const struct status_view *view)
 
 static json_t *build(const struct status_view *view, enum status_command command)
 {
+    if (command == STATUS_SHOW_GROUP && !status_is_own_group(view))
+        return json_pack("{s:s+}", "error", "no such group; this member belongs to ", view->agent->config->group_name);
     switch (command) {
     case STATUS_SHOW_GDOI:
     case STATUS_SHOW_GM:
@@ -241,4 +243,12 @@ size_t status_json(const struct status_view *view, enum status_command command, 
         out[len < cap ? len : cap - 1] = '\0';
     json_decref(root);
     return len;
+}
+
+bool status_is_error(const char *answer)
+{
+    json_t *root = json_loads(answer, 0, NULL);
+    const bool is_error = (answer[0] == '%' && answer[1] == ' ') || json_object_get(root, "error") != NULL;
+    json_decref(root);
+    return is_error;
 }

@@ -19,6 +19,8 @@ enum {
 /* Client side: sends the command, writes the answer to out. E_NOT_FOUND (no agent there), E_PERMISSION,
  * E_IO, E_TIMEOUT. */
 err_t status_ask(const char *path, const char *command, FILE *out) MUST_USE;
+/* Like status_ask, but stores the answer in *out, which the caller frees. It is NULL after an error. */
+err_t status_fetch(const char *socket_path, const char *command, char **out) MUST_USE;
 /* Returns the answer, which the caller frees, or NULL. */
 char *status_query(const char *socket_path, const char *command);
 
