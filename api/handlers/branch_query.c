@@ -150,19 +150,15 @@ static bool has_text(const struct router *router, const char *wanted)
 }
 
 /* parsed is the name as an address or host name, and has length 0 if it is neither. */
-static bool has_identity(const struct router *router, const char *name, const struct identity *parsed)
+static bool has_name(const struct router *router, const char *name, const struct identity *parsed)
 {
     const struct identity identity = router_identity(router);
-    return parsed->len != 0 ? identity_alike(&identity, parsed) : identity_is(&identity, name);
-}
-
-static bool has_other_name(const struct router *router, const char *name, const struct identity *parsed)
-{
     struct router_registration registration;
     struct identity other;
     struct addr address;
     const struct bytes site = router_site(router);
-    if ((site.len != 0 && name_equal(site, bytes_of_text(name))) ||
+    if ((parsed->len != 0 ? identity_alike(&identity, parsed) : identity_is(&identity, name)) ||
+        (site.len != 0 && name_equal(site, bytes_of_text(name))) ||
         (identity_addr(parsed, &address) == E_OK && addr_equal(&address, &router->address)))
         return true;
     survey_read_registration(router, &registration);
@@ -179,9 +175,8 @@ static bool has_other_name(const struct router *router, const char *name, const 
 struct filter {
     const struct branch_query *query;
     const struct survey *survey;
-    uint32_t group_id;          /* 0: any */
-    struct identity name;       /* as in has_identity */
-    const struct router *owner; /* whose identity is the name, or NULL */
+    uint32_t group_id;    /* 0: any */
+    struct identity name; /* as in has_name */
 };
 
 static err_t filter_init(struct filter *out, const struct branch_query *query, const struct survey *survey)
@@ -192,9 +187,6 @@ static err_t filter_init(struct filter *out, const struct branch_query *query, c
             out->group_id = survey->groups[i]->record.id;
     if (query->name != NULL && !branch_identity_parse(&out->name, query->name))
         out->name = (struct identity){0};
-    for (size_t i = 0; i < survey->routers.count && query->name != NULL && out->owner == NULL; i++)
-        if (has_identity(survey->routers.all[i], query->name, &out->name))
-            out->owner = survey->routers.all[i];
     return query->group != NULL && out->group_id == 0 ? E_UNKNOWN_GROUP : E_OK;
 }
 
@@ -202,8 +194,7 @@ static bool is_selected(const struct filter *filter, const struct router *router
 {
     const struct branch_query *query = filter->query;
     struct router_settings settings;
-    if (query->name != NULL && (filter->owner != NULL ? router != filter->owner
-                                                      : !has_other_name(router, query->name, &filter->name)))
+    if (query->name != NULL && !has_name(router, query->name, &filter->name))
         return false;
     if (query->text != NULL && !has_text(router, query->text))
         return false;

@@ -33,10 +33,12 @@ if [ "${1:-}" = record ]; then
 fi
 
 id=$(ksctl cluster status --json | json_test -r '.nodes[0].node_id')
-for name in $(ksctl cluster status --json | json_test -r '.nodes[0] | .name, .address, .cluster_endpoint') "${id:0:16}" "10.1.11.2/${id:0:8}"; do
+for name in $(ksctl cluster status --json | json_test -r '.nodes[0] | .name, .address, .cluster_endpoint') "${id:0:16}" "10.1.11.2/${id:0:8}" \
+    10.1.11.2:848; do
     check "key server $name is found" gives ".node == \"${id,,}\"" cluster priority "$name" 0
 done
 check "an unknown key server is an error that lists the known ones" refuses "is not the name.*$id" cluster remove "${id:0:3}"
+check "another port means another key server" refuses "is not the name" cluster remove 10.1.11.2:849
 
 ksctl branch add 10.1.13.2 --group G1 --site 'New York' --credential psk > /dev/null
 ksctl branch add 10.1.19.2 --group G1 --site Leeds > /dev/null
@@ -60,6 +62,8 @@ check "barred by it" says 'is router 10.1.19.2.*10.1.19.2 removed and barred' me
 check "admitted by it" says '10.1.19.2 may register' members admit G1 Leeds
 ksctl branch add 10.1.20.2 --group G1 --site leeds.example > /dev/null
 check "repeating a removal does not hit another router" refuses 'already removed' branch remove leeds.example
+check "but names that router" refuses 'warning.*10.1.20.2, site leeds.example' branch remove leeds.example
+check "which can still be shown by that name" gives '.identity == "10.1.20.2"' branch show leeds.example
 check "a removal says what the name stands for" says '"Leeds" is router 10.1.19.2.*branch 10.1.19.2 removed' branch remove Leeds
 
 ksctl policy export | sed 's|^groups = (|& { name = "G2"; identity = 2; server_address = "10.1.11.2"; members = [ "10.1.30.0/24" ]; \
@@ -78,9 +82,13 @@ check "or filter the removed routers" says '-g G2 has no effect' -g G2 branch li
 
 ksctl branch add shop.example --group G1 --site Shop > /dev/null 2>&1
 check "--replace does not turn a site into an identity" refuses 'is a site.*shop.example' branch add shop --group G1 --site Shop2 --replace
-check "it adds a new identity" says 'branch depot added' branch add depot --group G1 --site depot --replace
+check "without it, a site that becomes an identity causes a warning" says 'warning.*shop.example.*branch shop added' branch add shop --group G1
+check "so does every use of that identity" says 'warning.*shop.example.*branch shop removed' branch remove shop --wait
+check "--replace adds a new identity" says 'branch depot added' branch add depot --group G1 --site depot --replace
 check "and changes a branch whose identity is also a site" gives .changed branch add depot --group G1 --site 10.1.31.2 --replace
 check "an address never stands for another branch" says 'branch 10.1.31.2 added' branch add 10.1.31.2 --group G1 --replace
+
+check "the identity then wins, with a warning" says 'warning.*depot, site 10.1.31.2.*Identity +: 10.1.31.2' branch show 10.1.31.2
 
 check "a debug filter accepts a site" says 'Condition added' debug crypto gdoi condition peer add 'New York'
 check "and holds its address" says 10.1.13.2 show crypto gdoi debug-condition
@@ -108,6 +116,12 @@ netlab_gm_conf 2 10.1.11.2
 
 for site in Leeds 'Old Town'; do
     check "removing the unknown site $site points to the removed routers" refuses 'branch list --removed' branch remove "$site" --wait
+done
+
+agent_refuses() { ! "$NETLAB_BIN/gm-agent" -s "$dir/gm1.sock" "${@:2}" > "$dir/out" && grep -q "$1" "$dir/out"; }
+for format in '' --json; do
+    check "gm-agent fails for another group $format" agent_refuses 'no such group' show crypto gdoi group G9 $format
+    check "and for a bad debug filter $format" agent_refuses 'expected an address' debug crypto gdoi condition peer add Leeds $format
 done
 
 # The agent comes first, because the commands of ksctl reset the group.

@@ -7,8 +7,6 @@
 #include "tools/ksctl/explain_gm.h"
 #include "tools/ksctl/ksctl.h"
 
-enum { GDOI_PORT_DEFAULT = 848 };
-
 static const char no_peer[] = "0.0.0.0";
 
 static void render(FILE *out, const json_t *answer, const json_t *branch)

@@ -14,6 +14,8 @@
 
 extern const char ksctl_default_server[];
 
+enum { GDOI_PORT_DEFAULT = 848 };
+
 enum exit_code {
     EXIT_DONE = 0,
     EXIT_REFUSED = 1,     /* the server said no, or not ready */

@@ -5,10 +5,12 @@
 #include <strings.h>
 
 #include "base/addr.h"
+#include "base/host.h"
 
 enum {
     NODE_ID_DIGITS = 32,
     NODE_PREFIX_MIN = 4, /* "1" is more likely to mean the first server than the start of an ID. */
+    MATCHES_MAX = 1000,
     MATCHES_SHOWN = 20,
 };
 
@@ -26,6 +28,16 @@ static bool is_id_prefix(const char *text, const json_t *node)
     return strlen(text) >= NODE_PREFIX_MIN && strncasecmp(text_at(node, "node_id"), text, strlen(text)) == 0;
 }
 
+/* A server logs the address and port on which it serves members. */
+static bool is_member_endpoint(const char *text, const json_t *node)
+{
+    struct host_port typed, advertised = {.port = GDOI_PORT_DEFAULT};
+    return host_port_parse(&typed, text, 0) == E_OK && strcmp(typed.host, text_at(node, "address")) == 0 &&
+           (!is_there(node, "advertised") ||
+            host_port_parse(&advertised, text_at(node, "advertised"), GDOI_PORT_DEFAULT) == E_OK) &&
+           typed.port == advertised.port;
+}
+
 static bool is_node_named(const json_t *node, const char *name)
 {
     static const char *const fields[] = {"address", "cluster_endpoint", "advertised", "host"};
@@ -33,7 +45,7 @@ static bool is_node_named(const json_t *node, const char *name)
         if (is_there(node, fields[i]) && strcasecmp(text_at(node, fields[i]), name) == 0)
             return true;
     const char *slash = strrchr(name, '/'); /* Logs print ADDRESS/ID for servers that share an address. */
-    return is_id_prefix(slash != NULL ? slash + 1 : name, node);
+    return is_id_prefix(slash != NULL ? slash + 1 : name, node) || is_member_endpoint(name, node);
 }
 
 /* A server's own name is unique, so it takes precedence over the addresses of the others. */
@@ -88,6 +100,7 @@ static enum exit_code resolve_node(struct ksctl *k, char **name)
 /* ---- routers ---- */
 
 enum use {
+    USE_SHOW,
     USE_IDENTITY,
     USE_MEMBER,
     USE_ADDRESS,
@@ -110,25 +123,49 @@ static void print_router(const json_t *router)
     fputc('\n', stderr);
 }
 
-static enum exit_code reject_routers(const char *name, const json_t *response)
+static void print_routers(const json_t *routers)
 {
-    const json_t *routers = value_at(response, "branches");
-    const json_int_t omitted = number_at(response, "total") - (json_int_t)json_array_size(routers);
-    fprintf(stderr, "ksctl: \"%s\" is ambiguous; use the identity of one of these routers:\n", name);
-    for (size_t i = 0; i < json_array_size(routers); i++) {
+    for (size_t i = 0; i < json_array_size(routers) && i < MATCHES_SHOWN; i++) {
         fputs("  ", stderr);
         print_router(json_array_get(routers, i));
     }
-    if (omitted > 0)
-        fprintf(stderr, "  and %lld more\n", (long long)omitted);
-    return EXIT_REFUSED;
+    if (json_array_size(routers) > MATCHES_SHOWN)
+        fprintf(stderr, "  and %zu more\n", json_array_size(routers) - MATCHES_SHOWN);
+}
+
+/* Removes the router with this identity from the matches. Returns NULL if there is none; the caller releases it. */
+static json_t *take_owner(json_t *matches, const char *name)
+{
+    char canonical[HOST_TEXT_MAX];
+    const char *identity = host_parse(canonical, name) == E_OK ? canonical : name;
+    for (size_t i = 0; i < json_array_size(matches); i++) {
+        json_t *router = json_array_get(matches, i);
+        if (strcasecmp(text_at(router, "identity"), identity) == 0) {
+            json_incref(router);
+            json_array_remove(matches, i);
+            return router;
+        }
+    }
+    return NULL;
+}
+
+/* An identity takes precedence, or its router could not be named at all. The operator may still have meant another. */
+static void warn_of_others(const char *name, const json_t *others)
+{
+    if (json_array_size(others) == 0)
+        return;
+    fprintf(stderr,
+            "ksctl: warning: this command applies to the identity \"%s\". That is also the address, site or "
+            "certificate name of these routers; to select one of them, give its identity:\n",
+            name);
+    print_routers(others);
 }
 
 /* A refusal counts as no match: a 0.4.0 server does not know the parameter, and the command reports other causes. */
 static enum exit_code find_routers(struct ksctl *k, const char *name, const char *group, json_t **out)
 {
     char *text = client_escape(k->client, name), *in = client_escape(k->client, group);
-    json_t *query = text != NULL && in != NULL ? json_sprintf("?limit=%d&name=%s%s%s", MATCHES_SHOWN, text,
+    json_t *query = text != NULL && in != NULL ? json_sprintf("?limit=%d&name=%s%s%s", MATCHES_MAX, text,
                                                               *in != '\0' ? "&group=" : "", in)
                                                : NULL;
     const enum exit_code code =
@@ -176,47 +213,52 @@ static enum exit_code resolve_router(struct ksctl *k, enum use use, char **name)
     if (**name == '\0')
         return EXIT_DONE;
     enum exit_code code = find_routers(k, *name, use == USE_BAR ? k->words[2] : "", &response);
-    const json_t *routers = value_at(response, "branches");
-    json_t *router = json_array_get(routers, 0);
-    const bool is_exact =
-        json_array_size(routers) == 1 && strcasecmp(text_at(router, "identity"), *name) == 0;
-    if (code == EXIT_DONE && router != NULL && !is_exact && use != USE_MEMBER)
+    json_t *others = json_object_get(response, "branches"), *owner = take_owner(others, *name);
+    json_t *other = json_array_get(others, 0);
+    if (owner == NULL && other != NULL && use != USE_MEMBER && use != USE_SHOW)
         code = is_removed(k, *name, &removed);
-    if (code == EXIT_DONE && !removed && json_array_size(routers) > 1) {
-        code = reject_routers(*name, response);
-    } else if (code == EXIT_DONE && !removed && router != NULL) {
-        if (!is_exact) {
-            fprintf(stderr, "ksctl: \"%s\" is router ", *name);
-            print_router(router);
-        }
-        replace(k, name, router, name_for(use, router, *name));
+    if (owner != NULL || removed) {
+        warn_of_others(*name, others);
+        if (owner != NULL)
+            replace(k, name, owner, name_for(use, owner, *name));
+    } else if (code == EXIT_DONE && json_array_size(others) > 1) {
+        fprintf(stderr, "ksctl: \"%s\" is ambiguous; use the identity of one of these routers:\n", *name);
+        print_routers(others);
+        code = EXIT_REFUSED;
+    } else if (code == EXIT_DONE && other != NULL) {
+        fprintf(stderr, "ksctl: \"%s\" is router ", *name);
+        print_router(other);
+        replace(k, name, other, name_for(use, other, *name));
     }
+    json_decref(owner);
     json_decref(response);
     return code;
 }
 
+static bool has_site(const json_t *routers, const char *site)
+{
+    for (size_t i = 0; i < json_array_size(routers); i++)
+        if (strcasecmp(text_at(json_array_get(routers, i), "site"), site) == 0)
+            return true;
+    return false;
+}
+
 /* The argument of "branch add" may be a new identity, so it is never replaced by that of another router. */
-static enum exit_code reject_site(struct ksctl *k, const char *name)
+static enum exit_code check_new_identity(struct ksctl *k, const char *name)
 {
     json_t *response = NULL;
     if (*name == '\0' || is_address(name))
         return EXIT_DONE;
     enum exit_code code = find_routers(k, name, "", &response);
-    const json_t *routers = value_at(response, "branches");
-    for (size_t i = 0; i < json_array_size(routers); i++) {
-        const json_t *router = json_array_get(routers, i);
-        if (strcasecmp(text_at(router, "site"), name) != 0 ||
-            strcasecmp(text_at(router, "identity"), name) == 0)
-            continue;
-        if (code == EXIT_DONE)
-            fprintf(stderr,
-                    "ksctl: \"%s\" is a site; omit --replace to add a new branch, or give the identity of "
-                    "the branch to change:\n",
-                    name);
-        fputs("  ", stderr);
-        print_router(router);
+    json_t *others = json_object_get(response, "branches"), *owner = take_owner(others, name);
+    if (owner == NULL && has_site(others, name) && command_option_value(k->arguments, "--replace") != NULL) {
+        fprintf(stderr, "ksctl: \"%s\" is a site; give the identity of the branch to change:\n", name);
+        print_routers(others);
         code = EXIT_REFUSED;
+    } else {
+        warn_of_others(name, others);
     }
+    json_decref(owner);
     json_decref(response);
     return code;
 }
@@ -228,7 +270,8 @@ static enum exit_code resolve(struct ksctl *k, const struct command *command, co
     if (strcmp(type, "NODE") == 0)
         return resolve_node(k, name);
     if (strcmp(type, "ROUTER") == 0)
-        return resolve_router(k, USE_IDENTITY, name);
+        return resolve_router(k, strcmp(command->words, "branch show ROUTER") == 0 ? USE_SHOW : USE_IDENTITY,
+                              name);
     if (strcmp(type, "ADDRESS") == 0)
         return is_address(*name) ? EXIT_DONE : resolve_router(k, USE_ADDRESS, name);
     if (strcmp(type, "MEMBER") != 0)
@@ -283,9 +326,8 @@ enum exit_code names_resolve(struct ksctl *k, const struct command *command)
 {
     char type[COMMAND_WORD_MAX];
     enum exit_code code = EXIT_DONE;
-    if (strstr(command->words, "branch add") != NULL && k->word_count == 3 &&
-        command_option_value(k->arguments, "--replace") != NULL)
-        return reject_site(k, k->words[2]);
+    if (strstr(command->words, "branch add") != NULL && k->word_count == 3)
+        return check_new_identity(k, k->words[2]);
     drop_port(k, command);
     if (is_peer_filter(k, command))
         return resolve(k, command, "ADDRESS", &k->words[k->word_count - 1]);
