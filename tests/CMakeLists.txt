@@ -309,6 +309,7 @@ if(NOT QUORATE_FUZZ)
 
     # "One cluster": random combinations, and then each scenario alone. A seed takes about 0.2 s.
     add_test(NAME sim_product_one_cluster COMMAND sim_fast --one-cluster --seeds 1..30)
+    add_test(NAME sim_product_one_cluster_long_standby COMMAND sim_fast --one-cluster --seed 21134)
     foreach(scenario membership pause power_cut snapshots)
         add_test(NAME sim_product_one_cluster_${scenario} COMMAND sim_fast --one-cluster --only ${scenario} --seeds 1..40)
     endforeach()

@@ -11,6 +11,7 @@ static uint32_t deleted_spis[DELETED_KEYS_MAX];
 static size_t deleted_count;
 static struct {
     uint64_t at_ms;
+    bool is_held; /* A restored cluster is in standby, and sends the reset only when that ends. */
     char text[EVENT_TEXT_MAX]; /* It is emptied once it has explained a reset. */
 } log_lines[LOG_LINES_MAX];
 static size_t log_line_count;
@@ -19,6 +20,10 @@ static void on_event(void *context, const struct event_record *record)
 {
     const char *suffix = strstr(event_info(record->id)->name, "GROUP_RESET");
     const struct sim *sim = context;
+    for (size_t i = 0; i < log_line_count && strstr(event_info(record->id)->name, "RESTORE_STANDBY") != NULL;
+         i++)
+        log_lines[i].is_held |= strstr(log_lines[i].text, "restored") != NULL &&
+                                log_lines[i].at_ms + SEEN_WITHIN_MS >= sim->now_ms;
     if (suffix == NULL || strcmp(suffix, "GROUP_RESET") != 0)
         return;
     if (log_line_count == LOG_LINES_MAX)
@@ -64,7 +69,9 @@ bool resets_notice_in_band(const struct host *host)
 
 void resets_expect_logged(const struct host *host)
 {
-    for (size_t i = log_line_count; i-- > 0 && log_lines[i].at_ms + SEEN_WITHIN_MS >= host->sim->now_ms;) {
+    for (size_t i = log_line_count; i-- > 0;) {
+        if (!log_lines[i].is_held && log_lines[i].at_ms + SEEN_WITHIN_MS < host->sim->now_ms)
+            continue;
         const char *group = strstr(log_lines[i].text, host->config.group_name);
         const char *cause = group != NULL ? strstr(group, ": ") : NULL;
         if (cause != NULL && cause[2] != '\0') {
