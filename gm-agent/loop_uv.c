@@ -187,7 +187,7 @@ static void on_signal(uv_signal_t *signal, int number)
     loop->stopping = true;
     loop->hands_over = number == SIGUSR2;
     sd_notify(0, "STOPPING=1");
-    loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_STOP});
+    loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_STOP, .hands_over = loop->hands_over});
     loop_state_save(loop);
     uv_stop(&loop->uv);
 }

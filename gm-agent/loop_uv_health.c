@@ -140,7 +140,8 @@ static unsigned read_passages(struct gm_loop *loop, const struct datapath_counte
                    received = accepted(counters, loop->config->datapath.backend);
     unsigned seen = 0;
     if (!reconciler_meter(loop->datapath.reconciler, needs_meter(health), &seen))
-        seen = (sent > health->sent ? SEEN_OUTBOUND : 0) | (received > health->accepted ? SEEN_INBOUND : 0);
+        seen = (sent > health->sent ? SEEN_OUTBOUND : 0) |
+               (received > health->accepted ? SEEN_INBOUND | PASSAGE_BIT(PASSAGE_ARRIVED) : 0);
     health->sent = sent;
     health->accepted = received;
     if (!router_networks_unprotected(&health->networks))
@@ -155,7 +156,7 @@ static uint64_t blocking_digest(const struct router_report *report)
 {
     uint64_t sum = 0;
     for (size_t i = 0; i < report->count; i++)
-        if (report->kinds[i] == FINDING_BLOCKS)
+        if (finding_blocks(report->kinds[i]))
             sum += digest_add(report->firewall_digest, report->lines[i], strlen(report->lines[i]));
     return sum;
 }
@@ -187,6 +188,7 @@ static void weigh_evidence(struct gm_loop *loop, uint64_t acl, struct host_facts
     facts->acl_in_use = !suspicion_holds(loop, &health->unprotected, &evidence);
     evidence.basis = blocking_digest(&health->findings);
     evidence.needed = SEEN_INBOUND | SEEN_OUTBOUND;
+    evidence.trigger = has_finding(&health->findings, FINDING_BLOCKS) ? 0 : PASSAGE_BIT(PASSAGE_ARRIVED);
     evidence.first_wait_ms = evidence.renewal_wait_ms;
     facts->finding_confirmed = suspicion_holds(loop, &health->blocked, &evidence);
     if (metered != needs_meter(health)) /* The next check starts or stops the meter. */
@@ -252,9 +254,12 @@ static void find_on_host(struct gm_loop *loop, struct status_view *status, struc
     host_conditions(&facts, out);
     find_lasting_errors(loop, out);
     const struct condition_list *standing = &health->watch.standing;
-    /* During a rollout, replies may come in cleartext. Probes are sent less often than traffic is sampled. */
-    const bool expects_esp = gm_keys_mode(&loop->agent.keys) == GROUP_MODE_ENCRYPT &&
-                             !(status->probe != NULL && facts.receives_esp);
+    /* A member in receive-only mode replies in cleartext. Probes are sent less often than traffic is sampled, and
+     * their replies may return through another router of the site. */
+    const struct gm_keys *keys = &loop->agent.keys;
+    const bool expects_esp = keys->group_mode != GROUP_MODE_RECEIVE_ONLY &&
+                             gm_keys_mode(keys) != GROUP_MODE_RECEIVE_ONLY &&
+                             !(status->probe != NULL && (facts.receives_esp || loop_probe_is_answered(loop)));
     for (size_t i = 0; i < standing->count; i++)
         if (expects_esp || standing->items[i].id != COND_ONE_WAY)
             condition_add(out, standing->items[i].id, "%s", standing->items[i].reason);

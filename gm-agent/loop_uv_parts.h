@@ -44,10 +44,10 @@ struct status_client {
 struct loop_probe {
     struct path_probe core;
     uint16_t id; /* of our echo requests */
-    int fds[GM_PROBE_MAX];
-    bool bound[GM_PROBE_MAX];
-    uv_poll_t polls[GM_PROBE_MAX];
-    size_t poll_count;
+    bool is_protected[GM_PROBE_MAX]; /* The ACL encrypts the requests to this host. */
+    bool is_open;
+    int fd;
+    uv_poll_t poll;
     uv_timer_t timer;
 };
 
@@ -163,6 +163,8 @@ void loop_state_save(struct gm_loop *loop); /* if it has changed, or the last wr
 
 /* loop_uv_probe.c */
 err_t loop_probe_open(struct gm_loop *loop, char *why, size_t why_size) MUST_USE;
+/* True if a host has answered the latest round of encrypted probes. */
+bool loop_probe_is_answered(const struct gm_loop *loop);
 void loop_probe_close(struct gm_loop *loop);
 
 /* loop_uv_datapath.c */

@@ -1,5 +1,5 @@
-/* loop_uv_probe.c - echo requests to the hosts that the configuration names, from our address in the first
- * LAN, so that they go the way of that LAN's packets. */
+/* loop_uv_probe.c - sends echo requests to the configured hosts from one of the router's LAN addresses, so that
+ * they take the path of that LAN's packets. */
 #include <errno.h>
 #include <net/if.h>
 #include <netinet/in.h>
@@ -16,53 +16,94 @@
 #include "gm-agent/loop_uv_parts.h"
 
 enum { ECHO_REPLY = 0, ECHO_REQUEST = 8, ICMP_HEADER = 8, ANSWERS_MAX = 16 };
+enum { RAW_ICMP_FILTER = 1 }; /* ICMP_FILTER of linux/icmp.h, which conflicts with net/if.h */
 
-/* Our address in the first LAN. */
-static bool lan_address(const struct gm_loop *loop, struct sockaddr_in *out)
+/* Prefers a LAN address that the ACL protects towards the target. Returns NULL if no LAN has an IPv4 address. */
+static const struct addr *choose_source(const struct gm_loop *loop, const struct addr *target, bool *is_protected)
 {
-    const struct topology *topology = reconciler_snapshot(loop->datapath.reconciler);
-    const struct addr *addr =
-        topology_ipv4_of(topology, topology_find(topology, loop->config->datapath.lan[0]));
-    if (addr == NULL)
-        return false;
-    *out = (struct sockaddr_in){.sin_family = AF_INET};
-    memcpy(&out->sin_addr, addr->bytes, sizeof(out->sin_addr));
-    return true;
+    const struct router_check check = loop_router_check(loop, NULL);
+    const struct addr *first = NULL;
+    *is_protected = false;
+    for (size_t i = 0; i < check.config->lan_count; i++) {
+        const struct topology_link *lan = topology_find(check.topology, check.config->lan[i]);
+        for (size_t k = 0; k < check.topology->address_count; k++) {
+            const struct topology_address *address = &check.topology->addresses[k];
+            const struct selector echo = {{address->local, 32}, {*target, 32}, .protocol = IPPROTO_ICMP};
+            if (&check.topology->links[address->link] != lan || address->local.family != AF_INET)
+                continue;
+            *is_protected = router_protects(&check, &echo, &(struct selector){0});
+            if (*is_protected)
+                return &address->local;
+            first = first != NULL ? first : &address->local;
+        }
+    }
+    return first;
 }
 
-/* The user back end is behind its TUN; packets of the machine are not led there by rules. Once bound a raw
- * socket stays so, but every connect asks the machine's routes anew. */
-static bool aim(struct gm_loop *loop, size_t target)
+static struct sockaddr_in socket_address(const struct addr *addr)
+{
+    struct sockaddr_in out = {.sin_family = AF_INET};
+    memcpy(&out.sin_addr, addr->bytes, sizeof(out.sin_addr));
+    return out;
+}
+
+/* No rule leads the router's own packets to the TUN device of the user backend. "auto" may change the backend. */
+static const char *output_device(const struct gm_loop *loop)
 {
     const struct gm_datapath_config *config = &loop->config->datapath;
-    const int df = IP_PMTUDISC_DO;
-    int fd = loop->probe.fds[target];
-    struct sockaddr_in from, to = {.sin_family = AF_INET};
-    memcpy(&to.sin_addr, loop->probe.core.targets[target].addr.bytes, 4);
-    const char *device = config->backend == GM_BACKEND_USER ? config->tun : ""; /* "auto" may change it */
-    if (setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, device, (socklen_t)strlen(device) + 1) != 0)
-        return false;
-    if (!loop->probe.bound[target]) {
-        if (!lan_address(loop, &from) || setsockopt(fd, IPPROTO_IP, IP_MTU_DISCOVER, &df, sizeof(df)) != 0 ||
-            bind(fd, (struct sockaddr *)&from, sizeof(from)) != 0)
-            return false;
-        loop->probe.bound[target] = true;
-    }
-    return connect(fd, (struct sockaddr *)&to, sizeof(to)) == 0;
+    return config->backend == GM_BACKEND_USER ? config->tun : "";
+}
+
+/* Returns the MTU of the kernel's route for a request, or 0 if there is none. */
+static uint32_t route_mtu(const struct gm_loop *loop, const struct addr *target)
+{
+    const struct addr *source = choose_source(loop, target, &(bool){false});
+    const int fd = source != NULL ? socket(AF_INET, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_ICMP) : -1;
+    if (fd < 0)
+        return 0;
+    const char *device = output_device(loop);
+    const struct sockaddr_in from = socket_address(source), to = socket_address(target);
+    int mtu = 0;
+    socklen_t len = sizeof(mtu);
+    const bool found = setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, device, (socklen_t)strlen(device) + 1) == 0 &&
+                       bind(fd, (const struct sockaddr *)&from, sizeof(from)) == 0 &&
+                       connect(fd, (const struct sockaddr *)&to, sizeof(to)) == 0 &&
+                       getsockopt(fd, IPPROTO_IP, IP_MTU, &mtu, &len) == 0;
+    close(fd);
+    return found && mtu > 0 ? (uint32_t)mtu : 0;
 }
 
 static uint32_t fits(void *context, size_t target)
 {
     struct gm_loop *loop = context;
-    const struct loop_probe *probe = &loop->probe;
-    const struct addr *addr = &probe->core.targets[target].addr;
-    int mtu = 0;
-    socklen_t len = sizeof(mtu);
-    if (!aim(loop, target) || getsockopt(probe->fds[target], IPPROTO_IP, IP_MTU, &mtu, &len) != 0 || mtu <= 0)
-        return 0;
+    const struct addr *addr = &loop->probe.core.targets[target].addr;
     const struct datapath *backend = loop_backend(loop);
+    const uint32_t mtu = route_mtu(loop, addr);
     uint32_t known = backend != NULL && backend->ops->fits != NULL ? backend->ops->fits(backend, addr) : 0;
-    return known != 0 && known < (uint32_t)mtu ? known : (uint32_t)mtu;
+    return known != 0 && known < mtu ? known : mtu;
+}
+
+/* The socket is not bound: the LAN's address may change, and a reply arrives on a LAN if another router of the
+ * site has decrypted it. A request that cannot be sent counts as lost. */
+static void transmit(struct gm_loop *loop, size_t target, struct iovec echo)
+{
+    const struct addr *host = &loop->probe.core.targets[target].addr;
+    const struct addr *source = choose_source(loop, host, &loop->probe.is_protected[target]);
+    const char *device = output_device(loop);
+    const unsigned index = device[0] != '\0' ? if_nametoindex(device) : 0;
+    if (source == NULL || (device[0] != '\0' && index == 0))
+        return;
+    const struct in_pktinfo path = {.ipi_ifindex = (int)index, .ipi_spec_dst = socket_address(source).sin_addr};
+    struct sockaddr_in to = socket_address(host);
+    union {
+        struct cmsghdr header;
+        uint8_t space[CMSG_SPACE(sizeof(path))];
+    } control = {.space = {0}};
+    control.header = (struct cmsghdr){.cmsg_len = CMSG_LEN(sizeof(path)), .cmsg_level = IPPROTO_IP, .cmsg_type = IP_PKTINFO};
+    memcpy(control.space + CMSG_LEN(0), &path, sizeof(path));
+    const struct msghdr message = {.msg_name = &to, .msg_namelen = sizeof(to), .msg_iov = &echo, .msg_iovlen = 1,
+                                   .msg_control = &control, .msg_controllen = sizeof(control)};
+    IGNORE(sendmsg(loop->probe.fd, &message, MSG_DONTWAIT));
 }
 
 static void send_echo(struct gm_loop *loop, size_t target, uint32_t len, uint16_t seq)
@@ -77,9 +118,7 @@ static void send_echo(struct gm_loop *loop, size_t target, uint32_t len, uint16_
     uint16_t sum = ip_checksum((struct bytes){echo, body});
     echo[2] = (uint8_t)(sum >> 8);
     echo[3] = (uint8_t)sum;
-    /* What cannot be sent is as good as lost: the core tries again, or finds the way silent. */
-    if (loop->probe.bound[target] || aim(loop, target))
-        IGNORE(send(loop->probe.fds[target], echo, body, MSG_DONTWAIT));
+    transmit(loop, target, (struct iovec){echo, body});
 }
 
 static void go_on(struct gm_loop *loop);
@@ -103,7 +142,7 @@ static void go_on(struct gm_loop *loop)
 }
 
 /* One datagram from the IP header on. */
-static void take(struct gm_loop *loop, size_t target, struct bytes packet)
+static void take(struct gm_loop *loop, struct bytes packet)
 {
     struct ip_packet ip;
     if (ip_packet_decode(&ip, packet) != E_OK || ip.whole.len < ip.header_len + (size_t)ICMP_HEADER)
@@ -112,23 +151,41 @@ static void take(struct gm_loop *loop, size_t target, struct bytes packet)
     uint32_t len = (uint32_t)(ip.whole.len - ip.header_len) + IP_HEADER_LEN;
     if (echo[0] != ECHO_REPLY || memcmp(echo + 4, &loop->probe.id, sizeof(loop->probe.id)) != 0)
         return;
-    path_probe_answer(&loop->probe.core, target, (uint16_t)(echo[6] << 8 | echo[7]), len,
-                      clock_mono_ms(&clock_system));
+    for (size_t target = 0; target < loop->probe.core.count; target++)
+        if (addr_equal(&ip.src, &loop->probe.core.targets[target].addr))
+            path_probe_answer(&loop->probe.core, target, (uint16_t)(echo[6] << 8 | echo[7]), len,
+                              clock_mono_ms(&clock_system));
 }
 
 static void on_echo(uv_poll_t *poll, int status, int events)
 {
     struct gm_loop *loop = poll->data;
-    size_t target = (size_t)(poll - loop->probe.polls);
     (void)events;
     loop_uv_poll_again(poll, status, on_echo); /* a router's complaint, which is no answer */
     for (unsigned i = 0; i < ANSWERS_MAX; i++) {
-        ssize_t got = recv(loop->probe.fds[target], loop->datagram, sizeof(loop->datagram), MSG_DONTWAIT);
+        ssize_t got = recv(loop->probe.fd, loop->datagram, sizeof(loop->datagram), MSG_DONTWAIT);
         if (got <= 0)
             break;
-        take(loop, target, (struct bytes){loop->datagram, (size_t)got});
+        take(loop, (struct bytes){loop->datagram, (size_t)got});
     }
     go_on(loop);
+}
+
+static err_t open_socket(struct gm_loop *loop)
+{
+    struct loop_probe *probe = &loop->probe;
+    const int df = IP_PMTUDISC_DO;
+    const uint32_t ignored_types = ~(UINT32_C(1) << ECHO_REPLY);
+    probe->fd = socket(AF_INET, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, IPPROTO_ICMP);
+    if (probe->fd < 0)
+        return errno == EPERM ? E_PERMISSION : E_IO;
+    probe->is_open = true;
+    if (setsockopt(probe->fd, IPPROTO_IP, IP_MTU_DISCOVER, &df, sizeof(df)) != 0 ||
+        setsockopt(probe->fd, SOL_RAW, RAW_ICMP_FILTER, &ignored_types, sizeof(ignored_types)) != 0 ||
+        uv_poll_init(&loop->uv, &probe->poll, probe->fd) != 0)
+        return E_IO;
+    probe->poll.data = loop;
+    return uv_poll_start(&probe->poll, UV_READABLE, on_echo) == 0 ? E_OK : E_IO;
 }
 
 err_t loop_probe_open(struct gm_loop *loop, char *why, size_t why_size)
@@ -141,18 +198,8 @@ err_t loop_probe_open(struct gm_loop *loop, char *why, size_t why_size)
     probe->core.get_known_mtu = fits;
     probe->core.context = loop;
     err_t err = rng_fill(&rng_system, (uint8_t *)&probe->id, sizeof(probe->id));
-    for (size_t i = 0; i < probe->core.count && err == E_OK; i++) {
-        probe->fds[i] = socket(AF_INET, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, IPPROTO_ICMP);
-        if (probe->fds[i] < 0)
-            err = errno == EPERM ? E_PERMISSION : E_IO;
-        else if (uv_poll_init(&loop->uv, &probe->polls[i], probe->fds[i]) != 0)
-            err = E_IO;
-        else
-            probe->poll_count++;
-        probe->polls[i].data = loop;
-        if (err == E_OK && uv_poll_start(&probe->polls[i], UV_READABLE, on_echo) != 0)
-            err = E_IO;
-    }
+    if (err == E_OK)
+        err = open_socket(loop);
     if (err != E_OK) {
         snprintf(why, why_size, "datapath.probe: %s", err_text(err));
         return err;
@@ -163,8 +210,19 @@ err_t loop_probe_open(struct gm_loop *loop, char *why, size_t why_size)
     return E_OK;
 }
 
+bool loop_probe_is_answered(const struct gm_loop *loop)
+{
+    const struct loop_probe *probe = &loop->probe;
+    for (size_t i = 0; i < probe->core.count; i++) {
+        const enum path_verdict verdict = probe->core.targets[i].verdict;
+        if (probe->is_protected[i] && (verdict == PATH_CLEAR || verdict == PATH_BLACK_HOLE))
+            return true;
+    }
+    return false;
+}
+
 void loop_probe_close(struct gm_loop *loop)
 {
-    for (size_t i = 0; i < loop->probe.poll_count; i++)
-        close(loop->probe.fds[i]);
+    if (loop->probe.is_open)
+        close(loop->probe.fd);
 }

@@ -34,10 +34,12 @@ static uint32_t first_missed(const struct member_record *member)
 }
 
 /* A report outlives its agent if a third-party router takes over the identity. A registration without a quorum
- * records no peer level either, but an agent then shows itself by reporting. */
+ * records no peer level either, but an agent then shows itself by reporting. The last report of a stopped
+ * agent says nothing about the next one. */
 static bool is_own_report(const struct member_record *member, const struct member_status *report)
 {
-    return member->proof == PROOF_UNKNOWN || member->peer_level != PEER_FOREIGN ||
+    return (report->problem != REPORT_PROBLEM_STOPPED &&
+            (member->proof == PROOF_UNKNOWN || member->peer_level != PEER_FOREIGN)) ||
            api_key_time_ms(report->heard_ms) >= member->last_ms;
 }
 

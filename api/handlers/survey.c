@@ -110,7 +110,7 @@ struct member_rows {
 static bool is_quiet(const struct health_verdict *verdict)
 {
     return verdict->cause == CAUSE_NO_REPORT || verdict->cause == CAUSE_SILENT ||
-           verdict->cause == CAUSE_MISSED_RESET;
+           verdict->cause == CAUSE_MISSED_RESET || verdict->cause == CAUSE_STOPPED;
 }
 
 static err_t defer_member(struct survey *s, const struct member_rows *member)

@@ -18,6 +18,7 @@ static const enum health_cause problem_causes[REPORT_PROBLEM_COUNT] = {
     [REPORT_PROBLEM_KEYS] = CAUSE_OUTDATED_KEYS,
     [REPORT_PROBLEM_REPLACED] = CAUSE_REPLACED,
     [REPORT_PROBLEM_NO_REPLIES] = CAUSE_NO_REPLIES,
+    [REPORT_PROBLEM_STOPPED] = CAUSE_STOPPED,
 };
 
 struct health_terms health_terms_of(const struct health *health, const struct group_record *group,
@@ -79,6 +80,12 @@ static unsigned overdue_interval_s(const struct health *health, const struct hea
                                                                          : 0;
     return seconds_between(evidence_ms, health->now_ms) > MISSED_INTERVALS * (uint64_t)interval_s ? interval_s
                                                                                                   : 0;
+}
+
+static void judge_stopped(const struct member_status *told, struct health_verdict *out)
+{
+    verdict_set(out, CAUSE_STOPPED, "%s", told->why);
+    out->since_ms = out->evidence_ms;
 }
 
 static void judge_overdue(const struct health *health, unsigned interval_s, struct health_verdict *out)
@@ -175,12 +182,31 @@ void health_add_server_list_warnings(struct health *health, const char *group)
     memset(health->known, 0, sizeof(health->known));
 }
 
+static const struct member_status *report_of(const struct health_evidence *evidence)
+{
+    static const struct member_status nothing;
+    return evidence->report != NULL ? evidence->report : &nothing;
+}
+
+/* What a member has reported says nothing once the next report is overdue. */
+static void judge_running(const struct health *health, const struct health_terms *terms,
+                          const struct health_evidence *evidence, uint64_t heard_ms,
+                          struct health_verdict *out)
+{
+    const struct member_status *told = report_of(evidence);
+    const unsigned overdue_s = overdue_interval_s(health, evidence, out->evidence_ms);
+    if (overdue_s != 0 && !find_missing_keys(terms, evidence, heard_ms, out))
+        judge_overdue(health, overdue_s, out);
+    else if (overdue_s == 0 && !find_reported_failure(evidence->member, told, out) &&
+             !find_missing_keys(terms, evidence, heard_ms, out))
+        judge_report(terms, told, out);
+}
+
 void health_judge_member(struct health *health, const struct health_terms *terms,
                          const struct health_evidence *evidence, struct health_verdict *out)
 {
-    static const struct member_status nothing;
     const struct member_record *member = evidence->member;
-    const struct member_status *told = evidence->report != NULL ? evidence->report : &nothing;
+    const struct member_status *told = report_of(evidence);
     uint64_t heard_ms = told->interval_s != 0 ? api_key_time_ms(told->heard_ms) : 0;
     const struct health_verdict *attempt = take_attempt(health, member, heard_ms);
     /* Every path sets the reason. Clearing it first would be a noticeable part of the cost of a member. */
@@ -188,18 +214,16 @@ void health_judge_member(struct health *health, const struct health_terms *terms
     out->cause = CAUSE_NONE;
     out->since_ms = 0;
     out->evidence_ms = heard_ms != 0 ? heard_ms : member->last_ms;
-    const unsigned overdue_s = overdue_interval_s(health, evidence, out->evidence_ms);
     /* A later report or registration, possibly at another server, ends the failure. But a registration is
-     * committed even if its last reply is lost or refused. What a member has reported says nothing once it is overdue. */
+     * committed even if its last reply is lost or refused. */
     if (attempt != NULL && attempt->evidence_ms > heard_ms &&
         (attempt->evidence_ms > member->last_ms || attempt->cause == CAUSE_REPLY_LOST ||
          attempt->cause == CAUSE_REPLACED || (attempt->cause == CAUSE_NO_CAPACITY && heard_ms != 0)))
         *out = *attempt;
-    else if (overdue_s != 0 && !find_missing_keys(terms, evidence, heard_ms, out))
-        judge_overdue(health, overdue_s, out);
-    else if (overdue_s == 0 && !find_reported_failure(member, told, out) &&
-             !find_missing_keys(terms, evidence, heard_ms, out))
-        judge_report(terms, told, out);
+    else if (told->problem != REPORT_PROBLEM_STOPPED)
+        judge_running(health, terms, evidence, heard_ms, out);
+    else if (!find_missing_keys(terms, evidence, heard_ms, out))
+        judge_stopped(told, out);
     judge_server_list(health, member, told, out);
     out->contact_ms = MAX(MAX(heard_ms, member->last_ms), evidence->acked_ms);
 }

@@ -109,6 +109,7 @@ enum passage {
     PASSAGE_FORWARDED_OUT, /* It was forwarded from the site, to be encrypted. */
     PASSAGE_TUNNEL_IN,     /* It was decrypted, and belongs to a tunnel that ends at the router. */
     PASSAGE_ESP_OUT,
+    PASSAGE_ARRIVED, /* It was decrypted for a host in the site, and has yet to pass the firewall. */
     PASSAGE_COUNT,
 };
 #define PASSAGE_BIT(passage) (1U << (passage))

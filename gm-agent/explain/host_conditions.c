@@ -71,7 +71,7 @@ static void find_conflicts(const struct host_facts *facts, struct condition_list
     for (size_t i = 0; i < findings->count; i++) {
         enum agent_condition id = findings->kinds[i] == FINDING_RISK ? COND_ROUTER_RISK : COND_ROUTER_ADVICE;
         if (findings->kinds[i] == FINDING_LOSES ||
-            (findings->kinds[i] == FINDING_BLOCKS && facts->finding_confirmed))
+            (finding_blocks(findings->kinds[i]) && facts->finding_confirmed))
             id = COND_ROUTER_BLOCKS;
         condition_add(out, id, "%s", findings->lines[i]);
     }

@@ -11,9 +11,9 @@
 /* Starts zeroed. */
 struct suspicion {
     uint64_t basis;
-    unsigned missing; /* The evidence that has not been seen, as bits. 0 if none is needed. */
-    uint64_t confirmed_ms;
-    bool just_disproved; /* The evidence belongs to the configuration that is read next. */
+    unsigned missing;      /* The evidence that has not been seen, as bits. 0 if none is needed. */
+    uint64_t confirmed_ms; /* UINT64_MAX while it waits for its trigger */
+    bool just_disproved;   /* The evidence belongs to the configuration that is read next. */
 };
 
 struct suspicion_facts {
@@ -22,6 +22,7 @@ struct suspicion_facts {
     uint64_t now_ms;
     uint64_t first_wait_ms, renewal_wait_ms; /* For traffic to disprove it, and to do so again. */
     bool rereading;                          /* The configuration is being read, and basis may be outdated. */
+    unsigned trigger;                        /* If not 0, the fault matters only after this has been seen. */
 };
 
 /* Returns true while the fault must be reported. A change that the caller has not seen yet may be what lets the

@@ -48,7 +48,8 @@ struct agent_event {
     const char *obstacle; /* static text on why traffic cannot flow despite the update, or NULL */
     bool sids_lost; /* The data path has lost the sender IDs' counters, so the IDs must not be reused. */
     uint32_t spi;
-    bool moved; /* config->local has changed. */
+    bool moved;      /* config->local has changed. */
+    bool hands_over; /* The data path outlasts the stop, for the next agent. */
     const struct held_condition *condition;
 };
 

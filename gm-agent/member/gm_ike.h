@@ -43,6 +43,7 @@ struct gm_outcome {
 /* Private notifications to a key server. The last two are sent under the attempt's IKE SA. */
 enum gm_notice {
     GM_NOTICE_REPORT,
+    GM_NOTICE_LAST_REPORT, /* delete_sa follows at once. */
     GM_NOTICE_REKEY_REFUSED,
     GM_NOTICE_OFFER_REFUSED,
     GM_NOTICE_CLUSTER_REFUSED

@@ -93,8 +93,10 @@ void gm_ike_limit_timeout(struct gm_ike *ike)
         s->deadline_ms = MIN(s->deadline_ms, ike->env->now_ms + MAX(URGENT_TIMEOUT_MS, 4 * s->rto_ms));
 }
 
-/* Sends an INFORMATIONAL request with one notification, or a liveness check if type is 0. */
-static void send_request(struct gm_ike *ike, struct gm_session *s, uint16_t type, struct bytes data)
+/* Sends an INFORMATIONAL request with one notification, or a liveness check if type is 0. Only one request may be
+ * outstanding, so the last one also deletes the IKE SA. */
+static void send_request(struct gm_ike *ike, struct gm_session *s, uint16_t type, struct bytes data,
+                         bool is_last)
 {
     uint8_t body[NOTIFY_BODY_MAX];
     struct writer w = writer_over(body, sizeof(body));
@@ -103,6 +105,8 @@ static void send_request(struct gm_ike *ike, struct gm_session *s, uint16_t type
     struct bytes send;
     if (type != 0)
         ike2_notify_put(&chain, type, data);
+    if (is_last)
+        ike2_delete_put(&chain, IKE2_PROTO_IKE, (struct bytes){0});
     const struct ike2_context *context = prepare_context(&call, ike, s);
     if (ike2_session_request(&s->ike, context, IKE2_INFORMATIONAL, writer_bytes(&w), &send) != E_OK)
         return;
@@ -113,11 +117,12 @@ static void send_request(struct gm_ike *ike, struct gm_session *s, uint16_t type
 
 static void notify(struct gm_ike *ike, enum gm_notice notice, struct bytes data)
 {
-    bool in_attempt = ike->gikev2_attempt.ike.state == IKE2_ESTABLISHED;
-    uint16_t type = notice == GM_NOTICE_REPORT ? IKE2_N_MEMBER_REPORT : IKE2_N_POLICY_REFUSED;
+    const bool is_last = notice == GM_NOTICE_LAST_REPORT;
+    bool in_attempt = !is_last && ike->gikev2_attempt.ike.state == IKE2_ESTABLISHED;
+    uint16_t type = notice == GM_NOTICE_REPORT || is_last ? IKE2_N_MEMBER_REPORT : IKE2_N_POLICY_REFUSED;
     if (notice == GM_NOTICE_CLUSTER_REFUSED)
         type = IKE2_N_CLUSTER_REFUSED;
-    send_request(ike, in_attempt ? &ike->gikev2_attempt : &ike->gikev2_session, type, data);
+    send_request(ike, in_attempt ? &ike->gikev2_attempt : &ike->gikev2_session, type, data, is_last);
 }
 
 void gm_ike_reply(struct gm_ike *ike, const char *refusal)
@@ -372,7 +377,7 @@ struct gm_outcome gm_ike_maintain_session(struct gm_ike *ike, bool may_compute)
     }
     s->rekey_ms = MAX(s->rekey_ms, now_ms + SA_REKEY_POSTPONE_MS);
     plan_liveness_check(s, ike->env);
-    send_request(ike, s, 0, (struct bytes){0});
+    send_request(ike, s, 0, (struct bytes){0}, false);
     return (struct gm_outcome){0};
 }
 

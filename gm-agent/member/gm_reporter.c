@@ -70,13 +70,13 @@ static struct member_report make_report(struct agent *agent)
     return report;
 }
 
-static void transmit(struct agent *agent, const struct member_report *report)
+static void transmit(struct agent *agent, enum gm_notice notice, const struct member_report *report)
 {
     uint8_t body[REPORT_LEN_MAX];
     struct writer w = writer_over(body, sizeof(body));
     member_report_encode(&w, report);
     if (writer_end(&w) == E_OK)
-        agent->ike.protocol->notify(&agent->ike, GM_NOTICE_REPORT, writer_bytes(&w));
+        agent->ike.protocol->notify(&agent->ike, notice, writer_bytes(&w));
 }
 
 static void send_report(struct agent *agent)
@@ -84,7 +84,7 @@ static void send_report(struct agent *agent)
     struct gm_reports *reports = &agent->reports;
     const uint64_t wait_ms = MAX(agent->ike.rto_ms, GM_REPORT_WAIT_MS);
     const struct member_report report = make_report(agent);
-    transmit(agent, &report);
+    transmit(agent, GM_NOTICE_REPORT, &report);
     reports->awaited = report.number;
     reports->status_changed = false;
     reports->sent_ms = agent->env.now_ms;
@@ -99,7 +99,19 @@ void gm_reporter_on_unusable_offer(struct agent *agent, const char *why)
     report.keys = (struct key_status){0};
     report.time = (struct report_time){0};
     snprintf(report.why, sizeof(report.why), "%.*s", (int)sizeof(report.why) - 1, why);
-    transmit(agent, &report);
+    transmit(agent, GM_NOTICE_REPORT, &report);
+}
+
+void gm_reporter_on_stop(struct agent *agent)
+{
+    if (!agent->reports.supported || !gm_ike_has_sa(&agent->ike) ||
+        agent->config->datapath.backend == GM_BACKEND_NONE)
+        return;
+    struct member_report report = make_report(agent);
+    report.datapath = REPORT_DATAPATH_CLOSED;
+    report.problem = REPORT_PROBLEM_STOPPED;
+    snprintf(report.why, sizeof(report.why), "its agent was stopped");
+    transmit(agent, GM_NOTICE_LAST_REPORT, &report);
 }
 
 /* The IKE SA has ended, or its server has lost it or is unreachable. Reports resume with a new one. */
@@ -128,10 +140,13 @@ void gm_reporter_on_timer(struct agent *agent)
         reconnect(agent);
 }
 
-/* A new IKE SA starts with a report, so a change must not shorten the back-off of a member that has none. */
+/* A new IKE SA starts with a report. A change opens one if the last has ended, but must not shorten a back-off. */
 static bool can_report(const struct agent *agent)
 {
-    return agent->reports.supported && gm_ike_has_sa(&agent->ike) && agent->reports.failed_rounds == 0;
+    const bool can_connect =
+        agent->phase == GM_IDLE && agent->keys.registered && agent->schedule.failed_rounds == 0;
+    return agent->reports.supported && agent->reports.failed_rounds == 0 &&
+           (gm_ike_has_sa(&agent->ike) || can_connect);
 }
 
 void gm_reporter_watch_conditions(struct agent *agent)

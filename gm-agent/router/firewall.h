@@ -25,13 +25,13 @@ enum { PROTOCOL_AT = 9, SRC_AT = 12, DST_AT = 16, PORTS_AT = 20, SRC6_AT = 24, D
 
 #define FIREWALL_LEGACY "legacy:" /* in front of the names of its tables */
 
-/* A new one: no connection of before lets it pass. */
 struct firewall_packet {
     const char *in, *out;                /* devices; NULL: none */
     uint8_t header[FIREWALL_HEADER_LEN]; /* from the IP header on, in network order */
     bool known[FIREWALL_HEADER_LEN];     /* by octet: others may be anything */
     bool from_ipsec, to_ipsec;           /* the kernel has decrypted it, or is about to encrypt it */
     bool ipv6;
+    bool is_reply;      /* It belongs to an established connection; otherwise it opens one. */
     bool to_us;         /* its destination is an address of this machine */
     const char *master; /* The VRF device that the hook shows instead of in, or NULL. */
 };

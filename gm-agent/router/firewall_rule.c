@@ -19,6 +19,7 @@
 
 enum {
     REGISTER_OCTETS = 64,
+    CT_ESTABLISHED = 1 << 1,
     CT_NEW = 1 << 3,       /* NF_CT_STATE_BIT(IP_CT_NEW) */
     CT_UNTRACKED = 1 << 6, /* The state of the agent's ESP. */
 };
@@ -206,9 +207,14 @@ static void on_meta(struct registers *r, const struct nftnl_expr *e, const struc
     }
 }
 
+static uint32_t tracked_state(const struct firewall_packet *packet)
+{
+    return packet->is_reply ? CT_ESTABLISHED : CT_NEW;
+}
+
 static void on_ct(struct registers *r, const struct nftnl_expr *e, const struct firewall_packet *packet)
 {
-    const uint32_t state = packet->header[PROTOCOL_AT] == IPPROTO_ESP ? CT_UNTRACKED : CT_NEW;
+    const uint32_t state = packet->header[PROTOCOL_AT] == IPPROTO_ESP ? CT_UNTRACKED : tracked_state(packet);
     const uint32_t status = 0; /* no address was changed yet */
     if (!nftnl_expr_is_set(e, NFTNL_EXPR_CT_DREG))
         return;
@@ -389,7 +395,8 @@ static enum firewall_match on_match(const struct registers *r, const struct nftn
         memcpy(&ct, info, sizeof(ct));
         if (ct.match_flags != XT_CONNTRACK_STATE)
             return MATCH_MAYBE;
-        const int state = packet->header[PROTOCOL_AT] == IPPROTO_ESP ? XT_CONNTRACK_STATE_UNTRACKED : CT_NEW;
+        const uint32_t state =
+            packet->header[PROTOCOL_AT] == IPPROTO_ESP ? XT_CONNTRACK_STATE_UNTRACKED : tracked_state(packet);
         return yes_or_no(((ct.state_mask & state) != 0) != ((ct.invert_flags & XT_CONNTRACK_STATE) != 0));
     }
     if (strcmp(name, "addrtype") == 0 && len >= sizeof(struct xt_addrtype_info_v1) &&

@@ -18,12 +18,18 @@ bool router_has_device(const char *name);
 enum { ROUTER_LINE_MAX = 24 };
 
 enum finding_effect {
-    FINDING_ADVICE, /* It may be intended, or matters only in cases that leave other evidence. */
-    FINDING_DROPS,  /* The same, and that evidence is the guard's drop counters. */
-    FINDING_RISK,   /* Traffic flows, but some may be exposed or take another path. */
-    FINDING_BLOCKS, /* Protected traffic does not flow, unless the guard's meter shows that it does. */
-    FINDING_LOSES,  /* Some protected traffic does not flow, even if other traffic does. */
+    FINDING_ADVICE,     /* It may be intended, or matters only in cases that leave other evidence. */
+    FINDING_DROPS,      /* The same, and that evidence is the guard's drop counters. */
+    FINDING_RISK,       /* Traffic flows, but some may be exposed or take another path. */
+    FINDING_BLOCKS,     /* Protected traffic does not flow, unless the guard's meter shows that it does. */
+    FINDING_BLOCKS_NEW, /* The same, but replies pass, so it matters only once other sites send to this one. */
+    FINDING_LOSES,      /* Some protected traffic does not flow, even if other traffic does. */
 };
+
+static inline bool finding_blocks(enum finding_effect effect)
+{
+    return effect == FINDING_BLOCKS || effect == FINDING_BLOCKS_NEW;
+}
 
 /* What is in the way of the member's traffic, and what to do about it, a line each. */
 struct router_report {
@@ -58,6 +64,8 @@ void router_look(const struct router_check *check);
 void router_inspect(struct router_check check);
 /* Adds the interfaces that are missing, and unlisted ones that deserve a warning but may be intended. */
 void router_look_interfaces(const struct router_check *check);
+/* True if the ACL and the local deny entries protect some packet of the flow, and sets *part to such packets. */
+bool router_protects(const struct router_check *check, const struct selector *flow, struct selector *part);
 /* The interface through which the router sends from src, which may be NULL, to dst. NULL if it is not known. */
 const struct topology_link *router_link_to(const struct topology *topology, const struct addr *src,
                                            const struct addr *dst);

@@ -15,9 +15,7 @@ bool router_filters_strictly(const char *device);
  * suggested rule is limited to flow, which may be NULL. */
 void router_ask_path(struct firewall *firewall, const char *traffic, const struct firewall_packet *packet,
                      const struct selector *flow, struct router_report *out);
-/* True if the ACL and the local deny entries protect some packet of the flow, and sets *part to such packets. */
-bool router_protects(const struct router_check *check, const struct selector *flow, struct selector *part);
-/* The same for the first IPv4 network of a LAN. */
+/* Like router_protects, for the first IPv4 network of a LAN. */
 bool router_protects_lan(const struct router_check *check, const char *lan);
 bool router_wan_is_routed(const struct topology *topology);
 bool router_is_connected(const struct topology *topology, const struct addr *addr);

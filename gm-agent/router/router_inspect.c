@@ -180,10 +180,10 @@ static const char *shown_uplink(const struct router_check *check, const char *up
 }
 
 /* Marks the findings from position first on as blocking protected traffic. */
-static void mark_blocking(struct router_report *out, size_t first)
+static void mark_blocking(struct router_report *out, size_t first, enum finding_effect effect)
 {
     for (size_t i = first; i < out->count; i++)
-        out->kinds[i] = FINDING_BLOCKS;
+        out->kinds[i] = effect;
 }
 
 /* With "user", the uplink sees only ESP, which is untracked and so exempt from NAT. */
@@ -204,9 +204,15 @@ static void ask_lan(const struct router_check *check, const char *lan, const cha
     if (!user)
         router_ask_path(check->firewall, "protected traffic", &leaving, NULL, check->out);
     router_ask_path(check->firewall, "protected traffic", &outbound, NULL, check->out);
+    const size_t first_inbound = check->out->count;
     router_ask_path(check->firewall, "protected traffic", &inbound, NULL, check->out);
-    if (router_protects_lan(check, lan))
-        mark_blocking(check->out, first);
+    if (router_protects_lan(check, lan)) {
+        mark_blocking(check->out, first, FINDING_BLOCKS);
+        inbound.is_reply = true;
+        if (first_inbound < check->out->count &&
+            !firewall_drops(check->firewall, NF_INET_FORWARD, &inbound, &(struct firewall_place){0}))
+            mark_blocking(check->out, first_inbound, FINDING_BLOCKS_NEW);
+    }
     router_look_bypass(check, lan, uplink, outbound.out);
 }
 
@@ -216,7 +222,7 @@ static void ask_uplink(const struct router_check *check, const char *uplink)
     const size_t first = check->out->count;
     ask_own(check, "ESP", uplink, NULL, (struct selector){.protocol = IPPROTO_ESP});
     if (policy_acl_has_family(check->acl, check->acl_count, AF_INET))
-        mark_blocking(check->out, first);
+        mark_blocking(check->out, first, FINDING_BLOCKS);
     ask_own(check, "rekeys", uplink, NULL, rekey);
     rekey.dst = (struct prefix){check->rekey_group, 32};
     if (check->rekey_group.family == AF_INET)

@@ -54,6 +54,7 @@ enum report_problem {
     REPORT_PROBLEM_KEYS,        /* Its keys are out of date, and it fails to register. */
     REPORT_PROBLEM_REPLACED,    /* It refuses this cluster, which a restore or recovery has replaced. */
     REPORT_PROBLEM_NO_REPLIES,  /* It keeps sending ESP and receives none, which may be intended. */
+    REPORT_PROBLEM_STOPPED,     /* The agent is exiting, and removes its data path. */
     REPORT_PROBLEM_COUNT
 };
 

@@ -197,7 +197,7 @@ static void handle(struct core *core, struct session *s, struct ike2_effects *ef
     case IKE2_DELETED:
         if (effects->notify == IKE2_N_AUTHENTICATION_FAILED)
             session_failed(core, &s->path.peer.addr, "the member rejects this server's certificate or key");
-        session_free(core, s);
+        gikev2_deleted(core, s, &effects->message);
         break;
     case IKE2_FAILED:
         failed(core, s, effects->reason, ike2_reason_text(effects));

@@ -85,6 +85,7 @@ void session_failed(struct core *core, const struct addr *peer, const char *reas
 /* registration.c. These may free the session. */
 void gikev2_register(struct core *core, struct session *s, const struct ike2_message *request);
 void gikev2_request(struct core *core, struct session *s, const struct ike2_message *request);
+void gikev2_deleted(struct core *core, struct session *s, const struct ike2_message *request);
 void gikev2_response(struct core *core, struct session *s, const struct ike2_message *response);
 
 #endif

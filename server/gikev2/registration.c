@@ -266,20 +266,38 @@ static void note_refusal(struct core *core, const struct session *s, const struc
     member_status_quarantine(core, &peer.identity, &peer.certificate.path, data);
 }
 
+/* Returns false if there is no report, or if this server cannot judge it. */
+static bool receive_report(struct core *core, const struct session *s, const struct payload_list *payloads,
+                           struct writer *answer)
+{
+    struct group_peer peer;
+    struct bytes report;
+    if (!has_channels(s) || !ike2_notify_find(payloads, IKE2_N_MEMBER_REPORT, &report))
+        return false;
+    session_get_peer(core, s, &peer);
+    return member_status_report(core, &peer.identity, &peer.certificate.path, &s->path.peer.addr, report,
+                                answer);
+}
+
 /* Every request needs a response. An empty one tells the member that this server cannot judge its report. */
 static void on_informational(struct core *core, struct session *s, const struct payload_list *payloads)
 {
     uint8_t answer[REPORT_ANSWER_LEN_MAX];
     struct writer w = writer_over(answer, sizeof(answer));
-    struct group_peer peer;
-    struct bytes report;
     note_refusal(core, s, payloads);
-    session_get_peer(core, s, &peer);
-    if (has_channels(s) && ike2_notify_find(payloads, IKE2_N_MEMBER_REPORT, &report) &&
-        member_status_report(core, &peer.identity, &peer.certificate.path, &s->path.peer.addr, report, &w))
+    if (receive_report(core, s, payloads, &w))
         reply_notify(core, s, IKE2_N_REPORT_ANSWER, writer_bytes(&w));
     else
         reply(core, s, (struct bytes){0});
+}
+
+/* An agent that stops sends its last report with the deletion. */
+void gikev2_deleted(struct core *core, struct session *s, const struct ike2_message *request)
+{
+    uint8_t unused[REPORT_ANSWER_LEN_MAX];
+    struct writer w = writer_over(unused, sizeof(unused));
+    receive_report(core, s, &request->payloads, &w);
+    session_free(core, s);
 }
 
 void gikev2_request(struct core *core, struct session *s, const struct ike2_message *request)

@@ -187,7 +187,7 @@ static void ask_name(struct asked *a)
 static void ask_reachable(struct asked *a)
 {
     if (say_cause(a, "Reachable", "fails", "no-report") || say_cause(a, "Reachable", "fails", "absent") ||
-        say_cause(a, "Reachable", "fails", "departed") ||
+        say_cause(a, "Reachable", "fails", "departed") || say_cause(a, "Reachable", "fails", "stopped") ||
         say_cause(a, "Reachable", "fails", "missed-reset") ||
         say_cause(a, "Reachable", "fails", "no-known-server"))
         return;

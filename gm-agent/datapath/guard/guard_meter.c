@@ -4,20 +4,25 @@
 
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "gm-agent/datapath/guard/guard_parts.h"
 #include "gm-agent/datapath/kernel/nft_match.h"
 #include "gm-agent/host/nft_table.h"
 
-enum { PRIORITY_LAST = INT32_MAX - 1, VXLAN_PORT = 4789 };
+enum {
+    PRIORITY_FIRST = INT32_MIN + 1,
+    PRIORITY_LAST = INT32_MAX - 1,
+    VXLAN_PORT = 4789,
+    CHAIN_NAME_MAX = 32
+};
 
 /* Each passage has a counter and a chain of the same name. */
 static const char *const passage_names[PASSAGE_COUNT] = {
-    [PASSAGE_FORWARDED_IN] = "forwarded_in",
-    [PASSAGE_FORWARDED_OUT] = "forwarded_out",
-    [PASSAGE_TUNNEL_IN] = "tunnel_in",
-    [PASSAGE_ESP_OUT] = "esp_out",
+    [PASSAGE_FORWARDED_IN] = "forwarded_in", [PASSAGE_FORWARDED_OUT] = "forwarded_out",
+    [PASSAGE_TUNNEL_IN] = "tunnel_in",       [PASSAGE_ESP_OUT] = "esp_out",
+    [PASSAGE_ARRIVED] = "arrived",
 };
 
 static void begin_decrypted(struct nft_batch *b, const struct guard_input *in, const char *chain,
@@ -31,35 +36,45 @@ static void begin_decrypted(struct nft_batch *b, const struct guard_input *in, c
 }
 
 /* Counts packets that the ACL protects if their input or output interface, as key selects, is an uplink. */
-static void count_on_uplink(struct nft_batch *b, const struct guard_input *in, const char *chain,
-                            uint32_t key, enum passage passage)
+static void count_on_uplink(struct nft_batch *b, const struct guard_input *in, const char *hook, uint32_t key,
+                            enum passage passage)
 {
-    const bool inbound = passage == PASSAGE_FORWARDED_IN;
+    const bool inbound = passage != PASSAGE_FORWARDED_OUT;
+    char chain[CHAIN_NAME_MAX];
+    snprintf(chain, sizeof(chain), "acl_%s", passage_names[passage]);
     nft_chain_new(b, chain, NULL);
     guard_acl_check(b, chain, in, inbound ? POLICY_FORWARD_IN : POLICY_SENT,
                     (struct nft_action){NFT_GOTO, passage_names[passage]});
-    nft_rule_begin(b, "through");
+    nft_rule_begin(b, hook);
     if (inbound)
         guard_match_network(b, guard_multicast(b), true);
     nft_match_device_in(b, key, "uplinks");
     nft_rule_finish(b, NFT_GOTO, chain);
 }
 
+static void count_inbound(struct nft_batch *b, const struct guard_input *in, const char *hook, uint32_t reqid,
+                          enum passage passage)
+{
+    guard_add_hook(b, in, hook, NF_INET_FORWARD, passage == PASSAGE_ARRIVED ? PRIORITY_FIRST : PRIORITY_LAST);
+    guard_accept_unrelated(b, in, hook);
+    begin_decrypted(b, in, hook, reqid);
+    nft_match_device_not_in(b, NFT_META_OIFNAME, "wan");
+    nft_rule_finish(b, NFT_GOTO, passage_names[passage]);
+    /* Multicast is decrypted in place, and the guard has dropped any that arrived in cleartext. */
+    if (!in->policy->kernel_encrypts)
+        count_on_uplink(b, in, hook, guard_ingress_key(in), passage);
+}
+
 static void count_forwarded(struct nft_batch *b, const struct guard_input *in, uint32_t reqid)
 {
-    guard_add_hook(b, in, "through", NF_INET_FORWARD, PRIORITY_LAST);
-    guard_accept_unrelated(b, in, "through");
-    begin_decrypted(b, in, "through", reqid);
-    nft_match_device_not_in(b, NFT_META_OIFNAME, "wan");
-    nft_rule_finish(b, NFT_GOTO, passage_names[PASSAGE_FORWARDED_IN]);
+    count_inbound(b, in, "arriving", reqid, PASSAGE_ARRIVED);
+    count_inbound(b, in, "through", reqid, PASSAGE_FORWARDED_IN);
     if (!in->policy->kernel_encrypts) {
         nft_rule_begin(b, "through");
         nft_match_device(b, NFT_META_OIFNAME, in->config->tun, true);
         nft_rule_finish(b, NFT_GOTO, passage_names[PASSAGE_FORWARDED_OUT]);
-        /* Multicast is decrypted in place, and the guard has dropped any that arrived in cleartext. */
-        count_on_uplink(b, in, "multicast", guard_ingress_key(in), PASSAGE_FORWARDED_IN);
     }
-    count_on_uplink(b, in, "leaving", NFT_META_OIFNAME, PASSAGE_FORWARDED_OUT);
+    count_on_uplink(b, in, "through", NFT_META_OIFNAME, PASSAGE_FORWARDED_OUT);
 }
 
 static void count_tunnels(struct nft_batch *b, const struct guard_input *in, uint32_t reqid)

@@ -29,6 +29,7 @@ static const struct fate {
         {"failed", "unprotected", true, .reports = true, .problem = REPORT_PROBLEM_UNPROTECTED},
         {"failed", "datapath", true, .reports = true, .datapath = REPORT_DATAPATH_CLOSED},
         {"unknown", "no-report", true, .reports = true, .silent_s = 800},
+        {"failed", "stopped", true, .reports = true, .silent_s = 800, .problem = REPORT_PROBLEM_STOPPED},
         {"failed", "silent", true, .reports = true, .silent_s = 5000, .missed_in_row = 1},
         {"failed", "silent", true, .reports = true, .missed_in_row = 2},
         {"failed", "missed-reset", true, .reports = true, .seq_base = RESET_SEQ - 1},
