@@ -449,7 +449,7 @@ static void a_provisioned_branch_names_its_successor(void **state)
         snprintf(address, sizeof(address), "10.1.14.%u", 1 + i);
         struct member_record member = fixture_member(G1, address, 0x0a), renamed = member;
         struct store_txn *txn;
-        member.first_ms = member.last_ms = FIXTURE_NOW_MS - (3 * 86400000);
+        member.first_ms = member.last_ms = FIXTURE_NOW_MS - (3 * UINT64_C(86400000));
         member.acked_seq[0] = 0;
         renamed.identity = subject_of(990 + i);
         renamed.first_ms = renamed.last_ms = FIXTURE_NOW_MS - 86400000;

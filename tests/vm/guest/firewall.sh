@@ -129,6 +129,13 @@ check "which are good" gm1 bash -ec '. /tmp/lines; . /tmp/lines1'
 check "hosts answer each other" netlab_wait 10 both_ways
 check "the member is healthy again" netlab_wait 60 status_is '^State: *healthy'
 check "gm-agent -t has nothing to say" says_nothing
+gm1 nft 'add table inet stateful; add chain inet stateful forward { type filter hook forward priority 10; policy drop; }
+    add rule inet stateful forward ct state established,related accept; add rule inet stateful forward iifname "lan0" accept'
+check "a firewall that admits replies is only a note at an idle site" netlab_wait 60 status_is '(router-advice)'
+is_blocked() { ! pings 2 1 1 && status_is '(router-blocks)'; }
+check "but a fault once another site sends" netlab_wait 40 is_blocked
+gm1 nft delete table inet stateful
+check "until it is removed" netlab_wait 60 status_is '^State: *healthy'
 # The masquerade changes what the kernel's policies no longer stop, and behind it nothing looks protected.
 held 1
 gm1 ip xfrm policy flush
@@ -137,4 +144,10 @@ check "without the kernel's policies nothing leaves masqueraded" [ "$(seen wan a
 let_go 1 "$policies"
 check "which the agent puts back" netlab_wait 10 both_ways
 . /suite/shaken.sh
+
+netlab_stop gm1
+sed -i 's/^datapath = {/& probe = [ "192.168.14.10" ];/' "$NETLAB_DIR/gm1.conf"
+netlab_start_gm 1
+path_is_clear() { gm1 gm-agent -c "$NETLAB_DIR/gm1.conf" show crypto gdoi gm path --json | grep -q '"verdict": "clear"'; }
+check "probes are answered" netlab_wait 90 path_is_clear
 suite_end
