@@ -221,8 +221,12 @@ static struct gm_outcome accept_offer(struct agent *agent, const struct group_po
     bool overtaken = policy->has_kek && rekey_listen_overtook(&agent->keys.listen, policy->kek.spi, seq,
                                                               agent->servers.started_ms);
     const char *why = overtaken ? NULL : why_outdated(agent, policy, seq);
-    if (why != NULL && (agent->phase == GM_CONNECTING || !gm_servers_note_outdated(&agent->servers, seq)))
-        return refusal(E_AGAIN, STUCK_NOWHERE, "the key server is out of date", why, "");
+    if (why != NULL && (agent->phase == GM_CONNECTING || !gm_servers_note_outdated(&agent->servers, seq))) {
+        struct gm_outcome outdated =
+            refusal(E_AGAIN, STUCK_NOWHERE, "the key server is out of date", why, "");
+        outdated.superseded = lineage_supersedes(&agent->learned.successor, &policy->lineage);
+        return outdated;
+    }
     why = gm_keys_refuse_unsupported(&agent->keys, policy);
     if (why != NULL)
         return refusal(E_UNSUPPORTED, STUCK_POLICY, "unsupported policy", why, "");
