@@ -300,6 +300,7 @@ if(NOT QUORATE_FUZZ)
     add_test(NAME sim_product_revocation_skipped_import COMMAND sim_fast --revocation --seed 2891)
     add_test(NAME sim_product_revocation_withdrawn_tek_received COMMAND sim_fast --revocation --seed 5504)
     add_test(NAME sim_product_revocation_evicted_from_one_group COMMAND sim_fast --revocation --seed 5556)
+    add_test(NAME sim_product_revocation_lease_passes_to_new_router COMMAND sim_fast --revocation --seed 1143)
     add_test(NAME sim_product_revocation_two_kek_renewals COMMAND sim_fast --revocation --seed 20983)
     add_test(NAME sim_product_revocation_branch_with_two_names COMMAND sim_fast --revocation --seed 6372)
     # A router's state changes and changes back between two looks of the health oracle.
@@ -309,6 +310,7 @@ if(NOT QUORATE_FUZZ)
 
     # "One cluster": random combinations, and then each scenario alone. A seed takes about 0.2 s.
     add_test(NAME sim_product_one_cluster COMMAND sim_fast --one-cluster --seeds 1..30)
+    add_test(NAME sim_product_one_cluster_superseded_restore COMMAND sim_fast --one-cluster --seed 1741)
     add_test(NAME sim_product_one_cluster_long_standby COMMAND sim_fast --one-cluster --seed 21134)
     foreach(scenario membership pause power_cut snapshots)
         add_test(NAME sim_product_one_cluster_${scenario} COMMAND sim_fast --one-cluster --only ${scenario} --seeds 1..40)

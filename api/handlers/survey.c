@@ -76,14 +76,15 @@ static struct router *add_unprovisioned(struct survey *s, const struct identity 
  * router is in the group under another identity, has moved to another group, or has a successor at its address.
  * The last two do not apply to a provisioned branch, which states where it belongs. router may be NULL. */
 static bool is_superseded(struct survey *s, const struct router *router, size_t group,
-                          const struct addr *address, uint64_t contact_ms)
+                          const struct ks_claim *claim, uint64_t contact_ms)
 {
     if (router != NULL && ((router->registered | router->absent) & group_bit(group)) != 0)
         return true;
     if (router != NULL && router->branch.len != 0)
         return false;
-    const struct router *successor =
-        router != NULL && router->registered != 0 ? router : router_set_find_at(&s->routers, address);
+    const struct router *successor = router != NULL && router->registered != 0 ? router : NULL;
+    if (successor == NULL && !ks_claim_has_pool_address(claim))
+        successor = router_set_find_at(&s->routers, claim->peer);
     return successor != NULL && successor->joined_ms > contact_ms;
 }
 
@@ -146,8 +147,7 @@ static err_t add_member(struct survey *s, struct member_rows *rows, const struct
     standing.contact_ms = verdict.contact_ms;
     if (!is_deferred && is_quiet(&verdict))
         return defer_member(s, rows);
-    rows->is_superseded =
-        is_deferred && is_superseded(s, router, rows->group, claim.peer, verdict.contact_ms);
+    rows->is_superseded = is_deferred && is_superseded(s, router, rows->group, &claim, verdict.contact_ms);
     if (rows->is_superseded)
         return E_OK;
     if (router == NULL && (router = add_unprovisioned(s, claim.identity)) == NULL)
@@ -313,7 +313,7 @@ static err_t add_absence(struct survey *s, size_t group, const struct absence_re
     const struct holder_record *registration = &left->registration;
     const struct ks_claim claim = ks_claim_of_holder(registration);
     struct router *router = router_set_find_claimed(&s->routers, &claim, registration->group_id);
-    if (!is_wanted(router, &claim, only) || is_superseded(s, router, group, claim.peer, left->contact_ms) ||
+    if (!is_wanted(router, &claim, only) || is_superseded(s, router, group, &claim, left->contact_ms) ||
         has_enrolled_elsewhere(s, router, registration))
         return E_OK;
     if (router == NULL && (router = add_unprovisioned(s, claim.identity)) == NULL)

@@ -79,6 +79,7 @@ static void drop_renamed(struct ks_apply *a, struct ks_group *group, const struc
 {
     ks_member_fn removed = a->removed;
     a->removed = NULL;
+    ks_absence_add_displaced(a, group, previous);
     holders_drop_member(a, group, &previous->record.identity);
     a->removed = removed;
     a->result->removed = 0;

@@ -77,13 +77,14 @@ static uint64_t last_contact_ms(const struct ks_apply *a, const struct ks_member
     return MAX(member->record.last_ms, a->now_ms - MIN(age_ms, a->now_ms));
 }
 
-void ks_absence_add(struct ks_apply *a, struct ks_group *group, const struct ks_member *member)
+static void add(struct ks_apply *a, struct ks_group *group, const struct ks_member *member,
+                bool may_be_renamed)
 {
     if (a->state->level < ABSENCES_LEVEL)
         return;
     const struct member_record *m = &member->record;
     const struct ks_claim claim = ks_claim_of(m);
-    struct absence_record record = {.is_anonymous = is_anonymous(a->state, group, &claim),
+    struct absence_record record = {.is_anonymous = may_be_renamed || is_anonymous(a->state, group, &claim),
                                     .contact_ms = last_contact_ms(a, member),
                                     .registration = {.group_id = group->record.id,
                                                      .first_ms = m->first_ms,
@@ -105,6 +106,18 @@ void ks_absence_add(struct ks_apply *a, struct ks_group *group, const struct ks_
         ks_write_absence(a, &record);
     else if (err == E_NO_MEMORY)
         a->fatal = E_NO_MEMORY;
+}
+
+void ks_absence_add(struct ks_apply *a, struct ks_group *group, const struct ks_member *member)
+{
+    add(a, group, member, false);
+}
+
+void ks_absence_add_displaced(struct ks_apply *a, struct ks_group *group, const struct ks_member *member)
+{
+    const struct ks_claim claim = ks_claim_of(&member->record);
+    if (ks_claim_has_pool_address(&claim) && group->absent.count < GROUP_MEMBER_MAX)
+        add(a, group, member, true);
 }
 
 void ks_absence_set_key(const struct ks_apply *a, struct ks_group *group, struct absence_record *record,

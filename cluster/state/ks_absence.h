@@ -12,6 +12,9 @@ enum { ABSENCE_ANONYMOUS_MS = 7 * 24 * 3600 * 1000 };
 
 /* Records a member that is being dropped. Must precede the release of its report time. */
 void ks_absence_add(struct ks_apply *a, struct ks_group *group, const struct ks_member *member);
+/* For a member whose address a new identity has taken. In an address pool it may be dead rather than renamed, so it
+ * gets an absence that expires like an anonymous one. */
+void ks_absence_add_displaced(struct ks_apply *a, struct ks_group *group, const struct ks_member *member);
 /* Deletes the entry of that identity, and returns false if there is none. identity may point into it. */
 bool ks_absence_end(const struct ks_apply *a, struct ks_group *group, const struct identity *identity);
 void ks_absence_set_key(const struct ks_apply *a, struct ks_group *group, struct absence_record *record,

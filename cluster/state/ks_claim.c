@@ -16,6 +16,12 @@ struct ks_claim ks_claim_of(const struct member_record *member)
                              .key = member->key};
 }
 
+bool ks_claim_has_pool_address(const struct ks_claim *claim)
+{
+    return claim->proof == PROOF_PSK && claim->key.known && claim->key.bits < 8 * addr_len(claim->peer) &&
+           identity_addr(claim->identity, &(struct addr){0}) != E_OK;
+}
+
 struct ks_claim ks_claim_of_holder(const struct holder_record *holder)
 {
     return (struct ks_claim){.identity = &holder->identity,

@@ -18,6 +18,8 @@ struct ks_claim {
 
 struct ks_claim ks_claim_of(const struct member_record *member);
 struct ks_claim ks_claim_of_holder(const struct holder_record *holder);
+/* True if a holder claims a name under the key of a prefix, so that its address may pass to another router. */
+bool ks_claim_has_pool_address(const struct ks_claim *claim);
 /* Returns the peer's second identity: its address if it has a pre-shared key, or the host name in the subject
  * of its certificate. The result is empty if there is neither. */
 struct identity ks_claim_alias(const struct ks_claim *claim);
