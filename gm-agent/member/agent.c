@@ -70,11 +70,9 @@ static void on_liveness_hint(struct agent *agent, const struct addr *from)
 static void on_offer(struct agent *agent, struct gm_outcome offer)
 {
     const struct gm_outcome outcome = gm_round_on_offer(agent, offer);
-    if (outcome.err == E_AGAIN && agent->phase == GM_REGISTERING && agent->config->gikev2)
+    if (outcome.err == E_AGAIN && agent->phase == GM_REGISTERING &&
+        (agent->config->gikev2 || outcome.superseded))
         gm_reporter_on_unusable_offer(agent, outcome.why);
-    else if (outcome
-                 .superseded) /* The server has recorded a registration, and would take it for a success. */
-        agent->ike.protocol->notify(&agent->ike, GM_NOTICE_CLUSTER_REFUSED, (struct bytes){0});
     gm_round_on_outcome(agent, outcome);
 }
 

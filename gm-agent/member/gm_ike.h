@@ -41,14 +41,20 @@ struct gm_outcome {
     char why[160];
 };
 
-/* Private notifications to a key server. The last two are sent under the attempt's IKE SA. */
+/* Private notifications to a key server. The last three are sent under the attempt's IKE SA. */
 enum gm_notice {
     GM_NOTICE_REPORT,
     GM_NOTICE_LAST_REPORT, /* delete_sa follows at once. */
     GM_NOTICE_REKEY_REFUSED,
+    GM_NOTICE_OFFER_REPORT,
     GM_NOTICE_OFFER_REFUSED,
     GM_NOTICE_CLUSTER_REFUSED
 };
+
+static inline bool gm_notice_is_report(enum gm_notice notice)
+{
+    return notice == GM_NOTICE_REPORT || notice == GM_NOTICE_LAST_REPORT || notice == GM_NOTICE_OFFER_REPORT;
+}
 
 struct gm_session { /* a G-IKEv2 session */
     struct ike2_session ike;

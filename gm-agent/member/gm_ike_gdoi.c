@@ -158,10 +158,10 @@ static void adopt_sa(struct gm_ike *ike)
 
 static void notify(struct gm_ike *ike, enum gm_notice notice, struct bytes data)
 {
-    bool in_attempt = notice == GM_NOTICE_OFFER_REFUSED || notice == GM_NOTICE_CLUSTER_REFUSED;
+    bool in_attempt = notice == GM_NOTICE_OFFER_REPORT || notice == GM_NOTICE_OFFER_REFUSED ||
+                      notice == GM_NOTICE_CLUSTER_REFUSED;
     const struct isakmp_sa *sa = in_attempt ? &ike->gdoi_attempt.sa : &ike->gdoi_sa;
-    uint16_t type = notice == GM_NOTICE_REPORT || notice == GM_NOTICE_LAST_REPORT ? NOTIFY_MEMBER_REPORT
-                                                                                  : NOTIFY_POLICY_REFUSED;
+    uint16_t type = gm_notice_is_report(notice) ? NOTIFY_MEMBER_REPORT : NOTIFY_POLICY_REFUSED;
     if (notice == GM_NOTICE_CLUSTER_REFUSED)
         type = NOTIFY_CLUSTER_REFUSED;
     uint32_t message_id = gm_env_random_id(ike->env);

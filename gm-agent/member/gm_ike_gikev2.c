@@ -119,7 +119,7 @@ static void notify(struct gm_ike *ike, enum gm_notice notice, struct bytes data)
 {
     const bool is_last = notice == GM_NOTICE_LAST_REPORT;
     bool in_attempt = !is_last && ike->gikev2_attempt.ike.state == IKE2_ESTABLISHED;
-    uint16_t type = notice == GM_NOTICE_REPORT || is_last ? IKE2_N_MEMBER_REPORT : IKE2_N_POLICY_REFUSED;
+    uint16_t type = gm_notice_is_report(notice) ? IKE2_N_MEMBER_REPORT : IKE2_N_POLICY_REFUSED;
     if (notice == GM_NOTICE_CLUSTER_REFUSED)
         type = IKE2_N_CLUSTER_REFUSED;
     send_request(ike, in_attempt ? &ike->gikev2_attempt : &ike->gikev2_session, type, data, is_last);

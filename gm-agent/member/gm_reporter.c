@@ -99,7 +99,7 @@ void gm_reporter_on_unusable_offer(struct agent *agent, const char *why)
     report.keys = (struct key_status){0};
     report.time = (struct report_time){0};
     snprintf(report.why, sizeof(report.why), "%.*s", (int)sizeof(report.why) - 1, why);
-    transmit(agent, GM_NOTICE_REPORT, &report);
+    transmit(agent, GM_NOTICE_OFFER_REPORT, &report);
 }
 
 void gm_reporter_on_stop(struct agent *agent)

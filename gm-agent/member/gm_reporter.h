@@ -17,7 +17,7 @@ void gm_reporter_on_timer(struct agent *agent);
 /* Requests a report if the worst condition has differed from the reported one for AGENT_SETTLE_MS. */
 void gm_reporter_watch_conditions(struct agent *agent);
 void gm_reporter_on_host_condition(struct agent *agent, const struct held_condition *condition);
-/* The server has recorded a G-IKEv2 registration that the member cannot use. Reports that under the attempt's IKE SA,
+/* The server has recorded a registration that the member cannot use. Reports that under the attempt's IKE SA,
  * which is about to be closed, so no answer is awaited. */
 void gm_reporter_on_unusable_offer(struct agent *agent, const char *why);
 /* Reports that the data path is being removed. The report is sent once, and only if the IKE SA can carry it. */
