@@ -124,6 +124,7 @@ struct agent_event loop_datapath_apply(struct gm_loop *loop)
             event(DATAPATH_STATE, "guard",
                   "IP forwarding, which gm-agent close had disabled, is enabled again");
     }
+    loop_look_at_time(loop);
     dp->host_read = dp->host_read || outcome.host_read;
     dp->host_changed = dp->host_changed || outcome.host_changed;
     loop_datapath_schedule(loop);

@@ -60,13 +60,32 @@ static void check_exemptions(struct gm_loop *loop, uint64_t count)
     loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
 }
 
-/* Either this member or the sender has the wrong pseudotime, unless the packets were replayed. */
-static void check_pseudotime(struct gm_loop *loop, uint64_t count)
+static void on_time_sample(uv_timer_t *timer)
 {
-    bool rejected = loop->agent.time.window_ms != 0 && count > loop->look.untimely_seen;
-    loop->look.untimely_seen = count;
-    if (rejected)
-        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_TIME_REJECTED});
+    struct gm_loop *loop = timer->data;
+    const struct datapath *backend = loop_backend(loop);
+    struct datapath_replay replay;
+    if (loop->stopping || loop->agent.time.window_ms == 0) {
+        uv_timer_stop(timer);
+        return;
+    }
+    if (backend == NULL || backend->ops->replay == NULL)
+        return;
+    const struct datapath_counter *counters = backend->ops->counters(backend);
+    backend->ops->replay(backend, &replay);
+    const unsigned doubts = time_watch_sample(&loop->look.time_watch, counters, replay.time, &clock_system);
+    if (doubts != 0)
+        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_TIME_IN_DOUBT, .doubts = doubts});
+    if (replay.exhausted_spi != 0)
+        loop_step(loop,
+                  &(struct agent_event){.kind = AGENT_EVENT_KEY_EXHAUSTED, .spi = replay.exhausted_spi});
+}
+
+void loop_look_at_time(struct gm_loop *loop)
+{
+    uv_timer_t *timer = &loop->look.time_timer;
+    if (loop->agent.time.window_ms != 0 && !loop->stopping && !uv_is_active((uv_handle_t *)timer))
+        uv_timer_start(timer, on_time_sample, 0, TIME_WATCH_MS);
 }
 
 static void on_look(uv_timer_t *timer)
@@ -76,7 +95,6 @@ static void on_look(uv_timer_t *timer)
     look_around(loop);
     const struct datapath_counter *counters = loop_counters(loop); /* This also logs the kernel's drops. */
     check_exemptions(loop, counters[DP_NOT_IPSEC].count);
-    check_pseudotime(loop, counters[DP_TIME_REPLAY].count);
     loop_state_save(loop);
     if (clock_mono_ms(&clock_system) >= loop->router_ms)
         loop_router_look(loop);
@@ -108,7 +126,8 @@ void loop_look_open(struct gm_loop *loop)
 {
     struct loop_look *look = &loop->look;
     uv_timer_init(&loop->uv, &look->timer);
-    look->timer.data = loop;
+    uv_timer_init(&loop->uv, &look->time_timer);
+    look->timer.data = look->time_timer.data = loop;
     /* The first one soon: our address may have changed since it was read, and before anybody watched. */
     uv_timer_start(&look->timer, on_look, LOOP_LOOK_SOON_MS, LOOP_LOOK_MS);
     loop->router_ms = clock_mono_ms(&clock_system) + LOOP_LOOK_MS;

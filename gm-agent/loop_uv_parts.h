@@ -69,8 +69,9 @@ struct loop_datapath {
 struct loop_look {
     uint64_t cleartext_seen; /* DP_NOT_IPSEC at the last report that it caused */
     uint64_t cleartext_next_ms;
-    uint64_t untimely_seen; /* DP_TIME_REPLAY at the last look */
     uv_timer_t timer;
+    struct time_watch time_watch;
+    uv_timer_t time_timer; /* runs while any TEK has anti-replay */
 };
 
 /* The socket of the multicast group that rekeys come to. */
@@ -201,6 +202,7 @@ void loop_udp_close(uv_udp_t *udp); /* NULL is fine */
 /* loop_uv_look.c */
 void loop_look_open(struct gm_loop *loop);
 /* Call after the snapshot has been read again. */
+void loop_look_at_time(struct gm_loop *loop); /* starts watching the pseudotime if a TEK needs it */
 void loop_look_at_host(struct gm_loop *loop, bool changed);
 /* What is in the way on this machine; what is new is logged, and told to the key server. */
 void loop_router_look(struct gm_loop *loop);

@@ -132,6 +132,7 @@ struct tek_record {
     uint32_t lifetime_s;
     struct wrapped key;
     struct wrapped integrity; /* empty for GCM */
+    struct tek_replay replay; /* without the origin, which is the pseudotime of created_ms */
 };
 
 /* The time at which a key's lifetime ends. */
@@ -355,6 +356,7 @@ struct member_status {
     struct vendor_build build;
     enum report_datapath datapath;
     enum report_problem problem;
+    uint8_t replay_formats;           /* that its data path supports, of REPLAY_FORMAT_BIT; 0: not recorded */
     char backend[REPORT_BACKEND_MAX]; /* These three are printable or empty. */
     char why[REPORT_TEXT_MAX];
     char failure[REPORT_TEXT_MAX];

@@ -7,7 +7,7 @@
 #include "storage/record_copy.h"
 #include "storage/record_fields.h"
 
-enum { SID_BITS_MAX = 16, REPLAY_WINDOW_MS_MAX = 100000 };
+enum { SID_BITS_MAX = 16 };
 
 /* Flags in the sid_bits field. Each announces a section after the member list, in this order. */
 enum {

@@ -2,8 +2,9 @@
 #include "storage/record_fields.h"
 
 enum {
-    GROUP_VERSION = 2,    /* Version 1 ends before pseudotime_base_ms. It is only read. */
-    KEK_HAS_GROUP = 0x80, /* a flag in the ack byte */
+    GROUP_VERSION = 2,       /* Version 1 ends before pseudotime_base_ms. It is only read. */
+    KEK_HAS_GROUP = 0x80,    /* a flag in the ack byte */
+    TEK_HAS_REPLAY = 0x8000, /* a flag in the length of the integrity key */
     SID_BITS_MAX = 16,
 };
 
@@ -26,8 +27,23 @@ void codec_kek(struct codec *c, struct kek_record *kek)
         codec_multicast_group(c, &kek->group);
 }
 
+static void codec_tek_replay(struct codec *c, struct tek_replay *replay)
+{
+    codec_enum(c, &replay->format, REPLAY_IN_SEQUENCE);
+    if (replay->format >= REPLAY_IN_IV)
+        codec_u32(c, &replay->window_ms);
+    if (replay->format == REPLAY_IN_SEQUENCE) {
+        codec_u32(c, &replay->slot_us);
+        codec_u8(c, &replay->slot_bits);
+    }
+    codec_require(c, replay->format != REPLAY_UNSPECIFIED && tek_replay_is_valid(replay));
+}
+
 void codec_tek(struct codec *c, struct tek_record *tek)
 {
+    uint16_t integrity_len = tek->integrity.len;
+    if (codec_refuse_below(c, TEK_REPLAY_LEVEL, tek->replay.format != REPLAY_UNSPECIFIED))
+        integrity_len |= TEK_HAS_REPLAY;
     codec_u32(c, &tek->generation);
     codec_u32(c, &tek->spi);
     codec_suite(c, &tek->suite);
@@ -36,7 +52,15 @@ void codec_tek(struct codec *c, struct tek_record *tek)
     codec_u64(c, &tek->created_ms);
     codec_u32(c, &tek->lifetime_s);
     codec_wrapped(c, &tek->key);
-    codec_wrapped(c, &tek->integrity);
+    codec_u16(c, &integrity_len);
+    const uint16_t len = integrity_len & ~TEK_HAS_REPLAY;
+    if (!codec_limit(c, len <= sizeof(tek->integrity.data)))
+        return;
+    if (codec_is_decoding(c))
+        tek->integrity.len = len;
+    codec_bytes(c, tek->integrity.data, len);
+    if (integrity_len & TEK_HAS_REPLAY)
+        codec_tek_replay(c, &tek->replay);
 }
 
 void group_record_fields(struct codec *c, struct group_record *r)

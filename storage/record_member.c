@@ -16,6 +16,7 @@ enum {
     STATUS_HAS_HEARTBEAT = 4,
     STATUS_HAS_SERVERS = 8,
     STATUS_HAS_PROBLEM = 16,
+    STATUS_HAS_REPLAY_FORMATS = 32,
 };
 enum { MEMBER_HAS_KEY = 1, MEMBER_HAS_FORMER_SERVER = 2, MEMBER_HAS_RETRIES = 4, MEMBER_HAS_RETURNED = 8 };
 
@@ -213,13 +214,15 @@ void codec_member_status(struct codec *c, struct member_status *status)
         flags |= STATUS_HAS_SERVERS;
     if (codec_omit_below(c, REPORT_PROBLEM_LEVEL, status->problem != REPORT_PROBLEM_NONE))
         flags |= STATUS_HAS_PROBLEM;
+    if (codec_omit_below(c, TEK_REPLAY_LEVEL, status->replay_formats != 0))
+        flags |= STATUS_HAS_REPLAY_FORMATS;
     codec_u8(c, &status->build.level);
     codec_bytes(c, status->build.version, sizeof(status->build.version));
     codec_enum(c, &status->datapath, REPORT_DATAPATH_NONE);
     codec_printable(c, status->backend, sizeof(status->backend));
     codec_printable(c, status->why, sizeof(status->why));
     codec_printable(c, status->failure, sizeof(status->failure));
-    codec_u8_max(c, &flags, 2 * STATUS_HAS_PROBLEM - 1);
+    codec_u8_max(c, &flags, 2 * STATUS_HAS_REPLAY_FORMATS - 1);
     codec_implied(c, &status->clock_known, flags & STATUS_HAS_CLOCK);
     codec_u32(c, (uint32_t *)&status->clock_ahead_s);
     if (codec_implied(c, &status->mode_known, flags & STATUS_HAS_MODE))
@@ -237,6 +240,10 @@ void codec_member_status(struct codec *c, struct member_status *status)
     if (flags & STATUS_HAS_PROBLEM) {
         codec_enum(c, &status->problem, REPORT_PROBLEM_COUNT - 1);
         codec_require(c, status->problem != REPORT_PROBLEM_NONE);
+    }
+    if (flags & STATUS_HAS_REPLAY_FORMATS) {
+        codec_u8(c, &status->replay_formats);
+        codec_require(c, status->replay_formats != 0);
     }
 }
 

@@ -218,7 +218,8 @@ void health_judge_member(struct health *health, const struct health_terms *terms
      * committed even if its last reply is lost or refused. */
     if (attempt != NULL && attempt->evidence_ms > heard_ms &&
         (attempt->evidence_ms > member->last_ms || attempt->cause == CAUSE_REPLY_LOST ||
-         attempt->cause == CAUSE_REPLACED || (attempt->cause == CAUSE_NO_CAPACITY && heard_ms != 0)))
+         attempt->cause == CAUSE_REPLACED || attempt->cause == CAUSE_AGENT_TOO_OLD ||
+         (attempt->cause == CAUSE_NO_CAPACITY && heard_ms != 0)))
         *out = *attempt;
     else if (told->problem != REPORT_PROBLEM_STOPPED)
         judge_running(health, terms, evidence, heard_ms, out);

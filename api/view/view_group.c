@@ -4,6 +4,7 @@
 
 #include "api/view/view_doc.h"
 #include "api/view/view_warnings.h"
+#include "cluster/keys/anti_replay.h"
 #include "cluster/keys/timing.h"
 #include "cluster/state/ks_state.h"
 #include "proto/group/policy_flat.h"
@@ -129,13 +130,19 @@ static json_t *view_kek(const struct kek_record *kek, uint64_t renewal_ms, uint6
                      renewal_ms != 0 ? json_integer(seconds_until(renewal_ms, now_ms)) : json_null());
 }
 
+static json_t *view_replay(struct tek_replay replay)
+{
+    return json_pack("{s:s, s:I, s:o}", "format", replay_format_name(replay.format), "window_ms", (json_int_t)replay.window_ms,
+                     "share_pps", replay.format == REPLAY_IN_SEQUENCE ? json_integer(tek_replay_share_pps(&replay)) : json_null());
+}
+
 /* A key may be told long before its life begins: then more than its lifetime remains until its end. */
-static json_t *view_tek(const struct tek_record *tek, uint64_t renewal_ms, uint64_t now_ms)
+static json_t *view_tek(const struct group_record *group, const struct tek_record *tek, uint64_t renewal_ms, uint64_t now_ms)
 {
     char suite[SUITE_TEXT_MAX], spi[16];
     uint64_t end_ms = tek->created_ms + (uint64_t)tek->lifetime_s * 1000;
     snprintf(spi, sizeof(spi), "0x%08X", (unsigned)tek->spi);
-    return json_pack("{s:s, s:I, s:s, s:i, s:i, s:i, s:I, s:i, s:o, s:o, s:I, s:I, s:I, s:o}", "spi", spi, "generation",
+    return json_pack("{s:s, s:I, s:s, s:i, s:i, s:i, s:I, s:i, s:o, s:o, s:I, s:I, s:I, s:o, s:o}", "spi", spi, "generation",
                      (json_int_t)tek->generation, "transform", suite_word(&tek->suite, suite), "key_bits",
                      tek->suite.key_bits, "cipher_key_octets", (int)tek_key_len(&tek->suite),
                      "integrity_key_octets", (int)tek_integrity_len(&tek->suite), "sid_epoch",
@@ -143,7 +150,7 @@ static json_t *view_tek(const struct tek_record *tek, uint64_t renewal_ms, uint6
                      view_time(tek->created_ms), "expires", view_time(end_ms), "lifetime_s",
                      (json_int_t)tek->lifetime_s, "remaining_s",
                      (json_int_t)seconds_left(tek->created_ms, tek->lifetime_s, now_ms), "begins_in_s",
-                     seconds_until(tek->created_ms, now_ms), "renewal_in_s",
+                     seconds_until(tek->created_ms, now_ms), "replay", view_replay(anti_replay_of(group, tek)), "renewal_in_s",
                      renewal_ms != 0 ? json_integer(seconds_until(renewal_ms, now_ms)) : json_null());
 }
 
@@ -157,7 +164,7 @@ static json_t *view_teks(const struct group_record *group, uint64_t now_ms)
 {
     json_t *array = json_array();
     for (size_t i = 0; i < group->tek_count; i++)
-        array = view_append(array, view_tek(&group->teks[i], tek_renewal_ms(group, i), now_ms));
+        array = view_append(array, view_tek(group, &group->teks[i], tek_renewal_ms(group, i), now_ms));
     return array;
 }
 

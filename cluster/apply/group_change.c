@@ -5,6 +5,7 @@
 #include "cluster/access/access.h"
 #include "cluster/access/bar_lineage.h"
 #include "cluster/access/revoke.h"
+#include "cluster/keys/anti_replay.h"
 #include "cluster/keys/apply.h"
 #include "cluster/keys/holders.h"
 #include "cluster/keys/member_index.h"
@@ -57,6 +58,8 @@ void group_change_configure(struct ks_apply *a, struct ks_group *group, const st
     bool only_grants = a->state->level >= RESET_CAUSES_LEVEL && access_only_grants(&r->config, config);
     if (access_may_narrow(&r->config, config))
         revoke_report(a, group, &(struct revoke_scope){.everyone = true, .no_withdrawal = only_grants});
+    if (a->state->level >= TEK_REPLAY_LEVEL && config->replay_window_ms != r->config.replay_window_ms)
+        anti_replay_pin(r);
     group_config_copy(&r->config, config);
     tek_limit_update(group);
     if (needs_reset)

@@ -2,6 +2,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/keys/anti_replay.h"
 #include "cluster/keys/apply.h"
 #include "cluster/keys/holders.h"
 #include "cluster/keys/replacement.h"
@@ -95,7 +96,9 @@ static void schedule_new_tek(struct ks_group *group, const struct cmd_keys_made 
         /* Members infer the order of TEKs from their expiry. Those that received a TEK late, after an
          * overflow, also expire it late. */
         bool may_outlive = tek_end_ms(&r->teks[i]) >= tek_end_ms(&c->rekey.tek) || schedules[i].overflowed;
-        schedules[i].delete_early |= delete_all || may_outlive;
+        /* A key with the previous anti-replay terms would admit old packets, or keep members in user space. */
+        bool has_old_terms = anti_replay_differs(r, &r->teks[i], &c->rekey.tek);
+        schedules[i].delete_early |= delete_all || may_outlive || has_old_terms;
     }
 }
 

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/keys/anti_replay.h"
 #include "cluster/keys/compat/level1.h"
 #include "cluster/keys/key_material.h"
 #include "cluster/keys/rekey_terms.h"
@@ -81,6 +82,8 @@ static uint32_t extended_lifetime_s(const struct timeline *t, const struct rekey
         return (uint32_t)lifetime_s;
     if (draft->command.kind == REKEY_RESET) /* Half of it must remain after the wait for registrations. */
         return (uint32_t)MAX(lifetime_s, 2 * (made->activate_ms - t->now_ms) / 1000);
+    if (draft->command.tek.replay.format == REPLAY_IN_SEQUENCE) /* Its numbers would have to last longer. */
+        return (uint32_t)lifetime_s;
     /* Routers send with the TEK that expires first, whatever the activation delay. The new TEK must therefore
      * outlive those that stay, even if the configured lifetime has been shortened. */
     for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++) {
@@ -102,11 +105,14 @@ static err_t add_tek(const struct draft_input *in, const struct timeline *t, con
     if (due->new_tek == NEW_TEK_RENEWAL && !due->bridge) {
         uint64_t start_ms;
         const struct tek_record *tek = tek_runway_next(&in->group->record, in->now_ms, true, &start_ms);
-        if (tek != NULL)
+        if (tek != NULL && !anti_replay_is_outdated(in->state, in->group, tek))
             return rekey_draft_add_committed_tek(draft, in, tek, start_ms);
     }
     err_t err = rekey_draft_add_new_tek(draft, in, due->bridge);
-    draft->command.tek.lifetime_s = draft->policy.teks[0].lifetime_s = extended_lifetime_s(t, draft);
+    struct tek_record *record = &draft->command.tek;
+    record->lifetime_s = draft->policy.teks[0].lifetime_s = extended_lifetime_s(t, draft);
+    record->replay = anti_replay_plan(in->state, in->group, record->lifetime_s);
+    draft->policy.teks[0].replay = anti_replay_of(&in->group->record, record);
     return err;
 }
 
@@ -191,7 +197,6 @@ err_t build_rekey(const struct ks_state *state, const struct rekey_due *due, con
                                         .kind = due->kind};
     draft->policy.rekey_src = (struct endpoint){rekey_terms_source(state, &r->config), GDOI_PORT};
     draft->policy.rekey_dst = rekey_terms_destination(&r->config, &r->config.rekey_group);
-    draft->policy.time = rekey_terms_time(r, now_ms);
     draft->policy.sid_bits = r->config.sid_bits;
     draft->dialect = r->config.dialect;
     draft->push_max = ISAKMP_MESSAGE_MAX;
@@ -200,6 +205,7 @@ err_t build_rekey(const struct ks_state *state, const struct rekey_due *due, con
     draft->is_made = group->has_keys;
     const struct draft_input in = {state, group, wrap, rng, now_ms};
     err_t err = group->has_keys ? fill_draft(&in, due, draft) : level1_draft_fill(&in, due, draft);
+    anti_replay_describe(state, r, PEER_LEVEL, now_ms, &draft->policy);
     if (err == E_OK && draft->needs_push) {
         memcpy(draft->command.kek_spi, r->kek.spi, KEK_SPI_LEN);
         err = key_material_open_kek(state, group, &r->kek, wrap, now_ms, &draft->sealing_kek);

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "cluster/keys/anti_replay.h"
 #include "cluster/keys/key_material.h"
 #include "cluster/keys/rekey_terms.h"
 #include "cluster/keys/replacement.h"
@@ -137,7 +138,7 @@ err_t inband_next(const struct ks_state *state, const struct ks_group *group, co
             return err;
         rekey_terms_set_delays(group, timing_until_s(activate_ms, now_ms), policy);
         rekey_terms_set_acl(&r->config, policy);
-        policy->time = rekey_terms_time(r, now_ms);
+        anti_replay_describe(state, r, PEER_LEVEL, now_ms, policy);
         policy->mode = r->config.mode;
         out->content.policy = policy;
         out->content.confirm =

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/keys/anti_replay.h"
 #include "cluster/keys/compat/level1.h"
 #include "cluster/keys/key_material.h"
 #include "cluster/keys/rekey_terms.h"
@@ -125,7 +126,6 @@ err_t key_download_build(const struct ks_state *state, const struct ks_group *gr
     fit_message(&t, peer_level, deferred, &selection);
     if (group->has_keys)
         order_expiries(&selection);
-    out->time = rekey_terms_time(r, now_ms);
     /* Without a quorum the KEK cannot be renewed, but the TEKs alone keep traffic flowing. */
     out->has_kek = kek_end_ms(kek) > now_ms;
     if (selection.count == 0 || (!out->has_kek && contact != CONTACT_MINORITY))
@@ -140,6 +140,7 @@ err_t key_download_build(const struct ks_state *state, const struct ks_group *gr
     for (size_t i = 0; i < selection.count && err == E_OK; i++)
         err = key_material_open_tek(state, group, &selection.teks[i], wrap, now_ms,
                                     &out->teks[out->tek_count++]);
+    anti_replay_describe(state, r, peer_level, now_ms, out);
     fill_sender_ids(group, member, out);
     if (err != E_OK)
         group_policy_close(out);

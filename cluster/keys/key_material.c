@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "cluster/keys/anti_replay.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/keys/timing.h"
 #include "cluster/state/ks_signing.h"
@@ -104,7 +105,8 @@ err_t key_material_open_tek(const struct ks_state *state, const struct ks_group 
 {
     *out = (struct tek){.spi = record->spi,
                         .suite = record->suite,
-                        .lifetime_s = timing_remaining_s(tek_end_ms(record), now_ms)};
+                        .lifetime_s = timing_remaining_s(tek_end_ms(record), now_ms),
+                        .replay = anti_replay_of(&group->record, record)};
     if (wrap == NULL)
         return E_OK;
     uint8_t context[WRAP_CONTEXT_MAX];
@@ -127,6 +129,7 @@ err_t key_material_new_tek(const struct ks_state *state, const struct ks_group *
                                   .sid_bits = bridge ? 0 : group->record.config.sid_bits,
                                   .sid_epoch = group->record.sid_epoch,
                                   .lifetime_s = group->record.config.tek_lifetime_s};
+    record->replay = anti_replay_plan(state, group, record->lifetime_s);
     *clear = (struct tek){.suite = *suite, .lifetime_s = record->lifetime_s};
     if (esp_key_len(suite) == 0)
         return E_UNSUPPORTED;

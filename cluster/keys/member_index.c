@@ -1,5 +1,7 @@
 #include "cluster/keys/member_index.h"
 
+#include <string.h>
+
 uint8_t member_index_level(const struct ks_member *member)
 {
     const struct member_record *r = &member->record;
@@ -49,6 +51,10 @@ static void update_totals(struct ks_group *group, const struct ks_member *member
     const struct member_record *r = &member->record;
     if (member_index_level(member) < PEER_ENTRIES)
         group->limited_members += (size_t)sign;
+    if (peer_level_is_iv_only(member_index_level(member)))
+        group->iv_only_members += (size_t)sign;
+    else if (member->report != NULL && strcmp(member->report->backend, "xfrm") == 0)
+        group->kernel_members += (size_t)sign;
     if (r->identity.type != ID_IPV4_ADDR && r->identity.type != ID_IPV6_ADDR && r->proof != PROOF_CERT)
         group->named += (size_t)sign;
     if (r->proof == PROOF_CERT)

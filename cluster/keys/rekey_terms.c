@@ -37,15 +37,6 @@ struct endpoint rekey_terms_destination(const struct group_config *config, const
     return (struct endpoint){.addr.family = config->server_addr.family, .port = GDOI_PORT};
 }
 
-struct policy_time rekey_terms_time(const struct group_record *r, uint64_t now_ms)
-{
-    if (r->config.replay_window_ms == 0)
-        return (struct policy_time){0};
-    return (struct policy_time){.attribute = r->config.replay_attribute,
-                                .window_ms = r->config.replay_window_ms,
-                                .pseudotime_us = ks_group_pseudotime_ms(r, now_ms) * 1000};
-}
-
 void rekey_terms_set_delays(const struct ks_group *group, uint64_t activation_s, struct group_policy *out)
 {
     const struct group_config *config = &group->record.config;

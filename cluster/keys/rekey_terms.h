@@ -12,8 +12,6 @@ bool rekey_terms_need_kek(const struct ks_state *state, const struct group_recor
 struct addr rekey_terms_source(const struct ks_state *state, const struct group_config *config);
 /* The destination to announce: the multicast group if there is one, else 0.0.0.0 and the GDOI port. */
 struct endpoint rekey_terms_destination(const struct group_config *config, const struct endpoint *multicast);
-/* The parameters of time-based anti-replay at that cluster time; all zero if the group does not use it. */
-struct policy_time rekey_terms_time(const struct group_record *record, uint64_t now_ms);
 /* Sets the activation delay, and a longer deactivation delay (RFC 6407 5.4.1). */
 void rekey_terms_set_delays(const struct ks_group *group, uint64_t activation_s, struct group_policy *out);
 void rekey_terms_set_acl(const struct group_config *config, struct group_policy *out);

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/keys/anti_replay.h"
 #include "cluster/keys/compat/level1.h"
 #include "cluster/keys/rekey_terms.h"
 #include "cluster/keys/schedule_follow.h"
@@ -82,7 +83,8 @@ static bool wants_tek(const struct facts *f)
     const struct group_record *r = &t->group->record;
     return t->requested.rekey || t->requested.replace || t->policy_changed ||
            r->kek.signing_version != f->state->signing.version || sender_ids_block_reset(f->sids.state) ||
-           (lacks_counter_mode(t) && !t->reset_postponed);
+           (lacks_counter_mode(t) && !t->reset_postponed) ||
+           anti_replay_is_outdated(f->state, t->group, t->newest);
 }
 
 /* True if rule 5 can leave the requests to a group reset that is due, whose own TEK serves them all. That

@@ -49,6 +49,7 @@ enum observation_kind {
     OBSERVED_UPSTREAM, /* A group is out of sync with the external key server that it follows. */
     OBSERVED_PEER_CLUSTER,
     OBSERVED_REPLACED, /* The member refuses this cluster, because it has used a restored copy. */
+    OBSERVED_TOO_OLD,  /* The agent lacks the anti-replay format that the group needs. */
     OBSERVATION_KIND_COUNT
 };
 

@@ -55,6 +55,8 @@ static const char *key_obstacle(const struct backend_facts *facts, const struct 
             return "kernel AES-GCM needs 8- or 12-bit sender IDs";
         if (gcm && facts->offload[family])
             return "the kernel's ESP offload module would reuse AES-GCM nonces";
+        if (state->in[i]->replay.format == REPLAY_IN_SEQUENCE && facts->offload[family])
+            return "the kernel's ESP offload module would bypass anti-replay";
     }
     return NULL;
 }
@@ -67,8 +69,9 @@ static const char *obstacle(const struct backend_facts *facts, const struct data
         return "the kernel lacks nftables support for IPsec";
     if (state == NULL)
         return NULL;
-    if (state->time_window_ms != 0)
-        return "the group uses time-based anti-replay";
+    for (size_t i = 0; i < state->in_count; i++)
+        if (state->in[i]->replay.format == REPLAY_IN_IV)
+            return "the group's anti-replay uses the IV format";
     const char *why = NULL;
     for (size_t i = 0; i < ARRAY_LEN(families) && why == NULL; i++)
         if (policy_acl_has_family(state->selectors, state->selector_count, families[i]))
@@ -83,6 +86,10 @@ void backend_facts_update(struct backend_facts *facts, const struct datapath_sta
     for (size_t i = 0; facts->history == GM_HISTORY_OLDER && i < state->topology->link_count; i++)
         if (state->topology->links[i].role == LINK_TRANSIT &&
             (state->topology->links[i].has_default[0] || state->topology->links[i].has_default[1]))
+            facts->history = GM_HISTORY_KEEP_USER;
+    /* Such keys change their format when the group's last agent is upgraded, without any policy change. */
+    for (size_t i = 0; facts->history == GM_HISTORY_OLDER && i < state->in_count; i++)
+        if (state->in[i]->replay.format == REPLAY_IN_IV && !tek_is_counter_mode(state->in[i]))
             facts->history = GM_HISTORY_KEEP_USER;
     if (state->in_count == 0 || facts->history == GM_HISTORY_KEEP_USER)
         return;

@@ -15,6 +15,8 @@
 
 enum {
     DATAPATH_FD_MAX = 12, /* descriptors that a back end wants to be polled */
+    /* An agent that leaves its SAs to the next one advances their time by this much, to bridge the gap. */
+    DATAPATH_HANDOVER_LEAD_MS = 10000,
 };
 
 /* A sender ID is replaced after three quarters of its sequence numbers. At 10 million packets per second, the
@@ -60,7 +62,6 @@ struct datapath_state {
     const char *group;        /* its name, for the log; may be NULL */
     struct group_clock clock; /* pseudotime as the key server told it; may not be set */
     uint64_t in_lead_us[TEK_TABLE_MAX]; /* The pseudotime under in[i] is this far ahead of clock. */
-    uint32_t time_window_ms;  /* time-based anti-replay of the group; 0: off */
 };
 
 /* One kind of event in the data path, with who was first and last. */
@@ -145,6 +146,10 @@ struct datapath_replay {
     uint32_t window; /* packets per sender; 0: off */
     size_t senders;
     uint64_t evicted;
+    /* If the sequence number carries the time: */
+    uint64_t lead_us;       /* how far the outbound counter has run ahead */
+    uint32_t exhausted_spi; /* the key whose counter has reached REPLAY_SEQUENCE_END, or 0 */
+    const char *weakness;   /* why old packets can evade the check (static text), or NULL */
 };
 
 /* One thread of the back end, and what it carried. */

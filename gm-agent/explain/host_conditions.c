@@ -113,6 +113,21 @@ static void find_paths(const struct host_facts *facts, struct condition_list *ou
                       addr_format(&probe->targets[0].addr, host));
 }
 
+static void find_weak_anti_replay(const struct status_view *status, struct condition_list *out)
+{
+    const struct tek_entry *outbound = tek_table_out(&status->agent->keys.teks);
+    if (!status->has_replay || outbound == NULL)
+        return;
+    const struct tek_replay *terms = &outbound->tek.replay;
+    if (terms->format == REPLAY_IN_SEQUENCE &&
+        status->replay.lead_us / 1000 > (uint64_t)terms->window_ms + DATAPATH_HANDOVER_LEAD_MS)
+        condition_add(out, COND_SEQUENCE_AHEAD,
+                      "it sent more than %u packets per second, so they can be replayed after the window",
+                      tek_replay_share_pps(terms));
+    if (status->replay.weakness != NULL)
+        condition_add(out, COND_REPLAY_BYPASS, "%s", status->replay.weakness);
+}
+
 void host_conditions(const struct host_facts *facts, struct condition_list *out)
 {
     find_interfaces(facts, out);
@@ -121,4 +136,5 @@ void host_conditions(const struct host_facts *facts, struct condition_list *out)
     find_coverage(facts, out);
     find_conflicts(facts, out);
     find_paths(facts, out);
+    find_weak_anti_replay(facts->status, out);
 }

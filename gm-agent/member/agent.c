@@ -276,8 +276,11 @@ static void dispatch(struct agent *agent, const struct agent_event *event)
         gm_time_on_key_used(&agent->time, event->spi);
         gm_reporter_on_unknown_key(agent, event->spi, "received packets with an unknown SPI");
         break;
-    case AGENT_EVENT_TIME_REJECTED:
-        gm_time_on_rejected_packets(&agent->time);
+    case AGENT_EVENT_TIME_IN_DOUBT:
+        gm_time_on_doubts(&agent->time, event->doubts);
+        break;
+    case AGENT_EVENT_KEY_EXHAUSTED:
+        gm_time_on_exhausted(&agent->time, event->spi);
         break;
     case AGENT_EVENT_NEEDS_SIDS:
         gm_schedule_request(&agent->schedule, GM_REASON_SIDS_LOW, "sequence numbers are running out");

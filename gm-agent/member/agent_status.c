@@ -61,7 +61,6 @@ void agent_datapath_state(const struct agent *agent, struct datapath_state *out)
                                    .direction = has_policy ? (enum datapath_direction)gm_keys_mode(keys)
                                                            : config->direction,
                                    .clock = agent->time.clock,
-                                   .time_window_ms = agent->time.window_ms,
                                    .out = outbound != NULL ? &outbound->tek : NULL,
                                    .out_until_ms = outbound != NULL ? outbound->expires_ms : 0,
                                    .rekey_group = agent_rekey_group(agent),

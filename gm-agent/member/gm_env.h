@@ -27,7 +27,8 @@ enum agent_event_kind {
     AGENT_EVENT_ADDRESS_LOST,  /* The host no longer has the member's address. */
     AGENT_EVENT_ADDRESS_READY, /* The member's address, or a server's, has become available (moved). */
     AGENT_EVENT_UNKNOWN_SPI,   /* ESP arrived under a key that is not installed (spi, or 0 if unknown). */
-    AGENT_EVENT_TIME_REJECTED, /* Time-based anti-replay has rejected authentic packets. */
+    AGENT_EVENT_TIME_IN_DOUBT, /* The pseudotime may be wrong (doubts). */
+    AGENT_EVENT_KEY_EXHAUSTED, /* The sequence numbers that carry the time are used up (spi). */
     AGENT_EVENT_NEEDS_SIDS,    /* The data path will soon have used all its sender IDs (SIDs). */
     AGENT_EVENT_REPORT,        /* A status report is wanted now (why: a fault of this host, or NULL). */
     AGENT_EVENT_CLEAR,         /* The operator wants the member to drop its keys and register again. */
@@ -48,6 +49,7 @@ struct agent_event {
     const char *obstacle; /* static text on why traffic cannot flow despite the update, or NULL */
     bool sids_lost; /* The data path has lost the sender IDs' counters, so the IDs must not be reused. */
     uint32_t spi;
+    unsigned doubts; /* a set of TIME_DOUBT_BIT (time_watch.h) */
     bool moved;      /* config->local has changed. */
     bool hands_over; /* The data path outlasts the stop, for the next agent. */
     const struct held_condition *condition;

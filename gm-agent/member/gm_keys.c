@@ -50,6 +50,40 @@ void gm_keys_report_soon(struct gm_keys *keys)
     gm_reports_expedite(keys->reports, gm_keys_random_report_ms(keys));
 }
 
+struct tek_replay gm_keys_replay_of(const struct gm_keys *keys, const struct group_policy *policy,
+                                    const struct tek *tek)
+{
+    const uint16_t attribute = keys->env->config->datapath.time_attribute;
+    if (attribute == 0 || (policy->time.attribute != 0 && policy->time.attribute != attribute))
+        return (struct tek_replay){.format = REPLAY_OFF};
+    for (const struct tek *listed = policy->teks; listed < policy->teks + policy->tek_count; listed++)
+        if (listed->spi == tek->spi)
+            return tek_replay_resolve(&listed->replay, policy->time.window_ms);
+    /* A message without terms for each TEK describes the whole group, including the keys that it omits. */
+    return tek_replay_resolve(policy->teks[0].replay.format != REPLAY_UNSPECIFIED ? &tek->replay
+                                                                                  : &policy->teks[0].replay,
+                              policy->time.window_ms);
+}
+
+static bool needs_user_backend(const struct gm_keys *keys, const struct group_policy *policy)
+{
+    for (size_t i = 0; i < policy->tek_count; i++)
+        if (gm_keys_replay_of(keys, policy, &policy->teks[i]).format == REPLAY_IN_IV)
+            return true;
+    return false;
+}
+
+static bool supports_iv_format(const struct gm_datapath_config *datapath)
+{
+    return datapath->backend != GM_BACKEND_XFRM || datapath->automatic || datapath->time_attribute == 0;
+}
+
+uint8_t gm_keys_replay_formats(const struct gm_keys *keys)
+{
+    const bool supports_iv = supports_iv_format(&keys->env->config->datapath);
+    return REPLAY_FORMAT_BIT(REPLAY_IN_SEQUENCE) | (supports_iv ? REPLAY_FORMAT_BIT(REPLAY_IN_IV) : 0);
+}
+
 static const char *why_unsupported(const struct gm_keys *keys, const struct group_policy *policy)
 {
     const struct gm_config *config = keys->env->config;
@@ -63,9 +97,8 @@ static const char *why_unsupported(const struct gm_keys *keys, const struct grou
     for (size_t i = 0; i < policy->tek_count; i++)
         if (policy->teks[i].suite.auth == AUTH_HMAC_SHA1 && !allows_sha1)
             return "HMAC-SHA-1 needs legacy = true in gm-agent.conf";
-    if (datapath->backend == GM_BACKEND_XFRM && !datapath->automatic && policy->time.attribute != 0 &&
-        policy->time.attribute == datapath->time_attribute)
-        return "xfrm has no time-based anti-replay; use backend \"auto\" or \"user\"";
+    if (!supports_iv_format(datapath) && needs_user_backend(keys, policy))
+        return "xfrm has no anti-replay in the IV format; use backend \"auto\" or \"user\"";
     const char *why = NULL;
     err_t err = keys->check(policy, &why);
     return err == E_OK ? NULL : why != NULL ? why : err_text(err);
@@ -119,11 +152,13 @@ void gm_keys_install_policy(struct gm_keys *keys, const struct group_policy *pol
         install_transport(keys, policy);
 }
 
-/* Records when the server last listed each TEK, so that only a newer list can withdraw it. */
+/* Records each TEK's anti-replay terms, and when it was last listed, so that only a newer list withdraws it. */
 static void note_listed_teks(struct gm_keys *keys, const struct group_policy *policy)
 {
     if (policy->tek_count == 0)
         return;
+    for (struct tek_entry *entry = keys->teks.entries; entry < keys->teks.entries + keys->teks.count; entry++)
+        entry->tek.replay = gm_keys_replay_of(keys, policy, &entry->tek);
     keys->deleted_keep_ms = keys->server_lists_teks ? tek_deleted_keep_ms(policy) : DEFAULT_KEEP_MS;
     tek_table_note_seq(&keys->teks, policy, keys->server_lists_teks ? keys->seq : TEK_SEQ_UNKNOWN);
 }

@@ -45,6 +45,10 @@ struct gm_keys {
 enum group_mode gm_keys_mode(const struct gm_keys *keys);
 const char *gm_keys_mode_name(const struct gm_keys *keys);
 /* True if a TEK or the rekey signature uses SHA-1. */
+/* The anti-replay terms of a listed or an installed TEK once that policy, which has TEKs, is installed. */
+struct tek_replay gm_keys_replay_of(const struct gm_keys *keys, const struct group_policy *policy,
+                                    const struct tek *tek);
+uint8_t gm_keys_replay_formats(const struct gm_keys *keys); /* for member_report.replay_formats */
 bool gm_keys_use_sha1(const struct gm_keys *keys);
 /* True if a TEK uses a counter mode and the member has no sender ID. */
 bool gm_keys_lack_sid(const struct gm_keys *keys);

@@ -53,17 +53,15 @@ static struct member_report make_report(struct agent *agent)
     static const char *const backends[] = {
         [GM_BACKEND_USER] = "user", [GM_BACKEND_NONE] = "none", [GM_BACKEND_XFRM] = "xfrm"};
     const struct gm_reports *reports = &agent->reports;
-    const uint64_t lead_us = gm_time_lead_us(&agent->time);
     struct member_report report = {.number = gm_env_random_id(&agent->env),
                                    .group = agent->config->group,
                                    .build = vendor_build_read(vendor_id_bytes(VENDOR_QUORATE_BUILD)),
                                    .interval_s = (uint16_t)(gm_reports_interval_ms(reports) / 1000),
-                                   .time.needs_key = lead_us != 0,
+                                   .time = gm_time_for_report(&agent->time),
+                                   .replay_formats = gm_keys_replay_formats(&agent->keys),
                                    .servers = learned_server_tags(&agent->learned, agent->config),
                                    .wall_s = agent->env.wall_s};
     describe_keys(agent, &report);
-    if (agent->time.window_ms != 0)
-        report.time.pseudotime_us = group_clock_us(&agent->time.clock, agent->env.now_ms) + lead_us;
     describe_problem(agent, &report);
     snprintf(report.backend, sizeof(report.backend), "%s", backends[agent->config->datapath.backend]);
     snprintf(report.failure, sizeof(report.failure), "%s", agent->stats.failure);

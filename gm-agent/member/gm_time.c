@@ -7,9 +7,9 @@
 _Static_assert((int)KEY_TIMES_MAX >= TEK_TABLE_MAX + POLICY_TEK_MAX, "no installed TEK is forgotten");
 
 enum {
-    REJECTION_REPORT_GAP_MS = 10000, /* between reports that rejected packets cause */
-    RELEASE_MARGIN_MS = 100,         /* for transit times and for installing a key */
-    ANSWER_MS = 500,                 /* A withheld key waits at least this long for the answer to a report. */
+    DOUBT_REPORT_GAP_MS = 10000, /* between reports that the same doubt causes */
+    RELEASE_MARGIN_MS = 100,     /* for transit times and for installing a key */
+    ANSWER_MS = 500,             /* A withheld key waits at least this long for the answer to a report. */
 };
 
 uint64_t gm_time_lead_us(const struct gm_time *time)
@@ -65,12 +65,31 @@ static void plan_release(struct gm_time *time, const struct group_policy *policy
     gm_reports_expedite(time->reports, time->env->now_ms + (wait_ms - ANSWER_MS) / 2);
 }
 
+static uint32_t shorter_window_ms(uint32_t a_ms, uint32_t b_ms)
+{
+    return a_ms == 0 || b_ms == 0 ? a_ms + b_ms : MIN(a_ms, b_ms);
+}
+
+static uint32_t window_after_ms(const struct gm_keys *keys, const struct group_policy *policy)
+{
+    uint32_t window_ms = 0;
+    for (size_t i = 0; i < policy->tek_count; i++)
+        window_ms = shorter_window_ms(window_ms, gm_keys_replay_of(keys, policy, &policy->teks[i]).window_ms);
+    for (size_t i = 0; i < keys->teks.count; i++)
+        window_ms = shorter_window_ms(window_ms,
+                                      gm_keys_replay_of(keys, policy, &keys->teks.entries[i].tek).window_ms);
+    return window_ms;
+}
+
 void gm_time_on_policy(struct gm_time *time, const struct group_policy *policy, enum gm_source source,
                        uint64_t requested_ms)
 {
     const struct policy_time *server = &policy->time;
-    bool enabled = server->attribute != 0 && server->attribute == time->env->config->datapath.time_attribute;
-    time->window_ms = enabled ? server->window_ms : 0;
+    if (policy->tek_count == 0)
+        return;
+    const bool was_enabled = time->window_ms != 0;
+    time->window_ms = window_after_ms(time->keys, policy);
+    const bool enabled = time->window_ms != 0;
     if (enabled)
         set_clock(time, server->pseudotime_us, source == GM_FROM_REKEY, requested_ms);
     /* If a rekey's time is old, either it was delayed or the clock is ahead. Only a report can show which, so
@@ -85,8 +104,9 @@ void gm_time_on_policy(struct gm_time *time, const struct group_policy *policy, 
         withheld |= key_times_note(&time->key_times, policy->teks[i].spi, withhold);
     if (withheld)
         plan_release(time, policy, age_us / 1000);
-    /* If the outbound key is ahead, this rekey probably replaces it, and a report speeds that up. */
-    if (withheld || (can_verify && gm_time_lead_us(time) != 0))
+    /* The rekey that starts the clock may be a retransmission, whose time is old. If the outbound key is
+     * ahead, this rekey probably replaces it, and a report speeds that up. */
+    if (withheld || (can_verify && enabled && (!was_enabled || gm_time_for_report(time).needs_key)))
         gm_keys_report_soon(time->keys);
 }
 
@@ -109,7 +129,7 @@ int64_t gm_time_on_answer(struct gm_time *time, const struct report_answer *answ
             gm_keys_report_soon(time->keys);
     }
     release_keys(time);
-    if (gm_time_lead_us(time) != 0)
+    if (gm_time_for_report(time).needs_key)
         gm_reports_request(time->reports, time->env->now_ms + GM_REPORT_SOON_MS);
     return step_us;
 }
@@ -127,15 +147,49 @@ uint64_t gm_time_wake_ms(const struct gm_time *time)
 
 void gm_time_advance(struct gm_time *time)
 {
+    const struct tek_table *teks = &time->keys->teks;
+    if (teks->count != 0)
+        time->window_ms = 0;
+    for (size_t i = 0; i < teks->count; i++)
+        time->window_ms = shorter_window_ms(time->window_ms, teks->entries[i].tek.replay.window_ms);
     gm_time_on_key_used(time, time->keys->teks.out_spi);
     if (time->env->now_ms >= gm_time_wake_ms(time))
         release_keys(time);
 }
 
-void gm_time_on_rejected_packets(struct gm_time *time)
+void gm_time_on_doubts(struct gm_time *time, unsigned doubts)
 {
-    if (time->env->now_ms < time->next_report_ms)
-        return;
-    time->next_report_ms = time->env->now_ms + REJECTION_REPORT_GAP_MS;
-    gm_reports_request(time->reports, gm_keys_random_report_ms(time->keys));
+    const struct gm_reports *reports = time->reports;
+    for (enum time_doubt doubt = 0; doubt < TIME_DOUBT_COUNT; doubt++) {
+        /* These two can last on every member of a working group. They must not overload its key servers, nor
+         * shorten the back-off while none answers. */
+        const bool is_weak = doubt == TIME_DOUBT_EARLY || doubt == TIME_DOUBT_UNANSWERED;
+        if ((doubts & TIME_DOUBT_BIT(doubt)) == 0 || time->env->now_ms < time->next_report_ms[doubt] ||
+            (is_weak && (reports->awaited != 0 || reports->failed_rounds != 0)))
+            continue;
+        time->next_report_ms[doubt] =
+            time->env->now_ms + MAX(DOUBT_REPORT_GAP_MS, is_weak ? time->keys->reset_spread_ms : 0);
+        gm_reports_request(time->reports, gm_keys_random_report_ms(time->keys));
+    }
+}
+
+void gm_time_on_exhausted(struct gm_time *time, uint32_t spi)
+{
+    if (spi != time->exhausted_spi)
+        gm_reports_on_status_change(time->reports);
+    time->exhausted_spi = spi;
+}
+
+struct report_time gm_time_for_report(const struct gm_time *time)
+{
+    const struct tek_entry *outbound = tek_table_out(&time->keys->teks);
+    const uint64_t lead_us = gm_time_lead_us(time);
+    if (time->window_ms == 0)
+        return (struct report_time){0};
+    const uint64_t time_us = group_clock_us(&time->clock, time->env->now_ms) + lead_us;
+    if (outbound == NULL || outbound->tek.spi != time->exhausted_spi)
+        return (struct report_time){time_us, lead_us != 0};
+    const struct tek_replay *terms = &outbound->tek.replay;
+    const uint64_t end_us = tek_replay_slot_start_us(terms, tek_replay_end_slot(terms));
+    return (struct report_time){MAX(time_us, end_us), true};
 }

@@ -3,17 +3,20 @@
 #define GM_AGENT_MEMBER_GM_TIME_H
 
 #include "gm-agent/member/gm_keys.h"
+#include "gm-agent/member/time_watch.h"
 
 struct gm_time {
     const struct gm_env *env;
     struct gm_reports *reports;
     struct gm_keys *keys;
     struct group_clock clock;
-    uint32_t window_ms; /* 0 if the group has no time-based anti-replay */
+    uint32_t window_ms; /* the shortest anti-replay window of any TEK; 0 if none has one */
     struct key_times key_times;
-    bool withholds_key;      /* A new TEK is kept from the data path until the pseudotime is confirmed. */
-    uint64_t release_ms;     /* That wait ends at this time, because other members may then send with it. */
-    uint64_t next_report_ms; /* the earliest time at which rejected packets cause another report */
+    bool withholds_key;  /* A new TEK is kept from the data path until the pseudotime is confirmed. */
+    uint64_t release_ms; /* That wait ends at this time, because other members may then send with it. */
+    uint64_t
+        next_report_ms[TIME_DOUBT_COUNT]; /* the earliest time at which each doubt causes another report */
+    uint32_t exhausted_spi; /* the last TEK whose sequence numbers this member has used up, or 0 */
 };
 
 /* Returns the outbound key's lead: how far its pseudotime is ahead of the server's; 0 if negligible. */
@@ -27,6 +30,9 @@ int64_t gm_time_on_answer(struct gm_time *time, const struct report_answer *answ
 void gm_time_on_key_used(struct gm_time *time, uint32_t spi);
 void gm_time_advance(struct gm_time *time); /* releases a withheld key that is needed now */
 uint64_t gm_time_wake_ms(const struct gm_time *time);
-void gm_time_on_rejected_packets(struct gm_time *time);
+void gm_time_on_doubts(struct gm_time *time, unsigned doubts); /* a set of TIME_DOUBT_BIT */
+void gm_time_on_exhausted(struct gm_time *time, uint32_t spi);
+/* The time under the outbound key, and whether that key must be replaced. */
+struct report_time gm_time_for_report(const struct gm_time *time);
 
 #endif

@@ -200,7 +200,7 @@ static void add_kek(FILE *f, const struct status_view *view)
 static void add_tek(FILE *f, const struct status_view *view, const struct tek_entry *entry)
 {
     char transform[64];
-    uint32_t window_ms = view->agent->time.window_ms;
+    uint32_t window_ms = entry->tek.replay.window_ms;
     const struct tek *tek = &entry->tek;
     fprintf(f, "    IPsec SA:\n");
     fprintf(f, "        spi: 0x%08X(%u)\n", tek->spi, tek->spi);
@@ -209,8 +209,10 @@ static void add_tek(FILE *f, const struct status_view *view, const struct tek_en
             status_left_s(entry->expires_ms, view->now_ms));
     if (window_ms != 0)
         fprintf(f, "        Anti-Replay(Time Based) : %g sec interval\n", window_ms / 1000.0);
-    else
+    else if (status_window(view) != 0)
         fprintf(f, "        Anti-Replay(Counter Based) : %" PRIu32 "\n", status_window(view));
+    else
+        fprintf(f, "        Anti-Replay : Disabled\n");
     fprintf(f, "        tag method : disabled\n");
     fprintf(f, "        alg key size: %u (bytes)\n", tek->suite.key_bits / 8u);
     fprintf(f, "        sig key size: %u (bytes)\n", tek->integrity.len);

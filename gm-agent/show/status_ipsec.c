@@ -103,7 +103,7 @@ static void add_all_peers(FILE *f, const struct datapath_counter *c)
 static void add_sa(FILE *f, const struct status_view *view, const struct tek_entry *entry, unsigned number)
 {
     char transform[64];
-    uint32_t time_s = (view->agent->time.window_ms + 999) / 1000,
+    uint32_t time_s = (entry->tek.replay.window_ms + 999) / 1000,
              window = time_s != 0 ? time_s : status_window(view);
     fprintf(f, "      spi: 0x%08X(%u)\n", entry->tek.spi, entry->tek.spi);
     fprintf(f, "        transform: %s ,\n", status_transform_ios(&entry->tek.suite, transform));

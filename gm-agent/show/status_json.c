@@ -39,11 +39,13 @@ static json_t *teks(const struct status_view *view)
         char spi[16], transform[64];
         snprintf(spi, sizeof(spi), "0x%08X", entry->tek.spi);
         bool sends = agent->keys.teks.has_out && agent->keys.teks.out_spi == entry->tek.spi;
-        json_array_append_new(list, json_pack("{s:s, s:s, s:I, s:b, s:I}", "spi", spi, "transform",
+        json_array_append_new(list, json_pack("{s:s, s:s, s:I, s:b, s:I, s:{s:s, s:I}}", "spi", spi, "transform",
                                               status_transform(&entry->tek.suite, transform), "remaining_s",
                                               (json_int_t)status_left_s(entry->expires_ms, view->now_ms),
                                               "sends", sends, "sends_in_s",
-                                              (json_int_t)status_left_s(entry->send_from_ms, view->now_ms)));
+                                              (json_int_t)status_left_s(entry->send_from_ms, view->now_ms), "replay",
+                                              "format", replay_format_name(entry->tek.replay.format), "window_ms",
+                                              (json_int_t)entry->tek.replay.window_ms));
     }
     return list;
 }
@@ -158,8 +160,8 @@ static json_t *replay(const struct status_view *view)
         json_array_append_new(peers, peer(&time->peers[i]));
     for (size_t i = 0; time != NULL && time_check_history(time, i) != NULL; i++)
         json_array_append_new(history, reject(time_check_history(time, i)));
-    return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, s:o}", "window_ms",
-                     (json_int_t)view->agent->time.window_ms, "key_lead_us",
+    return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, s:o}", "window_ms",
+                     (json_int_t)view->agent->time.window_ms, "sequence_lead_us", (json_int_t)view->replay.lead_us, "key_lead_us",
                      (json_int_t)gm_time_lead_us(&view->agent->time), "pseudotime_us",
                      (json_int_t)group_clock_us(&view->agent->time.clock, view->now_ms), "accepted",
                      (json_int_t)(time != NULL ? time->accepted : 0), "rejected",

@@ -50,6 +50,8 @@ static void add_time(FILE *f, const struct status_view *view)
     fprintf(f, "Time Sync Error : 0 Max time delta : %" PRIu64 ".%02u secs\n", time->max_delta_us / 1000000,
             (unsigned)(time->max_delta_us % 1000000 / 10000));
     fprintf(f, "Replay Window : %g secs\n", view->agent->time.window_ms / 1000.0);
+    if (view->replay.lead_us != 0)
+        fprintf(f, "Outbound sequence numbers are %.2f secs ahead\n", (double)view->replay.lead_us / 1e6);
     if (gm_time_lead_us(&view->agent->time) != 0)
         fprintf(f, "The current TEK is %.2f secs ahead of the key server; waiting for a new TEK\n",
                 (double)gm_time_lead_us(&view->agent->time) / 1e6);

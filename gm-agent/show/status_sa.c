@@ -218,6 +218,8 @@ void status_gdoi_ipsec_sa(FILE *f, const struct status_view *view)
     const struct agent *agent = view->agent;
     const struct gm_datapath_config *datapath = &agent->config->datapath;
     static const char *const directions[] = {"Both", "Inbound Optional", "Inbound Only"};
+    const struct tek_entry *outbound = tek_table_out(&agent->keys.teks);
+    const uint32_t window_ms = outbound != NULL ? outbound->tek.replay.window_ms : agent->time.window_ms;
     char protocol[IP_PROTOCOL_TEXT_MAX];
     fprintf(f, "SA created for group %s:\n  %s:\n", agent->config->group_name,
             datapath->wan[0] != '\0' ? datapath->wan : "none");
@@ -229,10 +231,11 @@ void status_gdoi_ipsec_sa(FILE *f, const struct status_view *view)
         add_ident(f, "remote", &s->dst, s->dst_port);
         fprintf(f,
                 "      direction: %s, replay(method/window): ", directions[gm_keys_mode(&view->agent->keys)]);
-        if (agent->time.window_ms != 0)
-            fprintf(f, "Time/%g sec\n", agent->time.window_ms / 1000.0);
+        if (window_ms != 0)
+            fprintf(f, "Time/%g sec\n", window_ms / 1000.0);
         else
-            fprintf(f, "Counter/%" PRIu32 "\n", status_window(view));
+            fprintf(f, "%s/%" PRIu32 "\n", status_window(view) != 0 ? "Counter" : "Disabled",
+                    status_window(view));
     }
 }
 

@@ -146,12 +146,30 @@ static err_t sats_fill(struct gdoi_sa *out, const struct group_policy *policy, c
     return E_OK;
 }
 
+enum { SAT_REPLAY_LEN = 8 + TEK_REPLAY_LEN };
+
+/* The first SAT of each TEK carries its anti-replay terms, which are written to bodies. */
+static void add_tek_replay(struct gdoi_sa *sa, const struct group_policy *policy, uint8_t bodies[][SAT_REPLAY_LEN])
+{
+    size_t at = 0;
+    for (size_t t = 0; t < policy->tek_count; t++) {
+        struct writer w = writer_over(bodies[t], SAT_REPLAY_LEN);
+        while (at < sa->sat_count && sa->sats[at].spi != policy->teks[t].spi)
+            at++;
+        if (at == sa->sat_count || policy->teks[t].replay.format == REPLAY_UNSPECIFIED)
+            continue;
+        write_u64(&w, policy->time.pseudotime_us);
+        tek_replay_write(&w, &policy->teks[t].replay);
+        sa->sats[at].tek_replay = writer_bytes(&w);
+    }
+}
+
 err_t group_policy_encode_sa(const struct group_policy *policy, const struct gdoi_dialect *dialect,
                              struct writer *w)
 {
     struct selector_ids ids[POLICY_SELECTOR_MAX];
     struct policy_flat flat;
-    uint8_t list[ENTRY_LIST_LEN_MAX];
+    uint8_t list[ENTRY_LIST_LEN_MAX], replay[POLICY_TEK_MAX][SAT_REPLAY_LEN];
     struct gdoi_sa sa;
     static const struct gdoi_dialect rfc;
     dialect = dialect != NULL ? dialect : &rfc;
@@ -173,6 +191,7 @@ err_t group_policy_encode_sa(const struct group_policy *policy, const struct gdo
     if (err == E_OK)
         err = all ? sats_fill(&sa, policy, policy->selectors, policy->selector_count, ids)
                   : sats_fill(&sa, policy, flat.permits, flat.count, ids);
+    add_tek_replay(&sa, policy, replay);
     if (err != E_OK)
         return err;
     struct writer entries = writer_over(list, sizeof(list));
@@ -336,6 +355,19 @@ static void take_delays(struct group_policy *policy, const struct gdoi_gap *gap)
     policy->deactivation_s = gap->deactivation_s;
 }
 
+static err_t take_tek_replay(struct group_policy *policy, const struct gdoi_sat *sat, struct gdoi_notes *notes)
+{
+    struct reader r = reader_over(sat->tek_replay);
+    policy->time.pseudotime_us = read_u64(&r);
+    group_policy_read_replay(policy, sat->spi, &r);
+    err_t err = reader_end(&r);
+    if (err != E_OK) {
+        wire_place_set(&notes->place, PAYLOAD_SAT, "anti-replay attribute", sat->tek_replay.data);
+        gdoi_notes_explain(notes, "the anti-replay terms of the TEK are not supported");
+    }
+    return err;
+}
+
 static err_t take_sat(struct group_policy *policy, const struct gdoi_sat *sat, bool any_dialect,
                       struct gdoi_notes *notes)
 {
@@ -350,11 +382,13 @@ static err_t take_sat(struct group_policy *policy, const struct gdoi_sat *sat, b
     err = selector_of_sat(sat, any_dialect, &selector, notes);
     if (err == E_OK)
         err = group_policy_add(policy, &said, &selector);
+    if (err == E_OK && sat->tek_replay.len != 0)
+        err = take_tek_replay(policy, sat, notes);
     if (err != E_OK)
         return err;
     if (sat->delays.has_activation)
         take_delays(policy, &sat->delays);
-    if (policy->time.attribute == 0)
+    if (policy->time.attribute == 0 && sat->replay.attribute != 0)
         policy->time =
             (struct policy_time){sat->replay.attribute, sat->replay.window_ms, sat->replay.pseudotime_us};
     if (sat->mode != 0)

@@ -9,8 +9,6 @@
 #include "proto/gdoi/lineage_message.h"
 #include "proto/gikev2/gsa_payload.h"
 
-enum { TIME_WINDOW_MS_MAX = 100000 };
-
 void gsa_build_put(struct payload_chain *chain)
 {
     payload_put(chain, IKE2_PAYLOAD_VENDOR, vendor_id_bytes(VENDOR_QUORATE_BUILD));
@@ -74,6 +72,20 @@ static void put_terms(struct payload_chain *chain, const struct push_content *co
     ike2_notify_put(chain, IKE2_N_GROUP_TERMS, writer_bytes(&w));
 }
 
+static void put_tek_replay(struct payload_chain *chain, const struct group_policy *policy)
+{
+    uint8_t data[POLICY_TEK_MAX * (4 + TEK_REPLAY_LEN)];
+    struct writer w = writer_over(data, sizeof(data));
+    for (const struct tek *tek = policy->teks; tek < policy->teks + policy->tek_count; tek++) {
+        if (tek->replay.format == REPLAY_UNSPECIFIED)
+            continue;
+        write_u32(&w, tek->spi);
+        tek_replay_write(&w, &tek->replay);
+    }
+    if (w.len != 0)
+        ike2_notify_put(chain, IKE2_N_TEK_REPLAY, writer_bytes(&w));
+}
+
 static void put_delete(struct payload_chain *chain, const struct push_delete *del)
 {
     uint32_t spi = htonl(del->tek_spi);
@@ -97,6 +109,7 @@ err_t gsa_content_put(struct payload_chain *chain, const struct push_content *co
         if (err != E_OK)
             return err;
         lineage_put(chain, IKE2_PAYLOAD_VENDOR, &content->policy->lineage);
+        put_tek_replay(chain, content->policy);
     }
     put_terms(chain, content);
     if (content->confirm)
@@ -118,7 +131,7 @@ static err_t take_terms(struct push_received *out, struct bytes data)
     policy->time.attribute = read_u16(&r);
     policy->time.window_ms = read_u32(&r);
     policy->time.pseudotime_us = read_u64(&r);
-    reader_require(&r, mode <= GROUP_MODE_RECEIVE_ONLY && policy->time.window_ms <= TIME_WINDOW_MS_MAX &&
+    reader_require(&r, mode <= GROUP_MODE_RECEIVE_ONLY && policy->time.window_ms <= REPLAY_WINDOW_MS_MAX &&
                            (policy->time.attribute == 0) == (policy->time.window_ms == 0));
     if (r.err != E_OK)
         return r.err;
@@ -127,6 +140,18 @@ static err_t take_terms(struct push_received *out, struct bytes data)
     for (size_t i = 0; i < policy->tek_count; i++)
         memset(policy->teks[i].covers, 0, sizeof(policy->teks[i].covers));
     return entry_list_decode(policy->selectors, &policy->selector_count, read_rest(&r));
+}
+
+static err_t take_tek_replay(struct group_policy *policy, struct bytes data, const char **refusal)
+{
+    struct reader r = reader_over(data);
+    while (r.err == E_OK && reader_left(&r) != 0) {
+        const uint32_t spi = read_u32(&r);
+        group_policy_read_replay(policy, spi, &r);
+    }
+    if (r.err != E_OK)
+        *refusal = "the anti-replay terms of the TEK are not supported";
+    return r.err;
 }
 
 /* A zero or empty SPI stands for all SAs of the protocol. */
@@ -191,6 +216,8 @@ err_t gsa_content_decode(struct push_received *out, const struct payload_list *p
     err_t err = out->has_policy ? take_policy(&out->policy, payloads, wrap_key, is_rekey, &refusal) : E_OK;
     if (err == E_OK && ike2_notify_find(payloads, IKE2_N_GROUP_TERMS, &terms))
         err = take_terms(out, terms);
+    if (err == E_OK && ike2_notify_find(payloads, IKE2_N_TEK_REPLAY, &terms))
+        err = take_tek_replay(&out->policy, terms, &refusal);
     if (!is_rekey)
         out->policy.lineage = lineage_find(payloads, IKE2_PAYLOAD_VENDOR);
     out->confirm = ike2_notify_find(payloads, IKE2_N_CONFIRM_KEYS, NULL);

@@ -72,7 +72,7 @@ void member_report_encode(struct writer *w, const struct member_report *report)
     if (report->interval_s == 0 || report->keys.in_count == 0)
         return;
     key_status_write(w, &report->keys);
-    bool has_problem = report->problem != REPORT_PROBLEM_NONE;
+    bool has_problem = report->problem != REPORT_PROBLEM_NONE || report->replay_formats != 0;
     if (report->time.pseudotime_us == 0 && report->servers.count == 0 && !has_problem)
         return;
     write_u64(w, report->time.pseudotime_us);
@@ -83,6 +83,8 @@ void member_report_encode(struct writer *w, const struct member_report *report)
         write_u32(w, report->servers.tags[i]);
     if (has_problem)
         write_u8(w, (uint8_t)report->problem);
+    if (report->replay_formats != 0)
+        write_u8(w, report->replay_formats);
 }
 
 static void read_optional_fields(struct reader *r, struct member_report *out)
@@ -98,6 +100,7 @@ static void read_optional_fields(struct reader *r, struct member_report *out)
         out->servers.tags[out->servers.count++] = read_u32(r);
     uint8_t problem = reader_left(r) > 0 ? read_u8(r) : REPORT_PROBLEM_NONE;
     out->problem = problem < REPORT_PROBLEM_COUNT ? (enum report_problem)problem : REPORT_PROBLEM_TRAFFIC;
+    out->replay_formats = reader_left(r) > 0 ? read_u8(r) : 0;
 }
 
 err_t member_report_decode(struct member_report *out, struct bytes data)

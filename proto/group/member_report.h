@@ -10,6 +10,7 @@
  *           | optionally the pseudotime under its outbound key in microseconds (8), and 1 if it needs a new key, else 0 (1)
  *           | optionally the key servers that it knows: count (1), tags (4 each). The pseudotime before them may be 0.
  *           | optionally the kind of its problem (1). The count before it may be 0.
+ *           | optionally the anti-replay formats that its data path supports, as bits (1)
  *   answer: "quorate3" | number (4) | KEK SPI (16) | newest push (4) | register again (1) | its wall clock, as above (8)
  *           | optionally the cluster's servers (server_list.h), and then optionally 1 to request an early report, else 0 (1)
  *           | optionally a directive for its keys (key_status.h), and then optionally 1 if the server has no quorum, else 0 (1)
@@ -28,7 +29,7 @@ enum {
     REPORT_BACKEND_MAX = 16, /* bytes with NUL */
     REPORT_TEXT_MAX = 96,    /* the same */
     REPORT_LEN_MAX = 8 + 4 + 2 + ID_DATA_MAX + 4 + 1 + KEK_SPI_LEN + 4 + 4 + REPORT_BACKEND_MAX +
-                     2 * REPORT_TEXT_MAX + 8 + 9 + 2 + KEY_STATUS_LEN_MAX + 9 + 1 + 4 * SERVER_LIST_MAX + 1,
+                     2 * REPORT_TEXT_MAX + 8 + 9 + 2 + KEY_STATUS_LEN_MAX + 9 + 1 + 4 * SERVER_LIST_MAX + 2,
     REPORT_INTERVAL_S = 240,                             /* of an agent that sends none */
     REPORT_ANSWER_LEN = 8 + 4 + KEK_SPI_LEN + 4 + 1 + 8, /* without servers */
     REPORT_ANSWER_LEN_MAX = REPORT_ANSWER_LEN + SERVER_LIST_LEN_MAX + 1 + KEY_DIRECTIVE_LEN_MAX + 1 + 8,
@@ -84,6 +85,7 @@ struct member_report {
     struct report_time time;     /* sent only with keys */
     struct server_tags servers;  /* configured and learned; sent only with keys; empty: not sent */
     enum report_problem problem; /* sent only with keys */
+    uint8_t replay_formats;      /* of REPLAY_FORMAT_BIT; sent only with keys; 0: not sent */
 };
 
 struct report_answer {

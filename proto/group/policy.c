@@ -80,6 +80,20 @@ void group_policy_settle(struct group_policy *policy)
     }
 }
 
+void group_policy_read_replay(struct group_policy *policy, uint32_t spi, struct reader *r)
+{
+    struct tek *tek = policy->teks;
+    while (tek < policy->teks + policy->tek_count && tek->spi != spi)
+        tek++;
+    if (tek == policy->teks + policy->tek_count) {
+        reader_fail(r, E_UNKNOWN_SPI);
+        return;
+    }
+    tek_replay_read(r, &tek->replay);
+    if (tek->replay.format == REPLAY_IN_SEQUENCE && tek->suite.transform != ESP_AES_CBC)
+        reader_fail(r, E_UNSUPPORTED);
+}
+
 size_t tek_key_len(const struct esp_suite *suite)
 {
     if (suite->transform == ESP_3DES)

@@ -12,6 +12,7 @@
 #include "proto/crypto/sign.h"
 #include "proto/group/lineage.h"
 #include "proto/group/selector.h"
+#include "proto/group/tek_replay.h"
 #include "proto/wire/numbers.h"
 
 enum {
@@ -59,9 +60,11 @@ struct tek {
     /* Which selectors it serves, by bit. All zero: every one, as our key server does; other servers may give
      * each selector a key of its own (ask tek_covers). */
     uint64_t covers[POLICY_SELECTOR_WORDS];
+    struct tek_replay replay;
 };
 
-/* Time-based anti-replay: told in the first SAT of each TEK. */
+/* The group's anti-replay setting, which applies to every key unless the TEKs have terms of their own. The
+ * pseudotime accompanies either. */
 struct policy_time {
     uint16_t attribute; /* private SAT attribute class; 0: the group has none */
     uint32_t window_ms; /* 1..100000 */
@@ -115,6 +118,8 @@ void group_policy_close(struct group_policy *policy);
 err_t group_policy_add(struct group_policy *policy, const struct tek *tek,
                        const struct selector *selector) MUST_USE;
 void group_policy_settle(struct group_policy *policy);
+/* For decoders: reads the anti-replay terms of the TEK with that SPI. Errors are the reader's. */
+void group_policy_read_replay(struct group_policy *policy, uint32_t spi, struct reader *r);
 /* Identifies an ACL and a mode in a member's report. 0 means unknown. */
 uint64_t policy_terms_digest(const struct selector *entries, size_t count, enum group_mode mode);
 bool tek_covers(const struct tek *tek, size_t selector);

@@ -87,6 +87,7 @@ struct gdoi_sat {
     uint16_t direction;    /* 0 absent = DIRECTION_SYMMETRIC */
     bool esn;
     struct gdoi_replay replay;
+    struct bytes tek_replay; /* borrowed: the pseudotime and this key's terms (group/tek_replay.h), or empty */
     struct gdoi_entries entries;
     uint16_t mode;               /* enum group_mode, in a private attribute; 0: absent */
     struct gdoi_gap delays;      /* in a private attribute, for gm-agent in a group that omits the GAP payload */

@@ -117,6 +117,28 @@ static void put_delays(struct writer *w, const struct gdoi_sat *sat)
     write_u16(w, sat->delays.deactivation_s);
 }
 
+static const uint8_t tek_replay_prefix[] = {0x51, 0x05, 't', 'i', 'm', 'e'};
+
+static bool take_tek_replay(struct gdoi_sat *out, const struct attribute *attribute)
+{
+    struct reader r = reader_over(attribute->body);
+    if ((attribute->type != SAT_ATTR_TEK_REPLAY && attribute->type != SAT_ATTR_TEK_REPLAY + 1) ||
+        !bytes_equal(read_bytes(&r, sizeof(tek_replay_prefix)), BYTES_OF(tek_replay_prefix)) || reader_left(&r) == 0)
+        return false;
+    out->tek_replay = read_rest(&r);
+    return true;
+}
+
+static void put_tek_replay(struct writer *w, const struct gdoi_sat *sat)
+{
+    if (sat->tek_replay.len == 0)
+        return;
+    write_u16(w, sat->replay.attribute == SAT_ATTR_TEK_REPLAY ? SAT_ATTR_TEK_REPLAY + 1 : SAT_ATTR_TEK_REPLAY);
+    write_u16(w, (uint16_t)(sizeof(tek_replay_prefix) + sat->tek_replay.len));
+    write_bytes(w, BYTES_OF(tek_replay_prefix));
+    write_bytes(w, sat->tek_replay);
+}
+
 static void put_entries(struct writer *w, const struct gdoi_entries *entries)
 {
     if (entries->attribute == 0)
@@ -179,7 +201,7 @@ static void take_attribute(struct gdoi_sat *out, struct life *life, struct attri
         break;
     default:
         if (!take_replay(&out->replay, attribute) && !take_entries(&out->entries, attribute) &&
-            !take_mode(out, attribute) && !take_delays(&out->delays, attribute))
+            !take_mode(out, attribute) && !take_delays(&out->delays, attribute) && !take_tek_replay(out, attribute))
             out->unknown_attributes++;
     }
 }
@@ -247,4 +269,5 @@ void gdoi_sat_encode(struct writer *w, const struct gdoi_sat *sat)
     put_entries(w, &sat->entries);
     put_mode(w, sat);
     put_delays(w, sat);
+    put_tek_replay(w, sat);
 }

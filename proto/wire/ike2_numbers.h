@@ -95,7 +95,8 @@ enum { MEMBER_BAG_WRAP_KEY = 1, MEMBER_BAG_AUTH_KEY = 2, MEMBER_BAG_SENDER_ID = 
     X(POLICY_REFUSED, 49619)                                                                                 \
     X(SHUTTING_DOWN, 49620)                                                                                  \
     X(CONFIRM_KEYS, 49621)                                                                                   \
-    X(VALID_TEKS, 49622)
+    X(VALID_TEKS, 49622)                                                                                     \
+    X(TEK_REPLAY, 49624)
 
 enum ike2_notify_type {
 #define X(name, number) IKE2_N_##name = (number),

@@ -150,6 +150,7 @@ enum {
     SAT_ATTR_ENTRIES = 32302, /* the next one, where replay protection has this by configuration */
     SAT_ATTR_MODE = 32304,    /* likewise */
     SAT_ATTR_DELAYS = 32306,  /* likewise */
+    SAT_ATTR_TEK_REPLAY = 32308, /* likewise */
 };
 enum sat_protocol { SAT_ESP = 1, SAT_AH = 2 };
 enum esp_transform {

@@ -2,6 +2,8 @@
 #ifndef PROTO_WIRE_VENDOR_ID_H
 #define PROTO_WIRE_VENDOR_ID_H
 
+#include <stdbool.h>
+
 #include "base/wire.h"
 
 enum vendor_id {
@@ -25,8 +27,15 @@ enum peer_level {
     PEER_CONFIRMS = 5, /* confirms the steps of a key replacement (group/key_status.h) */
     PEER_KEEPS_SIDS =
         6, /* keeps its sender IDs if a G-IKEv2 registration brings none for the TEKs that it has */
-    PEER_LEVEL = PEER_KEEPS_SIDS, /* ours */
+    PEER_TEK_REPLAY = 7, /* follows the anti-replay terms of each TEK, in any format (group/tek_replay.h) */
+    PEER_LEVEL = PEER_TEK_REPLAY, /* ours */
 };
+
+/* True for an agent that can carry a packet's time only in the IV. */
+static inline bool peer_level_is_iv_only(uint8_t level)
+{
+    return level != PEER_FOREIGN && level < PEER_TEK_REPLAY;
+}
 
 struct vendor_build {
     uint8_t level;      /* enum peer_level, or higher: a newer build */

@@ -16,15 +16,11 @@ static const struct {
     const char *trace;
     enum observation_kind kind;
 } kinds[] = {
-    {"MM_WRONG_KEY", OBSERVED_WRONG_KEY},
-    {"MM_NO_KEY", OBSERVED_UNKNOWN_PEER},
-    {"REG_PROTOCOL", OBSERVED_PROTOCOL},
-    {"MM_REJECTED", OBSERVED_SERVER_REJECTED},
-    {"REG_UNKNOWN_GROUP", OBSERVED_UNKNOWN_GROUP},
-    {"REG_NOT_ALLOWED", OBSERVED_UNAUTHORIZED},
-    {"REG_BARRED", OBSERVED_BARRED},
-    {"REG_NO_ROOM", OBSERVED_NO_CAPACITY},
-    {"REG_REPLACED", OBSERVED_REPLACED},
+    {"MM_WRONG_KEY", OBSERVED_WRONG_KEY},       {"MM_NO_KEY", OBSERVED_UNKNOWN_PEER},
+    {"REG_PROTOCOL", OBSERVED_PROTOCOL},        {"REG_ANTI_REPLAY", OBSERVED_TOO_OLD},
+    {"MM_REJECTED", OBSERVED_SERVER_REJECTED},  {"REG_UNKNOWN_GROUP", OBSERVED_UNKNOWN_GROUP},
+    {"REG_NOT_ALLOWED", OBSERVED_UNAUTHORIZED}, {"REG_BARRED", OBSERVED_BARRED},
+    {"REG_NO_ROOM", OBSERVED_NO_CAPACITY},      {"REG_REPLACED", OBSERVED_REPLACED},
 };
 
 static enum observation_kind kind_of(const char *trace)
@@ -105,7 +101,7 @@ void attempts_fail(struct attempts *attempts, const struct addr *peer, const cha
         attempt->failures = 0;
     count_failure(attempts, attempt, kind, now_ms);
     /* These are deliberate, and the next attempt may go to another server or follow a registration. */
-    if (kind == OBSERVED_REPLACED || kind == OBSERVED_NO_CAPACITY)
+    if (kind == OBSERVED_REPLACED || kind == OBSERVED_NO_CAPACITY || kind == OBSERVED_TOO_OLD)
         attempt->failures = FAILURES_MIN;
     va_start(arguments, format);
     vsnprintf(attempt->text, sizeof(attempt->text), format, arguments);

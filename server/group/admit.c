@@ -4,6 +4,7 @@
 
 #include "cluster/access/access.h"
 #include "cluster/access/bars.h"
+#include "cluster/keys/anti_replay.h"
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/sender_ids.h"
 #include "cluster/keys/tek_limit.h"
@@ -65,6 +66,19 @@ static bool log_denial(struct core *core, const struct group_peer *peer, const s
     return true;
 }
 
+static bool supports_anti_replay(struct core *core, const struct group_peer *peer,
+                                 const struct ks_group *group)
+{
+    static const char why[] = "its gm-agent lacks the anti-replay format that the group's xfrm members need";
+    char text[ID_TEXT_MAX];
+    const char *name = group->record.config.name;
+    if (anti_replay_admits(group, peer->level))
+        return true;
+    registration_failed(core, REGISTRATION, "REG_ANTI_REPLAY", &peer->endpoint.addr, name, "%s", why);
+    limited_event(core, KS_GM_TOO_OLD, identity_format(&peer->identity, text), name, why);
+    return false;
+}
+
 static bool authorize(struct core *core, const struct group_peer *peer, const struct ks_group *group)
 {
     char text[ID_TEXT_MAX];
@@ -84,7 +98,7 @@ static bool authorize(struct core *core, const struct group_peer *peer, const st
                              .protocol = peer->protocol};
     enum denial denial = access_decide(&view, &claim, ACCESS_REGISTER);
     log_denial(core, peer, group, denial);
-    return denial == DENIAL_NONE;
+    return denial == DENIAL_NONE && supports_anti_replay(core, peer, group);
 }
 
 /* Omits the keys if wrap is NULL. */

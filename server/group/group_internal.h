@@ -38,9 +38,10 @@ struct eviction_run {
 struct time_repair {
     struct identity witness; /* the last member that did so */
     uint64_t witness_until_ms;
-    uint64_t alone_ms;   /* earliest time for a request that only one member supports */
-    uint64_t request_ms; /* earliest time for any request */
-    uint64_t census_ms;  /* when has_old_agent is outdated */
+    uint64_t alone_ms;      /* earliest time for a request that only one member supports */
+    uint64_t request_ms;    /* earliest time for any request */
+    uint64_t exhaustion_ms; /* earliest time for a request because a TEK is used up */
+    uint64_t census_ms;     /* when has_old_agent is outdated */
     bool has_old_agent, proposed;
 };
 

@@ -4,7 +4,7 @@
 #include <sys/param.h>
 
 #include "base/ignore.h"
-#include "cluster/keys/rekey_terms.h"
+#include "cluster/keys/anti_replay.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/timing.h"
 #include "cluster/state/ks_report_time.h"
@@ -131,7 +131,8 @@ static bool same(const struct member_status *a, const struct member_status *b)
            memcmp(a->build.version, b->build.version, sizeof(a->build.version)) == 0 &&
            a->mode_known == b->mode_known && a->mode == b->mode && a->datapath == b->datapath &&
            a->problem == b->problem && strcmp(a->backend, b->backend) == 0 && strcmp(a->why, b->why) == 0 &&
-           strcmp(a->failure, b->failure) == 0 && server_tags_equal(&a->servers, &b->servers);
+           strcmp(a->failure, b->failure) == 0 && server_tags_equal(&a->servers, &b->servers) &&
+           a->replay_formats == b->replay_formats;
 }
 
 void core_count_members(const struct core *core, struct api_members *out)
@@ -196,6 +197,7 @@ static bool replicate(struct core *core, const struct ks_group *group, const str
     told->build = report->build;
     told->datapath = report->datapath;
     told->problem = report->problem;
+    told->replay_formats = report->replay_formats;
     memcpy(told->backend, report->backend, sizeof(told->backend));
     memcpy(told->why, report->why, sizeof(told->why));
     memcpy(told->failure, report->failure, sizeof(told->failure));
@@ -294,7 +296,7 @@ bool member_status_report(struct core *core, const struct identity *sender, cons
     if (group == NULL)
         answer.keys = deleted_group_directive(core, &report);
     if (report.time.pseudotime_us != 0 && (member != NULL || answer.no_quorum))
-        answer.pseudotime_us = rekey_terms_time(&group->record, core_cluster_now(core)).pseudotime_us;
+        answer.pseudotime_us = anti_replay_time(&group->record, core_cluster_now(core)).pseudotime_us;
     if (answer.pseudotime_us != 0 && member != NULL && is_current(core, group, &report))
         time_repair_report(core, group, sender, &report);
     report_answer_encode(reply, &answer);

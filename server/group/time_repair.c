@@ -1,6 +1,7 @@
 /* time_repair.c - replaces a TEK whose pseudotime differs between members
  * (docs/design/decisions/0058-pseudotime.md). Reports never change the server's own time. */
 #include "base/event.h"
+#include "cluster/keys/anti_replay.h"
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/timeline.h"
 #include "server/group/group_internal.h"
@@ -9,6 +10,7 @@ enum {
     REQUEST_GAP_MS = 10000, /* between requests, which may be lost */
     AGREEMENT_MS = 60000,   /* A member repeats its complaint within this time. */
     CENSUS_GAP_MS = 1000,
+    EXHAUSTION_GAP_MS = 300000, /* Using up a key takes longer, even at 10 million packets per second. */
 };
 
 /* Agents below PEER_CONFIRMS step forward only in a rekey, and back only in a registration. */
@@ -34,6 +36,15 @@ static bool needs_request(const struct ks_group *group, uint32_t spi, uint64_t c
            !t.requested.replace && !t.requested.reset && !t.requested.reset_now;
 }
 
+/* A member that has used up the numbers of a TEK reports the time at which they end. */
+static bool is_exhausted(const struct group_record *group, const struct member_report *report)
+{
+    const struct tek_record *tek = timeline_record(group, report->keys.out);
+    const struct tek_replay replay = tek != NULL ? anti_replay_of(group, tek) : (struct tek_replay){0};
+    return replay.format == REPLAY_IN_SEQUENCE &&
+           tek_replay_slot_at(&replay, report->time.pseudotime_us) == tek_replay_end_slot(&replay);
+}
+
 /* One member's word is enough once per TEK lifetime. A second member lifts that limit. */
 static bool is_credible(struct time_repair *repair, const struct identity *sender, uint64_t now_ms)
 {
@@ -51,7 +62,7 @@ static void on_committed(void *context, const struct apply_result *result)
     for (size_t i = 0; i < GROUP_TASK_MAX; i++) {
         struct time_repair *repair = &core->manager->tasks[i].time_repair;
         if (repair->proposed && result->err != E_OK)
-            repair->alone_ms = 0;
+            repair->alone_ms = repair->exhaustion_ms = 0;
         repair->proposed = false;
     }
     core_wake(core);
@@ -72,7 +83,8 @@ void time_repair_report(struct core *core, const struct ks_group *group, const s
         return;
     struct time_repair *repair = &task->time_repair;
     bool mixed = has_old_agent(repair, group, core->now_ms);
-    if ((behind && !mixed) || !is_credible(repair, sender, core->now_ms) ||
+    bool exhausted = ahead && is_exhausted(&group->record, report) && core->now_ms >= repair->exhaustion_ms;
+    if ((behind && !mixed) || !(exhausted || is_credible(repair, sender, core->now_ms)) ||
         core->now_ms < repair->request_ms || !needs_request(group, report->keys.out, cluster_ms))
         return;
     enum key_request kind = behind ? REQUEST_REKEY : mixed ? REQUEST_RESET : REQUEST_REPLACE;
@@ -86,8 +98,13 @@ void time_repair_report(struct core *core, const struct ks_group *group, const s
     repair->proposed = core_propose(core, &command, on_committed, core) == E_OK;
     if (!repair->proposed)
         return;
-    repair->alone_ms = core->now_ms + 1000 * (uint64_t)config->tek_lifetime_s;
     char identity[ID_TEXT_MAX];
+    if (exhausted) {
+        repair->exhaustion_ms = core->now_ms + EXHAUSTION_GAP_MS;
+        event(KS_SEQUENCE_REKEY, config->name, identity_format(sender, identity));
+        return;
+    }
+    repair->alone_ms = core->now_ms + 1000 * (uint64_t)config->tek_lifetime_s;
     event(KS_PSEUDOTIME_REKEY, config->name, identity_format(sender, identity),
           (unsigned long long)((ahead ? theirs_us - ours_us : ours_us - theirs_us) / 1000),
           ahead ? "ahead" : "behind");

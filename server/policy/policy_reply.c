@@ -4,6 +4,7 @@
 
 #include "api/view/view.h"
 #include "cluster/access/access.h"
+#include "cluster/keys/anti_replay.h"
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/schedule.h"
 #include "cluster/keys/schedule_reset.h"
@@ -32,13 +33,15 @@ static bool has_ipv6(const struct group_config *config)
 
 /* Returns true, with the reason, if the member does not support the whole policy. Its level says which
  * Quorate extensions it has (proto/wire/vendor_id.h). 'flat' is the ACL for members that support only permit
- * entries, and its "untold" entries are the deny entries that it cannot express. */
+ * entries, and its "untold" entries are the deny entries that it cannot express. iv_reason is
+ * NULL unless anti-replay will use the IV format. */
 static bool is_incompatible(const struct ks_member *member, const struct group_config *config,
-                            const struct policy_flat *flat, char why[WHY_MAX])
+                            const struct policy_flat *flat, const char *iv_reason, char why[WHY_MAX])
 {
     char entries[POLICY_UNTOLD_TEXT_MAX];
     uint8_t level = member_index_level(member);
     const char *backend = member->report != NULL ? member->report->backend : "";
+    uint8_t formats = member->report != NULL ? member->report->replay_formats : 0;
     enum denial denial = access_check_protocol(config, member->record.protocol);
     if (denial != DENIAL_NONE)
         snprintf(why, WHY_MAX, "it is evicted, because %s", denial_info(denial)->text);
@@ -47,6 +50,12 @@ static bool is_incompatible(const struct ks_member *member, const struct group_c
                  ISAKMP_MESSAGE_FIRST);
     else if (strcmp(backend, "xfrm") == 0 && level <= PEER_ENTRIES && has_ipv6(config))
         snprintf(why, WHY_MAX, "its xfrm backend does not support IPv6");
+    else if (config->replay_window_ms != 0 && level == PEER_FOREIGN)
+        snprintf(why, WHY_MAX, "only gm-agent supports the group's anti-replay");
+    else if (iv_reason != NULL && formats != 0 && (formats & REPLAY_FORMAT_BIT(REPLAY_IN_IV)) == 0)
+        snprintf(why, WHY_MAX, "it is set to backend xfrm, which has no anti-replay if %s", iv_reason);
+    else if (iv_reason != NULL && peer_level_is_iv_only(level) && strcmp(backend, "xfrm") == 0)
+        snprintf(why, WHY_MAX, "its xfrm backend has no anti-replay; upgrade it, unless its backend is auto");
     else if (level != PEER_FOREIGN && level < PEER_MODES && config->suite.auth == AUTH_HMAC_SHA1)
         snprintf(why, WHY_MAX, "its gm-agent version does not support HMAC-SHA-1");
     else if (!member->record.protocol.gikev2 && !gdoi_dialect_suits(&config->dialect, level))
@@ -71,9 +80,11 @@ static json_t *preview_rekey(struct core *core, const struct ks_group *group,
     json_t *incompatible = json_array();
     size_t count = 0, len = rekey_preview_len(core, group, config);
     size_t fragments = len != 0 ? (len + UDP_HEADER_LEN + FRAGMENT_LEN - 1) / FRAGMENT_LEN : 0;
+    const char *iv_reason =
+        config->replay_window_ms != 0 ? anti_replay_iv_reason(core_state(core), group, config) : NULL;
     policy_flatten(&flat, config->selectors, config->selector_count);
     for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;)
-        if (is_incompatible(member, config, &flat, why) && count++ < LISTED_MEMBERS_MAX)
+        if (is_incompatible(member, config, &flat, iv_reason, why) && count++ < LISTED_MEMBERS_MAX)
             json_array_append_new(incompatible,
                                   json_pack("{s:s, s:s}", "member",
                                             identity_format(&member->record.identity, name), "why", why));
@@ -190,6 +201,35 @@ static void warn_of_deleted_groups(const struct policy_draft *draft)
             warn_keys_end(draft->findings, state->policy.removed[i], true);
 }
 
+static bool changes_anti_replay(const struct group_config *from, const struct group_config *to)
+{
+    return from == NULL || from->replay_window_ms != to->replay_window_ms || from->sid_bits != to->sid_bits ||
+           from->tek_lifetime_s != to->tek_lifetime_s;
+}
+
+static void warn_of_anti_replay(const struct policy_draft *draft, const struct group_config *config)
+{
+    enum { SHARE_PPS_LOW = 100000 }; /* about 1 Gbit/s in large packets */
+    const struct ks_state *state = draft->maker.state;
+    if (config->replay_window_ms == 0 ||
+        !changes_anti_replay(policy_find_group(draft->current, &config->identity), config))
+        return;
+    const char *iv_reason =
+        anti_replay_iv_reason(state, ks_state_group_by_identity(state, &config->identity), config);
+    const struct tek_replay replay =
+        tek_replay_plan(REPLAY_IN_SEQUENCE, config->replay_window_ms, config->tek_lifetime_s);
+    if (iv_reason != NULL)
+        json_array_append_new(draft->findings,
+                              json_sprintf("group %s: every member needs the user backend and its firewall "
+                                           "rules for anti-replay, because %s",
+                                           config->name, iv_reason));
+    else if (tek_replay_share_pps(&replay) < SHARE_PPS_LOW)
+        json_array_append_new(
+            draft->findings, json_sprintf("group %s: anti-replay is weaker for a member that sends more than "
+                                          "%u packets per second; a shorter tek.lifetime_s raises that limit",
+                                          config->name, tek_replay_share_pps(&replay)));
+}
+
 static void reply_accepted(struct reply *reply, const struct policy_draft *draft, json_t *rekeys)
 {
     const struct policy_result *result = &draft->result;
@@ -199,6 +239,8 @@ static void reply_accepted(struct reply *reply, const struct policy_draft *draft
         counts = policy_preview(draft->maker.state, draft->proposed, core_cluster_now(draft->core),
                                 list_eviction, evictions);
     warn_of_deleted_groups(draft);
+    for (size_t i = 0; draft->proposed->has_groups && i < draft->proposed->group_count; i++)
+        warn_of_anti_replay(draft, &draft->proposed->groups[i]);
     json_t *fields =
         json_pack("{s:I, s:b, s:b, s:o, s:O*, s:o*, s:o*}", "revision", (json_int_t)result->revision,
                   "changed", result->changed, "dry_run", draft->dry_run, "members_shut_out",

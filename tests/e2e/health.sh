@@ -216,7 +216,7 @@ start_cluster() {
     issue '' ca && issue '' stranger && issue ca ks1 10.1.11.2 || return
     netlab_ksd_conf 1
     sed -i "s|^ike = {|& certificate = \"$PWD/ks1.pem\"; private_key = \"$PWD/ks1.private\";|; s|members = \\[|& \"10.1.16.0/22\", \"x.example\",|; s/count = 8/count = 3/
-        s|^groups = (|& { name = \"G2\"; identity = 4444; $common replay = { window_ms = 9000; }; },|
+        s|^groups = (|& { name = \"G2\"; identity = 4444; $common replay = { window_ms = 1900; }; },|
         s|^groups = (|& { name = \"G3\"; identity = 5555; $common rekey = { transport = \"multicast\"; address = \"239.1.1.1\"; }; },|
         s|^groups = (|& { name = \"G5\"; identity = 7777; $common },|
         s|^groups = (|& { name = \"G6\"; identity = 8888; $common protocol = \"gikev2\"; },|

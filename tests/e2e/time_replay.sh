@@ -11,24 +11,6 @@ has_rejected() { [ "$(rejected)" -ge "$1" ]; }
 decapsulated() { "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm2.conf" show crypto ipsec sa json | jq .counters.decaps.count; }
 value_us() { ask 2 json | jq .pseudotime_us; }
 past() { [ "$(value_us)" -gt "$1" ]; }
-# The WAN router sends one packet of h1 twice, the second time at once, and keeps it; from then on it sends that one.
-cat > "$NETLAB_DIR/again.py" <<'PY'
-import os, socket, sys
-path = sys.argv[1]
-if not os.path.exists(path):
-    wire = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(0x0800))
-    wire.bind(("gm1", 0x0800))
-    print("listens", flush=True)
-    packet = b""
-    while packet[9:10] != b"\x32" or packet[12:16] != socket.inet_aton("192.168.13.10"):
-        packet = wire.recv(2048)
-    with open(path, "wb") as file:
-        file.write(packet)
-with open(path, "rb") as file:
-    packet = file.read()
-socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW).sendto(packet, (socket.inet_ntoa(packet[16:20]), 0))
-PY
-again() { netlab_start again wan python3 "$NETLAB_DIR/again.py" "$NETLAB_DIR/packet"; }
 
 e2e_configure() {
     netlab_up 2 1
@@ -49,18 +31,18 @@ check "gm1 is registered" netlab_wait 30 netlab_registered 1
 check "gm2 is registered" netlab_wait 30 netlab_registered 2
 check "the window came from the key server" [ "$(ask 2 json | jq .window_ms)" = 8000 ]
 check "hosts answer each other" netlab_in h1 ping -q -c 5 -i 0.1 -W 3 192.168.14.10
-before=$(decapsulated)
-again
-netlab_wait 10 grep -q listens "$NETLAB_DIR/again.log"
-check "and with a copy among three packets" netlab_in h1 ping -q -c 3 -i 0.1 -W 3 192.168.14.10
-four_came() { [ "$(decapsulated)" = $((before + 4)) ]; }
-check "within the window a copy passes" netlab_wait 5 four_came
+netlab_start copies wan python3 "$root/tests/lib/replay_esp.py" gm2
+netlab_start flow h1 ping -n -i 0.3 192.168.14.10
+check "within the window a copy passes" netlab_wait 10 grep -q 'DUP!' "$NETLAB_DIR/flow.log"
+netlab_stop flow
 check "none was refused yet" [ "$(rejected)" = 0 ]
 sent_us=$(value_us)
 netlab_wait 30 past $((sent_us + 9000000))
-again
 check "behind the window it is dropped" netlab_wait 5 has_rejected 1
-check "and named" grep -q 'TIMEBASED_REPLAY_FAILED: An anti replay check has failed in group G1: my_pseudotime = .* replay_window = 8 (sec), src_ip = 192.168.13.10, dst_ip = 192.168.14.10' "$NETLAB_DIR/gm2.log"
+before=$(decapsulated)
+check "and so are further copies" netlab_wait 5 has_rejected $(($(rejected) + 3))
+check "none of them is delivered" [ "$(decapsulated)" = "$before" ]
+check "the sender is named" grep -q 'TIMEBASED_REPLAY_FAILED: An anti replay check has failed in group G1: my_pseudotime = .* replay_window = 8 (sec), src_ip = 192.168.13.10, dst_ip = 192.168.14.10' "$NETLAB_DIR/gm2.log"
 check "and shown" bash -c "'$NETLAB_BIN/gm-agent' -s '$NETLAB_DIR/gm2.sock' show crypto gdoi gm replay | grep -Eq 'src=192.168.13.10; my_pst=[0-9.]+ secs; peer_pst=[0-9.]+ secs; win=8'"
 check "good packets go on" netlab_in h1 ping -q -c 5 -i 0.1 -W 3 192.168.14.10
 check "the counters are kept" test -s "$NETLAB_DIR/gm1.counters"

@@ -241,6 +241,8 @@ static const char *remedy_of(const char *name)
         return "add the member to the group's members list (see ksctl policy show)";
     if (strcmp(name, "REG_PROTOCOL") == 0)
         return "set protocol and ppk in the member's gm-agent.conf to match the group";
+    if (strcmp(name, "REG_ANTI_REPLAY") == 0)
+        return "upgrade gm-agent on the member";
     if (strcmp(name, "REG_BARRED") == 0)
         return "run ksctl members admit to allow the member to register again";
     if (strcmp(name, "REG_REPLACED") == 0)

@@ -171,6 +171,8 @@ enum { TRANSFORM_TEXT_MAX = 64 };
 const char *transport_text(const json_t *group); /* "Unicast" or "Multicast" */
 /* Seconds of a traffic key's lifetime that are left, all of them before it begins. */
 long long life_left(const json_t *tek);
+/* The anti-replay window of a traffic key, or the group's if tek is NULL or comes from an older server. */
+long long tek_replay_window_ms(const json_t *entry, const json_t *tek);
 const char *transform_text(const char *word, char out[TRANSFORM_TEXT_MAX]);
 
 /* command.c */

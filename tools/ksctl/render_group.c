@@ -31,11 +31,11 @@ static void put_type(FILE *out, const json_t *group)
     put(out, "PPK Required", true_at(group, "config.require_ppk") ? "Yes" : "No");
 }
 
-/* Whole seconds of a time-based window. Off: routers then count packets, in a window that ours do not ask for. */
-static void put_replay(FILE *out, const json_t *group)
+/* The window is shown in whole seconds. */
+static void put_replay(FILE *out, const json_t *entry, const json_t *tek)
 {
-    long long window_ms = (long long)number_at(group, "config.replay.window_ms");
-    fprintf(out, "      %-23s: %s\n", "Replay method", window_ms != 0 ? "Time Based" : "Count Based");
+    long long window_ms = tek_replay_window_ms(entry, tek);
+    fprintf(out, "      %-23s: %s\n", "Replay method", window_ms != 0 ? "Time Based" : "Disabled");
     fprintf(out, "      %-23s: %lld\n", "Replay Window Size", (window_ms + 999) / 1000);
     fprintf(out, "      %-23s: Disabled\n", "Tagging method");
 }
@@ -47,7 +47,7 @@ static void put_sa(FILE *out, const json_t *entry)
     fprintf(out, "\n      %-23s: 1\n", "IPSec SA Number");
     put_seconds(out, "      ", 23, "IPSec SA Rekey Lifetime", number_at(entry, "group.config.tek.lifetime_s"));
     fprintf(out, "      %-23s: %s\n", "Profile Name", text_at(entry, "group.name"));
-    put_replay(out, value_at(entry, "group"));
+    put_replay(out, entry, newest);
     if (newest != NULL) {
         fprintf(out, "      SA Rekey\n");
         put_seconds(out, "         ", 20, "Remaining Lifetime", life_left(newest));

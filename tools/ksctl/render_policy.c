@@ -29,6 +29,11 @@ long long life_left(const json_t *tek)
     return left < life ? left : life;
 }
 
+long long tek_replay_window_ms(const json_t *entry, const json_t *tek)
+{
+    return (long long)(is_there(tek, "replay") ? number_at(tek, "replay.window_ms") : number_at(entry, "group.config.replay.window_ms"));
+}
+
 /* "    label              : value             label               : value" as routers have it. */
 static void put_pair(FILE *out, const char *left, const char *left_value, const char *right,
                      long long right_value)
@@ -94,7 +99,7 @@ static void put_tek(FILE *out, const json_t *entry, const json_t *tek)
     put_numbers(out, "orig life(sec)", life, "remaining life(sec)", left);
     put_numbers(out, "tek life(sec)", life, "elapsed time(sec)", life - left);
     put_numbers(out, "override life(sec)", 0, "antireplay window size",
-                (number_at(entry, "group.config.replay.window_ms") + 999) / 1000);
+                (tek_replay_window_ms(entry, tek) + 999) / 1000);
     put_renewal(out, tek);
     if (number_at(tek, "begins_in_s") > 0)
         fprintf(out, "    %-19s: %lld\n", "life begins in(sec)", (long long)number_at(tek, "begins_in_s"));

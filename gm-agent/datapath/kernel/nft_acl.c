@@ -81,7 +81,8 @@ static void look_up(struct nft_batch *b, const struct nft_acl *acl, const struct
         type = type << NFT_TYPE_BITS | (which >= NFT_FIELD_SRC_PORT ? NFT_TYPE_PORT : nft_address_type(b));
         len += field.len > NFT_REG32_SIZE ? field.len : NFT_REG32_SIZE;
     }
-    const struct nft_keys set = {(const uint8_t *)keys, type == NFT_TYPE_PORT ? 2 : len, KEY_MAX, count};
+    const struct nft_keys set = {(const uint8_t *)keys, type == NFT_TYPE_PORT ? 2 : len, KEY_MAX,
+                                 .count = count};
     nft_lookup_by_id(b, NFT_REG_1, NFT_ANONYMOUS_SET, nft_anonymous_set_new(b, type, set), found);
 }
 

@@ -240,6 +240,8 @@ static void add_keys(struct nft_batch *b, const char *name, uint32_t id, struct 
         struct nlattr *key = mnl_attr_nest_start(message, NFTA_SET_ELEM_KEY);
         mnl_attr_put(message, NFTA_DATA_VALUE, keys.len, keys.first + i * keys.stride);
         mnl_attr_nest_end(message, key);
+        if (keys.timeouts_ms != NULL)
+            mnl_attr_put_u64(message, NFTA_SET_ELEM_TIMEOUT, htobe64(keys.timeouts_ms[i]));
         mnl_attr_nest_end(message, element);
     }
     mnl_attr_nest_end(message, list);
@@ -261,7 +263,13 @@ uint32_t nft_anonymous_set_new(struct nft_batch *b, uint32_t key_type, struct nf
 
 void nft_set_add(struct nft_batch *b, const char *name, const uint32_t *keys, size_t count)
 {
-    add_keys(b, name, 0, (struct nft_keys){(const uint8_t *)keys, sizeof(*keys), sizeof(*keys), count});
+    nft_set_add_expiring(b, name, keys, NULL, count);
+}
+
+void nft_set_add_expiring(struct nft_batch *b, const char *name, const uint32_t *keys, const uint64_t *timeouts_ms,
+                          size_t count)
+{
+    add_keys(b, name, 0, (struct nft_keys){(const uint8_t *)keys, sizeof(*keys), sizeof(*keys), count, timeouts_ms});
 }
 
 void nft_set_add_key(struct nft_batch *b, const char *name, struct bytes key)

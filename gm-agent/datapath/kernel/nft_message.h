@@ -79,6 +79,7 @@ uint32_t nft_address_type(const struct nft_batch *b);
 struct nft_keys {
     const uint8_t *first;
     size_t len, stride, count;
+    const uint64_t *timeouts_ms; /* one for each key, or NULL */
 };
 /* Creates a constant set, which the next rule must use and which ends with that rule. Returns its ID. */
 uint32_t nft_anonymous_set_new(struct nft_batch *b, uint32_t key_type, struct nft_keys keys);
@@ -87,6 +88,9 @@ void nft_flowtable_new(struct nft_batch *b, const char *name);
 void nft_set_flush(struct nft_batch *b, const char *name);
 /* count keys of 4 octets each, in network order; at most NFT_SET_ELEM_MAX, E_LIMIT. */
 void nft_set_add(struct nft_batch *b, const char *name, const uint32_t *keys, size_t count);
+/* The same for a set with NFT_SET_TIMEOUT. No timeout may be 0. */
+void nft_set_add_expiring(struct nft_batch *b, const char *name, const uint32_t *keys, const uint64_t *timeouts_ms,
+                          size_t count);
 
 void nft_rule_begin(struct nft_batch *b, const char *chain);
 void nft_rule_end(struct nft_batch *b);

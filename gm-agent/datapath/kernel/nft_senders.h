@@ -5,10 +5,11 @@
 
 #include "gm-agent/datapath/kernel/nft_message.h"
 
-/* A key consists of the source, the destination, and 4 bytes that begin with the detail. */
+/* A key consists of the source, the destination, and 4 bytes that begin with the detail. With
+ * NFT_SENDERS_SEQUENCE, those are the SPI, and the sequence number follows. */
 #define NFT_SENDERS_SET "senders"
 
-enum nft_senders_detail { NFT_SENDERS_PROTOCOL, NFT_SENDERS_SPI };
+enum nft_senders_detail { NFT_SENDERS_PROTOCOL, NFT_SENDERS_SPI, NFT_SENDERS_SEQUENCE };
 enum { NFT_SENDERS_MAX = 64, NFT_SENDERS_TIMEOUT_MS = 10000 };
 
 /* Creates the set unless it exists, and appends a rule without a verdict that records every packet. */

@@ -110,11 +110,51 @@ static void put_sa(struct nlmsghdr *message, const struct xfrm_sa *sa)
         mnl_attr_put_u32(message, XFRMA_SA_EXTRA_FLAGS, sa->extra_flags);
 }
 
+static void put_sequence(struct nlmsghdr *message, uint32_t seq)
+{
+    const struct xfrm_replay_state state = {.oseq = seq};
+    mnl_attr_put(message, XFRMA_REPLAY_VAL, sizeof(state), &state);
+}
+
 struct nlmsghdr *xfrm_build_sa(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_sa *sa)
 {
     struct nlmsghdr *message = netlink_begin(buffer, XFRM_MSG_NEWSA, NLM_F_CREATE | NLM_F_EXCL, NULL, 0);
     put_sa(message, sa);
+    if (sa->first_sequence != 0)
+        put_sequence(message, sa->first_sequence);
     return message;
+}
+
+static struct nlmsghdr *begin_event(uint8_t *buffer, uint16_t type, uint16_t flags, const struct addr *dst, uint32_t spi)
+{
+    struct xfrm_aevent_id id = {.sa_id = {.spi = htonl(spi), .family = dst->family, .proto = IPPROTO_ESP}};
+    put_address(&id.sa_id.daddr, dst);
+    return netlink_begin(buffer, type, flags, &id, sizeof(id));
+}
+
+struct nlmsghdr *xfrm_build_sequence_query(uint8_t buffer[XFRM_MESSAGE_MAX], const struct addr *dst, uint32_t spi)
+{
+    return begin_event(buffer, XFRM_MSG_GETAE, 0, dst, spi);
+}
+
+struct nlmsghdr *xfrm_build_sequence(uint8_t buffer[XFRM_MESSAGE_MAX], const struct addr *dst, uint32_t spi, uint32_t seq)
+{
+    struct nlmsghdr *message = begin_event(buffer, XFRM_MSG_NEWAE, NLM_F_REPLACE, dst, spi);
+    put_sequence(message, seq);
+    return message;
+}
+
+err_t xfrm_parse_sequence(uint32_t *out, const struct nlmsghdr *message)
+{
+    struct xfrm_replay_state state;
+    if (message->nlmsg_type != XFRM_MSG_NEWAE)
+        return E_UNEXPECTED;
+    const struct bytes value = netlink_bytes(netlink_attribute(message, sizeof(struct xfrm_aevent_id), XFRMA_REPLAY_VAL));
+    if (value.len < sizeof(state))
+        return E_BAD_LENGTH;
+    memcpy(&state, value.data, sizeof(state));
+    *out = state.oseq;
+    return E_OK;
 }
 
 struct nlmsghdr *xfrm_build_sa_lifetime(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_sa *sa)

@@ -32,6 +32,7 @@ struct xfrm_sa {
     struct secret integrity;
     uint64_t lifetime_s; /* from its making on, by the wall clock: then the kernel ends it; 0: never */
     uint64_t later_s;    /* the same as it was before an agent left; 0: it did not. The kernel keeps it as a soft limit behind the end */
+    uint32_t first_sequence; /* The first packet of a new SA has the number after it. Not parsed. */
 };
 
 /* What the kernel counted. */
@@ -69,6 +70,9 @@ struct nlmsghdr *xfrm_build_sa(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xf
 /* Gives the one that is there another lifetime. All else of it stays: numbers, IVs, what was counted. */
 struct nlmsghdr *xfrm_build_sa_lifetime(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_sa *sa);
 struct nlmsghdr *xfrm_build_sa_delete(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_sa *sa);
+/* Read and set the number of the last packet that an outbound SA has sent. */
+struct nlmsghdr *xfrm_build_sequence_query(uint8_t buffer[XFRM_MESSAGE_MAX], const struct addr *dst, uint32_t spi);
+struct nlmsghdr *xfrm_build_sequence(uint8_t buffer[XFRM_MESSAGE_MAX], const struct addr *dst, uint32_t spi, uint32_t seq);
 /* XFRM_MSG_UPDPOLICY: put in, or put in place of the one with the same direction, selector and device, with
  * no moment between. */
 struct nlmsghdr *xfrm_build_policy(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_policy *policy);
@@ -81,6 +85,7 @@ struct nlmsghdr *xfrm_build_dump(uint8_t buffer[XFRM_MESSAGE_MAX], uint16_t type
 err_t xfrm_parse_sa(struct xfrm_sa *out, struct xfrm_sa_usage *usage,
                     const struct nlmsghdr *message) MUST_USE;
 err_t xfrm_parse_policy(struct xfrm_policy *out, const struct nlmsghdr *message) MUST_USE;
+err_t xfrm_parse_sequence(uint32_t *out, const struct nlmsghdr *message) MUST_USE; /* the answer to a query */
 
 void xfrm_sa_close(struct xfrm_sa *sa); /* wipes */
 /* The same in all that we set but the lifetime, which can change in place. */

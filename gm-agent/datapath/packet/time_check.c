@@ -4,24 +4,33 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "proto/group/member_report.h"
+
 enum { MINUTE_MS = 60000 };
 
-static struct time_peer *peer_of(struct time_check *check, uint32_t sid)
+static bool is_from(const struct time_reject *packet, const struct time_peer *peer)
+{
+    return peer->sid == packet->sid && (packet->sid != 0 || addr_equal(&peer->src, &packet->src));
+}
+
+static struct time_peer *peer_of(struct time_check *check, const struct time_reject *packet)
 {
     size_t at = 0, oldest = 0;
-    for (; at < check->peer_count && check->peers[at].sid != sid; at++)
+    for (; at < check->peer_count && !is_from(packet, &check->peers[at]); at++)
         if (check->peers[at].heard < check->peers[oldest].heard)
             oldest = at;
     if (at == check->peer_count) {
         at = check->peer_count < TIME_PEER_MAX ? check->peer_count++ : oldest;
-        check->peers[at] = (struct time_peer){.sid = sid, .min_us = INT64_MAX, .max_us = INT64_MIN};
+        check->peers[at] = (struct time_peer){.sid = packet->sid, .min_us = INT64_MAX, .max_us = INT64_MIN};
     }
+    check->peers[at].src = packet->src;
     check->peers[at].heard = ++check->heard;
     return &check->peers[at];
 }
 
-static bool sample(struct time_check *check, const struct time_reject *packet, uint64_t now_ms)
+bool time_check_note_rejected(struct time_check *check, const struct time_reject *packet, uint64_t now_ms)
 {
+    peer_of(check, packet)->rejected++;
     if (check->history_count == 0 || now_ms - check->minute_ms >= MINUTE_MS) {
         check->minute_ms = now_ms;
         check->minute_samples = 0;
@@ -33,23 +42,31 @@ static bool sample(struct time_check *check, const struct time_reject *packet, u
     return true;
 }
 
-bool time_check_accept(struct time_check *check, struct time_reject *packet, uint64_t now_ms, bool *sampled)
+/* A sender may run ahead of its share of sequence numbers, and the numbers after the last slot have no time. */
+static bool is_exempt(const struct tek_replay *terms, const struct time_reject *packet)
+{
+    return terms->format == REPLAY_IN_SEQUENCE &&
+           (packet->peer_us >= packet->mine_us ||
+            packet->peer_us == tek_replay_slot_start_us(terms, tek_replay_end_slot(terms)));
+}
+
+bool time_check_accept(struct time_check *check, const struct tek_replay *terms, struct time_reject *packet,
+                       uint64_t now_ms, bool *sampled)
 {
     *sampled = false;
-    if (check->window_ms == 0 || !check->clock.set)
+    if (terms->window_ms == 0 || !check->clock.set)
         return true;
     packet->mine_us = group_clock_us(&check->clock, now_ms) + packet->lead_us;
-    packet->window_ms = check->window_ms;
+    packet->window_ms = terms->window_ms;
     bool older = packet->peer_us < packet->mine_us;
     uint64_t delta_us = older ? packet->mine_us - packet->peer_us : packet->peer_us - packet->mine_us;
-    struct time_peer *peer = peer_of(check, packet->sid);
-    peer->src = packet->src;
-    if (delta_us > (uint64_t)check->window_ms * 1000) {
+    if (delta_us > (uint64_t)terms->window_ms * 1000 && !is_exempt(terms, packet)) {
         check->rejected++;
-        peer->rejected++;
-        *sampled = sample(check, packet, now_ms);
+        *sampled = time_check_note_rejected(check, packet, now_ms);
         return false;
     }
+    check->early += !older && delta_us > report_time_tolerance_us(terms->window_ms);
+    struct time_peer *peer = peer_of(check, packet);
     int64_t skew_us = older ? -(int64_t)delta_us : (int64_t)delta_us;
     peer->packets++;
     peer->last_us = skew_us;

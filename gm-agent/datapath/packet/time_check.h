@@ -1,7 +1,7 @@
-/* time_check.h - time-based anti-replay: a packet's pseudotime (carried in its IV and authenticated with
- * the packet) must lie within the window around the receiver's. Keeps what operators ask for: counters, the
+/* time_check.h - time-based anti-replay: a packet's pseudotime must lie within the window around the
+ * receiver's (proto/group/tek_replay.h). A time in the sequence number may also be ahead of it. Keeps what operators ask for: counters, the
  * skew of each sender, and a history of what was refused, sampled so that a flood shows its beginning and not
- * only its end. Pure; only authenticated packets may come here. */
+ * only its end. Pure. */
 #ifndef GM_AGENT_DATAPATH_PACKET_TIME_CHECK_H
 #define GM_AGENT_DATAPATH_PACKET_TIME_CHECK_H
 
@@ -9,9 +9,9 @@
 
 #include "base/addr.h"
 #include "gm-agent/datapath/packet/group_clock.h"
+#include "proto/group/tek_replay.h"
 
 enum {
-    TIME_WINDOW_MS_MAX = 100000,
     TIME_HISTORY_MAX = 50,        /* refused packets remembered */
     TIME_SAMPLES_PER_MINUTE = 10, /* of them written down */
     TIME_PEER_MAX = 128,          /* senders whose skew is known; the one heard longest ago makes room */
@@ -30,7 +30,7 @@ struct time_reject {
 /* Skew is the sender's pseudotime less ours when the packet comes: what the journey takes makes it smaller.
  */
 struct time_peer {
-    uint32_t sid;
+    uint32_t sid;    /* 0: the sender has none, and src identifies it */
     struct addr src; /* of its last packet */
     uint64_t packets;
     uint64_t rejected;
@@ -40,9 +40,9 @@ struct time_peer {
 
 struct time_check {
     struct group_clock clock;
-    uint32_t window_ms; /* 0: off */
     uint64_t accepted;
     uint64_t rejected;
+    uint64_t early; /* accepted, but so far ahead that this clock may be behind */
     uint64_t max_delta_us;                        /* largest distance of a packet that was let through */
     struct time_reject history[TIME_HISTORY_MAX]; /* a ring */
     size_t history_count;                         /* written down since the start */
@@ -53,9 +53,13 @@ struct time_check {
     uint64_t heard;
 };
 
-/* peer->spi, sid, src, dst, peer_us, lead_us and wall_ms are the packet's; mine_us and window_ms are filled in. True:
- * let it through (also when off). sampled: it was written down, so it may be logged too. */
-bool time_check_accept(struct time_check *check, struct time_reject *packet, uint64_t now_ms, bool *sampled);
+/* Judges an authenticated packet under a key with those terms. spi, sid, src, dst, peer_us, lead_us and wall_ms
+ * are the packet's; mine_us and window_ms are filled in. Returns true if it passes, as it does without a window.
+ * *sampled: it was added to the history, so it may be logged too. */
+bool time_check_accept(struct time_check *check, const struct tek_replay *terms, struct time_reject *packet,
+                       uint64_t now_ms, bool *sampled);
+/* Records a packet that the kernel has dropped and counted. Returns true if it was added to the history. */
+bool time_check_note_rejected(struct time_check *check, const struct time_reject *packet, uint64_t now_ms);
 /* The nth newest of the history, NULL beyond its end. */
 const struct time_reject *time_check_history(const struct time_check *check, size_t nth);
 

@@ -223,6 +223,7 @@ static void user_replay(const struct datapath *datapath, struct datapath_replay 
                                     .senders = replay_table_count(&path->replay),
                                     .evicted = path->replay.evicted};
     pthread_mutex_unlock(&path->fresh_lock);
+    esp_path_read_lead(path, clock_mono_ms(&clock_system), out); /* Only this thread sends with AES-CBC. */
 }
 
 static struct datapath_engine user_engine(const struct datapath *datapath)

@@ -1,20 +1,7 @@
 /* datapath_user_log.c - what the user data path dropped, in the log. */
-#include "base/event.h"
 #include "base/trail/trail.h"
 #include "gm-agent/datapath/guard/drop_log.h"
 #include "gm-agent/datapath/user/datapath_user_parts.h"
-
-/* Sampled already. The text is the one that people know: hundredths of seconds, the window in seconds. */
-static void log_time(struct user_datapath *dp, const struct esp_note *note)
-{
-    const struct time_reject *t = &note->time;
-    char mine[32], peer[32], window[32], src[ADDR_TEXT_MAX], dst[ADDR_TEXT_MAX];
-    time_check_format(t->mine_us, mine);
-    time_check_format(t->peer_us, peer);
-    time_check_format_window(t->window_ms, window);
-    event(TIMEBASED_REPLAY_FAILED, dp->group, mine, peer, window, addr_format(&note->src, src),
-          addr_format(&note->dst, dst));
-}
 
 void user_log_note(struct user_datapath *dp, const struct esp_note *note)
 {
@@ -26,5 +13,5 @@ void user_log_note(struct user_datapath *dp, const struct esp_note *note)
     if (note->why != DP_TIME_REPLAY)
         drop_log_write(note->why, &packet, dp->path.mono_ms);
     else if (note->sampled)
-        log_time(dp, note);
+        drop_log_write_untimely(dp->group, &note->time);
 }

@@ -53,6 +53,11 @@ static bool hides_ports(const struct ip_packet *packet)
     return packet->obscured || (ported && packet->first_fragment && !packet->has_ports);
 }
 
+static uint64_t key_time_us(const struct esp_path *path, const struct esp_sa *sa)
+{
+    return group_clock_us(&path->shared->time.clock, path->mono_ms) + sa->lead_us;
+}
+
 static err_t stamp_iv(struct esp_path *path, const struct esp_sa *sa, uint32_t seq, uint8_t *iv)
 {
     const struct group_clock *clock = &path->shared->time.clock;
@@ -62,7 +67,7 @@ static err_t stamp_iv(struct esp_path *path, const struct esp_sa *sa, uint32_t s
             return err;
     }
     /* Without a pseudotime, the wall clock keeps the IVs of two members apart if they draw the same number. */
-    uint64_t time_us = clock->set ? group_clock_us(clock, path->mono_ms) + sa->lead_us : path->wall_ms * 1000;
+    uint64_t time_us = clock->set ? key_time_us(path, sa) : path->wall_ms * 1000;
     return esp_stamp_encode(sa->stamp_key, (struct esp_stamp){path->stamp_sender, seq, time_us}, iv);
 }
 
@@ -96,9 +101,9 @@ static bool next_sid(struct esp_path *path, const struct esp_sa *sa)
 /* The pseudotime, where it fits behind the sender id; receivers that check the time need it there. */
 static uint64_t floor_of(const struct esp_path *path, const struct esp_sa *sa)
 {
-    uint64_t us = group_clock_us(&path->shared->time.clock, path->mono_ms) + sa->lead_us;
+    uint64_t us = key_time_us(path, sa);
     bool fits = path->sid_bits == 0 || us >> (64 - path->sid_bits) == 0;
-    return fits || path->shared->time.window_ms != 0 ? us : 0;
+    return fits || sa->tek.replay.window_ms != 0 ? us : 0;
 }
 
 /* SID in the leftmost bits, then the SSIV (RFC 6054 3.1), and the sequence number. E_LIMIT: no SID is left.
@@ -133,11 +138,21 @@ static err_t next_numbers(struct esp_path *path, const struct esp_sa *sa, uint8_
     return E_LIMIT;
 }
 
+/* The time makes these numbers grow across a restart, so they need no ledger. */
+static err_t next_timed_numbers(struct esp_path *path, struct esp_sa *sa, uint8_t *iv, uint32_t *seq)
+{
+    const uint32_t floor = tek_replay_floor(&sa->tek.replay, key_time_us(path, sa));
+    if (sa->timed_seq == UINT32_MAX) /* Receivers start a new window for a new sender. */
+        sa->timed_seq = path->stamp_sender = 0;
+    *seq = sa->timed_seq = (sa->timed_seq > floor ? sa->timed_seq : floor) + 1;
+    return stamp_iv(path, sa, *seq, iv);
+}
+
 /* Writes the outer header and assigns the sequence number and IV. */
 static err_t plan_sealing(struct esp_path *path, const struct ip_packet *inner, struct esp_packet *packet,
                           uint8_t *iv, struct esp_sealing *out)
 {
-    const struct esp_sa *sa = &path->sas[path->out];
+    struct esp_sa *sa = &path->sas[path->out];
     const size_t outer_len = ip_outer_len(inner->src.family);
     const size_t esp_len = esp_sealed_len(&sa->tek.suite, inner->whole.len);
     if (outer_len + esp_len > packet->cap || outer_len + esp_len > IP_PACKET_MAX)
@@ -148,7 +163,8 @@ static err_t plan_sealing(struct esp_path *path, const struct ip_packet *inner, 
                                 .inner = inner->whole,
                                 .out = packet->out + outer_len,
                                 .cap = esp_len};
-    const err_t err = next_numbers(path, sa, iv, &out->seq);
+    const err_t err = sa->tek.replay.format == REPLAY_IN_SEQUENCE ? next_timed_numbers(path, sa, iv, &out->seq)
+                                                                  : next_numbers(path, sa, iv, &out->seq);
     if (err == E_OK)
         ip_outer_write(packet->out, inner, esp_len, path->ip_id++);
     return err;
@@ -262,23 +278,33 @@ static struct replay_id sender_of(const struct esp_path *path, const struct esp_
     return (struct replay_id){0, read_u64(&r) >> (64 - path->sid_bits)};
 }
 
-/* Behind the ICV: is it of this time, and the first of its number? The IV says who sent it and when. */
+/* Behind the ICV: is it of this time, and the first of its number? The IV says who sent it. */
 static bool is_fresh(struct esp_path *path, const struct esp_sa *sa, struct bytes esp, struct esp_note *note)
 {
     struct reader r = reader_over(esp);
     read_skip(&r, 4);
     note->seq = read_u32(&r);
     struct esp_path *shared = path->shared;
-    if (shared->time.window_ms == 0 && shared->replay.window == 0)
+    const struct tek_replay *terms = &sa->tek.replay;
+    if (terms->window_ms == 0 && shared->replay.window == 0)
         return true;
     struct replay_id sender = sender_of(path, sa, &note->src, esp);
     struct esp_stamp stamp = {0};
+    uint32_t salt = 0;
     if (sa->stamp_key != NULL) {
         stamp = esp_stamp_decode(sa->stamp_key, esp.data + ESP_HEADER_LEN, note->seq);
         sender.high ^= stamp.sender;
+        if (stamp.sender == 0 && shared->replay.window != 0)
+            salt = esp_salt_of(sa->salt_key, esp.data + ESP_HEADER_LEN, note->seq);
     } else if (path->sid_bits != 0) {
         stamp.sender = (uint32_t)sender.low;
         stamp.time_us = read_u64(&r) & (UINT64_MAX >> path->sid_bits);
+    }
+    if (terms->format == REPLAY_IN_SEQUENCE) {
+        const uint32_t slot = tek_replay_slot_of(terms, note->seq);
+        stamp.time_us = tek_replay_slot_start_us(terms, slot);
+        /* The numbers jump at each slot. With a window of its own, the previous slot's packets can still arrive. */
+        sender.high ^= (uint64_t)(slot % 2) << 32;
     }
     note->time = (struct time_reject){
         .wall_ms = path->wall_ms,
@@ -292,8 +318,8 @@ static bool is_fresh(struct esp_path *path, const struct esp_sa *sa, struct byte
     /* After a change to AES-CBC, the IVs of an outgoing AES-GCM key can no longer be interpreted. */
     bool has_time = sa->stamp_key != NULL || path->sid_bits != 0;
     pthread_mutex_lock(&shared->fresh_lock);
-    bool timely = !has_time || time_check_accept(&shared->time, &note->time, path->mono_ms, &note->sampled);
-    bool fresh = timely && replay_table_accept(&shared->replay, sa->spi, sender, note->seq);
+    bool timely = !has_time || time_check_accept(&shared->time, terms, &note->time, path->mono_ms, &note->sampled);
+    bool fresh = timely && replay_table_accept_salted(&shared->replay, sa->spi, sender, salt, note->seq);
     pthread_mutex_unlock(&shared->fresh_lock);
     if (!fresh)
         drop(path, timely ? DP_REPLAY : DP_TIME_REPLAY, note);

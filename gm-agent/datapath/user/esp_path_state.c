@@ -35,6 +35,7 @@ static void sa_close(struct esp_sa *sa)
 {
     esp_context_free(sa->context);
     esp_stamp_key_free(sa->stamp_key);
+    esp_salt_key_free(sa->salt_key);
     secret_wipe(sa, sizeof(*sa));
 }
 
@@ -95,6 +96,8 @@ static err_t sa_open(struct esp_sa *sa, enum esp_engine engine, const struct tek
                                  &sa->context);
     if (err == E_OK && !tek_is_counter_mode(tek))
         err = esp_stamp_key_open(secret_view(&tek->integrity), &sa->stamp_key);
+    if (err == E_OK && !tek_is_counter_mode(tek))
+        err = esp_salt_key_open(secret_view(&tek->key), &sa->salt_key);
     if (err != E_OK) {
         sa_close(sa);
         return err;
@@ -134,9 +137,10 @@ static void take_state(struct esp_path *path, const struct datapath_state *state
     policy_compile(state->rules, &path->program);
     path->has_policy = state->closed || state->selector_count != 0;
     path->shared->time.clock = state->clock;
-    path->shared->time.window_ms = state->time_window_ms;
-    for (size_t i = 0; i < path->sa_count; i++)
+    for (size_t i = 0; i < path->sa_count; i++) {
+        path->sas[i].tek.replay = state->in[i]->replay;
         path->sas[i].lead_us = state->in_lead_us[i];
+    }
     take_sids(path, state);
     esp_path_mute(path);
     for (size_t i = 0; state->out != NULL && i < path->sa_count; i++) {
@@ -212,6 +216,16 @@ size_t esp_path_inner_mtu(const struct esp_path *path, uint8_t family, size_t wa
             mtu = one;
     }
     return mtu;
+}
+
+void esp_path_read_lead(const struct esp_path *path, uint64_t now_ms, struct datapath_replay *out)
+{
+    const struct esp_sa *sa = &path->sas[path->out];
+    if (!path->has_out || sa->tek.replay.format != REPLAY_IN_SEQUENCE)
+        return;
+    const uint64_t time_us = group_clock_us(&path->shared->time.clock, now_ms) + sa->lead_us;
+    out->lead_us = tek_replay_lead_us(&sa->tek.replay, sa->timed_seq, time_us);
+    out->exhausted_spi = sa->timed_seq >= REPLAY_SEQUENCE_END ? sa->spi : 0;
 }
 
 bool esp_path_needs_sids(const struct esp_path *path)

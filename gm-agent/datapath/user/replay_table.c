@@ -39,17 +39,25 @@ static size_t row_of(uint32_t spi, struct replay_id sender)
     return (size_t)(hash >> 40) % REPLAY_ROWS;
 }
 
-static struct replay_sender *find(struct replay_table *table, uint32_t spi, struct replay_id sender)
+static struct replay_sender *lookup(struct replay_table *table, uint32_t spi, struct replay_id sender)
 {
     struct replay_sender *row = table->senders + row_of(spi, sender) * REPLAY_ROW_LEN;
-    struct replay_sender *room = row;
-    for (size_t i = 0; i < REPLAY_ROW_LEN; i++) {
+    for (size_t i = 0; i < REPLAY_ROW_LEN; i++)
         if (row[i].used && row[i].spi == spi && row[i].sender.high == sender.high &&
             row[i].sender.low == sender.low)
             return &row[i];
+    return NULL;
+}
+
+static struct replay_sender *find(struct replay_table *table, uint32_t spi, struct replay_id sender)
+{
+    struct replay_sender *room = lookup(table, spi, sender);
+    if (room != NULL)
+        return room;
+    struct replay_sender *row = room = table->senders + row_of(spi, sender) * REPLAY_ROW_LEN;
+    for (size_t i = 0; i < REPLAY_ROW_LEN; i++)
         if (room->used && (!row[i].used || row[i].heard < room->heard))
             room = &row[i];
-    }
     table->evicted += room->used;
     *room = (struct replay_sender){.used = true, .spi = spi, .sender = sender};
     return room;
@@ -89,6 +97,26 @@ bool replay_table_accept(struct replay_table *table, uint32_t spi, struct replay
         return false;
     *word_of(s, seq) |= bit;
     return true;
+}
+
+bool replay_table_accept_salted(struct replay_table *table, uint32_t spi, struct replay_id sender, uint32_t salt,
+                                uint32_t seq)
+{
+    const struct replay_id salted = {sender.high ^ salt, sender.low};
+    if (table->window == 0 || salt == 0 || lookup(table, spi, salted) != NULL)
+        return replay_table_accept(table, spi, salted, seq);
+    struct replay_sender *unsalted = find(table, spi, sender);
+    const uint32_t first_seq = unsalted->salt_seq;
+    if (unsalted->salt != salt) { /* It may be a random IV, whose sender is known only by its address. */
+        unsalted->salt = salt;
+        unsalted->salt_seq = seq;
+    } else if (seq > first_seq) {
+        struct replay_sender *own = find(table, spi, salted);
+        own->top = first_seq;
+        memset(own->seen, 0xff, sizeof(own->seen)); /* Earlier packets may have passed the other window. */
+        sender = salted;
+    }
+    return replay_table_accept(table, spi, sender, seq);
 }
 
 void replay_table_forget(struct replay_table *table, uint32_t spi)

@@ -31,6 +31,7 @@ struct replay_sender {
     uint32_t spi;
     struct replay_id sender;
     uint32_t top; /* highest number seen */
+    uint32_t salt, salt_seq; /* of the last packet whose salt has no window yet */
     uint64_t heard;
     uint64_t seen[REPLAY_WORDS]; /* a ring: bit n % REPLAY_WINDOW_MAX of number n */
 };
@@ -47,6 +48,10 @@ err_t replay_table_open(struct replay_table *table, uint32_t window) MUST_USE;
 void replay_table_close(struct replay_table *table);
 /* False: seen before, or older than the window, or 0. Marks it as seen. Always true when off. */
 bool replay_table_accept(struct replay_table *table, uint32_t spi, struct replay_id sender, uint32_t seq);
+/* The same for a packet that may have a kernel's salt (proto/crypto/esp_salt.h), or 0. From its second packet
+ * on, a salt has a window of its own, so a kernel that starts counting again is a new sender. */
+bool replay_table_accept_salted(struct replay_table *table, uint32_t spi, struct replay_id sender, uint32_t salt,
+                                uint32_t seq);
 struct replay_id replay_id_of(const struct addr *addr);
 void replay_table_forget(struct replay_table *table, uint32_t spi); /* the key is gone */
 size_t replay_table_count(const struct replay_table *table);

@@ -15,6 +15,8 @@ enum {
     RULESET_SEQ = 1, /* always the same, so that batches can be compared */
 };
 
+static const char replay_rules_failed[] = "the kernel rejected the nftables rules for anti-replay";
+
 err_t datapath_xfrm_check(const struct group_policy *policy, const char **why)
 {
     *why = NULL;
@@ -132,6 +134,9 @@ static err_t keep_inherited(struct xfrm_datapath *dp, const struct datapath_stat
     err_t err = dp->rules_known ? xfrm_rules_update(dp) : E_OK;
     if (err != E_OK)
         return err;
+    *why = replay_rules_failed;
+    if ((err = xfrm_replay_apply(dp, state)) != E_OK)
+        return err;
     *why = "cannot add the exemptions to the policies of the previous run";
     err = xfrm_kernel_take_over(dp, state->rules);
     return err == E_OK && dp->site.own.index != 0 ? local_source_take_over(&dp->own, state) : err;
@@ -178,7 +183,10 @@ static err_t xfrm_apply(struct datapath *datapath, const struct datapath_state *
     err_t mtu = xfrm_mtu_apply(dp, &why_not);
     if (mtu == E_OK && (mtu = xfrm_mtu6_listen(dp)) != E_OK)
         why_not = "cannot listen for ICMPv6 Packet Too Big messages (modprobe nfnetlink_log)";
-    err = look_and_update(dp, why);
+    *why = replay_rules_failed;
+    if ((err = xfrm_replay_apply(dp, state)) == E_OK)
+        err = look_and_update(dp, why);
+    xfrm_replay_tick(dp);
     if (err == E_OK && dp->saved != dp->committed && xfrm_rules_save(dp) != E_OK && !dp->rules_known)
         event(DATAPATH_STATE, "xfrm", "cannot save the rules for the next agent process");
     dp->saved = err == E_OK ? dp->committed : 0;
@@ -193,12 +201,15 @@ static err_t xfrm_apply(struct datapath *datapath, const struct datapath_state *
     return mtu;
 }
 
+_Static_assert(3 + 1 + XFRM_UPLINK_MAX <= DATAPATH_FD_MAX, "xfrm_fds lists three, and those of xfrm_mtu_fds");
+
 static size_t xfrm_fds(const struct datapath *datapath, int out[DATAPATH_FD_MAX])
 {
     const struct xfrm_datapath *dp = (const struct xfrm_datapath *)datapath;
     out[0] = dp->watch_clock;
     out[1] = netlink_socket_fd(dp->mtu6.log);
-    return xfrm_mtu_fds(&dp->mtu, out, 2);
+    out[2] = dp->replay.timer;
+    return xfrm_mtu_fds(&dp->mtu, out, 3);
 }
 
 static void xfrm_ready(struct datapath *datapath, int fd)
@@ -206,8 +217,11 @@ static void xfrm_ready(struct datapath *datapath, int fd)
     struct xfrm_datapath *dp = (struct xfrm_datapath *)datapath;
     if (xfrm_mtu_ready(dp, fd))
         return;
-    if (fd == dp->watch_clock) {
+    if (fd == dp->replay.timer) {
+        xfrm_replay_tick(dp);
+    } else if (fd == dp->watch_clock) {
         clock_watch_again(fd);
+        xfrm_replay_on_clock_set(dp);
         datapath->stale = true; /* The SA lifetimes must be corrected. */
     } else {
         xfrm_mtu6_ready(dp);
@@ -227,6 +241,8 @@ static void xfrm_close(struct datapath *datapath)
     struct xfrm_datapath *dp = (struct xfrm_datapath *)datapath;
     if (!datapath->keep && (dp->applied || dp->taken_over))
         xfrm_kernel_clear(dp);
+    if (datapath->keep)
+        xfrm_replay_leave(dp);
     if (datapath->keep && (dp->applied || dp->taken_over) && xfrm_kernel_leave(dp) != E_OK)
         event(DATAPATH_ERROR, "xfrm",
               "cannot shorten the SA lifetimes; the SAs stay active until their keys expire");
@@ -241,6 +257,8 @@ static void xfrm_close(struct datapath *datapath)
     netlink_socket_close(dp->route);
     if (dp->watch_clock >= 0)
         close(dp->watch_clock);
+    if (dp->replay.timer >= 0)
+        close(dp->replay.timer);
     xfrm_kernel_close(&dp->kernel);
     xfrm_plan_close(&dp->plan);
     free(dp->ruleset);
@@ -264,6 +282,7 @@ static const struct datapath_ops xfrm_ops = {
     .counters = xfrm_counters,
     .close = xfrm_close,
     .abilities = xfrm_abilities,
+    .replay = xfrm_replay_status,
     .fits = xfrm_mtu_fits,
     .plaintext_mtu = xfrm_mtu_plaintext,
     .dscp = xfrm_dscp,
@@ -300,7 +319,7 @@ err_t datapath_xfrm_open(const struct gm_datapath_config *config, const struct t
     dp->base.ops = &xfrm_ops;
     dp->config = config;
     dp->probe_tun = -1;
-    dp->mtu.timer = dp->watch_clock = -1;
+    dp->mtu.timer = dp->watch_clock = dp->replay.timer = -1;
     for (size_t i = 0; i < XFRM_UPLINK_MAX; i++)
         dp->mtu.complaints[i] = -1;
     dp->ruleset = calloc(1, NFT_RULESET_MAX);
@@ -319,6 +338,8 @@ err_t datapath_xfrm_open(const struct gm_datapath_config *config, const struct t
         xfrm_own_open(dp);
     if (err == E_OK && (err = xfrm_kernel_read(dp)) != E_OK)
         *why = "cannot read the kernel's SAs and policies";
+    if (err == E_OK && (err = xfrm_replay_open(dp)) != E_OK)
+        *why = "cannot create a timer";
     if (err != E_OK) {
         xfrm_close(&dp->base);
         return err;

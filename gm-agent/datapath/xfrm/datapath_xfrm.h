@@ -7,6 +7,7 @@
 #include "gm-agent/datapath/kernel/local_source.h"
 #include "gm-agent/datapath/packet/path_mtu.h"
 #include "gm-agent/datapath/xfrm/nft_ruleset.h"
+#include "gm-agent/datapath/xfrm/replay_plan.h"
 #include "gm-agent/datapath/xfrm/xfrm_probe.h"
 #include "gm-agent/host/nft_table.h"
 
@@ -36,6 +37,22 @@ struct xfrm_mtu6 {
     bool listens;
     uint16_t learned; /* the lowest reported MTU; 0: none */
     uint64_t until_ms;
+};
+
+/* Time-based anti-replay (datapath_xfrm_replay.c). */
+struct xfrm_replay {
+    struct replay_plan plan;
+    int timer; /* for the next slot; -1: not open */
+    struct nft_table table;
+    bool installed, has_ipv6; /* The table was committed by this run, and in which families. */
+    bool is_absent;           /* There is no table, not even that of an earlier run. */
+    uint32_t last_tag;
+    uint64_t early_read, late_read; /* the table's counters, as last read */
+    uint64_t sampled_ms;            /* Packets that were dropped until then have been logged. */
+    struct time_check check;
+    uint64_t lead_us; /* These two are those of datapath_replay. */
+    uint32_t exhausted_spi;
+    char group[GM_NAME_MAX];
 };
 
 struct xfrm_datapath {
@@ -71,6 +88,7 @@ struct xfrm_datapath {
     struct xfrm_diff diff;
     struct xfrm_mtu mtu;
     struct xfrm_mtu6 mtu6;
+    struct xfrm_replay replay;
     struct local_source own;
     bool told_own; /* that there is no device for it */
     struct xfrm_totals gone;
@@ -132,6 +150,20 @@ err_t xfrm_mtu6_listen(struct xfrm_datapath *dp) MUST_USE;
 void xfrm_mtu6_ready(struct xfrm_datapath *dp);
 void xfrm_mtu6_expire(struct xfrm_datapath *dp);
 uint32_t xfrm_mtu6_lowest(const struct xfrm_datapath *dp); /* for ESP packets */
+
+/* datapath_xfrm_replay.c */
+/* Call it after xfrm_kernel_read. It continues the counters of SAs that are taken over. */
+err_t xfrm_replay_open(struct xfrm_datapath *dp) MUST_USE;
+/* Updates the plan and the rules. Call it before new SAs are added, and xfrm_replay_tick afterwards. */
+err_t xfrm_replay_apply(struct xfrm_datapath *dp, const struct datapath_state *state) MUST_USE;
+uint32_t xfrm_replay_first_sequence(const struct xfrm_datapath *dp, uint32_t spi); /* for a new outbound SA */
+void xfrm_replay_tick(struct xfrm_datapath *dp);  /* raises the counters, and sets the timer */
+void xfrm_replay_leave(struct xfrm_datapath *dp); /* raises them by DATAPATH_HANDOVER_LEAD_MS */
+/* The kernel reports a resume as a change of the clock, and set elements do not age during a suspend. */
+void xfrm_replay_on_clock_set(struct xfrm_datapath *dp);
+void xfrm_replay_read(struct xfrm_datapath *dp); /* counts and logs the dropped packets */
+void xfrm_replay_status(const struct datapath *datapath, struct datapath_replay *out);
+err_t xfrm_replay_remove(struct xfrm_datapath *dp) MUST_USE; /* deletes the table if there is one */
 
 /* datapath_xfrm_kernel.c: the kernel's tables. */
 /* Fills kernel with what is ours. E_LIMIT: more than an agent ever had. */

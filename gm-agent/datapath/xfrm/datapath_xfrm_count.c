@@ -154,6 +154,8 @@ void xfrm_counters_read(struct xfrm_datapath *dp)
     }
     log_integrity_failures(dp);
     xfrm_nft_counters_read(dp);
+    xfrm_replay_read(dp);
+    dp->replay.check.accepted = now.in_packets;
     xfrm_stat_read(&stat);
     struct datapath_counter *c = dp->counters;
     c[DP_ENCAPS].count = c[DP_ENCRYPT].count = now.out_packets;

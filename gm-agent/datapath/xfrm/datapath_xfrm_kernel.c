@@ -163,6 +163,7 @@ static err_t add_sas(struct xfrm_datapath *dp, bool outbound, const char **why)
             continue;
         sa->lifetime_s =
             xfrm_ends_lifetime_s(dp->plan.ends_ms[dp->diff.add_sas[i]], dp->kernel.now.wall_s, &dp->kernel.now);
+        sa->first_sequence = outbound ? xfrm_replay_first_sequence(dp, sa->spi) : 0;
         bool draws = outbound && sa->suite.transform != ESP_AES_CBC;
         err_t err = draws ? xfrm_probe_draw(dp, sa, why) : xfrm_sa_add(dp, sa);
         if (err != E_OK)
@@ -260,6 +261,7 @@ void xfrm_kernel_clear(struct xfrm_datapath *dp)
                            &last_seq) == E_OK &&
         netlink_socket_batch(dp->nft, batch, last_seq) == E_OK)
         dp->table_made = false;
+    IGNORE(xfrm_replay_remove(dp));
     IGNORE(esp_routing_apply(NULL, dp->route)); /* No packet matches them without the table. */
 }
 

@@ -190,7 +190,7 @@ static inline void world_apply(struct world *w)
         w->selector_count = state.selector_count;
         w->closed = state.closed;
         w->ipv6_closed = state.ipv6_closed;
-        w->time_window_ms = state.time_window_ms;
+        w->time_window_ms = state.out != NULL ? state.out->replay.window_ms : 0;
         w->clock = state.clock;
         w->sid_count = state.sid_count;
         w->sid = state.sid_count != 0 ? state.sids[0] : 0;

@@ -33,12 +33,12 @@ at gm1 'route add default via 198.51.100.1 metric 700'
 check "an unlisted default route does not change the backend" not netlab_wait 6 log_at_least gm1 'user.*selected' 1
 check "and traffic passes" pings 1 2
 edit 's/short_lifetimes/replay = { window_ms = 2000; }; &/'
-changes_to user 'the group uses time-based anti-replay'
+changes_to user 'the group.s anti-replay uses the IV format'
 check "no key is left in the kernel" [ -z "$(at gm1 'xfrm state'; at gm1 'xfrm policy')" ]
 check "site 3 reports the policy as unsupported" netlab_wait 30 grep 'QUARANTINED.*10.1.15.2.*anti-replay' "$NETLAB_DIR/ksd1.log"
 netlab_stop gm1 USR2
 start_gm 1
-changes_to user 'the group uses time-based anti-replay'
+changes_to user 'the group.s anti-replay uses the IV format'
 check "the restart did not try the kernel" [ "$(log_count gm1 'xfrm.*selected')" = 1 ]
 edit 's/replay = { window_ms = 2000; }; //'
 changes_to xfrm 'the kernel supports the policy'

@@ -104,7 +104,8 @@ void keys_installed(struct branch *b, const struct datapath_state *state)
     for (size_t i = 0; counts && i < state->sid_count; i++)
         check_sender_id(b, state->out->spi, state->sids[i]);
     b->clock = state->clock;
-    b->window_ms = state->clock.set ? state->time_window_ms : 0;
+    b->window_ms =
+        state->clock.set && state->in_count != 0 ? state->in[state->in_count - 1]->replay.window_ms : 0;
     sim_trace(b->host.sim, "member %d: sends with %08x of the clusters %#x, accepts %zu keys", b->index,
               sends ? b->sends->spi : 0, sends ? b->sends->clusters : 0, b->accept_count);
 }
@@ -212,7 +213,8 @@ static void report_drops(struct estate *e, struct branch *to)
             unknown |= 1U << i;
     }
     if (untimely)
-        host_step(&to->host, (struct agent_event){.kind = AGENT_EVENT_TIME_REJECTED});
+        host_step(&to->host, (struct agent_event){.kind = AGENT_EVENT_TIME_IN_DOUBT,
+                                                  .doubts = TIME_DOUBT_BIT(TIME_DOUBT_REJECTED)});
     if (unknown != 0)
         host_step(&to->host, (struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI,
                                                   .spi = e->branches[draw_one(e, unknown)].sends->spi});

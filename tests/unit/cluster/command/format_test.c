@@ -104,12 +104,14 @@ static void extend_status(struct draw *d, struct member_status *status)
     status->servers.count = coin(d) ? (uint8_t)draw_below(d, SERVER_LIST_MAX + 1) : 0;
     status->problem =
         coin(d) ? (enum report_problem)draw_below(d, REPORT_PROBLEM_COUNT) : REPORT_PROBLEM_NONE;
+    status->replay_formats = coin(d) ? (uint8_t)draw_u32(d) : 0;
 }
 
 static void status_levels(struct levels *l, const struct member_status *status)
 {
     optional(l, 3, status->mode_known || status->interval_s != 0);
     optional(l, 5, status->servers.count != 0 || status->problem != REPORT_PROBLEM_NONE);
+    optional(l, 5, status->replay_formats != 0);
 }
 
 static void extend_anchor(struct draw *d, struct anchor_record *anchor)
@@ -223,6 +225,9 @@ static void draw_group_record(struct draw *d, struct group_record *r)
     *r = draw_group(d);
     extend_config(d, &r->config);
     r->delivery_kbps = coin(d) ? draw_u32(d) : 0;
+    if (r->tek_count != 0 && coin(d))
+        r->teks[0].replay = tek_replay_plan((enum replay_format)draw_below(d, REPLAY_IN_SEQUENCE + 1),
+                                            REPLAY_SEQUENCE_WINDOW_MS_MIN + draw_below(d, 9000), 3600);
 }
 
 static void draw_join_record(struct draw *d, struct join_record *r)
@@ -413,6 +418,7 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
     case ROW_group_record:
         config_levels(l, &v->group_record.config);
         optional(l, 3, v->group_record.delivery_kbps != 0);
+        essential(l, 5, v->group_record.teks[0].replay.format != REPLAY_UNSPECIFIED);
         break;
     case ROW_keys_record:
         optional(l, 5, v->keys_record.reset_causes != 0 || v->keys_record.reset_obstacle != OBSTACLE_NONE);

@@ -43,7 +43,7 @@ static void each_obstacle_is_named(void **state)
     assert_choice(GM_BACKEND_USER, "sender IDs");
     facts.gcm[0] = false;
     assert_choice(GM_BACKEND_USER, "cipher");
-    f.state.time_window_ms = 2000;
+    f.teks[0].replay.format = REPLAY_IN_IV;
     assert_choice(GM_BACKEND_USER, "anti-replay");
     facts.cbc[0] = false;
     assert_choice(GM_BACKEND_USER, "no ESP");
@@ -84,9 +84,9 @@ static void an_upgrade_keeps_user_if_a_route_selected_it(void **state)
         facts.history = GM_HISTORY_OLDER;
         facts.user_was_active = route_is_gone;
         update(!route_is_gone);
-        f.state.time_window_ms = 2000;
+        f.teks[0].replay.format = REPLAY_IN_IV;
         update(false);
-        f.state.time_window_ms = 0;
+        f.teks[0].replay.format = REPLAY_OFF;
         update(false);
         assert_choice(GM_BACKEND_USER, "before the upgrade");
     }
@@ -97,11 +97,32 @@ static void an_upgraded_site_follows_the_policy_if_that_selected_user(void **sta
     (void)state;
     facts.history = GM_HISTORY_OLDER;
     facts.user_was_active = true;
-    f.state.time_window_ms = 2000;
+    f.teks[0].suite = (struct esp_suite){ESP_AES_GCM_16, 256, AUTH_NONE};
+    f.teks[0].replay.format = REPLAY_IN_IV;
     update(false);
-    f.state.time_window_ms = 0;
+    f.teks[0].replay.format = REPLAY_OFF;
     update(true);
     assert_choice(GM_BACKEND_XFRM, "supports the policy");
+}
+
+static void an_upgraded_site_keeps_user_when_the_anti_replay_format_changes(void **state)
+{
+    (void)state;
+    facts.history = GM_HISTORY_OLDER;
+    f.teks[0].replay.format = REPLAY_IN_IV;
+    update(false);
+    f.teks[0].replay.format = REPLAY_IN_SEQUENCE;
+    update(false);
+    assert_choice(GM_BACKEND_USER, "before the upgrade");
+}
+
+static void the_sequence_format_needs_a_kernel_without_esp_offload(void **state)
+{
+    (void)state;
+    f.teks[0].replay.format = REPLAY_IN_SEQUENCE;
+    assert_choice(GM_BACKEND_XFRM, "supports the policy");
+    facts.offload[0] = true;
+    assert_choice(GM_BACKEND_USER, "bypass anti-replay");
 }
 
 int main(void)
@@ -109,6 +130,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(only_what_the_policy_needs_counts, setup),
         cmocka_unit_test_setup(each_obstacle_is_named, setup),
+        cmocka_unit_test_setup(an_upgraded_site_keeps_user_when_the_anti_replay_format_changes, setup),
+        cmocka_unit_test_setup(the_sequence_format_needs_a_kernel_without_esp_offload, setup),
         cmocka_unit_test_setup(a_restart_keeps_the_backend_until_the_policy_is_known, setup),
         cmocka_unit_test_setup(routes_do_not_decide, setup),
         cmocka_unit_test_setup(an_upgrade_keeps_user_if_a_route_selected_it, setup),

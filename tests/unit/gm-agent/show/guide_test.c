@@ -110,7 +110,7 @@ static void a_member_with_all_there_is(void **state)
 {
     (void)state;
     uint8_t push[ISAKMP_MESSAGE_MAX];
-    static struct time_check check = {.window_ms = 20000};
+    static struct time_check check;
     struct world *w = world_registered(7);
     struct tek tek = world_tek(w, 0x2002, 7200);
     world_push(w, world_rekey(w, &tek, push));
@@ -125,7 +125,9 @@ static void a_member_with_all_there_is(void **state)
     agent->keys.sids[0] = 5;
     agent->keys.sids[1] = 6;
     agent->keys.sid_count = 2;
-    agent->time.window_ms = check.window_ms;
+    agent->time.window_ms = 20000;
+    for (size_t i = 0; i < agent->keys.teks.count; i++)
+        agent->keys.teks.entries[i].tek.replay = tek_replay_plan(REPLAY_IN_IV, agent->time.window_ms, 0);
     strcpy(w->config.datapath.wan, "eth0");
     strcpy(w->config.server_hosts[0], "ks1.example.net");
     w->config.datapath.deny[0] = entry_of("permit tcp 192.168.13.7/32 0.0.0.0/0 0 22");

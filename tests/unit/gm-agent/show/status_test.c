@@ -261,12 +261,13 @@ static void show_replay_has_the_lines_of_a_router(void **state)
 {
     (void)state;
     struct world *w = world_registered(9);
-    static struct time_check check = {.window_ms = 4000};
+    static struct time_check check;
+    const struct tek_replay terms = {REPLAY_IN_IV, .window_ms = 4000};
     struct status_view view = view_of(w);
     status_text(&view, STATUS_SHOW_REPLAY, answer, sizeof(answer));
     assert_string_equal(answer, "Anti-replay Information For Group G1:\nTimebased Replay:\n"
                                 "         is not enabled\n");
-    w->agent.time.window_ms = check.window_ms;
+    w->agent.time.window_ms = terms.window_ms;
     group_clock_pull(&check.clock, 620051840000, w->now_ms, w->now_ms);
     w->agent.time.clock = check.clock;
     view.has_replay = true;
@@ -276,8 +277,8 @@ static void show_replay_has_the_lines_of_a_router(void **state)
     struct time_reject good = {
         .peer_us = 620051840000 + 1500000, .sid = 8, .src = {AF_INET, {192, 168, 14, 2}}};
     bool sampled;
-    assert_false(time_check_accept(&check, &old, w->now_ms, &sampled));
-    assert_true(time_check_accept(&check, &good, w->now_ms, &sampled));
+    assert_false(time_check_accept(&check, &terms, &old, w->now_ms, &sampled));
+    assert_true(time_check_accept(&check, &terms, &good, w->now_ms, &sampled));
     status_text(&view, STATUS_SHOW_REPLAY, answer, sizeof(answer));
     assert_has(
         "Replay Value : 620051.84 secs\nInput Packets : 1 Output Packets : 0\nInput Error Packets : 1 Output "

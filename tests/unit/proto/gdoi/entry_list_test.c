@@ -154,6 +154,30 @@ static void replay_protection_may_have_our_number(void **state)
     assert_int_equal(got.time.window_ms, 1000);
 }
 
+static void each_key_has_its_own_anti_replay_terms(void **state)
+{
+    (void)state;
+    set_entries(exceptions, 3);
+    policy.time =
+        (struct policy_time){.attribute = SAT_ATTR_TEK_REPLAY, .window_ms = 4000, .pseudotime_us = 5};
+    policy.tek_count = 2;
+    policy.teks[0].suite = (struct esp_suite){ESP_AES_CBC, 256, AUTH_HMAC_SHA256};
+    policy.teks[1] =
+        (struct tek){.spi = policy.teks[0].spi + 1, .suite = policy.teks[0].suite, .lifetime_s = 9};
+    policy.teks[0].replay = tek_replay_plan(REPLAY_OFF, 0, 0);
+    policy.teks[1].replay = tek_replay_plan(REPLAY_IN_SEQUENCE, 4000, 3600);
+    group_policy_close(&got);
+    assert_ok(group_policy_from_sa(&got, sa_of(POLICY_FORM_SATS), false, &(struct gdoi_notes){0}));
+    assert_int_equal(got.time.attribute, SAT_ATTR_TEK_REPLAY);
+    assert_int_equal(got.teks[0].replay.format, REPLAY_OFF);
+    assert_int_equal(got.teks[1].replay.slot_us, policy.teks[1].replay.slot_us);
+    /* A member would repeat nonces if it set the counter of such a key. */
+    policy.teks[1].suite = (struct esp_suite){ESP_AES_GCM_16, 256, AUTH_NONE};
+    group_policy_close(&got);
+    assert_err(group_policy_from_sa(&got, sa_of(POLICY_FORM_SATS), false, &(struct gdoi_notes){0}),
+               E_UNSUPPORTED);
+}
+
 /* What a build of before does with such a message: an attribute that it does not know is no reason to refuse. */
 static void who_does_not_know_the_list_goes_by_the_permits(void **state)
 {
@@ -205,6 +229,7 @@ int main(void)
         cmocka_unit_test(permits_alone_are_told_as_they_always_were),
         cmocka_unit_test(the_list_leaves_room_for_every_key),
         cmocka_unit_test(replay_protection_may_have_our_number),
+        cmocka_unit_test(each_key_has_its_own_anti_replay_terms),
         cmocka_unit_test(who_does_not_know_the_list_goes_by_the_permits),
         cmocka_unit_test(so_many_keys_fit_for_each_kind_of_member),
     };

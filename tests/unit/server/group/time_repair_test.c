@@ -24,6 +24,7 @@ struct site {
     struct gm_config config;
     struct agent agent;
     struct esp_path path;
+    struct time_watch watch;
     struct clock clock;
     uint64_t mono_ms, wake_ms;
     uint64_t deaf_until_ms; /* Datagrams from the server are lost until then. */
@@ -106,7 +107,23 @@ static void restart(struct network *n, struct site *site)
     boot[1] = index == 2 ? (uint8_t)(site->agent.learned.time.boot[1] + 1) : 0;
     time_mark_set_boot(&site->agent.learned.time, boot, site->mono_ms);
     esp_path_init(&site->path, &n->rig->rng, &site->clock);
+    site->watch = (struct time_watch){0};
     step(n, site, (struct agent_event){.kind = AGENT_EVENT_START});
+}
+
+/* As the event loop does. */
+static void watch_time(struct network *n, struct site *site)
+{
+    struct datapath_replay replay = {0};
+    if (site->agent.time.window_ms == 0)
+        return;
+    const unsigned doubts =
+        time_watch_sample(&site->watch, site->path.counters, &site->path.time, &site->clock);
+    if (doubts != 0)
+        step(n, site, (struct agent_event){.kind = AGENT_EVENT_TIME_IN_DOUBT, .doubts = doubts});
+    esp_path_read_lead(&site->path, site->mono_ms, &replay);
+    if (replay.exhausted_spi != 0)
+        step(n, site, (struct agent_event){.kind = AGENT_EVENT_KEY_EXHAUSTED, .spi = replay.exhausted_spi});
 }
 
 static void tick(struct network *n, uint64_t ms)
@@ -117,6 +134,8 @@ static void tick(struct network *n, uint64_t ms)
         rig_pass(n->rig, ms);
     for (struct site *site = n->sites; site < n->sites + SITES; site++) {
         site->mono_ms += ms;
+        if (site->mono_ms % TIME_WATCH_MS < ms)
+            watch_time(n, site);
         if (site->wake_ms <= site->mono_ms)
             step(n, site, (struct agent_event){.kind = AGENT_EVENT_TIMER});
         while (!n->server_paused) {
@@ -129,7 +148,7 @@ static void tick(struct network *n, uint64_t ms)
     }
 }
 
-/* With notify, the agent hears of a rejected packet, as it does from the event loop. */
+/* Without notify, the packet gives the agent no hint that its time or its keys are wrong. */
 static bool receives(struct network *n, struct site *site, const struct capture *capture, bool notify)
 {
     uint8_t out[CAP];
@@ -139,11 +158,23 @@ static bool receives(struct network *n, struct site *site, const struct capture 
     if (esp_path_decapsulate(&site->path, (struct bytes){capture->data, capture->len}, out, CAP, &len,
                              &note) == ESP_TO_LAN)
         return true;
-    if (notify && note.why == DP_TIME_REPLAY)
-        step(n, site, (struct agent_event){.kind = AGENT_EVENT_TIME_REJECTED});
+    if (!notify && note.why == DP_TIME_REPLAY)
+        site->watch.rejected++;
     if (notify && note.why == DP_INVALID_SPI)
         step(n, site, (struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI, .spi = note.spi});
     return false;
+}
+
+/* The sequence format accepts a packet that is ahead, whose age counts from the time that it carries. */
+static uint64_t ahead_ms(const struct site *from, const struct site *to)
+{
+    const struct esp_sa *sa = &from->path.sas[from->path.out];
+    const uint64_t sent_us = group_clock_us(&from->path.time.clock, from->mono_ms) + sa->lead_us;
+    const uint64_t received_us = group_clock_us(&to->agent.time.clock, to->mono_ms) +
+                                 key_times_get(&to->agent.time.key_times, sa->spi).lead_us;
+    return sa->tek.replay.format == REPLAY_IN_SEQUENCE && sent_us > received_us
+               ? (sent_us - received_us) / 1000
+               : 0;
 }
 
 static void send_to_all(struct network *n, size_t from)
@@ -162,7 +193,7 @@ static void send_to_all(struct network *n, size_t from)
         bool arrived = sent && receives(n, &n->sites[to], capture, true);
         n->lost[from][to] += !arrived;
         capture->accepted_by[to] = arrived ? n->sites[to].starts : 0;
-        capture->accepted_ms[to] = n->sites[to].mono_ms;
+        capture->accepted_ms[to] = n->sites[to].mono_ms + ahead_ms(&n->sites[from], &n->sites[to]);
     }
 }
 
@@ -172,7 +203,7 @@ static void replay_old_packets(struct network *n)
     for (const struct capture *capture = n->captures; capture < n->captures + n->capture_count; capture++) {
         size_t to = draw(n, SITES);
         if (capture->accepted_by[to] == n->sites[to].starts &&
-            n->sites[to].mono_ms - capture->accepted_ms[to] > 2 * WINDOW_MS * 8 / 7 &&
+            n->sites[to].mono_ms > capture->accepted_ms[to] + 2 * WINDOW_MS * 8 / 7 &&
             receives(n, &n->sites[to], capture, false))
             fail_msg("seed %llu: site %zu accepts a packet again", (unsigned long long)n->seed, to);
     }
@@ -343,6 +374,88 @@ static void a_restart_does_not_reopen_the_window(void **state)
     }
 }
 
+/* The paused member only sends, or the others send too. */
+static void a_paused_member_is_heard_again_within_seconds(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < 4; seed++) {
+        struct network *n = network_open(seed);
+        idle(n, 20000);
+        rig_pass(n->rig, 8000);
+        for (size_t i = 1; i < SITES; i++)
+            n->sites[i].mono_ms += 8000;
+        for (uint64_t ms = 0; ms < 20000; ms += TICK_MS) {
+            if (ms <= 3000)
+                memset(n->lost, 0, sizeof(n->lost));
+            tick(n, TICK_MS);
+            for (size_t from = 0; from < (seed < 2 ? 1 : SITES); from++)
+                send_to_all(n, from);
+        }
+        assert_int_equal(n->lost[0][1] + n->lost[0][2], 0);
+        assert_int_equal(n->rig->applied[CMD_KEYS_ASKED], 0);
+        network_close(n);
+    }
+}
+
+static void set_window(struct network *n, uint32_t window_ms)
+{
+    n->rig->groups[0].replay_window_ms = window_ms;
+    n->rig->groups[0].replay_attribute = window_ms != 0 ? SAT_ATTR_REPLAY_DEFAULT : 0;
+    rig_reload(n->rig);
+}
+
+static void talk_without_copies(struct network *n, uint64_t ms)
+{
+    static const unsigned none[SITES][SITES];
+    memset(n->lost, 0, sizeof(n->lost));
+    for (uint64_t passed_ms = TICK_MS; passed_ms <= ms; passed_ms += TICK_MS) {
+        tick(n, TICK_MS);
+        for (size_t from = 0; from < SITES && passed_ms % 1000 == 0; from++)
+            send_to_all(n, from);
+    }
+    if (memcmp(n->lost, none, sizeof(none)) != 0)
+        fail_msg("seed %llu: packets are lost", (unsigned long long)n->seed);
+}
+
+/* Members lose copies of the rekey, and restart during the rollover. */
+static void changing_the_setting_loses_no_packet(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < 8; seed++) {
+        struct network *n = network_open(seed);
+        for (int round = 0; round < 4; round++) {
+            const uint32_t window_ms = round % 2 == 0 ? 0 : (uint32_t)(2000 + draw(n, 8000));
+            const size_t before = n->capture_count;
+            struct site *site = &n->sites[draw(n, SITES)];
+            site->deaf_until_ms = site->mono_ms + 1000 * draw(n, rig_g1(n->rig)->record.config.retransmit_s);
+            set_window(n, window_ms);
+            talk_without_copies(n, 1000 * (10 + draw(n, 20)));
+            restart(n, &n->sites[draw(n, SITES)]);
+            talk_without_copies(n, 100000);
+            assert_int_equal(site->agent.time.window_ms, window_ms);
+            for (size_t k = 0; window_ms != 0 && k < before + 60; k++)
+                assert_false(receives(n, site, &n->captures[k], false));
+        }
+        network_close(n);
+    }
+}
+
+static void a_member_that_uses_up_its_numbers_gets_a_new_key_each_time(void **state)
+{
+    (void)state;
+    struct network *n = network_open(0);
+    struct site *site = &n->sites[1];
+    for (unsigned round = 1; round <= 2; round++) {
+        const uint32_t spi = site->agent.keys.teks.out_spi;
+        site->path.sas[site->path.out].timed_seq = REPLAY_SEQUENCE_END;
+        talk_without_copies(n, 40000);
+        assert_int_not_equal(site->agent.keys.teks.out_spi, spi);
+        assert_int_equal(n->rig->applied[CMD_KEYS_ASKED], round);
+        idle(n, 300000);
+    }
+    network_close(n);
+}
+
 static void drift_needs_no_rekey(void **state)
 {
     (void)state;
@@ -451,6 +564,9 @@ int main(void)
         cmocka_unit_test(members_converge_after_any_clock_fault),
         cmocka_unit_test(members_that_keep_running_lose_nothing_to_a_pause),
         cmocka_unit_test(a_restart_does_not_reopen_the_window),
+        cmocka_unit_test(a_paused_member_is_heard_again_within_seconds),
+        cmocka_unit_test(changing_the_setting_loses_no_packet),
+        cmocka_unit_test(a_member_that_uses_up_its_numbers_gets_a_new_key_each_time),
         cmocka_unit_test(drift_needs_no_rekey),
         cmocka_unit_test(a_retransmitted_rekey_is_installed_before_others_send_with_it),
         cmocka_unit_test(a_lying_member_causes_one_replacement_and_moves_no_clock),

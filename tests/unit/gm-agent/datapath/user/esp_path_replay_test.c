@@ -1,4 +1,6 @@
 /* The packet path against captured packets: per-sender windows, and time that no wall clock can move. */
+#include <sys/param.h>
+
 #include "tests/lib/with_rules.h"
 #include "tests/unit/gm-agent/datapath/user/esp_side.h"
 
@@ -28,7 +30,6 @@ struct member {
 
 struct pair {
     struct group group;
-    uint32_t window_ms;
     struct member a, b;
 };
 
@@ -42,8 +43,7 @@ static void member_apply(struct pair *p, struct member *m, uint32_t sid)
                                    .sid_bits = p->group.sid_bits,
                                    .sids = &sid,
                                    .sid_count = 1,
-                                   .clock = m->group,
-                                   .time_window_ms = p->window_ms};
+                                   .clock = m->group};
     assert_ok(esp_path_apply(&m->side->path, with_rules(&state)));
 }
 
@@ -62,7 +62,8 @@ static struct pair *pair_open_with(struct group group, uint32_t window_ms)
     struct pair *p = calloc(1, sizeof(*p));
     assert_non_null(p);
     p->group = group;
-    p->window_ms = window_ms;
+    if (group.teks[0].replay.format == REPLAY_UNSPECIFIED)
+        p->group.teks[0].replay = tek_replay_resolve(&group.teks[0].replay, window_ms);
     member_open(p, &p->a, 1, 5000);
     member_open(p, &p->b, 2, 777000);
     return p;
@@ -139,6 +140,73 @@ static void captured_packets_pass_within_the_window_of_time_and_not_behind_it(vo
     (void)state;
     check_time_window(group_gcm());
     check_time_window(group_cbc());
+}
+
+static struct pair *pair_open_sequence(uint32_t window_ms, uint32_t lifetime_s)
+{
+    struct group group = group_cbc();
+    group.teks[0].replay = tek_replay_plan(REPLAY_IN_SEQUENCE, window_ms, lifetime_s);
+    group.teks[0].replay.origin_us = START_US;
+    return pair_open_with(group, window_ms);
+}
+
+static void a_sequence_number_passes_for_most_of_the_window_and_never_longer(void **state)
+{
+    (void)state;
+    static const uint32_t windows_ms[] = {2000, 4000, 5000, 100000}, lifetimes_s[] = {300, 3600, 86400};
+    for (size_t i = 0; i < ARRAY_LEN(windows_ms) * ARRAY_LEN(lifetimes_s); i++) {
+        const uint32_t window_ms = windows_ms[i % ARRAY_LEN(windows_ms)], life_s = lifetimes_s[i / ARRAY_LEN(windows_ms)];
+        struct pair *p = pair_open_sequence(window_ms, life_s);
+        const uint64_t step_ms = MAX(window_ms + 1, 1000 * life_s / 97);
+        for (uint64_t age_ms = 0; age_ms < 1000 * (uint64_t)life_s; age_ms += step_ms) {
+            struct esp_note note;
+            struct wire sent;
+            send_one(&p->a, &sent);
+            pass(p, window_ms * 7 / 8);
+            assert_int_equal(get_one(&p->b, &sent, &note), ESP_TO_LAN);
+            pass(p, window_ms - window_ms * 7 / 8 + 1);
+            assert_int_equal(get_one(&p->b, &sent, &note), ESP_DROP);
+            assert_int_equal(note.why, DP_TIME_REPLAY);
+            pass(p, step_ms - window_ms - 1);
+        }
+        pair_close(p);
+    }
+}
+
+static void a_counter_window_allows_reordering_across_a_jump_of_the_sequence_number(void **state)
+{
+    (void)state;
+    struct pair *p = pair_open_sequence(4000, 3600);
+    assert_ok(esp_path_set_replay(&p->b.side->path, 64));
+    for (int i = 0; i < 40; i++) {
+        struct esp_note note;
+        struct wire first, second;
+        send_one(&p->a, &first);
+        pass(p, 170);
+        send_one(&p->a, &second);
+        assert_int_equal(get_one(&p->b, &second, &note), ESP_TO_LAN);
+        assert_int_equal(get_one(&p->b, &first, &note), ESP_TO_LAN);
+        assert_int_equal(get_one(&p->b, &first, &note), ESP_DROP);
+        assert_int_equal(get_one(&p->b, &second, &note), ESP_DROP);
+    }
+    pair_close(p);
+}
+
+static void a_sender_that_is_ahead_loses_nothing_even_after_the_last_number(void **state)
+{
+    (void)state;
+    struct pair *p = pair_open_sequence(4000, 3600);
+    assert_ok(esp_path_set_replay(&p->b.side->path, 64));
+    pass(p, 60000);
+    p->a.side->path.sas[0].timed_seq = UINT32_MAX - 2;
+    for (int i = 0; i < 5; i++) {
+        struct esp_note note;
+        struct wire sent;
+        send_one(&p->a, &sent);
+        assert_int_equal(get_one(&p->b, &sent, &note), ESP_TO_LAN);
+    }
+    assert_int_equal(p->b.side->path.time.early, 2);
+    pair_close(p);
 }
 
 /* The expected IV was computed with "openssl dgst" and "openssl enc". */
@@ -363,6 +431,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(captured_packets_pass_within_the_window_of_time_and_not_behind_it),
+        cmocka_unit_test(a_sequence_number_passes_for_most_of_the_window_and_never_longer),
+        cmocka_unit_test(a_counter_window_allows_reordering_across_a_jump_of_the_sequence_number),
+        cmocka_unit_test(a_sender_that_is_ahead_loses_nothing_even_after_the_last_number),
         cmocka_unit_test(a_cbc_stamp_has_the_documented_format),
         cmocka_unit_test(cbc_traffic_continues_after_the_last_sequence_number),
         cmocka_unit_test(new_sender_ids_are_requested_before_the_last_one_runs_out),

@@ -67,6 +67,30 @@ static void it_agrees_with_a_plain_list_of_what_was_seen(void **state)
     replay_table_close(&table);
 }
 
+/* Kernels restart behind one address, and a sender with random IVs shares another. */
+static void each_salt_counts_for_itself_and_no_copy_passes(void **state)
+{
+    (void)state;
+    enum { RUNS = 4, PACKETS = 200 };
+    struct replay_table table = {0};
+    assert_ok(replay_table_open(&table, 64));
+    for (uint32_t run = 0; run < RUNS; run++)
+        for (uint32_t seq = 1; seq <= PACKETS; seq++) {
+            const uint32_t random_salt = (run * PACKETS + seq) * 2654435761u;
+            const bool accepted = replay_table_accept_salted(&table, 1, by_sid(7), 2 * run + 1, seq);
+            assert_true(accepted || (run != 0 && seq == 1));
+            assert_true(replay_table_accept_salted(&table, 1, by_sid(8), random_salt, run * PACKETS + seq));
+        }
+    for (uint32_t run = 0; run < RUNS; run++)
+        for (uint32_t seq = 1; seq <= PACKETS; seq++) {
+            const uint32_t random_salt = (run * PACKETS + seq) * 2654435761u;
+            assert_false(replay_table_accept_salted(&table, 1, by_sid(7), 2 * run + 1, seq));
+            assert_false(replay_table_accept_salted(&table, 1, by_sid(8), random_salt, run * PACKETS + seq));
+        }
+    assert_int_equal(replay_table_count(&table), RUNS + 2);
+    replay_table_close(&table);
+}
+
 static void senders_and_keys_count_for_themselves(void **state)
 {
     (void)state;
@@ -170,9 +194,10 @@ static struct time_reject packet_at(uint64_t us, uint32_t sid)
 static void packets_pass_within_the_window_and_not_beyond(void **state)
 {
     (void)state;
-    static const uint32_t windows[] = {1, 500, 1000, 4000, TIME_WINDOW_MS_MAX};
+    static const uint32_t windows[] = {1, 500, 1000, 4000, REPLAY_WINDOW_MS_MAX};
     for (size_t i = 0; i < ARRAY_LEN(windows); i++) {
-        struct time_check check = {.window_ms = windows[i]};
+        struct time_check check = {0};
+        struct tek_replay terms = {REPLAY_IN_IV, .window_ms = windows[i]};
         uint64_t mine = 1000000000, w = (uint64_t)windows[i] * 1000;
         bool sampled;
         group_clock_pull(&check.clock, mine, 0, 0);
@@ -183,7 +208,7 @@ static void packets_pass_within_the_window_and_not_beyond(void **state)
                      {mine - w - 1, false}, {mine + w + 1, false}, {0, false}};
         for (size_t k = 0; k < ARRAY_LEN(cases); k++) {
             struct time_reject p = packet_at(cases[k].us, 1);
-            assert_int_equal(time_check_accept(&check, &p, 0, &sampled), cases[k].pass);
+            assert_int_equal(time_check_accept(&check, &terms, &p, 0, &sampled), cases[k].pass);
         }
         assert_int_equal(check.accepted, 3);
         assert_int_equal(check.rejected, 3);
@@ -194,25 +219,27 @@ static void packets_pass_within_the_window_and_not_beyond(void **state)
 static void without_a_clock_or_a_window_all_passes(void **state)
 {
     (void)state;
-    struct time_check check = {.window_ms = 1000};
+    struct time_check check = {0};
+    struct tek_replay terms = {REPLAY_IN_IV, .window_ms = 1000};
     struct time_reject p = packet_at(5, 1);
     bool sampled;
-    assert_true(time_check_accept(&check, &p, 99999, &sampled));
+    assert_true(time_check_accept(&check, &terms, &p, 99999, &sampled));
     group_clock_pull(&check.clock, 1000000000, 0, 0);
-    check.window_ms = 0;
-    assert_true(time_check_accept(&check, &p, 0, &sampled));
+    terms.window_ms = 0;
+    assert_true(time_check_accept(&check, &terms, &p, 0, &sampled));
 }
 
 static void ten_of_a_minute_are_written_down(void **state)
 {
     (void)state;
-    struct time_check check = {.window_ms = 1000};
+    struct time_check check = {0};
+    struct tek_replay terms = {REPLAY_IN_IV, .window_ms = 1000};
     unsigned sampled_count = 0;
     group_clock_pull(&check.clock, 1000000000, 0, 0);
     for (uint64_t now = 0; now < 180000; now += 100) {
         struct time_reject p = packet_at(now, 1);
         bool sampled;
-        assert_false(time_check_accept(&check, &p, now, &sampled));
+        assert_false(time_check_accept(&check, &terms, &p, now, &sampled));
         sampled_count += sampled;
     }
     assert_int_equal(check.rejected, 1800);
@@ -229,14 +256,15 @@ static void ten_of_a_minute_are_written_down(void **state)
 static void the_skew_of_each_sender_is_known(void **state)
 {
     (void)state;
-    struct time_check check = {.window_ms = 5000};
+    struct time_check check = {0};
+    struct tek_replay terms = {REPLAY_IN_IV, .window_ms = 5000};
     bool sampled;
     group_clock_pull(&check.clock, 1000000000, 0, 0);
     for (uint32_t sid = 0; sid < 2 * TIME_PEER_MAX; sid++) {
         struct time_reject p = packet_at(1000000000 + 1000 * (uint64_t)(sid % 100), sid);
-        assert_true(time_check_accept(&check, &p, 0, &sampled));
+        assert_true(time_check_accept(&check, &terms, &p, 0, &sampled));
         p = packet_at(1000000000 - 7, sid);
-        assert_true(time_check_accept(&check, &p, 0, &sampled));
+        assert_true(time_check_accept(&check, &terms, &p, 0, &sampled));
     }
     assert_int_equal(check.peer_count, TIME_PEER_MAX);
     for (size_t i = 0; i < check.peer_count; i++) {
@@ -266,6 +294,7 @@ int main(void)
         cmocka_unit_test(each_number_passes_once_also_when_reordered),
         cmocka_unit_test(behind_the_window_nothing_passes),
         cmocka_unit_test(it_agrees_with_a_plain_list_of_what_was_seen),
+        cmocka_unit_test(each_salt_counts_for_itself_and_no_copy_passes),
         cmocka_unit_test(senders_and_keys_count_for_themselves),
         cmocka_unit_test(senders_of_either_family_are_told_apart_by_their_whole_address),
         cmocka_unit_test(the_table_is_bounded),

@@ -1,0 +1,95 @@
+#include "cluster/keys/anti_replay.h"
+
+const char *anti_replay_iv_reason(const struct ks_state *state, const struct ks_group *group,
+                                  const struct group_config *config)
+{
+    if (config->sid_bits != 0)
+        return "the transform is AES-GCM";
+    if (config->replay_window_ms < REPLAY_SEQUENCE_WINDOW_MS_MIN)
+        return "replay.window_ms is below 2000";
+    if (config->tek_lifetime_s > REPLAY_SEQUENCE_LIFETIME_S_MAX)
+        return "tek.lifetime_s is above 86400";
+    if (state->level < TEK_REPLAY_LEVEL)
+        return "some key servers are older than 0.5.0";
+    return group != NULL && group->iv_only_members != 0 ? "some agents are older than 0.5.0" : NULL;
+}
+
+struct tek_replay anti_replay_plan(const struct ks_state *state, const struct ks_group *group,
+                                   uint32_t lifetime_s)
+{
+    const struct group_config *config = &group->record.config;
+    enum replay_format format = REPLAY_OFF;
+    if (state->level < TEK_REPLAY_LEVEL)
+        format = REPLAY_UNSPECIFIED;
+    else if (config->replay_window_ms != 0)
+        format = anti_replay_iv_reason(state, group, config) != NULL ? REPLAY_IN_IV : REPLAY_IN_SEQUENCE;
+    return tek_replay_plan(format, config->replay_window_ms, lifetime_s);
+}
+
+struct tek_replay anti_replay_of(const struct group_record *record, const struct tek_record *tek)
+{
+    struct tek_replay replay = tek_replay_resolve(&tek->replay, record->config.replay_window_ms);
+    if (replay.format == REPLAY_IN_SEQUENCE)
+        replay.origin_us = 1000 * ks_group_pseudotime_ms(record, tek->created_ms);
+    return replay;
+}
+
+bool anti_replay_differs(const struct group_record *record, const struct tek_record *a,
+                         const struct tek_record *b)
+{
+    const struct tek_replay first = anti_replay_of(record, a), second = anti_replay_of(record, b);
+    return first.format != second.format || first.window_ms != second.window_ms;
+}
+
+bool anti_replay_is_outdated(const struct ks_state *state, const struct ks_group *group,
+                             const struct tek_record *tek)
+{
+    const struct tek_record next = {.replay = anti_replay_plan(state, group, tek->lifetime_s)};
+    return anti_replay_differs(&group->record, tek, &next);
+}
+
+void anti_replay_pin(struct group_record *record)
+{
+    const uint32_t window_ms = record->config.replay_window_ms;
+    for (size_t i = 0; i < record->tek_count; i++)
+        record->teks[i].replay = tek_replay_resolve(&record->teks[i].replay, window_ms);
+    for (size_t i = 0; i < record->runway_count; i++)
+        record->runway[i].replay = tek_replay_resolve(&record->runway[i].replay, window_ms);
+}
+
+bool anti_replay_admits(const struct ks_group *group, uint8_t peer_level)
+{
+    const struct group_record *r = &group->record;
+    return !peer_level_is_iv_only(peer_level) || group->kernel_members == 0 || r->tek_count == 0 ||
+           r->teks[r->tek_count - 1].replay.format != REPLAY_IN_SEQUENCE;
+}
+
+struct policy_time anti_replay_time(const struct group_record *record, uint64_t now_ms)
+{
+    if (record->config.replay_window_ms == 0)
+        return (struct policy_time){0};
+    return (struct policy_time){.attribute = record->config.replay_attribute,
+                                .window_ms = record->config.replay_window_ms,
+                                .pseudotime_us = 1000 * ks_group_pseudotime_ms(record, now_ms)};
+}
+
+/* After the setting is removed, it still applies to the older TEKs. */
+static bool is_in_use(const struct group_record *record, uint64_t now_ms)
+{
+    for (const struct tek_record *tek = record->teks; tek < record->teks + record->tek_count; tek++)
+        if (tek->replay.window_ms != 0 && tek_end_ms(tek) > now_ms)
+            return true;
+    return record->config.replay_window_ms != 0;
+}
+
+void anti_replay_describe(const struct ks_state *state, const struct group_record *record, uint8_t peer_level,
+                          uint64_t now_ms, struct group_policy *out)
+{
+    const bool per_tek = state->level >= TEK_REPLAY_LEVEL && peer_level >= PEER_TEK_REPLAY &&
+                         out->form != POLICY_FORM_STANDARD && is_in_use(record, now_ms);
+    out->time = anti_replay_time(record, now_ms);
+    if (per_tek)
+        out->time.pseudotime_us = 1000 * ks_group_pseudotime_ms(record, now_ms);
+    for (size_t i = 0; i < out->tek_count && !per_tek; i++)
+        out->teks[i].replay = (struct tek_replay){0};
+}

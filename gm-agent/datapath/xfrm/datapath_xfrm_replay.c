@@ -1,0 +1,338 @@
+/* datapath_xfrm_replay.c - time-based anti-replay in the kernel: raises the outbound sequence numbers at the
+ * start of each slot, keeps the rules that check inbound ones, and logs what they drop. */
+#include <fcntl.h>
+#include <linux/netfilter/nf_tables.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/event.h"
+#include "base/file_read.h"
+#include "base/file_save.h"
+#include "base/ignore.h"
+#include "gm-agent/datapath/guard/drop_log.h"
+#include "gm-agent/datapath/guard/guard_table.h"
+#include "gm-agent/datapath/kernel/nft_senders.h"
+#include "gm-agent/datapath/xfrm/datapath_xfrm.h"
+#include "gm-agent/datapath/xfrm/replay_rules.h"
+#include "gm-agent/datapath/xfrm/xfrm_try.h"
+
+enum {
+    PLAN_PATH_MAX = GM_COUNTER_PATH_MAX + sizeof(".replay"),
+    SAMPLE_ERROR_MS = 25, /* The kernel reports when an element expires in jiffies. */
+};
+
+static const char counter_fault[] = "cannot set the ESP sequence number, so other members drop its packets";
+
+/* ---- Sending ---- */
+
+struct counter_reading {
+    uint32_t seq;
+    err_t err;
+};
+
+static bool on_sequence(const struct nlmsghdr *message, void *context)
+{
+    struct counter_reading *reading = context;
+    reading->err = xfrm_parse_sequence(&reading->seq, message);
+    return true;
+}
+
+/* Packets may be sent between reading and setting the counter, and setting it back would repeat their
+ * numbers. A counter that is within a quarter of a slot of its target is therefore left alone. */
+static err_t raise_counter(struct xfrm_datapath *dp, const struct replay_key *key, uint8_t family,
+                           uint64_t time_us, uint32_t *out)
+{
+    _Alignas(struct nlmsghdr) uint8_t buffer[XFRM_MESSAGE_MAX];
+    const struct addr anchor = xfrm_plan_address(&dp->site, family, XFRM_ANCHOR);
+    const uint32_t floor = tek_replay_floor(&key->terms, time_us);
+    struct counter_reading reading = {.err = E_MISSING};
+    err_t err = netlink_socket_query(dp->xfrm, xfrm_build_sequence_query(buffer, &anchor, key->spi),
+                                     on_sequence, &reading);
+    if (err != E_OK || reading.err != E_OK)
+        return err != E_OK ? err : reading.err;
+    *out = reading.seq;
+    if (reading.seq >= floor || floor - reading.seq <= (UINT32_C(1) << key->terms.slot_bits) / 4)
+        return E_OK;
+    return netlink_socket_request(dp->xfrm, xfrm_build_sequence(buffer, &anchor, key->spi, floor));
+}
+
+/* Returns false if the key has no outbound SA. */
+static bool raise_counters(struct xfrm_datapath *dp, const struct replay_key *key, uint64_t time_us)
+{
+    struct xfrm_replay *replay = &dp->replay;
+    bool sends = false;
+    for (int ipv6 = 0; ipv6 <= (int)replay->plan.ipv6; ipv6++) {
+        uint32_t seq = 0;
+        const err_t err = raise_counter(dp, key, ipv6 ? AF_INET6 : AF_INET, time_us, &seq);
+        if (err == E_NOT_FOUND)
+            continue;
+        sends = true;
+        if (err != E_OK)
+            dp->base.fault = counter_fault;
+        replay->lead_us = MAX(replay->lead_us, tek_replay_lead_us(&key->terms, seq, time_us));
+        if (seq >= REPLAY_SEQUENCE_END)
+            replay->exhausted_spi = key->spi;
+    }
+    return sends;
+}
+
+void xfrm_replay_tick(struct xfrm_datapath *dp)
+{
+    struct xfrm_replay *replay = &dp->replay;
+    const uint64_t now_ms = clock_mono_ms(&clock_system);
+    uint64_t wait_us = UINT64_MAX;
+    replay->lead_us = replay->exhausted_spi = 0;
+    if (dp->base.fault == counter_fault)
+        dp->base.fault = NULL;
+    for (const struct replay_key *key = replay->plan.keys; key < replay->plan.keys + replay->plan.count;
+         key++) {
+        const uint64_t time_us = replay_key_time_us(key, now_ms);
+        const uint64_t age_us = time_us - MIN(time_us, key->terms.origin_us);
+        if (raise_counters(dp, key, time_us))
+            wait_us = MIN(wait_us, key->terms.slot_us - (age_us % key->terms.slot_us));
+    }
+    /* Setting the timer also clears its expiry. This clock includes a suspend, like that of the keys. */
+    const uint64_t at_ms = wait_us != UINT64_MAX ? now_ms + (wait_us / 1000) + 1 : 0;
+    const struct itimerspec when = {.it_value = {(time_t)(at_ms / 1000), (long)(at_ms % 1000) * 1000000}};
+    if (timerfd_settime(replay->timer, TFD_TIMER_ABSTIME, &when, NULL) != 0)
+        dp->base.fault = counter_fault;
+}
+
+void xfrm_replay_leave(struct xfrm_datapath *dp)
+{
+    const struct replay_plan *plan = &dp->replay.plan;
+    const uint64_t until_ms = clock_mono_ms(&clock_system) + DATAPATH_HANDOVER_LEAD_MS;
+    for (const struct replay_key *key = plan->keys; key < plan->keys + plan->count; key++)
+        raise_counters(dp, key, replay_key_time_us(key, until_ms));
+}
+
+uint32_t xfrm_replay_first_sequence(const struct xfrm_datapath *dp, uint32_t spi)
+{
+    const struct replay_key *key = replay_plan_find(&dp->replay.plan, spi);
+    const uint64_t now_ms = clock_mono_ms(&clock_system);
+    return key != NULL ? tek_replay_floor(&key->terms, replay_key_time_us(key, now_ms)) : 0;
+}
+
+/* ---- What the rules have dropped ---- */
+
+struct counts {
+    const char *table;
+    uint64_t early, late;
+};
+
+static bool on_counter(const struct nlmsghdr *message, void *context)
+{
+    struct counts *counts = context;
+    struct nft_counter counter;
+    if (nft_parse_counter(&counter, message) == E_OK && strcmp(counter.table, counts->table) == 0)
+        *(strcmp(counter.name, REPLAY_COUNTER_LATE) == 0 ? &counts->late : &counts->early) += counter.packets;
+    return true;
+}
+
+static void forget_counts(void *context)
+{
+    struct counts *counts = context;
+    counts->early = counts->late = 0;
+}
+
+struct samples {
+    struct xfrm_datapath *dp;
+    uint64_t now_ms, after_ms;
+};
+
+static void on_sample(struct bytes element, uint64_t expires_ms, void *context)
+{
+    const struct samples *samples = context;
+    struct xfrm_replay *replay = &samples->dp->replay;
+    struct reader r = reader_over(element);
+    const size_t addr_len = (element.len - (2 * sizeof(uint32_t))) / 2;
+    const uint64_t age_ms = NFT_SENDERS_TIMEOUT_MS - MIN(expires_ms, NFT_SENDERS_TIMEOUT_MS);
+    const uint64_t at_ms = samples->now_ms - MIN(age_ms, samples->now_ms);
+    struct time_reject packet = {.wall_ms = clock_wall_ms(&clock_system) - age_ms};
+    if (at_ms <= samples->after_ms || addr_from_bytes(&packet.src, read_bytes(&r, addr_len)) != E_OK ||
+        addr_from_bytes(&packet.dst, read_bytes(&r, addr_len)) != E_OK)
+        return;
+    packet.spi = read_u32(&r);
+    const struct replay_key *key = replay_plan_find(&replay->plan, packet.spi);
+    if (key == NULL)
+        return;
+    packet.peer_us = tek_replay_slot_start_us(&key->terms, tek_replay_slot_of(&key->terms, read_u32(&r)));
+    packet.mine_us = replay_key_time_us(key, at_ms);
+    packet.window_ms = key->terms.window_ms;
+    replay->sampled_ms = MAX(replay->sampled_ms, at_ms + SAMPLE_ERROR_MS);
+    datapath_counter_merge_addresses(&samples->dp->counters[DP_TIME_REPLAY],
+                                     &(struct datapath_counter){1, packet.wall_ms, packet.wall_ms, packet.src,
+                                                                packet.dst, packet.src, packet.dst});
+    if (time_check_note_rejected(&replay->check, &packet, samples->now_ms))
+        drop_log_write_untimely(replay->group, &packet);
+}
+
+void xfrm_replay_read(struct xfrm_datapath *dp)
+{
+    struct xfrm_replay *replay = &dp->replay;
+    struct counts counts = {.table = replay->table.name};
+    const struct nft_query query = {.type = NFT_MSG_GETOBJ, .table = counts.table};
+    if (!replay->installed || nft_dump(dp->nft, query, on_counter, forget_counts, &counts) != E_OK)
+        return;
+    const uint64_t dropped = counts.late - MIN(counts.late, replay->late_read);
+    replay->check.early += counts.early - MIN(counts.early, replay->early_read);
+    replay->check.rejected += dropped;
+    replay->early_read = counts.early;
+    replay->late_read = counts.late;
+    dp->counters[DP_TIME_REPLAY].count = replay->check.rejected;
+    if (dropped != 0)
+        guard_table_read_keys(dp->nft, counts.table, NFT_SENDERS_SET, on_sample,
+                              &(struct samples){dp, clock_mono_ms(&clock_system), replay->sampled_ms});
+}
+
+void xfrm_replay_status(const struct datapath *datapath, struct datapath_replay *out)
+{
+    const struct xfrm_replay *replay = &((const struct xfrm_datapath *)datapath)->replay;
+    *out = (struct datapath_replay){
+        .time = &replay->check, .lead_us = replay->lead_us, .exhausted_spi = replay->exhausted_spi};
+    if (replay->plan.count != 0 &&
+        (xfrm_try_repeats(AF_INET) || (replay->plan.ipv6 && xfrm_try_repeats(AF_INET6))))
+        out->weakness = "the kernel's ESP offload module can decrypt packets before the anti-replay check";
+}
+
+/* ---- The rules ---- */
+
+static err_t commit_rules(struct xfrm_datapath *dp, bool recreate)
+{
+    struct xfrm_replay *replay = &dp->replay;
+    struct nft_batch b;
+    struct bytes batch;
+    uint32_t last_seq;
+    uint8_t *buffer = malloc(REPLAY_RULES_MAX);
+    if (buffer == NULL)
+        return E_NO_MEMORY;
+    if (recreate)
+        xfrm_replay_read(dp);
+    nft_batch_begin(&b, buffer, REPLAY_RULES_MAX, netlink_socket_next_seq(dp->nft));
+    replay_rules_write(&b, &dp->site, replay->table.name, &replay->plan, recreate, &replay->last_tag,
+                       clock_mono_ms(&clock_system));
+    err_t err = nft_batch_finish(&b, &batch, &last_seq);
+    if (err == E_OK)
+        err = nft_table_commit(&replay->table, dp->nft, batch, last_seq, recreate);
+    free(buffer);
+    if (err == E_OK && recreate)
+        replay->early_read = replay->late_read = 0;
+    return err;
+}
+
+err_t xfrm_replay_remove(struct xfrm_datapath *dp)
+{
+    _Alignas(struct nlmsghdr) uint8_t buffer[2 * NFT_BATCH_MIN];
+    char table[NFT_NAME_MAX];
+    struct nft_batch b;
+    struct bytes batch;
+    uint32_t families = 0, last_seq;
+    replay_rules_table(&dp->site, table);
+    err_t err = nft_table_families(dp->nft, table, &families);
+    if (err != E_OK || families == 0)
+        return err;
+    nft_batch_begin(&b, buffer, sizeof(buffer), netlink_socket_next_seq(dp->nft));
+    replay_rules_remove(&b, &dp->site, table);
+    err = nft_batch_finish(&b, &batch, &last_seq);
+    return err == E_OK ? netlink_socket_batch(dp->nft, batch, last_seq) : err;
+}
+
+/* rules_differ: the keys or the address families have changed since the last commit. */
+static err_t update_rules(struct xfrm_datapath *dp, bool rules_differ)
+{
+    struct xfrm_replay *replay = &dp->replay;
+    if (replay->plan.count == 0) {
+        xfrm_replay_read(dp);
+        const err_t err = replay->is_absent ? E_OK : xfrm_replay_remove(dp);
+        replay->is_absent = err == E_OK;
+        replay->installed = false;
+        return err;
+    }
+    const enum nft_table_state state =
+        replay->installed ? nft_table_check(&replay->table, dp->nft) : NFT_TABLE_UNKNOWN;
+    const bool is_intact = state == NFT_TABLE_INTACT && replay->has_ipv6 == replay->plan.ipv6;
+    if (is_intact && !rules_differ && !replay_rules_are_due(&replay->plan, clock_mono_ms(&clock_system)))
+        return E_OK;
+    err_t err = is_intact ? commit_rules(dp, false) : E_STALE;
+    if (err != E_OK)
+        err = commit_rules(dp, true);
+    if (state == NFT_TABLE_CHANGED && err == E_OK)
+        event(DATAPATH_STATE, "xfrm", "the anti-replay rules were changed externally; restored");
+    replay->installed = err == E_OK;
+    replay->is_absent = false;
+    replay->has_ipv6 = replay->plan.ipv6;
+    return err;
+}
+
+void xfrm_replay_on_clock_set(struct xfrm_datapath *dp)
+{
+    for (size_t i = 0; i < dp->replay.plan.count; i++)
+        dp->replay.plan.keys[i].tag = 0;
+}
+
+/* ---- The plan ---- */
+
+static bool find_plan_file(const struct xfrm_datapath *dp, char out[PLAN_PATH_MAX])
+{
+    snprintf(out, PLAN_PATH_MAX, "%s.replay", dp->config->rules_file);
+    return dp->config->rules_file[0] != '\0';
+}
+
+static void save_plan(const struct xfrm_datapath *dp)
+{
+    char path[PLAN_PATH_MAX];
+    uint8_t data[REPLAY_PLAN_LEN_MAX];
+    struct writer w = writer_over(data, sizeof(data));
+    if (!find_plan_file(dp, path))
+        return;
+    replay_plan_encode(&w, &dp->replay.plan);
+    if (dp->replay.plan.count == 0)
+        IGNORE(unlink(path)); /* A leftover names only keys that are gone. */
+    else if (file_save(path, writer_bytes(&w), NULL) != E_OK)
+        event(DATAPATH_ERROR, "xfrm", "cannot save the anti-replay times for the next agent process");
+}
+
+/* The file may be from another boot, but then the kernel has no SAs of the previous run. */
+static void load_plan(struct xfrm_datapath *dp)
+{
+    char path[PLAN_PATH_MAX];
+    uint8_t data[REPLAY_PLAN_LEN_MAX];
+    size_t len = 0;
+    const int fd = find_plan_file(dp, path) ? open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW) : -1;
+    if (fd < 0)
+        return;
+    if (file_read(fd, data, sizeof(data), &len) != E_OK ||
+        replay_plan_decode(&dp->replay.plan, (struct bytes){data, len}) != E_OK)
+        event(DATAPATH_ERROR, "xfrm", "cannot read the anti-replay times of the previous run");
+    close(fd);
+}
+
+err_t xfrm_replay_open(struct xfrm_datapath *dp)
+{
+    dp->replay.timer = timerfd_create(CLOCK_BOOTTIME, TFD_NONBLOCK | TFD_CLOEXEC);
+    if (dp->replay.timer < 0)
+        return E_IO;
+    replay_rules_table(&dp->site, dp->replay.table.name);
+    if (dp->kernel.sa_count != 0)
+        load_plan(dp);
+    xfrm_replay_tick(dp);
+    return E_OK;
+}
+
+err_t xfrm_replay_apply(struct xfrm_datapath *dp, const struct datapath_state *state)
+{
+    struct xfrm_replay *replay = &dp->replay;
+    snprintf(replay->group, sizeof(replay->group), "%s", state->group != NULL ? state->group : "");
+    if (dp->base.inherited) /* Without a plan, the rules of the previous run are better than none. */
+        return replay->plan.count != 0 ? update_rules(dp, false) : E_OK;
+    const bool changed = replay_plan_update(&replay->plan, state, &dp->kernel,
+                                            (dp->parts & NFT_PART_IPV6) != 0, clock_mono_ms(&clock_system));
+    if (changed)
+        save_plan(dp);
+    return update_rules(dp, changed);
+}
