@@ -14,8 +14,8 @@ cd "$(dirname "$(readlink -f "$0")")/../.."
 suites=("$@")
 if [ $# = 0 ]; then
     suites=(branch.sh router.sh traps.sh two_routers.sh gcm.sh rekeys.sh closed.sh returns.sh firewall.sh auto.sh
-            recipes.sh offload.sh unlisted.sh vrfs.sh setups.sh engines.sh dual.sh@6.12)
-    [ "${QUORATE_LONG:-0}" != 1 ] || suites+=(policies.sh paths.sh dual.sh vrfs.sh@6.12 branch.sh@6.12 pmtu.sh rollout.sh entries.sh rollover.sh rollover.sh@6.12 gcm.sh@6.12 uplinks.sh traps.sh@6.12)
+            recipes.sh offload.sh unlisted.sh vrfs.sh setups.sh engines.sh anti_replay.sh dual.sh@6.12)
+    [ "${QUORATE_LONG:-0}" != 1 ] || suites+=(policies.sh paths.sh dual.sh vrfs.sh@6.12 branch.sh@6.12 pmtu.sh rollout.sh entries.sh rollover.sh rollover.sh@6.12 gcm.sh@6.12 uplinks.sh traps.sh@6.12 anti_replay.sh@6.12)
 fi
 # In CPU seconds, so that a busy host cannot fail a suite. Each needs about 60, and a long form up to 450.
 limit_s=${QUORATE_VM_LIMIT_S:-$([ "${QUORATE_LONG:-0}" = 1 ] && echo 3000 || echo 600)}
@@ -62,6 +62,7 @@ for tool in tests/vm/*.c; do
     [ "$tool" != tests/vm/netns_exec.c ] || static=(-static)
     gcc -std=gnu11 -O1 -Wall -Werror "${static[@]}" "$tool" -o "$work/tools/$(basename "$tool" .c)" || fail "$tool does not compile"
 done
+gcc -std=gnu11 -O1 -Wall -Werror -shared -fPIC tests/lib/clock_pause.c -o "$work/tools/clock_pause.so" || fail "tests/lib/clock_pause.c does not compile"
 [ -z "${QUORATE_BASELINE:-}" ] || cp "$QUORATE_BASELINE" "$work/tools/gm-agent-baseline"
 trap 'rm -rf "$work"' EXIT
 passed=0
@@ -93,7 +94,7 @@ boot() { # boot SUITE KERNEL: adds to the counts
     cp deploy/netlab.sh tests/lib/router_setups.sh tests/vm/guest/{lib,shaken}.sh docs/how-to/firewall.md "$work/suite/"
     cp "tests/vm/guest/$1" "$work/suite/run.sh" || return 1
     printf "%s\n" "QUORATE_LONG=${QUORATE_LONG:-0}" "SEED=${SEED:-}" "ROUNDS=${ROUNDS:-}" "CIPHER=${CIPHER:-}" > "$work/suite/environment" # the last three: firewall.sh
-    for name in "${!SETUPS_@}" "${!TWO_ROUTERS_@}"; do printf '%s=%q\n' "$name" "${!name}"; done >> "$work/suite/environment"
+    for name in "${!SETUPS_@}" "${!TWO_ROUTERS_@}" "${!ANTI_REPLAY_@}"; do printf '%s=%q\n' "$name" "${!name}"; done >> "$work/suite/environment"
     cp "$work/$2.cpio" "$work/init.cpio"
     (cd "$work" && find suite | cpio -o -H newc --quiet >> init.cpio)
     [ "$1" != two_routers.sh ] || tests/vm/two_routers_files.sh >> "$work/init.cpio" || return 1

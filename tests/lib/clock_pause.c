@@ -1,0 +1,69 @@
+/* clock_pause.c - sets a program's monotonic and boot clocks back, as if its machine had been paused.
+ *
+ * Use it with LD_PRELOAD and CLOCK_PAUSE=FILE. The first byte of the file is the total length of the pauses
+ * in seconds. The file is mapped at the start, before a sandbox can hide it, so overwrite it in place. */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE
+#endif
+#include <dlfcn.h>
+#include <err.h>
+#include <fcntl.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/syscall.h>
+#include <sys/timerfd.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { TIMER_FD_MAX = 1024 };
+
+static const volatile uint8_t *paused_s;
+static bool timer_pauses[TIMER_FD_MAX];
+
+static bool pauses(clockid_t id)
+{
+    return id == CLOCK_MONOTONIC || id == CLOCK_MONOTONIC_COARSE || id == CLOCK_MONOTONIC_RAW ||
+           id == CLOCK_BOOTTIME;
+}
+
+static void __attribute__((constructor)) map_pause_file(void)
+{
+    const char *path = getenv("CLOCK_PAUSE");
+    int fd = path != NULL ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+    void *map = fd < 0 ? MAP_FAILED : mmap(NULL, sizeof(*paused_s), PROT_READ, MAP_SHARED, fd, 0);
+    if (map == MAP_FAILED)
+        errx(1, "clock_pause: cannot map the file named by CLOCK_PAUSE");
+    close(fd);
+    paused_s = map;
+}
+
+int clock_gettime(clockid_t id, struct timespec *out)
+{
+    static int (*real)(clockid_t, struct timespec *);
+    if (real == NULL)
+        real = (int (*)(clockid_t, struct timespec *))dlsym(RTLD_NEXT, "clock_gettime");
+    int result = real(id, out);
+    if (result == 0 && paused_s != NULL && pauses(id))
+        out->tv_sec -= *paused_s;
+    return result;
+}
+
+int timerfd_create(clockid_t id, int flags)
+{
+    int fd = (int)syscall(SYS_timerfd_create, id, flags);
+    if (fd >= 0 && fd < TIMER_FD_MAX)
+        timer_pauses[fd] = pauses(id);
+    return fd;
+}
+
+/* The kernel's clocks did not pause, so an absolute expiry time must be converted back. */
+int timerfd_settime(int fd, int flags, const struct itimerspec *value, struct itimerspec *old)
+{
+    struct itimerspec converted = *value;
+    const bool armed = value->it_value.tv_sec != 0 || value->it_value.tv_nsec != 0;
+    if (armed && (flags & TFD_TIMER_ABSTIME) != 0 && fd >= 0 && fd < TIMER_FD_MAX && timer_pauses[fd])
+        converted.it_value.tv_sec += *paused_s;
+    return (int)syscall(SYS_timerfd_settime, fd, flags, &converted, old);
+}
