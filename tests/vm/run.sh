@@ -6,7 +6,7 @@
 # bookworm-security.
 # What a suite lays into $NETLAB_DIR/out comes back on a disk and is checked here (check_wire.sh).
 # QUORATE_VM_LOG=FILE keeps the console of the last one, QUORATE_VM_OUT=DIR what it left.
-# QUORATE_LONG=1 runs more suites, and their long forms. bench.sh, cost.sh and speed.sh are run by their names alone.
+# QUORATE_LONG=1 runs more suites, and their long forms. bench.sh, cost.sh, speed.sh and replay_speed.sh are run by their names alone.
 # QUORATE_BASELINE=FILE names another gm-agent, which cost.sh and speed.sh then compare with.
 set -uo pipefail
 cd "$(dirname "$(readlink -f "$0")")/../.."
