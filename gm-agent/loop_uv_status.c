@@ -59,9 +59,6 @@ static void look_at_dataplane(const struct datapath *datapath, struct status_vie
 {
     if (datapath == NULL)
         return;
-    view->has_replay = datapath->ops->replay != NULL;
-    if (view->has_replay)
-        datapath->ops->replay(datapath, &view->replay);
     view->has_dscp = datapath->ops->dscp != NULL;
     if (view->has_dscp)
         datapath->ops->dscp(datapath, &view->dscp);
@@ -117,6 +114,10 @@ void loop_status_look(struct gm_loop *loop, struct status_view *out)
                  : agent_waits_for_server(&loop->agent) ? "a key server to respond"
                                                         : NULL,
     };
+    const struct datapath *datapath = loop_backend(loop);
+    out->has_replay = datapath != NULL && datapath->ops->replay != NULL;
+    if (out->has_replay)
+        datapath->ops->replay(datapath, &out->replay);
 }
 
 static void answer(struct status_client *client)

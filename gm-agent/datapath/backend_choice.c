@@ -55,8 +55,6 @@ static const char *key_obstacle(const struct backend_facts *facts, const struct 
             return "kernel AES-GCM needs 8- or 12-bit sender IDs";
         if (gcm && facts->offload[family])
             return "the kernel's ESP offload module would reuse AES-GCM nonces";
-        if (state->in[i]->replay.format == REPLAY_IN_SEQUENCE && facts->offload[family])
-            return "the kernel's ESP offload module would bypass anti-replay";
     }
     return NULL;
 }

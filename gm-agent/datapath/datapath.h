@@ -149,7 +149,6 @@ struct datapath_replay {
     /* If the sequence number carries the time: */
     uint64_t lead_us;       /* how far the outbound counter has run ahead */
     uint32_t exhausted_spi; /* the key whose counter has reached REPLAY_SEQUENCE_END, or 0 */
-    const char *weakness;   /* why old packets can evade the check (static text), or NULL */
 };
 
 /* One thread of the back end, and what it carried. */

@@ -113,7 +113,7 @@ static void find_paths(const struct host_facts *facts, struct condition_list *ou
                       addr_format(&probe->targets[0].addr, host));
 }
 
-static void find_weak_anti_replay(const struct status_view *status, struct condition_list *out)
+static void find_sequence_lead(const struct status_view *status, struct condition_list *out)
 {
     const struct tek_entry *outbound = tek_table_out(&status->agent->keys.teks);
     if (!status->has_replay || outbound == NULL)
@@ -124,8 +124,6 @@ static void find_weak_anti_replay(const struct status_view *status, struct condi
         condition_add(out, COND_SEQUENCE_AHEAD,
                       "it sent more than %u packets per second, so they can be replayed after the window",
                       tek_replay_share_pps(terms));
-    if (status->replay.weakness != NULL)
-        condition_add(out, COND_REPLAY_BYPASS, "%s", status->replay.weakness);
 }
 
 void host_conditions(const struct host_facts *facts, struct condition_list *out)
@@ -136,5 +134,5 @@ void host_conditions(const struct host_facts *facts, struct condition_list *out)
     find_coverage(facts, out);
     find_conflicts(facts, out);
     find_paths(facts, out);
-    find_weak_anti_replay(facts->status, out);
+    find_sequence_lead(facts->status, out);
 }

@@ -89,6 +89,13 @@ static void put_algorithms(struct nlmsghdr *message, const struct xfrm_sa *sa)
     secret_wipe(&a, sizeof(a));
 }
 
+static void put_sa_mark(struct nlmsghdr *message, const struct xfrm_sa *sa)
+{
+    const struct xfrm_mark mark = {sa->mark, sa->mark};
+    if (sa->mark != 0)
+        mnl_attr_put(message, XFRMA_MARK, sizeof(mark), &mark);
+}
+
 static void put_sa(struct nlmsghdr *message, const struct xfrm_sa *sa)
 {
     struct xfrm_usersa_info *info = mnl_nlmsg_put_extra_header(message, sizeof(*info));
@@ -108,6 +115,11 @@ static void put_sa(struct nlmsghdr *message, const struct xfrm_sa *sa)
     put_algorithms(message, sa);
     if (sa->extra_flags != 0)
         mnl_attr_put_u32(message, XFRMA_SA_EXTRA_FLAGS, sa->extra_flags);
+    put_sa_mark(message, sa);
+    if (sa->mark != 0) {
+        mnl_attr_put_u32(message, XFRMA_SET_MARK, 0);
+        mnl_attr_put_u32(message, XFRMA_SET_MARK_MASK, sa->mark);
+    }
 }
 
 static void put_sequence(struct nlmsghdr *message, uint32_t seq)
@@ -172,6 +184,7 @@ struct nlmsghdr *xfrm_build_sa_delete(uint8_t buffer[XFRM_MESSAGE_MAX], const st
     id->spi = htonl(sa->spi);
     id->family = sa->dst.family;
     id->proto = IPPROTO_ESP;
+    put_sa_mark(message, sa);
     return message;
 }
 
@@ -316,6 +329,11 @@ static err_t read_sa_attribute(struct xfrm_sa *sa, struct xfrm_sa_usage *usage, 
             return E_BAD_LENGTH;
         usage->sequence = ((const struct xfrm_replay_state *)mnl_attr_get_payload(attribute))->oseq;
         return E_OK;
+    case XFRMA_MARK:
+        if (mnl_attr_get_payload_len(attribute) != sizeof(struct xfrm_mark))
+            return E_BAD_LENGTH;
+        sa->mark = ((const struct xfrm_mark *)mnl_attr_get_payload(attribute))->v;
+        return E_OK;
     case XFRMA_SA_EXTRA_FLAGS:
         if (mnl_attr_get_payload_len(attribute) != sizeof(uint32_t))
             return E_BAD_LENGTH;
@@ -443,7 +461,7 @@ bool xfrm_sa_same_place(const struct xfrm_sa *a, const struct xfrm_sa *b)
 bool xfrm_sa_equal(const struct xfrm_sa *a, const struct xfrm_sa *b)
 {
     return xfrm_sa_same_place(a, b) && addr_equal(&a->src, &b->src) && a->reqid == b->reqid &&
-           a->owner == b->owner && a->flags == b->flags && a->extra_flags == b->extra_flags &&
+           a->mark == b->mark && a->owner == b->owner && a->flags == b->flags && a->extra_flags == b->extra_flags &&
            a->suite.transform == b->suite.transform && a->suite.key_bits == b->suite.key_bits &&
            a->suite.auth == b->suite.auth && secret_equal(secret_view(&a->key), secret_view(&b->key)) &&
            secret_equal(secret_view(&a->integrity), secret_view(&b->integrity));

@@ -25,6 +25,7 @@ struct xfrm_sa {
     uint32_t owner; /* a tag that the kernel stores without interpreting it */
     uint32_t spi;
     uint32_t reqid;
+    uint32_t mark;          /* An inbound packet must have these bits in its mark, and loses them. */
     uint8_t flags;          /* XFRM_STATE_NOPMTUDISC ... */
     uint32_t extra_flags;   /* XFRM_SA_XFLAG_OSEQ_MAY_WRAP ... */
     struct esp_suite suite; /* transform 0 when parsed: none that we know */

@@ -19,7 +19,6 @@
 #include "gm-agent/datapath/kernel/nft_senders.h"
 #include "gm-agent/datapath/xfrm/datapath_xfrm.h"
 #include "gm-agent/datapath/xfrm/replay_rules.h"
-#include "gm-agent/datapath/xfrm/xfrm_try.h"
 
 enum {
     PLAN_PATH_MAX = GM_COUNTER_PATH_MAX + sizeof(".replay"),
@@ -177,7 +176,9 @@ void xfrm_replay_read(struct xfrm_datapath *dp)
     struct xfrm_replay *replay = &dp->replay;
     struct counts counts = {.table = replay->table.name};
     const struct nft_query query = {.type = NFT_MSG_GETOBJ, .table = counts.table};
-    if (!replay->installed || nft_dump(dp->nft, query, on_counter, forget_counts, &counts) != E_OK)
+    /* A firewall reload can bring back the counters and samples of a saved table. */
+    if (!replay->installed || nft_table_check(&replay->table, dp->nft) != NFT_TABLE_INTACT ||
+        nft_dump(dp->nft, query, on_counter, forget_counts, &counts) != E_OK)
         return;
     const uint64_t dropped = counts.late - MIN(counts.late, replay->late_read);
     replay->check.early += counts.early - MIN(counts.early, replay->early_read);
@@ -195,9 +196,6 @@ void xfrm_replay_status(const struct datapath *datapath, struct datapath_replay 
     const struct xfrm_replay *replay = &((const struct xfrm_datapath *)datapath)->replay;
     *out = (struct datapath_replay){
         .time = &replay->check, .lead_us = replay->lead_us, .exhausted_spi = replay->exhausted_spi};
-    if (replay->plan.count != 0 &&
-        (xfrm_try_repeats(AF_INET) || (replay->plan.ipv6 && xfrm_try_repeats(AF_INET6))))
-        out->weakness = "the kernel's ESP offload module can decrypt packets before the anti-replay check";
 }
 
 /* ---- The rules ---- */

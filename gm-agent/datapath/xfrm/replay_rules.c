@@ -15,13 +15,14 @@ enum {
     SLOTS_AHEAD = 176,    /* from the current slot to a new horizon */
     SLOTS_AHEAD_MIN = 48, /* at least three windows, and longer than the time between two passes */
     TAG_MAX = (1 << REPLAY_SLOT_BITS_MIN) - 1,
-    PRIORITY = -390, /* after reassembly, and before the redirection to the inbound SA */
+    PRIORITY = -390,       /* after reassembly, and before the redirection to the inbound SA */
+    MARK_PRIORITY = 10000, /* after the firewall, which may overwrite the mark */
     SPI_AT = 0,
     SEQUENCE_AT = 4,
 };
 
 static const char fresh_set[] = "fresh", early_set[] = "early";
-static const char check_chain[] = "check", late_chain[] = "late";
+static const char check_chain[] = "check", late_chain[] = "late", mark_chain[] = "checked";
 
 void replay_rules_table(const struct xfrm_site *site, char out[NFT_NAME_MAX])
 {
@@ -65,10 +66,10 @@ static void add_slots(struct nft_batch *b, const char *set, const struct replay_
     }
 }
 
-static void begin_key_rule(struct nft_batch *b, const struct replay_key *key)
+static void begin_key_rule(struct nft_batch *b, const char *chain, const struct replay_key *key)
 {
     const uint32_t spi = htonl(key->spi);
-    nft_rule_begin(b, check_chain);
+    nft_rule_begin(b, chain);
     nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, SPI_AT, sizeof(spi), NFT_REG_1);
     nft_compare(b, NFT_REG_1, true, &spi, sizeof(spi));
     nft_comment_begin(b, NFT_META_IIFNAME);
@@ -84,7 +85,7 @@ static void match_fresh(struct nft_batch *b, const struct replay_key *key)
 
 static void rule_timely(struct nft_batch *b, const struct replay_key *key)
 {
-    begin_key_rule(b, key);
+    begin_key_rule(b, check_chain, key);
     match_fresh(b, key);
     nft_lookup_by_id(b, NFT_REG_1, early_set, 0, false);
     nft_rule_finish(b, NF_ACCEPT, NULL);
@@ -93,28 +94,46 @@ static void rule_timely(struct nft_batch *b, const struct replay_key *key)
 static void rules_untimely(struct nft_batch *b, const struct replay_key *key)
 {
     const uint32_t horizon = htonl(key->horizon << key->terms.slot_bits), last = UINT32_MAX;
-    begin_key_rule(b, key);
+    begin_key_rule(b, check_chain, key);
     match_fresh(b, key);
     nft_count(b, REPLAY_COUNTER_EARLY);
     nft_rule_finish(b, NF_ACCEPT, NULL);
-    begin_key_rule(b, key);
+    begin_key_rule(b, check_chain, key);
     nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, SEQUENCE_AT, sizeof(horizon), NFT_REG_1);
     nft_within(b, NFT_REG_1, &horizon, &last, sizeof(horizon));
     nft_count(b, REPLAY_COUNTER_EARLY);
     nft_rule_finish(b, NF_ACCEPT, NULL);
-    begin_key_rule(b, key);
+    begin_key_rule(b, check_chain, key);
     nft_rule_finish(b, NFT_GOTO, late_chain);
+}
+
+static void rule_mark(struct nft_batch *b, const struct replay_key *key)
+{
+    static const uint32_t mark = XFRM_PLAN_CHECKED_MARK, others = ~(uint32_t)XFRM_PLAN_CHECKED_MARK;
+    begin_key_rule(b, mark_chain, key);
+    nft_load_meta(b, NFT_META_MARK, NFT_REG_1);
+    nft_mask_flip(b, NFT_REG_1, &others, &mark, sizeof(mark));
+    nft_store_meta(b, NFT_META_MARK, NFT_REG_1);
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+}
+
+static void rule_only_esp(struct nft_batch *b, const char *chain)
+{
+    static const uint8_t esp = IPPROTO_ESP;
+    nft_rule_begin(b, chain);
+    nft_load_meta(b, NFT_META_L4PROTO, NFT_REG_1);
+    nft_compare(b, NFT_REG_1, false, &esp, sizeof(esp));
+    nft_rule_finish(b, NF_ACCEPT, NULL);
 }
 
 /* The check applies to every interface and destination, because the kernel also decrypts ESP that is
  * addressed to the router itself. */
 static void write_rules(struct nft_batch *b, const struct replay_plan *plan)
 {
-    static const uint8_t esp = IPPROTO_ESP;
-    nft_rule_begin(b, check_chain);
-    nft_load_meta(b, NFT_META_L4PROTO, NFT_REG_1);
-    nft_compare(b, NFT_REG_1, false, &esp, sizeof(esp));
-    nft_rule_finish(b, NF_ACCEPT, NULL);
+    rule_only_esp(b, mark_chain);
+    for (size_t i = 0; i < plan->count; i++)
+        rule_mark(b, &plan->keys[i]);
+    rule_only_esp(b, check_chain);
     for (size_t i = 0; i < plan->count; i++)
         rule_timely(b, &plan->keys[i]);
     for (size_t i = 0; i < plan->count; i++)
@@ -136,6 +155,7 @@ static void create_table(struct nft_batch *b)
         nft_set_new(b, &(struct nft_set){sets[i], b->seq, NFT_TYPE_IPV4, sizeof(uint32_t),
                                          .flags = NFT_SET_TIMEOUT | NFT_SET_EVAL});
     nft_chain_new(b, check_chain, &(struct nft_hook){"filter", NF_INET_PRE_ROUTING, PRIORITY, NULL});
+    nft_chain_new(b, mark_chain, &(struct nft_hook){"filter", NF_INET_LOCAL_IN, MARK_PRIORITY, NULL});
     nft_chain_new(b, late_chain, NULL);
 }
 

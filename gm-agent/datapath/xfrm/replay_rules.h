@@ -7,7 +7,10 @@
  *   early   expires shortly before its slot begins. A packet in it, or beyond the horizon, is counted.
  *
  * An element is the first number of its slot plus the key's tag. An update only adds elements, because a
- * packet on another CPU can miss one that is being replaced. To correct its time, a key takes a new tag. */
+ * packet on another CPU can miss one that is being replaced. To correct its time, a key takes a new tag.
+ *
+ * The table also gives the remaining packets the mark that the inbound SAs require. Nothing is therefore
+ * decrypted while the table is missing, nor by the kernel's ESP offload, which precedes all hooks. */
 #ifndef GM_AGENT_DATAPATH_XFRM_REPLAY_RULES_H
 #define GM_AGENT_DATAPATH_XFRM_REPLAY_RULES_H
 

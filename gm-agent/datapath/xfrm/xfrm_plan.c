@@ -148,6 +148,7 @@ static void add_sa(struct xfrm_plan *plan, const struct xfrm_site *site, const s
         sa->dst = xfrm_plan_address(site, family, XFRM_LOCAL);
         sa->owner = xfrm_plan_owner(site);
         sa->reqid = xfrm_plan_reqid_in();
+        sa->mark = tek->replay.format == REPLAY_IN_SEQUENCE ? XFRM_PLAN_CHECKED_MARK : 0;
     }
 }
 

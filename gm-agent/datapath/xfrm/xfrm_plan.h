@@ -21,7 +21,8 @@
 enum {
     XFRM_PLAN_SA_MAX = 2 * (TEK_TABLE_MAX + 1),
     XFRM_PLAN_ESP_MARK = 0x08000000, /* of our IPv4 ESP, unless it keeps the mark of the inner packet */
-    XFRM_PLAN_FIXED_MAX = 4,         /* For each uplink: IN, FWD and the policies that prevent loops. */
+    XFRM_PLAN_CHECKED_MARK = XFRM_PLAN_ESP_MARK, /* of inbound ESP that has passed replay_rules.h */
+    XFRM_PLAN_FIXED_MAX = 4, /* For each uplink: IN, FWD and the policies that prevent loops. */
     /* Control entries name ports or apply only while closed, so they have no second policy for multicast. */
     XFRM_PLAN_ENTRY_MAX = 2 * POLICY_ENTRY_MAX - POLICY_CONTROL_MAX,
     XFRM_PLAN_POLICY_MAX = (XFRM_PLAN_ENTRY_MAX + XFRM_PLAN_FIXED_MAX) * (XFRM_UPLINK_MAX + 1),

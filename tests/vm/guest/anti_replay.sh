@@ -500,6 +500,16 @@ case_disable() {
     check "recordings expire" copies_expire
 }
 
+# With this module, the kernel decrypts ESP for a local address before any nftables hook.
+case_offload() {
+    need_replay on
+    modprobe esp4_offload
+    netlab_in gm2 gro on wan0
+    netlab_in wan gro feed gm2
+    check "recordings expire with ESP offload" copies_expire 1to2v4 2to1v4
+    check "also if they are addressed to the router" dropped probe 1to2v4+wan
+}
+
 join_cluster() { # N
     netlab_ksd_cluster_conf "$1"
     netlab_start "ksd$1" "ks$1" ksd -c "$lab/ksd$1.conf" --join "$(ksctl_at 1 cluster token)"
@@ -556,7 +566,7 @@ check "traffic passes" every 1 10 traffic_passes
 # The order avoids waiting for the log's quota. The last two cases stop programs permanently.
 cases=(counter_window_alone enable copies earlier_key rollovers altered_copies wall_clock restarts receiver_reboot ruleset)
 ! long || cases+=(restarts_without_server counter_window)
-cases+=(pause counter_ahead long_lifetime disable failover stop)
+cases+=(pause counter_ahead long_lifetime offload disable failover stop)
 for name in ${ANTI_REPLAY_CASES:-${cases[*]}}; do
     echo "# $name"
     "case_$name"

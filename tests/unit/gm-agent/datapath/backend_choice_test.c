@@ -26,6 +26,7 @@ static void only_what_the_policy_needs_counts(void **state)
     (void)state;
     facts.rules[1] = facts.gcm[0] = false;
     facts.offload[0] = true;
+    f.teks[0].replay.format = REPLAY_IN_SEQUENCE;
     assert_choice(GM_BACKEND_XFRM, "supports the policy");
     f.selectors[f.state.selector_count++] = fixture_selector("fd00::/16", "fd00::/16");
     assert_choice(GM_BACKEND_USER, "IPv6");
@@ -116,22 +117,12 @@ static void an_upgraded_site_keeps_user_when_the_anti_replay_format_changes(void
     assert_choice(GM_BACKEND_USER, "before the upgrade");
 }
 
-static void the_sequence_format_needs_a_kernel_without_esp_offload(void **state)
-{
-    (void)state;
-    f.teks[0].replay.format = REPLAY_IN_SEQUENCE;
-    assert_choice(GM_BACKEND_XFRM, "supports the policy");
-    facts.offload[0] = true;
-    assert_choice(GM_BACKEND_USER, "bypass anti-replay");
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(only_what_the_policy_needs_counts, setup),
         cmocka_unit_test_setup(each_obstacle_is_named, setup),
         cmocka_unit_test_setup(an_upgraded_site_keeps_user_when_the_anti_replay_format_changes, setup),
-        cmocka_unit_test_setup(the_sequence_format_needs_a_kernel_without_esp_offload, setup),
         cmocka_unit_test_setup(a_restart_keeps_the_backend_until_the_policy_is_known, setup),
         cmocka_unit_test_setup(routes_do_not_decide, setup),
         cmocka_unit_test_setup(an_upgrade_keeps_user_if_a_route_selected_it, setup),
