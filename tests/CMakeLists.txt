@@ -440,5 +440,5 @@ foreach(name IN LISTS all_tests)
 endforeach()
 
 # tests/vm/run.sh compiles these itself. The target only gives clang-tidy their compile commands.
-add_library(vm_tools OBJECT EXCLUDE_FROM_ALL lib/clock_pause.c vm/differential.c vm/esp_copy.c vm/flows.c vm/ipsec_knob.c vm/netns_exec.c
+add_library(vm_tools OBJECT EXCLUDE_FROM_ALL vm/preload/clock_pause.c vm/differential.c vm/esp_copy.c vm/flows.c vm/ipsec_knob.c vm/netns_exec.c
     vm/send_cost.c vm/stream.c)

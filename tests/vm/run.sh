@@ -62,7 +62,7 @@ for tool in tests/vm/*.c; do
     [ "$tool" != tests/vm/netns_exec.c ] || static=(-static)
     gcc -std=gnu11 -O1 -Wall -Werror "${static[@]}" "$tool" -o "$work/tools/$(basename "$tool" .c)" || fail "$tool does not compile"
 done
-gcc -std=gnu11 -O1 -Wall -Werror -shared -fPIC tests/lib/clock_pause.c -o "$work/tools/clock_pause.so" || fail "tests/lib/clock_pause.c does not compile"
+gcc -std=gnu11 -O1 -Wall -Werror -shared -fPIC tests/vm/preload/clock_pause.c -o "$work/tools/clock_pause.so" || fail "tests/vm/preload/clock_pause.c does not compile"
 [ -z "${QUORATE_BASELINE:-}" ] || cp "$QUORATE_BASELINE" "$work/tools/gm-agent-baseline"
 trap 'rm -rf "$work"' EXIT
 passed=0
