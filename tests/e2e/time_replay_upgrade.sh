@@ -11,7 +11,7 @@ agent() { "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm$1.conf" "${@:2}"; }
 uses() { # FORMAT: sites 1 and 2 send in it
     local n
     for n in 1 2; do
-        agent $n show crypto ipsec sa json | jq -e --arg format "$1" '.teks[] | select(.sends) | .replay.format == $format' || return 1
+        agent $n show crypto ipsec sa json | json_test ".teks[] | select(.sends) | .replay.format == \"$1\"" || return 1
     done
 }
 reaches() { netlab_in "h$1" ping -q -c 3 -i 0.1 -W 2 "192.168.$((12 + $2)).10" | grep -q ' 0% packet loss'; }

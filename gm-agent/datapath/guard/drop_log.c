@@ -33,16 +33,6 @@ void drop_log_write(enum datapath_counter_id reason, const struct dropped_packet
         event(PKT_REPLAY_ERR, packet->spi, src, packet->seq);
 }
 
-void drop_log_write_untimely(const char *group, const struct time_reject *packet)
-{
-    char mine[32], peer[32], window[32], src[ADDR_TEXT_MAX], dst[ADDR_TEXT_MAX];
-    time_check_format(packet->mine_us, mine);
-    time_check_format(packet->peer_us, peer);
-    time_check_format_window(packet->window_ms, window);
-    event(TIMEBASED_REPLAY_FAILED, group, mine, peer, window, addr_format(&packet->src, src),
-          addr_format(&packet->dst, dst));
-}
-
 struct senders {
     struct datapath_counter *seen;
     struct dropped_packet latest;

@@ -17,8 +17,6 @@ struct drop_log {
 
 /* Writes at most one message per reason in 10 seconds. Any thread may call it. now_ms is monotonic. */
 void drop_log_write(enum datapath_counter_id reason, const struct dropped_packet *packet, uint64_t now_ms);
-/* Logs a packet that time_check.h has sampled, without a limit of its own. */
-void drop_log_write_untimely(const char *group, const struct time_reject *packet);
 /* Logs what the nftables tables have dropped since the previous call, and adds the addresses to the counters.
  * The kernel forgets them after NFT_SENDERS_TIMEOUT_MS. */
 void drop_log_poll(struct drop_log *log, const struct gm_datapath_config *config,

@@ -1,6 +1,7 @@
 /* datapath_user_log.c - what the user data path dropped, in the log. */
 #include "base/trail/trail.h"
 #include "gm-agent/datapath/guard/drop_log.h"
+#include "gm-agent/datapath/guard/replay_log.h"
 #include "gm-agent/datapath/user/datapath_user_parts.h"
 
 void user_log_note(struct user_datapath *dp, const struct esp_note *note)
@@ -13,5 +14,5 @@ void user_log_note(struct user_datapath *dp, const struct esp_note *note)
     if (note->why != DP_TIME_REPLAY)
         drop_log_write(note->why, &packet, dp->path.mono_ms);
     else if (note->sampled)
-        drop_log_write_untimely(dp->group, &note->time);
+        replay_log_write(dp->group, &note->time);
 }

@@ -14,8 +14,8 @@
 #include "base/file_read.h"
 #include "base/file_save.h"
 #include "base/ignore.h"
-#include "gm-agent/datapath/guard/drop_log.h"
 #include "gm-agent/datapath/guard/guard_table.h"
+#include "gm-agent/datapath/guard/replay_log.h"
 #include "gm-agent/datapath/kernel/nft_senders.h"
 #include "gm-agent/datapath/xfrm/datapath_xfrm.h"
 #include "gm-agent/datapath/xfrm/replay_rules.h"
@@ -144,6 +144,18 @@ struct samples {
     uint64_t now_ms, after_ms;
 };
 
+static void note_addresses(struct datapath_counter *counter, const struct time_reject *packet)
+{
+    if (counter->first_ms == 0) {
+        counter->first_ms = packet->wall_ms;
+        counter->first_src = packet->src;
+        counter->first_dst = packet->dst;
+    }
+    counter->last_ms = packet->wall_ms;
+    counter->last_src = packet->src;
+    counter->last_dst = packet->dst;
+}
+
 static void on_sample(struct bytes element, uint64_t expires_ms, void *context)
 {
     const struct samples *samples = context;
@@ -164,11 +176,9 @@ static void on_sample(struct bytes element, uint64_t expires_ms, void *context)
     packet.mine_us = replay_key_time_us(key, at_ms);
     packet.window_ms = key->terms.window_ms;
     replay->sampled_ms = MAX(replay->sampled_ms, at_ms + SAMPLE_ERROR_MS);
-    datapath_counter_merge_addresses(&samples->dp->counters[DP_TIME_REPLAY],
-                                     &(struct datapath_counter){1, packet.wall_ms, packet.wall_ms, packet.src,
-                                                                packet.dst, packet.src, packet.dst});
+    note_addresses(&samples->dp->counters[DP_TIME_REPLAY], &packet);
     if (time_check_note_rejected(&replay->check, &packet, samples->now_ms))
-        drop_log_write_untimely(replay->group, &packet);
+        replay_log_write(replay->group, &packet);
 }
 
 void xfrm_replay_read(struct xfrm_datapath *dp)

@@ -26,8 +26,16 @@ clock() { # sets "now" to the milliseconds since power on
 }
 sleep_until() { # MS
     local now left
+    while clock && ((now < $1)); do
+        printf -v left %d.%03d $((($1 - now) / 1000)) $((($1 - now) % 1000))
+        sleep "$left"
+    done
+}
+# elapse MS: for a span that is part of the experiment, such as an outage or the time during which a stream is judged.
+elapse() {
+    local now
     clock
-    ((now >= $1)) || { printf -v left %d.%03d $((($1 - now) / 1000)) $((($1 - now) % 1000)) && sleep "$left"; }
+    sleep_until $((now + $1))
 }
 show() { gm-agent -c "$lab/gm$1.conf" show crypto gdoi "${@:2}"; }
 ksctl_at() { netlab_in "ks$1" ksctl "${@:2}"; }
@@ -84,8 +92,9 @@ power_cycle() {
     at wan "route add $lan.0/24 via $wan.2"
     netlab_in "gm$1" sysctl -qw net.ipv4.ip_forward=1
     dual_stack "$1"
-    sleep 2 # Neighbor discovery needs the link-local addresses, which are tentative until then.
+    every 0.5 10 has_link_local "$1" # Neighbor discovery needs those addresses.
 }
+has_link_local() { [ -z "$(for name in wan "gm$1" "h$1"; do at "$name" 'addr show tentative'; done)" ]; }
 start_and_register() { # SITE
     local before
     before=$(log_count "gm$1" INSTALL_POLICIES_SUCCESS)
@@ -99,7 +108,7 @@ restart() {
     netlab_stop "gm$1" USR2
     sleep_until $((now + 8000))
     start_gm "$1"
-    sleep 3
+    elapse 3000
     clock
     netlab_stop "gm$2" KILL 2> /dev/null
     sleep_until $((now + 900))
@@ -124,7 +133,7 @@ stream_ends_with() {
          END { exit wrong || !flows }' "$lab/stream.log"
 }
 lost_none() { stream_ends_with 'lost == 0'; }
-traffic_passes() { stream_start 400 && sleep 1.5 && lost_none; }
+traffic_passes() { stream_start 400 && elapse 1500 && lost_none; }
 
 # --- Copies. A SET names the recordings that were made together.
 
@@ -228,11 +237,11 @@ set_replay() {
     new_tek 40 edit_group "$edit" || return
     [ $# = 1 ] || { netlab_in wan nft list table ip loss | grep 'counter packets 1 ' && netlab_in wan nft delete table ip loss; }
 }
-need_replay() { [ "$replay" = "$1" ] || { check "replay is turned $1" set_replay "$1" && sleep 10; }; }
+need_replay() { [ "$replay" = "$1" ] || { check "replay is turned $1" set_replay "$1" && elapse 10000; }; }
 switch_without_loss() { # on|off [SITE]
     stream_start 230
     check "replay is turned $1${2:+, and site $2 loses the first copy of the rekey}" set_replay "$@"
-    sleep 6
+    elapse 6000
     check "no packet is lost" lost_none
 }
 
@@ -242,14 +251,14 @@ switch_without_loss() { # on|off [SITE]
 sender_reboot() {
     local flows=(1to4v{4,6}) drops=$recent_drops
     stream_start 1 1to4v4
-    if long; then sleep 2; else sleep 0.1; fi # The long form sends more packets than the window holds.
+    if long; then elapse 2000; else elapse 100; fi # The long form sends more packets than the window holds.
     check "site 4 accepts a burst from site 1" lost_none
     check "packets are recorded" record before "${flows[@]}"
     check "site 4 drops immediate copies" dropped before "${flows[@]}"
     power_cycle 1
     check "site 1 registers after a reboot" start_and_register 1
     stream_start 100 "${flows[@]}"
-    sleep 1.5
+    elapse 1500
     if [ "$replay" = on ]; then
         check "site 4 accepts all its packets" lost_none
     else
@@ -298,7 +307,7 @@ case_copies() {
     wait_for_age plain
     check_dropped_and_reported "older copies" plain "${pairs[@]}"
     check "repeated copies are dropped" dropped_for 1000 plain 1to2v4 3to2v6 1to3v4
-    sleep 3
+    elapse 3000
     for site in 2 3; do
         check "site $site logs at most ten" not log_at_least gm$site TIMEBASED_REPLAY_FAILED $((before[site] + 11))
     done
@@ -325,7 +334,7 @@ case_rollovers() {
     check "the tenth rollover" rollover
     wait_for_age rolled
     check "old copies under the previous key are dropped" dropped rolled "${pairs[@]}"
-    sleep $((activation_s + 1)) # until the previous key is deactivated
+    elapse $((activation_s * 1000 + 1000)) # until the previous key is deactivated
     check "no packet is lost" lost_none
 }
 
@@ -351,7 +360,7 @@ restart_without_loss() { # HANDED_OVER KILLED
     in_background dropped_for 14000 restart 3to1v4 3to2v6
     restart "$@"
     check "old copies are dropped throughout the restarts" background_result
-    sleep 4
+    elapse 4000
     check "no packet is lost when site $1 hands over and site $2 is killed" lost_none
 }
 case_restarts() {
@@ -367,7 +376,7 @@ case_restarts_without_server() {
     netlab_in wan nft 'table ip outage { chain servers { type filter hook forward priority 0; udp dport 848 drop; }; }'
     restart_without_loss 2 1
     stream_start 5100
-    sleep $((minutes * 60))
+    elapse $((minutes * 60000))
     check "after $minutes minutes without a key server, new recordings expire" copies_expire "${pairs[@]}" 2to1v4 3to1v6
     check "no packet is lost without a key server" lost_none
     stream_start 1100
@@ -376,7 +385,7 @@ case_restarts_without_server() {
     for site in 1 2; do
         check "site $site registers again" every 3 300 log_at_least gm$site GM_REGS_COMPL $((before[site - 1] + 1))
     done
-    sleep 6
+    elapse 6000
     check "no packet is lost when the key server returns" lost_none
 }
 
@@ -414,7 +423,7 @@ case_ruleset() {
     check "old copies are also dropped before the agent reacts to a flush" dropped flush 1to2v{4,6}{,+wan}
     let_go 2 "$restored"
     check "the output of nft list ruleset can be loaded" netlab_in gm2 nft -f - <<< "flush ruleset; include \"$lab/ruleset\""
-    sleep 2
+    check "site 2 repairs the loaded tables" netlab_wait 10 log_at_least gm2 "$restored" $((before + 3))
     check "fresh packets pass after that" traffic_passes
     check "and new recordings expire" copies_expire "${to_xfrm[@]}"
 }
@@ -423,13 +432,13 @@ case_ruleset() {
 pause_and_resume() { # SITE FLOW...
     local byte
     held "$1"
-    sleep 8
+    elapse 8000
     paused_s[$1]=$((${paused_s[$1]:-0} + 8))
     printf -v byte '\\x%02x' "${paused_s[$1]}"
     printf %b "$byte" 1<> "$lab/gm$1.pause"
     kill -CONT "$(< "$lab/gm$1.pid")"
     stream_start 700 "${@:2}"
-    sleep 20
+    elapse 20000
     stream_ends_with 'last_loss_ms < 15000'
 }
 case_pause() {
@@ -461,11 +470,11 @@ case_counter_ahead() {
     stream_start 2100
     check "site 1's counter is set far ahead" set_counter 1 0x60000000
     check "ksctl status names site 1" every 10 120 status_names_site_1
-    sleep 6
+    elapse 6000
     check "no packet is lost" lost_none
     stream_start 700
     check "a counter close to its end causes a new TEK within a minute" new_tek 60 set_counter 1 0xe0000100
-    sleep 6
+    elapse 6000
     check "no packet is lost" lost_none
     check "recordings under the new TEK expire" copies_expire
 }
@@ -475,14 +484,14 @@ case_long_lifetime() {
     need_replay on
     stream_start 900
     edit_group 's/lifetime_s = 7200/lifetime_s = 86400/'
-    sleep 6
+    elapse 6000
     check "a rollover with tek.lifetime_s = 86400" rollover
     check "the kernel has that key" has_day_long_sa
     check "recordings expire" copies_expire
     check "no packet is lost" lost_none
     long || return 0
     stream_start 10100
-    sleep 120
+    elapse 120000
     check "two minutes later, recordings expire" copies_expire
     check "no packet is lost" lost_none
 }

@@ -111,7 +111,7 @@ static void with_df_clear_nothing_is_listened_to(void **state)
     no_keys();
     open_it();
     apply_ok();
-    assert_int_equal(dp->ops->fds(dp, fds), 2); /* what others change, and the clock */
+    assert_int_equal(dp->ops->fds(dp, fds), 3); /* the clock, IPv6 errors and the anti-replay timer */
     assert_string_equal(run("ip rule list | grep -v '^[03]'"), "");
 }
 
