@@ -29,11 +29,13 @@ err_t ks_absence_load(struct ks_group *group, const struct absence_record *recor
     err_t err = from->path != NULL && copy->registration.path == NULL
                     ? E_NO_MEMORY
                     : map_insert(&group->absent, own_key, copy);
-    if (err != E_OK)
+    if (err != E_OK) {
         ks_group_free_absence(copy);
-    else
-        group->absent_sum += checksum_of(record);
-    return err;
+        return err;
+    }
+    group->absent_sum += checksum_of(record);
+    group->iv_only_members += peer_level_is_iv_only(record->build.level);
+    return E_OK;
 }
 
 bool ks_absence_end(const struct ks_apply *a, struct ks_group *group, const struct identity *identity)
@@ -46,6 +48,7 @@ bool ks_absence_end(const struct ks_apply *a, struct ks_group *group, const stru
         return false;
     ks_write_delete(a, TABLE_ABSENCE, key);
     group->absent_sum -= checksum_of(record);
+    group->iv_only_members -= peer_level_is_iv_only(record->build.level);
     ks_group_free_absence(record);
     return true;
 }

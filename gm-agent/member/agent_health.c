@@ -216,6 +216,10 @@ static void find_clocks(const struct agent *agent, struct condition_list *out)
     if (gm_time_lead_us(&agent->time) != 0)
         condition_add(out, COND_TIME_AHEAD,
                       "its pseudotime is ahead of the key servers' until the group's TEK is replaced");
+    if (agent->keys.ignored_attribute != 0 && agent->config->datapath.backend != GM_BACKEND_NONE)
+        condition_add(out, COND_REPLAY_IGNORED,
+                      "it ignores the group's anti-replay, because datapath.time_attribute is not %u",
+                      agent->keys.ignored_attribute);
     if (ahead_min != 0)
         condition_add(out, COND_WALL_CLOCK, "this host's clock is %lld min %s the key server's",
                       llabs(ahead_min), ahead_min > 0 ? "ahead of" : "behind");

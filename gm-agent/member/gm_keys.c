@@ -9,6 +9,9 @@ enum {
     DEFAULT_KEEP_MS = 1000 * TEK_DELETED_KEEP_S,
 };
 
+static const char iv_format_refusal[] =
+    "xfrm has no anti-replay in the IV format; use backend \"auto\" or \"user\"";
+
 enum group_mode gm_keys_mode(const struct gm_keys *keys)
 {
     _Static_assert((int)DATAPATH_INBOUND_OPTIONAL == (int)GROUP_MODE_PASSIVE &&
@@ -50,11 +53,16 @@ void gm_keys_report_soon(struct gm_keys *keys)
     gm_reports_expedite(keys->reports, gm_keys_random_report_ms(keys));
 }
 
+static bool follows_anti_replay(const struct gm_keys *keys, const struct group_policy *policy)
+{
+    const uint16_t attribute = keys->env->config->datapath.time_attribute;
+    return attribute != 0 && (policy->time.attribute == 0 || policy->time.attribute == attribute);
+}
+
 struct tek_replay gm_keys_replay_of(const struct gm_keys *keys, const struct group_policy *policy,
                                     const struct tek *tek)
 {
-    const uint16_t attribute = keys->env->config->datapath.time_attribute;
-    if (attribute == 0 || (policy->time.attribute != 0 && policy->time.attribute != attribute))
+    if (!follows_anti_replay(keys, policy))
         return (struct tek_replay){.format = REPLAY_OFF};
     for (const struct tek *listed = policy->teks; listed < policy->teks + policy->tek_count; listed++)
         if (listed->spi == tek->spi)
@@ -98,7 +106,7 @@ static const char *why_unsupported(const struct gm_keys *keys, const struct grou
         if (policy->teks[i].suite.auth == AUTH_HMAC_SHA1 && !allows_sha1)
             return "HMAC-SHA-1 needs legacy = true in gm-agent.conf";
     if (!supports_iv_format(datapath) && needs_user_backend(keys, policy))
-        return "xfrm has no anti-replay in the IV format; use backend \"auto\" or \"user\"";
+        return iv_format_refusal;
     const char *why = NULL;
     err_t err = keys->check(policy, &why);
     return err == E_OK ? NULL : why != NULL ? why : err_text(err);
@@ -107,6 +115,7 @@ static const char *why_unsupported(const struct gm_keys *keys, const struct grou
 const char *gm_keys_refuse_unsupported(struct gm_keys *keys, const struct group_policy *policy)
 {
     const char *why = why_unsupported(keys, policy);
+    keys->refusal_may_end = why == iv_format_refusal && !group_policy_has_counter_mode(policy);
     for (size_t i = 0; why != NULL && i < policy->selector_count && !keys->ipv6_refused; i++) {
         const struct selector *entry = &policy->selectors[i];
         keys->ipv6_refused = entry->src.addr.family == AF_INET6 || entry->dst.addr.family == AF_INET6;
@@ -159,6 +168,7 @@ static void note_listed_teks(struct gm_keys *keys, const struct group_policy *po
         return;
     for (struct tek_entry *entry = keys->teks.entries; entry < keys->teks.entries + keys->teks.count; entry++)
         entry->tek.replay = gm_keys_replay_of(keys, policy, &entry->tek);
+    keys->ignored_attribute = follows_anti_replay(keys, policy) ? 0 : policy->time.attribute;
     keys->deleted_keep_ms = keys->server_lists_teks ? tek_deleted_keep_ms(policy) : DEFAULT_KEEP_MS;
     tek_table_note_seq(&keys->teks, policy, keys->server_lists_teks ? keys->seq : TEK_SEQ_UNKNOWN);
 }

@@ -31,6 +31,8 @@ struct gm_keys {
     struct tek_table teks;
     uint64_t deleted_keep_ms; /* how long a deleted TEK is still accepted */
     uint32_t reset_spread_ms; /* time to register after a group reset; 0 unless the server sends directives */
+    uint16_t
+        ignored_attribute; /* the group's anti-replay attribute if datapath.time_attribute differs, or 0 */
     uint16_t sid_bits;
     uint32_t sids[POLICY_SID_MAX];
     size_t sid_count;
@@ -38,7 +40,8 @@ struct gm_keys {
     struct selector selectors[POLICY_SELECTOR_MAX];
     size_t selector_count;
     enum group_mode group_mode;
-    bool ipv6_refused; /* An unsupported policy covers IPv6; see datapath_state.ipv6_closed. */
+    bool refusal_may_end; /* The last refused policy changes when the group's last older agent is upgraded. */
+    bool ipv6_refused;    /* An unsupported policy covers IPv6; see datapath_state.ipv6_closed. */
 };
 
 /* Returns the mode in effect: the more permissive of the group's mode and datapath.direction. */

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # A group with anti-replay keeps the IV format while it has a 0.4.0 agent, and changes the format without loss
-# when that agent is upgraded or returns. Site 1 uses GDOI, site 2 G-IKEv2, and site 3 runs either release.
+# when that agent is upgraded or returns. Site 1 uses GDOI, site 2 G-IKEv2, site 3 runs either release,
+# and site 4 insists on xfrm for a while.
 set -u
 E2E=qtu
 # shellcheck source=tests/lib/e2e.sh
@@ -22,11 +23,11 @@ run_site3() { # DIRECTORY
 change() { netlab_in ks1 curl -fsS -X PATCH -H 'Content-Type: application/json' -d "$2" "http://127.0.0.1:8480/v1/policy/groups/G1$1"; }
 finds() { change '?dry_run=true' "$1" | jq -r '.findings[]' | grep "$2"; }
 
-netlab_up 3 1
+netlab_up 4 1
 netlab_psk > /dev/null
 netlab_ksd_conf 1 aes256-sha256 7200 86400
-sed -i 's/short_lifetimes/protocol = "both"; &/' "$NETLAB_DIR/ksd1.conf"
-for n in 1 2 3; do netlab_gm_conf $n 10.1.11.2; done
+sed -i 's/short_lifetimes/protocol = "both"; &/; s|members = \[|& "10.1.16.0/24",|' "$NETLAB_DIR/ksd1.conf"
+for n in 1 2 3 4; do netlab_gm_conf $n 10.1.11.2; done
 echo 'protocol = "gikev2";' >> "$NETLAB_DIR/gm2.conf"
 e2e_start_ksd
 check "the key server is ready" e2e_ready
@@ -49,6 +50,22 @@ check "after its upgrade, the group uses the sequence format" netlab_wait 30 use
 check "the upgraded agent is understood" netlab_wait 10 reaches 3 2
 check "the preview warns of a long lifetime" finds '{"tek": {"lifetime_s": 80000}}' 'more than 46[0-9]* packets per second'
 
+site4_reports() { netlab_api 1 /v1/groups/G1/members/10.1.16.2 | grep -q "\"backend\": *\"$1\""; }
+run_site4() { # BACKEND
+    netlab_stop gm4
+    sed -i -E "s/backend = \"[a-z]+\"/backend = \"$1\"/" "$NETLAB_DIR/gm4.conf"
+    netlab_start_gm 4
+    netlab_wait 30 site4_reports "$1"
+}
+check "a member reports the xfrm backend" run_site4 xfrm
+check "the preview of a short window lists it" json_test '.rekeys[0].unable | map(.member) == ["10.1.16.2"]' \
+    < <(change '?dry_run=true' '{"replay": {"window_ms": 1000}}')
+run_site3 "$old"
+is_refused() { netlab_api 1 /v1/health | grep -q agent-too-old; }
+check "an older agent is now refused, and health says why" netlab_wait 30 is_refused
+check "the group keeps its format" uses sequence
+
+check "that member changes to the user backend" run_site4 user
 run_site3 "$old"
 check "after a downgrade, the group returns to the IV format" netlab_wait 30 uses iv
 check "the older agent is understood again" netlab_wait 10 reaches 3 2

@@ -15,7 +15,7 @@ enum {
     RULESET_SEQ = 1, /* always the same, so that batches can be compared */
 };
 
-static const char replay_rules_failed[] = "the kernel rejected the nftables rules for anti-replay";
+static const char replay_failed[] = "cannot install the nftables rules or the clock for anti-replay";
 
 err_t datapath_xfrm_check(const struct group_policy *policy, const char **why)
 {
@@ -134,7 +134,7 @@ static err_t keep_inherited(struct xfrm_datapath *dp, const struct datapath_stat
     err_t err = dp->rules_known ? xfrm_rules_update(dp) : E_OK;
     if (err != E_OK)
         return err;
-    *why = replay_rules_failed;
+    *why = replay_failed;
     if ((err = xfrm_replay_apply(dp, state)) != E_OK)
         return err;
     *why = "cannot add the exemptions to the policies of the previous run";
@@ -183,10 +183,10 @@ static err_t xfrm_apply(struct datapath *datapath, const struct datapath_state *
     err_t mtu = xfrm_mtu_apply(dp, &why_not);
     if (mtu == E_OK && (mtu = xfrm_mtu6_listen(dp)) != E_OK)
         why_not = "cannot listen for ICMPv6 Packet Too Big messages (modprobe nfnetlink_log)";
-    *why = replay_rules_failed;
+    *why = replay_failed;
     if ((err = xfrm_replay_apply(dp, state)) == E_OK)
         err = look_and_update(dp, why);
-    xfrm_replay_tick(dp);
+    xfrm_replay_raise(dp);
     if (err == E_OK && dp->saved != dp->committed && xfrm_rules_save(dp) != E_OK && !dp->rules_known)
         event(DATAPATH_STATE, "xfrm", "cannot save the rules for the next agent process");
     dp->saved = err == E_OK ? dp->committed : 0;
@@ -218,7 +218,7 @@ static void xfrm_ready(struct datapath *datapath, int fd)
     if (xfrm_mtu_ready(dp, fd))
         return;
     if (fd == dp->replay.timer) {
-        xfrm_replay_tick(dp);
+        xfrm_replay_on_timer(dp);
     } else if (fd == dp->watch_clock) {
         clock_watch_again(fd);
         xfrm_replay_on_clock_set(dp);
@@ -239,10 +239,9 @@ static const struct datapath_counter *xfrm_counters(const struct datapath *datap
 static void xfrm_close(struct datapath *datapath)
 {
     struct xfrm_datapath *dp = (struct xfrm_datapath *)datapath;
+    xfrm_replay_close(dp);
     if (!datapath->keep && (dp->applied || dp->taken_over))
         xfrm_kernel_clear(dp);
-    if (datapath->keep)
-        xfrm_replay_leave(dp);
     if (datapath->keep && (dp->applied || dp->taken_over) && xfrm_kernel_leave(dp) != E_OK)
         event(DATAPATH_ERROR, "xfrm",
               "cannot shorten the SA lifetimes; the SAs stay active until their keys expire");
@@ -257,8 +256,6 @@ static void xfrm_close(struct datapath *datapath)
     netlink_socket_close(dp->route);
     if (dp->watch_clock >= 0)
         close(dp->watch_clock);
-    if (dp->replay.timer >= 0)
-        close(dp->replay.timer);
     xfrm_kernel_close(&dp->kernel);
     xfrm_plan_close(&dp->plan);
     free(dp->ruleset);
@@ -339,7 +336,7 @@ err_t datapath_xfrm_open(const struct gm_datapath_config *config, const struct t
     if (err == E_OK && (err = xfrm_kernel_read(dp)) != E_OK)
         *why = "cannot read the kernel's SAs and policies";
     if (err == E_OK && (err = xfrm_replay_open(dp)) != E_OK)
-        *why = "cannot create a timer";
+        *why = "cannot start the anti-replay clock";
     if (err != E_OK) {
         xfrm_close(&dp->base);
         return err;

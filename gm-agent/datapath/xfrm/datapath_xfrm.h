@@ -7,7 +7,7 @@
 #include "gm-agent/datapath/kernel/local_source.h"
 #include "gm-agent/datapath/packet/path_mtu.h"
 #include "gm-agent/datapath/xfrm/nft_ruleset.h"
-#include "gm-agent/datapath/xfrm/replay_plan.h"
+#include "gm-agent/datapath/xfrm/sequence_clock.h"
 #include "gm-agent/datapath/xfrm/xfrm_probe.h"
 #include "gm-agent/host/nft_table.h"
 
@@ -42,7 +42,8 @@ struct xfrm_mtu6 {
 /* Time-based anti-replay (datapath_xfrm_replay.c). */
 struct xfrm_replay {
     struct replay_plan plan;
-    int timer; /* for the next slot; -1: not open */
+    struct sequence_clock *clock; /* NULL while the plan is empty */
+    int timer;                    /* -1: not open */
     struct nft_table table;
     bool installed, has_ipv6; /* The table was committed by this run, and in which families. */
     bool is_absent;           /* There is no table, not even that of an earlier run. */
@@ -50,8 +51,6 @@ struct xfrm_replay {
     uint64_t early_read, late_read; /* the table's counters, as last read */
     uint64_t sampled_ms;            /* Packets that were dropped until then have been logged. */
     struct time_check check;
-    uint64_t lead_us; /* These two are those of datapath_replay. */
-    uint32_t exhausted_spi;
     char group[GM_NAME_MAX];
 };
 
@@ -154,11 +153,13 @@ uint32_t xfrm_mtu6_lowest(const struct xfrm_datapath *dp); /* for ESP packets */
 /* datapath_xfrm_replay.c */
 /* Call it after xfrm_kernel_read. It continues the counters of SAs that are taken over. */
 err_t xfrm_replay_open(struct xfrm_datapath *dp) MUST_USE;
-/* Updates the plan and the rules. Call it before new SAs are added, and xfrm_replay_tick afterwards. */
+/* Updates the plan and the rules. Call it before new SAs are added, and xfrm_replay_raise afterwards. */
 err_t xfrm_replay_apply(struct xfrm_datapath *dp, const struct datapath_state *state) MUST_USE;
 uint32_t xfrm_replay_first_sequence(const struct xfrm_datapath *dp, uint32_t spi); /* for a new outbound SA */
-void xfrm_replay_tick(struct xfrm_datapath *dp);  /* raises the counters, and sets the timer */
-void xfrm_replay_leave(struct xfrm_datapath *dp); /* raises them by DATAPATH_HANDOVER_LEAD_MS */
+void xfrm_replay_raise(struct xfrm_datapath *dp); /* the outbound counters */
+void xfrm_replay_on_timer(struct xfrm_datapath *dp);
+/* With datapath.keep, it prepares the counters and the rules for the time without an agent. */
+void xfrm_replay_close(struct xfrm_datapath *dp);
 /* The kernel reports a resume as a change of the clock, and set elements do not age during a suspend. */
 void xfrm_replay_on_clock_set(struct xfrm_datapath *dp);
 void xfrm_replay_read(struct xfrm_datapath *dp); /* counts and logs the dropped packets */

@@ -1,5 +1,5 @@
-/* datapath_xfrm_replay.c - time-based anti-replay in the kernel: raises the outbound sequence numbers at the
- * start of each slot, keeps the rules that check inbound ones, and logs what they drop. */
+/* datapath_xfrm_replay.c - time-based anti-replay in the kernel: passes the plan to the sequence clock, keeps the
+ * rules that check inbound packets, and logs what they drop. */
 #include <fcntl.h>
 #include <linux/netfilter/nf_tables.h>
 #include <stdio.h>
@@ -22,6 +22,7 @@
 
 enum {
     PLAN_PATH_MAX = GM_COUNTER_PATH_MAX + sizeof(".replay"),
+    UPKEEP_S = 1,         /* between checks of the horizons, since passes can be 30 s apart */
     SAMPLE_ERROR_MS = 25, /* The kernel reports when an element expires in jiffies. */
 };
 
@@ -29,85 +30,10 @@ static const char counter_fault[] = "cannot set the ESP sequence number, so othe
 
 /* ---- Sending ---- */
 
-struct counter_reading {
-    uint32_t seq;
-    err_t err;
-};
-
-static bool on_sequence(const struct nlmsghdr *message, void *context)
+void xfrm_replay_raise(struct xfrm_datapath *dp)
 {
-    struct counter_reading *reading = context;
-    reading->err = xfrm_parse_sequence(&reading->seq, message);
-    return true;
-}
-
-/* Packets may be sent between reading and setting the counter, and setting it back would repeat their
- * numbers. A counter that is within a quarter of a slot of its target is therefore left alone. */
-static err_t raise_counter(struct xfrm_datapath *dp, const struct replay_key *key, uint8_t family,
-                           uint64_t time_us, uint32_t *out)
-{
-    _Alignas(struct nlmsghdr) uint8_t buffer[XFRM_MESSAGE_MAX];
-    const struct addr anchor = xfrm_plan_address(&dp->site, family, XFRM_ANCHOR);
-    const uint32_t floor = tek_replay_floor(&key->terms, time_us);
-    struct counter_reading reading = {.err = E_MISSING};
-    err_t err = netlink_socket_query(dp->xfrm, xfrm_build_sequence_query(buffer, &anchor, key->spi),
-                                     on_sequence, &reading);
-    if (err != E_OK || reading.err != E_OK)
-        return err != E_OK ? err : reading.err;
-    *out = reading.seq;
-    if (reading.seq >= floor || floor - reading.seq <= (UINT32_C(1) << key->terms.slot_bits) / 4)
-        return E_OK;
-    return netlink_socket_request(dp->xfrm, xfrm_build_sequence(buffer, &anchor, key->spi, floor));
-}
-
-/* Returns false if the key has no outbound SA. */
-static bool raise_counters(struct xfrm_datapath *dp, const struct replay_key *key, uint64_t time_us)
-{
-    struct xfrm_replay *replay = &dp->replay;
-    bool sends = false;
-    for (int ipv6 = 0; ipv6 <= (int)replay->plan.ipv6; ipv6++) {
-        uint32_t seq = 0;
-        const err_t err = raise_counter(dp, key, ipv6 ? AF_INET6 : AF_INET, time_us, &seq);
-        if (err == E_NOT_FOUND)
-            continue;
-        sends = true;
-        if (err != E_OK)
-            dp->base.fault = counter_fault;
-        replay->lead_us = MAX(replay->lead_us, tek_replay_lead_us(&key->terms, seq, time_us));
-        if (seq >= REPLAY_SEQUENCE_END)
-            replay->exhausted_spi = key->spi;
-    }
-    return sends;
-}
-
-void xfrm_replay_tick(struct xfrm_datapath *dp)
-{
-    struct xfrm_replay *replay = &dp->replay;
-    const uint64_t now_ms = clock_mono_ms(&clock_system);
-    uint64_t wait_us = UINT64_MAX;
-    replay->lead_us = replay->exhausted_spi = 0;
-    if (dp->base.fault == counter_fault)
-        dp->base.fault = NULL;
-    for (const struct replay_key *key = replay->plan.keys; key < replay->plan.keys + replay->plan.count;
-         key++) {
-        const uint64_t time_us = replay_key_time_us(key, now_ms);
-        const uint64_t age_us = time_us - MIN(time_us, key->terms.origin_us);
-        if (raise_counters(dp, key, time_us))
-            wait_us = MIN(wait_us, key->terms.slot_us - (age_us % key->terms.slot_us));
-    }
-    /* Setting the timer also clears its expiry. This clock includes a suspend, like that of the keys. */
-    const uint64_t at_ms = wait_us != UINT64_MAX ? now_ms + (wait_us / 1000) + 1 : 0;
-    const struct itimerspec when = {.it_value = {(time_t)(at_ms / 1000), (long)(at_ms % 1000) * 1000000}};
-    if (timerfd_settime(replay->timer, TFD_TIMER_ABSTIME, &when, NULL) != 0)
-        dp->base.fault = counter_fault;
-}
-
-void xfrm_replay_leave(struct xfrm_datapath *dp)
-{
-    const struct replay_plan *plan = &dp->replay.plan;
-    const uint64_t until_ms = clock_mono_ms(&clock_system) + DATAPATH_HANDOVER_LEAD_MS;
-    for (const struct replay_key *key = plan->keys; key < plan->keys + plan->count; key++)
-        raise_counters(dp, key, replay_key_time_us(key, until_ms));
+    if (dp->replay.clock != NULL)
+        sequence_clock_set(dp->replay.clock, &dp->replay.plan);
 }
 
 uint32_t xfrm_replay_first_sequence(const struct xfrm_datapath *dp, uint32_t spi)
@@ -175,6 +101,8 @@ static void on_sample(struct bytes element, uint64_t expires_ms, void *context)
     packet.peer_us = tek_replay_slot_start_us(&key->terms, tek_replay_slot_of(&key->terms, read_u32(&r)));
     packet.mine_us = replay_key_time_us(key, at_ms);
     packet.window_ms = key->terms.window_ms;
+    if (packet.mine_us < packet.peer_us + (1000 * (uint64_t)packet.window_ms / 2))
+        replay->plan.keys[key - replay->plan.keys].tag = 0; /* Another program has deleted its elements. */
     replay->sampled_ms = MAX(replay->sampled_ms, at_ms + SAMPLE_ERROR_MS);
     note_addresses(&samples->dp->counters[DP_TIME_REPLAY], &packet);
     if (time_check_note_rejected(&replay->check, &packet, samples->now_ms))
@@ -204,8 +132,10 @@ void xfrm_replay_read(struct xfrm_datapath *dp)
 void xfrm_replay_status(const struct datapath *datapath, struct datapath_replay *out)
 {
     const struct xfrm_replay *replay = &((const struct xfrm_datapath *)datapath)->replay;
+    const struct sequence_status sending =
+        replay->clock != NULL ? sequence_clock_status(replay->clock) : (struct sequence_status){0};
     *out = (struct datapath_replay){
-        .time = &replay->check, .lead_us = replay->lead_us, .exhausted_spi = replay->exhausted_spi};
+        .time = &replay->check, .lead_us = sending.lead_us, .exhausted_spi = sending.exhausted_spi};
 }
 
 /* ---- The rules ---- */
@@ -250,8 +180,8 @@ err_t xfrm_replay_remove(struct xfrm_datapath *dp)
     return err == E_OK ? netlink_socket_batch(dp->nft, batch, last_seq) : err;
 }
 
-/* rules_differ: the keys or the address families have changed since the last commit. */
-static err_t update_rules(struct xfrm_datapath *dp, bool rules_differ)
+/* Without force, an intact table is left alone until a key is due. */
+static err_t update_rules(struct xfrm_datapath *dp, bool force)
 {
     struct xfrm_replay *replay = &dp->replay;
     if (replay->plan.count == 0) {
@@ -264,7 +194,7 @@ static err_t update_rules(struct xfrm_datapath *dp, bool rules_differ)
     const enum nft_table_state state =
         replay->installed ? nft_table_check(&replay->table, dp->nft) : NFT_TABLE_UNKNOWN;
     const bool is_intact = state == NFT_TABLE_INTACT && replay->has_ipv6 == replay->plan.ipv6;
-    if (is_intact && !rules_differ && !replay_rules_are_due(&replay->plan, clock_mono_ms(&clock_system)))
+    if (is_intact && !force && !replay_rules_are_due(&replay->plan, clock_mono_ms(&clock_system)))
         return E_OK;
     err_t err = is_intact ? commit_rules(dp, false) : E_STALE;
     if (err != E_OK)
@@ -281,9 +211,44 @@ void xfrm_replay_on_clock_set(struct xfrm_datapath *dp)
 {
     for (size_t i = 0; i < dp->replay.plan.count; i++)
         dp->replay.plan.keys[i].tag = 0;
+    xfrm_replay_raise(dp);
+}
+
+void xfrm_replay_on_timer(struct xfrm_datapath *dp)
+{
+    struct xfrm_replay *replay = &dp->replay;
+    uint64_t expirations;
+    IGNORE(read(replay->timer, &expirations, sizeof(expirations))); /* Their number does not matter. */
+    if (replay->clock != NULL && sequence_clock_status(replay->clock).failed)
+        dp->base.fault = counter_fault;
+    else if (dp->base.fault == counter_fault)
+        dp->base.fault = NULL;
+    if (replay->installed && replay_rules_are_due(&replay->plan, clock_mono_ms(&clock_system)) &&
+        update_rules(dp, false) != E_OK)
+        dp->base.stale = true; /* The pass reports the error. */
 }
 
 /* ---- The plan ---- */
+
+/* The thread and the timer exist only while a key needs them. */
+static err_t follow_plan(struct xfrm_datapath *dp)
+{
+    struct xfrm_replay *replay = &dp->replay;
+    const bool is_needed = replay->plan.count != 0;
+    const struct itimerspec period = {{.tv_sec = is_needed ? UPKEEP_S : 0},
+                                      {.tv_sec = is_needed ? UPKEEP_S : 0}};
+    if (is_needed == (replay->clock != NULL))
+        return E_OK;
+    if (timerfd_settime(replay->timer, 0, &period, NULL) != 0)
+        return E_IO;
+    if (is_needed)
+        return sequence_clock_open(&dp->site, &replay->clock);
+    sequence_clock_free(replay->clock, 0);
+    replay->clock = NULL;
+    if (dp->base.fault == counter_fault)
+        dp->base.fault = NULL;
+    return E_OK;
+}
 
 static bool find_plan_file(const struct xfrm_datapath *dp, char out[PLAN_PATH_MAX])
 {
@@ -322,14 +287,25 @@ static void load_plan(struct xfrm_datapath *dp)
 
 err_t xfrm_replay_open(struct xfrm_datapath *dp)
 {
-    dp->replay.timer = timerfd_create(CLOCK_BOOTTIME, TFD_NONBLOCK | TFD_CLOEXEC);
+    dp->replay.timer = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
     if (dp->replay.timer < 0)
         return E_IO;
     replay_rules_table(&dp->site, dp->replay.table.name);
     if (dp->kernel.sa_count != 0)
         load_plan(dp);
-    xfrm_replay_tick(dp);
-    return E_OK;
+    const err_t err = follow_plan(dp);
+    xfrm_replay_raise(dp);
+    return err;
+}
+
+void xfrm_replay_close(struct xfrm_datapath *dp)
+{
+    struct xfrm_replay *replay = &dp->replay;
+    if (dp->base.keep && replay->installed)
+        IGNORE(update_rules(dp, true)); /* Without it, the elements only run out sooner. */
+    sequence_clock_free(replay->clock, dp->base.keep ? DATAPATH_HANDOVER_LEAD_MS : 0);
+    if (replay->timer >= 0)
+        close(replay->timer);
 }
 
 err_t xfrm_replay_apply(struct xfrm_datapath *dp, const struct datapath_state *state)
@@ -342,5 +318,6 @@ err_t xfrm_replay_apply(struct xfrm_datapath *dp, const struct datapath_state *s
                                             (dp->parts & NFT_PART_IPV6) != 0, clock_mono_ms(&clock_system));
     if (changed)
         save_plan(dp);
-    return update_rules(dp, changed);
+    const err_t err = follow_plan(dp);
+    return err == E_OK ? update_rules(dp, changed) : err;
 }

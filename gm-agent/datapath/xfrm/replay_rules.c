@@ -13,7 +13,7 @@
 
 enum {
     SLOTS_AHEAD = 176,    /* from the current slot to a new horizon */
-    SLOTS_AHEAD_MIN = 48, /* at least three windows, and longer than the time between two passes */
+    SLOTS_AHEAD_MIN = 48, /* at least three windows */
     TAG_MAX = (1 << REPLAY_SLOT_BITS_MIN) - 1,
     PRIORITY = -390,       /* after reassembly, and before the redirection to the inbound SA */
     MARK_PRIORITY = 10000, /* after the firewall, which may overwrite the mark */

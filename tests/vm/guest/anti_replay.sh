@@ -426,6 +426,10 @@ case_ruleset() {
     check "site 2 repairs the loaded tables" netlab_wait 10 log_at_least gm2 "$restored" $((before + 3))
     check "fresh packets pass after that" traffic_passes
     check "and new recordings expire" copies_expire "${to_xfrm[@]}"
+    stream_start 700 1to2v4
+    netlab_in gm2 nft flush set ip quorate_gdoi0_replay fresh
+    elapse 6000
+    check "traffic resumes after the elements alone were flushed" stream_ends_with 'last_loss_ms < 4000'
 }
 
 # Only the agent's clocks stand still. The kernel's timers continue, unlike those of a paused machine.
@@ -538,6 +542,19 @@ case_failover() {
     check "no packet is lost" lost_none
 }
 
+# With this ACL, the emulated agents reconcile less often than the rules of a short window need new elements.
+case_slow_passes() {
+    local round
+    need_replay on
+    mixed_acl 250
+    check "the group gets a long ACL and a window of 2 s" new_tek 90 edit_group "s/window_ms = $window_ms/window_ms = 2000/"
+    elapse 10000
+    for round in {1..30}; do
+        record slow 1to2v4 && wait_for_age slow 2300
+        check "copy $round is dropped" dropped slow 1to2v4
+    done
+}
+
 leaves_no_table() { netlab_stop "gm$1" && netlab_in "gm$1" nft list tables > "$lab/tables" && ! grep quorate_ "$lab/tables"; }
 case_stop() {
     local site
@@ -575,7 +592,9 @@ check "traffic passes" every 1 10 traffic_passes
 # The order avoids waiting for the log's quota. The last two cases stop programs permanently.
 cases=(counter_window_alone enable copies earlier_key rollovers altered_copies wall_clock restarts receiver_reboot ruleset)
 ! long || cases+=(restarts_without_server counter_window)
-cases+=(pause counter_ahead long_lifetime offload disable failover stop)
+cases+=(pause counter_ahead long_lifetime offload disable)
+! long || cases+=(slow_passes)
+cases+=(failover stop)
 for name in ${ANTI_REPLAY_CASES:-${cases[*]}}; do
     echo "# $name"
     "case_$name"

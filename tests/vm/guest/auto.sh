@@ -17,7 +17,7 @@ edit() {
     kill -HUP "$(< "$NETLAB_DIR/ksd1.pid")"
 }
 changes_to() { # BACKEND REASON
-    check "site 1 uses $1" netlab_wait 40 shows 1 "works ($1)"
+    check "site 1 uses $1" netlab_wait 70 shows 1 "works ($1)" # The previous TEK must end first.
     check "because $2" shows 1 "auto, .*$2"
     check "traffic passes" netlab_wait 30 pings 1 2
     check "with a new sender ID" [ "$(sender_id)" != "${before:-}" ]

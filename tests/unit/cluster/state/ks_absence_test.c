@@ -18,6 +18,11 @@ static struct router {
 } routers[ROUTERS];
 static unsigned drops, expiries, withdrawals;
 
+static bool is_older(uint8_t n)
+{
+    return n % 3 == 0;
+}
+
 static void admit(uint8_t n)
 {
     const struct group_record *group = &group_of(ks, 1)->record;
@@ -26,10 +31,15 @@ static void admit(uint8_t n)
                                                    {addr_v4(10, 2, 2, n), 848},
                                                    .offered_generation = group->generation,
                                                    .offered_seq = group->seq},
-                                    .proof = PROOF_PSK};
+                                    .proof = PROOF_PSK,
+                                    .peer_level = is_older(n) ? PEER_CONFIRMS : PEER_FOREIGN};
     c.proof_tag = ks_claim_tag(&ks->state, c.proof, &c.registered.endpoint.addr);
     assert_ok(apply(ks, &(struct command){.type = CMD_MEMBER_ADMITTED, .u.member_admitted = c}));
     assert_true(routers[n].is_member || member_of(ks, 1, n)->has_returned == routers[n].is_absent);
+    const struct cmd_member_report report = {
+        .group_id = 1, .identity = member_id(n), .status.build.level = c.peer_level};
+    if (is_older(n))
+        assert_ok(apply(ks, &(struct command){.type = CMD_MEMBER_REPORT, .u.member_report = report}));
     routers[n].has_acknowledged &= routers[n].is_member;
     routers[n].is_member = true;
     routers[n].is_absent = routers[n].is_dead = false;
@@ -139,6 +149,10 @@ static void take_step(uint8_t n)
 
 static void expect_model(unsigned step)
 {
+    size_t older = 0; /* They keep the group's anti-replay in the IV format, even while they are absent. */
+    for (uint8_t n = 0; n < (uint8_t)ROUTERS; n++)
+        older += is_older(n) && (routers[n].is_member || routers[n].is_absent);
+    seeded_check(group_of(ks, 1)->iv_only_members == older, "step %u", step);
     for (uint8_t n = 0; n < (uint8_t)ROUTERS; n++) {
         const struct identity identity = member_id(n);
         const struct row_key key = member_row_key(1, &identity);

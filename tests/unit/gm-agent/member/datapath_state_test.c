@@ -107,6 +107,8 @@ static void a_pseudotime_in_another_attribute_is_ignored(void **state)
     assert_true(w->agent.keys.registered);
     assert_int_equal(w->time_window_ms, 0);
     assert_false(w->clock.set);
+    w->config.datapath.backend = GM_BACKEND_USER;
+    assert_int_equal(agent_reportable_condition(&w->agent).id, COND_REPLAY_IGNORED);
     world_close(w);
 }
 
