@@ -31,6 +31,12 @@ check "gm1 is registered" netlab_wait 30 netlab_registered 1
 check "gm2 is registered" netlab_wait 30 netlab_registered 2
 check "the window came from the key server" [ "$(ask 2 json | jq .window_ms)" = 8000 ]
 check "hosts answer each other" netlab_in h1 ping -q -c 5 -i 0.1 -W 3 192.168.14.10
+before=$(decapsulated)
+netlab_start copy wan python3 "$root/tests/lib/replay_esp.py" gm2 1
+netlab_wait 10 grep -q listening "$NETLAB_DIR/copy.log"
+check "and with a copy among three packets" netlab_in h1 ping -q -c 3 -i 0.1 -W 3 192.168.14.10
+has_decapsulated() { [ "$(decapsulated)" = "$1" ]; }
+check "exactly four packets are decapsulated" netlab_wait 5 has_decapsulated $((before + 4))
 netlab_start copies wan python3 "$root/tests/lib/replay_esp.py" gm2
 netlab_start flow h1 ping -n -i 0.3 192.168.14.10
 check "within the window a copy passes" netlab_wait 10 grep -q 'DUP!' "$NETLAB_DIR/flow.log"

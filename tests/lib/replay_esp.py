@@ -1,4 +1,7 @@
-"""Captures one ESP packet that leaves an interface, and sends it again five times a second for ten minutes."""
+"""replay_esp.py INTERFACE [COPIES]
+
+Captures one ESP packet that leaves the interface, and sends it again five times a second, by default for ten minutes.
+"""
 import socket
 import sys
 import time
@@ -8,10 +11,11 @@ ETH_P_ALL = 3
 with socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as link:
     link.bind((sys.argv[1], ETH_P_ALL))
     link.settimeout(600)
+    print("listening", flush=True)
     for _ in range(100000):
         frame, (_, _, direction, *_) = link.recvfrom(2048)
         if direction == socket.PACKET_OUTGOING and frame[12:14] == b"\x08\x00" and frame[23] == socket.IPPROTO_ESP:
             break
-    for _ in range(3000):
+    for _ in range(int(sys.argv[2]) if len(sys.argv) > 2 else 3000):
         link.send(frame)
         time.sleep(0.2)
