@@ -92,9 +92,6 @@ static err_t watch_backend(struct gm_loop *loop)
     int fds[DATAPATH_FD_MAX];
     if (backend == NULL)
         return E_OK;
-    if (!dp->attached)
-        event(GM_CM_ATTACH, loop->config->group_name);
-    dp->attached = true;
     for (size_t count = backend->ops->fds(backend, fds); dp->poll_count < count;) {
         uv_poll_t *poll = calloc(1, sizeof(*poll));
         if (poll == NULL || uv_poll_init(&loop->uv, poll, fds[dp->poll_count]) != 0) {
@@ -117,6 +114,10 @@ struct agent_event loop_datapath_apply(struct gm_loop *loop)
     if (watch_backend(loop) != E_OK && outcome.err == E_OK) {
         outcome.err = E_IO;
         outcome.why = "cannot poll its sockets";
+    }
+    if (outcome.err == E_OK && !dp->attached) {
+        dp->attached = true;
+        event(GM_CM_ATTACH, loop->config->group_name);
     }
     if (outcome.err == E_OK && !dp->was_applied) {
         dp->was_applied = true;

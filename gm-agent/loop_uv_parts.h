@@ -57,7 +57,7 @@ struct loop_datapath {
     uv_poll_t notifications[HOST_MONITOR_FD_MAX];
     uv_poll_t *polls[DATAPATH_FD_MAX]; /* Of the backend; heap. */
     size_t poll_count;
-    bool attached;                /* The log says that a backend is open. */
+    bool attached;                /* The log says that this backend enforces the policy. */
     bool was_applied;             /* A pass has succeeded. */
     bool host_read, host_changed; /* Since the last loop_look_at_host. */
     struct drop_log drop_log;
