@@ -38,6 +38,21 @@ void http_hold(struct exchange *x, bool hold)
         http_connection_rearm(x->server, slot);
 }
 
+void http_begin_work(struct exchange *x)
+{
+    pthread_mutex_lock(&x->server->lock);
+    http_hold(x, true);
+    pthread_mutex_unlock(&x->server->lock);
+}
+
+void http_expect_reading(struct exchange *x)
+{
+    pthread_mutex_lock(&x->server->lock);
+    http_hold(x, false);
+    pthread_cond_broadcast(&x->server->changed);
+    pthread_mutex_unlock(&x->server->lock);
+}
+
 void http_body_progressed(struct exchange *x, size_t len)
 {
     const union MHD_ConnectionInfo *info =

@@ -143,6 +143,10 @@ void http_on_connection(void *door, struct MHD_Connection *connection, void **sl
                         enum MHD_ConnectionNotificationCode code);
 /* Extends the deadline if the len bytes just added to the body complete another HTTP_PROGRESS_MIN. */
 void http_body_progressed(struct exchange *x, size_t len);
+/* The request is complete. The time that the server takes for the response does not count against the client. */
+void http_begin_work(struct exchange *x);
+/* There is something to send, and the client has the full timeout to read it. */
+void http_expect_reading(struct exchange *x);
 /* These three need the lock. A held connection has no deadline. */
 void http_hold(struct exchange *x, bool hold);
 void http_connection_rearm(struct http_server *server, struct http_connection *slot);

@@ -246,6 +246,7 @@ enum MHD_Result http_on_request(void *server, struct MHD_Connection *connection,
         *data_len = 0;
         return MHD_YES;
     }
+    http_begin_work(x);
     if (x->operation != NULL) { /* resumed with its reply */
         reply_apply_if_none_match(&x->reply, header(x, "If-None-Match"));
         return http_send(x);
@@ -397,5 +398,7 @@ enum MHD_Result http_send(struct exchange *x)
     MHD_destroy_response(response);
     json_decref(x->reply.body); /* it is text now, which is much smaller, and the client may take its time */
     x->reply.body = NULL;
+    if (!x->stream.open)
+        http_expect_reading(x);
     return result;
 }

@@ -29,15 +29,6 @@ static void rest(struct exchange *x)
     pthread_mutex_unlock(&server->lock);
 }
 
-/* What is sent now is to be read in the time that any answer has. */
-static void expect_reading(struct exchange *x)
-{
-    pthread_mutex_lock(&x->server->lock);
-    http_hold(x, false);
-    pthread_cond_broadcast(&x->server->changed);
-    pthread_mutex_unlock(&x->server->lock);
-}
-
 /* MHD's thread: more of the body. 0: the connection was suspended. */
 static ssize_t read_more(void *context, uint64_t position, char *out, size_t max)
 {
@@ -57,7 +48,7 @@ static ssize_t read_more(void *context, uint64_t position, char *out, size_t max
             stream->text = strdup(":\n\n");
         if (stream->text != NULL) {
             stream->quiet_ms = now_ms + STREAM_QUIET_MS;
-            expect_reading(x);
+            http_expect_reading(x);
         }
     }
     if (stream->text == NULL) {
@@ -155,7 +146,6 @@ static void finish(void *context, struct reply reply)
     pthread_mutex_lock(&server->lock);
     x->reply = reply;
     x->answered = true;
-    http_hold(x, false);
     if (x->is_waiting)
         unlink_waiting(server, x);
     pthread_mutex_unlock(&server->lock);
@@ -180,7 +170,6 @@ bool http_defer(struct exchange *x, struct op *op)
     bool stopping = server->stopping;
     if (!stopping)
         server->suspended++;
-    http_hold(x, true);
     pthread_mutex_unlock(&server->lock);
     if (stopping) {
         op_free(op);

@@ -21,12 +21,21 @@ static char *long_metrics(void *context)
     return text;
 }
 
-static int setup_patient(void **state, uint32_t patience_ms)
+static char *slow_metrics(void *context)
+{
+    const uint64_t end_ms = test_now_ms() + (2 * PATIENCE_MS);
+    (void)context;
+    while (test_now_ms() < end_ms)
+        poll(NULL, 0, PACE_MS);
+    return strdup("# late\n");
+}
+
+static int setup_patient(void **state, uint32_t patience_ms, char *(*metrics)(void *context))
 {
     struct fixture *f = malloc(sizeof(*f));
     fixture_open(f);
     f->options.request_timeout_ms = patience_ms;
-    f->options.metrics = long_metrics;
+    f->options.metrics = metrics;
     fixture_serve(f);
     *state = f;
     return 0;
@@ -34,12 +43,17 @@ static int setup_patient(void **state, uint32_t patience_ms)
 
 static int setup_hasty(void **state)
 {
-    return setup_patient(state, PATIENCE_MS);
+    return setup_patient(state, PATIENCE_MS, long_metrics);
+}
+
+static int setup_slow_server(void **state)
+{
+    return setup_patient(state, PATIENCE_MS, slow_metrics);
 }
 
 static int setup_thin(void **state)
 {
-    return setup_patient(state, THIN_MS);
+    return setup_patient(state, THIN_MS, long_metrics);
 }
 
 static int ask(const struct fixture *f, const char *request)
@@ -125,6 +139,14 @@ static void an_answer_that_comes_by_a_thin_line_comes_whole(void **state)
     close(fd);
 }
 
+static void a_slow_server_does_not_use_up_the_clients_time(void **state)
+{
+    struct answer a = get(*state, "/metrics");
+    assert_int_equal(a.status, 200);
+    assert_non_null(strstr(a.body, "# late"));
+    answer_close(&a);
+}
+
 static void events_that_nobody_reads_hold_no_place(void **state)
 {
     struct fixture *f = *state;
@@ -142,6 +164,8 @@ int main(void)
         HASTY(a_body_that_comes_octet_by_octet_is_not_waited_for),
         HASTY(an_answer_that_is_read_octet_by_octet_is_thrown_away),
         cmocka_unit_test_setup_teardown(an_answer_that_comes_by_a_thin_line_comes_whole, setup_thin,
+                                        teardown_server),
+        cmocka_unit_test_setup_teardown(a_slow_server_does_not_use_up_the_clients_time, setup_slow_server,
                                         teardown_server),
         HASTY(events_that_nobody_reads_hold_no_place),
     };
