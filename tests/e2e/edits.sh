@@ -36,11 +36,6 @@ member_has_edit() { # N MEMBER
     "$NETLAB_BIN/gm-agent" -s "$NETLAB_DIR/gm$2.sock" show crypto gdoi json |
         json_test --arg dst "172.17.$1.0/24" --argjson n "$entries" '[.selectors[] | select(.dst == $dst)] | length == $n - 1'
 }
-hear() { # FROM TO; what was lost is told
-    local said
-    said=$(netlab_in "h$1" ping -c 3 -i 0.05 -W 2 "192.168.$((12 + $2)).10")
-    [[ $said == *' 3 received'* ]] || { echo "$said"; return 1; }
-}
 is_due() { [ $SECONDS -ge $due ]; }
 # Ends when the file "restarting" is gone; a line for each restart, or for each that failed.
 restart_always() {
@@ -62,11 +57,11 @@ for n in 1 2 3 4; do
     netlab_start_gm $n
 done
 for n in 1 2 3 4; do require "gm$n registers" netlab_wait 30 netlab_registered $n; done
-for n in 2 3 4; do check "h1 and h$n hear each other" hear 1 $n; done
+for n in 2 3 4; do check "h1 and h$n hear each other" e2e_pings 1 $n; done
 
 count=$((50 * edits * period_s))
-netlab_start ping12 h1 ping -q -i 0.02 -c "$count" -W 2 192.168.14.10
-netlab_start ping21 h2 ping -q -i 0.02 -c "$count" -W 2 192.168.13.10
+e2e_ping_start ping12 h1 "$count" $((count / 10)) -i 0.02 192.168.14.10
+e2e_ping_start ping21 h2 "$count" $((count / 10)) -i 0.02 192.168.13.10
 touch "$NETLAB_DIR/restarting"
 restart_always 3 &
 restarts3=$!
@@ -87,13 +82,11 @@ for n in 3 4; do
     echo "# gm$n restarted $(grep -c registered "$NETLAB_DIR/restarts$n") times"
     check "gm$n registered after each restart" [ "$(grep -vc '^registered' "$NETLAB_DIR/restarts$n")" = 0 ]
 done
-netlab_wait $((edits * period_s)) bash -c "grep -q 'packet loss' $NETLAB_DIR/ping12.log && grep -q 'packet loss' $NETLAB_DIR/ping21.log"
-grep -hE 'packet loss|rtt' "$NETLAB_DIR"/ping??.log
-check "no packet lost from h1 to h2" grep -q ' 0% packet loss' "$NETLAB_DIR/ping12.log"
-check "no packet lost from h2 to h1" grep -q ' 0% packet loss' "$NETLAB_DIR/ping21.log"
+check "no packet lost from h1 to h2" e2e_ping_lost_none ping12 "$count"
+check "no packet lost from h2 to h1" e2e_ping_lost_none ping21 "$count"
 for a in 1 2 3 4; do
     for ((b = a + 1; b <= 4; b++)); do
-        check "h$a and h$b hear each other" hear $a $b
+        check "h$a and h$b hear each other" e2e_pings $a $b
     done
 done
 e2e_end

@@ -60,11 +60,9 @@ check "gm2 is registered" netlab_wait 30 netlab_registered 2
 check "the policy came over as IPv6" grep -q '2001:db8::/ffff:ffff::/0/0' <<< "$(show 2 show crypto ipsec sa)"
 
 netlab_capture wan wan gm1
-netlab_start ping12 h1 ping -6 -q -i 0.02 -c 700 -W 2 "$(site 2)::10"
+e2e_ping_start ping12 h1 700 160 -6 -i 0.02 "$(site 2)::10"
 check "IPv4 beside it" netlab_in h1 ping -q -c 5 -i 0.1 -W 3 192.168.14.10
-netlab_wait 40 grep -q 'packet loss' "$NETLAB_DIR/ping12.log"
-grep -h 'packet loss' "$NETLAB_DIR/ping12.log"
-check "no packet lost" grep -q ' 0% packet loss' "$NETLAB_DIR/ping12.log"
+check "no packet lost" e2e_ping_lost_none ping12 700
 check "through rekeys" e2e_log_at_least gm1 SA_TEK_UPDATED 3
 check "and datagrams that the hosts cut" ping6 -c 3 -i 0.2 -W 3 -s 4000 -M want
 netlab_wait 5 wire_has 1400

@@ -78,6 +78,18 @@ e2e_registered_once() {
 # e2e_log_at_least LOG PATTERN N
 e2e_log_at_least() { [ "$(e2e_log_count "$1" "$2")" -ge "$3" ]; }
 e2e_each_answered() { each_answered "$NETLAB_DIR/$1.log" "$2"; } # NAME LEAST
+# With -c alone, ping waits only one interval for its last reply, whatever -W says, and reports a late reply as lost.
+# With -w it continues until it has COUNT replies, so a real loss is a gap in their sequence numbers.
+e2e_ping_start() { # NAME NAMESPACE COUNT LIMIT_S OPTION... ADDRESS
+    : > "$NETLAB_DIR/$1.log"
+    netlab_start "$1" "$2" ping -n -c "$3" -w "$4" "${@:5}"
+}
+e2e_ping_lost_none() { # NAME COUNT: waits for the ping to end.
+    wait "$(< "$NETLAB_DIR/$1.pid")"
+    rm "$NETLAB_DIR/$1.pid"
+    e2e_each_answered "$1" "$2"
+}
+e2e_pings() { e2e_ping_start pings "h$1" 3 5 -i 0.05 "192.168.$((12 + $2)).10" && e2e_ping_lost_none pings 3; } # FROM TO
 # e2e_answers NAME N: so many came; what a quick machine waits for before it tells a ping to end.
 e2e_answers() { [ "$(grep -c 'bytes from' "$NETLAB_DIR/$1.log")" -ge "$2" ]; }
 # e2e_one_lan SITE...: the nets of these routers on one bridge: unicast is routed as before, multicast reaches all.
