@@ -18,8 +18,8 @@ struct sequence_clock {
     int wake;               /* an eventfd */
     pthread_t thread;
     bool runs;
-    pthread_mutex_t lock; /* of the rest */
-    struct netlink_socket *xfrm;
+    struct netlink_socket *xfrm; /* Only the thread uses it while it runs. */
+    pthread_mutex_t lock;        /* Protects the rest, and is never held during a system call. */
     struct replay_plan plan;
     struct sequence_status status;
     bool stops;
@@ -56,11 +56,11 @@ static err_t raise_counter(struct netlink_socket *xfrm, const struct addr *ancho
 }
 
 /* Returns false if the key has no outbound SA. */
-static bool raise_key(struct sequence_clock *clock, const struct replay_key *key, uint64_t time_us)
+static bool raise_key(const struct sequence_clock *clock, const struct replay_key *key, bool ipv6,
+                      uint64_t time_us, struct sequence_status *status)
 {
-    struct sequence_status *status = &clock->status;
     bool sends = false;
-    for (size_t family = 0; family < (clock->plan.ipv6 ? 2U : 1U); family++) {
+    for (size_t family = 0; family < (ipv6 ? 2U : 1U); family++) {
         uint32_t seq = 0;
         const err_t err = raise_counter(clock->xfrm, &clock->anchors[family], key, time_us, &seq);
         if (err == E_NOT_FOUND)
@@ -75,28 +75,41 @@ static bool raise_key(struct sequence_clock *clock, const struct replay_key *key
 }
 
 /* Returns the milliseconds until the next slot. */
-static int raise_all(struct sequence_clock *clock, uint64_t lead_ms)
+static int raise_all(const struct sequence_clock *clock, const struct replay_plan *plan, uint64_t lead_ms,
+                     struct sequence_status *out)
 {
     const uint64_t at_ms = clock_mono_ms(&clock_system) + lead_ms;
     uint64_t wait_ms = IDLE_MS;
-    clock->status = (struct sequence_status){0};
-    for (const struct replay_key *key = clock->plan.keys; key < clock->plan.keys + clock->plan.count; key++) {
+    *out = (struct sequence_status){0};
+    for (const struct replay_key *key = plan->keys; key < plan->keys + plan->count; key++) {
         const uint64_t time_us = replay_key_time_us(key, at_ms);
         const uint64_t age_us = time_us - MIN(time_us, key->terms.origin_us);
-        if (raise_key(clock, key, time_us))
+        if (raise_key(clock, key, plan->ipv6, time_us, out))
             wait_ms = MIN(wait_ms, ((key->terms.slot_us - (age_us % key->terms.slot_us)) / 1000) + 1);
     }
     return (int)wait_ms;
 }
 
+/* Returns false if the thread must end. */
+static bool copy_plan(struct sequence_clock *clock, struct replay_plan *out)
+{
+    pthread_mutex_lock(&clock->lock);
+    const bool stops = clock->stops;
+    *out = clock->plan;
+    pthread_mutex_unlock(&clock->lock);
+    return !stops;
+}
+
 static void *run(void *context)
 {
     struct sequence_clock *clock = context;
-    eventfd_t count;
-    for (bool stops = false; !stops;) {
+    struct replay_plan plan;
+    while (copy_plan(clock, &plan)) {
+        struct sequence_status status;
+        eventfd_t count;
+        const int wait_ms = raise_all(clock, &plan, 0, &status);
         pthread_mutex_lock(&clock->lock);
-        stops = clock->stops;
-        const int wait_ms = stops ? 0 : raise_all(clock, 0);
+        clock->status = status;
         pthread_mutex_unlock(&clock->lock);
         if (poll(&(struct pollfd){.fd = clock->wake, .events = POLLIN}, 1, wait_ms) > 0)
             IGNORE(eventfd_read(clock->wake, &count)); /* It only ends the wait. */
@@ -144,7 +157,6 @@ void sequence_clock_set(struct sequence_clock *clock, const struct replay_plan *
 {
     pthread_mutex_lock(&clock->lock);
     clock->plan = *plan;
-    raise_all(clock, 0);
     pthread_mutex_unlock(&clock->lock);
     wake(clock);
 }
@@ -164,10 +176,10 @@ void sequence_clock_free(struct sequence_clock *clock, uint64_t lead_ms)
     if (clock->runs) {
         pthread_mutex_lock(&clock->lock);
         clock->stops = true;
-        raise_all(clock, lead_ms);
         pthread_mutex_unlock(&clock->lock);
         wake(clock);
         pthread_join(clock->thread, NULL);
+        raise_all(clock, &clock->plan, lead_ms, &clock->status);
     }
     if (clock->wake >= 0)
         close(clock->wake);

@@ -16,7 +16,7 @@ struct sequence_status {
 };
 
 err_t sequence_clock_open(const struct xfrm_site *site, struct sequence_clock **out) MUST_USE;
-/* Copies the plan, and raises the counters before it returns. Call it again when an outbound SA was added. */
+/* Copies the plan, and makes the thread raise the counters now. Call it again when an outbound SA was added. */
 void sequence_clock_set(struct sequence_clock *clock, const struct replay_plan *plan);
 struct sequence_status sequence_clock_status(struct sequence_clock *clock);
 /* Raises the counters a last time, to lead_ms from now. Accepts NULL. */
