@@ -162,9 +162,11 @@ void xfrm_replay_on_timer(struct xfrm_datapath *dp);
 void xfrm_replay_close(struct xfrm_datapath *dp);
 /* The kernel reports a resume as a change of the clock, and set elements do not age during a suspend. */
 void xfrm_replay_on_clock_set(struct xfrm_datapath *dp);
-void xfrm_replay_read(struct xfrm_datapath *dp); /* counts and logs the dropped packets */
 void xfrm_replay_status(const struct datapath *datapath, struct datapath_replay *out);
 err_t xfrm_replay_remove(struct xfrm_datapath *dp) MUST_USE; /* deletes the table if there is one */
+
+/* datapath_xfrm_replay_drops.c */
+void xfrm_replay_read(struct xfrm_datapath *dp); /* counts and logs the dropped packets */
 
 /* datapath_xfrm_kernel.c: the kernel's tables. */
 /* Fills kernel with what is ours. E_LIMIT: more than an agent ever had. */
