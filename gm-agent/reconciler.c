@@ -28,6 +28,7 @@ struct reconciler {
     void (*on_close)(void *context);
     void *context;
     struct backend_facts facts;
+    enum gm_backend leftovers; /* The other backend, while the kernel may still have its state. */
     struct reconcile_pace pace;
     unsigned devices[DEVICE_COUNT]; /* Indices of the user backend's TUN devices when it was opened. */
     err_t read_err;                 /* Of the latest attempt to read the snapshot. */
@@ -159,10 +160,31 @@ static err_t follow_choice(struct reconciler *r, struct datapath_state *state,
     if (r->config->backend == before)
         return E_OK;
     close_backend(r, false, outcome);
-    outcome->why = "cannot change the backend";
-    /* A backend that never opened leaves the state of the previous run. */
-    err_t err = before == GM_BACKEND_USER ? datapath_user_sweep(r->config) : datapath_xfrm_sweep(r->config);
-    return err == E_OK ? apply_guard(r, state, &outcome->why) : err;
+    r->leftovers = before; /* A backend that never opened leaves the state of the previous run. */
+    return apply_guard(r, state, &outcome->why);
+}
+
+static enum gm_backend find_leftovers(const struct gm_datapath_config *config)
+{
+    if (config->backend == GM_BACKEND_USER && datapath_xfrm_has_leftovers(config))
+        return GM_BACKEND_XFRM;
+    if (config->backend == GM_BACKEND_XFRM && datapath_user_has_leftovers(config))
+        return GM_BACKEND_USER;
+    return GM_BACKEND_NONE;
+}
+
+/* The guard must be installed first, because nothing else holds back protected traffic afterwards. */
+static err_t remove_leftovers(struct reconciler *r, const char **why)
+{
+    if (r->leftovers == GM_BACKEND_NONE)
+        return E_OK;
+    const err_t err =
+        r->leftovers == GM_BACKEND_USER ? datapath_user_sweep(r->config) : datapath_xfrm_sweep(r->config);
+    if (err == E_OK)
+        r->leftovers = GM_BACKEND_NONE;
+    else
+        *why = "cannot remove the kernel state of the other backend";
+    return err;
 }
 
 static err_t apply_backend(struct reconciler *r, struct datapath_state *state,
@@ -172,7 +194,9 @@ static err_t apply_backend(struct reconciler *r, struct datapath_state *state,
     if (outcome->sids_lost)
         state->sid_count = 0;
     r->awaits_sids = (r->awaits_sids || outcome->sids_lost) && state->sid_count == 0;
-    err_t err = r->backend == NULL ? open_backend(r, "ready", &outcome->why) : E_OK;
+    err_t err = remove_leftovers(r, &outcome->why);
+    if (err == E_OK && r->backend == NULL)
+        err = open_backend(r, "ready", &outcome->why);
     if (err != E_OK)
         return err;
     r->sids_used = r->sids_used || state->sid_count != 0;
@@ -329,7 +353,9 @@ static err_t open_parts(struct reconciler *r, const char **why)
     if (err != E_OK)
         return err;
     read_host(r, &(struct reconcile_outcome){0});
-    err = open_backend(r, "ready, waiting for policy", why);
+    r->leftovers = find_leftovers(config);
+    if (r->leftovers == GM_BACKEND_NONE)
+        err = open_backend(r, "ready, waiting for policy", why);
     return err == E_PERMISSION || err == E_NO_MEMORY ? err : E_OK;
 }
 

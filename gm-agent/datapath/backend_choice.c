@@ -1,7 +1,5 @@
 #include "gm-agent/datapath/backend_choice.h"
 
-#include "gm-agent/datapath/kernel/netlink_route.h"
-#include "gm-agent/datapath/kernel/steer.h"
 #include "gm-agent/datapath/xfrm/xfrm_probe.h"
 #include "gm-agent/datapath/xfrm/xfrm_try.h"
 #include "gm-agent/host/topology.h"
@@ -9,22 +7,14 @@
 static const uint8_t families[] = {AF_INET, AF_INET6};
 static const char kept[] = "the site used it before the upgrade; gm-agent -t shows how to switch";
 
-static bool has_user_routes(const struct gm_datapath_config *config)
-{
-    struct netlink_socket *netlink = NULL;
-    bool has = netlink_socket_open(&netlink, NETLINK_ROUTE, 0) == E_OK &&
-               netlink_table_leads_by(netlink, steer_first_table(config->tun) + STEER_TABLE_GUARD, 0);
-    netlink_socket_close(netlink);
-    return has;
-}
-
 err_t backend_facts_read(struct backend_facts *out, const struct gm_datapath_config *config)
 {
     static const struct esp_suite cbc = {ESP_AES_CBC, 256, AUTH_HMAC_SHA256};
     static const struct esp_suite gcm = {ESP_AES_GCM_16, 256, AUTH_NONE};
     struct netlink_socket *xfrm = NULL, *nft = NULL;
     struct xfrm_site site = xfrm_try_site(config);
-    *out = (struct backend_facts){.user_was_active = has_user_routes(config), .history = config->history};
+    *out = (struct backend_facts){.user_was_active = datapath_user_has_leftovers(config),
+                                  .history = config->history};
     struct gm_datapath_config as_xfrm = *config;
     as_xfrm.backend = GM_BACKEND_XFRM;
     if (out->user_was_active && (out->history == GM_HISTORY_NONE || out->history == GM_HISTORY_XFRM))

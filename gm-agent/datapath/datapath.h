@@ -237,6 +237,9 @@ err_t datapath_user_sweep(const struct gm_datapath_config *config) MUST_USE;
 err_t datapath_xfrm_sweep(const struct gm_datapath_config *config) MUST_USE;
 /* True if the kernel still has SAs that this instance installed for a group policy. */
 bool datapath_xfrm_has_policy(const struct gm_datapath_config *config);
+/* True if an earlier run of this instance has left kernel state that the backend's sweep would remove. */
+bool datapath_user_has_leftovers(const struct gm_datapath_config *config);
+bool datapath_xfrm_has_leftovers(const struct gm_datapath_config *config);
 /* Policies that the user back end can do; also used for "none", so that both refuse the same. */
 err_t datapath_user_check(const struct group_policy *policy, const char **why);
 err_t datapath_xfrm_check(const struct group_policy *policy, const char **why);

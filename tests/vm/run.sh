@@ -13,7 +13,7 @@ cd "$(dirname "$(readlink -f "$0")")/../.."
 . tests/vm/qemu.sh
 suites=("$@")
 if [ $# = 0 ]; then
-    suites=(branch.sh router.sh traps.sh two_routers.sh gcm.sh rekeys.sh closed.sh returns.sh firewall.sh auto.sh
+    suites=(branch.sh router.sh traps.sh two_routers.sh gcm.sh rekeys.sh closed.sh returns.sh firewall.sh auto.sh switch.sh
             recipes.sh offload.sh unlisted.sh vrfs.sh setups.sh engines.sh anti_replay.sh dual.sh@6.12)
     [ "${QUORATE_LONG:-0}" != 1 ] || suites+=(policies.sh paths.sh dual.sh vrfs.sh@6.12 branch.sh@6.12 pmtu.sh rollout.sh entries.sh rollover.sh rollover.sh@6.12 gcm.sh@6.12 uplinks.sh traps.sh@6.12 anti_replay.sh@6.12)
 fi

@@ -184,6 +184,15 @@ err_t user_delete_old_table(struct netlink_socket *nft, const struct gm_datapath
     return nft != NULL ? guard_table_delete(nft, table) : E_OK;
 }
 
+bool datapath_user_has_leftovers(const struct gm_datapath_config *config)
+{
+    struct netlink_socket *netlink = NULL;
+    bool has = netlink_socket_open(&netlink, NETLINK_ROUTE, 0) == E_OK &&
+               netlink_table_leads_by(netlink, steer_first_table(config->tun) + STEER_TABLE_GUARD, 0);
+    netlink_socket_close(netlink);
+    return has;
+}
+
 err_t datapath_user_sweep(const struct gm_datapath_config *config)
 {
     struct netlink_socket *netlink = NULL;

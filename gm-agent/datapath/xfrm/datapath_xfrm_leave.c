@@ -177,3 +177,30 @@ bool datapath_xfrm_has_policy(const struct gm_datapath_config *config)
     netlink_socket_close(xfrm);
     return search.found;
 }
+
+static bool on_policy(const struct nlmsghdr *message, void *context)
+{
+    struct key_search *search = context;
+    struct xfrm_policy policy;
+    search->found =
+        xfrm_parse_policy(&policy, message) == E_OK && xfrm_plan_owns_policy(&search->site, &policy);
+    return !search->found;
+}
+
+/* The policies outlast the SAs, and the dummy device may have been created before either. */
+bool datapath_xfrm_has_leftovers(const struct gm_datapath_config *config)
+{
+    uint8_t buffer[XFRM_MESSAGE_MAX];
+    struct key_search search = {0};
+    struct link_info link;
+    struct netlink_socket *xfrm = NULL, *route = NULL;
+    memcpy(search.site.instance, config->tun, sizeof(search.site.instance));
+    if (netlink_socket_open(&xfrm, NETLINK_XFRM, 0) == E_OK)
+        IGNORE(
+            netlink_socket_dump(xfrm, xfrm_build_dump(buffer, XFRM_MSG_GETPOLICY), on_policy, NULL, &search));
+    const bool has_dummy = netlink_socket_open(&route, NETLINK_ROUTE, 0) == E_OK &&
+                           netlink_link_info(route, config->tun, &link) == E_OK && link.dummy;
+    netlink_socket_close(xfrm);
+    netlink_socket_close(route);
+    return search.found || has_dummy;
+}
