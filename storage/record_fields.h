@@ -40,6 +40,9 @@ void codec_identity(struct codec *c, struct identity *identity);
 void codec_kek(struct codec *c, struct kek_record *kek);
 void codec_key_ref(struct codec *c, struct key_ref *key, const struct addr *peer); /* a known one */
 void codec_member_proof(struct codec *c, enum member_proof *proof, struct member_protocol *protocol);
+/* The same byte also says whether the peer's level follows, for a format without room for it. Returns that flag. */
+bool codec_member_proof_flagged(struct codec *c, enum member_proof *proof, struct member_protocol *protocol,
+                                bool level_follows);
 void codec_member_status(struct codec *c, struct member_status *status); /* without since_ms */
 void codec_multicast_group(struct codec *c, struct endpoint *group);
 void codec_node_cert(struct codec *c, struct node_cert *cert);

@@ -9,7 +9,7 @@ enum {
     MEMBER_VERSION_PATH = 4,        /* adds the certification path */
     MEMBER_VERSION_NAMES = 5,       /* adds the names in the certificate */
 };
-enum { PROOF_HAS_GIKEV2 = 0x10, PROOF_HAS_PPK = 0x20 };
+enum { PROOF_HAS_GIKEV2 = 0x10, PROOF_HAS_PPK = 0x20, PROOF_HAS_LEVEL = 0x40 };
 enum {
     STATUS_HAS_CLOCK = 1,
     STATUS_HAS_MODE = 2,
@@ -21,17 +21,24 @@ enum {
 enum { MEMBER_HAS_KEY = 1, MEMBER_HAS_FORMER_SERVER = 2, MEMBER_HAS_RETRIES = 4, MEMBER_HAS_RETURNED = 8 };
 
 /* The protocol is stored as flags in the proof byte. Without them, the member would be sent GDOI rekeys. */
-void codec_member_proof(struct codec *c, enum member_proof *proof, struct member_protocol *protocol)
+bool codec_member_proof_flagged(struct codec *c, enum member_proof *proof, struct member_protocol *protocol,
+                                bool level_follows)
 {
     unsigned flags = (protocol->gikev2 ? PROOF_HAS_GIKEV2 : 0) | (protocol->has_ppk ? PROOF_HAS_PPK : 0);
-    uint8_t byte = (uint8_t)(*proof | flags);
+    uint8_t byte = (uint8_t)(*proof | flags | (level_follows ? PROOF_HAS_LEVEL : 0));
     codec_refuse_below(c, GIKEV2_LEVEL, flags != 0);
     codec_u8(c, &byte);
     if (codec_is_decoding(c)) {
-        *proof = byte & ~(PROOF_HAS_GIKEV2 | PROOF_HAS_PPK);
+        *proof = byte & ~(PROOF_HAS_GIKEV2 | PROOF_HAS_PPK | PROOF_HAS_LEVEL);
         *protocol = (struct member_protocol){(byte & PROOF_HAS_GIKEV2) != 0, (byte & PROOF_HAS_PPK) != 0};
     }
     codec_require(c, *proof <= PROOF_CERT && (protocol->gikev2 || !protocol->has_ppk));
+    return (byte & PROOF_HAS_LEVEL) != 0;
+}
+
+void codec_member_proof(struct codec *c, enum member_proof *proof, struct member_protocol *protocol)
+{
+    codec_require(c, !codec_member_proof_flagged(c, proof, protocol, false));
 }
 
 void codec_cert_path(struct codec *c, struct x509_path *path)

@@ -267,6 +267,8 @@ err_t ks_apply_member_served(struct ks_apply *a, const struct cmd_member_served 
     set_registration(&member->record, &c->endpoint, c->key_server, c->served_ms);
     if (c->has_details)
         set_credential(&member->record, &claim); /* so that it can be checked against the CRLs */
+    if (c->has_peer_level)
+        member->record.peer_level = c->peer_level;
     member_index_add(group, member);
     capacity_member_changed(a->state, group, member);
     ks_write_member(a, group, member);

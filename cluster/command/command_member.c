@@ -36,7 +36,10 @@ void cmd_member_served_fields(struct codec *c, struct cmd_member_served *cmd)
                        codec_tail(c, codec_omit_below(c, ADMIT_LEVEL, cmd->has_details))))
         return;
     codec_u32(c, &cmd->seq);
-    codec_member_proof(c, &cmd->proof, &cmd->protocol);
+    const bool has_level = codec_omit_below(c, SERVED_PEER_LEVEL, cmd->has_peer_level);
+    if (codec_implied(c, &cmd->has_peer_level,
+                      codec_member_proof_flagged(c, &cmd->proof, &cmd->protocol, has_level)))
+        codec_u8(c, &cmd->peer_level);
     codec_u64(c, &cmd->proof_mark);
     if (!codec_tail(c, codec_omit_below(c, REVOCATION_LEVEL, cmd->proof_tag != 0)))
         return;

@@ -61,6 +61,8 @@ struct cmd_member_served {
     uint64_t proof_tag;
     struct x509_path path;
     struct member_protocol protocol;
+    bool has_peer_level;
+    uint8_t peer_level; /* enum peer_level, or higher */
 };
 /* Resets each group that has seen a withdrawal since that time. The others are reset at their next one. */
 struct cmd_holders_unknown {

@@ -10,6 +10,14 @@ uint8_t member_index_level(const struct ks_member *member)
     return member->report != NULL ? member->report->build.level : PEER_FOREIGN; /* registered below level 2 */
 }
 
+/* Below SERVED_PEER_LEVEL, an agent that first registered without quorum was recorded as a foreign member. */
+static bool is_iv_only(const struct ks_member *member)
+{
+    const uint8_t level = member_index_level(member);
+    return peer_level_is_iv_only(level == PEER_FOREIGN && member->report != NULL ? member->report->build.level
+                                                                                 : level);
+}
+
 static size_t bucket_of(const struct ks_group *group, enum member_proof proof, uint64_t mark,
                         const struct addr *addr)
 {
@@ -51,7 +59,7 @@ static void update_totals(struct ks_group *group, const struct ks_member *member
     const struct member_record *r = &member->record;
     if (member_index_level(member) < PEER_ENTRIES)
         group->limited_members += (size_t)sign;
-    if (peer_level_is_iv_only(member_index_level(member)))
+    if (is_iv_only(member))
         group->iv_only_members += (size_t)sign;
     else if (member->report != NULL && strcmp(member->report->backend, "xfrm") == 0)
         group->kernel_members += (size_t)sign;

@@ -228,7 +228,9 @@ static void record_without_quorum(struct core *core, const struct group_peer *pe
                                        .proof = peer->proof,
                                        .proof_mark = peer->certificate.mark,
                                        .proof_tag = peer->proof_tag,
-                                       .path = peer->certificate.path};
+                                       .path = peer->certificate.path,
+                                       .has_peer_level = group->has_keys,
+                                       .peer_level = peer->level};
     memcpy(served.key_server, core_node_id(core), NODE_ID_LEN);
     minority_record(core, &served);
     core_count(core, METRIC_MINORITY_REGISTRATIONS);

@@ -470,6 +470,8 @@ static void extend_served(struct draw *d, struct cmd_member_served *served)
     served->seq = draw_u32(d);
     served->proof = 1 + draw_below(d, PROOF_CERT);
     served->protocol = draw_protocol(d);
+    served->has_peer_level = coin(d);
+    served->peer_level = served->has_peer_level ? (uint8_t)draw_u32(d) : 0;
     served->proof_tag = coin(d) ? draw_u64(d) : 0;
     if (served->proof_tag != 0 && coin(d))
         draw_path(d, &served->path);
@@ -572,6 +574,7 @@ static void command_levels(struct levels *l, const struct command *c)
         essential(l, 3, c->u.member_served.protocol.gikev2);
         optional(l, 3, c->u.member_served.proof_tag != 0 || c->u.member_served.path.until_s != 0);
         optional(l, 4, c->u.member_served.path.names.len != 0);
+        optional(l, 5, c->u.member_served.has_peer_level);
         break;
     case CMD_NODE_REMOVE:
         optional(l, 4, c->u.node_remove.absent_since_ms != 0);

@@ -23,6 +23,25 @@ static bool is_older(uint8_t n)
     return n % 3 == 0;
 }
 
+/* An older key server does not record the level. Only the report then shows it. */
+static void serve_without_quorum(const struct cmd_member_admitted *admitted)
+{
+    const bool has_level = seeded_below(2) == 0;
+    const struct cmd_member_served c = {.group_id = 1,
+                                        .identity = admitted->registered.identity,
+                                        .endpoint = admitted->registered.endpoint,
+                                        .served_ms = ++ks->now_ms,
+                                        .has_details = true,
+                                        .seq = admitted->registered.offered_seq,
+                                        .proof = admitted->proof,
+                                        .proof_tag = admitted->proof_tag,
+                                        .has_peer_level = has_level,
+                                        .peer_level = has_level ? admitted->peer_level : 0};
+    assert_ok(apply(ks, &(struct command){.type = CMD_MEMBER_SERVED, .u.member_served = c}));
+    const struct ks_member *member = ks_group_member(group_of(ks, 1), &c.identity);
+    assert_true(!has_level || member->record.peer_level == admitted->peer_level);
+}
+
 static void admit(uint8_t n)
 {
     const struct group_record *group = &group_of(ks, 1)->record;
@@ -34,7 +53,10 @@ static void admit(uint8_t n)
                                     .proof = PROOF_PSK,
                                     .peer_level = is_older(n) ? PEER_CONFIRMS : PEER_FOREIGN};
     c.proof_tag = ks_claim_tag(&ks->state, c.proof, &c.registered.endpoint.addr);
-    assert_ok(apply(ks, &(struct command){.type = CMD_MEMBER_ADMITTED, .u.member_admitted = c}));
+    if (group->has_kek && seeded_below(3) == 0)
+        serve_without_quorum(&c);
+    else
+        assert_ok(apply(ks, &(struct command){.type = CMD_MEMBER_ADMITTED, .u.member_admitted = c}));
     assert_true(routers[n].is_member || member_of(ks, 1, n)->has_returned == routers[n].is_absent);
     const struct cmd_member_report report = {
         .group_id = 1, .identity = member_id(n), .status.build.level = c.peer_level};

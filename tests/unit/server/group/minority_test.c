@@ -105,6 +105,21 @@ static void a_member_served_during_a_rekey_need_not_acknowledge_it(void **state)
     close_all(rig, &m);
 }
 
+static void the_level_of_a_served_member_is_recorded(void **state)
+{
+    (void)state;
+    struct rig *rig = rig_with_runway();
+    struct rig_member m;
+    rig_upgrade(rig, CLUSTER_LEVEL);
+    cut_off(rig);
+    rig_pass(rig, AFTER_MS);
+    member_register(rig, &m, 13, 2);
+    heal(rig);
+    const struct identity identity = identity_from_addr(&m.at.addr);
+    assert_int_equal(ks_group_member(rig_g1(rig), &identity)->record.peer_level, PEER_LEVEL);
+    close_all(rig, &m);
+}
+
 static void who_was_out_by_then_becomes_no_member_and_it_is_said(void **state)
 {
     (void)state;
@@ -411,6 +426,7 @@ int main(void)
         cmocka_unit_test(a_start_that_finds_the_others_changes_nothing),
         cmocka_unit_test(a_member_gets_committed_keys_without_a_quorum_and_is_known_after_it),
         cmocka_unit_test(a_member_served_during_a_rekey_need_not_acknowledge_it),
+        cmocka_unit_test(the_level_of_a_served_member_is_recorded),
         cmocka_unit_test(who_was_out_by_then_becomes_no_member_and_it_is_said),
         cmocka_unit_test(when_a_rekey_is_due_the_next_committed_key_is_told_too),
         cmocka_unit_test(a_primary_that_is_cut_off_makes_no_key_and_sends_no_rekey),
