@@ -312,7 +312,8 @@ static uint64_t wake_ms(const struct agent *agent)
     at_ms = MIN(at_ms, agent->ike.protocol->wake_ms(&agent->ike));
     at_ms = MIN(at_ms, agent->health.report_ms);
     at_ms = MIN(at_ms, gm_time_wake_ms(&agent->time));
-    at_ms = MIN(at_ms, tek_table_next_ms(&agent->keys.teks, agent->env.now_ms));
+    /* This time may have passed during a pass of the data path, whose result does not advance the keys. */
+    at_ms = MIN(at_ms, tek_table_next_ms(&agent->keys.teks, agent->keys.advanced_ms));
     if (!gm_phase_is_in_round(agent->phase))
         at_ms = MIN(at_ms, agent->reports.due_ms);
     if (agent->phase != GM_REGISTERING)

@@ -291,6 +291,7 @@ void gm_keys_keep_valid(struct gm_keys *keys, const struct valid_teks *valid)
 
 void gm_keys_advance(struct gm_keys *keys)
 {
+    keys->advanced_ms = keys->env->now_ms;
     keys->env->out->apply |= tek_table_advance(&keys->teks, keys->env->now_ms);
     if ((keys->listen.active || keys->listen.deleted) && keys->env->now_ms >= keys->listen.expires_ms)
         rekey_listen_drop(&keys->listen);

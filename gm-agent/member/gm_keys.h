@@ -16,6 +16,7 @@ struct gm_keys {
     const struct gm_env *env;
     struct gm_reports *reports;
     gm_policy_check *check;
+    uint64_t advanced_ms; /* of the latest gm_keys_advance */
 
     bool registered; /* A registration has succeeded, although its keys may have expired since. */
     struct endpoint registered_with;

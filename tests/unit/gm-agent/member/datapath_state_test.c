@@ -138,6 +138,23 @@ static void rekeys_move_the_time_forward_and_never_back(void **state)
     world_close(w);
 }
 
+/* A pass of the data path takes time, and the member learns its result afterwards. */
+static void a_key_change_that_falls_due_during_a_pass_is_not_missed(void **state)
+{
+    (void)state;
+    uint8_t datagram[ISAKMP_MESSAGE_MAX];
+    struct world *w = world_registered(9);
+    const struct tek tek = world_tek(w, 0x1002, 3600);
+    world_push(w, world_rekey(w, &tek, datagram));
+    world_run(w, (1000 * (uint64_t)w->policy.activation_s) - 500);
+    assert_int_equal(w->out_spi, 0x1001);
+    w->now_ms += 1000;
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_APPLIED});
+    world_run(w, 100);
+    assert_int_equal(w->out_spi, 0x1002);
+    world_close(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -148,6 +165,7 @@ int main(void)
         cmocka_unit_test(a_registration_sets_the_pseudotime),
         cmocka_unit_test(a_pseudotime_in_another_attribute_is_ignored),
         cmocka_unit_test(rekeys_move_the_time_forward_and_never_back),
+        cmocka_unit_test(a_key_change_that_falls_due_during_a_pass_is_not_missed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
