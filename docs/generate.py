@@ -194,7 +194,7 @@ remembers the last 256 keys.
 For a rekey or clear whose response was not recorded, the repeated request returns the same `operation` with its current
 progress instead of `outcome-unknown`.
 
-The header requires cluster level 2. It is ignored for `/v1/debug`, `/v1/cluster/init`, `/v1/cluster/join`,
+The header is ignored for `/v1/debug`, `/v1/cluster/init`, `/v1/cluster/join`,
 `/v1/cluster/backup` and `upstream/probe`.
 
 ## Tracking a rekey or clear
@@ -235,7 +235,7 @@ These support GET, PUT and DELETE. Sending a GET response back with PUT changes 
   request has no `readmit` field and only that branch, it is rejected with 422.
 - DELETE lists the groups that are replacing keys in `evictions`. Access has ended when `GET /v1/evictions` shows each of them with the
   state `done` and at least the same `request` number. Deleting a removed branch again returns 404, also with `evictions`.
-  Deleted and renumbered groups are included. Below cluster level 5, or if it followed external key servers, such a group
+  Deleted and renumbered groups are included. If such a group followed external key servers, it
   is listed as `expiring` until its traffic keys expire at `ends`.
 - An invalid branch returns 422 (`bad-branch`). `errors` lists up to 100 causes, each with the branch's `index` in the request.
 

@@ -38,9 +38,8 @@ def settings(root: str) -> list[Setting]:
     source = read(root, SCHEMA)
     source = re.sub(r'^DIALECT\((\d+, "[\w.]+", [\w.]+),', r"SETTING(\1, BOOLEAN, DIALECT,", source, flags=re.M)
     out = []
-    for tag, name, macro, arguments, flags, literal in re.findall(ROW, source, re.M):
-        level = 4 if flags == "DIALECT" else 3
-        text = unquote(literal) + (f" Any value but the default requires cluster level {level}." if tag else "")
+    for _, name, macro, arguments, flags, literal in re.findall(ROW, source, re.M):
+        text = unquote(literal)
         if macro in PLAIN:
             kind, schema = PLAIN[macro]
             default = "false" if macro == "BOOLEAN" else "none"
