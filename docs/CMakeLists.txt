@@ -12,4 +12,4 @@ install(FILES man/ksd.8 man/quorate-hooks.8 man/quorate-timer.8 DESTINATION ${CM
 file(GLOB top_pages ${PROJECT_SOURCE_DIR}/*.md)
 install(FILES ${top_pages} DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR} DESTINATION ${CMAKE_INSTALL_DOCDIR}
-        PATTERN "generate.*" EXCLUDE PATTERN __pycache__ EXCLUDE PATTERN CMakeLists.txt EXCLUDE)
+        PATTERN "generate.*" EXCLUDE PATTERN "*.py" EXCLUDE PATTERN __pycache__ EXCLUDE PATTERN CMakeLists.txt EXCLUDE)

@@ -5,13 +5,13 @@ set -euo pipefail
 export LC_ALL=C
 here=$(cd "$(dirname "$0")" && pwd)
 root=${1:-$(cd "$here/../.." && pwd)}
-pages='reference/log-messages.md reference/api.md reference/rfc-map.md openapi.json man/ksd.conf.5'
+pages='reference/log-messages.md reference/api.md reference/rfc-map.md openapi.json man/ksd.conf.5 reference/settings.md reference/commands.md reference/man'
 
 # differ DOCS MADE: names each page that is not as made; true if there is one.
 differ() {
     local page found=1
     for page in $pages; do
-        if ! diff -u "$1/$page" "$2/$page" >"$2/diff" 2>&1; then
+        if ! diff -ru "$1/$page" "$2/$page" >"$2/diff" 2>&1; then
             echo "docs/$page is not what docs/generate.sh makes of the source; run it and commit the result:"
             head -n 20 "$2/diff"
             found=0
@@ -47,7 +47,14 @@ ROUTE(thing, GET, "/v1/things/{t}", "show thing", "One thing, "
       "or | none", VIEWER, 0)
 DEF
     echo 'PROBLEM(LOST, 404, "lost", "It is gone")' >"$tree/api/http/problem.def"
+    mkdir -p "$tree/docs/man"
+    printf '%s\n' '.Dt TOOL 1' '.Sh NAME' '.Nm tool' '.Nd do things' '.Sh COMMANDS' '.Bl -tag -width Ds' \
+        '.It Cm add Ar file Oo Fl -role Ns = Ns Ar role Oc Op Fl y' 'Adds *.crl; see' '.Xr tool 1 .' '.El' > "$tree/docs/man/tool.1"
     "$root/docs/generate.sh" "$scratch/one" "$tree"
+    expect "$scratch/one/reference/man/tool.md" '### `add FILE [--role=ROLE] [-y]`'
+    expect "$scratch/one/reference/man/tool.md" 'Adds \*.crl; see'
+    expect "$scratch/one/reference/man/tool.md" '[tool(1)](tool.md).'
+    expect "$scratch/one/reference/commands.md" '(man/tool.md#add-file---rolerole--y)'
     expect "$scratch/one/reference/api.md" '| GET | `/v1/things/{t}` | One thing, or \| none | viewer | `show thing` |'
     expect "$scratch/one/reference/api.md" '| 404 | `urn:quorate:problem:lost` | It is gone |'
     expect "$scratch/one/reference/log-messages.md" '## First things'
@@ -76,6 +83,12 @@ DEF
         echo "self-test: a changed event is not noticed"
         exit 1
     fi
+    echo '.Lk https://example.net' >> "$tree/docs/man/tool.1"
+    if "$root/docs/generate.sh" "$scratch/two" "$tree" 2> "$scratch/out"; then
+        echo "self-test: an unsupported mdoc macro is ignored"
+        exit 1
+    fi
+    sed -i '$d' "$tree/docs/man/tool.1"
     echo 'EVENT(BROKEN, GDOI, 5, "no more"' >>"$tree/base/event.def"
     if "$root/docs/generate.sh" "$scratch/two" "$tree" 2>"$scratch/out"; then
         echo "self-test: a broken row is passed over"
