@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
-#include <systemd/sd-daemon.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/service_manager.h"
 #include "gm-agent/config/enrol.h"
 #include "gm-agent/config/instance.h"
 #include "gm-agent/explain/summary.h"
@@ -49,7 +49,7 @@ static const char *service_obstacle(const struct enrol_job *job, const char *uni
 {
     if (geteuid() != 0)
         return "--start must be run as root";
-    if (sd_booted() <= 0)
+    if (service_manager_detect() != SERVICE_MANAGER_SYSTEMD)
         return "--start requires systemd; omit the option and start gm-agent yourself";
     if (!is_read_by_unit(job))
         return "the service does not read the file given with -c; omit either -c or --start";
@@ -78,19 +78,49 @@ static bool check_host(const struct enrol_job *job, const char *unit)
     return why == NULL;
 }
 
-static void print_remaining_steps(const struct enrol_job *job, const char *unit, struct gm_config *config)
+/* The service manager whose service would read this configuration. The OpenRC script runs only the default
+ * instance. */
+static enum service_manager responsible_manager(const struct enrol_job *job)
+{
+    const enum service_manager manager = service_manager_detect();
+    const bool has_script = job->site.instance == NULL && access("/etc/init.d/gm-agent", X_OK) == 0;
+    if (!is_read_by_unit(job) || (manager == SERVICE_MANAGER_OPENRC && !has_script))
+        return SERVICE_MANAGER_OTHER;
+    return manager;
+}
+
+static void print_start_steps(const struct enrol_job *job, const char *unit, const struct gm_config *config)
 {
     const bool runs = status_answered(config->status_socket);
+    switch (responsible_manager(job)) {
+    case SERVICE_MANAGER_SYSTEMD:
+        printf(runs ? "  - Restart the agent: systemctl restart %s\n"
+                    : "  - Start the agent: systemctl enable --now %s\n",
+               unit);
+        break;
+    case SERVICE_MANAGER_OPENRC:
+        puts(runs ? "  - Restart the agent: rc-service gm-agent restart"
+                  : "  - Start the agent: rc-update add gm-agent boot && rc-service gm-agent start");
+        break;
+    case SERVICE_MANAGER_OTHER:
+        if (runs) {
+            puts("  - Restart the agent");
+            break;
+        }
+        if (config->datapath.backend != GM_BACKEND_NONE)
+            printf("  - At every boot, after the firewall and before the network, block cleartext: "
+                   "gm-agent -c %s close\n",
+                   job->config_path);
+        printf("  - Start the agent, now and at every boot: gm-agent -c %s\n", job->config_path);
+        break;
+    }
+}
+
+static void print_remaining_steps(const struct enrol_job *job, const char *unit, struct gm_config *config)
+{
     puts("Remaining steps:");
     host_check_enrolled(config, job->acl, job->acl_count, "  - ");
-    if (runs && is_read_by_unit(job) && sd_booted() > 0)
-        printf("  - Restart the agent: systemctl restart %s\n", unit);
-    else if (runs)
-        puts("  - Restart the agent");
-    else if (is_read_by_unit(job) && sd_booted() > 0)
-        printf("  - Start the agent: systemctl enable --now %s\n", unit);
-    else
-        printf("  - Start the agent, now and at every boot: gm-agent -c %s\n", job->config_path);
+    print_start_steps(job, unit, config);
     if (config->datapath.enable_forwarding)
         puts("The agent enables IP forwarding once its fail-close rules are in place.");
 }

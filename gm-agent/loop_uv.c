@@ -4,13 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <systemd/sd-daemon.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/event.h"
 #include "base/loop_uv_poll.h"
 #include "base/sandbox.h"
+#include "base/service_manager.h"
 #include "gm-agent/loop_uv_parts.h"
 
 struct job_task {
@@ -118,10 +118,10 @@ static void tell_systemd(struct gm_loop *loop, uint32_t registrations_before, bo
     if (agent->stats.registrations == registrations_before && failed == failed_before)
         return;
     if (failed)
-        sd_notifyf(0, "STATUS=Data path failed: %s",
+        service_notify_status("Data path failed: %s",
                    agent->datapath.failed ? agent->datapath.why : agent->datapath.obstacle);
     else if (agent->keys.registered)
-        sd_notifyf(0, "STATUS=Registered with %s, group %s",
+        service_notify_status("Registered with %s, group %s",
                    addr_format(&loop->agent.keys.registered_with.addr, ks), loop->config->group_name);
 }
 
@@ -185,8 +185,9 @@ static void on_signal(uv_signal_t *signal, int number)
     if (loop->stopping)
         return;
     loop->stopping = true;
-    loop->hands_over = number == SIGUSR2;
-    sd_notify(0, "STOPPING=1");
+    loop->stop_signal = number;
+    loop->hands_over = number == SIGUSR2 || loop->config->datapath.close_on_exit;
+    service_notify_stopping();
     loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_STOP, .hands_over = loop->hands_over});
     loop_state_save(loop);
     uv_stop(&loop->uv);
@@ -262,18 +263,18 @@ err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, const char *c
 static void on_watchdog(uv_timer_t *timer)
 {
     (void)timer;
-    sd_notify(0, "WATCHDOG=1");
+    service_notify_alive();
 }
 
 /* Half of what systemd waits: a loop that stands still for the whole of it is restarted. */
 static void start_watchdog(struct gm_loop *loop)
 {
-    uint64_t limit_us = 0;
-    if (sd_watchdog_enabled(0, &limit_us) > 0)
+    const uint64_t limit_us = service_watchdog_us();
+    if (limit_us > 0)
         uv_timer_start(&loop->watchdog, on_watchdog, 0, limit_us / 2000 + 1);
 }
 
-bool gm_loop_run(struct gm_loop *loop, const char *weakness)
+struct gm_loop_end gm_loop_run(struct gm_loop *loop, const char *weakness)
 {
     loop->health.weakness = weakness;
     loop->ran = true;
@@ -283,12 +284,12 @@ bool gm_loop_run(struct gm_loop *loop, const char *weakness)
     loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_START});
     loop_names_follow(loop);          /* The exemption for DNS is installed by now. */
     uv_run(&loop->uv, UV_RUN_NOWAIT); /* report ready only once the loop has run inside the sandbox */
-    if (loop->stopping)
-        return loop->hands_over;
-    sd_notify(0, "READY=1");
-    start_watchdog(loop);
-    uv_run(&loop->uv, UV_RUN_DEFAULT);
-    return loop->hands_over;
+    if (!loop->stopping) {
+        service_notify_ready();
+        start_watchdog(loop);
+        uv_run(&loop->uv, UV_RUN_DEFAULT);
+    }
+    return (struct gm_loop_end){loop->stop_signal, loop->hands_over};
 }
 
 /* Jobs in the pool come back before the loop can be closed, so all that they touch lives until then. */

@@ -12,8 +12,14 @@ struct gm_loop;
  * and log (the last lines, for show; NULL: none are kept) outlive the loop, and its local address follows the machine's where it names none. E_IO, E_PERMISSION, E_NO_MEMORY; why names what and why (buffer of the caller). */
 err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, const char *config_path,
                    struct event_ring *log, char *why, size_t why_size) MUST_USE;
-/* Until SIGTERM, SIGINT or SIGUSR2. True: by SIGUSR2, so the data path is to be kept for the next agent. */
-bool gm_loop_run(struct gm_loop *loop, const char *weakness); /* weakness: as in struct loop_health */
+
+struct gm_loop_end {
+    int signal;      /* SIGTERM, SIGINT or SIGUSR2 */
+    bool hands_over; /* The data path is kept for the next agent. */
+};
+
+/* Runs until a signal stops the agent. weakness is as in struct loop_health. */
+struct gm_loop_end gm_loop_run(struct gm_loop *loop, const char *weakness);
 /* With the data path. NULL is fine. */
 void gm_loop_free(struct gm_loop *loop);
 

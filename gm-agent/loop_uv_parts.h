@@ -153,6 +153,7 @@ struct gm_loop {
     bool ran;
     bool stopping;
     bool hands_over;
+    int stop_signal;
     unsigned clients;
     uint8_t datagram[LOOP_DATAGRAM_MAX];
 };

@@ -17,6 +17,7 @@
 #include "base/trail/trail.h"
 #include "base/version.h"
 #include "gm-agent/boot_close.h"
+#include "gm-agent/config/directories.h"
 #include "gm-agent/config/instance.h"
 #include "gm-agent/enrol_command.h"
 #include "gm-agent/forwarding.h"
@@ -308,6 +309,7 @@ static int run(struct gm_config *config, const char *path)
     char why_loop[256];
     struct gm_loop *loop = NULL;
     signal(SIGPIPE, SIG_IGN);
+    directories_create(config);
     /* Queues and thread stacks are mostly unused, and a huge page would lock 2 MB for each touched part. */
     IGNORE(prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0));
     const bool is_locked = secret_harden_process() == E_OK;
@@ -328,13 +330,14 @@ static int run(struct gm_config *config, const char *path)
     const char *weakness = err != E_OK  ? "the agent runs without its sandbox"
                            : !is_locked ? "the agent cannot lock its memory, so keys may reach swap space"
                                         : NULL;
-    bool keep = gm_loop_run(loop, weakness);
+    const struct gm_loop_end end = gm_loop_run(loop, weakness);
     gm_loop_free(loop);
     event(STOPPED, "gm-agent",
-          keep ? "by SIGUSR2; kernel state is kept for the next agent"
-               : "by signal; the data path was removed");
+          end.signal == SIGUSR2 ? "by SIGUSR2; kernel state is kept for the next agent"
+          : end.hands_over      ? "by signal; kernel state is kept for the next agent ('gm-agent open' removes it)"
+                                : "by signal; the data path was removed");
     close_log(log);
-    return keep ? EXIT_HANDED_OVER : EXIT_FINE;
+    return end.signal == SIGUSR2 ? EXIT_HANDED_OVER : EXIT_FINE;
 }
 
 /* It would find the port taken only after it had taken over the keys in the kernel, and leave them to end within half a minute. */

@@ -20,7 +20,7 @@ FROM ${BASE} AS ksd
 RUN apt-get update -qq && \
     DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends ca-certificates curl openssl \
         libcap-ng0 libcap2-bin libconfig11 libcsv3 libcurl4t64 \
-        libjansson4 liblmdb0 libmicrohttpd12t64 'libraft0=0.22.1-*' libseccomp2 libssl3t64 libsystemd0 libuv1t64 zlib1g > /dev/null && \
+        libjansson4 liblmdb0 libmicrohttpd12t64 'libraft0=0.22.1-*' libseccomp2 libssl3t64 libuv1t64 zlib1g > /dev/null && \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/* && \
     groupadd -r -g 848 quorate && useradd -r -u 848 -g 848 -d /nonexistent -s /usr/sbin/nologin quorate && \
     install -d -o quorate -g quorate -m 0700 /var/lib/quorate /join && install -d /etc/quorate
@@ -45,7 +45,7 @@ FROM ${BASE} AS gm-agent
 # Docker hands no capabilities to other users. The agent gives up all others by itself.
 RUN apt-get update -qq && \
     DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends iproute2 libcap-ng0 libconfig11 \
-        libjansson4 libmnl0 libnftnl11 libseccomp2 libssl3t64 libsystemd0 libuv1t64 > /dev/null && \
+        libjansson4 libmnl0 libnftnl11 libseccomp2 libssl3t64 libuv1t64 > /dev/null && \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/* && \
     install -d /etc/quorate /run/quorate
 COPY --from=build /build/bin/gm-agent /usr/sbin/

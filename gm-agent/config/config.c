@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <unistd.h>
 
+#include "gm-agent/config/directories.h"
 #include "proto/wire/numbers.h"
 
 #define HOST_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
@@ -307,7 +307,7 @@ static err_t read_datapath(const struct conf_node *root, struct gm_datapath_conf
         "backend", "wan",        "lan",     "tun",           "mtu",        "anchor",           "address",
         "deny",    "fail_close", "revert",  "replay_window", "direction",  "time_attribute",   "counter_file",
         "df",      "probe",      "offload", "threads",       "own_source", "fail_close_allow", "engine",
-        "enable_forwarding", NULL};
+        "enable_forwarding", "close_on_exit", NULL};
     static const char *const backends[] = {"user", "none", "xfrm", "auto", NULL};
     const struct conf_node *datapath = NULL;
     err_t err = conf_group(root, "datapath", &datapath, error);
@@ -386,23 +386,6 @@ static err_t read_all(const struct conf_node *root, struct gm_config *out, struc
     return err;
 }
 
-/* By default the file is next to the status socket, unless a reboot would erase it there. */
-static err_t read_state_file(const struct conf_node *root, const char *path, struct gm_config *out,
-                             struct conf_error *error)
-{
-    const char *directory = getenv("STATE_DIRECTORY"), *slash = strrchr(path, '/');
-    const char *status = out->status_socket;
-    bool lasts = status[0] != '\0' && strncmp(status, "/run/", 5) != 0 && strncmp(status, "/var/run/", 9) != 0;
-    if (directory == NULL)
-        directory = "/var/lib/quorate-gm";
-    if (!lasts && access(directory, F_OK) == 0)
-        snprintf(out->state_file, sizeof(out->state_file), "%s/%s.state", directory,
-                 slash != NULL ? slash + 1 : path);
-    else if (status[0] != '\0')
-        snprintf(out->state_file, sizeof(out->state_file), "%s.state", status);
-    return conf_text(root, "state_file", false, out->state_file, sizeof(out->state_file), error);
-}
-
 err_t gm_config_load(struct gm_config *out, const char *path, struct conf_error *error)
 {
     memset(out, 0, sizeof(*out));
@@ -411,8 +394,10 @@ err_t gm_config_load(struct gm_config *out, const char *path, struct conf_error 
     if (err != E_OK)
         return err;
     err = read_all(conf_root(file), out, error);
-    if (err == E_OK)
-        err = read_state_file(conf_root(file), path, out, error);
+    if (err == E_OK) {
+        directories_default_state_file(out, path);
+        err = conf_text(conf_root(file), "state_file", false, out->state_file, sizeof(out->state_file), error);
+    }
     conf_free(file);
     if (err != E_OK)
         gm_config_close(out);

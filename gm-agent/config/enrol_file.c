@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/file_save.h"
+#include "gm-agent/config/directories.h"
 #include "gm-agent/config/enrol.h"
 
 static void put(char out[ENROL_CONFIG_MAX], const char *format, ...) PRINTF_LIKE(2, 3);
@@ -87,7 +88,7 @@ err_t enrol_config_text(const struct enrol_site *site, const struct enrol_grant 
         put(out, "wan = \"%s\"; lan = [ ", site->wan);
         for (size_t i = 0; i < site->lan_count; i++)
             put(out, "%s\"%s\"", i > 0 ? ", " : "", site->lan[i]);
-        put(out, " ]; enable_forwarding = true; ");
+        put(out, " ]; enable_forwarding = true; close_on_exit = true; ");
     }
     if (site->tun[0] != '\0')
         put(out, "tun = \"%s\"; ", site->tun);
@@ -126,6 +127,7 @@ err_t enrol_install(const struct enrol_site *site, const struct enrol_grant *gra
     err_t err = enrol_config_text(site, grant, text);
     if (err != E_OK)
         return fail(error, config_path, err_text(err));
+    directories_create_for(config_path);
     memcpy(psk, grant->psk.data, grant->psk.len);
     psk[grant->psk.len] = '\n';
     err = file_save(site->psk_path, (struct bytes){psk, grant->psk.len + 1u}, readers(&id));

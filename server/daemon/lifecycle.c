@@ -1,7 +1,7 @@
 /* lifecycle.c - performs the actions of the startup state machine (startup.h), and reports its progress to the
  * API and the service manager. An action delivers its outcome as another event, at once or from a callback. */
-#include <systemd/sd-daemon.h>
 
+#include "base/service_manager.h"
 #include "base/version.h"
 #include "server/daemon/server_parts.h"
 
@@ -42,7 +42,7 @@ static void report_wait(struct server *server)
     if (err != E_OK) {
         server_fail(server, ON_STOP, err);
     } else if (phase != PHASE_JOINING && (server->notified_waits & 1u << phase) == 0) {
-        sd_notifyf(0, "STATUS=%s", reason);
+        service_notify_status("%s", reason);
         server->notified_waits |= 1u << phase;
         server->ready_due = true;
     }
@@ -133,6 +133,6 @@ void server_stop(struct server *server, const char *reason)
         return;
     event(STOPPED, "ksd", reason);
     if (server_is_running(server))
-        sd_notify(0, "STOPPING=1");
+        service_notify_stopping();
     server_advance(server, ON_STOP);
 }

@@ -1,8 +1,8 @@
 /* ports.c - connects the protocol core and the cluster to each other, to the sockets and to the worker threads. */
 #include <string.h>
 #include <sys/stat.h>
-#include <systemd/sd-daemon.h>
 
+#include "base/service_manager.h"
 #include "server/daemon/server_parts.h"
 #include "server/ike/multicast.h"
 
@@ -195,7 +195,7 @@ static void on_ready(void *context, bool ready, const char *reason)
     core_ready(server->core, ready);
     server_health_update(server);
     server_peers_update(server); /* Keeps "cluster status" consistent with /readyz. */
-    sd_notifyf(0, "STATUS=%s", ready ? "serving" : reason);
+    service_notify_status("%s", ready ? "serving" : reason);
     server->dispatcher.resume_due |= ready;
 }
 

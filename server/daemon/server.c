@@ -2,11 +2,11 @@
 
 #include <signal.h>
 #include <stdlib.h>
-#include <systemd/sd-daemon.h>
 #include <unistd.h>
 
 #include "base/heap.h"
 #include "base/sandbox.h"
+#include "base/service_manager.h"
 #include "server/daemon/event_numbers.h"
 #include "server/daemon/server_parts.h"
 #include "server/daemon/signals.h"
@@ -60,7 +60,7 @@ static void on_check(uv_check_t *check)
     struct server *server = check->data;
     server_ike_flush(server);
     if (server->ready_due)
-        sd_notify(0, "READY=1");
+        service_notify_ready();
     server->ready_due = false;
 }
 
@@ -105,7 +105,7 @@ static void on_tick(uv_timer_t *timer)
 {
     struct server *server = timer->data;
     if (server->watchdog) /* This is often enough for a WatchdogSec of two seconds or more. */
-        sd_notify(0, "WATCHDOG=1");
+        service_notify_alive();
     server_name_refresh(server);
     if (server_is_running(server))
         tick_running(server);
@@ -251,7 +251,7 @@ err_t server_open(struct server **out, const struct server_options *options)
     server->options = *options;
     server->config = options->config;
     secret_copy(&server->bootstrap_secret, &server->config->bootstrap_secret);
-    server->watchdog = sd_watchdog_enabled(0, NULL) > 0;
+    server->watchdog = service_watchdog_us() > 0;
     server->started_wall_ms = clock_wall_ms(&clock_system);
     pthread_mutex_init(&server->health_lock, NULL);
     err_t err = open_loop(server);

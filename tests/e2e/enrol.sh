@@ -105,6 +105,10 @@ check "a removal also ends the keys of a renumbered group" \
     removed 10.1.14.2 '.access_ended and [.evictions[].state] == ["done"]'
 check "and the log gives the cause" e2e_log_at_least ksd1 'KS_GROUP_RESET.*lost access.*deleted or renumbered' 1
 netlab_stop gm1
+sed -i 's/close_on_exit = true; //' "$conf"
+netlab_start gm1 gm1 "$NETLAB_BIN/gm-agent" -c "$conf"
+check "the agent starts without close_on_exit" netlab_wait 10 agent_says . show crypto gdoi
+netlab_stop gm1
 check "an agent that is terminated disables the forwarding that it enabled" \
     [ "$(netlab_in gm1 sysctl -n net.ipv4.conf.lan0.forwarding)" = 0 ]
 agent_says 'forwarding is disabled' open | sed 's/.*run: //' | netlab_in gm1 sh > /dev/null

@@ -9,7 +9,6 @@ pkg_check_modules(MNL REQUIRED IMPORTED_TARGET libmnl)
 pkg_check_modules(NFTNL REQUIRED IMPORTED_TARGET libnftnl)
 pkg_check_modules(CAPNG REQUIRED IMPORTED_TARGET libcap-ng)
 pkg_check_modules(SECCOMP REQUIRED IMPORTED_TARGET libseccomp)
-pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 # intel-ipsec-mb is optional and loaded at run time. Its header is also visible to cross compilers.
 include(CheckCSourceCompiles)
 check_c_source_compiles("#include <intel-ipsec-mb.h>

@@ -10,10 +10,10 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
-#include <systemd/sd-daemon.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/service_manager.h"
 #include "base/version.h"
 #include "tools/hooks/pattern.h"
 #include "tools/hooks/run.h"
@@ -118,7 +118,7 @@ static void serve(int fd, int signals, struct hooks *hooks)
 {
     struct runs runs = {0};
     struct signalfd_siginfo signal = {0};
-    sd_notify(0, "READY=1");
+    service_notify_ready();
     for (;;) {
         struct pollfd fds[] = {{.fd = fd, .events = POLLIN}, {.fd = signals, .events = POLLIN}};
         if (poll(fds, 2, runs_wait_ms(&runs, clock_mono_ms(&clock_system))) < 0 && errno != EINTR)
