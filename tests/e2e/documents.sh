@@ -45,6 +45,7 @@ gm_agent_understands() {
     line=${line#-i red }
     case $line in ...* | 'show ...') return 0 ;;
     enrol*) "$NETLAB_BIN/gm-agent" $line 2>&1 | grep -qE "invalid token|no such interface|incomplete command: expected --"; return ;;
+    capture\ *) xargs "$NETLAB_BIN/gm-agent" -c "$dir/missing.conf" <<< "$line" 2>&1 | grep -q 'missing.conf: cannot be opened'; return ;; # the arguments are parsed first
     close) "$NETLAB_BIN/gm-agent" -h | grep -q ' close '; return ;; # run here it would stop this machine's forwarding
     open*) "$NETLAB_BIN/gm-agent" -h | grep -q ' open '; return ;;
     -t* | -c*) "$NETLAB_BIN/gm-agent" -h | grep -q -- "${line%% *}"; return ;; esac
