@@ -1,18 +1,13 @@
-"""cluster.py PART - called by cluster.sh, in the network that it made: machine, etcd, registrations, debug MEMBERS, crowd
+"""cluster.py PART - called by cluster.sh, in the network that it made: machine, registrations, debug MEMBERS, crowd
 MEMBERS."""
-import http.client
-import json
 import os
 import subprocess
 import sys
-import threading
 import time
 
 import lab
-from etcd import EtcdServer
 
 TESTS = os.path.join(lab.BIN, "..", "tests")
-ETCD_S = 3.0
 
 
 def cpu_s(pid):
@@ -36,46 +31,6 @@ def memory_kb(pid):
 
 def machine():
     print(f"{os.cpu_count()} processors, load average {os.getloadavg()[0]:.1f} before we begin")
-
-
-# ---- etcd's commits ----
-
-def put_loop(server, end, times):
-    connection = lab.Connection("gm1", server.address, 2379, 5)
-    body = json.dumps({"key": "YmVuY2g=", "value": "WlpaWlpaWlpaWlpaWlpa" * 10})
-    while time.monotonic() < end:
-        begun = time.monotonic()
-        connection.request("POST", "/v3/kv/put", body, {"Content-Type": "application/json"})
-        answer = connection.getresponse()
-        answer.read()
-        if answer.status != 200:
-            raise http.client.HTTPException(answer.status)
-        times.append(time.monotonic() - begun)
-    connection.close()
-
-
-def etcd():
-    servers = [EtcdServer(n, [], f"{lab.DIR}/etcd") for n in lab.KS_NET]
-    for server in servers:
-        server.start()
-
-    def leader_of_all():
-        return next((s for s in servers if s.leads() and all(t.put("ready", 1.0) for t in servers)), None)
-    leader = lab.wait_until(60, leader_of_all)
-    for at_once in (1, 16, 64):
-        times, end = [], time.monotonic() + ETCD_S
-        threads = [threading.Thread(target=put_loop, args=(leader, end, times)) for _ in range(at_once)]
-        for thread in threads:
-            thread.start()
-        for thread in threads:
-            thread.join()
-        print(f"etcd put at the leader, {at_once:2} in flight {len(times) / ETCD_S:9.0f} /s   "
-              f"p50 {lab.percentile(times, 0.5) * 1e6:6.0f} us   p99 {lab.percentile(times, 0.99) * 1e6:6.0f} us   "
-              f"max {max(times) * 1e6:7.0f} us   (JSON over HTTP, client in Python)")
-    for server in servers:
-        server.child.terminate()
-    for server in servers:
-        server.child.wait(30)
 
 
 # ---- registrations ----
@@ -206,5 +161,5 @@ def crowd(members):
 
 
 if __name__ == "__main__":
-    {"machine": machine, "etcd": etcd, "registrations": registrations, "debug": lambda: debug(int(sys.argv[2]))}.get(
+    {"machine": machine, "registrations": registrations, "debug": lambda: debug(int(sys.argv[2]))}.get(
         sys.argv[1], lambda: crowd(int(sys.argv[2])))()

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Three key servers on one machine: registrations (CPU of all servers, rate, latency), commits beside etcd's on the same disk, and a
+# Three key servers on one machine: registrations (CPU of all servers, rate, latency), commits, and a
 # crowd of members in one group: registered, rekeyed, memory, the rekey beside bare sendmmsg, all acknowledgements at 1 % loss.
 #   tests/bench/cluster.sh [MEMBERS] [PARTS]      default: 10000 "commits registrations crowd"; "debug" is one more: members
 #                                                 that register, with and without debugging at all levels in turn
@@ -12,9 +12,6 @@ if [ -z "${QUORATE_BIN:-}" ]; then
     ninja -C build/bench ksd ksctl gdoi_load commit_bench bare_push_bench > /dev/null
     export QUORATE_BIN=$PWD/build/bench/bin
 fi
-case " $parts " in
-*" commits "*) . tests/torture/etcd.sh ;;
-esac
 E2E=qbc NETLAB_CROWD=10.1.128.0/17 NETLAB_IKE='rate_per_s = 100000; rate_burst = 100000; half_open_max = 4096;'
 . tests/lib/e2e.sh
 export NETLAB NETLAB_DIR NETLAB_BIN PYTHONPATH=$PWD/tests/torture
@@ -24,9 +21,7 @@ netlab_crowd 1
 netlab_psk > /dev/null
 python3 -B tests/bench/cluster.py machine
 case " $parts " in
-*" commits "*)
-    check "commits, three servers" "$NETLAB_BIN/../tests/commit_bench" "$NETLAB_DIR" 6 3
-    check "etcd's" python3 -B tests/bench/cluster.py etcd ;;
+*" commits "*) check "commits, three servers" "$NETLAB_BIN/../tests/commit_bench" "$NETLAB_DIR" 6 3 ;;
 esac
 case " $parts " in
 *" registrations "* | *" debug "* | *" crowd "*) check "three key servers form one cluster" netlab_cluster 3 ;;
