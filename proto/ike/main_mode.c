@@ -2,6 +2,7 @@
 #include "proto/ike/main_mode.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "proto/ike/informational.h"
@@ -314,8 +315,18 @@ err_t main_mode_initiator_init(struct main_mode *mm, const struct mm_params *par
     return err;
 }
 
+err_t main_mode_restart(struct main_mode *mm, uint32_t doi)
+{
+    if (mm->state != MM_I_AWAIT_2)
+        return E_STATE;
+    mm->state = MM_IDLE;
+    mm->sa.doi = doi;
+    return mm_draw_cookie(mm->rng, mm->sa.cookie_i);
+}
+
 void main_mode_close(struct main_mode *mm)
 {
+    free(mm->long_sa_body);
     dh_key_free(mm->dh_key);
     x509_own_free(mm->own);
     x509_trust_free(mm->trust);

@@ -35,7 +35,8 @@ enum {
     NONCE_MIN = 8,
     NONCE_MAX = 128,    /* octets, RFC 6407 3.2 has the same bounds as RFC 2409 5 */
     NONCE_LEN = 32,     /* octets of ours */
-    SA_BODY_MAX = 4096, /* octets of SAi_b that are kept for HASH_I and HASH_R; longer offers: E_LIMIT */
+    SA_BODY_MAX = 4096, /* bytes of an ordinary offer (SAi_b), which is kept for HASH_I and HASH_R */
+    LONG_SA_BODY_MAX = 16384, /* A responder allocates memory for a longer one; E_LIMIT beyond. */
 };
 
 struct mm_proof; /* what is to be signed and verified; its own and the job's */
@@ -129,6 +130,7 @@ struct main_mode {
     struct ike_transform chosen;
     uint32_t situation;
     uint8_t sa_body[SA_BODY_MAX]; /* SAi_b */
+    uint8_t *long_sa_body;        /* replaces sa_body if sa_body_len exceeds it; copies of the exchange borrow it */
     size_t sa_body_len;
     uint8_t ni[NONCE_MAX];
     size_t ni_len;
@@ -144,7 +146,11 @@ struct main_mode {
 /* Responder: message 1 comes as the first DATAGRAM event. Draws the responder cookie. */
 err_t main_mode_responder_init(struct main_mode *mm, const struct mm_params *params) MUST_USE;
 err_t main_mode_initiator_init(struct main_mode *mm, const struct mm_params *params) MUST_USE;
+/* Returns an initiator that awaits message 2 to its start, with a new cookie and another DOI. */
+err_t main_mode_restart(struct main_mode *mm, uint32_t doi) MUST_USE;
 void main_mode_close(struct main_mode *mm);
+/* Returns the bytes that a responder would allocate for the offer in this message 1: 0 for an ordinary one. */
+size_t main_mode_long_offer_len(struct bytes datagram);
 
 /* One step. reply is empty on entry. Returns E_OK when the event was taken; else the datagram was dropped
  * with that reason, nothing changed, and effects are empty but for failed/notify where the exchange cannot go

@@ -128,8 +128,9 @@ struct bytes mm_id_body(const struct main_mode *mm, uint8_t out[MM_ID_BODY_MAX])
 err_t mm_auth_hash(const struct main_mode *mm, bool of_initiator, struct bytes id_body,
                    uint8_t out[HASH_LEN_MAX])
 {
+    const uint8_t *sa_body = mm->long_sa_body != NULL ? mm->long_sa_body : mm->sa_body;
     return isakmp_sa_auth_hash(&mm->sa, of_initiator, public_view(&mm->g_xi), public_view(&mm->g_xr),
-                               (struct bytes){mm->sa_body, mm->sa_body_len}, id_body, out);
+                               (struct bytes){sa_body, mm->sa_body_len}, id_body, out);
 }
 
 err_t mm_put_auth(const struct main_mode *mm, struct payload_chain *chain)

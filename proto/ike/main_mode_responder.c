@@ -1,5 +1,6 @@
 /* main_mode_responder.c - messages 1, 3 and 5 come in, 2, 4 and 6 go out (RFC 2409 5.4). Nothing is sent that
  * was not asked for, and message 2 brings nothing that message 1 had not: no amplifier. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "proto/ike/main_mode_parts.h"
@@ -50,10 +51,10 @@ static void put_answer(struct payload_chain *chain, struct bytes sa_body, size_t
 }
 
 /* Of vendor ids those that the peer sent too. */
-static err_t put_message_2(const struct main_mode *mm, size_t chosen, struct writer *reply)
+static err_t put_message_2(const struct main_mode *mm, struct bytes sa_body, size_t chosen, struct writer *reply)
 {
     struct payload_chain chain = mm_message_begin(mm, reply);
-    put_answer(&chain, (struct bytes){mm->sa_body, mm->sa_body_len}, chosen);
+    put_answer(&chain, sa_body, chosen);
     if (mm->sa.peer_vendors & VENDOR_DPD)
         mm_put_vendor(&chain, VENDOR_DPD);
     if (mm->sa.peer_vendors & VENDOR_QUORATE)
@@ -72,12 +73,36 @@ static size_t index_of(const struct ike_offer *offer, const struct ike_suite *su
     return n;
 }
 
+size_t main_mode_long_offer_len(struct bytes datagram)
+{
+    struct mm_input in = {0};
+    struct bytes body;
+    if (datagram.len <= SA_BODY_MAX || isakmp_header_decode(&in.header, &body, datagram) != E_OK ||
+        payload_list_decode(&in.list, in.header.next_payload, body) != E_OK)
+        return 0;
+    size_t len = mm_body(&in, PAYLOAD_SA).len;
+    return len > SA_BODY_MAX ? len : 0;
+}
+
+/* This must be the last action of its step, because a step that fails discards its copy of the exchange. */
+static err_t keep_offer(struct main_mode *mm, struct bytes body)
+{
+    uint8_t *kept = mm->sa_body;
+    if (body.len > sizeof(mm->sa_body))
+        kept = mm->long_sa_body = malloc(body.len);
+    if (kept == NULL)
+        return E_NO_MEMORY;
+    memcpy(kept, body.data, body.len);
+    mm->sa_body_len = body.len;
+    return E_OK;
+}
+
 err_t mm_on_message_1(struct main_mode *mm, const struct mm_input *in, struct writer *reply,
                       struct mm_effects *out)
 {
     struct bytes body = mm_body(in, PAYLOAD_SA);
     struct ike_offer offer = {0};
-    if (body.len > sizeof(mm->sa_body))
+    if (body.len > LONG_SA_BODY_MAX)
         return E_LIMIT;
     err_t err = ike_offer_decode(&offer, body);
     if (err == E_BAD_DOI)
@@ -96,12 +121,12 @@ err_t mm_on_message_1(struct main_mode *mm, const struct mm_input *in, struct wr
         return err;
 
     memcpy(mm->sa.cookie_i, in->header.cookie_i, COOKIE_LEN);
-    memcpy(mm->sa_body, body.data, body.len);
-    mm->sa_body_len = body.len;
     mm->sa.doi = offer.doi;
     mm->situation = offer.situation;
     mm->sa.lifetime_s = ike_policy_lifetime(mm->policy, &mm->chosen);
-    err = put_message_2(mm, index_of(&offer, &mm->sa.suite), reply);
+    err = put_message_2(mm, body, index_of(&offer, &mm->sa.suite), reply);
+    if (err == E_OK)
+        err = keep_offer(mm, body);
     out->send = err == E_OK;
     return err;
 }

@@ -108,6 +108,7 @@ static void write_combined(struct writer *w, const struct ike_suite *suites, siz
 
 void ike2_offer_write(struct writer *w, const struct ike_policy *policy, bool key_wrap)
 {
+    enum { OFFERED_PROPOSAL_MAX = 16 }; /* keeps the request within one IP packet */
     struct ike_suite strong[IKE_SUITE_MAX];
     size_t count = 0;
     for (size_t i = 0; i < policy->count; i++)
@@ -115,8 +116,8 @@ void ike2_offer_write(struct writer *w, const struct ike_policy *policy, bool ke
             strong[count++] = policy->suites[i];
     /* The default list contains every combination. Odd proposals have AES-GCM and even ones AES-CBC. */
     size_t each = policy->is_default ? count : 1, proposals = policy->is_default ? 2 : 2 * count;
-    if (proposals > IKE2_PROPOSAL_MAX)
-        proposals = IKE2_PROPOSAL_MAX;
+    if (proposals > OFFERED_PROPOSAL_MAX)
+        proposals = OFFERED_PROPOSAL_MAX;
     for (size_t i = 0; i < proposals; i++)
         write_combined(w, &strong[i / 2], each, (uint8_t)(i + 1), key_wrap, i + 1 == proposals);
 }

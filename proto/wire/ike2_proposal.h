@@ -4,7 +4,10 @@
 
 #include "base/wire.h"
 
-enum { IKE2_PROPOSAL_MAX = 16, IKE2_TRANSFORM_MAX = 64 };
+enum {
+    IKE2_PROPOSAL_MAX = 255,
+    IKE2_TRANSFORM_MAX = 255
+}; /* A proposal's number and count have one octet. */
 
 struct ike2_transform {
     uint8_t type;

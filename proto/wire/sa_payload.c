@@ -216,7 +216,7 @@ static void transform_encode(struct payload_chain *chain, const struct ike_trans
 
 void ike_offer_encode(struct writer *w, const struct ike_offer *offer)
 {
-    if (offer->count == 0 || offer->count > IKE_TRANSFORM_MAX) {
+    if (offer->count == 0 || offer->count > UINT8_MAX) {
         writer_fail(w, offer->count == 0 ? E_MISSING : E_LIMIT);
         return;
     }

@@ -9,9 +9,8 @@
 #include "proto/wire/numbers.h"
 
 enum {
-    IKE_TRANSFORM_MAX =
-        128, /* transforms over all proposals of one offer that are looked at; E_LIMIT beyond */
-    IKE_PROPOSAL_MAX = 32,
+    IKE_TRANSFORM_MAX = 512, /* over all proposals of one offer; 16 kB at the usual 32 bytes each. E_LIMIT beyond. */
+    IKE_PROPOSAL_MAX = 255,  /* Their numbers have one octet. */
 };
 
 /* One phase-1 transform; 0 = attribute absent. */
@@ -43,7 +42,7 @@ struct ike_offer {
 err_t ike_offer_decode(struct ike_offer *out, struct bytes body) MUST_USE;
 /* Write the body of an SA payload with every transform of the offer that is not unknown, in one proposal
  * (number of the first) without SPI. Fails the writer with E_MISSING when there is none, E_LIMIT when there
- * are too many. */
+ * are more than the 255 that a proposal can count. */
 void ike_offer_encode(struct writer *w, const struct ike_offer *offer);
 
 #endif

@@ -202,27 +202,75 @@ static struct ike_sa *oldest_waiting(const struct core *core)
     return at != NULL && at->half->crowd != NULL ? at : NULL;
 }
 
-/* An unverified address that has used its share replaces its own oldest negotiation. In a full table, the
- * oldest unverified negotiation is replaced once it has had time to answer. */
-static bool has_room(struct core *core, const struct ike_path *path)
+static bool has_used_share(const struct core *core, const struct ike_crowd *crowd)
 {
-    const struct ike_crowd *crowd = ike_table_crowd(&core->gdoi->table, &path->peer.addr);
-    if (crowd != NULL && crowd->count >= core->config->half_open_max / HALF_OPEN_SHARES) {
-        core_count(core, METRIC_HALF_OPEN_REPLACED);
-        ike_table_remove(&core->gdoi->table, crowd->first);
-        return true;
-    }
-    if (core->gdoi->table.half_count < core->config->half_open_max)
-        return true;
-    struct ike_sa *oldest = oldest_waiting(core);
-    if (oldest != NULL && core->now_ms >= oldest->half->begun_ms + HALF_OPEN_YOUNG_MS) {
-        ike_table_remove(&core->gdoi->table, oldest);
-        return true;
-    }
+    return crowd != NULL && crowd->count >= core->config->half_open_max / HALF_OPEN_SHARES;
+}
+
+static bool has_had_time(const struct core *core, const struct ike_sa *sa)
+{
+    return sa != NULL && core->now_ms >= sa->half->begun_ms + HALF_OPEN_YOUNG_MS;
+}
+
+static bool refuse_half_open(struct core *core, const struct addr *peer)
+{
     char text[ADDR_TEXT_MAX];
     core_count(core, METRIC_HALF_OPEN_REFUSED);
     limited_event(core, IKMP_HALF_OPEN_LIMIT, (unsigned)core->gdoi->table.half_count,
-                  addr_format(&path->peer.addr, text));
+                  addr_format(peer, text));
+    return false;
+}
+
+/* An unverified address that has used its share replaces its own oldest negotiation. In a full table, the oldest
+ * unverified negotiation is replaced once it has had time to answer. Unverified long offers go first, at any age. */
+static bool has_room(struct core *core, const struct addr *peer)
+{
+    struct ike_table *table = &core->gdoi->table;
+    const struct ike_crowd *crowd = ike_table_crowd(table, peer);
+    if (has_used_share(core, crowd)) {
+        struct ike_sa *own_long = ike_table_unverified_long_offer(table, peer);
+        core_count(core, METRIC_HALF_OPEN_REPLACED);
+        ike_table_remove(table, own_long != NULL ? own_long : crowd->first);
+        return true;
+    }
+    if (table->half_count < core->config->half_open_max)
+        return true;
+    struct ike_sa *replaced = ike_table_unverified_long_offer(table, NULL);
+    if (replaced == NULL) {
+        replaced = oldest_waiting(core);
+        if (!has_had_time(core, replaced))
+            return refuse_half_open(core, peer);
+    }
+    ike_table_remove(table, replaced);
+    return true;
+}
+
+/* The same rules apply to the memory for long offers, but a long offer replaces only other long offers. */
+static bool has_room_for_long_offer(struct core *core, const struct addr *peer, size_t len)
+{
+    struct ike_table *table = &core->gdoi->table;
+    for (;;) { /* Each pass removes one of the long offers. */
+        bool is_over_share =
+            has_used_share(core, ike_table_crowd(table, peer)) ||
+            ike_table_unverified_long_bytes(table, peer) + len > LONG_OFFER_BYTES_MAX / HALF_OPEN_SHARES;
+        if (!is_over_share && table->half_count < core->config->half_open_max &&
+            table->long_offer_bytes + len <= LONG_OFFER_BYTES_MAX)
+            return true;
+        struct ike_sa *replaced = ike_table_unverified_long_offer(table, is_over_share ? peer : NULL);
+        if (replaced == NULL || (!is_over_share && !has_had_time(core, replaced)))
+            return refuse_half_open(core, peer);
+        if (is_over_share)
+            core_count(core, METRIC_HALF_OPEN_REPLACED);
+        ike_table_remove(table, replaced);
+    }
+}
+
+static bool admits_offer(struct core *core, const struct addr *peer, size_t long_len)
+{
+    _Static_assert(LONG_SA_BODY_MAX == 16384, "the message names the limit");
+    if (long_len <= LONG_SA_BODY_MAX)
+        return long_len == 0 ? has_room(core, peer) : has_room_for_long_offer(core, peer, long_len);
+    failed(core, peer, "its offer exceeds 16384 bytes; configure fewer proposals on the peer");
     return false;
 }
 
@@ -296,7 +344,8 @@ static void begin(struct core *core, const struct ike_path *path, const struct i
     }
     if (err == E_NOT_FOUND)
         err = E_OK; /* by certificate, then */
-    if (err == E_OK && has_room(core, path)) {
+    size_t long_len = main_mode_long_offer_len(datagram);
+    if (err == E_OK && admits_offer(core, &path->peer.addr, long_len)) {
         struct mm_params params = {.policy = &core->gdoi->proposals,
                                    .psk = secret_view(&psk),
                                    .own = trust != NULL ? core->config->own : NULL,
@@ -310,6 +359,8 @@ static void begin(struct core *core, const struct ike_path *path, const struct i
         failed(core, &path->peer.addr, err_text(err));
     if (sa == NULL)
         return;
+    if (long_len != 0)
+        ike_table_add_long_offer(&core->gdoi->table, sa, long_len);
     record_credentials(core, sa);
     core_count(core, METRIC_PHASE1_STARTED);
     trail(ISAKMP, DETAIL, "MM_START", &path->peer.addr, NULL, "main mode started");

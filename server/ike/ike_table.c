@@ -250,6 +250,7 @@ void ike_table_remove(struct ike_table *table, struct ike_sa *sa)
         ike_table_proven(table, sa); /* out of its crowd */
         list_drop(&table->half, sa);
         table->half_count--;
+        ike_long_offer_release(table, sa);
         half_free(sa->half);
     } else {
         peer_unlink(table, sa);
@@ -279,6 +280,7 @@ err_t ike_table_establish(struct ike_table *table, struct ike_sa *sa, uint64_t n
     ike_table_proven(table, sa);
     list_drop(&table->half, sa);
     table->half_count--;
+    ike_long_offer_release(table, sa);
     half_free(sa->half);
     sa->half = NULL;
     sa->expires_ms = now_ms + lifetime_ms;

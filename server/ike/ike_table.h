@@ -23,6 +23,7 @@ enum {
     HALF_OPEN_SHARES =
         2, /* one address has one part in so many of the table at most before it has shown that it gets them */
     HALF_OPEN_LOOK_MAX = 1024, /* of those that go on, looked at for one that may go */
+    LONG_OFFER_BYTES_MAX = 1 << 20, /* of all half-open negotiations whose offers exceed SA_BODY_MAX */
     WORK_IDLE_MS = 15000,      /* answers are kept for repeats that long */
     SWEEP_STEP = 4096,         /* slots looked at in one sweep */
 };
@@ -75,6 +76,7 @@ struct ike_half {
     bool reported;
     struct ike_crowd *crowd; /* NULL: the peer has shown that it gets our answers */
     struct ike_sa *crowd_prev, *crowd_next;
+    size_t long_offer_len; /* 0: an ordinary offer */
     uint8_t start_key[COOKIE_LEN + sizeof(struct endpoint)];
 };
 
@@ -118,6 +120,8 @@ struct ike_table {
     size_t sweep_at;
     size_t count;
     size_t half_count;
+    struct ike_sa *long_offers[LONG_OFFER_BYTES_MAX / SA_BODY_MAX]; /* oldest first */
+    size_t long_offer_count, long_offer_bytes;
     struct ike_list half;        /* oldest first */
     struct ike_list established; /* idle longest first */
     struct ike_work *work_first, *work_last;
@@ -134,6 +138,11 @@ void ike_table_close(struct ike_table *table);
 err_t ike_table_begin(struct ike_table *table, const uint8_t cookie_i[COOKIE_LEN],
                       const struct endpoint *peer, const struct mm_params *params, uint64_t now_ms,
                       struct ike_sa **out) MUST_USE;
+/* Charges a new half-open SA for its long offer. The caller has checked that LONG_OFFER_BYTES_MAX allows it. */
+void ike_table_add_long_offer(struct ike_table *table, struct ike_sa *sa, size_t len);
+/* The oldest negotiation with a long offer that is still at message 1, from that peer or, with NULL, from any. */
+struct ike_sa *ike_table_unverified_long_offer(const struct ike_table *table, const struct addr *peer);
+size_t ike_table_unverified_long_bytes(const struct ike_table *table, const struct addr *peer);
 /* The main mode of sa is done: pack its SA, forget the negotiation. On an error the SA is gone. */
 err_t ike_table_establish(struct ike_table *table, struct ike_sa *sa, uint64_t now_ms) MUST_USE;
 void ike_table_remove(struct ike_table *table, struct ike_sa *sa);

@@ -1,5 +1,5 @@
 /* ike_work.h - the parts of an SA in ike_table: its packed keys, and what its exchanges need for a while.
- * Only ike_table.c, ike_work.c and ike_crowd.c include it. */
+ * Only the files of this directory include it. */
 #ifndef SERVER_IKE_IKE_WORK_H
 #define SERVER_IKE_IKE_WORK_H
 
@@ -10,6 +10,8 @@ void ike_keys_free(struct ike_keys *keys);                  /* NULL is fine */
 
 err_t ike_crowd_enter(struct ike_table *table,
                       struct ike_sa *sa) MUST_USE; /* it leaves by ike_table_proven */
+
+void ike_long_offer_release(struct ike_table *table, struct ike_sa *sa); /* fine for an ordinary offer */
 
 void ike_work_list_add(struct ike_table *table, struct ike_work *work, uint64_t now_ms);
 void ike_work_list_drop(struct ike_table *table, struct ike_work *work);

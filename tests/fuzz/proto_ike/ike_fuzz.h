@@ -151,8 +151,9 @@ static inline void fuzz_run(const struct main_mode *prepared, const struct fuzz_
     err_t err = fuzz_step(&mm, datagram, &w, &out);
     if (err == E_OK) {
         fuzz_require(out.established == (mm.state == MM_ESTABLISHED));
-        fuzz_require(mm.sa_body_len <= sizeof(mm.sa_body) && mm.ni_len <= NONCE_MAX &&
-                     mm.nr_len <= NONCE_MAX);
+        fuzz_require(mm.sa_body_len <= LONG_SA_BODY_MAX && mm.ni_len <= NONCE_MAX && mm.nr_len <= NONCE_MAX);
+        if (prepared->state == MM_R_AWAIT_1) /* The server has charged exactly what is allocated. */
+            fuzz_require(main_mode_long_offer_len(datagram) == (mm.long_sa_body != NULL ? mm.sa_body_len : 0));
         if (mm.state ==
             MM_ESTABLISHED) /* only by a right HASH: a signed input, or the whole of a known exchange */
             fuzz_require(in->form == FORM_SIGNED && mm.sa.peer_id.len != 0);

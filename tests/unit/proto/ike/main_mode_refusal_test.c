@@ -48,7 +48,7 @@ static void an_unknown_doi_is_answered(void **state)
 static void an_offer_beyond_what_is_kept_is_a_limit(void **state)
 {
     (void)state;
-    static uint8_t body[SA_BODY_MAX + 1];
+    static uint8_t body[LONG_SA_BODY_MAX + 1];
     bring_to(1);
     memcpy(body, messages[1].data + 32, 48);
     messages[1].len = ISAKMP_HEADER_LEN;

@@ -149,6 +149,8 @@ static inline err_t known_offer_decode(union decoded *out, struct bytes body)
 {
     size_t at = 0;
     err_t err = ike_offer_decode(&out->offer, body);
+    if (out->offer.count > UINT8_MAX) /* The encoder writes a single proposal. */
+        out->offer.count = UINT8_MAX;
     return err == E_OK && next_known(&out->offer, &at) == NULL ? E_NO_PROPOSAL : err;
 }
 

@@ -65,7 +65,7 @@ static void random_offers_repeat(void **state)
         begin(seed);
         x.offer.doi = 1 + draw(2);
         x.offer.situation = draw(2);
-        x.offer.count = 1 + draw(IKE_TRANSFORM_MAX);
+        x.offer.count = 1 + draw(UINT8_MAX);
         for (size_t i = 0; i < x.offer.count; i++) {
             struct ike_transform *t = &x.offer.transforms[i];
             *t = (struct ike_transform){.proposal = 1,

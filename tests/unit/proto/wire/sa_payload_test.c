@@ -118,7 +118,7 @@ static void proposals_of_other_protocols_are_skipped(void **state)
     assert_int_equal(offer.count, 0);
 }
 
-static void the_33rd_proposal_is_one_too_many(void **state)
+static void the_number_of_proposals_is_bounded(void **state)
 {
     (void)state;
     struct writer w = writer_over(raw, sizeof(raw));
@@ -153,7 +153,7 @@ static err_t decode_transforms(size_t count)
     return ike_offer_decode(&offer, writer_bytes(&w));
 }
 
-static void the_129th_transform_is_one_too_many(void **state)
+static void the_number_of_transforms_is_bounded(void **state)
 {
     (void)state;
     assert_ok(decode_transforms(IKE_TRANSFORM_MAX));
@@ -274,7 +274,7 @@ static void an_offer_of_nothing_is_not_written(void **state)
     w = writer_over(out, sizeof(out));
     ike_offer_encode(&w, &offer);
     assert_err(writer_end(&w), E_MISSING);
-    offer.count = IKE_TRANSFORM_MAX + 1;
+    offer.count = UINT8_MAX + 1;
     w = writer_over(out, sizeof(out));
     ike_offer_encode(&w, &offer);
     assert_err(writer_end(&w), E_LIMIT);
@@ -289,8 +289,8 @@ int main(void)
         cmocka_unit_test(a_proposal_spi_is_tolerated_and_ignored),
         cmocka_unit_test(many_proposals_are_read_into_one_list),
         cmocka_unit_test(proposals_of_other_protocols_are_skipped),
-        cmocka_unit_test(the_33rd_proposal_is_one_too_many),
-        cmocka_unit_test(the_129th_transform_is_one_too_many),
+        cmocka_unit_test(the_number_of_proposals_is_bounded),
+        cmocka_unit_test(the_number_of_transforms_is_bounded),
         cmocka_unit_test(a_wrong_number_of_transforms_is_bad),
         cmocka_unit_test(chains_hold_only_their_own_kind),
         cmocka_unit_test(lengths_that_reach_out_are_refused),
