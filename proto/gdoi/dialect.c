@@ -6,6 +6,7 @@
 
 #include "proto/wire/isakmp_header.h"
 #include "proto/wire/numbers.h"
+#include "proto/wire/unsupported.h"
 #include "proto/wire/vendor_id.h"
 
 static bool is_older_agent(uint8_t peer_level)
@@ -41,6 +42,19 @@ void gdoi_notes_explain(struct gdoi_notes *notes, const char *format, ...)
     va_end(args);
 }
 
+void gdoi_notes_reset(struct gdoi_notes *notes)
+{
+    *notes = (struct gdoi_notes){.observed = notes->observed, .place.unsupported = notes->place.unsupported};
+}
+
+err_t gdoi_notes_skip(struct gdoi_notes *notes, err_t err, const char *reason)
+{
+    err = unsupported_skip(&notes->place, err, notes->reason[0] != '\0' ? notes->reason : reason);
+    if (err == E_OK)
+        notes->reason[0] = '\0';
+    return err;
+}
+
 void gdoi_notes_blame_header(struct gdoi_notes *notes, err_t err)
 {
     static const struct {
@@ -57,7 +71,8 @@ void gdoi_notes_blame_header(struct gdoi_notes *notes, err_t err)
     for (size_t i = 0; i < ARRAY_LEN(fields); i++) {
         if (fields[i].err != err)
             continue;
-        notes->place = (struct wire_place){.payload = PAYLOAD_NONE, .field = fields[i].field};
+        notes->place = (struct wire_place){
+            .payload = PAYLOAD_NONE, .field = fields[i].field, .unsupported = notes->place.unsupported};
         notes->offset = fields[i].offset;
     }
 }
@@ -68,8 +83,9 @@ void gdoi_notes_require_any_dialect(struct gdoi_notes *notes, const char *deviat
     notes->needs_any_dialect = true;
 }
 
-void gdoi_notes_locate(struct gdoi_notes *notes, struct bytes clear)
+void gdoi_notes_locate(struct gdoi_notes *notes, const char *message, struct bytes clear)
 {
+    unsupported_locate(notes->place.unsupported, message, clear);
     if (notes->place.at != NULL)
         notes->offset = ISAKMP_HEADER_LEN + (size_t)(notes->place.at - clear.data);
     notes->place.at = NULL;

@@ -36,6 +36,7 @@ struct gdoi_observed {
     struct gdoi_dialect unused; /* A message had the standard form. A sender may use both. */
     bool host_order;            /* of the addresses in a SAT */
     bool no_kek_lifetime;
+    bool unknown_kek_cipher;
 };
 
 #define GDOI_OBSERVE(observed, variant, is_used)                                                             \
@@ -45,7 +46,7 @@ void gdoi_observed_add(struct gdoi_observed *total, const struct gdoi_observed *
 /* The by-products of decoding one message. It holds no secrets. */
 struct gdoi_notes {
     struct gdoi_observed observed;
-    /* The rest describes a failure. */
+    /* The rest describes a failure. To inspect a message, set place.unsupported first (proto/wire/unsupported.h). */
     struct wire_place place;
     size_t offset;                   /* of the place, from the start of the ISAKMP header */
     bool is_authentic;               /* The message passed its HASH or signature check. */
@@ -54,12 +55,16 @@ struct gdoi_notes {
 };
 
 void gdoi_notes_explain(struct gdoi_notes *notes, const char *format, ...) PRINTF_LIKE(2, 3);
+/* Forgets the last message, but keeps the observations and the list of unsupported items. */
+void gdoi_notes_reset(struct gdoi_notes *notes);
+/* unsupported_skip at the current place. An explanation takes precedence over reason. */
+err_t gdoi_notes_skip(struct gdoi_notes *notes, err_t err, const char *reason) MUST_USE;
 /* Sets the place to the field of the ISAKMP header that causes this error. */
 void gdoi_notes_blame_header(struct gdoi_notes *notes, err_t err);
 /* Records that the message has a deviation that only any_dialect accepts. */
 void gdoi_notes_require_any_dialect(struct gdoi_notes *notes, const char *deviation);
-/* Converts the place to an offset, before the buffer is reused. clear is the decrypted message after its header. */
-void gdoi_notes_locate(struct gdoi_notes *notes, struct bytes clear);
+/* Converts the places to offsets, before the buffer is reused. clear is the decrypted message after its header. */
+void gdoi_notes_locate(struct gdoi_notes *notes, const char *message, struct bytes clear);
 /* Writes "SAT payload, SRC ID Data Len, offset 132". */
 enum { GDOI_PLACE_TEXT_MAX = 72 };
 const char *gdoi_notes_place(const struct gdoi_notes *notes, char out[GDOI_PLACE_TEXT_MAX]);

@@ -70,23 +70,37 @@ static enum cipher_alg cipher_of(const struct kek *kek, const struct kd_kek *pac
     return kek_cipher(KEK_ALG_AES, (uint16_t)(8 * (len - iv_len)));
 }
 
-/* The codec has seen to it that no SPI stands twice, so equal numbers and no gap mean one packet for each. */
-static err_t check_teks(const struct group_policy *policy, const struct gdoi_kd *kd, struct gdoi_notes *notes)
+static err_t check_tek(const struct tek *tek, const struct kd_tek *packet, struct gdoi_notes *notes)
 {
+    if (packet == NULL)
+        return gdoi_notes_skip(notes, E_MISSING, "a TEK has no key packet");
+    const struct esp_suite suite = suite_of(tek, packet);
+    if (tek_keys_fit(&suite, packet->key.len, packet->integrity.len))
+        return E_OK;
+    if (tek->suite.transform == 0 && notes->place.unsupported != NULL)
+        return E_OK; /* Its algorithms have been reported, and its key lengths are unknown. */
+    if (packet->key.len != tek_key_len(&suite))
+        wire_place_set(&notes->place, PAYLOAD_KD, "TEK_ALGORITHM_KEY", packet->key.data);
+    else
+        wire_place_set(&notes->place, PAYLOAD_KD, "TEK_INTEGRITY_KEY", packet->integrity.data);
+    return gdoi_notes_skip(notes, E_BAD_KEY, "the key is missing, or its length does not match the algorithm");
+}
+
+/* The codec has rejected duplicate SPIs, so a packet that no TEK has claimed belongs to none. */
+static err_t check_teks(const struct group_policy *policy, const struct gdoi_kd *kd, const struct wire_place *packets,
+                        struct gdoi_notes *notes)
+{
+    size_t claimed = 0;
     for (size_t i = 0; i < policy->tek_count; i++) {
         const struct kd_tek *packet = find_packet(kd, policy->teks[i].spi);
-        if (packet == NULL)
-            return E_MISSING;
-        const struct esp_suite suite = suite_of(&policy->teks[i], packet);
-        if (tek_keys_fit(&suite, packet->key.len, packet->integrity.len))
-            continue;
-        if (packet->key.len != tek_key_len(&suite))
-            wire_place_set(&notes->place, PAYLOAD_KD, "TEK_ALGORITHM_KEY", packet->key.data);
-        else
-            wire_place_set(&notes->place, PAYLOAD_KD, "TEK_INTEGRITY_KEY", packet->integrity.data);
-        return E_BAD_KEY;
+        notes->place = *packets;
+        err_t err = check_tek(&policy->teks[i], packet, notes);
+        if (err != E_OK)
+            return err;
+        claimed += packet != NULL;
     }
-    return kd->tek_count == policy->tek_count ? E_OK : E_UNKNOWN_SPI;
+    notes->place = *packets;
+    return claimed == kd->tek_count ? E_OK : gdoi_notes_skip(notes, E_UNKNOWN_SPI, "a TEK packet matches no usable SAT");
 }
 
 /* Under its own SPI (RFC 6407 5.6), or under that of the KEK which it replaces, as the reference
@@ -130,7 +144,10 @@ static err_t fill(struct group_policy *policy, const struct gdoi_kd *kd)
     }
     for (size_t i = 0; i < policy->tek_count && err == E_OK; i++) {
         const struct kd_tek *packet = find_packet(kd, policy->teks[i].spi);
-        policy->teks[i].suite = suite_of(&policy->teks[i], packet);
+        const struct esp_suite suite = packet != NULL ? suite_of(&policy->teks[i], packet) : policy->teks[i].suite;
+        if (packet == NULL || !tek_keys_fit(&suite, packet->key.len, packet->integrity.len))
+            continue; /* Only an inspected policy has TEKs without keys. */
+        policy->teks[i].suite = suite;
         err = secret_set(&policy->teks[i].key, packet->key);
         if (err == E_OK)
             err = secret_set(&policy->teks[i].integrity, packet->integrity);
@@ -145,15 +162,21 @@ err_t group_policy_add_kd(struct group_policy *policy, struct bytes kd_body,
                           const uint8_t old_kek_spi[KEK_SPI_LEN], struct gdoi_notes *notes)
 {
     struct gdoi_kd kd;
-    err_t err = gdoi_kd_decode(&kd, kd_body);
+    err_t err = gdoi_kd_inspect(&kd, kd_body, notes->place.unsupported);
     notes->place = kd.place;
     notes->place.is_attribute = false; /* In an unknown layout, an attribute's class could be part of a key. */
     if (err != E_OK)
         return err;
     wire_place_set(&notes->place, PAYLOAD_KD, "Key Packets", kd_body.data + 4);
+    const struct wire_place packets = notes->place;
     err = check_kek(policy, &kd, old_kek_spi, notes);
+    /* An inspected KEK with an unknown cipher has been reported, and is not mistaken for AES. */
+    bool is_opaque = packets.unsupported != NULL && policy->has_kek && policy->kek.cipher == CIPHER_NONE &&
+                     notes->observed.unknown_kek_cipher;
+    kd.has_kek = kd.has_kek && err == E_OK && !is_opaque;
+    err = is_opaque ? E_OK : gdoi_notes_skip(notes, err, "the KEK packet is missing or does not match the SAK");
     if (err == E_OK)
-        err = check_teks(policy, &kd, notes);
+        err = check_teks(policy, &kd, &packets, notes);
     if (err == E_OK)
         err = fill(policy, &kd); /* all lengths were checked against their suites: cannot fail half-way */
     return err;

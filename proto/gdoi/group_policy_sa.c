@@ -301,8 +301,8 @@ static bool is_key_length_open(const struct gdoi_sat *sat)
     return sat->key_bits == 0 && sat->transform != ESP_3DES;
 }
 
-/* Returns NULL if the SAT is supported. */
-static const char *sat_refusal(const struct gdoi_sat *sat, bool any_dialect)
+/* Returns NULL if the algorithms are supported. */
+static const char *algorithm_refusal(const struct gdoi_sat *sat, bool any_dialect)
 {
     uint16_t key_bits = is_key_length_open(sat) ? 128 : sat->key_bits;
     if (sat->protocol != SAT_ESP)
@@ -315,37 +315,59 @@ static const char *sat_refusal(const struct gdoi_sat *sat, bool any_dialect)
         return "HMAC-MD5 is never accepted";
     if (tek_key_len(&(struct esp_suite){sat->transform, key_bits, sat->auth}) == 0)
         return "unsupported ESP algorithms";
-    if (sat->esn)
-        return "extended sequence numbers are not supported";
-    if (sat->encapsulation != ENCAP_TUNNEL && !(any_dialect && sat->encapsulation == ENCAP_TRANSPORT))
-        return "Encapsulation Mode must be tunnel";
-    if (sat->preservation != 0 && sat->preservation != PRESERVE_BOTH)
-        return "Address Preservation must cover both addresses";
-    if (sat->direction != 0 && sat->direction != DIRECTION_SYMMETRIC)
-        return "SA Direction must be symmetric";
-    return sat->mode > GROUP_MODE_RECEIVE_ONLY ? "unknown group mode" : NULL;
+    return NULL;
 }
 
-/* What this SAT says about its key; the parts of it that we cannot honour are refused, not ignored. */
+static err_t check_sat_attributes(const struct gdoi_sat *sat, bool any_dialect, struct gdoi_notes *notes)
+{
+    const struct {
+        bool is_refused;
+        const char *reason;
+    } checks[] = {
+        {sat->esn, "extended sequence numbers are not supported"},
+        {sat->encapsulation != ENCAP_TUNNEL && !(any_dialect && sat->encapsulation == ENCAP_TRANSPORT),
+         "Encapsulation Mode must be tunnel"},
+        {sat->preservation != 0 && sat->preservation != PRESERVE_BOTH, "Address Preservation must cover both addresses"},
+        {sat->direction != 0 && sat->direction != DIRECTION_SYMMETRIC, "SA Direction must be symmetric"},
+        {sat->mode > GROUP_MODE_RECEIVE_ONLY, "unknown group mode"},
+    };
+    err_t err = E_OK;
+    wire_place_set(&notes->place, PAYLOAD_SAT, "SA Attributes", sat->transform_at + 1 + TEK_SPI_LEN);
+    for (size_t i = 0; i < ARRAY_LEN(checks) && err == E_OK; i++) {
+        if (!checks[i].is_refused)
+            continue;
+        gdoi_notes_explain(notes, "%s", checks[i].reason);
+        err = gdoi_notes_skip(notes, E_UNSUPPORTED, NULL);
+    }
+    return err;
+}
+
+/* What this SAT says about its key; the parts of it that we cannot honour are refused, not ignored. An inspected
+ * TEK with unsupported algorithms gets an empty suite. */
 static err_t tek_of_sat(const struct gdoi_sat *sat, bool any_dialect, struct tek *out, struct gdoi_notes *notes)
 {
-    *out = (struct tek){
-        .spi = sat->spi,
-        .suite = {.transform = sat->transform, .key_bits = sat->key_bits, .auth = sat->auth},
-        .lifetime_s = sat->lifetime_s,
-    };
-    const char *why = sat_refusal(sat, any_dialect);
-    if (why != NULL) {
+    *out = (struct tek){.spi = sat->spi, .lifetime_s = sat->lifetime_s};
+    const char *why = algorithm_refusal(sat, any_dialect);
+    err_t err = E_OK;
+    if (why == NULL) {
+        out->suite = (struct esp_suite){.transform = sat->transform, .key_bits = sat->key_bits, .auth = sat->auth};
+    } else {
         wire_place_set(&notes->place, PAYLOAD_SAT, "Transform ID", sat->transform_at);
         gdoi_notes_explain(notes, "%s (transform %u, %u bits, integrity %u)", why, sat->transform, sat->key_bits,
                            sat->auth);
-        return E_UNSUPPORTED;
+        err = gdoi_notes_skip(notes, E_UNSUPPORTED, NULL);
     }
-    if (sat->spi < TEK_SPI_MIN)
+    if (err == E_OK)
+        err = check_sat_attributes(sat, any_dialect, notes);
+    if (err == E_OK && sat->spi < TEK_SPI_MIN) {
         wire_place_set(&notes->place, PAYLOAD_SAT, "SPI", sat->transform_at + 1);
-    else
+        err = gdoi_notes_skip(notes, E_RANGE, "SPIs below 256 are reserved");
+    }
+    if (err == E_OK && sat->lifetime_s == 0) {
         wire_place_set(&notes->place, PAYLOAD_SAT, "SA Life Duration", sat->transform_at + 1 + TEK_SPI_LEN);
-    return sat->spi < TEK_SPI_MIN || sat->lifetime_s == 0 ? E_RANGE : E_OK;
+        err = gdoi_notes_skip(notes, E_RANGE, "the TEK has no lifetime in seconds");
+    }
+    return err;
 }
 
 static void take_delays(struct group_policy *policy, const struct gdoi_gap *gap)
@@ -365,23 +387,44 @@ static err_t take_tek_replay(struct group_policy *policy, const struct gdoi_sat 
         wire_place_set(&notes->place, PAYLOAD_SAT, "anti-replay attribute", sat->tek_replay.data);
         gdoi_notes_explain(notes, "the anti-replay terms of the TEK are not supported");
     }
+    return gdoi_notes_skip(notes, err, NULL);
+}
+
+/* An inspected TEK is shown even if none of its selectors can be. */
+static void add_tek_alone(struct group_policy *policy, const struct tek *tek)
+{
+    for (size_t i = 0; i < policy->tek_count; i++)
+        if (policy->teks[i].spi == tek->spi)
+            return;
+    if (policy->tek_count < POLICY_TEK_MAX)
+        policy->teks[policy->tek_count++] = *tek;
+}
+
+static err_t add_entry(struct group_policy *policy, const struct gdoi_sat *sat, const struct tek *tek,
+                       bool any_dialect, struct gdoi_notes *notes)
+{
+    struct selector selector;
+    err_t err = selector_of_sat(sat, any_dialect, &selector, notes);
+    if (err == E_OK)
+        return gdoi_notes_skip(notes, group_policy_add(policy, tek, &selector),
+                               "this SAT repeats or contradicts another, or there are too many TEKs");
+    err = gdoi_notes_skip(notes, err, "an ACL entry cannot be expressed as prefixes and ports, and is not shown");
+    if (err == E_OK)
+        add_tek_alone(policy, tek);
     return err;
 }
 
 static err_t take_sat(struct group_policy *policy, const struct gdoi_sat *sat, bool any_dialect,
                       struct gdoi_notes *notes)
 {
-    struct selector selector;
     struct tek said;
     GDOI_OBSERVE(&notes->observed, long_sat_id_length, sat->long_ids);
     err_t err = tek_of_sat(sat, any_dialect, &said, notes);
     if (err != E_OK)
         return err;
-    if (sat->transform != ESP_3DES)
+    if (said.suite.transform != 0 && said.suite.transform != ESP_3DES)
         GDOI_OBSERVE(&notes->observed, zero_tek_key_length, sat->key_bits == 0);
-    err = selector_of_sat(sat, any_dialect, &selector, notes);
-    if (err == E_OK)
-        err = group_policy_add(policy, &said, &selector);
+    err = add_entry(policy, sat, &said, any_dialect, notes);
     if (err == E_OK && sat->tek_replay.len != 0)
         err = take_tek_replay(policy, sat, notes);
     if (err != E_OK)
@@ -391,7 +434,7 @@ static err_t take_sat(struct group_policy *policy, const struct gdoi_sat *sat, b
     if (policy->time.attribute == 0 && sat->replay.attribute != 0)
         policy->time =
             (struct policy_time){sat->replay.attribute, sat->replay.window_ms, sat->replay.pseudotime_us};
-    if (sat->mode != 0)
+    if (sat->mode != 0 && sat->mode <= GROUP_MODE_RECEIVE_ONLY)
         policy->mode = (enum group_mode)sat->mode;
     policy->standard_form = sat->preservation == 0;
     policy->transport |= sat->encapsulation == ENCAP_TRANSPORT;
@@ -409,7 +452,10 @@ static err_t take_entries(struct group_policy *policy, const struct gdoi_sa *sa,
         memset(policy->selectors, 0, sizeof(policy->selectors));
         for (size_t t = 0; t < policy->tek_count; t++)
             memset(policy->teks[t].covers, 0, sizeof(policy->teks[t].covers));
-        return entry_list_decode(policy->selectors, &policy->selector_count, sa->sats[i].entries.list);
+        err_t err = entry_list_decode(policy->selectors, &policy->selector_count, sa->sats[i].entries.list);
+        if (err != E_OK)
+            policy->selector_count = 0;
+        return gdoi_notes_skip(notes, err, NULL);
     }
     group_policy_settle(policy);
     return E_OK;
@@ -424,18 +470,28 @@ static bool is_cipher_open(const struct gdoi_sak *sak)
  * 6407 5.3.2); an acknowledgement that we cannot give is no such thing (RFC 8263 4). */
 static err_t check_kek_algorithms(const struct kek *kek, const struct gdoi_sak *sak, struct gdoi_notes *notes)
 {
-    if (sak->algorithm == KEK_ALG_DES || sak->sig_hash == SIG_HASH_MD5)
-        gdoi_notes_explain(notes, "%s in rekeys is never accepted", sak->algorithm == KEK_ALG_DES ? "DES" : "MD5");
-    else if (sak->management != 0)
+    err_t err = E_OK;
+    if (kek->cipher == CIPHER_NONE && !is_cipher_open(sak)) {
+        notes->observed.unknown_kek_cipher = true;
+        if (sak->algorithm == KEK_ALG_DES)
+            gdoi_notes_explain(notes, "DES in rekeys is never accepted");
+        else
+            gdoi_notes_explain(notes, "KEK_ALGORITHM %u with %u bits is not supported", sak->algorithm, sak->key_bits);
+        err = gdoi_notes_skip(notes, E_UNSUPPORTED, NULL);
+    }
+    if (err == E_OK && (kek->sig_alg == SIGN_NONE || kek->sig_hash == HASH_NONE)) {
+        if (sak->sig_hash == SIG_HASH_MD5)
+            gdoi_notes_explain(notes, "MD5 in rekeys is never accepted");
+        else
+            gdoi_notes_explain(notes, "SIG_ALGORITHM %u with SIG_HASH_ALGORITHM %u is not supported",
+                               sak->sig_algorithm, sak->sig_hash);
+        err = gdoi_notes_skip(notes, E_UNSUPPORTED, NULL);
+    }
+    if (err == E_OK && sak->management != 0) {
         gdoi_notes_explain(notes, "KEK_MANAGEMENT_ALGORITHM (LKH) is not supported");
-    else if (kek->cipher == CIPHER_NONE && !is_cipher_open(sak))
-        gdoi_notes_explain(notes, "KEK_ALGORITHM %u with %u bits is not supported", sak->algorithm, sak->key_bits);
-    else if (kek->sig_alg == SIGN_NONE || kek->sig_hash == HASH_NONE)
-        gdoi_notes_explain(notes, "SIG_ALGORITHM %u with SIG_HASH_ALGORITHM %u is not supported", sak->sig_algorithm,
-                           sak->sig_hash);
-    else
-        return E_OK;
-    return E_UNSUPPORTED;
+        err = gdoi_notes_skip(notes, E_UNSUPPORTED, NULL);
+    }
+    return err;
 }
 
 static void observe_sak(const struct gdoi_sak *sak, struct gdoi_observed *observed)
@@ -476,7 +532,7 @@ static err_t take_sak(struct group_policy *out, const struct gdoi_sak *sak, bool
     if (sak->lifetime_s == 0 && !any_dialect)
         return require_any_dialect(notes, "KEK_KEY_LIFETIME is missing");
     wire_place_set(&notes->place, PAYLOAD_SAK, "SPI", sak->spi_at);
-    return kek_spi_usable(kek->spi) ? E_OK : E_RANGE;
+    return kek_spi_usable(kek->spi) ? E_OK : gdoi_notes_skip(notes, E_RANGE, NULL);
 }
 
 static err_t take_sa(struct group_policy *out, const struct gdoi_sa *sa, bool any_dialect, struct gdoi_notes *notes)
@@ -494,7 +550,7 @@ static err_t take_sa(struct group_policy *out, const struct gdoi_sa *sa, bool an
 err_t group_policy_from_sa(struct group_policy *out, struct bytes sa_body, bool any_dialect, struct gdoi_notes *notes)
 {
     struct gdoi_sa sa;
-    err_t err = gdoi_sa_decode(&sa, sa_body);
+    err_t err = gdoi_sa_inspect(&sa, sa_body, notes->place.unsupported);
     notes->place = sa.place;
     if (err == E_UNKNOWN_CRITICAL && sa.place.is_attribute)
         gdoi_notes_explain(notes, "%s attribute %u is not supported",

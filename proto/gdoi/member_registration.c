@@ -52,6 +52,7 @@ static void start_pull(struct registration *reg, uint64_t now_ms, struct registr
 {
     reg->state = REGISTRATION_PULL;
     reg->pull.any_dialect = reg->terms.any_dialect;
+    reg->pull.notes.place.unsupported = reg->terms.unsupported;
     struct writer w = writer_over(reg->request, sizeof(reg->request));
     err_t err =
         pull_member_start(&reg->pull, &reg->sa, reg->rng, &reg->terms.group, reg->terms.sender_ids, &w);
@@ -318,11 +319,35 @@ static void time_out(struct registration *reg, struct registration_effects *out)
     fail(reg, reg->hint != 0 ? E_REFUSED : E_TIMEOUT, out);
 }
 
+/* Some servers require the IPsec DOI in phase 1. Their refusal is not authenticated, so the first offer stays open
+ * until its retransmission is due, and a real answer wins. A forged refusal weakens nothing: both offers have the same
+ * transforms, and the peers authenticate the one that was used. */
+static bool should_offer_ipsec_doi(const struct registration *reg, uint64_t now_ms)
+{
+    return reg->state == REGISTRATION_MAIN_MODE && reg->mm.state == MM_I_AWAIT_2 && !reg->offers_ipsec_doi &&
+           reg->hint == NOTIFY_DOI_NOT_SUPPORTED && now_ms >= registration_wake_ms(reg);
+}
+
+static void offer_ipsec_doi(struct registration *reg, uint64_t now_ms, struct registration_effects *out)
+{
+    reg->offers_ipsec_doi = true;
+    reg->request_len = 0; /* The wait is no sample of the round-trip time. */
+    err_t err = main_mode_restart(&reg->mm, DOI_IPSEC);
+    if (err == E_OK)
+        step_main_mode(reg, &(struct mm_event){.kind = MM_EVENT_START}, now_ms, out);
+    else
+        fail(reg, err, out);
+}
+
 void registration_timer(struct registration *reg, uint64_t now_ms, struct registration_effects *out)
 {
     memset(out, 0, sizeof(*out));
     if (!registration_active(reg))
         return;
+    if (should_offer_ipsec_doi(reg, now_ms)) {
+        offer_ipsec_doi(reg, now_ms, out);
+        return;
+    }
     if (now_ms >= reg->deadline_ms) {
         time_out(reg, out);
         return;

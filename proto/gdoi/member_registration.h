@@ -36,6 +36,7 @@ struct member_terms {
     bool ids_per_family; /* twice as many if the ACL protects both IPv4 and IPv6 */
     bool any_dialect;    /* see group_policy_from_sa */
     bool router_certificates; /* see x509_claim */
+    struct unsupported_list *unsupported; /* If set, the policy is only inspected, and must not be used. */
     uint32_t retransmit_ms; /* the minimum retransmission timeout */
     uint32_t rto_ms;        /* registration.rto_ms of an earlier exchange; 0: none */
     uint32_t request_timeout_s;
@@ -61,6 +62,7 @@ struct registration {
     uint64_t resend_at_ms;
     uint64_t started_ms;
     uint64_t deadline_ms;
+    bool offers_ipsec_doi; /* The server has refused DOI 2 in phase 1. */
     bool heard;       /* the server answered at all */
     uint16_t hint;    /* notify type of a clear notify: a hint for the log, not believed */
     err_t last_error; /* why the latest datagram was dropped */

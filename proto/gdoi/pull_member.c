@@ -90,8 +90,10 @@ static err_t open_noted(struct pull_member *next, struct pull_opened *out, const
     const struct payload_rule *rule = next->state == PULL_M_AWAIT_2 ? &message_2 : &message_4;
     const struct pull_nonces nonces = {{next->ni, next->ni_len}, {next->nr, next->nr_len}};
     struct gdoi_notes *notes = &next->notes;
-    err_t err = pull_open(out, sa, header, body, next->iv, rule, &nonces, plain);
-    notes->is_authentic = err == E_OK || err == E_MISSING || err == E_UNEXPECTED || err == E_DUPLICATE;
+    err_t err = pull_open(out, sa, header, body, next->iv, NULL, &nonces, plain);
+    notes->is_authentic = err == E_OK;
+    if (notes->is_authentic)
+        err = payload_rule_enforce(rule, &out->list, &notes->place);
     if (err == E_BAD_HASH)
         wire_place_set(&notes->place, PAYLOAD_HASH, "Hash Data", plain + PAYLOAD_HEADER_LEN);
     else if (err == E_BAD_LENGTH)
@@ -113,7 +115,8 @@ static err_t take_offer(struct pull_member *next, const struct pull_opened *open
         return err;
     wire_place_set(&next->notes.place, PAYLOAD_SAT, "Payload Type", sa.data + sa.len);
     next->policy.lineage = lineage_find(&opened->list, PAYLOAD_VENDOR);
-    return next->policy.tek_count != 0 ? E_OK : E_MISSING; /* a rekey SA alone protects no traffic */
+    /* A rekey SA alone protects no traffic. */
+    return next->policy.tek_count != 0 ? E_OK : gdoi_notes_skip(&next->notes, E_MISSING, "the policy has no usable TEK");
 }
 
 /* SEQ "MUST be present" beside a SAK and makes no sense without (RFC 6407 3.2, 5.7). */
@@ -132,13 +135,19 @@ static err_t take_seq(struct pull_member *next, const struct pull_opened *opened
 
 static err_t take_keys(struct pull_member *next, const struct pull_opened *opened)
 {
-    err_t err = take_seq(next, opened);
+    err_t err = gdoi_notes_skip(&next->notes, take_seq(next, opened), NULL);
     if (err == E_OK)
         err = group_policy_add_kd(&next->policy, pull_body(opened, PAYLOAD_KD), NULL, &next->notes);
     if (err != E_OK || next->policy.sid_count != 0 || !group_policy_has_counter_mode(&next->policy))
         return err;
     wire_place_set(&next->notes.place, PAYLOAD_KD, "SID key packet", NULL);
-    return E_MISSING; /* "at least one SID_VALUE attribute MUST be included", RFC 6407 5.6.4.4 */
+    /* "at least one SID_VALUE attribute MUST be included", RFC 6407 5.6.4.4 */
+    return gdoi_notes_skip(&next->notes, E_MISSING, "AES-GCM needs a sender ID");
+}
+
+const char *pull_member_awaited(const struct pull_member *pull)
+{
+    return pull->state == PULL_M_AWAIT_4 ? "GROUPKEY-PULL message 4" : "GROUPKEY-PULL message 2";
 }
 
 static err_t on_message(struct pull_member *next, const struct isakmp_sa *sa, const struct isakmp_header *header,
@@ -148,10 +157,10 @@ static err_t on_message(struct pull_member *next, const struct isakmp_sa *sa, co
     err_t err = open_noted(next, &opened, sa, header, body, plain);
     if (err == E_OK)
         err = next->state == PULL_M_AWAIT_2 ? take_offer(next, &opened) : take_keys(next, &opened);
-    gdoi_notes_locate(&next->notes, (struct bytes){plain, body.len});
+    gdoi_notes_locate(&next->notes, pull_member_awaited(next), (struct bytes){plain, body.len});
     if (err != E_OK)
         return err;
-    next->notes = (struct gdoi_notes){.observed = next->notes.observed};
+    gdoi_notes_reset(&next->notes);
     memcpy(next->iv, opened.iv, CIPHER_BLOCK_MAX);
     if (next->state == PULL_M_AWAIT_2)
         return answer_offer(next, sa, w);
@@ -167,7 +176,7 @@ err_t pull_member_step(struct pull_member *pull, const struct isakmp_sa *sa, str
     struct bytes body;
     if (pull->state != PULL_M_AWAIT_2 && pull->state != PULL_M_AWAIT_4)
         return E_STATE;
-    pull->notes = (struct gdoi_notes){.observed = pull->notes.observed};
+    gdoi_notes_reset(&pull->notes);
     err_t err = pull_header_decode(&header, &body, sa, datagram);
     if (err == E_OK && header.message_id != pull->message_id)
         err = E_BAD_MESSAGE_ID;

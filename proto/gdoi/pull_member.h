@@ -39,6 +39,8 @@ err_t pull_member_start(struct pull_member *pull, const struct isakmp_sa *sa, co
  * after an error, the server sent something that this member cannot use, and a new try will not help. */
 err_t pull_member_step(struct pull_member *pull, const struct isakmp_sa *sa, struct bytes datagram,
                        uint8_t *plain, struct writer *w) MUST_USE;
+/* Names the message that the member is waiting for. */
+const char *pull_member_awaited(const struct pull_member *pull);
 void pull_member_close(struct pull_member *pull);
 
 #endif

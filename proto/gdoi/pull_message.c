@@ -56,7 +56,7 @@ err_t pull_open(struct pull_opened *out, const struct isakmp_sa *sa, const struc
         err = take_apart(&out->list, header->next_payload, clear);
     if (err == E_OK)
         err = check_hash(out, sa, header->message_id, clear, nonces);
-    if (err == E_OK)
+    if (err == E_OK && rule != NULL)
         err = payload_rule_check(rule, &out->list);
     return err;
 }

@@ -22,7 +22,7 @@ struct pull_opened {
  * E), E_BAD_MESSAGE_ID (zero). */
 err_t pull_header_decode(struct isakmp_header *out, struct bytes *body, const struct isakmp_sa *sa,
                          struct bytes datagram) MUST_USE;
-/* Decrypt with iv, take apart, check that HASH stands first and is right, then the rule. plain: room for
+/* Decrypt with iv, take apart, check that HASH stands first and is right, then the rule, if any. plain: room for
  * body.len, wiped by the caller. E_BAD_LENGTH (no whole blocks), E_BAD_PADDING (it decrypts to nothing
  * well-formed), E_BAD_HASH; what comes after is the peer's own: E_MISSING, E_UNEXPECTED, E_DUPLICATE. */
 err_t pull_open(struct pull_opened *out, const struct isakmp_sa *sa, const struct isakmp_header *header,

@@ -3,6 +3,7 @@
 #include "proto/gdoi/push_message.h"
 #include "proto/ike/packet_trail.h"
 #include "proto/wire/payload.h"
+#include "proto/wire/unsupported.h"
 
 static const struct payload_rule push_rule = {
     .need = P(SEQ) | P(SIG), .may = P(DELETE) | P(SA) | P(KD), .many = P(DELETE)};
@@ -100,13 +101,22 @@ static const struct payload *find_misplaced(const struct payload_list *list)
     return NULL;
 }
 
+/* An inspected rekey may have further payloads, as long as the signature covers them. */
+static bool decode_payloads(struct opened *out, struct wire_place *place)
+{
+    struct payload_list *list = &out->list;
+    if (payload_list_decode(list, out->header.next_payload, out->clear) == E_OK && list->count != 0 &&
+        list->items[list->count - 1].type == PAYLOAD_SIG && payload_rule_enforce(&push_rule, list, place) == E_OK)
+        return true;
+    return !payload_find_fault(&push_rule, out->header.next_payload, out->clear, place) && list->count != 0;
+}
+
 /* "This weeds out obvious ill-formed messages" (RFC 6407 4.4). Nothing is proven yet, so all of it is one
  * error. */
 static err_t check_form(const struct push_member *member, struct opened *out, struct wire_place *place)
 {
     struct payload_list *list = &out->list;
-    if (payload_find_fault(&push_rule, out->header.next_payload, out->clear, place) ||
-        payload_list_decode(list, out->header.next_payload, out->clear) != E_OK)
+    if (!decode_payloads(out, place))
         return E_BAD_PADDING;
     const struct payload *misplaced = find_misplaced(list), *sig = &list->items[list->count - 1];
     if (misplaced != NULL) {
@@ -228,9 +238,10 @@ static err_t take_policy(const struct push_member *member, const struct payload_
     if (err == E_OK)
         err = group_policy_add_kd(&out->policy, kd->body, member->kek.spi, &out->notes);
     if (err == E_OK && out->policy.sid_count != 0)
-        err = E_UNEXPECTED; /* one member's alone, never pushed (RFC 6407 5.6.4.4) */
+        err = gdoi_notes_skip(&out->notes, E_UNEXPECTED, "a rekey must not have sender IDs"); /* RFC 6407 5.6.4.4 */
     if (err == E_OK && out->policy.has_kek)
-        err = check_new_kek(member, &out->policy.kek, &out->notes);
+        err = gdoi_notes_skip(&out->notes, check_new_kek(member, &out->policy.kek, &out->notes),
+                              "the new KEK or its signing key cannot be used");
     out->has_policy = err == E_OK;
     return err;
 }
@@ -241,7 +252,7 @@ static err_t take_content(const struct push_member *member, const struct payload
     err_t err = E_OK;
     for (size_t i = 1; list->items[i].type == PAYLOAD_DELETE && err == E_OK; i++) {
         wire_place_set(&out->notes.place, PAYLOAD_DELETE, "DOI to SPIs", list->items[i].whole.data + PAYLOAD_HEADER_LEN);
-        err = take_delete(out, list->items[i].body);
+        err = gdoi_notes_skip(&out->notes, take_delete(out, list->items[i].body), NULL);
     }
     return err == E_OK ? take_policy(member, list, out) : err;
 }
@@ -289,8 +300,11 @@ err_t push_member_open_message(const struct push_member *member, struct bytes da
         gdoi_notes_blame_header(&out->notes, err);
         return err;
     }
+    size_t mark = unsupported_mark(out->notes.place.unsupported);
     err = open_message(member, &opened, plain, out);
-    gdoi_notes_locate(&out->notes, (struct bytes){plain, opened.body.len});
+    if (!out->notes.is_authentic)
+        unsupported_rewind(out->notes.place.unsupported, mark);
+    gdoi_notes_locate(&out->notes, "GROUPKEY-PUSH", (struct bytes){plain, opened.body.len});
     secret_wipe(plain, opened.body.len);
     if (err == E_OK || err == E_REPLAY)
         return err;

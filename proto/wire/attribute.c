@@ -1,5 +1,7 @@
 #include "proto/wire/attribute.h"
 
+#include "proto/wire/unsupported.h"
+
 enum { AF_BASIC = 0x8000 }; /* the top bit of the type */
 
 bool attribute_next(struct reader *r, struct attribute *out)
@@ -40,6 +42,12 @@ struct attribute_walk attribute_walk_at(struct bytes list, uint64_t repeatable, 
     return (struct attribute_walk){.r = reader_over(list), .repeatable = repeatable, .place = place};
 }
 
+void attribute_walk_reject(struct attribute_walk *walk, err_t err)
+{
+    if (unsupported_skip(walk->place, err, err == E_UNKNOWN_CRITICAL ? "unknown attribute" : NULL) != E_OK)
+        reader_fail(&walk->r, err);
+}
+
 bool attribute_walk_next(struct attribute_walk *walk, struct attribute *out)
 {
     const uint8_t *at = walk->r.pos;
@@ -47,14 +55,14 @@ bool attribute_walk_next(struct attribute_walk *walk, struct attribute *out)
         return false;
     bool is_whole = attribute_next(&walk->r, out);
     if (walk->place != NULL)
-        *walk->place = (struct wire_place){walk->place->payload, "attribute", at, true, out->type};
+        *walk->place = (struct wire_place){walk->place->payload, "attribute", at, true, out->type, walk->place->unsupported};
     if (!is_whole)
         return false;
     if (walk->count++ == ATTRIBUTE_MAX)
-        reader_fail(&walk->r, E_LIMIT);
+        attribute_walk_reject(walk, E_LIMIT);
     uint64_t bit = out->type < 64 ? UINT64_C(1) << out->type : 0;
     if ((walk->seen & bit & ~walk->repeatable) != 0)
-        reader_fail(&walk->r, E_DUPLICATE);
+        attribute_walk_reject(walk, E_DUPLICATE);
     walk->seen |= bit;
     return walk->r.err == E_OK;
 }
@@ -64,14 +72,15 @@ uint32_t attribute_walk_u32(struct attribute_walk *walk, const struct attribute 
     uint32_t value;
     err_t err = attribute_u32(attribute, &value);
     if (err != E_OK)
-        reader_fail(&walk->r, err);
+        attribute_walk_reject(walk, err);
     return value;
 }
 
 uint16_t attribute_walk_u16(struct attribute_walk *walk, const struct attribute *attribute)
 {
     uint32_t value = attribute_walk_u32(walk, attribute);
-    reader_require(&walk->r, value <= UINT16_MAX);
+    if (value > UINT16_MAX)
+        attribute_walk_reject(walk, E_RANGE);
     return (uint16_t)value;
 }
 

@@ -33,7 +33,9 @@ struct attribute_walk {
 struct attribute_walk attribute_walk_over(struct bytes list, uint64_t repeatable);
 struct attribute_walk attribute_walk_at(struct bytes list, uint64_t repeatable, struct wire_place *place);
 bool attribute_walk_next(struct attribute_walk *walk, struct attribute *out);
-/* The attribute as a number; the walk's reader fails with E_BAD_LENGTH, or E_RANGE beyond 65535. */
+/* Rejects the current attribute: the walk's reader fails, unless unsupported_skip lets it continue. */
+void attribute_walk_reject(struct attribute_walk *walk, err_t err);
+/* The attribute as a number. It is rejected with E_BAD_LENGTH, or E_RANGE beyond 65535. */
 uint32_t attribute_walk_u32(struct attribute_walk *walk, const struct attribute *attribute);
 uint16_t attribute_walk_u16(struct attribute_walk *walk, const struct attribute *attribute);
 

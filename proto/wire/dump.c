@@ -18,7 +18,6 @@ enum {
     DEPTH_STEP = 2,
     RAW_SHOWN_MAX = 112, /* the fixed fields of a SAK or SAT with IPv6 IDs, and its first attributes */
     PADDING_MAX = 32,
-    KEY_ATTRIBUTE_MAX = 255, /* the highest class, including private ones */
 };
 
 struct text {
@@ -237,7 +236,7 @@ static bool is_attribute_list(struct reader r)
 {
     struct attribute attribute;
     while (attribute_next(&r, &attribute))
-        reader_require(&r, attribute.type <= KEY_ATTRIBUTE_MAX);
+        reader_require(&r, attribute.type <= KD_ATTRIBUTE_MAX);
     return reader_end(&r) == E_OK;
 }
 

@@ -22,7 +22,7 @@ err_t gdoi_gap_decode_at(struct gdoi_gap *out, struct bytes body, struct wire_pl
             out->sid_request = attribute_walk_u16(&walk, &attribute);
             break;
         default:
-            reader_fail(&walk.r, E_UNKNOWN_CRITICAL);
+            attribute_walk_reject(&walk, E_UNKNOWN_CRITICAL);
         }
     }
     return reader_end(&walk.r);

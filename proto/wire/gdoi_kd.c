@@ -1,6 +1,9 @@
 #include "proto/wire/gdoi_kd.h"
 
+#include <stdio.h>
+
 #include "proto/wire/attribute.h"
+#include "proto/wire/unsupported.h"
 
 enum {
     KEY_PACKET_HEADER_LEN = 4, /* KD type, RESERVED, KD length */
@@ -13,7 +16,7 @@ enum {
 static struct bytes take_key(struct attribute_walk *walk, const struct attribute *attribute)
 {
     if (attribute->basic || attribute->body.len == 0)
-        reader_fail(&walk->r, E_BAD_LENGTH);
+        attribute_walk_reject(walk, E_BAD_LENGTH);
     return attribute->body;
 }
 
@@ -22,13 +25,13 @@ static err_t tek_decode(struct gdoi_kd *out, struct bytes spi, struct bytes list
     if (spi.len != TEK_SPI_LEN)
         return E_BAD_LENGTH;
     if (out->tek_count == KD_TEK_MAX)
-        return E_LIMIT;
+        return unsupported_skip(&out->place, E_LIMIT, "there are too many TEK packets");
     struct kd_tek *tek = &out->teks[out->tek_count];
     struct reader spi_reader = reader_over(spi);
     *tek = (struct kd_tek){.protocol_spi_len = TEK_SPI_LEN, .spi = read_u32(&spi_reader)};
     for (size_t i = 0; i < out->tek_count; i++)
         if (out->teks[i].spi == tek->spi)
-            return E_DUPLICATE;
+            return unsupported_skip(&out->place, E_DUPLICATE, "two TEK packets have the same SPI");
 
     struct attribute attribute;
     struct attribute_walk walk = attribute_walk_at(list, 0, &out->place);
@@ -38,11 +41,11 @@ static err_t tek_decode(struct gdoi_kd *out, struct bytes spi, struct bytes list
         else if (attribute.type == TEK_INTEGRITY_KEY)
             tek->integrity = take_key(&walk, &attribute);
         else
-            reader_fail(&walk.r, attribute.type == TEK_SOURCE_AUTH_KEY ? E_UNSUPPORTED : E_UNKNOWN_CRITICAL);
+            attribute_walk_reject(&walk, attribute.type == TEK_SOURCE_AUTH_KEY ? E_UNSUPPORTED : E_UNKNOWN_CRITICAL);
     }
     err_t err = reader_end(&walk.r);
     if (err == E_OK && tek->key.len == 0 && tek->integrity.len == 0)
-        return E_MISSING;
+        return unsupported_skip(&out->place, E_MISSING, "a TEK packet has no key");
     out->tek_count += err == E_OK;
     return err;
 }
@@ -52,7 +55,7 @@ static err_t kek_decode(struct gdoi_kd *out, struct bytes spi, struct bytes list
     if (spi.len != KEK_SPI_LEN)
         return E_BAD_LENGTH;
     if (out->has_kek)
-        return E_DUPLICATE; /* "there MUST be only one", RFC 6407 5.6.2 */
+        return unsupported_skip(&out->place, E_DUPLICATE, "there are two KEK packets"); /* RFC 6407 5.6.2 */
     struct reader spi_reader = reader_over(spi);
     out->has_kek = true;
     read_into(&spi_reader, out->kek.spi, KEK_SPI_LEN);
@@ -65,22 +68,24 @@ static err_t kek_decode(struct gdoi_kd *out, struct bytes spi, struct bytes list
         else if (attribute.type == SIG_ALGORITHM_KEY)
             out->kek.sig_key = take_key(&walk, &attribute);
         else
-            reader_fail(&walk.r, E_UNKNOWN_CRITICAL);
+            attribute_walk_reject(&walk, E_UNKNOWN_CRITICAL);
     }
     err_t err = reader_end(&walk.r);
-    return err == E_OK && out->kek.iv_and_key.len == 0 ? E_MISSING : err;
+    if (err == E_OK && out->kek.iv_and_key.len == 0)
+        return unsupported_skip(&out->place, E_MISSING, "the KEK packet has no key");
+    return err;
 }
 
 static void take_sid(struct gdoi_kd *out, struct attribute_walk *walk, const struct attribute *attribute)
 {
     uint32_t sid = attribute_walk_u32(walk, attribute);
     if (out->sid_count == KD_SID_MAX) {
-        reader_fail(&walk->r, E_LIMIT);
+        attribute_walk_reject(walk, E_LIMIT);
         return;
     }
     for (size_t i = 0; i < out->sid_count; i++)
         if (out->sids[i] == sid)
-            reader_fail(&walk->r, E_DUPLICATE);
+            attribute_walk_reject(walk, E_DUPLICATE);
     out->sids[out->sid_count++] = sid;
 }
 
@@ -103,7 +108,7 @@ static err_t sid_decode(struct gdoi_kd *out, struct bytes spi, struct bytes list
     if (spi.len != 0)
         return E_BAD_LENGTH; /* "the SPI Size field MUST be zero", RFC 6407 5.6.4 */
     if (out->has_sid)
-        return E_DUPLICATE;
+        return unsupported_skip(&out->place, E_DUPLICATE, "there are two SID packets");
     out->has_sid = true;
 
     struct attribute attribute;
@@ -114,10 +119,17 @@ static err_t sid_decode(struct gdoi_kd *out, struct bytes spi, struct bytes list
         else if (attribute.type == SID_VALUE)
             take_sid(out, &walk, &attribute);
         else
-            reader_fail(&walk.r, E_UNKNOWN_CRITICAL);
+            attribute_walk_reject(&walk, E_UNKNOWN_CRITICAL);
     }
     err_t err = reader_end(&walk.r);
-    return err == E_OK ? check_sids(out) : err;
+    return err == E_OK ? unsupported_skip(&out->place, check_sids(out), "sender IDs must have 8, 12 or 16 bits") : err;
+}
+
+static err_t skip_key_packet(const struct wire_place *place, uint8_t type)
+{
+    char reason[UNSUPPORTED_REASON_MAX];
+    snprintf(reason, sizeof(reason), "key packets of type %u%s are not supported", type, type == KD_LKH ? " (LKH)" : "");
+    return unsupported_skip(place, type == KD_LKH ? E_UNSUPPORTED : E_UNKNOWN_CRITICAL, reason);
 }
 
 static err_t key_packet_decode(struct gdoi_kd *out, struct reader *r)
@@ -146,14 +158,13 @@ static err_t key_packet_decode(struct gdoi_kd *out, struct reader *r)
         return sid_decode(out, spi, attributes);
     default:
         wire_place_set(place, PAYLOAD_KD, "KD Type", type_at);
-        return type == KD_LKH ? E_UNSUPPORTED : E_UNKNOWN_CRITICAL;
+        return skip_key_packet(place, type);
     }
 }
 
-err_t gdoi_kd_decode(struct gdoi_kd *out, struct bytes body)
+static err_t key_packets_decode(struct gdoi_kd *out, struct bytes body)
 {
     struct reader r = reader_over(body);
-    *out = (struct gdoi_kd){.place.payload = PAYLOAD_KD};
     uint16_t count = read_u16(wire_field(&out->place, &r, "Number of Key Packets"));
     read_skip(&r, 2); /* RESERVED2 */
     for (size_t i = 0; i < count && r.err == E_OK; i++) {
@@ -162,6 +173,26 @@ err_t gdoi_kd_decode(struct gdoi_kd *out, struct bytes body)
             return err;
     }
     return reader_end(wire_field(&out->place, &r, "end of payload"));
+}
+
+/* In an unknown layout, a type or class could be part of a key. It is recorded only if all lengths add up, and a
+ * class only if it is plausible. */
+err_t gdoi_kd_inspect(struct gdoi_kd *out, struct bytes body, struct unsupported_list *unsupported)
+{
+    size_t mark = unsupported_mark(unsupported);
+    *out = (struct gdoi_kd){.place = {.payload = PAYLOAD_KD, .unsupported = unsupported}};
+    err_t err = key_packets_decode(out, body);
+    if (err != E_OK)
+        unsupported_rewind(unsupported, mark);
+    for (size_t i = mark; i < unsupported_mark(unsupported); i++)
+        if (unsupported->items[i].place.attribute > KD_ATTRIBUTE_MAX)
+            unsupported->items[i].place.is_attribute = false;
+    return err;
+}
+
+err_t gdoi_kd_decode(struct gdoi_kd *out, struct bytes body)
+{
+    return gdoi_kd_inspect(out, body, NULL);
 }
 
 static size_t key_packet_begin(struct writer *w, uint8_t type, uint8_t spi_len)

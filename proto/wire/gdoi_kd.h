@@ -9,6 +9,7 @@
 #include "proto/wire/wire_place.h"
 
 enum {
+    KD_ATTRIBUTE_MAX = 255, /* the highest class, including private ones */
     KD_TEK_MAX = 16, /* TEK key packets in one KD; E_LIMIT beyond */
     KD_SID_MAX = 16, /* SID values in one SID key packet; E_LIMIT beyond */
 };
@@ -44,6 +45,8 @@ struct gdoi_kd {
  * E_TRUNCATED, E_TRAILING, E_LIMIT, E_RANGE (SID bits, or a SID that does not fit them). After an error only
  * out->place is valid. */
 err_t gdoi_kd_decode(struct gdoi_kd *out, struct bytes body) MUST_USE;
+/* The same, but with a list it fails only where the layout is unknown (unsupported.h). */
+err_t gdoi_kd_inspect(struct gdoi_kd *out, struct bytes body, struct unsupported_list *unsupported) MUST_USE;
 /* KEK, TEKs, SIDs in this order. Fails the writer on SIDs that decode would refuse. */
 void gdoi_kd_encode(struct writer *w, const struct gdoi_kd *kd);
 

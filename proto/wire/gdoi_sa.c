@@ -4,6 +4,7 @@
 #include "proto/wire/gdoi_parts.h"
 #include "proto/wire/id_payload.h"
 #include "proto/wire/payload.h"
+#include "proto/wire/unsupported.h"
 
 enum {
     ANY_SOURCE_LEN = 3
@@ -70,31 +71,38 @@ void gdoi_put_u32(struct writer *w, uint16_t type, uint32_t value)
         attribute_put_u32(w, type, value);
 }
 
+static err_t check_order(const struct gdoi_sa *sa, bool is_in_order)
+{
+    return is_in_order ? E_OK : unsupported_skip(&sa->place, E_UNEXPECTED, "the order must be SAK, GAP, SAT");
+}
+
 static err_t take_sak(struct gdoi_sa *out, struct bytes body)
 {
     if (out->has_sak)
-        return E_DUPLICATE;
-    if (out->has_gap || out->sat_count != 0)
-        return E_UNEXPECTED;
+        return unsupported_skip(&out->place, E_DUPLICATE, NULL);
+    err_t err = check_order(out, !out->has_gap && out->sat_count == 0);
     out->has_sak = true;
-    return gdoi_sak_decode(&out->sak, body, &out->place);
+    return err == E_OK ? gdoi_sak_decode(&out->sak, body, &out->place) : err;
 }
 
 static err_t take_gap(struct gdoi_sa *out, struct bytes body)
 {
     if (out->has_gap)
-        return E_DUPLICATE;
-    if (out->sat_count != 0)
-        return E_UNEXPECTED;
+        return unsupported_skip(&out->place, E_DUPLICATE, NULL);
+    err_t err = check_order(out, out->sat_count == 0);
     out->has_gap = true;
-    return gdoi_gap_decode_at(&out->gap, body, &out->place);
+    return err == E_OK ? gdoi_gap_decode_at(&out->gap, body, &out->place) : err;
 }
 
 static err_t take_sat(struct gdoi_sa *out, struct bytes body)
 {
     if (out->sat_count == GDOI_SAT_MAX)
-        return E_LIMIT;
-    return gdoi_sat_decode(&out->sats[out->sat_count++], body, &out->place);
+        return unsupported_skip(&out->place, E_LIMIT, "there are too many SATs; the rest are not shown");
+    err_t err = gdoi_sat_decode(&out->sats[out->sat_count], body, &out->place);
+    if (err == E_UNSUPPORTED)
+        return unsupported_skip(&out->place, err, "the protocol is not IPsec; this SAT is not shown");
+    out->sat_count++;
+    return err;
 }
 
 /* The order is SAK, GAP, SATs, and one SAK or SAT is there (RFC 6407 5.2.1). */
@@ -114,32 +122,37 @@ static err_t parts_decode(struct gdoi_sa *out, struct reader *r, uint8_t type)
         else if (err == E_OK && part.type == PAYLOAD_SAT)
             err = take_sat(out, part.body);
         else if (err == E_OK)
-            err = E_UNKNOWN_CRITICAL;
+            err = payload_skip(&out->place, &part, E_UNKNOWN_CRITICAL);
         if (err != E_OK)
             return err;
     }
     wire_place_set(&out->place, PAYLOAD_SA, "end of payload", r->pos);
     err_t err = reader_end(r);
     if (err == E_OK && !out->has_sak && out->sat_count == 0)
-        return E_MISSING;
+        return unsupported_skip(&out->place, E_MISSING, "it has neither a SAK nor a usable SAT");
     return err;
 }
 
 err_t gdoi_sa_decode(struct gdoi_sa *out, struct bytes body)
 {
+    return gdoi_sa_inspect(out, body, NULL);
+}
+
+err_t gdoi_sa_inspect(struct gdoi_sa *out, struct bytes body, struct unsupported_list *unsupported)
+{
     struct reader r = reader_over(body);
     struct wire_place *place = &out->place;
-    *place = (struct wire_place){.payload = PAYLOAD_SA};
+    *place = (struct wire_place){.payload = PAYLOAD_SA, .unsupported = unsupported};
     out->has_sak = false;
     out->has_gap = false;
     out->sak = (struct gdoi_sak){0};
     out->gap = (struct gdoi_gap){0};
     out->sat_count = 0;
     out->doi = read_u32(wire_field(place, &r, "DOI"));
-    if (out->doi != DOI_GDOI)
+    if (out->doi != DOI_GDOI && unsupported_skip(place, E_BAD_DOI, NULL) != E_OK)
         reader_fail(&r, E_BAD_DOI);
     out->situation = read_u32(wire_field(place, &r, "Situation"));
-    reader_require(&r, out->situation == SITUATION_GDOI);
+    reader_require(&r, out->situation == SITUATION_GDOI || unsupported_skip(place, E_RANGE, NULL) == E_OK);
     uint16_t first = read_u16(wire_field(place, &r, "SA Attribute Next Payload"));
     if (first > UINT8_MAX)
         reader_fail(&r, E_UNKNOWN_CRITICAL);

@@ -113,6 +113,8 @@ struct gdoi_sa {
  * E_BAD_LENGTH. SATs of other protocols than ESP and AH are E_UNSUPPORTED. After an error only out->place is
  * valid. The struct is some 40 KB: keep it off deep stacks. */
 err_t gdoi_sa_decode(struct gdoi_sa *out, struct bytes body) MUST_USE;
+/* The same, but with a list it fails only where the layout is unknown (unsupported.h). */
+err_t gdoi_sa_inspect(struct gdoi_sa *out, struct bytes body, struct unsupported_list *unsupported) MUST_USE;
 /* Zero fields are left out, as absent. Writes the body; the caller has begun the SA payload (payload_begin)
  * and ends it. */
 void gdoi_sa_encode(struct writer *w, const struct gdoi_sa *sa);

@@ -1,5 +1,6 @@
 #include "proto/wire/attribute.h"
 #include "proto/wire/gdoi_parts.h"
+#include "proto/wire/unsupported.h"
 
 /* RFC 6407 5.3.2: "MUST abort if it encounters an attribute or capability that it does not understand". */
 static void take_attribute(struct gdoi_sak *out, struct attribute_walk *walk,
@@ -32,7 +33,7 @@ static void take_attribute(struct gdoi_sak *out, struct attribute_walk *walk,
         out->ack = attribute_walk_u16(walk, attribute);
         break;
     default:
-        reader_fail(&walk->r, E_UNKNOWN_CRITICAL);
+        attribute_walk_reject(walk, E_UNKNOWN_CRITICAL);
     }
 }
 
@@ -47,7 +48,7 @@ static err_t attributes_decode(struct gdoi_sak *out, struct bytes list, struct w
     if (err != E_OK || (has_cipher && (walk.seen >> KEK_ATTR_SIG_ALGORITHM & 1) != 0))
         return err;
     wire_place_set(place, PAYLOAD_SAK, has_cipher ? "SIG_ALGORITHM" : "KEK_ALGORITHM", list.data);
-    return E_MISSING;
+    return unsupported_skip(place, E_MISSING, NULL);
 }
 
 /* RFC 3547 has the POP algorithm and key length here, so the field is not always zero. The reference implementation

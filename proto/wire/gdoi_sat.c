@@ -1,5 +1,6 @@
 #include "proto/wire/attribute.h"
 #include "proto/wire/gdoi_parts.h"
+#include "proto/wire/unsupported.h"
 
 enum {
     ESN_64_BIT = 1, /* RFC 4304 3 */
@@ -16,17 +17,24 @@ struct life {
     bool seen[LIFE_KILOBYTES + 1];
 };
 
+static void count_unknown(struct gdoi_sat *out, const struct attribute_walk *walk, const char *reason)
+{
+    out->unknown_attributes++;
+    unsupported_ignore(walk->place, reason);
+}
+
 static void take_life_type(struct life *life, struct attribute_walk *walk, const struct attribute *attribute)
 {
     uint32_t type = attribute_walk_u32(walk, attribute);
     if (life->type != 0)
-        reader_fail(&walk->r, E_MISSING); /* two types in a row */
-    reader_require(&walk->r, type != 0);
+        attribute_walk_reject(walk, E_MISSING); /* two types in a row */
+    if (type == 0)
+        attribute_walk_reject(walk, E_RANGE);
     life->type = type;
     if (type > LIFE_KILOBYTES)
         return;
     if (life->seen[type])
-        reader_fail(&walk->r, E_DUPLICATE);
+        attribute_walk_reject(walk, E_DUPLICATE);
     life->seen[type] = true;
 }
 
@@ -35,13 +43,13 @@ static void take_life_duration(struct gdoi_sat *out, struct life *life, struct a
 {
     uint32_t duration = attribute_walk_u32(walk, attribute);
     if (life->type == 0)
-        reader_fail(&walk->r, E_MISSING);
+        attribute_walk_reject(walk, E_MISSING);
     else if (life->type == LIFE_SECONDS)
         out->lifetime_s = duration;
     else if (life->type == LIFE_KILOBYTES)
         out->lifetime_kb = duration;
     else
-        out->unknown_attributes++;
+        count_unknown(out, walk, "unknown kind of lifetime");
     life->type = 0;
 }
 
@@ -191,7 +199,7 @@ static void take_attribute(struct gdoi_sat *out, struct life *life, struct attri
     case SAT_ATTR_ESN:
         out->esn = attribute_walk_u16(walk, attribute) == ESN_64_BIT;
         if (!out->esn)
-            out->unknown_attributes++;
+            count_unknown(out, walk, "unknown value");
         break;
     case SAT_ATTR_ADDRESS_PRESERVATION:
         out->preservation = attribute_walk_u16(walk, attribute);
@@ -202,7 +210,7 @@ static void take_attribute(struct gdoi_sat *out, struct life *life, struct attri
     default:
         if (!take_replay(&out->replay, attribute) && !take_entries(&out->entries, attribute) &&
             !take_mode(out, attribute) && !take_delays(&out->delays, attribute) && !take_tek_replay(out, attribute))
-            out->unknown_attributes++;
+            count_unknown(out, walk, "unknown attribute");
     }
 }
 
@@ -216,7 +224,7 @@ static err_t attributes_decode(struct gdoi_sat *out, struct bytes list, struct w
     while (attribute_walk_next(&walk, &attribute))
         take_attribute(out, &life, &walk, &attribute);
     err_t err = reader_end(&walk.r);
-    return err == E_OK && life.type != 0 ? E_MISSING : err;
+    return err == E_OK && life.type != 0 ? unsupported_skip(place, E_MISSING, "a Life Type has no duration") : err;
 }
 
 err_t gdoi_sat_decode(struct gdoi_sat *out, struct bytes body, struct wire_place *place)

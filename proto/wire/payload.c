@@ -1,5 +1,9 @@
 #include "proto/wire/payload.h"
 
+#include <stdio.h>
+
+#include "proto/wire/unsupported.h"
+
 struct payload payload_read(struct reader *r, uint8_t type, uint8_t *next)
 {
     struct reader header = *r;
@@ -90,6 +94,28 @@ bool payload_find_fault(const struct payload_rule *rule, uint8_t first, struct b
     if (missing != 0)
         wire_place_set(out, (uint8_t)__builtin_ctzll(missing), "Payload Type", r.pos);
     return missing != 0;
+}
+
+err_t payload_skip(struct wire_place *place, const struct payload *payload, err_t err)
+{
+    char reason[UNSUPPORTED_REASON_MAX];
+    snprintf(reason, sizeof(reason), "a payload of type %u is not allowed here", payload->type);
+    wire_place_set(place, payload->type, "Payload Type", payload->whole.data);
+    return unsupported_skip(place, err, reason);
+}
+
+err_t payload_rule_enforce(const struct payload_rule *rule, struct payload_list *list, struct wire_place *place)
+{
+    uint64_t allowed = rule->need | rule->may;
+    size_t kept = 0;
+    for (size_t i = 0; i < list->count; i++) {
+        uint64_t bit = list->items[i].type < 64 ? UINT64_C(1) << list->items[i].type : 0;
+        if ((allowed & bit) != 0 || payload_skip(place, &list->items[i], E_UNEXPECTED) != E_OK)
+            list->items[kept++] = list->items[i];
+        allowed &= ~bit | rule->many;
+    }
+    list->count = kept;
+    return payload_rule_check(rule, list);
 }
 
 struct payload_chain payload_chain_over(struct writer *w, size_t next_at)

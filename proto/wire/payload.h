@@ -53,6 +53,12 @@ err_t payload_rule_check(const struct payload_rule *rule, const struct payload_l
 /* Finds the first payload of a chain that is damaged, breaks the rule or is missing. Returns false if none does. */
 bool payload_find_fault(const struct payload_rule *rule, uint8_t first, struct bytes body, struct wire_place *out);
 
+/* unsupported_skip for a whole payload. */
+err_t payload_skip(struct wire_place *place, const struct payload *payload, err_t err) MUST_USE;
+/* Removes the payloads that the rule does not allow, as far as payload_skip permits. Then payload_rule_check. */
+err_t payload_rule_enforce(const struct payload_rule *rule, struct payload_list *list,
+                           struct wire_place *place) MUST_USE;
+
 /* Encoding: payload_begin patches the previous next-payload octet and writes the generic header;
  * payload_end fills its length. The chain remembers where the octet to patch is. */
 struct payload_chain {

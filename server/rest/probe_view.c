@@ -22,14 +22,20 @@ static json_t *entries_of(const struct group_policy *policy)
     return array;
 }
 
+static const char *algorithm_text(const char *word)
+{
+    return strcmp(word, "none") == 0 ? "unsupported" : word;
+}
+
 static json_t *kek_of(const struct group_policy *policy)
 {
     const struct kek *kek = &policy->kek;
     if (!policy->has_kek)
         return json_null();
-    return json_pack("{s:s, s:I, s:s, s:s, s:i, s:s}", "cipher", cipher_word(kek->cipher), "remaining_s",
-                     (json_int_t)kek->lifetime_s, "signature", sign_word(kek->sig_alg), "hash",
-                     hash_word(kek->sig_hash), "signature_bits", kek->sig_key_bits, "ack",
+    return json_pack("{s:s, s:I, s:s, s:s, s:i, s:s}", "cipher", algorithm_text(cipher_word(kek->cipher)),
+                     "remaining_s", (json_int_t)kek->lifetime_s, "signature",
+                     algorithm_text(sign_word(kek->sig_alg)), "hash",
+                     algorithm_text(hash_word(kek->sig_hash)), "signature_bits", kek->sig_key_bits, "ack",
                      ack_word(kek->ack));
 }
 
@@ -40,8 +46,8 @@ static json_t *teks_of(const struct group_policy *policy)
         char suite[SUITE_TEXT_MAX], spi[16];
         snprintf(spi, sizeof(spi), "0x%08X", (unsigned)policy->teks[i].spi);
         json_array_append_new(array, json_pack("{s:s, s:s, s:I}", "spi", spi, "transform",
-                                               suite_word(&policy->teks[i].suite, suite), "remaining_s",
-                                               (json_int_t)policy->teks[i].lifetime_s));
+                                               algorithm_text(suite_word(&policy->teks[i].suite, suite)),
+                                               "remaining_s", (json_int_t)policy->teks[i].lifetime_s));
     }
     return array;
 }
@@ -53,11 +59,74 @@ static bool needs_any_dialect(const struct probe_result *result)
            (observed->used.bare_signature && !result->policy.kek.is_signer_dedicated);
 }
 
+/* ---- What members do not support ---- */
+
+static const char *payload_text(uint8_t type)
+{
+    if (type == PAYLOAD_NONE)
+        return "ISAKMP header";
+    return strcmp(payload_name(type), "?") == 0 ? "unknown" : payload_name(type);
+}
+
+static json_t *place_of(const char *message, const struct wire_place *place, size_t offset)
+{
+    char field[GDOI_PLACE_TEXT_MAX];
+    return json_pack("{s:s, s:s, s:s, s:I}", "message", message, "payload", payload_text(place->payload),
+                     "field", gdoi_notes_field(&(struct gdoi_notes){.place = *place}, field), "offset",
+                     (json_int_t)offset);
+}
+
+static json_t *unsupported_of(const struct unsupported_list *list)
+{
+    json_t *array = json_array();
+    for (const struct unsupported_item *item = list->items; item < list->items + list->count; item++) {
+        json_t *object = place_of(item->message, &item->place, item->offset);
+        json_object_set_new(object, "reason", json_string(item->reason));
+        json_object_set_new(object, "refused", json_boolean(!item->is_ignored));
+        json_array_append_new(array, object);
+    }
+    return array;
+}
+
+/* Returns true if it has added any. */
+static bool add_items(json_t *findings, const struct unsupported_list *list, bool is_ignored)
+{
+    size_t before = json_array_size(findings);
+    for (const struct unsupported_item *item = list->items; item < list->items + list->count; item++) {
+        char field[GDOI_PLACE_TEXT_MAX];
+        if (item->is_ignored == is_ignored)
+            json_array_append_new(
+                findings,
+                json_sprintf("%s, %s payload, %s, offset %zu: %s%s", item->message,
+                             payload_text(item->place.payload),
+                             gdoi_notes_field(&(struct gdoi_notes){.place = item->place}, field),
+                             item->offset, item->reason, is_ignored ? "; gm-agent ignores it" : ""));
+    }
+    return json_array_size(findings) != before;
+}
+
+static void add_unsupported(json_t *findings, const struct probe_result *result)
+{
+    bool is_refused = add_items(findings, &result->unsupported, false);
+    if (result->unsupported.count == UNSUPPORTED_MAX)
+        json_array_append_new(findings, json_string("further unsupported fields may not be listed"));
+    if (is_refused)
+        json_array_append_new(findings,
+                              json_string("gm-agent and a following cluster refuse a message with any of the "
+                                          "fields above; no setting overrides that"));
+    else if (result->has_unusable_kek)
+        json_array_append_new(
+            findings, json_string("its signing key cannot be used: gm-agent refuses the policy, and a "
+                                  "following cluster cannot read its rekeys"));
+    add_items(findings, &result->unsupported, true);
+}
+
 static json_t *findings_of(const struct probe_result *result, const struct group_config *local)
 {
     const char *findings[UPSTREAM_FINDING_MAX];
     json_t *array = json_array();
-    size_t count = result->is_registered ? upstream_findings(&result->policy, local, false, findings) : 0;
+    size_t count = result->has_policy ? upstream_findings(&result->policy, local, false, findings) : 0;
+    add_unsupported(array, result);
     for (size_t i = 0; i < count; i++)
         json_array_append_new(array, json_string(findings[i]));
     if (needs_any_dialect(result))
@@ -151,11 +220,15 @@ static json_t *observations_of(const struct probe_result *result)
                                          [PROBE_COPIES_RAISED_SEQ] = "higher sequence number"};
     const struct group_policy *policy = &result->policy;
     json_t *array = json_array();
+    add_observation(array, "Phase 1 DOI",
+                    result->phase1_doi == DOI_IPSEC  ? "1 (2 was refused)"
+                    : result->phase1_doi == DOI_GDOI ? "2"
+                                                     : NULL);
     for (const struct choice *c = choices; c < choices + ARRAY_LEN(choices); c++)
         add_observation(array, c->subject, describe(result, c));
     add_observation(array, "Addresses in SAT",
                     result->observed.host_order ? "host byte order"
-                    : result->is_registered     ? "network byte order"
+                    : result->has_policy        ? "network byte order"
                                                 : NULL);
     add_observation(array, "RFC 8263 acknowledgements",
                     !policy->has_kek                  ? NULL
@@ -205,15 +278,22 @@ static void add_algorithms(json_t *settings, const struct probe_result *result)
     add_section(settings, "tek", tek);
 }
 
+/* No known member needs a key length of 0, and it breaks the reference implementation's member. */
+static bool is_recommended(const struct choice *choice)
+{
+    return choice->offset != offsetof(struct gdoi_dialect, zero_kek_key_length) &&
+           choice->offset != offsetof(struct gdoi_dialect, zero_tek_key_length);
+}
+
 static json_t *settings_of(const struct probe_result *result)
 {
     json_t *settings = json_object(), *dialect = json_object();
     if (result->is_registered && (result->peer_level == PEER_FOREIGN || result->has_standard_rekeys))
         json_object_set_new(settings, "profile", json_string("routers"));
-    if (result->is_registered)
+    if (result->is_registered && result->policy.tek_count != 0)
         add_algorithms(settings, result);
     for (const struct choice *c = choices; c < choices + ARRAY_LEN(choices); c++)
-        if (flag_of(&result->observed.used, c) && !is_mixed(result, c))
+        if (flag_of(&result->observed.used, c) && !is_mixed(result, c) && is_recommended(c))
             json_object_set_new(dialect, c->setting, json_true());
     add_section(settings, "dialect", dialect);
     return settings;
@@ -223,14 +303,9 @@ static json_t *settings_of(const struct probe_result *result)
 
 static json_t *undecodable_of(const struct probe_result *result)
 {
-    char field[GDOI_PLACE_TEXT_MAX];
     const struct gdoi_notes *fault = &result->fault;
-    if (fault->place.field == NULL)
-        return json_null();
-    return json_pack("{s:s, s:s, s:s, s:I}", "message", result->fault_message, "payload",
-                     fault->place.payload == PAYLOAD_NONE ? "ISAKMP header"
-                                                          : payload_name(fault->place.payload),
-                     "field", gdoi_notes_field(fault, field), "offset", (json_int_t)fault->offset);
+    return fault->place.field != NULL ? place_of(result->fault_message, &fault->place, fault->offset)
+                                      : json_null();
 }
 
 static json_t *wire_format_of(const struct probe_result *result)
@@ -239,11 +314,11 @@ static json_t *wire_format_of(const struct probe_result *result)
                                          [PROBE_WAITING] = "waiting",
                                          [PROBE_DONE] = "done",
                                          [PROBE_FAILED] = "failed"};
-    return json_pack("{s:s, s:o, s:o, s:I, s:I, s:o, s:o}", "state", states[result->state], "why",
+    return json_pack("{s:s, s:o, s:o, s:o, s:I, s:I, s:o, s:o}", "state", states[result->state], "why",
                      result->why[0] != '\0' ? view_text(result->why) : json_null(), "undecodable",
-                     undecodable_of(result), "rekeys", (json_int_t)result->rekeys, "kek_changes",
-                     (json_int_t)result->kek_changes, "dialect", dialect_of(result), "observations",
-                     observations_of(result));
+                     undecodable_of(result), "unsupported", unsupported_of(&result->unsupported), "rekeys",
+                     (json_int_t)result->rekeys, "kek_changes", (json_int_t)result->kek_changes, "dialect",
+                     dialect_of(result), "observations", observations_of(result));
 }
 
 json_t *probe_view(const struct probe_result *result, const struct group_config *local)

@@ -132,6 +132,7 @@ static err_t begin(struct core *core, const struct endpoint *server, const struc
     }
     const struct ks_group *local = ks_state_group_by_identity(core_state(core), group);
     terms.router_certificates = local != NULL && local->record.config.router_certificates;
+    terms.unsupported = result != NULL ? &result->unsupported : NULL;
     core->upstream->probe = probe;
     core->upstream->probed = server->addr;
     probe->id = ++core->gdoi->last_id;

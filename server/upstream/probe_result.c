@@ -49,6 +49,8 @@ static void take_policy(struct probe_result *result, const struct group_policy *
     result->announced_sig_bits = kek->sig_key_bits;
     if (policy->has_kek && push_member_open(&member, &policy->kek, 0, true) == E_OK)
         kek->sig_key_bits = member.kek.sig_key_bits;
+    result->has_unusable_kek =
+        result->is_registered && policy->has_kek && (member.verify == NULL || kek->sig_hash == HASH_NONE);
     push_member_close(&member);
     result->has_weak_signing_key = policy->has_kek && push_member_weakness(&policy->kek) != NULL;
 }
@@ -59,15 +61,17 @@ void probe_result_add_registration(struct probe_result *result, const struct reg
     result->peer_level = isakmp_sa_peer_level(&reg->sa);
     result->is_registered = reg->state == REGISTRATION_DONE;
     result->state = result->is_registered ? PROBE_DONE : PROBE_FAILED;
-    if (result->is_registered) {
+    result->has_policy = result->is_registered || reg->pull.state == PULL_M_AWAIT_4;
+    if (reg->sa.established)
+        result->phase1_doi = reg->offers_ipsec_doi ? DOI_IPSEC : DOI_GDOI;
+    if (result->has_policy)
         take_policy(result, &reg->pull.policy);
+    if (result->is_registered)
         return;
-    }
     char place[GDOI_PLACE_TEXT_MAX];
     const struct gdoi_notes *notes = &reg->pull.notes;
     result->fault = *notes;
-    result->fault_message =
-        reg->pull.state == PULL_M_AWAIT_4 ? "GROUPKEY-PULL message 4" : "GROUPKEY-PULL message 2";
+    result->fault_message = pull_member_awaited(&reg->pull);
     if (notes->reason[0] != '\0' &&
         notes->place.field != NULL) /* Otherwise the text has the place already. */
         snprintf(result->why, sizeof(result->why), "%s (%s)", reg->why, gdoi_notes_place(notes, place));

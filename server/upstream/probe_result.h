@@ -4,6 +4,7 @@
 
 #include "proto/gdoi/member_registration.h"
 #include "proto/gdoi/push.h"
+#include "proto/wire/unsupported.h"
 
 enum {
     PROBE_MESSAGE_MAX = 24,        /* A further message replaces the last one. */
@@ -32,7 +33,11 @@ struct probe_result {
     struct gdoi_notes fault; /* of the latest undecodable message; its place has no field if there was none */
     const char *fault_message; /* "GROUPKEY-PUSH" */
     bool is_registered;
+    bool has_policy;            /* It is known before the keys, even if the registration then fails. */
     struct group_policy policy; /* from the registration */
+    struct unsupported_list unsupported;
+    bool has_unusable_kek;
+    uint32_t phase1_doi; /* that was offered; 0 unless phase 1 succeeded */
     uint8_t peer_level;
     uint16_t announced_sig_bits; /* SIG_KEY_LENGTH */
     bool has_weak_signing_key;

@@ -62,8 +62,10 @@ void probe_watch_begin(struct core *core, struct probe_result *result, const str
     watch->end_ms = core->now_ms + 1000 * (uint64_t)result->request.wait_s;
     core->upstream->watch = watch;
     result->state = PROBE_WAITING;
-    if (rekey_listen_open(&watch->listen, &policy->kek, reg->pull.seq, true, core->now_ms) != E_OK) {
-        probe_watch_end(core, PROBE_FAILED, "the server's signing key cannot be used");
+    if (result->has_unusable_kek ||
+        rekey_listen_open(&watch->listen, &policy->kek, reg->pull.seq, true, core->now_ms) != E_OK) {
+        probe_watch_end(core, PROBE_FAILED,
+                        "rekeys cannot be observed, because the KEK or signing key cannot be used");
         return;
     }
     if (!addr_is_multicast(&policy->rekey_dst.addr) || core->ports.join == NULL)
@@ -122,6 +124,8 @@ static const char *take_rekey(struct probe_watch *watch, struct bytes datagram, 
     }
     if (deletes_kek)
         return "the server deleted the KEK; probe again to observe further rekeys";
+    if (rekey->policy.has_kek && rekey->policy.kek.sig_hash == HASH_NONE)
+        return "further rekeys cannot be verified, because their hash algorithm is not supported";
     err_t err = rekey_listen_accept(&watch->listen, datagram, rekey, &watch->self, now_ms);
     return err == E_OK ? NULL : err_text(err);
 }
@@ -133,6 +137,7 @@ static enum rekey_verdict open_rekey(struct probe_watch *watch, const struct add
     const struct probe_result *result = watch->result;
     bool is_server =
         addr_equal(from, &result->request.server.addr) || addr_equal(from, &result->policy.rekey_src.addr);
+    watch->rekey.notes.place.unsupported = &watch->result->unsupported;
     packet_trail_set_tap(is_server ? probe_tap : NULL, watch->result);
     enum rekey_verdict verdict = rekey_listen_look(&watch->listen, datagram, &watch->rekey, err);
     packet_trail_set_tap(NULL, NULL);

@@ -226,8 +226,9 @@ def _identity(address: Address) -> bytes:
 class MainMode:
     """One handshake, from either side. `take` gives the answer to a message; `sa` is there when it is over."""
 
-    def __init__(self, psk: bytes, own: Address, other: Address, offer: list[int] | None = None) -> None:
-        self.initiator = offer is not None
+    def __init__(self, psk: bytes, own: Address, other: Address, offer: list[int] | None = None, ipsec_doi: bool = False) -> None:
+        """With ipsec_doi, a responder requires DOI 1 and its situation instead of GDOI's."""
+        self.initiator, self._ipsec_doi = offer is not None, ipsec_doi
         self._psk, self._own, self._other = psk, own, other
         self._nonce = secrets.token_bytes(32)
         self._cookies = secrets.token_bytes(8) + bytes(8)
@@ -294,7 +295,8 @@ class MainMode:
 
     def _choose(self, payloads: list[Payload]) -> None:
         self._sa_i = _one(payloads, _SA)
-        head, offered = _transforms(self._sa_i)
+        require(not self._ipsec_doi or self._sa_i[:8] == struct.pack(">II", 1, 1), "phase 1: DOI or situation")
+        head, offered = _transforms(struct.pack(">II", GDOI_DOI, 0) + self._sa_i[8:] if self._ipsec_doi else self._sa_i)
         good = [(transform, group) for transform, group in offered if group]
         require(bool(good), "phase 1: nothing that both know")
         transform, group = good[0]

@@ -20,24 +20,44 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Callable, Iterator
 
+from coop_ike import basic
 from coop_wire import require
 from dialect_lab import KSD_ADDRESS, Agent, Lab, create_network, wait_for
 from dialect_peers import DEADLINE_S, DPD_VENDOR_ID, Fault, KeyServer, Member
-from dialect_wire import HOST_ORDER, KEK_LIFETIME, NO_KEK_LIFETIME, RAISED_SEQUENCE, SETTINGS, Dialect, header, number, u8, u16, u32
+from dialect_wire import (EMPTY_KEY, HOST_ORDER, IPSEC_DOI, KEK_LIFETIME, LONG_OFFER, NO_KEK_LIFETIME, RAISED_SEQUENCE, SETTINGS, Dialect, header,
+                          number, u8, u16, u32)
 
 RFC: Dialect = frozenset()
 NEEDS_CONSENT = ("bare_signature", HOST_ORDER, NO_KEK_LIFETIME)
 SEEN_ONLY_IN_REKEYS = ("bare_signature", "sign_padded_length", "kek_under_old_spi")
+NEVER_PRINTED = ("zero_kek_key_length", "zero_tek_key_length")
 PROBE_GROUP = "G1"
+REFUSAL = "gm-agent and a following cluster refuse"
 DIALECTS_PER_LAB = 24  # Each needs two of a cluster's 64 groups.
 
-# The damaged field, its new value, and a pattern for the field name that the probe must report.
-SA_DAMAGE = [("SA.doi", u32(7), "DOI"), ("SAK.source_length", u8(5), "SRC.*Len"), ("SAK.hash", u16(0x8000 | 200), "attribute"),
-             ("SAK.lifetime_length", u16(1024), "attribute|length"), ("GAP.deactivation", u16(0x8000 | 99), "attribute"),
-             ("SAT.length", u16(1024), "length"), ("SAT.protocol_id", u8(9), "protocol"), ("SAT.source_type", u8(99), "SRC"),
-             ("SAT.destination_type", u8(99), "DST"), ("SAT.destination_length", u8(7), "DST.*Len")]
-KD_DAMAGE = [("KD.kek_type", u8(77), "type"), ("KD.kek_length", u16(2000), "length"), ("KD.tek_spi_size", u8(7), "SPI"),
-             ("KD.tek_key2_length", u16(33), "attribute|length")]
+# Unknown layouts: the damaged field, its new value, and a pattern for the field name that the probe must report.
+SA_DAMAGE = [("SAK.source_length", u8(5), "SRC.*Len"), ("SAK.lifetime_length", u16(1024), "attribute|length"), ("SAT.length", u16(1024), "length"),
+             ("SAT.destination_length", u8(7), "DST.*Len")]
+KD_DAMAGE = [("KD.kek_length", u16(2000), "length"), ("KD.tek_spi_size", u8(7), "SPI"), ("KD.tek_key2_length", u16(33), "attribute|length")]
+# Known layouts that members refuse: the field, its new value, and a pattern for the probe's finding.
+SA_UNSUPPORTED = [
+    ("SA.doi", u32(7), "SA payload, DOI"), ("SA.situation", u32(1), "SA payload, Situation"), ("SAK.next", u8(130), "type 130"),
+    ("SAK.signature_key_length", basic(200, 1), "SAK payload, attribute 200"), ("SAK.signature_key_length", basic(1, 1), "LKH"),
+    ("SAK.algorithm", basic(2, 1), "DES"), ("SAK.hash", basic(5, 1), "MD5"), ("SAK.signature", basic(6, 2), "SIG_ALGORITHM 2"),
+    ("GAP.deactivation", basic(200, 1), "GAP payload, attribute 200"), ("GAP.deactivation", basic(1, 1), "GAP payload, attribute 1.*duplicate"),
+    ("SAT.protocol_id", u8(2), "AH"), ("SAT.transform", u8(13), "transform 13"), ("SAT.authentication", basic(5, 1), "HMAC-MD5"),
+    ("SAT.mode", basic(4, 3), "Encapsulation Mode"), ("SAT.life_type", basic(1, 2), "no lifetime in seconds"), ("SAT.spi", u32(5), "below 256")]
+ENTRY_UNSUPPORTED = [("SAT.protocol_id", u8(9), "Protocol-ID.*not shown"), ("SAT.source_type", u8(99), "SRC ID.*not shown"),
+                     ("SAT.destination", bytes([10, 0, 1, 0, 255, 0, 255, 0]), "DST ID.*not shown")]
+KD_UNSUPPORTED = [("KD.kek_type", u8(77), "type 77"), ("KD.kek_type", u8(3), "LKH"), ("KD.kek_key2_type", u16(200), "KD payload, attribute 200"),
+                  ("KD.tek_key2_type", u16(3), "KD payload, attribute 3"), ("KD.tek_spi", u32(4096), "no key packet")]
+UNSUPPORTED = [
+    *((Fault(message, field, value), pattern) for message, cases in (("2", SA_UNSUPPORTED + ENTRY_UNSUPPORTED), ("4", KD_UNSUPPORTED))
+      for field, value, pattern in cases),
+    *((Fault("rekey", field, value), pattern) for field, value, pattern in SA_UNSUPPORTED + ENTRY_UNSUPPORTED + KD_UNSUPPORTED),
+    *((Fault(message, layout=EMPTY_KEY), "TEK_ALGORITHM_KEY") for message in ("4", "rekey")),
+    *((Fault(message, extra_payload=200), "type 200") for message in ("2", "4", "rekey")),
+]
 # Rekeys and registrations in which a decoder could mistake keys for something that it may print.
 UNEXPECTED_LAYOUTS = [
     *(Fault("rekey", iv=iv) for iv in ("zero", "partly zero", "explicit")),
@@ -77,7 +97,7 @@ def label(dialect: Dialect) -> str:
 
 
 def choose_dialects(rng: random.Random) -> list[Dialect]:
-    shuffled = rng.sample([*SETTINGS, RAISED_SEQUENCE], len(SETTINGS) + 1)
+    shuffled = rng.sample([*SETTINGS, RAISED_SEQUENCE, IPSEC_DOI], len(SETTINGS) + 2)
     chosen = [(), shuffled, *zip(shuffled[::2], shuffled[1::2])]
     if os.environ.get("QUORATE_LONG") == "1":
         chosen += [*itertools.combinations(shuffled, 1), *itertools.combinations(shuffled, 2)]
@@ -98,7 +118,9 @@ def check_probe(lab: Lab, dialect: Dialect) -> str:
     with check(f"{label(dialect)}: the probe reports a registration, and the rekey format as unknown"):
         result = json.loads(lab.ksctl("json", "upstream", "probe", PROBE_GROUP, server.address))
         same("dialect", result["dialect"], {**expected, **dict.fromkeys(SEEN_ONLY_IN_REKEYS)})
-        same("settings", set(result["settings"].get("dialect", {})), dialect.intersection(SETTINGS).difference(SEEN_ONLY_IN_REKEYS))
+        same("settings", set(result["settings"].get("dialect", {})), dialect.intersection(SETTINGS).difference(SEEN_ONLY_IN_REKEYS, NEVER_PRINTED))
+        same("DOI", observation(result, "Phase 1 DOI")[0], "1" if IPSEC_DOI in dialect else "2")
+        same("unsupported fields", result["unsupported"], [])
         for subject in ("RSA signature", "Signed message length", "Key packet of a new KEK", "Retransmission"):
             same(subject, observation(result, subject), "unknown")
     with check(f"{label(dialect)}: the probe reports rekeys and prints the settings"):
@@ -112,7 +134,7 @@ def check_probe(lab: Lab, dialect: Dialect) -> str:
         settings = " ".join(re.findall(r"^ +(\w+ = .*;)$", output, re.MULTILINE))
         if not server.padded_a_rekey:  # Both forms of the signed length were equal.
             expected["sign_padded_length"] = None
-        same("printed settings", set(re.findall(r"(\w+) = true", settings)), {name for name in SETTINGS if expected[name]})
+        same("printed settings", set(re.findall(r"(\w+) = true", settings)), {name for name in SETTINGS if expected[name]}.difference(NEVER_PRINTED))
         result = json.loads(lab.ksctl("json", "upstream", "result", PROBE_GROUP))
         same("dialect", result["dialect"], expected)
         retransmission = observation(result, "Retransmission")
@@ -186,6 +208,7 @@ def check_undecodable(lab: Lab) -> None:
                 require((place["payload"], place["offset"]) == (payload, offset) and re.search(pattern, place["field"], re.I),
                         f"expected {payload}, '{pattern}', offset {offset}; the probe reports: {report['why']}")
                 require(f"{payload} payload, {place['field']}, offset {offset}" in output, output)
+                require(("permit 192.168.0.0/16" in output) == (message != "2") and "supports the whole policy" not in output, output)
     for fault in UNEXPECTED_LAYOUTS:
         what = f"{fault.field} = {fault.value.hex()}" if fault.field else f"{fault.iv} IV" if fault.iv != "kek" else fault.layout
         what += "" if fault.new_kek else " with a TEK only"
@@ -197,6 +220,45 @@ def check_undecodable(lab: Lab) -> None:
             place = report["undecodable"]
             require(place and (fault.layout == "rfc" or place["payload"] == "KD"), f"the probe reports: {report['why']}")
             require_no_short_fragment(server, report)
+
+
+def describe(fault: Fault) -> str:
+    change = f"{fault.field} = {fault.value.hex()}" if fault.field else f"payload {fault.extra_payload}" if fault.extra_payload else fault.layout
+    return f"message {fault.message}, {change}"
+
+
+def probe_unsupported(lab: Lab, fault: Fault) -> tuple[str, Any]:
+    """Returns the output and the report of a probe that must succeed."""
+    server, report = lab.key_server(frozenset(["long_sak_reserved"]), fault), lab.directory / "report.json"
+    wait = ["--wait", str(DEADLINE_S)] if fault.message == "rekey" else []
+    probe = lab.start_ksctl("upstream", "probe", PROBE_GROUP, server.address, "--report", str(report), *wait)
+    if wait:
+        wait_for("the probe's registration", lambda: server.registrations)
+        server.rekey(new_kek=True, new_tek=True)
+        server.fault = Fault()
+        server.rekey(new_kek=False, new_tek=True, copies=2)  # This ends the wait.
+    output = probe.communicate(timeout=2 * DEADLINE_S)[0]
+    require(probe.returncode == 0, output)
+    require_no_secret(server, output)
+    require("long_sak_reserved = true" in output and "  KEK " in output, f"the KEK or dialect is missing: {output}")
+    return output, json.loads(report.read_text())
+
+
+def check_unsupported(lab: Lab, rng: random.Random) -> None:
+    """Rekeys share their decoders with registrations and need a wait, so the short run samples them."""
+    in_rekeys = [case for case in UNSUPPORTED if case[0].message == "rekey" and case[0].field]
+    omitted = [] if os.environ.get("QUORATE_LONG") == "1" else rng.sample(in_rekeys, len(in_rekeys) - 4)
+    for fault, pattern in (case for case in UNSUPPORTED if case not in omitted):
+        with check(f"{describe(fault)}: the probe shows the policy and dialect, marks the field and predicts the refusal"):
+            output, report = probe_unsupported(lab, fault)
+            message = "GROUPKEY-PUSH" if fault.message == "rekey" else f"GROUPKEY-PULL message {fault.message}"
+            require(bool(re.search(rf"^! {message}, .*{pattern}", output, re.MULTILINE)) and f"! {REFUSAL}" in output, output)
+            hides_entry = fault.message == "2" and (fault.field, fault.value, pattern) in ENTRY_UNSUPPORTED
+            same("the ACL is shown", "permit 192.168.0.0/16" in output, not hides_entry)
+            require(report["undecodable"] is None and any(item["refused"] for item in report["unsupported"]), str(report["unsupported"]))
+    with check("the probe names an unknown SAT attribute, which gm-agent ignores"):
+        output, report = probe_unsupported(lab, Fault("2", "SAT.key_length", basic(32100, 1)))
+        require(bool(re.search(r"^! .*SAT payload, attribute 32100.*ignores", output, re.MULTILINE)) and REFUSAL not in output, output)
 
 
 # gm-agent and a following ksd as members of the third-party server
@@ -248,11 +310,19 @@ def check_agent_refusal(lab: Lab, variant: str) -> None:
     agent.stop()
 
 
+def check_agent_fails_closed(lab: Lab, fault: Fault) -> None:
+    agent = lab.agent(lab.key_server(RFC, fault).address, accept_dialect=True)
+    with check(f"{describe(fault)}: gm-agent refuses it, even with accept_dialect"):
+        wait_for("the refusal", lambda: "its policy cannot be used" in agent.log(), agent.log)
+        same("TEKs", agent.status().get("teks") or [], [])
+    agent.stop()
+
+
 class Follower:
     """A group of ksd that follows its own third-party server."""
 
-    def __init__(self, lab: Lab, dialect: Dialect, legacy: bool) -> None:
-        self._lab, self._server = lab, lab.key_server(dialect)
+    def __init__(self, lab: Lab, dialect: Dialect, legacy: bool, fault: Fault = Fault()) -> None:
+        self._lab, self._server = lab, lab.key_server(dialect, fault)
         self._group, _ = lab.add_group(upstream=f'servers = ( "{self._server.address}" ); legacy = {str(legacy).lower()};')
 
     def _status(self) -> Any:
@@ -281,6 +351,12 @@ class Follower:
             self._server.rekey(new_kek=True, new_tek=True)
             wait_for("the refusal", lambda: self._has_newest_tek() or "upstream.legacy" in json.dumps(self._status()), self._status)
             require(not self._has_newest_tek(), f"ksd accepted the TEK: {self._status()['member']}")
+
+    def check_fails_closed(self) -> None:
+        with check(f"{describe(self._server.fault)}: a following ksd refuses it, even with upstream.legacy"):
+            wait_for("the refusal", lambda: (self._status()["member"] or {}).get("refused"), self._status)
+            require(not self._has_newest_tek(), f"ksd accepted the TEK: {self._status()['member']}")
+        self._server.accepts_registrations = False
 
 
 # ksd as the key server of the third-party member
@@ -342,16 +418,22 @@ def check_imitation(lab: Lab, cases: list[tuple[str, Dialect, str]]) -> None:
             wait_for_agent_keys(agent, richest.member.kek.spi, richest.member.tek_spis)
 
 
-def run(lab: Lab, dialects: list[Dialect], with_faults: bool) -> None:
+def run(lab: Lab, rng: random.Random, dialects: list[Dialect], with_faults: bool) -> None:
     lab.add_group()  # PROBE_GROUP
     received = dialects + [frozenset([HOST_ORDER]), frozenset([NO_KEK_LIFETIME])] * with_faults
     refused = NEEDS_CONSENT if with_faults else ()
     followers = [Follower(lab, dialect, legacy=not dialect.isdisjoint(NEEDS_CONSENT)) for dialect in received]
     refusing = [Follower(lab, frozenset([variant]), legacy=False) for variant in refused]
+    unusable = rng.sample([fault for fault, _ in UNSUPPORTED if fault.message != "rekey"], 3 * with_faults)
+    failing = [Follower(lab, RFC, legacy=True, fault=fault) for fault in unusable]
     lab.start()
-    printed = [(label(dialect), dialect, check_probe(lab, dialect)) for dialect in dialects]
+    for fault, follower in zip(unusable, failing):
+        check_agent_fails_closed(lab, fault)
+        follower.check_fails_closed()
+    printed = [(label(dialect), dialect.difference(NEVER_PRINTED), check_probe(lab, dialect)) for dialect in dialects]
     if with_faults:
         check_undecodable(lab)
+        check_unsupported(lab, rng)
     for dialect, follower in zip(received, followers):
         check_agent(lab, dialect)
         follower.check_following()
@@ -359,6 +441,7 @@ def run(lab: Lab, dialects: list[Dialect], with_faults: bool) -> None:
         check_agent_refusal(lab, variant)
         follower.check_refusal()
     defaults = [("default settings", RFC, ""), ("routers profile", RFC, 'profile = "routers";')]
+    defaults.append(("a phase 1 offer of 7 kB", frozenset([LONG_OFFER]), ""))
     explicit = f"kek = {{ lifetime_s = {KEK_LIFETIME}; ack = \"none\"; }}; dialect = {{ {' '.join(f'{name} = true;' for name in SETTINGS)} }};"
     check_imitation(lab, [*defaults, ("all settings without a profile", frozenset(SETTINGS), explicit)] + [case for case in printed if case[2]])
 
@@ -378,7 +461,7 @@ def main() -> int:
             lab = Lab(Path(directory), rng)
             with check("the scenario runs to its end"), contextlib.ExitStack() as cleanup:
                 cleanup.callback(lab.stop)
-                run(lab, dialects[first:first + DIALECTS_PER_LAB], with_faults=first == 0)
+                run(lab, rng, dialects[first:first + DIALECTS_PER_LAB], with_faults=first == 0)
             with check("every process ends cleanly, without a sanitizer finding or sandbox denial"):
                 for daemon in lab.daemons:
                     require(daemon.ended_cleanly(), daemon.log()[-3000:])

@@ -69,6 +69,11 @@ def _bind(address: str) -> socket.socket:
     return bound
 
 
+def _doi_not_supported(cookies: bytes) -> bytes:
+    body = join(chain([(wire.NOTIFY, "NOTIFY", [("doi", u32(1)), ("protocol and SPI size", b"\1\0"), ("type", wire.u16(2))])]))
+    return header(cookies, wire.NOTIFY, 5, 0, HEADER_SIZE + len(body), flags=0) + body
+
+
 class _Pull:
     """The encryption and HASH payloads of one GROUPKEY-PULL exchange."""
     HASH_SIZE = 36
@@ -105,6 +110,7 @@ class Fault:
     value: bytes = b""
     layout: str = "rfc"
     iv: str = "kek"  # see KeyServer._rekey_iv
+    extra_payload: int = 0  # the type of a payload that follows the usual ones
     new_kek: bool = True  # whether the rekey carries a KEK as well as a TEK
 
 
@@ -155,7 +161,11 @@ class KeyServer:
         cookies, _, exchange, _, message_id, _ = split(datagram)
         if exchange == 2:
             if cookies[:8] not in self._handshakes:
-                self._handshakes[cookies[:8]] = MainMode(self._psk, ipaddress.ip_address(self.address), ipaddress.ip_address(peer[0]))
+                ipsec_doi = wire.IPSEC_DOI in self.dialect
+                if ipsec_doi and datagram[HEADER_SIZE + 4:HEADER_SIZE + 8] != u32(1):
+                    return _doi_not_supported(cookies)
+                own, other = ipaddress.ip_address(self.address), ipaddress.ip_address(peer[0])
+                self._handshakes[cookies[:8]] = MainMode(self._psk, own, other, ipsec_doi=ipsec_doi)
             return self._handshakes[cookies[:8]].take(datagram)
         handshake = self._handshakes.get(cookies[:8])
         if exchange != wire.PULL or not handshake or not handshake.sa:
@@ -166,17 +176,21 @@ class KeyServer:
             self.registrations.append(peer[0])
             self._member = peer
             keys = wire.kd_payload(self.kek, self.kek.spi, self.teks, self._signer.public, self._layout("4"))
-            return pull.seal(wire.SEQ, self._encode("4", chain([self._sequence_payload(), keys]), _Pull.HASH_SIZE))
+            return pull.seal(wire.SEQ, self._encode("4", chain([self._sequence_payload(), keys, *self._extra("4")]), _Pull.HASH_SIZE))
         self.secrets += [handshake.sa.key, handshake.sa.skeyid_a]
         nonce = self._rng.randbytes(32)
         policy = wire.sa_payload(self.dialect, self.kek, self.teks, self.address, peer[0], self._signer.public)
         pull.nonces = request[wire.NONCE]
-        reply = pull.seal(wire.NONCE, self._encode("2", chain([(wire.NONCE, "NONCE", [("nonce", nonce)]), policy]), _Pull.HASH_SIZE))
+        payloads = [(wire.NONCE, "NONCE", [("nonce", nonce)]), policy, *self._extra("2")]
+        reply = pull.seal(wire.NONCE, self._encode("2", chain(payloads), _Pull.HASH_SIZE))
         pull.nonces += nonce
         return reply
 
     def _sequence_payload(self) -> Payload:
         return wire.SEQ, "SEQ", [("number", u32(self.sequence))]
+
+    def _extra(self, message: str) -> list[Payload]:
+        return [(self.fault.extra_payload, "EXTRA", [("data", bytes(12))])] if self.fault.message == message and self.fault.extra_payload else []
 
     def _layout(self, message: str) -> str:
         return self.fault.layout if self.fault.message == message else "rfc"
@@ -196,7 +210,7 @@ class KeyServer:
             teks = [self._new_tek()] if new_tek else []
             kek_spi = kek.spi if kek and "kek_under_old_spi" not in self.dialect else old.spi
             payloads = [wire.sa_payload(self.dialect, kek, teks, self.address, self._member[0], self._signer.public),
-                        wire.kd_payload(kek, kek_spi, teks, self._signer.public, self._layout("rekey"))]
+                        wire.kd_payload(kek, kek_spi, teks, self._signer.public, self._layout("rekey")), *self._extra("rekey")]
             for copy in range(copies):
                 if copy == 0 or wire.RAISED_SEQUENCE in self.dialect:
                     self.sequence += 1
@@ -235,7 +249,8 @@ class Member:
         return self.socket.recv(65535)
 
     def _handshake(self) -> MainMode:
-        return MainMode(self._psk, ipaddress.ip_address(self.address), ipaddress.ip_address(self._server), [19])
+        groups = [1] * 199 * (wire.LONG_OFFER in self.dialect) + [19]  # A long offer has over 7 kB, and only its last group is acceptable.
+        return MainMode(self._psk, ipaddress.ip_address(self.address), ipaddress.ip_address(self._server), groups)
 
     def register(self, identity: int) -> None:
         handshake = self._handshake()

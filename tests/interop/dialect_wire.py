@@ -13,8 +13,10 @@ from coop_wire import require
 
 SETTINGS = ("bare_signature", "kek_under_old_spi", "lifetime_basic", "sign_padded_length", "long_sak_id_length", "long_sat_id_length",
             "long_sak_reserved", "zero_kek_key_length", "zero_tek_key_length", "der_sig_key_length", "omit_gap")
-RAISED_SEQUENCE, HOST_ORDER, NO_KEK_LIFETIME = "raised_sequence", "host_order", "no_kek_lifetime"
-SA, ID, HASH, SIG, NONCE, DELETE, VENDOR, SAK, SAT, KD, SEQ, GAP = 1, 5, 8, 9, 10, 12, 13, 15, 16, 17, 18, 22
+RAISED_SEQUENCE, HOST_ORDER, NO_KEK_LIFETIME, IPSEC_DOI = "raised_sequence", "host_order", "no_kek_lifetime", "ipsec_doi"
+LONG_OFFER = "long_offer"  # of a member
+SA, ID, HASH, SIG, NONCE, NOTIFY, DELETE, VENDOR, SAK, SAT, KD, SEQ, GAP = 1, 5, 8, 9, 10, 11, 12, 13, 15, 16, 17, 18, 22
+EMPTY_KEY = "an empty cipher key"
 PULL, PUSH = 32, 33
 HEADER_SIZE, BLOCK, PORT = 28, 16, 848
 KEK_LIFETIME, TEK_LIFETIME = 43_200, 7_200
@@ -142,8 +144,10 @@ def _key_packet(name: str, kind: int, spi: bytes, keys: list[bytes], layout: str
 
 
 def kd_payload(kek: Kek | None, kek_spi: bytes, teks: list[Tek], public_key: bytes, layout: str) -> Payload:
+    """The layout EMPTY_KEY is RFC 6407's, with a cipher key of no octets."""
+    has_key, layout = layout != EMPTY_KEY, "rfc" if layout == EMPTY_KEY else layout
     packets = [_key_packet("kek", 2, kek_spi, [kek.iv + kek.key, public_key], layout)] if kek else []
-    packets += [_key_packet("tek", 1, tek.spi, [tek.key, tek.integrity_key], layout) for tek in teks]
+    packets += [_key_packet("tek", 1, tek.spi, [tek.key * has_key, tek.integrity_key], layout) for tek in teks]
     return KD, "KD", [("count", u16(len(packets))), ("reserved2", u16(0)), *(each for packet in packets for each in packet)]
 
 

@@ -11,6 +11,11 @@ enum { POLL_MS = 250, SUBJECT_WIDTH = 28 };
 
 /* ---- Output ---- */
 
+static bool has_state(const json_t *result, const char *state)
+{
+    return strcmp(text_at(result, "state"), state) == 0;
+}
+
 static void print_entry(FILE *out, const json_t *entry)
 {
     fprintf(out, "    %s %s %s", text_at(entry, "action"), text_at(entry, "src"), text_at(entry, "dst"));
@@ -38,7 +43,7 @@ static void print_policy(FILE *out, const json_t *result)
                 (long long)number_at(at, "remaining_s"));
     fprintf(out, "  ACL entries\n");
     json_array_foreach(json_object_get(result, "entries"), i, at) print_entry(out, at);
-    if (json_array_size(json_object_get(result, "findings")) == 0)
+    if (json_array_size(json_object_get(result, "findings")) == 0 && !has_state(result, "failed"))
         fprintf(out, "This cluster supports the whole policy.\n");
     json_array_foreach(json_object_get(result, "findings"), i, at)
         fprintf(out, "! %s\n", json_string_value(at));
@@ -91,9 +96,10 @@ static void print_wire_format(FILE *out, const json_t *result)
                                                  : "--wait-kek observes a KEK change");
 }
 
-static bool has_state(const json_t *result, const char *state)
+static bool has_policy(const json_t *result)
 {
-    return strcmp(text_at(result, "state"), state) == 0;
+    return is_there(result, "kek") || json_array_size(json_object_get(result, "teks")) != 0 ||
+           json_array_size(json_object_get(result, "findings")) != 0;
 }
 
 /* A server of an earlier release returns only the policy. */
@@ -101,7 +107,7 @@ static enum exit_code print_result(struct ksctl *k, const json_t *result)
 {
     if (k->json)
         print_json(k, result);
-    if (!k->json && json_array_size(json_object_get(result, "teks")) != 0)
+    if (!k->json && has_policy(result))
         print_policy(k->out, result);
     if (!k->json && is_there(result, "observations"))
         print_wire_format(k->out, result);
@@ -194,6 +200,19 @@ static enum exit_code finish(struct ksctl *k, enum exit_code code)
     return code != EXIT_DONE ? code : saved;
 }
 
+/* Prints what a failed registration has revealed. The failure itself has been reported. */
+static void print_partial_result(struct ksctl *k)
+{
+    json_t *result = NULL;
+    if (!k->json &&
+        client_get(k->client, PATH_upstream_probe_result, k->words[2], "", "", false, &result) == EXIT_DONE &&
+        has_policy(result)) {
+        print_policy(k->out, result);
+        print_wire_format(k->out, result);
+    }
+    json_decref(result);
+}
+
 static enum exit_code run_probe(struct ksctl *k, const json_t *body)
 {
     json_t *result;
@@ -202,10 +221,13 @@ static enum exit_code run_probe(struct ksctl *k, const json_t *body)
         print_json(k, result);
     if (code == EXIT_DONE)
         code = await_rekeys(k, &result);
-    if (code == EXIT_DONE)
+    if (code == EXIT_DONE) {
         code = finish(k, print_result(k, result));
-    else if (strstr(text_at(result, "type"), "no-keys-there") != NULL) /* The probe ran, and has a report. */
+    } else if (strstr(text_at(result, "type"), "no-keys-there") !=
+               NULL) { /* The probe ran, and has a report. */
+        print_partial_result(k);
         code = finish(k, code);
+    }
     json_decref(result);
     return code;
 }

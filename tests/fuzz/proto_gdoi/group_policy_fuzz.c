@@ -1,6 +1,7 @@
 /* group_policy_fuzz.c - the body of an SA payload, and that of a KD payload for it: [octet][length
  * u16][SA][KD]. What is taken is written again and read to be the same. */
 #include "tests/lib/gdoi_fixture.h"
+#include "tests/lib/gdoi_inspect.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -33,25 +34,31 @@ static void check_round_trip(const struct group_policy *policy, const struct gdo
     group_policy_close(&second);
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+static err_t decode(const uint8_t *data, size_t size, struct unsupported_list *unsupported)
 {
     static const uint8_t old_spi[KEK_SPI_LEN] = "the old one, 16";
-    if (size < 3)
-        return 0;
     struct group_policy policy = {0};
     size_t sa_len = (size_t)data[1] << 8 | data[2];
     struct bytes rest = {data + 3, size - 3};
-    struct gdoi_notes notes = {0};
+    struct gdoi_notes notes = {.place.unsupported = unsupported};
     err_t err = group_policy_from_sa(&policy, bytes_slice(rest, 0, sa_len), (data[0] & ANY_DIALECT) != 0, &notes);
     if (err != E_OK) {
         if (!fixture_is_zero(&policy, sizeof(policy)))
             abort();
-        return 0;
+        return err;
     }
     err = group_policy_add_kd(&policy, bytes_slice(rest, sa_len, rest.len),
                               (data[0] & OLD_SPI) != 0 ? old_spi : NULL, &notes);
-    if (err == E_OK)
+    if (err == E_OK && unsupported == NULL)
         check_round_trip(&policy, &notes.observed.used);
     group_policy_close(&policy);
+    return err;
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct unsupported_list list = {0};
+    if (size >= 3 && !inspect_agrees(decode(data, size, NULL), decode(data, size, &list), &list))
+        abort();
     return 0;
 }

@@ -1,6 +1,7 @@
 /* pull_member_fuzz.c - messages 2 and 4 at the member, and both in a row: [length u16][message 2][message 4].
  */
 #include "tests/fuzz/proto_gdoi/pull_fuzz.h"
+#include "tests/lib/gdoi_inspect.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -34,6 +35,18 @@ static void check_policy(const struct pull_member *pull)
         abort();
 }
 
+static void check_inspection(struct pull_member probe, struct bytes datagram, uint8_t *plain, err_t member_err)
+{
+    struct unsupported_list list = {0};
+    struct writer w = writer_over(reply, sizeof(reply));
+    probe.notes.place.unsupported = &list;
+    if (!inspect_agrees(member_err, pull_member_step(&probe, &fuzz_sa, datagram, plain, &w), &list))
+        abort();
+    for (size_t i = 0; i < list.count; i++)
+        if (list.items[i].message == NULL || list.items[i].offset > datagram.len)
+            abort();
+}
+
 static err_t step(struct pull_member *pull, struct bytes datagram)
 {
     struct writer w = writer_over(reply, sizeof(reply));
@@ -42,6 +55,7 @@ static err_t step(struct pull_member *pull, struct bytes datagram)
     if (plain == NULL)
         return E_NO_MEMORY;
     err_t err = pull_member_step(pull, &fuzz_sa, datagram, plain, &w);
+    check_inspection(before, datagram, plain, err);
     free(plain);
     memcpy(&before.notes, &pull->notes, sizeof(before.notes)); /* An error may set only this. */
     if (err != E_OK && pull->notes.is_authentic && (pull->notes.place.field == NULL || pull->notes.offset > datagram.len))

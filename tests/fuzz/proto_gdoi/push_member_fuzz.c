@@ -2,6 +2,7 @@
  * be sealed under the KEK, [first payload's type][payloads, SIG included]; or [first payload's type][payloads
  * before SIG], which the harness signs too (a hostile key server; ECDSA P-256, whose signature is short). */
 #include "tests/lib/gdoi_forge.h"
+#include "tests/lib/gdoi_inspect.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -68,6 +69,19 @@ static void use(const struct push_received *got)
     }
 }
 
+/* Only an authentic rekey may add to the probe's list. */
+static void check_inspection(struct bytes datagram, uint8_t *plain, err_t member_err)
+{
+    struct unsupported_list list = {0};
+    struct push_received got = {.notes.place.unsupported = &list};
+    if (!inspect_agrees(member_err, push_member_open_message(&member, datagram, plain, &got), &list))
+        abort();
+    for (size_t i = 0; i < list.count; i++)
+        if (!got.notes.is_authentic || list.items[i].message == NULL || list.items[i].offset > datagram.len)
+            abort();
+    push_received_close(&got);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (key == NULL)
@@ -89,6 +103,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (is_rejected && (got.has_policy || got.policy.tek_count != 0 || (err != E_UNKNOWN_SPI && !is_located)))
         abort();
     push_received_close(&got);
+    check_inspection(datagram, plain, err);
     free(plain);
     return 0;
 }

@@ -135,9 +135,9 @@ static void check_settings(const struct pair *p, const struct probe_result *resu
     for (size_t i = 0; i < setting_count; i++) {
         const char *key = settings[i]->name + strlen("dialect.");
         const json_t *seen = json_object_get(json_object_get(view, "dialect"), key);
-        bool is_set = (mask >> i & 1) != 0;
+        bool is_set = (mask >> i & 1) != 0, is_recommended = strncmp(key, "zero_", 5) != 0;
         if (!json_is_boolean(seen) || json_is_true(seen) != is_set ||
-            json_is_true(json_object_get(printed, key)) != is_set)
+            json_is_true(json_object_get(printed, key)) != (is_set && is_recommended))
             fail_msg("combination %#x, %s: %s", mask, key, json_dumps(view, 0));
     }
     assert_int_equal(json_array_size(json_object_get(view, "findings")), 0);

@@ -143,6 +143,67 @@ static void nobody_else_gets_in(void **state)
     rig_free(there);
 }
 
+enum { DOI_AT = ISAKMP_HEADER_LEN + PAYLOAD_HEADER_LEN + 3 };
+
+/* Takes the next message 1 off the wire, checks its DOI and refuses that. Returns the message. */
+static struct bytes refuse_doi(struct rig *here, uint8_t doi, uint8_t buf[ISAKMP_MESSAGE_MAX])
+{
+    const struct endpoint target = {THERE, GDOI_PORT};
+    uint8_t refusal[128];
+    struct writer w = writer_over(refusal, sizeof(refusal));
+    struct isakmp_header header;
+    struct bytes offer, body;
+    rig_settle(here);
+    assert_true(rig_out(here, &target, buf, &offer));
+    assert_int_equal(offer.data[DOI_AT], doi);
+    assert_ok(isakmp_header_decode(&header, &body, offer));
+    assert_ok(informational_clear_notify(&header, DOI_IPSEC, NOTIFY_DOI_NOT_SUPPORTED, &w));
+    rig_in(here, &target, writer_bytes(&w));
+    return offer;
+}
+
+static void a_refused_doi_is_followed_by_one_offer_of_doi_1(void **state)
+{
+    (void)state;
+    struct rig *here = open_at(HERE), *there = open_at(THERE);
+    uint8_t first[ISAKMP_MESSAGE_MAX], second[ISAKMP_MESSAGE_MAX];
+    struct heard heard;
+    assert_ok(probe(here, 3333, &heard));
+    refuse_doi(here, DOI_GDOI, first);
+    talk(here, there, 0);
+    assert_int_equal(heard.state, REGISTRATION_DONE);
+    assert_int_equal(core_probe_result(here->core)->phase1_doi, DOI_IPSEC);
+
+    assert_ok(probe(here, 3333, &heard));
+    refuse_doi(here, DOI_GDOI, first);
+    rig_pass(here, 600);
+    refuse_doi(here, DOI_IPSEC, second);
+    assert_memory_not_equal(first, second, COOKIE_LEN);
+    rig_pass(here, REGISTRATION_HINT_MS + 100);
+    assert_int_equal(heard.state, REGISTRATION_FAILED);
+    assert_non_null(strstr(heard.why, "DOI-NOT-SUPPORTED"));
+    rig_free(here);
+    rig_free(there);
+}
+
+static void a_real_answer_wins_over_a_forged_refusal_of_the_doi(void **state)
+{
+    (void)state;
+    struct rig *here = open_at(HERE), *there = open_at(THERE);
+    uint8_t buf[ISAKMP_MESSAGE_MAX];
+    struct heard heard;
+    assert_ok(probe(here, 3333, &heard));
+    struct bytes offer = refuse_doi(here, DOI_GDOI, buf);
+    rig_pass(here, 300);
+    rig_in(there, &(struct endpoint){HERE, GDOI_PORT}, offer);
+    rig_settle(there);
+    talk(here, there, 0);
+    assert_int_equal(heard.state, REGISTRATION_DONE);
+    assert_int_equal(core_probe_result(here->core)->phase1_doi, DOI_GDOI);
+    rig_free(here);
+    rig_free(there);
+}
+
 static void memory_that_runs_out_costs_the_answer_alone(void **state)
 {
     (void)state;
@@ -167,6 +228,8 @@ int main(void)
         cmocka_unit_test(it_hears_what_members_hear),
         cmocka_unit_test(a_refusal_and_silence_are_told),
         cmocka_unit_test(nobody_else_gets_in),
+        cmocka_unit_test(a_refused_doi_is_followed_by_one_offer_of_doi_1),
+        cmocka_unit_test(a_real_answer_wins_over_a_forged_refusal_of_the_doi),
         cmocka_unit_test(memory_that_runs_out_costs_the_answer_alone),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
