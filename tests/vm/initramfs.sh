@@ -28,7 +28,7 @@ program() {
         [ -e "$root$lib" ] || { mkdir -p "$root$(dirname "$lib")"; cp -L "$lib" "$root$lib"; }
     done
 }
-for name in bash ip tc nft tcpdump ping kmod chrt iperf3 "$@"; do program "$name"; done
+for name in bash ip bridge tc nft tcpdump ping kmod chrt iperf3 "$@"; do program "$name"; done
 for name in modprobe insmod lsmod; do ln -s kmod "$root/usr/bin/$name"; done
 mkdir -p "$root/sbin" && ln -s /usr/bin/kmod "$root/sbin/modprobe" # what the kernel itself calls
 

@@ -15,7 +15,7 @@ suites=("$@")
 if [ $# = 0 ]; then
     suites=(branch.sh router.sh traps.sh two_routers.sh gcm.sh rekeys.sh closed.sh returns.sh firewall.sh auto.sh switch.sh
             recipes.sh offload.sh unlisted.sh vrfs.sh setups.sh engines.sh anti_replay.sh dual.sh@6.12)
-    [ "${QUORATE_LONG:-0}" != 1 ] || suites+=(policies.sh paths.sh dual.sh vrfs.sh@6.12 branch.sh@6.12 pmtu.sh rollout.sh entries.sh rollover.sh rollover.sh@6.12 gcm.sh@6.12 uplinks.sh traps.sh@6.12 anti_replay.sh@6.12)
+    [ "${QUORATE_LONG:-0}" != 1 ] || suites+=(policies.sh paths.sh dual.sh vrfs.sh@6.12 branch.sh@6.12 pmtu.sh rollout.sh entries.sh rollover.sh rollover.sh@6.12 gcm.sh@6.12 uplinks.sh vxlan.sh traps.sh@6.12 anti_replay.sh@6.12)
 fi
 # In CPU seconds, so that a busy host cannot fail a suite. Each needs about 60, and a long form up to 450.
 limit_s=${QUORATE_VM_LIMIT_S:-$([ "${QUORATE_LONG:-0}" = 1 ] && echo 3000 || echo 600)}
@@ -91,7 +91,7 @@ boot() { # boot SUITE KERNEL: adds to the counts
     cpu_began=$(cpu_s)
     prepare "$2" || return 1
     rm -rf "$work/suite" && mkdir "$work/suite"
-    cp deploy/netlab.sh tests/lib/router_setups.sh tests/vm/guest/{lib,shaken}.sh docs/how-to/firewall.md "$work/suite/"
+    cp deploy/netlab.sh tests/lib/{router_setups,vxlan}.sh tests/vm/guest/{lib,shaken}.sh docs/how-to/{firewall,vxlan}.md "$work/suite/"
     cp "tests/vm/guest/$1" "$work/suite/run.sh" || return 1
     printf "%s\n" "QUORATE_LONG=${QUORATE_LONG:-0}" "SEED=${SEED:-}" "ROUNDS=${ROUNDS:-}" "CIPHER=${CIPHER:-}" > "$work/suite/environment" # the last three: firewall.sh
     for name in "${!SETUPS_@}" "${!TWO_ROUTERS_@}" "${!ANTI_REPLAY_@}"; do printf '%s=%q\n' "$name" "${!name}"; done >> "$work/suite/environment"
