@@ -5,6 +5,7 @@
 
 #include "cluster/keys/timing.h"
 #include "proto/group/rekey_bundle.h"
+#include "proto/wire/numbers.h"
 
 enum { TARGETS_FIRST = 16, IDS_FIRST = 256 };
 enum { REPAIRS_MAX = 24, IDLE_REPAIRS_MAX = 2, REPAIR_SLACK_MS = 100 };
@@ -318,6 +319,17 @@ static bool needs_copy(const struct delivery *run, const struct delivery_target 
            (!run->repairing || target->copies == 0 || (target->responsive && !target->acked));
 }
 
+size_t delivery_to_standard_port(const struct delivery_sink *sink, const struct addr *local,
+                                 struct bytes datagram, const struct endpoint *members, size_t count)
+{
+    size_t sent = 0;
+    for (const struct endpoint *member = members; member < members + count; member++)
+        if (member->port != GDOI_PORT)
+            sent += sink->send_many(sink->context, local, datagram,
+                                    &(struct endpoint){member->addr, GDOI_PORT}, 1);
+    return sent;
+}
+
 /* Sends as much as the pacer allows. Returns false if the socket is full. */
 static bool send_batch(struct delivery *run, const struct delivery_sink *sink, uint64_t now_ms)
 {
@@ -338,11 +350,13 @@ static bool send_batch(struct delivery *run, const struct delivery_sink *sink, u
         run->cursor = next;
         return true;
     }
-    size_t taken = sink->send_many(sink->context, &run->local,
-                                   (struct bytes){run->datagram, run->datagram_len}, to, count);
-    run->sent += (uint32_t)taken;
+    const struct bytes datagram = {run->datagram, run->datagram_len};
+    size_t taken = sink->send_many(sink->context, &run->local, datagram, to, count), sent = taken;
+    if (run->round > 0 || run->round_count == 0)
+        sent += delivery_to_standard_port(sink, &run->local, datagram, to, taken);
+    run->sent += (uint32_t)sent;
     run->sent_ms = now_ms;
-    pacer_sent(&run->pacer, taken);
+    pacer_sent(&run->pacer, sent);
     for (size_t i = 0; i < taken; i++) {
         struct delivery_target *target = &run->targets[at[i]];
         run->retransmits += run->round > 0 || target->copies > 0;
@@ -561,6 +575,7 @@ uint64_t delivery_prompt(struct delivery *run, const struct delivery_sink *sink,
             to[count++] = run->targets[run->prompt_cursor].endpoint;
     if (count != 0)
         sink->send_many(sink->context, &run->local, rekey_liveness_hint(), to, count);
+    delivery_to_standard_port(sink, &run->local, rekey_liveness_hint(), to, count);
     run->prompt_cursor %= run->count;
     run->prompt_ms = now_ms + (run->prompt_cursor == 0 ? run->period_ms / PROMPTS_PER_PERIOD : PROMPT_GAP_MS);
     return run->prompt_ms;

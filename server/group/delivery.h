@@ -9,6 +9,9 @@
  * causes an extra copy. A rekey that leaves a multicast group is also unicast, because that group may be
  * broken.
  *
+ * A member's registered port may be the work of a NAT whose mapping has since expired. If it is not the
+ * standard port, the later rounds therefore go to both.
+ *
  * In-band members get the rekey from the server that holds their channel (channel.h). The delivery only waits for
  * their acknowledgements, and prompts those that are late to check whether that server is alive. */
 #ifndef SERVER_GROUP_DELIVERY_H
@@ -104,6 +107,11 @@ struct delivery_sink {
 /* Sends a committed rekey to a multicast group. Returns false if the socket is full. */
 bool delivery_multicast(const struct delivery_sink *sink, const struct addr *local, struct bytes bundle,
                         bool with_gdoi, const struct endpoint *group);
+
+/* Sends the datagram to GDOI_PORT of those members that registered from another port. Returns the number of
+ * datagrams sent. Those that a full socket refuses are not retried. */
+size_t delivery_to_standard_port(const struct delivery_sink *sink, const struct addr *local,
+                                 struct bytes datagram, const struct endpoint *members, size_t count);
 
 /* Starts delivering the group's committed rekey to the members that lack it. under is the KEK that
  * protects it, or NULL if that is unavailable. E_NO_MEMORY, E_STATE (no rekey is in progress). */

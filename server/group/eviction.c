@@ -101,6 +101,13 @@ static void send_some(struct core *core, const struct ks_group *group, size_t i,
         run->next_ms = core->now_ms + PUSH_BLOCKED_MS;
         return;
     }
+    if (run->rounds > 0 || final) {
+        size_t copies =
+            delivery_to_standard_port(&sink, &local, datagram, notices.to, notices.count) +
+            delivery_to_standard_port(&sink, &local, rekey_liveness_hint(), hints.to, hints.count);
+        metrics_add(&core->metrics, METRIC_REKEY_DATAGRAMS, copies);
+        count += copies;
+    }
     uint64_t spread_ms = final || run->whole || group->members.count <= SPREAD_MEMBERS
                              ? 0
                              : run->spread_ms * BATCH / (group->members.count + BATCH);
