@@ -24,6 +24,9 @@ bool cluster_is_primary(const struct cluster *cluster);
 /* Returns false if this server has joined but has yet to receive its row in the node table. The server that
  * creates a cluster is a voter even before that. */
 bool cluster_role(const struct cluster *cluster, enum node_role *out);
+/* Returns why this server does not count towards a quorum, as a static text, or NULL if it does. While all
+ * voters count, any minority of them may stop without costing the quorum. */
+const char *cluster_voting_obstacle(const struct cluster *cluster);
 /* Returns how much of the cluster is reachable. CONTACT_MINORITY means that no leader is reachable, but that
  * this server holds committed state of a known age: it was ready earlier, or restarted with its state
  * intact. */

@@ -12,9 +12,10 @@
 
 static json_t *raft_json(const struct api_health *health)
 {
-    json_t *raft = json_pack("{s:s, s:I, s:I, s:I}", "role", health->raft_role, "term",
+    json_t *raft = json_pack("{s:s, s:I, s:I, s:I, s:b, s:s*}", "role", health->raft_role, "term",
                              (json_int_t)health->term, "commit_index", (json_int_t)health->commit_index,
-                             "applied_index", (json_int_t)health->applied_index);
+                             "applied_index", (json_int_t)health->applied_index, "voting", health->voting,
+                             "voting_obstacle", health->voting_obstacle);
     if (raft != NULL && health->voters > 0 &&
         json_object_set_new(raft, "voters", json_integer(health->voters)) != 0) {
         json_decref(raft);

@@ -74,8 +74,10 @@ struct api_health {
     uint64_t term;
     uint64_t commit_index;
     uint64_t applied_index;
-    uint32_t voters; /* of the cluster; 0: not told */
-    bool primary;    /* of the committed epoch */
+    uint32_t voters;             /* of the cluster; 0: not told */
+    bool primary;                /* of the committed epoch */
+    bool voting;                 /* It counts towards a quorum. */
+    const char *voting_obstacle; /* why it does not; static, and may be NULL */
     uint32_t coop_epoch;
     uint8_t node_id[NODE_ID_LEN];
     bool removed;           /* from the cluster: it serves nobody */

@@ -170,6 +170,14 @@ static void record_status(struct peer *peer, const struct heartbeat *beat)
     memcpy(peer->version, beat->build_version, BUILD_VERSION_LEN);
 }
 
+/* True if the sender had received a heartbeat on this connection, which it shows by echoing the timestamp. */
+static bool is_reply(const struct heartbeat *beat)
+{
+    struct reader r = reader_over(beat->measurements);
+    read_u32(&r); /* the sender's own timestamp */
+    return read_u32(&r) != 0;
+}
+
 /* A peer at an unverified address may be a clone, whose promise would make the original appear rolled back.
  * The promise is kept only if Raft may rely on it: the peer is moving and claims only committed entries. */
 static void record_promises(struct cluster *c, struct peer *peer, const struct heartbeat *beat)
@@ -204,7 +212,7 @@ void heartbeat_on_message(struct cluster *c, struct peer *peer, struct bytes bod
     peer->intact = is_intact(c, peer, &beat);
     record_status(peer, &beat);
     peer_verdicts_on_heartbeat(c, peer, beat.version >= 6 ? &beat.verdict : NULL);
-    location_on_heartbeat(c, peer, beat.location_report, (beat.flags & SENDER_MOVING) != 0);
+    location_on_heartbeat(c, peer, beat.location_report, (beat.flags & SENDER_MOVING) != 0, is_reply(&beat));
     record_promises(c, peer, &beat);
     if (beat.cluster_level > c->build->level) {
         c->level_heard = beat.cluster_level;

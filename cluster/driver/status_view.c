@@ -1,4 +1,4 @@
-/* status_view.c - implements cluster_status and cluster_peers, which read the state of every module. */
+/* status_view.c - implements the parts of cluster_status.h that read the state of every module. */
 #include <string.h>
 
 #include "base/version.h"
@@ -32,6 +32,35 @@ void cluster_status(const struct cluster *c, struct cluster_status *out)
         .level = c->state.level,
         .level_refused = c->level_refused,
     };
+}
+
+/* True if a peer has connections to more key servers than this server hears from. */
+static bool lacks_a_connection(const struct cluster *c)
+{
+    unsigned unreachable = 0, fewest = UINT8_MAX;
+    for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++) {
+        const struct peer_verdict *report = cluster_peer_verdict(c, peer->id);
+        if (report == NULL || !peers_is_alive(c, peer))
+            unreachable += ks_state_node(&c->state, peer->id) != NULL;
+        else if (report->source == VERDICT_RECEIVED)
+            fewest = MIN(fewest, report->verdict.unreachable);
+    }
+    return unreachable > fewest;
+}
+
+/* A server that follows the leader can still be useless to the others once that leader stops. */
+const char *cluster_voting_obstacle(const struct cluster *c)
+{
+    if (!cluster_ready(c))
+        return "it is not up to date and in contact with a leader";
+    if (raft_node_member(c->raft, c->raft_id) != MEMBER_VOTER)
+        return "it is a standby, or has not been promoted to voter yet";
+    if (own_address_is_suspect(c))
+        return "it is not at its committed address or name";
+    if (lacks_a_connection(c))
+        return "it has no connection to a key server that another one reaches";
+    return location_is_established(c) ? NULL
+                                      : "it and another key server have not verified each other's address";
 }
 
 /* A busy cluster always has entries in flight, so a server lags only if it is below an older commit index. */

@@ -99,10 +99,12 @@ uint8_t location_report(const struct cluster *c, const struct peer *to)
                      (could_be_elected(c) ? 0 : REPORT_CANNOT_LEAD));
 }
 
-void location_on_heartbeat(struct cluster *c, struct peer *peer, uint8_t report, bool is_moving)
+void location_on_heartbeat(struct cluster *c, struct peer *peer, uint8_t report, bool is_moving,
+                           bool has_checked)
 {
     struct location *location = &peer->location;
     verify(c, peer);
+    location->has_checked = has_checked;
     location->moving = is_moving;
     location->cannot_lead = (report & REPORT_CANNOT_LEAD) != 0;
     if ((report & REPORT_UNVERIFIED) == 0)
@@ -126,6 +128,22 @@ bool location_is_pending(const struct cluster *c)
         if (is_live_voter(c, peer) && !is_mutually_verified(peer))
             return needs_verification(c);
     return false;
+}
+
+bool location_is_established(const struct cluster *c)
+{
+    unsigned votes = 1;
+    if (!is_enforced(c))
+        return true;
+    for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++) {
+        if (!is_live_voter(c, peer))
+            continue;
+        if (peer->location.has_checked && is_mutually_verified(peer))
+            votes++;
+        else if (!peer->location.cannot_lead)
+            return false;
+    }
+    return votes > raft_node_voters(c->raft) / 2;
 }
 
 bool location_can_lead(const struct cluster *c, const struct peer *peer)

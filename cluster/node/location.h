@@ -15,8 +15,10 @@
 
 /* Returns the heartbeat byte that shows whether the peer is verified, and whether this server can lead. */
 uint8_t location_report(const struct cluster *c, const struct peer *to);
-/* Verifies the peer, and records that byte from its heartbeat. peer->level must be up to date. */
-void location_on_heartbeat(struct cluster *c, struct peer *peer, uint8_t report, bool is_moving);
+/* Verifies the peer, and records that byte from its heartbeat. peer->level must be up to date. has_checked is
+ * false if the peer sent the heartbeat before it had received one on this connection. */
+void location_on_heartbeat(struct cluster *c, struct peer *peer, uint8_t report, bool is_moving,
+                           bool has_checked);
 void location_on_called_back(void *cluster, const uint8_t id[NODE_ID_LEN]); /* sends MSG_CALLED_BACK */
 void location_on_answer(struct peer *peer);                                 /* handles MSG_CALLED_BACK */
 
@@ -27,6 +29,9 @@ bool location_is_unverified(const struct cluster *c);
 /* True if this server or a connected voter has yet to verify the other. Verification is enforced only from
  * CALLBACK_LEVEL. The leader delays that level while this is true, so an upgrade cannot lose the quorum. */
 bool location_is_pending(const struct cluster *c);
+/* True if this server and each connected voter have verified each other, and together form a majority. A
+ * voter that could not win an election is left out, so one unverified server does not affect the others. */
+bool location_is_established(const struct cluster *c);
 /* True if leadership may be handed to the peer: the votes of a majority would reach it and count. */
 bool location_can_lead(const struct cluster *c, const struct peer *peer);
 /* True if the leader may let that server update its row in the node table. Without this check, a clone with

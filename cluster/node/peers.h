@@ -44,6 +44,7 @@ struct location {
     struct transport_peer called; /* the host that this server calls back */
     uint64_t next_call_ms;
     /* The peer reports the following. */
+    bool has_checked;            /* It has heard this server, so self_unverified_ms is meaningful. */
     bool answered;               /* It has received the callback. */
     bool moving;                 /* It is configured with an address that is not committed yet. */
     bool cannot_lead;            /* It could not win an election. */

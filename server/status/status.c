@@ -187,6 +187,8 @@ void status_health(const struct status_source *source, struct api_health *out)
     out->commit_index = status.commit_index;
     out->applied_index = status.applied_index;
     out->voters = status.voters;
+    out->voting_obstacle = cluster_voting_obstacle(source->cluster);
+    out->voting = out->voting_obstacle == NULL;
     out->coop_epoch = status.coop_epoch;
     memcpy(out->node_id, cluster_node_id(source->cluster), NODE_ID_LEN);
 }

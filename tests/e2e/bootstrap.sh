@@ -94,6 +94,7 @@ check "a different list is logged" logs 1 'ks2.test .* different cluster.peers'
 stop 2
 start 2
 require "with the settings corrected, one cluster forms" formed
+for n in 1 2 3; do check "server $n counts towards the quorum" netlab_wait 10 netlab_ksctl $n show voting; done
 netlab_gm_conf 1 "$(netlab_ks_net 3).2"
 netlab_start_gm 1
 check "a member registers" netlab_wait 30 netlab_registered 1

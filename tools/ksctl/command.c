@@ -72,6 +72,22 @@ static enum exit_code show_readyz(struct ksctl *k, const char *argument)
     return show_health(k, PATH_readyz);
 }
 
+static enum exit_code show_voting(struct ksctl *k, const char *argument)
+{
+    json_t *health;
+    (void)argument;
+    enum exit_code code = client_get(k->client, PATH_readyz, "", "", "", true, &health);
+    if (code == EXIT_DONE || code == EXIT_REFUSED) {
+        if (k->json)
+            print_json(k, health);
+        else
+            render_voting(k->out, health);
+        code = true_at(health, "raft.voting") ? code : EXIT_REFUSED;
+    }
+    json_decref(health);
+    return code;
+}
+
 static enum exit_code show_livez(struct ksctl *k, const char *argument)
 {
     (void)argument;
@@ -189,6 +205,11 @@ static const struct command commands[] = {
     {"show readyz", show_readyz,
      "Check whether the server can serve members\n"
      "Exits with status 1 if the server is not ready.",
+     NULL},
+    {"show voting", show_voting,
+     "Check whether the server is ready and counts towards a quorum\n"
+     "Exits with status 1 if it does not. After restarting a server, wait for this\n"
+     "check before you stop the next one.",
      NULL},
     {"show metrics", show_metrics, "Show metrics in Prometheus format", NULL},
     {"show livez", show_livez,

@@ -145,6 +145,7 @@ void render_events(FILE *out, const json_t *events);
 void render_logging(FILE *out, const json_t *events);
 void render_warnings(FILE *out, const json_t *object); /* its list "warnings" */
 void render_health(FILE *out, const json_t *health);
+void render_voting(FILE *out, const json_t *health);
 void render_cluster(FILE *out, const json_t *cluster);
 void render_certs(FILE *out, const json_t *certs);
 void render_trustpoints(FILE *out, const json_t *trust);

@@ -127,6 +127,16 @@ void render_events(FILE *out, const json_t *events)
         out, "%6lld %s: %s\n", (long long)number_at(e, "seq"), text_at(e, "time"), text_at(e, "line"));
 }
 
+void render_voting(FILE *out, const json_t *health)
+{
+    bool ready = true_at(health, "ready"), voting = true_at(health, "raft.voting");
+    const char *reason = text_at(health, ready ? "raft.voting_obstacle" : "reason");
+    fprintf(out, "Ready  : %s\n", ready ? "yes" : "no");
+    fprintf(out, "Voting : %s\n", voting ? "yes" : is_there(health, "raft.voting") ? "no" : "not reported");
+    if (*reason != '\0')
+        fprintf(out, "Reason : %s\n", reason);
+}
+
 void render_health(FILE *out, const json_t *health)
 {
     fprintf(out, "Live          : %s\n", true_at(health, "live") ? "yes" : "no");

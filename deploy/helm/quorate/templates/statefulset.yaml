@@ -11,7 +11,7 @@ spec:
   replicas: {{ len .Values.servers }}
   # No server becomes ready alone, so an ordered start would deadlock. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
-  # Lets cached DNS records of a restarted pod expire before the next pod is updated.
+  # Lets cached DNS records of a restarted pod expire before the next pod is updated. Images without "ksctl show voting" depend on it.
   minReadySeconds: 40
   selector:
     matchLabels: {{- include "quorate.labels" . | nindent 6 }}
@@ -81,8 +81,10 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # The disruption budget counts ready pods, so a pod must not be ready before it counts towards a quorum.
+          # Status 2 means that the image is too old for the first command.
           readinessProbe:
-            exec: {command: [ksctl, show, readyz]}
+            exec: {command: [sh, -c, "ksctl show voting || { [ $? = 2 ] && ksctl show readyz; }"]}
             periodSeconds: 5
             timeoutSeconds: 4
           resources: {{ toJson .Values.resources }}

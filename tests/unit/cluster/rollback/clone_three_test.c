@@ -171,6 +171,53 @@ static void an_unverified_leader_reports_it_and_keeps_the_quorum(void **state)
     wait_until(lab, !reports_unverified(dialler) && leader_of(lab) == second);
 }
 
+static bool is_voting(const struct ks *ks)
+{
+    return cluster_voting_obstacle(ks->cluster) == NULL;
+}
+
+/* Evaluated after every event, because a single false answer would let an orchestrator stop another server. */
+static bool holds_while_not_voting(const struct ks *ks, bool condition)
+{
+    assert_false(is_voting(ks));
+    return condition;
+}
+
+static void a_restarted_server_counts_only_when_it_and_its_peers_have_verified_each_other(void **state)
+{
+    struct lab *lab = *state;
+    lab_form_cluster(lab);
+    struct ks *dialler = with_lowest_id(lab);
+    struct ks *second = &lab->ks[(dialler - lab->ks + 1) % SERVERS],
+              *third = &lab->ks[(dialler - lab->ks + 2) % SERVERS];
+    wait_until(lab, is_voting(dialler) && is_voting(second) && is_voting(third));
+
+    /* Its peers cannot verify it. They still count, as they did while it was down. */
+    ks_close(dialler);
+    wait_until(lab, leader_of(lab) != NULL && is_voting(second) && is_voting(third));
+    ks_start(dialler);
+    wait_until(lab, dialler->cluster->transport != NULL);
+    ignore_callbacks(dialler);
+    wait_until(lab,
+               holds_while_not_voting(dialler, is_suspect(second, dialler) && is_suspect(third, dialler)));
+    wait_until(lab, holds_while_not_voting(dialler, is_voting(second) && is_voting(third)));
+    dialler->cluster->transport->hub->handler.on_called_back = location_on_called_back;
+    wait_until(lab, is_voting(dialler) && is_voting(second) && is_voting(third));
+
+    /* It has a quorum, but cannot verify one peer, so the loss of the other would end that quorum. */
+    ignore_callbacks(dialler);
+    ks_close(second);
+    ks_start(second);
+    wait_until(lab, holds_while_not_voting(second, second->ready && reports_unverified(dialler)));
+    dialler->cluster->transport->hub->handler.on_called_back = location_on_called_back;
+    wait_until(lab, is_voting(dialler) && is_voting(second) && is_voting(third));
+
+    ks_close(third);
+    set_named_group(second, "one", 5);
+    ks_close(second);
+    wait_until(lab, !is_voting(dialler));
+}
+
 static void an_upgrade_waits_for_an_unverified_server(void **state)
 {
     static struct level_build old_build;
@@ -209,6 +256,7 @@ int main(int argc, char **argv)
         LAB_TEST(a_clone_is_rejected_and_the_original_continues),
         LAB_TEST(a_clone_behind_nat_neither_elects_nor_sustains_a_leader),
         LAB_TEST(an_unverified_leader_reports_it_and_keeps_the_quorum),
+        LAB_TEST(a_restarted_server_counts_only_when_it_and_its_peers_have_verified_each_other),
         LAB_TEST(an_upgrade_waits_for_an_unverified_server),
     };
     return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
