@@ -27,6 +27,7 @@ RUN apt-get update -qq && \
 COPY --from=build /build/bin/ksd /usr/sbin/
 COPY --from=build /build/bin/ksctl /usr/bin/
 COPY deploy/quorate-timer /usr/sbin/
+COPY deploy/debian/copyright /usr/share/doc/quorate/
 # On the host's network, binding UDP 848 requires a capability, which a non-root user only gets from a file. This is a copy, because
 # such a file cannot be executed in a container that drops all capabilities. ksd drops the capability after binding.
 RUN install -D /usr/sbin/ksd /usr/libexec/quorate/ksd && setcap cap_net_bind_service=ep /usr/libexec/quorate/ksd && \
@@ -49,6 +50,7 @@ RUN apt-get update -qq && \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/* && \
     install -d /etc/quorate /run/quorate
 COPY --from=build /build/bin/gm-agent /usr/sbin/
+COPY deploy/debian/copyright /usr/share/doc/quorate/
 EXPOSE 848/udp
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=5s --timeout=4s --start-period=60s --retries=3 \

@@ -69,6 +69,14 @@ else
     check "and rejects later versions" grep -qF 'libraft0 (<< 0.22.1+~)' <(field Depends)
 fi
 check "the copyright file has libraft's license" grep -q 'common-licenses/LGPL-3' "$tree/usr/share/doc/quorate-server/copyright"
+has_notices() { # PACKAGE
+    local library libraries
+    libraries=$(inside dpkg-query -L "$1" | sed -n "\\|/s\\?bin/.|s|^|$tree|p" | xargs readelf -d 2> /dev/null | grep -oP 'NEEDED.*\[\Klib[^.]*')
+    for library in ${libraries:-none}; do
+        grep -q "^  $library " "$tree/usr/share/doc/$1/copyright" || { echo "# no notice for $library"; return 1; }
+    done
+}
+for name in quorate-server quorate-gm-agent quorate-cli; do check "the copyright file of $name lists its libraries" has_notices $name; done
 check "nothing was started" bash -c "! ls -l /proc/[0-9]*/root 2> /dev/null | grep -F ' $tree'"
 check "nothing is enabled" bash -c "! find $tree/etc/systemd -name 'ksd*' -o -name 'quorate*' -o -name 'gm-agent*' | grep ."
 check "there is no configuration yet" absent /etc/quorate/ksd.conf

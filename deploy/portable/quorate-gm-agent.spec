@@ -1,0 +1,49 @@
+# deploy/portable/build defines "upstream", "stamp" and "stage", and inserts the Debian maintainer scripts at the @...@ lines.
+# rpm derives the library dependencies from the program.
+Name: quorate-gm-agent
+Version: %{upstream}
+Release: %{stamp}
+Summary: GETVPN group member for Linux
+License: GPL-3.0-only AND Apache-2.0 AND LGPL-2.1-or-later AND MIT AND ISC AND BSD-2-Clause AND BSD-3-Clause
+Requires(pre): /usr/sbin/useradd
+Requires(post): /usr/bin/nsenter /usr/bin/setpriv
+
+%description
+The gm-agent daemon registers with a GDOI key server (RFC 6407), processes
+signed rekey messages and encrypts the traffic of a branch network.
+
+The service is disabled by default and requires /etc/quorate/gm-agent.conf.
+
+%install
+cp -a "%{stage}/." "%{buildroot}"
+mkdir "%{buildroot}/etc/quorate"
+
+%pre
+id quorate-gm > /dev/null 2>&1 ||
+    useradd --system --user-group --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin quorate-gm
+
+%post
+# The argument is the number of installed versions. dpkg would pass the previous version on an upgrade.
+if [ "$1" -gt 1 ]; then set -- configure previous; else set -- configure ''; fi
+@postinst@
+
+%preun
+[ "$1" = 0 ] || exit 0
+set -- remove
+@prerm@
+rm -f /etc/systemd/system/multi-user.target.wants/gm-agent.service /etc/systemd/system/multi-user.target.wants/gm-agent@*.service
+
+%postun
+[ ! -d /run/systemd/system ] || systemctl --system daemon-reload || true
+
+%files
+%dir /etc/quorate
+%config(noreplace) /etc/default/gm-agent
+/usr/sbin/gm-agent
+/usr/lib/systemd/system/gm-agent*.service
+/usr/share/bash-completion/completions/gm-agent
+/usr/share/man/man*/gm-agent*
+%dir /usr/share/doc/quorate-gm-agent
+%doc /usr/share/doc/quorate-gm-agent/examples
+%license /usr/share/doc/quorate-gm-agent/copyright
+%license /usr/share/doc/quorate-gm-agent/licenses
