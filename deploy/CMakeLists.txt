@@ -10,7 +10,7 @@ if(NOT QUORATE_AGENT_ONLY)
     list(APPEND services ksd ksd-node-key quorate-hooks quorate-crl quorate-backup)
     set(timers quorate-crl.timer quorate-backup.timer)
     install(PROGRAMS quorate-timer DESTINATION ${CMAKE_INSTALL_SBINDIR})
-    install(DIRECTORY config monitoring DESTINATION ${CMAKE_INSTALL_DOCDIR}/deploy) # The manual links to these.
+    install(DIRECTORY ansible config monitoring DESTINATION ${CMAKE_INSTALL_DOCDIR}/deploy) # The manual links to these.
 endif()
 list(TRANSFORM services APPEND .service)
 list(APPEND services ${timers})
