@@ -1,14 +1,18 @@
 # shellcheck shell=bash disable=SC2154,SC2034
-# Fresh Debian 13 machines under systemd, each in the lab namespace of its name. Source it after e2e.sh.
+# Fresh Debian machines under systemd, each in the lab namespace of its name. Source it after e2e.sh.
 . "$root/tests/lib/debian_base.sh"
 . "$root/tests/lib/debian_boot.sh"
 dir=$NETLAB_DIR
 declare -A machine_pid machine_cgroup
 
 # The minimal system with what any installed Debian has: systemd, iproute2 and package lists.
-machine_template() {
+machine_template() { # [SUITE], default Debian 13: later machines are copies of it
+    make_template "${1:-trixie}" > "$dir/template.out" 2>&1 || { tail -n 20 "$dir/template.out"; return 1; }
+}
+make_template() { # SUITE
     local tree=$dir/template
-    debian_tar trixie "$roots/trixie.tar" && mkdir "$tree" && tar -C "$tree" -xf "$roots/trixie.tar" || return
+    rm -rf --one-file-system "$tree"
+    debian_tar "$1" "$roots/$1.tar" && mkdir "$tree" && tar -C "$tree" -xf "$roots/$1.tar" || return
     cp /etc/resolv.conf /etc/hosts "$tree/etc/"
     DEBIAN_FRONTEND=noninteractive chroot "$tree" sh -c \
         'apt-get update && apt-get install -y --no-install-recommends systemd iproute2 && apt-get clean' || return

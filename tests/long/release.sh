@@ -2,7 +2,7 @@
 # tests/long/release.sh [build] [deploy] [upgrade] - follows the release guide and the README on fresh Debian 13 machines; default: all steps.
 #   build     runs deploy/release in a source archive of HEAD, and verifies the signatures and checksums
 #   deploy    starts the key servers from the image, adds two branches with two commands each, and pings
-#   upgrade   upgrades a running cluster and its branches from the packages of f5960a88, through the repository
+#   upgrade   upgrades a running cluster and its branches from the packages of 0.4.0, through the repository
 # The later steps use the release that the last "build" left in $QUORATE_ROOTS. DEB_BUILD_OPTIONS=noopt compiles faster.
 # shellcheck disable=SC2016,SC2317 # Scripts are expanded on the machines, and functions are called through "check".
 set -u
@@ -11,7 +11,8 @@ E2E=qrel
 [ "$(id -u)" = 0 ] || skip "needs root"
 command -v debootstrap > /dev/null || skip "debootstrap is not installed"
 . "$root/tests/lib/machines.sh"
-readonly PREVIOUS=f5960a88 PREVIOUS_VERSION=0.1.0
+. "$root/tests/lib/release.sh"
+readonly PREVIOUS=99b79a41 PREVIOUS_VERSION=0.4.0 PREVIOUS_LEVEL=4
 www=$roots/release-www
 old_packages=$roots/release-$PREVIOUS
 version=$(git -C "$root" show HEAD:base/version.h | sed -n 's/^#define QUORATE_VERSION "\(.*\)"$/\1/p')
@@ -19,19 +20,11 @@ build_options="export DEB_BUILD_OPTIONS='${DEB_BUILD_OPTIONS:-}'
     export QUORATE_BUILD_OPTIONS='--network host --build-arg http_proxy=http://127.0.0.1:3128'"
 [[ ${DEB_BUILD_OPTIONS:-} != *noopt* ]] || build_options+="; QUORATE_BUILD_OPTIONS+=' --build-arg OPTIMIZATION=-O0'"
 
-# code_block PAGE HEADING [N]: prints the Nth "sh" block of a section, or a failing command if there is none.
-code_block() {
-    awk -v heading="$2" -v nth="${3:-1}" '!code && sub(/^#+ /, "") { wanted = $0 == heading }
-        /^ *```/ { code = wanted && $1 == "```sh" && ++blocks == nth; next }
-        code { print; found = 1 }
-        END { if (!found) print "false" }' "$root/$1"
-}
 readme() { code_block README.md "$@"; }
 guide() { code_block docs/how-to/build-release.md "$@"; }
 unpack() { mkdir "$dir/$1/src" && git -C "$root" archive "$2" | tar -x -C "$dir/$1/src"; } # MACHINE COMMIT
 in_source() { run "$1" "cd /src; $2"; }                                                    # MACHINE SCRIPT
 install_docker() { run "$1" "apt-get install --no-install-recommends docker.io docker-cli $2; systemctl start docker"; }
-pings() { netlab_in h1 ping -q -c 1 -W 1 192.168.14.10; }
 is_blocked() { ! pings; }
 
 # ---- build ----
@@ -47,13 +40,16 @@ step_build() {
     ln -f "$roots/trixie.tar" "$dir/ks1/base.tar" 2> /dev/null || cp "$roots/trixie.tar" "$dir/ks1/base.tar"
     require "Docker has a base image" run ks1 "docker import /base.tar debian:trixie-slim"
     check "a missing key is reported before anything is installed" is_refused "no secret key" "$(guide "Build and publish")"
-    require "the user creates a key" run ks1 "gpg --batch --passphrase '' --quick-generate-key 'Packages <you@example.net>' ed25519 sign"
+    require "the user creates a key" run ks1 "gpg --batch --passphrase '' --quick-generate-key 'Packages <you@example.net>' ed25519 sign never"
     require "guide: build the release" in_source ks1 "$build_options; $(guide "Build and publish")"
     sed 's/^/# /' "$dir/ks1.out"
-    check "the checksums are signed with the published key" run ks1 'cd /srv/www/quorate; export GNUPGHOME=$(mktemp -d)
-        gpg --import quorate.asc; gpg --verify SHA256SUMS.asc SHA256SUMS'
+    check "guide: verify the files" run ks1 "cd /srv/www/quorate; export GNUPGHOME=\$(mktemp -d); $(guide "Verify downloaded files")"
     check "the checksums match and cover every file" run ks1 'cd /srv/www/quorate; sha256sum --strict -c SHA256SUMS
         diff <(cut -c 67- SHA256SUMS) <(find . -type f ! -name "SHA256SUMS*" -printf "%P\n" | sort)'
+    check "the release has the keyring and the portable agent" run ks1 "cd /srv/www/quorate
+        ls pool/quorate-archive-keyring_$version+*_all.deb portable/quorate-gm-agent{-$version.x86_64.rpm,_${version}_{amd64.deb,{amd64,source}.tar.gz}}"
+    check "the portable agent runs and needs only glibc 2.34" run ks1 "cd /tmp; tar -xf /srv/www/quorate/portable/*_amd64.tar.gz
+        agent=quorate-gm-agent-$version/files/usr/sbin/gm-agent; \$agent --version; /src/deploy/portable/check-binary \$agent"
     rm -rf "$www"
     require "the release is kept" cp -a "$dir/ks1/srv/www" "$www"
     machine_stop ks1
@@ -64,8 +60,7 @@ step_build() {
 serve_release() {
     [ -s "$www/quorate/SHA256SUMS" ] || { echo "# run the step 'build' first"; return 1; }
     rm -rf "$dir/www" && cp -a "$www" "$dir/www"
-    netlab_start web ks1 python3 -m http.server --bind 10.1.11.2 --directory "$dir/www" 80
-    netlab_wait 10 netlab_in wan curl -fsS --noproxy '*' http://10.1.11.2/quorate/SHA256SUMS
+    release_serve
 }
 add_repository() { cp "$www/quorate/quorate.sources" "$dir/$1/etc/apt/sources.list.d/" && run "$1" "apt update --error-on=any"; }
 
@@ -104,7 +99,7 @@ step_deploy() {
     require "it has a source archive" unpack ks1 HEAD
     require "it has Docker and Compose, but no base image" install_docker ks1 "docker-compose curl"
     cp "$www"/quorate/quorate-ksd_*.tar.gz "$dir/ks1/src/"
-    require "guide: start the key servers" in_source ks1 "$(guide "Use the image" 2)"
+    require "guide: start the key servers" in_source ks1 "$(guide "Use the image")"
     check "the printed curl line shows three servers of version $version" json_test "[.nodes[].version] == [range(3) | \"$version\"]" \
         < <(on ks1 "$(grep '^ *curl ' "$dir/ks1.out") -sS")
     for n in 1 2; do
@@ -166,7 +161,7 @@ versions_are() { echo "sort == [(range($1) | \"$PREVIOUS_VERSION\"), (range($2) 
 servers_are() { cluster_is "$1" ".voters == 3 and all(.nodes[]; .self or .connected) and ([.nodes[].version] | $(versions_are "$2" "$3"))"; }
 members_are() { on "$1" "ksctl json show crypto gdoi ks members" | json_test "[.. | objects | select(has(\"identity\") and has(\"datapath\")) | .version] | $(versions_are "$2" "$3")"; }
 has_version_metric() { netlab_api "$1" /metrics | grep -q "^quorate_build_info{version=\"$2\""; }
-upgrade() { add_repository "$1" && run "$1" "apt install ${*:2}"; } # MACHINE PACKAGE...
+upgrade() { add_repository "$1" && run "$1" "apt install ${*:2}; dpkg -s quorate-archive-keyring"; } # MACHINE PACKAGE...
 
 rekey_count() { on "$1" "journalctl -u gm-agent" | grep -c GM_RECV_REKEY; }
 has_more_rekeys() { [ "$(rekey_count "$1")" -gt "$2" ]; }
@@ -203,7 +198,7 @@ step_upgrade() {
     done
     netlab_stop ping INT
     check "upgrading the servers lost no packet" each_answered "$dir/ping.log" 20
-    check "the same cluster is at a higher level" netlab_wait 30 cluster_is ks1 ".cluster_id == $cluster_id and .cluster_id != null and .level > 3"
+    check "the same cluster is at a higher level" netlab_wait 30 cluster_is ks1 ".cluster_id == $cluster_id and .cluster_id != null and .level > $PREVIOUS_LEVEL"
 
     require "branch 2 is upgraded from the repository" upgrade gm2 quorate-gm-agent
     check "both members report version $version" netlab_wait 30 members_are ks1 0 2
@@ -216,8 +211,7 @@ step_upgrade() {
 for step; do
     declare -F "step_$step" > /dev/null || { echo "usage: $0 [build] [deploy] [upgrade]" >&2; exit 2; }
 done
-make_template() { machine_template > "$dir/template.out" 2>&1 || { tail -n 20 "$dir/template.out"; return 1; }; }
-require "a minimal Debian 13" make_template
+require "a minimal Debian 13" machine_template
 for step; do
     netlab_up 2 3
     "step_$step"
