@@ -3,6 +3,8 @@
 #include <string.h>
 
 #include "api/health/health_internal.h"
+#include "base/text/hex.h"
+#include "cluster/state/ks_node.h"
 
 enum { CLOCK_OFF_MS = 1000, SLOW_SYNC_MS = 200 };
 
@@ -71,20 +73,34 @@ static void judge_measurements(struct health *h, struct health_server *server,
                node->clock_ahead_ms < 0 ? "behind" : "ahead");
 }
 
+static bool is_replaced(const struct health *h, const struct cluster_peer_status *node)
+{
+    const struct cluster_peer_status *end = h->cluster.nodes + h->cluster.node_count;
+    for (const struct cluster_peer_status *other = h->cluster.nodes; other < end; other++)
+        if (other->connected && !other->unverified && ks_node_shares_cluster_port(&other->node, &node->node))
+            return true;
+    return false;
+}
+
 static void report_unreachable(struct health *h, struct health_server *server,
                                const struct cluster_peer_status *node)
 {
-    char text[HOST_PORT_TEXT_MAX];
+    char text[HOST_PORT_TEXT_MAX], id[2 * NODE_ID_LEN + 1];
     struct host_port at = {.port = node->node.cluster.port};
     struct health_verdict verdict = {.since_ms = time_before(h, node->heard_ms),
                                      .evidence_ms = server->worst.evidence_ms};
     memcpy(at.host, node->node.host, sizeof(at.host));
     if (at.host[0] == '\0')
         addr_format(&node->node.cluster.addr, at.host);
-    verdict_set(&verdict, CAUSE_PEER_UNREACHABLE,
-                node->connected ? "the connected process does not answer at %s, so it may be a clone"
-                                : "this server has no connection to its cluster port, %s",
-                host_port_format(&at, text));
+    if (is_replaced(h, node))
+        verdict_set(&verdict, CAUSE_PEER_UNREACHABLE,
+                    "another server has taken its place; run ksctl cluster remove %s",
+                    hex_text(id, node->node.id, NODE_ID_LEN));
+    else
+        verdict_set(&verdict, CAUSE_PEER_UNREACHABLE,
+                    node->connected ? "the connected process does not answer at %s, so it may be a clone"
+                                    : "this server has no connection to its cluster port, %s",
+                    host_port_format(&at, text));
     add(h, server, &verdict);
 }
 

@@ -3,6 +3,7 @@
 
 #include "base/version.h"
 #include "cluster/driver/driver.h"
+#include "cluster/state/ks_node.h"
 
 void cluster_status(const struct cluster *c, struct cluster_status *out)
 {
@@ -48,6 +49,17 @@ static bool lacks_a_connection(const struct cluster *c)
     return unreachable > fewest;
 }
 
+/* The predecessor still has a vote that nobody casts, so this server's vote adds no tolerance of failures. */
+static bool has_predecessor(const struct cluster *c)
+{
+    const struct node_record *own = node_own_row(c);
+    for (size_t i = 0; i < c->state.node_count && own != NULL; i++)
+        if (ks_node_shares_cluster_port(own, &c->state.nodes[i]) &&
+            !cluster_is_connected(c, c->state.nodes[i].id))
+            return true;
+    return false;
+}
+
 /* A server that follows the leader can still be useless to the others once that leader stops. */
 const char *cluster_voting_obstacle(const struct cluster *c)
 {
@@ -57,6 +69,8 @@ const char *cluster_voting_obstacle(const struct cluster *c)
         return "it is a standby, or has not been promoted to voter yet";
     if (own_address_is_suspect(c))
         return "it is not at its committed address or name";
+    if (has_predecessor(c))
+        return "the server that it replaces is still in the cluster; see ksctl status";
     if (lacks_a_connection(c))
         return "it has no connection to a key server that another one reaches";
     return location_is_established(c) ? NULL

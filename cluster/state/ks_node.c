@@ -13,6 +13,13 @@ static struct node_record *mutable_node(struct ks_state *state, const uint8_t id
     return (struct node_record *)ks_state_node(state, id);
 }
 
+bool ks_node_shares_cluster_port(const struct node_record *a, const struct node_record *b)
+{
+    return memcmp(a->id, b->id, NODE_ID_LEN) != 0 && a->cluster.port != 0 &&
+           a->cluster.port == b->cluster.port && strcmp(a->host, b->host) == 0 &&
+           (a->host[0] != '\0' || addr_equal(&a->cluster.addr, &b->cluster.addr));
+}
+
 bool ks_node_accept_request(struct ks_state *state, struct store_txn *txn, const uint8_t node_id[NODE_ID_LEN],
                             uint64_t request)
 {

@@ -4,6 +4,9 @@
 
 #include "cluster/state/ks_write.h"
 
+/* True if two different servers have the same cluster port, by DNS name or else by address. Only one of them
+ * can run there, so the other has been replaced. */
+bool ks_node_shares_cluster_port(const struct node_record *a, const struct node_record *b);
 const struct join_record *ks_node_join_token(const struct ks_state *state, const uint8_t id[JOIN_ID_LEN]);
 void ks_node_withdraw_join_tokens(struct ks_apply *a); /* deletes the unused ones */
 /* Each server numbers the commands that it forwards, so that none is applied twice. This records the number,

@@ -147,10 +147,14 @@ lost=$(node_id 3)
 wipe 3
 start 3
 waits 3 'needs a join token'
-netlab_wait 20 netlab_ksctl 2 cluster remove "$lost"
 check "cluster join reports an unresolvable name" prints 'cannot resolve typo.test' netlab_ksctl 3 cluster join typo.test token
 check "cluster join accepts a name" netlab_ksctl 3 cluster join ks2.test "$(netlab_ksctl 2 cluster token)"
-require "and replaces the server" formed
+check "status names the lost server, which was not removed first" netlab_wait 20 prints "cluster remove $lost" netlab_ksctl 2 status
+check "its successor does not count towards the quorum yet" netlab_wait 20 prints 'replaces is still in the cluster' netlab_ksctl 3 show voting
+netlab_wait 20 netlab_ksctl 2 cluster remove "$lost"
+require "the removal completes the replacement" formed
+check "the successor now counts" netlab_wait 10 netlab_ksctl 3 show voting
+check "status lists three servers again" netlab_wait 10 prints '3 of 3 reachable' netlab_ksctl 2 status
 
 rm "$NETLAB_DIR/token1"
 stop 3
