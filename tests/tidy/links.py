@@ -1,4 +1,7 @@
-"""Check Markdown links and anchors, and documentation paths in messages, comments and man pages."""
+"""Check Markdown links and anchors, and documentation paths in messages, comments and man pages.
+
+Also check that every page of the manual is in an index.
+"""
 import os
 import re
 import sys
@@ -11,6 +14,9 @@ FIXTURES = {"tests/tidy/links.py", "tests/tidy/banned.py"}
 FENCE = re.compile(r"^ *```.*?^ *```", re.S | re.M)
 LINK = re.compile(r"\]\((?![a-z]+:)([^)\s]+)\)")
 PATH = re.compile(r"\bdocs/[\w/-]+\.md(?:#[\w-]+)?|(?<![\w/-])[A-Z][A-Z-]+\.md\b")
+# For each folder, the pages that list it. Every other page belongs in docs/README.md.
+INDEXES = {"docs/design/decisions": ("docs/design/decisions/README.md",),
+           "docs/reference/man": ("docs/reference/settings.md", "docs/reference/commands.md")}
 DECISION = re.compile(r"\b(docs/[\w/]*)?decisions/(\d{4})")
 
 
@@ -59,6 +65,21 @@ def broken(root: Path) -> Iterator[str]:
                     yield f"{source.relative_to(root)}:{line}: broken reference {match[0].strip(']()')}"
 
 
+def linked_from(index: Path) -> set[Path]:
+    text = prose(index.read_text(encoding="utf-8")) if index.exists() else ""
+    return {(index.parent / target.partition("#")[0]).resolve() for target in LINK.findall(text)}
+
+
+def unlisted(root: Path) -> Iterator[str]:
+    for page in sorted(root.glob("docs/**/*.md")):
+        name = page.relative_to(root)
+        indexes = INDEXES.get(str(name.parent), ())
+        if not indexes or str(name) in indexes:
+            indexes = ("docs/README.md",)
+        if str(name) not in indexes and not any(page.resolve() in linked_from(root / index) for index in indexes):
+            yield f"{name}: add this page to {' or '.join(indexes)}"
+
+
 def self_test() -> None:
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)
@@ -68,10 +89,18 @@ def self_test() -> None:
         found = {report.split()[-1] for report in broken(root)}
         if found != {"#code", "b.md", "docs/a.md#z", "docs/c.md", "OLD.md", "decisions/0001"}:
             sys.exit(f"links: self-test failed: {sorted(found)}")
+        (root / "docs/design/decisions").mkdir(parents=True)
+        for name, text in {"README": "[x](a.md#a-bc) [x](design/decisions/README.md)", "new": "[x](new.md)",
+                           "design/decisions/README": "[x](1.md)", "design/decisions/1": "[x](2.md)", "design/decisions/2": ""}.items():
+            (root / f"docs/{name}.md").write_text(text)
+        found = {report.split(":")[0] for report in unlisted(root)}
+        if found != {"docs/new.md", "docs/design/decisions/2.md"}:
+            sys.exit(f"links: self-test of the indexes failed: {sorted(found)}")
 
 
 if __name__ == "__main__":
     self_test()
-    reports = list(broken(Path(sys.argv[1]).resolve()))
+    top = Path(sys.argv[1]).resolve()
+    reports = [*broken(top), *unlisted(top)]
     print("\n".join(reports) or "links: all resolve")
     sys.exit(bool(reports))
