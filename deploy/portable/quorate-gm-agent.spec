@@ -6,7 +6,10 @@ Release: %{stamp}
 Summary: GETVPN group member for Linux
 License: GPL-3.0-only AND Apache-2.0 AND LGPL-2.1-or-later AND MIT AND ISC AND BSD-2-Clause AND BSD-3-Clause
 Requires(pre): /usr/sbin/useradd
-Requires(post): /usr/bin/nsenter /usr/bin/setpriv
+Requires(post,preun): /usr/bin/nsenter /usr/bin/setpriv
+
+# rpm 4.20 can run scriptlets in an empty network namespace, where the agent would not find the router's interfaces and rules.
+%global enter_host_network [ ! -d /run/systemd/system ] || [ /proc/1/ns/net -ef /proc/self/ns/net ] || exec nsenter --target 1 --net /bin/sh "$0" "$@"
 
 %description
 The gm-agent daemon registers with a GDOI key server (RFC 6407), processes
@@ -23,11 +26,13 @@ id quorate-gm > /dev/null 2>&1 ||
     useradd --system --user-group --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin quorate-gm
 
 %post
+%{enter_host_network}
 # The argument is the number of installed versions. dpkg would pass the previous version on an upgrade.
 if [ "$1" -gt 1 ]; then set -- configure previous; else set -- configure ''; fi
 @postinst@
 
 %preun
+%{enter_host_network}
 [ "$1" = 0 ] || exit 0
 set -- remove
 @prerm@

@@ -58,7 +58,7 @@ require "it has the playbook and the page's inventory" prepare_control_node
 for n in 1 2; do require "branch $n boots" machine_start gm$n; done
 echo "# $(on ks1 'LC_ALL=C.UTF-8 ansible --version 2>&1 | sed -n 1p')"
 
-check "the key server's error is reported" fails_with 'nosuchgroup' -l gm1 -e quorate_group=nosuchgroup
+check "the key server's error is reported" fails_with 'ksctl: Group not found' -l gm1 -e quorate_group=nosuchgroup
 check "the agent's error is reported" fails_with 'gm-agent: .*nosuchbackend\|gm-agent: .*--backend' -l gm1 -vvvv \
     -e "'{quorate_enrol_options: [--backend, nosuchbackend]}'"
 require "the playbook installs and enrols both branches" passes -vvvv
