@@ -1,92 +1,250 @@
 #!/usr/bin/env bash
-# Validates the Helm chart against a real API server in a private network namespace. There is no kubelet, so no pod runs. Instead, the
-# pod's environment, files and probes are reproduced in Docker, where the commands of docs/how-to/kubernetes.md are run.
-# Requires helm, kubectl, kube-apiserver and etcd in PATH, or micromamba to install them from conda-forge.
+# tests/long/helm.sh [install|upgrade] - runs the Helm chart on three real Kubernetes nodes, with the commands of docs/how-to/kubernetes.md.
+#   install  validation, bootstrap, two branches, drained nodes, a rekey through a Service, lost volumes and a recovery
+#   upgrade  from the chart and image of 0.4.0, with traffic
+# Both run by default. tests/lib/kubernetes.sh describes the cluster.
 set -u
 E2E=qhm
+# shellcheck source=tests/lib/e2e.sh
 . "$(dirname "$0")/../lib/e2e.sh"
 . "$root/tests/lib/docker.sh"
-PATH=$PATH:$root/build/kubernetes/bin
-if ! type helm kubectl kube-apiserver etcd > /dev/null 2>&1; then
-    command -v micromamba > /dev/null || skip "helm, kubectl, kube-apiserver or etcd is not installed"
-    require "the tools install" micromamba create -qy -p "$root/build/kubernetes" -c conda-forge kubernetes-{helm,server,client} etcd
-fi
-netlab_up 0 1
-docker_start 1
-commands() { guide_commands how-to/kubernetes.md "$1"; }
+. "$root/tests/lib/kubernetes.sh"
+scenarios=${1:-install upgrade}
+[[ ${1:-install} =~ ^(install|upgrade)$ ]] || { echo "usage: $0 [install|upgrade]" >&2; exit 2; }
+released=99b79a41
+version=$(sed -n 's/^version: //p' "$root/deploy/helm/quorate/Chart.yaml")
+image=registry.example.net/quorate/ksd
+OUTAGE_S_MAX=5 # An election takes about a second, and a pod that its peers have not verified costs 15 s or more.
 
-token=$(openssl rand -hex 16)
-echo "$token,test,1,system:masters" > "$dir/tokens"
-openssl genrsa -out "$dir/sa.key" 2048 2> /dev/null
-export KUBECONFIG=$dir/kubeconfig
-cat > "$KUBECONFIG" <<EOF
-apiVersion: v1
-kind: Config
-clusters: [{name: test, cluster: {server: "https://127.0.0.1:6443", certificate-authority: $dir/tls/apiserver.crt}}]
-users: [{name: test, user: {token: "$token"}}]
-contexts: [{name: test, context: {cluster: test, user: test}}]
-current-context: test
-EOF
-netlab_start etcd ks1 etcd --data-dir "$dir/etcd" --log-level error
-netlab_start apiserver ks1 kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 127.0.0.1 --cert-dir "$dir/tls" \
-    --token-auth-file "$dir/tokens" --service-cluster-ip-range 10.96.0.0/24 --service-account-issuer test \
-    --service-account-key-file "$dir/sa.key" --service-account-signing-key-file "$dir/sa.key"
-require "the API server starts" netlab_wait 60 on 1 kubectl label namespace default pod-security.kubernetes.io/{enforce,warn}=restricted
-on 1 kubectl version | sed 's/^/# /'
-
-require "guide: install" run_on 1 "$(commands Install)"
-chart="deploy/helm/quorate -f values.yaml"
-dry_run="kubectl create --dry-run=server --validate=strict --warnings-as-errors -f -"
-rejects() { ! run_on 1 "$2" && grep -q "$1" "$dir/out1.log"; }
-check "helm lint" run_on 1 "helm lint --strict $chart"
-check "a server-side dry run accepts every object" run_on 1 "helm template other $chart | $dry_run"
-check "it accepts five servers and optional values" run_on 1 "helm template other $chart --set storage.className=fast \
-    --set 'servers[3].advertise=ks4.example.net,servers[4].advertise=ks5.example.net,servers[4].annotations.a=b' \
-    --set 'env.KSD_CLUSTER_ELECTION_MS=1000,loadBalancerSourceRanges={10.0.0.0/8}' | $dry_run"
-check "it would reject a pod that may run as root" rejects PodSecurity "helm template other $chart | sed /runAsNonRoot/d | $dry_run"
-check "four servers are rejected" rejects "3 or 5" "helm template other $chart --set 'servers[3].advertise=192.0.2.14'"
-check "a misspelled value is rejected" rejects replicas "helm template other $chart --set replicas=3"
-on 1 kubectl get statefulset quorate -o json | jq '.spec.template.spec.containers[0]' > "$dir/container.json"
-on 1 kubectl get configmap quorate -o json > "$dir/config.json"
-netlab_stop apiserver KILL
-netlab_stop etcd
-
-require "a base image" docker_prebuilt_base 1
-docker_prebuilt "$NETLAB_BIN"
-require "the image builds" run_on 1 "docker build -f deploy/container/Dockerfile --target ksd -t ksd . && docker network create pods"
-spec() { jq -r "$2" "$dir/container.json" | sed "s/\$(POD_NAME)/$1/"; }
-start() { # POD: with an empty volume, and with the ownership that fsGroup sets
-    local mounts
-    jq -r ".data[\"$1.conf\"]" "$dir/config.json" > "$clone/keys/$1.conf"
-    chgrp 848 "$clone"/keys/* && chmod 0440 "$clone"/keys/*
-    rm -rf "${dir:?}/$1" && install -d -g 848 -m 2775 "$dir/$1"
-    spec "$1" '.env[] | select(.value) | "\(.name)=\(.value)"' > "$dir/env"
-    mapfile -t mounts < <(spec "$1" ".volumeMounts[] | select(.readOnly) | \"-v=$clone/keys/\(.subPath // .subPathExpr):\(.mountPath):ro\"")
-    on 1 docker run -d --name "$1" --network pods --network-alias="$1.quorate-peers"{,.default.svc} --env-file "$dir/env" --read-only \
-        --cap-drop ALL --security-opt no-new-privileges -u 848:848 -v "$dir/$1:/var/lib/quorate" "${mounts[@]}" ksd > /dev/null
+trap 'k8s_down; netlab_down; rm -rf --one-file-system "$dir"' EXIT
+finish() {
+    local n
+    if [ "$failed" != 0 ]; then
+        { kubectl get pods -o wide; ks 0 status; ks 0 cluster status; } > "$dir/state.log" 2>&1
+        for n in 0 1 2; do kubectl logs "quorate-$n" > "$dir/pod$n.log" 2>&1; done
+    fi
+    k8s_down
+    e2e_end
 }
-probe() { run_on 1 "docker exec $1 $(spec "$1" ".$2Probe.exec.command | join(\" \")")"; }
-is_unready() { ! probe "$1" readiness; }
-guide() { run_on 1 "$(commands "$1" | sed 's/kubectl exec/docker exec/g; s/ -- / /g')"; }
-status() { on 1 docker exec "$1" ksctl json cluster status | json_test -r "$2"; }
-start quorate-2
-require "a server that waits for its peers is live" netlab_wait 20 probe quorate-2 liveness
-check "it is not ready" is_unready quorate-2
-start quorate-0
-start quorate-1
-for n in 0 1 2; do require "quorate-$n becomes ready" netlab_wait 30 probe quorate-$n readiness; done
-check "the servers advertise their load balancers" netlab_wait 20 status quorate-0 \
-    '.voters == 3 and ([.nodes[].address] | sort) == ["192.0.2.11", "192.0.2.12", "192.0.2.13"]'
-cp "$root/deploy/container/group.conf" "$clone/groups.conf"
-require "guide: apply a policy and enrol a branch" guide "Apply a policy and enrol a branch"
-pod=$(on 1 docker inspect -f '{{.NetworkSettings.Networks.pods.IPAddress}}' quorate-0)
-check "the certificate is valid for the load balancer's address" run_on 1 "curl -f --noproxy '*' --connect-to ::$pod: \
-    --cacert ca.pem -H 'Authorization: Bearer $(cat "$clone/me.token")' https://192.0.2.11:8443/v1/cluster"
-old=$(status quorate-2 '.nodes[] | select(.self) | .node_id')
-on 1 docker rm -f quorate-2 > /dev/null
-start quorate-2
-require "a lost server is removed" netlab_wait 20 on 1 docker exec quorate-0 ksctl cluster remove "$old"
-require "its successor waits" netlab_wait 20 probe quorate-2 startup
-require "guide: replace a server" guide "Replace a server"
-check "the cluster has three voters again" netlab_wait 30 status quorate-2 '.voters == 3'
+
+run() { k8s_client env -C "$clone" timeout 1200 bash -e -o pipefail -c "$1" > "$dir/out.log" 2>&1 < /dev/null; }
+guide() { run "$(guide_commands how-to/kubernetes.md "$1")"; }
+rejects() { ! run "$2" && grep -q "$1" "$dir/out.log"; }
+ks() { kubectl exec "quorate-$1" -- ksctl "${@:2}"; }
+cluster_has() { ks "$1" json cluster status | json_test -r "$2"; }
+pods_ready() { netlab_wait 90 kubectl wait --for condition=Ready pod/quorate-{0,1,2} --timeout 5s; }
+is_healthy() { ks 0 json status | json_test '.state == "healthy"' && cluster_has 0 '.voters == 3 and (.nodes | length) == 3'; }
+
+# The images come from the project's Dockerfile, with the programs under test.
+build_image() { # BIN TREE VERSION
+    docker_prebuilt "$1" "$2" && run_on 4 "docker build -f $2/deploy/container/Dockerfile --target ksd -t $image:$3 $2"
+}
+build_images() {
+    local bin
+    docker_prebuilt_base 4 && build_image "$NETLAB_BIN" "$clone" "$version" || return
+    if [[ $scenarios = *upgrade* ]]; then
+        bin=$("$root/tests/lib/released.sh" $released) && mkdir "$dir/old" && git -C "$root" archive $released deploy | tar -x -C "$dir/old" &&
+            build_image "$bin" "$dir/old" 0.4.0 || return
+    fi
+    run_on 4 "printf 'FROM prebuilt-base\nENTRYPOINT [\"/bin/sleep\", \"infinity\"]\n' | docker build -t $K8S_PAUSE_IMAGE - &&
+        docker save -o $dir/images.tar $image $K8S_PAUSE_IMAGE"
+}
+
+install_chart() { # COMMANDS
+    local n
+    for n in 1 2 3; do k8s_volume $n "data-quorate-$((n - 1))" || return; done
+    run "$1" || return
+    for n in 1 2 3; do k8s_balancer $n "quorate-$((n - 1))" || return; done
+}
+uninstall() {
+    netlab_stop gm1
+    netlab_stop gm2
+    guide Uninstall && run "kubectl delete --wait pvc,pv --all && kubectl delete secret quorate && rm -r keys"
+}
+
+branch() { # N ARGUMENT...: gm-agent, with that branch's own /run and /var/lib
+    # shellcheck disable=SC2016 # "ip netns exec" unshares the mount namespace.
+    agent=(sh -c 'mount --bind "$0/run" /run && mount --bind "$0/lib" /var/lib && exec "$@"' "$dir/site$1"
+        "$NETLAB_BIN/gm-agent" -c "$dir/site$1/gm-agent.conf" "${@:2}")
+}
+branch_start() { branch "$1" && netlab_start "gm$1" "gm$1" "${agent[@]}"; }
+branch_enrol() { # N
+    rm -rf "${dir:?}/site$1"
+    mkdir -p "$dir/site$1"/{run/quorate,lib}
+    branch "$1" enrol --server 192.0.2.11 --token - --backend user
+    ks 0 enrol token G1 "10.1.$((12 + $1)).2" | netlab_in "gm$1" "${agent[@]}" >> "$dir/enrol.log" 2>&1 && branch_start "$1"
+}
+set_up_group() {
+    sed 's/10\.48\.0\.11/192.0.2.11/' "$root/deploy/container/group.conf" > "$clone/groups.conf"
+    require "guide: apply a policy and enrol a branch" guide "Apply a policy and enrol a branch"
+    check "the API answers at the load balancer's address" netlab_wait 20 api 1 /v1/cluster
+    check "the first branch enrols" branch_enrol 1
+    require "the second branch enrols" branch_enrol 2
+    netlab_capture wire wan gm2 "esp or icmp"
+    require "the branches exchange traffic" netlab_wait 30 e2e_pings 1 2
+    netlab_stop wire
+    check "it is encrypted" test "$(netlab_count "$dir/wire.pcap" esp)" -ge 6
+    require "the cluster is healthy" netlab_wait 30 is_healthy
+}
+api() { # N PATH
+    netlab_in wan curl -fsS --connect-timeout 1 -m 2 --noproxy '*' --cacert "$clone/ca.pem" -H "Authorization: Bearer $(< "$clone/me.token")" \
+        "https://$(k8s_balancer_address "$1"):8443$2"
+}
+
+has_quorum() { api "$1" /readyz | json_test '.minority == null'; } > /dev/null 2>&1
+# The observer records the times at which some server has a quorum, so a gap in its log is an outage. It asks one server until that fails.
+observe() {
+    local n=1
+    date +%s > "$dir/quorum"
+    for _ in $(seq 3600); do
+        if has_quorum $n; then date +%s >> "$dir/quorum" && sleep 0.5; else n=$((n % 3 + 1)) && sleep 0.1; fi
+    done &
+    echo $! > "$dir/observer.pid"
+}
+quorum_survived() { # Ends the observation.
+    local outage_s
+    netlab_stop observer
+    outage_s=$({ cat "$dir/quorum"; date +%s; } | awk 'NR > 1 && $1 - last > most { most = $1 - last } { last = $1 } END { print most + 0 }')
+    echo "# longest time between two observations of a quorum: $outage_s s"
+    [ "$outage_s" -le $OUTAGE_S_MAX ]
+}
+start_traffic() { e2e_ping_start traffic h1 3600 1800 -i 0.5 192.168.14.10; }
+lost_no_packet() { # Ends the traffic. The last answer must be a recent one, or a loss that never ends would pass.
+    netlab_wait 5 e2e_answers traffic $(($(e2e_log_count traffic 'bytes from') + 1)) && netlab_stop traffic && e2e_each_answered traffic 10
+}
+
+check_validation() {
+    local chart="deploy/helm/quorate -f values.yaml" dry_run="kubectl create --dry-run=server --validate=strict --warnings-as-errors -f -"
+    check "helm lint" run "helm lint --strict $chart"
+    check "a server-side dry run accepts five servers and optional values" run "helm template other $chart --set storage.className=fast \
+        --set 'servers[3].advertise=ks4.example.net,servers[4].advertise=ks5.example.net,servers[4].annotations.a=b' \
+        --set 'env.KSD_CLUSTER_ELECTION_MS=1000,loadBalancerSourceRanges={10.0.0.0/8}' | $dry_run"
+    check "it would reject a pod that may run as root" rejects PodSecurity "helm template other $chart | sed /runAsNonRoot/d | $dry_run"
+    check "four servers are rejected" rejects "3 or 5" "helm template other $chart --set 'servers[3].advertise=192.0.2.14'"
+    check "a misspelled value is rejected" rejects replicas "helm template other $chart --set replicas=3"
+}
+
+# Only the disruption budget paces the evictions.
+check_drain() {
+    local n
+    observe
+    start_traffic
+    for n in 3 2 1; do require "node $n is drained" run "kubectl drain node$n --timeout 300s && kubectl uncordon node$n"; done
+    require "all pods are ready again" pods_ready
+    check "the quorum survived" quorum_survived
+    check "no packet was lost" lost_no_packet
+}
+
+has_no_flow() { ! netlab_in "ks$1" grep 'udp .*10\.1\.13\.2 ' /proc/net/nf_conntrack; }
+# The agent's status report can reveal a rekey before the retransmission arrives. It then registers, and the attempt proves nothing.
+rekey_reaches_branch() { # POD
+    local received outcomes='GM_RECV_REKEY|GM_BEHIND' before
+    received=$(e2e_log_count gm1 GM_RECV_REKEY) before=$(e2e_log_count gm1 "$outcomes")
+    netlab_wait 30 ks "$1" rekey G1 && netlab_wait 20 e2e_log_at_least gm1 "$outcomes" $((before + 1)) &&
+        e2e_log_at_least gm1 GM_RECV_REKEY $((received + 1))
+}
+retry() { # ATTEMPTS COMMAND...
+    local attempt
+    for ((attempt = 1; attempt <= $1; attempt++)); do
+        "${@:2}" && return
+        echo "# attempt $attempt failed"
+    done
+    return 1
+}
+registered_port() { kubectl logs "quorate-$1" | grep -oP 'rekey address 10\.1\.13\.2:\K\d+' | tail -n 1; }
+is_translated() { different_value "$(registered_port "$1")" 848; }
+# A rekey leaves the node masqueraded. A registration during the life of that flow collides with it, and gets another source port.
+rekey_after_translation() { # NODE
+    local pod=$(($1 - 1))
+    netlab_wait 150 has_no_flow "$1" && rekey_reaches_branch "$pod" || return
+    netlab_stop gm1 USR2
+    rm -rf "$dir"/site1/lib/*
+    sed -i "s/^servers = .*/servers = ( \"$(k8s_balancer_address "$1")\" );/" "$dir/site1/gm-agent.conf"
+    branch_start 1
+    netlab_wait 10 is_translated "$pod" && netlab_wait 30 has_no_flow "$1" && rekey_reaches_branch "$pod"
+}
+check_translated_port() {
+    local node
+    node=$(cluster_has 0 '.nodes[] | select(.primary) | .address[-1:]')
+    netlab_in "ks$node" sysctl -qw net.netfilter.nf_conntrack_udp_timeout{,_stream}=8
+    check "a rekey reaches a branch whose translated port has expired" retry 5 rekey_after_translation "$node"
+}
+
+lose_volume() { kubectl delete "pvc/data-quorate-$1" "pod/quorate-$1" > /dev/null && k8s_volume $(($1 + 1)) "data-quorate-$1"; }
+is_unready() { kubectl get "pod/quorate-$1" -o json | json_test '.status.containerStatuses[0] | .started and (.ready | not)'; }
+check_replacement() {
+    require "a volume is lost" lose_volume 2
+    check "the new pod waits, live but not ready" netlab_wait 60 is_unready 2
+    require "guide: replace a server" guide "Replace a server"
+    require "all pods are ready" pods_ready
+    check "the cluster is healthy with three voters" netlab_wait 20 is_healthy
+    check "the branches exchange traffic" e2e_pings 1 2
+}
+
+check_full_restart() {
+    start_traffic
+    kubectl delete pod quorate-{0,1,2} > /dev/null
+    require "all pods become ready after a simultaneous restart" pods_ready
+    check "no packet was lost" lost_no_packet
+}
+
+serves_without_quorum() { api 1 /readyz && ! has_quorum 1; }
+check_recovery() {
+    local n
+    for n in 1 2; do require "the volume of pod $n is lost" lose_volume $n; done
+    check "the survivor is not ready without a quorum" netlab_wait 30 is_unready 0
+    check "it still serves members, which the observer does not mistake for a quorum" netlab_wait 10 serves_without_quorum
+    require "guide: recover" guide Recover
+    require "all pods are ready" pods_ready
+    check "the recovered cluster is healthy with three voters" netlab_wait 60 is_healthy
+    check "the branches exchange traffic" netlab_wait 30 e2e_pings 1 2
+}
+
+scenario_install() {
+    require "guide: install" install_chart "$(guide_commands how-to/kubernetes.md Install)"
+    check_validation
+    require "all pods become ready" pods_ready
+    check "the servers advertise their load balancers" netlab_wait 20 cluster_has 0 \
+        '.voters == 3 and ([.nodes[].address] | sort) == ["192.0.2.11", "192.0.2.12", "192.0.2.13"]'
+    set_up_group
+    check_translated_port
+    check_replacement
+    check_drain
+    check_full_restart
+    check_recovery
+}
+
+runs_version() { cluster_has 0 "[.nodes[].version] == [\"$1\", \"$1\", \"$1\"]"; }
+upgrade_to() { # VERSION
+    observe
+    start_traffic
+    sed -i "s|^image: .*|image: $image:$1|" "$clone/values.yaml"
+    require "guide: upgrade to the current chart with image $1" guide Upgrade
+    check "the quorum survived" quorum_survived
+    check "no packet was lost" lost_no_packet
+    check "every server runs $1" netlab_wait 20 runs_version "$1"
+    check "the cluster is healthy" netlab_wait 20 is_healthy
+}
+scenario_upgrade() {
+    require "0.4.0 installs as its guide says" install_chart "$(git -C "$root" show $released:docs/how-to/kubernetes.md > "$dir/old/kubernetes.md" &&
+        guide_commands "$(realpath --relative-to "$root/docs" "$dir/old/kubernetes.md")" Install | sed "s| deploy/helm| $dir/old/deploy/helm|")"
+    require "all pods become ready" pods_ready
+    set_up_group
+    upgrade_to 0.4.0
+    upgrade_to "$version"
+    check "a rekey reaches the branch" retry 5 rekey_reaches_branch 0
+}
+
+k8s_require
+[[ $scenarios != *upgrade* ]] || git -C "$root" cat-file -e "$released^{commit}" 2> /dev/null || skip "this clone lacks the commit of 0.4.0"
+netlab_up 2 4
+docker_start 4
+require "the images build" build_images
+netlab_stop docker4
+require "Kubernetes starts" k8s_up "$dir/images.tar"
+kubectl version | sed 's/^/# /'
+for scenario in $scenarios; do
+    "scenario_$scenario"
+    require "guide: uninstall" uninstall
+done
 finish
