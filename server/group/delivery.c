@@ -5,7 +5,6 @@
 
 #include "cluster/keys/timing.h"
 #include "proto/group/rekey_bundle.h"
-#include "proto/wire/numbers.h"
 
 enum { TARGETS_FIRST = 16, IDS_FIRST = 256 };
 enum { REPAIRS_MAX = 24, IDLE_REPAIRS_MAX = 2, REPAIR_SLACK_MS = 100 };
