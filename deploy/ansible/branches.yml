@@ -49,7 +49,7 @@
             result: "{{ issued if issued is failed else enrolled }}"
           ansible.builtin.fail:
             msg: "{{ [result.msg | default(''), result.stdout | default(''), result.stderr | default('')]
-                     | select | join('\n') | regex_replace('qe1[\\w-]+', 'TOKEN') }}"
+                     | select | join('\n') | regex_replace('qe1[.][0-9a-f]+', 'TOKEN') }}"
 
     - name: Keep the service enabled and running
       ansible.builtin.systemd:

@@ -8,7 +8,7 @@ E2E=qans
 for tool in debootstrap gpg; do command -v $tool > /dev/null || skip "$tool is not installed"; done
 . "$root/tests/lib/machines.sh"
 . "$root/tests/lib/release.sh"
-readonly PAGE=docs/how-to/ansible.md TOKEN='qe1[[:alnum:]_-]{20,}'
+readonly PAGE=docs/how-to/ansible.md TOKEN='qe1\.[0-9a-f]{16,}'
 
 # Every machine gets Python, sudo and SSH, and accepts one key. Commands that the playbook runs first record all process arguments.
 prepare_template() {
