@@ -26,7 +26,7 @@ vxlan_network() {
     for name in ks1:198.51.100.1 outsider:198.51.100.129 nat:203.0.113.1 gm2:192.0.2.1 gm1:172.31.0.1 h1:192.168.13.1 h2:192.168.14.1; do
         vxlan_ip "${name%:*}" "route add default via ${name#*:}" || return
     done
-    for name in wan nat; do netlab_in $name sysctl -qw net.ipv4.ip_forward=1; done
+    for name in wan nat gm1 gm2; do netlab_in $name sysctl -qw net.ipv4.ip_forward=1; done
     for name in nat gm2; do
         netlab_in $name nft 'table ip nat { chain out { type nat hook postrouting priority 100; oifname wan0 masquerade; }; }' || return
     done
@@ -79,6 +79,10 @@ vxlan_test() { # PAGE BACKEND
     check "guide: install the script" vxlan_run ks1 "$(vxlan_block 2)"
     for site in ks1:11 gm1:13 gm2:14; do check "guide: the overlay starts on ${site%:*}" vxlan_overlay_up "${site%:*}" "${site#*:}"; done
     for site in gm1 gm2; do check "guide: $site reaches the key server" netlab_wait 5 vxlan_run $site "$(vxlan_block 4)"; done
+    netlab_capture early wan any -Q in
+    check "before enrolment, the hosts cannot reach each other" test "$(vxlan_arrivals h2 h1 192.168.14.10)" = 0
+    netlab_stop early
+    check "and their packets stay off the Internet" test "$(vxlan_cleartext early)" = 0
     check "the key server starts on the overlay" vxlan_start_server
     for site in 1 2; do check "guide: gm$site enrols and registers" vxlan_enrol $site "$2"; done
     [ "$failed" = 0 ] || return
@@ -123,7 +127,8 @@ vxlan_test() { # PAGE BACKEND
     check "a forger's cleartext with protected addresses is dropped" test "$(vxlan_arrivals h2 ks1 -I 192.168.99.1 192.168.14.10)" = 0
     check "so is its cleartext with other addresses" test "$(vxlan_arrivals h2 ks1 192.168.14.10)" = 0
     netlab_in gm2 nft delete table inet overlay
-    check "without the firewall, the latter reaches the LAN" test "$(vxlan_arrivals h2 ks1 192.168.14.10)" = 1
+    check "without the firewall, the agent still drops the former" test "$(vxlan_arrivals h2 ks1 -I 192.168.99.1 192.168.14.10)" = 0
+    check "but the latter reaches the LAN" test "$(vxlan_arrivals h2 ks1 192.168.14.10)" = 1
     check "and the unlisted host reaches the router" test "$(vxlan_arrivals gm2 outsider 10.9.0.14)" = 1
     netlab_stop forged
     check "a capture does show cleartext" test "$(vxlan_cleartext forged)" -gt 0
