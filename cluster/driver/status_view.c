@@ -3,7 +3,6 @@
 
 #include "base/version.h"
 #include "cluster/driver/driver.h"
-#include "cluster/state/ks_node.h"
 
 void cluster_status(const struct cluster *c, struct cluster_status *out)
 {
@@ -35,29 +34,19 @@ void cluster_status(const struct cluster *c, struct cluster_status *out)
     };
 }
 
-/* True if a peer has connections to more key servers than this server hears from. */
+/* True if this server misses more voters than some peer misses key servers. Peers include standbys in their
+ * count, so a peer that also lacks a standby can hide a missing connection. */
 static bool lacks_a_connection(const struct cluster *c)
 {
     unsigned unreachable = 0, fewest = UINT8_MAX;
     for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++) {
         const struct peer_verdict *report = cluster_peer_verdict(c, peer->id);
         if (report == NULL || !peers_is_alive(c, peer))
-            unreachable += ks_state_node(&c->state, peer->id) != NULL;
+            unreachable += raft_node_member(c->raft, peer->raft_id) == MEMBER_VOTER;
         else if (report->source == VERDICT_RECEIVED)
             fewest = MIN(fewest, report->verdict.unreachable);
     }
     return unreachable > fewest;
-}
-
-/* The predecessor still has a vote that nobody casts, so this server's vote adds no tolerance of failures. */
-static bool has_predecessor(const struct cluster *c)
-{
-    const struct node_record *own = node_own_row(c);
-    for (size_t i = 0; i < c->state.node_count && own != NULL; i++)
-        if (ks_node_shares_cluster_port(own, &c->state.nodes[i]) &&
-            !cluster_is_connected(c, c->state.nodes[i].id))
-            return true;
-    return false;
 }
 
 /* A server that follows the leader can still be useless to the others once that leader stops. */
@@ -65,14 +54,14 @@ const char *cluster_voting_obstacle(const struct cluster *c)
 {
     if (!cluster_ready(c))
         return "it is not up to date and in contact with a leader";
+    if (membership_has_predecessor(c, node_own_row(c)))
+        return "the server that it replaces is still in the cluster; see ksctl status";
     if (raft_node_member(c->raft, c->raft_id) != MEMBER_VOTER)
         return "it is a standby, or has not been promoted to voter yet";
     if (own_address_is_suspect(c))
         return "it is not at its committed address or name";
-    if (has_predecessor(c))
-        return "the server that it replaces is still in the cluster; see ksctl status";
     if (lacks_a_connection(c))
-        return "it has no connection to a key server that another one reaches";
+        return "it has no connection to a voter that another server reaches";
     return location_is_established(c) ? NULL
                                       : "it and another key server have not verified each other's address";
 }

@@ -7,6 +7,7 @@
 #include "cluster/replication/raft_update.h"
 #include "cluster/rollback/promises.h"
 #include "cluster/services/services.h"
+#include "cluster/state/ks_node.h"
 
 enum {
     PROMOTION_LAG_MAX = 64, /* entries that a standby may lack when it becomes a voter */
@@ -321,7 +322,17 @@ static uint64_t find_member_without_row(const struct cluster *c)
     return 0;
 }
 
-/* A new server receives the log as a standby, and votes once it has caught up. */
+bool membership_has_predecessor(const struct cluster *c, const struct node_record *row)
+{
+    for (size_t i = 0; i < c->state.node_count && row != NULL; i++)
+        if (ks_node_shares_cluster_port(row, &c->state.nodes[i]) &&
+            !cluster_is_connected(c, c->state.nodes[i].id))
+            return true;
+    return false;
+}
+
+/* A new server receives the log as a standby, and votes once it has caught up. A replacement also waits for the
+ * removal of its predecessor: until then its vote would raise the quorum, and add no tolerance of failures. */
 static enum raft_member next_role(const struct cluster *c, const struct peer *peer, enum raft_member role)
 {
     const struct node_record *row = ks_state_node(&c->state, peer->id);
@@ -334,7 +345,7 @@ static enum raft_member next_role(const struct cluster *c, const struct peer *pe
     bool is_probed =
         c->services->membership.probe.index != 0 && c->services->membership.probe.raft_id == peer->raft_id;
     bool may_vote = row->role != NODE_STANDBY && (caught_up || is_probed) &&
-                    raft_node_voters(c->raft) < RAFT_VOTER_MAX &&
+                    !membership_has_predecessor(c, row) && raft_node_voters(c->raft) < RAFT_VOTER_MAX &&
                     membership_keeps_quorum(c, peer->raft_id, MEMBER_VOTER);
     return may_vote ? MEMBER_VOTER : role;
 }

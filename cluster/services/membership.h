@@ -43,6 +43,8 @@ struct membership {
 
 /* True if, judging by heartbeats, a majority of the voters would be alive once that server had this role. */
 bool membership_keeps_quorum(const struct cluster *c, uint64_t raft_id, enum raft_member role);
+/* True if a server that is not connected has the same cluster address and port as this row, which may be NULL. */
+bool membership_has_predecessor(const struct cluster *c, const struct node_record *row);
 /* E_NOT_FOUND: there is no such server. E_STATE: the server is the primary or the leader. */
 err_t membership_check_removal(const struct cluster *c, const uint8_t id[NODE_ID_LEN]) MUST_USE;
 unsigned membership_probe_ms(const struct cluster *c); /* how long the voters have to answer a probe */

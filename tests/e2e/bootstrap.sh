@@ -151,6 +151,7 @@ check "cluster join reports an unresolvable name" prints 'cannot resolve typo.te
 check "cluster join accepts a name" netlab_ksctl 3 cluster join ks2.test "$(netlab_ksctl 2 cluster token)"
 check "status names the lost server, which was not removed first" netlab_wait 20 prints "cluster remove $lost" netlab_ksctl 2 status
 check "its successor does not count towards the quorum yet" netlab_wait 20 prints 'replaces is still in the cluster' netlab_ksctl 3 show voting
+check "and has no vote, which would raise the quorum" netlab_voters 2 3
 netlab_wait 20 netlab_ksctl 2 cluster remove "$lost"
 require "the removal completes the replacement" formed
 check "the successor now counts" netlab_wait 10 netlab_ksctl 3 show voting

@@ -208,8 +208,8 @@ static const struct command commands[] = {
      NULL},
     {"show voting", show_voting,
      "Check whether the server is ready and counts towards a quorum\n"
-     "Exits with status 1 if it does not. After restarting a server, wait for this\n"
-     "check before you stop the next one.",
+     "Exits with status 1 if it does not. With three or more voters, wait for this\n"
+     "check after restarting a server before you stop the next one.",
      NULL},
     {"show metrics", show_metrics, "Show metrics in Prometheus format", NULL},
     {"show livez", show_livez,
