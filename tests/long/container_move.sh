@@ -28,6 +28,10 @@ check "this host is rejected as a new one" rejects 1 "is this host" "move ks1.ex
 check "a repeated host is rejected" rejects 1 "three different" "move ks3.example.net ks3.example.net"
 
 start_traffic
+netlab_in ks1 nft 'table ip hairpin { chain input { type filter hook input priority 0; iif lo ip daddr 10.1.11.2 tcp dport 8481-8486 drop; }; }'
+check "a host that cannot reach its own address stops the move" rejects 1 "returned to loopback" "move ks2.example.net ks3.example.net"
+check "and the cluster stays healthy" netlab_wait 30 api "${curl/cluster/health}" '.state == "healthy"'
+netlab_in ks1 nft delete table ip hairpin
 # timeout passes the signal that interrupts this first attempt to all of its processes.
 run_on 1 "echo \$PPID > $dir/first_move.pid; $(commands "Move from one host to three")" &
 require "the move prints a command for each new host" netlab_wait 120 join_line 3
