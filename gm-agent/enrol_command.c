@@ -89,6 +89,12 @@ static enum service_manager responsible_manager(const struct enrol_job *job)
     return manager;
 }
 
+/* OpenRC orders services only within a runlevel, and Debian starts the network earlier than other systems. */
+static const char *network_runlevel(void)
+{
+    return access("/etc/runlevels/sysinit/networking", F_OK) == 0 ? "sysinit" : "boot";
+}
+
 static void print_start_steps(const struct enrol_job *job, const char *unit, const struct gm_config *config)
 {
     const bool runs = status_answered(config->status_socket);
@@ -99,19 +105,22 @@ static void print_start_steps(const struct enrol_job *job, const char *unit, con
                unit);
         break;
     case SERVICE_MANAGER_OPENRC:
-        puts(runs ? "  - Restart the agent: rc-service gm-agent restart"
-                  : "  - Start the agent: rc-update add gm-agent boot && rc-service gm-agent start");
+        if (runs)
+            puts("  - Restart the agent: rc-service gm-agent restart");
+        else
+            printf("  - Start the agent: rc-update add gm-agent %s && rc-service gm-agent start\n",
+                   network_runlevel());
         break;
     case SERVICE_MANAGER_OTHER:
-        if (runs) {
-            puts("  - Restart the agent");
-            break;
-        }
         if (config->datapath.backend != GM_BACKEND_NONE)
             printf("  - At every boot, after the firewall and before the network, block cleartext: "
                    "gm-agent -c %s close\n",
                    job->config_path);
-        printf("  - Start the agent, now and at every boot: gm-agent -c %s\n", job->config_path);
+        /* The running agent may have read a file without close_on_exit. */
+        if (runs)
+            puts("  - Restart the agent. Stop it with SIGUSR2, because SIGTERM may let cleartext pass.");
+        else
+            printf("  - Start the agent, now and at every boot: gm-agent -c %s\n", job->config_path);
         break;
     }
 }
