@@ -228,7 +228,7 @@ def describe(fault: Fault) -> str:
 
 
 def probe_unsupported(lab: Lab, fault: Fault) -> tuple[str, Any]:
-    """Returns the output and the report of a probe that must succeed."""
+    """Returns the output and the report of a probe that must decode the policy."""
     server, report = lab.key_server(frozenset(["long_sak_reserved"]), fault), lab.directory / "report.json"
     wait = ["--wait", str(DEADLINE_S)] if fault.message == "rekey" else []
     probe = lab.start_ksctl("upstream", "probe", PROBE_GROUP, server.address, "--report", str(report), *wait)
@@ -238,7 +238,7 @@ def probe_unsupported(lab: Lab, fault: Fault) -> tuple[str, Any]:
         server.fault = Fault()
         server.rekey(new_kek=False, new_tek=True, copies=2)  # This ends the wait.
     output = probe.communicate(timeout=2 * DEADLINE_S)[0]
-    require(probe.returncode == 0, output)
+    same("the exit status", probe.returncode, int(REFUSAL in output))
     require_no_secret(server, output)
     require("long_sak_reserved = true" in output and "  KEK " in output, f"the KEK or dialect is missing: {output}")
     return output, json.loads(report.read_text())

@@ -102,6 +102,15 @@ static bool has_policy(const json_t *result)
            json_array_size(json_object_get(result, "findings")) != 0;
 }
 
+static bool is_refused_by_members(const json_t *result)
+{
+    const json_t *items = json_object_get(result, "unsupported");
+    for (size_t i = 0; i < json_array_size(items); i++)
+        if (true_at(json_array_get(items, i), "refused"))
+            return true;
+    return false;
+}
+
 /* A server of an earlier release returns only the policy. */
 static enum exit_code print_result(struct ksctl *k, const json_t *result)
 {
@@ -116,7 +125,7 @@ static enum exit_code print_result(struct ksctl *k, const json_t *result)
         fprintf(stderr, "ksctl: the probe is still running\n");
     if (is_there(result, "why"))
         fprintf(stderr, "ksctl: %s\n", text_at(result, "why"));
-    return is_there(result, "why") ? EXIT_REFUSED : EXIT_DONE;
+    return is_there(result, "why") || is_refused_by_members(result) ? EXIT_REFUSED : EXIT_DONE;
 }
 
 /* ---- Options ---- */
