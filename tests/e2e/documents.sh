@@ -22,7 +22,7 @@ ios_variants() {
 # commands PROGRAM: its uses in all pages, one a line, from the program's name on; what comes before it (docker, ip netns) is cut.
 commands() {
     local page
-    { ios_variants; for page in "${pages[@]}"; do code_of "$page"; done; } | grep -E "(^|/| )$1 " | grep -v '^journalctl ' | sed -E "s#.*(^|/| )$1 #$1 #; s#[;|)>].*##" |
+    { ios_variants; for page in "${pages[@]}"; do code_of "$page"; done; } | grep -E "(^|/| )$1 " | grep -vE '^ *(journalctl|rc-service|rc-update) ' | sed -E "s#.*(^|/| )$1 #$1 #; s#[;|)>].*##" |
         grep -vE "^$1 (and|of|with|on|runs|is|has)\b" | sort -u
 }
 # A command that exists fails for want of a server (3), one that does not is a usage error (2); one may be named without its arguments.
@@ -73,12 +73,13 @@ events() { # upper-case names in backticks, except capabilities and environment 
     local name bad=0
     while read -r name; do
         grep -qE "\b$name\b" base/event.def server/core/metrics.def deploy/debian/default/quorate-timer || { echo "# $1: $name"; bad=1; }
-    done < <(grep -oE '`[A-Z]+_[A-Z_]+`' "$1" | tr -d '`' | grep -vE '^(CAP|CMAKE|KSCTL|KSD|QUORATE)_|_DIRECTORY$' | sort -u)
+    done < <(grep -oE '`[A-Z]+_[A-Z_]+`' "$1" | tr -d '`' | grep -vE '^(ANSIBLE|CAP|CMAKE|KSCTL|KSD|QUORATE)_|_DIRECTORY$' | sort -u)
     [ $bad = 0 ]
 }
 metrics() {
     local name bad=0
     while read -r name; do
+        [[ $1 != */ansible.md ]] || ! grep -qw "$name" deploy/ansible/branches.yml || continue # a variable of the playbook
         name=${name#quorate_}
         grep -qE "\"${name}\"|TYPE quorate_$name " server/core/metrics.c || grep -q "\"quorate_$name\"" api/health/render.c || grep -q "METRIC($(echo "${name%_total}" | tr a-z A-Z)," server/core/metrics.def || { echo "# $1: $name"; bad=1; }
     done < <(grep -oE 'quorate_[a-z0-9_]+' "$1" | grep -v '^quorate_gdoi0' | sort -u) # except nftables tables
