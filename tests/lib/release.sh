@@ -33,8 +33,9 @@ release_serve() {
     netlab_wait 10 netlab_in wan curl -fsS --noproxy '*' http://10.1.11.2/
 }
 
-# portable_build OUT: only what has changed since the last call is compiled.
+# portable_build OUT: only what has changed since the last call is compiled. QUORATE_PORTABLE=DIR names a result to copy instead.
 portable_build() {
+    [ -z "${QUORATE_PORTABLE:-}" ] || { cp -rT "$QUORATE_PORTABLE" "$1"; return; }
     "$root/deploy/install-deps" --portable && "$root/deploy/portable/build" --work "$roots/portable-work" "$1" > /dev/null
 }
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The portable agent's tarball under OpenRC, in a root with BusyBox and neither systemd nor Bash. The router forwards by itself,
-# so any moment without the agent's rules shows as cleartext on the WAN.
+# so any moment without the agent's rules shows as cleartext on the WAN. A second root boots with Debian's own init scripts.
 # The root has glibc 2.34 if QUORATE_GLIBC names a directory with those libraries, or if micromamba can fetch them from conda-forge.
 # shellcheck disable=SC2016,SC2317 # Scripts are expanded in the root, and functions are called through "check".
 set -u
@@ -57,6 +57,22 @@ make_root() {
     cp "$dir"/portable/*_amd64.tar.gz "$tree/root/"
 }
 
+# Debian's packages fill the runlevels. BusyBox is only the first process, with the inittab of the other root.
+make_debian_root() {
+    local first=$tree
+    tree=$dir/debian-root
+    debian_tar bookworm "$roots/bookworm.tar" && mkdir "$tree" && tar -C "$tree" -xf "$roots/bookworm.tar" || return
+    cp /etc/resolv.conf /etc/hosts "$tree/etc/"
+    printf '%s\n' '#!/bin/sh' 'exit 101' | install /dev/stdin "$tree/usr/sbin/policy-rc.d"
+    DEBIAN_FRONTEND=noninteractive chroot "$tree" sh -c 'apt-get update && apt-get install -y --no-install-recommends \
+        openrc initscripts ifupdown procps netfilter-persistent nftables libssl3' > "$dir/output" 2>&1 || { tail "$dir/output"; return 1; }
+    cp "$first/bin/busybox" "$tree/bin/init" && cp "$first/etc/inittab" "$tree/etc/" && cp "$dir"/portable/*_amd64.tar.gz "$tree/root/" || return
+    rm -rf "$tree"/{etc,usr/lib}/sysctl.d # Their settings would apply to this machine's kernel.
+    echo net.ipv4.ip_forward=1 > "$tree/etc/sysctl.conf"
+    ln -s /bin/true "$tree/sbin/hostname" # The boot cannot set the host name, and the mount scripts require that step.
+    printf '%s\n' 'auto lan0' 'iface lan0 inet manual' 'pre-up nft list tables > /run/tables' > "$tree/etc/network/interfaces"
+}
+
 use_old_glibc() {
     local glibc=${QUORATE_GLIBC:-$roots/glibc-2.34/x86_64-conda-linux-gnu/sysroot/lib64}
     [[ -d $glibc || -n ${QUORATE_GLIBC:-} ]] ||
@@ -70,7 +86,7 @@ inside() { # SCRIPT
 run() { inside "$1" > "$dir/output" 2>&1 || { sed 's/^/# /' "$dir/output"; return 1; }; }
 fails() { ! inside "$1" > "$dir/output" 2>&1 && grep -q -- "$2" "$dir/output"; } # SCRIPT MESSAGE
 
-# A new network namespace is what a reboot leaves of the rules, routes and keys.
+# A new network namespace is what a reboot leaves of the rules, routes and keys. Init scripts lack the capabilities to change this machine.
 boot() {
     halt
     ip netns del "$(netlab_ns gm1)"
@@ -88,7 +104,7 @@ boot() {
     netlab_start init gm1 unshare --mount --pid --uts --ipc --fork --kill-child sh -ec 'cd "$0"
         mount -t proc proc proc; mount -t sysfs sysfs sys; mount -t tmpfs -o mode=755 tmpfs run; mount -t tmpfs -o mode=755 tmpfs dev
         mkdir dev/net; mknod -m 666 dev/null c 1 3; mknod -m 666 dev/urandom c 1 9; mknod -m 666 dev/net/tun c 10 200
-        exec env -i "$(command -v chroot)" . /bin/init' "$tree"
+        exec setpriv --bounding-set=-sys_admin,-sys_module,-sys_time,-syslog env -i "$(command -v chroot)" . /bin/init' "$tree"
     netlab_wait 30 inside 'test -e /run/booted'
 }
 
@@ -107,6 +123,15 @@ is_confined() {
     [[ -n $held && $((0x$held & ~needed)) = 0 ]] && grep -qP '^Seccomp:\t2' "$dir/status"
 }
 is_closed() { ! pings > /dev/null && ! sees_cleartext 1; }
+install_and_enrol() { # RUNLEVEL
+    local start="rc-update add gm-agent $1 && rc-service gm-agent start"
+    require "guide: install the tarball" run "$(guide "Install the tarball")"
+    check "the installer names the runlevel $1" grep -qF "$start" "$dir/output"
+    require "the branch enrols" run "gm-agent enrol --server 10.1.11.2 --token $(netlab_ksctl 1 enrol token G1 10.1.13.2 2> /dev/null)"
+    check "the enrolment prints the same command" grep -qF "Start the agent: $start" "$dir/output"
+    require "that command starts the service" run "$start"
+    require "the sites reach each other" netlab_wait 30 pings
+}
 stop_watching() { netlab_stop stream1; netlab_stop wire1; }
 
 require "the portable agent builds" portable_build "$dir/portable"
@@ -124,10 +149,7 @@ require "a key server runs" netlab_cluster 1
 netlab_gm_conf 2 10.1.11.2
 netlab_start_gm 2
 require "the branch boots" boot true
-require "guide: install the tarball" run "$(guide "Install the tarball")"
-require "the branch enrols" run "gm-agent enrol --server 10.1.11.2 --token $(netlab_ksctl 1 enrol token G1 10.1.13.2 2> /dev/null)"
-require "the printed command starts the service" run "$(sed -n 's/^  - Start the agent: //p' "$dir/output" | grep rc-service || echo false)"
-require "the sites reach each other" netlab_wait 30 pings
+install_and_enrol boot
 check "the agent has only network capabilities, and runs under seccomp" is_confined
 echo "# $(stat -c %s "$tree/usr/sbin/gm-agent") bytes, $(grep VmRSS "$dir/status" | xargs)"
 
@@ -166,4 +188,19 @@ check "the agent is removed" run './quorate-gm-agent-*/install --remove; ! pidof
 check "only its configuration, state and log remain" output_lacks '^/(?!etc/quorate/|var/)' \
     inside 'find /etc /usr /var -path "*gm-agent*"'
 check "the router forwards as before, and the capture shows cleartext" netlab_wait 10 sees_cleartext 1
+
+stop_watching
+halt
+require "a Debian root with OpenRC" make_debian_root
+require "Debian boots" boot true
+install_and_enrol sysinit
+require "Debian boots with the agent" boot watch_wan 1
+check "Debian's services and the agent have started" run 'cd /run/openrc/started; ls mountall.sh procps networking bootmisc.sh gm-agent'
+check "the fail-close rules were in place before ifup" inside 'test -s /run/tables'
+check "traffic resumes on Debian without a leak" encrypts_without_leak 1
+check "the order has no dependency loop" output_lacks '(?i)loop' inside 'rc-update -u 2>&1'
+stop_watching
+echo nonsense >> "$tree/etc/quorate/gm-agent.conf"
+require "Debian boots with an invalid configuration" boot watch_wan 1
+check "it stays closed, although procps enables forwarding" is_closed
 finish
