@@ -9,7 +9,7 @@ E2E=qkey
 for tool in debootstrap gpg; do command -v $tool > /dev/null || skip "$tool is not installed"; done
 . "$root/tests/lib/machines.sh"
 . "$root/tests/lib/release.sh"
-readonly OLD=old@example.net NEW=new@example.net SOURCES=/etc/apt/sources.list.d/quorate.sources
+readonly OLD=old@example.net NEW=new@example.net MIRROR=mirror@example.net SOURCES=/etc/apt/sources.list.d/quorate.sources
 require "a release builds" release_build
 
 export GNUPGHOME=$dir/gnupg
@@ -92,9 +92,33 @@ done
 ln -sfn ../extended "$dir/www/quorate"
 for machine in gm1 gm2; do check "$machine: the old key is no longer trusted" update_fails $machine 0; done
 
+# The mirror has the publisher's packages, with an index that the site has signed.
+make_mirror() {
+    cp -r "$dir/replaced" "$dir/mirror" && gnupg --quick-generate-key $MIRROR rsa2048 sign never &&
+        gnupg --decrypt "$dir"/replaced/dists/*/InRelease | gnupg --local-user $MIRROR --clearsign > "$(echo "$dir"/mirror/dists/*/InRelease)" &&
+        { sed '/^Signed-By:/q' "$dir/replaced/quorate.sources"; gnupg --armor --export $MIRROR | sed 's/^$/./; s/^/ /'; } > "$dir/mirror/quorate.sources"
+}
+install_keyring() { cp "$dir/$2"/pool/quorate-archive-keyring_* "$dir/$1/root/keyring.deb" && run "$1" 'dpkg -i /root/keyring.deb'; } # MACHINE RELEASE
+require "a site signs its own mirror" make_mirror
+ln -sfn ../mirror "$dir/www/quorate"
+for machine in gm1 gm2; do
+    cp "$dir/mirror/quorate.sources" "$dir/$machine$SOURCES"
+    check "$machine: without gpg, the keyring reports the mirror's key" run $machine 'command -v gpg && exit 1
+        apt-get update --error-on=any; apt-get reinstall quorate-archive-keyring 2>&1 | grep "is unchanged"'
+    check "$machine: it leaves that key alone" has_sources_of $machine mirror
+    check "$machine: apt still accepts the mirror" update $machine 0
+
+    cp "$dir/first/quorate.sources" "$dir/$machine$SOURCES"
+    require "$machine: it returns to the old key" install_keyring $machine extended
+    require "$machine: it skips the keyring that has both keys" install_keyring $machine replaced
+    check "$machine: the previous keyring identifies the key, which is replaced" has_sources_of $machine replaced
+done
+
 ln -sfn ../replaced "$dir/www/quorate"
 cat "$dir/first/quorate.sources" "$dir/first/quorate.sources" > "$dir/several"
 check "a file with several keys is left alone, with a message" run gm1 "cp $SOURCES /tmp/saved; echo '$(< "$dir/several")' | tee /tmp/several > $SOURCES
     dpkg-reconfigure quorate-archive-keyring 2>&1 | grep 'cannot update'; cmp /tmp/several $SOURCES; cp /tmp/saved $SOURCES"
-check "apt works after the packages are purged" run gm1 'apt-get purge quorate-archive-keyring; apt-get update --error-on=any'
+check "apt works after the packages are purged" run gm1 'apt-get purge quorate-archive-keyring
+    rm /var/lib/apt/lists/apt.example*; apt-get update --error-on=any'
+check "the keyring's state is removed" test ! -e "$dir/gm1/var/lib/quorate-archive-keyring"
 finish
