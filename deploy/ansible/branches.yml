@@ -13,10 +13,15 @@
         mode: "0644"
         force: false # The keyring package updates the key in this file.
 
+    - name: Keep the repository's signing keys up to date
+      ansible.builtin.apt:
+        name: quorate-archive-keyring
+        state: latest
+        update_cache: true
+
     - name: Install the agent
       ansible.builtin.apt:
         name: quorate-gm-agent
-        update_cache: true
 
     - name: Look for a configuration
       ansible.builtin.stat:

@@ -48,8 +48,24 @@ fails_with() { ! play "${@:2}" && grep -q -- "$1" "$dir/play.out" || { tail -n 2
 changes_nothing() { passes "$@" && [ "$(grep -cE 'changed=0 +unreachable=0 +failed=0' "$dir/play.out")" = 2 ]; }
 agents() { for n in 1 2; do on gm$n 'systemctl show -P MainPID gm-agent; sha256sum /etc/quorate/*'; done; }
 
+# Signs the release with one key as $dir/first, and with that and a new key as $dir/both.
+sign_releases() {
+    local -x GNUPGHOME=$dir/gnupg
+    local gpg=(gpg --quiet --batch --yes --passphrase '') status=0
+    local resign=("$root/deploy/release" --url http://apt.example.net/quorate --key old@example.net)
+    mkdir -m 700 "$GNUPGHOME" && cp -r "$release" "$dir/built" &&
+        "${gpg[@]}" --quick-generate-key old@example.net ed25519 sign never && "${gpg[@]}" --armor --detach-sign "$dir/built/SHA256SUMS" &&
+        "${gpg[@]}" --quick-generate-key new@example.net ed25519 sign never &&
+        SOURCE_DATE_EPOCH=$(($(date +%s) - 1)) "${resign[@]}" --resign "$dir/built" "$dir/first" &&
+        "${resign[@]}" --key new@example.net --resign "$dir/first" "$dir/both" || status=1
+    gpgconf --kill gpg-agent
+    return $status
+}
+
 require "a release builds" release_build
 netlab_up 2 2
+require "it is signed before and during a key replacement" sign_releases
+release=$dir/first
 mkdir "$dir/www" && cp -r "$release" "$dir/www/quorate"
 require "the repository is served" release_serve
 require "a Debian with Python and SSH" prepare_template
@@ -64,7 +80,10 @@ check "the agent's error is reported" fails_with 'gm-agent: .*nosuchbackend\|gm-
 require "the playbook installs and enrols both branches" passes -vvvv
 check "the sites reach each other" netlab_wait 30 pings
 before=$(agents)
-check "a second run changes nothing" changes_nothing
+cp -r "$dir/both/." "$dir/www/quorate/"
+check "the playbook runs after the publisher has added a key" passes
+for n in 1 2; do check "branch $n has the new key" cmp "$dir/both/quorate.sources" "$dir/gm$n/etc/apt/sources.list.d/quorate.sources"; done
+check "another run changes nothing" changes_nothing
 check "check mode predicts no change" changes_nothing --check
 check "the agents and their keys are the same" same_value "$(agents)" "$before"
 
