@@ -178,7 +178,7 @@ API_GUIDE = r"""
 - A request body must be `application/json`, or `application/merge-patch+json` for PATCH, and may be chunked. The limit is
   65536 bytes, or 24 MiB for a policy or a list of branches; see [all limits](limits.md#api-requests).
 - A client has 15 seconds from connecting, or from the previous response, to send a request, and 15 seconds to read the response.
-  Reading 256 kB in that time extends the deadline by another 15 seconds.
+  Reading 16 KiB of the response, or sending 16 KiB of an authorized request's body, extends the deadline by another 15 seconds.
 - With 192 or more connections open, a new connection closes the one that has been slowest to send its request.
 
 ## Retrying requests

@@ -190,7 +190,7 @@ step_upgrade() {
         ! cluster_is ks$n '.nodes[] | select(.self) | .primary' > /dev/null || check "ks$n steps down" run ks$n "ksctl cluster step-down"
         require "ks$n is upgraded from the repository" upgrade ks$n quorate-server quorate-cli
         upgraded=$((upgraded + 1))
-        require "ks$n is ready" netlab_wait 30 on ks$n "ksctl show readyz"
+        require "ks$n counts towards a quorum" netlab_wait 30 on ks$n "ksctl show voting"
         check "ks$n lists each server's version" netlab_wait 30 servers_are ks$n $((3 - upgraded)) $upgraded
         check "ks1 lists the same versions" netlab_wait 30 servers_are ks1 $((3 - upgraded)) $upgraded
         check "ks$n lists both member versions" netlab_wait 30 members_are ks$n 1 1
