@@ -31,7 +31,7 @@ step_unit() {
 step_packages() {
     check "all test dependencies install" run dependencies deploy/install-deps
     mkdir -p "$tree/src/build" && ln -f "$roots/trixie.tar" "$tree/src/build/test-base.tar"
-    check "the packages build, install, run and upgrade" run packages tests/e2e/package.sh
+    check "the packages build, install, run and upgrade" run packages 'QUORATE_LONG=1 tests/e2e/package.sh'
     check "no package test was skipped" bash -c "! grep SKIPPED '$roots/debian13-packages.log'"
 }
 
