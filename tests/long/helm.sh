@@ -33,6 +33,12 @@ rejects() { ! run "$2" && grep -q "$1" "$dir/out.log"; }
 ks() { kubectl exec "quorate-$1" -- ksctl "${@:2}"; }
 cluster_has() { ks "$1" json cluster status | json_test -r "$2"; }
 pods_ready() { netlab_wait 90 kubectl wait --for condition=Ready pod/quorate-{0,1,2} --timeout 5s; }
+pod_probe() { # POD KIND: runs the command of the pod's liveness or readiness probe.
+    local words
+    mapfile -t words < <(kubectl get "pod/quorate-$1" -o json | jq -r ".spec.containers[0].$2Probe.exec.command[]")
+    kubectl exec "quorate-$1" -- "${words[@]}"
+}
+fails_probe() { pod_probe "$@" 2>&1 | grep -q 'command terminated with exit code 1$'; }
 is_healthy() { ks 0 json status | json_test '.state == "healthy"' && cluster_has 0 '.voters == 3 and (.nodes | length) == 3'; }
 
 # The images come from the project's Dockerfile, with the programs under test.
@@ -50,10 +56,13 @@ build_images() {
         docker save -o $dir/images.tar $image $K8S_PAUSE_IMAGE"
 }
 
+# The last pod gets its volume first, so it starts without its peers.
 install_chart() { # COMMANDS
     local n
-    for n in 1 2 3; do k8s_volume $n "data-quorate-$((n - 1))" || return; done
-    run "$1" || return
+    k8s_volume 3 data-quorate-2 && run "$1" || return
+    check "a server that waits for its peers is live" netlab_wait 60 pod_probe 2 liveness
+    check "it is not ready" fails_probe 2 readiness
+    for n in 1 2; do k8s_volume $n "data-quorate-$((n - 1))" || return; done
     for n in 1 2 3; do k8s_balancer $n "quorate-$((n - 1))" || return; done
 }
 uninstall() {
@@ -116,7 +125,8 @@ lost_no_packet() { # Ends the traffic. The last answer must be a recent one, or 
 check_validation() {
     local chart="deploy/helm/quorate -f values.yaml" dry_run="kubectl create --dry-run=server --validate=strict --warnings-as-errors -f -"
     check "helm lint" run "helm lint --strict $chart"
-    check "a server-side dry run accepts five servers and optional values" run "helm template other $chart --set storage.className=fast \
+    check "a server-side dry run accepts every object" run "helm template other $chart | $dry_run"
+    check "it accepts five servers and optional values" run "helm template other $chart --set storage.className=fast \
         --set 'servers[3].advertise=ks4.example.net,servers[4].advertise=ks5.example.net,servers[4].annotations.a=b' \
         --set 'env.KSD_CLUSTER_ELECTION_MS=1000,loadBalancerSourceRanges={10.0.0.0/8}' | $dry_run"
     check "it would reject a pod that may run as root" rejects PodSecurity "helm template other $chart | sed /runAsNonRoot/d | $dry_run"
@@ -177,6 +187,7 @@ check_replacement() {
     check "the new pod waits, live but not ready" netlab_wait 60 is_unready 2
     require "guide: replace a server" guide "Replace a server"
     require "all pods are ready" pods_ready
+    check "the cluster has three voters again" netlab_wait 30 cluster_has 2 '.voters == 3'
     check "the cluster is healthy with three voters" netlab_wait 20 is_healthy
     check "the branches exchange traffic" e2e_pings 1 2
 }
