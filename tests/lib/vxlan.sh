@@ -6,11 +6,15 @@ vxlan_payload=4d41524b45442121 # MARKED!!
 # vxlan_block N: the page's Nth block of commands, with its files in the test's directory.
 vxlan_block() {
     awk -v wanted="$1" '/^ *```/ { code = /```sh$/ && ++count == wanted; indent = index($0, "`"); next } code { print substr($0, indent) }' "$vxlan_page" |
-        sed -e "s#/etc/quorate#$NETLAB_DIR#g" -e "s#/usr/local/sbin#$NETLAB_DIR#g" | grep .
+        sed -e "s#/etc/quorate#$NETLAB_DIR#g" -e "s#/usr/local/sbin#$NETLAB_DIR#g" -e "s#/etc/nftables#$NETLAB_DIR/nftables#" | grep .
 }
 vxlan_run() { [ -n "$2" ] && netlab_in "$1" env "PATH=$NETLAB_DIR:$NETLAB_BIN:$PATH" bash -ec "$2"; } # NAMESPACE COMMANDS
 vxlan_ip() { netlab_in "$1" ip -batch - <<< "${2//; /$'\n'}"; }                                        # NAMESPACE 'COMMAND; COMMAND'
 vxlan_overlay_up() { vxlan_run "$1" "$(vxlan_block 3 | sed "s/13/$2/")"; }                             # NAMESPACE SITE
+
+# vxlan_reload: reloads the firewalls of both routers. Debian's file begins with "flush ruleset".
+vxlan_reload() { netlab_in gm1 nft -f "$NETLAB_DIR/nftables.conf" && netlab_in gm2 nft -f "$NETLAB_DIR/nftables.conf" && vxlan_masquerade gm2; }
+vxlan_masquerade() { netlab_in "$1" nft 'table ip nat { chain out { type nat hook postrouting priority 100; oifname wan0 masquerade; }; }'; }
 
 vxlan_network() {
     local name
@@ -27,9 +31,8 @@ vxlan_network() {
         vxlan_ip "${name%:*}" "route add default via ${name#*:}" || return
     done
     for name in wan nat gm1 gm2; do netlab_in $name sysctl -qw net.ipv4.ip_forward=1; done
-    for name in nat gm2; do
-        netlab_in $name nft 'table ip nat { chain out { type nat hook postrouting priority 100; oifname wan0 masquerade; }; }' || return
-    done
+    echo 'flush ruleset' > "$NETLAB_DIR/nftables.conf"
+    vxlan_masquerade nat && vxlan_masquerade gm2 || return
     netlab_in nat nft 'table ip nat { chain in { type nat hook prerouting priority -100; iifname wan0 udp dport 4789 dnat to 172.31.0.2; }; }'
 }
 
@@ -77,8 +80,10 @@ vxlan_test() { # PAGE BACKEND
     check "the network is up" vxlan_network
     check "guide: list the sites" vxlan_run ks1 "$(vxlan_block 1)"
     check "guide: install the script" vxlan_run ks1 "$(vxlan_block 2)"
+    check "the firewall loads before the script's first run" vxlan_reload
     for site in ks1:11 gm1:13 gm2:14; do check "guide: the overlay starts on ${site%:*}" vxlan_overlay_up "${site%:*}" "${site#*:}"; done
     for site in gm1 gm2; do check "guide: $site reaches the key server" netlab_wait 5 vxlan_run $site "$(vxlan_block 4)"; done
+    check "the firewalls are reloaded" vxlan_reload
     netlab_capture early wan any -Q in
     check "before enrolment, the hosts cannot reach each other" test "$(vxlan_arrivals h2 h1 192.168.14.10)" = 0
     netlab_stop early
@@ -102,6 +107,8 @@ vxlan_test() { # PAGE BACKEND
     check "TCP passes" netlab_wait 10 vxlan_tcp
     check "the script can be repeated" vxlan_overlay_up gm1 13
     check "and traffic still passes" netlab_wait 5 vxlan_ping h1 192.168.14.10
+    check "the firewalls are reloaded under the agents" vxlan_reload
+    check "and traffic passes afterwards" netlab_wait 20 vxlan_ping h1 192.168.14.10
 
     vxlan_ip h1 'address add 172.20.0.10/32 dev eth0'
     check "traffic outside the ACL stays out of the overlay" test "$(vxlan_arrivals h2 h1 -I 172.20.0.10 192.168.14.10)" = 0
