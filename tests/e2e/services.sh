@@ -66,6 +66,9 @@ printf '%s\n' "QUORATE_LONG=${QUORATE_LONG:-0}" "RELEASES='$releases'" > "$tree/
 cat > "$tree/lib/systemd/system/suite.service" << 'UNIT'
 [Unit]
 After=multi-user.target
+# A script can then observe a shutdown, which waits for it.
+DefaultDependencies=no
+Before=shutdown.target
 [Service]
 Type=oneshot
 ExecStart=/bin/bash /suite/${SUITE}

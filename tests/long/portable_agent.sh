@@ -39,7 +39,7 @@ service() { # NAME RUNLEVEL DEPENDENCIES COMMANDS
 make_root() {
     local debian=$dir/debian
     debian_unpack "$dir/apt" bookworm amd64 "$debian" openrc busybox-static nftables libssl3 libcap-ng0 libseccomp2 || return
-    mkdir -p "$tree"/{bin,sbin,lib,usr/{bin,sbin},proc,sys,dev,tmp,run,root,var/{lib,log},etc/{init.d,insserv.conf.d,runlevels/{sysinit,boot,default}}}
+    mkdir -p "$tree"/{bin,sbin,lib,usr/{bin,sbin},proc,sys,dev,tmp,run,root,var/{lib,log},etc/{init.d,insserv.conf.d,runlevels/{sysinit,boot,default,shutdown}}}
     cp -a "$debian"/lib/x86_64-linux-gnu/*.so* "$debian/lib/rc" "$tree/lib/"
     cp -a "$debian"/sbin/{openrc,openrc-run,rc-*,supervise-daemon,nft} "$tree/sbin/"
     cp "$debian/bin/busybox" "$tree/bin/" && chroot "$tree" /bin/busybox --install -s /bin || return
@@ -53,6 +53,7 @@ make_root() {
     service localmount boot : :
     service sysctl boot : 'echo 1 > /proc/sys/net/ipv4/ip_forward'
     service nftables boot 'provide firewall' 'nft flush ruleset'
+    echo 'stop() { nft flush ruleset; }' >> "$tree/etc/init.d/nftables"
     service addresses boot 'provide net' 'nft list tables > /run/tables; ip link set lan0 up'
     cp "$dir"/portable/*_amd64.tar.gz "$tree/root/"
 }
@@ -181,8 +182,18 @@ check "the fail-close rules were in place before the network started" inside 'te
 check "traffic resumes without a command or a leak" encrypts_without_leak 1
 check "the service stops" run 'rc-service gm-agent stop; ! pidof gm-agent'
 check "the branch is closed" netlab_wait 40 is_closed
+check "it still forwards other traffic" inside 'grep -qx 1 /proc/sys/net/ipv4/ip_forward'
 check "the service starts again" run 'rc-service gm-agent start'
 check "nothing has leaked" encrypts_without_leak 1
+
+# Policy routing bypasses the agent's routes, so only the guard stops this traffic.
+netlab_in gm1 ip route add default via 10.1.13.1 table 100
+netlab_in gm1 ip rule add iif lan0 lookup 100 pref 1000
+check "a shutdown stops the agent and flushes the firewall" run 'openrc shutdown; test -z "$(pidof gm-agent; nft list tables)"'
+check "the branch stays closed" is_closed
+stop_watching
+require "the branch boots after the shutdown" boot watch_wan 1
+check "traffic resumes after the shutdown" encrypts_without_leak 1
 
 check "the agent is removed" run './quorate-gm-agent-*/install --remove; ! pidof gm-agent'
 check "only its configuration, state and log remain" output_lacks '^/(?!etc/quorate/|var/)' \

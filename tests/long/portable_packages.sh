@@ -16,6 +16,7 @@ upgrades() { # N SCRIPT
     local pid
     pid=$(main_pid "$1") && run "gm$1" "$2" && netlab_wait 20 runs_new_agent "$1" "$pid"
 }
+forwarding_is() { same_value "$(netlab_in gm2 sysctl -n net.ipv4.conf.wan0.forwarding)" "$1"; }
 # The published source must be enough to link the agent with a modified libconfig.
 source_is_complete() {
     tar -x -C "$dir" -f "$dir"/old/*_source.tar.gz && dpkg-source -x "$dir"/*-source/libconfig/*.dsc "$dir/libconfig" > /dev/null 2>&1 &&
@@ -64,4 +65,9 @@ for n in 1 2; do
         test -z "$(find /etc/systemd /usr -name "*gm-agent*")"'
     check "it forwards as before, and the capture shows cleartext" netlab_wait 10 sees_cleartext $n
 done
+
+check "the RPM is installed again, and uses that configuration" run gm2 'rpm -i --nodeps /opt/new/*.rpm; systemctl start gm-agent'
+check "the router forwards" forwarding_is 1
+on gm2 'systemctl poweroff'
+check "a power-off disables forwarding" netlab_wait 30 forwarding_is 0
 finish

@@ -43,7 +43,8 @@ check "it gets xfrm" shows 'works (xfrm)'
 check "both VLANs exchange traffic with site 2" netlab_wait 20 sites_talk
 check "and have Internet access" has_internet
 check "-t has no finding" not grep '^this router\|^backend' <(gm-agent -t)
-check "the service stops, as at shutdown" systemctl stop gm-agent gm-agent-closed
+check "the service stops" systemctl stop gm-agent gm-agent-closed
+check "the hosts keep their Internet access" has_internet
 await_packets 5
 check_captures
 

@@ -29,5 +29,25 @@ transient_modem registered
 check "the sites still exchange traffic" sites_talk
 check "the data path works" netlab_wait 10 shows 'works (xfrm)'
 check "the backend was always xfrm" not grep 'user: selected' <(journalctl -u gm-agent -o cat)
+
+prints() { [ "$("${@:2}")" = "$1" ]; } # TEXT COMMAND...
+# This stops every service as a power-off does, but unmounts nothing. The links stay up, as they do with systemd-networkd.
+shut_down() {
+    printf '%s\n' '[Unit]' DefaultDependencies=no Wants=shutdown.target > /run/systemd/system/lab-shutdown.target
+    systemctl start --no-block lab-shutdown.target && netlab_wait 60 prints inactive systemctl is-active nftables
+}
+cleartext_arrivals() {
+    netlab_capture lan h1 eth0 >&2 || return
+    netlab_in wan ping -q -c 3 -i 0.2 -W 1 -I 192.168.99.1 192.168.13.10 > /dev/null
+    netlab_stop lan
+    netlab_count "$NETLAB_DIR/lan.pcap" 'src 192.168.99.1'
+}
+at wan 'addr add 192.168.99.1/32 dev lo'
+check "the guard is installed" nft list table ip quorate_gdoi0_guard
+check "a shutdown stops the agent and the firewall" shut_down
+check "the firewall's stop has deleted the guard" not nft list table ip quorate_gdoi0_guard
+check "cleartext from the WAN still does not reach the LAN" prints 0 cleartext_arrivals
 check_captures
+sysctl -qw net.ipv4.ip_forward=1
+check "it would with forwarding enabled" prints 3 cleartext_arrivals
 branch_end
