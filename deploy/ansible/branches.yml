@@ -67,7 +67,10 @@
       ansible.builtin.command: gm-agent status
       register: status
       changed_when: false
-      failed_when: status.rc not in [0, 1] # 1 means degraded.
-      until: status.rc in [0, 1]
+      vars:
+        # 1 means degraded. 3 with a report means that another site does not reply, which is usual during a rollout.
+        works: "{{ status.rc in [0, 1] or (status.rc == 3 and status.stdout != '') }}"
+      failed_when: not works
+      until: works
       retries: 30
       delay: 2

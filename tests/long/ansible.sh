@@ -46,6 +46,7 @@ play() { # OPTION...
 passes() { play "$@" || { tail -n 30 "$dir/play.out" | cut -c 1-600; return 1; }; }
 fails_with() { ! play "${@:2}" && grep -q -- "$1" "$dir/play.out" || { tail -n 20 "$dir/play.out" | cut -c 1-600; return 1; }; } # MESSAGE OPTION...
 changes_nothing() { passes "$@" && [ "$(grep -cE 'changed=0 +unreachable=0 +failed=0' "$dir/play.out")" = 2 ]; }
+lacks_replies() { on gm1 'gm-agent status || test $? = 3' | grep -q '(no-replies)'; }
 agents() { for n in 1 2; do on gm$n 'systemctl show -P MainPID gm-agent; sha256sum /etc/quorate/*'; done; }
 
 # Signs the release with one key as $dir/first, and with that and a new key as $dir/both.
@@ -88,8 +89,16 @@ check "check mode predicts no change" changes_nothing --check
 check "the agents and their keys are the same" same_value "$(agents)" "$before"
 
 on gm2 'systemctl disable --now gm-agent 2> /dev/null'
+netlab_start stream h1 ping -n -q -i 0.2 -c 3000 192.168.14.10
+check "branch 1 reports that the stopped site does not reply" netlab_wait 120 lacks_replies
+check "the playbook accepts that state" passes -l gm1
+netlab_stop stream
 check "a stopped agent is started again" passes -l gm2
 check "the sites reach each other again" netlab_wait 30 pings
+
+netlab_in gm2 nft 'table inet cut { chain out { type filter hook output priority 0; udp dport 848 drop; }; }'
+on gm2 'gm-agent clear crypto gdoi' > /dev/null
+check "the playbook fails on a branch that cannot register" fails_with '^gm2 .*failed=1' -l gm2
 
 check "the pattern matches a real token" grep -qE "^$TOKEN" <(on ks1 'ksctl enrol token G1 10.1.15.2 2> /dev/null')
 check "Ansible's most verbose output has no token" output_lacks "$TOKEN" cat "$dir/plays"
