@@ -9,9 +9,9 @@ FRR=$("$root/tests/lib/frr.sh") || exit 1
 MANUAL=$root/docs/how-to/dynamic-routing.md
 . "$root/tests/lib/two_routers.sh"
 
-# FRR requires its group and writes to /var/tmp. Both changes stay in this mount namespace.
+# FRR requires its group and writes to /var/tmp/frr. Both mounts stay in this namespace.
 { grep -v '^frrvty:' /etc/group; echo 'frrvty:x:0:'; } > "$NETLAB_DIR/group"
-mount --bind "$NETLAB_DIR/group" /etc/group && mount -t tmpfs tmpfs /var/tmp || exit 1
+mount --bind "$NETLAB_DIR/group" /etc/group && mount --mkdir -t tmpfs tmpfs /var/tmp/frr || exit 1
 two_routers_run user user user
 netlab_down
 [ "${1:-}" = user ] || check "the site works with xfrm" env TWO_ROUTERS_BACKENDS='xfrm xfrm xfrm' "$root/tests/vm/run.sh" two_routers.sh
