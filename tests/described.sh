@@ -12,9 +12,9 @@ without=" documents install install_deps package container services lab workflow
 
 scripts=()
 if [ $# = 0 ]; then
-    for script in tests/e2e/*.sh; do [[ $without = *" $(basename "$script" .sh) "* ]] || scripts+=("$script"); done
+    for script in tests/e2e/*/*.sh; do [[ $without = *" $(basename "$script" .sh) "* ]] || scripts+=("$script"); done
 else
-    for name in "$@"; do scripts+=("tests/e2e/$name.sh"); done
+    for name in "$@"; do scripts+=(tests/e2e/*/"$name.sh"); done
 fi
 rm -rf "$out"
 mkdir -p "$out"

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # debian_service.sh - ksd as its package has systemd run it: what an operator does with systemctl, and what he sees. Sourced by
-# tests/e2e/package.sh behind the installation, whose helpers it uses; leaves no state behind.
+# tests/e2e/packaging/package.sh behind the installation, whose helpers it uses; leaves no state behind.
 
 service_conf() { # what it has configured, root's and readable for the service
     cat > "$tree/etc/quorate/ksd.conf" <<'CONF'

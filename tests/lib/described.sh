@@ -2,8 +2,8 @@
 # described.sh - sourced by e2e.sh where QUORATE_DESCRIBED is set: whatever asks a key server's API at 127.0.0.1:8480 comes to a proxy that
 # holds request and answer against docs/openapi.json and lets them through. What did not fit is told at the end, and fails the script. A wrong
 # request that is refused is as it should be.
-#   QUORATE_DESCRIBED=1 tests/e2e/policy.sh
-#   QUORATE_DESCRIBED=/some/folder tests/e2e/policy.sh     # adds to NAME.proxy there what the proxies wrote
+#   QUORATE_DESCRIBED=1 tests/e2e/api/policy.sh
+#   QUORATE_DESCRIBED=/some/folder tests/e2e/api/policy.sh     # adds to NAME.proxy there what the proxies wrote
 . "$root/tests/lib/npm.sh"
 require "the proxy is there" npm_tools
 

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # released_files.sh - the lab in which tests/vectors/record_files.sh records the files of a release, and in
-# which tests/e2e/released_files.sh starts this build on them. Sourced in place of e2e.sh.
+# which tests/e2e/upgrade/released_files.sh starts this build on them. Sourced in place of e2e.sh.
 #
 # The files contain paths, host names, node IDs and the boot ID. A private mount namespace gives every run the
 # same paths and names, keeps concurrent runs apart, and makes each run look like a new boot.

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Runs the commands of docs/how-to/vxlan.md on a network that does not route the LANs. Site 13 is behind NAT, and site 14 masquerades its hosts.
-# tests/e2e/vxlan.sh and tests/vm/guest/vxlan.sh call vxlan_test, so this file uses only programs that the virtual machines have.
+# tests/e2e/agent/vxlan.sh and tests/vm/guest/vxlan.sh call vxlan_test, so this file uses only programs that the virtual machines have.
 vxlan_payload=4d41524b45442121 # MARKED!!
 
 # vxlan_block N: the page's Nth block of commands, with its files in the test's directory.

@@ -60,6 +60,6 @@ require "guide: restore" wait $first
 check_restored 3
 docker_clean
 
-one_host() { (set -o pipefail && QUORATE_PREBUILT=1 QUORATE_LONG=1 "$root/tests/e2e/container.sh" | sed 's/^/# /'); }
+one_host() { (set -o pipefail && QUORATE_PREBUILT=1 QUORATE_LONG=1 "$root/tests/e2e/packaging/container.sh" | sed 's/^/# /'); }
 check "the guide works on one host" one_host
 finish

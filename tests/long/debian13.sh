@@ -2,7 +2,7 @@
 # tests/long/debian13.sh [lab] [unit] [packages] - a clone of HEAD in a minimal Debian 13 system; default: all steps.
 #   lab        deploy/lab up, which installs its own dependencies
 #   unit       the unit tests and test vectors, with warnings as errors
-#   packages   tests/e2e/package.sh: build, lintian, install, run under systemd, upgrade, purge
+#   packages   tests/e2e/packaging/package.sh: build, lintian, install, run under systemd, upgrade, purge
 # The system is reused by later runs (tests/lib/debian_root.sh).
 set -u
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -31,7 +31,7 @@ step_unit() {
 step_packages() {
     check "all test dependencies install" run dependencies deploy/install-deps
     mkdir -p "$tree/src/build" && ln -f "$roots/trixie.tar" "$tree/src/build/test-base.tar"
-    check "the packages build, install, run and upgrade" run packages 'QUORATE_LONG=1 tests/e2e/package.sh'
+    check "the packages build, install, run and upgrade" run packages 'QUORATE_LONG=1 tests/e2e/packaging/package.sh'
     check "no package test was skipped" bash -c "! grep SKIPPED '$roots/debian13-packages.log'"
 }
 

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Starts the emulated machines of tests/vm/run.sh and tests/e2e/services.sh. Sourced.
+# Starts the emulated machines of tests/vm/run.sh and tests/e2e/packaging/services.sh. Sourced.
 
 # vm_boot CPU_LIMIT_S KERNEL_ROOT INITRD KERNEL_PARAMETERS QEMU_OPTION...: prints the console until the machine powers off.
 vm_boot() {

@@ -123,5 +123,5 @@ main() {
     echo "$passed passed, $failed failed"
     [ "$failed" = 0 ]
 }
-if [ "${1:-}" = --prepare ]; then fetch_kernel 6.1 && echo "$programs"; exit; fi # for tests/e2e/services.sh: the last line is where they are
+if [ "${1:-}" = --prepare ]; then fetch_kernel 6.1 && echo "$programs"; exit; fi # for tests/e2e/packaging/services.sh: the last line is where they are
 main; exit

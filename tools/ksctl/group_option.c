@@ -20,7 +20,7 @@ static const char *own_group(const struct ksctl *k, const struct command *comman
     return command_option_value(k->arguments, "--group");
 }
 
-/* tests/e2e/command_line.py compares this list with the requests of every command. */
+/* tests/e2e/api/command_line.py compares this list with the requests of every command. */
 static bool uses_group(const struct ksctl *k, const struct command *command)
 {
     static const char *const patterns[] = {

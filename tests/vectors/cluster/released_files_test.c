@@ -1,5 +1,5 @@
 /* The small files in a data directory of 0.4.0 have the same content in this build. These are the files whose
- * effect tests/e2e/released_files.sh cannot observe. tests/vectors/record_files.sh describes their lab. */
+ * effect tests/e2e/upgrade/released_files.sh cannot observe. tests/vectors/record_files.sh describes their lab. */
 #include "cluster/cluster.h"
 #include "cluster/log/disk.h"
 #include "cluster/node/clock_mark.h"

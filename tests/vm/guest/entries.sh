@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# entries.sh - a policy of 123 entries, some of which deny, in the kernel's IPsec: what tests/e2e/entries.sh shows of the user data path.
+# entries.sh - a policy of 123 entries, some of which deny, in the kernel's IPsec: what tests/e2e/agent/entries.sh shows of the user data path.
 . /suite/lib.sh
 NETLAB_QUICK=1 # keys change within seconds
 

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# shaken.sh - sourced by firewall.sh, where two sites talk behind firewalls: tests/e2e/shaken.sh with the kernel's IPsec and two uplinks. Site 1's
+# shaken.sh - sourced by firewall.sh, where two sites talk behind firewalls: tests/e2e/agent/shaken.sh with the kernel's IPsec and two uplinks. Site 1's
 # firewall is loaded anew, policies, SAs and policy rules are flushed, the agent ends and comes back, is upgraded, devices and uplinks go away, and
 # its address is another one, in a drawn order while hosts and the router itself talk. Each time they reach each other again within two seconds, and
 # nothing is in clear. ROUNDS of all kinds, by SEED; the long form has 20.

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# suite.sh - for tests/e2e/services.sh: the router of site 1 is served by gm-agent.service, in a network namespace of the laboratory.
+# suite.sh - for tests/e2e/packaging/services.sh: the router of site 1 is served by gm-agent.service, in a network namespace of the laboratory.
 . /suite/lib.sh
 NETLAB_BIN=/usr/sbin # as the packages have it
 mkdir -p /run/netns

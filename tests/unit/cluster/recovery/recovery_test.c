@@ -1,4 +1,4 @@
-/* Recovery and fencing with real disks and connections. tests/e2e/recover.sh adds members and traffic.
+/* Recovery and fencing with real disks and connections. tests/e2e/cluster/recover.sh adds members and traffic.
  *
  * Recovery makes a new cluster from one server's data. The swap replaces the old files with the new ones.
  * A fence is a signed notice that stops the old cluster's servers from serving.

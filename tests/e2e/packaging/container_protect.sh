@@ -1,0 +1,83 @@
+#!/usr/bin/env bash
+# Tests the ACL functions of "quorate up --protect" against a real key server, without Docker. container.sh runs the command itself.
+set -u
+E2E=qpr
+. "$(dirname "$0")/../../lib/e2e.sh"
+. "$root/deploy/container/lib.sh"
+. "$root/deploy/container/protect.sh"
+cd "$NETLAB_DIR" || exit 1
+ksctl_at() { netlab_ksctl "$@"; }
+
+# Prints valid and damaged prefixes, each after the verdict of Python's parser.
+generated_prefixes() {
+    python3 - << 'PYTHON'
+import ipaddress, random
+random.seed(1)
+for _ in range(150):
+    kind, size = random.choice([(ipaddress.IPv4Network, 32), (ipaddress.IPv6Network, 128)])
+    address = sum(random.choice([0, random.getrandbits(16)]) << shift for shift in range(0, size, 16))
+    network = kind((address, random.randint(0, size)), strict=False)
+    text = random.choice([str(network), network.exploded.upper()])
+    if random.random() < 0.6:
+        at = random.randrange(text.index("/"))
+        text = text[:at] + random.choice(["", ":", "::", ".", "0", "9", "f", "g", "/", '"']) + text[at + random.randint(0, 1):]
+    try:
+        network = ipaddress.ip_network(text)
+        print(f"{network.max_prefixlen}:" + f"{int(network.network_address):0{network.max_prefixlen}b}"[:network.prefixlen], text)
+    except ValueError:
+        print("invalid", text)
+PYTHON
+}
+parses_like_python() {
+    local expected text count=0
+    while read -r expected text; do
+        [ "$( (prefix_key "$text") 2> /dev/null || echo invalid)" = "$expected" ] || { echo "# $text: expected $expected" && return 1; }
+        count=$((count + 1))
+    done < <(generated_prefixes)
+    [ $count = 150 ]
+}
+fails_with() { ! ("${@:2}") > said 2>&1 && grep -qF -- "$1" said; } # MESSAGE COMMAND...
+succeeds() { ("$@"); }
+check "prefixes are parsed as Python parses them" parses_like_python
+for prefix in 10.0.0.0 10.0.0.0/33 8 /8 10.0.0.0/ "10.0.0.0/8 11.0.0.0/8"; do
+    check "\"$prefix\" is rejected" fails_with "expected a prefix" check_prefixes "$prefix"
+done
+check "overlapping prefixes are rejected" fails_with "overlaps 10.1.0.0/16" check_prefixes 10.1.0.0/16 fd00::/8 10.0.0.0/8
+check "multicast is rejected" fails_with "multicast" check_prefixes 239.0.0.0/8
+check "too many prefixes are rejected" fails_with "need 257 ACL entries" check_prefixes 10.0.0.0/8 fd00:{1..16}::/32
+
+netlab_up 0 1
+netlab_psk > /dev/null
+netlab_ksd_conf 1
+e2e_start_ksd
+require "the key server is ready" e2e_ready
+apply() { ksctl_at 1 policy apply "$PWD/groups.conf" --yes > /dev/null 2> said || { cat said && return 1; }; }
+protect() { succeeds check_prefixes "$@" && initial_policy 10.1.11.2 | with_acl "$@" > groups.conf && apply; }
+prints() { print_acl 1 "${2:-}" > said && grep -qF -- "$1" said; } # TEXT [CHOSEN]
+omits() { print_acl 1 "${2:-}" > said && ! grep -qF -- "$1" said; }
+
+require "the default is applied" protect "$DEFAULT_PREFIX"
+check "it is announced as the default" prints "This is the default"
+check "unless it was chosen" omits "This is the default" yes
+check "the largest ACL is accepted" protect fd00:{1..16}::/32
+check "so is all traffic" protect 0.0.0.0/0 ::/0
+check "and it is recognized" succeeds check_acl 1 ::/0 0.0.0.0/0
+
+require "IPv4 and IPv6 can be mixed" protect 10.0.0.0/8 FD00:0::/48 172.16.0.0/12
+check "the server has each pair of one family" json_test '[.config.entries[] | "\(.src) \(.dst)"] | sort == ["10.0.0.0/8 10.0.0.0/8",
+    "10.0.0.0/8 172.16.0.0/12", "172.16.0.0/12 10.0.0.0/8", "172.16.0.0/12 172.16.0.0/12", "fd00::/48 fd00::/48"]' < <(netlab_api 1 /v1/groups/G1)
+check "the prefixes are printed" prints "Group G1 encrypts traffic within and between: 10.0.0.0/8, fd00::/48, 172.16.0.0/12"
+check "but not as the default" omits "This is the default"
+check "another order and spelling is the same ACL" succeeds check_acl 1 172.16.0.0/12 10.0.0.0/8 fd00:0:0::/48
+check "a subset is not" fails_with "differs from the ACL" check_acl 1 10.0.0.0/8 172.16.0.0/12
+
+for edit in '0,/dst = "172/{//d}' '0,/{ src/s//{ protocol = "tcp"; src/' '0,/{ src/s//{ action = "deny"; src/'; do
+    initial_policy 10.1.11.2 | with_acl 10.0.0.0/8 172.16.0.0/12 | sed "$edit" > groups.conf
+    require "the ACL is edited: $edit" apply
+    check "it is printed in full" prints "permit ip 172.16.0.0 0.15.255.255 10.0.0.0 0.255.255.255"
+    check "it differs from its prefixes" fails_with "differs from the ACL" check_acl 1 10.0.0.0/8 172.16.0.0/12
+done
+initial_policy 10.1.11.2 'mode = "receive-only"' > groups.conf
+require "the group is set to receive-only" apply
+check "that is reported" prints "still sends cleartext"
+finish
