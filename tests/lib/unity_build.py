@@ -60,8 +60,9 @@ def compile_batch(compiler, sources, objects):
     """Compiles into the object file of the first source. Returns the object files that are no longer needed."""
     output = BUILD / objects[sources[0]]
     output.parent.mkdir(parents=True, exist_ok=True)
-    result = subprocess.run([*shlex.split(compiler), '-w', '-pipe', '-Wfatal-errors', '-o', output, '-c', '-xc', '-'], text=True,
-                            input=''.join(f'#include "{source}"\n' for source in sources), capture_output=True)
+    batch = output.with_suffix('.unity.c')  # ccache needs a file, and relative paths to share objects between clones.
+    batch.write_text(''.join(f'#include "{os.path.relpath(source, ROOT)}"\n' for source in sources))
+    result = subprocess.run([*shlex.split(compiler), '-w', '-pipe', '-Wfatal-errors', '-o', output, '-c', batch], text=True, capture_output=True)
     if result.returncode == 0:
         return [objects[source] for source in sources[1:]]
     if len(sources) == 1:

@@ -28,9 +28,13 @@ inside() { chroot "$tree" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONT
 quiet() { "$@" >> "$dir/steps.log" 2>&1; }
 absent() { [ ! -e "$tree$1" ]; }
 
-# Less optimization, debug information and compression save CPU time. QUORATE_LONG=1 builds the packages exactly as users do.
+# ccache and less optimization, debug information and compression save CPU time. QUORATE_LONG=1 builds the packages exactly as users do.
 [ -n "${QUORATE_LONG:-}" ] || export DEB_CFLAGS_APPEND='-O1 -g1' DPKG_DEB_COMPRESSOR_LEVEL=1
 build() {
+    if [ -z "${QUORATE_LONG:-}" ] && command -v ccache > /dev/null; then
+        local -x CMAKE_C_COMPILER_LAUNCHER=ccache CCACHE_BASEDIR=$dir CCACHE_NOHASHDIR=1 TMPDIR=$dir
+        CCACHE_DIR=$(ccache --get-config cache_dir) && export CCACHE_DIR # debhelper replaces HOME.
+    fi
     if [ -n "${QUORATE_DEB:-}" ]; then cp -r "$QUORATE_DEB" "$dir/deb"; else "$root/deploy/debian/build" "$dir/deb" > "$dir/build.log" 2>&1; fi
 }
 lint() {
