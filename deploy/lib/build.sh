@@ -16,12 +16,13 @@ build_progress() {
     done
 }
 
-# build_preset PRESET: keeps the whole output in build/PRESET/build.log, and prints the errors.
+# build_preset PRESET [TARGET...]: keeps the whole output in build/PRESET/build.log, and prints the errors.
 build_preset() {
     local preset=$1 log=build/$1/build.log as=() fresh=()
     # Under sudo, build as the owner of the checkout, who could otherwise not build again.
     if [[ $EUID = 0 && $(stat -c %u . build "build/$preset" "$log" 2> /dev/null | sort -u) = "${SUDO_UID:-}" ]]; then
-        as=(setpriv --reuid "$SUDO_UID" --regid "$(stat -c %g .)" --init-groups env -u TMPDIR)
+        as=(setpriv --reuid "$SUDO_UID" --regid "$(stat -c %g .)" --init-groups env -u TMPDIR
+            "HOME=$(getent passwd "$SUDO_UID" | cut -d : -f 6)")
     fi
     "${as[@]}" mkdir -p "build/$preset" && "${as[@]}" touch "$log" ||
         { echo "Cannot write to $PWD/build. If another user created it, delete it or change its owner." >&2; return 1; }
@@ -31,7 +32,7 @@ build_preset() {
         # CMake rejects the cache of a checkout that was moved.
         [ "$(sed -n 's/^CMAKE_HOME_DIRECTORY:INTERNAL=//p' "build/$preset/CMakeCache.txt" 2> /dev/null)" -ef . ] || fresh=(--fresh)
         "${as[@]}" cmake "${fresh[@]}" --preset "$preset" > "$log" 2>&1 || { grep -v '^-- ' "$log" | tail -n 30 >&2; exit 1; }
-        NINJA_STATUS='[%f/%t] ' "${as[@]}" cmake --build --preset "$preset" -- -k 20 2>&1 | tee -a "$log" | build_progress ||
+        NINJA_STATUS='[%f/%t] ' "${as[@]}" cmake --build --preset "$preset" -- -k 20 "${@:2}" 2>&1 | tee -a "$log" | build_progress ||
             { echo; grep -E 'error:|undefined reference|^FAILED' "$log" | head -n 40 >&2; exit 1; }
         echo ' done'
     ) 9< "build/$preset"

@@ -2,11 +2,11 @@
 # Compares ksd's CPU time per G-IKEv2 registration (IKE_SA_INIT, GSA_AUTH, commit) with charon's per IKE_SA_INIT and childless IKE_AUTH.
 # One initiator alternates between both responders, with a pre-shared key and AES-GCM. Prints ratios; asserts nothing about time.
 #   tests/bench/gikev2_charon.sh [EXCHANGES_PER_ROUND [ROUNDS]]
-# Build the targets fast_ksd and interop_ike2_peer first, or set QUORATE_BIN (an optimized ksd) and IKE2_PEER.
+# Build the targets ksd and interop_ike2_peer first, or set QUORATE_BIN (an optimized ksd) and IKE2_PEER.
 set -eu -o pipefail
 cd "$(dirname "$(readlink -f "$0")")/../.."
 count=${1:-200} rounds=${2:-5}
-: "${QUORATE_BIN:=$PWD/build/dev/fast}" "${IKE2_PEER:=$PWD/build/dev/tests/interop_ike2_peer}"
+: "${QUORATE_BIN:=$PWD/build/check/bin}" "${IKE2_PEER:=$PWD/build/check/tests/interop_ike2_peer}"
 INTEROP=qbg2
 . tests/lib/interop.sh
 . tests/lib/charon.sh

@@ -9,7 +9,7 @@ baseline=$(readlink -f "${1:?usage: tests/bench/health.sh BASELINE [SIZE]}")
 cd "$(dirname "$(readlink -f "$0")")/../.."
 if [ -z "${QUORATE_BIN:-}" ]; then
     cmake --preset bench > /dev/null
-    ninja -C build/bench ksd ksctl fast_agent_crowd > /dev/null
+    ninja -C build/bench ksd ksctl agent_crowd > /dev/null
     export QUORATE_BIN=$PWD/build/bench/bin
 fi
 export E2E=qbh NETLAB_CROWD=10.64.0.0/14
@@ -26,7 +26,7 @@ netlab_psk > /dev/null
 netlab_gm_conf 1 10.1.11.2
 require "the baseline forms a cluster" start_cluster
 require "$size branches are provisioned" bench provision "$size"
-netlab_start crowd gm1 "$QUORATE_BIN/../fast/agent_crowd" "$NETLAB_DIR/gm1.conf" "$NETLAB_DIR/crowd.csv"
+netlab_start crowd gm1 "$QUORATE_BIN/../tests/agent_crowd" "$NETLAB_DIR/gm1.conf" "$NETLAB_DIR/crowd.csv"
 require "the baseline is measured" bench baseline "$size"
 netlab_stop ksd1
 netlab_start ksd1 ks1 "$QUORATE_BIN/ksd" -c "$NETLAB_DIR/ksd1.conf"

@@ -41,7 +41,7 @@ def start_agents(size, *options):
     for first in range(0, size, BULK):
         request(1, "POST", "/v1/branches", {"branches": [branch(i) for i in range(first, min(first + BULK, size))]})
     (DIR / "crowd.csv").write_text("address,secret\n" + "".join(f"{address(i)},{PSK}{address(i)}\n" for i in range(size)))
-    crowd = subprocess.Popen(["ip", "netns", "exec", lab.namespace("gm1"), BUILD / "fast/agent_crowd", DIR / "gm1.conf", DIR / "crowd.csv",
+    crowd = subprocess.Popen(["ip", "netns", "exec", lab.namespace("gm1"), BUILD / "tests/agent_crowd", DIR / "gm1.conf", DIR / "crowd.csv",
                               *options], stdout=subprocess.DEVNULL)
     atexit.register(crowd.kill)
     wait("the first reports", lambda: healthy(1) == size, 5)

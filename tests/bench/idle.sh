@@ -10,7 +10,7 @@ cd "$(dirname "$(readlink -f "$0")")/../.."
 part=${1:?writes, refusal or churn}
 if [ -z "${QUORATE_BIN:-}" ]; then
     cmake --preset bench > /dev/null
-    ninja -C build/bench ksd ksctl gdoi_load fast_agent_crowd > /dev/null
+    ninja -C build/bench ksd ksctl gdoi_load agent_crowd > /dev/null
     export QUORATE_BIN=$PWD/build/bench/bin
 fi
 

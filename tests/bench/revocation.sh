@@ -9,8 +9,8 @@ cd "$(dirname "$(readlink -f "$0")")/../.."
 sizes=${1:-2 1000} cases=${2:-gdoi gcm multicast gikev2 offline}
 if [ -z "${QUORATE_BIN:-}" ]; then
     cmake --preset bench > /dev/null
-    ninja -C build/bench fast_ksd fast_ksctl fast_gm-agent fast_agent_crowd > /dev/null
-    export QUORATE_BIN=$PWD/build/bench/fast
+    ninja -C build/bench ksd ksctl gm-agent agent_crowd > /dev/null
+    export QUORATE_BIN=$PWD/build/bench/bin
 fi
 E2E=qbr NETLAB_CROWD=10.1.128.0/17
 . tests/lib/e2e.sh
@@ -32,7 +32,7 @@ start_crowd() { # COUNT
     psk=$(cat "$NETLAB_DIR/psk")
     sed -i 's/backend = "user";[^}]*/backend = "none"; /' "$NETLAB_DIR/gm4.conf"
     for ((i = 0; i <= $1; i++)); do echo "10.1.$((128 + i / 250)).$((i % 250 + 1)),$psk"; done > "$NETLAB_DIR/crowd.csv"
-    netlab_start crowd gm4 "$NETLAB_BIN/agent_crowd" "$NETLAB_DIR/gm4.conf" "$NETLAB_DIR/crowd.csv" --watch
+    netlab_start crowd gm4 "$NETLAB_BIN/../tests/agent_crowd" "$NETLAB_DIR/gm4.conf" "$NETLAB_DIR/crowd.csv" --watch
 }
 
 measure() { # SIZE. Sites 1 and 2 remain, site 3 is removed, site 4 has the crowd, and site 5 goes offline.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Prints a directory with Debian 13's jq, which starts ten times as fast as jq 1.6. Starting jq 1.6 takes a sixth of the CPU time of the
-# end-to-end tests. Prints nothing if the installed jq is newer, or if the packages cannot be fetched.
+# Unpacks Debian 13's jq into build/trixie-jq/bin. It starts ten times as fast as jq 1.6, which takes a sixth of the CPU time of the
+# end-to-end tests. Does nothing if the installed jq is newer, or if the packages cannot be fetched.
 set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
 . "$root/tests/lib/debian_base.sh"
@@ -16,4 +16,3 @@ if [ ! -x "$place/bin/jq" ]; then
     printf '#!/bin/sh\nexec "%s" --library-path "%s" "%s" "$@"\n' "$libraries"/ld-linux*.so.? "$libraries" "$place/root/usr/bin/jq" > "$place/bin/jq"
     chmod +x "$place/bin/jq"
 fi
-echo "$place/bin"

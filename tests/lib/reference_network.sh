@@ -108,7 +108,7 @@ refnet_start() {
     local clock=world program=gm-agent arguments=(-c "$PWD/$1.conf") preload=$PWD/wall_offset.so
     [ "$1" != shop ] || clock=shop
     [[ $1 != ks* ]] || program=ksd
-    [ "$1" != branches ] || program=agent_crowd arguments=(branches.conf branches.csv)
+    [ "$1" != branches ] || program=../tests/agent_crowd arguments=(branches.conf branches.csv)
     [ "$1/$QUORATE_PROTOCOL" != branches/mixed ] || arguments+=(--mixed)
     [ "$1" != ks3 ] || preload+=" $PWD/slow_disk.so"
     netlab_start "$1" "$1" env WALL_OFFSET="$PWD/$clock.offset" SLOW_DISK="$PWD/ks3.sync" LD_PRELOAD="$preload" "$NETLAB_BIN/$program" "${arguments[@]}"

@@ -70,7 +70,7 @@ def build_tests(options):
     preset = [] if (build / 'build.ninja').exists() else ['--preset', 'check']
     subprocess.run(['cmake', *preset, '-B', build], cwd=options.work, check=True, stdout=subprocess.DEVNULL)
     listing = re.findall(r'^add_test\(\W*([\w-]+)\S* (.*)\)$', (build / 'tests/CTestTestfile.cmake').read_text(), re.M)
-    suites = {name: re.findall(r'"(.*?)"', command.replace('/sim_fast"', '/sim"')) for name, command in listing
+    suites = {name: re.findall(r'"(.*?)"', command.partition('"--"')[2]) for name, command in listing
               if re.match('|'.join(scope.TESTS.values()), name) and re.search(options.tests, name)}
     if not suites:
         raise SystemExit('No test in scope matches --tests.')

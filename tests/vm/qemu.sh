@@ -13,7 +13,7 @@ vm_boot() {
     parameters+=" noapictimer initcall_blacklist=hpet_init,hpet_late_init"
     # With -icount the guest's clock advances by 2 ns per instruction and skips idle time, so host load does not affect what a suite measures.
     # shellcheck disable=SC2086
-    prlimit --cpu="$1" nice qemu-system-x86_64 -accel tcg ${QUORATE_VM_ICOUNT--icount shift=1,sleep=off} -rtc clock=vm -cpu $cpu -smp 1 \
+    prlimit --cpu="$1" nice -n $(($(nice) > 0 ? 0 : 10)) qemu-system-x86_64 -accel tcg ${QUORATE_VM_ICOUNT--icount shift=1,sleep=off} -rtc clock=vm -cpu $cpu -smp 1 \
         -nodefaults -no-user-config -display none -serial stdio -no-reboot \
         -kernel "$2"/boot/vmlinuz-* -initrd "$3" -append "$parameters $4" "${@:5}" < /dev/null 2>&1 | stdbuf -oL tr -d '\r'
 }

@@ -2,8 +2,9 @@
 # The XFRM data path on Debian's own kernels, in virtual machines without any hardware help (QEMU TCG), so that
 # it runs anywhere: ksd, sites with the kernel's IPsec and others with the user data path, in namespaces inside.
 #   tests/vm/run.sh [SUITE[@KERNEL]...]   scripts of tests/vm/guest, a machine for each; KERNEL: 6.1 (default), 6.12
-# Takes the optimised programs of the build in QUORATE_BUILD, else builds its own. A kernel's package is fetched once into build/vm-kernel; 6.12 is in
-# bookworm-security.
+# The default is the list in suites.txt. The programs come from the check preset, or from the directory "fast" or "bin" of QUORATE_BUILD if they
+# have no sanitizers. A kernel's package is fetched once into build/vm-kernel; 6.12 is in bookworm-security.
+# QUORATE_VM_IMAGES=DIR shares the initramfs between runs with the same programs.
 # What a suite lays into $NETLAB_DIR/out comes back on a disk and is checked here (check_wire.sh).
 # QUORATE_VM_LOG=FILE keeps the console of the last one, QUORATE_VM_OUT=DIR what it left.
 # QUORATE_LONG=1 runs more suites, and their long forms. bench.sh, cost.sh, speed.sh and replay_speed.sh are run by their names alone.
@@ -12,14 +13,9 @@ set -uo pipefail
 cd "$(dirname "$(readlink -f "$0")")/../.."
 . tests/vm/qemu.sh
 suites=("$@")
-if [ $# = 0 ]; then
-    suites=(branch.sh router.sh traps.sh two_routers.sh gcm.sh rekeys.sh closed.sh returns.sh firewall.sh auto.sh switch.sh
-            recipes.sh offload.sh unlisted.sh vrfs.sh setups.sh engines.sh anti_replay.sh dual.sh@6.12)
-    [ "${QUORATE_LONG:-0}" != 1 ] || suites+=(policies.sh paths.sh dual.sh vrfs.sh@6.12 branch.sh@6.12 pmtu.sh rollout.sh entries.sh rollover.sh rollover.sh@6.12 gcm.sh@6.12 uplinks.sh vxlan.sh traps.sh@6.12 anti_replay.sh@6.12)
-fi
+[ $# != 0 ] || mapfile -t suites < <(awk -v long="${QUORATE_LONG:-0}" '/^[^#]/ && (NF == 1 || long == 1) { print $1 }' tests/vm/suites.txt)
 # In CPU seconds, so that a busy host cannot fail a suite. Each needs about 60, and a long form up to 450.
 limit_s=${QUORATE_VM_LIMIT_S:-$([ "${QUORATE_LONG:-0}" = 1 ] && echo 3000 || echo 600)}
-build=build/vm
 cache=build/vm-kernel
 out_mb=192 # of the disk; sparse
 
@@ -44,36 +40,40 @@ fetch_kernel() ( # SERIES
     cd "$cache/$1" && apt-get download -qq "$package" 2>/dev/null && dpkg -x "$package"_*.deb root && rm -f ./*.deb && touch ready
 ) 8> $cache.lock
 
-programs=${QUORATE_BUILD:+$QUORATE_BUILD/fast}
+programs=${QUORATE_BUILD:-build/check}/fast
+[ -d "$programs" ] || programs=${programs%/fast}/bin
 mkdir -p build
-if [ ! -x "$programs/ksctl" ]; then
-    programs=$PWD/$build/bin
-    exec 9> $build.lock
-    flock 9 # two that build at once spoil each other's libraries
-    cmake -S . -B $build -G Ninja -DCMAKE_BUILD_TYPE=Release -DQUORATE_TESTS=OFF > $build.log 2>&1 &&
-        ninja -C $build -j2 ksd gm-agent ksctl >> $build.log 2>&1 || { tail -n 20 $build.log; fail "the build failed"; }
-    exec 9>&-
+if [[ -z ${QUORATE_BUILD:-} || ! -x $programs/ksctl || $(ldd "$programs/ksctl") = *libasan* ]]; then
+    . deploy/lib/build.sh
+    build_preset check ksd gm-agent ksctl || fail "the build failed"
+    programs=$PWD/build/check/bin
 fi
 
 work=$(mktemp -d)
-mkdir "$work/tools"
-for tool in tests/vm/*.c; do
-    static=()
-    [ "$tool" != tests/vm/netns_exec.c ] || static=(-static)
-    gcc -std=gnu11 -O1 -Wall -Werror "${static[@]}" "$tool" -o "$work/tools/$(basename "$tool" .c)" || fail "$tool does not compile"
-done
-gcc -std=gnu11 -O1 -Wall -Werror -shared -fPIC tests/vm/preload/clock_pause.c -o "$work/tools/clock_pause.so" || fail "tests/vm/preload/clock_pause.c does not compile"
-[ -z "${QUORATE_BASELINE:-}" ] || cp "$QUORATE_BASELINE" "$work/tools/gm-agent-baseline"
 trap 'rm -rf "$work"' EXIT
+images=${QUORATE_VM_IMAGES:-$work/images}
+mkdir -p "$images" "$work/tools"
 passed=0
 failed=0
 
-prepare() { # SERIES: its kernel and its initramfs, once
-    [ ! -e "$work/$1.cpio" ] || return 0
-    fetch_kernel "$1" || { echo "tests/vm: no kernel $1 can be fetched (run apt-get update, with bookworm-security among the sources)"; return 1; }
-    bash tests/vm/initramfs.sh "$cache/$1/root" "$work/$1.cpio" "$programs/ksd" "$programs/gm-agent" \
-        "$programs/ksctl" "$work"/tools/* || { echo "tests/vm: no initramfs for $1"; return 1; }
+build_tools() {
+    local tool static
+    for tool in tests/vm/*.c; do
+        static=()
+        [ "$tool" != tests/vm/netns_exec.c ] || static=(-static)
+        gcc -std=gnu11 -O1 -Wall -Werror "${static[@]}" "$tool" -o "$work/tools/$(basename "$tool" .c)" || return
+    done
+    gcc -std=gnu11 -O1 -Wall -Werror -shared -fPIC tests/vm/preload/clock_pause.c -o "$work/tools/clock_pause.so" || return
+    [ -z "${QUORATE_BASELINE:-}" ] || cp "$QUORATE_BASELINE" "$work/tools/gm-agent-baseline"
 }
+
+prepare() { # SERIES: its kernel and its initramfs, once
+    flock 9
+    [ ! -e "$images/$1.cpio" ] || return 0
+    fetch_kernel "$1" || { echo "tests/vm: no kernel $1 can be fetched (run apt-get update, with bookworm-security among the sources)"; return 1; }
+    build_tools && bash tests/vm/initramfs.sh "$cache/$1/root" "$images/new" "$programs"/{ksd,gm-agent,ksctl} "$work"/tools/* &&
+        mv "$images/new" "$images/$1.cpio" || { echo "tests/vm: no initramfs for $1"; return 1; }
+} 9< "$images"
 
 ipsec_mb_archive() { (cd / && find usr/lib{,/x86_64-linux-gnu{,/libIPSec_MB.so.*}} -prune | cpio -o -H newc --quiet); }
 
@@ -95,7 +95,7 @@ boot() { # boot SUITE KERNEL: adds to the counts
     cp "tests/vm/guest/$1" "$work/suite/run.sh" || return 1
     printf "%s\n" "QUORATE_LONG=${QUORATE_LONG:-0}" "SEED=${SEED:-}" "ROUNDS=${ROUNDS:-}" "CIPHER=${CIPHER:-}" > "$work/suite/environment" # the last three: firewall.sh
     for name in "${!SETUPS_@}" "${!TWO_ROUTERS_@}" "${!ANTI_REPLAY_@}"; do printf '%s=%q\n' "$name" "${!name}"; done >> "$work/suite/environment"
-    cp "$work/$2.cpio" "$work/init.cpio"
+    cp "$images/$2.cpio" "$work/init.cpio"
     (cd "$work" && find suite | cpio -o -H newc --quiet >> init.cpio)
     [ "$1" != two_routers.sh ] || tests/vm/two_routers_files.sh >> "$work/init.cpio" || return 1
     [ "$1" != recipes.sh ] || tests/vm/recipes_files.sh >> "$work/init.cpio" || return 1

@@ -3,7 +3,7 @@
 set -u
 E2E=qrl
 . "$(dirname "$0")/../../lib/e2e.sh"
-NETLAB_BIN=${QUORATE_BUILD:-$root/build/dev}/fast # A memory cap does not work with ASan.
+NETLAB_BIN=${QUORATE_BUILD:-$root/build/check}/bin # A memory cap does not work with ASan.
 
 send() { PYTHONPATH=$root/tests/lib python3 -B "$root/tests/e2e/api/request_limits.py" "$1" "$NETLAB_DIR"; }
 

@@ -9,7 +9,7 @@ E2E=qrn
 # shellcheck source=tests/lib/e2e.sh
 . "$(dirname "$0")/../../lib/e2e.sh"
 . "$root/tests/lib/reference_network.sh"
-NETLAB_BIN=${REFNET_BIN:-$root/build/dev/fast} # Optimized, as users run it.
+NETLAB_BIN=${REFNET_BIN:-$root/build/check/bin} # Optimized, as users run it.
 NETLAB_PATIENCE=${REFNET_PATIENCE:-3}
 RANDOM=${SEED:-1}
 

@@ -3,7 +3,7 @@
 set -u
 E2E=qge NETLAB_CROWD=10.1.64.0/24 NETLAB_QUICK=1
 . "$(dirname "$0")/../../lib/e2e.sh"
-load=${QUORATE_BUILD:-$root/build/dev}/tests/gdoi_load
+load=${QUORATE_BUILD:-$root/build/check}/tests/gdoi_load
 removed=10.1.64.50
 log=$NETLAB_DIR/members.log # The line formats are in tests/torture/load.h.
 

@@ -6,7 +6,7 @@ set -u
 E2E=qmg
 # shellcheck source=tests/lib/e2e.sh
 . "$(dirname "$0")/../../lib/e2e.sh"
-router=${QUORATE_BUILD:-$root/build/dev}/tests/ios_member
+router=${QUORATE_BUILD:-$root/build/check}/tests/ios_member
 new=10.1.11.2 old=10.1.12.2 legacy=true
 life=180 # The renewal, at half of this, is 26 s ahead of the routers' re-registration.
 cd "$NETLAB_DIR" || exit 1

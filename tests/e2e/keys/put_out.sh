@@ -7,7 +7,7 @@ NETLAB_CROWD=10.1.64.0/20
 . "$(dirname "$0")/../../lib/e2e.sh"
 crowd=${CROWD:-997}
 thief=10.1.79.1
-load=${QUORATE_BUILD:-$root/build/dev}/tests/gdoi_load
+load=${QUORATE_BUILD:-$root/build/check}/tests/gdoi_load
 servers=10.1.11.2,10.1.12.2,10.1.21.2
 
 registered() { [ "$(netlab_api 1 /v1/groups/G1 | jq .member_count)" = "$1" ]; }

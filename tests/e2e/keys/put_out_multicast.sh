@@ -6,7 +6,7 @@ set -u
 E2E=qpm
 . "$(dirname "$0")/../../lib/e2e.sh"
 thief=10.1.13.2
-load=${QUORATE_BUILD:-$root/build/dev}/tests/gdoi_load
+load=${QUORATE_BUILD:-$root/build/check}/tests/gdoi_load
 stated=15 # All remaining members confirm the new keys.
 
 netlab_up 3 1

@@ -8,7 +8,7 @@ NETLAB_CROWD=10.1.64.0/20
 # shellcheck source=tests/lib/e2e.sh
 . "$(dirname "$0")/../../lib/e2e.sh"
 . "$root/tests/lib/npm.sh"
-build=${QUORATE_BUILD:-$root/build/dev}
+build=${QUORATE_BUILD:-$root/build/check}
 export SHOTS=${SHOTS:-$NETLAB_DIR} NODE_PATH=$npm_home/node_modules
 cd "$NETLAB_DIR" || exit 1
 umask 077
@@ -68,7 +68,7 @@ start_crowd() { # KIND [EDIT] [KEY]
     netlab_gm_conf 1 10.1.11.2
     { sed "s/\"G1\"; identity = 3333/\"$group\"; identity = ${group#G}/; s/port = 848/port = $((port++))/; ${2:-}" gm1.conf; echo "$timers"; } > "$1.conf"
     { echo address,secret; each "$1" ".identity + \",${3:-$(netlab_psk)}\""; } > "$1.csv"
-    netlab_start "$1" gm1 "$build/fast/agent_crowd" "$1.conf" "$1.csv"
+    netlab_start "$1" gm1 "$build/tests/agent_crowd" "$1.conf" "$1.csv"
 }
 has_reported() { # KIND
     netlab_api 1 "/v1/members?q=$(each "$1" '.identity | sub("\\d+$"; "")' | tail -n 1)" |
