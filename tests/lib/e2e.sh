@@ -7,6 +7,13 @@ NETLAB_BIN=$QUORATE_BIN
 NETLAB_PATIENCE=4
 . "$root/deploy/netlab.sh"
 . "$root/tests/lib/check.sh"
+AGENT_UNIT=$root/deploy/systemd/gm-agent.service
+# The backend is fixed, so that a script tests the same on every kernel. tests/vm has the default, which selects xfrm.
+enrolled_template() {
+    local file=$NETLAB_DIR/enrolled.template
+    { flock 9 && { [ -s "$file" ] || "$root/tests/lib/enrol_once.sh" "$QUORATE_BIN" --backend user >&9; }; } 9>> "$file" && cat "$file"
+}
+. "$root/tests/lib/enrolled.sh"
 trap netlab_down EXIT
 [ -z "${QUORATE_DESCRIBED:-}" ] || . "$root/tests/lib/described.sh"
 
@@ -41,7 +48,7 @@ e2e_start() {
     netlab_gm_conf 2 10.1.11.2
     # A registration tells whole seconds: of 6 that began just now, 5. A third of them before their end, and the jitter, is
     # just when the rekey of the third second comes. A second before their end is not.
-    for n in 1 2; do echo 'reregister_before_s = 1;' >> "$NETLAB_DIR/gm$n.conf"; done
+    [ "$1" -ge 300 ] || for n in 1 2; do echo 'reregister_before_s = 1;' >> "$NETLAB_DIR/gm$n.conf"; done
     e2e_start_ksd
     check "the key server is ready" e2e_ready
     netlab_start_gm 1

@@ -156,16 +156,16 @@ refnet_build() {
     start_dns
 }
 
-write_member_file() { # NAME ADDRESS SERVERS SETTINGS
-    echo "group = { name = \"G1\"; identity = 1; }; servers = ( $3 ); local = { address = \"$2\"; }; status_socket = \"$PWD/$1.sock\"; $4" > "$1.conf"
+write_member_file() { # NAME ADDRESS SERVERS BACKEND
+    enrolled_conf "$1" 'name = "G1"; identity = 1;' "$3" "address = \"$2\";" "backend = \"$4\"; wan = \"wan0\"; lan = [ \"lan0\" ];"
 }
 
 # Only the paths of an enrolled file are changed, and the campus gets its second uplink.
 refnet_enrol() {
     local address=${identity[$1]} lans=(--lan=lan0)
     if [ "$1" = remote ]; then
-        write_member_file remote "$address" '"ks1.test", "ks2.test", "ks3.test"' "datapath = { backend = \"auto\"; wan = \"wan0\"; lan = [ \"lan0\" ]; };
-            certificate = \"$PWD/remote.pem\"; private_key = \"$PWD/remote.private\"; trust_anchors = \"$PWD/root.pem\";"
+        write_member_file remote "$address" '"ks1.test", "ks2.test", "ks3.test"' auto
+        sed -i "s|^psk_file.*|certificate = \"$PWD/remote.pem\"; private_key = \"$PWD/remote.private\"; trust_anchors = \"$PWD/root.pem\";|" remote.conf
         ! router_uses_gikev2 remote || echo 'protocol = "gikev2";' >> remote.conf
         netlab_wait 10 ks branch add "$address" --group G1 --site remote --credential certificate
         return
@@ -186,7 +186,7 @@ refnet_add_branches() {
         echo "10.8.$((n / 250)).$((n % 250 + 1)),$SRANDOM-$SRANDOM-$SRANDOM-$SRANDOM"
     done >> branches.csv
     printf '%s\n' 'link set lo up' 'route add local 10.8.0.0/16 dev lo' | ip_batch branches
-    write_member_file branches 10.8.0.2 '"192.168.1.5", "192.168.2.5", "192.168.3.5"' "psk_file = \"$PWD/psk\"; datapath = { backend = \"none\"; };"
+    write_member_file branches 10.8.0.2 '"192.168.1.5", "192.168.2.5", "192.168.3.5"' none
     [ "$QUORATE_PROTOCOL" != gikev2 ] || echo 'protocol = "gikev2";' >> branches.conf
     for ((n = 2; n <= REFNET_BRANCHES + 1; n += 5000)); do # the limit per file
         sed -n "1p; $n,+4999p" branches.csv > part.csv

@@ -26,10 +26,11 @@ logged() { [ "$(grep -Ec -- "$3" "$NETLAB_DIR/$2.log")" -ge "$1" ]; } # COUNT LO
 
 write_member_conf() { # N ADDRESS [DATAPATH_SETTINGS]
     netlab_gm_conf "$1" 10.1.11.2
+    use_backend "${backend[$1]}" "$1"
     local conf=$NETLAB_DIR/gm$1.conf text
     text=$(< "$conf")
     text=${text/10.1.$((12 + $1)).2/$2}
-    echo "${text/backend = \"user\";/backend = \"${backend[$1]}\"; ${3:-}}
+    echo "${text/backend = /${3:-} backend = }
 state_file = \"$NETLAB_DIR/gm$1.state\";" > "$conf"
 }
 

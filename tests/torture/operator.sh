@@ -20,5 +20,10 @@ export NETLAB NETLAB_DIR NETLAB_BIN
 
 netlab_up 4 3
 netlab_psk > /dev/null
+servers=(10.1.{11,12,21,11,12,21}.2)
+for site in 1 2 3 4; do
+    netlab_gm_conf $site "${servers[@]:site-1:3}"
+    echo 'request_timeout_s = 3;' >> "$NETLAB_DIR/gm$site.conf"
+done
 check "an operator: $*" python3 -B "$here/operator_play.py" "$@"
 e2e_end

@@ -107,19 +107,6 @@ class Member:
     def __init__(self, site: int) -> None:
         self.site, self.child = site, None  # type: int, Optional[subprocess.Popen[bytes]]
         self.path = f"{lab.DIR}/gm{site}"
-        order = [1 + (site - 1 + i) % 3 for i in range(3)]
-        servers = ", ".join(f'"{lab.KS_NET[n]}.2"' for n in order)
-        with open(f"{self.path}.conf", "w") as file:
-            os.chmod(f"{self.path}.conf", 0o600)
-            file.write(f"""group = {{ name = "G1"; identity = 3333; }};
-servers = ( {servers} );
-local = {{ address = "{member(site)}"; }};
-psk_file = "{PSK}";
-ike = {{ proposals = [ "aes256-sha256-ecp256" ]; }};
-datapath = {{ backend = "user"; wan = "wan0"; lan = [ "lan0" ]; }};
-status_socket = "{self.path}.sock";
-request_timeout_s = 3;
-""")
 
     def start(self) -> None:
         with open(f"{self.path}.log", "ab") as log:
@@ -204,7 +191,7 @@ class World:
         self.probes.over = self.wire.over = True
         for one in self.members.values():
             if one.child:
-                one.end(signal.SIGTERM)
+                one.end(signal.Signals["SIG" + os.environ["AGENT_STOP_SIGNAL"]])
         for server in self.servers.values():
             if server.child:
                 server.child.send_signal(signal.SIGCONT)

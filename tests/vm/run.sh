@@ -93,6 +93,7 @@ boot() { # boot SUITE KERNEL: adds to the counts
     rm -rf "$work/suite" && mkdir "$work/suite"
     cp deploy/netlab.sh tests/lib/{router_setups,vxlan}.sh tests/vm/guest/{lib,shaken}.sh docs/how-to/{firewall,vxlan}.md "$work/suite/"
     cp "tests/vm/guest/$1" "$work/suite/run.sh" || return 1
+    ! grep -q /suite/sites.sh "$work/suite/run.sh" || tests/vm/sites_files.sh "$programs" "$work/suite" || return 1
     printf "%s\n" "QUORATE_LONG=${QUORATE_LONG:-0}" "SEED=${SEED:-}" "ROUNDS=${ROUNDS:-}" "CIPHER=${CIPHER:-}" > "$work/suite/environment" # the last three: firewall.sh
     for name in "${!SETUPS_@}" "${!TWO_ROUTERS_@}" "${!ANTI_REPLAY_@}"; do printf '%s=%q\n' "$name" "${!name}"; done >> "$work/suite/environment"
     cp "$images/$2.cpio" "$work/init.cpio"

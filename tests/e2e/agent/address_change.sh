@@ -27,7 +27,7 @@ sed -i 's|secret_file = "\([^"]*\)"; }|secret_file = "\1"; names = [ "*.example.
 sed -i 's|members = \[|members = [ "branch13.example.net",|' "$NETLAB_DIR/ksd1.conf"
 netlab_gm_conf 1 10.1.11.2
 netlab_gm_conf 2 10.1.11.2
-sed -i 's/address = "10.1.13.2"; port = 848;/name = "branch13.example.net";/' "$NETLAB_DIR/gm1.conf"
+sed -i 's/address = "10.1.13.2";/name = "branch13.example.net";/' "$NETLAB_DIR/gm1.conf"
 e2e_start_ksd
 check "the key server is ready" e2e_ready
 ip -n "$gm" addr del 10.1.13.2/24 dev wan0

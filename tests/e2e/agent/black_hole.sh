@@ -19,7 +19,7 @@ netlab_up 2 1
 netlab_psk > /dev/null
 netlab_ksd_conf 1
 for i in 1 2; do netlab_gm_conf $i 10.1.11.2; done
-sed -i 's/tun = "gdoi0";/& probe = [ "192.168.14.10" ];/' "$NETLAB_DIR/gm1.conf"
+sed -i 's/^datapath = {/& probe = [ "192.168.14.10" ];/' "$NETLAB_DIR/gm1.conf"
 e2e_start_ksd
 check "the key server is ready" e2e_ready
 for i in 1 2; do netlab_start gm$i gm$i "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm$i.conf"; done

@@ -59,6 +59,7 @@ check "and never in cleartext" [ "$(netlab_count "$NETLAB_DIR/wan.pcap" 'udp por
 
 router ip address add "$net.1.3/24" dev wan0
 write_agent_conf other 0 "address = \"$net.1.3\";" 'backend = "user"; wan = "wan0"; lan = [ "lan1" ]; tun = "gdoi1";'
+sed -i 's/ close_on_exit = true;//' "$NETLAB_DIR/other.conf" # SIGTERM retires this instance.
 netlab_start other router "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/other.conf"
 check "a LAN that a second instance lists belongs to that instance's group" must_flow "${second4/203/200}" "$host4"
 stop_now router KILL
@@ -72,7 +73,7 @@ remove_router
 
 if released=$("$root/tests/lib/released.sh" c34edbad); then
     new_router dual
-    sed -i 's/state_file.*//' "$NETLAB_DIR/router.conf"
+    sed -i 's/state_file.*//; s/ enable_forwarding = true; close_on_exit = true;//' "$NETLAB_DIR/router.conf" # The release rejects them.
     NETLAB_BIN=$released boot_router
     NETLAB_BIN=$released require "the released agent registers" register
     netlab_start traffic core "$FLOWS" for 120000 "${host4/203/202}" "${host6/203/202}" "unbound4,$NETLAB-router,-,-,192.168.202.10,7000,100"

@@ -108,7 +108,7 @@ netlab_stop gm1
 sed -i 's/close_on_exit = true; //' "$conf"
 netlab_start gm1 gm1 "$NETLAB_BIN/gm-agent" -c "$conf"
 check "the agent starts without close_on_exit" netlab_wait 10 agent_says . show crypto gdoi
-netlab_stop gm1
+netlab_stop gm1 TERM
 check "an agent that is terminated disables the forwarding that it enabled" \
     [ "$(netlab_in gm1 sysctl -n net.ipv4.conf.lan0.forwarding)" = 0 ]
 agent_says 'forwarding is disabled' open | sed 's/.*run: //' | netlab_in gm1 sh > /dev/null

@@ -272,7 +272,7 @@ else
 fi
 
 netlab_stop gm1
-sed -i 's|tun = "gdoi0";|& fail_close_allow = ({ src = "192.168.13.0/24"; dst = "198.51.100.0/24"; }, { src = "192.168.13.0/24"; dst = "0.0.0.0/0"; });|' "$dir/gm1.conf"
+sed -i 's|^datapath = {|& fail_close_allow = ({ src = "192.168.13.0/24"; dst = "198.51.100.0/24"; }, { src = "192.168.13.0/24"; dst = "0.0.0.0/0"; });|' "$dir/gm1.conf"
 check "-t names an allow entry that overlaps the stored ACL" says_line 'datapath.fail_close_allow entry 2 overlaps'
 check "and no other" output_lacks 'entry 1' cat "$dir/said"
 netlab_start_gm 1

@@ -42,7 +42,7 @@ for n in 1 2; do
 done
 netlab_gm_conf 3 10.1.11.2
 sed -i "s|^psk_file.*|certificate = \"$dir/branch.pem\"; private_key = \"$dir/branch.key\"; trust_anchors = \"$dir/ca.pem\";|
-    s|^datapath.*|datapath = { backend = \"none\"; };|; s|port = 848;|name = \"branch.example.net\";|" "$dir/gm3.conf"
+    s|^datapath.*|datapath = { backend = \"none\"; };|; s|^local = {|& name = \"branch.example.net\";|" "$dir/gm3.conf"
 use_gikev2 2
 use_gikev2 3
 

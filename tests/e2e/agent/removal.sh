@@ -10,7 +10,6 @@ closed() { ! ping_h2 > /dev/null; }
 open_branch() { netlab_in gm1 "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm-agent.conf" open; }
 left() { netlab_in gm1 nft list tables | grep quorate; netlab_in gm1 ip rule | grep -E '84[0-9]{2}:'; netlab_in gm1 ip route show table all | grep -E 'gdoi0|prohibit'; }
 nothing_left() { [ -z "$(left)" ]; }
-signal=$(sed -n 's/^KillSignal=SIG//p' "$root/deploy/systemd/gm-agent.service")
 
 e2e_start 7200 86400
 cp "$NETLAB_DIR/gm1.conf" "$NETLAB_DIR/gm-agent.conf"
@@ -18,7 +17,7 @@ check "hosts answer each other" netlab_wait 10 ping_h2
 refused() { ! open_branch 2> "$NETLAB_DIR/said" && grep -q 'stop it first' "$NETLAB_DIR/said"; }
 check "a branch whose member runs is not opened" refused
 check "and goes on" ping_h2
-netlab_stop gm1 "$signal"
+netlab_stop gm1
 check "a stop leaves it closed" closed
 in_clear() { netlab_count "$NETLAB_DIR/$1.pcap" 'dst net 192.168.14.0/24 and not ip proto 50'; }
 router_talks() { netlab_in gm1 ping -q -c 2 -i 0.1 -W 1 192.168.14.10; netlab_in gm1 ping -q -c 2 -i 0.1 -W 1 -I 192.168.13.1 192.168.14.10; }
@@ -39,7 +38,7 @@ pid=$(cat "$NETLAB_DIR/gm1.pid")
 cat > "$NETLAB_DIR/bin/systemctl" <<STUB
 #!/bin/bash
 echo "systemctl \$*" >> $NETLAB_DIR/systemctl.out
-[ "\$1" = stop ] && kill -$signal $pid && while grep -qs '^State:.[^Z]' /proc/$pid/status; do sleep 0.05; done
+[ "\$1" = stop ] && kill -$AGENT_STOP_SIGNAL $pid && while grep -qs '^State:.[^Z]' /proc/$pid/status; do sleep 0.05; done
 STUB
 chmod +x "$NETLAB_DIR/bin/systemctl"
 sed "s#/etc/quorate/#$NETLAB_DIR/#; s#/run/systemd/system#$NETLAB_DIR#" "$root/deploy/debian/quorate-gm-agent.prerm" > "$NETLAB_DIR/prerm"

@@ -35,7 +35,7 @@ for n in 1 2; do
     issue "gm$n" "/OU=WAN$n/unstructuredName=branch$n.example.net" extendedKeyUsage=serverAuth,clientAuth
     netlab_gm_conf $n 10.1.11.2
     sed -i -e "s|^psk_file.*|certificate = \"$d/gm$n.pem\"; private_key = \"$d/gm$n.pk\"; trust_anchors = \"$d/ca.pem\";|" \
-        -e 's|^ike = .*|ike = { legacy = true; proposals = [ "aes192-sha1-modp1536" ]; }; retry_first_s = 1; retry_max_s = 2;|' "$d/gm$n.conf"
+        -e '$a ike = { legacy = true; proposals = [ "aes192-sha1-modp1536" ]; }; retry_first_s = 1; retry_max_s = 2;' "$d/gm$n.conf"
 done
 e2e_start_ksd
 check "the key server is ready" e2e_ready

@@ -28,6 +28,7 @@ for n in 1 2 3 4; do
     echo 'report_interval_s = 5;' >> gm$n.conf
 done
 echo 'protocol = "gikev2";' >> gm2.conf
+open_on_sigterm 2 3 # Only such an agent reports its stop. An enrolled one, stopped by its unit, does not.
 
 # Site 1 sends through gm1, and the WAN returns its traffic through gm3. The first LAN of gm1 is a guest network outside the ACL.
 netlab_in h3 ip link set eth0 netns "$NETLAB-h1" name eth1
@@ -51,7 +52,7 @@ for n in 2 3 4; do require "gm$n registers" netlab_wait 30 netlab_registered $n;
 require "the agent finds the stateful firewall" netlab_wait 30 notes_firewall
 require "site 1 reaches site 2" netlab_wait 30 reaches 1 2
 require "gm2 has reported" becomes 2 healthy
-netlab_stop gm2
+netlab_stop gm2 TERM
 check "a stopped G-IKEv2 agent passes no traffic" is_cut_off 1 2
 check "and is reported" becomes 2 stopped
 netlab_start_gm 2
@@ -69,7 +70,7 @@ check "which is reported" becomes 4 traffic-blocked
 check "connections from the site itself work" netlab_wait 10 reaches 4 2
 check "and show that the rule is intended" becomes 4 healthy
 
-netlab_stop gm3
+netlab_stop gm3 TERM
 check "a stopped GDOI agent passes no traffic" is_cut_off 1 2
 check "and is reported" becomes 3 stopped
 check "explain agrees" json_test '.fails and .health.cause == "stopped"' < <(netlab_ksctl 1 explain gm 10.1.15.2 --json)

@@ -56,7 +56,7 @@ check "rekeys that are blocked" names gm1 'rekey 1 did not arrive'
 check "the other member has it in its traces" traced 'REKEY_RCVD: From 10.1.11.2 to 10.1.14.2 with seq no 1'
 check "its answer is debugged" grep -q 'GDOI-7-DEBUG: GDOI:REKEY:(10.1.14.2) ACK_RCVD: seq no 1: good' "$NETLAB_DIR/ksd1.log"
 
-sed -i 's|tun = "gdoi0";|& deny = ( { src = "192.168.0.0/16"; dst = "192.168.0.0/16"; } );|' "$NETLAB_DIR/gm1.conf"
+sed -i 's|^datapath = {|& deny = ( { src = "192.168.0.0/16"; dst = "192.168.0.0/16"; } );|' "$NETLAB_DIR/gm1.conf"
 restart_gm 1
 asks gm2 'packets from 192.168.13.10 to 192.168.14.10 arrive in cleartext'
 check "a wrong deny entry, where it stands" names gm1 'the local deny entry .* sends all of .* in cleartext'

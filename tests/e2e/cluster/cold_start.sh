@@ -71,7 +71,7 @@ check "fail-close exceptions end with the registration" fails reaches h1 192.168
 
 token=$(netlab_ksctl 1 enrol token G1 10.9.0.4)
 enrol() { netlab_in gm4 "$NETLAB_BIN/gm-agent" -c "$dir/gm-agent-red.conf" -i red enrol --server 10.1.11.2 --token "$token" "$@"; }
-sed 's/gdoi0/gdoi1/' "$dir/gm3.conf" > "$dir/gm-agent-blue.conf"
+sed 's/^datapath = {/& tun = "gdoi1";/' "$dir/gm3.conf" > "$dir/gm-agent-blue.conf"
 check "a loopback identity needs --wan" prints 'specify the uplink' enrol
 check "a new branch enrols through a member" prints 'gm-agent -c .*/gm-agent-red.conf$' enrol --wan wan0
 check "its instance gets an unused interface name" grep -q 'tun = "gdoi2"' "$dir/gm-agent-red.conf"

@@ -53,7 +53,7 @@ def start(name, namespace, *command):
 
 def stop(name):
     if name in processes:
-        processes[name].terminate()
+        processes[name].send_signal(signal.Signals["SIG" + os.environ["AGENT_STOP_SIGNAL"]] if name.startswith("gm") else signal.SIGTERM)
         processes.pop(name).wait()
         (DIR / f"{name}.pid").unlink()
 

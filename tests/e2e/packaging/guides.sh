@@ -25,13 +25,13 @@ install -D /dev/stdin "$dir/bin/systemctl" <<EOF
 #!/bin/bash
 [ "\$2" = restart ] || exit 0
 . "$root/deploy/netlab.sh"
-NETLAB_DIR=$dir netlab_stop "\${PWD##*/}" USR2
+NETLAB_DIR=$dir netlab_stop "\${PWD##*/}" $AGENT_STOP_SIGNAL
 RUNTIME_DIRECTORY=/run/quorate "\$3" >> "\$PWD.log" 2>&1 &
 echo \$! > "\$PWD.pid"
 EOF
 on() { # MACHINE COMMAND
     local unit=${2##* } probe='ksctl show livez' runtime=/run/ksd stop=TERM
-    [ "$unit" != gm-agent ] || { probe='gm-agent show crypto gdoi' runtime=/run/quorate stop=USR2; }
+    [ "$unit" != gm-agent ] || { probe='gm-agent show crypto gdoi' runtime=/run/quorate stop=$AGENT_STOP_SIGNAL; }
     case $2 in
     'systemctl stop '*) netlab_stop "$1" $stop ;;
     'systemctl '*)

@@ -66,7 +66,7 @@ start_crowd() { # KIND [EDIT] [KEY]
     local group
     group=$(each "$1" .group | tail -n 1)
     netlab_gm_conf 1 10.1.11.2
-    { sed "s/\"G1\"; identity = 3333/\"$group\"; identity = ${group#G}/; s/port = 848/port = $((port++))/; ${2:-}" gm1.conf; echo "$timers"; } > "$1.conf"
+    { sed "s/\"G1\"; identity = 3333/\"$group\"; identity = ${group#G}/; s/^local = {/& port = $((port++));/; ${2:-}" gm1.conf; echo "$timers"; } > "$1.conf"
     { echo address,secret; each "$1" ".identity + \",${3:-$(netlab_psk)}\""; } > "$1.csv"
     netlab_start "$1" gm1 "$build/tests/agent_crowd" "$1.conf" "$1.csv"
 }

@@ -18,7 +18,7 @@ umask 077
 member_failures='
 20 silent           acknowledge          netlab_stop gm20 KILL
 21 wrong-key        authentication       restart s,^psk_file.*,psk="wrong";,
-22 phase1           offered.aes128       restart s/aes256-sha256-ecp256/aes128-sha512-ecp384/
+22 phase1           offered.aes128       restart 1iike={proposals=["aes128-sha512-ecp384"];};
 23 unknown-group    group.3334           restart s/3333/3334/
 24 clock            1440.min.behind      with_clock -86400
 25 traffic          did.not.arrive       drop ip daddr 10.1.64.25 udp dport 848 @th,208,8 33

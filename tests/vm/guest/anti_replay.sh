@@ -4,7 +4,8 @@
 #   site 2: xfrm, with a state file                     site 4: user, with datapath.replay_window
 # A flow such as 1to2v6 is one-way traffic from site 1 to site 2 over IPv6.
 # ANTI_REPLAY_CASES selects some of the cases that are listed at the end. QUORATE_LONG=1 adds flows and variations.
-. /suite/lib.sh
+. /suite/sites.sh
+AUTO_MAY_SELECT_USER=1
 CHECK_LOG_BYTES=1500
 lab=$NETLAB_DIR
 window_ms=4000
@@ -555,7 +556,7 @@ case_slow_passes() {
     done
 }
 
-leaves_no_table() { netlab_stop "gm$1" && netlab_in "gm$1" nft list tables > "$lab/tables" && ! grep quorate_ "$lab/tables"; }
+leaves_no_table() { netlab_stop "gm$1" TERM && netlab_in "gm$1" nft list tables > "$lab/tables" && ! grep quorate_ "$lab/tables"; }
 case_stop() {
     local site
     need_replay on
@@ -577,8 +578,9 @@ for site in 1 2 3 4; do
     : > "$lab/gm$site.log"
     printf '\0' > "$lab/gm$site.pause"
 done
-sed -i 's/"user"/"auto"/' "$lab/gm1.conf"
-use_xfrm 2
+use_backend xfrm 2
+use_backend user 3 4
+open_on_sigterm 1 2 3
 echo "state_file = \"$lab/gm2.state\";" >> "$lab/gm2.conf"
 echo 'state_file = "";' >> "$lab/gm1.conf"
 sed -i 's/"user";/& replay_window = 1024;/' "$lab/gm4.conf"

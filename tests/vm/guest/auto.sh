@@ -1,14 +1,15 @@
 # shellcheck shell=bash
 # auto.sh - site 1 has backend "auto" and follows the policy; site 2 has "user", and site 3 insists on "xfrm".
-. /suite/lib.sh
+. /suite/sites.sh
+AUTO_MAY_SELECT_USER=1
 export NETLAB_QUICK=1
 
 netlab_up 3 1
 netlab_psk > /dev/null
 gcm_group
 for i in 1 2 3; do netlab_gm_conf $i 10.1.11.2; done
-sed -i 's/"user"/"auto"/' "$NETLAB_DIR/gm1.conf"
-use_xfrm 3
+use_backend user 2
+use_backend xfrm 3
 start_all 1 2 3
 shows() { gm-agent -c "$NETLAB_DIR/gm$1.conf" show crypto gdoi | grep "$2"; }
 sender_id() { gm-agent -c "$NETLAB_DIR/gm1.conf" show crypto gdoi gm identifier | grep 'CURRENT SIDs'; }

@@ -6,7 +6,7 @@
 # for what was lost between nodes, so "tcp us" has what 1,400 octets take of the processor without that. With the instruction clock of run.sh a
 # second is 500 million instructions, whatever the host does, and one AES instruction is as good as any other: figures are
 # ratios. QUORATE_VM_ICOUNT= (empty) takes the host's time instead; then the host should have nothing else to do.
-. /suite/lib.sh
+. /suite/lib.sh # Each measurement starts from a clean kernel, which an enrolled agent does not leave.
 seconds=2 stream_s=4 packets_s=1000 octets=1300
 
 modprobe -q aesni_intel

@@ -1,21 +1,20 @@
 # branch.sh - three branches and a key server: sites 1 and 2 with the kernel's IPsec, site 3 with the user data path.
 # What is on the WAN is kept, with the kernel's keys, for check_wire.sh.
-. /suite/lib.sh
+. /suite/sites.sh
 
 netlab_up 3 1
 netlab_psk > /dev/null
 ksd_conf aes256-sha256 12 60 # a new TEK every 6 s
 for i in 1 2 3; do netlab_gm_conf $i 10.1.11.2; done
-use_xfrm 1
-use_xfrm 2
+use_backend user 3
 wire_start
 start_all 1 2 3
 
 for pair in '1 2' '2 1' '1 3' '3 1' '2 3' '3 2'; do
     check "ping ${pair/ / to }" pings $pair
 done
-check "a site itself is reached from another" bash -c ". /suite/lib.sh; netlab_in h1 ping -q -c 2 -W 2 192.168.14.1 | grep -q ' 0% packet loss'"
-check "a host reaches its own router in clear" bash -c ". /suite/lib.sh; netlab_in h1 ping -q -c 2 -W 2 192.168.13.1 | grep -q ' 0% packet loss'"
+check "a site itself is reached from another" bash -c ". /suite/sites.sh; netlab_in h1 ping -q -c 2 -W 2 192.168.14.1 | grep -q ' 0% packet loss'"
+check "a host reaches its own router in clear" bash -c ". /suite/sites.sh; netlab_in h1 ping -q -c 2 -W 2 192.168.13.1 | grep -q ' 0% packet loss'"
 check "fragments of 3000 octets pass between kernels" pings 1 2 2 -s 3000
 check "fragments of 3000 octets pass to the user data path" pings 1 3 2 -s 3000
 
@@ -37,7 +36,7 @@ prompt=1 check "the key that sends changes" netlab_wait 20 sends_on_another
 ping_start kill12 1 2 200 0.02
 netlab_stop gm1 KILL
 start_gm 1
-check "a killed agent registers again" netlab_wait 20 bash -c ". /suite/lib.sh; [ \$(grep -c GM_REGS_COMPL $NETLAB_DIR/gm1.log) -ge 2 ]"
+check "a killed agent registers again" netlab_wait 20 bash -c ". /suite/sites.sh; [ \$(grep -c GM_REGS_COMPL $NETLAB_DIR/gm1.log) -ge 2 ]"
 check "it took over what was there" log_at_least gm1 'taken over' 1
 netlab_wait 30 ping_ended kill12
 check "no packet lost while the agent was killed" ping_lost_none kill12
@@ -50,7 +49,7 @@ netlab_stop gm1 USR2
 check "after SIGUSR2 the keys are still in the kernel" test -n "$(sends_on 1)"
 check "and that is said" log_at_least gm1 'kept for the next agent' 1
 start_gm 1
-check "the new agent registers" netlab_wait 20 bash -c ". /suite/lib.sh; [ \$(grep -c GM_REGS_COMPL $NETLAB_DIR/gm1.log) -ge 3 ]"
+check "the new agent registers" netlab_wait 20 bash -c ". /suite/sites.sh; [ \$(grep -c GM_REGS_COMPL $NETLAB_DIR/gm1.log) -ge 3 ]"
 check "it took over what was left" log_at_least gm1 'taken over' 2
 netlab_wait 30 ping_ended hand12
 check "no packet lost over the upgrade" ping_lost_none hand12

@@ -1,14 +1,13 @@
 # shellcheck shell=bash
 # closed.sh - a branch with the kernel's IPsec that has no keys, or should have none, talks to nobody in clear: before its agent runs, when an
 # operator has put it out, and without its agent then. The others lose no packet by it. Nor does it talk in ESP when the keys of a killed agent have ended.
-. /suite/lib.sh
+. /suite/sites.sh
 
 netlab_up 3 1
 netlab_psk > /dev/null
 ksd_conf aes256-sha256 600
 for i in 1 2 3; do netlab_gm_conf $i 10.1.11.2; done
-use_xfrm 1
-use_xfrm 2
+use_backend user 3
 close_branch() { netlab_in gm1 gm-agent -c "$NETLAB_DIR/gm1.conf" close; }
 leaked() { seen wan gm1 'src net 192.168.13.0/24 and not ip proto 50' "$@"; }
 
@@ -37,7 +36,7 @@ ping_start others 2 3 150 0.2
 check "site 1 is put out" netlab_in ks1 ksctl members remove G1 10.1.13.2
 check "within seconds it has not" long_wait 30 not knows
 check "its hosts reach nobody" not try_ping
-check "the others lost no packet" bash -c ". /suite/lib.sh; netlab_wait 90 ping_ended others; ping_lost_none others"
+check "the others lost no packet" bash -c ". /suite/sites.sh; netlab_wait 90 ping_ended others; ping_lost_none others"
 netlab_in h2 ping -q -c 3 -i 0.2 -W 1 "$(host 1)" > /dev/null # under a key that it has not: it asks for that
 check "its agent is refused" netlab_wait 60 log_at_least ksd1 'KS_GM_BARRED: GM 10.1.13.2' 1
 

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # cost.sh - the size of the ruleset and the cost of forwarding a packet with the xfrm backend, by ACL size.
 # tests/bench/acl.sh starts it. It asserts nothing about time.
-. /suite/lib.sh
+. /suite/lib.sh # Each measurement starts from a clean kernel, which an enrolled agent does not leave.
 declare -A cost
 
 modprobe -q aesni_intel

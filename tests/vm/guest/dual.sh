@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # dual.sh - both address families under "permit any any" with AES-GCM and an asynchronous cipher. Site 1 uses the
 # kernel. Site 2 uses the user backend, which drops ESP whose inner and outer addresses differ.
-. /suite/lib.sh
+. /suite/sites.sh
 
 modprobe -a crypto_user pcrypt
 ipsec_knob cipher 'pcrypt(rfc4106(gcm_base(ctr(aes-generic),ghash-generic)))'
@@ -12,7 +12,8 @@ gcm_group
 acl '{ action = "deny"; src = "::/0"; dst = "::/0"; protocol = "udp"; dst_port = 5300; },' \
     '{ src = "::/0"; dst = "::/0"; }, { src = "0.0.0.0/0"; dst = "0.0.0.0/0"; }'
 for i in 1 2; do netlab_gm_conf $i 10.1.11.2; done
-use_xfrm 1
+open_on_sigterm 1
+use_backend user 2
 netlab_link wan gm1b 10.2.13.1/24 gm1 wan1 10.2.13.2/24
 at wan 'addr add fe80::1/64 dev gm1b nodad'
 sed -i 's/wan = "wan0"/wan = [ "wan0", "wan1" ]/; s/address = "10.1.13.2"; //' "$NETLAB_DIR/gm1.conf"
@@ -81,6 +82,6 @@ done
 netlab_stop wire
 check "no payload was in cleartext" not has_word 'SECRET!!' "$NETLAB_DIR/wire.pcap"
 check "no internal address was on the WAN" [ "$(netlab_count "$NETLAB_DIR/wire.pcap" 'net 100.127.0.0/16 or net 100::/64')" = 0 ]
-netlab_stop gm1
+netlab_stop gm1 TERM
 check "stopping leaves nothing" [ -z "$(at gm1 'xfrm state'; at gm1 'xfrm policy'; at gm1 'route show table all proto 84'; netlab_in gm1 nft list ruleset)" ]
 suite_end

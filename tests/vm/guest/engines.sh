@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # engines.sh - each engine of the user backend exchanges traffic with the kernel's IPsec. Site 1 uses xfrm, site 2
 # intel-ipsec-mb and site 3 OpenSSL.
-. /suite/lib.sh
+. /suite/sites.sh
 
 transforms=(aes256-sha256 aes256-gcm16)
 [ "$QUORATE_LONG" != 1 ] || transforms+=(aes128-sha256 aes192-sha384 aes256-sha512 aes128-gcm16)
@@ -24,7 +24,7 @@ burst_is_answered() { # SITE PAYLOAD_BYTES
 netlab_up 3 1
 netlab_psk > /dev/null
 for i in 1 2 3; do netlab_gm_conf $i 10.1.11.2; done
-use_xfrm 1
+use_backend user 2 3
 sed -i 's/backend = "user";/& engine = "openssl";/' "$NETLAB_DIR/gm3.conf"
 for transform in "${transforms[@]}"; do
     ksd_conf "$transform"

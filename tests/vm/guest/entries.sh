@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # entries.sh - a policy of 123 entries, some of which deny, in the kernel's IPsec: what tests/e2e/agent/entries.sh shows of the user data path.
-. /suite/lib.sh
+. /suite/sites.sh
 NETLAB_QUICK=1 # keys change within seconds
 
 netlab_up 2 1
@@ -13,7 +13,6 @@ for ((i = 1; i <= 119; i++)); do entries="$entries { src = \"10.200.$i.0/24\"; d
 sed -i "s|policy = ( |&$entries |" "$NETLAB_DIR/ksd1.conf"
 for i in 1 2; do
     netlab_gm_conf $i 10.1.11.2
-    use_xfrm $i
 done
 start_all 1 2
 ip -n "$(netlab_ns h2)" addr add 192.168.14.11/24 dev eth0

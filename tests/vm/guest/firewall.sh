@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # firewall.sh - docs/how-to/firewall.md for the kernel's IPsec: a router's own firewall and NAT stop its member, "gm-agent -t" says so, and the
 # lines of the page mend it. Then the branch is shaken (shaken.sh), ROUNDS=N times. CIPHER=aes256-gcm16 does it all with AES-GCM.
-. /suite/lib.sh
+. /suite/sites.sh
 
 netlab_up 2 1
 netlab_psk > /dev/null
@@ -10,7 +10,6 @@ ksd_conf "${CIPHER:=aes256-sha256}"
 sed -i -e 's/sid_bits = 16;/sid_bits = 8;/' -e 's|peer = "10.1.0.0/16"|peer = "10.0.0.0/8"|' -e 's|members = \[|members = [ "10.2.13.0/24",|' "$NETLAB_DIR/ksd1.conf"
 for i in 1 2; do
     netlab_gm_conf $i 10.1.11.2
-    use_xfrm $i
 done
 netlab_link wan gm1b 10.2.13.1/24 gm1 wan1 10.2.13.2/24
 sed -i 's/wan = "wan0"/wan = [ "wan0", "wan1" ]/; s/address = "10.1.13.2"; //' "$NETLAB_DIR/gm1.conf"

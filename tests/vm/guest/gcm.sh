@@ -1,6 +1,6 @@
 # gcm.sh - AES-GCM with sender ids of 8 bits, in the long form also of 12, that the kernel's own counters are led to. Sites 1 and 2 use
 # the kernel's IPsec, site 3 the user data path. What is on the WAN is kept, with the keys, for check_wire.sh.
-. /suite/lib.sh
+. /suite/sites.sh
 
 netlab_up 3 1
 netlab_psk > /dev/null
@@ -11,8 +11,8 @@ gcm_conf() { # SID_BITS ACTIVATION DEACTIVATION
 }
 gcm_conf 8 1 2
 for i in 1 2 3; do netlab_gm_conf $i 10.1.11.2; done
-use_xfrm 1
-use_xfrm 2
+open_on_sigterm 1
+use_backend user 3
 sed -i 's/address = "10.1.13.2"; //' "$NETLAB_DIR/gm1.conf"
 ip -n q-gm1 route | sort > /tmp/routes.before
 netlab_start ksd1 ks1 ksd -c "$NETLAB_DIR/ksd1.conf"
@@ -20,7 +20,7 @@ wire_start
 for i in 1 2 3; do start_gm $i; done
 for i in 1 2 3; do check "site $i is registered" netlab_wait 40 netlab_registered $i; done
 [ "$failed" = 0 ] || { suite_end; exit; }
-check "every site reaches every other" bash -c '. /suite/lib.sh; for p in "1 2" "2 1" "1 3" "3 1" "2 3" "3 2"; do pings $p || exit 1; done'
+check "every site reaches every other" bash -c '. /suite/sites.sh; for p in "1 2" "2 1" "1 3" "3 1" "2 3" "3 2"; do pings $p || exit 1; done'
 
 ping_start roll12 1 2 250 0.04
 ping_start roll31 3 1 250 0.04
@@ -68,13 +68,13 @@ if [ "$QUORATE_LONG" = 1 ]; then
     netlab_start ksd1 ks1 ksd -c "$NETLAB_DIR/ksd1.conf"
     for i in 1 2 3; do start_gm $i; done
     for i in 1 2 3; do check "12 bits: site $i is registered" netlab_wait 60 netlab_registered $i; done
-    check "12 bits: sites reach each other" netlab_wait 20 bash -c '. /suite/lib.sh; pings 1 2 && pings 2 3 && pings 3 1'
+    check "12 bits: sites reach each other" netlab_wait 20 bash -c '. /suite/sites.sh; pings 1 2 && pings 2 3 && pings 3 1'
     ping_start roll12b 1 2 600 0.05
     check "12 bits: two rollovers" rolls 2
     check "12 bits: pings end" netlab_wait 60 ping_ended roll12b
     check "12 bits: no packet lost" ping_lost_none roll12b
 fi
-netlab_stop gm1
+netlab_stop gm1 TERM
 check "an end in order leaves nothing" bash -c "[ -z \"\$(ip netns exec q-gm1 bash -c 'ip xfrm state; ip xfrm policy; nft list ruleset; ip route show 100.127.0.0/16; ip -o link show gdoi0p 2>/dev/null')\" ]"
 
 # With that module loaded, an SA gives the parts of a long packet from a virtual network card numbers that come again, and nonces with them.
@@ -82,7 +82,7 @@ modprobe esp4_offload
 start_gm 1
 check "with ESP offload nothing is sent, and why is said" netlab_wait 60 log_at_least gm1 'esp4_offload is loaded' 1
 check "no SA sends" [ "$(netlab_in gm1 ip xfrm state | grep -c 'dst 100.127.0.[13]')" = 0 ]
-netlab_stop gm1
+netlab_stop gm1 TERM
 modprobe -r esp4_offload
 start_gm 1
 check "without the module they talk again" netlab_wait 60 pings 1 2

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # offload.sh - a flowtable does not carry protected connections past the agent. Site 1 uses xfrm and site 2 uses user.
 # The interfaces are bridges, because the kernel then keeps offloaded connections even when routes change.
-# shellcheck source=tests/vm/guest/lib.sh
-. /suite/lib.sh
+# shellcheck source=tests/vm/guest/sites.sh
+. /suite/sites.sh
 
 netlab_up 2 1
 netlab_psk > /dev/null
@@ -10,7 +10,7 @@ ksd_conf aes256-sha256
 acl '{ action = "deny"; src = "192.168.0.0/16"; dst = "192.168.0.0/16"; protocol = "udp"; dst_port = 53; }'
 for i in 1 2; do
     netlab_gm_conf $i 10.1.11.2
-    sed -i 's/"lan0"/"brl"/; s/"wan0"/"brw"/; s/tun = "gdoi0";/& fail_close = false;/' "$NETLAB_DIR/gm$i.conf"
+    sed -i 's/"lan0"/"brl"/; s/"wan0"/"brw"/; s/^datapath = {/& fail_close = false;/' "$NETLAB_DIR/gm$i.conf"
     at gm$i "link add brl up type bridge; addr flush dev lan0; link set lan0 master brl; addr add 192.168.$((12 + i)).1/24 dev brl"
     at gm$i "link add brw up type bridge; addr flush dev wan0; link set wan0 master brw; addr add 10.1.$((12 + i)).2/24 dev brw"
     at gm$i "route add default via 10.1.$((12 + i)).1"
@@ -35,7 +35,8 @@ table ip firewall {
 NFT
     netlab_in gm$i sysctl -qw net.netfilter.nf_conntrack_tcp_loose=0 # A connection that loses its entry breaks.
 done
-use_xfrm 1
+open_on_sigterm 1
+use_backend user 2
 gm1() { netlab_in gm1 "$@"; }
 netlab_start echo h2 nc -l -p 7000 -e cat
 netlab_start internet wan nc -l -p 7001 -e cat
@@ -83,7 +84,7 @@ gm1 nft list ruleset > /tmp/saved
 check "the ruleset can be saved and loaded" gm1 nft -c -f /tmp/saved
 
 # Closing the branch also stops connections that the ACL does not mention.
-netlab_stop gm1
+netlab_stop gm1 TERM
 sed -i 's/ fail_close = false;//' "$NETLAB_DIR/gm1.conf"
 check "the unprotected connection runs without an agent" continues unprotected
 check "gm-agent close" gm1 gm-agent -c "$NETLAB_DIR/gm1.conf" close

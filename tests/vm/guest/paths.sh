@@ -1,6 +1,6 @@
 # paths.sh - long packets, fragments and multicast (docs/design/data-path.md): each trap first without what prevents it. Two
 # branches with the kernel's IPsec, "permit ip any any", and multicast routes from site 1 to site 2.
-. /suite/lib.sh
+. /suite/sites.sh
 
 netlab_up 2 1
 netlab_psk > /dev/null
@@ -9,7 +9,6 @@ sed -i 's|192.168.0.0/16|0.0.0.0/0|g' "$NETLAB_DIR/ksd1.conf"
 acl '{ action = "deny"; src = "0.0.0.0/0"; dst = "0.0.0.0/0"; protocol = "udp"; dst_port = 5000; }, { src = "0.0.0.0/0"; dst = "232.0.0.0/8"; }'
 for i in 1 2; do
     netlab_gm_conf $i 10.1.11.2
-    use_xfrm $i
 done
 start_all 1 2
 check "ping 1 to 2" pings 1 2

@@ -1,12 +1,12 @@
 # pmtu.sh - a way that is narrower behind the next router: site 1 copies DF and answers its hosts, site 2 lets routers
 # fragment ESP. Both have the kernel's IPsec.
-. /suite/lib.sh
+. /suite/sites.sh
 
 netlab_up 2 1
 netlab_psk > /dev/null
 ksd_conf aes256-sha256 60 300
-for i in 1 2; do netlab_gm_conf $i 10.1.11.2; use_xfrm $i; done
-sed -i 's/backend = "xfrm"/backend = "xfrm"; df = "copy"/' "$NETLAB_DIR/gm1.conf"
+for i in 1 2; do netlab_gm_conf $i 10.1.11.2; done
+sed -i 's/^datapath = {/& df = "copy";/' "$NETLAB_DIR/gm1.conf"
 start_all 1 2
 check "ping 1 to 2" pings 1 2
 at gm1 'route add 192.168.14.0/24 via 10.1.13.1 mtu 1400'

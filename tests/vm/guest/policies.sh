@@ -1,7 +1,7 @@
 # policies.sh - what IPsec policies miss, and what they catch too much (docs/design/data-path.md), each first without what prevents it.
 # Two branches with the kernel's IPsec; their WAN addresses are protected as well, so that control traffic needs its
 # exceptions.
-. /suite/lib.sh
+. /suite/sites.sh
 
 netlab_up 2 1
 netlab_psk > /dev/null
@@ -9,7 +9,6 @@ ksd_conf aes256-sha256
 sed -i 's|policy = (|policy = ( { src = "10.1.0.0/16"; dst = "10.1.0.0/16"; },|' "$NETLAB_DIR/ksd1.conf"
 for i in 1 2; do
     netlab_gm_conf $i 10.1.11.2
-    use_xfrm $i
 done
 netlab_link wan gm1b 10.2.13.1/24 gm1 wan1 10.2.13.2/24
 sed -i 's/wan = "wan0"/wan = [ "wan0", "wan1" ]/' "$NETLAB_DIR/gm1.conf" # a second uplink, of which more below
@@ -22,7 +21,7 @@ udp_from() { netlab_in "$1" bash -c "echo x > /dev/udp/$2/$3"; } # NAMESPACE ADD
 to_site2="dst net 192.168.14.0/24 and not ip proto 50"
 
 # 1. before the first registration
-sed -i.closed 's|tun = "gdoi0";|& fail_close = false;|' "$NETLAB_DIR/gm1.conf"
+sed -i.closed 's|^datapath = {|& fail_close = false;|' "$NETLAB_DIR/gm1.conf"
 start_gm 1
 check "site 1's agent runs, fail-open, and there is no key server" netlab_wait 10 answers 1
 check "trap: before keys packets leave in clear" [ "$(seen wan gm1 "$to_site2" try_ping)" -gt 0 ]
@@ -128,7 +127,7 @@ check "WAN addresses reach each other in ESP" [ "$(seen wan gm1 'ip proto 50' ne
 for name in gm1 gm2 ksd1; do netlab_stop $name; done
 rm -r "$NETLAB_DIR/ks1.data"
 ksd_conf aes256-sha256 12 60
-sed -i 's|tun = "gdoi0";|& fail_close = false; revert = true;|' "$NETLAB_DIR/gm1.conf"
+sed -i 's|^datapath = {|& fail_close = false; revert = true;|' "$NETLAB_DIR/gm1.conf"
 rm "$NETLAB_DIR"/gm[12].log
 netlab_start ksd1 ks1 ksd -c "$NETLAB_DIR/ksd1.conf"
 for i in 1 2; do start_gm $i; done

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # recipes.sh - the recipes of docs/how-to/firewall.md with xfrm, on the rulesets that recipes_files.sh took from the real firewalls.
-. /suite/lib.sh
+. /suite/sites.sh
 export NETLAB_QUICK=1 CHECK_LOG_BYTES=2000
 
 netlab_up 2 1
@@ -8,7 +8,6 @@ netlab_psk > /dev/null
 gcm_group # The agent's local probes for a sender ID must pass the firewall too.
 for i in 1 2; do
     netlab_gm_conf $i 10.1.11.2
-    sed -i 's/"user"/"auto"/' "$NETLAB_DIR/gm$i.conf"
 done
 # The Internet has no route to the LANs, so it answers only masqueraded packets.
 netlab_namespace internet

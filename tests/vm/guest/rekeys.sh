@@ -1,7 +1,7 @@
 # rekeys.sh - rekeys by multicast over a router that routes the group, to a site with the kernel's IPsec and one without. The policy
 # protects all that the key server and the sites say to groups, so that rekeys and IGMP need their exceptions.
 # The kernel site then moves to G-IKEv2.
-. /suite/lib.sh
+. /suite/sites.sh
 
 netlab_up 2 1
 netlab_psk > /dev/null
@@ -9,7 +9,7 @@ ksd_conf aes256-sha256
 sed -i -e 's| ack = "sha256";||; s|rekey = {|& transport = "multicast"; address = "239.1.1.1";|' \
     -e 's|identity = 3333;|& protocol = "both";|' -e 's|policy = (|policy = ( { src = "10.0.0.0/8"; dst = "224.0.0.0/4"; },|' "$NETLAB_DIR/ksd1.conf"
 for i in 1 2; do netlab_gm_conf $i 10.1.11.2; done
-use_xfrm 1
+use_backend user 2
 netlab_start mroute wan mroute 10.1.11.2,239.1.1.1,ks1,gm1,gm2
 check "the WAN routes the group" netlab_wait 10 grep -q routes "$NETLAB_DIR/mroute.log"
 

@@ -3,7 +3,7 @@
 # It measures one TCP stream and UDP datagrams with 64 bytes of payload, for both address families. The group alternates
 # between the two settings ROUNDS times. Prints the medians and asserts nothing about time.
 # Not run by default: tests/vm/run.sh replay_speed.sh
-. /suite/lib.sh
+. /suite/lib.sh # Each measurement starts from a clean kernel, which an enrolled agent does not leave.
 rounds=${ROUNDS:-3}
 loads=(TCP 'small UDP')
 addresses=(192.168.14.10 fd00:2::10)

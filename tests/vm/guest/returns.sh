@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # returns.sh - a member with the kernel's IPsec whose device, address, key server or successor comes late or never.
-. /suite/lib.sh
+. /suite/sites.sh
 
 netlab_up 2 1
 netlab_psk > /dev/null
@@ -9,9 +9,8 @@ sed -i 's|secret_file = "\([^"]*\)"; }|secret_file = "\1"; names = [ "branch13.e
 sed -i 's|members = \[|members = [ "branch13.example.net",|' "$NETLAB_DIR/ksd1.conf"
 for i in 1 2; do
     netlab_gm_conf $i 10.1.11.2
-    use_xfrm $i
 done
-sed -i 's/address = "10.1.13.2"; port = 848;/name = "branch13.example.net";/' "$NETLAB_DIR/gm1.conf"
+sed -i 's/address = "10.1.13.2";/name = "branch13.example.net";/' "$NETLAB_DIR/gm1.conf"
 gm1() { netlab_in gm1 "$@"; }
 waits() { gm-agent -c "$NETLAB_DIR/gm1.conf" show crypto gdoi | grep -q 'Waiting for'; }
 lease() { # OLD NEW

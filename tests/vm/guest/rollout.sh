@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # rollout.sh - AES-192 with HMAC-SHA-1 between the kernel and the user backend, through the three group modes.
 # shellcheck source=/dev/null
-. /suite/lib.sh
+. /suite/sites.sh
 
 netlab_up 3 1 # Site 3 has no member.
 netlab_psk > /dev/null
@@ -12,7 +12,7 @@ for i in 1 2; do
     netlab_gm_conf $i 10.1.11.2
     echo 'legacy = true;' >> "$NETLAB_DIR/gm$i.conf"
 done
-use_xfrm 1
+use_backend user 2
 for i in 1 2; do start_gm $i; done
 for i in 1 2; do check "site $i is registered" netlab_wait 60 netlab_registered $i; done
 

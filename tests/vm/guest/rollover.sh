@@ -1,7 +1,7 @@
 # rollover.sh - twenty rollovers under pings every 2 ms, with the clock set forward and back by an hour between, the
 # agent of site 1 killed and that of site 2 replaced in order, all without a lost packet. Sites 1 and 2 use the kernel's
 # IPsec, site 3 the user data path. What is on the WAN is kept, with the kernel's keys, for check_wire.sh.
-. /suite/lib.sh
+. /suite/sites.sh
 rollovers=20 pings=22500
 [ "$QUORATE_LONG" != 1 ] || { rollovers=100 pings=90000; }
 
@@ -10,10 +10,9 @@ netlab_psk > /dev/null
 ksd_conf "${TRANSFORM:-aes256-sha256}" 8 60
 delays 1 2
 for i in 1 2 3; do netlab_gm_conf $i 10.1.11.2; done
-use_xfrm 1
-use_xfrm 2
+use_backend user 3
 start_all 1 2 3
-check "every site reaches every other" bash -c '. /suite/lib.sh; for p in "1 2" "2 1" "1 3" "3 1" "2 3" "3 2"; do pings $p || exit 1; done'
+check "every site reaches every other" bash -c '. /suite/sites.sh; for p in "1 2" "2 1" "1 3" "3 1" "2 3" "3 2"; do pings $p || exit 1; done'
 
 wire_start
 ping_start roll12 1 2 $pings 0.002

@@ -2,14 +2,14 @@
 # router.sh - branch.sh has plain routers; here they are as they are in branches: they speak themselves, send errors, have an inner router, a
 # device that nobody named, a second uplink that nobody named, a LAN that goes away. Sites 1 and 2 with the kernel's IPsec. Nothing of the
 # policy, and no word of it, may be outside in clear.
-. /suite/lib.sh
+. /suite/sites.sh
 
 netlab_up 2 1
 netlab_psk > /dev/null
 ksd_conf aes256-sha256 600 3600
-for i in 1 2; do netlab_gm_conf $i 10.1.11.2; use_xfrm $i; done
+for i in 1 2; do netlab_gm_conf $i 10.1.11.2; done
 # Site 2 has no policy rules for its own packets, but a route that gives them the LAN's address.
-sed -i 's/backend = "xfrm";/& own_source = "routes";/' "$NETLAB_DIR/gm2.conf"
+sed -i 's/^datapath = {/& own_source = "routes";/' "$NETLAB_DIR/gm2.conf"
 ip -n q-gm2 route add 192.168.0.0/16 via 10.1.14.1 src 192.168.14.1
 gm1() { netlab_in gm1 "$@"; }
 # Behind site 1: an inner router with a network of its own, a DMZ that is in neither lan nor wan, and a second LAN.

@@ -1,8 +1,9 @@
 # shellcheck shell=bash
 # Generated branch routers with the xfrm backend, mixed pairs, VRFs, 802.1Q, routed multicast and flowtables.
 # SEED is the first seed and ROUNDS the number of setups.
-# shellcheck source=tests/vm/guest/lib.sh
-. /suite/lib.sh
+# shellcheck source=tests/vm/guest/sites.sh
+. /suite/sites.sh
+AUTO_MAY_SELECT_USER=1
 # shellcheck source=tests/lib/router_setups.sh
 . /suite/router_setups.sh
 DIFFERENTIAL=differential

@@ -3,7 +3,7 @@
 # families, with and without GRO. Prints the medians of ROUNDS runs and asserts nothing about time.
 # With QUORATE_BASELINE, it compares with that agent instead, and also with AES-CBC.
 # Not run by default: tests/vm/run.sh speed.sh
-. /suite/lib.sh
+. /suite/lib.sh # Each measurement starts from a clean kernel, which an enrolled agent does not leave.
 rounds=${ROUNDS:-3}
 declare -A reference
 

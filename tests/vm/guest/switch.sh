@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # switch.sh - the operator changes datapath.backend and restarts the agent, which hands over or is killed.
 # The router must then be in the same state as after a clean start with that backend.
-# shellcheck source=tests/vm/guest/lib.sh
-. /suite/lib.sh
+# shellcheck source=tests/vm/guest/sites.sh
+. /suite/sites.sh
 export NETLAB_GROUP='replay = { window_ms = 2000; };'
 
 kernel_state() {
@@ -12,7 +12,7 @@ kernel_state() {
 has_clean_state() { diff "$NETLAB_DIR/$1.clean" <(kernel_state); }
 restart_with() { # BACKEND SIGNAL
     netlab_stop gm1 "$2"
-    sed -i -E "s/backend = \"[a-z]+\"/backend = \"$1\"/" "$NETLAB_DIR/gm1.conf"
+    use_backend "$1" 1
     : > "$NETLAB_DIR/gm1.log"
     start_gm 1
     netlab_wait 30 log_at_least gm1 INSTALL_POLICIES_SUCCESS 1
@@ -22,6 +22,8 @@ netlab_up 2 1
 netlab_psk > /dev/null
 ksd_conf aes256-sha256
 for i in 1 2; do netlab_gm_conf $i 10.1.11.2; done
+use_backend user 1 2
+open_on_sigterm 1
 start_all 1 2
 for backend in user xfrm; do
     check "a clean start with $backend" restart_with $backend TERM

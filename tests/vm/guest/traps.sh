@@ -1,7 +1,7 @@
 # traps.sh - what other software of a router does to a group's packets, so that they leave in clear, get lost or go
 # astray (docs/design/data-path.md): first without the guard (the agent is held and its rule taken away), then with it. Two branches with
 # the kernel's IPsec. See policies.sh and paths.sh for other traps, uplinks.sh for several uplinks.
-. /suite/lib.sh
+. /suite/sites.sh
 
 netlab_up 2 1
 netlab_psk > /dev/null
@@ -9,9 +9,9 @@ ksd_conf aes256-sha256
 both='src = "192.168.0.0/16"; dst = "192.168.0.0/16"; protocol = "tcp";'
 for i in 1 2; do
     netlab_gm_conf $i 10.1.11.2
-    use_xfrm $i
-    sed -i "s|tun = \"gdoi0\";|tun = \"gdoi0\"; deny = ( { $both dst_port = 5202; }, { $both src_port = 5202; } );|" "$NETLAB_DIR/gm$i.conf"
+    sed -i "s|^datapath = {|& deny = ( { $both dst_port = 5202; }, { $both src_port = 5202; } );|" "$NETLAB_DIR/gm$i.conf"
 done
+open_on_sigterm 1
 start_all 1 2
 check "ping 1 to 2" pings 1 2
 table="ip quorate_gdoi0"
@@ -120,6 +120,6 @@ check "the excepted port is seen in clear" [ "$(netlab_count "$NETLAB_DIR/deny.p
 check "nothing else of the hosts is" [ "$(netlab_count "$NETLAB_DIR/deny.pcap" 'net 192.168.0.0/16 and not tcp port 5202 and not ip proto 50')" = 0 ]
 
 # 9. an end in order leaves nothing
-netlab_stop gm1
+netlab_stop gm1 TERM
 check "no SA, policy, table or route is left" bash -c "[ -z \"\$(ip netns exec q-gm1 bash -c 'ip xfrm state; ip xfrm policy; nft list ruleset; ip route show 100.127.0.1')\" ]"
 suite_end

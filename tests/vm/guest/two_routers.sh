@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # A site with two routers, FRR and keepalived (tests/lib/two_routers.sh). TWO_ROUTERS_BACKENDS selects the backends of the master, the backup and the remote site.
-. /suite/lib.sh
+. /suite/sites.sh
 FRR=/suite/frr MANUAL=/suite/dynamic-routing.md
 . /suite/two_routers.sh
 

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # unlisted.sh - the xfrm backend with uplinks that datapath.wan does not list. Site 1 has specific routes through wan0,
 # a default route through the masqueraded inet0, an internal router behind dmz0, and at times a modem.
-. /suite/lib.sh
+. /suite/sites.sh
 
 netlab_up 2 1
 dual_stack 1 2
@@ -9,7 +9,8 @@ netlab_psk > /dev/null
 gcm_group
 # shellcheck disable=SC2154 # lib.sh sets it.
 acl "$permit6"
-for i in 1 2; do netlab_gm_conf "$i" 10.1.11.2 && use_xfrm "$i"; done
+for i in 1 2; do netlab_gm_conf "$i" 10.1.11.2; done
+open_on_sigterm 1
 gm1() { netlab_in gm1 "$@"; }
 internet=203.0.113.1
 netlab_link wan inet 198.51.100.1/24 gm1 inet0 198.51.100.2/24
@@ -124,7 +125,7 @@ route_by 10.1.13
 netlab_stop wire
 check "no cleartext left site 1" \
     [ "$(netlab_count "$NETLAB_DIR/wire.pcap" '(icmp or (icmp6 and ip6[40] >= 128)) and (dst net 192.168.14.0/24 or dst net fd00:2::/64)')" = 0 ]
-netlab_stop gm1
+netlab_stop gm1 TERM
 check "stopping leaves nothing" [ -z "$(at gm1 'route show table all proto 84; neigh show nud permanent; xfrm policy')" ]
 
 restart_group() {
@@ -145,7 +146,7 @@ check "and protected ones" reach h1 -s 3000 "$(host 2)"
 
 # A cold start while the WAN does not exist. The member's address is on the loopback interface, and reached through inet0.
 cp "$NETLAB_DIR/gm1.conf" /tmp/gm1.conf
-sed -i -e 's|tun = |enable_forwarding = true; &|' -e "\$a state_file = \"$NETLAB_DIR/gm1.state\";" "$NETLAB_DIR/gm1.conf"
+sed -i -e "\$a state_file = \"$NETLAB_DIR/gm1.state\";" "$NETLAB_DIR/gm1.conf"
 restart_group
 netlab_stop gm1
 at gm1 'link del wan0; addr add 10.1.13.2/32 dev lo; link add docker0 up type bridge; addr add 172.17.0.1/16 dev docker0'
@@ -162,7 +163,7 @@ check "and the router still sends nothing to other sites" is_silent
 at gm1 'addr add 192.168.13.1/24 dev lan0'
 at wan 'route add 10.1.13.2/32 via 198.51.100.2'
 check "after registration, the unlisted uplink carries protected traffic" netlab_wait 90 reach h1 "$(host 2)"
-netlab_stop gm1
+netlab_stop gm1 TERM
 check "stopping disables forwarding, except for containers" \
     [ "$(gm1 sysctl -n net.ipv4.conf.{all,lan0,dmz0,docker0,inet0}.forwarding | xargs)" = '0 0 0 1 1' ]
 cp /tmp/gm1.conf "$NETLAB_DIR/gm1.conf"
@@ -178,7 +179,7 @@ ksd_conf aes256-sha256
 acl '{ src = "0.0.0.0/0"; dst = "0.0.0.0/0"; }'
 echo '10.1.11.2 ks.example' > /etc/hosts
 allow='fail_close_allow = ( { src = "0.0.0.0/0"; dst = "0.0.0.0/0"; protocol = "udp"; dst_port = 514; } );'
-sed -i -e 's/"10.1.11.2"/"ks.example"/' -e "s|tun = |$allow &|" -e "\$a state_file = \"$NETLAB_DIR/gm1.state\";" "$NETLAB_DIR/gm1.conf"
+sed -i -e 's/"10.1.11.2"/"ks.example"/' -e "s|^datapath = {|& $allow|" -e "\$a state_file = \"$NETLAB_DIR/gm1.state\";" "$NETLAB_DIR/gm1.conf"
 restart_group
 sends() { [ "$(seen wan inet "$1" gm1 bash -c "echo > /dev/udp/$internet/$2")" = 1 ]; } # FILTER PORT
 answers_ssh() { netlab_in wan timeout 2 bash -c ": < /dev/tcp/$1/22" 2>&1 | grep refused; }

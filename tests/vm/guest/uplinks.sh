@@ -1,15 +1,14 @@
 # uplinks.sh - site 1 with two uplinks and the kernel's IPsec, site 2 with the user data path, site 3 in a VRF, with
 # the kernel's IPsec.
-. /suite/lib.sh
+. /suite/sites.sh
 
 netlab_up 3 1
 netlab_psk > /dev/null
 ksd_conf aes256-sha256 60 300
 for i in 1 2 3; do netlab_gm_conf $i 10.1.11.2; done
-use_xfrm 1
+use_backend user 2
 netlab_link wan gm1b 10.2.13.1/24 gm1 wan1 10.2.13.2/24
 sed -i 's/wan = "wan0"/wan = [ "wan0", "wan1" ]/' "$NETLAB_DIR/gm1.conf"
-use_xfrm 3
 in3() { ip -n "$(netlab_ns gm3)" "$@"; }
 in3 link add red type vrf table 10
 in3 link set red up

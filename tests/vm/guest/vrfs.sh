@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # vrfs.sh - one router with two groups in two VRFs, with the same LAN addresses and ACL, in both families.
 # Red: h1 to site 2. Blue: hb to site 3.
-. /suite/lib.sh
+. /suite/sites.sh
 
 netlab_up 3 1
 netlab_psk > /dev/null
@@ -25,11 +25,11 @@ at wan 'addr add 2001:db8:4::1/64 dev gm1b nodad; rule add iif gm3 lookup 20
         route add 192.168.13.0/24 via 10.1.16.2 table 20; route add fd00:1::/64 via 2001:db8:4::2 table 20'
 ip -6 -n q-wan rule add iif gm3 lookup 20
 for i in 1 2 3 4; do netlab_gm_conf $i 10.1.11.2; done
-for i in 1 2 4; do use_xfrm $i; done
+use_backend user 3
 sed -i 's/^local = {/& vrf = "red";/' "$NETLAB_DIR/gm1.conf"
-sed -i 's/^local = {/& vrf = "blue";/; s/an0/an1/g; s/gdoi0/gdoi1/' "$NETLAB_DIR/gm4.conf"
+sed -i 's/^local = {/& vrf = "blue";/; s/an0/an1/g; s/^datapath = {/& tun = "gdoi1";/' "$NETLAB_DIR/gm4.conf"
 sed -i 's/G1/G2/; s/3333/4444/' "$NETLAB_DIR"/gm[34].conf
-sed -i 's/tun = /enable_forwarding = true; &/' "$NETLAB_DIR"/gm[14].conf
+open_on_sigterm 1
 netlab_in gm1 sysctl -qw net.ipv4.ip_forward=0
 forwards() { [ "$(netlab_in gm1 sysctl -n "net.ipv4.conf.$1.forwarding")" = 1 ]; }
 netlab_capture wire wan any -Q in
@@ -60,7 +60,7 @@ check "the rules that -t suggests do" both h1 2
 for i in 1 4; do check "and -t reports no conflict with them for agent $i" not grep '^this router' <(netlab_in gm1 gm-agent -c "$NETLAB_DIR/gm$i.conf" -t); done
 netlab_stop wire
 check "no payload was in cleartext" not has_word 'SECRET!!' "$NETLAB_DIR/wire.pcap"
-netlab_stop gm1
+netlab_stop gm1 TERM
 check "blue continues when red stops" both hb 3
 check "and red stays closed" grep "another running instance" "$NETLAB_DIR/gm1.log"
 suite_end

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # vxlan.sh - docs/how-to/vxlan.md with the xfrm backend.
-. /suite/lib.sh
+. /suite/sites.sh
 . /suite/vxlan.sh
 ln -s /usr/bin/bash /bin/bash
 vxlan_test /suite/vxlan.md xfrm

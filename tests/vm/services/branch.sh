@@ -4,7 +4,7 @@
 #   h1     192.168.13.10 - VLAN 10 -+- lan0   wan0  - the private WAN, with the key server and site 2
 #   hvoice 192.168.23.10 - VLAN 20 -+         inet0 - the Internet, masqueraded
 #                                             usb0  - a modem to the Internet, masqueraded and at times present
-. /suite/lib.sh
+. /suite/sites.sh
 export NETLAB_BIN=/usr/sbin NETLAB_DIR=/var/lib/lab CHECK_LOG_BYTES=3000
 
 # Creates everything around the router and leaves its own interfaces down, as hardware is at power-on.
@@ -45,7 +45,7 @@ start_traffic() {
     local name
     netlab_capture wan wan gm1 && netlab_capture internet internet any || return 1
     for name in 1 voice; do ping_start "from_$name" $name 2 100000 0.2; done
-    netlab_start unbound gm1 bash -c '. /suite/lib.sh; while sleep 0.2; do echo sent; echo UNBOUND! > /dev/udp/192.168.14.10/9; done 2> /dev/null'
+    netlab_start unbound gm1 bash -c '. /suite/sites.sh; while sleep 0.2; do echo sent; echo UNBOUND! > /dev/udp/192.168.14.10/9; done 2> /dev/null'
 }
 # await_packets N: if traffic has been started, waits until the router has tried to send N more packets. The hosts send at the same rate.
 await_packets() { [ ! -e "$NETLAB_DIR/unbound.pid" ] || netlab_wait 20 log_at_least unbound sent $(($(log_count unbound sent) + $1)); }

@@ -9,7 +9,6 @@ echo 'cluster = { listen = "10.1.11.2"; };' >> "$NETLAB_DIR/ksd1.conf"
 netlab_start ksd1 ks1 ksd -c "$NETLAB_DIR/ksd1.conf"
 check "the cluster is formed" netlab_wait 30 netlab_founds 1
 netlab_gm_conf 2 10.1.11.2
-use_xfrm 2
 start_gm 2
 
 cat > /etc/nftables.conf << 'NFT'

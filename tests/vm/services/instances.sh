@@ -15,6 +15,7 @@ add_vrf() { # NAME SITE
     ip -n q-wan route add 192.168.13.0/24 via "10.2.$2.2" table "$2"
     netlab_gm_conf "$2" 10.1.11.2
     sed -i "s/G1/G$2/; s/3333/$2/" "$NETLAB_DIR/gm$2.conf"
+    use_backend user "$2"
     start_gm "$2"
 }
 enrol() { # NAME SITE BACKEND

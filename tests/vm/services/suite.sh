@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # suite.sh - for tests/e2e/packaging/services.sh: the router of site 1 is served by gm-agent.service, in a network namespace of the laboratory.
-. /suite/lib.sh
+. /suite/sites.sh
 NETLAB_BIN=/usr/sbin # as the packages have it
 mkdir -p /run/netns
 modprobe tun && chmod 666 /dev/net/tun # the image has no udev
@@ -13,14 +13,13 @@ for i in 3 4; do sed "s/G1/G$i/; s/3333/$i/; s#members = .*#members = [ \"10.0.0
 echo '); cluster = { listen = "10.1.11.2"; };' >> "$NETLAB_DIR/ksd1.conf"
 acl '{ src = "10.1.13.0/24"; dst = "10.1.13.0/24"; }' # for upgrade.sh
 for i in 1 2; do netlab_gm_conf $i 10.1.11.2; done
-use_xfrm 2
 unit=gm-agent.service
 for name in gm-agent{,-closed}{,@}; do
     mkdir -p "/run/systemd/system/$name.service.d"
     printf '[Service]\nNetworkNamespacePath=/run/netns/q-gm1\n' > "/run/systemd/system/$name.service.d/lab.conf"
 done
 install -m 0640 -g quorate-gm "$NETLAB_DIR/psk" /etc/quorate/psk
-sed -e 's|psk_file = .*|psk_file = "/etc/quorate/psk";|; s|status_socket = .*|status_socket = "/run/quorate/gm-G1.sock";|; s|backend = "user"|backend = "xfrm"|' \
+sed -e 's|psk_file = .*|psk_file = "/etc/quorate/psk";|; s|status_socket = .*|status_socket = "/run/quorate/gm-G1.sock";|' \
     "$NETLAB_DIR/gm1.conf" > /etc/quorate/gm-agent.conf
 chgrp quorate-gm /etc/quorate/gm-agent.conf && chmod 0640 /etc/quorate/gm-agent.conf
 systemctl daemon-reload

@@ -1,0 +1,59 @@
+# shellcheck shell=bash
+# enrolled.sh - gives test agents the settings that enrolment writes, and stops them as their systemd unit does.
+# It replaces netlab_gm_conf and netlab_stop of deploy/netlab.sh. Before sourcing it, set AGENT_UNIT to the path of gm-agent.service, and
+# define enrolled_template, which prints the output of enrol_once.sh.
+#
+# A test that needs something else says so, and why:
+#   AGENT_SETTINGS=handwritten   the file of deploy/netlab.sh and SIGTERM, for a whole script or for one call
+#   use_backend BACKEND N...     another backend
+#   open_on_sigterm N...         no close_on_exit, so that "netlab_stop gmN TERM" removes the agent's kernel state
+
+# A unit that runs a command when it stops needs more than a signal here.
+AGENT_STOP_SIGNAL=$(awk -F =SIG 'BEGIN { signal = "TERM" } $1 == "KillSignal" { signal = $2 } /^ExecStop/ { exit 1 } END { print signal }' "$AGENT_UNIT") ||
+    { echo "NOT OK - tests/lib/enrolled.sh cannot stop agents as $AGENT_UNIT does"; exit 1; }
+export AGENT_STOP_SIGNAL
+
+eval "handwritten_$(declare -f netlab_gm_conf)"
+eval "signal_$(declare -f netlab_stop)"
+
+# enrolled_conf NAME GROUP SERVERS LOCAL [DATAPATH]: writes NAME.conf. The arguments replace only the values that describe a site:
+# the group's name and identity, the list of servers, the local address, and the backend and interfaces.
+enrolled_conf() {
+    local text value='"[^"]*";'
+    text=$(enrolled_template) || { echo "NOT OK - cannot enrol a router to learn its settings"; exit 1; }
+    replace_enrolled 'name = "G1"; identity = 3333;' "$2"
+    replace_enrolled '"10.1.11.2"' "$3"
+    replace_enrolled "address = $value" "$4"
+    replace_enrolled "psk_file = $value" "psk_file = \"$NETLAB_DIR/psk\";"
+    replace_enrolled "status_socket = $value" "status_socket = \"$NETLAB_DIR/$1.sock\";"
+    [ $# = 4 ] || replace_enrolled "backend = $value wan = $value lan = [^;]*;" "$5"
+    echo "$text" > "$NETLAB_DIR/$1.conf"
+    chmod 600 "$NETLAB_DIR/$1.conf"
+}
+replace_enrolled() { # REGEX REPLACEMENT: edits the caller's "text".
+    [[ $text =~ $1 ]] || { echo "NOT OK - enrolment no longer writes $1"; exit 1; }
+    text=${text/"${BASH_REMATCH[0]}"/"$2"}
+}
+
+netlab_gm_conf() { # N SERVER...
+    local servers
+    [ "${AGENT_SETTINGS:-}" != handwritten ] || { handwritten_netlab_gm_conf "$@"; return; }
+    printf -v servers '"%s", ' "${@:2}"
+    enrolled_conf "gm$1" 'name = "G1"; identity = 3333;' "${servers%, }" "address = \"10.1.$((12 + $1)).2\";"
+}
+
+netlab_stop() { # NAME [SIGNAL]
+    local signal=TERM pid program
+    if [ "${AGENT_SETTINGS:-}" != handwritten ] && { read -r pid < "$NETLAB_DIR/$1.pid" && read -r program < "/proc/$pid/comm"; } 2> /dev/null; then
+        # Under a loader or an emulator, only the name in the lab identifies an agent.
+        [[ $program != gm-agent* && ! $1 =~ ^gm[0-9]+$ ]] || signal=$AGENT_STOP_SIGNAL
+    fi
+    signal_netlab_stop "$1" "${2:-$signal}"
+}
+
+edit_agents() { # SED_SCRIPT N...
+    local n
+    for n in "${@:2}"; do sed -i "$1" "$NETLAB_DIR/gm$n.conf"; done
+}
+use_backend() { edit_agents "s/backend = \"[a-z]*\"/backend = \"$1\"/" "${@:2}"; }
+open_on_sigterm() { edit_agents 's/ close_on_exit = true;//' "$@"; }
