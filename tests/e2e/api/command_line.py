@@ -6,8 +6,8 @@ usage: command_line.py orders|released|record PROGRAM SOCKET DIRECTORY
 orders    Runs each command of "help all" with all its options, and then in shuffled orders and spellings. The first run reaches
           the real server through a recording proxy. The others receive the recorded responses, and must send the same requests
           and print the same output. ksctl must also use -g or warn that it has no effect.
-released  Runs each form of tests/vectors/0.4.0-commands.tsv, and compares the change that it requests with that of 0.4.0.
-record    Prints the rows of that file, given the programs of the release in QUORATE_BIN.
+released  Runs each form of tests/vectors/*-commands.tsv, and compares the change that it requests with that of the release.
+record    Prints the rows for the forms that those files lack, given the programs of a release in QUORATE_BIN.
 """
 import json
 import os
@@ -23,7 +23,7 @@ from collections import namedtuple
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
-VECTOR = ROOT / "tests/vectors/0.4.0-commands.tsv"
+VECTORS = sorted(ROOT.glob("tests/vectors/*-commands.tsv"))
 SHUFFLES = 3  # of a command that has options of its own; the others get one
 OPTIONS_OF_OTHERS = {"ksctl": ("--dry-run", "--removed"), "gm-agent": ("--force", "--revert-forwarding")}
 # command_line.sh checks -g with the revocations. The other two commands only print shell code.
@@ -183,14 +183,13 @@ def is_json(text, form):
 
 
 def declared_options(program, dice, form, positional, words):
-    """Checks --help, whose usage line has the options that "help all" abridges."""
+    """Checks --help, whose usage line has the options that "help all" abridges. Returns their names and placeholders."""
     arguments = shuffled(dice, words, [*program.options, ("--help",)])
     result = program.run(arguments, replay=True)
     require(result.status == 0 and not result.requests and result.stdout.startswith(f"usage: {program.name} "), arguments, result)
     if form.endswith("[OPTIONS]"):
         form = re.search(rf"usage: \S+ ({re.escape(positional)} .*(\n {{8}}.*)*)", result.stdout)[1]
-    return [(name, sample(form, placeholder, name)) if placeholder else (name,)
-            for name, placeholder in re.findall(r"(--[a-z-]+)(?: ([A-Z]+))?", form)]
+    return re.findall(r"(--[a-z-]+)(?: ([A-Z]+))?", form)
 
 
 def check_group_option(program, arguments, plain):
@@ -205,7 +204,8 @@ def check_group_option(program, arguments, plain):
 def check_command(program, dice, form):
     positional = re.split(r" [-[]", form)[0]
     words = fill(positional, TAILS)
-    own = declared_options(program, dice, form, positional, words)
+    own = [(name, sample(form, placeholder, name)) if placeholder else (name,)
+           for name, placeholder in declared_options(program, dice, form, positional, words)]
     if positional == "branch list":
         own = [option for option in own if option != ("--removed",)]  # It excludes the others.
     options = [*program.options, *own, ("--json",)]
@@ -237,11 +237,25 @@ def requested_change(program, form):
     return next((request for request in result.requests if not request.startswith("GET ")), "-")
 
 
+def variants(program, form):
+    """Yields the form without its optional parts, and then with all its options."""
+    yield re.sub(r" \[.*?\]| \.\.\.(?= -)", "", form)
+    if "[" in form:
+        positional = re.split(r" [-[]", form)[0]
+        options = declared_options(program, random.Random(0), form, positional, fill(positional, TAILS))
+        if positional == "branch list":
+            options.remove(("--removed", ""))  # It excludes the others.
+            yield "branch list --removed"
+        yield " ".join(filter(None, [positional.removesuffix(" ..."), *flatten(options)]))
+
+
 def main(mode, name, upstream, directory):
     program = Program(name, upstream, directory)
+    released = [line.split("\t") for path in VECTORS for line in path.read_text().splitlines() if line.startswith(name)]
     if mode == "record":
-        for form in program.forms():
-            print(name, form, requested_change(program, form), sep="\t")
+        for form in flatten(variants(program, listed) for listed in program.forms()):
+            if form not in (row[1] for row in released):
+                print(name, form, requested_change(program, form), sep="\t")
         return
     if mode == "orders":
         seed = int(os.environ.get("QUORATE_SEED", 1))
@@ -249,7 +263,7 @@ def main(mode, name, upstream, directory):
         for form in rows:
             check_command(program, dice, form)
     else:
-        rows = [line.split("\t") for line in VECTOR.read_text().splitlines() if line.startswith(name)]
+        rows = released
         for _, form, expected in rows:
             actual = requested_change(program, form)
             require(actual == expected, [form], actual, expected)

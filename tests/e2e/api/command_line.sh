@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The command lines of ksctl and gm-agent against a real server and agent: names of routers and key servers, the branch list,
-# every order of options, and every form of release 0.4.0. With the argument "record", prints the rows of
-# tests/vectors/0.4.0-commands.tsv instead.
+# every order of options, and every released form. With the argument "record", prints the rows of
+# tests/vectors/VERSION-commands.tsv instead.
 set -u
 E2E=qcl
 # shellcheck source=tests/lib/e2e.sh
@@ -125,9 +125,9 @@ for format in '' --json; do
 done
 
 # The agent comes first, because the commands of ksctl reset the group.
-check "gm-agent accepts every form of 0.4.0" generated released gm-agent "$dir/gm1.sock"
+check "gm-agent accepts every released form" generated released gm-agent "$dir/gm1.sock"
 check "gm-agent accepts its options in any order" generated orders gm-agent "$dir/gm1.sock"
-check "ksctl accepts every form of 0.4.0" generated released ksctl "$socket"
+check "ksctl accepts every released form" generated released ksctl "$socket"
 check "ksctl accepts its options in any order" generated orders ksctl "$socket"
 
 netlab_start removal ks1 "$NETLAB_BIN/ksctl" branch remove 'New York' --wait
