@@ -24,6 +24,28 @@ static inline int archive_enter(const char *name)
     return system(command); /* NOLINT(cert-env33-c) */
 }
 
+static const struct files_release {
+    const char *archive;
+    uint32_t level;
+} * files_release;
+
+static inline int archive_enter_files(void **state)
+{
+    (void)state;
+    return archive_enter(files_release->archive);
+}
+
+/* Advances files_release to the next release that has a COMMIT-files archive. Returns false after the last. */
+static inline bool archive_next_files(void)
+{
+    static const struct files_release releases[] = {{"99b79a41-files", 4}, {"80276ad2-files", 5}};
+    files_release = files_release == NULL ? releases : files_release + 1;
+    if (files_release == releases + ARRAY_LEN(releases))
+        return false;
+    print_message("archive %s\n", files_release->archive);
+    return true;
+}
+
 /* A cmocka teardown function, which removes that directory. */
 static inline int archive_leave(void **state)
 {

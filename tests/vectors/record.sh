@@ -9,8 +9,8 @@ level=$(grep -rhoP '\bCLUSTER_LEVEL = \K[0-9]+' "$source/cluster" "$source/stora
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-read -ra libraries < <(pkg-config --libs raft lmdb libuv libssl libcrypto libconfig libcap-ng libseccomp)
-gcc -o "$work/recorder" -D_GNU_SOURCE -DQUORATE_VERSION_OCTETS=0 -DRELEASE_LEVEL="$level" -I"$source" \
+read -ra libraries < <(pkg-config --libs raft lmdb libuv libssl libcrypto libconfig libcap-ng libseccomp libmnl libnftnl jansson)
+gcc -o "$work/recorder" -Werror=implicit-function-declaration -D_GNU_SOURCE -DQUORATE_VERSION_OCTETS=0 -DRELEASE_LEVEL="$level" -I"$source" \
     "$here"/recorder/*.c -no-pie -Wl,--start-group "$build"/libquorate_*.a -Wl,--end-group "${libraries[@]}"
 mkdir "$work/out"
 cd "$work/out"

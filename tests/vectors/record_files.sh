@@ -11,6 +11,9 @@ mkdir -p $out/expected
 
 # The tests compare the files with these values, which the release reported through its other interfaces.
 expect() { cat > "$out/expected/$1"; }
+# The agents are stopped as the release's systemd unit stops them.
+stop_signal=$(sed -n 's/^KillSignal=SIG//p' "$QUORATE_BIN/../../../deploy/systemd/gm-agent.service") || exit 1
+stop_agent() { netlab_stop "gm$1" "$stop_signal"; } # N
 
 configure_servers() {
     local n node cluster
@@ -65,8 +68,8 @@ run_agents() {
     netlab_api 1 /v1/groups/G1/policy | jq -r '.teks[0].spi' | expect spi
     "$NETLAB_BIN/gm-agent" -c gm2.conf show crypto gdoi gm replay json | jq .pseudotime_us |
         expect pseudotime_us
-    netlab_stop gm2
-    netlab_stop gm1
+    stop_agent 2
+    stop_agent 1
     require "a backup is taken" netlab_ksctl 1 cluster backup "$PWD/backup"
 }
 
@@ -78,7 +81,7 @@ lose_quorum() {
     require "server 1 has no quorum" answers 1 /readyz '.reason != ""'
     start_agent 1
     require "it serves gm1 anyway" netlab_wait 60 netlab_registered 1
-    netlab_stop gm1
+    stop_agent 1
     sed -i 's/lifetime_s = 7200/lifetime_s = 4000/' ksd1.conf
     kill -HUP "$(cat ksd1.pid)"
     require "it refuses the edit" logs ksd1 'POLICY_REFUSED.*no quorum'
@@ -99,7 +102,7 @@ follow_restored_cluster() {
     netlab_api 1 /v1/cluster | jq -r '.cluster_id | ascii_downcase' | expect successor_id
     start_agent 2
     require "gm2 registers with it" netlab_wait 60 netlab_registered 2
-    netlab_stop gm2
+    stop_agent 2
     cp -a gm2.conf.state $out/successor.state
 }
 
@@ -128,7 +131,7 @@ use_certificates_and_gcm() {
     require "gm2 registers with its certificate" netlab_wait 10 netlab_registered 2
     netlab_in h2 ping -q -c 3 -W 1 192.168.13.10 > /dev/null # It needs no reply.
     netlab_api 1 /v1/groups/G1/policy | jq -r '.teks[0].spi' | expect gcm_spi
-    netlab_stop gm2
+    stop_agent 2
     cp -a gm2.conf.state $out/certificate.state
 }
 

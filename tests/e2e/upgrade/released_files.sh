@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# This build starts on the files that the servers and agents of 0.4.0 wrote (tests/vectors/README.md).
+# This build starts on the files that the servers and agents of a release wrote (tests/vectors/README.md).
+# The argument is its commit, by default that of 0.4.0.
 # A server ignores most of these files if it cannot read them, so each check looks for the effect of one.
 set -u
 . "$(dirname "$0")/../../lib/released_files.sh"
-require "the files are unpacked" tar -xzf "$root/tests/vectors/99b79a41-files.tar.gz"
+require "the files are unpacked" tar -xzf "$root/tests/vectors/${1:-99b79a41}-files.tar.gz"
 
 # The programs run shortly after the recording, when its keys and certificates were valid.
 gcc -std=gnu11 -shared -fPIC -O1 "$root/tests/lib/wall_offset.c" -o wall_offset.so || exit 1

@@ -136,6 +136,7 @@ static void recode_staged_commands(const struct cmd_policy_part *part)
     while (memcmp(part->change_id, marker, sizeof(marker)) != 0 && reader_left(&r) > 0) {
         recode_command(&r, &command);
         coverage.commands[command.type] |= command.type == CMD_SIGNING_KIND; /* It is accepted only here. */
+        COVER(5, command.type == CMD_AUDIT);
         command_close(&command);
     }
 }
@@ -334,6 +335,7 @@ static void assert_same_content(const struct ks_state *old, const struct ks_stat
         const struct ks_group *before = old->groups[i], *after = new->groups[i];
         assert_true(group_config_equal(&after->record.config, &before->record.config));
         assert_int_equal(after->members.count, before->members.count);
+        assert_int_equal(after->absent.count, before->absent.count);
         assert_memory_equal(after->record.kek.spi, before->record.kek.spi, KEK_SPI_LEN);
         assert_true(after->record.seq > before->record.seq);
     }
@@ -372,7 +374,9 @@ static void the_backup_restores(void **state)
         backup_open((struct bytes){file, file_len}, &key, &report.head, &old.key, &plain, &plain_len, &dump));
     assert_int_equal(report.head.index, last->index);
     assert_int_equal(report.head.version, release->level >= 4 ? 2 : 1);
+    memset(&coverage, 0, sizeof(coverage));
     assert_dump(dump.stream, last);
+    assert_true(release->level < 5 || (coverage.tables[TABLE_REPORT_TIME] && coverage.tables[TABLE_ABSENCE]));
 
     assert_ok(cluster_restore(&options, (struct bytes){file, file_len}, &key, &report));
     old.state = open_directory("data", &old_directory);
@@ -388,7 +392,8 @@ static void the_backup_restores(void **state)
 
 int main(void)
 {
-    static struct release releases[] = {{"0a90337", 1}, {"c34edbad", 2}, {"f5960a88", 3}, {"99b79a41", 4}};
+    static struct release releases[] = {
+        {"0a90337", 1}, {"c34edbad", 2}, {"f5960a88", 3}, {"99b79a41", 4}, {"80276ad2", 5}};
     int failed = 0;
     for (struct release *r = releases; r < releases + ARRAY_LEN(releases); r++) {
         const struct CMUnitTest tests[] = {

@@ -1,16 +1,10 @@
-/* The small files in a data directory of 0.4.0 have the same content in this build. These are the files whose
+/* The small files in a released data directory have the same content in this build. These are the files whose
  * effect tests/e2e/upgrade/released_files.sh cannot observe. tests/vectors/record_files.sh describes their lab. */
 #include "cluster/cluster.h"
 #include "cluster/log/disk.h"
 #include "cluster/node/clock_mark.h"
 #include "cluster/services/bootstrap_disk.h"
 #include "tests/vectors/archive.h"
-
-static int setup(void **state)
-{
-    (void)state;
-    return archive_enter("99b79a41-files");
-}
 
 static void the_last_address_is_known(void **state)
 {
@@ -66,5 +60,8 @@ int main(void)
         cmocka_unit_test(the_initiator_knows_the_servers_that_it_reserved),
         cmocka_unit_test(a_server_keeps_its_pledge_to_the_initiator),
     };
-    return cmocka_run_group_tests(tests, setup, archive_leave);
+    int failed = 0;
+    while (archive_next_files())
+        failed += cmocka_run_group_tests(tests, archive_enter_files, archive_leave);
+    return failed;
 }

@@ -7,7 +7,10 @@
 
 #include <string.h>
 
+#include "cluster/command/tally_entry.h"
+#include "cluster/policy/policy_file.h"
 #include "cluster/state/ks_state.h"
+#include "storage/record_absence.h"
 #include "storage/record_branch.h"
 #include "tests/lib/test.h"
 
@@ -79,6 +82,12 @@ static inline void cover_group_record(const struct group_record *r)
     COVER(1, r->sid_epoch != 0);
     COVER(1, r->policy_version == 2 && r->distributed_version == 1);
     COVER(3, r->delivery_kbps == 1800);
+    const struct tek_replay *replay = &r->teks[0].replay;
+    COVER(5, replay->format == REPLAY_OFF);
+    COVER(5, replay->format == REPLAY_IN_IV && replay->window_ms == 5000 && r->teks[0].integrity.len == 0);
+    COVER(5, replay->format == REPLAY_IN_IV && replay->window_ms == 8000 && r->teks[0].integrity.len != 0);
+    COVER(5, replay->format == REPLAY_IN_SEQUENCE && replay->window_ms == 8000 && replay->slot_bits != 0);
+    COVER(5, r->runway_count != 0 && r->runway[0].replay.format == REPLAY_IN_SEQUENCE);
 }
 
 static inline void cover_keys_record(const struct keys_record *r)
@@ -96,6 +105,17 @@ static inline void cover_keys_record(const struct keys_record *r)
     COVER(4, latest->step == REPLACEMENT_DELETING && latest->reject_ms < latest->done_ms);
     COVER(4, latest->step == REPLACEMENT_DONE && latest->delete_seq > latest->seq);
     COVER(4, latest->awaited_seq != 0 && latest->awaited_seq < latest->seq);
+    COVER(5, r->reset_causes == 1U << RESET_PSEUDOTIME && r->reset_obstacle == OBSTACLE_NO_PPK);
+    COVER(5, r->reset_causes == 0 && r->reset_obstacle == OBSTACLE_CERTIFICATE);
+    /* The causes that are missing here are never stored. */
+    COVER(5, (r->reset_causes & 1U << RESET_OPERATOR) != 0);
+    COVER(5, (r->reset_causes & 1U << RESET_EVICTION) != 0);
+    COVER(5, (r->reset_causes & 1U << RESET_WIDER_KEY) != 0);
+    COVER(5, (r->reset_causes & 1U << RESET_WITHDRAWAL) != 0);
+    COVER(5, (r->reset_causes & 1U << RESET_ROLLBACK) != 0);
+    COVER(5, (r->reset_causes & 1U << RESET_STALE_CREDENTIAL) != 0);
+    COVER(5, (r->reset_causes & 1U << RESET_UNKNOWN_HOLDERS) != 0);
+    COVER(5, (r->reset_causes & 1U << RESET_SETTINGS) != 0);
 }
 
 static inline void cover_member(const struct member_record *r)
@@ -115,6 +135,9 @@ static inline void cover_member(const struct member_record *r)
     COVER(4, r->key.known && r->key.bits == 32 && !r->key.replaced);
     COVER(4, r->confirmed_seq != 0 && r->confirmed_step == REPLACEMENT_SWITCHING);
     COVER(4, r->path != NULL && r->path->names.len != 0 && r->path->anchor_issuer == 0xa4);
+    COVER(5, r->former_server != 0 && r->key_server[0] == 2 && r->retries == 3);
+    COVER(5, r->former_server == 0 && r->retries == 2);
+    COVER(5, r->has_returned);
 }
 
 static inline void cover_status_record(const struct status_record *r)
@@ -123,6 +146,9 @@ static inline void cover_status_record(const struct status_record *r)
     COVER(2,
           t->clock_known && t->clock_ahead_s == -120 && t->build.level == 3 && is_text(t->why, "no route"));
     COVER(3, t->mode_known && t->mode == GROUP_MODE_RECEIVE_ONLY && t->interval_s == 300);
+    COVER(5, t->servers.count == 2 && t->servers.tags[1] == 0x5e02 && t->time_slot != 0);
+    COVER(5,
+          t->problem == REPORT_PROBLEM_STOPPED && t->replay_formats == REPLAY_FORMAT_BIT(REPLAY_IN_SEQUENCE));
 }
 
 static inline void cover_rekey_record(const struct rekey_record *r)
@@ -194,15 +220,19 @@ RECODE(cluster_record, cluster_record, COVER(1, r->coop_epoch == 1 && r->next_gr
        COVER(3, r->calendar_offset_ms == (uint64_t)-1500))
 RECODE(signing_record, signing_record, COVER(1, r->version == 2 && r->alg == SIGN_RSA && r->bits == 2048))
 RECODE(ca_record, ca_record, COVER(1, r->cert_len > r->key_len))
-RECODE(ca_rollover, ca_rollover, COVER(3, r->phase == CA_REISSUING && r->confirmed_count == 2))
+RECODE(ca_rollover, ca_rollover, COVER(3, r->phase == CA_REISSUING && r->confirmed_count == 2),
+       COVER(5, r->retired_count == 1), COVER(5, r->retired_count == 4))
 RECODE(join_record, join_record, COVER(1, r->used && r->role == JOIN_WITNESS), COVER(1, !r->used))
 RECODE(anchor_record, anchor_record, COVER(1, r->crl.len == 0),
        COVER(1, r->crl.len != 0 && r->crl.data[0] == 0x30), COVER(3, r->crl.len != 0 && r->crl.data[0] == 1),
        COVER(4, r->facts.ca_id != 0 && r->facts.crl_issuers[0] == r->facts.ca_id),
-       COVER(4, r->facts.der_marks.len == 8))
+       COVER(4, r->facts.der_marks.len == 8), COVER(5, r->chain.len != 0 && r->relations.pki == 0),
+       COVER(5, r->chain.len != 0 && r->relations.pki != 0),
+       COVER(5, r->chain.len == 0 && r->relations.is_revoked))
 RECODE(revision_record, revision_record,
        COVER(2, r->origin == POLICY_BY_REST && r->evictions.by_group == 1 && r->undo.len != 0))
-RECODE(policy_file_record, policy_file, COVER(2, r->refused && r->revision == 3 && r->fingerprints.len != 0))
+RECODE(policy_file_record, policy_file, COVER(2, r->refused && r->revision == 3 && r->fingerprints.len != 0),
+       COVER(5, policy_file_read_at(r) + 1 == r->revision))
 RECODE(barred_record, barred_record, COVER(2, r->proof_mark == 0xc3 && is_text(r->by, "admin")),
        COVER(2, is_text(r->by, "")), COVER(3, r->proof_mark == 0xc7), COVER(4, r->proof_issuer != 0),
        COVER(4, r->group_id == BAR_ALL_GROUPS && r->admitted_count == 1 && r->admitted[0] == 8))
@@ -215,7 +245,7 @@ RECODE(branch_record, branch_record, COVER(3, r->credential == BRANCH_CERTIFICAT
 RECODE(former_group, former_group, COVER(4, is_text(r->name, "listed") && r->heir_id == r->group_id),
        COVER(4, r->heir_id > r->group_id))
 RECODE(holders_record, holders_record, COVER(4, r->unknown && !r->overflowed),
-       COVER(4, !r->unknown && r->withdrawn_ms != 0))
+       COVER(4, !r->unknown && r->withdrawn_ms != 0), COVER(5, r->seqs_unknown))
 
 static inline void recode_holder_record(struct writer *w, struct bytes row)
 {
@@ -227,6 +257,18 @@ static inline void recode_holder_record(struct writer *w, struct bytes row)
     COVER(4, r.first_ms < r.last_ms && r.last_ms < r.left_ms && r.left_ms < r.from_ms);
     COVER(4, r.protocol.gikev2);
     holder_record_encode(w, &r);
+}
+
+static inline void recode_absence_record(struct writer *w, struct bytes row)
+{
+    struct absence_record r;
+    struct x509_path path;
+    assert_ok(absence_record_decode_path(&r, &path, row));
+    COVER(5, r.is_anonymous && r.contact_ms == r.registration.last_ms && is_text(r.backend, ""));
+    COVER(5, !r.is_anonymous && r.registration.path != NULL && r.registration.proof_mark == 0xe1);
+    COVER(5, r.contact_ms > r.registration.last_ms && r.build.level == 7 && r.build.version[1] == 5 &&
+                 is_text(r.backend, "xfrm"));
+    absence_record_encode(w, &r);
 }
 
 static inline void recode_member_record(struct writer *w, struct bytes row)
@@ -273,7 +315,7 @@ static const struct {
     [TABLE_HOLDER] = {4, NULL, recode_holder_record},
     [TABLE_HOLDERS] = {4, NULL, recode_holders_record},
     [TABLE_REPORT_TIME] = {5, NULL, NULL},
-    [TABLE_ABSENCE] = {5, NULL, NULL},
+    [TABLE_ABSENCE] = {5, NULL, recode_absence_record},
 };
 
 static inline void assert_written(const struct writer *w, struct bytes expected)
@@ -305,6 +347,16 @@ static inline void recode_rows(struct store_txn *txn)
         assert_ok(store_each(txn, table, (struct bytes){0}, recode_row, &table));
 }
 
+static inline void cover_tally(struct bytes entries)
+{
+    struct reader r = reader_over(entries);
+    for (struct tally_entry entry; tally_entry_next(&r, &entry);) {
+        COVER(5, entry.outcome == TALLY_PENDING && entry.retries == 1);
+        COVER(5, entry.outcome == TALLY_ACKED && entry.retries == 2);
+        COVER(5, entry.outcome == TALLY_SILENT && entry.retries == 2);
+    }
+}
+
 /* The optional fields of commands that leave no trace of their own in a row. */
 static inline void cover_command(const struct command *c)
 {
@@ -334,6 +386,12 @@ static inline void cover_command(const struct command *c)
     COVER(4, c->type == CMD_HOLDERS_UNKNOWN && c->u.holders_unknown.group_id == 8);
     COVER(4, c->type == CMD_KEYS_CONFIRMED && c->u.keys_confirmed.entries.len == 0);
     COVER(4, served != NULL && served->path.names.len != 0);
+    COVER(5, served != NULL && served->has_peer_level && served->peer_level == PEER_CONFIRMS);
+    COVER(5, c->type == CMD_KEYS_ASKED && c->u.keys_asked.repairs_time);
+    COVER(5, c->type == CMD_ANCHOR_SET && c->u.anchor_set.anchor.chain.len != 0);
+    COVER(5, c->type == CMD_ANCHOR_FACTS && c->u.anchor_facts.relations.is_revoked);
+    if (c->type == CMD_PUSH_TALLY)
+        cover_tally(c->u.push_tally.entries);
 }
 
 /* The reasons for which a registration is refused. */

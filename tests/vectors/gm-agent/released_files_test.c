@@ -1,9 +1,10 @@
-/* The files that the agent of 0.4.0 wrote have the same content in this build.
+/* The files that released agents wrote have the same content in this build.
  * tests/vectors/record_files.sh describes the lab that they come from. */
 #include <string.h>
 
 #include "gm-agent/config/enrol.h"
 #include "gm-agent/datapath/user/send_store.h"
+#include "gm-agent/datapath/xfrm/replay_plan_file.h"
 #include "gm-agent/state_file.h"
 #include "tests/vectors/archive.h"
 
@@ -11,12 +12,6 @@ enum { RECORDING_S_MAX = 120 }; /* how long the recording took, at most */
 
 static struct gm_config config;
 static struct learned learned;
-
-static int setup(void **state)
-{
-    (void)state;
-    return archive_enter("99b79a41-files");
-}
 
 /* Loads a state file for gm2, whose only configured server has a name that is not resolved yet. */
 static void load(const char *path)
@@ -127,7 +122,7 @@ static void the_upgrade_mark_identifies_the_release(void **state)
 {
     (void)state;
     load("gm2.conf.state");
-    assert_int_equal(config.datapath.history, GM_HISTORY_OLDER);
+    assert_int_equal(config.datapath.history, files_release->level >= 5 ? GM_HISTORY_AUTO : GM_HISTORY_OLDER);
     assert_false(state_file_is_older(&config));
     assert_int_equal(unlink("gm2.conf.state.upgraded"), 0);
     assert_true(state_file_is_older(&config));
@@ -164,8 +159,42 @@ static void an_enrolment_is_recognized_by_its_token(void **state)
     enrol_token_close(&token);
 }
 
+/* ---- The files from recorder/agent_files.c ---- */
+
+static int enter_recorder_archive(void **state)
+{
+    (void)state;
+    return archive_enter("80276ad2");
+}
+
+static void the_previous_backend_is_known(void **state)
+{
+    (void)state;
+    load("agent/user.state");
+    assert_int_equal(config.datapath.history, GM_HISTORY_KEEP_USER);
+    load("agent/xfrm.state");
+    assert_int_equal(config.datapath.history, GM_HISTORY_XFRM);
+}
+
+static void the_anti_replay_times_of_kernel_sas_are_kept(void **state)
+{
+    static const struct gm_datapath_config datapath = {.rules_file = "agent/rules"};
+    struct replay_plan plan = {0};
+    const struct replay_key *first = &plan.keys[0], *second = &plan.keys[1];
+    (void)state;
+    assert_ok(replay_plan_load(&plan, &datapath));
+    assert_true(plan.count == 2 && plan.ipv6);
+    assert_true(first->spi == 0x1001 && first->offset_us == 5000000 && first->terms.window_ms == 8000);
+    assert_true(second->spi == 0x1002 && second->offset_us == (uint64_t)-7);
+    assert_true(second->terms.format == REPLAY_IN_SEQUENCE && second->terms.origin_us == 9000000);
+}
+
 int main(void)
 {
+    const struct CMUnitTest recorder_tests[] = {
+        cmocka_unit_test(the_previous_backend_is_known),
+        cmocka_unit_test(the_anti_replay_times_of_kernel_sas_are_kept),
+    };
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_servers_are_known_without_dns),
         cmocka_unit_test(the_acl_is_known_before_registration),
@@ -177,5 +206,8 @@ int main(void)
         cmocka_unit_test(sending_continues_after_the_reserved_numbers),
         cmocka_unit_test(an_enrolment_is_recognized_by_its_token),
     };
-    return cmocka_run_group_tests(tests, setup, archive_leave);
+    int failed = cmocka_run_group_tests(recorder_tests, enter_recorder_archive, archive_leave);
+    while (archive_next_files())
+        failed += cmocka_run_group_tests(tests, archive_enter_files, archive_leave);
+    return failed;
 }

@@ -32,16 +32,20 @@
 #endif
 #if RELEASE_LEVEL >= 2
 #include "cluster/apply/ks_apply.h"
+#endif
+#if RELEASE_LEVEL >= 2 && RELEASE_LEVEL <= 4
 #include "cluster/policy/policy_act.h"
 #endif
-#if RELEASE_LEVEL >= 3
+#if RELEASE_LEVEL == 3 || RELEASE_LEVEL == 4
 #include "cluster/apply/ks_act.h"
+#endif
+#if RELEASE_LEVEL >= 3
 #include "proto/crypto/crl_index.h"
 #include "storage/record_branch.h"
 #endif
 
 struct group_config configs[CONFIG_MAX];
-struct anchor_record anchors[2];
+struct anchor_record anchors[ANCHOR_MAX];
 size_t anchor_count = 2;
 struct pki_cert root_ca, other_ca;
 
@@ -71,8 +75,13 @@ struct identity id(const char *text)
 
 const struct ks_group *group(uint32_t group_id)
 {
-    REQUIRE(ks_state_group(state, group_id) != NULL);
-    return ks_state_group(state, group_id);
+#if RELEASE_LEVEL >= 5 /* The scheduler also resets deleted groups. */
+    const struct ks_group *found = ks_state_any_group(state, group_id);
+#else
+    const struct ks_group *found = ks_state_group(state, group_id);
+#endif
+    REQUIRE(found != NULL);
+    return found;
 }
 
 struct wrapped wrap(enum wrap_object object, struct bytes name, const char *text)
@@ -94,7 +103,7 @@ struct psk_record psk(struct prefix peer)
     return record;
 }
 
-static struct ca_record cluster_ca(const char *subject)
+struct ca_record cluster_ca(const char *subject)
 {
     static struct pki_cert cert;
     struct ca_record ca;
@@ -196,7 +205,7 @@ void run_for(uint64_t duration_ms)
     finish_rekeys();
 }
 
-static void fill_runway(uint32_t group_id)
+void fill_runway(uint32_t group_id)
 {
     struct command command;
     REQUIRE_OK(ks_runway_make(state, group_id, data_key, &rng, now_ms(), &command));
@@ -305,6 +314,10 @@ void set_anchor(struct anchor_record *anchor, const char *name, const struct pki
     SHA256(anchor->cert.data, anchor->cert.len, anchor->fingerprint);
     if (crl.len != 0)
         SHA256(crl.data, crl.len, anchor->crl_digest);
+#if RELEASE_LEVEL >= 5 /* All CRLs of the history have the same date, so none counts as newer. */
+    if (state->level >= 5 && ks_anchor_find(state, name) != NULL)
+        hex_text(anchor->crl_replaces, ks_anchor_find(state, name)->crl_digest, ANCHOR_CRL_ID_MAX / 2);
+#endif
 }
 
 void enrol(const char *member, bool used)
@@ -390,6 +403,43 @@ static void on_noted(void *context, const struct apply_result *result)
     *(bool *)context = true;
 }
 
+#if RELEASE_LEVEL >= 5
+/* Earlier releases have this function. Each of these takes the cluster as its context. */
+static struct policy_port policy_cluster_port(struct cluster *of, const struct rng *random)
+{
+    return (struct policy_port){of,
+                                (void *)cluster_propose,
+                                (void *)cluster_state,
+                                (void *)cluster_wrap_key,
+                                (void *)cluster_now_ms,
+                                (void *)cluster_node_id,
+                                random};
+}
+
+static void propose_policy(const struct policy_port *port, const struct policy *policy, int origin,
+                           bool *done)
+{
+    struct policy_maker maker = policy_port_maker(port);
+    struct audit_record record = {.kind = AUDIT_DONE,
+                                  .role = ROLE_CRYPTO_OFFICER,
+                                  .who = "ksd.conf",
+                                  .what = "policy revision",
+                                  .text = "edits"};
+    struct policy_audit audit = {&record, state->level >= 5 && origin == POLICY_BY_RELOAD};
+    struct cmd_policy_commit change = {.revision = policy_revision(state),
+                                       .origin = origin,
+                                       .author = "admin",
+                                       .summary = bytes_of_text("edits")};
+    struct policy *current;
+    struct policy_diff diff;
+    REQUIRE_OK(policy_make_current(&maker, &current));
+    REQUIRE_OK(policy_diff_init(&diff, current, policy));
+    REQUIRE_OK(policy_propose(port, &diff, audit, &change, on_answer, done));
+    policy_diff_close(&diff);
+    policy_free(current);
+}
+#endif
+
 void revise(int way)
 {
     static struct group_config groups[ARRAY_LEN(configs)];
@@ -411,10 +461,19 @@ void revise(int way)
             psks[wanted.psk_count++] =
                 (struct policy_wanted_psk){key->peer, bytes_of_text(key->secret), key->names};
     REQUIRE_OK(policy_make(&maker, &wanted, &policy));
+#if RELEASE_LEVEL >= 5
+    propose_policy(&port, policy, way, &answered);
+#else
     REQUIRE_OK(policy_propose(&port, &(struct policy_ask){.way = way, .author = "admin", .policy = policy},
                               on_answer, &answered));
+#endif
     await(&answered);
-#if RELEASE_LEVEL >= 3
+#if RELEASE_LEVEL >= 5
+    struct policy_file file = {.revision = policy_revision(state), .refused = way == POLICY_BY_REST};
+    REQUIRE_OK(policy_make_digest(&maker, policy, file.digest));
+    REQUIRE_OK(
+        policy_file_commit(&port, &file, policy, file.refused ? 0 : file.revision - 1, on_noted, &noted));
+#elif RELEASE_LEVEL >= 3
     REQUIRE_OK(policy_file_note(&port, policy, NULL, policy_revision(state), way == POLICY_BY_REST, on_noted,
                                 &noted));
 #else
@@ -544,7 +603,11 @@ void take_key(uint32_t spi, uint32_t deleted_spi)
 {
     struct tek clear;
     struct tek_record tek;
+#if RELEASE_LEVEL >= 5
+    REQUIRE_OK(ks_tek_draw(state, group(FOLLOWER), false, data_key, &rng, &tek, &clear));
+#else
     REQUIRE_OK(ks_tek_draw(state, group(FOLLOWER), data_key, &rng, &tek, &clear));
+#endif
     tek.spi = clear.spi = spi;
     REQUIRE_OK(ks_tek_wrap(state, FOLLOWER, data_key, &rng, &clear, &tek));
     tek.created_ms = now_ms();
@@ -588,8 +651,7 @@ static void level2(void)
 /* ---- level 3 ---- */
 #if RELEASE_LEVEL >= 3
 
-/* This server confirms, and then so many of the three others. */
-static void confirm_ca_phase(size_t others)
+void confirm_ca_phase(size_t others)
 {
     struct command own = {.type = CMD_CA_CONFIRM, .u.ca_confirm.step = state->rollover.step};
     memcpy(own.u.ca_confirm.node_id, cluster_node_id(cluster), NODE_ID_LEN);
@@ -707,19 +769,24 @@ static void branches_and_gikev2(void)
            {.mode_known = true, .mode = GROUP_MODE_RECEIVE_ONLY, .interval_s = 300, .heard_ms = now_ms()});
 }
 
+void start_rekey(uint32_t group_id)
+{
+    struct rekey_due due;
+    ACCEPT(KEYS_ASKED, keys_asked, group_id, WISH_REKEY);
+    REQUIRE(keys_plan(state, group(group_id), now_ms(), &due) <= now_ms());
+    rekey(&due);
+}
+
 static void tallied_rekey(void)
 {
     struct identity acknowledged = id("10.2.0.5"), silent = id("router.example.net");
     uint8_t buf[2 * ROW_KEY_MAX];
     struct writer w = writer_over(buf, sizeof(buf));
-    struct rekey_due due;
     identity_encode(&w, &acknowledged);
     write_u8(&w, 0);
     identity_encode(&w, &silent);
     write_u8(&w, 1);
-    ACCEPT(KEYS_ASKED, keys_asked, CBC, WISH_REKEY);
-    REQUIRE(keys_plan(state, group(CBC), now_ms(), &due) <= now_ms());
-    rekey(&due);
+    start_rekey(CBC);
     ACCEPT(PUSH_TALLY, push_tally, CBC, group(CBC)->record.seq, writer_bytes(&w));
     ACCEPT(PUSH_DONE, push_done, CBC, group(CBC)->record.seq, 1, .measured_kbps = 1800);
 }
@@ -780,6 +847,10 @@ void history_play(void)
 #endif
 #if RELEASE_LEVEL >= 4
     level4_play();
+#if RELEASE_LEVEL >= 5
+    level5_play();
+#endif
+    level4_stress();
 #endif
     unfinished_work();
 }

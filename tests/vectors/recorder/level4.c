@@ -10,7 +10,6 @@
 #include "proto/crypto/crl_index.h"
 
 enum { RANDOM_STEPS = 300, CERTIFICATE_END_S = 1831536000 };
-enum { SHARED_KEY, HOST_KEY, WIDE_KEY }; /* positions in extra_keys */
 enum { SHOP, KIOSK, VAULT, DEPOT, OFFICE, OFFICE_ALIAS, PARTNER, SITE_COUNT };
 
 static struct site {
@@ -32,8 +31,7 @@ static struct site {
 
 /* ---- Sites and operators ---- */
 
-/* A group that is renumbered or created again has a new ID. */
-static uint32_t current_id(uint32_t first_id)
+uint32_t current_id(uint32_t first_id)
 {
     return ks_state_group_by_name(state, configs[first_id].name)->record.id;
 }
@@ -255,7 +253,7 @@ static void withdrawn_certificates(void)
     memcpy(crl, sites[PARTNER].crl, sizeof(crl));
     set_anchor(&anchors[1], "other", &other_ca, (struct bytes){crl, sites[PARTNER].crl_len});
     revise(POLICY_BY_REST);
-    REQUIRE(serve_without_quorum(LISTED, PARTNER, 0) == E_AUTH);
+    REQUIRE(serve_without_quorum(current_id(LISTED), PARTNER, 0) == E_AUTH);
     issue_certificate(PARTNER, PARTNER);
     settle();
     anchor_count = 1;
@@ -443,6 +441,17 @@ void level4_play(void)
     bars_follow_their_group();
     removed_branches();
     removed_servers();
+}
+
+void level4_repeat_withdrawals(void)
+{
+    settle();
+    withdrawn_keys();
+    withdrawn_certificates();
+}
+
+void level4_stress(void)
+{
     for (int step = 0; step < RANDOM_STEPS; step++)
         random_step();
     exhausted_sender_ids();

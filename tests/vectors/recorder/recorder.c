@@ -8,7 +8,6 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "cluster/restore.h"
 #include "rows_hash.h"
 #if RELEASE_LEVEL == 1
 #include "cluster/cluster_internal.h"
@@ -192,9 +191,13 @@ static void stop(void)
 /* The server would wait for the other servers in its table, which do not run. */
 static void raise_level(uint32_t level)
 {
-    struct cmd_cluster_level_set set = {.level = level, .asked_count = state->node_count};
+    struct cmd_cluster_level_set set = {level, {{0}}, state->node_count};
     for (size_t i = 0; i < state->node_count; i++)
+#if RELEASE_LEVEL >= 5
+        memcpy(set.servers[i], state->nodes[i].id, NODE_ID_LEN);
+#else
         memcpy(set.asked[i], state->nodes[i].id, NODE_ID_LEN);
+#endif
     REQUIRE_OK(commit(&(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set = set}));
 }
 
@@ -283,5 +286,8 @@ int main(void)
     take_backup();
     stop();
     restore_backup();
+#if RELEASE_LEVEL >= 5
+    agent_files_write();
+#endif
     return fclose(checkpoints) != 0;
 }

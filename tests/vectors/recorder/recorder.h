@@ -6,6 +6,40 @@
 #define TESTS_VECTORS_RECORDER_RECORDER_H
 
 #include "cluster/cluster.h"
+#if RELEASE_LEVEL >= 5
+#include "base/text/hex.h"
+#include "cluster/access/bars.h"
+#include "cluster/apply/ks_load.h"
+#include "cluster/cluster_admin.h"
+#include "cluster/cluster_status.h"
+#include "cluster/policy/policy_file.h"
+#include "cluster/recovery/restore.h"
+#include "cluster/replication/proposals.h"
+#include "cluster/state/ks_anchor.h"
+#include "cluster/state/ks_branch.h"
+#include "cluster/state/ks_ca.h"
+#include "cluster/state/ks_claim.h"
+#include "cluster/state/ks_psk.h"
+#include "cluster/state/ks_revision.h"
+#include "cluster/state/ks_signing.h"
+#include "cluster/state/ks_staging.h"
+/* Release 0.5.0 renamed these. */
+#define PAST_DOUBTED ROLLBACK_SUSPECTED
+#define past_doubted rollback_suspected
+#define cluster_flush proposals_flush
+#define cluster_queue_bytes proposals_queue_forwarded
+#define ks_parts_digest ks_staging_digest
+#define ks_proof_tag ks_claim_tag
+#define ks_state_load ks_load_state
+#define member_told member_status
+#define policy_answer policy_result
+#define policy_revision ks_revision_now
+#define policy_wanted policy_spec
+#define policy_wanted_psk policy_psk_spec
+#define wrap_context ks_state_wrap_context
+#else
+#include "cluster/restore.h"
+#endif
 
 #define REQUIRE(condition) ((condition) ? (void)0 : recorder_fail(__FILE__, __LINE__, #condition))
 #define REQUIRE_OK(call) recorder_expect(__FILE__, __LINE__, (call), true)
@@ -39,5 +73,6 @@ err_t commit_unchecked(struct command *command);
 void await(const bool *done);
 
 void history_play(void);
+void agent_files_write(void);
 
 #endif
