@@ -9,9 +9,11 @@ NETLAB_PATIENCE=4
 . "$root/tests/lib/check.sh"
 AGENT_UNIT=$root/deploy/systemd/gm-agent.service
 # The backend is fixed, so that a script tests the same on every kernel. tests/vm has the default, which selects xfrm.
+# An upgrade test sets ENROLLED_BY to the programs of a release, before it configures its first agent.
 enrolled_template() {
     local file=$NETLAB_DIR/enrolled.template
-    { flock 9 && { [ -s "$file" ] || "$root/tests/lib/enrol_once.sh" "$QUORATE_BIN" --backend user >&9; }; } 9>> "$file" && cat "$file"
+    { flock 9 && { [ -s "$file" ] || "$root/tests/lib/enrol_once.sh" "${ENROLLED_BY:-$QUORATE_BIN}" >&9; }; } 9>> "$file" &&
+        sed 's/backend = "auto"/backend = "user"/' "$file"
 }
 . "$root/tests/lib/enrolled.sh"
 trap netlab_down EXIT

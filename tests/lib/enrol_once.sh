@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# enrol_once.sh PROGRAMS [ENROL_OPTION...] - enrols a router with a temporary key server, and prints the configuration file that it got.
+# enrol_once.sh PROGRAMS - enrols a router with a temporary key server, and prints the configuration file that it got.
 set -euo pipefail
 [ -n "${ENROL_ONCE_ISOLATED:-}" ] || exec env -i "PATH=$PATH" ENROL_ONCE_ISOLATED=1 unshare --net --mount "$0" "$@"
 . "$(dirname "$0")/../../deploy/netlab.sh"
@@ -19,6 +19,6 @@ echo 'cluster = { listen = "10.1.11.2"; };' >> ksd1.conf
 echo $! > ksd.pid
 
 issue_token() { "$bin/ksctl" cluster init; "$bin/ksctl" enrol token G1 10.1.13.2 > token; }
-netlab_wait 120 issue_token && "$bin/gm-agent" -c "$PWD/gm-agent.conf" enrol --server 10.1.11.2 --token - "${@:2}" < token >> log 2>&1 ||
+netlab_wait 120 issue_token && "$bin/gm-agent" -c "$PWD/gm-agent.conf" enrol --server 10.1.11.2 --token - < token >> log 2>&1 ||
     { cat log >&2; exit 1; }
 grep -v '^#' gm-agent.conf

@@ -60,7 +60,7 @@ run_agents() {
     netlab_ksctl 1 enrol token G1 10.1.13.2 > $out/enrolment.token
     require "gm1 enrols" netlab_in gm1 "$NETLAB_BIN/gm-agent" -c "$PWD/gm1.conf" enrol --server 10.1.11.2 \
         --token "$(cat $out/enrolment.token)" --wan wan0 --lan lan0
-    netlab_gm_conf 2 ks1.test
+    AGENT_SETTINGS=handwritten netlab_gm_conf 2 ks1.test # The archive has both kinds of file.
     start_agent 1
     start_agent 2
     require "the sites reach each other" sites_talk
@@ -122,7 +122,7 @@ use_certificates_and_gcm() {
     NETLAB_IKE="certificate = \"$PWD/ks1.pem\"; private_key = \"$PWD/ks1.pkcs8\";" \
         netlab_ksd_conf 1 aes256-gcm16
     echo "$trust" >> ksd1.conf
-    netlab_gm_conf 2 ks1.test
+    AGENT_SETTINGS=handwritten netlab_gm_conf 2 ks1.test # The archive has both kinds of file.
     sed -i "s|^psk_file.*|certificate = \"$PWD/gm2.pem\"; private_key = \"$PWD/gm2.pkcs8\"; $trust|
             s|tun = \"gdoi0\";|& counter_file = \"$out/gcm.counters\";|" gm2.conf
     start_server 1

@@ -35,7 +35,7 @@ mended() { # FIREWALL
 }
 
 NETLAB_QUICK=1 # a rekey soon after another
-e2e_start 7200 86400
+AGENT_SETTINGS=handwritten e2e_start 7200 86400 # One fault is disabled forwarding, which an enrolled agent would repair.
 check "without a firewall hosts answer each other" netlab_wait 10 ping_h2
 check "and gm-agent -t has nothing to say" says_nothing
 

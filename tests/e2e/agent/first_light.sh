@@ -25,6 +25,7 @@ for transform in aes256-sha256 aes256-gcm16; do
         [ "$(netlab_api 1 /v1/groups/G1/members | jq '.members | length')" = 2 ]
     check "no key in the REST answers" output_lacks '(?i)wrapped|secret|"key"' netlab_api 1 /v1/groups/G1/policy
     for name in gm1 gm2 ksd1; do netlab_stop $name; done
+    check "the stopped branch is opened" netlab_in gm1 "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" open
     check "members leave no rule behind" bash -c "! ip -n $NETLAB-gm1 rule list | grep -q ipproto"
     netlab_down
     rm -rf "$NETLAB_DIR"/ks1.data "$NETLAB_DIR"/*.pcap

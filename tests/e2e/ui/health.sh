@@ -29,7 +29,7 @@ member_failures='
 33 phase1           certificate          with_certificate stranger restart
 34 server-rejected  clock                with_certificate ca with_clock 1970
 35 server-rejected  certificate          with_certificate ca restart s/ca.pem/stranger.pem/
-64 unauthorized     name                 restart s/port.=.848;/name="x.example";/
+64 unauthorized     name                 restart s/^local.=.{/&name="x.example";/
 65 unauthorized     member.list          restart
 38 unknown-group    group.3335           restart s/3333/3335/;s/10.1.11.2/10.1.12.2/
 66 unknown-peer     no.pre-shared        restart

@@ -27,7 +27,7 @@ netlab_up 4 1
 netlab_psk > /dev/null
 netlab_ksd_conf 1 aes256-sha256 7200 86400
 sed -i 's/short_lifetimes/protocol = "both"; &/; s|members = \[|& "10.1.16.0/24",|' "$NETLAB_DIR/ksd1.conf"
-for n in 1 2 3 4; do netlab_gm_conf $n 10.1.11.2; done
+for n in 1 2 3 4; do ENROLLED_BY=$old netlab_gm_conf $n 10.1.11.2; done
 echo 'protocol = "gikev2";' >> "$NETLAB_DIR/gm2.conf"
 e2e_start_ksd
 check "the key server is ready" e2e_ready

@@ -10,7 +10,7 @@ E2E=qup NETLAB_CROWD=10.1.17.0/24 # G1 also admits gm5.
 : "${QUORATE_OLD:=$("$root/tests/lib/released.sh" "${1:-0a90337}")}"
 [ -x "$QUORATE_OLD/ksd" ] || [ -n "${CI:-}" ] || skip "the older release could not be built"
 require "the older release is built" test -x "$QUORATE_OLD/ksd"
-NEW_BIN=$NETLAB_BIN
+NEW_BIN=$NETLAB_BIN ENROLLED_BY=$QUORATE_OLD
 
 cluster_says() { netlab_api "$1" /v1/cluster | json_test "$2"; }
 level_of() { netlab_api "$1" /v1/cluster | jq .level; }

@@ -49,7 +49,7 @@ netlab_psk > /dev/null
 netlab_ksd_conf 1
 sed -i 's|policy = (.*|policy = ( { action = "deny"; protocol = "tcp"; dst_port = 8080; }, { action = "deny"; protocol = "tcp"; src_port = 8080; },\n{ src = "0.0.0.0/0"; dst = "0.0.0.0/0"; } );|' "$dir/ksd1.conf"
 echo 'nameserver 10.1.13.1' > "$dir/resolv.conf"
-for n in 1 2; do netlab_gm_conf $n 10.1.11.2; done
+for n in 1 2; do ENROLLED_BY=$released netlab_gm_conf $n 10.1.11.2; done
 check "a fresh installation gets no notice" has_no_notice
 e2e_start_ksd
 for n in 1 2; do NETLAB_BIN=$released netlab_start_gm $n; done
