@@ -233,6 +233,45 @@ static void a_readmitted_branch_is_not_barred_by_its_earlier_attempts(void **sta
     }
 }
 
+static void cleartext_is_intended_only_while_the_group_is_in_a_rollout(void **state)
+{
+    (void)state;
+    static const struct {
+        enum group_mode group, member;
+        enum health_cause cause;
+        enum health_state state;
+    } cases[] = {
+        {GROUP_MODE_ENCRYPT, GROUP_MODE_ENCRYPT, CAUSE_NONE, HEALTH_HEALTHY},
+        {GROUP_MODE_ENCRYPT, GROUP_MODE_PASSIVE, CAUSE_PASSIVE, HEALTH_DEGRADED},
+        {GROUP_MODE_ENCRYPT, GROUP_MODE_RECEIVE_ONLY, CAUSE_CLEARTEXT, HEALTH_DEGRADED},
+        {GROUP_MODE_PASSIVE, GROUP_MODE_ENCRYPT, CAUSE_NONE, HEALTH_HEALTHY},
+        {GROUP_MODE_PASSIVE, GROUP_MODE_PASSIVE, CAUSE_ROLLOUT, HEALTH_INACTIVE},
+        {GROUP_MODE_PASSIVE, GROUP_MODE_RECEIVE_ONLY, CAUSE_ROLLOUT, HEALTH_INACTIVE},
+        {GROUP_MODE_RECEIVE_ONLY, GROUP_MODE_ENCRYPT, CAUSE_NONE, HEALTH_HEALTHY},
+        {GROUP_MODE_RECEIVE_ONLY, GROUP_MODE_PASSIVE, CAUSE_ROLLOUT, HEALTH_INACTIVE},
+        {GROUP_MODE_RECEIVE_ONLY, GROUP_MODE_RECEIVE_ONLY, CAUSE_ROLLOUT, HEALTH_INACTIVE},
+    };
+    const struct api_options options = {.health = read_own, .peers = read_cluster, .now_ms = now_ms};
+    static struct group_record group;
+    static const struct member_record member;
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        struct member_status status = {.interval_s = 240, .heard_ms = now_ms(NULL), .mode = cases[i].member};
+        const struct health_evidence evidence = {.member = &member, .report = &status};
+        struct health_verdict working, failing_open;
+        struct health *health = health_open(&options, NULL);
+        group.config.mode = cases[i].group;
+        const struct health_terms terms = health_terms_of(health, &group, NULL);
+        status.datapath = REPORT_DATAPATH_WORKS;
+        health_judge_member(health, &terms, &evidence, &working);
+        status.datapath = REPORT_DATAPATH_OPEN;
+        health_judge_member(health, &terms, &evidence, &failing_open);
+        health_free(health);
+        assert_int_equal(working.cause, cases[i].cause);
+        assert_int_equal(working.state, cases[i].state);
+        assert_int_equal(failing_open.cause, CAUSE_CLEARTEXT);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -244,6 +283,7 @@ int main(void)
         cmocka_unit_test_setup(a_readmitted_branch_is_not_barred_by_its_earlier_attempts, all_well),
         cmocka_unit_test_setup(an_address_that_fails_at_several_servers_counts_once, all_well),
         cmocka_unit_test_setup(a_working_member_does_not_hide_a_refused_agent_at_its_address, all_well),
+        cmocka_unit_test_setup(cleartext_is_intended_only_while_the_group_is_in_a_rollout, all_well),
     };
     return cmocka_run_group_tests(tests, NULL, free_report);
 }

@@ -9,6 +9,7 @@
 #include "tests/unit/api/ksctl_run.h"
 
 static const uint8_t cluster_id[CLUSTER_ID_LEN] = {7};
+static const char certificate_name[] = "Quorate node ab000000000000000000000000000000";
 
 struct remote {
     struct fixture f;
@@ -105,6 +106,7 @@ static void report_health(void *context, struct api_health *out)
     out->credentials_stale = credentials_stale;
 }
 
+/* The initial state is the prefix of the trusted proxies, or NULL. */
 static int setup(void **state)
 {
     struct remote *r = calloc(1, sizeof(*r));
@@ -113,6 +115,8 @@ static int setup(void **state)
     r->f.options.audit = note_audit;
     r->f.options.health = report_health;
     credentials_stale = false;
+    if (*state != NULL)
+        assert_ok(prefix_parse(&r->f.options.proxies[0], *state));
     fixture_serve(&r->f);
     make_certificates(r, cert, key);
     char *authority = read_file(r->ca);
@@ -230,14 +234,39 @@ static void a_token_counts_at_loopback_too(void **state)
 /* The certificate says who it is, the token of that name what it may; and is revoked with it. */
 static void a_certificate_proves_its_user_too(void **state)
 {
-    static const char name[] = "Quorate node ab000000000000000000000000000000";
     struct remote *r = *state;
     char words[512];
     snprintf(words, sizeof(words), "--cert %s show user", r->user);
     expect(ask(r, NULL, words), 1, "Send a token");
-    add_token(&r->f, "ksd_its", name, ROLE_OPERATOR, FIXTURE_NOW_MS + 1000);
+    add_token(&r->f, "ksd_its", certificate_name, ROLE_OPERATOR, FIXTURE_NOW_MS + 1000);
     expect(ask(r, NULL, words), 0, "000, operator, from");
     expect(ask(r, "ksd_see", words), 0, "grafana"); /* a token counts more */
+}
+
+/* Neither the proxy's certificate nor its local address gives its clients a role. */
+static void clients_of_a_trusted_proxy_need_their_own_token(void **state)
+{
+    static const struct {
+        const char *token;
+        int code;
+        const char *text;
+    } cases[] = {{NULL, 1, "Send a token"}, {"ksd_old", 1, "expired"}, {"ksd_see", 0, "grafana, viewer"}};
+    struct remote *r = *state;
+    char with_certificate[512];
+    snprintf(with_certificate, sizeof(with_certificate), "--cert %s show user", r->user);
+    add_token(&r->f, "ksd_its", certificate_name, ROLE_CRYPTO_OFFICER, FIXTURE_NOW_MS + 1000);
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        expect(ask(r, cases[i].token, with_certificate), cases[i].code, cases[i].text);
+        expect(ask(r, cases[i].token, "show user"), cases[i].code, cases[i].text);
+    }
+    struct answer a = get(&r->f, "/v1/groups");
+    assert_problem(&a, 401, "not-proven");
+    answer_close(&a);
+}
+
+static void a_proxy_at_another_address_does_not_affect_certificates(void **state)
+{
+    a_certificate_proves_its_user_too(state);
 }
 
 static void a_renewed_certificate_is_shown_at_once(void **state)
@@ -359,6 +388,8 @@ static void a_server_with_stale_tokens_serves_only_monitoring(void **state)
 int main(void)
 {
 #define WITH(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
+#define WITH_PROXY(test, prefix)                                                                             \
+    cmocka_unit_test_prestate_setup_teardown(test, setup, teardown, (char[]){prefix})
     const struct CMUnitTest tests[] = {
         WITH(a_token_proves_its_user),
         WITH(without_one_nothing_is_told_but_to_probes),
@@ -366,6 +397,8 @@ int main(void)
         WITH(each_route_takes_its_role),
         WITH(a_token_counts_at_loopback_too),
         WITH(a_certificate_proves_its_user_too),
+        WITH_PROXY(clients_of_a_trusted_proxy_need_their_own_token, "127.0.0.1/32"),
+        WITH_PROXY(a_proxy_at_another_address_does_not_affect_certificates, "127.0.0.2/32"),
         WITH(a_renewed_certificate_is_shown_at_once),
         WITH(guessing_ends_soon),
         WITH(the_server_has_to_prove_itself),
