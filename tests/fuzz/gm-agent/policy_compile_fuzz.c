@@ -42,7 +42,7 @@ static size_t take_selectors(struct reader *r, struct selector *out, size_t max)
 {
     size_t count = read_u8(r) % (max + 1);
     for (size_t i = 0; i < count; i++) {
-        out[i].src = take_prefix(r);
+        out[i] = (struct selector){.src = take_prefix(r)};
         out[i].dst = take_prefix(r);
         out[i].protocol = read_u8(r);
         out[i].src_port = read_u16(r);
@@ -129,6 +129,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct reader r = reader_over((struct bytes){data, size});
     size_t deny_count = take_selectors(&r, denies, DENIES_MAX);
     size_t count = take_selectors(&r, selectors, SELECTORS_MAX);
+    for (size_t i = 0; i < count; i++) /* The last bytes of the input choose the ACL's deny entries. */
+        selectors[i].deny = data[size - 1 - i] % 4 == 3;
     struct datapath_state state = {
         .selectors = selectors, .selector_count = count, .denies = denies, .deny_count = deny_count};
     list = *with_rules(&state)->rules;

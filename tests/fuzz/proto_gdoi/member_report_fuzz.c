@@ -5,7 +5,10 @@
 
 #include "proto/group/member_report.h"
 
-enum { YES_AT = 8 + 4 + KEK_SPI_LEN + 4 /* in an answer */ };
+enum {
+    DATAPATH_AT = 8 + 4 + 2 + 4,      /* in a report, plus the length of the group's identity */
+    YES_AT = 8 + 4 + KEK_SPI_LEN + 4, /* in an answer */
+};
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -15,19 +18,32 @@ static void require_begins(const struct writer *w, const uint8_t *data, size_t s
         abort();
 }
 
+/* A value above max must have been decoded as the fallback. Restores the input's byte for the comparison. */
+static void require_fallback(struct writer *w, struct bytes input, size_t at, uint8_t max, uint8_t fallback)
+{
+    if (at >= input.len || w->buf[at] != (input.data[at] > max ? fallback : input.data[at]))
+        abort();
+    w->buf[at] = input.data[at];
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     uint8_t again[REPORT_LEN_MAX + REPORT_ANSWER_LEN_MAX];
     struct writer w = writer_over(again, sizeof(again));
     struct member_report report;
     struct report_answer answer;
-    if (member_report_decode(&report, (struct bytes){data, size}) == E_OK) {
+    const struct bytes input = {data, size};
+    if (member_report_decode(&report, input) == E_OK) {
         member_report_encode(&w, &report);
         if (w.len > size)
-            w.len -= sizeof(report.wall_s);             /* builds of before tell none */
-        if (report.datapath != REPORT_DATAPATH_UNKNOWN) /* that stands for all that are not known */
-            require_begins(&w, data, size);
-    } else if (report_answer_decode(&answer, (struct bytes){data, size}) == E_OK) {
+            w.len -= sizeof(report.wall_s); /* Older agents omit it. */
+        require_fallback(&w, input, DATAPATH_AT + (size_t)report.group.len, REPORT_DATAPATH_NONE,
+                         REPORT_DATAPATH_UNKNOWN);
+        if (report.problem != REPORT_PROBLEM_NONE)
+            require_fallback(&w, input, w.len - (report.replay_formats != 0 ? 2 : 1),
+                             REPORT_PROBLEM_COUNT - 1, REPORT_PROBLEM_TRAFFIC);
+        require_begins(&w, data, size);
+    } else if (report_answer_decode(&answer, input) == E_OK) {
         report_answer_encode(&w, &answer);
         if (w.len > size)
             w.len -= sizeof(answer.wall_s); /* the same */
