@@ -1,6 +1,7 @@
 /* conf_scan_fuzz.c - the scanner keeps its output bound and every line, whatever the file holds. */
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/conf/conf_scan.h"
 
@@ -45,7 +46,7 @@ static void check_scan(const char *text, size_t size, bool is_sent)
     struct conf_scan scan = {.text = text, .len = size, .is_sent = is_sent, .out = out};
     if (conf_scan(&scan) == E_OK) {
         const size_t lines = count_lines(text, size);
-        if (scan.out_len > 2 * size || out[scan.out_len] != '\0')
+        if (scan.out_len > 2 * size || strlen(out) != scan.out_len)
             abort();
         if (count_lines(out, scan.out_len) != lines + ends_in_line_comment(text, size) ||
             scan.line != lines + 1)

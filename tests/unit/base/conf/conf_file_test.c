@@ -44,14 +44,21 @@ static void a_file_that_cannot_be_parsed_says_where(void **state)
     }
 }
 
+/* libconfig would stop at the NUL and ignore the remaining settings. */
 static void a_file_with_a_nul_byte_is_refused(void **state)
 {
     (void)state;
-    struct conf_file *file = NULL;
-    struct conf_error error;
-    write_file("a = 1;\n\0b = 2;\n", 15);
-    assert_err(conf_open(&file, path, &error), E_CONFIG);
-    assert_error(&error, 2, "not a text file: it contains a NUL byte");
+    static const char *const places[] = {"?", "/* ? */", "# ?", "// ?", "s = \"?\";", "s = \"\\?\";"};
+    for (size_t i = 0; i < ARRAY_LEN(places); i++) {
+        struct conf_file *file = NULL;
+        struct conf_error error;
+        char text[64];
+        int len = snprintf(text, sizeof(text), "a = 1;\n%s\nb = 2;\n", places[i]);
+        text[strcspn(text, "?")] = '\0';
+        write_file(text, (size_t)len);
+        assert_err(conf_open(&file, path, &error), E_CONFIG);
+        assert_error(&error, 2, "not a text file: it contains a NUL byte");
+    }
 }
 
 static void numbers_in_names_strings_and_comments_stay_as_they_are(void **state)
