@@ -42,6 +42,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         if (report.problem != REPORT_PROBLEM_NONE)
             require_fallback(&w, input, w.len - (report.replay_formats != 0 ? 2 : 1),
                              REPORT_PROBLEM_COUNT - 1, REPORT_PROBLEM_TRAFFIC);
+        else if (report.time.pseudotime_us != 0 && report.servers.count == 0 && report.replay_formats == 0)
+            require_fallback(&w, input, w.len - 1, 1, 0); /* The report ends with needs_key. */
         require_begins(&w, data, size);
     } else if (report_answer_decode(&answer, input) == E_OK) {
         report_answer_encode(&w, &answer);
