@@ -122,6 +122,14 @@ bool confirmed_is_current(const struct cluster *c)
     return cluster_ready(c) && cluster_state_age_ms(c) < max_normal_age_ms(c);
 }
 
+bool confirmed_is_after(const struct cluster *c, uint64_t mono_ms)
+{
+    if (node_is_leader(c))
+        return c->applied_index >= raft_node_commit(c->raft) && last_quorum_ms(c) > mono_ms;
+    /* A leader reports the loss of its quorum only after this delay. */
+    return confirmed_as_follower_ms(c) > mono_ms + max_normal_age_ms(c);
+}
+
 bool confirmed_leader_lacks_quorum(const struct cluster *c)
 {
     return node_is_leader(c) && last_quorum_ms(c) + max_normal_age_ms(c) <= node_mono_ms(c);

@@ -26,6 +26,8 @@ void confirmed_update(struct cluster *c); /* after each event */
 void confirmed_date(const struct cluster *c, uint64_t *cluster_ms, uint64_t *wall_ms);
 /* True if the last confirmation is as recent as it is in a working cluster. */
 bool confirmed_is_current(const struct cluster *c);
+/* True if the state has every command that was committed by that time. The server need not be ready. */
+bool confirmed_is_after(const struct cluster *c, uint64_t mono_ms);
 bool confirmed_leader_lacks_quorum(const struct cluster *c); /* false on a follower */
 
 #endif

@@ -36,24 +36,22 @@ void removed_record(struct cluster *c, const char *reporter)
     cluster_save(c, REMOVED_FILE, bytes_of_text(reporter), NULL);
 }
 
-/* A lagging peer may not know a new server yet, so REASON_UNKNOWN_NODE is ignored while this server is ready
- * or has not applied its own row. */
+/* A lagging or removed peer may not know a new server, so REASON_UNKNOWN_NODE is ignored while this server has
+ * a leader or has not applied its own row. A leader disconnects a server that it has removed. */
 void removed_on_rejected(struct cluster *c, const struct peer *peer, enum transport_reason reason)
 {
     char text[ADDR_TEXT_MAX];
     bool is_removed = reason == REASON_REMOVED || reason == REASON_REVOKED_NODE ||
-                      (reason == REASON_UNKNOWN_NODE && !cluster_ready(c) && node_own_row(c) != NULL);
+                      (reason == REASON_UNKNOWN_NODE && !peers_has_live_leader(c) && node_own_row(c) != NULL);
     if (is_removed && !node_is_shutting_down(c))
         removed_record(c, addr_format(&peer->endpoint.addr, text));
 }
 
 bool removed_still_holds(struct cluster *c)
 {
-    bool readmitted = false;
     if (!CLUSTER_IS(c, REMOVED))
         return false;
-    for (size_t i = 0; i < c->peers.count; i++)
-        readmitted |= c->peers.list[i].connected && c->peers.list[i].connected_ms > c->services->removed_ms;
+    bool readmitted = node_own_row(c) != NULL && confirmed_is_after(c, c->services->removed_ms);
     if (readmitted)
         cluster_unlink(c, REMOVED_FILE, NULL);
     conditions_set(c, CONDITION_BIT(REMOVED), !readmitted);

@@ -12,7 +12,8 @@
 void removed_open(struct cluster *c); /* restores a removal that an earlier process saved */
 void removed_record(struct cluster *c, const char *reporter); /* logs the removal and saves it */
 void removed_on_rejected(struct cluster *c, const struct peer *peer, enum transport_reason reason);
-/* Call this when there is a leader. Ends the removal if a peer has connected since it was recorded. */
+/* Call this when the server has caught up with a leader. The report of a removal was false, and the removal ends,
+ * if a quorum has since confirmed a state that still lists this server. */
 bool removed_still_holds(struct cluster *c);
 /* Marks a stopped server's directory as fenced. Blocking. */
 err_t removed_fence_directory(const struct disk *disk, const char *dir,

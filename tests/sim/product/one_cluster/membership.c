@@ -15,6 +15,7 @@ enum {
     POLL_MS = 2,
     REMOVE_TRIES = 20,
     OUTAGE_MS = 45000,
+    SLOW_SYNC_MS = 400,
     HUNG_SYNC_MS = 1000000,
 };
 
@@ -232,9 +233,9 @@ void play_removed_server(struct estate *e)
         machines_crash(e, 1U << machine, absence == 0);
     else if (absence == 2)
         network_split(e, 1U << machine, 0);
+    run_during(e, KNOWN_DEAD_MS);
     if (absence <= 2)
         harm_server_removed(e);
-    run_during(e, KNOWN_DEAD_MS);
     node_path(e->sim->servers[machine].node_id, "remove", path);
     e->machines[machine].uncertain = true;
     if (!succeeded(request(e, draw_one(e, all & ~(1U << machine)), "POST", path, NULL)))
@@ -253,6 +254,46 @@ void play_removed_server(struct estate *e)
     EXPECT(e, "retired", !visitor_gets_keys(e, machine), "server %d forgets its removal in a restart",
            machine);
     expect_honest_backup(e, machine);
+}
+
+/* A server misses a join and then its own removal. It reaches only the new server, and rejects it as unknown: first
+ * while the new server catches up, and then during an election. */
+void play_outdated_peer(struct estate *e)
+{
+    machines_grow(e, e->current, 4);
+    unsigned others = machines_of(e, e->current);
+    int leader = machines_leader(e, others), newcomer = draw_one(e, machines_empty(e));
+    EXPECT(e, "formation", leader != NONE && newcomer != NONE, "%s",
+           "there is no leader or no spare machine");
+    int outdated = draw_one(e, others & ~(1U << leader));
+    struct sim_server *s = &e->sim->servers[newcomer];
+    others &= ~(1U << outdated);
+    EACH (i, others)
+        e->sim->cut[i][outdated] = e->sim->cut[outdated][i] = true;
+    run_during(e, KNOWN_DEAD_MS);
+
+    uint64_t removals = event_count(EV_KS_REMOVED);
+    EXPECT(e, "formation", machine_join(e, newcomer, leader, JOIN_VOTER), "server %d cannot join", newcomer);
+    s->sync_ms = SLOW_SYNC_MS;
+    run_during(e, ROUND_MS);
+    s->sync_ms = 0;
+    EXPECT(e, "no false removal", s->ready && event_count(EV_KS_REMOVED) == removals,
+           "server %d trusts an outdated peer more than its leader", newcomer);
+
+    network_split(e, 1U << leader, 0);
+    run_during(e, COMMIT_WITHIN_MS);
+    EXPECT(e, "no false removal", s->ready, "server %d is not ready after an election", newcomer);
+
+    EACH (i, others | 1U << newcomer)
+        EACH (j, others | 1U << newcomer)
+            e->sim->cut[i][j] = false;
+    run_during(e, KNOWN_DEAD_MS);
+    start_removal(e, newcomer, outdated);
+    run_during(e, ROUND_MS);
+    EXPECT(e, "removal", e->machines[outdated].removed, "server %d cannot be removed", outdated);
+    machines_start(e, 1U << outdated);
+    network_heal(e);
+    expect_retired(e);
 }
 
 /* With ike.ikev1 = false, a server votes but rejects all members of a GDOI group. */

@@ -150,6 +150,9 @@ static void a_rejection_means_removal_only_if_it_is_conclusive(void **state)
     const struct peer peer = ks->cluster->peers.list[0];
     removed_on_rejected(ks->cluster, &peer, REASON_UNKNOWN_NODE); /* The peer may be lagging. */
     assert_false(is_removed(ks));
+    conditions_set(ks->cluster, CONDITION_BIT(NO_QUORUM), true); /* It is catching up with its leader. */
+    removed_on_rejected(ks->cluster, &peer, REASON_UNKNOWN_NODE);
+    assert_false(is_removed(ks));
     ks_isolate(ks);
     removed_on_rejected(ks->cluster, &peer, REASON_NONE);
     assert_false(is_removed(ks));
@@ -157,7 +160,7 @@ static void a_rejection_means_removal_only_if_it_is_conclusive(void **state)
     assert_true(is_removed(ks));
 }
 
-static void only_a_new_connection_disproves_a_reported_removal(void **state)
+static void only_a_later_quorum_disproves_a_reported_removal(void **state)
 {
     static const enum transport_reason reasons[] = {REASON_REMOVED, REASON_REVOKED_NODE};
     struct lab *lab = *state;
@@ -173,6 +176,18 @@ static void only_a_new_connection_disproves_a_reported_removal(void **state)
     }
 }
 
+static void a_false_removal_ends_without_a_new_connection(void **state)
+{
+    struct lab *lab = *state;
+    form_with_group(lab);
+    for (size_t i = 0; i < 2; i++) { /* the leader, and then a follower */
+        struct ks *ks = &lab->ks[i];
+        removed_record(ks->cluster, "an outdated peer");
+        assert_true(removed_still_holds(ks->cluster));
+        wait_until(lab, ks->ready && !is_removed(ks) && !disk_exists(ks->dir, REMOVED_FILE));
+    }
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -182,7 +197,8 @@ int main(int argc, char **argv)
         LAB_TEST(an_isolated_server_knows_the_age_of_its_state),
         LAB_TEST(a_removed_server_rejoins_with_a_token),
         LAB_TEST(a_rejection_means_removal_only_if_it_is_conclusive),
-        LAB_TEST(only_a_new_connection_disproves_a_reported_removal),
+        LAB_TEST(only_a_later_quorum_disproves_a_reported_removal),
+        LAB_TEST(a_false_removal_ends_without_a_new_connection),
     };
     return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }
