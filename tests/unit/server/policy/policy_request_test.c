@@ -415,6 +415,20 @@ static void a_patch_of_a_long_key_list_leaves_the_other_keys_alone(void **state)
     rig_free(rig);
 }
 
+static void eight_bit_sender_ids_cause_a_warning(void **state)
+{
+    (void)state;
+    struct rig *rig = bootstrap();
+    struct policy_input input = {.verb = POLICY_PATCH, .group = "G1", .dry_run = true};
+    expect_reply(send_input(rig, input, "{'tek': {'transform': 'aes256-gcm16', 'sid_bits': 8}}"), 200,
+                 "can interrupt traffic. Use 16");
+    expect_reply(send_input(rig, input, "{'tek': {'transform': 'aes256-gcm16', 'sid_bits': 12}}"), 200,
+                 "\"findings\": []");
+    expect_reply(send_input(rig, input, "{'tek': {'transform': 'aes256-gcm16', 'sid_bits': 16}}"), 200,
+                 "\"findings\": []");
+    rig_free(rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -431,6 +445,7 @@ int main(void)
         cmocka_unit_test(the_reply_says_when_members_receive_the_change),
         cmocka_unit_test(a_member_name_without_a_credential_causes_a_warning),
         cmocka_unit_test(an_acl_change_warns_about_shared_teks),
+        cmocka_unit_test(eight_bit_sender_ids_cause_a_warning),
         cmocka_unit_test(a_server_without_quorum_suggests_the_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
