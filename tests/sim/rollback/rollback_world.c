@@ -237,6 +237,15 @@ static void elect(struct sim *sim)
     }
 }
 
+/* Peers learn of a leader's own entries only from its heartbeats. It may have stepped down since it was cut off. */
+static bool is_isolated_leader(const struct server *s)
+{
+    bool is_cut = false;
+    for (unsigned i = 0; i < s->sim->count; i++)
+        is_cut |= s->sim->cut[s->place][i];
+    return is_cut && s->disk.vote == s->id;
+}
+
 /* Rolls a server back to a copy of any age. Undetectable cases are excluded: all peers are up and have heard its
  * promises, and no fault occurs until they have had time to report them. */
 static void roll_back(struct sim *sim)
@@ -244,6 +253,8 @@ static void roll_back(struct sim *sim)
     struct server *s = sim->patient;
     if (sim->now_ms < sim->strike_ms)
         return;
+    if (sim->strike_ms == 0 && is_isolated_leader(s))
+        sim->changed_ms = sim->now_ms;
     memset(sim->cut, 0, sizeof(sim->cut));
     if (sim->strike_ms == 0 && (!is_steady(sim) || sim->now_ms - s->copied_ms <= 2 * SIGN_MS))
         return;
