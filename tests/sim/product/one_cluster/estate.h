@@ -15,6 +15,8 @@ enum {
     FENCE_WITHIN_MS = 120000,   /* A replaced server that its successor reaches is reported, or stopped. */
     HEALTHY_WITHIN_MS = 720000, /* Health recovers. It remembers a failed registration for ten minutes. */
     BACKUP_SLACK_MS = 10000,    /* by which a backup may look newer than its state */
+    SHORT_SID_LOSS_MS =
+        60000, /* Traffic may be lost for this long in the one case that oracle_harm.c allows. */
 };
 
 enum {
@@ -37,6 +39,7 @@ struct known_cluster {
     bool rehearsal;
     bool was_isolated;       /* The rehearsal started where it could not reach production. */
     bool forked;             /* A majority has lost committed entries that another server still has. */
+    const char *doubt;       /* why it cannot know who has its current keys and sender IDs; NULL: it can */
     uint64_t log[INDEX_MAX]; /* a hash of the first command at each index; 0: none was seen */
 };
 
@@ -50,14 +53,17 @@ struct machine {
     uint64_t confirmed_ms;               /* the latest at which a quorum can have confirmed its state */
     uint64_t missing_ms[SIM_SERVER_MAX]; /* since when it has had no working peer on that machine */
     uint64_t retired_ms;                 /* since when it has been able to learn of its removal */
-    uint64_t outvoted_ms; /* since when a successor with most of the members has been able to reach it */
-    uint64_t rival_ms;    /* since when it has been able to reach a predecessor that serves a member */
+    uint64_t outvoted_ms;   /* since when a successor with most of the members has been able to reach it */
+    uint64_t rival_ms;      /* since when it has been able to reach a predecessor that serves a member */
+    bool rebooted;          /* It has lost power, and has not been ready since. */
+    uint64_t report_due_ms; /* It has stopped without a quorum, and may report that until then. */
     uint64_t applied_index, configuration;
     uint32_t lifetime; /* of the process that those two belong to */
 };
 
 struct known_tek {
     uint32_t spi;
+    bool is_cbc;
     unsigned clusters;                  /* that have had it in their state */
     uint64_t latest_us[SIM_MEMBER_MAX]; /* the highest pseudotime at which each branch has accepted it */
     uint64_t
@@ -104,7 +110,11 @@ struct estate {
     struct backup_copy first_backup; /* from before any member registered; only for the first scenario */
     bool undisturbed;                /* Members must talk and the current cluster must be healthy, always. */
     unsigned steady;                 /* the members that must lose no traffic to each other */
-    const char *doubt; /* why the cluster cannot know who has keys and sender IDs; NULL: it can */
+    unsigned unseen_resets;          /* Justified resets that no member has noticed yet. */
+    uint64_t frozen_until_ms;        /* The clocks of all servers are stopped until then. */
+    unsigned sid_bits;               /* 0 with AES-CBC */
+    bool had_power_cut;              /* Too few servers kept their power to vouch for the history. */
+    uint64_t loss_allowed_ms;        /* what remains of SHORT_SID_LOSS_MS */
     void (*on_reconfigured)(struct estate *estate, int leader); /* may be NULL */
 
     struct known_tek teks[KEYS_MAX];
@@ -221,6 +231,9 @@ void expect_talk(struct estate *estate, const char *when);
 void harm_history_lost(struct estate *estate);
 void harm_servers_stop(struct estate *estate, unsigned set, bool power); /* before they do */
 void harm_server_removed(struct estate *estate);                         /* while it may be unreachable */
+void harm_servers_fail(struct estate *estate); /* They stop, are cut off or are removed. */
+void harm_server_stepped(struct estate *estate, unsigned machine);
+void harm_reset_committed(struct estate *estate, int cluster);
 void harm_check_reset(const struct branch *branch);
 void harm_check_traffic(struct estate *estate);
 

@@ -77,6 +77,8 @@ void machines_pause(struct estate *e, unsigned set, uint64_t duration_ms, bool c
 {
     if (clock_stops) /* The servers' key lifetimes and pseudotime no longer agree with the members'. */
         e->steady = 0;
+    if (clock_stops && machines_running(e, machines_of(e, e->current) & ~set) == 0)
+        e->frozen_until_ms = e->sim->now_ms + duration_ms;
     EACH (i, machines_running(e, set)) {
         struct sim_server *s = &e->sim->servers[i];
         sim_trace(e->sim, "server %u: pauses for %llu ms, and its monotonic clock %s", i,
@@ -116,8 +118,10 @@ int machine_begin_cluster(struct estate *e, int machine, int predecessor)
     if (cluster == CLUSTERS_MAX)
         abort();
     e->clusters[cluster] = sim_alloc(sizeof(struct known_cluster));
-    if (predecessor != NONE)
+    if (predecessor != NONE) {
+        e->clusters[cluster]->doubt = "the cluster was restored or recovered";
         e->clusters[cluster]->predecessors = e->clusters[predecessor]->predecessors | 1U << predecessor;
+    }
     e->machines[machine] = (struct machine){.cluster = cluster, .role = JOIN_VOTER};
     sim_trace(e->sim, "server %d: begins cluster %d, the successor of %d", machine, cluster, predecessor);
     machines_start(e, 1U << machine);
@@ -188,6 +192,8 @@ void network_split(struct estate *e, unsigned machines, unsigned branches)
 {
     unsigned side = machines | branches << SIM_SERVER_MAX;
     sim_trace(e->sim, "partition: servers %#x and members %#x", machines, branches);
+    if (machines != 0)
+        harm_servers_fail(e);
     for (int a = 0; a < SIM_END_MAX; a++)
         for (int b = 0; b < SIM_END_MAX; b++)
             e->sim->cut[a][b] |= (side >> a & 1) != (side >> b & 1);

@@ -90,6 +90,7 @@ void keys_installed(struct branch *b, const struct datapath_state *state)
     bool counts = state->out != NULL && tek_is_counter_mode(state->out);
     for (size_t i = 0; i < state->in_count; i++) {
         teks[i] = known_tek(b->estate, state->in[i]->spi);
+        teks[i]->is_cbc = !tek_is_counter_mode(state->in[i]);
         if (!accepts(b, teks[i]))
             check_origin(b, teks[i]);
         EXPECT(b->estate, "replay", state->in_lead_us[i] + REPLAY_SLACK_US >= teks[i]->kept_lead_us[b->index],

@@ -17,6 +17,10 @@ void log_applied(struct sim_server *s, const struct command *command, const stru
     uint64_t index = s->cluster->applied_index + 1;
     uint64_t hash = sim_hash(&command->time_ms, sizeof(command->time_ms), command->type);
     keys_note_state(e, s);
+    /* Followers and servers that replay their logs apply the same reset again. */
+    if (command->type == CMD_KEYS_MADE && command->u.keys_made.is_reset && result->err == E_OK && s->ready &&
+        node_is_leader(s->cluster))
+        harm_reset_committed(e, m->cluster);
     if (m->applied_index == index)
         return;
     m->applied_index = index;
@@ -41,6 +45,7 @@ void log_stepped(struct sim_server *s)
     struct machine *m = machine_of(s);
     if (!s->up)
         return;
+    harm_server_stepped(e, (unsigned)s->index);
     const struct raft_node *node = s->cluster->raft;
     for (size_t i = raft_node_members(node, ids, roles); i-- > 0;)
         configuration += roles[i] == MEMBER_VOTER ? ids[i] : 0;

@@ -140,6 +140,7 @@ void servers_compare_health(struct estate *e)
     if (e->judged != e->current)
         health_begin_again();
     e->judged = e->current;
+    facts.frozen = e->sim->now_ms < e->frozen_until_ms;
     facts.serving = serving_machines(e, &facts.sound);
     EACH (i, branches_all(e)) {
         struct branch *b = &e->branches[i];

@@ -74,8 +74,10 @@ static json_t *group_settings(struct estate *e, const char *protocol, unsigned n
     json_t *group = json_pack("{s:i, s:s, s:s, s:[{s:s, s:s}], s:o, s:o}", "identity", (int)sim_group_number,
                               "server_address", "10.1.11.2", "protocol", protocol, "policy", "src",
                               "192.168.0.0/16", "dst", "192.168.0.0/16", "tek", tek, "kek", kek);
-    if (gcm)
-        json_object_set_new(tek, "sid_bits", json_integer(draw(e, 2) == 0 ? 8 : 16));
+    if (gcm) {
+        e->sid_bits = draw(e, 2) == 0 ? 8 : 16;
+        json_object_set_new(tek, "sid_bits", json_integer(e->sid_bits));
+    }
     if (draw(e, 3) == 0) {
         json_object_set_new(tek, "lifetime_s", json_integer(SHORT_TEK_S));
         json_object_set_new(kek, "lifetime_s", json_integer(SHORT_KEK_S));
@@ -188,6 +190,7 @@ int one_cluster_seeds(const struct promise_options *options)
         OPERATION_ROW(cluster_token),     OPERATION_ROW(cluster_remove),   OPERATION_ROW(cluster_transfer),
         OPERATION_ROW(cluster_step_down), OPERATION_ROW(cluster_priority), OPERATION_ROW(cluster_hash),
         OPERATION_ROW(cluster_backup),    OPERATION_ROW(policy_patch),     OPERATION_ROW(rekey),
+
         OPERATION_ROW(signing_rotate)};
     static const struct sim_promise promise = {.option = "--one-cluster",
                                                .operations = operations,

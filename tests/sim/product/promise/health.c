@@ -51,7 +51,7 @@ static struct group_reset {
     uint64_t at_ms;
 } resets[RESET_GROUPS_MAX];
 
-static uint64_t serving_ms[SIM_SERVER_MAX], sound_ms, asked_ms, asked_digest;
+static uint64_t serving_ms[SIM_SERVER_MAX], sound_ms, looked_ms, asked_ms, asked_digest;
 static unsigned asked_server;
 static bool short_interval, cluster_troubled;
 
@@ -277,6 +277,8 @@ static void watch_router(const struct look *l, int router)
     w->troubled |= (w->working_ms != 0 && !works) || !authorized || r->host->setbacks > 0;
     const bool has_run = r->host->running || w->setbacks != r->host->setbacks; /* since the last look */
     w->rejected |= host_fails_to_register(r->host) || (has_run && !authorized);
+    if (l->facts->frozen && w->faulty_ms != 0) /* No server can measure this part of the router's silence. */
+        w->faulty_ms += l->sim->now_ms - looked_ms;
     /* A router that returns from an outage learns only then that it cannot talk. */
     track(l, &w->faulty_ms, authorized && fault != NO_FAULT && (fault == CANNOT_TALK) == w->blamed);
     w->blamed = fault == CANNOT_TALK;
@@ -562,6 +564,7 @@ void health_look(struct sim *sim, const struct health_facts *facts)
         watch_router(&l, i);
         digest = digest << 4 | (watches[i].due + 8U * (watches[i].healthy || watches[i].forgotten));
     }
+    looked_ms = sim->now_ms;
     l.server = next_server(&l);
     if (l.server == NULL || (digest == asked_digest && sim->now_ms < asked_ms + ASK_EVERY_MS))
         return;

@@ -36,6 +36,7 @@ struct health_facts {
     const char *step; /* for messages */
     unsigned serving; /* the cluster's running servers that have a quorum, by bit */
     bool sound;       /* All its servers run and work, and it has no other cause for an alarm. */
+    bool frozen;      /* All its servers are paused, and their monotonic clocks are stopped. */
     struct router_facts routers[HEALTH_ROUTERS_MAX];
     int router_count;
     char uninstalled[HEALTH_UNINSTALLED_MAX][ID_TEXT_MAX]; /* branches that never had a router */
