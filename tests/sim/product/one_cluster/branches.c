@@ -71,6 +71,10 @@ void branches_list_servers(struct estate *e, unsigned machines)
 {
     EACH (i, branches_all(e)) {
         struct branch *b = &e->branches[i];
+        unsigned before = 0;
+        for (size_t k = 0; k < b->server_count; k++)
+            before |= 1U << net_end_of(e->sim, &b->servers[k].addr);
+        b->host.servers_replaced |= before != 0 && (before & machines) == 0;
         b->server_count = 0;
         for (unsigned rest = machines; rest != 0;) {
             int machine = draw_one(e, rest);

@@ -201,7 +201,9 @@ void host_start(struct host *h, struct bytes state_file)
     agent_init(&h->agent, &h->config, &h->rng, datapath_user_check);
     if (state_file.len > 0) {
         err_t err = learned_decode(&h->agent.learned, &h->config, state_file);
-        SIM_CHECK(h->sim, "state file", err == E_OK, "an agent cannot read its own: %s", err_text(err));
+        SIM_CHECK(h->sim, "state file", err == E_OK || (err == E_STALE && h->servers_replaced),
+                  "an agent cannot read its own: %s", err_text(err));
+        h->servers_replaced &= err != E_OK;
     }
     time_mark_set_boot(&h->agent.learned.time, boot_id, host_mono_ms(h));
     exemptions_derive(&h->agent.exemptions, &h->config, &h->agent.learned);

@@ -82,6 +82,7 @@ struct host {
     struct agent agent;
     struct agent_effects effects;
     enum host_filter filter;
+    bool servers_replaced; /* All its configured servers are new, so it may discard its state file. */
 
     /* For health.c: */
     struct sim_keys keys; /* in its data path */
