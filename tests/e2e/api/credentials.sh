@@ -25,7 +25,8 @@ netlab_ksctl 1 cluster authority > "$dir/ca.pem"
 
 with_subject() { # SUBJECT, in which ~ stands for a NUL
     new_certificate -subj "$1" -addext basicConstraints=CA:FALSE -addext extendedKeyUsage=clientAuth \
-        -addext authorityKeyIdentifier=none -keyout "$dir/client.key" -outform DER | LC_ALL=C sed 's/Users~/Users\x00/g' |
+        -addext authorityKeyIdentifier=none -keyout "$dir/client.key" -outform DER -out "$dir/client.der"
+    LC_ALL=C sed 's/Users~/Users\x00/g' "$dir/client.der" |
         openssl x509 -inform DER -signkey "$dir/client.key" |
         openssl x509 -CA "$dir/users.pem" -CAkey "$dir/users.key" | cat - "$dir/client.key" > "$dir/client.pem"
     netlab_ksctl 2 -s https://10.1.11.2:8443 --ca "$dir/ca.pem" --cert "$dir/client.pem" show user
