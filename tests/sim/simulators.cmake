@@ -53,6 +53,7 @@ foreach(first 1 1001)
     math(EXPR last "${first} + 999")
     sim_test(sim_rollback_${first} rollback_sim --seeds ${first}..${last})
 endforeach()
+sim_test(sim_rollback_isolated_leader rollback_sim --seeds 700673..700673)
 foreach(plant entries volatile last answers vote hasty newer tries moved inplace)
     sim_test(sim_rollback_finds_${plant} rollback_sim --plant ${plant} --seeds 1..20000)
 endforeach()
@@ -166,7 +167,7 @@ endforeach()
 foreach(scenario removed_server outage restore recover rehearsal clone failing_peer)
     sim_test(sim_product_one_cluster_${scenario} sim_fast --one-cluster --only ${scenario} --seeds 1..14)
 endforeach()
-foreach(scenario two_restores chain way_back false_successor replace_servers rolling_reboot lost_terms)
+foreach(scenario two_restores chain way_back false_successor replace_servers rolling_reboot lost_terms outdated_peer)
     sim_test(sim_product_one_cluster_${scenario} sim_fast --one-cluster --only ${scenario} --seeds 1..8)
 endforeach()
 # A server that was down during a join, and a rehearsal that is connected during its group reset.
@@ -175,6 +176,10 @@ sim_test(sim_product_one_cluster_late_rehearsal sim_fast --one-cluster --only re
 sim_test(sim_product_one_cluster_backup_after_outage sim_fast --one-cluster --seed 4565)
 sim_test(sim_product_one_cluster_late_wan sim_fast --one-cluster --only late_wan --seeds 1..60)
 sim_test(sim_product_one_cluster_second_hint sim_fast --one-cluster --seed 2386)
+# These reach the oracle's allowances: 8-bit sender IDs (two seeds), rebooted voters, stopped clocks and a replaced server list.
+foreach(seed 3634 21944 700253 701340 820414)
+    sim_test(sim_product_one_cluster_allowance_${seed} sim_fast --one-cluster --seed ${seed})
+endforeach()
 
 # "Healthy means protected" is checked in all of the above. These scenarios reach the states that they rarely do.
 foreach(scenario blocked_reset dead_router retired_router)

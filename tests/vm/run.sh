@@ -2,7 +2,7 @@
 # The XFRM data path on Debian's own kernels, in virtual machines without any hardware help (QEMU TCG), so that
 # it runs anywhere: ksd, sites with the kernel's IPsec and others with the user data path, in namespaces inside.
 #   tests/vm/run.sh [SUITE[@KERNEL]...]   scripts of tests/vm/guest, a machine for each; KERNEL: 6.1 (default), 6.12
-# The default is the list in suites.txt. The programs come from the check preset, or from the directory "fast" or "bin" of QUORATE_BUILD if they
+# The default is the list in suites.txt. The programs come from the check preset, or from the directory "bin" or "fast" of QUORATE_BUILD if they
 # have no sanitizers. A kernel's package is fetched once into build/vm-kernel; 6.12 is in bookworm-security.
 # QUORATE_VM_IMAGES=DIR shares the initramfs between runs with the same programs.
 # What a suite lays into $NETLAB_DIR/out comes back on a disk and is checked here (check_wire.sh).
@@ -40,8 +40,8 @@ fetch_kernel() ( # SERIES
     cd "$cache/$1" && apt-get download -qq "$package" 2>/dev/null && dpkg -x "$package"_*.deb root && rm -f ./*.deb && touch ready
 ) 8> $cache.lock
 
-programs=${QUORATE_BUILD:-build/check}/fast
-[ -d "$programs" ] || programs=${programs%/fast}/bin
+programs=${QUORATE_BUILD:-build/check}/bin
+[ -d "$programs" ] || programs=${programs%/bin}/fast
 mkdir -p build
 if [[ -z ${QUORATE_BUILD:-} || ! -x $programs/ksctl || $(ldd "$programs/ksctl") = *libasan* ]]; then
     . deploy/lib/build.sh
