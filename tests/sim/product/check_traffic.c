@@ -6,9 +6,8 @@
 #include "tests/sim/product/check_traffic.h"
 
 #include <string.h>
+#include <sys/param.h>
 
-#include "cluster/keys/sender_ids.h"
-#include "cluster/keys/timing.h"
 #include "tests/sim/product/operator.h"
 #include "tests/sim/product/thief.h"
 
@@ -18,7 +17,6 @@ enum {
     BACK_MS = 100000,
     DELETED_MS = 30000,  /* until all have heard that the keys before are deleted */
     CAUGHT_UP_MS = 1500, /* from a late rekey to the first packet under its key */
-    BRIDGE_MS = 30000,   /* from the activation of a bridge key until the older TEKs are deleted */
     SHOWN_MS = 1500,     /* until every server has applied what was decided */
 };
 
@@ -120,52 +118,41 @@ static bool reads(const struct sim_keys *keys, uint32_t spi)
     return false;
 }
 
-/* ---- who was put out ---- */
+/* ---- Revoked members ---- */
 
-/* docs/design/security.md: the time for all others to register again, and about a minute. */
-static uint64_t out_limit_ms(const struct sim *sim)
+/* The times in "Revocation deadlines" of docs/design/security.md. A simulated group is too small to add any by its size. */
+enum {
+    REVOCATION_MS = 120000,
+    TEMPORARY_KEY_MS = 31000,
+    TEMPORARY_KEY_OFFLINE_MS = 45000,
+    RETRANSMISSION_MS = 21000,
+};
+
+/* Returns when the latest group reset began, or 0. */
+static uint64_t last_reset_ms(const struct sim *sim)
 {
-    enum { MINUTE_MS = 60000 };
-    return 1000 * (KEYS_RESET_S + (uint64_t)sim->member_count / KEYS_RESET_PER_S) + MINUTE_MS;
+    for (size_t i = sim->push_count; i-- > 0;)
+        if (sim->pushes[i].calls)
+            return sim->pushes[i].at_ms;
+    return 0;
 }
 
-/* Of those that run; there may be no primary yet, and nobody who is ready. */
-static const struct sim_server *who_knows_most(const struct sim *sim)
+uint64_t traffic_revocation_deadline_ms(const struct sim *sim)
 {
-    const struct sim_server *most = NULL;
-    for (unsigned i = 0; i < sim->server_count; i++) {
-        const struct sim_server *s = &sim->servers[i];
-        if (s->up && s->cluster != NULL &&
-            (most == NULL || s->cluster->applied_index > most->cluster->applied_index))
-            most = s;
+    const struct sim_push *rekey = &sim->pushes[sim->push_count - 1];
+    uint64_t start_ms = sim->now_ms, reset_ms = last_reset_ms(sim);
+    bool has_router = false, has_offline = false;
+    for (const struct sim_member *m = sim->members; m < sim->members + sim->member_count; m++) {
+        has_router |= m->router != NULL;
+        has_offline |= !m->up || sim->now_ms < m->away_until_ms;
     }
-    return most;
-}
-
-/* The same document: a change of keys that is under way is finished first, and so is another new beginning. */
-uint64_t traffic_out_from_ms(struct sim *sim)
-{
-    const struct sim_server *s = operator_primary(sim);
-    if (s == NULL)
-        s = who_knows_most(sim);
-    const struct ks_group *group =
-        s != NULL ? ks_state_group_by_name(cluster_state(s->cluster), SIM_GROUP) : NULL;
-    if (group == NULL)
-        return sim->now_ms;
-    uint64_t now_ms = cluster_now_ms(s->cluster), free_ms = now_ms;
-    uint64_t delay_ms = 1000 * (uint64_t)timing_activation_s(group);
-    if (timeline_reset_end_ms(group) > free_ms)
-        free_ms = timeline_reset_end_ms(group);
-    if (group->record.distributed_version != group->record.policy_version && free_ms < now_ms + delay_ms)
-        free_ms = now_ms + delay_ms; /* the key of an edit is being made */
-    for (size_t i = 0; i < group->keys.schedule_count; i++) {
-        const struct tek_schedule *turn = &group->keys.schedules[i];
-        if (turn->activate_ms <= now_ms + delay_ms && turn->adopted_ms > free_ms)
-            free_ms = turn->adopted_ms;
-    }
-    if (sender_ids_are_lost(group)) /* The bridge key comes first. */
-        free_ms += delay_ms + BRIDGE_MS;
-    return sim->now_ms + free_ms - now_ms + (free_ms > now_ms ? DELETED_MS : 0);
+    if (reset_ms != 0) /* A reset in progress ends by its own deadline. */
+        start_ms = MAX(start_ms, reset_ms + REVOCATION_MS);
+    if (has_router && sim->now_ms < rekey->at_ms + rekey->repeats_ms)
+        start_ms += RETRANSMISSION_MS;
+    if (sim->op->policy.sid_bits != 0 && sim->op->power_cut_ms > reset_ms)
+        start_ms += TEMPORARY_KEY_MS + (has_offline ? TEMPORARY_KEY_OFFLINE_MS : 0);
+    return start_ms + REVOCATION_MS;
 }
 
 /* docs/design/security.md: who goes on with a deleted key. A member that a server served while it was cut off; and a router that has lost
@@ -188,9 +175,9 @@ static void check_out(struct sim_member *thief, const struct sim_keys keys[SIM_M
     for (unsigned i = 0; i < sim->member_count; i++)
         SIM_CHECK(sim, "out",
                   sim->members[i].thief != NULL || !keys[i].has_out || is_unaware(&sim->members[i]) ||
-                      sim->now_ms < thief->out_ms + out_limit_ms(sim) || !thief_reads(thief, keys[i].out),
-                  "member %d is out since %llu ms and reads what member %u sends on %08x", thief->index,
-                  (unsigned long long)thief->out_ms, i, keys[i].out);
+                      sim->now_ms < thief->deadline_ms || !thief_reads(thief, keys[i].out),
+                  "revoked member %d, whose deadline was %llu ms, reads what member %u sends on %08x",
+                  thief->index, (unsigned long long)thief->deadline_ms, i, keys[i].out);
 }
 
 /* ---- nonces ---- */

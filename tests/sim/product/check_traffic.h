@@ -7,8 +7,8 @@
 /* Every moment. False: something is not as it should be, which may be for a message that is on its way; sure: then it ends the run. */
 bool traffic_look(struct sim *sim, bool sure);
 void traffic_end(struct sim *sim); /* all is calm for long */
-/* When a new beginning for somebody who is put out now can begin: behind what is under way. */
-uint64_t traffic_out_from_ms(struct sim *sim);
+/* Returns the time from which a member that is revoked now must be unable to read the traffic. */
+uint64_t traffic_revocation_deadline_ms(const struct sim *sim);
 /* The member has just registered. */
 void traffic_registered(struct sim_member *member);
 /* A datagram has come to a member, or one for it was lost. */

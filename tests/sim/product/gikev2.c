@@ -94,7 +94,7 @@ bool gikev2_require_ppk(struct sim *sim)
     SIM_UNTIL(sim, ks_state_group_by_name(state, SIM_GROUP)->record.config.require_ppk);
     sim->op->decided_ms = sim->now_ms;
     sim->gikev2.evicted_index[m->index] = s->cluster->applied_index;
-    m->out_ms = traffic_out_from_ms(sim);
+    m->deadline_ms = traffic_revocation_deadline_ms(sim);
     thief_begin(m);
     return true;
 }

@@ -34,7 +34,7 @@ struct sim_member {
     struct router *router;  /* NULL: it is a gm-agent */
     bool by_delay;          /* of a router: see router.h */
     struct thief *thief;    /* NULL: nobody has put it out */
-    uint64_t out_ms;        /* from then on it may read on for as long as the documents state */
+    uint64_t deadline_ms;   /* of its revocation */
     bool unsure;            /* it is being put out or let in again, and the answer is not there */
     bool live;              /* has had keys since it came up */
     uint32_t told_seq;      /* of the newest rekey that it knew when it had registered */

@@ -26,7 +26,8 @@ struct sim_operator {
     bool unsure;            /* the last one's answer was lost: it came true, or not */
     uint64_t gap_until_ms;  /* all keys were deleted, as the answer said: no traffic until then */
     unsigned asking;        /* edits that have no answer yet */
-    uint64_t power_back_ms; /* the end of the last power cut of all servers, or 0 */
+    uint64_t power_cut_ms;  /* the start of the last power cut of all servers, or 0 */
+    uint64_t power_back_ms; /* its end, or 0 */
     bool removing;          /* The removal of a server has no answer yet. */
     unsigned edits;         /* all that were asked for */
     uint64_t decided_ms;    /* the last answer */

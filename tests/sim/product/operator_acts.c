@@ -169,6 +169,7 @@ static bool can_cut_power(struct sim *sim)
 static void cut_power(struct sim *sim)
 {
     uint64_t down_ms = POWER_CUT_MS_MIN + operator_below(sim, POWER_CUT_MS_MAX - 2 * POWER_CUT_MS_MIN);
+    sim->op->power_cut_ms = sim->now_ms;
     sim->op->power_back_ms = sim->now_ms + down_ms + POWER_CUT_MS_MIN;
     for (struct sim_server *s = sim->servers; s < sim->servers + sim->server_count; s++) {
         int64_t wall_shift = s->wall_shift;
@@ -301,7 +302,7 @@ static void on_barred(void *context, const struct apply_result *result)
     }
     m->unsure = false;
     if (b->out) {
-        m->out_ms = traffic_out_from_ms(sim);
+        m->deadline_ms = traffic_revocation_deadline_ms(sim);
         thief_begin(m);
     } else {
         thief_end(m);
