@@ -204,7 +204,7 @@ void member_start(struct sim_member *m)
     m->began_ms = m->sim->now_ms;
     m->live = false;
     if (is_router(m)) {
-        router_start(m, m->by_delay);
+        router_start(m);
         return;
     }
     agent_init(&m->agent, &m->config, &m->rng, datapath_user_check);

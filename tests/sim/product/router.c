@@ -23,7 +23,6 @@ struct router_key {
 };
 
 struct router {
-    bool by_delay;
     struct registration reg;
     struct registration_effects effects;
     uint64_t job_id;
@@ -82,7 +81,7 @@ static const struct router_key *newest_active(const struct router *r, uint64_t a
 void router_keys(const struct sim_member *m, uint64_t at_ms, struct sim_keys *out)
 {
     const struct router *r = m->router;
-    const struct router_key *send = r->by_delay ? newest_active(r, at_ms) : first_to_end(r, at_ms);
+    const struct router_key *send = m->by_delay ? newest_active(r, at_ms) : first_to_end(r, at_ms);
     *out = (struct sim_keys){0};
     for (size_t i = 0; i < r->count; i++)
         if (r->keys[i].ends_ms > at_ms)
@@ -119,8 +118,9 @@ static struct router_key *place(struct router *r, uint32_t spi)
     return &r->keys[r->count++];
 }
 
-static void take_key(struct router *r, const struct tek *tek, uint64_t now_ms, uint64_t from_ms, bool pushed)
+static void take_key(struct sim_member *m, const struct tek *tek, uint64_t now_ms, uint64_t from_ms, bool pushed)
 {
+    struct router *r = m->router;
     struct router_key *key = place(r, tek->spi);
     bool is_new = key->tek.spi == 0;
     if (is_new || pushed)
@@ -128,17 +128,18 @@ static void take_key(struct router *r, const struct tek *tek, uint64_t now_ms, u
     if (is_new)
         key->from_ms = from_ms;
     key->receive_only = false;
-    for (size_t i = 0; i < r->count && is_new && pushed && r->by_delay; i++)
+    for (size_t i = 0; i < r->count && is_new && pushed && m->by_delay; i++)
         r->keys[i].receive_only |= r->keys[i].from_ms > from_ms;
     key->tek = *tek;
     key->ends_ms = now_ms + (uint64_t)tek->lifetime_s * 1000;
 }
 
-static void take_policy(struct router *r, const struct group_policy *policy, uint64_t now_ms, bool pushed)
+static void take_policy(struct sim_member *m, const struct group_policy *policy, uint64_t now_ms, bool pushed)
 {
+    struct router *r = m->router;
     const struct tek *longest = NULL;
     uint64_t delay_ms = (uint64_t)(policy->has_delays ? policy->activation_s : 0) * 1000;
-    r->by_delay &= policy->has_delays || policy->tek_count == 0; /* Without a GAP, only lifetimes are left. */
+    m->by_delay &= policy->has_delays || policy->tek_count == 0; /* Without a GAP, only lifetimes are left. */
     for (size_t i = 0; i < policy->tek_count; i++)
         if (longest == NULL || policy->teks[i].lifetime_s >= longest->lifetime_s)
             longest = &policy->teks[i];
@@ -147,7 +148,7 @@ static void take_policy(struct router *r, const struct group_policy *policy, uin
     for (size_t i = 0; i < policy->tek_count; i++) {
         const struct tek *tek = &policy->teks[i];
         bool waits = pushed || (tek == longest && policy->tek_count > 1);
-        take_key(r, tek, now_ms, now_ms + (waits ? delay_ms : 0), pushed);
+        take_key(m, tek, now_ms, now_ms + (waits ? delay_ms : 0), pushed);
     }
     if (policy->has_kek)
         r->group = addr_is_multicast(&policy->rekey_dst.addr) ? policy->rekey_dst : (struct endpoint){0};
@@ -215,7 +216,7 @@ static void registered(struct sim_member *m)
         r->sid_bits = pull->policy.sid_bits;
         r->sid_count = pull->policy.sid_count;
         memcpy(r->sids, pull->policy.sids, sizeof(r->sids));
-        take_policy(r, &pull->policy, now_ms, false);
+        take_policy(m, &pull->policy, now_ms, false);
     }
     registration_close(&r->reg);
     r->registered = true;
@@ -269,7 +270,7 @@ static void on_push(struct sim_member *m, const struct endpoint *from, struct by
         r->seq = message.seq;
         delete_keys(r, &message);
         if (message.has_policy)
-            take_policy(r, &message.policy, now_ms, true);
+            take_policy(m, &message.policy, now_ms, true);
         if (without_kek)
             rekey_listen_delete(&r->listen);
         if (!registration_active(&r->reg))
@@ -332,19 +333,17 @@ void router_wake(struct sim_member *m)
     arm(m);
 }
 
-void router_start(struct sim_member *m, bool by_delay)
+void router_start(struct sim_member *m)
 {
     m->router = sim_alloc(sizeof(*m->router));
-    m->router->by_delay = by_delay;
     registers(m);
     arm(m);
 }
 
 void router_clear(struct sim_member *m)
 {
-    bool by_delay = m->router->by_delay;
     router_close(m);
-    router_start(m, by_delay);
+    router_start(m);
 }
 
 void router_close(struct sim_member *m)

@@ -4,7 +4,8 @@
  *   does not send on a key that its latest registration did not list;
  *   starts the counter of a key again that a push tells once more;
  *   keeps one push number over all KEKs, and registers again when its last key is near its end.
- * by_delay: chooses as gm-agents of before did: the newest key whose activation delay is over. */
+ * With sim_member.by_delay it models an older gm-agent, which sends with the newest key whose activation delay has passed. That needs
+ * the GAP payload: after a key without one, the member is a router until it restarts. */
 #ifndef TESTS_SIM_PRODUCT_ROUTER_H
 #define TESTS_SIM_PRODUCT_ROUTER_H
 
@@ -15,7 +16,7 @@ struct sim_member;
 struct sim_keys;
 struct router;
 
-void router_start(struct sim_member *member, bool by_delay); /* no keys; asks for some at once */
+void router_start(struct sim_member *member); /* no keys; asks for some at once */
 void router_clear(struct sim_member *member);
 void router_datagram(struct sim_member *member, const struct endpoint *from, struct bytes datagram);
 void router_computed(struct sim_member *member, struct mm_job *job, uint64_t job_id);
