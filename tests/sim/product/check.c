@@ -146,6 +146,14 @@ static void on_kek_notice(struct sim *sim, const struct cmd_keys_made *c)
                                      .calls = true});
 }
 
+static bool expires_early(const struct tek_record *tek, const struct group_record *group)
+{
+    for (size_t i = 0; i < group->tek_count; i++)
+        if (tek_end_ms(tek) < tek_end_ms(&group->teks[i]))
+            return tek->replay.format == REPLAY_IN_SEQUENCE;
+    return false;
+}
+
 static void on_rekey(struct sim_server *s, const struct cmd_rekey *r, const struct ks_group *group)
 {
     struct sim *sim = s->sim;
@@ -173,6 +181,7 @@ static void on_rekey(struct sim_server *s, const struct cmd_rekey *r, const stru
     push_add(sim, &(struct sim_push){.hash = pushes ? push_hash(r->push) : 0,
                                      .seq = r->seq,
                                      .tek_spi = r->has_tek ? r->tek.spi : 0,
+                                     .expires_early = r->has_tek && expires_early(&r->tek, &group->record),
                                      .at_ms = sim->now_ms,
                                      .activation_s = activation_s,
                                      .repeats_ms = repeats_ms(&group->record.config),

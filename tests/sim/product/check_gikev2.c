@@ -10,9 +10,10 @@
 
 #include "proto/group/rekey_bundle.h"
 #include "server/gikev2/gikev2_internal.h"
+#include "tests/sim/product/operator.h"
 #include "tests/sim/product/thief.h"
 
-enum { FAILOVER_MS = 75000 };
+enum { FAILOVER_MS = 75000, ACTIVATION_S_MIN = 21 };
 
 const struct sim_datagram *gikev2_find(const struct sim *sim, struct bytes datagram)
 {
@@ -214,6 +215,16 @@ void gikev2_registered(struct sim_member *m)
     m->orphaned_ms = 0;
 }
 
+/* A power cut uses up 8-bit sender IDs, so a member without keys must wait for the temporary AES-CBC key. That
+ * key can follow a pending TEK, which makes two activation delays. Returns when they end, or 0. */
+static uint64_t sender_id_wait_ms(const struct sim_member *m)
+{
+    const struct sim_operator *op = m->sim->op;
+    if (m->live || op->policy.sid_bits != 8 || op->power_back_ms == 0)
+        return 0;
+    return op->power_back_ms + 2 * UINT64_C(1000) * MAX(op->policy.activation_s, ACTIVATION_S_MIN);
+}
+
 /* The time limit assumes a single failure, so a further one restarts it. */
 void gikev2_check_failover(struct sim_member *m)
 {
@@ -224,7 +235,7 @@ void gikev2_check_failover(struct sim_member *m)
         m->orphaned_ms = sim->now_ms;
     uint64_t since_ms =
         MAX(MAX(m->orphaned_ms, sim->gikev2.death_ms), MAX(m->away_until_ms, sim->split_until_ms));
-    SIM_CHECK(sim, "failover", sim->now_ms <= since_ms + FAILOVER_MS,
+    SIM_CHECK(sim, "failover", sim->now_ms <= MAX(since_ms, sender_id_wait_ms(m)) + FAILOVER_MS,
               "member %d has not registered since server %d died at %llu ms", m->index, m->holder->index,
               (unsigned long long)m->orphaned_ms);
 }

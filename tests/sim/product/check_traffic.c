@@ -239,6 +239,19 @@ static bool is_late(const struct sim_member *m)
     return false;
 }
 
+/* A router sends at once with a TEK that expires before the older ones ("Timing" in docs/reference/gdoi.md). A member that has lost
+ * that rekey cannot read the router until a retransmission arrives. */
+static bool is_early(const struct sim_member *from, const struct sim_member *to, uint32_t spi)
+{
+    const struct sim *sim = from->sim;
+    if (from->router == NULL || from->by_delay)
+        return false;
+    for (const struct sim_push *push = sim->pushes; push < sim->pushes + sim->push_count; push++)
+        if (push->tek_spi == spi && push->expires_early && !push->calls)
+            return !push->came[to->index] && sim->now_ms < push->at_ms + push->awaited_ms;
+    return false;
+}
+
 static void show(struct sim_member *m, const struct sim_keys *keys)
 {
     char text[SIM_KEY_MAX * 12] = "";
@@ -256,7 +269,7 @@ static void show(struct sim_member *m, const struct sim_keys *keys)
 static bool check_pair(struct sim *sim, unsigned a, unsigned b, const struct sim_keys *keys, bool sure)
 {
     const struct sim_member *from = &sim->members[a], *to = &sim->members[b];
-    if (reads(&keys[b], keys[a].out) || is_late(from))
+    if (reads(&keys[b], keys[a].out) || is_late(from) || is_early(from, to, keys[a].out))
         return true;
     /* The outage of a member that has missed an activation ends with the first packet after the rekey. */
     if (!sure && to->behind_ms != 0 && sim->now_ms < to->behind_ms + CAUGHT_UP_MS)

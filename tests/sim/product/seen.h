@@ -37,6 +37,7 @@ struct sim_push {
     uint64_t hash; /* of the datagram, 0: REKEY_INITIAL */
     uint32_t seq;
     uint32_t tek_spi;
+    bool expires_early; /* Its TEK has sequence-number anti-replay, and expires before an older TEK. */
     uint64_t at_ms;
     uint64_t repeats_ms;   /* until the last copy is on its way */
     uint64_t awaited_ms;   /* until the last one that a key's turn waits for has come */
