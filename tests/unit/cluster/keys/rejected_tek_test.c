@@ -155,6 +155,7 @@ static void a_deleted_tek_is_not_inherited_after_another_registration(void **sta
     assert_ok(apply(
         ks, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = CLUSTER_LEVEL}));
     admit_agent(ks);
+    ks->state.groups[0]->record.config.deactivation_s = 30; /* the default */
     const struct key_status status = {.in = {delete_pending_tek(ks)}, .in_count = 1};
     for (uint64_t offline_ms = 1000; offline_ms < 600000; offline_ms *= 2) {
         ks->now_ms += offline_ms;
@@ -173,6 +174,26 @@ static void a_deleted_tek_is_not_inherited_after_another_registration(void **sta
     }
 }
 
+/* Without a deactivation delay, the group forgets a TEK with the first rekey after its expiry. An agent accepts
+ * it for 90 s more, and its copy expires 20 s late if it came with the last retransmission. */
+static void an_expired_tek_is_not_inherited_while_agents_accept_it(void **state)
+{
+    struct ks *ks = *state;
+    const struct identity id = member_id(1);
+    const struct key_status status = {.in = {group(ks)->record.teks[0].spi}, .in_count = 1};
+    struct group_config config = group(ks)->record.config;
+    assert_ok(apply(
+        ks, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = CLUSTER_LEVEL}));
+    admit_agent(ks);
+    config.activation_s = config.deactivation_s = 0;
+    assert_ok(set_group(ks, &config));
+    ks->now_ms = tek_end_ms(&group(ks)->record.teks[0]);
+    commit_due_rekey(ks);
+    const struct member_record *member = &ks_group_member(group(ks), &id)->record;
+    assert_false(replacement_finds_inherited_tek(group(ks), member, &status, ks->now_ms + 110000));
+    assert_true(replacement_finds_inherited_tek(group(ks), member, &status, ks->now_ms + 115000));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -183,6 +204,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_in_band_member_still_receives_the_deletion, keys_setup,
                                         ks_teardown),
         cmocka_unit_test_setup_teardown(a_deleted_tek_is_not_inherited_after_another_registration, keys_setup,
+                                        ks_teardown),
+        cmocka_unit_test_setup_teardown(an_expired_tek_is_not_inherited_while_agents_accept_it, keys_setup,
                                         ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

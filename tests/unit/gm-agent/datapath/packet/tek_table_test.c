@@ -274,6 +274,29 @@ static void frequent_rekeys_do_not_keep_expired_keys(void **state)
 }
 
 /* Older keys are kept for the deactivation delay, which can end after the waiting key's lifetime. */
+/* TEK 2 has replaced TEK 1, and its own renewal arrives just before TEK 1 expires. The key server soon forgets
+ * TEK 1, and would then mistake it for another cluster's and reset the group. */
+static void a_later_renewal_does_not_keep_an_expired_key(void **state)
+{
+    (void)state;
+    for (int registers = 0; registers < 2; registers++) {
+        struct tek_table t = {0};
+        struct group_policy first = policy(0, 30), requested = policy(21, 42), renewal = policy(357, 378);
+        add(&first, 1, 3600);
+        add(&requested, 2, 3600);
+        if (registers)
+            add(&renewal, 2, 385);
+        add(&renewal, 3, 3600);
+        tek_table_register(&t, &first, 0);
+        tek_table_rekey(&t, &requested, 375000);
+        (registers ? tek_table_register : tek_table_rekey)(&t, &renewal, 3590000);
+        assert_int_equal(out_at(&t, 3689999), 2);
+        assert_true(has(&t, 1));
+        assert_int_equal(out_at(&t, 3690000), 2);
+        assert_false(has(&t, 1));
+    }
+}
+
 static void a_full_table_keeps_the_key_that_waits(void **state)
 {
     (void)state;
@@ -325,6 +348,7 @@ int main(void)
         cmocka_unit_test(a_key_in_use_elsewhere_waits_for_its_turn_here),
         cmocka_unit_test(the_table_is_bounded_and_drops_what_ends_first),
         cmocka_unit_test(frequent_rekeys_do_not_keep_expired_keys),
+        cmocka_unit_test(a_later_renewal_does_not_keep_an_expired_key),
         cmocka_unit_test(a_full_table_keeps_the_key_that_waits),
         cmocka_unit_test(the_next_change_is_never_in_the_past),
     };
