@@ -74,6 +74,29 @@ static void a_deleted_kek_is_not_reinstalled(void **state)
     }
 }
 
+/* The final notice of a group reset deletes all keys, and its number is one above the group's. */
+static void a_final_notice_does_not_make_current_servers_outdated(void **state)
+{
+    (void)state;
+    for (int is_cut_off = 0; is_cut_off < 2; is_cut_off++) {
+        struct world *w = partitioned(5, false);
+        struct writer writer = writer_over(push_buffer, sizeof(push_buffer));
+        struct push_content notice = {.deletes = {{.protocol = SAT_ESP, .all = true}}, .delete_count = 2};
+        w->ks[0].old_policy = is_cut_off ? &old_policy : NULL;
+        w->ks[1].dead = true;
+        reset_group(w, false);
+        notice.seq = w->seq + 1;
+        memcpy(notice.deletes[1].kek_spi, old_policy.kek.spi, KEK_SPI_LEN);
+        world_push_content(w, &old_policy.kek, &notice, &writer);
+        world_send(w, &w->ks[2].address, &w->config.local, writer_bytes(&writer));
+        world_run(w, ROUND_MS);
+        assert_int_equal(w->agent.stats.failures, is_cut_off);
+        assert_int_equal(w->out_spi, NEW_SPI);
+        assert_string_equal(w->agent.schedule.why, "the key server deleted the KEK");
+        world_close(w);
+    }
+}
+
 static void the_only_reachable_server_is_still_used(void **state)
 {
     (void)state;
@@ -157,6 +180,25 @@ static void the_search_for_a_quorum_is_repeated_without_registering(void **state
     world_close(w);
 }
 
+/* A server without quorum omits an expired KEK. No rekey can then announce the keys that follow, and their TEK
+ * becomes active after a minute. */
+static void a_member_without_a_kek_fetches_the_next_keys_in_time(void **state)
+{
+    (void)state;
+    struct world *w = partitioned(55, false);
+    old_policy.has_kek = false;
+    w->ks[0].no_quorum = w->ks[1].dead = w->ks[2].dead = true;
+    register_again(w);
+    world_run(w, 600000);
+    assert_false(w->agent.keys.listen.active);
+    reset_group(w, false);
+    w->ks[0].old_policy = NULL;
+    w->ks[0].no_quorum = false;
+    world_run(w, 60000);
+    assert_true(has_kek(w, &w->policy) && world_accepts_spi(w, NEW_SPI));
+    world_close(w);
+}
+
 static void a_restored_cluster_is_accepted(void **state)
 {
     (void)state;
@@ -191,11 +233,13 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_deleted_kek_is_not_reinstalled),
+        cmocka_unit_test(a_final_notice_does_not_make_current_servers_outdated),
         cmocka_unit_test(the_only_reachable_server_is_still_used),
         cmocka_unit_test(a_later_registration_does_not_return_to_old_keys),
         cmocka_unit_test(a_server_that_lacks_a_rekey_is_skipped),
         cmocka_unit_test(a_restarted_member_finds_the_server_with_quorum),
         cmocka_unit_test(the_search_for_a_quorum_is_repeated_without_registering),
+        cmocka_unit_test(a_member_without_a_kek_fetches_the_next_keys_in_time),
         cmocka_unit_test(a_restored_cluster_is_accepted),
         cmocka_unit_test(a_restored_primary_that_asks_for_a_registration_gets_it_at_once),
     };
