@@ -14,18 +14,20 @@ bool is_lost(struct sim *s, struct sim_lost *lost, struct bytes datagram)
     return true;
 }
 
-enum { LAST_MS = 2000 };
+enum { LAST_MS = 2000, RETRANSMISSIONS_MS = 20000 };
 
 static struct rig *server_of(const struct sim *s, bool here)
 {
     return here ? s->here : s->there;
 }
 
-/* Before the last key ends, and before the rekey key does. */
+/* Like gm-agent, the member registers again before its last TEK or its KEK expires, and repeatedly while it has no KEK. */
 static void plan(struct sim *s, struct sim_member *m)
 {
     const struct tek_entry *tek = tek_table_longest(&m->teks, s->now_ms);
     uint64_t end_ms = tek != NULL ? tek->expires_ms : s->now_ms;
+    if (m->kek_expires_ms < end_ms)
+        end_ms = m->kek_expires_ms;
     m->register_ms = end_ms > s->now_ms + 61000 ? end_ms - 60000 : s->now_ms + 5000;
 }
 
@@ -33,6 +35,18 @@ void member_move(struct sim *s, struct sim_member *m, bool here)
 {
     m->first_here = here;
     m->register_ms = s->now_ms + below(s, 2000);
+}
+
+/* Unlike member_pull, this accepts a registration without a KEK, which a server without quorum gives once the KEK has expired. */
+static err_t pull(struct rig *rig, struct rig_member *m)
+{
+    err_t err = E_OK;
+    member_pull_start(rig, m, 3333);
+    while (err == E_OK && m->pull.state != PULL_M_DONE)
+        err = member_get(rig, m) ? member_pull_step(rig, m) : E_TIMEOUT;
+    if (err == E_OK && (m->pull.policy.has_kek || rig->contact != CONTACT_MINORITY))
+        member_take_keys(m);
+    return err;
 }
 
 static void enrol(struct sim *s, struct sim_member *m)
@@ -44,7 +58,7 @@ static void enrol(struct sim *s, struct sim_member *m)
         ;
     err_t err = member_phase1(rig, &fresh);
     if (err == E_OK)
-        err = member_pull(rig, &fresh, 3333);
+        err = pull(rig, &fresh);
     if (err != E_OK) {
         say(s, "member %u is refused %s: %s", m->index, m->first_here ? "here" : "there", err_text(err));
         member_close(&fresh);
@@ -56,6 +70,7 @@ static void enrol(struct sim *s, struct sim_member *m)
     m->here = m->first_here;
     m->by_minority = m->here && s->now_ms < s->minority_until_ms;
     m->forgotten = false;
+    m->kek_expires_ms = s->now_ms + 1000 * (uint64_t)m->m.pull.policy.kek.lifetime_s;
     s->registrations++;
     tek_table_register(&m->teks, &m->m.pull.policy, s->now_ms);
     say(s, "member %u registers %s: %zu keys, the last %08x in %u s", m->index, m->here ? "here" : "there",
@@ -64,6 +79,34 @@ static void enrol(struct sim *s, struct sim_member *m)
     if (m->settled_ms == 0)
         m->settled_ms = s->now_ms;
     plan(s, m);
+}
+
+static bool was_deleted(const struct sim *s, uint32_t spi)
+{
+    for (size_t i = 0; i < ARRAY_LEN(s->deleted); i++)
+        if (s->deleted[i] == spi)
+            return true;
+    return false;
+}
+
+static void note_revival(struct sim *s, const struct push_received *push)
+{
+    const struct tek *tek = &push->policy.teks[0];
+    if (push->policy.tek_count != 0 && was_deleted(s, tek->spi) && tek->spi != s->revived_spi) {
+        s->revived_spi = tek->spi;
+        s->revived_expires_ms = s->now_ms + 1000 * (uint64_t)tek->lifetime_s;
+    }
+    for (const struct push_delete *del = push->deletes; del < push->deletes + push->delete_count; del++)
+        if (del->protocol == SAT_ESP && !del->all && !was_deleted(s, del->tek_spi))
+            s->deleted[s->deleted_count++ % ARRAY_LEN(s->deleted)] = del->tek_spi;
+}
+
+/* "follow" soon after "lead" can revive an older upstream TEK, which members then use until it expires. For a member that received only
+ * a retransmission, it expires later ("Limitations" in docs/reference/upstream.md). */
+static bool outlasts_revived_tek(const struct sim *s, const struct sim_member *from, uint32_t spi)
+{
+    return from->here && spi == s->revived_spi && s->now_ms >= s->revived_expires_ms &&
+           s->now_ms < s->revived_expires_ms + RETRANSMISSIONS_MS;
 }
 
 static void take(struct sim *s, struct sim_member *m, const struct push_received *push)
@@ -81,6 +124,10 @@ static void take(struct sim *s, struct sim_member *m, const struct push_received
     }
     if (push->has_policy)
         tek_table_rekey(&m->teks, &push->policy, s->now_ms);
+    if (push->has_policy && push->policy.has_kek)
+        m->kek_expires_ms = s->now_ms + 1000 * (uint64_t)push->policy.kek.lifetime_s;
+    if (m->here)
+        note_revival(s, push);
     plan(s, m);
     if (push_deletes_kek(push, m->m.push.kek.spi) || push_member_missed(&m->m.push, push->seq) ||
         m->settled_ms == 0)
@@ -138,7 +185,7 @@ void check_members(struct sim *s)
                 (from->here != to->here && s->now_ms < s->apart_until_ms))
                 continue;
             s->pairs++;
-            if (!reads(to, out->tek.spi))
+            if (!reads(to, out->tek.spi) && !outlasts_revived_tek(s, from, out->tek.spi))
                 FAIL(s, "read", "member %u %s sends on %08x, which member %u %s has not", a,
                      from->here ? "here" : "there", out->tek.spi, b, to->here ? "here" : "there");
         }

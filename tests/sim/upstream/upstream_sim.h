@@ -21,6 +21,7 @@ struct sim_member {
     bool first_here; /* the first server of its list */
     struct rig_member m;
     struct tek_table teks;
+    uint64_t kek_expires_ms;
     uint64_t register_ms;
     uint64_t settled_ms; /* it has keys since; 0: none */
     struct sim_lost lost;
@@ -47,6 +48,10 @@ struct sim {
     bool asks;                  /* an operator waits: this server registers there, and keeps nothing */
     uint32_t known[64];         /* SPIs of theirs, the latest */
     size_t known_count;
+    uint32_t deleted[GROUP_TEK_MAX]; /* the latest TEKs that our rekeys have deleted */
+    size_t deleted_count;
+    uint32_t revived_spi; /* one of them that a later rekey has distributed again, or 0 */
+    uint64_t revived_expires_ms;
     unsigned pairs, taken, registrations;
     const char *why;
     char text[200];
