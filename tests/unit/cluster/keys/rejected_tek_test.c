@@ -194,6 +194,25 @@ static void an_expired_tek_is_not_inherited_while_agents_accept_it(void **state)
     assert_true(replacement_finds_inherited_tek(group(ks), member, &status, ks->now_ms + 115000));
 }
 
+/* A router sends with an exposed TEK until its deletion, which must not wait for a distant replacement. */
+static void a_long_activation_delay_does_not_postpone_a_deletion(void **state)
+{
+    struct ks *ks = *state;
+    const uint32_t exposed_spi = group(ks)->record.teks[0].spi;
+    ks->state.groups[0]->record.config.activation_s = ks->state.groups[0]->record.config.deactivation_s = 60;
+    ks->now_ms += 60000;
+    assert_ok(request_keys(ks, REQUEST_RESET));
+    ks->now_ms = commit_due_rekey(ks).activate_ms + KEYS_SETTLE_MS;
+    assert_ok(request_keys(ks, REQUEST_REKEY));
+    commit_due_rekey(ks);
+    finish_acked_push(ks);
+    assert_non_null(timeline_record(&group(ks)->record, exposed_spi));
+    assert_ok(request_keys(ks, REQUEST_REPLACE));
+    ks->now_ms += 21000;
+    assert_int_equal(commit_due_rekey(ks).rekey.kind, REKEY_DELETE);
+    assert_null(timeline_record(&group(ks)->record, exposed_spi));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -206,6 +225,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_deleted_tek_is_not_inherited_after_another_registration, keys_setup,
                                         ks_teardown),
         cmocka_unit_test_setup_teardown(an_expired_tek_is_not_inherited_while_agents_accept_it, keys_setup,
+                                        ks_teardown),
+        cmocka_unit_test_setup_teardown(a_long_activation_delay_does_not_postpone_a_deletion, keys_setup,
                                         ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
