@@ -118,7 +118,8 @@ static struct router_key *place(struct router *r, uint32_t spi)
     return &r->keys[r->count++];
 }
 
-static void take_key(struct sim_member *m, const struct tek *tek, uint64_t now_ms, uint64_t from_ms, bool pushed)
+static void take_key(struct sim_member *m, const struct tek *tek, uint64_t now_ms, uint64_t from_ms,
+                     bool pushed)
 {
     struct router *r = m->router;
     struct router_key *key = place(r, tek->spi);
