@@ -7,6 +7,19 @@
 static const uint8_t families[] = {AF_INET, AF_INET6};
 static const char kept[] = "the site used it before the upgrade; gm-agent -t shows how to switch";
 
+static bool kernel_has_keys(const struct gm_datapath_config *config)
+{
+    struct gm_datapath_config as_xfrm = *config;
+    as_xfrm.backend = GM_BACKEND_XFRM;
+    return datapath_xfrm_has_policy(&as_xfrm);
+}
+
+void backend_detect(struct gm_datapath_config *config)
+{
+    if (config->automatic && !datapath_user_has_leftovers(config) && kernel_has_keys(config))
+        config->backend = GM_BACKEND_XFRM;
+}
+
 err_t backend_facts_read(struct backend_facts *out, const struct gm_datapath_config *config)
 {
     static const struct esp_suite cbc = {ESP_AES_CBC, 256, AUTH_HMAC_SHA256};
@@ -15,11 +28,9 @@ err_t backend_facts_read(struct backend_facts *out, const struct gm_datapath_con
     struct xfrm_site site = xfrm_try_site(config);
     *out = (struct backend_facts){.user_was_active = datapath_user_has_leftovers(config),
                                   .history = config->history};
-    struct gm_datapath_config as_xfrm = *config;
-    as_xfrm.backend = GM_BACKEND_XFRM;
     if (out->user_was_active && (out->history == GM_HISTORY_NONE || out->history == GM_HISTORY_XFRM))
         out->history = GM_HISTORY_OLDER;
-    else if (!out->user_was_active && datapath_xfrm_has_policy(&as_xfrm))
+    else if (!out->user_was_active && kernel_has_keys(config))
         out->history = GM_HISTORY_XFRM;
     err_t err = netlink_socket_open(&xfrm, NETLINK_XFRM, 0);
     if (err == E_OK)

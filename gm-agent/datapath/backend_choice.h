@@ -24,6 +24,8 @@ err_t backend_facts_read(struct backend_facts *out, const struct gm_datapath_con
 void backend_facts_update(struct backend_facts *facts, const struct datapath_state *state);
 /* state is NULL before the first policy. Pure. */
 struct backend_choice backend_choose(const struct backend_facts *facts, const struct datapath_state *state);
+/* For "close" and "open": resolves "auto" to xfrm if an agent has left its keys in the kernel. */
+void backend_detect(struct gm_datapath_config *config);
 /* For -t: resolves "auto" as a starting agent would. Returns true if only the history prevents xfrm. */
 bool backend_predict(struct gm_datapath_config *config, const struct topology *topology);
 
