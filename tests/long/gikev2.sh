@@ -9,7 +9,7 @@ trap 'rm -rf "$logs"' EXIT
 
 declare -A pids
 for run in {revocation,reference_network}-{mixed,gikev2}; do
-    QUORATE_PROTOCOL=${run#*-} "$tests"/e2e/*/"${run%-*}.sh" > "$logs/$run" 2>&1 &
+    env "QUORATE_PROTOCOL=${run#*-}" "$tests"/e2e/*/"${run%-*}.sh" > "$logs/$run" 2>&1 &
     pids[$run]=$!
 done
 for run in "${!pids[@]}"; do

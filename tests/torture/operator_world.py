@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from typing import Any, Callable, Optional
 
 import lab
-from operator_policy import SITES, Policy, member, shown
+from operator_policy import SITES, Policy, shown
 from operator_probes import GRACE_S, Lost, Pair, Probes, Wire
 
 READY_S = 30.0  # a key server that starts, or comes back
