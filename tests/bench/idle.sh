@@ -63,7 +63,7 @@ netlab_crowd 1
 netlab_psk > /dev/null
 (umask 077 && openssl rand -hex 32 > "$NETLAB_DIR/backup.key")
 netlab_gm_conf 1 10.1.11.2 10.1.12.2 10.1.21.2
-sed -i 's/backend = "user";[^}]*/backend = "none"; /; s/lifetime_s = 1200;//' "$NETLAB_DIR/gm1.conf"
+sed -i 's/backend = "user";[^}]*/backend = "none"; /' "$NETLAB_DIR/gm1.conf"
 case $1 in
 writes) # The third server gets its own device, whose counters include the file system's journal.
     truncate -s 1G "$NETLAB_DIR/disk"

@@ -6,7 +6,7 @@
 # A test that needs something else says so, and why:
 #   AGENT_SETTINGS=handwritten   the file of deploy/netlab.sh and SIGTERM, for a whole script or for one call
 #   use_backend BACKEND N...     another backend
-#   open_on_sigterm N...         no close_on_exit, so that "netlab_stop gmN TERM" removes the agent's kernel state
+#   open_on_sigterm N...         no close_on_exit, so that "netlab_stop gmN TERM" empties the kernel, for a clean start or a reboot
 
 # A unit that runs a command when it stops needs more than a signal here.
 AGENT_STOP_SIGNAL=$(awk -F =SIG 'BEGIN { signal = "TERM" } $1 == "KillSignal" { signal = $2 } /^ExecStop/ { exit 1 } END { print signal }' "$AGENT_UNIT") ||

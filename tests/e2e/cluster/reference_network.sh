@@ -121,7 +121,7 @@ step_change() {
 }
 
 step_power() {
-    # Power fails for three key lifetimes. SIGTERM leaves a router's kernel as empty as a reboot does.
+    # Power fails for three key lifetimes. "gm-agent open" leaves a router's kernel as empty as a reboot does.
     check "a rekey is under way" ks rekey G1
     stop_now traffic TERM
     for name in ks{1..3} dns h{1..6} branches; do stop_now "$name" KILL; done
@@ -131,6 +131,7 @@ step_power() {
     set_clock world 10800
     mv branches.log branches-before.log
     for name in "${routers[@]}"; do
+        check "$name loses its kernel state" member "$name" open
         check "$name boots closed" member "$name" close
         netlab_in "$name" nft delete table inet off
     done

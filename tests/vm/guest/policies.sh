@@ -10,6 +10,7 @@ sed -i 's|policy = (|policy = ( { src = "10.1.0.0/16"; dst = "10.1.0.0/16"; },|'
 for i in 1 2; do
     netlab_gm_conf $i 10.1.11.2
 done
+open_on_sigterm 1 2
 netlab_link wan gm1b 10.2.13.1/24 gm1 wan1 10.2.13.2/24
 sed -i 's/wan = "wan0"/wan = [ "wan0", "wan1" ]/' "$NETLAB_DIR/gm1.conf" # a second uplink, of which more below
 table="ip quorate_gdoi0"
@@ -25,7 +26,7 @@ sed -i.closed 's|^datapath = {|& fail_close = false;|' "$NETLAB_DIR/gm1.conf"
 start_gm 1
 check "site 1's agent runs, fail-open, and there is no key server" netlab_wait 10 answers 1
 check "trap: before keys packets leave in clear" [ "$(seen wan gm1 "$to_site2" try_ping)" -gt 0 ]
-netlab_stop gm1
+netlab_stop gm1 TERM
 mv "$NETLAB_DIR/gm1.conf.closed" "$NETLAB_DIR/gm1.conf"
 start_gm 1
 check "site 1's agent runs, fail-closed" netlab_wait 10 gm1 nft list table $table
@@ -124,7 +125,7 @@ check "packets flow" netlab_wait 20 pings 1 2
 check "WAN addresses reach each other in ESP" [ "$(seen wan gm1 'ip proto 50' netlab_in gm1 ping -q -c 2 -i 0.2 -W 1 10.1.14.2)" -ge 4 ]
 
 # 7. the last key ends, and no key server is there. Site 1 was told to go back to clear, site 2 was not.
-for name in gm1 gm2 ksd1; do netlab_stop $name; done
+for name in gm1 gm2 ksd1; do netlab_stop $name TERM; done
 rm -r "$NETLAB_DIR/ks1.data"
 ksd_conf aes256-sha256 12 60
 sed -i 's|^datapath = {|& fail_close = false; revert = true;|' "$NETLAB_DIR/gm1.conf"

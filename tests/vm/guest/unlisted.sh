@@ -10,7 +10,7 @@ gcm_group
 # shellcheck disable=SC2154 # lib.sh sets it.
 acl "$permit6"
 for i in 1 2; do netlab_gm_conf "$i" 10.1.11.2; done
-open_on_sigterm 1
+open_on_sigterm 1 2
 gm1() { netlab_in gm1 "$@"; }
 internet=203.0.113.1
 netlab_link wan inet 198.51.100.1/24 gm1 inet0 198.51.100.2/24
@@ -129,7 +129,7 @@ netlab_stop gm1 TERM
 check "stopping leaves nothing" [ -z "$(at gm1 'route show table all proto 84; neigh show nud permanent; xfrm policy')" ]
 
 restart_group() {
-    for name in gm1 gm2 ksd1; do netlab_stop "$name"; done
+    for name in gm1 gm2 ksd1; do netlab_stop "$name" TERM; done
     rm -rf "$NETLAB_DIR"/ks1.data/* "$NETLAB_DIR"/gm?.log "$NETLAB_DIR/gm1.state"
     start_all 1 2
 }
@@ -148,7 +148,7 @@ check "and protected ones" reach h1 -s 3000 "$(host 2)"
 cp "$NETLAB_DIR/gm1.conf" /tmp/gm1.conf
 sed -i -e "\$a state_file = \"$NETLAB_DIR/gm1.state\";" "$NETLAB_DIR/gm1.conf"
 restart_group
-netlab_stop gm1
+netlab_stop gm1 TERM
 at gm1 'link del wan0; addr add 10.1.13.2/32 dev lo; link add docker0 up type bridge; addr add 172.17.0.1/16 dev docker0'
 route_by 198.51.100
 gm1 nft insert rule ip nat post ip saddr 10.1.13.2 accept
@@ -196,7 +196,7 @@ netlab_stop ksd1
 check "unregistered with inherited keys: SSH is exempt on the WAN" restart_unregistered
 check "DNS is exempt" netlab_wait 5 sends 'udp and src 198.51.100.2' 53
 check "other traffic is encrypted" sends esp 514
-netlab_stop gm1
+netlab_stop gm1 TERM
 check "unregistered without keys: SSH is exempt on the WAN" restart_unregistered
 check "the stored ACL is installed" netlab_wait 10 served gdoi0
 check "DNS is exempt" netlab_wait 5 sends 'udp and src 198.51.100.2' 53

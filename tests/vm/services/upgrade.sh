@@ -78,7 +78,11 @@ compare_with_clean_start() {
 }
 
 netlab_stop gm2
+check "site 2 keeps nothing of the current agent" netlab_in gm2 gm-agent -c "$NETLAB_DIR/gm2.conf" open
+AGENT_SETTINGS=handwritten netlab_gm_conf 2 10.1.11.2 # The release rejects today's settings.
+use_backend xfrm 2
 netlab_start gm2 gm2 /suite/f5960a88 -c "$NETLAB_DIR/gm2.conf"
+check "its released agent registers" netlab_wait 30 netlab_registered 2
 for release in ${RELEASES:?}; do
     for backend in xfrm user; do
         label="$release, $backend"
