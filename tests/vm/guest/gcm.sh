@@ -12,6 +12,7 @@ gcm_conf() { # SID_BITS ACTIVATION DEACTIVATION
 gcm_conf 8 1 2
 for i in 1 2 3; do netlab_gm_conf $i 10.1.11.2; done
 open_on_sigterm 1 2 3
+use_backend xfrm 1 2 # With ESP offload, "auto" would change to the user backend.
 use_backend user 3
 sed -i 's/address = "10.1.13.2"; //' "$NETLAB_DIR/gm1.conf"
 ip -n q-gm1 route | sort > /tmp/routes.before
@@ -79,7 +80,6 @@ check "an end in order leaves nothing" bash -c "[ -z \"\$(ip netns exec q-gm1 ba
 
 # With that module loaded, an SA gives the parts of a long packet from a virtual network card numbers that come again, and nonces with them.
 modprobe esp4_offload
-use_backend xfrm 1 # "auto" would change to the user backend.
 start_gm 1
 check "with ESP offload nothing is sent, and why is said" netlab_wait 60 log_at_least gm1 'esp4_offload is loaded' 1
 check "no SA sends" [ "$(netlab_in gm1 ip xfrm state | grep -c 'dst 100.127.0.[13]')" = 0 ]
