@@ -197,8 +197,8 @@ endforeach()
 # Regressions: 32, members took the start of a liveness hint for a non-ESP marker; 107, failover took longer than the
 # activation delay; 197, the rekey that ends multicast was never sent to a group without GDOI members; 1767, the
 # simulator replaced a server before its removal was answered; 1925, a registration delivered a TEK that the other
-# members already rejected.
-foreach(seed 32 107 197 1247 1767 1925)
+# members already rejected; 1135, the oracle counted a retransmission under a closed IKE SA as received.
+foreach(seed 32 107 197 1135 1247 1767 1925)
     sim_test(sim_product_found_gikev2_${seed} sim_fast --gikev2 --operator --seed ${seed})
 endforeach()
 foreach(plant hasty-auth hasty-rekey open-channel no-ppk same-message-id resealed no-liveness)

@@ -252,6 +252,21 @@ static bool is_early(const struct sim_member *from, const struct sim_member *to,
     return false;
 }
 
+/* A G-IKEv2 member that closed its IKE SA while it was offline cannot read the remaining retransmissions of an in-band rekey. It gets
+ * that TEK by registering, which can take the timeouts of two dead servers. */
+static bool is_reconnecting(const struct sim_member *m, uint32_t spi)
+{
+    enum { RECONNECT_MS = 30000 };
+    const struct sim *sim = m->sim;
+    if (!m->config.gikev2 || m->agent.keys.transport != REKEY_TRANSPORT_UNICAST ||
+        agent_is_in_band(&m->agent))
+        return false;
+    for (const struct sim_push *push = sim->pushes; push < sim->pushes + sim->push_count; push++)
+        if (push->tek_spi == spi && push->lost[m->index])
+            return push->at_ms < m->away_until_ms && sim->now_ms < m->away_until_ms + RECONNECT_MS;
+    return false;
+}
+
 static void show(struct sim_member *m, const struct sim_keys *keys)
 {
     char text[SIM_KEY_MAX * 12] = "";
@@ -269,7 +284,8 @@ static void show(struct sim_member *m, const struct sim_keys *keys)
 static bool check_pair(struct sim *sim, unsigned a, unsigned b, const struct sim_keys *keys, bool sure)
 {
     const struct sim_member *from = &sim->members[a], *to = &sim->members[b];
-    if (reads(&keys[b], keys[a].out) || is_late(from) || is_early(from, to, keys[a].out))
+    if (reads(&keys[b], keys[a].out) || is_late(from) || is_early(from, to, keys[a].out) ||
+        is_reconnecting(to, keys[a].out))
         return true;
     /* The outage of a member that has missed an activation ends with the first packet after the rekey. */
     if (!sure && to->behind_ms != 0 && sim->now_ms < to->behind_ms + CAUGHT_UP_MS)
