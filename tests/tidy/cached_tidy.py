@@ -15,7 +15,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-BATCH_MAX = 10  # Starting clang costs as much as parsing a file.
+BATCH_MAX = 40  # Starting clang costs as much as parsing a file.
 UNUSED_DAYS_MAX = 30
 CACHE = Path(os.environ['QUORATE_CACHE']) / 'clang-tidy'
 TIDY = Path(shutil.which('clang-tidy') or sys.exit('clang-tidy is missing; run deploy/install-deps')).resolve()
@@ -66,8 +66,10 @@ def main():
         else:
             print(*(line for line in result.stdout.splitlines() if not line.endswith(' generated.')), sep='\n')
 
+    # The static analyzer keeps state between files, and then reports every va_list as uninitialized.
+    size = 1 if 'clang-analyzer' in options.config else BATCH_MAX
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        list(pool.map(analyse, (changed[at:at + BATCH_MAX] for at in range(0, len(changed), BATCH_MAX))))
+        list(pool.map(analyse, (changed[at:at + size] for at in range(0, len(changed), size))))
 
     digest.cache_clear()  # A file may have been edited during the analysis.
     after = stamps(options.database, options.config, set(options.reported)) if changed else before
