@@ -24,6 +24,7 @@ enum {
     POLICY_SELECTOR_WORDS = (POLICY_SELECTOR_MAX + 63) / 64,
     TEK_SPI_MIN = 256,              /* RFC 4303 2.1 keeps 0..255 */
     KEK_LIFETIME_DEFAULT_S = 86400, /* seconds, for the reference implementation, which sends none */
+    TEK_GRACE_S_MAX = 90, /* An agent accepts an expired TEK for this long, unless a rekey takes longer. */
 };
 
 /* What a G-IKEv2 Rekey SA has in addition. Its keying material is in kek.iv_key. */

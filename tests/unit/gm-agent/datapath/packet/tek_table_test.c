@@ -273,7 +273,6 @@ static void frequent_rekeys_do_not_keep_expired_keys(void **state)
     }
 }
 
-/* Older keys are kept for the deactivation delay, which can end after the waiting key's lifetime. */
 /* TEK 2 has replaced TEK 1, and its own renewal arrives just before TEK 1 expires. The key server soon forgets
  * TEK 1, and would then mistake it for another cluster's and reset the group. */
 static void a_later_renewal_does_not_keep_an_expired_key(void **state)
@@ -297,6 +296,7 @@ static void a_later_renewal_does_not_keep_an_expired_key(void **state)
     }
 }
 
+/* Older keys are kept for the deactivation delay, which can end after the waiting key's lifetime. */
 static void a_full_table_keeps_the_key_that_waits(void **state)
 {
     (void)state;
