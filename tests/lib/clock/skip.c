@@ -12,9 +12,10 @@
 #include <stdlib.h>
 #include <sys/epoll.h>
 #include <sys/syscall.h>
-#include <sys/time.h>
 #include <time.h>
 #include <unistd.h>
+
+#include "wall_time.h"
 
 enum { WAIT_MS_MAX = 50, KERNEL_SIGSET_BYTES = 8 };
 
@@ -41,24 +42,6 @@ int clock_gettime(clockid_t id, struct timespec *out)
     if (result == 0 && id >= 0 && id != CLOCK_PROCESS_CPUTIME_ID && id != CLOCK_THREAD_CPUTIME_ID)
         out->tv_sec += skipped_s();
     return result;
-}
-
-int gettimeofday(struct timeval *restrict out, void *restrict zone)
-{
-    struct timespec now = {0};
-    (void)zone;
-    const int result = clock_gettime(CLOCK_REALTIME, &now);
-    *out = (struct timeval){now.tv_sec, now.tv_nsec / 1000};
-    return result;
-}
-
-time_t time(time_t *out)
-{
-    struct timespec now = {0};
-    clock_gettime(CLOCK_REALTIME, &now);
-    if (out != NULL)
-        *out = now.tv_sec;
-    return now.tv_sec;
 }
 
 /* The kernel compares this deadline with its own clock. */
