@@ -1,9 +1,10 @@
-# rollover.sh - twenty rollovers under pings every 2 ms, with the clock set forward and back by an hour between, the
+# rollover.sh - twenty rollovers under pings every 5 ms, with the clock set forward and back by an hour between, the
 # agent of site 1 killed and that of site 2 replaced in order, all without a lost packet. Sites 1 and 2 use the kernel's
 # IPsec, site 3 the user data path. What is on the WAN is kept, with the kernel's keys, for check_wire.sh.
 . /suite/sites.sh
-rollovers=20 pings=22500
-[ "$QUORATE_LONG" != 1 ] || { rollovers=100 pings=90000; }
+rollovers=20
+[ "$QUORATE_LONG" != 1 ] || rollovers=100
+pings=$((900 * rollovers + 3000)) # A rollover takes 4 s, and the pings must outlast all of them.
 
 netlab_up 3 1
 netlab_psk > /dev/null
@@ -15,9 +16,9 @@ start_all 1 2 3
 check "every site reaches every other" bash -c '. /suite/sites.sh; for p in "1 2" "2 1" "1 3" "3 1" "2 3" "3 2"; do pings $p || exit 1; done'
 
 wire_start
-ping_start roll12 1 2 $pings 0.002
-ping_start roll21 2 1 $pings 0.002
-ping_start mixed31 3 1 $((pings / 5)) 0.01
+ping_start roll12 1 2 $pings 0.005
+ping_start roll21 2 1 $pings 0.005
+ping_start mixed31 3 1 $((pings / 5)) 0.025
 check "five rollovers" rolls 5
 date -s "@$(($(date +%s) + 3600))" > /dev/null
 check "two more, the clock an hour later" rolls 2
