@@ -1,4 +1,4 @@
-# rollover.sh - twenty rollovers under 200 pings a second each way, with the clock set forward and back by an hour between, the
+# rollover.sh - twenty rollovers under 500 pings a second each way, with the clock set forward and back by an hour between, the
 # agent of site 1 killed and that of site 2 replaced in order, all without a lost packet. Sites 1 and 2 use the kernel's
 # IPsec, site 3 the user data path. What is on the WAN is kept, with the kernel's keys, for check_wire.sh.
 . /suite/sites.sh
@@ -16,11 +16,11 @@ start_all 1 2 3
 check "every site reaches every other" bash -c '. /suite/sites.sh; for p in "1 2" "2 1" "1 3" "3 1" "2 3" "3 2"; do pings $p || exit 1; done'
 
 wire_start
-for n in {1..4}; do # With a shorter interval, ping spins and the emulation takes much longer.
+for n in {1..10}; do # With a shorter interval, ping spins and the emulation takes much longer.
     ping_start "from1to2-$n" 1 2 $pings 0.02
     ping_start "from2to1-$n" 2 1 $pings 0.02
 done
-ping_start from3to1 3 1 $pings 0.02
+for n in 1 2; do ping_start "from3to1-$n" 3 1 $pings 0.02; done
 check "five rollovers" rolls 5
 date -s "@$(($(date +%s) + 3600))" > /dev/null
 check "two more, the clock an hour later" rolls 2
@@ -40,11 +40,11 @@ check "$rollovers rollovers in all" rolls $((rollovers - 14))
 echo "rolled at $(cut -d' ' -f1 /proc/uptime) s; pings sent till then are those that count"
 check "pings went on all the while" not ping_ended from1to2-1
 echo "$(log_count gm1 SA_TEK_UPDATED) rollovers at site 1"
-for name in from{1to2,2to1}-{1..4} from3to1; do
+for name in from{1to2,2to1}-{1..10} from3to1-{1,2}; do
     check "$name ends" netlab_wait $((pings / 50)) ping_ended "$name"
     check "$name loses no packet" ping_lost_none "$name"
 done
 check "nobody took its own changes for somebody else's" not grep -q 'changed externally' "$NETLAB_DIR/gm1.log" "$NETLAB_DIR/gm2.log"
-wire_stop $((pings * 16)) $rollovers 0 4
+wire_stop $((pings * 40)) $rollovers 0 4
 check "nothing protected was seen in clear on the WAN" [ "$(clear_packets wire)" = 0 ]
 suite_end
