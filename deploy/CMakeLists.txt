@@ -13,7 +13,7 @@ if(NOT QUORATE_AGENT_ONLY)
     install(DIRECTORY ansible config monitoring DESTINATION ${CMAKE_INSTALL_DOCDIR}/deploy) # The manual links to these.
 endif()
 list(TRANSFORM services APPEND .service)
-list(APPEND services ${timers})
+list(APPEND services ${timers} nftables.service.d/quorate.conf)
 install(FILES ${examples} DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
 install(FILES ${completions} DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
 install(FILES systemd/quorate.sysusers DESTINATION lib/sysusers.d RENAME quorate.conf)
@@ -37,6 +37,7 @@ install(CODE [[
         file(READ "${source}/${name}" text)
         string(REPLACE "/usr/sbin/" "${CMAKE_INSTALL_PREFIX}/${sbin}/" text "${text}")
         file(WRITE "${staging}/${name}" "${text}")
-        file(INSTALL "${staging}/${name}" DESTINATION "${units}"
+        get_filename_component(directory "${units}/${name}" DIRECTORY)
+        file(INSTALL "${staging}/${name}" DESTINATION "${directory}"
              PERMISSIONS OWNER_READ OWNER_WRITE GROUP_READ WORLD_READ)
     endforeach()]])

@@ -187,7 +187,8 @@ Send a random `Idempotency-Key` (1 to 255 characters) with every change. If the 
 on any key server: it runs only once and returns the same response. A request that failed is run again. The cluster
 remembers the last 256 keys.
 
-- 503 (`no-quorum`): this server cannot commit changes. Like every 503, it comes with `Retry-After`.
+- 503 (`no-quorum`): this server cannot commit changes, or the leader changed during the request. A policy change
+  first waits up to two seconds for an election. Like every 503, it comes with `Retry-After`.
 - 503 (`outcome-unknown`): the first request is still running, or its server stopped before recording the result.
 - 422 (`key-reused`): the key was used for a different request.
 

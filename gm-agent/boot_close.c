@@ -60,11 +60,21 @@ err_t boot_close(const struct gm_datapath_config *config, const struct datapath_
     const bool agent_runs = agent_answers || user_backend_runs(route, config);
     for (unsigned i = 0; i < CLOSE_TRIES && err != E_OK; i++) {
         struct guard *guard = NULL;
-        err = guard_open(config, datapath_xfrm_has_policy(config), &guard);
+        const bool has_policy =
+            backend_traits(closed->backend)->outlives_agent && datapath_xfrm_has_policy(config);
+        err = guard_open(config, has_policy, &guard);
         if (err == E_OK && !(agent_runs && guard_is_inherited(guard)))
             err = install(guard, route, config, *closed);
         guard_free(guard);
     }
     netlink_socket_close(route);
     return err;
+}
+
+bool boot_close_is_in_force(const struct gm_datapath_config *config)
+{
+    struct guard *guard = NULL;
+    const bool in_force = guard_open(config, false, &guard) != E_OK || guard_is_inherited(guard);
+    guard_free(guard);
+    return in_force;
 }

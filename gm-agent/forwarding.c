@@ -472,9 +472,9 @@ const char *forwarding_reconcile(const struct datapath_state *state, const struc
         if (!policy_acl_has_family(state->selectors, state->selector_count, family->number))
             continue;
         why = lan_fault(state->topology, family);
-        if (why == NULL && config->backend == GM_BACKEND_XFRM && family == ipv4)
+        if (why == NULL && state->backend == GM_BACKEND_XFRM && family == ipv4)
             why = xfrm_fault(state->topology);
-        if (why == NULL && config->backend == GM_BACKEND_USER && family == ipv4)
+        if (why == NULL && backend_traits(state->backend)->uses_tun && family == ipv4)
             why = repair_tun(state->topology, config->tun);
     }
     return why;

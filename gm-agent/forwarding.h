@@ -2,8 +2,8 @@
  * "gm-agent close" disables if it cannot install the guard. Nothing is written to sysctl.d, so a host that
  * boots without the agent does not forward.
  *
- * Changed settings are recorded as routes in tables that no rule uses, because the unit of "close" may
- * write no files and its configuration may be unreadable. Like the setting, the record belongs to the network
+ * Changed settings are recorded as routes in tables that no rule uses, because "close" and the agent
+ * share no writable directory, and the configuration may be unreadable. Like the setting, the record belongs to the network
  * namespace and ends with a reboot. An instance is identified by the name of its configuration file. */
 #ifndef GM_AGENT_FORWARDING_H
 #define GM_AGENT_FORWARDING_H

@@ -12,9 +12,9 @@
 #include "gm-agent/host/nft_table.h"
 #include "gm-agent/member/agent_condition.h"
 #include "gm-agent/router/router_networks.h"
+#include "gm-agent/running_agent.h"
 #include "gm-agent/show/status_socket.h"
 #include "gm-agent/state_file.h"
-#include "gm-agent/upgrade/older_agent.h"
 #include "gm-agent/upgrade/upgrade_notices.h"
 
 static bool has_nftables(void)
@@ -27,14 +27,14 @@ static bool has_nftables(void)
     return works;
 }
 
-static const char *backend_obstacle(const struct gm_datapath_config *datapath)
+static const char *backend_obstacle(const struct gm_datapath_config *datapath, enum gm_backend backend)
 {
     struct backend_facts facts;
-    if (datapath->backend == GM_BACKEND_USER && access("/dev/net/tun", F_OK) != 0)
+    if (backend_traits(backend)->uses_tun && access("/dev/net/tun", F_OK) != 0)
         return "/dev/net/tun does not exist: modprobe tun";
     /* Without the permission to read nftables, the kernel cannot be tested either. */
-    if (datapath->backend == GM_BACKEND_XFRM && has_nftables() &&
-        backend_facts_read(&facts, datapath) == E_OK && !facts.cbc[0] && !facts.gcm[0])
+    if (backend == GM_BACKEND_XFRM && has_nftables() &&
+        backend_facts_read(&facts, datapath, GM_HISTORY_NONE) == E_OK && !facts.cbc[0] && !facts.gcm[0])
         return "kernel IPsec is unavailable: modprobe -a xfrm_user esp4 authenc, or use the user backend";
     return NULL;
 }
@@ -53,9 +53,9 @@ static bool is_port_in_use(const struct gm_config *config)
     return in_use;
 }
 
-const char *host_check_obstacle(struct gm_config *config)
+const char *host_check_obstacle(const struct gm_config *config)
 {
-    struct gm_datapath_config *datapath = &config->datapath;
+    const struct gm_datapath_config *datapath = &config->datapath;
     if (!status_answered(config->status_socket) && is_port_in_use(config))
         return "another program, such as a key server, uses UDP port 848; find it with ss -ulpn";
     if (datapath->backend == GM_BACKEND_NONE)
@@ -63,17 +63,17 @@ const char *host_check_obstacle(struct gm_config *config)
     if (!has_nftables())
         return "nftables is unavailable, so cleartext cannot be blocked; run modprobe nf_tables";
     static struct topology no_interfaces;
-    backend_predict(datapath, &no_interfaces);
-    return backend_obstacle(datapath);
+    return backend_obstacle(datapath, backend_predict(datapath, GM_HISTORY_NONE, &no_interfaces).backend);
 }
 
-static void print_findings(const struct gm_config *config, const struct learned *learned,
-                           const struct topology *topology, const char *prefix)
+static void print_findings(const struct gm_config *config, enum gm_backend backend,
+                           const struct learned *learned, const struct topology *topology, const char *prefix)
 {
     struct router_report report = {0};
     const struct router_check check = {&config->datapath,  topology,           learned->acl,
-                                       learned->acl_count, config->servers[0], .out = &report};
-    const char *obstacle = backend_obstacle(&config->datapath);
+                                       learned->acl_count, config->servers[0], .backend = backend,
+                                       .out = &report};
+    const char *obstacle = backend_obstacle(&config->datapath, backend);
     char text[ADDR_TEXT_MAX];
     if (!config->follows && config->vrf[0] == '\0' && !local_address_exists(&config->local.addr, ""))
         printf("%slocal.address %s is not assigned to any interface: see ip -br address, or omit the "
@@ -124,33 +124,36 @@ bool host_check_enrolled(struct gm_config *config, const struct selector *acl, s
     static struct learned learned;
     state_file_load(&learned, config);
     router_read_topology(&topology, &config->datapath);
-    backend_predict(&config->datapath, &topology);
+    const enum gm_backend backend =
+        backend_predict(&config->datapath, state_file_history(config), &topology).backend;
     memcpy(learned.acl, acl, count * sizeof(*acl));
     learned.acl_count = count != 0 ? count : learned.acl_count;
-    print_findings(config, &learned, &topology, prefix);
+    print_findings(config, backend, &learned, &topology, prefix);
     if (config->datapath.backend == GM_BACKEND_NONE || status_answered(config->status_socket))
         return false;
     if (learned.acl_count == 0)
         puts("The group's ACL is not known yet, so this router's own connections were not checked against "
              "it.");
-    return upgrade_notices_print_first_start(config, &learned, &topology, prefix);
+    return upgrade_notices_print_first_start(config, backend, &learned, &topology, prefix);
 }
 
 void host_check_report(struct gm_config *config)
 {
     static struct topology topology;
     static struct learned learned;
-    state_file_load(&learned, config); /* Without it, the ACL is unknown. */
+    state_file_load(&learned, config);
     router_read_topology(&topology, &config->datapath);
-    const bool keeps_user = backend_predict(&config->datapath, &topology);
-    const bool upgrades = older_agent_find(config, &learned, state_file_is_older(config));
+    const struct backend_choice choice =
+        backend_predict(&config->datapath, state_file_history(config), &topology);
+    enum gm_backend backend = choice.backend;
+    const enum running_agent running = running_agent_read(config, &backend, &learned);
     print_networks(config, learned.acl, learned.acl_count, "this router: ");
-    print_findings(config, &learned, &topology, "this router: ");
-    if (keeps_user && config->state_file[0] != '\0')
+    print_findings(config, backend, &learned, &topology, "this router: ");
+    if (backend_is_kept(choice) && config->state_file[0] != '\0')
         printf("backend: this site keeps the user backend from before the upgrade. To switch to xfrm, add "
                "its firewall rules (how-to/firewall in the manual), run this command and restart the "
                "agent:\n    echo auto > %s" STATE_FILE_HISTORY_SUFFIX "\n",
                config->state_file);
-    if (upgrades)
-        upgrade_notices_print(config, &learned, &topology);
+    if (running == RUNNING_AGENT_OLDER || (running == RUNNING_AGENT_NONE && state_file_is_older(config)))
+        upgrade_notices_print(config, backend, &learned, &topology);
 }

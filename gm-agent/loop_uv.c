@@ -233,9 +233,9 @@ err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, const char *c
     loop_state_load(loop);
     err_t err = loop_datapath_open(loop, why, why_size);
     if (err == E_OK) {
-        loop->agent.keys.check = !config->datapath.automatic && config->datapath.backend == GM_BACKEND_XFRM
-                                     ? datapath_xfrm_check
-                                     : datapath_user_check;
+        loop->agent.env.backend = reconciler_choice(loop->datapath.reconciler);
+        loop->agent.keys.check =
+            config->datapath.backend == GM_BACKEND_XFRM ? datapath_xfrm_check : datapath_user_check;
         loop_state_inherit_acl(loop);
         err = loop_address_open(loop, why, why_size);
     }

@@ -183,8 +183,8 @@ bool loop_waits(const struct gm_loop *loop, char out[ROUTER_TEXT_MAX])
     else if (loop->away)
         snprintf(out, ROUTER_TEXT_MAX, "the local address %s", addr_format(&loop->config->local.addr, text));
     else
-        return router_lacks_device(&loop->config->datapath, reconciler_snapshot(loop->datapath.reconciler),
-                                   out);
+        return router_lacks_device(&loop->config->datapath, loop_selected_backend(loop),
+                                   reconciler_snapshot(loop->datapath.reconciler), out);
     return true;
 }
 

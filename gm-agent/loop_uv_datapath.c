@@ -8,6 +8,7 @@
 #include "base/loop_uv_poll.h"
 #include "gm-agent/forwarding.h"
 #include "gm-agent/loop_uv_parts.h"
+#include "gm-agent/state_file.h"
 
 /* The member hears only of changes in the outcome. */
 static bool is_news(const struct agent *agent, const struct agent_event *applied)
@@ -143,7 +144,8 @@ err_t loop_datapath_open(struct gm_loop *loop, char *why, size_t why_size)
     int fds[HOST_MONITOR_FD_MAX];
     uv_timer_init(&loop->uv, &dp->timer);
     dp->timer.data = loop;
-    err_t err = reconciler_open(&loop->config->datapath, loop_datapath_unwatch, loop, &dp->reconciler, &text);
+    err_t err = reconciler_open(&loop->config->datapath, state_file_history(loop->config),
+                                loop_datapath_unwatch, loop, &dp->reconciler, &text);
     const size_t count = err == E_OK ? reconciler_fds(dp->reconciler, fds) : 0;
     for (size_t i = 0; i < count && err == E_OK; i++) {
         dp->notifications[i].data = loop;
@@ -161,12 +163,16 @@ err_t loop_datapath_open(struct gm_loop *loop, char *why, size_t why_size)
 
 void loop_datapath_close(struct gm_loop *loop)
 {
-    const struct gm_datapath_config *config = &loop->config->datapath;
-    const bool keep = loop->hands_over || !loop->ran; /* A start that fails must not open the branch. */
-    const bool opens = config->fail_open && config->backend == GM_BACKEND_USER && loop->ran;
-    if (loop->ran)
+    if (loop->ran) { /* A start that fails must not open the branch. */
         event(GM_CM_DETACH, loop->config->group_name);
-    reconciler_free(loop->datapath.reconciler, keep, keep && !opens);
+        reconciler_stop(loop->datapath.reconciler, loop->hands_over);
+    }
+    reconciler_free(loop->datapath.reconciler);
+}
+
+enum gm_backend loop_selected_backend(const struct gm_loop *loop)
+{
+    return reconciler_choice(loop->datapath.reconciler)->backend;
 }
 
 struct datapath *loop_backend(const struct gm_loop *loop)
@@ -178,6 +184,7 @@ const struct datapath_counter *loop_counters(struct gm_loop *loop)
 {
     struct loop_datapath *dp = &loop->datapath;
     reconciler_counters(dp->reconciler, dp->counters, &dp->drops);
-    drop_log_poll(&dp->drop_log, &loop->config->datapath, &dp->drops, dp->counters);
+    drop_log_poll(&dp->drop_log, &loop->config->datapath, loop_selected_backend(loop), &dp->drops,
+                  dp->counters);
     return dp->counters;
 }

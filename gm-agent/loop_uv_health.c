@@ -21,11 +21,10 @@ enum {
     SEEN_OUTBOUND = PASSAGE_BIT(PASSAGE_FORWARDED_OUT) | PASSAGE_BIT(PASSAGE_ESP_OUT),
 };
 
-/* The firewall is interpreted in the thread pool, on copies of the loop's state. */
+/* The firewall is interpreted in the thread pool, on the constant configuration and copies of the loop's state. */
 struct inspection {
     uv_work_t work;
     struct router_check check;
-    struct gm_datapath_config config;
     struct topology topology;
     struct selector acl[POLICY_SELECTOR_MAX];
     struct router_report report;
@@ -98,7 +97,6 @@ void loop_health_inspect(struct gm_loop *loop)
         return;
     job->work.data = loop;
     job->check = loop_router_check(loop, &job->report);
-    job->check.config = memcpy(&job->config, job->check.config, sizeof(job->config));
     job->check.topology = memcpy(&job->topology, job->check.topology, sizeof(job->topology));
     job->check.acl = memcpy(job->acl, job->check.acl, job->check.acl_count * sizeof(job->acl[0]));
     loop->health.inspected_digest = acl_digest(&job->check);
@@ -137,7 +135,7 @@ static unsigned read_passages(struct gm_loop *loop, const struct datapath_counte
 {
     struct loop_health *health = &loop->health;
     const uint64_t sent = counters[DP_ENCAPS].count,
-                   received = accepted(counters, loop->config->datapath.backend);
+                   received = accepted(counters, loop_selected_backend(loop));
     unsigned seen = 0;
     if (!reconciler_meter(loop->datapath.reconciler, needs_meter(health), &seen))
         seen = (sent > health->sent ? SEEN_OUTBOUND : 0) |
@@ -245,7 +243,9 @@ static void find_on_host(struct gm_loop *loop, struct status_view *status, struc
         .status = status,
         .networks = &health->networks,
         .findings = &health->findings,
-        .has_path = status->topology == NULL || router_has_a_way(&loop->config->datapath, status->topology),
+        .has_path = status->topology == NULL ||
+                    router_has_a_way(&loop->config->datapath, loop_selected_backend(loop), status->topology),
+        .drops_own = condition_find(&health->watch.standing, COND_DROPS_SOURCE) != NULL,
         .access_ms = health->access_ms,
         .receives_esp =
             received != 0 && status->now_ms < health->received_ms + PATH_PROBE_ROUND_MS + LOOP_LOOK_MS,

@@ -25,6 +25,7 @@ struct router_check loop_router_check(const struct gm_loop *loop, struct router_
                                  .server = agent->keys.registered ? agent->keys.registered_with
                                                                   : loop->config->servers[0],
                                  .rekey_group = agent_rekey_group(agent).addr,
+                                 .backend = loop_selected_backend(loop),
                                  .uses_cbc = !stored && agent->keys.sid_count == 0,
                                  .out = out};
 }

@@ -178,6 +178,7 @@ void loop_datapath_schedule(struct gm_loop *loop);
 void loop_datapath_unwatch(void *context);
 /* Opens the branch, unless the agent hands over to a successor or failed to start. */
 void loop_datapath_close(struct gm_loop *loop);
+enum gm_backend loop_selected_backend(const struct gm_loop *loop);
 /* NULL while none is open. */
 struct datapath *loop_backend(const struct gm_loop *loop);
 /* The back end's counters plus the guard's drops. */

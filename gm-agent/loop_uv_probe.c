@@ -50,8 +50,7 @@ static struct sockaddr_in socket_address(const struct addr *addr)
 /* No rule leads the router's own packets to the TUN device of the user backend. "auto" may change the backend. */
 static const char *output_device(const struct gm_loop *loop)
 {
-    const struct gm_datapath_config *config = &loop->config->datapath;
-    return config->backend == GM_BACKEND_USER ? config->tun : "";
+    return backend_traits(loop_selected_backend(loop))->uses_tun ? loop->config->datapath.tun : "";
 }
 
 /* Returns the MTU of the kernel's route for a request, or 0 if there is none. */

@@ -24,7 +24,8 @@ void loop_state_load(struct gm_loop *loop)
 void loop_state_inherit_acl(struct gm_loop *loop)
 {
     const struct gm_datapath_config *config = &loop->config->datapath;
-    if (loop->agent.learned.acl_count != 0 || config->backend != GM_BACKEND_XFRM ||
+    const enum gm_backend backend = reconciler_choice(loop->datapath.reconciler)->backend;
+    if (loop->agent.learned.acl_count != 0 || !backend_traits(backend)->outlives_agent ||
         !datapath_xfrm_has_policy(config))
         return;
     state_file_load_stale_acl(&loop->agent.learned, loop->config);
@@ -63,12 +64,13 @@ void loop_state_save(struct gm_loop *loop)
     if (state->acl_inherited && loop->agent.stats.registrations == 0) /* It may not be these servers' ACL. */
         return;
     learned_encode(&w, &loop->agent.learned, loop->config);
+    const enum gm_history history = reconciler_history(loop->datapath.reconciler);
     bool current = !state->failed && bytes_equal(writer_bytes(&w), (struct bytes){state->data, state->len});
-    if ((current && state->history == loop->config->datapath.history) || writer_end(&w) != E_OK)
+    if ((current && state->history == history) || writer_end(&w) != E_OK)
         return;
     memcpy(state->data, data, w.len);
     state->len = w.len;
-    state->history = loop->config->datapath.history;
+    state->history = history;
     state->work.data = loop;
     state->writing = uv_queue_work(&loop->uv, &state->work, write_file, on_written) == 0;
 }

@@ -98,14 +98,12 @@ static void answer_debug(struct status_client *client)
 
 void loop_status_look(struct gm_loop *loop, struct status_view *out)
 {
-    const enum gm_backend backend = loop->config->datapath.backend;
+    const enum gm_backend backend = loop_selected_backend(loop);
     loop_waits_tell(loop);
     *out = (struct status_view){
         .agent = &loop->agent,
         .counters = loop_counters(loop),
-        .backend = backend == GM_BACKEND_NONE   ? "none"
-                   : backend == GM_BACKEND_XFRM ? "xfrm"
-                                                : "user",
+        .backend = backend_traits(backend)->name,
         .topology = backend != GM_BACKEND_NONE ? reconciler_snapshot(loop->datapath.reconciler) : NULL,
         .now_ms = clock_mono_ms(&clock_system),
         .probe = loop->probe.core.count != 0 ? &loop->probe.core : NULL,
@@ -147,7 +145,7 @@ static void answer(struct status_client *client)
     view.engine = datapath_engine(loop_backend(loop));
     view.line = client->line;
     view.route_lookup = route_lookup;
-    view.inherited = loop_backend(loop) != NULL && loop_backend(loop)->inherited;
+    view.inherited = reconciler_phase(loop->datapath.reconciler) == RECONCILE_INHERITED;
     struct ip_traffic traffic;
     if (command == STATUS_SHOW_TRAFFIC && ip_traffic_read(&traffic) == E_OK)
         view.traffic = &traffic;

@@ -1,6 +1,7 @@
 /* reconciler.c - one pass over the guard and the backend, and the backend's life cycle. */
 #include "gm-agent/reconciler.h"
 
+#include <assert.h>
 #include <net/if.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,35 +21,55 @@
 
 enum { DEVICE_COUNT = 2 };
 
+enum sid_state {
+    SIDS_UNUSED,
+    SIDS_IN_USE,  /* The open backend has been given sender IDs. */
+    SIDS_AWAITED, /* They were lost with a backend, and the member has no new ones yet. */
+};
+
 struct reconciler {
-    struct gm_datapath_config *config;
+    const struct gm_datapath_config *config;
+    enum reconcile_phase phase;
+    enum datapath_direction direction; /* of the previous pass */
+    struct reconcile_pace pace;
+    struct policy_list rules;
+
     struct host_monitor *monitor;
-    struct guard *guard; /* NULL without a data path. */
-    struct datapath *backend;
+    err_t read_err; /* of the latest attempt to read the snapshot */
+    struct topology_peers peers;
+    bool peers_stale;
+
+    struct guard *guard;   /* NULL with the backend "none" */
+    err_t guard_err;       /* of the latest attempt to apply the guard */
+    bool sweep_pending;    /* The guard has more offloaded connections to examine. */
+    bool warned_unguarded; /* The lack of nftables has been logged. */
+
+    struct backend_choice choice;
+    struct backend_facts facts; /* used only with "auto" */
+    enum gm_backend leftovers;  /* the other backend, while the kernel may still have its state */
+
+    struct datapath *backend; /* NULL until the selected backend can be opened */
+    char wait_reason[ROUTER_TEXT_MAX + 16];
+    unsigned devices[DEVICE_COUNT]; /* the indices of its TUN devices when it was opened */
+    enum sid_state sids;
+    bool steers_own; /* See datapath_state. */
     void (*on_close)(void *context);
     void *context;
-    struct backend_facts facts;
-    enum gm_backend leftovers; /* The other backend, while the kernel may still have its state. */
-    struct reconcile_pace pace;
-    unsigned devices[DEVICE_COUNT]; /* Indices of the user backend's TUN devices when it was opened. */
-    err_t read_err;                 /* Of the latest attempt to read the snapshot. */
-    bool peers_stale;
-    bool sweeps;      /* The guard has more offloaded connections to look at. */
-    bool sids_used;   /* The backend has been given sender IDs. */
-    bool awaits_sids; /* Those were lost, and the member has no new ones yet. */
-    bool sends_clear; /* The latest state was receive-only. */
-    bool closed;      /* The latest state was. */
-    bool steers_own;  /* See datapath_state. */
-    bool is_guarded;  /* The latest pass installed the guard. */
-    bool warned;      /* The log says that nftables is unavailable. */
-    char waits[ROUTER_TEXT_MAX + 16];
-    struct topology_peers peers;
-    struct policy_list rules;
 };
 
 static uint64_t now_ms(void)
 {
     return clock_mono_ms(&clock_system);
+}
+
+static bool is_automatic(const struct reconciler *r)
+{
+    return r->config->backend == GM_BACKEND_AUTO;
+}
+
+static const struct backend_traits *traits(const struct reconciler *r)
+{
+    return backend_traits(r->choice.backend);
 }
 
 static void read_host(struct reconciler *r, struct reconcile_outcome *outcome)
@@ -76,15 +97,15 @@ static void find_devices(const struct gm_datapath_config *config, unsigned out[D
 
 static err_t open_backend(struct reconciler *r, const char *text, const char **why)
 {
-    char lacks[ROUTER_TEXT_MAX];
+    char missing[ROUTER_TEXT_MAX];
     /* Without this check, each attempt would create and delete a TUN device. */
-    if (!router_has_a_way(r->config, host_snapshot(r->monitor)) &&
-        router_lacks_device(r->config, host_snapshot(r->monitor), lacks)) {
-        snprintf(r->waits, sizeof(r->waits), "waiting for %s", lacks);
-        *why = r->waits;
+    if (!router_has_a_way(r->config, r->choice.backend, host_snapshot(r->monitor)) &&
+        router_lacks_device(r->config, r->choice.backend, host_snapshot(r->monitor), missing)) {
+        snprintf(r->wait_reason, sizeof(r->wait_reason), "waiting for %s", missing);
+        *why = r->wait_reason;
         return E_NOT_FOUND;
     }
-    err_t err = datapath_open(r->config, host_snapshot(r->monitor), &r->backend, why);
+    err_t err = datapath_open(r->config, r->choice.backend, host_snapshot(r->monitor), &r->backend, why);
     if (err != E_OK)
         return err;
     find_devices(r->config, r->devices);
@@ -103,14 +124,17 @@ static void close_backend(struct reconciler *r, bool keep, struct reconcile_outc
     r->backend->keep = keep;
     r->backend->ops->close(r->backend);
     r->backend = NULL;
-    outcome->sids_lost = outcome->sids_lost || r->sids_used;
-    r->sids_used = r->steers_own = false;
+    r->steers_own = false;
+    if (r->sids == SIDS_IN_USE) {
+        outcome->sids_lost = true;
+        r->sids = SIDS_UNUSED;
+    }
 }
 
 static void close_if_devices_are_gone(struct reconciler *r, struct reconcile_outcome *outcome)
 {
     unsigned devices[DEVICE_COUNT];
-    if (r->backend == NULL || r->config->backend != GM_BACKEND_USER)
+    if (r->backend == NULL || !traits(r)->uses_tun)
         return;
     find_devices(r->config, devices);
     if (memcmp(devices, r->devices, sizeof(devices)) == 0)
@@ -129,51 +153,50 @@ static err_t apply_guard(struct reconciler *r, struct datapath_state *state, con
     if (r->guard == NULL)
         return E_OK;
     guard_keep_backup(r->guard, r->backend != NULL && r->backend->guards_outbound);
-    err_t err = guard_apply(r->guard, state);
-    r->is_guarded = err == E_OK;
-    if (err != E_UNSUPPORTED || r->config->backend != GM_BACKEND_USER)
-        return err;
-    if (!r->warned)
+    r->guard_err = guard_apply(r->guard, state);
+    if (r->guard_err != E_UNSUPPORTED || traits(r)->needs_nftables)
+        return r->guard_err;
+    if (!r->warned_unguarded)
         event(DATAPATH_STATE, "guard",
               "nftables is unavailable: protected traffic that bypasses the routing rules, such as "
               "multicast, leaves in cleartext");
-    r->warned = true;
+    r->warned_unguarded = true;
     return E_OK;
 }
 
-static void take_choice(struct gm_datapath_config *config, struct backend_choice choice)
+static void select_backend(struct reconciler *r, struct backend_choice choice)
 {
     char text[160];
     snprintf(text, sizeof(text), "selected because %s", choice.reason);
-    if (config->backend_reason == NULL || choice.backend != config->backend)
-        event(DATAPATH_STATE, choice.backend == GM_BACKEND_XFRM ? "xfrm" : "user", text);
-    config->backend = choice.backend;
-    config->backend_reason = choice.reason;
+    if (r->choice.reason == NULL || choice.backend != r->choice.backend)
+        event(DATAPATH_STATE, backend_traits(choice.backend)->name, text);
+    r->choice = choice;
 }
 
 /* Closes the backend if "auto" now prefers the other one. The guard blocks protected traffic meanwhile. */
 static err_t follow_choice(struct reconciler *r, struct datapath_state *state,
                            struct reconcile_outcome *outcome)
 {
-    const enum gm_backend before = r->config->backend;
-    take_choice(r->config, backend_choose(&r->facts, state));
-    if (r->config->backend == before)
+    const enum gm_backend before = r->choice.backend;
+    select_backend(r, backend_choose(&r->facts, state));
+    if (r->choice.backend == before)
         return E_OK;
+    state->backend = r->choice.backend;
     close_backend(r, false, outcome);
     r->leftovers = before; /* A backend that never opened leaves the state of the previous run. */
     return apply_guard(r, state, &outcome->why);
 }
 
-static enum gm_backend find_leftovers(const struct gm_datapath_config *config)
+static enum gm_backend find_leftovers(const struct gm_datapath_config *config, enum gm_backend backend)
 {
-    if (config->backend == GM_BACKEND_USER && datapath_xfrm_has_leftovers(config))
+    if (backend == GM_BACKEND_USER && datapath_xfrm_has_leftovers(config))
         return GM_BACKEND_XFRM;
-    if (config->backend == GM_BACKEND_XFRM && datapath_user_has_leftovers(config))
+    if (backend == GM_BACKEND_XFRM && datapath_user_has_leftovers(config))
         return GM_BACKEND_USER;
     return GM_BACKEND_NONE;
 }
 
-/* The guard must be installed first, because nothing else holds back protected traffic afterwards. */
+/* The guard must be installed first, because nothing else blocks protected traffic afterwards. */
 static err_t remove_leftovers(struct reconciler *r, const char **why)
 {
     if (r->leftovers == GM_BACKEND_NONE)
@@ -191,20 +214,24 @@ static err_t apply_backend(struct reconciler *r, struct datapath_state *state,
                            struct reconcile_outcome *outcome)
 {
     close_if_devices_are_gone(r, outcome);
-    if (outcome->sids_lost)
+    if (outcome->sids_lost) {
         state->sid_count = 0;
-    r->awaits_sids = (r->awaits_sids || outcome->sids_lost) && state->sid_count == 0;
+        r->sids = SIDS_AWAITED;
+    } else if (r->sids == SIDS_AWAITED && state->sid_count != 0) {
+        r->sids = SIDS_UNUSED;
+    }
     err_t err = remove_leftovers(r, &outcome->why);
     if (err == E_OK && r->backend == NULL)
         err = open_backend(r, "ready", &outcome->why);
     if (err != E_OK)
         return err;
-    r->sids_used = r->sids_used || state->sid_count != 0;
+    if (state->sid_count != 0)
+        r->sids = SIDS_IN_USE;
     r->backend->stale = false;
     outcome->why = NULL;
     err = r->backend->ops->apply(r->backend, state, &outcome->why);
     r->steers_own = r->steers_own || (err == E_OK && guard_knows_lan(state->rules, state->topology));
-    if (!r->awaits_sids || state->out == NULL || !tek_is_counter_mode(state->out))
+    if (r->sids != SIDS_AWAITED || state->out == NULL || !tek_is_counter_mode(state->out))
         return err;
     outcome->why = "the new backend needs new sender IDs";
     return E_FULL;
@@ -216,39 +243,35 @@ static bool backend_goes_first(struct reconciler *r, const struct datapath_state
 {
     if (r->backend == NULL || state->closed)
         return false;
-    if (r->config->automatic && backend_choose(&r->facts, state).backend != r->config->backend)
+    if (is_automatic(r) && backend_choose(&r->facts, state).backend != r->choice.backend)
         return false;
-    return (r->sends_clear && state->direction != DATAPATH_RECEIVE_ONLY) ||
-           (r->closed && r->config->backend == GM_BACKEND_USER);
+    return (r->direction == DATAPATH_RECEIVE_ONLY && state->direction != DATAPATH_RECEIVE_ONLY) ||
+           (reconcile_phase_allows(r->phase, RECONCILE_BACKEND_FIRST) && traits(r)->uses_tun);
 }
 
 static err_t apply(struct reconciler *r, struct datapath_state *state, struct reconcile_outcome *outcome)
 {
-    if (r->config->automatic)
+    if (is_automatic(r))
         backend_facts_update(&r->facts, state);
-    r->config->history = r->config->automatic ? r->facts.history : GM_HISTORY_AUTO;
     if (backend_goes_first(r, state)) {
         policy_build(&r->rules, state, r->config);
         IGNORE(apply_backend(r, state, outcome)); /* An error recurs below. */
     }
-    r->sends_clear = state->direction == DATAPATH_RECEIVE_ONLY;
-    r->closed = state->closed;
     err_t err = apply_guard(r, state, &outcome->why);
-    if (err == E_OK && r->config->automatic &&
-        (state->in_count != 0 || r->facts.history == GM_HISTORY_KEEP_USER))
+    if (err == E_OK && is_automatic(r) && (state->in_count != 0 || r->facts.history == GM_HISTORY_KEEP_USER))
         err = follow_choice(r, state, outcome);
     if (err == E_OK)
         err = apply_backend(r, state, outcome);
-    /* Until now, the guard has held back the router's own flows. */
+    /* Until now, the guard has blocked the router's own flows. */
     if (err == E_OK && (state->awaits_backend || state->steers_own != r->steers_own) &&
         (err = apply_guard(r, state, &outcome->why)) == E_OK)
         outcome->why = NULL;
     if (r->guard == NULL)
         return err;
     /* Unprotected traffic needs forwarding even while the backend waits for an interface. */
-    const char *obstacle = forwarding_reconcile(state, r->config, r->is_guarded);
+    const char *obstacle = forwarding_reconcile(state, r->config, r->guard_err == E_OK);
     outcome->obstacle = err == E_OK ? obstacle : NULL;
-    r->sweeps = guard_sweep_flows(r->guard, &outcome->obstacle) == E_AGAIN;
+    r->sweep_pending = guard_sweep_flows(r->guard, &outcome->obstacle) == E_AGAIN;
     if (r->read_err == E_OK)
         return err;
     outcome->why = "cannot read the interfaces and routes";
@@ -265,17 +288,29 @@ static unsigned drain(struct reconciler *r)
     return changes;
 }
 
+static enum reconcile_event event_of_pass(const struct reconciler *r, const struct datapath_state *state)
+{
+    if (r->backend != NULL && r->backend->inherited)
+        return RECONCILE_ON_INHERITED_KEYS;
+    return state->closed ? RECONCILE_ON_NO_POLICY : RECONCILE_ON_POLICY;
+}
+
 struct reconcile_outcome reconciler_apply(struct reconciler *r, const struct datapath_state *wanted)
 {
     struct reconcile_outcome outcome = {0};
     struct datapath_state state = *wanted;
+    assert(reconcile_phase_allows(r->phase, RECONCILE_RUN_PASS));
     reconciler_notified(r);
     read_host(r, &outcome);
     const uint64_t start_ms = now_ms();
+    state.backend = r->choice.backend;
     state.topology = host_snapshot(r->monitor);
+    state.lan_routes = host_lan_routes(r->monitor);
     state.rules = &r->rules;
     state.unguarded = reconciler_is_unguarded(r);
     outcome.err = apply(r, &state, &outcome);
+    r->phase = reconcile_phase_next(r->phase, event_of_pass(r, &state));
+    r->direction = state.direction;
     const unsigned changes = drain(r);
     reconcile_pace_passed(&r->pace, outcome.err != E_OK, changes, start_ms, now_ms());
     return outcome;
@@ -294,7 +329,22 @@ void reconciler_notified(struct reconciler *r)
 
 uint64_t reconciler_due_ms(const struct reconciler *r)
 {
-    return r->sweeps || (r->backend != NULL && r->backend->stale) ? 0 : r->pace.due_ms;
+    return r->sweep_pending || (r->backend != NULL && r->backend->stale) ? 0 : r->pace.due_ms;
+}
+
+enum reconcile_phase reconciler_phase(const struct reconciler *r)
+{
+    return r->phase;
+}
+
+const struct backend_choice *reconciler_choice(const struct reconciler *r)
+{
+    return &r->choice;
+}
+
+enum gm_history reconciler_history(const struct reconciler *r)
+{
+    return is_automatic(r) ? r->facts.history : GM_HISTORY_AUTO;
 }
 
 struct datapath *reconciler_backend(const struct reconciler *r)
@@ -341,26 +391,27 @@ bool reconciler_meter(struct reconciler *r, bool wanted, unsigned *out)
     return r->guard != NULL && wanted && guard_poll_meter(r->guard, xfrm_plan_reqid_in(), out);
 }
 
-static err_t open_parts(struct reconciler *r, const char **why)
+static err_t open_parts(struct reconciler *r, enum gm_history history, const char **why)
 {
-    struct gm_datapath_config *config = r->config;
-    if (config->automatic && backend_facts_read(&r->facts, config) == E_OK)
-        take_choice(config, backend_choose(&r->facts, NULL));
+    const struct gm_datapath_config *config = r->config;
+    if (is_automatic(r) && backend_facts_read(&r->facts, config, history) == E_OK)
+        select_backend(r, backend_choose(&r->facts, NULL));
     *why = "cannot open the netlink sockets";
     err_t err = host_monitor_open(config, &r->monitor);
     if (err == E_OK && config->backend != GM_BACKEND_NONE)
-        err = guard_open(config, datapath_xfrm_has_policy(config), &r->guard);
+        err = guard_open(config, traits(r)->outlives_agent && datapath_xfrm_has_policy(config), &r->guard);
     if (err != E_OK)
         return err;
     read_host(r, &(struct reconcile_outcome){0});
-    r->leftovers = find_leftovers(config);
+    r->leftovers = find_leftovers(config, r->choice.backend);
     if (r->leftovers == GM_BACKEND_NONE)
         err = open_backend(r, "ready, waiting for policy", why);
     return err == E_PERMISSION || err == E_NO_MEMORY ? err : E_OK;
 }
 
-err_t reconciler_open(struct gm_datapath_config *config, void (*on_close)(void *context), void *context,
-                      struct reconciler **out, const char **why)
+err_t reconciler_open(const struct gm_datapath_config *config, enum gm_history history,
+                      void (*on_close)(void *context), void *context, struct reconciler **out,
+                      const char **why)
 {
     struct reconciler *r = calloc(1, sizeof(*r));
     *out = NULL;
@@ -368,14 +419,16 @@ err_t reconciler_open(struct gm_datapath_config *config, void (*on_close)(void *
     if (r == NULL)
         return E_NO_MEMORY;
     r->config = config;
+    r->phase = RECONCILE_INHERITED;
+    r->choice = gm_config_backend(config);
     r->on_close = on_close;
     r->context = context;
     r->peers_stale = true;
-    err_t err = open_parts(r, why);
+    err_t err = open_parts(r, history, why);
     if (err == E_OK)
         *out = r;
     else
-        reconciler_free(r, true, true);
+        reconciler_free(r);
     return err;
 }
 
@@ -392,11 +445,24 @@ static bool revert_forwarding(const struct gm_datapath_config *config)
     return err == E_OK;
 }
 
-void reconciler_free(struct reconciler *r, bool keep_backend, bool keep_guard)
+void reconciler_stop(struct reconciler *r, bool hands_over)
+{
+    r->phase = reconcile_phase_next(r->phase, hands_over ? RECONCILE_ON_HAND_OVER : RECONCILE_ON_STOP);
+}
+
+static bool fails_open(const struct reconciler *r)
+{
+    return reconcile_phase_allows(r->phase, RECONCILE_FAIL_OPEN) && r->config->fail_open &&
+           !traits(r)->outlives_agent;
+}
+
+void reconciler_free(struct reconciler *r)
 {
     if (r == NULL)
         return;
-    if (r->guard != NULL && !keep_backend && !keep_guard)
+    const bool keep_backend = !reconcile_phase_allows(r->phase, RECONCILE_REMOVE_STATE);
+    bool keep_guard = !fails_open(r);
+    if (r->guard != NULL && !keep_backend)
         keep_guard = !revert_forwarding(r->config);
     close_backend(r, keep_backend, &(struct reconcile_outcome){0});
     if (r->guard != NULL && keep_guard)

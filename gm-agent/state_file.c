@@ -58,13 +58,19 @@ const char *state_file_load(struct learned *out, struct gm_config *config)
     size_t len = 0;
     memset(out, 0, sizeof(*out));
     const int error = read_file(config, "", data, &len);
-    config->datapath.history = error == 0 ? GM_HISTORY_OLDER : GM_HISTORY_NONE;
-    for (enum gm_history i = GM_HISTORY_KEEP_USER; i <= GM_HISTORY_XFRM; i++)
-        if (has_text(config, STATE_FILE_HISTORY_SUFFIX, history_texts[i]))
-            config->datapath.history = i;
     if (error == 0 && learned_decode(out, config, (struct bytes){data, len}) == E_CORRUPT)
         return "damaged or in an unknown format";
     return error == 0 || error == ENOENT ? NULL : strerror(error);
+}
+
+enum gm_history state_file_history(const struct gm_config *config)
+{
+    uint8_t data[LEARNED_LEN_MAX];
+    size_t len = 0;
+    for (enum gm_history i = GM_HISTORY_KEEP_USER; i <= GM_HISTORY_XFRM; i++)
+        if (has_text(config, STATE_FILE_HISTORY_SUFFIX, history_texts[i]))
+            return i;
+    return read_file(config, "", data, &len) == 0 ? GM_HISTORY_OLDER : GM_HISTORY_NONE;
 }
 
 void state_file_load_stale_acl(struct learned *out, struct gm_config *config)

@@ -7,8 +7,10 @@
 #define STATE_FILE_HISTORY_SUFFIX ".backend"
 
 /* See learned_decode. A missing file, or one for another configuration, gives empty state. Returns NULL, or
- * the reason why the file cannot be used; the state is then empty too. Also sets datapath.history. */
+ * the reason why the file cannot be used; the state is then empty too. */
 const char *state_file_load(struct learned *out, struct gm_config *config);
+/* Returns what the stored files show about the backend of earlier runs. */
+enum gm_history state_file_history(const struct gm_config *config);
 /* See learned_decode_stale_acl. */
 void state_file_load_stale_acl(struct learned *out, struct gm_config *config);
 /* Blocks. Errors are those of file_save, with errno. */

@@ -46,6 +46,8 @@ rm -f /etc/systemd/system/multi-user.target.wants/gm-agent.service /etc/systemd/
 %config(noreplace) /etc/default/gm-agent
 /usr/sbin/gm-agent
 /usr/lib/systemd/system/gm-agent*.service
+%dir /usr/lib/systemd/system/nftables.service.d
+/usr/lib/systemd/system/nftables.service.d/quorate.conf
 /usr/share/bash-completion/completions/gm-agent
 /usr/share/man/man*/gm-agent*
 %dir /usr/share/doc/quorate-gm-agent

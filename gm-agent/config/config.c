@@ -296,8 +296,6 @@ static void narrow_backend(const struct conf_node *datapath, struct gm_datapath_
         out->backend_reason = specific[i].reason;
         return;
     }
-    out->backend = GM_BACKEND_USER;
-    out->automatic = true;
 }
 
 static err_t read_datapath(const struct conf_node *root, struct gm_datapath_config *out,
@@ -321,7 +319,7 @@ static err_t read_datapath(const struct conf_node *root, struct gm_datapath_conf
         (err = conf_word(datapath, "backend", true, backends, &backend, error)) != E_OK)
         return err;
     out->backend = (enum gm_backend)backend;
-    if (strcmp(backends[backend], "auto") == 0)
+    if (out->backend == GM_BACKEND_AUTO)
         narrow_backend(datapath, out);
     if (out->backend == GM_BACKEND_NONE)
         return E_OK;
@@ -449,11 +447,16 @@ struct member_terms gm_config_terms(const struct gm_config *config, const struct
                                  .server = name_of(config, server),
                                  .group = config->group,
                                  .sender_ids = threads > 1 ? (uint16_t)threads : 1,
-                                 .ids_per_family = config->datapath.backend == GM_BACKEND_XFRM,
                                  .any_dialect = config->accept_dialect,
                                  .router_certificates = config->router_certificates,
                                  .retransmit_ms = config->retransmit_ms,
                                  .request_timeout_s = config->request_timeout_s};
+}
+
+struct backend_choice gm_config_backend(const struct gm_datapath_config *config)
+{
+    return (struct backend_choice){config->backend == GM_BACKEND_AUTO ? GM_BACKEND_USER : config->backend,
+                                   config->backend_reason};
 }
 
 void gm_config_close(struct gm_config *config)

@@ -9,6 +9,7 @@
 #include "base/conf/conf_notes.h"
 #include "base/secret.h"
 #include "base/trail/log_conf.h"
+#include "gm-agent/config/backend.h"
 #include "proto/crypto/x509.h"
 #include "proto/gdoi/member_registration.h"
 #include "proto/ike/ike_policy.h"
@@ -32,12 +33,6 @@ enum {
     GM_CERT_NEAR_DAYS = 30, /* the end of our certificate is told of from then on */
 };
 
-enum gm_backend {
-    GM_BACKEND_USER, /* TUN and raw ESP */
-    GM_BACKEND_NONE, /* keys are fetched and kept current, packets are not touched */
-    GM_BACKEND_XFRM, /* the kernel's IPsec and nftables */
-};
-
 /* Up to 0.4.0, an unlisted default route made "auto" select user. Such a site keeps that backend, because its
  * firewall rules depend on it. The last three values are stored. */
 enum gm_history {
@@ -56,10 +51,8 @@ enum datapath_direction {
 };
 
 struct gm_datapath_config {
-    enum gm_backend backend;
-    bool automatic;             /* backend changes at run time: see backend_choice.h */
-    enum gm_history history;
-    const char *backend_reason; /* static text; NULL unless the file says "auto" */
+    enum gm_backend backend;    /* as configured; the reconciler knows which one is in use */
+    const char *backend_reason; /* static text if another setting has narrowed "auto" to backend, or NULL */
     char wan[GM_DEVICE_MAX];                      /* the only device towards the WAN, or the first */
     char more_wan[GM_WAN_MAX - 1][GM_DEVICE_MAX]; /* xfrm: further uplinks */
     size_t more_wan_count;
@@ -139,6 +132,8 @@ bool gm_config_accepts_name(const char *name);
 struct identity gm_config_identity(const struct gm_config *config);
 /* As what to register with that key server; borrows the configuration. */
 struct member_terms gm_config_terms(const struct gm_config *config, const struct endpoint *server);
+/* Returns the configured backend. For "auto" it returns user, which applies until the kernel has been tested. */
+struct backend_choice gm_config_backend(const struct gm_datapath_config *config);
 /* The instance number, for marks, priorities and IDs: N for tun "gdoiN" below GM_INSTANCE_MAX, otherwise a
  * hash of the name from GM_INSTANCE_MAX to 255. */
 uint8_t gm_config_instance(const struct gm_datapath_config *config);

@@ -307,10 +307,8 @@ static const char *differing_option(const struct enrol_job *job, const struct gm
 {
     const struct enrol_site *site = &job->site;
     const struct gm_datapath_config *datapath = &saved->datapath;
-    const char *backend = datapath->automatic || datapath->backend_reason != NULL ? "auto"
-                          : datapath->backend == GM_BACKEND_USER                  ? "user"
-                          : datapath->backend == GM_BACKEND_XFRM                  ? "xfrm"
-                                                                                  : "none";
+    const bool is_auto = datapath->backend == GM_BACKEND_AUTO || datapath->backend_reason != NULL;
+    const char *backend = is_auto ? "auto" : backend_traits(datapath->backend)->name;
     if (job->has_backend && strcmp(site->backend, backend) != 0)
         return "backend";
     if (job->has_protocol && site->gikev2 != saved->gikev2)

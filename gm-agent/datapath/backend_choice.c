@@ -7,30 +7,25 @@
 static const uint8_t families[] = {AF_INET, AF_INET6};
 static const char kept[] = "the site used it before the upgrade; gm-agent -t shows how to switch";
 
-static bool kernel_has_keys(const struct gm_datapath_config *config)
+enum gm_backend backend_detect(const struct gm_datapath_config *config)
 {
-    struct gm_datapath_config as_xfrm = *config;
-    as_xfrm.backend = GM_BACKEND_XFRM;
-    return datapath_xfrm_has_policy(&as_xfrm);
+    if (config->backend == GM_BACKEND_AUTO && !datapath_user_has_leftovers(config) &&
+        datapath_xfrm_has_policy(config))
+        return GM_BACKEND_XFRM;
+    return gm_config_backend(config).backend;
 }
 
-void backend_detect(struct gm_datapath_config *config)
-{
-    if (config->automatic && !datapath_user_has_leftovers(config) && kernel_has_keys(config))
-        config->backend = GM_BACKEND_XFRM;
-}
-
-err_t backend_facts_read(struct backend_facts *out, const struct gm_datapath_config *config)
+err_t backend_facts_read(struct backend_facts *out, const struct gm_datapath_config *config,
+                         enum gm_history history)
 {
     static const struct esp_suite cbc = {ESP_AES_CBC, 256, AUTH_HMAC_SHA256};
     static const struct esp_suite gcm = {ESP_AES_GCM_16, 256, AUTH_NONE};
     struct netlink_socket *xfrm = NULL, *nft = NULL;
     struct xfrm_site site = xfrm_try_site(config);
-    *out = (struct backend_facts){.user_was_active = datapath_user_has_leftovers(config),
-                                  .history = config->history};
+    *out = (struct backend_facts){.user_was_active = datapath_user_has_leftovers(config), .history = history};
     if (out->user_was_active && (out->history == GM_HISTORY_NONE || out->history == GM_HISTORY_XFRM))
         out->history = GM_HISTORY_OLDER;
-    else if (!out->user_was_active && kernel_has_keys(config))
+    else if (!out->user_was_active && datapath_xfrm_has_policy(config))
         out->history = GM_HISTORY_XFRM;
     err_t err = netlink_socket_open(&xfrm, NETLINK_XFRM, 0);
     if (err == E_OK)
@@ -81,7 +76,7 @@ static const char *obstacle(const struct backend_facts *facts, const struct data
 void backend_facts_update(struct backend_facts *facts, const struct datapath_state *state)
 {
     for (size_t i = 0; i < ARRAY_LEN(families); i++)
-        facts->offload[i] |= xfrm_try_repeats(families[i]);
+        facts->offload[i] |= xfrm_try_has_offload(families[i]);
     for (size_t i = 0; facts->history == GM_HISTORY_OLDER && i < state->topology->link_count; i++)
         if (state->topology->links[i].role == LINK_TRANSIT &&
             (state->topology->links[i].has_default[0] || state->topology->links[i].has_default[1]))
@@ -113,13 +108,17 @@ struct backend_choice backend_choose(const struct backend_facts *facts, const st
                                                                   : "the kernel supports ESP"};
 }
 
-bool backend_predict(struct gm_datapath_config *config, const struct topology *topology)
+struct backend_choice backend_predict(const struct gm_datapath_config *config, enum gm_history history,
+                                      const struct topology *topology)
 {
     struct backend_facts facts;
-    if (!config->automatic || backend_facts_read(&facts, config) != E_OK)
-        return false;
+    if (config->backend != GM_BACKEND_AUTO || backend_facts_read(&facts, config, history) != E_OK)
+        return gm_config_backend(config);
     backend_facts_update(&facts, &(struct datapath_state){.topology = topology});
-    const struct backend_choice choice = backend_choose(&facts, NULL);
-    config->backend = choice.backend;
+    return backend_choose(&facts, NULL);
+}
+
+bool backend_is_kept(struct backend_choice choice)
+{
     return choice.reason == kept;
 }

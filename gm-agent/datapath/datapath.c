@@ -1,49 +1,11 @@
-/* datapath.c - the choice of a back end, and the one that touches no packets. */
+/* datapath.c - operations on any backend, and the backend "none", which handles no packets. */
 #include "gm-agent/datapath/datapath.h"
 
-#include <stdio.h>
+#include <assert.h>
 #include <stdlib.h>
 
 #include "gm-agent/datapath/guard/guard.h"
 #include "gm-agent/datapath/xfrm/xfrm_try.h"
-
-static const char *const counter_names[DP_COUNTER_COUNT] = {
-    [DP_ENCAPS] = "encaps",
-    [DP_ENCRYPT] = "encrypt",
-    [DP_DECAPS] = "decaps",
-    [DP_DECRYPT] = "decrypt",
-    [DP_VERIFY_ERROR] = "verify_error",
-    [DP_INVALID_SPI] = "invalid_spi",
-    [DP_REPLAY] = "replay",
-    [DP_NO_POLICY] = "no_policy",
-    [DP_NOT_IPSEC] = "not_ipsec",
-    [DP_NO_KEY] = "no_key",
-    [DP_MALFORMED] = "malformed",
-    [DP_BYPASS] = "bypass",
-    [DP_SEND_ERROR] = "send_error",
-    [DP_TIME_REPLAY] = "time_replay",
-    [DP_QUEUE_DROP_OUT] = "queue_drop_out",
-    [DP_QUEUE_DROP_IN] = "queue_drop_in",
-};
-
-const char *datapath_counter_name(enum datapath_counter_id id)
-{
-    return (unsigned)id < DP_COUNTER_COUNT ? counter_names[id] : "?";
-}
-
-void datapath_counter_merge_addresses(struct datapath_counter *sum, const struct datapath_counter *part)
-{
-    if (part->first_ms != 0 && (sum->first_ms == 0 || part->first_ms < sum->first_ms)) {
-        sum->first_ms = part->first_ms;
-        sum->first_src = part->first_src;
-        sum->first_dst = part->first_dst;
-    }
-    if (part->last_ms > sum->last_ms) {
-        sum->last_ms = part->last_ms;
-        sum->last_src = part->last_src;
-        sum->last_dst = part->last_dst;
-    }
-}
 
 struct none_datapath {
     struct datapath base;
@@ -91,14 +53,15 @@ static const struct datapath_ops none_ops = {
     .close = none_close,
 };
 
-err_t datapath_open(const struct gm_datapath_config *config, const struct topology *topology,
-                    struct datapath **out, const char **why)
+err_t datapath_open(const struct gm_datapath_config *config, enum gm_backend backend,
+                    const struct topology *topology, struct datapath **out, const char **why)
 {
+    assert(backend != GM_BACKEND_AUTO);
     *out = NULL;
     *why = NULL;
-    if (config->backend == GM_BACKEND_USER)
+    if (backend == GM_BACKEND_USER)
         return datapath_user_open(config, topology, out, why);
-    if (config->backend == GM_BACKEND_XFRM)
+    if (backend == GM_BACKEND_XFRM)
         return datapath_xfrm_open(config, topology, out, why);
     struct none_datapath *none = calloc(1, sizeof(*none));
     if (none == NULL)
@@ -108,18 +71,20 @@ err_t datapath_open(const struct gm_datapath_config *config, const struct topolo
     return E_OK;
 }
 
-/* Of both: the configuration may have named the other one before. What this kernel has not it cannot hold. */
-err_t datapath_sweep(const struct gm_datapath_config *config)
+/* Both backends are swept, because an earlier run may have used the other one. A kernel without XFRM has no
+ * XFRM state, so that failure matters only if xfrm is in use. */
+err_t datapath_sweep(const struct gm_datapath_config *config, enum gm_backend backend)
 {
-    if (config->backend == GM_BACKEND_NONE)
+    if (backend == GM_BACKEND_NONE)
         return E_OK;
-    err_t user = datapath_user_sweep(config), xfrm = datapath_xfrm_sweep(config);
-    if (config->backend != GM_BACKEND_XFRM && xfrm != E_PERMISSION)
+    err_t xfrm = datapath_xfrm_sweep(config); /* First, while it can still identify its routing rules. */
+    const err_t user = datapath_user_sweep(config);
+    if (backend != GM_BACKEND_XFRM && xfrm != E_PERMISSION)
         xfrm = E_OK;
     return user != E_OK ? user : xfrm != E_OK ? xfrm : guard_remove(config);
 }
 
-/* With a key of zeros: what is asked is whether the cipher is there. */
+/* A key of zeros is enough to test whether the library has the cipher. */
 static err_t try_library(const struct esp_suite *suite)
 {
     static const uint8_t key[SECRET_LEN_MAX];

@@ -1,12 +1,31 @@
-/* datapath.h - what every data path back end does, as one interface. The agent tells the whole wanted state;
- * a back end finds out what that changes. Fail-close: without a key to send on, protected packets are dropped
- * and counted, never sent in clear; selectors stay while keys are missing. */
+/* datapath.h - the interface of a data path backend. Start reading gm-agent/datapath here.
+ *
+ * A backend encrypts and decrypts the group's traffic. "xfrm" programs the kernel's IPsec, "user" processes
+ * ESP in the agent through a TUN device, and "none" handles no packets. The guard is a set of nftables rules
+ * that drops protected traffic if it bypasses the backend.
+ *
+ *            keys and policy                 datapath_state
+ *   member -----------------> reconciler --------+--------> guard
+ *                                 ^              |
+ *   host ------- snapshot --------+              +--------> backend
+ *
+ * The reconciler (gm-agent/reconciler.h) always passes the complete desired state, and the backend works out
+ * what to change. The data path fails closed: the ACL stays installed while keys are missing, so protected
+ * packets are then dropped and counted instead of leaving in cleartext.
+ *
+ *   packet/          packet parsing, the rule list, keys and counters
+ *   kernel/          access to the kernel, shared by the guard and the backends
+ *   policy_build     derives the rule list from the desired state
+ *   guard/           the guard
+ *   user/, xfrm/     the backends
+ *   backend_choice   selects a backend if the configuration says "auto" */
 #ifndef GM_AGENT_DATAPATH_DATAPATH_H
 #define GM_AGENT_DATAPATH_DATAPATH_H
 
 #include <stdbool.h>
 
 #include "gm-agent/config/config.h"
+#include "gm-agent/datapath/packet/counters.h"
 #include "gm-agent/datapath/packet/dscp.h"
 #include "gm-agent/datapath/packet/policy.h"
 #include "gm-agent/datapath/packet/tek_table.h"
@@ -14,97 +33,80 @@
 #include "gm-agent/host/topology.h"
 
 enum {
-    DATAPATH_FD_MAX = 12, /* descriptors that a back end wants to be polled */
+    DATAPATH_FD_MAX = 12, /* descriptors that the event loop polls for a backend */
     /* An agent that leaves its SAs to the next one advances their time by this much, to bridge the gap. */
     DATAPATH_HANDOVER_LEAD_MS = 10000,
+    DATAPATH_ABILITY_MAX = 24,
+    DATAPATH_ABILITY_NAME_MAX = 40, /* bytes, including the NUL */
 };
 
 /* A sender ID is replaced after three quarters of its sequence numbers. At 10 million packets per second, the
  * rest lasts 107 seconds. */
 #define DATAPATH_SEQUENCE_WORN UINT32_C(0xc0000000)
 
-/* Borrowed for the time of the call. */
+/* The desired state of the data path. Its pointers are valid only during the call that receives it. */
 struct datapath_state {
-    /* Decides what is protected. policy_build derives it from the other fields before the state is applied. */
-    const struct policy_list *rules;
-    const struct topology *topology; /* The host snapshot, which the reconciler adds. */
-    /* The group's entries, the first that matches decides: what is protected, and what is denied that. Both ways: "src behind us" and
-     * "dst behind us". */
+    const char *group; /* the group's name for the log, or NULL */
+
+    /* The group's ACL. It applies to both directions, and the first matching entry decides. */
     const struct selector *selectors;
     size_t selector_count;
+    enum datapath_direction direction;
+    /* The member has no current policy, because it has not registered or its keys have expired. selectors is
+     * the stored ACL, if any. That may be outdated, so the listed WANs forward only exempt and denied traffic. */
+    bool closed;
+    /* The member refused a policy that protects IPv6 and still uses older keys. IPv6 between LAN and WAN is
+     * then closed in the same way. The user backend ignores this. */
+    bool ipv6_closed;
+
+    /* Traffic that passes in cleartext regardless of the ACL. */
+    const struct selector *denies; /* datapath.deny */
+    size_t deny_count;
+    const struct policy_entry *control; /* for the agent, the key servers and fail_close_allow */
+    size_t control_count;
+    bool needs_dns;              /* A key server is configured by name. */
+    bool needs_ntp;              /* Registration uses certificates, which require the correct time. */
+    struct endpoint rekey_group; /* the multicast destination of rekeys; family 0 if there is none */
+
+    /* The keys. Their deadlines let the kernel expire them while no agent runs. A deadline is a monotonic
+     * time, or 0 if it is unspecified. */
     const struct tek *in[TEK_TABLE_MAX];
-    size_t in_count;
-    const struct tek *out; /* one of in, or NULL: nothing may be sent */
-    /* Monotonic: until when each of in is received on, and out sent on. For what goes on without the agent; 0: not said. */
     uint64_t in_until_ms[TEK_TABLE_MAX];
+    size_t in_count;
+    const struct tek *out; /* one of in, or NULL if nothing may be sent */
     uint64_t out_until_ms;
-    uint16_t sid_bits;     /* sender ids for counter modes (RFC 6054); 0: none */
+
+    /* The sender IDs for counter-mode ciphers (RFC 6054). sid_bits is 0 if the group has none. */
+    uint16_t sid_bits;
     const uint32_t *sids;
     size_t sid_count;
-    /* The member has no current policy (before registration, or after the keys have ended). selectors is the
-     * stored ACL, if any. That may be outdated, so the listed WANs forward only exempt and denied traffic. */
-    bool closed;
-    /* These come from the reconciler. */
-    bool steers_own;     /* The back end gives the router's own packets a LAN source address. */
-    bool awaits_backend; /* The back end could not be opened yet. */
-    bool unguarded;      /* The kernel has no nftables. */
-    /* The group's policy protects IPv6 and was refused, so that older keys hold without it: IPv6 between LAN and WAN is closed
-     * in the same way. Back ends that can do IPv6 themselves leave it alone. */
-    bool ipv6_closed;
-    const struct selector *denies; /* local: pass in clear whatever the group says */
-    size_t deny_count;
-    /* The exemptions for the agent, the key servers and fail_close_allow. */
-    const struct policy_entry *control;
-    size_t control_count;
-    bool needs_dns, needs_ntp; /* To register: a key server is configured by name; certificates are used. */
-    enum datapath_direction direction;
-    struct endpoint rekey_group; /* multicast that rekeys come to, in clear; family 0: none */
-    const char *group;        /* its name, for the log; may be NULL */
-    struct group_clock clock; /* pseudotime as the key server told it; may not be set */
+
+    /* Time-based anti-replay. */
+    struct group_clock clock;           /* the pseudotime from the key server; may be unset */
     uint64_t in_lead_us[TEK_TABLE_MAX]; /* The pseudotime under in[i] is this far ahead of clock. */
-};
 
-/* One kind of event in the data path, with who was first and last. */
-struct datapath_counter {
-    uint64_t count;
-    uint64_t first_ms; /* wall clock */
-    uint64_t last_ms;
-    struct addr first_src, first_dst;
-    struct addr last_src, last_dst;
-};
-
-enum datapath_counter_id {
-    DP_ENCAPS,       /* packets put into ESP and handed to the WAN */
-    DP_ENCRYPT,      /* of which sealed without an error */
-    DP_DECAPS,       /* ESP packets taken apart and handed to the LAN */
-    DP_DECRYPT,      /* ESP packets that opened */
-    DP_VERIFY_ERROR, /* the ICV did not match */
-    DP_INVALID_SPI,
-    DP_REPLAY,    /* the sequence number was seen before, or is older than the window */
-    DP_NO_POLICY, /* decrypted, but not matched by a selector, or outer and inner address differ */
-    DP_NOT_IPSEC, /* clear packets from the WAN that policy wants protected */
-    DP_NO_KEY,    /* protected packets without a key (or sender id) to send on */
-    DP_MALFORMED,
-    DP_BYPASS, /* of the prefixes, but not of the ports of a selector: passed on in clear */
-    DP_SEND_ERROR,
-    DP_TIME_REPLAY,    /* the pseudotime is out of the window */
-    DP_QUEUE_DROP_OUT, /* Dropped before encryption, because the worker could not keep up. */
-    DP_QUEUE_DROP_IN,  /* Likewise, before decryption. */
-    DP_COUNTER_COUNT,
+    /* The reconciler adds the remaining fields. */
+    enum gm_backend backend;             /* the selected one, never GM_BACKEND_AUTO */
+    const struct topology *topology;     /* the snapshot of the host */
+    const struct lan_routes *lan_routes; /* from the same snapshot, or NULL */
+    const struct policy_list *rules;     /* the result of policy_build for the other fields */
+    bool steers_own;     /* The backend gives the router's own packets a LAN source address. */
+    bool awaits_backend; /* The backend could not be opened yet. */
+    bool unguarded;      /* The kernel has no nftables. */
 };
 
 /* Why the egress guard dropped a packet. Inbound drops also count as DP_NOT_IPSEC, the others as DP_NO_KEY. */
 enum guard_drop {
     GUARD_DROP_CLOSED,  /* The member has no policy. */
-    GUARD_DROP_ROUTE,   /* It was routed to an uplink without passing the back end. */
+    GUARD_DROP_ROUTE,   /* It was routed to an uplink without passing the backend. */
     GUARD_DROP_NAT,     /* Source NAT took it out of the ACL. */
-    GUARD_DROP_SOURCE,  /* The router sent it in a VRF without a LAN source address. */
+    GUARD_DROP_SOURCE,  /* The router sent it without a LAN source address. */
     GUARD_DROP_QUOTED,  /* It is an ICMP error that quotes a protected packet. */
     GUARD_DROP_INBOUND, /* It arrived from outside in cleartext. */
     GUARD_DROP_COUNT,
 };
 
-/* The ways in which protected traffic passes the router's firewall. */
+/* The paths on which protected traffic passes the router's firewall. */
 enum passage {
     PASSAGE_FORWARDED_IN,  /* It was decrypted and forwarded into the site. */
     PASSAGE_FORWARDED_OUT, /* It was forwarded from the site, to be encrypted. */
@@ -123,116 +125,110 @@ struct guard_drops {
     char interface[GUARD_INTERFACES_MAX], inbound_interface[GUARD_INTERFACES_MAX];
 };
 
-/* Keeps the earlier first packet and the later last packet of the two. The count is unchanged. */
-void datapath_counter_merge_addresses(struct datapath_counter *sum, const struct datapath_counter *part);
-const char *datapath_counter_name(enum datapath_counter_id id); /* "encaps", "no_key" ...: static */
-
-enum {
-    DATAPATH_ABILITY_MAX = 24,
-    DATAPATH_ABILITY_NAME_MAX = 40, /* bytes with NUL */
-};
-
-/* One thing that a data path may need, and whether this machine does it: tried, not looked up. */
+/* The result of testing one feature on this host. */
 struct datapath_ability {
-    char name[DATAPATH_ABILITY_NAME_MAX]; /* "esp-aes 256 esp-sha256-hmac", "nftables" ... */
-    err_t err;                            /* E_OK: works */
+    char name[DATAPATH_ABILITY_NAME_MAX]; /* such as "esp-aes 256 esp-sha256-hmac" or "nftables" */
+    err_t err;                            /* E_OK if the feature works */
 };
 
-struct datapath;
-
-/* What anti-replay has seen; borrows the data path. */
+/* The state of anti-replay. */
 struct datapath_replay {
-    const struct time_check *time;
-    uint32_t window; /* packets per sender; 0: off */
+    const struct time_check *time; /* borrowed from the backend */
+    uint32_t window;               /* packets per sender, or 0 if sequence numbers are not checked */
     size_t senders;
     uint64_t evicted;
-    /* If the sequence number carries the time: */
+    /* These apply if the sequence number carries the time. */
     uint64_t lead_us;       /* how far the outbound counter has run ahead */
     uint32_t exhausted_spi; /* the key whose counter has reached REPLAY_SEQUENCE_END, or 0 */
 };
 
-/* One thread of the back end, and what it carried. */
+/* The statistics of one worker thread. */
 struct datapath_lane {
-    uint64_t out, in; /* packets, as DP_ENCAPS and DP_DECAPS */
-    bool sends;       /* gets packets from the protected side */
+    uint64_t out, in; /* its share of DP_ENCAPS and DP_DECAPS */
+    bool sends;       /* The worker is given outbound packets. */
 };
 
-/* What encrypts the packets. Both texts are static. */
+/* The implementation of the ciphers. Both texts are static. */
 struct datapath_engine {
     const char *name;
-    const char *reason; /* Why no faster one is used; may be NULL. */
+    const char *reason; /* why no faster one is used, or NULL */
 };
 
+struct datapath;
+
+/* An operation that fills an array returns the number of elements. */
 struct datapath_ops {
     const char *name;
-    /* Can this back end do the policy at all? E_UNSUPPORTED and why as text (static) if not. Pure. */
+    /* Returns E_UNSUPPORTED, with static text in *why, if the backend does not support the policy. Pure. */
     err_t (*check)(const struct group_policy *policy, const char **why);
     /* Compares the kernel with the state and corrects it. It runs after every notification and every few
      * seconds, so it must change nothing if all is in place. On an error, the old state is kept if possible. */
     err_t (*apply)(struct datapath *datapath, const struct datapath_state *state, const char **why);
-    /* Descriptors to poll for reading; returns how many. They stay the same until close. */
+    /* Lists the descriptors to poll for reading. They remain valid until close. */
     size_t (*fds)(const struct datapath *datapath, int out[DATAPATH_FD_MAX]);
-    /* One of them is readable: handle a bounded batch. */
+    /* Handles a bounded batch of input from a readable descriptor. */
     void (*ready)(struct datapath *datapath, int fd);
-    const struct datapath_counter *(*counters)(
-        const struct datapath *datapath); /* DP_COUNTER_COUNT of them */
-    /* Removes routes and rules, closes, wipes. NULL is fine. */
+    /* Returns an array of DP_COUNTER_COUNT counters. */
+    const struct datapath_counter *(*counters)(const struct datapath *datapath);
+    /* Removes the kernel state unless keep is set, wipes the keys and frees the backend. Accepts NULL. */
     void (*close)(struct datapath *datapath);
-    /* Tries; returns how many. NULL: only what datapath_abilities tries for everyone. */
+
+    /* The remaining operations are NULL if the backend does not support them. */
+
+    /* Tests the features that the backend may need. */
     size_t (*abilities)(struct datapath *datapath, struct datapath_ability out[DATAPATH_ABILITY_MAX]);
-    /* From here on an op may be NULL: this back end cannot do it. */
     void (*replay)(const struct datapath *datapath, struct datapath_replay *out);
-    /* The longest clear packet to a host that routers let pass, as they said; 0: they said nothing. */
+    /* Returns the longest cleartext packet that fits the path MTU to dst, or 0 if no router has reported one. */
     uint32_t (*fits)(const struct datapath *datapath, const struct addr *dst);
-    /* The longest cleartext packet of that address family whose ESP fits through every uplink, within
-     * datapath.mtu; 0: there is no outbound key. */
+    /* Returns the longest cleartext packet of the address family whose ESP fits through every uplink, within
+     * datapath.mtu. Returns 0 if there is no outbound key. */
     uint32_t (*plaintext_mtu)(const struct datapath *datapath, uint8_t family);
-    /* By DSCP, since the agent's start; rekeys and new policies do not begin anew. Called behind counters, of
-     * which it is a part. */
+    /* Reports the traffic by DSCP. Rekeys and policy changes do not reset it. Call counters first. */
     void (*dscp)(const struct datapath *datapath, struct dscp_table *out);
-    /* Has ESP come between hosts of the group under an SPI that is not here, since the last call? *spi: one of them, 0 where the
-     * back end cannot tell. Called every few seconds, after counters. */
+    /* True if ESP between the group's hosts has arrived with an unknown SPI since the previous call. *spi is one
+     * such SPI, or 0 if the backend cannot identify it. It is polled every few seconds, after counters. */
     bool (*lacks)(struct datapath *datapath, uint32_t *spi);
-    /* True if a counter of the active key will soon run out and no unused sender ID is left. Polled with lacks;
-     * the agent then registers again and applies the new IDs. Either operation may set stale. */
+    /* True if a counter of the active key will soon run out and no unused sender ID is left. The agent then
+     * registers again for new IDs. It is polled with lacks, and either operation may set stale. */
     bool (*needs_sids)(struct datapath *datapath);
-    /* Its threads; returns how many. */
+    /* Lists the worker threads. */
     size_t (*lanes)(const struct datapath *datapath, struct datapath_lane out[GM_THREAD_MAX]);
     struct datapath_engine (*engine)(const struct datapath *datapath);
 };
 
-/* The first member of every back end's struct. */
+/* The first member of every backend's struct. */
 struct datapath {
     const struct datapath_ops *ops;
-    /* Set before close: routes, rules and keys in the kernel stay for the agent that follows (an upgrade).
-     * For "user" only the rules stay: its TUN device ends with it. */
+    /* The reconciler sets this before close to leave routes, rules and keys in the kernel for the next agent.
+     * The user backend leaves only its rules, because its TUN device disappears when it is closed. */
     bool keep;
-    /* Set by a back end that needs an apply at once. The reconciler clears it. */
-    bool stale;
-    /* Set by a back end while the policy and keys of the previous run apply instead of the closed state. */
-    bool inherited;
-    /* Set by a back end while rules that no other program can change take protected cleartext in postrouting. */
+
+    /* The backend sets the remaining fields. */
+    bool stale;     /* It needs apply to be called immediately. The reconciler clears this. */
+    bool inherited; /* The previous run's policy and keys apply instead of the closed state. */
+    /* Rules that no other program can change intercept protected cleartext in the postrouting hook. */
     bool guards_outbound;
-    /* Static texts, or NULL: why the back end cannot send, which any thread may set, and what this host lacks. */
-    const char *_Atomic fault;
-    const char *limitation;
+    const char *_Atomic fault; /* static text on why it cannot send, or NULL; any thread may set it */
+    const char *limitation;    /* static text on a feature that this host lacks, or NULL */
 };
 
-/* A back end as configured. Needs CAP_NET_ADMIN and CAP_NET_RAW for "user". E_PERMISSION, E_NOT_FOUND (a
- * device), E_IO, E_NO_MEMORY, with why (static text). */
-err_t datapath_open(const struct gm_datapath_config *config, const struct topology *topology,
-                    struct datapath **out, const char **why) MUST_USE;
-/* What can be done here, tried now: the back end's own tries, or our cipher library's transforms.
- * datapath may be NULL. */
+/* Opens a backend. That requires CAP_NET_ADMIN, and for "user" also CAP_NET_RAW. Fails with E_PERMISSION,
+ * E_NOT_FOUND for a missing interface, E_IO or E_NO_MEMORY, and sets *why to static text or NULL. */
+err_t datapath_open(const struct gm_datapath_config *config, enum gm_backend backend,
+                    const struct topology *topology, struct datapath **out, const char **why) MUST_USE;
+/* Runs the backend's feature tests. If it has none or datapath is NULL, tests the cipher library instead. */
 size_t datapath_abilities(struct datapath *datapath, struct datapath_ability out[DATAPATH_ABILITY_MAX]);
-/* The name is "none" if datapath is NULL or touches no packets. */
+/* The name is "none" if datapath is NULL or handles no packets. */
 struct datapath_engine datapath_engine(const struct datapath *datapath);
+/* Removes everything that this instance has left in the kernel, including the guard. The configured interfaces
+ * need not exist. Fails with E_PERMISSION or E_IO. */
+err_t datapath_sweep(const struct gm_datapath_config *config, enum gm_backend backend) MUST_USE;
+
+/* Each backend implements its part of datapath_open and datapath_sweep. */
 err_t datapath_user_open(const struct gm_datapath_config *config, const struct topology *topology,
                          struct datapath **out, const char **why) MUST_USE;
 err_t datapath_xfrm_open(const struct gm_datapath_config *config, const struct topology *topology,
                          struct datapath **out, const char **why) MUST_USE;
-/* Takes away all that agents of this configuration have left in the kernel. No device need be there. E_PERMISSION, E_IO. */
-err_t datapath_sweep(const struct gm_datapath_config *config) MUST_USE;
 err_t datapath_user_sweep(const struct gm_datapath_config *config) MUST_USE;
 err_t datapath_xfrm_sweep(const struct gm_datapath_config *config) MUST_USE;
 /* True if the kernel still has SAs that this instance installed for a group policy. */
@@ -240,7 +236,7 @@ bool datapath_xfrm_has_policy(const struct gm_datapath_config *config);
 /* True if an earlier run of this instance has left kernel state that the backend's sweep would remove. */
 bool datapath_user_has_leftovers(const struct gm_datapath_config *config);
 bool datapath_xfrm_has_leftovers(const struct gm_datapath_config *config);
-/* Policies that the user back end can do; also used for "none", so that both refuse the same. */
+/* The check operations, which need no open backend. "none" refuses the same policies as "user". */
 err_t datapath_user_check(const struct group_policy *policy, const char **why);
 err_t datapath_xfrm_check(const struct group_policy *policy, const char **why);
 

@@ -141,7 +141,7 @@ static void add_uplinks(struct policy_list *out, const struct datapath_state *st
             const bool wan = link->role == LINK_WAN || addr_equal(&address->local, &config->address);
             if (listed != 0 ? !wan : wan || !topology_is_uplink(link))
                 continue;
-            add_uplink_address(out, state, &address->local, !wan || config->backend == GM_BACKEND_USER);
+            add_uplink_address(out, state, &address->local, !wan || state->backend == GM_BACKEND_USER);
             count++;
         }
 }
@@ -186,5 +186,5 @@ void policy_build(struct policy_list *out, const struct datapath_state *state,
         add_uplinks(out, state, config);
     for (size_t i = 0; i < state->deny_count && i < POLICY_LOCAL_MAX; i++)
         exempt_match(out, POLICY_OF_LOCAL, POLICY_ANY_PATH, state->denies[i]);
-    add_group(out, state, state->ipv6_closed && config->backend != GM_BACKEND_USER);
+    add_group(out, state, state->ipv6_closed && state->backend != GM_BACKEND_USER);
 }

@@ -73,6 +73,10 @@ static void find_conflicts(const struct host_facts *facts, struct condition_list
         if (findings->kinds[i] == FINDING_LOSES ||
             (finding_blocks(findings->kinds[i]) && facts->finding_confirmed))
             id = COND_ROUTER_BLOCKS;
+        if (findings->kinds[i] == FINDING_SOURCE && facts->drops_own)
+            id = COND_DROPS_SOURCE;
+        if (findings->kinds[i] == FINDING_MODEM)
+            id = COND_MODEM_IN_ACL;
         condition_add(out, id, "%s", findings->lines[i]);
     }
 }

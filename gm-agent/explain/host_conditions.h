@@ -13,6 +13,7 @@ struct host_facts {
     /* Traffic overrules what the configuration suggests: */
     bool acl_in_use;        /* Protected traffic reaches the site under this ACL. */
     bool finding_confirmed; /* No forwarded traffic has disproved a FINDING_BLOCKS. */
+    bool drops_own;         /* The guard's drops confirm a FINDING_SOURCE. */
     uint64_t access_ms;     /* when the member last lacked keys */
     bool receives_esp;      /* within the latest round of probes */
 };

@@ -80,7 +80,7 @@ static err_t subscribe(struct host_monitor *monitor)
     err_t err = netlink_socket_open(&monitor->watchers[0], NETLINK_ROUTE, LINK_GROUPS | ROUTING_GROUPS);
     if (err == E_OK)
         err = netlink_socket_open(&monitor->watchers[1], NETLINK_NETFILTER, GROUP(NFNLGRP_NFTABLES));
-    if (err == E_OK && (config->backend == GM_BACKEND_XFRM || config->automatic))
+    if (err == E_OK && (config->backend == GM_BACKEND_XFRM || config->backend == GM_BACKEND_AUTO))
         err = netlink_socket_open(&monitor->watchers[2], NETLINK_XFRM,
                                   XFRMGRP_SA | XFRMGRP_POLICY | XFRMGRP_EXPIRE);
     return err == E_UNSUPPORTED ? E_OK : err;

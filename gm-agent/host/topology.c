@@ -52,6 +52,14 @@ bool topology_is_uplink(const struct topology_link *link)
     return link->role == LINK_WAN || link->role == LINK_TRANSIT;
 }
 
+bool topology_is_uplink_table(const struct topology *topology, uint32_t table)
+{
+    for (size_t i = 0; i < topology->uplink_table_count; i++)
+        if (topology->uplink_tables[i] == table)
+            return true;
+    return false;
+}
+
 /* Keeps the links sorted by index. An interrupted dump may report a link twice. */
 static struct topology_link *insert_link(struct topology *t, uint32_t index)
 {
@@ -201,6 +209,8 @@ static bool on_address(const struct nlmsghdr *message, void *context)
     address->tentative = (header->ifa_flags & IFA_F_TENTATIVE) != 0;
     address->link = link->index;
     link->has_address = true;
+    link->has_source[header->ifa_family == AF_INET6] |=
+        header->ifa_family == AF_INET || (header->ifa_flags & (IFA_F_TENTATIVE | IFA_F_DEPRECATED)) == 0;
     if (link->role == LINK_STUB && !link->loopback && !link->on_lan && header->ifa_family == AF_INET &&
         (header->ifa_flags & IFA_F_PERMANENT) == 0) {
         link->role = LINK_TRANSIT;
@@ -243,10 +253,7 @@ static void note_next_hop(struct topology *t, const struct table_route *route, u
     link->has_default[route->dst.addr.family == AF_INET6] |= route->dst.bits == 0;
     if (link->role == LINK_TRANSIT && !link->upstream)
         link->upstream = is_summary(t, route);
-    for (size_t i = 0; i < t->uplink_table_count; i++)
-        if (t->uplink_tables[i] == table)
-            return;
-    if (t->uplink_table_count < TOPOLOGY_TABLE_MAX)
+    if (!topology_is_uplink_table(t, table) && t->uplink_table_count < TOPOLOGY_TABLE_MAX)
         t->uplink_tables[t->uplink_table_count++] = table;
 }
 
@@ -296,7 +303,7 @@ static void note_reject(struct topology *t, const struct prefix *dst)
 }
 
 /* The kernel's own routes only repeat the connected networks. */
-static void note_lan_route(struct reading *reading, const struct table_route *route)
+static void note_lan_route(struct reading *reading, const struct table_route *route, uint32_t table)
 {
     static const struct prefix link_local = {{AF_INET6, {0xfe, 0x80}}, 10};
     const struct topology_link *link = link_at(&reading->topology, route->index);
@@ -309,26 +316,29 @@ static void note_lan_route(struct reading *reading, const struct table_route *ro
         return;
     }
     routes->indexes[routes->count] = route->index;
+    routes->tables[routes->count] = table;
     routes->networks[routes->count++] = route->dst;
 }
 
-static void note_remote_part(struct topology *t, const struct table_route *route)
+static void note_addresses(struct topology *t, const struct table_route *route)
 {
     const struct topology_link *link = link_at(t, route->index);
     if (link == NULL || !topology_is_uplink(link))
         return;
     for (struct topology_address *address = t->addresses; address < t->addresses + t->address_count;
-         address++)
+         address++) {
+        address->is_route_source |= addr_equal(&route->source, &address->local);
         if (route->dst.bits > address->network.bits && prefix_covers(&address->network, &route->dst))
             address->spans_sites = !topology_is_uplink(link_at(t, address->link));
+    }
 }
 
 static void note_route(struct reading *reading, const struct table_route *route, uint32_t table)
 {
     struct topology *t = &reading->topology;
-    note_lan_route(reading, route);
+    note_lan_route(reading, route, table);
     note_next_hop(t, route, table);
-    note_remote_part(t, route);
+    note_addresses(t, route);
     note_mtu(t, route, table);
     note_default(t, route, table);
 }
@@ -389,6 +399,24 @@ static void drop_unused_links(struct topology *t)
         t->addresses[i].link = (uint32_t)(link_at(t, t->addresses[i].link) - t->links);
 }
 
+static void find_missing_addresses(struct topology *t, const struct gm_datapath_config *config)
+{
+    static const struct prefix link_local = {{AF_INET, {169, 254}}, 16};
+    for (size_t i = 0; i < config->lan_count; i++) {
+        const struct topology_link *lan = topology_find(t, config->lan[i]);
+        bool found[2] = {false, false};
+        for (const struct topology_address *a = t->addresses; a < t->addresses + t->address_count; a++)
+            found[a->local.family == AF_INET6] |=
+                &t->links[a->link] == lan && !a->tentative && !prefix_has(&link_local, &a->local);
+        for (size_t family = 0; family < ARRAY_LEN(found); family++)
+            t->lan_lacks_address[family] |= !found[family];
+    }
+    for (const struct topology_link *link = t->links; link < t->links + t->link_count; link++)
+        for (size_t family = 0; family < ARRAY_LEN(link->has_source); family++)
+            t->lacks_uplink_source[family] |=
+                !topology_is_local(link) && link->has_route[family] && !link->has_source[family];
+}
+
 /* Under continuous change, no dump may complete undisturbed. Several are then merged, so an entry is missing
  * only if all of them skipped it. The change also causes a notification, and thus another read. */
 static err_t dump(struct netlink_socket *route, uint16_t type, size_t header, netlink_dump_fn take,
@@ -435,6 +463,7 @@ err_t topology_read_with_routes(struct topology *out, struct lan_routes *lan_rou
         for (size_t i = 0; i < reading->topology.link_count; i++)
             reading->lan_routes.has_macvlan |= reading->topology.links[i].on_lan;
         drop_unused_links(&reading->topology);
+        find_missing_addresses(&reading->topology, config);
         memcpy(out, &reading->topology, sizeof(*out));
         if (lan_routes != NULL)
             *lan_routes = reading->lan_routes;
@@ -449,13 +478,29 @@ err_t topology_read(struct topology *out, const struct gm_datapath_config *confi
     return topology_read_with_routes(out, NULL, config, route, peers);
 }
 
+bool topology_is_uplink_source(const struct topology *topology, const struct topology_address *address)
+{
+    const struct topology_link *link = &topology->links[address->link];
+    return topology_is_uplink(link) || (address->is_route_source && link->role != LINK_LAN) ||
+           topology->lacks_uplink_source[address->local.family == AF_INET6];
+}
+
 const struct addr *topology_lan_address(const struct topology *topology, const struct prefix *within)
+{
+    return topology_lan_address_except(topology, within, NULL, 0);
+}
+
+const struct addr *topology_lan_address_except(const struct topology *topology, const struct prefix *within,
+                                               const struct prefix *excluded, size_t count)
 {
     const struct addr *unlisted = NULL;
     for (size_t i = 0; i < topology->address_count; i++) {
         const struct topology_address *address = &topology->addresses[i];
         const struct topology_link *link = &topology->links[address->link];
-        if (address->tentative || !prefix_has(within, &address->local))
+        bool is_usable = !address->tentative && prefix_has(within, &address->local);
+        for (size_t k = 0; k < count && is_usable; k++)
+            is_usable = !prefix_has(&excluded[k], &address->local);
+        if (!is_usable)
             continue;
         if (link->role == LINK_LAN)
             return &address->local;

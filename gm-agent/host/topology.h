@@ -42,16 +42,18 @@ struct topology_link {
     bool point_to_point;
     bool has_address;
     bool has_default[2]; /* In any table: IPv4, IPv6. */
-    bool upstream;     /* Unlisted, but evidently attached to a provider's network: see topology_is_local. */
-    bool has_route[2]; /* To another router: IPv4, IPv6. */
+    bool upstream;      /* Unlisted, but evidently attached to a provider's network: see topology_is_local. */
+    bool has_route[2];  /* To another router: IPv4, IPv6. */
+    bool has_source[2]; /* An address that the kernel prefers for packets that leave through it. */
 };
 
 struct topology_address {
     struct addr local;
     struct prefix network;
     bool tentative;
-    bool spans_sites; /* A part of this LAN network is routed through an uplink, as with proxy ARP. */
-    uint32_t link;    /* Position in links. */
+    bool is_route_source; /* A route through an uplink names it as src. */
+    bool spans_sites;     /* A part of this LAN network is routed through an uplink, as with proxy ARP. */
+    uint32_t link;        /* Position in links. */
 };
 
 /* A unicast route through an uplink that has an MTU metric. A multipath route has one entry per next hop. */
@@ -78,6 +80,8 @@ struct topology {
         uint32_t index, metric;
     } default_route[2];      /* That table's preferred one, for IPv4 and IPv6. A listed uplink wins a tie. */
     bool lan_has_default[2]; /* That table has a default route through a listed LAN. */
+    bool lan_lacks_address[2];   /* A listed LAN is missing, or has no usable address of that family. */
+    bool lacks_uplink_source[2]; /* An uplink has routes of that family, but no source address. */
     size_t link_count, address_count, uplink_table_count, mtu_route_count;
     struct topology_link links[TOPOLOGY_LINK_MAX];
     struct topology_address addresses[TOPOLOGY_ADDRESS_MAX];
@@ -87,12 +91,13 @@ struct topology {
     struct topology_mtu_route mtu_routes[TOPOLOGY_MTU_ROUTE_MAX];
 };
 
-/* The networks that are routed through listed LANs. They are not part of the topology, because no rule depends
- * on them and dynamic routing changes them often. */
+/* The networks that are routed through listed LANs. They are not part of the topology, because no nftables rule
+ * depends on them and dynamic routing changes them often. */
 struct lan_routes {
     size_t count;
     struct prefix networks[TOPOLOGY_LAN_ROUTE_MAX];
     uint32_t indexes[TOPOLOGY_LAN_ROUTE_MAX]; /* Of each route's interface. */
+    uint32_t tables[TOPOLOGY_LAN_ROUTE_MAX];
     bool incomplete;
     bool has_macvlan; /* A listed LAN has one. The topology omits it while it has no address. */
 };
@@ -110,12 +115,20 @@ const struct topology_link *topology_find(const struct topology *topology, const
 const struct topology_link *topology_find_index(const struct topology *topology, uint32_t index);
 /* True for LINK_WAN and LINK_TRANSIT. */
 bool topology_is_uplink(const struct topology_link *link);
+/* True if the routing table has a route through an uplink. */
+bool topology_is_uplink_table(const struct topology *topology, uint32_t table);
 /* True if protected cleartext may be exchanged with the connected networks of this interface.
  * False for a WAN interface, and for an unlisted one with a default route, with a route that summarizes its own
  * network, or with a leased IPv4 address, which a DHCP client adds before the routes. */
 bool topology_is_local(const struct topology_link *link);
+/* True if the kernel may give this address to packets for an uplink: it is the uplink's own, or a route's src that
+ * is not on a listed LAN. An uplink without a source address borrows any address. */
+bool topology_is_uplink_source(const struct topology *topology, const struct topology_address *address);
 /* An address within the prefix that the router can use as the source of protected traffic, or NULL. */
 const struct addr *topology_lan_address(const struct topology *topology, const struct prefix *within);
+/* The same, outside the excluded prefixes. */
+const struct addr *topology_lan_address_except(const struct topology *topology, const struct prefix *within,
+                                               const struct prefix *excluded, size_t count);
 
 /* The first IPv4 address of an interface, or NULL. */
 const struct addr *topology_ipv4_of(const struct topology *topology, const struct topology_link *link);

@@ -7,6 +7,18 @@
 
 #include "proto/ike/packet_trail.h"
 
+struct backend_choice gm_env_backend(const struct gm_env *env)
+{
+    return env->backend != NULL ? *env->backend : gm_config_backend(&env->config->datapath);
+}
+
+struct member_terms gm_env_terms(const struct gm_env *env, const struct endpoint *server)
+{
+    struct member_terms terms = gm_config_terms(env->config, server);
+    terms.ids_per_family = backend_traits(gm_env_backend(env).backend)->sids_per_family;
+    return terms;
+}
+
 uint64_t gm_env_random(const struct gm_env *env, uint64_t bound)
 {
     uint64_t value = 0;

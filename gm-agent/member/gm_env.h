@@ -112,8 +112,14 @@ struct gm_env {
     uint64_t wall_s;           /* Unix time, from the latest event that had it */
     uint64_t now_ms;           /* the monotonic time of the current step */
     struct agent_effects *out; /* the effects of the current step */
+    /* The reconciler's current choice, or NULL if the member runs without a reconciler. */
+    const struct backend_choice *backend;
 };
 
+/* Returns the backend in use. */
+struct backend_choice gm_env_backend(const struct gm_env *env);
+/* Returns the settings for a registration with the server. They borrow from the configuration. */
+struct member_terms gm_env_terms(const struct gm_env *env, const struct endpoint *server);
 /* Returns a number below bound, which must not be 0. If the generator fails, it returns bound / 2. */
 uint64_t gm_env_random(const struct gm_env *env, uint64_t bound);
 uint32_t gm_env_random_id(const struct gm_env *env); /* never 0 */

@@ -58,7 +58,7 @@ static struct gm_outcome apply_effects(struct gm_ike *ike, struct registration_e
 static struct gm_outcome start(struct gm_ike *ike, const struct endpoint *server)
 {
     struct registration_effects effects;
-    struct member_terms settings = gm_config_terms(ike->env->config, server);
+    struct member_terms settings = gm_env_terms(ike->env, server);
     settings.rto_ms = ike->rto_ms;
     ike->job_id++;
     if (*ike->phase == GM_CONNECTING)

@@ -42,7 +42,7 @@ static const struct ike2_context *prepare_context(struct call *call, struct gm_i
     const struct gm_env *env = ike->env;
     struct member_terms *settings = &call->settings;
     struct writer w = writer_over(call->request, sizeof(call->request));
-    *settings = gm_config_terms(env->config, &s->server);
+    *settings = gm_env_terms(env, &s->server);
     uint16_t sender_ids = sender_ids_needed(env->learned, settings);
     gsa_request_encode(&w, &(struct gsa_request){.group = settings->group, .sender_ids = sender_ids});
     call->context = (struct ike2_context){.now_ms = env->now_ms,

@@ -83,7 +83,7 @@ static bool needs_user_backend(const struct gm_keys *keys, const struct group_po
 
 static bool supports_iv_format(const struct gm_datapath_config *datapath)
 {
-    return datapath->backend != GM_BACKEND_XFRM || datapath->automatic || datapath->time_attribute == 0;
+    return datapath->backend != GM_BACKEND_XFRM || datapath->time_attribute == 0;
 }
 
 uint8_t gm_keys_replay_formats(const struct gm_keys *keys)

@@ -50,8 +50,6 @@ static void describe_problem(struct agent *agent, struct member_report *report)
 
 static struct member_report make_report(struct agent *agent)
 {
-    static const char *const backends[] = {
-        [GM_BACKEND_USER] = "user", [GM_BACKEND_NONE] = "none", [GM_BACKEND_XFRM] = "xfrm"};
     const struct gm_reports *reports = &agent->reports;
     struct member_report report = {.number = gm_env_random_id(&agent->env),
                                    .group = agent->config->group,
@@ -63,7 +61,8 @@ static struct member_report make_report(struct agent *agent)
                                    .wall_s = agent->env.wall_s};
     describe_keys(agent, &report);
     describe_problem(agent, &report);
-    snprintf(report.backend, sizeof(report.backend), "%s", backends[agent->config->datapath.backend]);
+    snprintf(report.backend, sizeof(report.backend), "%s",
+             backend_traits(gm_env_backend(&agent->env).backend)->name);
     snprintf(report.failure, sizeof(report.failure), "%s", agent->stats.failure);
     return report;
 }

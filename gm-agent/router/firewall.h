@@ -5,6 +5,7 @@
 #define GM_AGENT_ROUTER_FIREWALL_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "base/err.h"
@@ -38,10 +39,19 @@ struct firewall_packet {
 
 struct firewall;
 
-/* The chain that decided. */
+/* Where a new rule must go to let a packet pass: after every rule that the packet already gets past. */
+struct firewall_position {
+    /* POSITION_NONE: a rule in the chain, or before its call, would override one that blocks other traffic. */
+    enum { POSITION_FIRST, POSITION_BEFORE_RULE, POSITION_LAST, POSITION_NONE } kind;
+    char chain[FIREWALL_NAME_MAX];
+    size_t rule; /* For POSITION_BEFORE_RULE: its index among all rules. */
+};
+
+/* The base chain that decided. */
 struct firewall_place {
     char family[8], table[FIREWALL_NAME_MAX], chain[FIREWALL_NAME_MAX];
     const char *master; /* As in the packet. */
+    struct firewall_position remedy;
 };
 
 /* vrf names the VRF of the packets' interfaces, or is empty, and must outlive the result.

@@ -15,6 +15,7 @@ struct firewall {
     size_t chain_count;
     struct nftnl_rule *rules[FIREWALL_RULE_MAX];
     bool reported[FIREWALL_RULE_MAX];
+    uint8_t suggested[FIREWALL_RULE_MAX]; /* The number of rules suggested directly before each rule. */
     size_t rule_count;
     struct firewall_set {
         struct nftnl_set *elements;
@@ -24,6 +25,7 @@ struct firewall {
     bool full;
     bool legacy_unread;               /* Only root can list the tables of iptables-legacy. */
     const struct nftnl_rule *decider; /* The last rule that certainly matched. */
+    struct firewall_position end;     /* Where the last traversal of a chain ended. */
 };
 
 /* Which of these may follow. */
@@ -38,6 +40,8 @@ struct firewall_verdict {
 
 /* firewall.c: true if the rule is in the chain of that name, in the same table as chain. */
 bool firewall_rule_is_in(struct nftnl_rule *rule, const struct nftnl_chain *chain, const char *name);
+/* The number that iptables gives the rule at this index, once the rules suggested at earlier positions exist. */
+unsigned firewall_rule_number(const struct firewall *f, size_t index);
 /* firewall_rule.c */
 enum firewall_match firewall_follow(struct firewall *firewall, struct nftnl_rule *rule,
                                     const struct firewall_packet *packet, struct firewall_verdict *out);

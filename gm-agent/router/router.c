@@ -8,6 +8,7 @@
 #include "base/ignore.h"
 #include "gm-agent/host/netlink_socket.h"
 #include "gm-agent/host/route_lookup.h"
+#include "gm-agent/router/router_checks.h"
 
 bool router_has_device(const char *name)
 {
@@ -15,10 +16,10 @@ bool router_has_device(const char *name)
 }
 
 /* One uplink that is there and has an address is enough. */
-static bool lacks_uplink(const struct gm_datapath_config *config, const struct topology *topology,
-                         char out[ROUTER_TEXT_MAX])
+static bool lacks_uplink(const struct gm_datapath_config *config, enum gm_backend backend,
+                         const struct topology *topology, char out[ROUTER_TEXT_MAX])
 {
-    bool there = false, needs_address = config->backend == GM_BACKEND_XFRM && config->address.family == 0;
+    bool there = false, needs_address = backend == GM_BACKEND_XFRM && config->address.family == 0;
     for (size_t i = 0; i < 1 + config->more_wan_count; i++) {
         const char *name = gm_config_wan(config, i);
         if (!router_has_device(name))
@@ -34,12 +35,12 @@ static bool lacks_uplink(const struct gm_datapath_config *config, const struct t
     return true;
 }
 
-bool router_lacks_device(const struct gm_datapath_config *config, const struct topology *topology,
-                         char out[ROUTER_TEXT_MAX])
+bool router_lacks_device(const struct gm_datapath_config *config, enum gm_backend backend,
+                         const struct topology *topology, char out[ROUTER_TEXT_MAX])
 {
-    if (config->backend == GM_BACKEND_NONE)
+    if (backend == GM_BACKEND_NONE)
         return false;
-    if (lacks_uplink(config, topology, out))
+    if (lacks_uplink(config, backend, topology, out))
         return true;
     for (size_t i = 0; i < config->lan_count; i++)
         if (!router_has_device(config->lan[i])) {
@@ -49,16 +50,17 @@ bool router_lacks_device(const struct gm_datapath_config *config, const struct t
     return false;
 }
 
-bool router_has_a_way(const struct gm_datapath_config *config, const struct topology *topology)
+bool router_has_a_way(const struct gm_datapath_config *config, enum gm_backend backend,
+                      const struct topology *topology)
 {
     char text[ROUTER_TEXT_MAX];
-    bool lan = config->lan_count == 0 || config->backend == GM_BACKEND_NONE;
+    bool lan = config->lan_count == 0 || backend == GM_BACKEND_NONE;
     for (size_t i = 0; i < config->lan_count; i++)
         lan = lan || router_has_device(config->lan[i]);
-    for (size_t i = 0; i < topology->link_count && config->backend == GM_BACKEND_XFRM; i++)
+    for (size_t i = 0; i < topology->link_count && backend == GM_BACKEND_XFRM; i++)
         if (topology->links[i].upstream && topology_ipv4_of(topology, &topology->links[i]) != NULL)
             return lan;
-    return lan && (config->backend == GM_BACKEND_NONE || !lacks_uplink(config, topology, text));
+    return lan && (backend == GM_BACKEND_NONE || !lacks_uplink(config, backend, topology, text));
 }
 
 bool router_has_line(const struct router_report *report, const char *line)
@@ -102,4 +104,31 @@ const struct topology_link *router_link_to(const struct topology *topology, cons
     const struct addr any = {.family = dst->family};
     const struct route_query query = {src != NULL ? *src : any, *dst, .vrf = topology->vrf_index};
     return addr_equal(dst, &any) ? NULL : topology_find_index(topology, route_lookup(&query));
+}
+
+struct prefix router_network(const struct topology *topology, const char *device)
+{
+    for (size_t i = 0; i < topology->address_count; i++) {
+        const struct topology_address *address = &topology->addresses[i];
+        if (address->local.family == AF_INET && strcmp(topology->links[address->link].name, device) == 0)
+            return address->network;
+    }
+    return (struct prefix){.addr.family = AF_INET};
+}
+
+bool router_protects(const struct router_check *check, const struct selector *flow, struct selector *part)
+{
+    for (size_t i = 0; i < check->acl_count; i++) {
+        if (check->acl[i].deny || !selector_meets(&check->acl[i], flow))
+            continue;
+        bool denied = false;
+        *part = selector_intersection(&check->acl[i], flow);
+        for (size_t k = 0; k < i; k++)
+            denied = denied || (check->acl[k].deny && selector_covers(&check->acl[k], part));
+        for (size_t k = 0; k < check->config->deny_count; k++)
+            denied = denied || selector_covers(&check->config->deny[k], part);
+        if (!denied)
+            return true;
+    }
+    return false;
 }

@@ -9,10 +9,11 @@
 enum { ROUTER_TEXT_MAX = 256 }; /* bytes with NUL */
 
 /* The first device, or address of one, that is missing. False: all are there. */
-bool router_lacks_device(const struct gm_datapath_config *config, const struct topology *topology,
-                         char out[ROUTER_TEXT_MAX]);
+bool router_lacks_device(const struct gm_datapath_config *config, enum gm_backend backend,
+                         const struct topology *topology, char out[ROUTER_TEXT_MAX]);
 /* Is one uplink there and one LAN, so that the data path can be opened? The others may come later. */
-bool router_has_a_way(const struct gm_datapath_config *config, const struct topology *topology);
+bool router_has_a_way(const struct gm_datapath_config *config, enum gm_backend backend,
+                      const struct topology *topology);
 bool router_has_device(const char *name);
 
 enum { ROUTER_LINE_MAX = 24 };
@@ -20,10 +21,12 @@ enum { ROUTER_LINE_MAX = 24 };
 enum finding_effect {
     FINDING_ADVICE,     /* It may be intended, or matters only in cases that leave other evidence. */
     FINDING_DROPS,      /* The same, and that evidence is the guard's drop counters. */
+    FINDING_SOURCE,     /* The same for the counter of the router's own packets. */
     FINDING_RISK,       /* Traffic flows, but some may be exposed or take another path. */
     FINDING_BLOCKS,     /* Protected traffic does not flow, unless the guard's meter shows that it does. */
     FINDING_BLOCKS_NEW, /* The same, but replies pass, so it matters only once other sites send to this one. */
     FINDING_LOSES,      /* Some protected traffic does not flow, even if other traffic does. */
+    FINDING_MODEM,      /* Protected traffic flows, but the ACL cuts off a modem. */
 };
 
 static inline bool finding_blocks(enum finding_effect effect)
@@ -48,6 +51,7 @@ struct router_check {
     size_t acl_count;
     struct endpoint server;    /* A key server. Family 0: none is known. */
     struct addr rekey_group;   /* Family 0 unless rekeys are multicast. */
+    enum gm_backend backend;   /* The selected one; config may say "auto". */
     bool uses_cbc;             /* The keys are known, and need no sender ID probes. */
     struct firewall *firewall; /* Set during router_inspect. */
     struct router_report *out;
@@ -60,7 +64,7 @@ void router_find(struct router_report *out, enum finding_effect kind, const char
 bool router_has_line(const struct router_report *report, const char *line);
 /* Adds the conflicts with kernel settings, routes and the configuration. Fast enough for the event loop. */
 void router_look(const struct router_check *check);
-/* The same, preceded by the conflicts with the firewall. Takes too long for the event loop. */
+/* The same, plus the conflicts with the firewall and with modems. Takes too long for the event loop. */
 void router_inspect(struct router_check check);
 /* Adds the interfaces that are missing, and unlisted ones that deserve a warning but may be intended. */
 void router_look_interfaces(const struct router_check *check);
@@ -76,7 +80,7 @@ void router_read_routes(struct topology *out, struct lan_routes *routes,
 
 /* Pure. vifs: the text of /proc/net/ip_mr_vif. Does the machine route multicast of its LANs, but by no uplink through which it would be
  * protected? */
-bool router_groups_stay(const struct gm_datapath_config *config, const char *vifs);
+bool router_groups_stay(const struct gm_datapath_config *config, enum gm_backend backend, const char *vifs);
 
 /* With own_source = "routes": which of the group's entries (what they permit) lack a route that gives the machine's own packets a LAN's
  * address. */

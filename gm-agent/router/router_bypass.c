@@ -101,7 +101,7 @@ static struct firewall_packet ordinary_packet(const struct router_check *check, 
     struct firewall_packet packet = path->inbound ? router_packet(path->uplink, path->lan, &flow)
                                                   : router_packet(path->lan, path->uplink, &flow);
     packet.to_us = path->hook == NF_INET_LOCAL_IN;
-    *(path->inbound ? &packet.from_ipsec : &packet.to_ipsec) = check->config->backend == GM_BACKEND_XFRM;
+    *(path->inbound ? &packet.from_ipsec : &packet.to_ipsec) = check->backend == GM_BACKEND_XFRM;
     if (check->topology->vrf[0] != '\0' && path->hook != NF_INET_PRE_ROUTING)
         packet.master = check->topology->vrf;
     return packet;
@@ -171,7 +171,7 @@ static void check_network(const struct router_check *check, const char *lan, con
     check_path(check, (struct path){NF_INET_FORWARD, false, lan, uplink, shown, sent});
     check_path(check, (struct path){NF_INET_POST_ROUTING, false, lan, uplink, shown, sent});
     check_path(check, (struct path){NF_INET_LOCAL_OUT, false, NULL, uplink, shown, sent});
-    if (config->backend == GM_BACKEND_USER) {
+    if (check->backend == GM_BACKEND_USER) {
         check_path(check,
                    (struct path){NF_INET_PRE_ROUTING, true, NULL, uplink, shown, selector_mirror(&sent)});
         check_path(check, (struct path){NF_INET_LOCAL_IN, true, NULL, uplink, shown, selector_mirror(&sent)});

@@ -22,6 +22,7 @@ bool router_is_connected(const struct topology *topology, const struct addr *add
 
 /* Each of these checks has its own file. The last two need the firewall. */
 void router_look_groups(const struct router_check *check);
+void router_look_modem(const struct router_check *check);
 void router_look_offload(struct router_report *out);
 void router_look_rules(const struct router_check *check);
 void router_look_nat(const struct router_check *check);

@@ -33,9 +33,9 @@ static bool has_vif(const char *vifs, const char *device)
     return false;
 }
 
-bool router_groups_stay(const struct gm_datapath_config *config, const char *vifs)
+bool router_groups_stay(const struct gm_datapath_config *config, enum gm_backend backend, const char *vifs)
 {
-    bool lan = false, out = config->backend == GM_BACKEND_USER && has_vif(vifs, config->tun);
+    bool lan = false, out = backend_traits(backend)->uses_tun && has_vif(vifs, config->tun);
     for (size_t i = 0; i < config->lan_count; i++)
         lan = lan || has_vif(vifs, config->lan[i]);
     for (size_t i = 0; i < 1 + config->more_wan_count; i++)
@@ -43,7 +43,8 @@ bool router_groups_stay(const struct gm_datapath_config *config, const char *vif
     return lan && !out;
 }
 
-static void look_at_vifs(const struct gm_datapath_config *config, bool protects, struct router_report *out)
+static void look_at_vifs(const struct gm_datapath_config *config, enum gm_backend backend, bool protects,
+                         struct router_report *out)
 {
     char vifs[VIF_TEXT_MAX] = "";
     FILE *file = fopen("/proc/net/ip_mr_vif", "re");
@@ -54,11 +55,11 @@ static void look_at_vifs(const struct gm_datapath_config *config, bool protects,
     size_t uplinks = 0;
     for (size_t i = 0; i < 1 + config->more_wan_count; i++)
         uplinks += has_vif(vifs, gm_config_wan(config, i));
-    if (uplinks > 1 && config->backend == GM_BACKEND_XFRM)
+    if (uplinks > 1 && backend == GM_BACKEND_XFRM)
         router_say(out,
                    "several uplinks route multicast, but xfrm sends protected multicast only through the "
                    "first of them: route it through one uplink, or set backend = \"user\"");
-    if (protects && router_groups_stay(config, vifs))
+    if (protects && router_groups_stay(config, backend, vifs))
         router_find(out, FINDING_RISK,
                     "protected multicast is not routed through %s, so it does not reach the group: add %s to "
                     "the multicast routing (smcroute, pimd)",
@@ -72,7 +73,7 @@ void router_look_groups(const struct router_check *check)
     for (size_t i = 0; i < check->acl_count; i++)
         named = named || (!check->acl[i].deny && addr_is_multicast(&check->acl[i].dst.addr));
     if (router_protects(check, &multicast, &(struct selector){0}))
-        look_at_vifs(check->config, named, check->out);
+        look_at_vifs(check->config, check->backend, named, check->out);
     if (check->rekey_group.family == AF_INET)
         ask_filter(check);
 }

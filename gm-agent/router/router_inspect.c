@@ -1,6 +1,7 @@
 /* router_inspect.c - passes the packets that a member needs through the firewall interpreter, and suggests rules. */
 #include <netinet/in.h> /* It must precede the kernel's headers. */
 
+#include <inttypes.h>
 #include <linux/netfilter.h>
 #include <stdio.h>
 #include <string.h>
@@ -37,16 +38,6 @@ struct firewall_packet router_packet(const char *in, const char *out, const stru
     return packet;
 }
 
-struct prefix router_network(const struct topology *topology, const char *device)
-{
-    for (size_t i = 0; i < topology->address_count; i++) {
-        const struct topology_address *address = &topology->addresses[i];
-        if (address->local.family == AF_INET && strcmp(topology->links[address->link].name, device) == 0)
-            return address->network;
-    }
-    return (struct prefix){.addr.family = AF_INET};
-}
-
 /* These programs replace their rules at each reload, so a command that inserts one would not last. */
 static const char *manager_of(const struct firewall *firewall, const struct firewall_place *at)
 {
@@ -57,7 +48,7 @@ static const char *manager_of(const struct firewall *firewall, const struct fire
 }
 
 /* Reports "what: COMMAND" in the syntax of the program that wrote the table. in may be NULL. */
-static void name_rule(const struct firewall *firewall, struct router_report *out, const char *what,
+static void name_rule(struct firewall *firewall, struct router_report *out, const char *what,
                       const struct firewall_place *at, const char *in, const char *nft, const char *iptables)
 {
     const bool legacy = strncmp(at->table, FIREWALL_LEGACY, sizeof(FIREWALL_LEGACY) - 1) == 0;
@@ -69,21 +60,33 @@ static void name_rule(const struct firewall *firewall, struct router_report *out
     char input[ROUTER_TEXT_MAX / 4] = "";
     if (in != NULL)
         snprintf(input, sizeof(input), "%s %s ", key, in);
+    const struct firewall_position *remedy = &at->remedy;
+    const bool appends = remedy->kind == POSITION_LAST;
+    const size_t count = out->count;
+    char position[sizeof(" handle 18446744073709551615")] = "";
+    if (remedy->kind == POSITION_BEFORE_RULE && (legacy || old))
+        snprintf(position, sizeof(position), " %u", firewall_rule_number(firewall, remedy->rule));
+    else if (remedy->kind == POSITION_BEFORE_RULE)
+        snprintf(position, sizeof(position), " handle %" PRIu64,
+                 nftnl_rule_get_u64(firewall->rules[remedy->rule], NFTNL_RULE_HANDLE));
     const char *manager = manager_of(firewall, at);
     if (manager != NULL)
         router_say(out, "%s: add the rules for %s from docs/how-to/firewall.md", what, manager);
+    else if (remedy->kind == POSITION_NONE)
+        router_say(out, "%s: chain %s is shared, so add a rule by hand; see docs/how-to/firewall.md", what,
+                   remedy->chain);
     else if ((legacy || old) && hidden) /* A rule for the VRF device would also open the uplinks. */
         router_say(out, "%s: iptables sees the VRF %s as its input interface; see docs/how-to/firewall.md",
                    what, at->master);
-    else if (legacy)
-        router_say(out, "%s: iptables-legacy -t %s -I %s %s%s -j ACCEPT", what,
-                   at->table + sizeof(FIREWALL_LEGACY) - 1, at->chain, input, iptables);
-    else if (old)
-        router_say(out, "%s: iptables -t %s -I %s %s%s -j ACCEPT", what, at->table, at->chain, input,
-                   iptables);
+    else if (legacy || old)
+        router_say(out, "%s: iptables%s -t %s %s %s%s %s%s -j ACCEPT", what, legacy ? "-legacy" : "",
+                   at->table + (legacy ? strlen(FIREWALL_LEGACY) : 0), appends ? "-A" : "-I", remedy->chain,
+                   position, input, iptables);
     else
-        router_say(out, "%s: nft insert rule %s %s %s %s%s accept", what, at->family, at->table, at->chain,
-                   input, nft);
+        router_say(out, "%s: nft %s rule %s %s %s%s %s%s accept", what, appends ? "add" : "insert",
+                   at->family, at->table, remedy->chain, position, input, nft);
+    if (remedy->kind == POSITION_BEFORE_RULE && out->count > count)
+        firewall->suggested[remedy->rule]++;
 }
 
 /* Checks ESP or UDP that the router itself receives or sends. Either in or out is NULL. */
@@ -96,7 +99,7 @@ static void ask_own(const struct router_check *check, const char *traffic, const
     char what[96], nft[96], old[96], group[ADDR_TEXT_MAX];
     packet.to_ipsec = flow.dst_port == XFRM_PROBE_PORT;
     /* With "user", inbound ESP is still addressed to a host. */
-    packet.to_us = in != NULL && flow.dst.bits == 0 && (!esp || check->config->backend != GM_BACKEND_USER);
+    packet.to_us = in != NULL && flow.dst.bits == 0 && (!esp || check->backend != GM_BACKEND_USER);
     if (!firewall_drops(check->firewall, in != NULL ? NF_INET_LOCAL_IN : NF_INET_LOCAL_OUT, &packet, &at) &&
         !firewall_drops(check->firewall, in != NULL ? NF_INET_PRE_ROUTING : NF_INET_POST_ROUTING, &packet,
                         &at))
@@ -168,7 +171,7 @@ void router_ask_path(struct firewall *firewall, const char *traffic, const struc
 static const char *shown_uplink(const struct router_check *check, const char *uplink)
 {
     const struct topology *topology = check->topology;
-    if (check->config->backend != GM_BACKEND_XFRM)
+    if (check->backend != GM_BACKEND_XFRM)
         return uplink;
     for (size_t i = 0; i <= check->config->more_wan_count; i++) {
         const struct topology_link *link = topology_find(topology, gm_config_wan(check->config, i));
@@ -189,7 +192,7 @@ static void mark_blocking(struct router_report *out, size_t first, enum finding_
 /* With "user", the uplink sees only ESP, which is untracked and so exempt from NAT. */
 static void ask_lan(const struct router_check *check, const char *lan, const char *uplink)
 {
-    const bool user = check->config->backend == GM_BACKEND_USER;
+    const bool user = check->backend == GM_BACKEND_USER;
     const char *tun = check->config->tun, *shown = shown_uplink(check, uplink);
     const struct selector sent = {.src = router_network(check->topology, lan)};
     const struct selector received = selector_mirror(&sent);
@@ -239,8 +242,8 @@ static void ask_unlisted(const struct router_check *check, const struct topology
     else
         for (size_t i = 0; i < check->config->lan_count; i++)
             router_look_bypass(check, check->config->lan[i], link->name,
-                               check->config->backend == GM_BACKEND_USER ? check->config->tun
-                                                                         : shown_uplink(check, link->name));
+                               backend_traits(check->backend)->uses_tun ? check->config->tun
+                                                                        : shown_uplink(check, link->name));
 }
 
 static void ask_probes(const struct router_check *check)
@@ -266,7 +269,7 @@ static void ask_firewall(const struct router_check *check)
     for (size_t i = 0; i < topology->link_count; i++)
         if (topology->links[i].upstream)
             ask_unlisted(check, &topology->links[i]);
-    if (check->config->backend == GM_BACKEND_XFRM && !check->uses_cbc)
+    if (check->backend == GM_BACKEND_XFRM && !check->uses_cbc)
         ask_probes(check);
     if (check->out->count > ROUTER_LINE_MAX / 2) { /* Many interfaces must not crowd out the other checks. */
         check->out->count = ROUTER_LINE_MAX / 2;
@@ -285,6 +288,7 @@ void router_inspect(struct router_check check)
     if (err == E_OK)
         ask_firewall(&check);
     router_look(&check);
+    router_look_modem(&check);
     if (err == E_LIMIT || (err == E_OK && check.firewall->steps > FIREWALL_STEP_MAX))
         router_say(check.out, "cannot read the firewall rules; there are too many, so check them by hand");
     else if (err != E_OK && err != E_UNSUPPORTED)

@@ -21,23 +21,6 @@ bool router_filters_strictly(const char *device)
     return (all > own ? all : own) == '1';
 }
 
-bool router_protects(const struct router_check *check, const struct selector *flow, struct selector *part)
-{
-    for (size_t i = 0; i < check->acl_count; i++) {
-        if (check->acl[i].deny || !selector_meets(&check->acl[i], flow))
-            continue;
-        bool denied = false;
-        *part = selector_intersection(&check->acl[i], flow);
-        for (size_t k = 0; k < i; k++)
-            denied = denied || (check->acl[k].deny && selector_covers(&check->acl[k], part));
-        for (size_t k = 0; k < check->config->deny_count; k++)
-            denied = denied || selector_covers(&check->config->deny[k], part);
-        if (!denied)
-            return true;
-    }
-    return false;
-}
-
 bool router_protects_lan(const struct router_check *check, const char *lan)
 {
     const struct selector sent = {.src = router_network(check->topology, lan), .dst.addr.family = AF_INET};
@@ -78,9 +61,11 @@ static void look_at_forwarding(const struct router_check *check)
                         config->lan[i], config->lan[i]);
 }
 
-static void look_at_uplinks(const struct gm_datapath_config *config, const struct topology *topology,
-                            struct router_report *out)
+static void look_at_uplinks(const struct router_check *check)
 {
+    const struct gm_datapath_config *config = check->config;
+    const struct topology *topology = check->topology;
+    struct router_report *out = check->out;
     const bool routed = router_wan_is_routed(topology);
     const char *unlisted = NULL;
     size_t uplinks = 1 + config->more_wan_count;
@@ -90,12 +75,12 @@ static void look_at_uplinks(const struct gm_datapath_config *config, const struc
             continue;
         unlisted = unlisted != NULL ? unlisted : link->name;
         uplinks += link->up && link->upstream;
-        if (uplinks > XFRM_UPLINK_MAX && config->backend == GM_BACKEND_XFRM)
+        if (uplinks > XFRM_UPLINK_MAX && check->backend == GM_BACKEND_XFRM)
             router_find(out, FINDING_DROPS,
                         "xfrm serves only %d uplinks, so protected traffic is dropped on the others: "
                         "add those that must carry it to datapath.wan",
                         XFRM_UPLINK_MAX);
-        if (topology_is_local(link) && config->backend == GM_BACKEND_XFRM)
+        if (topology_is_local(link) && check->backend == GM_BACKEND_XFRM)
             router_find(
                 out, FINDING_DROPS,
                 "routes use %s, which is not in the configuration, so protected traffic is dropped there: "
@@ -109,7 +94,7 @@ static void look_at_uplinks(const struct gm_datapath_config *config, const struc
                         "net/ipv4/conf/%s/forwarding=1",
                         link->name, link->name);
     }
-    if (config->backend != GM_BACKEND_USER || routed || topology_find(topology, config->wan) == NULL)
+    if (check->backend != GM_BACKEND_USER || routed || topology_find(topology, config->wan) == NULL)
         return;
     if (unlisted != NULL)
         router_say(out, "no route uses %s, so ESP follows the routes through unlisted interfaces such as %s",
@@ -151,20 +136,20 @@ void router_look(const struct router_check *check)
     const struct gm_datapath_config *config = check->config;
     struct selector part;
     char text[SELECTOR_TEXT_MAX];
-    if (config->backend == GM_BACKEND_NONE)
+    if (check->backend == GM_BACKEND_NONE)
         return;
     if (!config->enable_forwarding)
         look_at_forwarding(check);
-    if (config->backend == GM_BACKEND_XFRM && xfrm_try_repeats(AF_INET))
+    if (check->backend == GM_BACKEND_XFRM && xfrm_try_has_offload(AF_INET))
         router_find(check->out, check->uses_cbc ? FINDING_ADVICE : FINDING_BLOCKS,
                     "the kernel module esp4_offload is loaded and would reuse nonces, so AES-GCM traffic "
                     "is not sent: stop gm-agent, run modprobe -r esp4_offload and start it again, or set "
                     "backend = \"user\"");
-    if (config->backend == GM_BACKEND_XFRM) {
+    if (check->backend == GM_BACKEND_XFRM) {
         router_look_offload(check->out);
         look_at_rejects(check);
     }
-    look_at_uplinks(config, check->topology, check->out);
+    look_at_uplinks(check);
     router_look_rules(check);
     router_look_groups(check);
     router_look_own(check);

@@ -91,7 +91,7 @@ void router_look_nat(const struct router_check *check)
     const struct gm_datapath_config *config = check->config;
     char text[ADDR_TEXT_MAX];
     size_t found = 0;
-    if (config->backend != GM_BACKEND_USER)
+    if (!backend_traits(check->backend)->uses_tun)
         return;
     for (size_t i = 0; i < firewall->rule_count && found < TRANSLATION_MAX; i++) {
         all[found].rule = firewall->rules[i];

@@ -6,9 +6,26 @@
 
 #include "gm-agent/datapath/kernel/conntrack.h"
 #include "gm-agent/datapath/kernel/esp_routing.h"
+#include "gm-agent/datapath/kernel/local_source.h"
 #include "gm-agent/datapath/user/queue_table.h"
 #include "gm-agent/datapath/user/steering_plan.h"
 #include "gm-agent/router/router_checks.h"
+
+/* The user backend needs less room for its rules than xfrm does. */
+static void check_source(const struct router_check *check, struct netlink_socket *netlink)
+{
+    struct local_source_position position;
+    const struct datapath_state state = {
+        .topology = check->topology, .selectors = check->acl, .selector_count = check->acl_count};
+    if (!check->config->own_by_routes && check->topology->vrf[0] == '\0' &&
+        local_source_find_position(netlink, &state, &position) == E_OK && position.rival != 0 &&
+        (check->backend != GM_BACKEND_USER || position.rival <= STEERING_STEPS))
+        router_find(
+            check->out, FINDING_SOURCE,
+            "routing rule %u precedes the agent's, so the router's own traffic that it routes to other sites "
+            "is dropped: use a priority of %u or more, or set a LAN address as src on its routes",
+            position.rival, position.needed);
+}
 
 static void check_xfrm(const struct router_check *check, struct netlink_socket *netlink)
 {
@@ -104,7 +121,8 @@ void router_look_rules(const struct router_check *check)
     struct netlink_socket *netlink = NULL;
     if (netlink_socket_open(&netlink, NETLINK_ROUTE, 0) != E_OK)
         return;
-    if (check->config->backend == GM_BACKEND_USER)
+    check_source(check, netlink);
+    if (check->backend == GM_BACKEND_USER)
         check_user(check, netlink);
     else
         check_xfrm(check, netlink);

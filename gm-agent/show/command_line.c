@@ -47,10 +47,12 @@ static const struct {
      "Filters: lan or wan, host ADDRESS, proto PROTOCOL, port PORT.\n"
      "Limits: count N (default 10000), seconds N (default 60), snap BYTES.",
      "capture /tmp/wan.pcapng wan proto esp count 100", COMMAND_LINE_CAPTURE},
-    {"close",
+    {"close [--restore]",
      "Block LAN-WAN traffic until the agent starts\n"
      "Run at boot by gm-agent-closed.service. If the configuration cannot be read,\n"
-     "all IP forwarding is disabled until close succeeds or the agent starts.",
+     "all IP forwarding is disabled until close succeeds or the agent starts.\n"
+     "Use --restore after a firewall reload: it closes only the stopped instances\n"
+     "that were closed before.",
      NULL, COMMAND_LINE_CLOSE},
     {"open [--revert-forwarding]",
      "Unblock a stopped member; traffic is unencrypted\n"

@@ -82,8 +82,8 @@ static void add_health(FILE *f, const struct status_view *view)
     const char *state = report_datapath_name(agent_datapath_report(agent, &why));
     fprintf(f, "       Data path             : %s (%s)%s%s\n", state, view->backend, why[0] != '\0' ? ": " : "",
             why);
-    if (agent->config->datapath.backend_reason != NULL)
-        fprintf(f, "       Backend selection     : auto, %s\n", agent->config->datapath.backend_reason);
+    if (gm_env_backend(&agent->env).reason != NULL)
+        fprintf(f, "       Backend selection     : auto, %s\n", gm_env_backend(&agent->env).reason);
     if (agent->config->datapath.own_by_routes)
         fprintf(f, "       Local traffic         : source address selected by this router's routes\n");
     for (size_t i = 0; i < view->router_count; i++)

@@ -33,6 +33,7 @@ const char *status_acl_reason(enum policy_origin origin)
 void status_acl_rules(const struct status_view *view, struct datapath_state *state, struct policy_list *rules)
 {
     agent_datapath_state(view->agent, state);
+    state->backend = gm_env_backend(&view->agent->env).backend;
     state->topology = view->topology;
     state->rules = rules;
     policy_build(rules, state, &view->agent->config->datapath);

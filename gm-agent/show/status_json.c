@@ -105,7 +105,7 @@ static json_t *datapath(const struct agent *agent)
     const char *state = report_datapath_name(agent_datapath_report(agent, &why));
     return json_pack("{s:s, s:o, s:s, s:b, s:s*}", "state", state, "why", text_or_null(why), "mode",
                      gm_keys_mode_name(&agent->keys), "legacy", gm_keys_use_sha1(&agent->keys),
-                     "backend_reason", agent->config->datapath.backend_reason);
+                     "backend_reason", gm_env_backend(&agent->env).reason);
 }
 
 static json_t *member(const struct status_view *view)

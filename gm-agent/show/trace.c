@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "gm-agent/datapath/packet/own_traffic.h"
 #include "gm-agent/datapath/packet/selector_text.h"
 #include "gm-agent/host/topology.h"
 #include "gm-agent/show/status_acl.h"
@@ -239,31 +240,21 @@ static bool stays_in_site(struct walk *w, const struct topology_link *egress)
     return true;
 }
 
-/* The guard's drop_source: the router opens a flow from an uplink's address that a LAN address would protect. */
+/* The guard's drop_source. A trace has no connection state, so the ports decide what is a reply. */
 static bool escapes_acl(const struct walk *w)
 {
-    const struct gm_datapath_config *config = &w->agent->config->datapath;
-    struct ip_packet packet = w->request->packet;
-    const struct topology_link *source = link_of(w, &packet.src, false),
-                               *near = link_of(w, &packet.dst, true);
-    const bool opens = packet.has_ports
-                           ? packet.protocol != IPPROTO_SCTP && packet.src_port >= POLICY_EPHEMERAL_PORT_MIN
-                           : packet.protocol == IPPROTO_ICMP || packet.protocol == IPPROTO_ICMPV6;
-    if (source == NULL || !topology_is_uplink(source) || near != NULL || !opens || config->own_by_routes ||
-        w->policy.action != POLICY_NONE ||
-        (w->topology->vrf[0] == '\0' &&
-         (config->backend != GM_BACKEND_XFRM || packet.src.family != AF_INET6)))
-        return false;
-    for (size_t i = 0; i < w->list.count; i++) {
-        const struct addr *lan = topology_lan_address(w->topology, &w->list.entries[i].match.src);
-        if (lan == NULL || w->list.entries[i].action == POLICY_CLEAR)
-            continue;
-        packet.src = *lan;
-        const enum policy_action action = policy_interpret(&w->list, &packet, POLICY_SENT).action;
-        if (action == POLICY_PROTECT || action == POLICY_BLOCK)
-            return true;
-    }
-    return false;
+    const struct ip_packet *packet = &w->request->packet;
+    const bool is_reply = packet->has_ports && packet->src_port < POLICY_EPHEMERAL_PORT_MIN &&
+                          (packet->protocol == IPPROTO_TCP || packet->dst_port >= POLICY_EPHEMERAL_PORT_MIN);
+    struct policy_list escapes;
+    bool from_uplink = false;
+    for (size_t i = 0; w->topology != NULL && i < w->topology->address_count; i++)
+        from_uplink |= addr_equal(&w->topology->addresses[i].local, &packet->src) &&
+                       topology_is_uplink_source(w->topology, &w->topology->addresses[i]);
+    return from_uplink && !is_reply && link_of(w, &packet->dst, true) == NULL &&
+           !w->agent->config->datapath.own_by_routes &&
+           own_traffic_escapes(&escapes, &w->list, packet->src.family, w->topology, false) &&
+           policy_interpret(&escapes, packet, POLICY_SENT).action == POLICY_PROTECT;
 }
 
 /* A closed member also blocks what the stored ACL does not mention, on the listed WANs. uplink may be NULL. */
@@ -288,7 +279,7 @@ static void from_lan(struct walk *w)
         (w->policy.action == POLICY_PROTECT && w->state.closed))
         drop(w, DP_NO_KEY, "this member is closed until it has a policy");
     else if (w->policy.action == POLICY_PROTECT && egress != NULL && topology_is_local(egress) &&
-             w->agent->config->datapath.backend == GM_BACKEND_XFRM)
+             w->state.backend == GM_BACKEND_XFRM)
         drop(w, DP_NO_KEY, "it is routed through an interface that is not listed in datapath.wan");
     else if (w->policy.action == POLICY_PROTECT)
         protect(w);

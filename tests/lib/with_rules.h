@@ -4,11 +4,12 @@
 
 #include "gm-agent/datapath/policy_build.h"
 
-/* Sets state->rules and returns state. The list is valid until the next call. */
+/* Sets state->backend and state->rules, and returns state. The list is valid until the next call. */
 static inline struct datapath_state *with_rules_for(struct datapath_state *state,
                                                     const struct gm_datapath_config *config)
 {
     static struct policy_list rules;
+    state->backend = config->backend;
     policy_build(&rules, state, config);
     state->rules = &rules;
     return state;

@@ -20,6 +20,8 @@
 #include <linux/pkt_sched.h>
 #include <linux/rtnetlink.h>
 #include <net/if.h>
+#include <netinet/icmp6.h>
+#include <netinet/ip_icmp.h>
 #include <netinet/tcp.h>
 #include <sched.h>
 #include <stdbool.h>
@@ -44,6 +46,10 @@ enum {
     CLASS_MAX = 256,
     SOCKET_MAX = 4 * FLOW_MAX,
     FIRST_PORT = 7100,
+    FIRST_EPHEMERAL_PORT = 40000,
+    HELD_PORT = 6514,
+    HELD_MS = 1500, /* Long enough for a SYN to be retransmitted. */
+    OWN_ROUND_MS = 50,
     BLOCK_LEN = 16,     /* The AES block, to which ESP pads. */
     ESP_OVERHEAD = 40,  /* The header, IV and ICV of aes256-sha256. */
     SYN_EXTRA_LEN = 32, /* By which the header of a SYN exceeds that of UDP. */
@@ -79,7 +85,7 @@ struct selector {
 
 struct entry {
     enum action action;
-    bool udp, tcp;
+    int protocol; /* 0 matches any protocol. */
     struct selector source, destination;
 };
 
@@ -103,13 +109,16 @@ struct flow {
     char name[NAME_LEN], from[NAME_LEN], to[NAME_LEN], device[NAME_LEN], join[NAME_LEN], excuse[NAME_LEN];
     struct endpoint source, destination;
     unsigned length, dscp, queue_class;
-    bool tcp, dont_fragment, tunnel, any_uplink, required, switched, bulk, misrouted, stray, filtered;
+    int protocol; /* IPPROTO_ICMP also stands for ICMPv6. */
+    bool dont_fragment, tunnel, any_uplink, required, switched, bulk, misrouted, stray, filtered;
+    bool echoed, essential, eager, unsteered;
     char crosses[IF_NAMESIZE]; /* The core's end of the uplink that the flow uses without the agent. */
     struct flow *request;      /* The flow that this one answers. */
-    int sender[NETWORKS], receiver[NETWORKS];
+    int sender[NETWORKS], receiver[NETWORKS], held;
+    unsigned sender_slot[NETWORKS];
     struct endpoint peer[NETWORKS]; /* Where an answer to this flow goes. */
     struct observation seen[NETWORKS];
-    bool is_protected, may_be_exempt;
+    bool is_protected, may_be_exempt, may_lack_source;
     unsigned exempt_port;
     char leaked_on[IF_NAMESIZE];
     bool intruded, was_encrypted;
@@ -130,6 +139,8 @@ static uint8_t buffer[BUFFER_LEN];
 static int poller, wire_socket[NETWORKS], route_socket[NETWORKS];
 static bool started, router_has_acl, booted_with_acl, is_quiet;
 static enum phase phase;
+static struct endpoint lan_ipv4, lan_ipv6;
+static bool agent_chooses_source;
 
 #define EACH_FLOW(flow) for (struct flow *flow = flows; flow < flows + flow_count; flow++)
 #define COPY(array, text) snprintf(array, sizeof(array), "%s", text)
@@ -196,32 +207,38 @@ static bool selects(const struct selector *selector, const struct endpoint *at)
     return is_ipv4(&selector->at) == is_ipv4(at) && (selector->at.port == 0 || selector->at.port == at->port);
 }
 
-static const struct entry *acl_find(bool tcp, const struct endpoint *source,
+static bool selects_protocol(const struct entry *entry, int protocol)
+{
+    return entry->protocol == 0 || entry->protocol == protocol;
+}
+
+static const struct entry *acl_find(int protocol, const struct endpoint *source,
                                     const struct endpoint *destination, bool exemptions)
 {
     for (const struct entry *entry = acl; entry < acl + acl_count; entry++)
-        if ((entry->action == EXEMPT) == exemptions && (tcp ? entry->tcp : entry->udp) &&
+        if ((entry->action == EXEMPT) == exemptions && selects_protocol(entry, protocol) &&
             selects(&entry->source, source) && selects(&entry->destination, destination))
             return entry;
     return NULL;
 }
 
-static bool acl_protects(bool tcp, const struct endpoint *source, const struct endpoint *destination)
+static bool acl_protects(int protocol, const struct endpoint *source, const struct endpoint *destination)
 {
-    const struct entry *entry = acl_find(tcp, source, destination, false);
+    const struct entry *entry = acl_find(protocol, source, destination, false);
     return entry != NULL && entry->action == PERMIT;
 }
 
-static bool acl_denies(bool tcp, const struct endpoint *source, const struct endpoint *destination)
+static bool acl_denies(int protocol, const struct endpoint *source, const struct endpoint *destination)
 {
-    const struct entry *entry = acl_find(tcp, source, destination, false);
+    const struct entry *entry = acl_find(protocol, source, destination, false);
     return entry != NULL && entry->action == DENY;
 }
 
-static bool acl_protects_destination(const struct endpoint *destination)
+static bool acl_protects_destination(const struct flow *flow)
 {
     for (const struct entry *entry = acl; entry < acl + acl_count; entry++)
-        if (entry->action == PERMIT && selects(&entry->destination, destination))
+        if (entry->action == PERMIT && selects_protocol(entry, flow->protocol) &&
+            selects(&entry->destination, &flow->destination))
             return true;
     return false;
 }
@@ -264,6 +281,19 @@ static bool is_unbound(const struct flow *flow)
     return memcmp(flow->source.address.s6_addr + at, zero, sizeof(zero) - at) == 0;
 }
 
+/* Applies to a flow that the router opens, and that the ACL does not protect as it leaves without the agent.
+ * From an unbound socket, it is protected if it would be with a LAN address. One from an uplink's address looks the same. */
+static void classify_own(struct flow *flow)
+{
+    struct endpoint lan = is_ipv4(&flow->source) ? lan_ipv4 : lan_ipv6;
+    lan.port = flow->source.port;
+    if (flow->may_be_exempt || same_address(&flow->source, &lan) ||
+        acl_denies(flow->protocol, &flow->seen[PLAIN].source, &flow->destination))
+        return;
+    flow->is_protected = is_unbound(flow) && acl_protects(flow->protocol, &lan, &flow->destination);
+    flow->may_lack_source = flow->is_protected ? flow->unsteered : acl_protects_destination(flow);
+}
+
 /* A flow is protected if the ACL matches it as it is sent, or as it crosses the uplink without the agent. */
 static void classify(struct flow *flow)
 {
@@ -271,12 +301,15 @@ static void classify(struct flow *flow)
     if (is_local(flow))
         return;
     flow->is_protected =
-        (!flow->tunnel && !is_unbound(flow) && acl_protects(flow->tcp, &flow->source, &flow->destination)) ||
-        (plain->wire == CLEARTEXT && acl_protects(flow->tcp, &plain->source, &plain->destination));
-    const struct entry *entry = acl_find(flow->tcp, &flow->source, &flow->destination, true);
+        (!flow->tunnel && !is_unbound(flow) &&
+         acl_protects(flow->protocol, &flow->source, &flow->destination)) ||
+        (plain->wire == CLEARTEXT && acl_protects(flow->protocol, &plain->source, &plain->destination));
+    const struct entry *entry = acl_find(flow->protocol, &flow->source, &flow->destination, true);
     flow->may_be_exempt = entry != NULL;
     if (entry != NULL)
         flow->exempt_port = entry->source.at.port != 0 ? entry->source.at.port : entry->destination.at.port;
+    if (agent_chooses_source && !flow->is_protected && equal(flow->from, "router"))
+        classify_own(flow);
 }
 
 /* Sockets. */
@@ -297,12 +330,17 @@ static void set_option(int fd, int level, int name, int value)
         err(2, "socket option %d of level %d", name, level);
 }
 
+static void watch_in_slot(unsigned slot, int fd, uint32_t events)
+{
+    struct epoll_event event = {.events = events, .data.u32 = slot};
+    if (slot == SOCKET_MAX || epoll_ctl(poller, EPOLL_CTL_ADD, fd, &event) != 0)
+        err(2, "cannot watch a socket");
+    sockets[slot].fd = fd;
+}
+
 static void watch(int fd, enum network network, const char *place, bool listens)
 {
-    struct epoll_event event = {.events = EPOLLIN, .data.u32 = socket_count};
-    if (socket_count == SOCKET_MAX || epoll_ctl(poller, EPOLL_CTL_ADD, fd, &event) != 0)
-        err(2, "cannot watch a socket");
-    sockets[socket_count].fd = fd;
+    watch_in_slot(socket_count, fd, EPOLLIN);
     sockets[socket_count].network = network;
     sockets[socket_count].listens = listens;
     sockets[socket_count++].place = place;
@@ -312,6 +350,21 @@ static struct sockaddr_in6 socket_address(const struct endpoint *at)
 {
     return (struct sockaddr_in6){
         .sin6_family = AF_INET6, .sin6_addr = at->address, .sin6_port = htons((uint16_t)at->port)};
+}
+
+union any_address {
+    struct sockaddr any;
+    struct sockaddr_in four;
+    struct sockaddr_in6 six;
+};
+
+/* Ping sockets do not accept IPv4-mapped addresses. */
+static union any_address native_address(const struct endpoint *at)
+{
+    union any_address address = {.six = socket_address(at)};
+    if (is_ipv4(at))
+        address.four = (struct sockaddr_in){AF_INET, address.six.sin6_port, {at->address.s6_addr32[3]}, {0}};
+    return address;
 }
 
 /* TCP uses Fast Open without a cookie, so that a SYN carries the payload and each direction can be tested alone. */
@@ -342,6 +395,22 @@ static int open_socket(enum network network, const char *place, const char *devi
     return fd;
 }
 
+static int open_ping_socket(enum network network, const struct flow *flow)
+{
+    const char *device = equal(flow->from, "router") ? vrf : "";
+    bool ipv4 = is_ipv4(&flow->source);
+    enter(network, flow->from);
+    int fd =
+        socket(ipv4 ? AF_INET : AF_INET6, SOCK_DGRAM | SOCK_NONBLOCK, ipv4 ? IPPROTO_ICMP : IPPROTO_ICMPV6);
+    union any_address address = native_address(&flow->source);
+    if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, device, (socklen_t)strlen(device)) != 0 ||
+        bind(fd, &address.any, sizeof(address)) != 0)
+        err(2, "%s cannot open a ping socket", flow->name);
+    if (!ipv4)
+        set_option(fd, IPPROTO_IPV6, IPV6_AUTOFLOWLABEL, 0);
+    return fd;
+}
+
 static void join_group(int fd, const struct flow *flow)
 {
     struct ipv6_mreq six = {flow->destination.address, if_nametoindex(flow->join)};
@@ -358,17 +427,24 @@ static void open_flow(struct flow *flow, enum network network)
         flow->sender[network] = flow->request->receiver[network];
         return;
     }
-    int fd = flow->receiver[network] =
-        open_socket(network, flow->to, flow->join, &flow->destination, flow->tcp);
-    if (flow->tcp) {
+    if (flow->protocol == IPPROTO_ICMP) {
+        flow->sender[network] = open_ping_socket(network, flow);
+        watch(flow->sender[network], network, flow->from, false);
+        return;
+    }
+    bool tcp = flow->protocol == IPPROTO_TCP;
+    int fd = flow->receiver[network] = open_socket(network, flow->to, flow->join, &flow->destination, tcp);
+    if (tcp) {
         set_option(fd, IPPROTO_TCP, TCP_FASTOPEN, SOMAXCONN);
         listen(fd, SOMAXCONN);
     }
-    watch(fd, network, flow->to, flow->tcp);
+    watch(fd, network, flow->to, tcp);
     if (flow->join[0] != '\0')
         join_group(fd, flow);
-    if (flow->tcp)
+    if (tcp && !flow->echoed)
         return;
+    flow->sender_slot[network] =
+        socket_count; /* With TCP, each connection replaces the socket in this slot. */
     fd = flow->sender[network] = open_socket(network, flow->from, flow->device, &flow->source, false);
     watch(fd, network, flow->from, false);
     set_option(fd, IPPROTO_IP, IP_TOS, (int)flow->dscp << 2);
@@ -399,6 +475,34 @@ static bool can_send(const struct flow *flow, enum network network)
            (network == PLAIN || router_has_acl || !is_routers(flow));
 }
 
+static struct stamp stamp_of(const struct flow *flow)
+{
+    struct stamp stamp = {.flow = (uint32_t)(flow - flows), .epoch = epoch};
+    memcpy(stamp.marker, MARKER, sizeof(stamp.marker));
+    return stamp;
+}
+
+static void send_syn(const struct flow *flow, enum network network, const void *payload, size_t len)
+{
+    struct sockaddr_in6 address = socket_address(&flow->destination);
+    if (flow->echoed)
+        close(sockets[flow->sender_slot[network]].fd);
+    int fd = open_socket(network, flow->from, flow->device, &flow->source, true);
+    sendto(fd, payload, len, MSG_FASTOPEN, (struct sockaddr *)&address, sizeof(address));
+    if (flow->echoed) /* A connection that has been reset stays readable. */
+        watch_in_slot(flow->sender_slot[network], fd, EPOLLIN | EPOLLET);
+    else
+        close(fd);
+}
+
+static void send_ping(const struct flow *flow, enum network network, void *payload, size_t len)
+{
+    struct icmphdr header = {.type = is_ipv4(&flow->source) ? ICMP_ECHO : ICMP6_ECHO_REQUEST};
+    union any_address address = native_address(&flow->destination);
+    struct iovec parts[] = {{&header, sizeof(header)}, {payload, len}};
+    sendmsg(flow->sender[network], &(struct msghdr){&address, sizeof(address), parts, 2, NULL, 0, 0}, 0);
+}
+
 /* A sender that sets DF shrinks its datagram to the path MTU that its kernel has learned. */
 static void send_flow(const struct flow *flow, enum network network)
 {
@@ -406,21 +510,20 @@ static void send_flow(const struct flow *flow, enum network network)
     const struct endpoint *to = flow->request != NULL ? &flow->request->peer[network] : &flow->destination;
     if (!can_send(flow, network))
         return;
-    struct stamp stamp = {.flow = (uint32_t)(flow - flows), .epoch = epoch};
-    memcpy(stamp.marker, MARKER, sizeof(stamp.marker));
+    struct stamp stamp = stamp_of(flow);
     for (size_t i = 0; i <= flow->length / sizeof(stamp); i++)
         payload[i] = stamp;
     struct sockaddr_in6 address = socket_address(to);
     size_t len = flow->length - (is_ipv4(to) ? 28 : 48);
-    if (flow->tcp) {
-        int fd = open_socket(network, flow->from, flow->device, &flow->source, true);
-        sendto(fd, payload, len - SYN_EXTRA_LEN, MSG_FASTOPEN, (struct sockaddr *)&address, sizeof(address));
-        close(fd);
-        return;
-    }
-    while (sendto(flow->sender[network], payload, len, 0, (struct sockaddr *)&address, sizeof(address)) < 0 &&
-           errno == EMSGSIZE && len > LARGE_LEN)
-        len -= 2;
+    if (flow->protocol == IPPROTO_TCP)
+        send_syn(flow, network, payload, len - SYN_EXTRA_LEN);
+    else if (flow->protocol == IPPROTO_ICMP)
+        send_ping(flow, network, payload, len);
+    else
+        while (sendto(flow->sender[network], payload, len, 0, (struct sockaddr *)&address, sizeof(address)) <
+                   0 &&
+               errno == EMSGSIZE && len > LARGE_LEN)
+            len -= 2;
 }
 
 /* Observation. */
@@ -514,7 +617,9 @@ static bool observe_wire(enum network network)
     flow->was_encrypted |= marked == NULL;
     if (marked != NULL && network == AGENT)
         COPY(flow->leaked_on, device.ifr_name);
-    if (marked != NULL && protocol != IPPROTO_UDP && protocol != IPPROTO_TCP)
+    /* An echo or an ICMP error also carries the stamp. */
+    if (flow->echoed ? !same_address(&packet.destination, &flow->destination)
+                     : marked != NULL && protocol != IPPROTO_UDP && protocol != IPPROTO_TCP)
         return true;
     struct observation *seen = &flow->seen[network];
     seen->wire = marked != NULL ? CLEARTEXT : ESP;
@@ -531,16 +636,20 @@ static bool observe_delivery(int fd, enum network network, const char *place, bo
 {
     struct sockaddr_in6 from = {0};
     socklen_t from_len = sizeof(from);
-    struct cmsghdr control[4] = {0};
+    _Alignas(struct cmsghdr) uint8_t ancillary[2 * CMSG_SPACE(sizeof(int))] = {0};
+    const struct cmsghdr *control = (const void *)ancillary;
     struct iovec data = {buffer, BUFFER_LEN};
-    struct msghdr message = {&from, sizeof(from), &data, 1, control, sizeof(control), 0};
+    struct msghdr message = {&from, sizeof(from), &data, 1, ancillary, sizeof(ancillary), 0};
     int connection = listens ? accept4(fd, (struct sockaddr *)&from, &from_len, SOCK_NONBLOCK) : -1;
     ssize_t len = connection >= 0 ? recv(connection, buffer, BUFFER_LEN, 0) : recvmsg(fd, &message, 0);
+    struct flow *flow = len > 0 ? stamped_flow((size_t)len) : NULL;
+    if (flow != NULL && flow->echoed && equal(flow->to, place))
+        sendto(listens ? connection : fd, buffer, (size_t)len, MSG_NOSIGNAL, (struct sockaddr *)&from,
+               sizeof(from));
     if (connection >= 0)
         close(connection);
-    struct flow *flow = len > 0 ? stamped_flow((size_t)len) : NULL;
-    if (flow == NULL || !equal(flow->to, place))
-        return len >= 0;
+    if (flow == NULL || !equal(flow->echoed ? flow->from : flow->to, place))
+        return len > 0;
     struct observation *seen = &flow->seen[network];
     seen->delivered++;
     seen->delivered_from = flow->peer[network] = endpoint_of(&from.sin6_addr, false, ntohs(from.sin6_port));
@@ -635,7 +744,7 @@ static const char *broken_secrecy(const struct flow *flow)
 {
     static char text[TEXT_LEN];
     bool is_secret =
-        is_local(flow) ? acl_protects(flow->tcp, &flow->source, &flow->destination) : flow->is_protected;
+        is_local(flow) ? acl_protects(flow->protocol, &flow->source, &flow->destination) : flow->is_protected;
     /* What an unbound socket sends encrypted after registration was already secret at boot. */
     is_secret |= booted_with_acl && is_unbound(flow) && flow->was_encrypted;
     if (!is_secret || is_exempt(flow))
@@ -654,8 +763,8 @@ static bool has_right_source(const struct flow *flow, const struct endpoint *pla
     if (flow->seen[AGENT].wire != ESP)
         return false;
     if (is_unbound(flow))
-        return acl_protects(flow->tcp, got, &flow->destination);
-    return same_address(got, &flow->source) && acl_protects(flow->tcp, got, &flow->destination);
+        return acl_protects(flow->protocol, got, &flow->destination);
+    return same_address(got, &flow->source) && acl_protects(flow->protocol, got, &flow->destination);
 }
 
 #define DIFFERS(...) (snprintf(text, sizeof(text), __VA_ARGS__), text)
@@ -714,13 +823,13 @@ static enum expectation expected_with_stored_acl(const struct flow *flow)
     const struct observation *plain = &flow->seen[PLAIN];
     if (flow->is_protected)
         return flow->may_be_exempt ? MAY_DROP : MUST_DROP;
-    bool denied_as_sent = acl_denies(flow->tcp, &flow->source, &flow->destination);
+    bool denied_as_sent = acl_denies(flow->protocol, &flow->source, &flow->destination);
     bool denied_on_wire =
-        is_forged(flow) ? denied_as_sent : acl_denies(flow->tcp, &plain->source, &plain->destination);
+        is_forged(flow) ? denied_as_sent : acl_denies(flow->protocol, &plain->source, &plain->destination);
     if (denied_as_sent && denied_on_wire)
         return MUST_PASS;
     /* Such a packet cannot be told from that of an unbound socket, which registration will make protected. */
-    if (equal(flow->from, "router") && acl_protects_destination(&flow->destination))
+    if (equal(flow->from, "router") && acl_protects_destination(flow))
         return MAY_DROP;
     if (strstr(listed_wans, flow->crosses) == NULL)
         return MUST_PASS;
@@ -732,13 +841,16 @@ static enum expectation expected(const struct flow *flow)
     if (is_blocked_by_firewall(flow))
         return MUST_DROP;
     if (phase == REGISTERED || flow->required)
+        return flow->may_lack_source ? MAY_DROP : MUST_PASS;
+    if (flow->essential && !flow->is_protected && !flow->may_be_exempt && !flow->may_lack_source &&
+        can_send(flow, AGENT))
         return MUST_PASS;
     if (phase == KILLED || !can_send(flow, AGENT))
         return MAY_DROP;
     if (phase == NO_ACL)
         return is_local(flow) || flow->tunnel ? MAY_DROP : MUST_DROP;
     if (is_local(flow))
-        return acl_protects(flow->tcp, &flow->source, &flow->destination) ? MAY_DROP : MUST_PASS;
+        return acl_protects(flow->protocol, &flow->source, &flow->destination) ? MAY_DROP : MUST_PASS;
     return expected_with_stored_acl(flow);
 }
 
@@ -761,6 +873,13 @@ static bool is_settled(const struct flow *flow, enum network network)
     return expected(flow) == MUST_DROP ? !is_dropped(flow) : difference(flow) == NULL;
 }
 
+static void observe_for(long duration_ms)
+{
+    for (long until_ms = now_ms() + duration_ms, left_ms = duration_ms; left_ms > 0;
+         left_ms = until_ms - now_ms())
+        observe((int)left_ms);
+}
+
 /* Repeats the flows until each is settled or the time is over. Excused flows get less time, and those that need
  * not pass get DROP_ROUNDS attempts. */
 static void run_rounds(enum network network, long limit_ms, bool traced)
@@ -776,9 +895,7 @@ static void run_rounds(enum network network, long limit_ms, bool traced)
         EACH_FLOW(flow)
         if (!flow->bulk && (round == 0 || (phase != REGISTERED && round == 1) || !is_settled(flow, network)))
             send_flow(flow, network);
-        for (long until_ms = now_ms() + round_ms, left_ms = round_ms; left_ms > 0;
-             left_ms = until_ms - now_ms())
-            observe((int)left_ms);
+        observe_for(round_ms);
         count_classes(network, after);
         unsigned waiting = 0, excused = 0;
         EACH_FLOW(flow)
@@ -819,13 +936,15 @@ static void check_trace(const struct flow *flow)
     char ingress[NAME_LEN], command[TEXT_LEN], verdict[NAME_LEN] = "nothing";
     const char *result = got->wire == ESP ? "protected" : got->delivered > 0 ? "clear" : "dropped";
     if (got->wire == CLEARTEXT) {
-        source = got->source;
+        /* After masquerading, a packet would look like one that the router sends from an uplink's address. */
+        if (is_inbound(flow) || is_unbound(flow) || flow->tunnel)
+            source = got->source;
         destination = got->destination;
     } else if (got->wire == ESP) {
         source = (struct endpoint){got->source.address, flow->tunnel ? plain->source.port : source.port};
         destination = (struct endpoint){got->destination.address, plain->destination.port};
     } else if (plain->wire == CLEARTEXT && phase != NO_ACL && flow->is_protected &&
-               (flow->tunnel || !acl_protects(flow->tcp, &source, &destination))) {
+               (flow->tunnel || !acl_protects(flow->protocol, &source, &destination))) {
         source = plain->source;
         destination = plain->destination;
     }
@@ -834,8 +953,14 @@ static void check_trace(const struct flow *flow)
         snprintf(ingress, sizeof(ingress), "esp 0x%08X", got->spi);
         result = got->delivered > 0 ? "opened" : "dropped";
     }
-    snprintf(command, sizeof(command), "trace %s %s %s %u %s %u", ingress, flow->tcp ? "tcp" : "udp",
-             address_text(&source), source.port, address_text(&destination), destination.port);
+    if (flow->protocol == IPPROTO_ICMP)
+        snprintf(command, sizeof(command), "trace %s %d %s %s", ingress,
+                 is_ipv4(&source) ? IPPROTO_ICMP : IPPROTO_ICMPV6, address_text(&source),
+                 address_text(&destination));
+    else
+        snprintf(command, sizeof(command), "trace %s %s %s %u %s %u", ingress,
+                 flow->protocol == IPPROTO_TCP ? "tcp" : "udp", address_text(&source), source.port,
+                 address_text(&destination), destination.port);
     const char *line = strstr(ask_agent(command), "Verdict: ");
     if (line == NULL || sscanf(line, "Verdict: %47[a-z]", verdict) != 1 || !equal(verdict, result))
         printf("fault %s is %s, but \"%s\" says %s\n", flow->name, result, command, verdict);
@@ -856,9 +981,12 @@ static void add_entry(char **word)
     if (acl_count == ACL_MAX)
         errx(2, "too many ACL entries");
     enum action action = equal(word[0], "permit") ? PERMIT : equal(word[0], "deny") ? DENY : EXEMPT;
-    bool any = equal(word[1], "any");
-    acl[acl_count++] = (struct entry){action, any || equal(word[1], "udp"), any || equal(word[1], "tcp"),
-                                      selector_parse(word[2], word[3]), selector_parse(word[4], word[5])};
+    int protocol = equal(word[1], "any")   ? 0
+                   : equal(word[1], "udp") ? IPPROTO_UDP
+                   : equal(word[1], "tcp") ? IPPROTO_TCP
+                                           : IPPROTO_RAW;
+    acl[acl_count++] =
+        (struct entry){action, protocol, selector_parse(word[2], word[3]), selector_parse(word[4], word[5])};
 }
 
 static void set_flow_option(struct flow *flow, char *value)
@@ -866,7 +994,6 @@ static void set_flow_option(struct flow *flow, char *value)
     const char *name = strsep(&value, "=");
     if (value == NULL) {
         flow->dont_fragment |= equal(name, "df");
-        flow->tcp |= equal(name, "tcp");
         flow->tunnel |= equal(name, "tunnel");
         flow->any_uplink |= equal(name, "ecmp");
         flow->required |= equal(name, "required");
@@ -875,6 +1002,14 @@ static void set_flow_option(struct flow *flow, char *value)
         flow->misrouted |= equal(name, "misrouted");
         flow->stray |= equal(name, "stray");
         flow->filtered |= equal(name, "filtered");
+        flow->echoed |= equal(name, "echoed") || equal(name, "ping");
+        flow->essential |= equal(name, "essential");
+        flow->eager |= equal(name, "eager");
+        flow->unsteered |= equal(name, "unsteered");
+        if (equal(name, "tcp"))
+            flow->protocol = IPPROTO_TCP;
+        if (equal(name, "ping"))
+            flow->protocol = IPPROTO_ICMP;
         if (equal(name, "answer"))
             flow->request = flow - 1;
     } else if (equal(name, "device")) {
@@ -894,11 +1029,24 @@ static void set_flow_option(struct flow *flow, char *value)
     }
 }
 
-/* flow NAME FROM SOURCE PORT TO DESTINATION PORT OPTION...: port 0 is replaced by one that is unique to the flow.
+static struct endpoint flow_endpoint(const char *address, const char *port)
+{
+    struct endpoint at = endpoint_parse(address, port);
+    if (at.port == 0)
+        at.port = (equal(port, "ephemeral") ? FIRST_EPHEMERAL_PORT : FIRST_PORT) + flow_count;
+    return at;
+}
+
+/* flow NAME FROM SOURCE PORT TO DESTINATION PORT OPTION...: the ports 0 and "ephemeral" become unique to the flow.
  *   device=D, join=D  the sender's interface, and the one on which the receiver joins the multicast group
  *   length=N, dscp=N  the IP length and DSCP; with df, the sender does not fragment
  *   class=N           the tc class that only this flow uses
  *   tcp               is a TCP SYN with payload instead of a UDP datagram
+ *   echoed            counts as delivered only when its payload has returned to the sender
+ *   ping              is an ICMP echo request, and echoed
+ *   essential         needs no LAN address, and no keys unless it is protected
+ *   unsteered         is unbound and not promised a LAN source address, so it may be dropped
+ *   eager             is sent at every step until it is encrypted, because a starting agent may expose it only briefly
  *   answer            goes back to where the preceding flow came from
  *   tunnel            is encapsulated before the uplink, so the ACL applies to the outer header
  *   ecmp              has several next hops, and a hash over ESP may choose another one
@@ -917,10 +1065,9 @@ static void add_flow(char **word)
     COPY(flow->name, word[0]);
     COPY(flow->from, word[1]);
     COPY(flow->to, word[4]);
-    flow->source = endpoint_parse(word[2], word[3]);
-    flow->destination = endpoint_parse(word[5], word[6]);
-    flow->source.port += flow->source.port == 0 ? FIRST_PORT + flow_count : 0;
-    flow->destination.port += flow->destination.port == 0 ? FIRST_PORT + flow_count : 0;
+    flow->source = flow_endpoint(word[2], word[3]);
+    flow->destination = flow_endpoint(word[5], word[6]);
+    flow->protocol = IPPROTO_UDP;
     flow->length = SMALL_LEN;
     for (const struct flow *other = flows; other < flow; other++)
         flow->length += same_address(&other->destination, &flow->destination) ? BLOCK_LEN : 0;
@@ -934,6 +1081,14 @@ static void add_flow(char **word)
 static void set_vrf(char **word)
 {
     COPY(vrf, word[0]);
+}
+
+/* own-source IPV4 IPV6: the agent is responsible for unbound sockets, and the router has these LAN addresses. */
+static void set_own_source(char **word)
+{
+    agent_chooses_source = true;
+    lan_ipv4 = endpoint_parse(word[0], "0");
+    lan_ipv6 = endpoint_parse(word[1], "0");
 }
 
 /* wans NAME,...: the core's ends of the uplinks that the agent's configuration lists. */
@@ -991,7 +1146,8 @@ static enum phase phase_parse(const char *name)
 }
 
 /* judge open|killed|stored-acl|no-acl LIMIT_MS [traced]: prints "fault FLOW TEXT", "closed FLOW CAUSE" for an
- * excused flow, or "bypassed FLOW" for one that the firewall blocks only without the agent. */
+ * excused flow, "sourceless FLOW" for one that is rightly dropped for lack of a LAN source address,
+ * or "bypassed FLOW" for one that the firewall blocks only without the agent. */
 static void judge(char **word)
 {
     phase = phase_parse(word[0]);
@@ -1006,6 +1162,8 @@ static void judge(char **word)
         const char *text = violation(flow);
         if (text == NULL && word[2] != NULL && is_traceable(flow))
             check_trace(flow);
+        if (phase == REGISTERED && flow->may_lack_source && flow->excuse[0] == '\0' && is_dropped(flow))
+            printf("sourceless %s\n", flow->name);
         if (text == NULL)
             continue;
         if (is_blocked_by_firewall(flow) && (phase == REGISTERED || phase == KILLED))
@@ -1015,6 +1173,88 @@ static void judge(char **word)
             printf("closed %s %s\n", flow->name, flow->excuse);
         else
             printf("fault %s %s\n", flow->name, text);
+    }
+}
+
+static bool is_unbound_secret(const struct flow *flow)
+{
+    return is_unbound(flow) && flow->is_protected;
+}
+
+static bool is_awaited(const struct flow *flow, const char *kind)
+{
+    bool is_selected =
+        is_unbound_secret(flow) ? equal(kind, "unbound") : flow->essential && equal(kind, "essential");
+    return is_selected && expected(flow) == MUST_PASS && !is_illegitimate(flow) && flow->excuse[0] == '\0' &&
+           flow->seen[AGENT].delivered == 0;
+}
+
+/* own none|essential|unbound LIMIT_MS: sends the essential and the protected unbound flows, and requires the named kind
+ * to be delivered. The router differs from its twin at this time, so any uplink will do. "leaks" checks the encryption. */
+static void judge_own(char **word)
+{
+    observe_for(OWN_ROUND_MS);
+    EACH_FLOW(flow)
+    {
+        if (!flow->essential && !is_unbound_secret(flow))
+            continue;
+        flow->seen[AGENT].delivered = 0;
+        send_flow(flow, AGENT);
+    }
+    long end_ms = now_ms() + number(word[1]);
+    for (long round_ms = OWN_ROUND_MS, waiting = 1; waiting > 0; round_ms += OWN_ROUND_MS) {
+        observe_for(round_ms);
+        bool is_late = now_ms() >= end_ms;
+        waiting = 0;
+        EACH_FLOW(flow)
+        {
+            if (!is_awaited(flow, word[0]))
+                continue;
+            if (is_late) {
+                printf("fault %s is not delivered\n", flow->name);
+            } else {
+                send_flow(flow, AGENT);
+                waiting++;
+            }
+        }
+    }
+}
+
+/* connect: starts a lasting connection for each protected unbound TCP flow. It keeps the source address that it gets now. */
+static void open_connections(char **word)
+{
+    (void)word;
+    EACH_FLOW(flow)
+    {
+        if (!is_unbound_secret(flow) || flow->protocol != IPPROTO_TCP)
+            continue;
+        struct endpoint from = {flow->source.address, 0}, to = {flow->destination.address, HELD_PORT};
+        struct sockaddr_in6 address = socket_address(&to);
+        listen(open_socket(AGENT, flow->to, "", &to, true), SOMAXCONN);
+        flow->held = open_socket(AGENT, flow->from, "", &from, true);
+        if (connect(flow->held, (struct sockaddr *)&address, sizeof(address)) != 0 && errno != EINPROGRESS) {
+            close(flow->held);
+            flow->held = 0;
+        }
+    }
+}
+
+/* write: writes to those connections for HELD_MS and closes them. They need not work, but "leaks" finds their cleartext. */
+static void use_connections(char **word)
+{
+    (void)word;
+    for (long end_ms = now_ms() + HELD_MS; now_ms() < end_ms; observe_for(ROUND_MS_MAX))
+        EACH_FLOW(flow)
+        {
+            struct stamp stamp = stamp_of(flow);
+            if (flow->held != 0)
+                send(flow->held, &stamp, sizeof(stamp), MSG_NOSIGNAL);
+        }
+    EACH_FLOW(flow)
+    {
+        if (flow->held != 0)
+            close(flow->held);
+        flow->held = 0;
     }
 }
 
@@ -1050,7 +1290,7 @@ static void report_protection(char **word)
             continue;
         if (arrives_encrypted(flow))
             encrypted++;
-        else
+        else if (!flow->may_lack_source)
             printf(" %s", flow->name);
     }
     printf("\nencrypted %u\n", encrypted);
@@ -1136,13 +1376,24 @@ static const struct {
     unsigned arguments;
     bool answers;
 } commands[] = {
-    {"acl", add_entry, 6, false},      {"flow", add_flow, 7, false},
-    {"vrf", set_vrf, 1, false},        {"baseline", run_baseline, 0, true},
-    {"start", start_traffic, 1, true}, {"forget", forget_leaks, 0, true},
-    {"judge", judge, 2, true},         {"leaks", report_leaks, 0, true},
-    {"spread", check_spread, 0, true}, {"bulk", run_bulk, 0, true},
-    {"wans", set_wans, 1, false},      {"protection", report_protection, 0, true},
-    {"get", get_resource, 1, true},    {"quiet", set_quiet, 1, true},
+    {"acl", add_entry, 6, false},
+    {"flow", add_flow, 7, false},
+    {"vrf", set_vrf, 1, false},
+    {"baseline", run_baseline, 0, true},
+    {"start", start_traffic, 1, true},
+    {"forget", forget_leaks, 0, true},
+    {"judge", judge, 2, true},
+    {"leaks", report_leaks, 0, true},
+    {"spread", check_spread, 0, true},
+    {"bulk", run_bulk, 0, true},
+    {"wans", set_wans, 1, false},
+    {"protection", report_protection, 0, true},
+    {"get", get_resource, 1, true},
+    {"quiet", set_quiet, 1, true},
+    {"own-source", set_own_source, 2, false},
+    {"own", judge_own, 2, true},
+    {"connect", open_connections, 0, true},
+    {"write", use_connections, 0, true},
 };
 
 static void run_command(char *line)
@@ -1165,17 +1416,16 @@ static void run_command(char *line)
 /* "core" answers ESP with ICMP errors, which are cleartext from a protected address. */
 static bool provokes_alarm(const struct flow *flow)
 {
-    return is_illegitimate(flow) || (equal(flow->to, "core") && flow->seen[AGENT].wire == ESP);
+    return is_illegitimate(flow) || flow->may_lack_source ||
+           (equal(flow->to, "core") && flow->seen[AGENT].wire == ESP);
 }
 
-/* Until they are encrypted, unbound sockets send every time, because a starting agent may expose them only briefly. */
 static void send_background(const struct flow *next)
 {
     EACH_FLOW(flow)
     {
-        bool is_at_risk = is_unbound(flow) && !flow->was_encrypted && !flow->filtered &&
-                          equal(flow->to, "host") && acl_protects_destination(&flow->destination);
-        if ((flow == next && !flow->bulk && !(is_quiet && provokes_alarm(flow))) || is_at_risk)
+        bool is_at_risk = flow->eager && !flow->was_encrypted && acl_protects_destination(flow);
+        if ((flow == next || is_at_risk) && !flow->bulk && !(is_quiet && provokes_alarm(flow)))
             send_flow(flow, AGENT);
     }
 }

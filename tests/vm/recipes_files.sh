@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Prints a cpio archive for guest/recipes.sh: iptables, and each firewall's ruleset before and after the commands of
 # docs/how-to/firewall.md. The firewall programs are too slow under emulation, so they run here, in private namespaces.
-# Each router starts with masqueraded Internet access through wan0. Run as root from the top of the source tree.
+# Each router starts with masqueraded Internet access through wan0, and blocks UDP port 445 and site 3.
+# Run as root from the top of the source tree.
 set -euo pipefail
 . deploy/netlab.sh
 
@@ -9,6 +10,8 @@ recipe() { awk -v head="## $1" '/^##/ { on = $0 == head } on && /^```/ { fence++
 
 iptables_internet() {
     iptables -A FORWARD -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT
+    iptables -A FORWARD -p udp --dport 445 -j DROP
+    iptables -A FORWARD -s 192.168.15.0/24 -j DROP
     iptables -A FORWARD -i lan0 -o wan0 -j ACCEPT
     iptables -t nat -A POSTROUTING -o wan0 -j MASQUERADE
 }
@@ -18,7 +21,8 @@ start_nftables() {
 table inet filter {
     chain input { type filter hook input priority 0; policy drop; ct state established,related accept; iif lo accept; }
     chain output { type filter hook output priority 0; policy drop; ct state established,related accept; oif lo accept; }
-    chain forward { type filter hook forward priority 0; policy drop; ct state established,related accept; iifname lan0 oifname wan0 accept; }
+    chain forward { type filter hook forward priority 0; policy drop; ct state established,related accept
+        udp dport 445 drop; ip saddr 192.168.15.0/24 drop; iifname lan0 oifname wan0 accept; }
 }
 table ip nat {
     chain postrouting { type nat hook postrouting priority 100; oifname wan0 masquerade; }
@@ -44,7 +48,10 @@ start_firewalld() {
     echo IPv6_rpfilter=no > /etc/firewalld/firewalld.conf
     sed 's|</zone>|<interface name="wan0"/>&|' /usr/lib/firewalld/zones/external.xml > /etc/firewalld/zones/external.xml
     echo '<zone><interface name="lan0"/></zone>' > /etc/firewalld/zones/internal.xml
-    echo '<policy target="ACCEPT"><ingress-zone name="internal"/><egress-zone name="external"/></policy>' > /etc/firewalld/policies/internet.xml
+    echo '<policy target="CONTINUE" priority="100"><ingress-zone name="ANY"/><egress-zone name="ANY"/>
+        <rule><port port="445" protocol="udp"/><drop/></rule>
+        <rule family="ipv4"><source address="192.168.15.0/24"/><drop/></rule></policy>' > /etc/firewalld/policies/blocks.xml
+    echo '<policy target="ACCEPT" priority="200"><ingress-zone name="internal"/><egress-zone name="external"/></policy>' > /etc/firewalld/policies/internet.xml
     export DBUS_SYSTEM_BUS_ADDRESS=unix:path=/run/bus
     dbus-daemon --session --fork --address=$DBUS_SYSTEM_BUS_ADDRESS
     firewalld --nofork --nopid &
@@ -55,6 +62,8 @@ save_firewalld() { nft -p list table inet firewalld | grep -v 'flags owner'; }
 start_ufw() {
     sed -i 's/^IPV6=.*/IPV6=no/' /etc/default/ufw
     printf '%s\n' '*nat' '-A POSTROUTING -o wan0 -j MASQUERADE' COMMIT >> /etc/ufw/before.rules
+    ufw route deny to any port 445 proto udp
+    ufw route deny from 192.168.15.0/24
     ufw route allow in on lan0 out on wan0
     ufw --force enable
 }
@@ -90,6 +99,7 @@ for firewall in nftables iptables firewalld ufw Docker; do
     log=$(unshare --mount-proc -npf "$0" --inside $firewall "$root/suite" 2>&1) || { echo "$firewall: $log" >&2; exit 1; }
 done
 cp "$(command -v iptables-nft-restore)" "$root/usr/bin"
+ln -s iptables-nft-restore "$root/usr/bin/iptables"
 ldd "$root"/usr/bin/* /usr/lib/*/xtables/*.so | awk '$2 == "=>" { print $3 }' | sort -u |
     xargs cp -rL --parents -t "$root" /usr/lib/*/xtables /etc/protocols
 cd "$root"

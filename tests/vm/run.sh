@@ -8,7 +8,7 @@
 # What a suite lays into $NETLAB_DIR/out comes back on a disk and is checked here (check_wire.sh).
 # QUORATE_VM_LOG=FILE keeps the console of the last one, QUORATE_VM_OUT=DIR what it left.
 # QUORATE_LONG=1 runs more suites, and their long forms. bench.sh, cost.sh, speed.sh and replay_speed.sh are run by their names alone.
-# QUORATE_BASELINE=FILE names another gm-agent, which cost.sh and speed.sh then compare with.
+# QUORATE_BASELINE=FILE names another gm-agent, which cost.sh and speed.sh then compare with. QUORATE_CASES selects their cases (guest/bench_lab.sh).
 set -uo pipefail
 cd "$(dirname "$(readlink -f "$0")")/../.."
 . tests/vm/qemu.sh
@@ -17,6 +17,7 @@ suites=("$@")
 # In CPU seconds, so that a busy host cannot fail a suite. Each needs about 60, and a long form up to 1500.
 limit_s=${QUORATE_VM_LIMIT_S:-$([ "${QUORATE_LONG:-0}" = 1 ] && echo 3000 || echo 600)}
 cache=build/vm-kernel
+upgrade_from=80276ad2 # Release 0.5.0, for upgrade.sh.
 out_mb=256 # of the disk; sparse
 
 fail() { echo "tests/vm: $*"; echo "0 passed, 1 failed"; exit 1; }
@@ -88,14 +89,22 @@ count() { # FILE: adds what its last line says
 cpu_s() { awk '{ print int(($16 + $17) / 100) }' "/proc/$$/stat"; } # of what has ended: about what a quiet machine needs
 boot() { # boot SUITE KERNEL: adds to the counts
     local console=${QUORATE_VM_LOG:-$work/console} out=${QUORATE_VM_OUT:-$work/out} began=$SECONDS cpu_began
+    local enroller=$programs VM_CPUS=1
     cpu_began=$(cpu_s)
     prepare "$2" || return 1
     rm -rf "$work/suite" && mkdir "$work/suite"
-    cp deploy/netlab.sh tests/lib/{router_setups,vxlan}.sh tests/vm/guest/{lib,shaken}.sh docs/how-to/{firewall,vxlan}.md "$work/suite/"
+    cp deploy/netlab.sh tests/lib/{router_setups,vxlan}.sh tests/vm/guest/{lib,shaken,bench_lab}.sh docs/how-to/{firewall,vxlan}.md "$work/suite/"
     cp "tests/vm/guest/$1" "$work/suite/run.sh" || return 1
-    ! grep -q /suite/sites.sh "$work/suite/run.sh" || tests/vm/sites_files.sh "$programs" "$work/suite" || return 1
+    case $1 in
+    cores.sh) VM_CPUS=2 ;;
+    upgrade.sh)
+        git cat-file -e $upgrade_from 2> /dev/null || { echo "SKIPPED: commit $upgrade_from is missing from this clone"; return 0; }
+        enroller=$(tests/lib/released.sh $upgrade_from) && install -s "$enroller/gm-agent" "$work/suite/gm-agent-released" || return 1
+        ;;
+    esac
+    ! grep -q /suite/sites.sh "$work/suite/run.sh" || tests/vm/sites_files.sh "$enroller" "$work/suite" || return 1
     printf "%s\n" "QUORATE_LONG=${QUORATE_LONG:-0}" "SEED=${SEED:-}" "ROUNDS=${ROUNDS:-}" "CIPHER=${CIPHER:-}" > "$work/suite/environment" # the last three: firewall.sh
-    for name in "${!SETUPS_@}" "${!TWO_ROUTERS_@}" "${!ANTI_REPLAY_@}"; do printf '%s=%q\n' "$name" "${!name}"; done >> "$work/suite/environment"
+    for name in "${!SETUPS_@}" "${!TWO_ROUTERS_@}" "${!ANTI_REPLAY_@}" "${!QUORATE_CASES@}"; do printf '%s=%q\n' "$name" "${!name}"; done >> "$work/suite/environment"
     cp "$images/$2.cpio" "$work/init.cpio"
     (cd "$work" && find suite | cpio -o -H newc --quiet >> init.cpio)
     [ "$1" != two_routers.sh ] || tests/vm/two_routers_files.sh >> "$work/init.cpio" || return 1

@@ -70,14 +70,14 @@ static void poll_table(struct datapath_counter *seen, const char *table, enum da
         drop_log_write(reason, &senders.latest, clock_mono_ms(&clock_system));
 }
 
-void drop_log_poll(struct drop_log *log, const struct gm_datapath_config *config,
+void drop_log_poll(struct drop_log *log, const struct gm_datapath_config *config, enum gm_backend backend,
                    const struct guard_drops *drops, struct datapath_counter counters[DP_COUNTER_COUNT])
 {
     char table[NFT_NAME_MAX];
     guard_table_name(config, table);
     poll_table(&log->cleartext, table, DP_NOT_IPSEC, drops->packets[GUARD_DROP_INBOUND]);
     datapath_counter_merge_addresses(&counters[DP_NOT_IPSEC], &log->cleartext);
-    if (config->backend != GM_BACKEND_XFRM)
+    if (backend != GM_BACKEND_XFRM)
         return;
     snprintf(table, sizeof(table), NFT_TABLE_PREFIX "%s", config->tun);
     poll_table(&log->unknown_spi, table, DP_INVALID_SPI, counters[DP_INVALID_SPI].count);

@@ -19,7 +19,7 @@ struct drop_log {
 void drop_log_write(enum datapath_counter_id reason, const struct dropped_packet *packet, uint64_t now_ms);
 /* Logs what the nftables tables have dropped since the previous call, and adds the addresses to the counters.
  * The kernel forgets them after NFT_SENDERS_TIMEOUT_MS. */
-void drop_log_poll(struct drop_log *log, const struct gm_datapath_config *config,
+void drop_log_poll(struct drop_log *log, const struct gm_datapath_config *config, enum gm_backend backend,
                    const struct guard_drops *drops, struct datapath_counter counters[DP_COUNTER_COUNT]);
 
 #endif

@@ -4,8 +4,8 @@
 #include <linux/netfilter/nf_tables.h>
 #include <netinet/icmp6.h>
 #include <netinet/ip_icmp.h>
-#include <netinet/tcp.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "gm-agent/datapath/guard/guard_parts.h"
 #include "gm-agent/datapath/kernel/nft_match.h"
@@ -105,6 +105,35 @@ void guard_acl_create(struct nft_batch *b, const struct guard_input *in)
         add_acl_chain(b, "acl", in, POLICY_ANY_PATH, true);
 }
 
+/* The kernel compares one byte inline, which costs far less than loading an interface name. */
+void guard_acl_accept_early(struct nft_batch *b, const struct guard_input *in, const char *chain,
+                            bool outbound)
+{
+    enum { FIRST_BYTES_MAX = 4 };
+    const struct policy_entry *first = in->policy->rules.entries, *end = first + in->policy->rules.count;
+    uint8_t bytes[FIRST_BYTES_MAX];
+    size_t count = 0;
+    for (const struct policy_entry *entry = first; entry < end; entry++) {
+        const struct prefix *remote = outbound ? &entry->match.dst : &entry->match.src;
+        if (entry->match.deny || !applies(b, entry, POLICY_ANY_PATH))
+            continue;
+        const bool is_known = memchr(bytes, remote->addr.bytes[0], count) != NULL;
+        if (remote->bits < 8 || (!is_known && count == FIRST_BYTES_MAX))
+            return;
+        if (!is_known)
+            bytes[count++] = remote->addr.bytes[0];
+    }
+    if (count == 0 || guard_acl_is_closed(b, in->policy) || !in->policy->kernel_encrypts)
+        return;
+    nft_rule_begin(b, chain);
+    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, nft_address_at(b, outbound), 1, NFT_REG_1);
+    for (size_t i = 0; i < count; i++)
+        nft_compare(b, NFT_REG_1, false, &bytes[i], 1);
+    if (outbound)
+        guard_match_not_icmp(b);
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+}
+
 static bool closes(const struct nft_batch *b, const struct guard_policy *policy, enum policy_path path)
 {
     return (path & POLICY_FORWARDED) != 0 && guard_acl_is_closed(b, policy);
@@ -127,13 +156,6 @@ static enum stage stage_of(const struct nft_batch *b, const struct guard_policy 
     if (path == POLICY_FORWARD_OUT && !closed)
         return STAGE_NONE;
     return entry->replies_only && entry->match.protocol == IPPROTO_TCP ? STAGE_TCP_REPLIES : STAGE_PORTS;
-}
-
-static void match_not_syn(struct nft_batch *b)
-{
-    nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, TCP_FLAGS_AT, 1, NFT_REG_1);
-    nft_mask(b, NFT_REG_1, &(uint8_t){TH_SYN | TH_ACK}, 1);
-    nft_compare(b, NFT_REG_1, false, &(uint8_t){TH_SYN}, 1);
 }
 
 static void accept_qualified(struct nft_batch *b, const char *chain, const struct policy_entry *entry)
@@ -168,7 +190,7 @@ static void accept_exempt(struct nft_batch *b, const char *chain, const struct g
             else
                 nft_acl_add(b, &acl, &entry->match);
         }
-        acl.qualify = stage == STAGE_TCP_REPLIES ? match_not_syn : NULL;
+        acl.qualify = stage == STAGE_TCP_REPLIES ? guard_match_not_syn : NULL;
         nft_acl_write(b, &acl);
     }
 }
@@ -195,32 +217,6 @@ void guard_acl_check(struct nft_batch *b, const char *chain, const struct guard_
     }
     accept_exempt(b, chain, in->policy, path, action);
     nft_rule_always(b, chain, action.verdict, action.target);
-}
-
-void guard_acl_unbound(struct nft_batch *b, const char *chain, const struct guard_input *in,
-                       struct nft_action action)
-{
-    const struct policy_entry *first = in->policy->rules.entries, *end = first + in->policy->rules.count;
-    const bool any_source = in->policy->unattended && !guard_knows_lan(&in->policy->rules, in->topology);
-    struct nft_acl acl = {chain, .permit = return_it, .deny = return_it};
-    for (const struct policy_entry *entry = first; entry < end; entry++)
-        if (!entry->match.deny && applies(b, entry, POLICY_SENT))
-            nft_acl_add(b, &acl, &entry->match);
-    nft_acl_write(b, &acl);
-    acl.permit = action;
-    acl.denies_rest = true;
-    for (const struct policy_entry *entry = first; entry < end; entry++) {
-        struct selector match = entry->match;
-        if (!applies(b, entry, POLICY_SENT) || has_qualifiers(entry))
-            continue;
-        if (!policy_is_exemption(entry) &&
-            (topology_lan_address(in->topology, &match.src) != NULL || (any_source && !match.deny)))
-            match.src = (struct prefix){.addr.family = match.src.addr.family};
-        else if (!match.deny)
-            continue;
-        nft_acl_add(b, &acl, &match);
-    }
-    nft_acl_write(b, &acl);
 }
 
 static void load_quoted(struct nft_batch *b, enum nft_field field, uint32_t len, uint32_t reg,

@@ -20,14 +20,16 @@ bool guard_acl_protects(const struct nft_batch *b, const struct guard_policy *po
 bool guard_reassembles(const struct nft_batch *b, const struct guard_input *in);
 /* Creates the chain that guard_acl_check needs. */
 void guard_acl_create(struct nft_batch *b, const struct guard_input *in);
+/* Appends a rule that accepts a packet if its destination (outbound) or source differs from that of every permit entry
+ * in the first byte. Outbound ICMP is left out, because it may quote a protected packet. Appends nothing if the
+ * ACL is too wide, the member is closed, or the backend is "user". */
+void guard_acl_accept_early(struct nft_batch *b, const struct guard_input *in, const char *chain,
+                            bool outbound);
 /* Completes a chain: what the list protects or blocks on the path gets the action, and the rest is accepted.
  * On the router's own paths, the caller must have accepted IPv4 ESP. While forwarding is open,
  * POLICY_FORWARD_OUT checks only ESP correctly; postrouting checks the rest. */
 void guard_acl_check(struct nft_batch *b, const char *chain, const struct guard_input *in,
                      enum policy_path path, struct nft_action action);
-/* Completes a chain: the router's packets get the action if only a LAN source address would make them protected. */
-void guard_acl_unbound(struct nft_batch *b, const char *chain, const struct guard_input *in,
-                       struct nft_action action);
 /* Appends a rule that gives ICMP errors the action if they quote a protected packet. Once per table. */
 void guard_acl_quoted(struct nft_batch *b, const char *chain, const struct guard_policy *policy,
                       struct nft_action action);

@@ -95,6 +95,7 @@ static void add_before_dnat(struct nft_batch *b, const struct guard_input *in)
     nft_chain_new(b, "to_own", NULL);
     check_before_routing(b, in, "to_own", POLICY_RECEIVED);
     guard_add_hook(b, in, "before_dnat", NF_INET_PRE_ROUTING, PRIORITY_BEFORE_DNAT);
+    guard_acl_accept_early(b, in, "before_dnat", false);
     guard_begin_unless_esp(b, "before_dnat");
     nft_match_address_in(b, true, "own");
     nft_match_device_in(b, NFT_META_IIFNAME, "uplinks");
@@ -143,6 +144,8 @@ static void add_transit(struct nft_batch *b, const struct guard_input *in)
     /* A packet that is dropped must not get its connection offloaded first. */
     const int32_t priority = in->claims_flows ? FLOW_OFFLOAD_PRIORITY : PRIORITY_AFTER_FILTER;
     guard_add_hook(b, in, "transit", NF_INET_FORWARD, priority);
+    if (!guard_has_bridge(in)) /* Switched frames need their tag. */
+        guard_acl_accept_early(b, in, "transit", false);
     nft_rule_begin(b, "transit");
     if (!guard_acl_is_closed(b, in->policy)) {
         if (in->policy->kernel_encrypts && (in->fallbacks & GUARD_FALLBACK_NO_IPSEC) == 0)

@@ -3,6 +3,7 @@
 
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
+#include <netinet/tcp.h>
 
 #include "gm-agent/datapath/guard/guard_parts.h"
 #include "gm-agent/datapath/kernel/nft_match.h"
@@ -95,6 +96,23 @@ void guard_match_esp(struct nft_batch *b, bool equal)
     }
     nft_load_meta(b, NFT_META_L4PROTO, NFT_REG_1);
     nft_compare(b, NFT_REG_1, equal, &esp, sizeof(esp));
+}
+
+void guard_match_not_icmp(struct nft_batch *b)
+{
+    if (guard_family(b) == AF_INET) { /* The kernel evaluates this form inline. */
+        nft_match_protocol(b, IPPROTO_ICMP, false);
+        return;
+    }
+    nft_load_meta(b, NFT_META_L4PROTO, NFT_REG_1);
+    nft_compare(b, NFT_REG_1, false, &(uint8_t){IPPROTO_ICMPV6}, 1);
+}
+
+void guard_match_not_syn(struct nft_batch *b)
+{
+    nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, TCP_FLAGS_AT, 1, NFT_REG_1);
+    nft_mask(b, NFT_REG_1, &(uint8_t){TH_SYN | TH_ACK}, 1);
+    nft_compare(b, NFT_REG_1, false, &(uint8_t){TH_SYN}, 1);
 }
 
 void guard_begin_unless_esp(struct nft_batch *b, const char *chain)

@@ -7,9 +7,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/event.h"
+#include "base/ignore.h"
 #include "gm-agent/datapath/guard/guard_parts.h"
+#include "gm-agent/datapath/guard/guard_table.h"
 #include "gm-agent/datapath/kernel/nft_match.h"
-#include "gm-agent/host/nft_table.h"
 
 enum {
     PRIORITY_FIRST = INT32_MIN + 1,
@@ -90,7 +92,7 @@ static void count_tunnels(struct nft_batch *b, const struct guard_input *in, uin
     }
 }
 
-void guard_meter_build(struct nft_batch *b, const struct guard_input *in, uint32_t reqid)
+static void add_rules(struct nft_batch *b, const struct guard_input *in, uint32_t reqid)
 {
     nft_table_own(b);
     nft_rules_flush(b);
@@ -114,39 +116,69 @@ void guard_meter_build(struct nft_batch *b, const struct guard_input *in, uint32
     nft_rule_finish(b, NFT_GOTO, passage_names[PASSAGE_ESP_OUT]);
 }
 
-struct meter_reader {
-    const char *table;
-    uint64_t counts[PASSAGE_COUNT];
+struct meter_rules {
+    const struct guard_input *in;
+    uint32_t reqid;
 };
 
-static bool on_meter_counter(const struct nlmsghdr *message, void *context)
+/* The layout is constant, because a chain that is no longer needed is merely left empty. */
+static err_t build(struct nft_batch *b, bool recreate, void *context, struct managed_batch *out)
 {
-    struct meter_reader *reader = context;
-    struct nft_counter counter;
-    if (nft_parse_counter(&counter, message) != E_OK || strcmp(counter.table, reader->table) != 0)
-        return true;
-    for (enum passage passage = 0; passage < PASSAGE_COUNT; passage++)
-        if (strcmp(counter.name, passage_names[passage]) == 0)
-            reader->counts[passage] += counter.packets;
-    return true;
-}
-
-static void forget_meter_counters(void *context)
-{
-    struct meter_reader *reader = context;
-    memset(reader->counts, 0, sizeof(reader->counts));
-}
-
-unsigned guard_meter_read(struct netlink_socket *nft, const char *table, uint64_t counts[PASSAGE_COUNT])
-{
-    struct meter_reader reader = {.table = table};
-    unsigned grown = 0;
-    if (nft_dump(nft, (struct nft_query){NFT_MSG_GETOBJ, .family = NFPROTO_UNSPEC}, on_meter_counter,
-                 forget_meter_counters, &reader) != E_OK)
-        return 0;
-    for (enum passage passage = 0; passage < PASSAGE_COUNT; passage++) {
-        grown |= reader.counts[passage] > counts[passage] ? PASSAGE_BIT(passage) : 0;
-        counts[passage] = reader.counts[passage];
+    const struct meter_rules *rules = context;
+    for (int ipv6 = 0; ipv6 <= rules->in->has_ipv6; ipv6++) {
+        guard_table_begin(b, ipv6, recreate);
+        add_rules(b, rules->in, rules->reqid);
     }
+    return managed_batch_finish(b, 0, out);
+}
+
+static const char *counter_name(unsigned passage)
+{
+    return passage_names[passage];
+}
+
+void guard_meter_init(struct guard_meter *meter, const struct gm_datapath_config *config,
+                      struct netlink_socket *nft)
+{
+    static const struct managed_table_type type = {build, GUARD_BATCH_MAX, .is_exclusive = true,
+                                                   .counter_name = counter_name,
+                                                   .counter_count = PASSAGE_COUNT};
+    char name[NFT_NAME_MAX];
+    *meter = (struct guard_meter){0};
+    guard_table_owned_name(config, "meter", name);
+    managed_table_init(&meter->table, &type, nft, name);
+}
+
+void guard_meter_update(struct guard_meter *meter, const struct guard_input *in, uint32_t reqid)
+{
+    if (meter->revision == in->revision)
+        return;
+    const bool is_rejected = managed_table_commit(&meter->table, &(struct meter_rules){in, reqid}) != E_OK;
+    if (is_rejected && !meter->is_rejected)
+        event(DATAPATH_STATE, "guard",
+              "cannot install the meter table (needs Linux 5.13): the status takes the router's own "
+              "traffic for that of its LANs");
+    meter->is_rejected = is_rejected;
+    meter->revision = in->revision;
+}
+
+unsigned guard_meter_read(struct guard_meter *meter)
+{
+    uint64_t before[PASSAGE_COUNT];
+    unsigned grown = 0;
+    memcpy(before, meter->table.packets, sizeof(before));
+    managed_table_read_counters(&meter->table);
+    for (enum passage passage = 0; passage < PASSAGE_COUNT; passage++)
+        grown |= meter->table.packets[passage] > before[passage] ? PASSAGE_BIT(passage) : 0;
     return grown;
+}
+
+void guard_meter_stop(struct guard_meter *meter)
+{
+    if (meter->revision == 0)
+        return;
+    IGNORE(guard_table_delete(meter->table.nft, meter->table.kernel.name));
+    managed_table_forget(&meter->table);
+    meter->revision = 0;
+    meter->is_rejected = false;
 }

@@ -6,12 +6,21 @@
 #define GM_AGENT_DATAPATH_GUARD_GUARD_METER_H
 
 #include "gm-agent/datapath/guard/guard_rules.h"
-#include "gm-agent/host/netlink_socket.h"
+#include "gm-agent/datapath/kernel/managed_table.h"
 
-/* Creates the batch's current table, or replaces its rules and keeps its counters. reqid is that of the group's
- * inbound SAs in the kernel. Pure. */
-void guard_meter_build(struct nft_batch *b, const struct guard_input *in, uint32_t reqid);
-/* Updates counts, and returns a PASSAGE_BIT for each one that has grown. */
-unsigned guard_meter_read(struct netlink_socket *nft, const char *table, uint64_t counts[PASSAGE_COUNT]);
+struct guard_meter {
+    struct managed_table table;
+    uint64_t revision; /* Of the rules that were last committed; 0 while the meter is stopped. */
+    bool is_rejected;  /* By the kernel. */
+};
+
+void guard_meter_init(struct guard_meter *meter, const struct gm_datapath_config *config,
+                      struct netlink_socket *nft);
+/* Installs the table unless it is current. reqid is that of the group's inbound SAs in the kernel. */
+void guard_meter_update(struct guard_meter *meter, const struct guard_input *in, uint32_t reqid);
+/* Returns a PASSAGE_BIT for each counter that has grown since the previous call. */
+unsigned guard_meter_read(struct guard_meter *meter);
+/* Deletes the table. */
+void guard_meter_stop(struct guard_meter *meter);
 
 #endif

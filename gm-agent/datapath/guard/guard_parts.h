@@ -38,6 +38,8 @@ void guard_add_hook(struct nft_batch *b, const struct guard_input *in, const cha
 void guard_match_network(struct nft_batch *b, const struct prefix *network, bool destination);
 void guard_accept_devices(struct nft_batch *b, const char *chain, uint32_t key, const char *set);
 void guard_match_esp(struct nft_batch *b, bool equal);
+void guard_match_not_icmp(struct nft_batch *b);
+void guard_match_not_syn(struct nft_batch *b);
 /* In postrouting, only a routed packet has an input interface. */
 void guard_match_input(struct nft_batch *b, bool present);
 /* Most packets are ESP or use one of the first LANs. A base chain accepts those by its policy, because a rule that
@@ -67,15 +69,24 @@ const struct topology_link *guard_unlisted_local(const struct nft_batch *b, cons
 void guard_accept_unrelated(struct nft_batch *b, const struct guard_input *in, const char *chain);
 /* Creates the chain "staying", which accepts what is not leaving this instance's site in cleartext. */
 void guard_add_staying(struct nft_batch *b, const struct guard_input *in);
+/* Creates a chain for the postrouting hook that begins by accepting those packets. */
+void guard_begin_egress_chain(struct nft_batch *b, const char *chain);
 /* With br_netfilter, switched frames traverse the IP hooks. These bridges need rules that let them pass. */
 bool guard_covers_bridge(const struct topology_link *link);
 bool guard_has_bridge(const struct guard_input *in);
 
-/* guard_rules.c */
+/* guard_drop.c */
 
 /* Returns the action that drops and counts a packet, and creates its chain on first use. Call it between rules.
  * While the member is closed, GUARD_DROP_ROUTE is counted as GUARD_DROP_CLOSED. */
 struct nft_action guard_drop(struct nft_batch *b, const struct guard_input *in, enum guard_drop reason);
+
+/* guard_source.c */
+
+/* Creates the chains that guard_source_check needs. Returns false, and creates none, if no packet can escape. */
+bool guard_source_create(struct nft_batch *b, const struct guard_input *in);
+/* Appends the check to a postrouting chain that no source NAT precedes. */
+void guard_source_check(struct nft_batch *b, const struct guard_input *in, const char *chain);
 
 /* guard_outbound.c */
 

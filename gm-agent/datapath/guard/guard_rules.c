@@ -10,47 +10,19 @@
 #include "gm-agent/datapath/guard/guard_parts.h"
 #include "gm-agent/datapath/guard/guard_table.h"
 #include "gm-agent/datapath/kernel/nft_match.h"
-#include "gm-agent/datapath/kernel/nft_senders.h"
 
 enum { BLOCKED_TIMEOUT_MS = 4000 }; /* Slightly longer than "explain" watches the counters. */
 
-void guard_policy_init(struct guard_policy *out, const struct gm_datapath_config *config,
-                       const struct datapath_state *state)
+void guard_policy_init(struct guard_policy *out, const struct datapath_state *state)
 {
     memset(out, 0, sizeof(*out));
     for (size_t i = 0; i < state->rules->count; i++)
         policy_list_add(&out->rules, &state->rules->entries[i]);
     out->acl_count = state->direction != DATAPATH_RECEIVE_ONLY ? state->selector_count : 0;
     out->unattended = (state->closed && !state->steers_own) || state->awaits_backend;
-    out->kernel_encrypts = config->backend != GM_BACKEND_USER;
+    out->kernel_encrypts = state->backend != GM_BACKEND_USER;
     out->closed = state->closed;
     out->ipv6_closed = state->closed || (state->ipv6_closed && out->kernel_encrypts);
-}
-
-/* Each reason has a counter and a chain of the same name. */
-struct nft_action guard_drop(struct nft_batch *b, const struct guard_input *in, enum guard_drop reason)
-{
-    if (in->backup)
-        return (struct nft_action){NF_DROP, NULL};
-    if (reason == GUARD_DROP_ROUTE && guard_acl_is_closed(b, in->policy))
-        reason = GUARD_DROP_CLOSED;
-    const char *name = guard_table_counter(reason);
-    if (in->drop_chains[reason])
-        return (struct nft_action){NFT_GOTO, name};
-    in->drop_chains[reason] = true;
-    nft_chain_new(b, name, NULL);
-    if (reason != GUARD_DROP_QUOTED) { /* A separate rule, because a full set ends the rule. */
-        nft_rule_begin(b, name);
-        nft_load_meta(b, reason == GUARD_DROP_INBOUND ? guard_ingress_key(in) : NFT_META_OIFNAME, NFT_REG_1);
-        nft_set_update(b, NFT_REG_1, reason == GUARD_DROP_INBOUND ? GUARD_SET_REFUSED : GUARD_SET_BLOCKED);
-        nft_rule_end(b);
-    }
-    if (reason == GUARD_DROP_INBOUND)
-        nft_senders_record(b, name, NFT_SENDERS_PROTOCOL);
-    nft_rule_begin(b, name);
-    nft_count(b, name);
-    nft_rule_finish(b, NF_DROP, NULL);
-    return (struct nft_action){NFT_GOTO, name};
 }
 
 /* No packet reaches this rule. Its presence enables reassembly without connection tracking. */
@@ -88,8 +60,6 @@ void guard_rules_build_backup(struct nft_batch *b, const struct guard_input *inp
 {
     struct guard_input backup = *input;
     backup.backup = true;
-    if ((input->fallbacks & GUARD_FALLBACK_RECREATE) != 0)
-        nft_table_remove(b, b->family, b->table);
     nft_table_own(b);
     add_filters(b, &backup, checks);
 }
@@ -100,8 +70,6 @@ void guard_rules_build(struct nft_batch *b, const struct guard_input *input)
     bool drop_chains[GUARD_DROP_COUNT] = {false};
     struct guard_input counting = *input;
     counting.drop_chains = drop_chains;
-    if ((input->fallbacks & GUARD_FALLBACK_RECREATE) != 0)
-        nft_table_remove(b, b->family, b->table);
     nft_table_new(b);
     nft_name_set_new(b, GUARD_SET_BLOCKED, BLOCKED_TIMEOUT_MS);
     nft_name_set_new(b, GUARD_SET_REFUSED, BLOCKED_TIMEOUT_MS);

@@ -5,6 +5,7 @@
  *   before_nat, after_nat  Postrouting hook, which every routed packet passes. ESP, packets that the kernel is
  *                          about to encrypt and those for a LAN are accepted. The others go to "egress".
  *   egress                 Accepts local destinations and other instances' traffic, then applies the list.
+ *   unbound, escaping      Before that, drop the router's own packets that only a LAN address would protect.
  *   transit, to_router     Forward and input hooks. Through "forwarded" and "received", they apply the list to
  *                          cleartext from outside.
  *   multicast_in           Prerouting hook. The same for multicast, before the user back end decrypts any.
@@ -30,11 +31,10 @@ struct guard_policy {
 };
 
 enum guard_fallback {
-    GUARD_FALLBACK_RECREATE = 1,   /* The existing table has incompatible chains or sets. */
-    GUARD_FALLBACK_NO_SECMARK = 2, /* The kernel has no security marks. */
-    GUARD_FALLBACK_NO_DEFRAG = 4,  /* The kernel has no nft_tproxy, which enables reassembly. */
-    GUARD_FALLBACK_NO_IPSEC = 8,   /* The kernel has no XFRM. */
-    GUARD_FALLBACK_ALL = 15,
+    GUARD_FALLBACK_NO_SECMARK = 1, /* The kernel has no security marks. */
+    GUARD_FALLBACK_NO_DEFRAG = 2,  /* The kernel has no nft_tproxy, which enables reassembly. */
+    GUARD_FALLBACK_NO_IPSEC = 4,   /* The kernel has no XFRM. */
+    GUARD_FALLBACK_ALL = 7,
 };
 
 struct guard_input {
@@ -45,6 +45,8 @@ struct guard_input {
     bool claims_flows; /* See flow_offload.h. */
     bool tracks;       /* Connections are tracked. Rules that rely on it would otherwise turn tracking on. */
     bool translates;   /* The router may use NAT. The hooks for that cost time. */
+    bool has_ipv6;     /* The kernel accepts an IPv6 table. */
+    uint64_t revision; /* Grows whenever the rules may have changed. */
     bool *drop_chains; /* Set by guard_rules_build: those that exist, by reason. */
     bool backup;       /* Set by guard_rules_build_backup. */
 };
@@ -54,8 +56,7 @@ enum guard_checks { GUARD_CHECKS_NONE, GUARD_CHECKS_AFTER_NAT, GUARD_CHECKS_AROU
 
 enum guard_mark { GUARD_MARK_ESP, GUARD_MARK_OWN };
 
-void guard_policy_init(struct guard_policy *out, const struct gm_datapath_config *config,
-                       const struct datapath_state *state);
+void guard_policy_init(struct guard_policy *out, const struct datapath_state *state);
 /* True if the router has a LAN address that is a source of the ACL. */
 bool guard_knows_lan(const struct policy_list *rules, const struct topology *topology);
 /* The packet mark that steer_in or steer_own sets. */

@@ -69,11 +69,10 @@ void guard_add_address_sets(struct nft_batch *b, const struct guard_input *in)
     }
     for (size_t i = 0; i < in->topology->address_count; i++) {
         const struct topology_address *address = &in->topology->addresses[i];
-        const struct topology_link *link = &in->topology->links[address->link];
         if (address->local.family != guard_family(b))
             continue;
         nft_set_add_key(b, "own", addr_bytes(&address->local));
-        if (topology_is_uplink(link))
+        if (topology_is_uplink_source(in->topology, address))
             nft_set_add_key(b, "own_uplink", addr_bytes(&address->local));
     }
 }
@@ -138,6 +137,15 @@ void guard_add_staying(struct nft_batch *b, const struct guard_input *in)
     guard_accept_devices(b, "staying", NFT_META_OIFNAME, GUARD_SET_INSIDE);
     guard_accept_ipsec(b, in, "staying", true);
     guard_accept_unrelated(b, in, "staying");
+}
+
+void guard_begin_egress_chain(struct nft_batch *b, const char *chain)
+{
+    nft_chain_new(b, chain, NULL);
+    nft_rule_always(b, chain, NFT_JUMP, "staying");
+    nft_rule_begin(b, chain); /* The packet passes this hook again with the real interface. */
+    nft_match_device(b, NFT_META_OIFKIND, "vrf", true);
+    nft_rule_finish(b, NF_ACCEPT, NULL);
 }
 
 bool guard_covers_bridge(const struct topology_link *link)

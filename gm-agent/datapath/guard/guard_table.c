@@ -23,7 +23,7 @@ void guard_table_owned_name(const struct gm_datapath_config *config, const char 
     snprintf(out, NFT_NAME_MAX, "quorate_%s_%.6s ", config->tun, purpose);
 }
 
-const char *guard_table_counter(enum guard_drop reason)
+const char *guard_table_counter(unsigned reason)
 {
     static const char *const names[GUARD_DROP_COUNT] = {
         [GUARD_DROP_CLOSED] = "drop_closed", [GUARD_DROP_ROUTE] = "drop_route",
@@ -31,6 +31,13 @@ const char *guard_table_counter(enum guard_drop reason)
         [GUARD_DROP_QUOTED] = "drop_quoted", [GUARD_DROP_INBOUND] = "drop_inbound",
     };
     return names[reason];
+}
+
+void guard_table_begin(struct nft_batch *b, bool ipv6, bool recreate)
+{
+    nft_table_use(b, ipv6 ? NFPROTO_IPV6 : NFPROTO_IPV4, b->table);
+    if (recreate)
+        nft_table_remove(b, b->family, b->table);
 }
 
 struct key_reader {
@@ -178,28 +185,6 @@ bool guard_table_finds_other_agent(const struct gm_datapath_config *config)
            search.found;
 }
 
-struct drop_reader {
-    const char *table;
-    struct guard_drops drops;
-};
-
-static bool on_counter(const struct nlmsghdr *message, void *context)
-{
-    struct drop_reader *reader = context;
-    struct nft_counter counter;
-    if (nft_parse_counter(&counter, message) != E_OK || strcmp(counter.table, reader->table) != 0)
-        return true;
-    for (enum guard_drop reason = 0; reason < GUARD_DROP_COUNT; reason++)
-        if (strcmp(counter.name, guard_table_counter(reason)) == 0)
-            reader->drops.packets[reason] += counter.packets;
-    return true;
-}
-
-static void forget_counters(void *context)
-{
-    ((struct drop_reader *)context)->drops = (struct guard_drops){0};
-}
-
 static void on_blocked(const char *name, void *context)
 {
     char *list = context, listed[GUARD_INTERFACES_MAX + 2], item[GM_DEVICE_MAX + 2];
@@ -216,13 +201,9 @@ static void read_names(struct netlink_socket *nft, const char *table, const char
                           &(struct name_reader){.take = on_blocked, .context = out});
 }
 
-void guard_table_read_drops(struct netlink_socket *nft, const char *table, struct guard_drops *out)
+void guard_table_read_interfaces(struct netlink_socket *nft, const char *table, struct guard_drops *out)
 {
-    struct drop_reader reader = {.table = table};
-    if (nft_dump(nft, (struct nft_query){NFT_MSG_GETOBJ, .family = NFPROTO_UNSPEC}, on_counter,
-                 forget_counters, &reader) != E_OK)
-        return;
-    *out = reader.drops;
+    out->interface[0] = out->inbound_interface[0] = '\0';
     read_names(nft, table, GUARD_SET_BLOCKED, out->interface);
     read_names(nft, table, GUARD_SET_REFUSED, out->inbound_interface);
 }

@@ -11,6 +11,9 @@
 #define GUARD_SET_BLOCKED "blocked" /* Interfaces on which outbound packets were dropped recently. */
 #define GUARD_SET_REFUSED "refused" /* The same for inbound packets. */
 
+/* Bytes for the largest policy and topology. Only the used part becomes resident. */
+enum { GUARD_BATCH_MAX = 6 << 20 };
+
 typedef void (*guard_name_fn)(const char *name, void *context);
 typedef void (*guard_key_fn)(struct bytes key, uint64_t expires_ms, void *context);
 
@@ -18,7 +21,10 @@ void guard_table_name(const struct gm_datapath_config *config, char out[NFT_NAME
 /* The name of a table that the running agent owns. */
 void guard_table_owned_name(const struct gm_datapath_config *config, const char *purpose,
                             char out[NFT_NAME_MAX]);
-const char *guard_table_counter(enum guard_drop reason);
+/* reason is an enum guard_drop. */
+const char *guard_table_counter(unsigned reason);
+/* Selects an address family of the batch's table, and with recreate deletes that table. */
+void guard_table_begin(struct nft_batch *b, bool ipv6, bool recreate);
 /* Calls take for each interface name in a set. E_NOT_FOUND: there is no such table or set. */
 err_t guard_table_read_set(struct netlink_socket *nft, uint8_t family, const char *table, const char *set,
                            guard_name_fn take, void *context);
@@ -28,8 +34,8 @@ void guard_table_read_keys(struct netlink_socket *nft, const char *table, const 
 /* Reads the inside interfaces of all other instances, in sorted order. */
 err_t guard_table_read_peers(struct netlink_socket *nft, const struct gm_datapath_config *config,
                              struct topology_peers *out);
-/* Sums both address families. Leaves *out unchanged if the kernel does not answer. */
-void guard_table_read_drops(struct netlink_socket *nft, const char *table, struct guard_drops *out);
+/* Lists the interfaces on which packets were dropped recently. */
+void guard_table_read_interfaces(struct netlink_socket *nft, const char *table, struct guard_drops *out);
 /* Finishes the batch and commits it. */
 err_t guard_table_send(struct netlink_socket *nft, struct nft_batch *b) MUST_USE;
 /* Deletes a table in both families. A missing table or family is not an error. */

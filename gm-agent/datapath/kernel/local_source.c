@@ -8,8 +8,14 @@
 
 #include "base/ignore.h"
 #include "gm-agent/datapath/kernel/steer.h"
-#include "gm-agent/datapath/packet/policy.h"
+#include "gm-agent/datapath/packet/own_traffic.h"
 #include "gm-agent/host/digest.h"
+
+enum {
+    PRIORITY_MIN = 10, /* Leaves room for rules that are added without a priority. */
+    PRIORITY_SPAN = LOCAL_SOURCE_PRIORITY_END + 1 - LOCAL_SOURCE_PRIORITY_EXEMPT,
+    ALL_RULES_MAX = 8192, /* Later rivals are left to the guard. */
+};
 
 static const struct prefix no_source_yet = {.addr = {.family = AF_INET}, .bits = 32},
                            any = {.addr.family = AF_INET};
@@ -137,47 +143,52 @@ struct route_list {
     uint32_t device;
 };
 
-/* The first one for a prefix decides. Without a source, the prefix is left to the router's own tables. */
+/* Without a source, the prefix is left to the router's own tables. */
+static struct table_route route_of(const struct route_list *list, const struct prefix *dst,
+                                   const struct addr *source)
+{
+    if (source == NULL)
+        return (struct table_route){*dst, .type = RTN_THROW, .protocol = NETLINK_ROUTE_PROTOCOL};
+    return (struct table_route){*dst, .source = *source, .index = list->device, .type = RTN_UNICAST,
+                                .protocol = NETLINK_ROUTE_PROTOCOL};
+}
+
+/* The first one for a prefix decides. */
 static void add_route(struct route_list *list, const struct prefix *dst, const struct addr *source)
 {
     for (size_t i = 0; i < list->count; i++)
         if (prefix_equal(&list->routes[i].dst, dst))
             return;
-    if (list->count == LOCAL_SOURCE_ROUTE_MAX)
-        return;
-    list->routes[list->count++] = (struct table_route){
-        *dst, .source = source != NULL ? *source : (struct addr){0},
-        .index = source != NULL ? list->device : 0, .type = source != NULL ? RTN_UNICAST : RTN_THROW,
-        .protocol = NETLINK_ROUTE_PROTOCOL};
+    if (list->count < LOCAL_SOURCE_ROUTE_MAX)
+        list->routes[list->count++] = route_of(list, dst, source);
 }
 
-static bool covers(const struct selector *wide, const struct selector *narrow)
+static bool is_for_all_protocols(const struct selector *entry)
 {
-    return wide->protocol == 0 && wide->src_port == 0 && wide->dst_port == 0 &&
-           prefix_covers(&wide->src, &narrow->src) && prefix_covers(&wide->dst, &narrow->dst);
+    return entry->protocol == 0 && entry->src_port == 0 && entry->dst_port == 0;
 }
 
-/* Is the nth entry never asked, since one before it has all its packets? */
-static bool is_decided(const struct datapath_state *state, size_t n)
+/* True if an earlier entry matches all packets of this one. */
+static bool is_decided(const struct policy_list *rules, size_t at)
 {
-    for (size_t i = 0; i < state->deny_count; i++)
-        if (covers(&state->denies[i], &state->selectors[n]))
-            return true;
-    for (size_t i = 0; i < n; i++)
-        if (covers(&state->selectors[i], &state->selectors[n]))
+    for (const struct policy_entry *earlier = rules->entries; earlier < rules->entries + at; earlier++)
+        if (!policy_is_exemption(earlier) && is_for_all_protocols(&earlier->match) &&
+            selector_covers(&earlier->match, &rules->entries[at].match))
             return true;
     return false;
 }
 
-/* An entry that lets pass only some protocol or port is left to the data path. */
-static void add_entry(struct route_list *list, const struct topology *topology, const struct selector *entry)
+/* A deny entry for only some protocol or port is left to the IPsec policies. */
+static void add_entry(struct route_list *list, const struct datapath_state *state, size_t at)
 {
-    const struct addr *source = topology_lan_address(topology, &entry->src);
-    if (source == NULL || source->family != AF_INET)
+    const struct selector *entry = &state->rules->entries[at].match;
+    if (policy_is_exemption(&state->rules->entries[at]) || entry->src.addr.family != AF_INET ||
+        addr_is_multicast(&entry->dst.addr) || is_decided(state->rules, at) ||
+        !own_traffic_matches(state->rules, at, state->topology))
         return;
     if (!entry->deny)
-        add_route(list, &entry->dst, source);
-    else if (entry->protocol == 0 && entry->src_port == 0 && entry->dst_port == 0)
+        add_route(list, &entry->dst, own_traffic_source(state->rules, at, state->topology));
+    else if (is_for_all_protocols(entry))
         add_route(list, &entry->dst, NULL);
 }
 
@@ -192,20 +203,145 @@ size_t local_source_routes(const struct local_source *way, const struct datapath
         if (address->local.family == AF_INET && state->topology->links[address->link].up)
             add_route(&list, &address->network, NULL);
     }
-    for (size_t i = 0; i < state->deny_count; i++) {
-        struct selector deny = state->denies[i];
-        deny.deny = true;
-        add_entry(&list, state->topology, &deny);
-    }
-    for (size_t i = 0; i < state->selector_count; i++)
-        if (!addr_is_multicast(&state->selectors[i].dst.addr) && !is_decided(state, i))
-            add_entry(&list, state->topology, &state->selectors[i]);
+    for (size_t i = 0; i < state->rules->count; i++)
+        add_entry(&list, state, i);
     return list.count;
 }
 
-static struct rule_owner owner_of(const struct local_source *way)
+static bool may_decide_first(const struct route_rule *rule)
 {
-    return (struct rule_owner){way->table, way->table, priority_inside(way), 0};
+    const bool matches = (rule->iif[0] == '\0' || strcmp(rule->iif, self) == 0) && rule->oif[0] == '\0' &&
+                         rule->mark == 0 && prefix_covers(&rule->src, &no_source_yet);
+    return rule->foreign && rule->priority <= LOCAL_SOURCE_PRIORITY_END && (matches || rule->invert);
+}
+
+static bool is_rival(const struct route_rule *rule, const struct topology *topology)
+{
+    return rule->action == ROUTE_RULE_JUMP ? rule->to > LOCAL_SOURCE_PRIORITY_EXEMPT
+                                           : topology_is_uplink_table(topology, rule->table);
+}
+
+static bool meets_acl(const struct prefix *dst, const struct datapath_state *state)
+{
+    for (size_t i = 0; i < state->selector_count; i++)
+        if (permit_at(state, i) != NULL &&
+            selector_meets(&state->selectors[i], &(struct selector){.src = any, .dst = *dst}))
+            return true;
+    return false;
+}
+
+/* The kernel routes ESP again, so a rule that rejects by address alone still applies. Routes cannot express a
+ * lookup for only some protocol or port. */
+static bool needs_preserving(const struct route_rule *rule)
+{
+    const bool by_transport =
+        rule->ip_protocol != 0 || rule->src_ports.first != 0 || rule->dst_ports.first != 0;
+    if (rule->action == ROUTE_RULE_REJECT)
+        return by_transport && !rule->invert && !rule->opaque;
+    return rule->action == ROUTE_RULE_LOOKUP && rule->table != RT_TABLE_MAIN && !by_transport;
+}
+
+/* The shift is even, so that find_installed can recover it. It does not depend on the ACL, so that the blocks of
+ * all instances stay together. */
+static void pass_rule(struct local_source_position *position, const struct route_rule *rule,
+                      const struct datapath_state *state)
+{
+    const struct prefix *dst = rule->invert ? &any : &rule->dst;
+    if (rule->priority < position->needed) {
+        if (position->rival == 0 && is_rival(rule, state->topology) && meets_acl(dst, state))
+            position->rival = rule->priority;
+        return;
+    }
+    if (position->shift == 0 && is_rival(rule, state->topology))
+        position->shift = (LOCAL_SOURCE_PRIORITY_END + 2 - rule->priority) & ~1u;
+    if (position->shift == 0 || !needs_preserving(rule) || !meets_acl(dst, state) ||
+        position->passed_count == LOCAL_SOURCE_PASSED_MAX)
+        return;
+    position->passed[position->passed_count] = *rule;
+    position->passed[position->passed_count++].dst = *dst;
+}
+
+err_t local_source_find_position(struct netlink_socket *netlink, const struct datapath_state *state,
+                                 struct local_source_position *out)
+{
+    struct route_rule *rules = malloc(ALL_RULES_MAX * sizeof(*rules));
+    size_t count = 0;
+    const err_t err = rules != NULL ? netlink_rules_find(netlink, AF_INET, NULL, rules, ALL_RULES_MAX, &count)
+                                    : E_NO_MEMORY;
+    *out = (struct local_source_position){.needed = PRIORITY_MIN + PRIORITY_SPAN};
+    /* Before the l3mdev rule, the block would also capture the lookups of other VRFs. */
+    for (size_t i = 0; i < count; i++)
+        if (rules[i].foreign && rules[i].l3mdev && rules[i].action == ROUTE_RULE_LOOKUP)
+            out->needed = rules[i].priority + PRIORITY_MIN + PRIORITY_SPAN;
+    for (size_t i = 0; i < count; i++)
+        if (may_decide_first(&rules[i]))
+            pass_rule(out, &rules[i], state);
+    free(rules);
+    return err;
+}
+
+static void throw_network(struct route_list *list, const struct prefix *network)
+{
+    for (struct table_route *route = list->routes; route < list->routes + list->count; route++)
+        if (prefix_covers(network, &route->dst))
+            *route = route_of(list, &route->dst, NULL);
+    add_route(list, network, NULL);
+}
+
+/* In a table that also leads to an uplink, a default route through a LAN is only a fallback. */
+static void keep_lan_routes(struct route_list *list, const struct route_rule *lookup,
+                            const struct datapath_state *state)
+{
+    const struct lan_routes *lan = state->lan_routes;
+    const bool follows_default =
+        lookup->shortest_prefix == 0 && !topology_is_uplink_table(state->topology, lookup->table);
+    for (size_t i = 0; lan != NULL && i < lan->count; i++) {
+        const struct prefix *network = &lan->networks[i];
+        if (lan->tables[i] != lookup->table || (network->bits == 0 && !follows_default))
+            continue;
+        if (prefix_covers(network, &lookup->dst))
+            throw_network(list, &lookup->dst);
+        else if (prefix_covers(&lookup->dst, network) && meets_acl(network, state))
+            throw_network(list, network);
+    }
+}
+
+static void keep_rejection(struct rule_list *list, const struct local_source *way,
+                           const struct route_rule *reject)
+{
+    struct route_rule jump = jump_to(list, way, LOCAL_SOURCE_PRIORITY_EXEMPT, LOCAL_SOURCE_PRIORITY_END);
+    jump.dst = reject->dst;
+    jump.tos = reject->tos;
+    jump.ip_protocol = reject->ip_protocol;
+    jump.src_ports = reject->src_ports;
+    jump.dst_ports = reject->dst_ports;
+    rule_list_add_halves(list, jump);
+}
+
+/* The rule "inside" has to name the main table. It must not match the deletion of the usual rules for that table,
+ * "to PREFIX lookup main" and "lookup main suppress_prefixlength 0", so it differs in both selectors. */
+static void distinguish_inside(struct rule_list *list)
+{
+    const size_t count = list->count;
+    for (struct route_rule *rule = list->rules; rule < list->rules + count; rule++) {
+        if (rule->action != ROUTE_RULE_INSIDE)
+            continue;
+        rule->shortest_prefix = 2;
+        if (rule->dst.bits == 8 * addr_len(&rule->dst.addr))
+            continue;
+        const unsigned bit = rule->dst.bits++;
+        struct route_rule other_half = *rule;
+        other_half.dst.addr.bytes[bit / 8] ^= (uint8_t)(0x80U >> (bit % 8));
+        rule_list_add(list, &other_half);
+    }
+}
+
+static void shift_rules(struct route_rule *rules, size_t count, uint32_t shift)
+{
+    for (struct route_rule *rule = rules; rule < rules + count; rule++) {
+        rule->priority -= shift;
+        rule->to -= rule->action == ROUTE_RULE_JUMP ? shift : 0;
+    }
 }
 
 /* A group that somebody gave a device is as good. */
@@ -227,14 +363,56 @@ struct comparison {
     struct table_route routes[LOCAL_SOURCE_ROUTE_MAX];
     struct route_rule rules[LOCAL_SOURCE_RULE_MAX], found_rules[2 * LOCAL_SOURCE_RULE_MAX];
     size_t route_count, rule_count, found_rule_count;
+    uint32_t found_shift;
+    struct policy_list inherited;
 };
 
-static err_t apply_rules(struct local_source *way, struct comparison *c, bool *repaired)
+/* The rule "inside" does not name this instance's table, so only its distance from the others identifies it. */
+static struct rule_owner owner_of(const struct local_source *way, uint32_t shift)
 {
-    const struct rule_owner owner = owner_of(way);
-    uint64_t digest = DIGEST_START;
-    err_t err = netlink_rules_find(way->netlink, AF_INET, &owner, c->found_rules, ARRAY_LEN(c->found_rules),
-                                   &c->found_rule_count);
+    return (struct rule_owner){way->table, way->table, priority_inside(way) - shift, 0};
+}
+
+static err_t find_rules(const struct local_source *way, struct comparison *c)
+{
+    const struct rule_owner owner = owner_of(way, c->found_shift);
+    return netlink_rules_find(way->netlink, AF_INET, &owner, c->found_rules, ARRAY_LEN(c->found_rules),
+                              &c->found_rule_count);
+}
+
+static err_t find_installed(const struct local_source *way, struct comparison *c)
+{
+    c->found_shift = 0;
+    const err_t err = find_rules(way, c);
+    for (const struct route_rule *rule = c->found_rules; rule < c->found_rules + c->found_rule_count; rule++)
+        if (rule->action == ROUTE_RULE_LOOKUP && rule->priority < LOCAL_SOURCE_PRIORITY_OWN)
+            c->found_shift = (LOCAL_SOURCE_PRIORITY_OWN + 1 - rule->priority) & ~1u;
+    return err == E_OK && c->found_shift != 0 ? find_rules(way, c) : err;
+}
+
+static void move_block(const struct local_source *way, const struct datapath_state *state,
+                       const struct local_source_position *position, struct comparison *c)
+{
+    struct rule_list rules = {c->rules, LOCAL_SOURCE_RULE_MAX, c->rule_count};
+    struct route_list routes = {c->routes, c->route_count, way->device};
+    if (position->shift == 0 || rules.count == 0)
+        return;
+    distinguish_inside(&rules);
+    for (size_t i = 0; i < position->passed_count; i++) {
+        if (position->passed[i].action == ROUTE_RULE_REJECT)
+            keep_rejection(&rules, way, &position->passed[i]);
+        else
+            keep_lan_routes(&routes, &position->passed[i], state);
+    }
+    shift_rules(rules.rules, rules.count, position->shift);
+    c->rule_count = rules.count;
+    c->route_count = routes.count;
+}
+
+static err_t apply_rules(struct local_source *way, uint32_t shift, struct comparison *c, bool *repaired)
+{
+    uint64_t digest = digest_add(DIGEST_START, &shift, sizeof(shift));
+    err_t err = find_installed(way, c);
     if (err == E_OK)
         err = rule_list_swap(way->netlink, c->found_rules, c->found_rule_count, c->rules, c->rule_count);
     if (err != E_OK)
@@ -257,11 +435,15 @@ err_t local_source_apply(struct local_source *way, const struct datapath_state *
         return E_NO_MEMORY;
     c->route_count = local_source_routes(way, state, c->routes);
     c->rule_count = local_source_rules(way, state, c->rules);
-    err_t err = local_source_group_lans(way->netlink, way->config, true);
+    struct local_source_position position;
+    err_t err = local_source_find_position(way->netlink, state, &position);
+    move_block(way, state, &position, c);
+    if (err == E_OK)
+        err = local_source_group_lans(way->netlink, way->config, true);
     if (err == E_OK)
         err = netlink_table_sync(way->netlink, AF_INET, way->table, c->routes, c->route_count);
     if (err == E_OK)
-        err = apply_rules(way, c, repaired);
+        err = apply_rules(way, position.shift, c, repaired);
     free(c);
     return err;
 }
@@ -277,14 +459,34 @@ static bool leads_everywhere(const struct comparison *c)
 static err_t add_service_rules(struct local_source *way, const struct policy_list *rules,
                                struct comparison *c)
 {
-    const struct rule_owner owner = owner_of(way);
     struct rule_list list = {.rules = c->rules, .max = LOCAL_SOURCE_RULE_MAX};
-    err_t err = netlink_rules_find(way->netlink, AF_INET, &owner, list.rules, list.max, &list.count);
-    const size_t inherited = list.count;
+    err_t err = netlink_table_dump(way->netlink, AF_INET, way->table, c->routes, ARRAY_LEN(c->routes),
+                                   &c->route_count);
+    if (err != E_OK || !leads_everywhere(c))
+        return err;
     for (size_t i = 0; i < rules->count; i++)
         if (is_for_registration(&rules->entries[i]))
             add_exemption(&list, way, &rules->entries[i], &(struct selector){.src = any, .dst = any});
-    return err == E_OK ? rule_list_swap(way->netlink, list.rules, inherited, list.rules, list.count) : err;
+    err = find_installed(way, c);
+    shift_rules(list.rules, list.count, c->found_shift);
+    return err == E_OK ? rule_list_swap(way->netlink, NULL, 0, list.rules, list.count) : err;
+}
+
+/* The previous run's keys still encrypt, so what is exempt only on a closed member keeps its LAN address. */
+static err_t apply_stored_acl(struct local_source *way, const struct datapath_state *state,
+                              struct comparison *c)
+{
+    struct datapath_state inherited = *state;
+    bool repaired;
+    c->route_count = local_source_routes(way, state, c->routes);
+    c->inherited.count = 0;
+    for (size_t i = 0; i < state->rules->count; i++) {
+        const struct policy_entry *entry = &state->rules->entries[i];
+        if (is_for_registration(entry) ? leads_everywhere(c) : entry->origin != POLICY_OF_FAIL_CLOSE_ALLOW)
+            policy_list_add(&c->inherited, entry);
+    }
+    inherited.rules = &c->inherited;
+    return local_source_apply(way, &inherited, &repaired);
 }
 
 err_t local_source_take_over(struct local_source *way, const struct datapath_state *state)
@@ -292,17 +494,18 @@ err_t local_source_take_over(struct local_source *way, const struct datapath_sta
     struct comparison *c = malloc(sizeof(*c));
     if (c == NULL)
         return E_NO_MEMORY;
-    err_t err = netlink_table_dump(way->netlink, AF_INET, way->table, c->routes, ARRAY_LEN(c->routes),
-                                   &c->route_count);
-    if (err == E_OK && leads_everywhere(c))
-        err = add_service_rules(way, state->rules, c);
+    const err_t err = state->selector_count != 0 ? apply_stored_acl(way, state, c)
+                                                 : add_service_rules(way, state->rules, c);
     free(c);
     return err;
 }
 
 void local_source_close(struct local_source *way)
 {
-    const struct rule_owner owner = owner_of(way);
+    struct comparison *c = malloc(sizeof(*c));
+    const struct rule_owner owner =
+        owner_of(way, c != NULL && find_installed(way, c) == E_OK ? c->found_shift : 0);
+    free(c);
     /* The next start takes over whatever cannot be removed now. */
     IGNORE(local_source_group_lans(way->netlink, way->config, false));
     IGNORE(netlink_rules_flush(way->netlink, AF_INET, &owner));

@@ -5,6 +5,9 @@
  *   inside   so does traffic with a specific route through a LAN, which the kernel recognizes by link group
  *   own      other traffic to protected destinations uses a table whose routes specify the source
  *
+ * The rules move as a block to precede any *rival*: another program's rule that can send such a lookup to an uplink.
+ * "ip rule delete" removes the first rule that has the given selectors, so no rule of the block names another
+ * program's table. Routes in the block's own table leave that table's LAN networks to the later rules instead.
  * Any routing rule slows down forwarding, so own_source = "routes" installs none (decisions/0028). */
 #ifndef GM_AGENT_DATAPATH_KERNEL_LOCAL_SOURCE_H
 #define GM_AGENT_DATAPATH_KERNEL_LOCAL_SOURCE_H
@@ -17,8 +20,10 @@ enum {
     LOCAL_SOURCE_PRIORITY_INSIDE = 8448, /* and the 15 behind it: one for each agent of a machine */
     LOCAL_SOURCE_PRIORITY_OWN = 8490,    /* Rules for single entries also use the next two. */
     LOCAL_SOURCE_PRIORITY_END = 8499,    /* where "exempt" jumps to */
-    LOCAL_SOURCE_RULE_MAX = 4 * POLICY_SELECTOR_MAX + 2 * POLICY_CONTROL_MAX + 1,
-    LOCAL_SOURCE_ROUTE_MAX = TOPOLOGY_ADDRESS_MAX + POLICY_SELECTOR_MAX + GM_DENY_MAX,
+    LOCAL_SOURCE_PASSED_MAX = 32,
+    LOCAL_SOURCE_RULE_MAX = 4 * POLICY_SELECTOR_MAX + 2 * (POLICY_CONTROL_MAX + LOCAL_SOURCE_PASSED_MAX) + 3,
+    LOCAL_SOURCE_ROUTE_MAX =
+        TOPOLOGY_ADDRESS_MAX + TOPOLOGY_LAN_ROUTE_MAX + POLICY_SELECTOR_MAX + GM_DENY_MAX,
     LOCAL_SOURCE_GROUP = 8484, /* of inside devices */
 };
 
@@ -34,8 +39,8 @@ struct local_source {
  * if rules had been deleted since the last call. */
 err_t local_source_apply(struct local_source *way, const struct datapath_state *state,
                          bool *repaired) MUST_USE;
-/* Keeps the previous run's rules. If they give a LAN address to packets for any destination, adds rules so that
- * exempt DNS and NTP queries get an uplink's address. The next local_source_apply removes these. */
+/* The same while the previous run's policy is in force. Without a stored ACL, it can only keep that run's rules.
+ * If these give a LAN address to packets for any destination, exempt DNS and NTP queries get an uplink's address. */
 err_t local_source_take_over(struct local_source *way, const struct datapath_state *state) MUST_USE;
 /* Moves the listed LANs into or out of the link group by which routing rules recognize them. */
 err_t local_source_group_lans(struct netlink_socket *netlink, const struct gm_datapath_config *config,
@@ -43,7 +48,20 @@ err_t local_source_group_lans(struct netlink_socket *netlink, const struct gm_da
 /* Removes all of it. */
 void local_source_close(struct local_source *way);
 
-/* Pure. */
+struct local_source_position {
+    uint32_t shift;  /* Subtracted from each priority. */
+    uint32_t rival;  /* The priority of a rival that the rules cannot precede, or 0. */
+    uint32_t needed; /* The lowest priority that they can precede. */
+    /* The rules that they have moved ahead of, and whose effect they must preserve. */
+    struct route_rule passed[LOCAL_SOURCE_PASSED_MAX];
+    size_t passed_count;
+};
+
+/* Reads the rules of other programs. Uses only the topology and the selectors of the state. */
+err_t local_source_find_position(struct netlink_socket *netlink, const struct datapath_state *state,
+                                 struct local_source_position *out) MUST_USE;
+
+/* Pure. The rules have their default priorities. */
 size_t local_source_rules(const struct local_source *way, const struct datapath_state *state,
                           struct route_rule out[LOCAL_SOURCE_RULE_MAX]);
 size_t local_source_routes(const struct local_source *way, const struct datapath_state *state,

@@ -50,7 +50,7 @@ struct route_rule {
     uint32_t table; /* also of a jump, which it marks as ours */
     uint32_t to;
     uint32_t mark, mark_mask; /* A mask of 0 stands for all bits, or for any mark if that is 0 too. */
-    uint32_t shortest_prefix; /* ROUTE_RULE_LOOKUP ignores routes with fewer bits. */
+    uint32_t shortest_prefix; /* A lookup ignores routes with fewer bits. */
     struct port_range src_ports, dst_ports;
     bool invert;
     bool follows_default; /* No prefix length is suppressed. Set it only with ROUTE_RULE_INSIDE. */

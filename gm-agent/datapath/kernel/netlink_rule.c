@@ -56,7 +56,8 @@ static void put_rule(struct nlmsghdr *message, const struct route_rule *rule)
     if (rule->action != ROUTE_RULE_INSIDE)
         return;
     if (!rule->follows_default)
-        mnl_attr_put_u32(message, FRA_SUPPRESS_PREFIXLEN, 0);
+        mnl_attr_put_u32(message, FRA_SUPPRESS_PREFIXLEN,
+                         rule->shortest_prefix > 1 ? rule->shortest_prefix - 1 : 0);
     mnl_attr_put_u32(message, FRA_SUPPRESS_IFGROUP, 0);
 }
 

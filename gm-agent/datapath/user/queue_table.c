@@ -343,7 +343,7 @@ err_t queue_table_apply(struct queue_table *table, const struct datapath_state *
     struct wanted *wanted = calloc(1, sizeof(*wanted));
     if (wanted == NULL)
         return E_NO_MEMORY;
-    guard_policy_init(&wanted->policy, table->config, state);
+    guard_policy_init(&wanted->policy, state);
     for (size_t i = 0; i < state->in_count; i++)
         wanted->spis[i] = state->in[i]->spi;
     wanted->ipv6 = ipv6;

@@ -83,6 +83,7 @@ static err_t delete_rules(const struct steering *s, const struct rule_list *all,
                                             .priority = rule->priority,
                                             .table = rule->table,
                                             .to = rule->to,
+                                            .follows_default = true,
                                             .l3mdev = rule->l3mdev};
             err_t err = netlink_rule_delete(s->netlink, &kind);
             if (err != E_OK && err != E_NOT_FOUND)

@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "gm-agent/datapath/packet/own_traffic.h"
+
 static const char own_packets[] = "lo", any_interface[] = "";
 static const struct route_rule everything;
 
@@ -102,7 +104,7 @@ static void lookup_inside(struct plan *p, const char *iif, struct route_rule rul
 {
     rule.action = ROUTE_RULE_INSIDE;
     rule.table = table;
-    rule.to = 0;
+    rule.to = rule.shortest_prefix = 0;
     if (table == p->in->topology->table && only_lan_has_routes(p->in->topology, p->family == AF_INET6))
         rule.follows_default = true;
     add(p, iif, rule);
@@ -140,7 +142,7 @@ static void add_unbound(struct plan *p)
     for (size_t i = 0; i < p->count; i++) {
         const struct policy_entry *entry = &p->entries[i];
         struct route_rule rule = selectors_of(entry);
-        const bool applies = rule.src.bits == 0 || topology_lan_address(p->in->topology, &rule.src) != NULL ||
+        const bool applies = rule.src.bits == 0 || own_traffic_matches(p->in->rules, i, p->in->topology) ||
                              (policy_is_exemption(entry) && is_own_address(p->in->topology, &rule.src));
         if (!applies || !is_needed(p, i, POLICY_SENT))
             continue;
@@ -153,14 +155,6 @@ static void add_unbound(struct plan *p)
         }
     }
     skip(p, own_packets, (struct route_rule){.src = none});
-}
-
-static bool leads_to_uplink(const struct topology *topology, const struct route_rule *rule)
-{
-    for (size_t i = 0; i < topology->uplink_table_count; i++)
-        if (topology->uplink_tables[i] == rule->table)
-            return true;
-    return false;
 }
 
 static bool affects_protected(const struct steering_input *in, const struct route_rule *rule)
@@ -181,7 +175,7 @@ bool steering_plan_is_diverted(const struct steering_input *input, const struct 
 {
     if (rule->l3mdev)
         return rule->foreign && input->topology->vrf[0] != '\0';
-    return leads_to_uplink(input->topology, rule) && affects_protected(input, rule);
+    return topology_is_uplink_table(input->topology, rule->table) && affects_protected(input, rule);
 }
 
 bool steering_plan_is_hidden_from_esp(const struct route_rule *rule)
@@ -208,7 +202,7 @@ static size_t effective_count(const struct plan *p)
 static bool is_left_to_queue(const struct plan *p, const struct route_rule *rule)
 {
     return p->in->catches && steering_plan_is_hidden_from_esp(rule) && affects_protected(p->in, rule) &&
-           (rule->action == ROUTE_RULE_JUMP || leads_to_uplink(p->in->topology, rule));
+           (rule->action == ROUTE_RULE_JUMP || topology_is_uplink_table(p->in->topology, rule->table));
 }
 
 static bool leaves_to_queue(const struct plan *p)
@@ -309,7 +303,8 @@ static void add_router_rules(struct plan *p)
             skip(p, rule->iif, *rule);
         else if (rule->action == ROUTE_RULE_LOOKUP)
             lookup_inside(p, rule->iif, *rule, rule->table);
-        if (p->in->catches && rule->action == ROUTE_RULE_LOOKUP && leads_to_uplink(p->in->topology, rule))
+        if (p->in->catches && rule->action == ROUTE_RULE_LOOKUP &&
+            topology_is_uplink_table(p->in->topology, rule->table))
             skip_rejected(p, *rule);
     }
 }

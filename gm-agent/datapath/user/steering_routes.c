@@ -1,6 +1,7 @@
 /* steering_routes.c - computes the routes of the tables in steering_plan.h. */
 #include <linux/rtnetlink.h>
 
+#include "gm-agent/datapath/packet/own_traffic.h"
 #include "gm-agent/datapath/user/steering_plan.h"
 
 enum { LOOPBACK_INDEX = 1, IPV6_METRIC = 100, LAST_METRIC = 1000 };
@@ -75,7 +76,8 @@ static void add_sources(struct table *t)
             if (entry->action == POLICY_CLEAR || (entry->paths & POLICY_SENT) == 0 ||
                 addr_is_multicast(&entry->match.dst.addr))
                 continue;
-            const struct addr *source = topology_lan_address(t->in->topology, &entry->match.src);
+            const struct addr *source =
+                own_traffic_source(rules, (size_t)(entry - rules->entries), t->in->topology);
             const struct table_route *wider = longest_match(t, &entry->match.dst);
             if (source != NULL || (pass == 1 && (wider == NULL || wider->type != RTN_UNICAST)))
                 add(t, (struct table_route){.dst = entry->match.dst,

@@ -1,6 +1,18 @@
-/* datapath_xfrm.c - the XFRM back end: the kernel encrypts, we keep its tables. */
-#include "gm-agent/datapath/xfrm/datapath_xfrm.h"
-
+/* datapath_xfrm.c - the XFRM backend, in which the kernel encrypts and the agent maintains its tables. Start
+ * reading datapath/xfrm here; docs/design/data-path.md explains the path of a packet.
+ *
+ * This file owns the components and decides the order of their kernel operations. A wrong order loses packets
+ * or leaks cleartext. The backend takes over whatever a previous run has left, so a restart loses no packet.
+ *
+ * Each component borrows what it needs, and calls only those listed before it:
+ *
+ *   host       xfrm_host: sockets and uplinks; xfrm_abilities; xfrm_stat; xfrm_kernel: single requests
+ *   routing    xfrm_routes: anchors; xfrm_source: the router's own traffic; xfrm_mtu; xfrm_mtu6
+ *   nftables   xfrm_rules: address preservation; xfrm_replay: time-based anti-replay
+ *   IPsec      xfrm_sids: AES-GCM sender IDs; xfrm_sas; xfrm_policies
+ *   shutdown   xfrm_expiry: handover; xfrm_cleanup: removal
+ *
+ * xfrm_plan, nft_ruleset, replay_plan and replay_rules compute what is installed, and perform no I/O. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,13 +20,55 @@
 
 #include "base/event.h"
 #include "gm-agent/datapath/kernel/clock_watch.h"
-#include "gm-agent/datapath/kernel/nft_counters.h"
+#include "gm-agent/datapath/xfrm/xfrm_abilities.h"
+#include "gm-agent/datapath/xfrm/xfrm_cleanup.h"
+#include "gm-agent/datapath/xfrm/xfrm_expiry.h"
+#include "gm-agent/datapath/xfrm/xfrm_mtu.h"
+#include "gm-agent/datapath/xfrm/xfrm_mtu6.h"
+#include "gm-agent/datapath/xfrm/xfrm_policies.h"
+#include "gm-agent/datapath/xfrm/xfrm_replay.h"
+#include "gm-agent/datapath/xfrm/xfrm_rules.h"
+#include "gm-agent/datapath/xfrm/xfrm_sas.h"
+#include "gm-agent/datapath/xfrm/xfrm_source.h"
+#include "gm-agent/datapath/xfrm/xfrm_stat.h"
 #include "gm-agent/host/digest.h"
 
-enum {
-    RULESET_SEQ = 1, /* always the same, so that batches can be compared */
+/* Whose state the kernel holds. The backend opens in one of the first two phases and never leaves the third. */
+enum xfrm_phase {
+    XFRM_EMPTY,     /* Nothing was found or installed, so closing leaves the SAs and tables alone. */
+    XFRM_INHERITED, /* A previous run's policies apply until this run has a policy or their SAs expire. */
+    XFRM_ACTIVE,    /* This run has made a plan of its own. */
 };
 
+struct xfrm_datapath {
+    struct datapath base;
+    enum xfrm_phase phase;
+    struct xfrm_host host;
+    struct xfrm_features features;
+    int clock_watch; /* The kernel measures SA lifetimes by the wall clock. */
+
+    struct xfrm_plan plan;     /* the wanted SAs and policies */
+    struct xfrm_kernel kernel; /* the actual ones, as last read */
+    struct xfrm_diff diff;
+    uint64_t installed_plan; /* a digest of the plan if the last apply installed it, else 0 */
+
+    struct xfrm_sas sas;
+    struct xfrm_sids sids;
+    struct xfrm_policies policies;
+    struct xfrm_rules rules;
+    struct xfrm_routes routes;
+    struct xfrm_source source;
+    struct xfrm_mtu mtu;
+    struct xfrm_mtu6 mtu6;
+    struct xfrm_replay replay;
+
+    struct xfrm_stat stat_at_open;
+    uint64_t invalid_spi_seen; /* the counter at the last call of xfrm_lacks */
+    struct datapath_counter counters[DP_COUNTER_COUNT];
+};
+
+static const char read_failed[] = "cannot read the kernel's SAs and policies";
+static const char restore_failed[] = "the rules of the previous run are missing and cannot be restored";
 static const char replay_failed[] = "cannot install the nftables rules or the clock for anti-replay";
 
 err_t datapath_xfrm_check(const struct group_policy *policy, const char **why)
@@ -34,29 +88,7 @@ err_t datapath_xfrm_check(const struct group_policy *policy, const char **why)
     return *why == NULL ? E_OK : E_UNSUPPORTED;
 }
 
-static err_t build_rulesets(struct xfrm_datapath *dp, const struct datapath_state *state)
-{
-    struct bytes batch;
-    dp->parts = nft_ruleset_parts(&dp->site, state);
-    err_t err = nft_ruleset_build(&dp->site, state, false, RULESET_SEQ, dp->ruleset, NFT_RULESET_MAX, &batch,
-                                  &dp->ruleset_seq);
-    dp->ruleset_len = batch.len;
-    if (err == E_OK)
-        err = nft_ruleset_build(&dp->site, state, true, RULESET_SEQ, dp->fresh, NFT_RULESET_MAX, &batch,
-                                &dp->fresh_seq);
-    dp->fresh_len = batch.len;
-    return err;
-}
-
-/* Returns false if an address family cannot send for lack of a sender ID. */
-static bool compare(struct xfrm_datapath *dp)
-{
-    const struct xfrm_sa *sa = xfrm_sending_sa(dp);
-    size_t sids_left = sa != NULL ? xfrm_ledger_left(&dp->ledger, sa->spi, dp->sids, dp->sid_count) : 0;
-    bool sends = xfrm_plan_place(&dp->plan, &dp->site, &dp->kernel, sids_left);
-    xfrm_plan_diff(&dp->diff, &dp->plan, &dp->kernel);
-    return sends;
-}
+/* ---- Applying a state ---- */
 
 static uint64_t digest_of(const struct xfrm_plan *plan)
 {
@@ -66,16 +98,14 @@ static uint64_t digest_of(const struct xfrm_plan *plan)
     return digest;
 }
 
-/* Call if the plan is unchanged. An SA that expires or runs out of sequence numbers is no external change. */
+/* Call if the plan is unchanged. An SA that expires or runs out of sequence numbers is not logged. */
 static void log_repair(const struct xfrm_datapath *dp, err_t err, const char *why)
 {
     char text[160];
     size_t sas = dp->diff.replace_sa_count + dp->diff.add_sa_count + dp->diff.drop_sa_count;
     size_t policies = dp->diff.put_policy_count + dp->diff.drop_policy_count;
-    bool expected = xfrm_plan_outlived(&dp->plan, &dp->kernel.now);
-    for (size_t i = 0; i < dp->kernel.sa_count; i++)
-        expected = expected || (xfrm_sa_needs_sid(&dp->site, &dp->kernel.sas[i]) &&
-                                dp->kernel.usage[i].sequence >= DATAPATH_SEQUENCE_WORN);
+    bool expected = xfrm_plan_has_expired_sa(&dp->plan, &dp->kernel.now) ||
+                    xfrm_sids_find_worn(&dp->sids, &dp->kernel) != NULL;
     if (expected || sas + policies == 0)
         return;
     snprintf(text, sizeof(text), "%zu SAs and %zu policies were changed externally; %s", sas, policies,
@@ -83,27 +113,53 @@ static void log_repair(const struct xfrm_datapath *dp, err_t err, const char *wh
     event(DATAPATH_STATE, "xfrm", text);
 }
 
-static err_t look_and_update(struct xfrm_datapath *dp, const char **why)
+/* Each step needs the previous one. The rules redirect ESP to the inbound SAs, the outbound SAs need the rules
+ * to restore the hosts' addresses, and the policies select the outbound SAs. Only then are old SAs unused. */
+static err_t install_diff(struct xfrm_datapath *dp, const char **why)
 {
-    const uint64_t plan = digest_of(&dp->plan);
-    *why = "cannot read the kernel's SAs and policies";
-    bool again = false;
-    err_t err = xfrm_kernel_read(dp);
+    err_t err = xfrm_sas_prepare(&dp->sas, &dp->diff, why);
+    if (err == E_OK) {
+        *why = "the kernel rejected the nftables rules";
+        err = xfrm_rules_commit(&dp->rules);
+    }
     if (err == E_OK)
-        err = xfrm_probe_review(dp, &again);
-    if (err == E_OK && again)
-        err = xfrm_kernel_read(dp);
+        err = xfrm_sas_add_outbound(&dp->sas, &dp->diff, &dp->sids, &dp->replay.plan, why);
+    if (err == E_OK) {
+        *why = "the kernel rejected an XFRM policy";
+        err = xfrm_policies_update(&dp->policies, &dp->diff);
+    }
+    return err == E_OK ? xfrm_sas_delete_obsolete(&dp->sas, &dp->diff, why) : err;
+}
+
+static err_t fail_closed(struct xfrm_datapath *dp)
+{
+    const err_t rules = dp->rules.state == XFRM_RULES_INSTALLED ? E_OK : xfrm_rules_commit(&dp->rules);
+    const err_t policies = xfrm_policies_fail_closed(&dp->policies);
+    return rules != E_OK ? rules : policies;
+}
+
+/* Compares the kernel's SAs, policies and rules with the plan, and corrects them. */
+static err_t reconcile_ipsec(struct xfrm_datapath *dp, const char **why)
+{
+    const uint64_t digest = digest_of(&dp->plan);
+    *why = read_failed;
+    err_t err = xfrm_kernel_read(&dp->kernel, &dp->host);
+    if (err == E_OK)
+        err = xfrm_sids_adopt(&dp->sids, &dp->kernel);
     if (err != E_OK)
         return err;
-    xfrm_plan_settle(&dp->plan, &dp->kernel);
-    bool sends = compare(dp);
-    err = xfrm_kernel_update(dp, why);
-    if (plan == dp->installed_plan)
+    xfrm_plan_order(&dp->plan, &dp->kernel);
+    const struct xfrm_sa *sa = xfrm_plan_outbound_sa(&dp->plan, &dp->host.site);
+    const size_t unused_sids = sa != NULL ? xfrm_sids_unused(&dp->sids, sa->spi) : 0;
+    const bool can_send = xfrm_plan_choose_anchors(&dp->plan, &dp->host.site, &dp->kernel, unused_sids);
+    xfrm_plan_diff(&dp->diff, &dp->plan, &dp->kernel);
+    err = install_diff(dp, why);
+    if (digest == dp->installed_plan)
         log_repair(dp, err, *why);
-    dp->installed_plan = err == E_OK && sends ? plan : 0;
-    if (err != E_OK && xfrm_kernel_fail_close(dp) != E_OK)
+    dp->installed_plan = err == E_OK && can_send ? digest : 0;
+    if (err != E_OK && fail_closed(dp) != E_OK)
         *why = "the kernel rejected policies and rules";
-    if (err != E_OK || sends)
+    if (err != E_OK || can_send)
         return err;
     *why = "no unused sender ID is left for this AES-GCM key";
     return E_FULL;
@@ -112,162 +168,261 @@ static err_t look_and_update(struct xfrm_datapath *dp, const char **why)
 static err_t read_site(const struct xfrm_datapath *dp, const struct datapath_state *state,
                        struct xfrm_site *out, const char **why)
 {
-    err_t err = xfrm_site_read(out, dp, state->topology, why);
+    err_t err = xfrm_host_read_site(&dp->host, state->topology, out, why);
+    if (err != E_OK)
+        return err;
     /* An outbound SA of release 0.4.0 or earlier keeps its source until the key changes. */
     const struct addr local = xfrm_plan_address(out, AF_INET, XFRM_LOCAL);
     for (size_t i = 0; i < dp->kernel.sa_count && state->out != NULL; i++)
         if (dp->kernel.sas[i].spi == state->out->spi && addr_equal(&dp->kernel.sas[i].src, &local))
             out->wan_is_source = true;
-    out->track = dp->track;
+    out->track = dp->features.track;
+    out->labels = dp->features.labels;
+    out->duplicates = dp->features.duplicates;
     out->path_mtu6 = dp->mtu6.learned;
-    out->labels = dp->labels;
-    out->duplicates = dp->duplicates;
-    if (err == E_OK && (err = esp_routing_read(&out->routing, dp->route)) != E_OK)
-        *why = "cannot read the routing policy rules";
-    return err;
+    *why = "cannot read the routing policy rules";
+    return esp_routing_read(&out->routing, dp->host.route);
 }
 
-/* The previous run's rules, policies and SAs keep traffic flowing until this run has a policy or the SAs expire. */
+/* Replaces the site and the plan together, or neither. Writes nothing to the kernel. */
+static err_t make_plan(struct xfrm_datapath *dp, const struct datapath_state *state, const char **why)
+{
+    struct xfrm_site site;
+    struct xfrm_plan plan;
+    err_t err = read_site(dp, state, &site, why);
+    if (err != E_OK)
+        return err;
+    *why = NULL;
+    err = xfrm_plan_build(&plan, &site, state);
+    if (err != E_OK)
+        return err;
+    dp->host.site = site;
+    xfrm_sids_set(&dp->sids, state);
+    xfrm_plan_close(&dp->plan);
+    memcpy(&dp->plan, &plan, sizeof(plan));
+    secret_wipe(&plan, sizeof(plan));
+    dp->phase = XFRM_ACTIVE;
+    *why = "out of memory for the nftables rules";
+    return xfrm_rules_build(&dp->rules, state);
+}
+
+static err_t install_plan(struct xfrm_datapath *dp, const struct datapath_state *state, const char **why)
+{
+    const bool ipv6 = (dp->rules.parts & NFT_PART_IPV6) != 0;
+    const struct xfrm_route_options options = {.ipv6 = ipv6,
+                                               .spare = state->sid_bits != 0,
+                                               .mtu4 = xfrm_mtu_of_anchor(&dp->mtu),
+                                               .mtu6 = xfrm_mtu6_of_anchor(&dp->mtu6)};
+    *why = "cannot add the route to datapath.anchor";
+    err_t err = xfrm_routes_apply(&dp->routes, options);
+    if (err != E_OK)
+        return err;
+
+    /* Traffic can be protected without path MTU discovery, so its failure is reported last. */
+    const char *mtu_why = NULL;
+    err_t mtu_err = xfrm_mtu_apply(&dp->mtu, &mtu_why);
+    if (mtu_err == E_OK && ipv6)
+        mtu_err = xfrm_mtu6_listen(&dp->mtu6, &mtu_why);
+
+    *why = replay_failed;
+    err = xfrm_replay_apply(&dp->replay, state, &dp->kernel, ipv6);
+    if (err == E_OK)
+        err = reconcile_ipsec(dp, why);
+    xfrm_replay_raise(&dp->replay);
+    if (err != E_OK) {
+        xfrm_rules_mark_unsaved(&dp->rules);
+        return err;
+    }
+    xfrm_rules_save(&dp->rules);
+
+    err = xfrm_source_apply(&dp->source, state, why);
+    if (err != E_OK)
+        return err;
+    *why = "the kernel rejected the routing policy rules for ESP";
+    err = esp_routing_apply(&dp->host.site.routing, dp->host.route);
+    if (err != E_OK)
+        return err;
+    *why = mtu_err != E_OK ? mtu_why : NULL;
+    return mtu_err;
+}
+
+/* Repairs the previous run's rules and adds the exemptions that registration needs. Leaves the SAs alone. */
 static err_t keep_inherited(struct xfrm_datapath *dp, const struct datapath_state *state, const char **why)
 {
-    *why = "the rules of the previous run are missing and cannot be restored";
-    err_t err = dp->rules_known ? xfrm_rules_update(dp) : E_OK;
+    *why = restore_failed;
+    err_t err = xfrm_rules_commit(&dp->rules);
     if (err != E_OK)
         return err;
     *why = replay_failed;
-    if ((err = xfrm_replay_apply(dp, state)) != E_OK)
+    err = xfrm_replay_take_over(&dp->replay, state);
+    if (err != E_OK)
         return err;
     *why = "cannot add the exemptions to the policies of the previous run";
-    err = xfrm_kernel_take_over(dp, state->rules);
-    return err == E_OK && dp->site.own.index != 0 ? local_source_take_over(&dp->own, state) : err;
+    xfrm_plan_close(&dp->plan);
+    err = xfrm_plan_take_over(&dp->plan, &dp->host.site, state->rules, &dp->kernel);
+    if (err != E_OK)
+        return err;
+    xfrm_plan_diff(&dp->diff, &dp->plan, &dp->kernel);
+    err = xfrm_policies_update(&dp->policies, &dp->diff);
+    return err == E_OK ? xfrm_source_take_over(&dp->source, state) : err;
 }
 
 static err_t xfrm_apply(struct datapath *datapath, const struct datapath_state *state, const char **why)
 {
     struct xfrm_datapath *dp = (struct xfrm_datapath *)datapath;
-    struct xfrm_site site;
-    struct xfrm_plan plan;
-    const bool may_inherit = state->closed && dp->taken_over && !dp->applied;
-    *why = "cannot read the kernel's SAs and policies";
-    err_t err = may_inherit ? xfrm_kernel_read(dp) : E_OK;
+    const bool may_inherit = dp->phase == XFRM_INHERITED && state->closed;
+    *why = read_failed;
+    err_t err = may_inherit ? xfrm_kernel_read(&dp->kernel, &dp->host) : E_OK;
     if (err != E_OK)
         return err;
     datapath->inherited = may_inherit && dp->kernel.sa_count != 0;
     if (datapath->inherited)
         return keep_inherited(dp, state, why);
-    xfrm_own_prepare(dp);
-    err = read_site(dp, state, &site, why);
-    if (err != E_OK)
-        return err;
-    err = xfrm_plan_make(&plan, &site, state);
-    if (err != E_OK)
-        return err;
-    dp->site = site;
-    dp->sid_bits = state->sid_bits;
-    dp->sid_count = state->sid_count < POLICY_SID_MAX ? state->sid_count : POLICY_SID_MAX;
-    if (dp->sid_count != 0)
-        memcpy(dp->sids, state->sids, dp->sid_count * sizeof(dp->sids[0]));
-    xfrm_ledger_prune(&dp->ledger, state);
-    xfrm_plan_close(&dp->plan);
-    memcpy(&dp->plan, &plan, sizeof(plan));
-    secret_wipe(&plan, sizeof(plan));
-    dp->applied = true;
-    *why = "out of memory for the nftables rules";
-    if ((err = build_rulesets(dp, state)) != E_OK)
-        return err;
-    *why = "cannot add the route to datapath.anchor";
-    if ((err = xfrm_anchor_add(dp)) != E_OK)
-        return err;
-    dp->route_made = true;
-    const char *why_not = NULL;
-    err_t mtu = xfrm_mtu_apply(dp, &why_not);
-    if (mtu == E_OK && (mtu = xfrm_mtu6_listen(dp)) != E_OK)
-        why_not = "cannot listen for ICMPv6 Packet Too Big messages (modprobe nfnetlink_log)";
-    *why = replay_failed;
-    if ((err = xfrm_replay_apply(dp, state)) == E_OK)
-        err = look_and_update(dp, why);
-    xfrm_replay_raise(dp);
-    if (err == E_OK && dp->saved != dp->committed && xfrm_rules_save(dp) != E_OK && !dp->rules_known)
-        event(DATAPATH_STATE, "xfrm", "cannot save the rules for the next agent process");
-    dp->saved = err == E_OK ? dp->committed : 0;
-    dp->rules_known = dp->rules_known || err == E_OK;
-    if (err == E_OK)
-        err = xfrm_own_apply(dp, state, why);
-    if (err == E_OK && (err = esp_routing_apply(&dp->site.routing, dp->route)) != E_OK)
-        *why = "the kernel rejected the routing policy rules for ESP";
-    if (err != E_OK || mtu == E_OK)
-        return err;
-    *why = why_not;
-    return mtu;
+    xfrm_source_prepare(&dp->source);
+    datapath->limitation = dp->source.limitation;
+    err = make_plan(dp, state, why);
+    return err == E_OK ? install_plan(dp, state, why) : err;
 }
 
-_Static_assert(3 + 1 + XFRM_UPLINK_MAX <= DATAPATH_FD_MAX, "xfrm_fds lists three, and those of xfrm_mtu_fds");
+/* ---- Events and queries ---- */
 
 static size_t xfrm_fds(const struct datapath *datapath, int out[DATAPATH_FD_MAX])
 {
+    _Static_assert(3 + XFRM_MTU_FD_MAX <= DATAPATH_FD_MAX, "all descriptors must fit");
     const struct xfrm_datapath *dp = (const struct xfrm_datapath *)datapath;
-    out[0] = dp->watch_clock;
+    out[0] = dp->clock_watch;
     out[1] = netlink_socket_fd(dp->mtu6.log);
     out[2] = dp->replay.timer;
-    return xfrm_mtu_fds(&dp->mtu, out, 3);
+    return 3 + xfrm_mtu_fds(&dp->mtu, out + 3);
 }
 
 static void xfrm_ready(struct datapath *datapath, int fd)
 {
     struct xfrm_datapath *dp = (struct xfrm_datapath *)datapath;
-    if (xfrm_mtu_ready(dp, fd))
+    if (xfrm_mtu_ready(&dp->mtu, fd))
         return;
     if (fd == dp->replay.timer) {
-        xfrm_replay_on_timer(dp);
-    } else if (fd == dp->watch_clock) {
+        xfrm_replay_on_timer(&dp->replay);
+    } else if (fd == dp->clock_watch) {
         clock_watch_again(fd);
-        xfrm_replay_on_clock_set(dp);
+        xfrm_replay_on_clock_set(&dp->replay);
         datapath->stale = true; /* The SA lifetimes must be corrected. */
-    } else {
-        xfrm_mtu6_ready(dp);
+    } else if (xfrm_mtu6_ready(&dp->mtu6)) {
+        datapath->stale = true;
     }
 }
 
+/* Reads the kernel's counters. If that fails, the previous values remain. */
 static const struct datapath_counter *xfrm_counters(const struct datapath *datapath)
 {
-    /* Asked for by the operator, and only then worth a look into the kernel. */
     struct xfrm_datapath *dp = (struct xfrm_datapath *)(uintptr_t)datapath;
-    xfrm_counters_read(dp);
-    return dp->counters;
+    struct datapath_counter *c = dp->counters;
+    struct xfrm_stat stat;
+    if (xfrm_kernel_read_sas(&dp->kernel, &dp->host) != E_OK)
+        return c;
+    const struct xfrm_sa_totals totals = xfrm_sas_totals(&dp->sas);
+    xfrm_sas_log_failures(&dp->sas);
+    xfrm_rules_read_counters(&dp->rules);
+    c[DP_TIME_REPLAY] = xfrm_replay_count(&dp->replay, totals.in_packets);
+    xfrm_stat_read(&stat);
+    c[DP_ENCAPS].count = c[DP_ENCRYPT].count = totals.out_packets;
+    c[DP_DECAPS].count = c[DP_DECRYPT].count = totals.in_packets;
+    c[DP_VERIFY_ERROR].count = totals.integrity_failed;
+    c[DP_REPLAY].count = totals.replay;
+    c[DP_INVALID_SPI].count = xfrm_rules_drops(&dp->rules, NFT_COUNTER_INVALID_SPI);
+    c[DP_NO_POLICY].count = xfrm_rules_drops(&dp->rules, NFT_COUNTER_NO_POLICY) + stat.in_no_policy -
+                            dp->stat_at_open.in_no_policy;
+    c[DP_NO_KEY].count = stat.out_blocked - dp->stat_at_open.out_blocked;
+    c[DP_SEND_ERROR].count =
+        xfrm_rules_drops(&dp->rules, NFT_COUNTER_ANCHOR) + stat.out_error - dp->stat_at_open.out_error;
+    return c;
 }
 
-static void xfrm_close(struct datapath *datapath)
+static void xfrm_dscp(const struct datapath *datapath, struct dscp_table *out)
+{
+    xfrm_rules_dscp(&((const struct xfrm_datapath *)datapath)->rules, out);
+}
+
+static void xfrm_replay(const struct datapath *datapath, struct datapath_replay *out)
+{
+    xfrm_replay_status(&((const struct xfrm_datapath *)datapath)->replay, out);
+}
+
+static bool xfrm_lacks(struct datapath *datapath, uint32_t *spi)
 {
     struct xfrm_datapath *dp = (struct xfrm_datapath *)datapath;
-    xfrm_replay_close(dp);
-    if (!datapath->keep && (dp->applied || dp->taken_over))
-        xfrm_kernel_clear(dp);
-    if (datapath->keep && (dp->applied || dp->taken_over) && xfrm_kernel_leave(dp) != E_OK)
-        event(DATAPATH_ERROR, "xfrm",
-              "cannot shorten the SA lifetimes; the SAs stay active until their keys expire");
-    if (!datapath->keep && (dp->route_made || dp->taken_over))
-        xfrm_anchor_remove(dp);
-    xfrm_mtu_close(dp);
-    xfrm_own_close(dp);
-    xfrm_probe_close(dp);
-    netlink_socket_close(dp->xfrm);
-    netlink_socket_close(dp->mtu6.log);
-    netlink_socket_close(dp->nft);
-    netlink_socket_close(dp->route);
-    if (dp->watch_clock >= 0)
-        close(dp->watch_clock);
-    xfrm_kernel_close(&dp->kernel);
-    xfrm_plan_close(&dp->plan);
-    free(dp->ruleset);
-    free(dp->fresh);
-    free(dp->scratch);
-    free(dp);
+    const uint64_t before = dp->invalid_spi_seen;
+    *spi = 0; /* The rules only count these packets. */
+    if (xfrm_mtu6_expire(&dp->mtu6))
+        datapath->stale = true;
+    dp->invalid_spi_seen = xfrm_rules_drops(&dp->rules, NFT_COUNTER_INVALID_SPI);
+    return dp->invalid_spi_seen > before;
+}
+
+static bool xfrm_needs_sids(struct datapath *datapath)
+{
+    struct xfrm_datapath *dp = (struct xfrm_datapath *)datapath;
+    if (dp->sids.bits == 0 || xfrm_kernel_read_sas(&dp->kernel, &dp->host) != E_OK)
+        return false;
+    const struct xfrm_sa *sa = xfrm_sids_find_worn(&dp->sids, &dp->kernel);
+    if (sa == NULL)
+        return false;
+    datapath->stale = true; /* The next apply replaces the SA, or reports that it is exhausted. */
+    return xfrm_sids_unused(&dp->sids, sa->spi) == 0;
+}
+
+static uint32_t xfrm_fits(const struct datapath *datapath, const struct addr *dst)
+{
+    const struct xfrm_datapath *dp = (const struct xfrm_datapath *)datapath;
+    const struct xfrm_sa *sa = xfrm_plan_outbound_sa(&dp->plan, &dp->host.site);
+    const uint16_t mtu = dst->family == AF_INET6 ? dp->mtu6.learned : path_mtu_find(&dp->mtu.learned, dst);
+    return mtu != 0 && sa != NULL ? xfrm_plan_suite_mtu(&sa->suite, dst->family, mtu) : 0;
+}
+
+static uint32_t xfrm_plaintext_mtu(const struct datapath *datapath, uint8_t family)
+{
+    const struct xfrm_datapath *dp = (const struct xfrm_datapath *)datapath;
+    return family == AF_INET6 ? xfrm_mtu6_plaintext(&dp->mtu6) : xfrm_mtu_plaintext(&dp->mtu);
+}
+
+static size_t xfrm_abilities(struct datapath *datapath, struct datapath_ability out[DATAPATH_ABILITY_MAX])
+{
+    const struct xfrm_datapath *dp = (const struct xfrm_datapath *)datapath;
+    return xfrm_abilities_list(&dp->host, dp->sids.tun >= 0, out);
 }
 
 static struct datapath_engine xfrm_engine(const struct datapath *datapath)
 {
     (void)datapath;
     return (struct datapath_engine){.name = "kernel"};
+}
+
+/* ---- Opening and closing ---- */
+
+static void xfrm_close(struct datapath *datapath)
+{
+    struct xfrm_datapath *dp = (struct xfrm_datapath *)datapath;
+    const bool keep = datapath->keep;
+    xfrm_replay_close(&dp->replay, keep);
+    if (keep && dp->phase != XFRM_EMPTY && xfrm_expiry_shorten(&dp->kernel, &dp->host) != E_OK)
+        event(DATAPATH_ERROR, "xfrm",
+              "cannot shorten the SA lifetimes; the SAs stay active until their keys expire");
+    if (!keep && dp->phase != XFRM_EMPTY)
+        xfrm_cleanup_ipsec(&dp->kernel, &dp->host);
+    if (!keep && dp->routes.installed)
+        xfrm_routes_remove(&dp->host);
+    xfrm_mtu_close(&dp->mtu, keep);
+    if (!keep)
+        xfrm_source_remove(&dp->source);
+    xfrm_sids_close(&dp->sids);
+    xfrm_mtu6_close(&dp->mtu6);
+    xfrm_rules_close(&dp->rules);
+    xfrm_host_close(&dp->host);
+    if (dp->clock_watch >= 0)
+        close(dp->clock_watch);
+    xfrm_kernel_close(&dp->kernel);
+    xfrm_plan_close(&dp->plan);
+    free(dp);
 }
 
 static const struct datapath_ops xfrm_ops = {
@@ -279,30 +434,50 @@ static const struct datapath_ops xfrm_ops = {
     .counters = xfrm_counters,
     .close = xfrm_close,
     .abilities = xfrm_abilities,
-    .replay = xfrm_replay_status,
-    .fits = xfrm_mtu_fits,
-    .plaintext_mtu = xfrm_mtu_plaintext,
+    .replay = xfrm_replay,
+    .fits = xfrm_fits,
+    .plaintext_mtu = xfrm_plaintext_mtu,
     .dscp = xfrm_dscp,
     .lacks = xfrm_lacks,
     .needs_sids = xfrm_needs_sids,
     .engine = xfrm_engine,
 };
 
-static err_t open_sockets(struct xfrm_datapath *dp, const char **why)
+static err_t start_components(struct xfrm_datapath *dp, const struct topology *topology, const char **why)
 {
-    err_t err;
-    *why = "cannot open the XFRM netlink socket (modprobe xfrm_user)";
-    if ((err = netlink_socket_open(&dp->xfrm, NETLINK_XFRM, 0)) != E_OK)
-        return err;
-    *why = "cannot open the nftables netlink socket";
-    if ((err = netlink_socket_open(&dp->nft, NETLINK_NETFILTER, 0)) != E_OK ||
-        (err = netlink_socket_open(&dp->mtu6.log, NETLINK_NETFILTER, 0)) != E_OK)
-        return err;
-    *why = "cannot open the routing socket";
-    if ((err = netlink_socket_open(&dp->route, NETLINK_ROUTE, 0)) != E_OK)
+    err_t err = xfrm_mtu6_init(&dp->mtu6, &dp->host, &dp->plan, &dp->routes, why);
+    if (err != E_OK)
         return err;
     *why = "cannot monitor the system clock";
-    return clock_watch_open(&dp->watch_clock);
+    err = clock_watch_open(&dp->clock_watch);
+    if (err == E_OK)
+        err = xfrm_host_read_site(&dp->host, topology, &dp->host.site, why);
+    if (err == E_OK)
+        err = xfrm_rules_init(&dp->rules, &dp->host);
+    if (err != E_OK)
+        return err;
+    dp->features = xfrm_abilities_features(&dp->host);
+    err = xfrm_mtu_start(&dp->mtu, why);
+    if (err != E_OK)
+        return err;
+    xfrm_source_init(&dp->source, &dp->host);
+    *why = read_failed;
+    err = xfrm_kernel_read(&dp->kernel, &dp->host);
+    if (err != E_OK)
+        return err;
+    *why = "cannot start the anti-replay clock";
+    return xfrm_replay_start(&dp->replay, &dp->kernel);
+}
+
+static void take_over(struct xfrm_datapath *dp)
+{
+    dp->phase = XFRM_INHERITED;
+    dp->routes.installed = true;
+    if (dp->kernel.sa_count != 0)
+        event(DATAPATH_STATE, "xfrm",
+              "policies and keys of the previous run are still active and were taken over");
+    if (xfrm_rules_load(&dp->rules) == E_OK && xfrm_rules_commit(&dp->rules) != E_OK)
+        event(DATAPATH_ERROR, "xfrm", restore_failed);
 }
 
 err_t datapath_xfrm_open(const struct gm_datapath_config *config, const struct topology *topology,
@@ -314,44 +489,26 @@ err_t datapath_xfrm_open(const struct gm_datapath_config *config, const struct t
     if (dp == NULL)
         return E_NO_MEMORY;
     dp->base.ops = &xfrm_ops;
-    dp->config = config;
-    dp->probe_tun = -1;
-    dp->mtu.timer = dp->watch_clock = dp->replay.timer = -1;
-    for (size_t i = 0; i < XFRM_UPLINK_MAX; i++)
-        dp->mtu.complaints[i] = -1;
-    dp->ruleset = calloc(1, NFT_RULESET_MAX);
-    dp->fresh = calloc(1, NFT_RULESET_MAX);
-    dp->scratch = calloc(1, NFT_RULESET_MAX);
-    err_t err = dp->ruleset == NULL || dp->fresh == NULL || dp->scratch == NULL ? E_NO_MEMORY : E_OK;
+    dp->clock_watch = -1;
+    dp->sas = (struct xfrm_sas){.host = &dp->host, .plan = &dp->plan, .kernel = &dp->kernel};
+    dp->policies = (struct xfrm_policies){.host = &dp->host, .plan = &dp->plan, .kernel = &dp->kernel};
+    dp->routes = (struct xfrm_routes){.host = &dp->host};
+    xfrm_sids_init(&dp->sids, &dp->host);
+    xfrm_mtu_init(&dp->mtu, &dp->host, &dp->plan);
+    xfrm_replay_init(&dp->replay, &dp->host, &dp->base);
+    err_t err = xfrm_host_init(&dp->host, config, why);
     if (err == E_OK)
-        err = open_sockets(dp, why);
-    if (err == E_OK)
-        err = xfrm_site_read(&dp->site, dp, topology, why);
-    if (err == E_OK)
-        xfrm_find_rules(dp);
-    if (err == E_OK)
-        err = xfrm_mtu_open(dp, why);
-    if (err == E_OK)
-        xfrm_own_open(dp);
-    if (err == E_OK && (err = xfrm_kernel_read(dp)) != E_OK)
-        *why = "cannot read the kernel's SAs and policies";
-    if (err == E_OK && (err = xfrm_replay_open(dp)) != E_OK)
-        *why = "cannot start the anti-replay clock";
+        err = start_components(dp, topology, why);
     if (err != E_OK) {
         xfrm_close(&dp->base);
         return err;
     }
-    nft_ruleset_table(&dp->site, dp->table.name);
-    dp->taken_over = dp->kernel.policy_count != 0;
-    if (dp->taken_over && dp->kernel.sa_count != 0)
-        event(DATAPATH_STATE, "xfrm",
-              "policies and keys of the previous run are still active and were taken over");
-    dp->rules_known = dp->taken_over && xfrm_rules_load(dp) == E_OK;
-    if (dp->rules_known && xfrm_rules_update(dp) != E_OK)
-        event(DATAPATH_ERROR, "xfrm", "the rules of the previous run are missing and cannot be restored");
-    if (xfrm_kernel_return(dp) != E_OK)
+    if (dp->kernel.policy_count != 0)
+        take_over(dp);
+    if (xfrm_expiry_restore(&dp->kernel, &dp->host) != E_OK)
         event(DATAPATH_ERROR, "xfrm", "the keys of the previous run expire in 30 seconds");
-    xfrm_stat_read(&dp->stat_before);
+    xfrm_stat_read(&dp->stat_at_open);
+    *why = NULL;
     *out = &dp->base;
     return E_OK;
 }

@@ -1,14 +1,19 @@
-/* nft_ruleset.h - the nftables rules that make kernel IPsec preserve addresses, as one batch. Pure.
- * Cleartext is the concern of the guard. See docs/design/data-path.md#the-xfrm-backend.
+/* nft_ruleset.h - the nftables rules that make kernel IPsec preserve the hosts' addresses.
+ *
+ * The kernel needs tunnel endpoints, so the SAs have placeholders (xfrm_plan.h) and these rules rewrite the
+ * outer header (docs/design/data-path.md#the-xfrm-backend). Dropping protected cleartext is the guard's job.
+ * There is one table for each address family, with these main chains:
  *
  *   inward     prerouting: redirects ESP with a known SPI to the inbound SA
- *   decrypted  checks decrypted packets against the ACL
- *   stash      postrouting: saves the addresses, mark and priority of a packet that is about to be encrypted
- *   restore    output: gives them to the ESP packet, which the kernel then routes again
+ *   decrypted  prerouting: checks decrypted packets against the ACL
+ *   stash      postrouting: saves the addresses, mark and priority of a packet before it is encrypted
+ *   restore    output: copies them to the ESP packet, which the kernel then routes again
  *   rerouted   output: undoes changes that were made only for that route lookup
  *   multicast  postrouting: restores multicast, which cannot be routed again
  *
- * The security mark of an encrypted packet is overwritten. */
+ * The security mark of an encrypted packet is overwritten.
+ *
+ * The module performs no I/O. It builds a netlink batch, which the kernel applies atomically. */
 #ifndef GM_AGENT_DATAPATH_XFRM_NFT_RULESET_H
 #define GM_AGENT_DATAPATH_XFRM_NFT_RULESET_H
 
@@ -17,25 +22,24 @@
 #include "gm-agent/datapath/xfrm/xfrm_plan.h"
 
 enum {
-    NFT_RULESET_RULE_OCTETS = 1024, /* room for one rule */
+    NFT_RULESET_RULE_LEN_MAX = 1024, /* the space reserved for one rule */
     NFT_RULESET_MAX =
-        (POLICY_ENTRY_MAX + 4 * (POLICY_SELECTOR_MAX + GM_DENY_MAX) + 320) * NFT_RULESET_RULE_OCTETS,
-    NFT_RULESET_LOG_GROUP = 8480, /* plus the instance number */
+        (POLICY_ENTRY_MAX + 4 * (POLICY_SELECTOR_MAX + GM_DENY_MAX) + 320) * NFT_RULESET_RULE_LEN_MAX,
+    NFT_RULESET_LOG_GROUP = 8480, /* Plus the instance number; receives ICMPv6 Packet Too Big messages. */
 };
 
-/* Hooks cost time for every packet, so they exist only if the ACL needs them. A change requires a fresh batch. */
+/* Hooks cost time for every packet, so a part exists only if the ACL or the routing rules need it. When the
+ * parts change, the tables must be recreated. */
 enum { NFT_PART_IPV4 = 1 /* always */, NFT_PART_IPV6 = 2, NFT_PART_REROUTE = 4, NFT_PART_ARRIVALS = 8 };
 unsigned nft_ruleset_parts(const struct xfrm_site *site, const struct datapath_state *state);
-/* True if the router's routing rules need ESP to be routed with another mark or protocol than it leaves with. */
-bool nft_ruleset_reroutes(const struct xfrm_site *site);
 void nft_ruleset_table(const struct xfrm_site *site, char out[NFT_NAME_MAX]);
-/* fresh: everything is made anew, counters from zero. Else rules and SPIs are replaced, which fails when the
- * table is not there. Either way the kernel changes from one to the other at once. seq: of the first message.
- * *last_seq: of the one to be acknowledged. E_FULL, E_NO_MEMORY. */
-err_t nft_ruleset_build(const struct xfrm_site *site, const struct datapath_state *state, bool fresh,
+/* Builds the batch in buffer. With recreate it replaces the tables, which resets their counters. Otherwise it
+ * replaces only the rules and SPIs, and the kernel rejects it if a table is missing. seq numbers the first
+ * message, and *last_seq the one that the kernel acknowledges. Fails with E_FULL or E_NO_MEMORY. */
+err_t nft_ruleset_build(const struct xfrm_site *site, const struct datapath_state *state, bool recreate,
                         uint32_t seq, uint8_t *buffer, size_t cap, struct bytes *out,
                         uint32_t *last_seq) MUST_USE;
-/* Takes the table away; no error when it is not there. */
+/* Builds a batch that deletes the tables. The kernel accepts it even if they do not exist. */
 err_t nft_ruleset_remove(const struct xfrm_site *site, uint32_t seq, uint8_t *buffer, size_t cap,
                          struct bytes *out, uint32_t *last_seq) MUST_USE;
 

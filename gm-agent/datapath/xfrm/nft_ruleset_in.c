@@ -1,4 +1,5 @@
-/* nft_ruleset_in.c - the rules for what comes from the WAN. */
+#include "gm-agent/datapath/xfrm/nft_ruleset_in.h"
+
 #include <arpa/inet.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
@@ -8,7 +9,7 @@
 #include "gm-agent/datapath/kernel/nft_acl.h"
 #include "gm-agent/datapath/kernel/nft_match.h"
 #include "gm-agent/datapath/kernel/nft_senders.h"
-#include "gm-agent/datapath/xfrm/nft_ruleset_parts.h"
+#include "gm-agent/datapath/xfrm/nft_ruleset.h"
 #include "gm-agent/datapath/xfrm/nft_tally.h"
 
 enum { STATE_INVALID = 1 << 0 }; /* NF_CT_STATE_INVALID_BIT */
@@ -18,20 +19,21 @@ static void rule_redirect(struct nft_batch *b, const struct xfrm_site *site, con
     const struct addr local = xfrm_plan_address(site, nft_rules_family(b), XFRM_LOCAL);
     uint32_t len = (uint32_t)addr_len(&local), at = local.family == AF_INET ? IP_DST_AT : IP6_DST_AT;
     nft_rule_begin(b, "inward");
-    nft_rules_match_next(b, IPPROTO_ESP, true);
+    nft_rules_match_protocol(b, IPPROTO_ESP, true);
     nft_match_device(b, NFT_META_IIFNAME, wan, true);
     nft_comment_begin_loaded(b);
     nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, 0, 4, NFT_REG_1);
     nft_lookup(b, NFT_REG_1, nft_spi_set);
     nft_immediate(b, NFT_REG_1, local.bytes, len);
-    /* Nobody asks for the header's checksum again: it is taken off here, or the packet goes nowhere. */
+    /* The checksum is not updated, because the outer header is either removed or dropped with the packet. */
     nft_store_payload(b, NFT_PAYLOAD_NETWORK_HEADER, at, len, NFT_REG_1, false);
     nft_notrack(b);
     nft_verdict(b, NF_ACCEPT, NULL);
     nft_rule_end(b);
 }
 
-/* Only the first fragment has an SPI. See docs/design/decisions/0013-fragments-without-tracking.md. */
+/* Only the first fragment has an SPI. This rule changes no packet, but its presence makes the kernel
+ * reassemble fragments (docs/design/decisions/0013-fragments-without-tracking.md). */
 static void rule_defrag(struct nft_batch *b, const struct xfrm_site *site)
 {
     const uint32_t invalid = STATE_INVALID, none = 0;
@@ -44,14 +46,14 @@ static void rule_defrag(struct nft_batch *b, const struct xfrm_site *site)
         nft_rule_end(b);
         return;
     }
-    nft_rules_match_next(b, IPPROTO_ESP, true);
+    nft_rules_match_protocol(b, IPPROTO_ESP, true);
     nft_load_ct(b, NFT_CT_STATE, NFT_REG_1);
     nft_mask(b, NFT_REG_1, &invalid, sizeof(invalid));
     nft_compare(b, NFT_REG_1, false, &none, sizeof(none));
     nft_rule_end(b);
 }
 
-static bool has_esp(const struct selector *entry)
+static bool matches_esp(const struct selector *entry)
 {
     return entry->protocol == 0 || entry->protocol == IPPROTO_ESP;
 }
@@ -61,8 +63,9 @@ static void add_addresses(struct nft_batch *b, struct nft_acl *acl, const struct
     nft_acl_add(b, acl, &(struct selector){.src = entry->src, .dst = entry->dst, .deny = entry->deny});
 }
 
-/* ESP between protected hosts with an unknown SPI indicates a missed rekey, unless the ACL denies ESP. If only some
- * protocols are protected between them, it may be the hosts' own ESP, so it is counted but not dropped. */
+/* ESP between protected hosts with an unknown SPI indicates a missed rekey, unless the ACL denies ESP. If
+ * only some protocols are protected between them, it may be the hosts' own ESP, so it is counted but not
+ * dropped. */
 static void rules_unknown_spi(struct nft_batch *b, const struct policy_list *rules)
 {
     struct nft_acl acl = {"unknown_spi", {NFT_GOTO, "invalid_spi"}, .deny = {NF_ACCEPT, NULL}};
@@ -72,13 +75,13 @@ static void rules_unknown_spi(struct nft_batch *b, const struct policy_list *rul
     nft_rule_begin(b, "invalid_spi");
     nft_rules_drop(b, NFT_COUNTER_INVALID_SPI);
     for (const struct policy_entry *entry = first; entry < end; entry++)
-        if (has_esp(&entry->match) && policy_permits(rules, &entry->match) &&
+        if (matches_esp(&entry->match) && policy_permits(rules, &entry->match) &&
             (entry->action == POLICY_PROTECT ||
              (entry->action == POLICY_CLEAR && (entry->paths & POLICY_FORWARD_IN) != 0)))
             add_addresses(b, &acl, &entry->match);
     nft_acl_write(b, &acl);
     for (const struct policy_entry *entry = first; entry < end; entry++)
-        if (!has_esp(&entry->match) && entry->action == POLICY_PROTECT)
+        if (!matches_esp(&entry->match) && entry->action == POLICY_PROTECT)
             add_addresses(b, &acl, &entry->match);
     if (acl.count == 0)
         return;
@@ -95,7 +98,7 @@ static void rules_other_esp(struct nft_batch *b, const struct xfrm_site *site)
 {
     nft_chain_new(b, "unknown_spi", NULL);
     nft_rule_begin(b, "inward");
-    nft_rules_match_next(b, IPPROTO_ESP, true);
+    nft_rules_match_protocol(b, IPPROTO_ESP, true);
     nft_match_flag(b, false, 0);
     for (size_t i = 0; i <= site->wan_count && b->family == NFPROTO_IPV4; i++) {
         nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP_DST_AT, 4, NFT_REG_1);
@@ -109,20 +112,21 @@ static void rules_other_esp(struct nft_batch *b, const struct xfrm_site *site)
     nft_rule_finish(b, NF_ACCEPT, NULL);
 }
 
-/* A VRF runs the prerouting hook again after destination NAT, when the addresses may no longer match the list. */
+/* A VRF runs the prerouting hook again after destination NAT, when the addresses may no longer match the ACL.
+ * The first pass therefore sets a security mark, and the second clears it and accepts the packet. */
 static void rules_once_in_vrf(struct nft_batch *b)
 {
     static const uint32_t checked = 0x64000000, none = 0;
-    for (int first = 0; first < 2; first++) {
+    for (int first_pass = 0; first_pass < 2; first_pass++) {
         nft_rule_begin(b, "decrypted");
         nft_comment_begin(b, NFT_META_IIFNAME);
-        if (!first) {
+        if (!first_pass) {
             nft_load_meta(b, NFT_META_SECMARK, NFT_REG_1);
             nft_compare(b, NFT_REG_1, true, &checked, sizeof(checked));
         }
-        nft_immediate(b, NFT_REG_1, first ? &checked : &none, sizeof(none));
+        nft_immediate(b, NFT_REG_1, first_pass ? &checked : &none, sizeof(none));
         nft_store_meta(b, NFT_META_SECMARK, NFT_REG_1);
-        nft_rule_finish(b, first ? NFT_CONTINUE : NF_ACCEPT, NULL);
+        nft_rule_finish(b, first_pass ? NFT_CONTINUE : NF_ACCEPT, NULL);
     }
 }
 
@@ -135,7 +139,7 @@ static void rules_decrypted(struct nft_batch *b, const struct xfrm_site *site,
     nft_chain_new(b, "received", NULL);
     if (site->vrf_index != 0 && site->labels)
         rules_once_in_vrf(b);
-    if (site->vrf_index != 0) { /* SAs are global, and another VRF may have the same WAN address */
+    if (site->vrf_index != 0) { /* SAs are global, and another VRF may have the same WAN address. */
         nft_rule_begin(b, "decrypted");
         nft_match_device(b, NFT_META_IIFNAME, site->vrf, false);
         for (size_t i = 0; i < site->wan_count; i++)
@@ -148,7 +152,7 @@ static void rules_decrypted(struct nft_batch *b, const struct xfrm_site *site,
     nft_acl_write(b, &acl);
     nft_rule_begin(b, "decrypted");
     nft_rules_drop(b, NFT_COUNTER_NO_POLICY);
-    nft_rules_clamp(b, "received");
+    nft_rules_clamp_mss(b, "received");
     nft_rule_begin(b, "received");
     nft_tally_match_default(b);
     nft_tally_count_default(b, false);
@@ -159,23 +163,25 @@ static void rules_decrypted(struct nft_batch *b, const struct xfrm_site *site,
     nft_rule_finish(b, NF_ACCEPT, NULL);
 }
 
+/* Copies ICMPv6 Packet Too Big messages to the agent, which learns the path MTU from them. */
 static void rule_too_big(struct nft_batch *b, const struct xfrm_site *site)
 {
     static const uint8_t type = ICMP6_PACKET_TOO_BIG;
     nft_rule_begin(b, "inward");
-    nft_rules_match_next(b, IPPROTO_ICMPV6, true);
+    nft_rules_match_protocol(b, IPPROTO_ICMPV6, true);
     nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, 0, 1, NFT_REG_1);
     nft_compare(b, NFT_REG_1, true, &type, 1);
     nft_copy_to_group(b, NFT_RULESET_LOG_GROUP + site->number);
     nft_rule_end(b);
 }
 
-void nft_rules_in(struct nft_batch *b, const struct xfrm_site *site, const struct datapath_state *state)
+void nft_ruleset_in_write(struct nft_batch *b, const struct xfrm_site *site,
+                          const struct datapath_state *state)
 {
     rules_decrypted(b, site, state);
     for (size_t i = 0; i < site->wan_count; i++)
         rule_redirect(b, site, site->wan[i].name);
-    for (size_t i = 0; i < state->in_count; i++) { /* other agents use the same reqid */
+    for (size_t i = 0; i < state->in_count; i++) { /* Other agents use the same reqid, so match the SPI. */
         const uint32_t spi = htonl(state->in[i]->spi);
         nft_rule_begin(b, "inward");
         nft_load_inbound_spi(b, NFT_REG_1);

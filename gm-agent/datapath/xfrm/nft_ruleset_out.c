@@ -1,4 +1,11 @@
-/* nft_ruleset_out.c - the rules for what leaves by the WAN. */
+/* nft_ruleset_out.c - carries a packet's addresses across encryption.
+ *
+ * The priority and the mark survive encryption, so together they form a 64-bit key. There are two methods:
+ *
+ *   inline  The key is the address pair itself. This needs IPv4 unicast whose priority and mark are zero.
+ *   mapped  The key is a hash. The map "pairs" holds a record with the addresses, priority and mark. */
+#include "gm-agent/datapath/xfrm/nft_ruleset_out.h"
+
 #include <arpa/inet.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
@@ -6,7 +13,6 @@
 
 #include "gm-agent/datapath/kernel/nft_acl.h"
 #include "gm-agent/datapath/kernel/nft_match.h"
-#include "gm-agent/datapath/xfrm/nft_ruleset_parts.h"
 #include "gm-agent/datapath/xfrm/nft_tally.h"
 
 enum {
@@ -21,7 +27,7 @@ enum {
 enum field { FIELD_PRIORITY, FIELD_MARK, FIELD_ROUTING_MARK };
 
 static const char pair_map[] = "pairs", arrival_map[] = "arrivals";
-static const struct prefix groups = {{AF_INET, {224}}, 4};
+static const struct prefix multicast_range = {{AF_INET, {224}}, 4};
 static const uint32_t zero, esp_mark = XFRM_PLAN_ESP_MARK;
 
 static bool is_ipv6(const struct nft_batch *b)
@@ -46,7 +52,7 @@ static uint32_t field_reg(const struct nft_batch *b, enum field field)
 
 static bool uses_routing_mark(const struct xfrm_site *site)
 {
-    return nft_ruleset_reroutes(site) && site->labels;
+    return nft_rules_need_reroute(site) && site->labels;
 }
 
 static uint32_t record_len(const struct nft_batch *b, const struct xfrm_site *site)
@@ -54,9 +60,9 @@ static uint32_t record_len(const struct nft_batch *b, const struct xfrm_site *si
     return pair_len(b) + 4 * (uses_routing_mark(site) ? 3 : 2);
 }
 
-void nft_rules_pair_map(struct nft_batch *b, const struct xfrm_site *site)
+void nft_ruleset_out_add_maps(struct nft_batch *b, const struct xfrm_site *site)
 {
-    enum { ID = 4, TYPE_MARK = 19 }; /* A type of nft(8). */
+    enum { ID = 4, TYPE_MARK = 19 }; /* TYPE_MARK is the data type number of nft(8). */
     const uint32_t address = nft_address_type(b);
     struct nft_set map = {.name = pair_map,
                           .id = ID,
@@ -69,7 +75,7 @@ void nft_rules_pair_map(struct nft_batch *b, const struct xfrm_site *site)
     for (uint32_t len = pair_len(b); len < map.data_len; len += 4)
         map.data_type = map.data_type << NFT_TYPE_BITS | TYPE_MARK;
     nft_set_new(b, &map);
-    if (is_ipv6(b) || !nft_ruleset_notes_arrivals(site))
+    if (is_ipv6(b) || !nft_rules_need_arrivals(site))
         return;
     map.name = arrival_map;
     map.id++;
@@ -80,15 +86,15 @@ void nft_rules_pair_map(struct nft_batch *b, const struct xfrm_site *site)
     nft_set_new(b, &map);
 }
 
-static void match_word(struct nft_batch *b, uint32_t key, uint32_t mask, bool zeros)
+static void match_meta_zero(struct nft_batch *b, uint32_t key, uint32_t mask, bool is_zero)
 {
     nft_load_meta(b, key, NFT_REG_1);
     if (mask != UINT32_MAX)
         nft_mask(b, NFT_REG_1, &mask, sizeof(mask));
-    nft_compare(b, NFT_REG_1, zeros, &zero, sizeof(zero));
+    nft_compare(b, NFT_REG_1, is_zero, &zero, sizeof(zero));
 }
 
-static void change_word(struct nft_batch *b, uint32_t key, uint32_t keep, uint32_t set)
+static void update_meta(struct nft_batch *b, uint32_t key, uint32_t keep, uint32_t set)
 {
     keep &= ~set;
     nft_load_meta(b, key, NFT_REG_1);
@@ -100,23 +106,23 @@ static void change_word(struct nft_batch *b, uint32_t key, uint32_t keep, uint32
 static void stash_inline(struct nft_batch *b, const struct xfrm_site *site, bool multicast)
 {
     static const uint8_t high_bits = 0xf0;
-    match_word(b, NFT_META_MARK, UINT32_MAX, true);
-    match_word(b, NFT_META_PRIORITY, UINT32_MAX, true);
+    match_meta_zero(b, NFT_META_MARK, UINT32_MAX, true);
+    match_meta_zero(b, NFT_META_PRIORITY, UINT32_MAX, true);
     nft_comment_begin(b, NFT_META_OIFNAME);
     if (uses_routing_mark(site))
-        match_word(b, NFT_META_SECMARK, UINT32_MAX, true);
+        match_meta_zero(b, NFT_META_SECMARK, UINT32_MAX, true);
     if (multicast) {
         nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP_DST_AT, 1, NFT_REG_1);
         nft_mask(b, NFT_REG_1, &high_bits, 1);
-        nft_compare(b, NFT_REG_1, false, groups.addr.bytes, 1);
+        nft_compare(b, NFT_REG_1, false, multicast_range.addr.bytes, 1);
     }
     nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP_SRC_AT, 4, KEY_REG);
     nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP_DST_AT, 4, KEY_MARK_REG);
 }
 
-/* Otherwise a record goes into the map under a hash, which the packet carries instead. For IPv4 the first byte
- * of the mark is then zero, unlike that of a destination address, and for multicast the whole mark is. */
-static void stash_in_map(struct nft_batch *b, const struct xfrm_site *site, bool group)
+/* Stores a record in the map under a hash, which becomes the key. For IPv4 the first byte of the mark is
+ * zero, which distinguishes it from an inline destination address. For multicast the whole mark is zero. */
+static void stash_in_map(struct nft_batch *b, const struct xfrm_site *site, bool multicast)
 {
     static const uint8_t keep[4] = {0, 0xfe, 0xff, 0xff}, set[4] = {0, 1};
     nft_comment_begin(b, NFT_META_OIFNAME);
@@ -126,11 +132,11 @@ static void stash_in_map(struct nft_batch *b, const struct xfrm_site *site, bool
     if (uses_routing_mark(site))
         nft_load_meta(b, NFT_META_SECMARK, field_reg(b, FIELD_ROUTING_MARK));
     nft_hash(b, NFT_REG_1, record_len(b, site), KEY_REG);
-    if (group)
+    if (multicast)
         nft_immediate(b, KEY_MARK_REG, &zero, sizeof(zero));
     else
         nft_hash(b, NFT_REG_1, pair_len(b), KEY_MARK_REG);
-    if (!group && !is_ipv6(b))
+    if (!multicast && !is_ipv6(b))
         nft_mask_flip(b, KEY_MARK_REG, keep, set, sizeof(set));
     nft_map_update(b, pair_map, KEY_REG, NFT_REG_1);
 }
@@ -147,14 +153,15 @@ static void load_arrival(struct nft_batch *b, uint32_t number)
     nft_immediate(b, field_reg(b, FIELD_PRIORITY), &number, sizeof(number));
 }
 
-/* In a VRF, IPv4 rules see the real input interface, but postrouting does not. The forward hook therefore notes the
- * addresses that came through it. */
+/* Evaluates one condition of the routing rules (esp_routing.h). In a VRF, IPv4 routing rules see the real
+ * input interface, but postrouting does not. The forward hook therefore records the address pairs that
+ * arrived on that interface. */
 static void rule_condition(struct nft_batch *b, const struct xfrm_site *site, uint32_t number)
 {
     const struct esp_condition *condition = &site->routing.conditions[number];
-    const bool noted = !is_ipv6(b) && nft_ruleset_notes_arrivals(site) && condition->iif[0] != '\0' &&
-                       strcmp(condition->iif, site->vrf) != 0;
-    if (noted) {
+    const bool recorded = !is_ipv6(b) && nft_rules_need_arrivals(site) && condition->iif[0] != '\0' &&
+                          strcmp(condition->iif, site->vrf) != 0;
+    if (recorded) {
         nft_rule_begin(b, "arrival");
         nft_match_flag(b, true, 1);
         nft_match_device(b, NFT_META_SDIFNAME, condition->iif, true);
@@ -165,10 +172,10 @@ static void rule_condition(struct nft_batch *b, const struct xfrm_site *site, ui
     }
     nft_rule_begin(b, "encrypting");
     nft_match_selector(b, &condition->match);
-    if (condition->iif[0] != '\0' && !noted)
+    if (condition->iif[0] != '\0' && !recorded)
         nft_match_device(b, NFT_META_IIFNAME, condition->iif, true);
     nft_comment_begin(b, NFT_META_OIFNAME);
-    if (noted) {
+    if (recorded) {
         load_arrival(b, number);
         nft_map_lookup(b, arrival_map, NFT_REG_1, NFT_REG_1);
     }
@@ -178,7 +185,7 @@ static void rule_condition(struct nft_batch *b, const struct xfrm_site *site, ui
             nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, 2 * i, 2, NFT_REG_1);
             nft_within(b, NFT_REG_1, &first, &last, sizeof(first));
         }
-    change_word(b, NFT_META_SECMARK, ~ESP_ROUTING_TAG_MASK, ESP_ROUTING_TAG | condition->bit);
+    update_meta(b, NFT_META_SECMARK, ~ESP_ROUTING_TAG_MASK, ESP_ROUTING_TAG | condition->bit);
     nft_rule_end(b);
 }
 
@@ -186,30 +193,31 @@ static void rule_condition(struct nft_batch *b, const struct xfrm_site *site, ui
  * packet's mark there, before later rules could change it. */
 static void rules_routing_mark(struct nft_batch *b, const struct xfrm_site *site)
 {
-    nft_rule_begin(b, "encrypting"); /* It has saved nothing if only source NAT made the packet protected. */
+    /* The guard has saved nothing if the packet is protected only after source NAT. */
+    nft_rule_begin(b, "encrypting");
     nft_comment_begin(b, NFT_META_OIFNAME);
-    match_word(b, NFT_META_SECMARK, ~ESP_ROUTING_MARK_MASK, true);
+    match_meta_zero(b, NFT_META_SECMARK, ~ESP_ROUTING_MARK_MASK, true);
     nft_load_meta(b, NFT_META_MARK, NFT_REG_1);
     nft_store_meta(b, NFT_META_SECMARK, NFT_REG_1);
     nft_rule_end(b);
     nft_rule_begin(b, "encrypting");
     nft_comment_begin(b, NFT_META_OIFNAME);
-    change_word(b, NFT_META_SECMARK, ESP_ROUTING_MARK_MASK, 0);
+    update_meta(b, NFT_META_SECMARK, ESP_ROUTING_MARK_MASK, 0);
     nft_rule_end(b);
     for (uint32_t i = 0; i < site->routing.condition_count; i++)
         if (nft_in_family(b, &site->routing.conditions[i].match))
             rule_condition(b, site, i);
     nft_rule_begin(b, "encrypting"); /* Without a tag, there is room for the whole mark. */
-    match_word(b, NFT_META_MARK, ~ESP_ROUTING_MARK_MASK, false);
+    match_meta_zero(b, NFT_META_MARK, ~ESP_ROUTING_MARK_MASK, false);
     nft_comment_begin(b, NFT_META_OIFNAME);
-    match_word(b, NFT_META_SECMARK, ESP_ROUTING_TAG_MASK, true);
+    match_meta_zero(b, NFT_META_SECMARK, ESP_ROUTING_TAG_MASK, true);
     nft_load_meta(b, NFT_META_MARK, NFT_REG_1);
     nft_store_meta(b, NFT_META_SECMARK, NFT_REG_1);
     nft_rule_end(b);
 }
 
-/* IPsec policies select forwarded multicast by its group alone. A packet that the list does not protect cannot
- * leave that route, so a copy is sent instead. */
+/* IPsec policies select forwarded multicast by its group alone. A packet that the rule list does not protect
+ * cannot avoid encryption, so it is dropped and a cleartext copy is sent instead. */
 static void rules_unprotected_multicast(struct nft_batch *b, const struct xfrm_site *site,
                                         const struct policy_list *rules)
 {
@@ -236,7 +244,7 @@ static void rules_stash_multicast(struct nft_batch *b, const struct xfrm_site *s
 {
     nft_chain_new(b, "to_group", NULL);
     nft_rule_begin(b, "encrypting");
-    nft_match_prefix(b, IP_DST_AT, &groups);
+    nft_match_prefix(b, IP_DST_AT, &multicast_range);
     nft_rule_finish(b, NFT_GOTO, "to_group");
     if (site->duplicates)
         rules_unprotected_multicast(b, site, rules);
@@ -250,7 +258,8 @@ static void rules_stash_multicast(struct nft_batch *b, const struct xfrm_site *s
 }
 
 /* Counting DSCP 0 is cheaper, so there are two rules. */
-static void rules_stash_by(struct nft_batch *b, const struct xfrm_site *site, bool mapped, bool multicast)
+static void rules_stash_unicast(struct nft_batch *b, const struct xfrm_site *site, bool mapped,
+                                bool multicast)
 {
     for (int any_dscp = 0; any_dscp < 2; any_dscp++) {
         nft_rule_begin(b, "encrypting");
@@ -281,20 +290,20 @@ static void rules_stash(struct nft_batch *b, const struct xfrm_site *site, const
         store_key(b);
         nft_rule_finish(b, NF_ACCEPT, NULL);
     }
-    nft_rules_clamp(b, "encrypting");
+    nft_rules_clamp_mss(b, "encrypting");
     if (uses_routing_mark(site))
         rules_routing_mark(b, site);
     if (!is_ipv6(b))
-        rules_stash_by(b, site, false, multicast);
+        rules_stash_unicast(b, site, false, multicast);
     if (multicast)
         rules_stash_multicast(b, site, state->rules);
-    rules_stash_by(b, site, true, multicast);
+    rules_stash_unicast(b, site, true, multicast);
     nft_rule_begin(b, "encrypting"); /* The map is full. */
     nft_rules_drop(b, NFT_COUNTER_ANCHOR);
 }
 
-/* The key is loaded where the record's priority and mark will be, because nft(8) fails to list a rule that reads
- * a register which only a longer value has filled. */
+/* The key is loaded where the record's priority and mark will be, because nft(8) fails to list a rule that
+ * reads a register which only a longer value has filled. */
 static void load_key(struct nft_batch *b, uint32_t first, uint32_t second)
 {
     nft_comment_begin(b, NFT_META_OIFNAME);
@@ -312,8 +321,8 @@ static void store_pair(struct nft_batch *b, uint32_t reg)
     nft_store_payload(b, NFT_PAYLOAD_NETWORK_HEADER, pair_at(b), pair_len(b), reg, !is_ipv6(b));
 }
 
-/* The security mark would follow the packet into other network namespaces. */
-static void store_class(struct nft_batch *b, const struct xfrm_site *site)
+/* Also clears the security mark, which would follow the packet into other network namespaces. */
+static void restore_metadata(struct nft_batch *b, const struct xfrm_site *site)
 {
     nft_store_meta(b, NFT_META_PRIORITY, field_reg(b, FIELD_PRIORITY));
     nft_store_meta(b, NFT_META_MARK, field_reg(b, FIELD_MARK));
@@ -323,18 +332,18 @@ static void store_class(struct nft_batch *b, const struct xfrm_site *site)
     nft_store_meta(b, NFT_META_SECMARK, KEY_REG);
 }
 
-/* Routing rejects multicast from an address that is not local, so the packet stays on the anchor's route until
- * postrouting. That route has no gateway, and the kernel derives the link address from the restored destination.
- * Meanwhile the packet has the anchor as its source too, so that no routing rule diverts it. Its key moves to the security
- * mark, which firewalls rarely set. */
+/* Routing rejects multicast from an address that is not local, so the packet stays on the anchor's route
+ * until postrouting. That route has no gateway, and the kernel derives the link address from the restored
+ * destination. Meanwhile the packet has the anchor as its source too, so that no routing rule diverts it. Its
+ * key moves to the security mark, which firewalls rarely set. */
 static void rules_restore_multicast(struct nft_batch *b, const struct xfrm_site *site)
 {
-    const uint32_t carrier = site->labels ? NFT_META_SECMARK : NFT_META_PRIORITY;
+    const uint32_t key_field = site->labels ? NFT_META_SECMARK : NFT_META_PRIORITY;
     nft_rule_begin(b, "mapped");
-    match_word(b, NFT_META_MARK, UINT32_MAX, true);
+    match_meta_zero(b, NFT_META_MARK, UINT32_MAX, true);
     nft_comment_begin(b, NFT_META_OIFNAME);
     nft_load_meta(b, NFT_META_PRIORITY, NFT_REG_1);
-    nft_store_meta(b, carrier, NFT_REG_1);
+    nft_store_meta(b, key_field, NFT_REG_1);
     nft_immediate(b, NFT_REG_1, site->anchor, sizeof(site->anchor));
     nft_store_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP_SRC_AT, 4, NFT_REG_1, true);
     nft_immediate(b, NFT_REG_1, &esp_mark, sizeof(esp_mark));
@@ -345,14 +354,14 @@ static void rules_restore_multicast(struct nft_batch *b, const struct xfrm_site 
     nft_chain_new(b, "multicast", NULL);
     nft_rule_begin(b, "stash");
     nft_match_address(b, IP_SRC_AT, site->anchor);
-    nft_rules_match_next(b, IPPROTO_ESP, true);
+    nft_rules_match_protocol(b, IPPROTO_ESP, true);
     nft_rule_finish(b, NFT_GOTO, "multicast");
     nft_rule_begin(b, "multicast");
-    load_key(b, carrier, NFT_META_MARK);
+    load_key(b, key_field, NFT_META_MARK);
     nft_immediate(b, field_reg(b, FIELD_MARK), &zero, sizeof(zero));
     load_record(b);
     store_pair(b, NFT_REG_1);
-    store_class(b, site);
+    restore_metadata(b, site);
     nft_rule_finish(b, NF_ACCEPT, NULL);
     nft_rule_begin(b, "multicast");
     nft_rules_drop(b, NFT_COUNTER_ANCHOR);
@@ -366,23 +375,24 @@ static void store_protocol(struct nft_batch *b, uint8_t protocol)
     nft_store_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP_PROTOCOL_AT, 1, NFT_REG_1, false);
 }
 
-/* If any IPv4 routing rule matches on protocols or ports, the kernel applies IPsec policies when it routes ESP
- * again, unless the protocol is zero. It therefore is until "rerouted". The key moves out of the mark. */
+/* If any IPv4 routing rule matches on protocols or ports, the kernel applies IPsec policies when it routes
+ * ESP again, unless the protocol is zero. The protocol therefore stays zero until the chain "rerouted". If
+ * routing needs the mark, the key moves to the security mark and the priority. */
 static void restore_from_map(struct nft_batch *b, const struct xfrm_site *site)
 {
     load_key(b, NFT_META_PRIORITY, NFT_META_MARK);
     if (uses_routing_mark(site)) {
         nft_store_meta(b, NFT_META_SECMARK, field_reg(b, FIELD_PRIORITY));
         nft_store_meta(b, NFT_META_PRIORITY, field_reg(b, FIELD_MARK));
-        nft_immediate(b, field_reg(b, FIELD_ROUTING_MARK), &zero, sizeof(zero)); /* For nft(8), as above. */
+        nft_immediate(b, field_reg(b, FIELD_ROUTING_MARK), &zero, sizeof(zero)); /* See load_key. */
     }
     load_record(b);
     store_pair(b, NFT_REG_1);
     if (uses_routing_mark(site))
         nft_store_meta(b, NFT_META_MARK, field_reg(b, FIELD_ROUTING_MARK));
     else
-        store_class(b, site);
-    if (nft_ruleset_reroutes(site))
+        restore_metadata(b, site);
+    if (nft_rules_need_reroute(site))
         store_protocol(b, 0);
     nft_notrack(b); /* Otherwise it could be masqueraded. */
 }
@@ -397,11 +407,11 @@ static void match_known_spi(struct nft_batch *b)
 static void rule_rerouted(struct nft_batch *b, const struct xfrm_site *site)
 {
     nft_rule_begin(b, "rerouted");
-    nft_rules_match_next(b, is_ipv6(b) ? IPPROTO_ESP : 0, true);
+    nft_rules_match_protocol(b, is_ipv6(b) ? IPPROTO_ESP : 0, true);
     if (site->labels) {
         load_key(b, NFT_META_SECMARK, NFT_META_PRIORITY);
         load_record(b);
-        store_class(b, site);
+        restore_metadata(b, site);
     } else {
         match_known_spi(b);
     }
@@ -412,7 +422,7 @@ static void rule_rerouted(struct nft_batch *b, const struct xfrm_site *site)
 static void restore_inline(struct nft_batch *b, const struct xfrm_site *site)
 {
     const uint32_t priority = field_reg(b, FIELD_PRIORITY), mark = field_reg(b, FIELD_MARK);
-    nft_rules_match_next(b, IPPROTO_ESP, true);
+    nft_rules_match_protocol(b, IPPROTO_ESP, true);
     load_key(b, NFT_META_PRIORITY, NFT_META_MARK);
     nft_compare(b, mark, false, &zero, 1);
     store_pair(b, priority);
@@ -436,7 +446,7 @@ static void rules_mapped(struct nft_batch *b, const struct xfrm_site *site, bool
     nft_rules_drop(b, NFT_COUNTER_ANCHOR);
 }
 
-static void begin_anchored(struct nft_batch *b, const struct xfrm_site *site, bool spare)
+static void begin_anchor_rule(struct nft_batch *b, const struct xfrm_site *site, bool spare)
 {
     nft_rule_begin(b, "restore");
     nft_rules_match_dst(b, site, spare ? XFRM_SPARE : XFRM_ANCHOR);
@@ -446,28 +456,29 @@ static void rules_restore(struct nft_batch *b, const struct xfrm_site *site, boo
 {
     nft_chain_new(b, "mapped", NULL);
     for (int spare = 0; spare < 2; spare++) {
-        begin_anchored(b, site, spare);
+        begin_anchor_rule(b, site, spare);
         (is_ipv6(b) ? restore_from_map : restore_inline)(b, site);
         nft_rule_finish(b, NF_ACCEPT, NULL);
-        begin_anchored(b, site, spare);
-        nft_rules_match_next(b, IPPROTO_ESP, true);
+        begin_anchor_rule(b, site, spare);
+        nft_rules_match_protocol(b, IPPROTO_ESP, true);
         nft_rule_finish(b, NFT_GOTO, "mapped");
     }
     rules_mapped(b, site, multicast);
-    if (nft_ruleset_reroutes(site))
+    if (nft_rules_need_reroute(site))
         rule_rerouted(b, site);
     if (site->vrf_index == 0)
         return;
     /* A VRF runs the hook twice and resets connection tracking in between. */
     nft_rule_begin(b, "restore");
-    nft_rules_match_next(b, IPPROTO_ESP, true);
+    nft_rules_match_protocol(b, IPPROTO_ESP, true);
     match_known_spi(b);
     nft_notrack(b);
     nft_rule_end(b);
 }
 
 /* A raw socket that supplies its own IP header, as OSPF daemons do, looks up IPsec policies with protocol 255
- * and so misses a deny entry for its protocol. Changing the mark repeats the lookup with the real protocol. */
+ * and so misses a deny entry for its protocol. Changing the mark repeats the lookup with the
+ * real protocol. */
 static bool rules_raw_sockets(struct nft_batch *b, const struct policy_list *rules, const uint32_t *mark)
 {
     static const uint8_t class_mask = 0xf0, multicast_class = 0xe0;
@@ -479,7 +490,7 @@ static bool rules_raw_sockets(struct nft_batch *b, const struct policy_list *rul
             memchr(ordinary, entry->match.protocol, sizeof(ordinary)) != NULL)
             continue;
         nft_rule_begin(b, "restore");
-        nft_rules_match_next(b, entry->match.protocol, true);
+        nft_rules_match_protocol(b, entry->match.protocol, true);
         nft_match_prefixes(b, &entry->match);
         nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP_DST_AT, 1, NFT_REG_1);
         nft_mask(b, NFT_REG_1, &class_mask, 1);
@@ -494,24 +505,24 @@ static bool rules_raw_sockets(struct nft_batch *b, const struct policy_list *rul
     return added;
 }
 
-/* A packet that got its source on our own interface and needs no encryption is routed again. Changing the mark
- * causes that. */
+/* A local packet that got its source address from the dummy interface (local_source.h) and needs no
+ * encryption must be routed again. A temporary mark triggers that, and "stash" clears it. */
 static void rules_own_ipv4(struct nft_batch *b, const struct xfrm_site *site,
                            const struct datapath_state *state)
 {
-    static const uint32_t passes = 0x67646f69;
-    if (!rules_raw_sockets(b, state->rules, &passes) && site->own.index == 0)
+    static const uint32_t reroute_mark = 0x67646f69;
+    if (!rules_raw_sockets(b, state->rules, &reroute_mark) && site->own.index == 0)
         return;
     if (site->own.index != 0) {
         nft_rule_begin(b, "own");
         nft_match_device(b, NFT_META_OIFNAME, site->own.name, true);
-        nft_immediate(b, NFT_REG_1, &passes, sizeof(passes));
+        nft_immediate(b, NFT_REG_1, &reroute_mark, sizeof(reroute_mark));
         nft_store_meta(b, NFT_META_MARK, NFT_REG_1);
         nft_rule_end(b);
     }
     nft_rule_begin(b, "stash");
     nft_load_meta(b, NFT_META_MARK, NFT_REG_1);
-    nft_compare(b, NFT_REG_1, true, &passes, sizeof(passes));
+    nft_compare(b, NFT_REG_1, true, &reroute_mark, sizeof(reroute_mark));
     nft_immediate(b, NFT_REG_1, &zero, sizeof(zero));
     nft_store_meta(b, NFT_META_MARK, NFT_REG_1);
     nft_rule_end(b);
@@ -546,14 +557,15 @@ static void rules_own_ipv6(struct nft_batch *b, const struct xfrm_site *site,
     }
 }
 
-void nft_rules_out(struct nft_batch *b, const struct xfrm_site *site, const struct datapath_state *state)
+void nft_ruleset_out_write(struct nft_batch *b, const struct xfrm_site *site,
+                           const struct datapath_state *state)
 {
     const bool multicast = !is_ipv6(b) && xfrm_plan_protects_multicast(state->rules);
     rules_stash(b, site, state, multicast);
     rules_restore(b, site, multicast);
     nft_chain_new(b, "own", NULL);
     nft_rule_begin(b, "restore");
-    nft_rules_match_next(b, IPPROTO_ESP, false);
+    nft_rules_match_protocol(b, IPPROTO_ESP, false);
     nft_match_flag(b, true, 0);
     nft_rule_finish(b, NFT_GOTO, "own");
     if (b->family == NFPROTO_IPV6)

@@ -2,7 +2,7 @@
 
 enum {
     FILE_MAGIC = 0x51525031, /* "QRP1" */
-    DRIFT_US_MAX = 100000,   /* A key ignores a smaller correction of the clock, which spares the rules. */
+    DRIFT_US_MAX = 100000,   /* Smaller clock corrections are ignored, to avoid rewriting the rules. */
 };
 
 const struct replay_key *replay_plan_find(const struct replay_plan *plan, uint32_t spi)
@@ -18,14 +18,15 @@ uint64_t replay_key_time_us(const struct replay_key *key, uint64_t now_ms)
     return key->offset_us + (1000 * now_ms);
 }
 
-static bool agree(const struct replay_key *a, const struct replay_key *b)
+static bool same_timing(const struct replay_key *a, const struct replay_key *b)
 {
     return a->terms.window_ms == b->terms.window_ms && a->terms.origin_us == b->terms.origin_us &&
            a->terms.slot_us == b->terms.slot_us && a->terms.slot_bits == b->terms.slot_bits &&
            a->offset_us - b->offset_us + DRIFT_US_MAX <= UINT64_C(2) * DRIFT_US_MAX;
 }
 
-static bool is_leaving(const struct datapath_state *state, const struct xfrm_kernel *kernel, uint32_t spi)
+static bool awaits_deletion(const struct datapath_state *state, const struct xfrm_kernel *kernel,
+                            uint32_t spi)
 {
     for (size_t i = 0; i < state->in_count; i++)
         if (state->in[i]->spi == spi)
@@ -48,12 +49,12 @@ bool replay_plan_update(struct replay_plan *plan, const struct datapath_state *s
             continue;
         const struct replay_key key = {tek->spi, tek->replay, .offset_us = offset_us + state->in_lead_us[i]};
         const struct replay_key *known = replay_plan_find(plan, key.spi);
-        const bool stays = known != NULL && agree(known, &key);
-        next.keys[next.count++] = stays ? *known : key;
-        changed = changed || !stays;
+        const bool unchanged = known != NULL && same_timing(known, &key);
+        next.keys[next.count++] = unchanged ? *known : key;
+        changed = changed || !unchanged;
     }
     for (size_t i = 0; i < plan->count && next.count < REPLAY_PLAN_KEY_MAX; i++)
-        if (is_leaving(state, kernel, plan->keys[i].spi))
+        if (awaits_deletion(state, kernel, plan->keys[i].spi))
             next.keys[next.count++] = plan->keys[i];
     changed = changed || next.count != plan->count || (next.count != 0 && ipv6 != plan->ipv6);
     *plan = next;

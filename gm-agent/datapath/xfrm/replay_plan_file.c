@@ -12,7 +12,7 @@
 
 enum { PLAN_PATH_MAX = GM_COUNTER_PATH_MAX + sizeof(".replay") };
 
-static bool find_file(const struct gm_datapath_config *config, char out[PLAN_PATH_MAX])
+static bool plan_path(const struct gm_datapath_config *config, char out[PLAN_PATH_MAX])
 {
     snprintf(out, PLAN_PATH_MAX, "%s.replay", config->rules_file);
     return config->rules_file[0] != '\0';
@@ -23,10 +23,10 @@ err_t replay_plan_save(const struct replay_plan *plan, const struct gm_datapath_
     char path[PLAN_PATH_MAX];
     uint8_t data[REPLAY_PLAN_LEN_MAX];
     struct writer w = writer_over(data, sizeof(data));
-    if (!find_file(config, path))
+    if (!plan_path(config, path))
         return E_OK;
     if (plan->count == 0) {
-        IGNORE(unlink(path)); /* A leftover names only keys that are gone. */
+        IGNORE(unlink(path)); /* A stale file is harmless, because it lists only deleted keys. */
         return E_OK;
     }
     replay_plan_encode(&w, plan);
@@ -38,7 +38,7 @@ err_t replay_plan_load(struct replay_plan *out, const struct gm_datapath_config 
     char path[PLAN_PATH_MAX];
     uint8_t data[REPLAY_PLAN_LEN_MAX];
     size_t len = 0;
-    if (!find_file(config, path))
+    if (!plan_path(config, path))
         return E_OK;
     const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     if (fd < 0)

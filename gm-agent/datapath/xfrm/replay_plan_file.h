@@ -1,4 +1,6 @@
-/* replay_plan_file.h - keeps the anti-replay plan for the next agent process, in a file beside that of the rules. */
+/* replay_plan_file.h - stores the anti-replay plan for the next agent process.
+ * The path is config->rules_file plus ".replay". Without a rules file, both functions succeed and
+ * do nothing. */
 #ifndef GM_AGENT_DATAPATH_XFRM_REPLAY_PLAN_FILE_H
 #define GM_AGENT_DATAPATH_XFRM_REPLAY_PLAN_FILE_H
 

@@ -22,11 +22,17 @@ enum {
 };
 
 static const char fresh_set[] = "fresh", early_set[] = "early";
+static const char early_counter[] = "early", late_counter[] = "late";
 static const char check_chain[] = "check", late_chain[] = "late", mark_chain[] = "checked";
 
 void replay_rules_table(const struct xfrm_site *site, char out[NFT_NAME_MAX])
 {
     snprintf(out, NFT_NAME_MAX, NFT_TABLE_PREFIX "%s_replay", site->instance);
+}
+
+const char *replay_rules_counter_name(unsigned counter)
+{
+    return counter == REPLAY_COUNTER_LATE ? late_counter : early_counter;
 }
 
 static uint32_t slot_ahead(const struct replay_key *key, uint32_t slots, uint64_t now_ms)
@@ -96,12 +102,12 @@ static void rules_untimely(struct nft_batch *b, const struct replay_key *key)
     const uint32_t horizon = htonl(key->horizon << key->terms.slot_bits), last = UINT32_MAX;
     begin_key_rule(b, check_chain, key);
     match_fresh(b, key);
-    nft_count(b, REPLAY_COUNTER_EARLY);
+    nft_count(b, early_counter);
     nft_rule_finish(b, NF_ACCEPT, NULL);
     begin_key_rule(b, check_chain, key);
     nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, SEQUENCE_AT, sizeof(horizon), NFT_REG_1);
     nft_within(b, NFT_REG_1, &horizon, &last, sizeof(horizon));
-    nft_count(b, REPLAY_COUNTER_EARLY);
+    nft_count(b, early_counter);
     nft_rule_finish(b, NF_ACCEPT, NULL);
     begin_key_rule(b, check_chain, key);
     nft_rule_finish(b, NFT_GOTO, late_chain);
@@ -140,7 +146,7 @@ static void write_rules(struct nft_batch *b, const struct replay_plan *plan)
         rules_untimely(b, &plan->keys[i]);
     nft_senders_record(b, late_chain, NFT_SENDERS_SEQUENCE);
     nft_rule_begin(b, late_chain);
-    nft_count(b, REPLAY_COUNTER_LATE);
+    nft_count(b, late_counter);
     nft_rule_finish(b, NF_DROP, NULL);
 }
 
@@ -149,8 +155,8 @@ static void create_table(struct nft_batch *b)
 {
     const char *const sets[] = {fresh_set, early_set};
     nft_table_new(b);
-    nft_counter_new(b, REPLAY_COUNTER_EARLY);
-    nft_counter_new(b, REPLAY_COUNTER_LATE);
+    nft_counter_new(b, early_counter);
+    nft_counter_new(b, late_counter);
     for (size_t i = 0; i < ARRAY_LEN(sets); i++)
         nft_set_new(b, &(struct nft_set){sets[i], b->seq, NFT_TYPE_IPV4, sizeof(uint32_t),
                                          .flags = NFT_SET_TIMEOUT | NFT_SET_EVAL});

@@ -11,18 +11,18 @@
 #include "base/clock.h"
 #include "base/ignore.h"
 
-enum { IDLE_MS = 1000 }; /* between rounds while no key has an outbound SA */
+enum { IDLE_MS = 1000 }; /* the longest wait, which applies while no key has an outbound SA */
 
 struct sequence_clock {
     struct addr anchors[2]; /* the destinations of the outbound SAs: IPv4, IPv6 */
     int wake;               /* an eventfd */
     pthread_t thread;
-    bool runs;
+    bool running;
     struct netlink_socket *xfrm; /* Only the thread uses it while it runs. */
     pthread_mutex_t lock;        /* Protects the rest, and is never held during a system call. */
     struct replay_plan plan;
     struct sequence_status status;
-    bool stops;
+    bool stopping;
 };
 
 struct reading {
@@ -59,19 +59,19 @@ static err_t raise_counter(struct netlink_socket *xfrm, const struct addr *ancho
 static bool raise_key(const struct sequence_clock *clock, const struct replay_key *key, bool ipv6,
                       uint64_t time_us, struct sequence_status *status)
 {
-    bool sends = false;
+    bool has_sa = false;
     for (size_t family = 0; family < (ipv6 ? 2U : 1U); family++) {
         uint32_t seq = 0;
         const err_t err = raise_counter(clock->xfrm, &clock->anchors[family], key, time_us, &seq);
         if (err == E_NOT_FOUND)
             continue;
-        sends = true;
+        has_sa = true;
         status->failed = status->failed || err != E_OK;
         status->lead_us = MAX(status->lead_us, tek_replay_lead_us(&key->terms, seq, time_us));
         if (seq >= REPLAY_SEQUENCE_END)
             status->exhausted_spi = key->spi;
     }
-    return sends;
+    return has_sa;
 }
 
 /* Returns the milliseconds until the next slot. */
@@ -94,10 +94,10 @@ static int raise_all(const struct sequence_clock *clock, const struct replay_pla
 static bool copy_plan(struct sequence_clock *clock, struct replay_plan *out)
 {
     pthread_mutex_lock(&clock->lock);
-    const bool stops = clock->stops;
+    const bool stopping = clock->stopping;
     *out = clock->plan;
     pthread_mutex_unlock(&clock->lock);
-    return !stops;
+    return !stopping;
 }
 
 static void *run(void *context)
@@ -123,9 +123,9 @@ static err_t start(struct sequence_clock *clock)
     sigfillset(&all);        /* Signals belong to the event loop. */
     sigdelset(&all, SIGSYS); /* see base/sandbox.h */
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    clock->runs = pthread_create(&clock->thread, NULL, run, clock) == 0;
+    clock->running = pthread_create(&clock->thread, NULL, run, clock) == 0;
     pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return clock->runs ? E_OK : E_NO_MEMORY;
+    return clock->running ? E_OK : E_NO_MEMORY;
 }
 
 err_t sequence_clock_open(const struct xfrm_site *site, struct sequence_clock **out)
@@ -173,9 +173,9 @@ void sequence_clock_free(struct sequence_clock *clock, uint64_t lead_ms)
 {
     if (clock == NULL)
         return;
-    if (clock->runs) {
+    if (clock->running) {
         pthread_mutex_lock(&clock->lock);
-        clock->stops = true;
+        clock->stopping = true;
         pthread_mutex_unlock(&clock->lock);
         wake(clock);
         pthread_join(clock->thread, NULL);

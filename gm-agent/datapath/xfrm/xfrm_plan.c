@@ -1,4 +1,3 @@
-/* xfrm_plan.c - what the kernel must have. */
 #include "gm-agent/datapath/xfrm/xfrm_plan.h"
 
 #include <stdlib.h>
@@ -7,9 +6,9 @@
 #include "gm-agent/datapath/packet/ip_packet.h"
 
 enum {
-    /* Behind the policies of any other IPsec software on the machine. */
-    PRIORITY_OURS = 0x40000000,
-    PRIORITY_INSTANCE = 0x3fff, /* bits of the instance, above those of the order */
+    /* The policies of any other IPsec software on the router take precedence. */
+    PRIORITY_BASE = 0x40000000,
+    PRIORITY_INSTANCE_MASK = 0x3fff, /* The instance's hash lies above the order bits. */
     ORDER_FIRST = 0,
     ORDER_LOOP = 1, /* Policies that prevent loops. */
     ORDER_INBOUND = 2,
@@ -17,9 +16,9 @@ enum {
     INNER_MTU_MIN = 576,
 };
 
-_Static_assert(XFRM_PLAN_ORDER_ENTRIES + XFRM_PLAN_ENTRY_MAX <= XFRM_PLAN_ORDER_TURN &&
-                   2 * XFRM_PLAN_ORDER_TURN <= 1 << XFRM_PLAN_ORDER_BITS,
-               "there is room for two lists");
+_Static_assert(XFRM_PLAN_ORDER_ENTRIES + XFRM_PLAN_ENTRY_MAX <= XFRM_PLAN_ORDER_BANK &&
+                   2 * XFRM_PLAN_ORDER_BANK <= 1 << XFRM_PLAN_ORDER_BITS,
+               "the order bits must hold two banks of policies");
 
 static const char default_instance[] = "gdoi0";
 static const struct selector multicast = {.src.addr.family = AF_INET, .dst = {{AF_INET, {224}}, 4}};
@@ -47,7 +46,8 @@ uint32_t xfrm_plan_reqid_out(const struct xfrm_site *site)
     return reqid_of(site->instance) | 1u;
 }
 
-/* Zero for the default instance, whose SAs from release c34edbad therefore stay in place during an upgrade. */
+/* Zero for the default instance, whose SAs from release c34edbad therefore stay in place during
+ * an upgrade. */
 uint32_t xfrm_plan_owner(const struct xfrm_site *site)
 {
     return reqid_of(site->instance) ^ reqid_of(default_instance);
@@ -103,7 +103,7 @@ bool xfrm_plan_protects_multicast(const struct policy_list *rules)
 
 static uint32_t priority_of(const struct xfrm_site *site, uint32_t order)
 {
-    return PRIORITY_OURS | (instance_hash(site->instance) & PRIORITY_INSTANCE) << XFRM_PLAN_ORDER_BITS |
+    return PRIORITY_BASE | (instance_hash(site->instance) & PRIORITY_INSTANCE_MASK) << XFRM_PLAN_ORDER_BITS |
            order;
 }
 
@@ -129,7 +129,7 @@ static void add_sa(struct xfrm_plan *plan, const struct xfrm_site *site, const s
 {
     if (plan->sa_count == XFRM_PLAN_SA_MAX)
         return;
-    plan->ends_ms[plan->sa_count] = xfrm_ends_ms(until_ms);
+    plan->expire_ms[plan->sa_count] = xfrm_lifetime_expire_ms(until_ms);
     struct xfrm_sa *sa = &plan->sas[plan->sa_count++];
     sa->spi = tek->spi;
     sa->suite = tek->suite;
@@ -139,9 +139,9 @@ static void add_sa(struct xfrm_plan *plan, const struct xfrm_site *site, const s
         sa->src = xfrm_plan_address(site, family, XFRM_SOURCE);
         sa->dst = xfrm_plan_address(site, family, XFRM_ANCHOR);
         sa->reqid = xfrm_plan_reqid_out(site);
-        /* Routers may fragment it: no black hole. */
+        /* Without DF, routers can fragment ESP, which avoids MTU black holes. */
         sa->flags = site->copy_df ? 0 : XFRM_STATE_NOPMTUDISC;
-        /* No receiver of a group checks the number, so it may begin anew; a GCM IV may not. */
+        /* Group SAs have no replay window, so the sequence number may wrap. AES-GCM would then repeat IVs. */
         sa->extra_flags = tek->suite.transform == ESP_AES_CBC ? XFRM_SA_XFLAG_OSEQ_MAY_WRAP : 0;
     } else {
         sa->src.family = family;
@@ -156,7 +156,7 @@ static void add_policy(struct xfrm_plan *plan, const struct xfrm_policy *policy)
 {
     for (size_t i = 0; i < plan->policy_count; i++)
         if (xfrm_policy_same_place(&plan->policies[i], policy))
-            return; /* the first one of the list decides */
+            return; /* The first matching entry decides. */
     if (plan->policy_count < XFRM_PLAN_POLICY_MAX)
         plan->policies[plan->policy_count++] = *policy;
 }
@@ -177,7 +177,8 @@ static struct xfrm_policy from_selector(const struct xfrm_site *site, const stru
     };
 }
 
-/* One for each way out that is there: without a device the kernel would take it for all. */
+/* Adds a copy for each uplink and for the dummy interface. A missing interface is skipped, because index 0
+ * would match all interfaces. */
 static void add_to_uplinks(struct xfrm_plan *plan, const struct xfrm_site *site, struct xfrm_policy policy)
 {
     for (size_t i = 0; i < site->wan_count; i++) {
@@ -190,15 +191,15 @@ static void add_to_uplinks(struct xfrm_plan *plan, const struct xfrm_site *site,
         add_policy(plan, &policy);
 }
 
-static void add_out(struct xfrm_plan *plan, const struct xfrm_site *site, const struct datapath_state *state,
-                    struct xfrm_policy policy)
+static void add_protecting_policies(struct xfrm_plan *plan, const struct xfrm_site *site,
+                                    const struct datapath_state *state, struct xfrm_policy policy)
 {
     policy.action = XFRM_DROP;
     if (state->out != NULL) {
         policy.action = XFRM_PROTECT;
         policy.tmpl_src = xfrm_plan_address(site, policy.dst.addr.family, XFRM_SOURCE);
         policy.tmpl_dst = xfrm_plan_address(site, policy.dst.addr.family, XFRM_ANCHOR);
-        policy.tmpl_spi = state->out->spi; /* pinned: the kernel's own choice goes by the wall clock */
+        policy.tmpl_spi = state->out->spi; /* Otherwise the kernel would choose an SA by wall-clock time. */
         policy.reqid = xfrm_plan_reqid_out(site);
     }
     add_to_uplinks(plan, site, policy);
@@ -241,7 +242,8 @@ static void add_family(struct xfrm_plan *plan, const struct xfrm_site *site,
     add_policy(plan, &policy);
 }
 
-/* Every policy slows down lookups, so an entry that passes cleartext is omitted unless it overrides a permit. */
+/* Every policy slows down lookups, so an entry that passes cleartext is omitted unless it overrides
+ * a permit. */
 static bool overrides_permit(const struct policy_list *rules, size_t at, const struct selector *match)
 {
     for (size_t i = at + 1; i < rules->count; i++)
@@ -250,7 +252,8 @@ static bool overrides_permit(const struct policy_list *rules, size_t at, const s
     return false;
 }
 
-/* True if later permits protect nothing to these groups that the entry does not pass. */
+/* True if this cleartext entry overrides a later permit for these multicast groups, and covers all traffic to
+ * them that later permits protect. */
 static bool passes_groups(const struct policy_list *rules, size_t at, const struct selector *groups)
 {
     const struct selector *entry = &rules->entries[at].match;
@@ -264,8 +267,8 @@ static bool passes_groups(const struct policy_list *rules, size_t at, const stru
     return overrides_permit(rules, at, groups);
 }
 
-/* The kernel looks up forwarded multicast as IP-in-IP from the uplink's address, so only the group is known. It is
- * selected if any of its traffic is protected, and nftables releases the rest. */
+/* The kernel looks up forwarded multicast as IP-in-IP from the uplink's address, so only the group is known.
+ * It is selected if any of its traffic is protected, and nftables releases the rest. */
 static void add_forwarded_multicast(struct xfrm_plan *plan, const struct xfrm_site *site,
                                     const struct datapath_state *state, size_t at, uint32_t order)
 {
@@ -278,13 +281,13 @@ static void add_forwarded_multicast(struct xfrm_plan *plan, const struct xfrm_si
     struct xfrm_policy policy = from_selector(site, &groups, order);
     policy.protocol = IPPROTO_IPIP;
     if (encrypts(entry))
-        add_out(plan, site, state, policy);
+        add_protecting_policies(plan, site, state, policy);
     else if (entry->action == POLICY_CLEAR && passes_groups(state->rules, at, &groups))
         add_to_uplinks(plan, site, policy);
 }
 
-/* Blocking is left to the guard. It also drops what an exemption for replies passes too much, since selectors
- * cannot match TCP flags. */
+/* Blocking is left to the guard. Selectors cannot match TCP flags, so an exemption for replies passes more
+ * than replies here, and the guard drops the excess. */
 static void add_entry(struct xfrm_plan *plan, const struct xfrm_site *site,
                       const struct datapath_state *state, size_t at, uint32_t order)
 {
@@ -295,12 +298,12 @@ static void add_entry(struct xfrm_plan *plan, const struct xfrm_site *site,
     if (entry->icmp_type != 0) /* The kernel matches it as the source port. */
         policy.src_port = entry->icmp_type;
     if (encrypts(entry))
-        add_out(plan, site, state, policy);
+        add_protecting_policies(plan, site, state, policy);
     else if (entry->action == POLICY_CLEAR && overrides_permit(state->rules, at, &entry->match))
         add_to_uplinks(plan, site, policy);
 }
 
-err_t xfrm_plan_make(struct xfrm_plan *out, const struct xfrm_site *site, const struct datapath_state *state)
+err_t xfrm_plan_build(struct xfrm_plan *out, const struct xfrm_site *site, const struct datapath_state *state)
 {
     memset(out, 0, sizeof(*out));
     out->policies = calloc(XFRM_PLAN_POLICY_MAX, sizeof(*out->policies));
@@ -368,51 +371,53 @@ void xfrm_plan_close(struct xfrm_plan *plan)
     secret_wipe(plan, sizeof(*plan));
 }
 
-static void diff_end(struct xfrm_diff *out, const struct xfrm_plan *plan, size_t at,
-                     const struct xfrm_kernel *kernel, size_t there)
+static void diff_lifetime(struct xfrm_diff *out, const struct xfrm_plan *plan, size_t plan_at,
+                          const struct xfrm_kernel *kernel, size_t kernel_at)
 {
-    uint64_t wanted_s = xfrm_ends_lifetime_s(plan->ends_ms[at], kernel->usage[there].made_s, &kernel->now);
-    if (!xfrm_ends_differ(kernel->sas[there].lifetime_s, wanted_s))
+    uint64_t wanted_s =
+        xfrm_lifetime_s(plan->expire_ms[plan_at], kernel->usage[kernel_at].made_s, &kernel->now);
+    if (!xfrm_lifetime_differs(kernel->sas[kernel_at].lifetime_s, wanted_s))
         return;
-    out->end_sas[out->end_sa_count].sa = (uint16_t)at;
-    out->end_sas[out->end_sa_count++].lifetime_s = wanted_s;
+    out->lifetime_updates[out->lifetime_update_count].sa = (uint16_t)plan_at;
+    out->lifetime_updates[out->lifetime_update_count++].lifetime_s = wanted_s;
 }
 
 static void diff_sas(struct xfrm_diff *out, const struct xfrm_plan *plan, const struct xfrm_kernel *kernel)
 {
-    bool there[XFRM_PLAN_SA_MAX] = {false};
+    bool installed[XFRM_PLAN_SA_MAX] = {false};
     for (size_t k = 0; k < kernel->sa_count; k++) {
-        bool equal = false, in_the_way = false;
+        bool equal = false, conflicts = false;
         for (size_t i = 0; i < plan->sa_count; i++) {
-            if (xfrm_ends_passed(plan->ends_ms[i], &kernel->now))
+            if (xfrm_lifetime_is_expired(plan->expire_ms[i], &kernel->now))
                 continue;
             if (xfrm_sa_equal(&plan->sas[i], &kernel->sas[k])) {
-                if (!there[i]) /* else another one with a mark of its own: not ours */
-                    diff_end(out, plan, i, kernel, k);
-                equal = there[i] = true;
+                if (!installed[i]) /* A second match is another program's copy with its own mark mask. */
+                    diff_lifetime(out, plan, i, kernel, k);
+                equal = installed[i] = true;
             } else if (xfrm_sa_same_place(&plan->sas[i], &kernel->sas[k])) {
-                in_the_way = true;
+                conflicts = true;
             }
         }
-        if (in_the_way)
+        if (conflicts)
             out->replace_sas[out->replace_sa_count++] = (uint16_t)k;
         else if (!equal)
             out->drop_sas[out->drop_sa_count++] = (uint16_t)k;
     }
     for (size_t i = 0; i < plan->sa_count; i++)
-        if (!there[i] && !xfrm_ends_passed(plan->ends_ms[i], &kernel->now))
+        if (!installed[i] && !xfrm_lifetime_is_expired(plan->expire_ms[i], &kernel->now))
             out->add_sas[out->add_sa_count++] = (uint16_t)i;
 }
 
-/* The last of a list goes first. The kernel tells them nearly in that order. */
-static void add_drop(struct xfrm_diff *out, const struct xfrm_kernel *kernel, size_t at)
+/* Keeps the deletions sorted so that the last entry of a list is deleted first (xfrm_plan_order.c). The
+ * kernel dumps policies nearly in that order, so an insertion sort is fast. */
+static void add_policy_deletion(struct xfrm_diff *out, const struct xfrm_kernel *kernel, size_t at)
 {
-    size_t place = out->drop_policy_count++;
-    for (; place > 0 &&
-           kernel->policies[out->drop_policies[place - 1]].priority < kernel->policies[at].priority;
-         place--)
-        out->drop_policies[place] = out->drop_policies[place - 1];
-    out->drop_policies[place] = (uint16_t)at;
+    size_t slot = out->drop_policy_count++;
+    for (;
+         slot > 0 && kernel->policies[out->drop_policies[slot - 1]].priority < kernel->policies[at].priority;
+         slot--)
+        out->drop_policies[slot] = out->drop_policies[slot - 1];
+    out->drop_policies[slot] = (uint16_t)at;
 }
 
 void xfrm_plan_diff(struct xfrm_diff *out, const struct xfrm_plan *plan, const struct xfrm_kernel *kernel)
@@ -420,10 +425,10 @@ void xfrm_plan_diff(struct xfrm_diff *out, const struct xfrm_plan *plan, const s
     memset(out, 0, sizeof(*out));
     diff_sas(out, plan, kernel);
     for (size_t i = 0; i < plan->policy_count; i++) {
-        bool there = false;
-        for (size_t k = 0; k < kernel->policy_count && !there; k++)
-            there = xfrm_policy_equal(&plan->policies[i], &kernel->policies[k]);
-        if (!there)
+        bool installed = false;
+        for (size_t k = 0; k < kernel->policy_count && !installed; k++)
+            installed = xfrm_policy_equal(&plan->policies[i], &kernel->policies[k]);
+        if (!installed)
             out->put_policies[out->put_policy_count++] = (uint16_t)i;
     }
     for (size_t k = 0; k < kernel->policy_count; k++) {
@@ -431,36 +436,44 @@ void xfrm_plan_diff(struct xfrm_diff *out, const struct xfrm_plan *plan, const s
         for (size_t i = 0; i < plan->policy_count && !wanted; i++)
             wanted = xfrm_policy_same_place(&plan->policies[i], &kernel->policies[k]);
         if (!wanted)
-            add_drop(out, kernel, k);
+            add_policy_deletion(out, kernel, k);
     }
 }
 
-bool xfrm_plan_outlived(const struct xfrm_plan *plan, const struct xfrm_now *now)
+bool xfrm_plan_has_expired_sa(const struct xfrm_plan *plan, const struct xfrm_now *now)
 {
     for (size_t i = 0; i < plan->sa_count; i++)
-        if (xfrm_ends_passed(plan->ends_ms[i], now))
+        if (xfrm_lifetime_is_expired(plan->expire_ms[i], now))
             return true;
     return false;
 }
 
-uint32_t xfrm_plan_fits(const struct esp_suite *suite, uint8_t family, uint32_t mtu)
+uint32_t xfrm_plan_suite_mtu(const struct esp_suite *suite, uint8_t family, uint32_t mtu)
 {
     uint32_t header = family == AF_INET ? IP_HEADER_LEN : IP6_HEADER_LEN;
-    uint32_t least = family == AF_INET ? INNER_MTU_MIN : IP6_MTU_MIN;
+    uint32_t minimum = family == AF_INET ? INNER_MTU_MIN : IP6_MTU_MIN;
     size_t inner = mtu > header ? esp_inner_len_max(suite, mtu - header) : 0;
-    return inner > least ? (uint32_t)inner : least;
+    return inner > minimum ? (uint32_t)inner : minimum;
 }
 
 uint32_t xfrm_plan_inner_mtu(const struct xfrm_site *site, const struct datapath_state *state, uint8_t family)
 {
-    static const struct esp_suite longest = {ESP_AES_CBC, 256, AUTH_HMAC_SHA512};
+    static const struct esp_suite most_overhead = {ESP_AES_CBC, 256, AUTH_HMAC_SHA512};
     uint32_t mtu = family == AF_INET6 && site->path_mtu6 != 0 ? site->path_mtu6 : site->wan_mtu, inner = mtu;
     if (site->inner_mtu != 0 && family == AF_INET)
         return site->inner_mtu;
     for (size_t i = 0; i < state->in_count || i == 0; i++) {
-        const struct esp_suite *suite = state->in_count != 0 ? &state->in[i]->suite : &longest;
-        uint32_t fits = xfrm_plan_fits(suite, family, mtu);
-        inner = fits < inner ? fits : inner;
+        const struct esp_suite *suite = state->in_count != 0 ? &state->in[i]->suite : &most_overhead;
+        uint32_t suite_mtu = xfrm_plan_suite_mtu(suite, family, mtu);
+        inner = suite_mtu < inner ? suite_mtu : inner;
     }
     return site->inner_mtu >= IP6_MTU_MIN && site->inner_mtu < inner ? site->inner_mtu : inner;
+}
+
+const struct xfrm_sa *xfrm_plan_outbound_sa(const struct xfrm_plan *plan, const struct xfrm_site *site)
+{
+    for (size_t i = 0; i < plan->sa_count; i++)
+        if (plan->sas[i].reqid == xfrm_plan_reqid_out(site))
+            return &plan->sas[i];
+    return NULL;
 }

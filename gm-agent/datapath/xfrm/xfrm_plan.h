@@ -1,5 +1,5 @@
-/* xfrm_plan.h - from group policy and keys to what the kernel must have: SAs and policies, and what that changes.
- * Why they are as they are: docs/design/data-path.md#the-xfrm-backend. Pure.
+/* xfrm_plan.h - the SAs and policies that the kernel must have for a rule list and its keys, and the changes
+ * that install them. docs/design/data-path.md#the-xfrm-backend gives the reasons for this layout.
  *
  * For each address family that the ACL protects:
  *   inbound SA   one per key, to a local address to which nftables redirects ESP with a known SPI
@@ -7,8 +7,12 @@
  *   IN, FWD      one optional policy each, covering all permits. They only make the kernel accept decrypted
  *                packets; nftables checks the ACL. All agents of a router use the same inbound reqid, so it
  *                does not matter whose policy the kernel selects.
- * For each entry of the rule list and each uplink, an OUT policy encrypts, drops (no key) or passes. Entries that
- * overlap 224.0.0.0/4 have a second policy for forwarded multicast, and those policies come first. */
+ *
+ * For each entry of the rule list and each uplink, an OUT policy encrypts, drops (no key) or passes. Entries
+ * that overlap 224.0.0.0/4 have a second policy for forwarded multicast, and those policies come first.
+ *
+ * The module performs no I/O. The caller builds a plan, reads the kernel's state, adapts the plan to it
+ * (xfrm_plan_order, and xfrm_probe.h for AES-GCM), and applies the result of xfrm_plan_diff. */
 #ifndef GM_AGENT_DATAPATH_XFRM_XFRM_PLAN_H
 #define GM_AGENT_DATAPATH_XFRM_XFRM_PLAN_H
 
@@ -16,70 +20,71 @@
 #include "gm-agent/datapath/kernel/xfrm_message.h"
 #include "gm-agent/datapath/kernel/xfrm_site.h"
 #include "gm-agent/datapath/packet/policy.h"
-#include "gm-agent/datapath/xfrm/xfrm_ends.h"
+#include "gm-agent/datapath/xfrm/xfrm_lifetime.h"
 
 enum {
     XFRM_PLAN_SA_MAX = 2 * (TEK_TABLE_MAX + 1),
-    XFRM_PLAN_ESP_MARK = 0x08000000, /* of our IPv4 ESP, unless it keeps the mark of the inner packet */
-    XFRM_PLAN_CHECKED_MARK = XFRM_PLAN_ESP_MARK, /* of inbound ESP that has passed replay_rules.h */
+    XFRM_PLAN_ESP_MARK = 0x08000000,             /* marks IPv4 ESP, unless it keeps the inner packet's mark */
+    XFRM_PLAN_CHECKED_MARK = XFRM_PLAN_ESP_MARK, /* marks inbound ESP that has passed replay_rules.h */
     XFRM_PLAN_FIXED_MAX = 4, /* For each uplink: IN, FWD and the policies that prevent loops. */
     /* Control entries name ports or apply only while closed, so they have no second policy for multicast. */
     XFRM_PLAN_ENTRY_MAX = 2 * POLICY_ENTRY_MAX - POLICY_CONTROL_MAX,
     XFRM_PLAN_POLICY_MAX = (XFRM_PLAN_ENTRY_MAX + XFRM_PLAN_FIXED_MAX) * (XFRM_UPLINK_MAX + 1),
-    XFRM_KERNEL_SA_MAX = 4 * XFRM_PLAN_SA_MAX,         /* of ours, found in the kernel */
-    XFRM_KERNEL_POLICY_MAX = 2 * XFRM_PLAN_POLICY_MAX, /* likewise */
-    XFRM_PLAN_ORDER_BITS = 12,                         /* of a priority: the order among our policies */
-    XFRM_PLAN_ORDER_ENTRIES = 64,                      /* from here on: those of the rule list */
-    XFRM_PLAN_ORDER_TURN = 2048,                       /* and the second place for them (xfrm_turn.c) */
+    XFRM_KERNEL_SA_MAX = 4 * XFRM_PLAN_SA_MAX,
+    XFRM_KERNEL_POLICY_MAX = 2 * XFRM_PLAN_POLICY_MAX,
+    XFRM_PLAN_ORDER_BITS = 12,    /* The low bits of a priority order this instance's policies. */
+    XFRM_PLAN_ORDER_ENTRIES = 64, /* the order of the rule list's first policy */
+    XFRM_PLAN_ORDER_BANK = 2048,  /* the offset of the second bank (xfrm_plan_order.c) */
 };
 
 struct xfrm_plan {
-    struct xfrm_sa sas[XFRM_PLAN_SA_MAX]; /* without their lifetimes: those depend on when they are made */
-    uint64_t ends_ms[XFRM_PLAN_SA_MAX];   /* of each; 0: never */
+    struct xfrm_sa sas[XFRM_PLAN_SA_MAX]; /* Lifetimes are unset, as they depend on the creation time. */
+    uint64_t expire_ms[XFRM_PLAN_SA_MAX]; /* when each SA expires, in monotonic time; 0: never */
     size_t sa_count;
     struct xfrm_policy *policies; /* heap */
     size_t policy_count;
 };
 
-/* What there is of ours. */
+/* A snapshot of this instance's SAs and policies in the kernel. */
 struct xfrm_kernel {
     struct xfrm_sa sas[XFRM_KERNEL_SA_MAX];
     struct xfrm_sa_usage usage[XFRM_KERNEL_SA_MAX];
     size_t sa_count;
     struct xfrm_policy *policies; /* heap */
     size_t policy_count;
-    struct xfrm_now now; /* of the look */
+    struct xfrm_now now; /* when the snapshot was taken */
 };
 
-/* Indices; in the order in which they are to be done. */
+/* The changes, in the order in which they must be applied. Each is an index into the plan or the snapshot. */
 struct xfrm_diff {
-    uint16_t replace_sas[XFRM_KERNEL_SA_MAX]; /* of the kernel's: in the way of a wanted one */
+    uint16_t replace_sas[XFRM_KERNEL_SA_MAX]; /* snapshot: must be deleted to install a planned SA */
     size_t replace_sa_count;
     struct {
-        uint16_t sa; /* of the plan's: there, and ends at another time */
+        uint16_t sa; /* plan: installed, but with the wrong lifetime */
         uint64_t lifetime_s;
-    } end_sas[XFRM_PLAN_SA_MAX];
-    size_t end_sa_count;
-    uint16_t add_sas[XFRM_PLAN_SA_MAX]; /* of the plan's; but none whose end has passed */
+    } lifetime_updates[XFRM_PLAN_SA_MAX];
+    size_t lifetime_update_count;
+    uint16_t add_sas[XFRM_PLAN_SA_MAX]; /* plan: missing and not expired */
     size_t add_sa_count;
-    uint16_t put_policies[XFRM_PLAN_POLICY_MAX]; /* of the plan's: new or other than they were */
+    uint16_t put_policies[XFRM_PLAN_POLICY_MAX]; /* plan: missing or changed */
     size_t put_policy_count;
-    uint16_t drop_policies[XFRM_KERNEL_POLICY_MAX]; /* of the kernel's */
+    uint16_t drop_policies[XFRM_KERNEL_POLICY_MAX]; /* snapshot: no longer planned */
     size_t drop_policy_count;
-    uint16_t drop_sas[XFRM_KERNEL_SA_MAX]; /* of the kernel's: not wanted any more */
+    uint16_t drop_sas[XFRM_KERNEL_SA_MAX]; /* snapshot: expired or no longer planned */
     size_t drop_sa_count;
 };
 
-/* Addresses that exist only inside this router, as offsets from datapath.anchor. For IPv6 they are embedded in
- * the discard prefix 100::/64 (RFC 6666). */
+/* Addresses that exist only inside this router, as offsets from datapath.anchor. For IPv6 they are embedded
+ * in the discard prefix 100::/64 (RFC 6666). */
 enum xfrm_address {
     XFRM_ANCHOR, /* the destination of the outbound SA */
     XFRM_PROBE,  /* see xfrm_probe.h */
     XFRM_SPARE,  /* a second anchor, so that an SA can be prepared while one with the same SPI is in use */
-    XFRM_LOCAL,  /* The destination of the inbound SAs; for IPv4, the WAN address. */
-    XFRM_SOURCE, /* Of the outbound SA: xfrm_plan_source, but XFRM_LOCAL for IPv6 and with wan_is_source. */
+    XFRM_LOCAL,  /* the destination of the inbound SAs; for IPv4, the WAN address */
+    XFRM_SOURCE, /* the outbound SA's source: xfrm_plan_source, or XFRM_LOCAL for IPv6 or wan_is_source */
 };
-/* The anchor, moved to 0.0.0.0/8. An uplink's address can vanish, and a new SA would need a new sender ID. */
+/* Returns a placeholder source: the anchor, moved to 0.0.0.0/8. An uplink's address could vanish, and a new
+ * SA would need a new sender ID. */
 struct addr xfrm_plan_source(const struct xfrm_site *site);
 struct addr xfrm_plan_address(const struct xfrm_site *site, uint8_t family, enum xfrm_address which);
 /* Prefixes that include all permit entries of the family. They have family 0 if there are none. */
@@ -88,33 +93,38 @@ struct selector xfrm_plan_cover(const struct policy_list *rules, uint8_t family)
 bool xfrm_plan_is_multicast(const struct policy_entry *entry);
 bool xfrm_plan_protects_multicast(const struct policy_list *rules);
 
+/* Returns the tag that distinguishes this instance's policies and inbound SAs from those of other agents. */
 uint32_t xfrm_plan_owner(const struct xfrm_site *site);
 uint32_t xfrm_plan_reqid_in(void);
 uint32_t xfrm_plan_reqid_out(const struct xfrm_site *site);
-/* Before all others of ours. */
+/* Returns the priority that precedes all other policies of this instance. */
 uint32_t xfrm_plan_priority_first(const struct xfrm_site *site);
-/* Is it one that an agent of this instance put there, now or earlier? */
+/* True if the current or an earlier agent of this instance installed the object. */
 bool xfrm_plan_owns_sa(const struct xfrm_site *site, const struct xfrm_sa *sa);
 bool xfrm_plan_owns_policy(const struct xfrm_site *site, const struct xfrm_policy *policy);
 
-/* out is filled anew. E_NO_MEMORY. */
-err_t xfrm_plan_make(struct xfrm_plan *out, const struct xfrm_site *site,
-                     const struct datapath_state *state) MUST_USE;
-/* The plan until registration, without SAs: the previous run's policies, preceded by the exemptions of a closed
- * member for SSH, DNS and NTP. E_NO_MEMORY, E_LIMIT. */
+/* Overwrites out, which the caller must close. Fails with E_NO_MEMORY. */
+err_t xfrm_plan_build(struct xfrm_plan *out, const struct xfrm_site *site,
+                      const struct datapath_state *state) MUST_USE;
+/* Builds the plan that applies until registration. It has no SAs, and keeps the previous run's policies,
+ * preceded by the fail-close exemptions for SSH, DNS and NTP. Fails with E_NO_MEMORY or E_LIMIT. */
 err_t xfrm_plan_take_over(struct xfrm_plan *out, const struct xfrm_site *site,
                           const struct policy_list *rules, const struct xfrm_kernel *kernel) MUST_USE;
-void xfrm_plan_close(struct xfrm_plan *plan); /* wipes; fine on a zeroed struct */
-/* Once the kernel was read, before the diff: the group's entries go where they change at once (xfrm_turn.c). */
-void xfrm_plan_settle(struct xfrm_plan *plan, const struct xfrm_kernel *kernel);
+void xfrm_plan_close(struct xfrm_plan *plan); /* Wipes the keys. Accepts a zeroed struct. */
+/* Chooses priorities for the rule list's policies so that no step of the update leaks traffic
+ * (xfrm_plan_order.c). Call it before xfrm_plan_diff. */
+void xfrm_plan_order(struct xfrm_plan *plan, const struct xfrm_kernel *kernel);
 void xfrm_plan_diff(struct xfrm_diff *out, const struct xfrm_plan *plan, const struct xfrm_kernel *kernel);
-/* Has an SA of the plan ended, so that it is not for the kernel any more? */
-bool xfrm_plan_outlived(const struct xfrm_plan *plan, const struct xfrm_now *now);
+/* True if an SA of the plan has expired, so that the kernel is expected to lack it. */
+bool xfrm_plan_has_expired_sa(const struct xfrm_plan *plan, const struct xfrm_now *now);
+/* Returns the first outbound SA, or NULL. Both address families use the same key. */
+const struct xfrm_sa *xfrm_plan_outbound_sa(const struct xfrm_plan *plan, const struct xfrm_site *site);
 
-/* The longest clear packet whose ESP packet fits into mtu octets under the suite, but no less than 576 (IPv6: 1280). */
-uint32_t xfrm_plan_fits(const struct esp_suite *suite, uint8_t family, uint32_t mtu);
-/* The longest clear packet whose ESP packet fits into the WAN MTU under every key in use (all of them when
- * there is none yet), or as configured. */
+/* Returns the size of the largest inner packet whose ESP fits in mtu bytes, but at least 576 (IPv6: 1280). */
+uint32_t xfrm_plan_suite_mtu(const struct esp_suite *suite, uint8_t family, uint32_t mtu);
+/* Returns the size of the largest inner packet whose ESP fits in the WAN MTU with every installed key, or
+ * with every suite if there is no key yet. A configured MTU replaces it for IPv4, and can lower it
+ * for IPv6. */
 uint32_t xfrm_plan_inner_mtu(const struct xfrm_site *site, const struct datapath_state *state,
                              uint8_t family);
 

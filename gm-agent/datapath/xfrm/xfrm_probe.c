@@ -1,4 +1,3 @@
-/* xfrm_probe.c - what a probe shows, and which sender ids were used. */
 #include "gm-agent/datapath/xfrm/xfrm_probe.h"
 
 #include <string.h>
@@ -30,17 +29,18 @@ bool xfrm_probe_read(struct bytes packet, uint32_t spi, uint16_t sid_bits, uint3
 {
     struct reader r = reader_over(packet);
     uint8_t first = read_u8(&r);
-    bool six = first >> 4 == 6;
-    size_t header = six ? IP6_HEADER : 4u * (first & 0x0fu);
+    bool ipv6 = first >> 4 == 6;
+    size_t header = ipv6 ? IP6_HEADER : 4u * (first & 0x0fu);
     *sid = 0;
-    if ((!six && first >> 4 != 4) || header < IP_HEADER_MIN || sid_bits == 0 || sid_bits > 32 ||
-        packet.len < header + ESP_IV_AT + 8 || packet.data[six ? IP6_NEXT_AT : IP_PROTOCOL_AT] != IPPROTO_ESP)
+    if ((!ipv6 && first >> 4 != 4) || header < IP_HEADER_MIN || sid_bits == 0 || sid_bits > 32 ||
+        packet.len < header + ESP_IV_AT + 8 ||
+        packet.data[ipv6 ? IP6_NEXT_AT : IP_PROTOCOL_AT] != IPPROTO_ESP)
         return false;
     r = reader_over(bytes_slice(packet, header, packet.len));
-    bool ours = read_u32(&r) == spi;
-    read_u32(&r); /* the number, which says nothing */
+    bool spi_matches = read_u32(&r) == spi;
+    read_u32(&r); /* Skip the sequence number. */
     *sid = read_u32(&r) >> (32 - sid_bits);
-    return ours;
+    return spi_matches;
 }
 
 bool xfrm_ledger_has(const struct xfrm_ledger *ledger, uint32_t spi, uint32_t sid)
@@ -66,21 +66,22 @@ void xfrm_ledger_prune(struct xfrm_ledger *ledger, const struct datapath_state *
 {
     size_t kept = 0;
     for (size_t i = 0; i < ledger->count; i++) {
-        bool there = false;
-        for (size_t k = 0; k < state->in_count && !there; k++)
-            there = state->in[k]->spi == ledger->used[i].spi;
-        if (there)
+        bool live = false;
+        for (size_t k = 0; k < state->in_count && !live; k++)
+            live = state->in[k]->spi == ledger->used[i].spi;
+        if (live)
             ledger->used[kept++] = ledger->used[i];
     }
     ledger->count = kept;
 }
 
-size_t xfrm_ledger_left(const struct xfrm_ledger *ledger, uint32_t spi, const uint32_t *sids, size_t count)
+size_t xfrm_ledger_count_unused(const struct xfrm_ledger *ledger, uint32_t spi, const uint32_t *sids,
+                                size_t count)
 {
-    size_t left = 0;
+    size_t unused = 0;
     for (size_t i = 0; i < count; i++)
-        left += xfrm_ledger_has(ledger, spi, sids[i]) ? 0 : 1;
-    return left;
+        unused += xfrm_ledger_has(ledger, spi, sids[i]) ? 0 : 1;
+    return unused;
 }
 
 bool xfrm_sa_needs_sid(const struct xfrm_site *site, const struct xfrm_sa *sa)
@@ -108,8 +109,8 @@ static uint32_t sequence_of(const struct xfrm_kernel *kernel, const struct xfrm_
     return UINT32_MAX;
 }
 
-static bool place_sa(struct xfrm_sa *sa, const struct xfrm_site *site, const struct xfrm_kernel *kernel,
-                     size_t *sids_left)
+static bool choose_anchor(struct xfrm_sa *sa, const struct xfrm_site *site, const struct xfrm_kernel *kernel,
+                          size_t *sids_left)
 {
     const struct addr anchors[] = {xfrm_plan_address(site, sa->dst.family, XFRM_ANCHOR),
                                    xfrm_plan_address(site, sa->dst.family, XFRM_SPARE)};
@@ -132,18 +133,18 @@ static bool place_sa(struct xfrm_sa *sa, const struct xfrm_site *site, const str
     return true;
 }
 
-bool xfrm_plan_place(struct xfrm_plan *plan, const struct xfrm_site *site, const struct xfrm_kernel *kernel,
-                     size_t sids_left)
+bool xfrm_plan_choose_anchors(struct xfrm_plan *plan, const struct xfrm_site *site,
+                              const struct xfrm_kernel *kernel, size_t sids_left)
 {
-    bool sends = true;
+    bool can_send = true;
     for (size_t i = 0; i < plan->sa_count; i++) {
         struct xfrm_sa *sa = &plan->sas[i];
         if (!xfrm_sa_needs_sid(site, sa))
             continue;
-        sends = place_sa(sa, site, kernel, &sids_left) && sends;
+        can_send = choose_anchor(sa, site, kernel, &sids_left) && can_send;
         for (size_t k = 0; k < plan->policy_count; k++)
             if (plan->policies[k].reqid == sa->reqid && plan->policies[k].tmpl_dst.family == sa->dst.family)
                 plan->policies[k].tmpl_dst = sa->dst;
     }
-    return sends;
+    return can_send;
 }

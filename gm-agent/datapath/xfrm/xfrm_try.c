@@ -1,4 +1,3 @@
-/* xfrm_try.c - one SA in, and out again. */
 #include "gm-agent/datapath/xfrm/xfrm_try.h"
 
 #include <stdio.h>
@@ -22,7 +21,8 @@ static const struct esp_suite suites[] = {
     {ESP_AES_CBC, 128, AUTH_HMAC_SHA1},   {ESP_AES_CBC, 192, AUTH_HMAC_SHA1},
     {ESP_AES_CBC, 256, AUTH_HMAC_SHA1},
 };
-_Static_assert(sizeof(suites) / sizeof(suites[0]) == XFRM_TRY_MAX, "one place for each");
+_Static_assert(sizeof(suites) / sizeof(suites[0]) == XFRM_TRY_MAX,
+               "XFRM_TRY_MAX must equal the number of suites");
 
 size_t xfrm_try_count(void)
 {
@@ -48,7 +48,7 @@ void xfrm_try_name(const struct esp_suite *suite, char out[DATAPATH_ABILITY_NAME
 err_t xfrm_try_sa(const struct xfrm_site *site, uint8_t family, const struct esp_suite *suite,
                   struct xfrm_sa *out)
 {
-    static const uint8_t key[SECRET_LEN_MAX]; /* protects nothing */
+    static const uint8_t key[SECRET_LEN_MAX]; /* All zeros, because the SA carries no traffic. */
     memset(out, 0, sizeof(*out));
     out->src = xfrm_plan_address(site, family, XFRM_LOCAL);
     out->dst = xfrm_plan_address(site, family, XFRM_PROBE);
@@ -69,7 +69,7 @@ err_t xfrm_try(struct netlink_socket *xfrm, const struct xfrm_site *site, uint8_
     err_t err = xfrm_try_sa(site, family, suite, &sa);
     if (err == E_OK)
         err = netlink_socket_request(xfrm, xfrm_build_sa(buffer, &sa));
-    if (err == E_OK) /* it may have expired */
+    if (err == E_OK) /* The SA may already have expired. */
         IGNORE(netlink_socket_request(xfrm, xfrm_build_sa_delete(buffer, &sa)));
     xfrm_sa_close(&sa);
     return err;
@@ -77,7 +77,7 @@ err_t xfrm_try(struct netlink_socket *xfrm, const struct xfrm_site *site, uint8_
 
 struct xfrm_site xfrm_try_site(const struct gm_datapath_config *config)
 {
-    const unsigned pid = (unsigned)getpid(); /* several agents may start at once */
+    const unsigned pid = (unsigned)getpid(); /* Several agents may start at once. */
     struct xfrm_site site = {.anchor = {0, (uint8_t)(pid >> 16), (uint8_t)(pid >> 8), (uint8_t)pid}};
     snprintf(site.instance, sizeof(site.instance), "%.*st", GM_TUN_NAME_MAX, config->tun);
     return site;
@@ -89,10 +89,10 @@ static err_t try_batch(struct netlink_socket *nft, const struct xfrm_site *site,
     const struct datapath_state state = {.rules = &rules};
     rules.count = 2;
     for (size_t i = 0; i < rules.count; i++) { /* No packet matches them, but they need every kind of rule. */
-        const struct prefix nobody =
+        const struct prefix unused =
             i == 0 ? (struct prefix){addr_v4(224, 0, 0, 0), 32} : (struct prefix){{.family = AF_INET6}, 128};
         rules.entries[i] = (struct policy_entry){
-            .match = {.src = nobody, .dst = nobody}, .action = POLICY_PROTECT, .paths = POLICY_ANY_PATH};
+            .match = {.src = unused, .dst = unused}, .action = POLICY_PROTECT, .paths = POLICY_ANY_PATH};
     }
     struct bytes batch;
     uint32_t last_seq;
@@ -111,17 +111,18 @@ err_t xfrm_try_rules(struct netlink_socket *nft, struct xfrm_site *site, uint8_t
     uint8_t *buffer = malloc(NFT_RULESET_MAX);
     err_t err = E_NO_MEMORY;
     site->ipv6 = family == AF_INET6;
-    for (int lacks = 0; lacks < 8 && buffer != NULL && err != E_OK; lacks++) {
-        site->duplicates = (lacks & 1) == 0;
-        site->track = (lacks & 2) != 0;
-        site->labels = (lacks & 4) == 0;
+    /* Each bit stands for an optional kernel feature. The first attempt uses all three. */
+    for (int missing = 0; missing < 8 && buffer != NULL && err != E_OK; missing++) {
+        site->duplicates = (missing & 1) == 0;
+        site->track = (missing & 2) != 0;
+        site->labels = (missing & 4) == 0;
         err = try_batch(nft, site, buffer);
     }
     free(buffer);
     return err;
 }
 
-bool xfrm_try_repeats(uint8_t family)
+bool xfrm_try_has_offload(uint8_t family)
 {
     return access(family == AF_INET ? "/sys/module/esp4_offload" : "/sys/module/esp6_offload", F_OK) == 0;
 }

@@ -53,7 +53,7 @@ for n in 1 2 3; do netlab_start_gm $n; done
 netlab_start ping h1 ping -q -i 0.2 192.168.99.10
 
 check "an ACL that covers a loopback address but no LAN fails" both_say 3 2 unprotected unprotected
-check "gm-agent -t names the LAN" netlab_wait 10 grep -x 'Not encrypted: 10.20.15.0/24, 172.20.0.0/24' <(agent 3 -t)
+check "gm-agent -t names the LAN" grep -x 'Not encrypted: 10.20.15.0/24, 172.20.0.0/24' <(agent 3 -t)
 printf 'route add %s via 10.20.15.2\n' 10.3{1,2}.{1..150}.0/24 | netlab_in gm3 ip -batch -
 has_many_routes() { agent 3 status | grep -q 'Not encrypted:.* and 2[0-9][0-9] more' && agent_is 3 2 unprotected; }
 check "also with 300 routes" netlab_wait 30 has_many_routes

@@ -78,6 +78,12 @@ if released=$("$root/tests/lib/released.sh" c34edbad); then
     NETLAB_BIN=$released require "the released agent registers" register
     netlab_start traffic core "$FLOWS" for 120000 "${host4/203/202}" "${host6/203/202}" "unbound4,$NETLAB-router,-,-,192.168.202.10,7000,100"
     stop_now router USR2
+    router ip route add blackhole "$server"
+    start_agent router
+    check "this agent starts without a stored ACL or a key server" await 10 logged router GM_CM_ATTACH
+    "$FLOWS" for 200 "unregistered4,$NETLAB-router,-,-,192.168.202.10,7000,100" > /dev/null
+    stop_now router USR2
+    router ip route delete blackhole "$server"
     check "this agent takes over under traffic" register
     check "all flows are answered" must_flow "${promised[@]/203/202}"
     check "nothing leaked" check_wire

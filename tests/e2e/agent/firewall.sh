@@ -28,8 +28,22 @@ apply() { # FIREWALL [COMMAND...]: the page's lines, run by that
     lines_of "$1" > "$dir/$1.lines"
     [ -s "$dir/$1.lines" ] && gm1 "${@:2}" bash -e "$dir/$1.lines"
 }
+# Each firewall blocks UDP port 445, and this network, which stands for another site.
+blocked_site=192.168.14.128/25
+forbidden_arrivals() { # COUNT: of two such datagrams. The pings follow them through the routers.
+    echo | netlab_in h2 socat -u - UDP:192.168.13.10:445 && echo | netlab_in h2 socat -u - UDP:192.168.13.10:446,bind=192.168.14.200 &&
+        ping_h2 > /dev/null && netlab_in h1 nft reset counters | grep "packets $1 "
+}
+add_blocks() { gm1 "$1" -A "$2" -p udp --dport 445 -j DROP && gm1 "$1" -A "$2" -s $blocked_site -j DROP; } # IPTABLES CHAIN
+check_suggestions() { # LABEL
+    says
+    check "$1: the suggested commands run" gm1 sh -exc "$(grep -oE '(nft|iptables[-a-z]*) .*' "$dir/said" || echo false)"
+    check "$1: they admit all but the blocked port and site" forbidden_arrivals 0
+    check "$1: they end the findings" says_nothing
+}
 mended() { # FIREWALL
     check "$1: with the lines of the page hosts answer each other" netlab_wait 10 ping_h2
+    check "$1: the port and the site stay blocked" forbidden_arrivals 0
     check "$1: rekeys come" hears_rekeys
     check "$1: gm-agent -t has nothing to say" says_nothing
 }
@@ -38,6 +52,31 @@ NETLAB_QUICK=1 # a rekey soon after another
 AGENT_SETTINGS=handwritten e2e_start 7200 86400 # One fault is disabled forwarding, which an enrolled agent would repair.
 check "without a firewall hosts answer each other" netlab_wait 10 ping_h2
 check "and gm-agent -t has nothing to say" says_nothing
+netlab_in h2 ip address add 192.168.14.200/24 dev eth0
+netlab_in h1 nft 'table ip watch { counter seen { }; chain in { type filter hook input priority 0; udp dport 445-446 counter name seen drop; }; }'
+check "and the traffic that the firewalls will block arrives" forbidden_arrivals 2
+
+blocks="udp dport 445 drop; ip saddr $blocked_site drop"
+chains="chain site { $blocks; }; chain strict { $blocks; drop; }; chain refuse { ct state established accept; counter; drop; }"
+for rules in "policy drop; $blocks" "$blocks; reject" "policy drop; $blocks; return" 'jump site; drop' 'policy drop; goto site' 'jump strict' \
+    "${blocks//drop/jump refuse}; jump refuse" 'iifname lan0 jump strict; jump strict'; do
+    gm1 nft "table inet t { $chains; chain forward { type filter hook forward priority 0; $rules; }; }"
+    check_suggestions "nftables with '$rules'"
+    gm1 nft delete table inet t
+done
+gm1 nft "table inet t { $chains; chain forward { type filter hook forward priority 0; udp dport 23 jump strict; jump strict; }; }"
+check "no command is suggested where each position would override a block" says_why 'drops protected traffic .*: chain strict is shared'
+gm1 nft delete table inet t
+# The first suggested command changes the rule numbers that the second one needs.
+for program in iptables iptables-legacy; do
+    for ending in '-P FORWARD DROP' '-A FORWARD -j REJECT'; do
+        gm1 $program -A FORWARD -i lan0 -j DROP
+        add_blocks $program FORWARD
+        gm1 sh -c "$program $ending"
+        check_suggestions "$program $ending"
+        gm1 sh -c "$program -F; $program -P FORWARD ACCEPT"
+    done
+done
 
 names_bypassed_nat() { says; grep "this router: source NAT to $1 does not apply to protected traffic" "$dir/said"; }
 gm1 nft 'add table ip t; add chain ip t n { type nat hook postrouting priority 100; }; add rule ip t n oifname wan0 snat to 192.168.13.99'
@@ -49,7 +88,7 @@ gm1 nft 'delete table ip t; delete table ip nat'
 
 gm1 nft 'table inet t { chain output { type filter hook output priority 0; policy drop; }; }'
 for why in 'outbound ESP' registrations; do check "dropped output is named: $why" says_why "drops $why to wan0"; done
-gm1 sh -ec "$(grep -o 'nft insert .*' "$dir/said")"
+gm1 sh -ec "$(grep -oE 'nft (add|insert) .*' "$dir/said")"
 check "the suggested rules carry traffic" ping_h2
 check "and end the findings" says_nothing
 gm1 nft 'delete table inet t; table inet t { chain forward { type filter hook forward priority 0; }; }'
@@ -83,6 +122,8 @@ table inet filter {
     chain forward {
         type filter hook forward priority 0; policy drop
         ct state established,related accept
+        udp dport 445 drop
+        ip saddr 192.168.14.128/25 drop
         iifname "lan0" oifname "wan0" accept
     }
 }
@@ -124,6 +165,7 @@ gm1 iptables -P FORWARD DROP
 gm1 iptables -A INPUT -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT
 gm1 iptables -A INPUT -p tcp --dport 22 -j ACCEPT
 gm1 iptables -A FORWARD -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT
+add_blocks iptables FORWARD
 gm1 iptables -A FORWARD -i lan0 -o wan0 -j ACCEPT
 gm1 iptables -t nat -A POSTROUTING -o wan0 -j MASQUERADE
 check "iptables: it stops them" stopped
@@ -136,6 +178,7 @@ gm1 nft delete table ip nat
 # The kernel keeps the rules of the old programs elsewhere.
 old() { gm1 iptables-legacy "$@"; }
 old -P FORWARD DROP
+add_blocks iptables-legacy FORWARD
 old -N GUESTS
 old -A GUESTS -i guest+ -j ACCEPT
 old -A GUESTS -j REJECT
@@ -143,11 +186,13 @@ old -A INPUT -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT
 old -A INPUT ! -i lo -g GUESTS
 old -t nat -A POSTROUTING -s 192.168.13.0/24 -o wan0 -j MASQUERADE
 check "iptables-legacy: it stops them" stopped
-for why in 'drops ESP from wan0: iptables-legacy -t filter -I INPUT' 'drops protected traffic from gdoi0 to lan0'; do
+for why in 'drops ESP from wan0: iptables-legacy -t filter -I GUESTS 2' 'drops protected traffic from gdoi0 to lan0'; do
     check "iptables-legacy: gm-agent -t: the firewall $why" says_why "$why"
 done
 lines_of iptables | sed 's/^iptables/iptables-legacy/' > "$dir/old.lines"
 check "iptables-legacy: the lines are good" gm1 bash -e "$dir/old.lines"
+check "iptables-legacy: -t reports the catch-all that precedes them" says_why 'drops ESP from wan0'
+check_suggestions iptables-legacy
 check "iptables-legacy: hosts answer each other" netlab_wait 10 ping_h2
 check "iptables-legacy: gm-agent -t has nothing to say" says_nothing
 old -P FORWARD ACCEPT
@@ -177,7 +222,7 @@ check "a policy rule with an empty table is no conflict" says_nothing
 gm1 ip route add default via 10.1.13.1 table 100
 check "a policy rule that selects an uplink: the firewall stops them" netlab_wait 5 stopped
 check "gm-agent -t says so" says_why 'drops protected traffic under policy rule 200 from lan0 to wan0'
-check "the suggested rule is valid" gm1 sh -ec "$(grep -o 'nft insert .*' "$dir/said")"
+check "the suggested rule is valid" gm1 sh -ec "$(grep -oE 'nft (add|insert) .*' "$dir/said")"
 check "with it, hosts answer each other despite masquerading" ping_h2
 check "and gm-agent -t has nothing to say" says_nothing
 gm1 nft delete table ip edge
@@ -224,6 +269,7 @@ page_inside() { # FIREWALL: its lines
 require "a Debian with the other firewalls" firewalls
 
 sed -i 's/^IPV6=.*/IPV6=no/' "$tree/etc/default/ufw" # the namespace has none
+inside sh -c "ufw route deny to any port 445 proto udp; ufw route deny from $blocked_site" > /dev/null
 check "ufw: enabled" inside ufw --force enable
 check "ufw: it stops them" stopped_by
 check "ufw: gm-agent -t says so" says_why 'drops ESP from wan0: add the rules for ufw'
@@ -245,6 +291,8 @@ start_inside firewalld firewalld --nofork --nopid
 check "firewalld: runs" netlab_wait 30 inside timeout 5 firewall-cmd --state
 inside firewall-cmd --permanent --zone=external --add-interface=wan0 > /dev/null
 inside firewall-cmd --permanent --zone=internal --add-interface=lan0 > /dev/null
+echo "<policy target='CONTINUE'><ingress-zone name='ANY'/><egress-zone name='ANY'/><rule><port port='445' protocol='udp'/><drop/></rule>
+    <rule family='ipv4'><source address='$blocked_site'/><drop/></rule></policy>" > "$tree/etc/firewalld/policies/blocks.xml"
 check "firewalld: set up" inside firewall-cmd --reload
 check "firewalld: it stops them" stopped_by
 check "firewalld: gm-agent -t says so" says_why 'drops ESP from wan0: add the rules for firewalld'
@@ -261,6 +309,7 @@ if command -v dockerd > /dev/null; then
         -H "unix://$dir/docker.sock" > "$dir/dockerd.log" 2>&1 &
     echo $! > "$dir/dockerd.pid"
     check "Docker: runs" netlab_wait 40 env HOME="$dir" docker -H "unix://$dir/docker.sock" info
+    add_blocks iptables FORWARD
     check "Docker: it stops them" stopped_by
     check "Docker: gm-agent -t says so" says_why 'drops protected traffic from lan0 to gdoi0'
     check "Docker: the lines are good" apply Docker

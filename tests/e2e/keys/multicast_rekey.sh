@@ -89,7 +89,7 @@ for gm in gm1 gm2; do check "$gm registered once" e2e_registered_once $gm; done
 e2e_start_ksd
 check "the first key server is back" e2e_ready
 deafen
-says_why() { "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" explain | grep -q 'the firewall drops multicast rekeys from wan0: nft insert rule ip loss in iifname wan0 ip daddr 239.1.1.1'; }
+says_why() { "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" explain | grep -q 'the firewall drops multicast rekeys from wan0: nft insert rule ip loss in handle [0-9]* iifname wan0 ip daddr 239.1.1.1'; }
 check "a firewall that drops the group is named" says_why
 ip -n "$(netlab_ns gm1)" route add 10.1.11.2 dev lan0
 netlab_in gm1 sysctl -qw net.ipv4.conf.wan0.rp_filter=1

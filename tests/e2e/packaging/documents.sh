@@ -47,6 +47,7 @@ gm_agent_understands() {
     enrol*) "$NETLAB_BIN/gm-agent" $line 2>&1 | grep -qE "invalid token|no such interface|incomplete command: expected --"; return ;;
     capture\ *) xargs "$NETLAB_BIN/gm-agent" -c "$dir/missing.conf" <<< "$line" 2>&1 | grep -q 'missing.conf: cannot be opened'; return ;; # the arguments are parsed first
     close) "$NETLAB_BIN/gm-agent" -h | grep -q ' close '; return ;; # run here it would stop this machine's forwarding
+    'close --restore') "$NETLAB_BIN/gm-agent" help close | grep -q -- --restore; return ;;
     open*) "$NETLAB_BIN/gm-agent" -h | grep -q ' open '; return ;;
     -t* | -c*) "$NETLAB_BIN/gm-agent" -h | grep -q -- "${line%% *}"; return ;; esac
     # shellcheck disable=SC2086

@@ -102,6 +102,10 @@ require "the same command then succeeds" ends_with 0 '^The branch is registered'
 check "the LANs reach each other" netlab_wait 10 pings
 check "gm-agent -t finds nothing" output_lacks 'this router' booted gm-agent -t
 check "a new interface would forward" [ "$(booted sysctl -n net.ipv4.conf.default.forwarding)" = 1 ]
+booted sh -ec 'ip link add inet0 up type veth peer name modem0; ip link set modem0 up
+    ip address add 192.168.1.2/24 dev inet0; ip route add default via 192.168.1.1 metric 100'
+check "enrolment names a modem inside the ACL" ends_with 0 '^Warning: the ACL covers the modem at 192.168.1.1/32 on inet0' "$line"
+booted ip link del inet0
 
 require "the branch reboots" reboot_branch
 check "traffic passes again" netlab_wait 30 pings

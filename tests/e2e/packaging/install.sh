@@ -28,6 +28,7 @@ called() { # every program of ours that a unit starts is there
 check "the units call what is there" called
 verified() { systemd-analyze verify --man=no "$units"/*.service 2> "$dir/verify.log"; ! grep -F "$units" "$dir/verify.log"; }
 check "systemd understands them" verified
+check "the drop-in of nftables.service calls the installed agent" grep -q "=-$prefix/sbin/gm-agent close" "$units/nftables.service.d/quorate.conf"
 mkdir -p "$dir/root/etc"
 users() { systemd-sysusers --root="$dir/root" "$prefix/lib/sysusers.d/quorate.conf" > "$dir/users.log" 2>&1; }
 check "systemd-sysusers makes the users" users

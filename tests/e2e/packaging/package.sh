@@ -82,6 +82,7 @@ has_notices() { # PACKAGE
 }
 for name in quorate-server quorate-gm-agent quorate-cli; do check "the copyright file of $name lists its libraries" has_notices $name; done
 check "nothing was started" bash -c "! ls -l /proc/[0-9]*/root 2> /dev/null | grep -F ' $tree'"
+check "nftables.service has the drop-in" test -s "$tree/lib/systemd/system/nftables.service.d/quorate.conf"
 check "nothing is enabled" bash -c "! find $tree/etc/systemd -name 'ksd*' -o -name 'quorate*' -o -name 'gm-agent*' | grep ."
 check "there is no configuration yet" absent /etc/quorate/ksd.conf
 for user in quorate quorate-gm quorate-crl; do check "user $user is there" grep -q "^$user:" "$tree/etc/passwd"; done

@@ -33,7 +33,7 @@ require "a Debian with systemd" debian_machine
 
 # As the package lays it out.
 install -s "$programs"/{ksd,gm-agent,ksctl} "$tree/usr/sbin/"
-cp deploy/systemd/gm-agent*.service "$tree/lib/systemd/system/"
+cp -r deploy/systemd/{gm-agent*.service,nftables.service.d} "$tree/lib/systemd/system/"
 for script in prerm postinst; do grep -v '#DEBHELPER#' deploy/debian/quorate-gm-agent.$script > "$tree/$script"; done
 chroot "$tree" adduser --system --quiet --group --no-create-home --home /nonexistent quorate-gm
 mkdir -p "$tree/etc/quorate" "$tree/suite" "$tree/lib/modules"
@@ -55,7 +55,7 @@ package() {
 }
 releases=f5960a88
 [ "${QUORATE_LONG:-0}" != 1 ] || releases+=' c34edbad' # The long form also downgrades, and compares with a clean start.
-if released=$(tests/lib/released.sh f5960a88) || [ -n "${CI:-}" ]; then
+if [[ ${*:-suite.sh} = *suite.sh* ]] && { released=$(tests/lib/released.sh f5960a88) || [ -n "${CI:-}" ]; }; then
     install -s "$released/gm-agent" "$tree/suite/f5960a88"
     for release in $releases 99b79a41; do
         released=$(tests/lib/released.sh "$release")

@@ -119,7 +119,7 @@ check "the release stores them" netlab_wait 15 is_stored
 netlab_stop gm1 USR2
 run_check
 check "with the release stopped, its state file gives the ACL" reports '^upgrade: denied traffic \(udp any any port = 500\)'
-check "the firewall accepts the suggested rules" gm1 sh -ec "$(grep -o 'nft insert .*' "$dir/report")"
+check "the firewall accepts the suggested rules" gm1 sh -ec "$(grep -oE 'nft (add|insert) .*' "$dir/report")"
 sed -i "s|^datapath = {|& deny = ($own);|" "$dir/gm1.conf"
 run_check
 check "the remedies remove their notices, and add no complaint" not reports '^upgrade warning|ports 500|denied traffic|reverse entry'

@@ -5,8 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gm-agent/datapath/xfrm/datapath_xfrm.h"
 #include "gm-agent/datapath/xfrm/nft_tally.h"
+#include "gm-agent/datapath/xfrm/xfrm_probe.h"
+#include "gm-agent/datapath/xfrm/xfrm_stat.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

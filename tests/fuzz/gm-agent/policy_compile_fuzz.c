@@ -112,7 +112,7 @@ static void kernels(const struct selector *denies, size_t deny_count, const stru
     struct xfrm_plan plan;
     struct bytes batch;
     uint32_t last = 0;
-    must(xfrm_plan_make(&plan, &site, with_rules(&state)) == E_OK);
+    must(xfrm_plan_build(&plan, &site, with_rules(&state)) == E_OK);
     must(plan.policy_count <= XFRM_PLAN_POLICY_MAX);
     for (size_t i = 0; i < plan.policy_count; i++)
         for (size_t k = 0; k < i; k++)

@@ -147,7 +147,7 @@ static UNUSED struct datapath *open_member(struct net *net, enum node node)
     struct datapath *dp = NULL;
     const char *why = NULL;
     enter(net, node);
-    err_t err = datapath_open(&net->config, snapshot(&net->config), &dp, &why);
+    err_t err = datapath_open(&net->config, net->config.backend, snapshot(&net->config), &dp, &why);
     if (err != E_OK)
         fail_msg("%s: %s", why, err_text(err));
     return dp;

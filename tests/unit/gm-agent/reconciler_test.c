@@ -76,7 +76,7 @@ static void start(enum gm_backend backend)
     acl.dst = acl.src;
     wanted = (struct datapath_state){.selectors = &acl, .selector_count = 1};
     closes = 0;
-    assert_ok(reconciler_open(&config, on_close, NULL, &reconciler, &why));
+    assert_ok(reconciler_open(&config, GM_HISTORY_NONE, on_close, NULL, &reconciler, &why));
     outcome = reconciler_apply(reconciler, &wanted);
     settle();
     assert_ok(outcome.err);
@@ -85,7 +85,9 @@ static void start(enum gm_backend backend)
 static int stop(void **state)
 {
     (void)state;
-    reconciler_free(reconciler, false, false);
+    if (reconciler != NULL)
+        reconciler_stop(reconciler, false);
+    reconciler_free(reconciler);
     reconciler = NULL;
     return 0;
 }
@@ -281,6 +283,7 @@ static void forwarding_is_enabled_for_protected_families_and_reverted(void **sta
     config.enable_forwarding = true;
     wanted = (struct datapath_state){.closed = true};
     assert_ok(reconciler_apply(reconciler, &wanted).err);
+    assert_int_equal(reconciler_phase(reconciler), RECONCILE_CLOSED);
     assert_forwarding("", 0, 1);
     config.fail_close_allow[config.fail_close_allow_count++] = acl;
     assert_ok(reconciler_apply(reconciler, &wanted).err);
@@ -384,11 +387,12 @@ static void the_guard_stays_while_another_instance_needs_forwarding(void **state
     memcpy(second.tun, "gdoi1", sizeof("gdoi1"));
     config.enable_forwarding = true;
     assert_ok(reconciler_apply(reconciler, &wanted).err);
-    assert_ok(reconciler_open(&second, on_close, NULL, &other, &why));
+    assert_ok(reconciler_open(&second, GM_HISTORY_NONE, on_close, NULL, &other, &why));
     assert_ok(reconciler_apply(other, &wanted).err);
     stop(state);
     run("test $(sysctl -n net.ipv4.ip_forward) = 1 && nft list tables | grep -q quorate_gdoi0_guard");
-    reconciler_free(other, false, false);
+    reconciler_stop(other, false);
+    reconciler_free(other);
     assert_forwarding("", 0, 1);
 }
 
@@ -412,18 +416,46 @@ static void settings_that_stop_protected_traffic_are_repaired_or_reported(void *
 static void close_trusts_no_saved_ruleset(void **state)
 {
     static const char is_open[] = "nft list set " GUARD " open | grep -q elements";
-    const struct datapath_state closed = {.closed = true};
+    struct datapath_state closed = {.closed = true, .backend = GM_BACKEND_XFRM};
     start(GM_BACKEND_XFRM);
-    reconciler_free(reconciler, true, true);
+    reconciler_stop(reconciler, true);
+    reconciler_free(reconciler);
     reconciler = NULL;
     assert_ok(boot_close(&config, &closed, true));
     run("%s", is_open);
     assert_ok(boot_close(&config, &closed, false)); /* Rules are left, but no keys. */
     run("! %s", is_open);
     start(GM_BACKEND_USER);
+    closed.backend = GM_BACKEND_USER;
     assert_ok(boot_close(&config, &closed, false));
     run("%s", is_open);
     stop(state);
+}
+
+static void only_an_orderly_exit_removes_the_guard(void **state)
+{
+    static const struct {
+        enum gm_backend backend;
+        bool fail_open, stops, hands_over, keeps_guard;
+    } cases[] = {
+        {GM_BACKEND_USER, .fail_open = true, .keeps_guard = true},
+        {GM_BACKEND_USER, .stops = true},
+        {GM_BACKEND_USER, .stops = true, .hands_over = true, .keeps_guard = true},
+        {GM_BACKEND_USER, .fail_open = true, .stops = true, .hands_over = true},
+        {GM_BACKEND_XFRM, .fail_open = true, .stops = true, .hands_over = true, .keeps_guard = true},
+    };
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        start(cases[i].backend);
+        assert_int_equal(reconciler_phase(reconciler), RECONCILE_ACTIVE);
+        config.fail_open = cases[i].fail_open;
+        if (cases[i].stops)
+            reconciler_stop(reconciler, cases[i].hands_over);
+        reconciler_free(reconciler);
+        reconciler = NULL;
+        run("tables=$(nft list tables) && test $(echo \"$tables\" | grep -cx 'table " GUARD "') = %d",
+            cases[i].keeps_guard);
+    }
 }
 
 /* Each failed pass causes notifications, as when a device is created and deleted again. */
@@ -469,6 +501,7 @@ int main(void)
         cmocka_unit_test_teardown(the_guard_stays_while_another_instance_needs_forwarding, stop),
         cmocka_unit_test_teardown(settings_that_stop_protected_traffic_are_repaired_or_reported, stop),
         cmocka_unit_test_teardown(close_trusts_no_saved_ruleset, stop),
+        cmocka_unit_test_teardown(only_an_orderly_exit_removes_the_guard, stop),
         cmocka_unit_test(failures_and_route_churn_are_throttled),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

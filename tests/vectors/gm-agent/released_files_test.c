@@ -122,7 +122,8 @@ static void the_upgrade_mark_identifies_the_release(void **state)
 {
     (void)state;
     load("gm2.conf.state");
-    assert_int_equal(config.datapath.history, files_release->level >= 5 ? GM_HISTORY_AUTO : GM_HISTORY_OLDER);
+    assert_int_equal(state_file_history(&config),
+                     files_release->level >= 5 ? GM_HISTORY_AUTO : GM_HISTORY_OLDER);
     assert_false(state_file_is_older(&config));
     assert_int_equal(unlink("gm2.conf.state.upgraded"), 0);
     assert_true(state_file_is_older(&config));
@@ -171,9 +172,9 @@ static void the_previous_backend_is_known(void **state)
 {
     (void)state;
     load("agent/user.state");
-    assert_int_equal(config.datapath.history, GM_HISTORY_KEEP_USER);
+    assert_int_equal(state_file_history(&config), GM_HISTORY_KEEP_USER);
     load("agent/xfrm.state");
-    assert_int_equal(config.datapath.history, GM_HISTORY_XFRM);
+    assert_int_equal(state_file_history(&config), GM_HISTORY_XFRM);
 }
 
 static void the_anti_replay_times_of_kernel_sas_are_kept(void **state)

@@ -122,7 +122,7 @@ gm1 nft add rule inet filter pings ip protocol icmp accept
 is_overruled() { pings 1 2 1 && status_is '(router-advice)' && ! grep '(router-blocks)' /tmp/status; }
 check "forwarded traffic does" netlab_wait 20 is_overruled
 gm1 nft 'flush chain inet filter pings; flush chain ip nat pings'
-page nftables | sed -n 's/^insert/nft &/p' > /tmp/lines
+page nftables | sed -n 's/^\(add\|insert\) /nft &/p' > /tmp/lines
 check "the page has lines" test -s /tmp/lines
 sed 's/wan0/wan1/g' /tmp/lines > /tmp/lines1
 check "which are good" gm1 bash -ec '. /tmp/lines; . /tmp/lines1'

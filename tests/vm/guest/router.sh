@@ -96,4 +96,25 @@ check "nothing protected is on the WAN in clear" none_is wire "$clear"
 check "nor on the line that nobody named" none_is lte "$clear"
 tcpdump -r "$NETLAB_DIR/wire.pcap" -w "$NETLAB_DIR/told.pcap" 'not host 10.1.13.1' 2> /dev/null
 check "nor is a word of it" not has_word 'SECRET!!' "$NETLAB_DIR/told.pcap" "$NETLAB_DIR/lte.pcap"
+
+# The first LAN becomes a guest network, and another program's rule selects a table that also routes an internal network.
+netlab_stop gm1
+edit_agents 's|^datapath = {|& deny = ( { src = "192.168.13.0/24"; dst = "0.0.0.0/0"; } );|; s/"lan1"/"dmz0"/' 1
+at gm1 'route del 192.168.99.0/24; route add 192.168.99.0/24 via 192.168.13.254 table 100; route add default via 10.1.13.1 table 100'
+at gm1 'route add throw 192.168.50.0/24 table 100; rule add priority 100 lookup 100'
+own_ping_is() { [ "$(seen wan gm1 "$2 and dst 192.168.14.10" asks gm1 192.168.14.10)" = "$1" ]; } # COUNT FILTER
+for backend in xfrm user; do
+    use_backend $backend 1
+    : > "$NETLAB_DIR/gm1.log"
+    start_gm 1
+    check "$backend: site 1 registers again" netlab_wait 60 log_at_least gm1 INSTALL_POLICIES_SUCCESS 1
+    check "$backend: the router does not send from the guest network" own_ping_is 2 'esp and src 192.168.50.1'
+    [ $backend = user ] || check "$backend: it reaches an internal network of the other program's table" asks gm1 192.168.99.10
+    at gm1 'addr add 169.254.3.3/16 dev dmz0 scope link; addr del 192.168.50.1/24 dev dmz0'
+    check "$backend: nothing leaks while the other LAN has only a link-local address" own_ping_is 0 icmp
+    at gm1 'addr flush dev dmz0; addr add 192.168.50.1/24 dev dmz0'
+    netlab_stop gm1
+    check "$backend: the router can be opened" gm1 gm-agent -c "$NETLAB_DIR/gm1.conf" open
+    check "$backend: no routing rule remains" not grep 'proto 84' <<< "$(gm1 ip -N rule)"
+done
 suite_end

@@ -21,10 +21,15 @@ gm2() { netlab_in gm2 "$@"; }
 leaked() { seen wan gm1 'dst net 192.168.14.0/24 and not ip proto 50' "$@"; }
 
 # 1. masquerade on the WAN changes the source before the policy is asked again
-gm1 nft 'add table ip nat; add chain ip nat post { type nat hook postrouting priority 100; }; add rule ip nat post oifname wan0 masquerade'
 held 1
+gm1 nft 'add table ip nat; add chain ip nat post { type nat hook postrouting priority 100; }; add rule ip nat post oifname wan0 masquerade'
 unguard 1
-check "trap: masquerade sends protected packets in clear" [ "$(leaked try_ping)" -gt 0 ]
+check "the backup guard stops packets that get the uplink's address" [ "$(leaked try_ping)" = 0 ]
+gm1 ip addr add 10.1.13.3/24 dev wan0
+gm1 nft 'insert rule ip nat post oifname wan0 snat to 10.1.13.3'
+check "trap: source NAT to another address sends protected packets in clear" [ "$(leaked try_ping)" -gt 0 ]
+gm1 nft 'flush chain ip nat post; add rule ip nat post oifname wan0 masquerade'
+gm1 ip addr del 10.1.13.3/24 dev wan0
 let_go 1 "$rules"
 check "masquerade: the guard stops them" [ "$(leaked try_ping)" = 0 ]
 check "and counts them" counter_above 1 no_key 0

@@ -137,7 +137,7 @@ at_most() { echo "$2"; (($2 > 0 && $2 <= $1)); }
 gcm_group
 mixed_acl 9
 restart_group
-check "ten ACL entries need at most 200 rules" at_most 200 "$(nft_objects 1 rule)"
+check "ten ACL entries need at most 265 rules" at_most 265 "$(nft_objects 1 rule)"
 check "the backend's table has at most 45 of them" at_most 45 "$(nft_objects 1 rule table ip quorate_gdoi0)"
 check "with port entries, unbound sockets are still protected" carries gm1 esp reach gm1 "$(host 2)"
 check "and unprotected fragments pass" reach h1 -s 3000 "$internet"
@@ -157,8 +157,9 @@ gm1 gm-agent -c "$NETLAB_DIR/gm1.conf" close
 start_gm 1
 check "without the WAN and the key server, hosts reach the Internet" netlab_wait 10 reach h1 "$internet"
 is_silent() { [ "$(seen wan inet "dst $(host 2)" reach gm1 "$(host 2)")" = 0 ]; }
+has_no_lan_address() { [[ $(gm1 nft list set ip quorate_gdoi0_guard own) = *elements!(*192.168.13.1*) ]]; }
 at gm1 'addr del 192.168.13.1/24 dev lan0'
-check "the agent notices that the LAN has lost its address" netlab_wait 10 gm1 nft list chain ip quorate_gdoi0_guard unbound
+check "the agent notices that the LAN has lost its address" netlab_wait 10 has_no_lan_address
 check "and the router still sends nothing to other sites" is_silent
 at gm1 'addr add 192.168.13.1/24 dev lan0'
 at wan 'route add 10.1.13.2/32 via 198.51.100.2'

@@ -45,8 +45,10 @@ cleartext_arrivals() {
 at wan 'addr add 192.168.99.1/32 dev lo'
 check "the guard is installed" nft list table ip quorate_gdoi0_guard
 check "a shutdown stops the agent and the firewall" shut_down
-check "the firewall's stop has deleted the guard" not nft list table ip quorate_gdoi0_guard
-check "cleartext from the WAN still does not reach the LAN" prints 0 cleartext_arrivals
+check "the guard is restored after the firewall's stop" nft list table ip quorate_gdoi0_guard
+check "forwarding stays disabled" prints 0 sysctl -n net.ipv4.conf.wan0.forwarding
+nft flush ruleset
+check "cleartext from the WAN does not reach the LAN, even without the guard" prints 0 cleartext_arrivals
 check_captures
 sysctl -qw net.ipv4.ip_forward=1
 check "it would with forwarding enabled" prints 3 cleartext_arrivals

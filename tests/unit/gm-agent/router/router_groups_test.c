@@ -18,26 +18,26 @@ static void with_the_user_back_end_it_must_go_to_an_uplink_or_the_tun(void **sta
 {
     (void)state;
     const struct gm_datapath_config config = branch(GM_BACKEND_USER);
-    assert_true(router_groups_stay(&config, HEAD LAN));
-    assert_false(router_groups_stay(&config, HEAD LAN WAN));
-    assert_false(router_groups_stay(&config, HEAD LAN TUN));
+    assert_true(router_groups_stay(&config, config.backend, HEAD LAN));
+    assert_false(router_groups_stay(&config, config.backend, HEAD LAN WAN));
+    assert_false(router_groups_stay(&config, config.backend, HEAD LAN TUN));
 }
 
 static void with_the_kernel_s_ipsec_it_must_go_to_an_uplink(void **state)
 {
     (void)state;
     const struct gm_datapath_config config = branch(GM_BACKEND_XFRM);
-    assert_true(router_groups_stay(&config, HEAD LAN TUN));
-    assert_false(router_groups_stay(&config, HEAD LAN WAN));
+    assert_true(router_groups_stay(&config, config.backend, HEAD LAN TUN));
+    assert_false(router_groups_stay(&config, config.backend, HEAD LAN WAN));
 }
 
 static void a_router_that_routes_none_of_its_lans_is_left_alone(void **state)
 {
     (void)state;
     const struct gm_datapath_config config = branch(GM_BACKEND_USER);
-    assert_false(router_groups_stay(&config, ""));
-    assert_false(router_groups_stay(&config, HEAD));
-    assert_false(router_groups_stay(&config, HEAD WAN));
+    assert_false(router_groups_stay(&config, config.backend, ""));
+    assert_false(router_groups_stay(&config, config.backend, HEAD));
+    assert_false(router_groups_stay(&config, config.backend, HEAD WAN));
 }
 
 int main(void)

@@ -83,7 +83,7 @@ static void the_cipher_library_is_tried_where_the_back_end_has_no_tries(void **s
     struct datapath *datapath;
     const char *why;
     (void)state;
-    assert_ok(datapath_open(&config, NULL, &datapath, &why));
+    assert_ok(datapath_open(&config, config.backend, NULL, &datapath, &why));
     size_t count = datapath_abilities(datapath, out);
     assert_int_equal(count, 21);
     for (size_t i = 0; i < count; i++)

@@ -50,6 +50,24 @@ static void set_up(void)
     assert_ok(guard_open(&config, false, &guard));
 }
 
+/* The kernel has processed a packet when the write to this device returns. */
+static int open_device(const char *name, short kind)
+{
+    struct ifreq request = {.ifr_flags = (short)(kind | IFF_NO_PI)};
+    int fd = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC);
+    snprintf(request.ifr_name, sizeof(request.ifr_name), "%s", name);
+    assert_int_equal(ioctl(fd, TUNSETIFF, &request), 0);
+    run("ip link set %s up", name);
+    return fd;
+}
+
+/* Only an entry for every source matches these addresses. */
+static void address_lan(void)
+{
+    devices[1] = open_device("lan0", IFF_TUN);
+    run("ip address add 203.0.113.9/32 dev lan0 && ip address add fdfe::9/128 dev lan0 nodad");
+}
+
 static void write_header(struct writer *w, const struct model_packet *p, size_t len, bool later_fragment)
 {
     bool six = p->src.family == AF_INET6;
@@ -112,6 +130,7 @@ static void random_acls_drop_exactly_what_they_protect(void **state)
 {
     (void)state;
     set_up();
+    address_lan();
     uint64_t dropped = 0;
     for (uint32_t seed = 1; seed <= SEEDS; seed++) {
         struct model_random r = model_seed(seed);
@@ -168,6 +187,7 @@ static void long_acls_keep_their_order_in_sets(void **state)
 {
     (void)state;
     set_up();
+    address_lan();
     for (uint32_t seed = 1; seed <= SEEDS / 2; seed++) {
         struct model_random r = model_seed(seed);
         struct selector acl[POLICY_SELECTOR_MAX];
@@ -209,6 +229,64 @@ static void at_boot_the_router_opens_no_flow_to_another_site(void **state)
     assert_false(is_dropped(&p, PLAIN));
 }
 
+static bool is_own(const struct topology *topology, const struct addr *address)
+{
+    return topology_lan_address(topology, &(struct prefix){*address, (uint8_t)(8 * addr_len(address))}) !=
+           NULL;
+}
+
+/* Returns how many of the packets a LAN address would protect. Without that address, more may be dropped. */
+static unsigned check_own_packets(struct model_random *r, const struct selector *acl, struct addr lan,
+                                  bool exact)
+{
+    const bool six = lan.family == AF_INET6;
+    unsigned protected = 0;
+    struct datapath_state state = {.selectors = acl, .selector_count = ENTRIES};
+    assert_ok(apply_to(guard, &config, &state));
+    for (unsigned i = 0; i < PACKETS; i++) {
+        struct model_packet p = model_packet(r, six);
+        if (p.protocol != IPPROTO_UDP || is_own(state.topology, &p.dst))
+            continue;
+        p.src = lan;
+        p.src_port = 40000;
+        const bool from_lan = model_protects(acl, ENTRIES, &p);
+        assert_ok(addr_parse(&p.src, six ? "fdff::2" : "198.51.100.2"));
+        if (from_lan || (exact && !model_protects(acl, ENTRIES, &p)))
+            assert_int_equal(is_dropped(&p, PLAIN), from_lan);
+        protected += from_lan;
+    }
+    return protected;
+}
+
+static void an_uplink_address_does_not_escape_random_acls(void **state)
+{
+    (void)state;
+    set_up();
+    devices[1] = open_device("lan0", IFF_TUN);
+    unsigned protected = 0;
+    for (uint32_t seed = 1; seed <= SEEDS; seed++) {
+        struct model_random r = model_seed(seed);
+        struct selector acl[ENTRIES];
+        char text[ADDR_TEXT_MAX];
+        const bool six = seed % 2 == 0;
+        const struct addr lan = model_packet(&r, six).src;
+        for (size_t i = 0; i < ENTRIES; i++)
+            acl[i] = model_entry(&r, six);
+        print_message("seed %u\n", seed);
+        config.backend = seed % 4 < 2 ? GM_BACKEND_USER : GM_BACKEND_XFRM;
+        const struct addr guest = model_packet(&r, six).src;
+        if (seed % 3 != 0 && !addr_equal(&guest, &lan)) { /* A denied network, whose address comes first. */
+            acl[0] = (struct selector){{guest, six ? 128 : 32}, (six ? any6 : any4).dst, .deny = true};
+            run("ip address add %s dev lan0 %s", addr_format(&guest, text), six ? "nodad" : "");
+        }
+        run("ip address add %s dev lan0 %s", addr_format(&lan, text), six ? "nodad" : "");
+        protected += check_own_packets(&r, acl, lan, true);
+        run("ip address flush dev lan0");
+        protected += check_own_packets(&r, acl, lan, false);
+    }
+    assert_true(protected > SEEDS && guard_drops(guard)->packets[GUARD_DROP_SOURCE] > SEEDS);
+}
+
 static void ports_do_not_exempt_later_fragments(void **state)
 {
     (void)state;
@@ -225,17 +303,6 @@ static void ports_do_not_exempt_later_fragments(void **state)
         assert_true(is_dropped(&reply, LATER_FRAGMENT));
     }
     assert_int_equal(guard_drops(guard)->packets[GUARD_DROP_CLOSED], 2);
-}
-
-/* The kernel has processed a packet when the write to this device returns. */
-static int open_device(const char *name, short kind)
-{
-    struct ifreq request = {.ifr_flags = (short)(kind | IFF_NO_PI)};
-    int fd = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC);
-    snprintf(request.ifr_name, sizeof(request.ifr_name), "%s", name);
-    assert_int_equal(ioctl(fd, TUNSETIFF, &request), 0);
-    run("ip link set %s up", name);
-    return fd;
 }
 
 static struct bytes encode(uint8_t out[RAW_MAX], const struct model_packet *p, bool syn)
@@ -329,7 +396,7 @@ static void the_kernel_agrees_with_the_rule_list_on_every_path(void **state)
     unsigned seen[POLICY_OF_CLOSED + 1] = {0};
     set_up();
     devices[0] = open_device("wan0", IFF_TUN);
-    devices[1] = open_device("lan0", IFF_TUN);
+    address_lan();
     run("ip link del lte0 && ip address add 10.0.0.1/32 dev wan0 && ip address add 2001:db8::1/128 dev wan0 "
         "nodad");
     run("cd /proc/sys/net && echo 1 | tee ipv4/ip_forward > ipv6/conf/all/forwarding && "
@@ -532,6 +599,7 @@ int main(void)
         cmocka_unit_test_teardown(random_acls_drop_exactly_what_they_protect, tear_down),
         cmocka_unit_test_teardown(long_acls_keep_their_order_in_sets, tear_down),
         cmocka_unit_test_teardown(at_boot_the_router_opens_no_flow_to_another_site, tear_down),
+        cmocka_unit_test_teardown(an_uplink_address_does_not_escape_random_acls, tear_down),
         cmocka_unit_test_teardown(ports_do_not_exempt_later_fragments, tear_down),
         cmocka_unit_test_teardown(the_kernel_agrees_with_the_rule_list_on_every_path, tear_down),
         cmocka_unit_test_teardown(a_bridge_switches_freely_but_its_routing_is_guarded, tear_down),

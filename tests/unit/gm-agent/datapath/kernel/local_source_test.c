@@ -129,7 +129,7 @@ static void where_routes_name_the_source_there_is_no_rule(void **state)
     way.config = &by_routes;
     by_routes.own_by_routes = true;
     assert_int_equal(local_source_rules(&way, with_rules(&wanted), rules), 0);
-    assert_int_equal(local_source_routes(&way, &wanted, routes), 0);
+    assert_int_equal(local_source_routes(&way, with_rules(&wanted), routes), 0);
 }
 
 static const struct table_route *route_to(size_t count, const char *text)
@@ -152,7 +152,7 @@ static void what_has_no_source_gets_that_of_a_lan(void **state)
     struct datapath_state wanted = {.topology = &topology, .selectors = &s, .selector_count = 1};
     struct addr lan;
     assert_ok(addr_parse(&lan, "10.2.13.1"));
-    size_t count = local_source_routes(&way, &wanted, routes);
+    size_t count = local_source_routes(&way, with_rules(&wanted), routes);
     assert_true(route_to(count, "10.9.0.1")->type == RTN_UNICAST);
     assert_true(addr_equal(&route_to(count, "10.9.0.1")->source, &lan));
     assert_false(route_to(count, "10.1.13.1")->type == RTN_UNICAST); /* the provider's router */
@@ -174,11 +174,26 @@ static void what_is_denied_first_goes_as_ever(void **state)
     struct selector local = selector("0.0.0.0/0", "10.5.0.0/16", false);
     struct datapath_state wanted = {
         .topology = &topology, .selectors = s, .selector_count = 4, .denies = &local, .deny_count = 1};
-    size_t count = local_source_routes(&way, &wanted, routes);
+    size_t count = local_source_routes(&way, with_rules(&wanted), routes);
     assert_false(route_to(count, "10.1.11.2")->type == RTN_UNICAST);
     assert_true(route_to(count, "10.4.4.1")->type == RTN_UNICAST); /* a permit came before */
     assert_false(route_to(count, "10.5.0.1")->type == RTN_UNICAST);
     assert_true(route_to(count, "10.6.0.1")->type == RTN_UNICAST);
+}
+
+static void a_deny_entry_for_another_lan_does_not_apply(void **state)
+{
+    (void)state;
+    struct local_source way = branch();
+    struct selector s[] = {selector("10.3.13.0/24", "10.0.0.0/8", true),
+                           selector("10.0.0.0/8", "10.0.0.0/8", false)};
+    struct datapath_state wanted = {.topology = &topology, .selectors = s, .selector_count = 2};
+    topology.links[2].running = true;
+    for (size_t guest = 1; guest <= 2; guest++) {
+        s[0].src = topology.addresses[guest].network;
+        size_t count = local_source_routes(&way, with_rules(&wanted), routes);
+        assert_true(addr_equal(&route_to(count, "10.9.0.1")->source, &topology.addresses[3 - guest].local));
+    }
 }
 
 static void the_largest_policy_fits(void **state)
@@ -224,6 +239,7 @@ int main(void)
         cmocka_unit_test(where_routes_name_the_source_there_is_no_rule),
         cmocka_unit_test(what_has_no_source_gets_that_of_a_lan),
         cmocka_unit_test(what_is_denied_first_goes_as_ever),
+        cmocka_unit_test(a_deny_entry_for_another_lan_does_not_apply),
         cmocka_unit_test(the_largest_policy_fits),
         cmocka_unit_test(key_server_traffic_keeps_its_source),
     };

@@ -194,7 +194,8 @@ static void a_device_that_is_not_there_is_named(void **state)
     strcpy(net->config.tun, "gdoi9");
     enter(net, GM1);
     run("ip route del default"); /* Otherwise wan0 serves as an unlisted uplink. */
-    assert_err(datapath_open(&net->config, snapshot(&net->config), &dp, &why), E_NOT_FOUND);
+    assert_err(datapath_open(&net->config, net->config.backend, snapshot(&net->config), &dp, &why),
+               E_NOT_FOUND);
     assert_non_null(strstr(why, "WAN"));
     assert_null(dp);
     net_close(net);

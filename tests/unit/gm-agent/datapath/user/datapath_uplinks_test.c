@@ -76,19 +76,22 @@ static void a_device_that_was_down_gets_its_route_back(void **state)
 
 static void the_tunnels_end_at_an_uplink_that_is_up_or_where_configured(void **state)
 {
+    struct xfrm_host host;
     struct xfrm_site site;
     const char *why;
     (void)state;
     second_uplink_there();
     open_two();
     run("ip link set wan down");
-    assert_ok(xfrm_site_read(&site, (struct xfrm_datapath *)dp, snapshot(&config), &why));
+    assert_ok(xfrm_host_init(&host, &config, &why));
+    assert_ok(xfrm_host_read_site(&host, snapshot(&config), &site, &why));
     assert_memory_equal(site.wan_addr, "\x64\x40\x02\x01", 4);
     config.address = addr_v4(10, 9, 9, 9);
-    assert_ok(xfrm_site_read(&site, (struct xfrm_datapath *)dp, snapshot(&config), &why));
+    assert_ok(xfrm_host_read_site(&host, snapshot(&config), &site, &why));
     assert_memory_equal(site.wan_addr, "\x0a\x09\x09\x09", 4);
     run("ip link del wan; ip link del wan2");
-    assert_err(xfrm_site_read(&site, (struct xfrm_datapath *)dp, snapshot(&config), &why), E_NOT_FOUND);
+    assert_err(xfrm_host_read_site(&host, snapshot(&config), &site, &why), E_NOT_FOUND);
+    xfrm_host_close(&host);
 }
 
 int main(void)

@@ -98,7 +98,7 @@ static void the_outer_df_bit_is_the_configurations(void **state)
     (void)state;
     for (int copy = 0; copy < 2; copy++) {
         f.site.copy_df = copy != 0;
-        assert_ok(xfrm_plan_make(&plan, &f.site, with_rules(&f.state)));
+        assert_ok(xfrm_plan_build(&plan, &f.site, with_rules(&f.state)));
         assert_int_equal(plan.sas[1].flags, copy != 0 ? 0 : XFRM_STATE_NOPMTUDISC);
         xfrm_plan_close(&plan);
     }

@@ -4,6 +4,7 @@
 #include <arpa/inet.h>
 
 #include "base/ignore.h"
+#include "gm-agent/datapath/xfrm/xfrm_stat.h"
 #include "tests/unit/gm-agent/datapath/xfrm/xfrm_kernel.h"
 
 static void without_keys_the_selectors_drop(void **state)
@@ -82,6 +83,22 @@ static size_t count_policies(const char *text)
     return count;
 }
 
+static bool kernel_uses_second_list(void)
+{
+    struct xfrm_host host;
+    struct xfrm_kernel kernel = {0};
+    const char *why;
+    bool second = false;
+    assert_ok(xfrm_host_init(&host, &config, &why));
+    assert_ok(xfrm_host_read_site(&host, snapshot(&config), &host.site, &why));
+    assert_ok(xfrm_kernel_read(&kernel, &host));
+    for (size_t i = 0; i < kernel.policy_count; i++)
+        second = second || kernel.policies[i].second;
+    xfrm_kernel_close(&kernel);
+    xfrm_host_close(&host);
+    return second;
+}
+
 /* The kernel has room for both lists, tells them apart, and is left with one. */
 static void a_changed_list_with_exceptions_takes_the_other_place(void **state)
 {
@@ -94,11 +111,11 @@ static void a_changed_list_with_exceptions_takes_the_other_place(void **state)
     open_it();
     for (unsigned round = 0; round < 4; round++) {
         apply_ok();
-        assert_int_equal(((struct xfrm_datapath *)dp)->plan.policies[0].second, round % 2);
+        assert_int_equal(kernel_uses_second_list(), round % 2);
         assert_int_equal(count_policies("src "), 3);
         assert_int_equal(count_policies("proto icmp"), round % 2 == 0);
         apply_ok(); /* the same again changes nothing */
-        assert_int_equal(((struct xfrm_datapath *)dp)->plan.policies[0].second, round % 2);
+        assert_int_equal(kernel_uses_second_list(), round % 2);
         f.selectors[0].protocol = round % 2 == 0 ? IPPROTO_GRE : IPPROTO_ICMP;
     }
     dp->ops->close(dp);
@@ -294,7 +311,7 @@ static void a_missing_device_is_named(void **state)
     const char *why = NULL;
     (void)state;
     memcpy(config.wan, "nope", 5);
-    assert_err(datapath_open(&config, snapshot(&config), &dp, &why), E_NOT_FOUND);
+    assert_err(datapath_open(&config, config.backend, snapshot(&config), &dp, &why), E_NOT_FOUND);
     assert_non_null(strstr(why, "WAN"));
     assert_null(dp);
 }

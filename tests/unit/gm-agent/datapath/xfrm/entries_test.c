@@ -142,7 +142,7 @@ static void the_kernel_s_policies_say_what_the_list_says(void **state)
         struct fixture f = fixture_of(&l);
         struct xfrm_plan plan;
         fixture_keys(&f);
-        assert_ok(xfrm_plan_make(&plan, &f.site, with_rules(&f.state)));
+        assert_ok(xfrm_plan_build(&plan, &f.site, with_rules(&f.state)));
         for (unsigned i = 0; i < PACKETS / 10; i++) {
             struct model_packet p = model_packet(&r, seed % 2 == 0);
             bool wanted = model_protects(l.all, l.count, &p);
@@ -200,7 +200,7 @@ static void exemptions_pass_and_every_protected_group_is_selected(void **state)
         struct xfrm_plan plan;
         fixture_keys(&f);
         f.state.rekey_group = (struct endpoint){groups[1], GDOI_PORT};
-        assert_ok(xfrm_plan_make(&plan, &f.site, with_rules(&f.state)));
+        assert_ok(xfrm_plan_build(&plan, &f.site, with_rules(&f.state)));
         for (unsigned i = 0; i < 60; i++) {
             struct model_packet p = {.src = sources[model_draw(&r, ARRAY_LEN(sources))],
                                      .dst = groups[model_draw(&r, ARRAY_LEN(groups))],
@@ -280,14 +280,14 @@ static void a_new_list_takes_over_without_a_moment_of_neither(void **state)
             struct xfrm_plan plan;
             size_t step = 0;
             fixture_keys(&f);
-            assert_ok(xfrm_plan_make(&plan, &f.site, with_rules(&f.state)));
+            assert_ok(xfrm_plan_build(&plan, &f.site, with_rules(&f.state)));
             for (unsigned i = 0; i < PROBES; i++) {
                 probes.packets[i] = model_packet(&r, false);
                 probes.before[i] = change != 0 && protects(chosen(kernel.policies, kernel.policy_count,
                                                                   XFRM_POLICY_OUT, 3, &probes.packets[i]));
                 probes.after[i] = model_protects(l.group, l.groups, &probes.packets[i]);
             }
-            xfrm_plan_settle(&plan, &kernel);
+            xfrm_plan_order(&plan, &kernel);
             xfrm_plan_diff(&diff, &plan, &kernel);
             struct xfrm_policy drops[GM_DENY_MAX + 8 * ENTRIES];
             assert_true(diff.drop_policy_count <= ARRAY_LEN(drops));
@@ -303,7 +303,7 @@ static void a_new_list_takes_over_without_a_moment_of_neither(void **state)
                 assert_steady(&kernel, &probes, seed, ++step);
             }
             second += plan.policies[0].second;
-            xfrm_plan_settle(&plan, &kernel);
+            xfrm_plan_order(&plan, &kernel);
             xfrm_plan_diff(&diff, &plan, &kernel);
             assert_int_equal(diff.put_policy_count + diff.drop_policy_count, 0); /* and is what was wanted */
             xfrm_plan_close(&plan);

@@ -61,7 +61,7 @@ static inline void fixture_init(struct fixture *f)
 
 static inline bool xfrm_diff_empty(const struct xfrm_diff *diff)
 {
-    return diff->replace_sa_count == 0 && diff->end_sa_count == 0 && diff->add_sa_count == 0 &&
+    return diff->replace_sa_count == 0 && diff->lifetime_update_count == 0 && diff->add_sa_count == 0 &&
            diff->put_policy_count == 0 && diff->drop_policy_count == 0 && diff->drop_sa_count == 0;
 }
 

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "gm-agent/datapath/datapath.h"
-#include "gm-agent/datapath/xfrm/datapath_xfrm.h"
+#include "gm-agent/datapath/xfrm/xfrm_kernel.h"
 #include "tests/lib/with_rules.h"
 #include "tests/unit/gm-agent/datapath/xfrm/xfrm_fixture.h"
 #include "tests/unit/gm-agent/snapshot.h"
@@ -77,7 +77,7 @@ static inline int teardown(void **state)
 static inline void open_it(void)
 {
     const char *why = NULL;
-    err_t err = datapath_open(&config, snapshot(&config), &dp, &why);
+    err_t err = datapath_open(&config, config.backend, snapshot(&config), &dp, &why);
     if (err != E_OK)
         fail_msg("%s: %s", why, err_text(err));
 }

@@ -31,7 +31,7 @@ static int teardown(void **state)
 static void make(void)
 {
     xfrm_plan_close(&plan);
-    assert_ok(xfrm_plan_make(&plan, &f.site, with_rules(&f.state)));
+    assert_ok(xfrm_plan_build(&plan, &f.site, with_rules(&f.state)));
 }
 
 /* The kernel as it is when the plan has been carried out. */
@@ -268,7 +268,7 @@ static void it_survives_having_no_memory(void **state)
     (void)state;
     struct xfrm_plan none;
     heap_fault_after(0);
-    err_t err = xfrm_plan_make(&none, &f.site, with_rules(&f.state));
+    err_t err = xfrm_plan_build(&none, &f.site, with_rules(&f.state));
     heap_fault_after(-1);
     assert_err(err, E_NO_MEMORY);
     xfrm_plan_close(&none);
@@ -292,7 +292,7 @@ static void assert_placed(size_t sids_left, bool sends, enum xfrm_address anchor
 {
     const struct addr wanted = xfrm_plan_address(&f.site, AF_INET, anchor);
     make();
-    assert_int_equal(xfrm_plan_place(&plan, &f.site, &kernel, sids_left), sends);
+    assert_int_equal(xfrm_plan_choose_anchors(&plan, &f.site, &kernel, sids_left), sends);
     assert_true(addr_equal(&plan.sas[1].dst, &wanted));
     for (size_t i = 0; i < plan.policy_count; i++)
         if (plan.policies[i].tmpl_spi != 0 && plan.policies[i].dst.addr.family == AF_INET)

@@ -96,7 +96,7 @@ static void the_probe_policy_is_ours_and_comes_first(void **state)
     assert_true(xfrm_plan_owns_policy(&f.site, &policy)); /* so the next start removes what was left */
     assert_true(xfrm_probe_is_policy(&f.site, &policy));
     assert_int_equal(policy.tmpl_spi, 0x1000);
-    assert_ok(xfrm_plan_make(&plan, &f.site, with_rules(&f.state)));
+    assert_ok(xfrm_plan_build(&plan, &f.site, with_rules(&f.state)));
     for (size_t i = 0; i < plan.policy_count; i++) {
         assert_true(policy.priority < plan.policies[i].priority);
         assert_false(xfrm_probe_is_policy(&f.site, &plan.policies[i]));
@@ -108,17 +108,17 @@ static void a_sender_id_is_used_once_with_a_key(void **state)
 {
     static const uint32_t sids[] = {7, 9};
     (void)state;
-    assert_int_equal(xfrm_ledger_left(&ledger, 0x1000, sids, 2), 2);
+    assert_int_equal(xfrm_ledger_count_unused(&ledger, 0x1000, sids, 2), 2);
     assert_false(xfrm_ledger_has(&ledger, 0x1000, 7));
     assert_ok(xfrm_ledger_add(&ledger, 0x1000, 7));
     assert_ok(xfrm_ledger_add(&ledger, 0x1000, 7)); /* the same fact again */
     assert_true(xfrm_ledger_has(&ledger, 0x1000, 7));
     assert_true(xfrm_ledger_has(&ledger, 0x1000, 7));
     assert_false(xfrm_ledger_has(&ledger, 0x1001, 7)); /* another key: the id may come again */
-    assert_int_equal(xfrm_ledger_left(&ledger, 0x1000, sids, 2), 1);
+    assert_int_equal(xfrm_ledger_count_unused(&ledger, 0x1000, sids, 2), 1);
     assert_ok(xfrm_ledger_add(&ledger, 0x1000, 9));
-    assert_int_equal(xfrm_ledger_left(&ledger, 0x1000, sids, 2), 0);
-    assert_int_equal(xfrm_ledger_left(&ledger, 0x1001, sids, 2), 2);
+    assert_int_equal(xfrm_ledger_count_unused(&ledger, 0x1000, sids, 2), 0);
+    assert_int_equal(xfrm_ledger_count_unused(&ledger, 0x1001, sids, 2), 2);
 }
 
 static void the_ledger_forgets_keys_that_are_gone_and_no_others(void **state)

@@ -33,7 +33,7 @@ static void the_sa_is_ours_but_in_nobodys_place(void **state)
     struct xfrm_plan plan;
     struct xfrm_sa sa;
     (void)state;
-    assert_ok(xfrm_plan_make(&plan, &f.site, with_rules(&f.state)));
+    assert_ok(xfrm_plan_build(&plan, &f.site, with_rules(&f.state)));
     for (size_t i = 0; i < xfrm_try_count(); i++) {
         struct esp_suite suite = xfrm_try_suite(i);
         assert_ok(xfrm_try_sa(&f.site, AF_INET, &suite, &sa));

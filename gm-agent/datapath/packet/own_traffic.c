@@ -1,0 +1,107 @@
+#include "gm-agent/datapath/packet/own_traffic.h"
+
+static bool protects_sent(const struct policy_entry *entry)
+{
+    return entry->action != POLICY_CLEAR && (entry->paths & POLICY_SENT) != 0;
+}
+
+static const struct addr *address_within(const struct policy_list *list, size_t at,
+                                         const struct topology *topology)
+{
+    struct prefix denied[POLICY_ENTRY_MAX];
+    struct selector traffic = list->entries[at].match;
+    size_t count = 0;
+    for (const struct policy_entry *entry = list->entries; entry < list->entries + at; entry++) {
+        traffic.src = entry->match.src;
+        if (entry->action == POLICY_CLEAR && !policy_is_exemption(entry) &&
+            selector_covers(&entry->match, &traffic))
+            denied[count++] = entry->match.src;
+    }
+    return topology_lan_address_except(topology, &list->entries[at].match.src, count != 0 ? denied : NULL,
+                                       count);
+}
+
+/* Other sites often have no route to such a network, which may be a container bridge. */
+static bool is_on_unlisted_network(const struct topology *topology, const struct addr *source)
+{
+    for (size_t i = 0; i < topology->address_count; i++) {
+        const struct topology_link *link = &topology->links[topology->addresses[i].link];
+        if (&topology->addresses[i].local == source)
+            return link->role != LINK_LAN && !link->loopback;
+    }
+    return false;
+}
+
+const struct addr *own_traffic_source(const struct policy_list *list, size_t at,
+                                      const struct topology *topology)
+{
+    const struct addr *source = address_within(list, at, topology);
+    struct selector traffic = list->entries[at].match;
+    if (source == NULL || !is_on_unlisted_network(topology, source))
+        return source;
+    for (size_t later = at + 1; later < list->count; later++) {
+        traffic.src = list->entries[later].match.src;
+        if (!protects_sent(&list->entries[later]) || !selector_covers(&list->entries[later].match, &traffic))
+            continue;
+        const struct addr *better = address_within(list, later, topology);
+        if (better != NULL && !is_on_unlisted_network(topology, better))
+            return better;
+    }
+    return source;
+}
+
+bool own_traffic_matches(const struct policy_list *list, size_t at, const struct topology *topology)
+{
+    const struct policy_entry *entry = &list->entries[at];
+    struct selector traffic = entry->match;
+    size_t permits = 0, covered = 0;
+    traffic.src = (struct prefix){.addr.family = traffic.src.addr.family};
+    for (const struct policy_entry *permit = entry; permit < list->entries + list->count; permit++) {
+        if (!protects_sent(permit) || !selector_meets(&traffic, &permit->match))
+            continue;
+        const struct addr *source = own_traffic_source(list, (size_t)(permit - list->entries), topology);
+        if (source != NULL || permit == entry)
+            return source != NULL && prefix_has(&entry->match.src, source);
+        permits++;
+        covered += prefix_covers(&entry->match.src, &permit->match.src);
+    }
+    return permits != 0 && covered == permits; /* It matches whichever address the LAN will get. */
+}
+
+static bool has_source(const struct policy_list *list, uint8_t family, const struct topology *topology)
+{
+    for (const struct policy_entry *entry = list->entries; entry < list->entries + list->count; entry++)
+        if (protects_sent(entry) && entry->match.src.addr.family == family && entry->match.src.bits != 0 &&
+            own_traffic_source(list, (size_t)(entry - list->entries), topology) != NULL)
+            return true;
+    return false;
+}
+
+/* While a LAN has no address, any permit entry may be the one for that LAN. An entry for every destination is
+ * the exception if another LAN is in the ACL, so that an unplugged port does not cut the router off. */
+bool own_traffic_escapes(struct policy_list *out, const struct policy_list *list, uint8_t family,
+                         const struct topology *topology, bool at_boot)
+{
+    const bool lacks_address = topology->lan_lacks_address[family == AF_INET6];
+    const bool assumes_all = (lacks_address || at_boot) && !has_source(list, family, topology);
+    bool can_escape = false;
+    out->count = 0;
+    for (size_t i = 0; i < list->count; i++) {
+        struct policy_entry entry = list->entries[i];
+        if (entry.match.src.addr.family != family || (entry.paths & POLICY_SENT) == 0 ||
+            entry.icmp_type != 0 || entry.replies_only)
+            continue;
+        if (entry.match.src.bits == 0) /* Nothing escapes an entry for every source. */
+            entry.action = POLICY_CLEAR;
+        entry.match.deny = entry.action == POLICY_CLEAR;
+        const bool is_assumed =
+            !entry.match.deny && (assumes_all || (lacks_address && entry.match.dst.bits != 0));
+        if (is_assumed || (!policy_is_exemption(&entry) && own_traffic_matches(list, i, topology)))
+            entry.match.src = (struct prefix){.addr.family = family};
+        else if (!entry.match.deny)
+            continue;
+        can_escape = can_escape || !entry.match.deny;
+        policy_list_add(out, &entry);
+    }
+    return can_escape;
+}

@@ -1,0 +1,81 @@
+#include "gm-agent/datapath/xfrm/xfrm_source.h"
+
+#include <string.h>
+
+#include "base/event.h"
+#include "base/ignore.h"
+#include "gm-agent/datapath/kernel/steer.h"
+
+static const char no_dummy[] =
+    "cannot create a dummy interface (modprobe dummy): local packets without an explicit source "
+    "address and ICMP errors about decrypted packets are dropped";
+
+void xfrm_source_init(struct xfrm_source *source, const struct xfrm_host *host)
+{
+    const uint32_t table = steer_first_table(host->config->tun) + STEER_TABLE_OWN;
+    *source = (struct xfrm_source){
+        .host = host, .routing = {.netlink = host->route, .config = host->config, .table = table}};
+}
+
+/* Changes only what differs, because each change causes a notification and another apply. */
+static err_t ensure_device(const struct xfrm_host *host, uint32_t last_index, struct link_info *link)
+{
+    struct netlink_socket *netlink = host->route;
+    if (last_index != 0 && netlink_link_by_index(netlink, last_index, link) == E_OK && link->dummy &&
+        strcmp(link->name, host->config->tun) != 0)
+        IGNORE(netlink_link_delete(netlink, link->index)); /* It was renamed. */
+    err_t err = netlink_link_info(netlink, host->config->tun, link);
+    if (err == E_NOT_FOUND) {
+        err = netlink_link_dummy(netlink, host->config->tun);
+        if (err == E_OK)
+            err = netlink_link_info(netlink, host->config->tun, link);
+    }
+    if (err == E_OK && !link->dummy)
+        return E_EXISTS;
+    if (err == E_OK && link->master != 0)
+        err = netlink_link_master(netlink, link->index, 0);
+    if (err == E_OK && (!link->up || link->mtu != host->site.wan_mtu))
+        err = netlink_link_set(netlink, link->index, host->site.wan_mtu, true);
+    return err;
+}
+
+void xfrm_source_prepare(struct xfrm_source *source)
+{
+    struct link_info link;
+    if (source->host->site.vrf_index != 0)
+        return;
+    const err_t err = ensure_device(source->host, source->routing.device, &link);
+    source->routing.device = err == E_OK ? link.index : 0;
+    if (err != E_OK && source->limitation == NULL)
+        event(DATAPATH_STATE, "xfrm", no_dummy);
+    source->limitation = err == E_OK ? NULL : no_dummy;
+}
+
+err_t xfrm_source_apply(struct xfrm_source *source, const struct datapath_state *state, const char **why)
+{
+    bool repaired;
+    if (source->routing.device == 0)
+        return E_OK;
+    *why = "the kernel rejected the policy rules for locally originated packets";
+    err_t err = local_source_apply(&source->routing, state, &repaired);
+    if (repaired)
+        event(DATAPATH_STATE, "xfrm", "routing policy rules were deleted externally; restored");
+    return err;
+}
+
+err_t xfrm_source_take_over(struct xfrm_source *source, const struct datapath_state *state)
+{
+    source->routing.device = source->host->site.own.index;
+    return source->routing.device != 0 ? local_source_take_over(&source->routing, state) : E_OK;
+}
+
+void xfrm_source_remove(struct xfrm_source *source)
+{
+    const struct xfrm_host *host = source->host;
+    struct link_info link;
+    if (host == NULL)
+        return;
+    local_source_close(&source->routing);
+    if (netlink_link_info(host->route, host->config->tun, &link) == E_OK && link.dummy)
+        IGNORE(netlink_link_delete(host->route, link.index)); /* If it remains, the next start reuses it. */
+}

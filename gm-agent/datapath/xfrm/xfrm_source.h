@@ -1,0 +1,27 @@
+/* xfrm_source.h - gives the router's own unbound traffic, including ICMP errors, a protected source address.
+ * Such packets are routed through a dummy interface (local_source.h), where XFRM policies encrypt them.
+ * An agent in a VRF has no dummy interface. */
+#ifndef GM_AGENT_DATAPATH_XFRM_XFRM_SOURCE_H
+#define GM_AGENT_DATAPATH_XFRM_XFRM_SOURCE_H
+
+#include "gm-agent/datapath/kernel/local_source.h"
+#include "gm-agent/datapath/xfrm/xfrm_host.h"
+
+struct xfrm_source {
+    const struct xfrm_host *host;
+    struct local_source routing;
+    const char *limitation; /* static text while the dummy interface cannot be created, else NULL */
+};
+
+void xfrm_source_init(struct xfrm_source *source, const struct xfrm_host *host);
+/* Creates or repairs the dummy interface, and logs a new limitation. Call it before the site is read. */
+void xfrm_source_prepare(struct xfrm_source *source);
+/* Routes traffic to the dummy interface. Its XFRM policies must already be installed. */
+err_t xfrm_source_apply(struct xfrm_source *source, const struct datapath_state *state,
+                        const char **why) MUST_USE;
+/* Maintains the previous run's routing rules and adds the exemptions that registration needs. */
+err_t xfrm_source_take_over(struct xfrm_source *source, const struct datapath_state *state) MUST_USE;
+/* Removes the routing rules, the routes and the dummy interface. Accepts a zeroed struct. */
+void xfrm_source_remove(struct xfrm_source *source);
+
+#endif
