@@ -67,7 +67,7 @@ struct op {
     struct server *server;
     struct cluster *cluster;
     struct core *core;
-    uint64_t quorum_deadline_ms;
+    uint64_t arrived_ms;
     unsigned restarts;
     bool audit_uncertain; /* the leader changed while the audit record was being committed */
 };

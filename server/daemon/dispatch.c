@@ -26,10 +26,12 @@ static bool enqueue(struct op *op)
     return true;
 }
 
-/* Queues the operation until there is a quorum. False: it has waited long enough, or the queue is full. */
+/* Queues the operation until there is a quorum. False: it has waited long enough, or the queue is full.
+ * The wait begins when the operation arrives or when the quorum is lost, whichever is later. */
 static bool hold(struct op *op)
 {
-    return clock_mono_ms(&clock_system) < op->quorum_deadline_ms && enqueue(op);
+    uint64_t since_ms = MAX(op->arrived_ms, op->server->dispatcher.quorum_lost_ms);
+    return clock_mono_ms(&clock_system) < since_ms + QUORUM_AWAITED_MS && enqueue(op);
 }
 
 bool op_restart(struct op *op)
@@ -45,6 +47,7 @@ static bool retry(struct op *op, err_t err)
 {
     if (err != E_NO_QUORUM || !hold(op))
         return false;
+    reply_close(&op->reply);
     op->server->dispatcher.resume_due = true;
     return true;
 }
@@ -130,6 +133,8 @@ err_t op_finish(struct op *op, err_t err)
         err = E_NO_QUORUM;
     if ((op->flags & OP_RETRYABLE) != 0 && retry(op, err))
         return E_OK;
+    if (err == E_NO_QUORUM && op->reply.is_problem)
+        err = E_OK; /* The operation has described the failure itself. */
     if (d->serial == op) {
         d->serial = NULL;
         d->resume_due = true;
@@ -189,7 +194,8 @@ static void on_audited(void *context, const struct apply_result *result)
         op->audit.number = result->revision;
         if (!repeated)
             audit_text_log(&op->audit, op->audit.number);
-        run(op);
+        if (cluster_ready(op->cluster) || !hold(op)) /* The leader may have changed in the meantime. */
+            run(op);
     } else {
         op->audit_uncertain = true;
         if (!retry(op, result->err))
@@ -246,7 +252,7 @@ static void on_wake(uv_async_t *async)
         op->server = server;
         op->cluster = server->cluster;
         op->core = server->core;
-        op->quorum_deadline_ms = clock_mono_ms(&clock_system) + QUORUM_AWAITED_MS;
+        op->arrived_ms = clock_mono_ms(&clock_system);
         dispatch(op);
     }
 }

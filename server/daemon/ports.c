@@ -197,6 +197,8 @@ static void on_ready(void *context, bool ready, const char *reason)
     server_peers_update(server); /* Keeps "cluster status" consistent with /readyz. */
     service_notify_status("%s", ready ? "serving" : reason);
     server->dispatcher.resume_due |= ready;
+    if (!ready)
+        server->dispatcher.quorum_lost_ms = clock_mono_ms(&clock_system);
 }
 
 static void on_fatal(void *context, err_t err, const char *reason)

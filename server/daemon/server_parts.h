@@ -35,8 +35,9 @@ struct dispatcher {
     struct op *held[MAILBOX_MAX];     /* waiting for a quorum, their turn or a restart */
     struct op *finished[MAILBOX_MAX]; /* to be answered at the end of this loop iteration */
     size_t held_count, finished_count;
-    struct op *serial; /* the OP_SERIAL operation in progress */
-    bool resume_due;   /* held operations may be able to continue */
+    uint64_t quorum_lost_ms; /* when this server last stopped being ready */
+    struct op *serial;       /* the OP_SERIAL operation in progress */
+    bool resume_due;         /* held operations may be able to continue */
 };
 
 /* A reload in progress. Until it is done, only the pool thread uses err, config and error. */

@@ -34,6 +34,7 @@ struct policy_input {
     bool claims_author;          /* The request has an author parameter. */
     size_t body_len;             /* bytes, as sent */
     json_t *body;                /* In a PATCH of a group, JSON null deletes it and NULL resets its ACL. */
+    json_t *unresolved;          /* the coverage report of an attempt whose outcome is unknown, or NULL */
 };
 
 #endif

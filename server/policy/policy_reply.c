@@ -257,6 +257,14 @@ void policy_reply_outdated(struct reply *reply, const struct policy_draft *draft
     reply_add(reply, "revision", json_integer((json_int_t)draft->result.revision));
 }
 
+void policy_reply_unknown(struct reply *reply, json_t *coverage)
+{
+    reply_problem(reply, PROBLEM_OUTCOME_UNKNOWN,
+                  "Quorum was lost during the change; repeat the request with the same act parameter to get "
+                  "its result");
+    reply_add(reply, "coverage", json_incref(coverage)); /* for the audit log */
+}
+
 void policy_reply_outcome(struct reply *reply, const struct policy_draft *draft, json_t *rekeys)
 {
     char text[2 * POLICY_TEXT_MAX];
@@ -268,10 +276,7 @@ void policy_reply_outcome(struct reply *reply, const struct policy_draft *draft,
         reply_accepted(reply, draft, rekeys);
         break;
     case DRAFT_UNKNOWN:
-        reply_problem(reply, PROBLEM_OUTCOME_UNKNOWN,
-                      "Quorum was lost during the change; repeat the request with the same act parameter to "
-                      "get its result");
-        reply_add(reply, "coverage", json_incref(draft->coverage)); /* for the audit log */
+        policy_reply_unknown(reply, draft->coverage);
         break;
     case DRAFT_OUTDATED:
         policy_reply_outdated(reply, draft, why);

@@ -18,6 +18,8 @@ bool policy_reply_preview_rekeys(struct rekey_previews *previews, const struct p
 void policy_reply_outcome(struct reply *reply, const struct policy_draft *draft, json_t *rekeys);
 /* The problem includes the current revision. */
 void policy_reply_outdated(struct reply *reply, const struct policy_draft *draft, const char *why);
+/* The problem includes the coverage report, which is borrowed. */
+void policy_reply_unknown(struct reply *reply, json_t *coverage);
 /* The problem suggests the other key servers. */
 void policy_reply_no_quorum(struct reply *reply, const struct core *core);
 

@@ -2,7 +2,9 @@
  * the worker thread if the draft is large.
  *
  *   PUT, PATCH       start_edit -> (parse_body) -> build_document -> submit -> pipeline -> on_outcome
- *   rollback, undo   start_reversal -> (reverse)                  -> submit -> pipeline -> on_outcome */
+ *   rollback, undo   start_reversal -> (reverse)                  -> submit -> pipeline -> on_outcome
+ *
+ * A repeated request, whose change ID already has a revision, goes from the second step to submit_repetition. */
 #include "server/policy/policy_request.h"
 
 #include <stdlib.h>
@@ -20,10 +22,12 @@
 #include "storage/record_copy.h"
 
 struct policy_request {
-    const struct policy_input *input;
+    struct policy_input *input;
     struct reply *reply;
     policy_request_fn done;
     void *context;
+    uint64_t earlier_revision;       /* the revision that an earlier attempt created, or 0 */
+    enum policy_retry retry;         /* for done */
     enum sign_alg sign_alg;          /* to assume if the body names none */
     struct policy *patch_base;       /* the older revision that a patch applies to, or NULL */
     struct ksd_config *parsed;       /* the body, until the document is complete */
@@ -61,12 +65,25 @@ static void note_crl_outcome(const struct policy_draft *draft, const struct repl
     }
 }
 
+static void prepare_retry(const struct policy_draft *draft, struct policy_request *request)
+{
+    struct policy_input *input = request->input;
+    if (draft->outcome == DRAFT_INTERRUPTED ||
+        (draft->outcome == DRAFT_OUTDATED && (input->match == 0 || input->match == draft->result.revision)))
+        request->retry = POLICY_RETRY_RACE;
+    /* A base that this server has not applied yet also gives an unknown outcome, but it may never exist. */
+    if (draft->outcome != DRAFT_UNKNOWN || draft->base.revision > draft->revision)
+        return;
+    request->retry = POLICY_RETRY_QUORUM;
+    memcpy(input->author.change_id, draft->result.id, sizeof(input->author.change_id));
+    json_decref(input->unresolved);
+    input->unresolved = json_incref(draft->coverage);
+}
+
 static void finish(struct policy_draft *draft)
 {
     struct policy_request *request = draft->context;
-    uint64_t match = request->input->match;
-    bool lost_race = draft->outcome == DRAFT_INTERRUPTED ||
-                     (draft->outcome == DRAFT_OUTDATED && (match == 0 || match == draft->result.revision));
+    prepare_retry(draft, request);
     if (!request->reply->is_problem)
         policy_reply_outcome(request->reply, draft, request->previews.list);
     note_crl_outcome(draft, request->reply);
@@ -74,7 +91,7 @@ static void finish(struct policy_draft *draft)
     config_free(request->parsed);
     policy_free(request->patch_base);
     policy_draft_free(draft);
-    request->done(request->context, lost_race);
+    request->done(request->context, request->retry);
     free(request);
 }
 
@@ -134,19 +151,38 @@ static void submit(struct policy_draft *draft)
 /* Returns false after putting the problem in the reply and ending the draft. */
 static bool check_preconditions(struct policy_draft *draft)
 {
-    const struct policy_request *request = draft->context;
+    struct policy_request *request = draft->context;
     uint64_t previewed = request->input->previewed;
-    /* A repeated request has created the newer revision itself. */
-    bool is_repeated = ks_revision_of_change(draft->maker.state, draft->author.change_id) != NULL;
-    if (!draft->core->ready && !draft->dry_run)
+    bool lacks_quorum = !draft->core->ready && !draft->dry_run;
+    if (lacks_quorum)
+        request->retry = POLICY_RETRY_QUORUM;
+    if (lacks_quorum && request->input->unresolved != NULL)
+        policy_reply_unknown(request->reply, request->input->unresolved);
+    else if (lacks_quorum)
         policy_reply_no_quorum(request->reply, draft->core);
     else if (draft->revision == 0)
         reply_problem(request->reply, PROBLEM_CLUSTER_LEVEL, POLICY_REPLY_UPGRADE);
-    else if (previewed != 0 && previewed != draft->revision && !is_repeated)
+    else if (previewed != 0 && previewed != draft->revision && request->earlier_revision == 0)
         policy_reply_outdated(request->reply, draft,
                               "The policy changed after the preview; preview the change again");
     stop_after_problem(draft);
     return !request->reply->is_problem;
+}
+
+/* A repeated request is evaluated only for its findings, because its own revision or a later one may have made
+ * it invalid. It submits a document without sections, and the pipeline returns the earlier result. */
+static void submit_repetition(struct policy_draft *draft)
+{
+    const struct policy_request *request = draft->context;
+    if (is_reversal(request->input) && draft->document != NULL)
+        policy_reversal_keep_branch_keys(draft);
+    policy_free(draft->document);
+    struct policy *empty = draft->document = policy_new(0, 0, 0, 0);
+    if (empty != NULL)
+        empty->has_groups = empty->has_psks = empty->has_anchors = empty->has_signing = false;
+    if (check_preconditions(draft))
+        policy_draft_require(draft, empty != NULL ? E_OK : E_NO_MEMORY, DRAFT_FAILED);
+    policy_draft_step(draft, NULL, policy_pipeline_run);
 }
 
 /* Completes a partial document with the other groups of the revision that it is based on. */
@@ -196,6 +232,14 @@ static void build_document(struct policy_draft *draft)
     policy_draft_step(draft, NULL, request->parsed != NULL ? build_document : submit);
 }
 
+static void end_evaluation(struct policy_draft *draft)
+{
+    const struct policy_request *request = draft->context;
+    if (request->earlier_revision != 0)
+        reply_close(request->reply);
+    stop_after_problem(draft);
+}
+
 static void parse_body(struct policy_draft *draft)
 {
     struct policy_request *request = draft->context;
@@ -204,14 +248,14 @@ static void parse_body(struct policy_draft *draft)
         policy_body_parse(request->input, base, request->sign_alg, draft->findings, request->reply);
     policy_free(request->patch_base);
     request->patch_base = NULL;
-    stop_after_problem(draft);
+    end_evaluation(draft);
 }
 
 static void reverse(struct policy_draft *draft)
 {
     const struct policy_request *request = draft->context;
     policy_reversal_build(&request->reversal, draft, request->reply);
-    stop_after_problem(draft);
+    end_evaluation(draft);
 }
 
 static void start_reversal(struct policy_draft *draft, struct policy_request *request)
@@ -219,7 +263,7 @@ static void start_reversal(struct policy_draft *draft, struct policy_request *re
     draft->author.origin = POLICY_BY_ROLLBACK;
     if (check_preconditions(draft))
         request->reversal = policy_reversal_begin(draft, request->input);
-    policy_draft_step(draft, reverse, submit);
+    policy_draft_step(draft, reverse, request->earlier_revision != 0 ? submit_repetition : submit);
 }
 
 static void start_edit(struct policy_draft *draft, struct policy_request *request)
@@ -228,8 +272,12 @@ static void start_edit(struct policy_draft *draft, struct policy_request *reques
     enum sign_alg alg = ks_signing_kind(draft->maker.state).alg;
     request->sign_alg = alg != SIGN_NONE ? alg : draft->core->config->sign_alg;
     draft->author.origin = json_object_get(input->body, "conf") != NULL ? POLICY_BY_KSCTL : POLICY_BY_REST;
-    if (input->revision != 0 && input->revision != draft->revision &&
-        policy_load_revision(draft->core, input->revision, &request->patch_base) != E_OK)
+    bool is_repeated = request->earlier_revision != 0;
+    uint64_t base = is_repeated && input->verb == POLICY_PATCH && input->revision == 0
+                        ? request->earlier_revision - 1
+                        : input->revision;
+    if (base != 0 && base != draft->revision &&
+        policy_load_revision(draft->core, base, &request->patch_base) != E_OK && !is_repeated)
         policy_reply_outdated(request->reply, draft,
                               "The base revision is not available; read the resource again");
     /* Even a small patch is parsed together with the rest of the policy. */
@@ -237,7 +285,7 @@ static void start_edit(struct policy_draft *draft, struct policy_request *reques
     if (request->patch_base != NULL)
         policy_draft_mark_if_large(draft, request->patch_base, 0);
     stop_after_problem(draft);
-    policy_draft_step(draft, parse_body, build_document);
+    policy_draft_step(draft, parse_body, is_repeated ? submit_repetition : build_document);
 }
 
 /* A patch that names every key that it can change needs only an excerpt of a long key list. A dry run
@@ -261,7 +309,7 @@ static err_t open_draft(struct policy_draft **out, struct core *core, const stru
     return policy_draft_open(out, core, use_excerpt ? peers : NULL, count);
 }
 
-err_t policy_request_run(struct core *core, const struct policy_input *input, struct reply *reply,
+err_t policy_request_run(struct core *core, struct policy_input *input, struct reply *reply,
                          policy_request_fn done, void *context)
 {
     struct policy_draft *draft = NULL;
@@ -277,6 +325,8 @@ err_t policy_request_run(struct core *core, const struct policy_input *input, st
     draft->dry_run = input->dry_run;
     draft->done = on_outcome;
     draft->context = request;
+    const struct ks_revision *earlier = policy_draft_find_earlier(draft);
+    request->earlier_revision = earlier != NULL ? earlier->number : 0;
     (is_reversal(input) ? start_reversal : start_edit)(draft, request);
     return E_OK;
 }

@@ -6,10 +6,6 @@
 struct policy_reversal policy_reversal_begin(struct policy_draft *draft, const struct policy_input *input)
 {
     policy_draft_open_history(draft);
-    /* A repeated undo would conflict with its own revision. It submits the current policy instead, and the
-     * pipeline returns the earlier result. */
-    if (input->verb == POLICY_UNDO && policy_draft_find_earlier(draft) != NULL)
-        return (struct policy_reversal){.revision = draft->revision};
     return (struct policy_reversal){input->verb == POLICY_UNDO, input->revision};
 }
 

@@ -192,18 +192,19 @@ static void parse_acl_put(struct op *op, struct call *call)
         reply_problem(&op->reply, PROBLEM_BAD_REQUEST, "entries: expected a list of ACL entries");
 }
 
-static void on_done(void *context, bool lost_race)
+static void on_done(void *context, enum policy_retry retry)
 {
     struct op *op = context;
+    bool lost_race = retry == POLICY_RETRY_RACE;
     if (lost_race) /* A series of changes would otherwise restart a long dry run until it times out. */
         op->flags |= OP_SERIAL;
     if (!lost_race || !op_restart(op))
-        op_finish(op, E_OK);
+        op_finish(op, retry == POLICY_RETRY_QUORUM ? E_NO_QUORUM : E_OK);
 }
 
 static err_t run(struct op *op)
 {
-    const struct policy_input *input = op->data;
+    struct policy_input *input = op->data;
     if (!core_state(op->core)->initialised)
         reply_error(&op->reply, E_NO_QUORUM, "Policy");
     else if (input->verb == POLICY_SHOW)
@@ -219,12 +220,15 @@ static err_t run(struct op *op)
 
 static void close_input(struct op *op)
 {
-    json_wipe(((struct policy_input *)op->data)->body);
+    struct policy_input *input = op->data;
+    json_wipe(input->body);
+    json_decref(input->unresolved);
 }
 
 #define POLICY .subject = "Policy", .size = sizeof(struct policy_input), .run = run, .close = close_input
 #define CHANGE                                                                                               \
-    POLICY, .flags = OP_QUORUM | OP_DEDUPLICATES | OP_SECRET_BODY | OP_SERIAL | OP_SLOW, .query = change_names
+    POLICY, .flags = OP_QUORUM | OP_RETRYABLE | OP_DEDUPLICATES | OP_SECRET_BODY | OP_SERIAL | OP_SLOW,      \
+            .query = change_names
 
 const struct op_def op_policy_show = {POLICY, .query = show_names, .parse = parse_show};
 const struct op_def op_policy_group = {POLICY, .query = show_names, .parse = parse_group};

@@ -232,7 +232,8 @@ def rivals(world: World, key: str) -> str:
     answers = {n: call.result() for n, call in asked.items()}
     winners = [n for n, (status, _) in answers.items() if status == 200]
     if len(winners) != 1 or any(status != 409 or text["revision"] <= revision for n, (status, text) in answers.items() if n not in winners):
-        raise Finding(f"two changes for revision {revision}, {wishes}, are answered with {answers}")
+        results = {n: (status, text.get("revision"), text.get("detail")) for n, (status, text) in answers.items()}
+        raise Finding(f"two changes for revision {revision} are answered with {results}")
     world.policy = world.policy.changed(key, wishes[winners[0]])
     return f"ks{winners[0]} was faster: {key} {wishes[winners[0]]}"
 

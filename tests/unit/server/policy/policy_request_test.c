@@ -8,9 +8,9 @@
 #include "tests/unit/server/member.h"
 #include "tests/unit/server/policy/policy_rig.h"
 
-static void on_done(void *done, bool lost_race)
+static void on_done(void *done, enum policy_retry retry)
 {
-    assert_false(lost_race);
+    assert_int_not_equal(retry, POLICY_RETRY_RACE);
     *(bool *)done = true;
 }
 
@@ -35,7 +35,7 @@ static struct reply *send_input(struct rig *rig, struct policy_input input, cons
     for (char *p = text; *p != '\0'; p++)
         if (*p == '\'')
             *p = '"';
-    input.body = json_loads(text, 0, NULL);
+    input.body = json_loads(text, JSON_DECODE_ANY, NULL);
     if (*body != '\0')
         assert_non_null(input.body);
     free(text);
@@ -174,12 +174,8 @@ static void a_change_to_an_older_revision_is_a_conflict(void **state)
 {
     (void)state;
     struct rig *rig = bootstrap();
-    struct policy_input input = {
-        .verb = POLICY_PATCH, .group = "G1", .has_match = true, .match = 2, .author.change_id = {1}};
+    struct policy_input input = {.verb = POLICY_PATCH, .group = "G1", .has_match = true, .match = 2};
     expect_reply(send_input(rig, input, "{'tek': {'lifetime_s': 3600}}"), 200, "\"revision\": 3");
-    expect_reply(send_input(rig, input, "{'tek': {'lifetime_s': 3600}}"), 200,
-                 "\"revision\": 3"); /* A repetition returns the same result. */
-    memset(input.author.change_id, 2, sizeof(input.author.change_id));
     expect_reply(send_input(rig, input, "{'tek': {'lifetime_s': 1800}}"), 409, "newer-revision");
     input.match = 3;
     expect_reply(send_input(rig, input, "{'tek': {'lifetime_s': 1800}}"), 200, "\"revision\": 4");
@@ -191,19 +187,82 @@ static struct store *store_of(void *rig)
     return ((struct rig *)rig)->store;
 }
 
+/* dir is a template for mkdtemp. */
+static void open_store(struct rig *rig, char *dir)
+{
+    assert_non_null(mkdtemp(dir));
+    assert_ok(store_open(&rig->store, dir, &(bool){false}));
+    rig->core->ports.store = store_of;
+}
+
+static void free_with_store(struct rig *rig, const char *dir)
+{
+    struct store *store = rig->store;
+    rig_free(rig);
+    store_close(store);
+    assert_int_equal(test_remove_tree(dir), 0);
+}
+
 #define ADD_G2(identity)                                                                                     \
     "'groups': {'G2': {'identity': " #identity                                                               \
     ", 'server_address': '10.1.11.2', 'policy': [{'src': '10.0.0.0/8'}]}}"
 #define ADD_KEY(peer) "'psk': {'" peer "': {'secret': 'the key of a new site'}}"
+
+/* Each change is repeated at once, and again after all later ones. */
+static void a_repeated_change_returns_its_first_result(void **state)
+{
+    (void)state;
+    static const struct {
+        struct policy_input input;
+        const char *body;
+    } rows[] = {
+        {{.verb = POLICY_PUT}, "{'psk': [{'peer': '10.1.13.2', 'secret': 'short'}]}"},
+        {{.verb = POLICY_PATCH, .has_match = true, .match = 3}, "{" ADD_G2(7) "}"},
+        {{.verb = POLICY_PATCH, .group = "G2", .revision = 4}, "{'tek': {'lifetime_s': 5400}}"},
+        {{.verb = POLICY_PATCH, .group = "G2", .previewed = 5}, "{'tek': {'lifetime_s': 1800}}"},
+        {{.verb = POLICY_PATCH, .group = "G2"}, "{'name': 'G3'}"},
+        {{.verb = POLICY_UNDO, .revision = 7}, "{}"},
+        {{.verb = POLICY_ROLLBACK, .revision = 5}, "{}"},
+        {{.verb = POLICY_PATCH, .group = "G2"}, "null"},
+        {{.verb = POLICY_PATCH}, "{" ADD_KEY("10.9.0.1") "}"},
+        {{.verb = POLICY_PUT, .has_match = true}, "{'psk': [{'peer': '10.1.13.2', 'keep': true}]}"},
+        {{.verb = POLICY_PATCH}, "{" ADD_G2(8) "," ADD_KEY("10.9.0.2") "}"},
+        {{.verb = POLICY_PATCH}, "{'groups': {'G2': {'name': 'G3'}}, 'psk': {'10.1.13.2': null}}"},
+    };
+    static const char *const fields[] = {"revision", "changed", "changes", "findings", "coverage"};
+    struct reply *first[ARRAY_LEN(rows)] = {0};
+    char dir[] = "/tmp/policy-request-XXXXXX";
+    struct rig *rig = bootstrap();
+    open_store(rig, dir);
+    for (size_t step = 0; step < 3 * ARRAY_LEN(rows); step++) {
+        size_t i = step < 2 * ARRAY_LEN(rows) ? step / 2 : step % ARRAY_LEN(rows);
+        struct policy_input input = rows[i].input;
+        input.author.change_id[0] = (uint8_t)(i + 1);
+        struct reply *reply = send_input(rig, input, rows[i].body);
+        if (reply->status != 200)
+            fail_msg("row %zu, step %zu: %s", i, step, json_dumps(reply->body, 0));
+        if (first[i] == NULL) {
+            first[i] = reply;
+            continue;
+        }
+        for (size_t j = 0; j < ARRAY_LEN(fields); j++)
+            if (!json_equal(json_object_get(reply->body, fields[j]),
+                            json_object_get(first[i]->body, fields[j])))
+                fail_msg("row %zu, step %zu: %s differs: %s", i, step, fields[j], json_dumps(reply->body, 0));
+        reply_free(reply);
+    }
+    assert_int_equal(revision(rig), 2 + ARRAY_LEN(rows));
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++)
+        reply_free(first[i]);
+    free_with_store(rig, dir);
+}
 
 static void an_invalid_merge_is_reported_only_if_it_is_neither_outdated_nor_forbidden(void **state)
 {
     (void)state;
     char dir[] = "/tmp/policy-request-XXXXXX";
     struct rig *rig = bootstrap();
-    assert_non_null(mkdtemp(dir));
-    assert_ok(store_open(&rig->store, dir, &(bool){false}));
-    rig->core->ports.store = store_of;
+    open_store(rig, dir);
     expect_reply(send_request(rig, POLICY_PATCH, "", "{" ADD_G2(7) "," ADD_KEY("10.9.0.1") "}"), 200,
                  "\"revision\": 3");
     expect_reply(send_request(rig, POLICY_PATCH, "", "{'psk': {'10.9.0.1': null}}"), 200, "\"revision\": 4");
@@ -218,10 +277,7 @@ static void an_invalid_merge_is_reported_only_if_it_is_neither_outdated_nor_forb
         expect_reply(send_input(rig, input, "{" ADD_G2(8) "}"), 422, "duplicate group name G2");
     }
     assert_int_equal(revision(rig), 4);
-    struct store *store = rig->store;
-    rig_free(rig);
-    store_close(store);
-    assert_int_equal(test_remove_tree(dir), 0);
+    free_with_store(rig, dir);
 }
 
 static void a_dry_run_lists_changes_without_making_them(void **state)
@@ -438,6 +494,7 @@ int main(void)
         cmocka_unit_test(a_patch_changes_what_it_names),
         cmocka_unit_test(a_patch_of_a_long_key_list_leaves_the_other_keys_alone),
         cmocka_unit_test(a_change_to_an_older_revision_is_a_conflict),
+        cmocka_unit_test(a_repeated_change_returns_its_first_result),
         cmocka_unit_test(an_invalid_merge_is_reported_only_if_it_is_neither_outdated_nor_forbidden),
         cmocka_unit_test(a_dry_run_lists_changes_without_making_them),
         cmocka_unit_test(an_error_names_the_invalid_acl_entry),

@@ -48,9 +48,9 @@ struct server {
     peer_set readmitted; /* were withdrawn and regained access through a file, which must never happen */
 };
 
-static inline void on_reply(void *is_done, bool lost_race)
+static inline void on_reply(void *is_done, enum policy_retry retry)
 {
-    assert_false(lost_race);
+    assert_int_not_equal(retry, POLICY_RETRY_RACE);
     *(bool *)is_done = true;
 }
 
