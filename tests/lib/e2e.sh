@@ -2,7 +2,7 @@
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 : "${QUORATE_BIN:=$root/build/dev/bin}"
 NETLAB=$E2E-$$
-NETLAB_DIR=$(mktemp -d)
+NETLAB_DIR=$(mktemp -d -p "${QUORATE_LAB_PARENT:-}") # See run_test.sh.
 NETLAB_BIN=$QUORATE_BIN
 NETLAB_PATIENCE=4
 . "$root/deploy/netlab.sh"

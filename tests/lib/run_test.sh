@@ -16,6 +16,13 @@ out=$directory/${out//\//-}
 mkdir -p "$directory" && exec 7< "$directory" && flock --shared 7 || exit # After an interrupt, tests/run waits for this lock.
 echo "$name 0 1 $category 0" > "$out.result"
 
+# Concurrent tests that build images can stall the disk for longer than the API's timeout, so labs keep their files in memory
+# if there is room. Long runs use the disk, and so do the packaging tests.
+if [[ $category =~ ^(e2e/|interop) && $category != e2e/packaging && ${QUORATE_LONG:-0} != 1 ]] &&
+    findmnt -nbo AVAIL,OPTIONS /dev/shm | awk '{ usable = $1 >= 2 ^ 32 && $2 !~ /noexec/ } END { exit !usable }'; then
+    export QUORATE_LAB_PARENT=/dev/shm
+fi
+
 # CTest's own timeout would kill a script before it has removed its namespaces.
 nice -n "$niceness" timeout -k 30 "$limit_s" "$@" > "$out.log" 2>&1 < /dev/null 7<&- &
 trap 'kill $!; wait; exit 1' HUP INT TERM
