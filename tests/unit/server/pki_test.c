@@ -15,7 +15,8 @@
 #include "tests/unit/server/member.h"
 #include "tests/unit/server/pki_model.h"
 
-enum { SEEDS = 60, TEXT_MAX = 32 };
+/* With sanitizers, a seed takes over a second, mostly in OpenSSL's certificate decoder. */
+enum { SEEDS = QUORATE_SANITIZED ? 15 : 60, TEXT_MAX = 32 };
 
 static struct pki_cert keys[CA_KEYS + 1], server_ca, server_cert;
 static struct x509_trust *server_trust;
