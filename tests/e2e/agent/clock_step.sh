@@ -19,11 +19,15 @@ start() {
 }
 start_ksd() { start ksd1 ks1 "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd1.conf"; }
 ask() { local n=$1; shift; "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm$n.conf" show crypto gdoi gm replay json | jq "$@"; }
-# says NAME SECONDS: the last line of its log is about so far off this machine's clock.
+# says NAME SECONDS: the last log line is from the current or previous minute of a clock with that offset.
+# Log timestamps are in UTC and have no year, so they are compared as text.
 says() {
-    local off
-    off=$(($(date -d "$(tail -n 1 "$NETLAB_DIR/$1.log" | grep -Eo '^[A-Z][a-z]{2} +[0-9]+ [0-9:]{8}')" +%s) - $(date +%s) - $2))
-    [ "${off#-}" -lt 60 ]
+    local line ago
+    line=$(tail -n 1 "$NETLAB_DIR/$1.log")
+    for ago in 0 60; do
+        [[ $line != "$(LC_ALL=C date -u -d "@$((EPOCHSECONDS + $2 - ago))" '+%b %e %H:%M:')"* ]] || return 0
+    done
+    return 1
 }
 log_more() { [ "$(e2e_log_count "$1" "$2")" -gt "$3" ]; }
 ks_time_ms() { netlab_api 1 /v1/groups/G1 | jq .pseudotime_ms; }
