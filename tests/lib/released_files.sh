@@ -2,10 +2,11 @@
 # released_files.sh - the lab in which tests/vectors/record_files.sh records the files of a release, and in
 # which tests/e2e/upgrade/released_files.sh starts this build on them. Sourced in place of e2e.sh.
 #
-# The files contain paths, host names, node IDs and the boot ID. A private mount namespace gives every run the
-# same paths and names, keeps concurrent runs apart, and makes each run look like a new boot.
-[ -n "${RELEASED_FILES_INSIDE:-}" ] || RELEASED_FILES_INSIDE=1 exec unshare -m bash "$0" "$@"
+# The files contain paths, host names, node IDs and the boot ID. Private namespaces give every run the same
+# paths and names, keep concurrent runs apart, and make each run look like a new boot.
+[ -n "${RELEASED_FILES_INSIDE:-}" ] || RELEASED_FILES_INSIDE=1 exec unshare --mount --uts bash "$0" "$@"
 mount -t tmpfs -o mode=755 tmpfs /run && mount -t tmpfs tmpfs /dev/shm || exit 1
+hostname vm || exit 1 # The recorded API certificates contain this name.
 E2E=qrf
 . "$(dirname "${BASH_SOURCE[0]}")/e2e.sh"
 rmdir "$NETLAB_DIR"
