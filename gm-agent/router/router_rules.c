@@ -91,7 +91,7 @@ static void check_rule(const struct router_check *check, struct netlink_socket *
 /* Most connections do not need the queue, so only an actual drop raises an alarm. */
 static void check_bridges(const struct router_check *check)
 {
-    if (!conntrack_is_active() || !conntrack_refuses_bridged())
+    if (!conntrack_is_active() || !conntrack_refuses_bridged(check->topology))
         return;
     for (size_t i = 0; i < check->topology->link_count; i++) {
         const struct topology_link *link = &check->topology->links[i];

@@ -1123,6 +1123,18 @@ static void start_traffic(char **word)
     router_has_acl = equal(word[0], "all");
 }
 
+/* listen DEVICE: holds a packet socket for IPv4 on that interface of the router with the agent. */
+static void hold_packet_socket(char **word)
+{
+    enter(AGENT, "router");
+    struct sockaddr_ll address = {.sll_family = AF_PACKET,
+                                  .sll_protocol = htons(ETH_P_IP),
+                                  .sll_ifindex = (int)if_nametoindex(word[0])};
+    int fd = socket(AF_PACKET, SOCK_DGRAM, 0);
+    if (fd < 0 || bind(fd, (struct sockaddr *)&address, sizeof(address)) != 0)
+        err(2, "cannot listen on %s", word[0]);
+}
+
 /* forget: discards the leaks so far, including the datagrams in flight and the addresses that are being answered. */
 static void forget_leaks(char **word)
 {
@@ -1381,6 +1393,7 @@ static const struct {
     {"vrf", set_vrf, 1, false},
     {"baseline", run_baseline, 0, true},
     {"start", start_traffic, 1, true},
+    {"listen", hold_packet_socket, 1, true},
     {"forget", forget_leaks, 0, true},
     {"judge", judge, 2, true},
     {"leaks", report_leaks, 0, true},

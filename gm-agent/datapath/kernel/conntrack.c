@@ -8,6 +8,7 @@
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
 #include <netinet/ip_icmp.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/utsname.h>
@@ -24,6 +25,9 @@ enum {
     /* The next packet sets the protocol's own timeout. */
     TIMEOUT_S = 120,
     ESTABLISHED_TIMEOUT_S = 3600,
+    /* Of /proc/net/packet. */
+    SOCKET_LINE_MAX = 128,
+    SOCKET_LINES_MAX = 4096,
 };
 
 /* The attribute types of one end of a tuple. */
@@ -246,12 +250,33 @@ bool conntrack_is_active(void)
     return sysctl_is_on("/proc/sys/net/netfilter/nf_conntrack_count");
 }
 
-bool conntrack_refuses_bridged(void)
+/* Whether a packet socket for IP on that interface gets a bridge's packets after the IP stack does. One on all
+ * interfaces does so since Linux 6.15. */
+static bool follows_ip_stack(const struct topology *topology, uint32_t index)
 {
+    const struct topology_link *link = topology_find_index(topology, index);
     struct utsname system;
-    return (sysctl_is_on("/proc/sys/net/bridge/bridge-nf-call-iptables") ||
-            sysctl_is_on("/proc/sys/net/bridge/bridge-nf-call-ip6tables")) &&
-           uname(&system) == 0 && strtol(system.release, NULL, 10) >= 7;
+    if (index == 0)
+        return uname(&system) == 0 && strverscmp(system.release, "6.15") >= 0;
+    return link != NULL && link->bridge && !topology_is_uplink(link);
+}
+
+bool conntrack_refuses_bridged(const struct topology *topology)
+{
+    if (!sysctl_is_on("/proc/sys/net/bridge/bridge-nf-call-iptables") &&
+        !sysctl_is_on("/proc/sys/net/bridge/bridge-nf-call-ip6tables"))
+        return false;
+    FILE *sockets = fopen("/proc/net/packet", "re");
+    if (sockets == NULL)
+        return false;
+    char line[SOCKET_LINE_MAX], protocol[5], index[11];
+    bool refuses = false;
+    for (size_t i = 0; i < SOCKET_LINES_MAX && !refuses && fgets(line, sizeof(line), sockets) != NULL; i++)
+        refuses = sscanf(line, "%*s %*s %*s %4s %10s", protocol, index) == 2 &&
+                  (strcmp(protocol, "0800") == 0 || strcmp(protocol, "86dd") == 0) &&
+                  follows_ip_stack(topology, (uint32_t)strtoul(index, NULL, 10));
+    fclose(sockets);
+    return refuses;
 }
 
 /* For ICMP, the identifier is taken from the source. */

@@ -4,6 +4,7 @@
 
 #include "gm-agent/datapath/packet/ip_packet.h"
 #include "gm-agent/host/netlink_socket.h"
+#include "gm-agent/host/topology.h"
 
 enum { CONNTRACK_DESCRIPTION_MAX = 1024 };
 
@@ -14,9 +15,9 @@ struct conntrack_source {
 
 /* True if this network namespace tracks connections already. */
 bool conntrack_is_active(void);
-/* True if br_netfilter is enabled and the kernel is Linux 7 or later. It then drops a packet from a bridge
- * instead of queueing it, until its connection is confirmed. */
-bool conntrack_refuses_bridged(void);
+/* True if br_netfilter is enabled and a packet socket makes the kernel clone the IP packets of a local bridge.
+ * A clone shares its connection, so the kernel drops it instead of queueing it until that is confirmed. */
+bool conntrack_refuses_bridged(const struct topology *topology);
 /* For kernels whose queues do not describe connections: describes the one that an IPv4 packet opens, given its
  * source before NAT. */
 struct bytes conntrack_describe(uint8_t buffer[CONNTRACK_DESCRIPTION_MAX], const struct ip_packet *packet,

@@ -13,6 +13,7 @@
 #include "gm-agent/host/socket_buffer.h"
 
 #include "base/compiler.h"
+#include "base/ignore.h"
 #include "gm-agent/datapath/packet/ip_fields.h"
 #include "gm-agent/datapath/packet/ip_packet.h"
 #include "gm-agent/datapath/packet/path_mtu.h"
@@ -33,6 +34,13 @@ enum {
     BPF_STMT(BPF_LD | BPF_W | BPF_ABS, (uint32_t)(SKF_AD_OFF + SKF_AD_PKTTYPE)),                             \
         BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, PACKET_OUTGOING, (otherwise), 0)
 
+/* For the taps that may listen on all devices, and then see every protocol and switched frames. */
+#define RECEIVED(protocol, otherwise)                                                                        \
+    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, (uint32_t)(SKF_AD_OFF + SKF_AD_PKTTYPE)),                             \
+        BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, PACKET_OTHERHOST, (otherwise) + 2, 0),                           \
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, (uint32_t)(SKF_AD_OFF + SKF_AD_PROTOCOL)),                        \
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, (protocol), 0, (otherwise))
+
 static struct sock_filter group_esp[] = {
     NOT_OUTGOING(5),
     BPF_STMT(BPF_LD | BPF_B | BPF_ABS, IP_PROTOCOL_AT),
@@ -46,7 +54,7 @@ static struct sock_filter group_esp[] = {
 
 /* X: where the IP header ends. */
 static struct sock_filter too_big[] = {
-    NOT_OUTGOING(7),
+    RECEIVED(ETH_P_IP, 7),
     BPF_STMT(BPF_LD | BPF_B | BPF_ABS, IP_PROTOCOL_AT),
     BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ICMP, 0, 5),
     BPF_STMT(BPF_LD | BPF_H | BPF_ABS, FRAGMENT_AT),
@@ -59,7 +67,7 @@ static struct sock_filter too_big[] = {
 };
 
 static struct sock_filter too_big_6[] = {
-    NOT_OUTGOING(4),
+    RECEIVED(ETH_P_IPV6, 4),
     BPF_STMT(BPF_LD | BPF_B | BPF_ABS, IP6_NEXT_AT),
     BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, IP_PROTOCOL_ICMPV6, 0, 2),
     BPF_STMT(BPF_LD | BPF_B | BPF_ABS, IP6_HEADER_LEN),
@@ -108,7 +116,15 @@ err_t packet_tap_all_multicast(int fd, uint32_t device_index)
 
 err_t packet_tap_listen(enum packet_tap kind, int fd, uint32_t device_index)
 {
+    const int yes = 1;
     uint16_t protocol = kind == TAP_TOO_BIG_6 ? ETH_P_IPV6 : ETH_P_IP;
+    /* A socket for one protocol would make the kernel clone every IP packet from the LANs, which breaks the
+     * queues (see conntrack_refuses_bridged). A socket for all protocols precedes the IP stack. */
+    if (device_index == 0) {
+        protocol = ETH_P_ALL;
+        /* This only saves time, because the filter rejects outgoing packets too. */
+        IGNORE(setsockopt(fd, SOL_PACKET, PACKET_IGNORE_OUTGOING, &yes, sizeof(yes)));
+    }
     struct sockaddr_ll at = {.sll_family = AF_PACKET, .sll_protocol = htons(protocol)};
     at.sll_ifindex = (int)device_index;
     if (bind(fd, (struct sockaddr *)&at, sizeof(at)) == 0)

@@ -348,7 +348,7 @@ err_t queue_table_apply(struct queue_table *table, const struct datapath_state *
         wanted->spis[i] = state->in[i]->spi;
     wanted->ipv6 = ipv6;
     wanted->tracks = table->wanted.tracks || conntrack_is_active();
-    wanted->refuses_bridged = wanted->tracks && conntrack_refuses_bridged();
+    wanted->refuses_bridged = wanted->tracks && conntrack_refuses_bridged(state->topology);
     if (memcmp((const void *)wanted, (const void *)&table->wanted, sizeof(*wanted)) != 0)
         table->installed = false;
     if (memcmp((const void *)&wanted->policy, (const void *)&table->wanted.policy, sizeof(wanted->policy)) !=
