@@ -90,12 +90,15 @@ static void a_step_down_elects_the_successor_and_leadership_follows(void **state
     assert_int_equal(epoch_of(&lab->ks[0]), 3);
 }
 
-/* The last heartbeat of server 1 still reported it as healthy. */
+/* Server 1 was healthy within the dead time. A heartbeat that is still in transit would count as a report
+ * after the request, so the test first waits for one that shows the failure. */
 static void a_step_down_skips_a_server_that_has_just_failed(void **state)
 {
     struct lab *lab = *state;
     form_settled(lab);
+    const struct peer *failed = peers_find(lab->ks[0].cluster, cluster_node_id(lab->ks[1].cluster));
     lab->ks[1].unhealthy = true;
+    wait_until(lab, failed->heard_ms > failed->healthy_ms);
     step_down(&lab->ks[0]);
     wait_until(lab, cluster_is_primary(lab->ks[2].cluster));
     assert_int_equal(epoch_of(&lab->ks[2]), 2);
