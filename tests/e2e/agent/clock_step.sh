@@ -19,15 +19,12 @@ start() {
 }
 start_ksd() { start ksd1 ks1 "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd1.conf"; }
 ask() { local n=$1; shift; "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm$n.conf" show crypto gdoi gm replay json | jq "$@"; }
-# says NAME SECONDS: the last log line is from the current or previous minute of a clock with that offset.
+# says NAME SECONDS: the last log line is less than a minute from a clock with that offset.
 # Log timestamps are in UTC and have no year, so they are compared as text.
 says() {
-    local line ago
-    line=$(tail -n 1 "$NETLAB_DIR/$1.log")
-    for ago in 0 60; do
-        [[ $line != "$(LC_ALL=C date -u -d "@$((EPOCHSECONDS + $2 - ago))" '+%b %e %H:%M:')"* ]] || return 0
-    done
-    return 1
+    local off expected=$((EPOCHSECONDS + $2))
+    for off in {-59..59}; do echo "@$((expected + off))"; done | LC_ALL=C date -u -f - '+%b %e %H:%M:%S' |
+        grep -Fx -- "$(tail -n 1 "$NETLAB_DIR/$1.log" | cut -c 1-15)" > /dev/null
 }
 log_more() { [ "$(e2e_log_count "$1" "$2")" -gt "$3" ]; }
 ks_time_ms() { netlab_api 1 /v1/groups/G1 | jq .pseudotime_ms; }
