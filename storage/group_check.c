@@ -1,6 +1,7 @@
 /* group_check.c - the rules that involve several settings of a group. They apply to parsed groups and to the
  * result of merging two edits. */
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "proto/wire/isakmp_header.h"
 #include "storage/group_setting.h"
@@ -20,6 +21,19 @@ static bool check_timers(const struct group_config *c, char why[SETTING_ERROR_MA
         return REJECT("rekey.deactivation_s: expected at least activation_s (%u), found %u (RFC 6407 5.4.1)",
                       c->activation_s, c->deactivation_s);
     return true;
+}
+
+/* A TEK waits for the length of the reserve before it is used, and the KEK must outlive every TEK. */
+static bool check_reserve(const struct group_config *c, char why[SETTING_ERROR_MAX])
+{
+    enum { TEK_LIFETIME_S_MAX = 2592000 / 2 }; /* half of the longest KEK lifetime */
+    const uint32_t tek_s = MIN(MAX(c->tek_lifetime_s, 2 * c->reserve_s), TEK_LIFETIME_S_MAX);
+    const uint32_t kek_s = MAX(c->kek_lifetime_s, 2 * tek_s);
+    if (c->reserve_s == 0 || (tek_s == c->tek_lifetime_s && kek_s == c->kek_lifetime_s))
+        return true;
+    return REJECT("tek.reserve_s: the TEK must last at least twice the reserve, and the KEK twice the TEK; "
+                  "set tek.lifetime_s = %u and kek.lifetime_s = %u, or tek.reserve_s = %u",
+                  tek_s, kek_s, c->kek_lifetime_s / 2 >= c->tek_lifetime_s ? c->tek_lifetime_s / 2 : 0);
 }
 
 const char *group_signing_conflict(const struct group_config *c, enum sign_alg signing)
@@ -90,5 +104,6 @@ bool group_check(const struct group_config *c, enum sign_alg signing, char why[S
     if (!policy_fits_rekey(c->selectors, c->selector_count, group_config_form(c), &c->dialect))
         return REJECT("policy: a rekey with these %zu entries would exceed %d bytes; use fewer IPv6 entries",
                       c->selector_count, ISAKMP_MESSAGE_MAX);
-    return check_algorithms(c, signing, why) && check_timers(c, why) && check_multicast(c, why);
+    return check_algorithms(c, signing, why) && check_timers(c, why) && check_reserve(c, why) &&
+           check_multicast(c, why);
 }

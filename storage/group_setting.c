@@ -165,5 +165,7 @@ uint32_t setting_level(const struct group_setting *s, const struct group_config 
         return SETTING_TAGGED_LEVEL; /* Older servers accept the window only with AES-GCM. */
     if (s->tag != 0 && value == 0)
         return 1;
+    if (s->offset == offsetof(struct group_config, reserve_s))
+        return RESERVE_LEVEL;
     return level < s->level ? s->level : level;
 }

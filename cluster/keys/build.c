@@ -67,7 +67,7 @@ static uint64_t activation_delay_s(const struct timeline *t, const struct rekey_
     uint64_t switch_ms = timing_switch_ms(&group->record.config, expire_ms);
     delay_s = MIN(delay_s, (expire_ms - t->now_ms) / 1000);
     if (due->new_tek == NEW_TEK_RENEWAL && tek_limit_fits(group, 2) && switch_ms > t->now_ms)
-        return MAX(delay_s, (switch_ms - t->now_ms) / 1000);
+        return MAX(delay_s, MIN((switch_ms - t->now_ms) / 1000, KEYS_DELAY_S_MAX));
     return delay_s;
 }
 

@@ -5,6 +5,7 @@
 enum {
     TEK_LEAD_S = 90,
     TEK_LEAD_S_MAX = 43200, /* The activation delay must fit in 16 bits. */
+    RESERVE_MARGIN_PART = 8, /* With a margin of at most an eighth of the lifetime, three TEKs suffice. */
     KEK_LEAD_S = 200,
     LEAD_SLACK_S = 5,
     SWITCH_MARGIN_S_MAX = 30,
@@ -100,18 +101,35 @@ uint32_t timing_tek_min_lead_s(const struct group_config *config)
     return lead_s(config, TEK_LEAD_S, config->tek_lifetime_s);
 }
 
-uint64_t timing_tek_renewal_ms(const struct group_record *r, const struct tek_record *tek)
+static uint32_t tek_lead_s(const struct group_record *r, uint32_t lifetime_s)
 {
     /* Servers of all releases must compute the same runway, so the tenth applies only from level 3. */
-    uint32_t tenth_s = r->delivery_kbps != 0 ? MIN(tek->lifetime_s / 10, TEK_LEAD_S_MAX) : 0;
-    return tek_end_ms(tek) - 1000 * (uint64_t)lead_s(&r->config, MAX(tenth_s, TEK_LEAD_S), tek->lifetime_s);
+    uint32_t tenth_s = r->delivery_kbps != 0 ? MIN(lifetime_s / 10, TEK_LEAD_S_MAX) : 0;
+    uint32_t usual_s = lead_s(&r->config, MAX(tenth_s, TEK_LEAD_S), lifetime_s);
+    if (r->config.reserve_s == 0)
+        return usual_s;
+    /* The whole reserve must be left if the servers fail while the renewal is waiting or in transit. */
+    uint32_t margin_s = MIN(timing_tek_min_lead_s(&r->config), lifetime_s / RESERVE_MARGIN_PART);
+    return MAX(usual_s, MIN(r->config.reserve_s, lifetime_s / 2) + margin_s);
+}
+
+uint32_t timing_reserve_s(const struct group_record *r)
+{
+    return r->config.reserve_s != 0 ? r->config.reserve_s : tek_lead_s(r, r->config.tek_lifetime_s);
+}
+
+uint64_t timing_tek_renewal_ms(const struct group_record *r, const struct tek_record *tek)
+{
+    return tek_end_ms(tek) - 1000 * (uint64_t)tek_lead_s(r, tek->lifetime_s);
 }
 
 uint64_t timing_kek_renewal_ms(const struct group_record *r)
 {
     /* After an outage, only a rekey can replace a TEK whose sender IDs are lost without interrupting traffic
-     * (sender_ids.h), so the KEK must outlive every such TEK. */
-    uint32_t tek_s = r->config.sid_bits != 0 && r->delivery_kbps != 0 ? r->config.tek_lifetime_s : 0;
+     * (sender_ids.h), so the KEK must outlive every such TEK. A reserve needs the same, so that an outage
+     * ends with an ordinary renewal. */
+    bool outlives_teks = (r->config.sid_bits != 0 && r->delivery_kbps != 0) || r->config.reserve_s != 0;
+    uint32_t tek_s = outlives_teks ? r->config.tek_lifetime_s : 0;
     return kek_end_ms(&r->kek) - 1000 * (uint64_t)lead_s(&r->config, KEK_LEAD_S + tek_s, r->kek.lifetime_s);
 }
 

@@ -6,7 +6,10 @@
  *
  * For example, take a lifetime of 7200 s, the default of two retransmissions 10 s apart, and a small group,
  * whose delivery time is 0. The lead time is 720 + 20 + 5 = 745 s, so the successor is distributed at 6455 s.
- * Members switch to it 28 s before the expiry, at 7172 s. */
+ * Members switch to it 28 s before the expiry, at 7172 s.
+ *
+ * With a reserve, the lead time is the reserve plus the minimum lead time of 115 s, so a successor is pending
+ * nearly all the time. If the reserve is half of the lifetime, two are pending for a few minutes. */
 #ifndef CLUSTER_KEYS_TIMING_H
 #define CLUSTER_KEYS_TIMING_H
 
@@ -16,6 +19,7 @@ enum {
     KEYS_DEFAULT_KBPS = 4000, /* rekey rate until one is measured */
     KEYS_MIN_KBPS = 256,
     KEYS_REPEATS_AWAITED = 2, /* The schedule waits for at most this many retransmissions of a rekey. */
+    KEYS_DELAY_S_MAX = 64800, /* The activation and deactivation delays must fit in 16 bits. */
     KEYS_RESET_S = 60,        /* the base time that members get to register again in a group reset */
     KEYS_RESET_PER_S = 100,   /* That time grows by one second for every this many members. */
 };
@@ -42,6 +46,9 @@ uint64_t timing_deletion_ms(const struct ks_group *group);
  * The base is 200 s for a KEK. For a TEK it is a tenth of the lifetime, but between 90 s and 12 h; below
  * cluster level 3, and in timing_tek_min_lead_s, it is always 90 s. */
 uint32_t timing_tek_min_lead_s(const struct group_config *config);
+/* How long members can forward if the key servers fail just before a renewal: tek.reserve_s, or without that
+ * setting the lead time. */
+uint32_t timing_reserve_s(const struct group_record *record);
 /* These return the expiry minus the lead time, for the lifetime that the key was created with. The schedule
  * passes the result to timing_before_delivery_ms. */
 uint64_t timing_tek_renewal_ms(const struct group_record *record, const struct tek_record *tek);
