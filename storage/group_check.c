@@ -31,9 +31,10 @@ static bool check_reserve(const struct group_config *c, char why[SETTING_ERROR_M
     const uint32_t kek_s = MAX(c->kek_lifetime_s, 2 * tek_s);
     if (c->reserve_s == 0 || (tek_s == c->tek_lifetime_s && kek_s == c->kek_lifetime_s))
         return true;
-    return REJECT("tek.reserve_s: the TEK must last at least twice the reserve, and the KEK twice the TEK; "
-                  "set tek.lifetime_s = %u and kek.lifetime_s = %u, or tek.reserve_s = %u",
-                  tek_s, kek_s, c->kek_lifetime_s / 2 >= c->tek_lifetime_s ? c->tek_lifetime_s / 2 : 0);
+    return REJECT("tek.reserve_s: %u does not fit the lifetimes; set tek.lifetime_s = %u and "
+                  "kek.lifetime_s = %u, or tek.reserve_s = %u",
+                  c->reserve_s, tek_s, kek_s,
+                  c->kek_lifetime_s / 2 >= c->tek_lifetime_s ? c->tek_lifetime_s / 2 : 0);
 }
 
 const char *group_signing_conflict(const struct group_config *c, enum sign_alg signing)

@@ -24,7 +24,7 @@ enum setting_type {
 };
 
 enum setting_flag {
-    SETTING_REKEYS = 1,     /* Members receive it, so a change causes a rekey. */
+    SETTING_REKEYS = 1,     /* It changes what members hold, so a change causes a rekey. */
     SETTING_REQUIRED = 2,   /* It must be given if its section is. */
     SETTING_SPARSE = 4,     /* It is 0 if its section is absent, and 0 is not exported. Implied by a tag. */
     SETTING_MULTICAST = 8,  /* It is 0 unless rekeys are multicast. */

@@ -44,6 +44,15 @@ static uint64_t upstream_delay_s(const struct timeline *t, enum new_tek new_tek)
     return MIN(delay_s, (last_expire_ms - t->now_ms) / 1000);
 }
 
+/* True if members may be using a TEK although the group has no live one: a rollback has erased it, or a server
+ * without a quorum has taken it from the runway. */
+static bool may_use_unlisted_tek(const struct timeline *t)
+{
+    const struct group_record *r = &t->group->record;
+    return sender_ids_are_lost(t->group) ||
+           (r->tek_count != 0 && tek_runway_end_ms(r, tek_runway_usable(r)) > t->now_ms);
+}
+
 /* Returns the seconds until members send with the new TEK. */
 static uint64_t activation_delay_s(const struct timeline *t, const struct rekey_due *due)
 {
@@ -54,8 +63,8 @@ static uint64_t activation_delay_s(const struct timeline *t, const struct rekey_
         return 0;
     if (follows && due->new_tek != NEW_TEK_NONE && due->kind != REKEY_INITIAL)
         return upstream_delay_s(t, due->new_tek);
-    if (t->newest == NULL) /* After a rollback, members may be using a TEK that the cluster has forgotten. */
-        return sender_ids_are_lost(group) && due->kind == REKEY_TEK ? delay_s : 0;
+    if (t->newest == NULL)
+        return may_use_unlisted_tek(t) && due->kind == REKEY_TEK ? delay_s : 0;
     if (due->kind == REKEY_RESET || due->kind == REKEY_INITIAL) {
         uint64_t window_s = timing_reset_window_ms(group, t->now_ms) / 1000;
         /* If the TEK follows in a rekey of its own, that rekey's delay is the last part of the window. */

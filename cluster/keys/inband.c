@@ -75,14 +75,12 @@ static bool next_tek(const struct timeline *t, const struct inband_held *held, e
         }
     }
     struct tek_record runway[RUNWAY_MAX];
-    size_t count = tek_runway_list(&t->group->record, contact, runway);
+    size_t count = tek_runway_list(&t->group->record, contact, t->now_ms, runway);
     for (size_t i = 0; i < count; i++) {
-        if (runway[i].created_ms > t->now_ms || tek_end_ms(&runway[i]) <= t->now_ms ||
-            holds(held, runway[i].spi))
+        if (tek_end_ms(&runway[i]) <= t->now_ms || holds(held, runway[i].spi))
             continue;
-        const struct tek_record *previous = i > 0 ? &runway[i - 1] : t->teks[t->count - 1].record;
         *out = runway[i];
-        *activate_ms = timing_switch_ms(&t->group->record.config, tek_end_ms(previous));
+        *activate_ms = timing_switch_ms(&t->group->record.config, tek_runway_end_ms(&t->group->record, i));
         return true;
     }
     return false;

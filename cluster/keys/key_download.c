@@ -32,10 +32,9 @@ static void select_teks(const struct timeline *t, enum ks_contact contact, struc
             has_current_sender_ids(t->group, tek->record))
             out->teks[out->count++] = *tek->record;
     struct tek_record runway[RUNWAY_MAX];
-    size_t count = tek_runway_list(&t->group->record, contact, runway);
+    size_t count = tek_runway_list(&t->group->record, contact, t->now_ms, runway);
     for (const struct tek_record *tek = runway; tek < runway + count; tek++)
-        if (tek->created_ms <= t->now_ms && tek_end_ms(tek) > t->now_ms &&
-            has_current_sender_ids(t->group, tek))
+        if (tek_end_ms(tek) > t->now_ms && has_current_sender_ids(t->group, tek))
             out->teks[out->count++] = *tek;
 }
 
@@ -99,9 +98,9 @@ static void fill_sender_ids(const struct ks_group *group, const struct ks_member
 }
 
 /* After a change to AES-CBC, members still send with the last AES-GCM key until the next is activated. */
-static bool needs_sender_ids(const struct timeline *t)
+bool key_download_needs_quorum(const struct group_config *config, const struct timeline *t)
 {
-    return t->group->record.config.sid_bits != 0 || t->teks[t->count - 1].record->sid_bits != 0 ||
+    return config->sid_bits != 0 || (t->count != 0 && t->teks[t->count - 1].record->sid_bits != 0) ||
            (t->sending != NULL && t->sending->sid_bits != 0);
 }
 
@@ -116,7 +115,7 @@ err_t key_download_build(const struct ks_state *state, const struct ks_group *gr
                                  .mode = r->config.mode};
     if (!r->has_kek || t.count == 0)
         return E_STATE;
-    if (contact == CONTACT_MINORITY && needs_sender_ids(&t))
+    if (contact == CONTACT_MINORITY && key_download_needs_quorum(&r->config, &t))
         return E_NO_QUORUM; /* An uncommitted sender ID could be assigned twice, which would repeat nonces. */
     /* The member then registers as of before the current rekey, and needs the KEK that protects it. */
     bool deferred = contact != CONTACT_MINORITY && tek_limit_defers_to_push(group, peer_level, now_ms);

@@ -3,7 +3,10 @@
 #ifndef CLUSTER_KEYS_KEY_DOWNLOAD_H
 #define CLUSTER_KEYS_KEY_DOWNLOAD_H
 
-#include "cluster/state/ks_state.h"
+#include "cluster/keys/timeline.h"
+
+/* True if a registration needs sender IDs, which only a quorum can assign. */
+bool key_download_needs_quorum(const struct group_config *config, const struct timeline *t);
 
 /* Builds the policy for a member of that enum peer_level, with the sender IDs of member unless that is NULL.
  * The caller closes *out. If wrap is NULL the keys are left out, as in message 2 of GROUPKEY-PULL. A server

@@ -12,7 +12,8 @@ enum { DELETION_S = 13 };
 bool rekey_terms_changed(const struct group_record *r)
 {
     return r->kek.cipher != r->config.kek_cipher || r->kek.sig_hash != r->config.sig_hash ||
-           r->kek.ack != r->config.ack || !endpoint_equal(&r->kek.group, &r->config.rekey_group);
+           r->kek.ack != r->config.ack || !endpoint_equal(&r->kek.group, &r->config.rekey_group) ||
+           (r->config.reserve_s != 0 && r->kek.lifetime_s / 2 < r->config.tek_lifetime_s);
 }
 
 bool rekey_terms_need_kek(const struct ks_state *state, const struct group_record *r)

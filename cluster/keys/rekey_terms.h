@@ -4,7 +4,8 @@
 
 #include "cluster/state/ks_state.h"
 
-/* True if the configuration gives the KEK another cipher, hash, acknowledgement method or destination. */
+/* True if the configuration gives the KEK another cipher, hash, acknowledgement method or destination, or if the
+ * KEK is too short-lived for the reserve. */
 bool rekey_terms_changed(const struct group_record *record);
 /* True if those terms or the signing key have changed. Only a new KEK can deliver either. */
 bool rekey_terms_need_kek(const struct ks_state *state, const struct group_record *record);

@@ -41,10 +41,15 @@ static bool is_needed(const struct timeline *t, const struct timeline_tek *tek)
     return tek_delete_unused_ms(t, tek) > t->now_ms || (tek->state == TEK_PENDING && !tek->delete_early);
 }
 
+/* True if a deletion reaches all members before the TEK is activated. */
+static bool is_far_off(const struct timeline *t, const struct timeline_tek *tek)
+{
+    return tek->activate_ms > t->now_ms + timing_activation_ms(t->group);
+}
+
 bool tek_delete_yields_to_upstream(const struct timeline *t, const struct timeline_tek *tek)
 {
-    return tek->activate_ms > t->now_ms + timing_activation_ms(t->group) &&
-           tek_follow_find(t->group, tek->record->spi) == NULL;
+    return is_far_off(t, tek) && tek_follow_find(t->group, tek->record->spi) == NULL;
 }
 
 /* If a TEK were activated after the new one, members would switch back to it. */
@@ -85,6 +90,9 @@ size_t tek_delete_list(const struct timeline *t, const struct rekey_due *due, ui
             !timeline_spi_is_listed(out, count, spi))
             out[count++] = spi;
     }
+    /* A group reset must not wait for the activation of a renewal, which can be many hours away. */
+    if (due->old_teks == OLD_TEKS_FREE_SLOT && count == 0 && t->count != 0 && is_far_off(t, end - 1))
+        out[count++] = end[-1].record->spi;
     return count;
 }
 

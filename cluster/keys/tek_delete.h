@@ -3,7 +3,8 @@
  *
  *   - It is marked delete_early.
  *   - It is pending and the rekey's TEK overtakes it.
- *   - Its slot is needed (tek_limit.h). The oldest goes first. */
+ *   - Its slot is needed (tek_limit.h). The oldest goes first. A group reset can also take the slot of a
+ *     pending renewal. */
 #ifndef CLUSTER_KEYS_TEK_DELETE_H
 #define CLUSTER_KEYS_TEK_DELETE_H
 

@@ -55,13 +55,29 @@ uint64_t tek_runway_start_ms(const struct group_record *r, size_t i)
     return start_ms;
 }
 
-size_t tek_runway_list(const struct group_record *r, enum ks_contact contact,
+uint64_t tek_runway_end_ms(const struct group_record *r, size_t count)
+{
+    if (count == 0)
+        return tek_end_ms(&r->teks[r->tek_count - 1]);
+    return tek_runway_start_ms(r, count - 1) + 1000 * (uint64_t)r->runway[count - 1].lifetime_s;
+}
+
+/* Most members fetch key i only just before its predecessor expires, so no member may send with it sooner. A
+ * message has one activation delay, which must reach that far, and which applies only to its last key. */
+static bool is_released(const struct group_record *r, size_t i, uint64_t now_ms)
+{
+    return tek_runway_start_ms(r, i) <= now_ms &&
+           timing_until_s(tek_runway_end_ms(r, i), now_ms) <= KEYS_DELAY_S_MAX &&
+           (i == 0 || timing_switch_ms(&r->config, tek_runway_end_ms(r, i - 1)) <= now_ms);
+}
+
+size_t tek_runway_list(const struct group_record *r, enum ks_contact contact, uint64_t now_ms,
                        struct tek_record out[RUNWAY_MAX])
 {
-    size_t count = contact == CONTACT_MINORITY && r->tek_count > 0 ? tek_runway_usable(r) : 0;
-    for (size_t i = 0; i < count; i++) {
-        out[i] = r->runway[i];
-        out[i].created_ms = tek_runway_start_ms(r, i);
+    size_t usable = contact == CONTACT_MINORITY && r->tek_count > 0 ? tek_runway_usable(r) : 0, count = 0;
+    for (; count < usable && is_released(r, count, now_ms); count++) {
+        out[count] = r->runway[count];
+        out[count].created_ms = tek_runway_start_ms(r, count);
     }
     return count;
 }

@@ -28,9 +28,11 @@ bool tek_runway_is_due(const struct group_record *record);
 const struct tek_record *tek_runway_find(const struct group_record *record, uint32_t spi); /* or NULL */
 /* Returns the start of key i (< runway_count). The group must have a TEK. */
 uint64_t tek_runway_start_ms(const struct group_record *record, size_t i);
-/* With CONTACT_MINORITY, lists the usable keys with created_ms set to their start, from which the server may
- * distribute them. A server that has a quorum gets an empty list. Returns the number of keys. */
-size_t tek_runway_list(const struct group_record *record, enum ks_contact contact,
+/* Returns when the newest TEK and the first count keys of the runway have expired. The group must have a TEK. */
+uint64_t tek_runway_end_ms(const struct group_record *record, size_t count);
+/* With CONTACT_MINORITY, lists the keys that the server may distribute by now, expired or not, with created_ms
+ * set to their start. A server that has a quorum gets an empty list. Returns the number of keys. */
+size_t tek_runway_list(const struct group_record *record, enum ks_contact contact, uint64_t now_ms,
                        struct tek_record out[RUNWAY_MAX]);
 /* Returns the key for a rekey at now_ms and the start of its lifetime, or NULL if one must be generated. An
  * early rekey brings the start forward, unless keep_start is set for the sake of a partitioned server. */
