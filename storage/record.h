@@ -245,6 +245,8 @@ struct keys_record {
     /* The next group reset, from RESET_CAUSES_LEVEL on. A precaution has a cause, but no numbered request. */
     uint32_t reset_causes;
     enum obstacle reset_obstacle; /* why precautionary resets are postponed */
+    /* When the TEKs that resets and replacements have withdrawn expire on a member that missed their deletion. */
+    uint64_t withdrawn_end_ms; /* 0 below WITHDRAWN_END_LEVEL */
 };
 
 /* The configuration, keys and counters of a group. Its members have rows of their own. */

@@ -146,10 +146,16 @@ void keys_record_fields(struct codec *c, struct keys_record *r)
 {
     bool has_next_reset =
         codec_omit_below(c, RESET_CAUSES_LEVEL, r->reset_causes != 0 || r->reset_obstacle != OBSTACLE_NONE);
-    if (codec_version(c, has_next_reset ? 2 : 1, 2) == 2) {
+    bool has_withdrawn_end = codec_omit_below(c, WITHDRAWN_END_LEVEL, r->withdrawn_end_ms != 0);
+    unsigned version = codec_version(c, has_withdrawn_end ? 3 : has_next_reset ? 2 : 1, 3);
+    if (version == 3) {
+        codec_u64(c, &r->withdrawn_end_ms);
+        codec_require(c, r->withdrawn_end_ms != 0);
+    }
+    if (version >= 2) {
         codec_u32(c, &r->reset_causes);
         codec_enum(c, &r->reset_obstacle, OBSTACLE_COUNT - 1);
-        codec_require(c, r->reset_causes != 0 || r->reset_obstacle != OBSTACLE_NONE);
+        codec_require(c, version == 3 || r->reset_causes != 0 || r->reset_obstacle != OBSTACLE_NONE);
     }
     codec_u32(c, &r->group_id);
     for (size_t i = 0, n = codec_count(c, &r->schedule_count, GROUP_TEK_MAX); i < n; i++)
