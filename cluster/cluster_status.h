@@ -86,7 +86,7 @@ enum { SERVER_LABEL_MAX = HOST_PORT_TEXT_MAX + 16 };
 
 struct cluster_peer_status {
     struct node_record node;
-    bool self, leader, connected;
+    bool self, leader, voter, connected;
     bool primary;      /* as committed; for this server, cluster_is_primary */
     bool unverified;   /* It is not at its committed address, so it counts towards no quorum. */
     bool rolled_back;  /* Its disk was rolled back, so it has retired this node ID. */

@@ -9,9 +9,16 @@ void member_judge_init(struct member_judge *judge, struct store_txn *txn, struct
                        const struct group_record *group)
 {
     struct keys_record keys;
-    bool has_keys = ks_rows_get_keys_record(txn, TABLE_KEYS, group_row_key(group->id), &keys) == E_OK;
-    *judge = (struct member_judge){
-        .txn = txn, .health = health, .terms = health_terms_of(health, group, has_keys ? &keys : NULL)};
+    struct rekey_record rekey;
+    struct upstream_record upstream;
+    struct health_keys rows = {.group = group};
+    if (ks_rows_get_keys_record(txn, TABLE_KEYS, group_row_key(group->id), &keys) == E_OK)
+        rows.keys = &keys;
+    if (ks_rows_get_rekey_record(txn, TABLE_REKEY, rekey_row_key(group->id, group->seq), &rekey) == E_OK)
+        rows.latest_rekey = &rekey;
+    if (ks_rows_get_upstream_record(txn, TABLE_UPSTREAM, group_row_key(group->id), &upstream) == E_OK)
+        rows.upstream = &upstream;
+    *judge = (struct member_judge){.txn = txn, .health = health, .terms = health_terms_of(health, &rows)};
 }
 
 /* The times are 0 if the history no longer has that rekey. */

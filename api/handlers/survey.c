@@ -225,7 +225,7 @@ static err_t add_group(struct survey *s, size_t at, const struct identity *only)
 {
     struct survey_group *group = s->groups[at];
     member_judge_init(&group->judge, s->txn, s->health, &group->record);
-    health_add_group(s->health, &group->record);
+    health_add_group(s->health, &group->record, &group->judge.terms);
     if (only != NULL)
         return add_one_member(s, at, only);
     struct stale_holders *stale = malloc(sizeof(*stale));

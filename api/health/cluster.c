@@ -4,7 +4,11 @@
 
 #include "api/health/health_internal.h"
 #include "api/view/view_warnings.h"
-#include "cluster/state/ks_group.h"
+#include "base/text/duration_text.h"
+#include "cluster/keys/outage.h"
+#include "cluster/keys/timing.h"
+
+enum { ADVISED_RESERVE_HOURS = 12 };
 
 /* The primary observes the key servers outside the cluster. */
 static void judge_key_sharing(struct health *h, struct health_group *group)
@@ -19,13 +23,54 @@ static void judge_key_sharing(struct health *h, struct health_group *group)
     }
 }
 
-void health_add_group(struct health *health, const struct group_record *record)
+static uint64_t minority_limit_ms(const struct api_health *server, uint32_t group_id)
+{
+    for (size_t i = 0; i < server->minority_limit_count; i++)
+        if (server->minority_limits[i].group_id == group_id)
+            return server->minority_limits[i].until_ms;
+    return 0;
+}
+
+struct health_terms health_terms_of(const struct health *health, const struct health_keys *rows)
+{
+    const struct keys_record *keys = rows->keys;
+    const struct timeline t = timeline_from_records(rows->group, keys, health->now_ms);
+    const bool is_pushing = rows->latest_rekey != NULL && rows->latest_rekey->done_ms == 0;
+    const uint64_t limit_ms = minority_limit_ms(&health->server, rows->group->id);
+    struct health_terms terms = {.mode = rows->group->config.mode,
+                                 .stop_ms = outage_traffic_stop_ms(rows->group, &t, is_pushing, limit_ms),
+                                 .follows = rows->upstream != NULL && rows->upstream->leader != LEADER_OWN};
+    if (keys != NULL && keys->reset_activate_ms <= health->now_ms) {
+        terms.seq = keys->reset_seq;
+        terms.since_ms = keys->reset_activate_ms;
+    } else if (keys != NULL) {
+        terms.seq = keys->replacement.awaited_seq; /* of the reset before this one */
+    }
+    return terms;
+}
+
+/* An operator who has set a reserve, or the timers of a lab, has made a choice and needs no reminder. */
+static void note_short_reserve(struct health *health, const struct group_config *config, uint32_t reserve_s)
+{
+    char reserve[DURATION_TEXT_MAX];
+    if (config->reserve_s != 0 || config->short_lifetimes || reserve_s >= 3600 * ADVISED_RESERVE_HOURS)
+        return;
+    health_add_warning(
+        health, config->name, "short-reserve",
+        json_sprintf("traffic can stop %s after the key servers fail; to raise this reserve, run "
+                     "ksctl policy reserve %s %dh",
+                     duration_text(reserve_s, reserve), config->name, ADVISED_RESERVE_HOURS));
+}
+
+void health_add_group(struct health *health, const struct group_record *record,
+                      const struct health_terms *terms)
 {
     health->group_count += health->group_count < GROUP_MAX;
     struct health_group *group = &health->groups[health->group_count];
-    uint64_t end_ms = ks_group_teks_end_ms(record);
+    const uint64_t end_ms = terms->stop_ms;
     memcpy(group->name, record->config.name, sizeof(group->name));
-    group->tek_remaining_s = seconds_between(health->now_ms, end_ms);
+    group->stop_ms = end_ms;
+    group->reserve_s = terms->follows ? 0 : timing_reserve_s(record);
     group->kek_remaining_s =
         seconds_between(health->now_ms, record->kek.created_ms + 1000 * (uint64_t)record->kek.lifetime_s);
     if (end_ms <= health->now_ms) {
@@ -36,6 +81,8 @@ void health_add_group(struct health *health, const struct group_record *record)
     }
     judge_key_sharing(health, group);
     health->warnings = view_warnings(health->warnings, &record->config);
+    if (!terms->follows)
+        note_short_reserve(health, &record->config, group->reserve_s);
 }
 
 void health_add_postponed_reset(struct health *health, enum obstacle obstacle)

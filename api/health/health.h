@@ -10,6 +10,7 @@
 
 #include "api/http/http_server.h"
 #include "storage/record_absence.h"
+#include "storage/record_upstream.h"
 
 /* From best to worst. */
 enum health_state {
@@ -52,6 +53,16 @@ struct health_terms {
     enum group_mode mode;
     uint32_t seq;      /* A member that registered before this rekey has no key that the others send with. */
     uint64_t since_ms; /* since when; 0: not known */
+    uint64_t stop_ms;  /* when its traffic stops without a further rekey; 0: it has no key */
+    bool follows;      /* External key servers decide when its TEKs are renewed. */
+};
+
+/* The rows that describe a group's keys. All but the first may be NULL. */
+struct health_keys {
+    const struct group_record *group;
+    const struct keys_record *keys;
+    const struct rekey_record *latest_rekey;
+    const struct upstream_record *upstream;
 };
 
 struct health_evidence {
@@ -86,9 +97,7 @@ uint64_t health_now_ms(const struct health *health);
  * must use the same transaction. */
 uint64_t health_last_report_ms(struct health *health, struct store_txn *txn,
                                const struct member_status *status);
-/* keys is NULL at cluster level 1. */
-struct health_terms health_terms_of(const struct health *health, const struct group_record *group,
-                                    const struct keys_record *keys);
+struct health_terms health_terms_of(const struct health *health, const struct health_keys *rows);
 
 /* A router is a member of a group, absent from it, or has not connected to any. */
 void health_judge_member(struct health *health, const struct health_terms *terms,
@@ -106,7 +115,8 @@ void health_judge_unconnected(struct health *health, const struct addr *address,
 
 /* To build a report, add the groups and the routers, and then the peers that failed to become members. The
  * functions without a group parameter refer to the group that was added last. Groups are numbered from 0. */
-void health_add_group(struct health *health, const struct group_record *group);
+void health_add_group(struct health *health, const struct group_record *group,
+                      const struct health_terms *terms);
 void health_add_postponed_reset(struct health *health, enum obstacle obstacle); /* ignores OBSTACLE_NONE */
 void health_add_member(struct health *health, size_t group, const struct health_subject *subject,
                        const struct health_verdict *verdict); /* present or absent */
@@ -120,7 +130,7 @@ void health_add_listed(struct health *health, const struct health_subject *subje
 void health_add_attempts(struct health *health);
 /* Adds notes about the server lists of the members that were judged since the last call. */
 void health_add_server_list_warnings(struct health *health, const char *group);
-/* Adds a note that does not affect the state. Takes the reference to text. */
+/* Adds a note that does not affect the state. group is empty if it concerns the cluster. Takes the reference to text. */
 void health_add_warning(struct health *health, const char *group, const char *code, json_t *text);
 
 /* These return NULL if there is no memory. */

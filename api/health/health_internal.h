@@ -29,7 +29,9 @@ struct health_problem {
 
 struct health_group {
     char name[GROUP_NAME_MAX];
-    uint64_t tek_remaining_s, kek_remaining_s;
+    uint64_t kek_remaining_s;
+    uint64_t stop_ms; /* as in health_terms */
+    uint32_t reserve_s;
     uint32_t members[HEALTH_STATE_COUNT];
     struct health_problem problems[CAUSE_NONE];
 };
@@ -59,6 +61,7 @@ struct health {
     struct api_observations observations;
     struct health_server servers[KS_NODE_MAX + 1];
     size_t server_count;
+    unsigned failures_tolerated; /* of key servers, beyond those that have failed already */
     struct health_attempt attempts[API_OBSERVATION_MAX]; /* sorted by address */
     size_t attempt_count;
     struct health_group groups[1 + GROUP_MAX]; /* The first holds problems that belong to no group. */

@@ -7,9 +7,6 @@
 #include "api/http/api_calendar.h"
 #include "api/view/view.h"
 
-/* Reports come at most 1.5 intervals apart, and the stored time may lag by half an interval. */
-enum { MISSED_INTERVALS = 3 };
-
 static const enum health_cause problem_causes[REPORT_PROBLEM_COUNT] = {
     [REPORT_PROBLEM_NONE] = CAUSE_TRAFFIC, /* An older agent sends only a text. */
     [REPORT_PROBLEM_TRAFFIC] = CAUSE_TRAFFIC,
@@ -20,19 +17,6 @@ static const enum health_cause problem_causes[REPORT_PROBLEM_COUNT] = {
     [REPORT_PROBLEM_NO_REPLIES] = CAUSE_NO_REPLIES,
     [REPORT_PROBLEM_STOPPED] = CAUSE_STOPPED,
 };
-
-struct health_terms health_terms_of(const struct health *health, const struct group_record *group,
-                                    const struct keys_record *keys)
-{
-    struct health_terms terms = {.mode = group->config.mode};
-    if (keys != NULL && keys->reset_activate_ms <= health->now_ms) {
-        terms.seq = keys->reset_seq;
-        terms.since_ms = keys->reset_activate_ms;
-    } else if (keys != NULL) {
-        terms.seq = keys->replacement.awaited_seq; /* of the reset before this one */
-    }
-    return terms;
-}
 
 static bool find_reported_failure(const struct member_record *member, const struct member_status *told,
                                   struct health_verdict *out)
@@ -78,8 +62,9 @@ static unsigned overdue_interval_s(const struct health *health, const struct hea
     unsigned interval_s = evidence->report != NULL                       ? evidence->report->interval_s
                           : evidence->member->peer_level >= PEER_REPORTS ? REPORT_INTERVAL_S
                                                                          : 0;
-    return seconds_between(evidence_ms, health->now_ms) > MISSED_INTERVALS * (uint64_t)interval_s ? interval_s
-                                                                                                  : 0;
+    return seconds_between(evidence_ms, health->now_ms) > REPORT_OVERDUE_INTERVALS * (uint64_t)interval_s
+               ? interval_s
+               : 0;
 }
 
 static void judge_stopped(const struct member_status *told, struct health_verdict *out)
@@ -202,6 +187,18 @@ static void judge_running(const struct health *health, const struct health_terms
         judge_report(terms, told, out);
 }
 
+/* A report can be older than the expiry, and none is recorded without a quorum. */
+static void judge_expiry(const struct health *health, const struct health_terms *terms,
+                         struct health_verdict *out)
+{
+    if (terms->stop_ms == 0 || terms->stop_ms > health->now_ms || out->state == HEALTH_FAILED ||
+        out->cause == CAUSE_NO_DATAPATH || terms->mode == GROUP_MODE_RECEIVE_ONLY)
+        return;
+    verdict_set(out, CAUSE_KEYS_EXPIRED, "the group's last key has expired%s",
+                health->server.has_quorum ? "" : ", unless another key server has supplied a newer one");
+    out->since_ms = terms->stop_ms;
+}
+
 void health_judge_member(struct health *health, const struct health_terms *terms,
                          const struct health_evidence *evidence, struct health_verdict *out)
 {
@@ -225,6 +222,7 @@ void health_judge_member(struct health *health, const struct health_terms *terms
         judge_running(health, terms, evidence, heard_ms, out);
     else if (!find_missing_keys(terms, evidence, heard_ms, out))
         judge_stopped(told, out);
+    judge_expiry(health, terms, out);
     judge_server_list(health, member, told, out);
     out->contact_ms = MAX(MAX(heard_ms, member->last_ms), evidence->acked_ms);
 }

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "api/health/health_internal.h"
+#include "api/http/api_calendar.h"
 #include "api/view/view.h"
 #include "api/view/view_doc.h"
 
@@ -102,11 +103,13 @@ static json_t *problems_json(const struct health *health, enum health_state wors
     return problems;
 }
 
-static json_t *group_json(const struct health_group *group)
+static json_t *group_json(const struct health *health, const struct health_group *group)
 {
-    return json_pack("{s:s, s:I, s:I, s:o}", "name", group->name, "tek_remaining_s",
-                     (json_int_t)group->tek_remaining_s, "kek_remaining_s",
-                     (json_int_t)group->kek_remaining_s, "members", states_json(group->members));
+    const json_int_t left_s = (json_int_t)seconds_between(health->now_ms, group->stop_ms);
+    return json_pack("{s:s, s:I, s:I, s:I, s:o, s:I, s:o}", "name", group->name, "tek_remaining_s", left_s,
+                     "kek_remaining_s", (json_int_t)group->kek_remaining_s, "reserve_s",
+                     (json_int_t)group->reserve_s, "traffic_stops_at", view_time(group->stop_ms),
+                     "traffic_stops_in_s", left_s, "members", states_json(group->members));
 }
 
 static json_t *servers_json(const struct health *health)
@@ -128,13 +131,14 @@ json_t *health_report_json(const struct health *health)
         return NULL;
     json_t *groups = json_array();
     for (size_t i = 1; i <= health->group_count; i++)
-        groups = view_append(groups, group_json(&health->groups[i]));
+        groups = view_append(groups, group_json(health, &health->groups[i]));
     json_int_t servers = health->cluster.node_count > 0 ? (json_int_t)health->cluster.node_count : 1;
     json_int_t reachable =
         health->server.removed ? 1 : servers - health->groups[0].problems[CAUSE_PEER_UNREACHABLE].count;
-    return json_pack("{s:s, s:o, s:{s:I, s:I, s:b, s:o}, s:o, s:o, s:o, s:o, s:O, s:I}", "state",
+    return json_pack("{s:s, s:o, s:{s:I, s:I, s:b, s:I, s:o}, s:o, s:o, s:o, s:o, s:O, s:I}", "state",
                      health_state_name(worst_state(health)), "now", view_time(health->now_ms), "servers",
-                     "count", servers, "reachable", reachable, "quorum", health->server.has_quorum, "list",
+                     "count", servers, "reachable", reachable, "quorum", health->server.has_quorum,
+                     "failures_tolerated", (json_int_t)health->failures_tolerated, "list",
                      servers_json(health), "groups", groups, "branches",
                      health_counts_json(&health->branches), "problems",
                      problems_json(health, HEALTH_FAILED, HEALTH_UNKNOWN), "inactive",
@@ -178,6 +182,24 @@ static void put_servers(const struct health *health, FILE *out)
                         health_causes[cause].name, health_state_name(health_causes[cause].state));
 }
 
+static void put_outlook(const struct health *health, FILE *out)
+{
+    const struct health_group *first = health->groups + 1, *end = first + health->group_count, *g;
+    put_header(out, "quorate_server_failures_tolerated",
+               "Further key servers that can fail without ending rekeys.");
+    fprintf(out, "quorate_server_failures_tolerated %u\n", health->failures_tolerated);
+    put_header(out, "quorate_key_reserve_seconds",
+               "How long a group's traffic outlasts the key servers, at least.");
+    for (g = first; g < end; g++)
+        fprintf(out, "quorate_key_reserve_seconds{group=\"%s\"} %u\n", g->name, g->reserve_s);
+    put_header(out, "quorate_traffic_stop_timestamp_seconds",
+               "When a group's traffic stops without a further rekey.");
+    for (g = first; g < end; g++)
+        if (g->stop_ms != 0)
+            fprintf(out, "quorate_traffic_stop_timestamp_seconds{group=\"%s\"} %llu\n", g->name,
+                    (unsigned long long)api_calendar_ms(g->stop_ms) / 1000);
+}
+
 bool health_put_metrics(const struct health *health, FILE *out)
 {
     const struct health_group *first = health->groups + 1, *end = first + health->group_count, *g;
@@ -192,6 +214,7 @@ bool health_put_metrics(const struct health *health, FILE *out)
                         info->name, scopes[info->scope], health_state_name(info->state), g->name,
                         g->problems[info - health_causes].count);
     put_servers(health, out);
+    put_outlook(health, out);
     put_header(out, "quorate_health_members", "Members by health state.");
     for (g = first; g < end; g++)
         for (size_t state = 0; state < HEALTH_STATE_COUNT; state++)
@@ -206,7 +229,7 @@ bool health_put_metrics(const struct health *health, FILE *out)
         fprintf(out,
                 "quorate_key_remaining_seconds{group=\"%s\",key=\"tek\"} %llu\n"
                 "quorate_key_remaining_seconds{group=\"%s\",key=\"kek\"} %llu\n",
-                g->name, (unsigned long long)g->tek_remaining_s, g->name,
+                g->name, (unsigned long long)seconds_between(health->now_ms, g->stop_ms), g->name,
                 (unsigned long long)g->kek_remaining_s);
     return !health->out_of_memory && ferror(out) == 0;
 }

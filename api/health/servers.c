@@ -1,6 +1,7 @@
 /* servers.c - judges each key server by its own verdict and by what this server sees of it. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "api/health/health_internal.h"
 #include "base/text/hex.h"
@@ -178,6 +179,27 @@ static struct health_server *add_server(struct health *h, const char *name, cons
     return server;
 }
 
+/* Rekeys need a majority of the voters, and one of them that is not a witness. */
+static void judge_redundancy(struct health *h)
+{
+    const struct cluster_peer_status *end = h->cluster.nodes + h->cluster.node_count;
+    const unsigned majority = h->server.voters / 2 + 1;
+    unsigned voting = 0, serving = 0;
+    for (const struct cluster_peer_status *node = h->cluster.nodes; node < end; node++) {
+        bool votes =
+            node->voter && (node->self || node->connected) && !node->unverified && !node->rolled_back;
+        voting += votes;
+        serving += votes && node->node.role != NODE_WITNESS;
+    }
+    if (h->server.has_quorum && voting > majority && serving > 1)
+        h->failures_tolerated = MIN(voting - majority, serving - 1);
+    if (h->server.voters == 2 && h->cluster.node_count == 2 && !h->server.removed)
+        health_add_warning(
+            h, "", "no-redundancy",
+            json_string("Two key servers tolerate no failure, because a quorum needs both. Add a "
+                        "third server or a witness; see docs/how-to/witness.md."));
+}
+
 static int by_name(const void *a, const void *b)
 {
     return strcmp(((const struct cluster_peer_status *)a)->name,
@@ -213,4 +235,5 @@ void servers_judge(struct health *h)
         REPORT(h, self, CAUSE_REMOVED, "%s", own->reason);
     else
         judge_self(h, self, has_primary);
+    judge_redundancy(h);
 }

@@ -93,6 +93,11 @@ struct api_health {
     struct api_upstream upstreams[GROUP_MAX]; /* at the primary */
     size_t upstream_count;
     uint64_t minority_ms; /* no quorum, committed keys are served until then (cluster time); 0: not so */
+    struct api_minority_limit {
+        uint32_t group_id;
+        uint64_t until_ms; /* of service without a quorum; 0 unless that has started */
+    } minority_limits[GROUP_MAX];
+    size_t minority_limit_count;
     struct verdict
         verdict; /* as sent to the other key servers; it has no findings before there is a cluster */
     struct api_disk disk;

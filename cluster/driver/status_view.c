@@ -126,6 +126,7 @@ size_t cluster_peers(const struct cluster *c, struct cluster_peer_status out[KS_
             .node = *row,
             .self = node_is_self(c, row->id),
             .leader = node_raft_id(row->id) == raft_node_leader(c->raft),
+            .voter = raft_node_member(c->raft, node_raft_id(row->id)) == MEMBER_VOTER,
             .primary = memcmp(row->id, c->state.cluster.primary_id, NODE_ID_LEN) == 0,
             .heard_ms = UINT64_MAX,
             .applied_index = c->applied_index,

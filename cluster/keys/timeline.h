@@ -36,6 +36,7 @@
  *   keys        key_material, tek_runway
  *   decisions   tek_delete, replacement, schedule*: which rekey is due, and when
  *   messages    rekey_draft, build: rekeys; key_download: registrations; inband: G-IKEv2 updates
+ *   forecasts   outage: when traffic stops; cut_off: the members that a change of keys does not reach
  *   changes     holders: who has received the keys; apply*: committed commands
  *
  * The cluster level is the version of the replicated formats and rules that all servers support

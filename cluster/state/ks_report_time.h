@@ -10,6 +10,8 @@
 #include "cluster/state/ks_write.h"
 
 enum { REPORT_SLOT_MAX = 1 << 20, REPORT_ROW_SLOTS = 250 }; /* Four rows fill a page of LMDB. */
+/* Reports come at most 1.5 intervals apart, and the stored time may lag by half an interval. */
+enum { REPORT_OVERDUE_INTERVALS = 3 };
 
 /* The rows that one transaction has read so far. It starts zeroed. */
 struct report_time_rows {

@@ -94,8 +94,11 @@ uint8_t postponement_obstacles(const struct core *core, condition_set conditions
 struct valid_teks;
 bool deleted_group_teks(const struct core *core, const struct identity *identity, struct valid_teks *out);
 const char *core_engine_fault(const struct core *core); /* why rekeying is stalled, or NULL */
-/* Returns the cluster time at which minority service ends, or 0 if none is in progress. */
+/* Returns the cluster time at which minority service reaches its time limit or runs out of keys in every group,
+ * or 0 if none is in progress. */
 uint64_t core_minority_until_ms(const struct core *core);
+/* Returns one group's time limit, even if it has passed, or 0 if minority service has not started. */
+uint64_t core_minority_limit_ms(const struct core *core, const struct ks_group *group);
 /* The earliest expiry of a server or CA certificate, and of a CRL, in Unix time; 0 if there is none. */
 uint64_t core_trust_expires_s(const struct core *core);
 uint64_t core_crl_due_s(const struct core *core);

@@ -8,7 +8,9 @@
  * cluster/services/unrecorded.h covers the loss of the list. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "cluster/keys/outage.h"
 #include "server/group/group_internal.h"
 
 enum {
@@ -44,12 +46,27 @@ static uint64_t left_ms(const struct core *core, const struct ks_group *group)
     return age_ms < limit ? limit - age_ms : 0;
 }
 
+uint64_t core_minority_limit_ms(const struct core *core, const struct ks_group *group)
+{
+    uint64_t now_ms = core_cluster_now(core), age_ms = state_age_ms(core);
+    return core->manager->minority.serving ? now_ms - MIN(age_ms, now_ms) + limit_ms(core, group) : 0;
+}
+
+/* The same as left_ms, but no longer than the group's keys last. */
+static uint64_t useful_ms(const struct core *core, const struct ks_group *group)
+{
+    const struct timeline t = timeline_at(group, core_cluster_now(core));
+    uint64_t stop_ms =
+        outage_traffic_stop_ms(&group->record, &t, group->pushing, core_minority_limit_ms(core, group));
+    return MIN(left_ms(core, group), stop_ms - MIN(stop_ms, t.now_ms));
+}
+
 static void log_start(const struct core *core)
 {
     const struct ks_state *state = core_state(core);
     for (size_t i = 0; i < state->group_count; i++) {
         const char *name = state->groups[i]->record.config.name;
-        uint64_t left = left_ms(core, state->groups[i]);
+        uint64_t left = useful_ms(core, state->groups[i]);
         if (left > 0)
             event(KS_MINORITY, name, (unsigned)(left / 1000));
         else
@@ -98,7 +115,7 @@ uint64_t core_minority_until_ms(const struct core *core)
     const struct ks_state *state = core_state(core);
     uint64_t most_ms = 0;
     for (size_t i = 0; i < state->group_count && core->manager->minority.serving; i++) {
-        uint64_t left = left_ms(core, state->groups[i]);
+        uint64_t left = useful_ms(core, state->groups[i]);
         if (left > most_ms)
             most_ms = left;
     }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/text/time_text.h"
+#include "cluster/keys/key_download.h"
 #include "cluster/state/ks_revision.h"
 #include "server/policy/crl_update.h"
 
@@ -31,6 +32,21 @@ condition_set status_conditions(const struct status_source *source)
     return conditions | CONDITION_BIT(WITNESS);
 }
 
+static const char *describe_minority(const struct core *core, char out[READINESS_TEXT_MAX])
+{
+    const struct ks_state *state = core_state(core);
+    char until[TIME_TEXT_MAX];
+    bool refuses = false;
+    for (size_t i = 0; i < state->group_count; i++) {
+        const struct timeline t = timeline_at(state->groups[i], core_cluster_now(core));
+        refuses |= key_download_needs_quorum(&state->groups[i]->record.config, &t);
+    }
+    snprintf(out, READINESS_TEXT_MAX, "%s%s",
+             time_text_seconds(ks_state_calendar_ms(state, core_minority_until_ms(core)), until),
+             refuses ? ", except that members of AES-GCM groups cannot register" : "");
+    return out;
+}
+
 /* reason receives the text of /readyz. */
 static void judge(const struct status_source *source, struct verdict *out, char reason[READINESS_TEXT_MAX])
 {
@@ -39,10 +55,8 @@ static void judge(const struct status_source *source, struct verdict *out, char 
     char minority[READINESS_TEXT_MAX], certificate[READINESS_TEXT_MAX];
     condition_set conditions = status_conditions(source);
     memcpy((void *)details, (const void *)source->details, sizeof(source->details));
-    if ((conditions & CONDITION_BIT(MINORITY)) != 0) {
-        time_text_seconds(ks_state_calendar_ms(core_state(core), core_minority_until_ms(core)), minority);
-        details[CONDITION_MINORITY] = minority;
-    }
+    if ((conditions & CONDITION_BIT(MINORITY)) != 0)
+        details[CONDITION_MINORITY] = describe_minority(core, minority);
     details[CONDITION_UNFENCED] = details[CONDITION_STANDBY] = succession_old_server(core);
     details[CONDITION_CRL_REJECTED] = crl_update_rejection(core);
     details[CONDITION_CRL_OVERDUE] = core_crl_overdue(core);
@@ -177,6 +191,12 @@ void status_health(const struct status_source *source, struct api_health *out)
     out->witness = is_witness(source->cluster);
     out->removed = status.removed;
     out->minority_ms = core_minority_until_ms(core);
+    out->minority_limit_count = core_state(core)->group_count;
+    for (size_t i = 0; i < out->minority_limit_count; i++) {
+        const struct ks_group *group = core_state(core)->groups[i];
+        out->minority_limits[i] =
+            (struct api_minority_limit){group->record.id, core_minority_limit_ms(core, group)};
+    }
     out->trust_expires_s = core_trust_expires_s(core);
     out->crl_due_s = core_crl_due_s(core);
     out->policy_revision = ks_revision_now(cluster_state(source->cluster));

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text/duration_text.h"
 #include "tools/ksctl/ksctl.h"
 
 static enum exit_code show(struct ksctl *k, enum path path, const char *query,
@@ -58,20 +59,11 @@ static enum exit_code list_tokens(struct ksctl *k, const char *argument)
     return show(k, PATH_tokens, "", render_tokens);
 }
 
-/* "90d", "12h", "30m"; 0: none of these. */
-static json_int_t seconds_of(const char *text)
-{
-    char *end;
-    long long number = strtoll(text, &end, 10);
-    long long unit = *end == 'd' ? 86400 : *end == 'h' ? 3600 : *end == 'm' ? 60 : 0;
-    return number > 0 && number <= 100000 && unit != 0 && end[1] == '\0' ? number * unit : 0;
-}
-
 static enum exit_code create(struct ksctl *k, const char *name)
 {
     const char *life = option_of(k, "--expires");
     json_t *answer, *body = json_pack("{s:s, s:s}", "name", name, "role", option_of(k, "--role"));
-    json_int_t life_s = life != NULL ? seconds_of(life) : 0;
+    json_int_t life_s = life != NULL ? duration_text_parse_s(life) : 0;
     if (life != NULL && life_s == 0) {
         fprintf(stderr, "ksctl: --expires %s: expected a time such as 90d, 12h or 30m\n", life);
         json_decref(body);

@@ -11,6 +11,7 @@
 #include "base/conf/saved_text.h"
 #include "base/file_save.h"
 #include "base/secret.h"
+#include "base/text/duration_text.h"
 #include "base/text/hex.h"
 #include "tools/ksctl/command_ios.h"
 #include "tools/ksctl/input_file.h"
@@ -374,6 +375,30 @@ static enum exit_code apply(struct ksctl *k, const char *path)
     return code;
 }
 
+/* Sets the shortest lifetimes that the reserve allows. */
+static enum exit_code set_reserve(struct ksctl *k, const char *duration)
+{
+    const char *name = k->words[2];
+    const json_int_t reserve_s = duration_text_parse_s(duration);
+    json_t *group;
+    if (reserve_s == 0) {
+        fprintf(stderr, "ksctl: %s: expected a duration such as 12h, 3d or 30m\n", duration);
+        return EXIT_USAGE;
+    }
+    /* A patch would take an unknown name for a new group. */
+    enum exit_code code = client_get(k->client, PATH_policy_group, name, "", "", false, &group);
+    if (code != EXIT_DONE && k->json && group != NULL)
+        print_json(k, group);
+    json_decref(group);
+    if (code != EXIT_DONE)
+        return code;
+    json_t *body = json_pack("{s:{s:{s:{s:I, s:I}, s:{s:I}}}}", "groups", name, "tek", "reserve_s", reserve_s,
+                             "lifetime_s", 2 * reserve_s, "kek", "lifetime_s", 4 * reserve_s);
+    code = act(k, &(struct change){.path = PATH_policy_patch, .method = "PATCH", .body = body});
+    json_decref(body);
+    return code;
+}
+
 /* An argument that is not a number is sent unchanged, and the server reports the error. */
 static enum exit_code reverse(struct ksctl *k, enum path path)
 {
@@ -526,6 +551,10 @@ const struct command policy_commands[] = {
      "Refused if it conflicts with a newer revision.\n"
      "  --over N    override revision N, which must be the current one\n" APPROVAL_HELP,
      "policy apply groups.conf --dry-run"},
+    {"policy reserve GROUP DURATION [--dry-run] [--yes]", set_reserve,
+     "Set how long traffic outlasts the key servers\n"
+     "Also sets the TEK lifetime to twice and the KEK lifetime to four times DURATION.\n" APPROVAL_HELP,
+     "policy reserve G1 12h --dry-run"},
     {"policy diff", diff, "Show the changes in the latest revision", NULL},
     {"policy diff N", diff, "Show the changes since revision N", "policy diff 3"},
     {"policy diff N M", diff_two, "Compare two policy revisions", "policy diff 3 5"},

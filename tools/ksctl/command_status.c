@@ -1,6 +1,7 @@
 /* command_status.c - "status": the server's health report on one screen. */
 #include <string.h>
 
+#include "base/text/duration_text.h"
 #include "tools/ksctl/ksctl.h"
 
 enum { GROUPS_SHOWN = 4, LINES_SHOWN = 11 };
@@ -81,6 +82,45 @@ static void render_branch_summary(FILE *out, const json_t *counts)
     render_branch_counts(out, counts);
 }
 
+static void render_redundancy(FILE *out, const json_t *servers)
+{
+    const long long failures = (long long)number_at(servers, "failures_tolerated");
+    if (is_there(servers, "failures_tolerated") && true_at(servers, "quorum"))
+        fprintf(out, "Redundancy: tolerates %lld key server failure%s\n", failures, failures == 1 ? "" : "s");
+}
+
+/* Shows the group whose traffic stops first. */
+static void render_traffic_stop(FILE *out, const json_t *health)
+{
+    const json_t *groups = value_at(health, "groups"), *first = NULL;
+    char left[DURATION_TEXT_MAX];
+    for (size_t i = 0; i < json_array_size(groups); i++) {
+        const json_t *g = json_array_get(groups, i);
+        if (is_there(g, "traffic_stops_at") &&
+            (first == NULL || number_at(g, "traffic_stops_in_s") < number_at(first, "traffic_stops_in_s")))
+            first = g;
+    }
+    if (first == NULL)
+        return;
+    const uint64_t left_s = (uint64_t)number_at(first, "traffic_stops_in_s");
+    fprintf(out, "Traffic %s: %.19sZ", left_s != 0 ? "stops" : "stopped", text_at(first, "traffic_stops_at"));
+    if (left_s != 0)
+        fprintf(out, " (in %s) %s", duration_text(left_s, left),
+                true_at(health, "servers.quorum") ? "if all key servers fail now"
+                                                  : "unless the quorum returns");
+    if (json_array_size(groups) > 1)
+        fprintf(out, ", first in group %s", text_at(first, "name"));
+    fputc('\n', out);
+}
+
+static void render_note(FILE *out, const json_t *warning)
+{
+    if (text_at(warning, "group")[0] != '\0')
+        fprintf(out, "note     Group %s: %s\n", text_at(warning, "group"), text_at(warning, "text"));
+    else
+        fprintf(out, "note     %s\n", text_at(warning, "text"));
+}
+
 /* Every problem gets a line. The most serious also get their reason and remedy, as far as the screen allows. */
 static void render_status(FILE *out, const json_t *health)
 {
@@ -95,6 +135,8 @@ static void render_status(FILE *out, const json_t *health)
             true_at(health, "servers.quorum") ? "with quorum" : "no quorum");
     render_servers(out, value_at(health, "servers.list"));
     render_branch_summary(out, value_at(health, "branches"));
+    render_redundancy(out, value_at(health, "servers"));
+    render_traffic_stop(out, health);
     if (count <= LINES_SHOWN)
         render_group_table(out, value_at(health, "groups"));
     fputs(count + inactive_shown + json_array_size(warnings) > 0 ? "\n" : "", out);
@@ -107,8 +149,7 @@ static void render_status(FILE *out, const json_t *health)
                 "note     Other key servers have up to %lld more cases; ksctl status there counts them\n",
                 (long long)number_at(health, "omitted"));
     for (size_t i = 0; i < json_array_size(warnings); i++)
-        fprintf(out, "note     Group %s: %s\n", text_at(json_array_get(warnings, i), "group"),
-                text_at(json_array_get(warnings, i), "text"));
+        render_note(out, json_array_get(warnings, i));
 }
 
 /* The exit status is that of a monitoring plug-in. */

@@ -260,7 +260,7 @@ static void cleartext_is_intended_only_while_the_group_is_in_a_rollout(void **st
         struct health_verdict working, failing_open;
         struct health *health = health_open(&options, NULL);
         group.config.mode = cases[i].group;
-        const struct health_terms terms = health_terms_of(health, &group, NULL);
+        const struct health_terms terms = health_terms_of(health, &(struct health_keys){.group = &group});
         status.datapath = REPORT_DATAPATH_WORKS;
         health_judge_member(health, &terms, &evidence, &working);
         status.datapath = REPORT_DATAPATH_OPEN;
