@@ -58,6 +58,7 @@ struct datapath_state {
     /* The member refused a policy that protects IPv6 and still uses older keys. IPv6 between LAN and WAN is
      * then closed in the same way. The user backend ignores this. */
     bool ipv6_closed;
+    bool resumed; /* The policy and keys are those that the previous agent handed over. */
 
     /* Traffic that passes in cleartext regardless of the ACL. */
     const struct selector *denies; /* datapath.deny */
@@ -76,7 +77,8 @@ struct datapath_state {
     const struct tek *out; /* one of in, or NULL if nothing may be sent */
     uint64_t out_until_ms;
 
-    /* The sender IDs for counter-mode ciphers (RFC 6054). sid_bits is 0 if the group has none. */
+    /* The sender IDs for counter-mode ciphers (RFC 6054). sid_bits is 0 if the group has none. Without
+     * an ID, a backend may continue an SA in the kernel, but must not start a counter. */
     uint16_t sid_bits;
     const uint32_t *sids;
     size_t sid_count;

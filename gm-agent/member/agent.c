@@ -55,7 +55,7 @@ static void on_session_end(struct agent *agent, const struct gm_outcome *outcome
 static void on_liveness_hint(struct agent *agent, const struct addr *from)
 {
     size_t server = gm_servers_find_host(&agent->servers, from);
-    if (server != GM_NO_SERVER && agent->keys.registered) {
+    if (server != GM_NO_SERVER && gm_keys_obtained(&agent->keys)) {
         gm_servers_note_hint(&agent->servers, server);
         gm_schedule_on_liveness_hint(&agent->schedule);
     }
@@ -153,7 +153,8 @@ static void on_apply_failed(struct agent *agent, err_t err, const char *why)
     gm_env_note_failure(&agent->env, "data path: %s", why);
     gm_reports_on_status_change(&agent->reports);
     datapath->sids_exhausted = err == E_FULL && agent->keys.sid_bits != 0;
-    if (datapath->sids_exhausted)
+    if (datapath->sids_exhausted &&
+        agent->keys.handover == GM_HANDOVER_NONE) /* Otherwise it registers anyway. */
         gm_schedule_request(&agent->schedule, GM_REASON_SIDS_EXHAUSTED, "sender IDs exhausted");
 }
 

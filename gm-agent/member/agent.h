@@ -12,12 +12,13 @@
  * Pseudotime is the group's clock for time-based anti-replay. trail() writes to the event trace.
  *
  * agent_step turns an event into effects. Apart from logging, the module performs no I/O and reads no clock.
- * A component's struct starts with pointers to the earlier components that it uses. Only the procedures and
- * agent.c modify the agent as a whole. Each file calls only those listed before it:
+ * A component's struct starts with pointers to the earlier components that it uses. Only the procedures,
+ * handover and agent.c modify the agent as a whole. Each file calls only those listed before it:
  *
  *   helpers      key_times, time_mark, learned, exemptions, path_probe, agent_condition, gm_env
  *   components   gm_phase, gm_reports, gm_keys, gm_time, gm_ike*, gm_schedule, gm_servers, gm_succession
  *   queries      agent_status, agent_health
+ *   restarts     handover
  *   procedures   gm_round: registrations; gm_reporter: reports and their answers; gm_rekey: rekeys
  *   dispatch     agent */
 #ifndef GM_AGENT_MEMBER_AGENT_H
@@ -83,6 +84,13 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
 
 /* True if the member must register again and a key server has refused it. It may still hold keys. */
 bool agent_is_rejected(const struct agent *agent);
+/* True if the latest round failed, and a key server in it rejected the member or its credentials. */
+bool agent_is_denied(const struct agent *agent);
+/* True if the member cannot send, because the outbound TEK's AES-GCM counter ended with an earlier agent. */
+bool agent_lost_counter(const struct agent *agent);
+/* Returns the monotonic time at which the member's keys run out if it reaches no key server, or 0 if it cannot
+ * send now. */
+uint64_t agent_traffic_stops_ms(const struct agent *agent, uint64_t now_ms);
 /* True if the member is not registered and no key server responds. */
 bool agent_waits_for_server(const struct agent *agent);
 /* True if rekeys arrive over the IKE SA. */

@@ -13,7 +13,7 @@ enum {
 
 bool agent_has_access(const struct agent *agent, uint64_t now_ms)
 {
-    return agent->keys.registered && tek_table_longest(&agent->keys.teks, now_ms) != NULL &&
+    return gm_keys_obtained(&agent->keys) && tek_table_longest(&agent->keys.teks, now_ms) != NULL &&
            !(agent_is_rejected(agent) && agent->schedule.failed_rounds != 0);
 }
 
@@ -82,6 +82,12 @@ static void find_obstacle(const struct agent *agent, struct condition_list *out)
             "%s rejects %s for group %s: the group does not exist, or this member is not authorized", server,
             addr_format(&agent->config->local.addr, self), identity_format(&agent->config->group, group));
         break;
+    case STUCK_UNABLE:
+        condition_add(
+            out, COND_REFUSED,
+            "%s cannot register this member now: it may lack a quorum, sender IDs or room in the group",
+            server);
+        break;
     case STUCK_NOWHERE:
     case STUCK_POLICY:
     case STUCK_REPLACED:
@@ -113,8 +119,12 @@ static void find_contact(const struct agent *agent, uint64_t now_ms, struct cond
     const struct gm_reports *reports = &agent->reports;
     if ((reports->failed_rounds != 0 || agent->schedule.failed_rounds != 0) && find_not_accepted(agent, out))
         return;
-    if (reports->failed_rounds != 0 ||
-        (agent->schedule.failed_rounds != 0 && agent->stats.stuck == STUCK_SILENT))
+    if (agent->schedule.failed_rounds != 0 && gm_servers_any_stuck(&agent->servers, STUCK_UNABLE))
+        condition_add(
+            out, COND_NO_CONTACT,
+            "no key server can register this member now. The current keys stay in use until they expire");
+    else if (reports->failed_rounds != 0 ||
+             (agent->schedule.failed_rounds != 0 && agent->stats.stuck == STUCK_SILENT))
         condition_add(out, COND_NO_CONTACT,
                       "no key server responds now: %s. The current keys stay in use until they expire",
                       agent_servers_text(agent, all));
@@ -139,7 +149,10 @@ static void find_registration(const struct agent *agent, uint64_t now_ms, struct
         (refused_ms > stats->last_rekey_ms && refused_ms > agent->keys.registered_ms))
         condition_add(out, COND_UNSUPPORTED, "this member does not support the group's policy: %s",
                       stats->failure);
-    if (!agent->keys.registered)
+    if (has_access && !agent->keys.registered)
+        condition_add(out, COND_RESUMED,
+                      "it has not registered since its restart, and uses the previous agent's keys");
+    if (!gm_keys_obtained(&agent->keys))
         condition_add(out, COND_NOT_REGISTERED, "registration is in progress%s",
                       agent->config->datapath.fail_open ? "; until then, traffic passes in cleartext" : "");
 }
@@ -148,9 +161,14 @@ static void find_keys(const struct agent *agent, uint64_t now_ms, struct conditi
 {
     const struct gm_schedule *schedule = &agent->schedule;
     const char *failure = agent->stats.failure[0] != '\0' ? agent->stats.failure : "no failure recorded";
+    /* A restart or a lost session requires a registration, but does not imply that the keys are out of date. */
+    const bool may_be_current =
+        schedule->required_ms != 0 ? schedule->only_for_session : !agent->keys.registered;
     if (tek_table_longest(&agent->keys.teks, now_ms) == NULL)
         condition_add(out, COND_KEYS_EXPIRED,
                       "all keys have expired, and no rekey or registration replaced them: %s", failure);
+    else if (may_be_current && (condition_find(out, COND_NO_CONTACT) != NULL || !agent->keys.registered))
+        return;
     else if (schedule->failed_rounds != 0)
         condition_add(out, COND_KEYS_OUTDATED, "cannot renew its keys: %s", failure);
     else if (schedule->required_ms != 0 && now_ms > schedule->required_ms + OUTDATED_GRACE_MS)
@@ -195,11 +213,16 @@ static void find_datapath(const struct agent *agent, struct condition_list *out)
                       "none: the agent keeps its keys current, but handles no traffic");
         return;
     }
+    if (agent_lost_counter(agent))
+        condition_add(
+            out, COND_COUNTER_LOST,
+            "protected traffic is dropped: the previous agent's AES-GCM counter is lost, and a new one "
+            "could repeat a nonce");
     if (datapath->failed)
         condition_add(out, COND_DATAPATH, "cannot install keys and rules: %s", datapath->why);
     else if (datapath->obstacle != NULL)
         condition_add(out, COND_DATAPATH, "%s", datapath->obstacle);
-    if (!keys->registered)
+    if (!gm_keys_obtained(keys))
         return;
     if (tek_table_out(&keys->teks) == NULL || gm_keys_lack_sid(keys))
         condition_add(out, COND_CANNOT_SEND, "protected traffic is dropped: there is no %s",
@@ -229,7 +252,7 @@ void agent_conditions(const struct agent *agent, uint64_t now_ms, struct conditi
 {
     find_registration(agent, now_ms, out);
     find_datapath(agent, out);
-    if (!agent->keys.registered)
+    if (!gm_keys_obtained(&agent->keys))
         return;
     find_keys(agent, now_ms, out);
     find_rekeys(agent, now_ms, out);

@@ -1,4 +1,6 @@
 /* agent_status.c - the read-only queries of agent.h, which combine several components. */
+#include <sys/param.h>
+
 #include "gm-agent/member/agent.h"
 
 bool agent_is_rejected(const struct agent *agent)
@@ -6,6 +8,40 @@ bool agent_is_rejected(const struct agent *agent)
     enum agent_stuck stuck = agent->stats.stuck;
     return agent->schedule.required_ms != 0 &&
            (stuck == STUCK_SECRET || stuck == STUCK_PHASE1 || stuck == STUCK_REFUSED);
+}
+
+bool agent_is_denied(const struct agent *agent)
+{
+    const struct gm_servers *servers = &agent->servers;
+    return (agent->schedule.failed_rounds != 0 || agent->reports.failed_rounds != 0) &&
+           (gm_servers_any_stuck(servers, STUCK_SECRET) || gm_servers_any_stuck(servers, STUCK_PHASE1) ||
+            gm_servers_any_stuck(servers, STUCK_REFUSED));
+}
+
+static bool is_out_of_sids(const struct agent *agent)
+{
+    return gm_keys_lack_sid(&agent->keys) || (agent->datapath.failed && agent->datapath.sids_exhausted);
+}
+
+bool agent_lost_counter(const struct agent *agent)
+{
+    return gm_keys_obtained(&agent->keys) && gm_keys_counter_is_inherited(&agent->keys) &&
+           is_out_of_sids(agent);
+}
+
+uint64_t agent_traffic_stops_ms(const struct agent *agent, uint64_t now_ms)
+{
+    const struct gm_keys *keys = &agent->keys;
+    const struct tek_entry *outbound = tek_table_out(&keys->teks),
+                           *last = tek_table_longest(&keys->teks, now_ms);
+    if (!gm_keys_obtained(keys) || outbound == NULL || last == NULL ||
+        (tek_is_counter_mode(&outbound->tek) && is_out_of_sids(agent)))
+        return 0;
+    /* During a change to AES-GCM, the member may have the next key but no sender ID for it. */
+    if (tek_is_counter_mode(&last->tek) && keys->sid_count == 0)
+        return last->send_from_ms > now_ms ? MIN(last->send_from_ms, outbound->expires_ms)
+                                           : outbound->expires_ms;
+    return last->expires_ms;
 }
 
 bool agent_waits_for_server(const struct agent *agent)
@@ -51,25 +87,27 @@ void agent_datapath_state(const struct agent *agent, struct datapath_state *out)
 {
     const struct gm_datapath_config *config = &agent->config->datapath;
     const struct gm_keys *keys = &agent->keys;
-    const struct tek_entry *outbound = tek_table_out(&keys->teks);
+    const bool on_hold = keys->handover == GM_HANDOVER_ON_HOLD;
+    const struct tek_entry *outbound = on_hold ? NULL : tek_table_out(&keys->teks);
     /* With datapath.revert, the policy ends with the last key. */
-    bool has_policy = keys->selector_count != 0 && !(config->revert && keys->teks.count == 0);
-    *out = (struct datapath_state){.group = agent->config->group_name,
-                                   .closed = !has_policy && !config->fail_open,
-                                   .selectors = has_policy ? keys->selectors : NULL,
-                                   .selector_count = has_policy ? keys->selector_count : 0,
-                                   .direction = has_policy ? (enum datapath_direction)gm_keys_mode(keys)
-                                                           : config->direction,
-                                   .clock = agent->time.clock,
-                                   .out = outbound != NULL ? &outbound->tek : NULL,
-                                   .out_until_ms = outbound != NULL ? outbound->expires_ms : 0,
-                                   .rekey_group = agent_rekey_group(agent),
-                                   .sid_bits = keys->sid_bits,
-                                   .sids = keys->sids,
-                                   .sid_count = keys->sid_count};
+    bool has_policy = !on_hold && keys->selector_count != 0 && !(config->revert && keys->teks.count == 0);
+    *out = (struct datapath_state){
+        .group = agent->config->group_name,
+        .closed = !has_policy && !config->fail_open,
+        .selectors = has_policy ? keys->selectors : NULL,
+        .selector_count = has_policy ? keys->selector_count : 0,
+        .direction = has_policy ? (enum datapath_direction)gm_keys_mode(keys) : config->direction,
+        .clock = agent->time.clock,
+        .out = outbound != NULL ? &outbound->tek : NULL,
+        .out_until_ms = outbound != NULL ? outbound->expires_ms : 0,
+        .rekey_group = agent_rekey_group(agent),
+        .sid_bits = keys->sid_bits,
+        .sids = keys->sids,
+        .sid_count = on_hold || gm_keys_counter_is_inherited(keys) ? 0 : keys->sid_count};
+    out->resumed = keys->handover == GM_HANDOVER_IN_USE;
     out->ipv6_closed = keys->ipv6_refused && !config->fail_open && out->direction != DATAPATH_RECEIVE_ONLY;
     exemptions_fill_state(&agent->exemptions, agent->config, &agent->learned, out);
-    for (size_t i = 0; i < keys->teks.count; i++) {
+    for (size_t i = 0; i < keys->teks.count && !on_hold; i++) {
         const struct key_time time = key_times_get(&agent->time.key_times, keys->teks.entries[i].tek.spi);
         if (time.withheld)
             continue;

@@ -79,6 +79,7 @@ enum agent_stuck {
     STUCK_PHASE1,   /* IKE failed for another reason. */
     STUCK_LOST,     /* The server responded to IKE, but the policy did not arrive. */
     STUCK_REFUSED,  /* The server refused the registration. */
+    STUCK_UNABLE,   /* The server cannot register the member now, for example without a quorum. */
     STUCK_POLICY,   /* The member does not support the policy. */
     STUCK_REPLACED, /* The server belongs to a cluster that has been replaced. */
 };

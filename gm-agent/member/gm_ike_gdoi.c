@@ -19,6 +19,9 @@ static struct gm_outcome describe_failure(const struct registration *attempt,
         failure.stuck = STUCK_SILENT;
     else if (effects->reason == E_UNSUPPORTED)
         failure.stuck = STUCK_POLICY;
+    else if (!failure.in_main_mode &&
+             (attempt->refusal == NOTIFY_NO_PROPOSAL_CHOSEN || attempt->refusal == NOTIFY_INVALID_SPI))
+        failure.stuck = STUCK_UNABLE;
     else if (!failure.in_main_mode)
         failure.stuck = effects->reason == E_TIMEOUT ? STUCK_LOST : STUCK_REFUSED;
     else if (mm->state == MM_I_AWAIT_6 && attempt->hint == 0 && !ike_auth_is_signature(mm->sa.suite.auth))

@@ -220,6 +220,8 @@ static struct gm_outcome on_authenticated(struct gm_ike *ike, const struct ike2_
                                    .incomplete = s->build.level >= PEER_KEEPS_SIDS ? &content->policy : NULL};
     struct gm_outcome failure = {GM_OUTCOME_FAILED, .err = err,
                                  .stuck = error != 0 ? STUCK_REFUSED : STUCK_POLICY};
+    if (error == IKE2_N_REGISTRATION_FAILED)
+        failure.stuck = STUCK_UNABLE;
     if (!ike2_notify_find(&effects->message.payloads, IKE2_N_VALID_TEKS, &failure.data))
         failure.data = (struct bytes){0};
     const char *why = content->refusal[0] != '\0' ? content->refusal : err_text(err);

@@ -34,8 +34,22 @@ bool gm_keys_use_sha1(const struct gm_keys *keys)
     return keys->listen.active && keys->listen.member.kek.sig_hash == HASH_SHA1;
 }
 
+bool gm_keys_obtained(const struct gm_keys *keys)
+{
+    return keys->registered || keys->handover == GM_HANDOVER_IN_USE;
+}
+
+bool gm_keys_counter_is_inherited(const struct gm_keys *keys)
+{
+    const struct tek_entry *outbound = tek_table_out(&keys->teks);
+    return outbound != NULL && outbound->counter == TEK_COUNTER_INHERITED;
+}
+
 bool gm_keys_lack_sid(const struct gm_keys *keys)
 {
+    if (gm_keys_counter_is_inherited(keys) &&
+        !backend_traits(gm_env_backend(keys->env).backend)->outlives_agent)
+        return true;
     for (size_t i = 0; i < keys->teks.count; i++)
         if (!keys->teks.entries[i].receive_only && tek_is_counter_mode(&keys->teks.entries[i].tek))
             return keys->sid_count == 0;
@@ -110,6 +124,20 @@ static const char *why_unsupported(const struct gm_keys *keys, const struct grou
     const char *why = NULL;
     err_t err = keys->check(policy, &why);
     return err == E_OK ? NULL : why != NULL ? why : err_text(err);
+}
+
+bool gm_keys_are_supported(const struct gm_keys *keys)
+{
+    struct group_policy policy = {
+        .tek_count = 1, .selector_count = keys->selector_count, .sid_bits = keys->sid_bits};
+    memcpy(policy.selectors, keys->selectors, sizeof(policy.selectors));
+    for (size_t i = 0; i < keys->teks.count; i++) {
+        const struct tek *tek = &keys->teks.entries[i].tek;
+        policy.teks[0] = (struct tek){.spi = tek->spi, .suite = tek->suite, .replay = tek->replay};
+        if (why_unsupported(keys, &policy) != NULL)
+            return false;
+    }
+    return true;
 }
 
 const char *gm_keys_refuse_unsupported(struct gm_keys *keys, const struct group_policy *policy)
@@ -187,6 +215,19 @@ bool gm_keys_supply_sids(const struct gm_keys *keys, struct group_policy *policy
     return keys->sid_count != 0;
 }
 
+static void install_sids(struct gm_keys *keys, const struct group_policy *policy)
+{
+    bool all_new = true;
+    for (size_t i = 0; i < policy->sid_count; i++)
+        for (size_t k = 0; k < keys->sid_count; k++)
+            all_new = all_new && policy->sids[i] != keys->sids[k];
+    for (size_t i = 0; i < keys->teks.count && all_new; i++)
+        keys->teks.entries[i].counter = TEK_COUNTER_UNUSED;
+    keys->sid_bits = policy->sid_bits;
+    keys->sid_count = policy->sid_count;
+    memcpy(keys->sids, policy->sids, sizeof(keys->sids));
+}
+
 void gm_keys_install_registration(struct gm_keys *keys, const struct group_policy *policy, uint32_t seq,
                                   uint8_t server_level)
 {
@@ -194,10 +235,12 @@ void gm_keys_install_registration(struct gm_keys *keys, const struct group_polic
     keys->seq = seq;
     keys->server_checks_policy = server_level >= PEER_REPORTS;
     keys->server_lists_teks = server_level >= PEER_ENTRIES;
-    keys->sid_bits = policy->sid_bits;
-    keys->sid_count = policy->sid_count;
-    memcpy(keys->sids, policy->sids, sizeof(keys->sids));
+    install_sids(keys, policy);
     tek_table_register(&keys->teks, policy, now_ms);
+    /* A key that was on hold may have been deleted long ago, so it gets no grace period. */
+    for (size_t i = keys->teks.count; i-- > 0 && keys->handover == GM_HANDOVER_ON_HOLD;)
+        if (keys->teks.entries[i].receive_only)
+            tek_table_delete(&keys->teks, keys->teks.entries[i].tek.spi);
     note_listed_teks(keys, policy);
     if (policy->tek_count != 0 && policy->tek_count < POLICY_TEK_MAX) /* A full list may be truncated. */
         tek_table_retire_unlisted(&keys->teks, seq, keys->deleted_keep_ms, now_ms);
@@ -303,4 +346,5 @@ void gm_keys_clear(struct gm_keys *keys)
     tek_table_clear(&keys->teks);
     keys->sid_count = 0;
     keys->registered = false;
+    keys->handover = GM_HANDOVER_NONE;
 }

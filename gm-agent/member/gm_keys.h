@@ -8,6 +8,8 @@
 
 enum rekey_transport { REKEY_TRANSPORT_NONE, REKEY_TRANSPORT_UNICAST, REKEY_TRANSPORT_MULTICAST };
 enum gm_source { GM_FROM_REGISTRATION, GM_FROM_REKEY };
+/* The state of keys from the previous agent (handover.h). The first registration resets it. */
+enum gm_handover { GM_HANDOVER_NONE, GM_HANDOVER_ON_HOLD, GM_HANDOVER_IN_USE };
 
 /* Returns an error, and may set *why, if the data path does not support the policy. */
 typedef err_t gm_policy_check(const struct group_policy *policy, const char **why);
@@ -18,6 +20,7 @@ struct gm_keys {
     gm_policy_check *check;
     uint64_t advanced_ms; /* of the latest gm_keys_advance */
 
+    enum gm_handover handover;
     bool registered; /* A registration has succeeded, although its keys may have expired since. */
     struct endpoint registered_with;
     uint64_t registered_ms;
@@ -54,7 +57,13 @@ struct tek_replay gm_keys_replay_of(const struct gm_keys *keys, const struct gro
                                     const struct tek *tek);
 uint8_t gm_keys_replay_formats(const struct gm_keys *keys); /* for member_report.replay_formats */
 bool gm_keys_use_sha1(const struct gm_keys *keys);
-/* True if a TEK uses a counter mode and the member has no sender ID. */
+/* True if a registration or a handover has supplied keys, although they may have expired since. */
+bool gm_keys_obtained(const struct gm_keys *keys);
+/* True if the configuration supports the installed TEKs and ACL. */
+bool gm_keys_are_supported(const struct gm_keys *keys);
+/* True if an earlier agent may have used the member's sender IDs with the outbound TEK. */
+bool gm_keys_counter_is_inherited(const struct gm_keys *keys);
+/* True if a TEK uses a counter mode and the member has no sender ID that its backend can use. */
 bool gm_keys_lack_sid(const struct gm_keys *keys);
 /* Returns a random time in the near future, which spreads out reports that all members have to send. */
 uint64_t gm_keys_random_report_ms(const struct gm_keys *keys);

@@ -55,6 +55,21 @@ static void record_failure(struct agent *agent, const struct gm_outcome *failure
     event(GM_REGISTRATION_FAILED, name, group, failure->why);
 }
 
+/* Call after a failed round. Only an authenticated refusal deletes the previous agent's keys. */
+static void review_handover(struct agent *agent)
+{
+    struct gm_keys *keys = &agent->keys;
+    const enum gm_handover before = keys->handover;
+    if (before != GM_HANDOVER_NONE && gm_servers_any_stuck(&agent->servers, STUCK_REFUSED)) {
+        gm_keys_clear(keys);
+        keys->selector_count = 0;
+    } else if (before == GM_HANDOVER_ON_HOLD && !agent_is_denied(agent) &&
+               !gm_servers_any_stuck(&agent->servers, STUCK_POLICY)) {
+        keys->handover = GM_HANDOVER_IN_USE;
+    }
+    agent->env.out->apply |= keys->handover != before;
+}
+
 /* Closes a failed attempt and selects the next server. If there is none, it ends the round. */
 static void fail_attempt(struct agent *agent, const struct gm_outcome *failure)
 {
@@ -74,6 +89,7 @@ static void fail_attempt(struct agent *agent, const struct gm_outcome *failure)
         agent->reports.due_ms = gm_env_back_off(&agent->env, &agent->reports.failed_rounds, 0);
     else
         gm_schedule_request(&agent->schedule, GM_REASON_ROUND_FAILED, NULL);
+    review_handover(agent);
     gm_round_end(agent);
 }
 
@@ -186,6 +202,7 @@ static void complete_registration(struct agent *agent, bool overtaken)
     char server[ADDR_TEXT_MAX], self[ADDR_TEXT_MAX];
     struct gm_keys *keys = &agent->keys;
     keys->registered = true;
+    keys->handover = GM_HANDOVER_NONE;
     keys->registered_with = agent->servers.address;
     keys->registered_ms = agent->env.now_ms;
     agent->stats.stuck = STUCK_NOWHERE;
@@ -196,6 +213,8 @@ static void complete_registration(struct agent *agent, bool overtaken)
     agent->stats.repeated_since = 0; /* A group reset is retransmitted until the member has registered. */
     gm_round_end(agent);
     gm_schedule_on_registered(&agent->schedule, overtaken ? 0 : agent->servers.started_ms);
+    if (agent_lost_counter(agent))
+        gm_schedule_request(&agent->schedule, GM_REASON_NO_SID, "a key requires a new sender ID");
     trail(REGISTRATION, EVENT, "REG_DONE", &keys->registered_with.addr, agent->config->group_name,
           "%zu keys, %zu entries, seq no %u%s", keys->teks.count, keys->selector_count, agent_last_seq(agent),
           overtaken ? ", superseded by a rekey" : "");
@@ -236,7 +255,7 @@ static struct gm_outcome accept_offer(struct agent *agent, const struct group_po
     if (weakness != NULL)
         return refusal(E_UNSUPPORTED, STUCK_POLICY, problem, weakness, "; set accept_dialect = true");
     if (err == E_NO_MEMORY) /* The policy is not at fault, so the member retries soon. */
-        return refusal(err, STUCK_REFUSED, problem, err_text(err), "");
+        return refusal(err, STUCK_UNABLE, problem, err_text(err), "");
     if (err != E_OK)
         return refusal(E_UNSUPPORTED, STUCK_POLICY, problem, err_text(err), "");
     if (overtaken)
@@ -257,7 +276,7 @@ static void drop_withdrawn_teks(struct agent *agent, struct bytes data)
 struct gm_outcome gm_round_on_offer(struct agent *agent, struct gm_outcome offer)
 {
     if (offer.incomplete != NULL && !gm_keys_supply_sids(&agent->keys, offer.incomplete))
-        return refusal(E_AGAIN, STUCK_REFUSED, "no sender ID", "the group's IDs are being replaced", "");
+        return refusal(E_AGAIN, STUCK_UNABLE, "no sender ID", "the group's IDs are being replaced", "");
     return accept_offer(agent, offer.policy, offer.seq);
 }
 

@@ -14,6 +14,7 @@ enum {
     CAPPED = 1,        /* The spread is limited so that it ends well before the outbound TEK expires. */
     RENEWS = 2,        /* If a registration is required already, only one that starts later satisfies it. */
     ENDS_BACK_OFF = 4, /* If a registration is required already, its back-off ends. */
+    SESSION = 8,       /* The member has lost its session, but its keys may be current. */
 };
 
 static const struct rule {
@@ -38,9 +39,11 @@ static const struct rule {
     [GM_REASON_SIDS_LOW] = {GM_SHORT_SPREAD_MS, CONSTANT, NO_REKEY, 0},
     [GM_REASON_SIDS_EXHAUSTED] = {GM_SHORT_SPREAD_MS, PER_REPEAT, NO_REKEY, RENEWS},
     [GM_REASON_SUCCESSOR] = {GM_SHORT_SPREAD_MS, PER_REPEAT, NO_REKEY, RENEWS},
-    [GM_REASON_SESSION_DELETED] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY, CAPPED | RENEWS | ENDS_BACK_OFF},
-    [GM_REASON_SESSION_FAILED] = {GM_SHORT_SPREAD_MS, PER_REPEAT, NO_REKEY, CAPPED | RENEWS | ENDS_BACK_OFF},
-    [GM_REASON_NO_ANSWER] = {0, PER_REPEAT, NO_REKEY, RENEWS},
+    [GM_REASON_SESSION_DELETED] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY,
+                                   CAPPED | RENEWS | ENDS_BACK_OFF | SESSION},
+    [GM_REASON_SESSION_FAILED] = {GM_SHORT_SPREAD_MS, PER_REPEAT, NO_REKEY,
+                                  CAPPED | RENEWS | ENDS_BACK_OFF | SESSION},
+    [GM_REASON_NO_ANSWER] = {0, PER_REPEAT, NO_REKEY, RENEWS | SESSION},
 };
 
 static void set_next_round(struct gm_schedule *schedule, uint64_t at_ms)
@@ -116,6 +119,7 @@ static void require(struct gm_schedule *schedule, const struct rule *rule, bool 
         schedule->required_ms = schedule->env->now_ms;
         schedule->awaited_seq = rule->cancelled_by == AWAITED_REKEY ? seq : 0;
     }
+    schedule->only_for_session = (rule->flags & SESSION) && (!was_required || schedule->only_for_session);
     if (was_required)
         return;
     if (rule->back_off == CONSTANT)
@@ -233,8 +237,10 @@ void gm_schedule_on_rekey(struct gm_schedule *schedule, bool needs_kek, bool mul
         require(schedule, &rules[GM_REASON_NO_TEK], multicast, 0, "no outbound key is left");
     else if (gm_keys_lack_sid(schedule->keys))
         require(schedule, &rules[GM_REASON_NO_SID], multicast, 0, "a key requires a sender ID");
-    /* A multicast rekey arrives even if the server still has the member's old address. */
-    if (schedule->required_ms == 0 && !schedule->moved) {
+    if (schedule->keys->handover != GM_HANDOVER_NONE) {
+        end_back_off(schedule, GM_SPREAD_MS); /* The member cannot report until it has registered. */
+    } else if (schedule->required_ms == 0 && !schedule->moved) {
+        /* A multicast rekey arrives even if the server still has the member's old address. */
         schedule->next_round_ms = TIME_NEVER;
         schedule->failed_rounds = 0;
     }

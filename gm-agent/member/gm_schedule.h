@@ -8,7 +8,7 @@
 #include "gm-agent/member/gm_keys.h"
 
 enum gm_reason {
-    /* A rekey that leaves the member with usable keys cancels these, unless its address has changed. */
+    /* A rekey that leaves the member with usable keys cancels these, unless it has moved or restarted. */
     GM_REASON_KEYS_EXPIRING, /* No rekey has replaced the last TEK, or the KEK, in time. */
     GM_REASON_ROUND_FAILED,  /* No server supplied usable keys. */
     GM_REASON_ADDRESS,       /* The member's address has changed, or a deferred round can now start. */
@@ -59,6 +59,7 @@ struct gm_schedule {
     bool moved;              /* The member has yet to register from its new address. */
     uint64_t required_ms;    /* A registration that starts at or after this time is required; 0 if none is. */
     char why[AGENT_WHY_MAX]; /* why it is required */
+    bool only_for_session;   /* It is required only to replace a G-IKEv2 session. */
     uint32_t awaited_seq;    /* the rekey that would make it unnecessary, or 0 */
     uint32_t highest_awaited_seq; /* the highest awaited_seq so far */
     uint64_t satisfied_ms;        /* when the latest required registration completed, or 0 */

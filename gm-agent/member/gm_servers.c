@@ -59,6 +59,14 @@ size_t gm_servers_best(const struct gm_servers *servers, uint32_t excluded)
     return best;
 }
 
+bool gm_servers_any_stuck(const struct gm_servers *servers, enum agent_stuck stuck)
+{
+    for (size_t i = 0; i < servers->env->config->server_count; i++)
+        if (servers->stuck[i] == stuck)
+            return true;
+    return false;
+}
+
 static void select_server(struct gm_servers *servers, size_t server)
 {
     servers->current = server;

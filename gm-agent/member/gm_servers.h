@@ -42,6 +42,8 @@ struct gm_servers {
 size_t gm_servers_find(const struct gm_servers *servers, const struct endpoint *server);
 size_t gm_servers_find_host(const struct gm_servers *servers, const struct addr *host);
 size_t gm_servers_best(const struct gm_servers *servers, uint32_t excluded);
+/* True if the latest failed attempt with any server ended in that way. */
+bool gm_servers_any_stuck(const struct gm_servers *servers, enum agent_stuck stuck);
 
 /* Selects the first server of a round. There must be one that is not excluded. */
 void gm_servers_start_round(struct gm_servers *servers, uint32_t excluded);

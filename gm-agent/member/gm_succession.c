@@ -20,7 +20,7 @@ void gm_succession_on_registered(struct gm_succession *s, const struct group_pol
 {
     const struct lineage *lineage = &policy->lineage;
     char id[2 * SHOWN_ID_LEN + 1];
-    if (memcmp(s->current.id, lineage->id, LINEAGE_ID_LEN) == 0)
+    if (memcmp(s->current.id, lineage->id, LINEAGE_ID_LEN) == 0 && s->query_ms != TIME_NEVER)
         return;
     uint64_t query_ms = lineage_is_known(lineage) ? s->env->now_ms : TIME_NEVER;
     *s = (struct gm_succession){.env = s->env, .current = *lineage, .query_ms = query_ms};

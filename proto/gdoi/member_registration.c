@@ -42,7 +42,7 @@ static void request(struct registration *reg, const struct writer *w, uint64_t n
     reg->resend_wait_ms = reg->rto_ms;
     reg->resend_at_ms = now_ms + reg->resend_wait_ms;
     reg->deadline_ms = now_ms + 1000u * (uint64_t)reg->terms.request_timeout_s;
-    reg->hint = 0;
+    reg->hint = reg->refusal = 0;
     reg->last_error = E_OK;
     out->send = true;
     out->datagram = (struct bytes){reg->request, reg->request_len};
@@ -215,6 +215,7 @@ static void on_protected(struct registration *reg, const struct informational *i
                  info->notify_type == NOTIFY_INVALID_ID_INFORMATION
                      ? ": unknown group, or this member is not authorized for it"
                      : "");
+        reg->refusal = info->notify_type;
         fail(reg, E_REFUSED, out);
         return;
     case INFO_DELETE_SA:

@@ -65,6 +65,7 @@ struct registration {
     bool offers_ipsec_doi; /* The server has refused DOI 2 in phase 1. */
     bool heard;       /* the server answered at all */
     uint16_t hint;    /* notify type of a clear notify: a hint for the log, not believed */
+    uint16_t refusal; /* the type of the protected notification that ended the attempt, or 0 */
     err_t last_error; /* why the latest datagram was dropped */
     char unknown_ca[X509_REASON_MAX]; /* the details if that is E_CERT_UNKNOWN_CA */
     unsigned dropped;

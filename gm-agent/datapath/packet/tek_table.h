@@ -22,8 +22,16 @@ enum {
 #define TEK_SEQ_UNKNOWN UINT32_MAX
 #define TIME_NEVER UINT64_MAX
 
+/* Whether a counter-mode key may have been used with the member's current sender IDs. */
+enum tek_counter {
+    TEK_COUNTER_UNUSED,
+    TEK_COUNTER_USED,      /* This agent has selected the key for sending. */
+    TEK_COUNTER_INHERITED, /* An earlier agent has, so starting a counter could repeat a nonce. */
+};
+
 struct tek_entry {
     struct tek tek;
+    enum tek_counter counter;
     uint64_t installed_ms;
     uint64_t expires_ms;    /* end of its lifetime: never sent on behind it */
     uint64_t keep_until_ms; /* received on until then */
