@@ -147,3 +147,25 @@ groups:
         annotations:
           summary: "The last {{ $labels.key }} of group {{ $labels.group }} expires in {{ $value }} s and has not been renewed"
           description: "Run 'ksctl status'."
+      # The last value of this series is the deadline that holds even if no key server answers any more.
+      - record: job:quorate_traffic_stop_timestamp_seconds:min
+        expr: min by (job) (max by (job, group) (quorate_traffic_stop_timestamp_seconds and on (job, instance) quorate_has_quorum == 1))
+      - alert: QuorateRunningOnReserve
+        expr: >-
+          (min by (job) (max by (job, group) (quorate_traffic_stop_timestamp_seconds))
+          or last_over_time(job:quorate_traffic_stop_timestamp_seconds:min[15d])) - time()
+          unless on (job) quorate_has_quorum == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No key server with a quorum answers; traffic between sites {{ if gt $value 0.0 }}stops in {{ humanizeDuration $value }}{{ else }}has stopped{{ end }}"
+          description: "Restart or reconnect the key servers, and reboot no branch until then. 'gm-agent status' on a branch shows its own deadline."
+      - alert: QuorateReserveLow
+        expr: >-
+          max by (job, group) (quorate_traffic_stop_timestamp_seconds) - time() < 0.9 * max by (job, group) (quorate_key_reserve_seconds)
+          and on (job) quorate_has_quorum == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The keys of group {{ $labels.group }} are not being renewed; its traffic stops in {{ humanizeDuration $value }}"
+          description: "Run 'ksctl status' on the primary."

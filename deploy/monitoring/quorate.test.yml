@@ -212,3 +212,47 @@ tests:
             exp_annotations:
               summary: "Branches whose traffic is interrupted or unprotected: 2"
               description: "Run 'ksctl branch list --state attention' to list them with their causes."
+  - name: the reserve alert counts down without a quorum, and still does when no server answers
+    interval: 1m
+    input_series:
+      - {series: 'quorate_has_quorum{job="quorate",instance="ks1"}', values: '1x9 0x9 stale _x800 1x5'}
+      - {series: 'quorate_traffic_stop_timestamp_seconds{job="quorate",instance="ks1",group="G1"}', values: '44400x9 87600x9 stale _x800 130800x5'}
+      - {series: 'quorate_traffic_stop_timestamp_seconds{job="quorate",instance="ks1",group="deleted"}', values: '900x3 stale'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: QuorateRunningOnReserve}
+      - eval_time: 11m
+        alertname: QuorateRunningOnReserve
+        exp_alerts:
+          - exp_labels: {severity: critical, job: quorate}
+            exp_annotations:
+              summary: "No key server with a quorum answers; traffic between sites stops in 1d 0h 9m 0s"
+              description: &on_reserve >-
+                Restart or reconnect the key servers, and reboot no branch until then. 'gm-agent status' on a branch shows its own deadline.
+      - eval_time: 80m
+        alertname: QuorateRunningOnReserve
+        exp_alerts:
+          - exp_labels: {severity: critical, job: quorate}
+            exp_annotations: {summary: "No key server with a quorum answers; traffic between sites stops in 11h 0m 0s", description: *on_reserve}
+      - eval_time: 741m
+        alertname: QuorateRunningOnReserve
+        exp_alerts:
+          - exp_labels: {severity: critical, job: quorate}
+            exp_annotations: {summary: "No key server with a quorum answers; traffic between sites has stopped", description: *on_reserve}
+      - {eval_time: 823m, alertname: QuorateRunningOnReserve}
+  - name: a group that is not renewed raises an alert with most of its reserve left
+    interval: 1m
+    input_series:
+      - {series: 'quorate_has_quorum{job="quorate",instance="ks1"}', values: '1x90'}
+      - {series: 'quorate_traffic_stop_timestamp_seconds{job="quorate",instance="ks1",group="G1"}', values: '43800x90'}
+      - {series: 'quorate_traffic_stop_timestamp_seconds{job="quorate",instance="ks1",group="G2"}', values: '43800x8 86900x81'}
+      - {series: 'quorate_key_reserve_seconds{job="quorate",instance="ks1",group="G1"}', values: '43200x90'}
+      - {series: 'quorate_key_reserve_seconds{job="quorate",instance="ks1",group="G2"}', values: '43200x90'}
+    alert_rule_test:
+      - {eval_time: 80m, alertname: QuorateReserveLow}
+      - eval_time: 85m
+        alertname: QuorateReserveLow
+        exp_alerts:
+          - exp_labels: {severity: critical, job: quorate, group: G1}
+            exp_annotations:
+              summary: "The keys of group G1 are not being renewed; its traffic stops in 10h 45m 0s"
+              description: "Run 'ksctl status' on the primary."
