@@ -12,12 +12,15 @@ import { clock, findingsView, mark } from './words.js';
 /** @param {string} time */
 const timeOf = (time) => clock(Date.parse(time), clusterNow());
 
-/** @param {{ changes: string[], findings: string[], access_ends: string | null, evictions: unknown[] }} result */
+/** @param {import('./types.js').Eviction[]} evictions */
+const cutOffTexts = (evictions) => evictions.flatMap((e) => e.cut_off?.text ?? []);
+
+/** @param {{ changes: string[], findings: string[], access_ends: string | null, evictions: import('./types.js').Eviction[] }} result */
 const removalOutcome = (result) => [
     h('p', result.evictions.length === 0 ? 'Access has ended: the branch holds no valid keys.'
         : result.access_ends ? `Access is expected to end by ${timeOf(result.access_ends)}. The Branches page shows the progress.`
             : 'Access ends when the keys have been replaced. The Branches page shows the progress.'),
-    findingsView(result.findings)];
+    findingsView([...result.findings, ...cutOffTexts(result.evictions)])];
 
 /** @type {Record<string, (on: string) => Question | Promise<Question>>} */
 export const BRANCH_ACTS = {
@@ -51,6 +54,7 @@ export function branchButtons({ identity, groups, status }) {
 export function evictionsView() {
     /** @type {import('./types.js').Eviction[]} */
     const groups = look('/v1/evictions', 2)?.evictions ?? [];
-    return groups.filter((e) => e.state !== 'done').map((e) => h('p', { role: 'status' },
-        mark('wait', `Group ${e.group}: ${e.summary}.`, e.ends ? ` Removed routers are expected to lose access by ${timeOf(e.ends)}.` : '')));
+    return [groups.filter((e) => e.state !== 'done').map((e) => h('p', { role: 'status' },
+        mark('wait', `Group ${e.group}: ${e.summary}.`, e.ends ? ` Removed routers are expected to lose access by ${timeOf(e.ends)}.` : ''))),
+    findingsView(cutOffTexts(groups))];
 }

@@ -4,7 +4,7 @@ import { clusterNow, isLost, link, look, problemOf } from './data.js';
 import { h } from './dom.js';
 import { branchLink, listLink } from './links.js';
 import { lastOf, operationView } from './operations.js';
-import { SIGN_OF, STATES, clock, count, ksctlHint, madeBy, many, mark, milliseconds, second, span, stateMark, timesIn } from './words.js';
+import { SIGN_OF, STATES, clock, count, ksctlHint, madeBy, many, mark, milliseconds, moment, second, span, stateMark, timesIn } from './words.js';
 
 /** @typedef {import('./types.js').Group} Group */
 /** @typedef {import('./types.js').Server} Server */
@@ -57,22 +57,38 @@ function affected(p) {
         p.group && ` of ${p.group}`, p.network && `, all in ${p.network}`);
 }
 
+/**
+ * States when the first group's traffic stops, and how many key servers may fail.
+ * @param {import('./types.js').Health} health @param {number} now
+ */
+function outlook({ groups, servers }, now) {
+    const [first] = groups.filter((g) => g.traffic_stops_at).sort((a, b) => a.traffic_stops_in_s - b.traffic_stops_in_s);
+    if (!first?.traffic_stops_at) return null;
+    const stop = Date.parse(first.traffic_stops_at), traffic = groups.length > 1 ? `Traffic in ${first.name}` : 'Traffic';
+    const stops = `${traffic} stops at ${clock(stop, now)} (in ${span(stop - now)})`;
+    if (stop <= now) return h('p.outlook', mark('bad', `${traffic} stopped at ${clock(stop, now)}${isLost() ? ', unless a key server is running' : ''}.`));
+    if (isLost()) return h('p.outlook', `At the last contact: ${stops} without a further rekey.`);
+    return servers.quorum ? h('p.outlook.quiet', `${stops} if all key servers fail now. The cluster tolerates ${many(servers.failures_tolerated, 'server failure')}.`)
+        : h('p.outlook', mark('warn', h('b', `${stops} unless the quorum returns.`)));
+}
+
 /** @param {Problem[]} list */
 function verdict(list) {
     const { health, groups, now, known } = picture(), [last] = look('/v1/policy/revisions?limit=1', 15)?.revisions ?? [];
-    const keyless = groups.filter((g) => !g.keys.some((k) => k.use === 'in-use')), all = groups.reduce((n, g) => n + g.members, 0);
+    const keyless = health?.groups.filter((g) => g.traffic_stops_in_s === 0) ?? [], all = groups.reduce((n, g) => n + g.members, 0);
     return h('section',
         h('h1', isLost() ? mark('none', `At ${second(link.answered)}: ${headline(list)}`) : mark(SIGN_OF[health?.state ?? 'unknown'], headline(list))),
         known && h('p.quiet', `${many(all, 'member')} in ${many(groups.length, 'group')}; `,
             keyless.length ? `no keys for ${keyless.map((g) => g.name).join(', ')}` : 'every group has an active key', '.',
             last && [' Last change: ', h('a', { href: '#/policy' }, `policy revision ${last.revision}`),
                 `, ${madeBy(last)}, ${span(now - Date.parse(last.time))} ago.`]),
+        health && outlook(health, now),
         list.length > 0 && h('table.problems', h('tbody', list.map((p) => h('tr', { 'data-cause': p.cause },
             h('td', mark(SIGN_OF[p.state], h('b', p.summary))),
             h('td', affected(p)),
             h('td.num', p.since && `since ${clock(Date.parse(p.since), now)}`),
             h('td.num.quiet', `evidence ${span(p.evidence_age_s * 1000)} old`))))),
-        (health?.warnings ?? []).map((w) => h('p.quiet', { 'data-note': w.code }, `Note for group ${w.group}: ${w.text}`)));
+        (health?.warnings ?? []).map((w) => h('p.quiet', { 'data-note': w.code }, `Note${w.group && ` for group ${w.group}`}: ${w.text}`)));
 }
 
 /** Counts the routers by state. Each count links to those routers. */
@@ -201,18 +217,18 @@ const group = (axis, g) => h('tbody',
     g.keys.map((k) => h('tr',
         h('td', USES[k.use]),
         h('td', h('code', k.spi)),
-        h('td.num', second(Date.parse(k.from))),
-        h('td.num', second(Date.parse(k.until))),
+        h('td.num', moment(Date.parse(k.from), axis.now)),
+        h('td.num', moment(Date.parse(k.until), axis.now)),
         h('td', bar(axis, k)))),
     h('tr.progress', h('td', { colspan: 5 }, kekView(g, axis.now), asked(g), progress(g, axis.now))));
 
-/** All groups share one axis, so that their keys can be compared: an hour back, and as far ahead as a key lives, four hours at most. */
+/** All groups share one axis, so that their keys can be compared: as far ahead as a key lives, a day at most, and a quarter of that back. */
 function groupsView() {
     const { groups: all, now, known } = picture();
     const last = Math.max(now + HOUR / 4, ...all.flatMap((g) => g.keys.map((k) => Date.parse(k.until))));
-    const ahead = Math.min(4 * HOUR, last - now), from = now - ahead / 4, whole = ahead * 5 / 4;
+    const ahead = Math.min(24 * HOUR, last - now), from = now - ahead / 4, whole = ahead * 5 / 4;
     const length = (/** @type {number} */ ms) => `${(ms / whole * 100).toFixed(2)}%`, x = (/** @type {number} */ t) => length(t - from);
-    const step = [60e3, 300e3, 900e3, HOUR].find((s) => whole / s <= 10) ?? HOUR;
+    const step = [60e3, 300e3, 900e3, HOUR].find((s) => whole / s <= 10) ?? 3 * HOUR;
     const hours = Array.from({ length: Math.floor(whole / step) }, (_, n) => (Math.floor(from / step) + n + 1) * step);
     const axis = { x, length, hours, now };
     return h('section', h('h2', 'Groups and keys'),

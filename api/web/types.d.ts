@@ -5,7 +5,8 @@ export interface HealthProblem {
     evidence_age_s: number; network: string | null; examples: Example[];
 }
 export interface Health {
-    state: string; servers: { list: { node_id: string; name: string; state: string }[] }; groups: { members: Record<string, number> }[]; problems: HealthProblem[];
+    state: string; servers: { quorum: boolean; failures_tolerated: number; list: { node_id: string; name: string; state: string }[] };
+    groups: { name: string; traffic_stops_at: string | null; traffic_stops_in_s: number; members: Record<string, number> }[]; problems: HealthProblem[];
     inactive: HealthProblem[]; branches?: Record<string, number>; warnings: { group: string; code: string; text: string }[];
 }
 export interface Server {
@@ -53,7 +54,7 @@ export interface Outcome {
     warnings: { group: string; code: string; text: string }[]; evictions?: { group: string; member: string; registered: boolean; why: string }[];
     members_shut_out: Record<string, number>; rekeys?: { group: string; octets: number; fragments: number; members_unable: number }[];
 }
-export interface Eviction { group: string; state: string; summary: string; ends: string | null }
+export interface Eviction { group: string; state: string; summary: string; ends: string | null; cut_off?: { text: string } }
 export interface Kek { cipher: string; expires: string; remaining_s: number; renewal_in_s: number | null }
 export interface Revision { revision: number; time: string; way: string; author: string; server: string; changes: string[] }
 export interface LogEvent { seq: number; time: string; facility: string; name: string; severity: number; line: string }

@@ -15,16 +15,24 @@ export const count = (n) => n.toLocaleString('en');
 export const many = (n, one, more = `${one}s`) => `${count(n)} ${n === 1 ? one : more}`;
 /** @param {number} t */
 export const second = (t) => SECOND.format(t);
+/** @param {number} t @param {number} now */
+const dayUnlessToday = (t, now) => (DAY.format(t) === DAY.format(now) ? '' : `${DAY.format(t)} `);
+/**
+ * The same as clock, with seconds.
+ * @param {number} t @param {number} now
+ */
+export const moment = (t, now) => dayUnlessToday(t, now) + SECOND.format(t);
 /**
  * 16:44, or 17 Dec 16:44 when that is not today.
  * @param {number} t @param {number} now
  */
-export const clock = (t, now) => (DAY.format(t) === DAY.format(now) ? '' : `${DAY.format(t)} `) + TIME.format(t);
+export const clock = (t, now) => dayUnlessToday(t, now) + TIME.format(t);
 /**
  * What the API says of times in its sentences, as this page writes them.
  * @param {string} text
  */
-export const timesIn = (text) => text.replace(/\d{4}-\d\d-\d\dT(\d\d:\d\d:\d\d)(\.\d+)?Z/g, '$1');
+export const timesIn = (text) => text.replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z/g,
+    (time) => (Number.isNaN(Date.parse(time)) ? time : moment(Date.parse(time), Date.now())));
 /**
  * 16 s, 21 min, 3 h, 2 days: one unit is enough to judge by, the exact time stands beside it.
  * @param {number} ms

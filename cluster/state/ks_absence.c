@@ -69,17 +69,6 @@ static bool is_anonymous(const struct ks_state *state, const struct ks_group *gr
     return true;
 }
 
-static uint64_t last_contact_ms(const struct ks_apply *a, const struct ks_member *member)
-{
-    const struct member_status *report = member->report;
-    if (report == NULL)
-        return member->record.last_ms;
-    uint64_t heard_ms = MAX(report->heard_ms, 1000 * (uint64_t)ks_report_time_s(a->state, report->time_slot));
-    uint64_t calendar_ms = ks_state_calendar_ms(a->state, a->now_ms);
-    uint64_t age_ms = calendar_ms - MIN(heard_ms, calendar_ms);
-    return MAX(member->record.last_ms, a->now_ms - MIN(age_ms, a->now_ms));
-}
-
 static void add(struct ks_apply *a, struct ks_group *group, const struct ks_member *member,
                 bool may_be_renamed)
 {
@@ -88,7 +77,7 @@ static void add(struct ks_apply *a, struct ks_group *group, const struct ks_memb
     const struct member_record *m = &member->record;
     const struct ks_claim claim = ks_claim_of(m);
     struct absence_record record = {.is_anonymous = may_be_renamed || is_anonymous(a->state, group, &claim),
-                                    .contact_ms = last_contact_ms(a, member),
+                                    .contact_ms = ks_report_time_contact_ms(a->state, member, a->now_ms),
                                     .registration = {.group_id = group->record.id,
                                                      .first_ms = m->first_ms,
                                                      .last_ms = m->last_ms,

@@ -31,6 +31,18 @@ uint32_t ks_report_time_s(const struct ks_state *state, uint32_t slot)
     return slot != 0 && slot <= times->len / SLOT_LEN ? decode_slot(times->rows + offset_of(slot)) : 0;
 }
 
+uint64_t ks_report_time_contact_ms(const struct ks_state *state, const struct ks_member *member,
+                                   uint64_t now_ms)
+{
+    const struct member_status *report = member->report;
+    if (report == NULL)
+        return member->record.last_ms;
+    uint64_t heard_ms = MAX(report->heard_ms, 1000 * (uint64_t)ks_report_time_s(state, report->time_slot));
+    uint64_t calendar_ms = ks_state_calendar_ms(state, now_ms);
+    uint64_t age_ms = calendar_ms - MIN(heard_ms, calendar_ms);
+    return MAX(member->record.last_ms, now_ms - MIN(age_ms, now_ms));
+}
+
 uint32_t ks_report_time_read_s(struct store_txn *txn, struct report_time_rows *cache, uint32_t slot)
 {
     struct bytes row;

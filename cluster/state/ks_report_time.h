@@ -21,6 +21,9 @@ struct report_time_rows {
 /* Both return 0 for a slot that is free or does not exist. The second reads the store, on any thread. */
 uint32_t ks_report_time_s(const struct ks_state *state, uint32_t slot);
 uint32_t ks_report_time_read_s(struct store_txn *txn, struct report_time_rows *cache, uint32_t slot);
+/* Returns the cluster time of a member's last report or registration. */
+uint64_t ks_report_time_contact_ms(const struct ks_state *state, const struct ks_member *member,
+                                   uint64_t now_ms);
 
 /* Records status->heard_ms and sets status->time_slot. 'before' is the member's previous report, or NULL. */
 err_t ks_report_time_assign(const struct ks_apply *a, const struct member_status *before,

@@ -12,6 +12,7 @@
 #include "proto/group/policy_flat.h"
 #include "proto/wire/vendor_id.h"
 #include "server/group/group.h"
+#include "server/policy/policy_costs.h"
 
 enum {
     LISTED_MEMBERS_MAX = 256, /* Further members are only counted. */
@@ -151,7 +152,9 @@ static json_t *list_delivery_times(const struct policy_draft *draft)
             continue;
         bool rekeys = !ks_group_same_for_members(before, after);
         bool new_lifetime = before->tek_lifetime_s != after->tek_lifetime_s;
-        const struct tek_record *last_tek = new_lifetime ? timeline_at(group, now_ms).newest : NULL;
+        bool starts_with_rekey = rekeys && after->tek_lifetime_s > before->tek_lifetime_s;
+        const struct tek_record *last_tek =
+            new_lifetime && !starts_with_rekey ? timeline_at(group, now_ms).newest : NULL;
         if (rekeys || new_lifetime)
             json_array_append_new(
                 list, json_pack("{s:s, s:I, s:o, s:o}", "group", after->name, "members",
@@ -201,35 +204,6 @@ static void warn_of_deleted_groups(const struct policy_draft *draft)
             warn_keys_end(draft->findings, state->policy.removed[i], true);
 }
 
-static bool changes_anti_replay(const struct group_config *from, const struct group_config *to)
-{
-    return from == NULL || from->replay_window_ms != to->replay_window_ms || from->sid_bits != to->sid_bits ||
-           from->tek_lifetime_s != to->tek_lifetime_s;
-}
-
-static void warn_of_anti_replay(const struct policy_draft *draft, const struct group_config *config)
-{
-    enum { SHARE_PPS_LOW = 100000 }; /* about 1 Gbit/s in large packets */
-    const struct ks_state *state = draft->maker.state;
-    if (config->replay_window_ms == 0 ||
-        !changes_anti_replay(policy_find_group(draft->current, &config->identity), config))
-        return;
-    const char *iv_reason =
-        anti_replay_iv_reason(state, ks_state_group_by_identity(state, &config->identity), config);
-    const struct tek_replay replay =
-        tek_replay_plan(REPLAY_IN_SEQUENCE, config->replay_window_ms, config->tek_lifetime_s);
-    if (iv_reason != NULL)
-        json_array_append_new(draft->findings,
-                              json_sprintf("group %s: every member needs the user backend and its firewall "
-                                           "rules for anti-replay, because %s",
-                                           config->name, iv_reason));
-    else if (tek_replay_share_pps(&replay) < SHARE_PPS_LOW)
-        json_array_append_new(
-            draft->findings, json_sprintf("group %s: anti-replay is weaker for a member that sends more than "
-                                          "%u packets per second; a shorter tek.lifetime_s raises that limit",
-                                          config->name, tek_replay_share_pps(&replay)));
-}
-
 static void reply_accepted(struct reply *reply, const struct policy_draft *draft, json_t *rekeys)
 {
     const struct policy_result *result = &draft->result;
@@ -239,13 +213,13 @@ static void reply_accepted(struct reply *reply, const struct policy_draft *draft
         counts = policy_preview(draft->maker.state, draft->proposed, core_cluster_now(draft->core),
                                 list_eviction, evictions);
     warn_of_deleted_groups(draft);
-    for (size_t i = 0; draft->proposed->has_groups && i < draft->proposed->group_count; i++)
-        warn_of_anti_replay(draft, &draft->proposed->groups[i]);
+    policy_costs_of_timers(draft);
+    json_t *cut_off = policy_costs_cut_off(draft, evictions);
     json_t *fields =
-        json_pack("{s:I, s:b, s:b, s:o, s:O*, s:o*, s:o*}", "revision", (json_int_t)result->revision,
+        json_pack("{s:I, s:b, s:b, s:o, s:O*, s:o*, s:o*, s:o*}", "revision", (json_int_t)result->revision,
                   "changed", result->changed, "dry_run", draft->dry_run, "members_shut_out",
                   policy_reply_eviction_counts(&counts), "rekeys", rekeys, "evictions", evictions, "arrives",
-                  result->changed ? list_delivery_times(draft) : NULL);
+                  result->changed ? list_delivery_times(draft) : NULL, "cut_off", cut_off);
     bool is_complete = json_object_update_new(draft->description, fields) == 0;
     reply_json(reply, 200, is_complete ? json_incref(draft->description) : NULL);
     policy_reply_set_etag(reply, result->revision);

@@ -5,6 +5,7 @@
 #include "api/handlers/lookup.h"
 #include "api/view/view_doc.h"
 #include "cluster/access/removals.h"
+#include "cluster/keys/cut_off.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_psk.h"
@@ -183,6 +184,13 @@ static bool is_involved(const struct branch_removal *removal, const struct ks_gr
     return known_router_has_group(&removal->router, group->record.id);
 }
 
+static bool was_missed(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms)
+{
+    struct cut_off cut_off;
+    cut_off_from_eviction(state, group, now_ms, &cut_off);
+    return cut_off.count != 0;
+}
+
 /* Every key replacement in progress counts, because an earlier change may have evicted the router from a group. */
 void branch_removal_report(const struct branch_removal *removal, struct op *op)
 {
@@ -196,8 +204,9 @@ void branch_removal_report(const struct branch_removal *removal, struct op *op)
         if (tek_follow_is_on(group) && is_involved(removal, group)) {
             list = view_append(list, evictions_external_json(group));
             ends_ms = NEVER;
-        } else if (progress.step != EVICTION_NONE) {
-            list = view_append(list, evictions_group_json(group, &progress));
+        } else if (progress.step != EVICTION_NONE ||
+                   (is_involved(removal, group) && was_missed(state, group, now_ms))) {
+            list = view_append(list, evictions_group_json(state, group, &progress, now_ms));
             ends_ms = MAX(ends_ms, progress.deadline_ms);
         }
     }

@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "api/view/view_cut_off.h"
 #include "api/view/view_doc.h"
 #include "cluster/keys/schedule_reset.h"
 #include "cluster/keys/timing.h"
@@ -28,13 +29,25 @@ static json_t *entry_json(const struct ks_group *group, const char *state, json_
                      view_time(progress->deadline_ms));
 }
 
-json_t *evictions_group_json(const struct ks_group *group, const struct eviction_progress *progress)
+static json_t *progress_json(const struct ks_group *group, const struct eviction_progress *progress)
 {
     const char *text = steps[progress->step].summary;
     json_t *summary = progress->confirmed > 0 ? json_sprintf("%s (%u of %u confirmed)", text,
                                                              progress->confirmed, progress->members)
                                               : json_string(text);
     return entry_json(group, steps[progress->step].state, summary, progress);
+}
+
+json_t *evictions_group_json(const struct ks_state *state, const struct ks_group *group,
+                             const struct eviction_progress *progress, uint64_t now_ms)
+{
+    struct cut_off cut_off;
+    json_t *entry = progress_json(group, progress);
+    cut_off_from_eviction(state, group, now_ms, &cut_off);
+    if (cut_off.count == 0 || json_object_set_new(entry, "cut_off", view_cut_off(group, &cut_off, true)) == 0)
+        return entry;
+    json_decref(entry);
+    return NULL;
 }
 
 json_t *evictions_external_json(const struct ks_group *group)
@@ -65,7 +78,7 @@ uint64_t evictions_add_deleted(json_t **list, const struct ks_state *state, uint
             const struct eviction_progress progress = deleted_progress(state, group, now_ms);
             if (progress.step != EVICTION_NONE ||
                 (with_done && group->keys.replacement.step != REPLACEMENT_NONE))
-                *list = view_append(*list, evictions_group_json(group, &progress));
+                *list = view_append(*list, progress_json(group, &progress));
             last_ms = MAX(last_ms, progress.deadline_ms);
             continue;
         }
@@ -96,7 +109,8 @@ static err_t run_list(struct op *op)
     for (size_t i = 0; i < state->group_count; i++) {
         const struct eviction_progress progress =
             timeline_eviction_progress(state->groups[i], cluster_now_ms(op->cluster));
-        list = view_append(list, evictions_group_json(state->groups[i], &progress));
+        list = view_append(
+            list, evictions_group_json(state, state->groups[i], &progress, cluster_now_ms(op->cluster)));
     }
     evictions_add_deleted(&list, state, cluster_now_ms(op->cluster), true);
     reply_json(&op->reply, 200, json_pack("{s:o}", "evictions", list));

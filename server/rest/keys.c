@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/view/view_cut_off.h"
 #include "server/rest/rest.h"
 
 struct rekey {
@@ -79,17 +80,30 @@ static void recall_rekey(struct op *op, const struct operation *earlier)
                                        .members = earlier->members};
 }
 
+static json_t *cut_off_json(const struct op *op)
+{
+    const struct rekey *rekey = op->data;
+    const struct ks_state *state = cluster_state(op->cluster);
+    const struct ks_group *group = ks_state_group_by_name(state, rekey->group);
+    struct cut_off cut_off;
+    if (group == NULL)
+        return NULL;
+    cut_off_predict(state, group, cluster_now_ms(op->cluster), &cut_off);
+    return view_cut_off(group, &cut_off, false);
+}
+
 static json_t *render_rekey(struct op *op)
 {
     const struct rekey *rekey = op->data;
     const struct core_keys *keys = &rekey->result;
     op->reply.operation = rekey->request.operation;
     return json_pack(
-        "{s:s, s:I, s:o, s:o, s:b, s:I, s:I, s:o, s:s*}", "group", rekey->group, "seq", (json_int_t)keys->seq,
-        "in_use", view_time(keys->in_use_ms), "old_end", view_time(keys->old_end_ms), "joined", keys->joined,
-        "members", (json_int_t)keys->members, "applied_index", (json_int_t)op->reply.applied_index,
-        "operation", op->reply.operation != 0 ? json_integer((json_int_t)op->reply.operation) : json_null(),
-        "waits_for", keys->joined && explain_wait(op) ? op->cause : NULL);
+        "{s:s, s:I, s:o, s:o, s:b, s:I, s:I, s:o, s:s*, s:o*}", "group", rekey->group, "seq",
+        (json_int_t)keys->seq, "in_use", view_time(keys->in_use_ms), "old_end", view_time(keys->old_end_ms),
+        "joined", keys->joined, "members", (json_int_t)keys->members, "applied_index",
+        (json_int_t)op->reply.applied_index, "operation",
+        op->reply.operation != 0 ? json_integer((json_int_t)op->reply.operation) : json_null(), "waits_for",
+        keys->joined && explain_wait(op) ? op->cause : NULL, "cut_off", cut_off_json(op));
 }
 
 static void explain_rekey(struct op *op, err_t err)

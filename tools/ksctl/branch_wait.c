@@ -41,6 +41,7 @@ static bool update(json_t *eviction, const json_t *groups, FILE *out)
     if (number_at(progress, "request") < number_at(eviction, "request"))
         return true;
     bool changed = strcmp(text_at(progress, "summary"), text_at(eviction, "summary")) != 0;
+    json_object_del(eviction, "cut_off"); /* Those branches may have returned. */
     json_object_update(eviction, progress);
     if (changed)
         branch_print_eviction(out, eviction);

@@ -18,6 +18,13 @@ void print_findings(const json_t *response)
         fprintf(stderr, "ksctl: warning: %s\n", json_string_value(line));
 }
 
+bool print_cut_off(const json_t *response)
+{
+    if (is_there(response, "cut_off"))
+        fprintf(stderr, "ksctl: warning: %s\n", text_at(response, "cut_off.text"));
+    return is_there(response, "cut_off");
+}
+
 static void print_result(struct ksctl *k, const json_t *result)
 {
     size_t i;
@@ -323,6 +330,16 @@ static void print_removal(struct ksctl *k, const json_t *result)
     fflush(k->out);
 }
 
+/* Returns true if any branch is cut off from the evictions. */
+static bool warn_of_cut_off(const json_t *result)
+{
+    const json_t *evictions = value_at(result, "evictions");
+    bool any = false;
+    for (size_t i = 0; i < json_array_size(evictions); i++)
+        any |= print_cut_off(json_array_get(evictions, i));
+    return any;
+}
+
 /* A site is deleted with its branch. The server then reports it as unknown, or as an invalid identity. */
 static void explain_removal(const json_t *problem)
 {
@@ -378,7 +395,9 @@ static enum exit_code remove_and_wait(struct ksctl *k, const char *identity)
         json_object_set_new(response, "access_ended", json_boolean(code == EXIT_DONE));
         print_json(k, response);
     } else if (code == EXIT_DONE) {
-        fputs("Access has ended: it holds no valid keys\n", k->out);
+        fputs(warn_of_cut_off(response) ? "Access has ended, except at the branches that are cut off\n"
+                                        : "Access has ended: it holds no valid keys\n",
+              k->out);
     }
     json_decref(response);
     return code;
@@ -394,6 +413,7 @@ static enum exit_code remove_branch(struct ksctl *k, const char *identity)
         explain_removal(response);
     if (code == EXIT_DONE && !k->json) {
         print_removal(k, response);
+        warn_of_cut_off(response);
         if (is_there(response, "evictions") && json_array_size(value_at(response, "evictions")) == 0)
             fputs("Access has ended: it holds no valid keys\n", k->out);
     } else if (k->json && response != NULL) {

@@ -75,6 +75,8 @@ static enum exit_code ask(struct ksctl *k, enum path path, const char *group, co
     json_decref(body);
     if (k->json && *answer != NULL)
         print_json(k, *answer);
+    else
+        print_cut_off(*answer);
     return code;
 }
 

@@ -261,14 +261,19 @@ static bool is_confirmed(const json_t *preview)
     bool loses = true_at(preview, "coverage.loses_protection");
     bool restores = json_array_size(value_at(preview, "restores")) > 0;
     bool unchecked = value_at(preview, "coverage") == NULL && number_at(preview, "count") > 0;
-    if (!loses && !restores && !unchecked)
+    const json_t *cut_off = value_at(preview, "cut_off");
+    if (!loses && !restores && !unchecked && cut_off == NULL)
         return true;
     if (unchecked)
         render_changes(stderr, preview);
     render_coverage(stderr, preview);
     render_restores(stderr, preview);
+    for (size_t i = 0; i < json_array_size(cut_off); i++)
+        fprintf(stderr, "Note: %s\n", text_at(json_array_get(cut_off, i), "text"));
     if (unchecked)
         fputs("This key server is too old to report the effect of this change on traffic", stderr);
+    else if (!loses && !restores)
+        fputs("This change disconnects the branches that it does not reach", stderr);
     else
         fprintf(stderr, "This change %s%s%s", loses ? "reduces protection" : "",
                 loses && restores ? " and " : "", restores ? "restores access" : "");
@@ -540,7 +545,8 @@ static enum exit_code history(struct ksctl *k, const char *argument)
 #define APPROVAL_HELP                                                                                        \
     "  --dry-run   preview the change\n"                                                                     \
     "  --yes       do not ask for confirmation, which is required on a terminal if\n"                        \
-    "              the change reduces protection or restores access"
+    "              the change reduces protection, restores access or disconnects\n"                          \
+    "              a branch"
 
 const struct command policy_commands[] = {
     {"policy show", show, "Show the cluster policy in ksd.conf syntax", NULL},

@@ -210,6 +210,7 @@ extern const size_t keys_command_count;
 extern const struct command branch_commands[];
 extern const size_t branch_command_count;
 void print_findings(const json_t *response); /* as warnings on stderr */
+bool print_cut_off(const json_t *response);  /* likewise; false if it names no cut-off branch */
 /* command_member.c */
 extern const struct command member_commands[];
 extern const size_t member_command_count;

@@ -33,7 +33,7 @@ WITHOUT_GROUP_CHECK = ("branch remove", "enrol revoke", "terminal", "completion"
 VALUES = {
     "GROUP": "G1", "NAME": "noc", "show NAME": "suite-b", "IP": "10.1.13.2", "ADDRESS": "10.1.15.2", "IDENTITY": "10.1.13.2",
     "ROUTER": "10.1.13.2", "MEMBER": "10.1.15.2", "show MEMBER": "10.1.13.2", "explain MEMBER": "10.1.13.2", "NODE": "ab" * 16,
-    "SERVER": "10.1.11.9", "TOKEN": "qj1.invalid", "N": "1", "M": "1", "SEQ": "1", "SECONDS": "1", "DAYS": "90", "MIB": "64",
+    "SERVER": "10.1.11.9", "TOKEN": "qj1.invalid", "N": "1", "M": "1", "SEQ": "1", "SECONDS": "1", "DAYS": "90", "DURATION": "12h", "MIB": "64",
     "TEXT": "Leeds", "TIME": "2026-12-24T18:00:00Z", "FILE": "groups.conf", "cluster FILE": "backup", "upstream FILE": "members.txt",
     "capture FILE": "packets.pcapng", "token ROLE": "viewer", "cluster ROLE": "witness", "DIR": "imported",
     "--expires": "1d", "--state": "attention", "--sort": "-site", "--label": "a=b", "--credential": "psk", "--secret-file": "secret",

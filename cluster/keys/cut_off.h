@@ -1,0 +1,27 @@
+/* cut_off.h - the branches that a change of keys does not reach. A branch that is cut off from the key servers keeps
+ * using its TEKs. It loses contact with the other sites when they switch to a new one, and it accepts a removed
+ * router until the old ones expire. The servers cannot tell it from a branch that is switched off.
+ *
+ * Both functions visit all members. */
+#ifndef CLUSTER_KEYS_CUT_OFF_H
+#define CLUSTER_KEYS_CUT_OFF_H
+
+#include "cluster/keys/timeline.h"
+
+enum { CUT_OFF_LISTED_MAX = 256 }; /* Further branches are only counted. */
+
+/* Borrows from the state, and is valid until the next command is applied. */
+struct cut_off {
+    const struct identity *listed[CUT_OFF_LISTED_MAX];
+    size_t listed_count, count;
+    uint64_t until_ms; /* when their TEKs expire, at the latest */
+};
+
+/* Finds the branches that would miss a change of keys now. */
+void cut_off_predict(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms,
+                     struct cut_off *out);
+/* Finds the branches that have missed the latest eviction. While one is under way, this is a prediction. */
+void cut_off_from_eviction(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms,
+                           struct cut_off *out);
+
+#endif

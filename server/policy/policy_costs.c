@@ -1,0 +1,144 @@
+#include "server/policy/policy_costs.h"
+
+#include <string.h>
+
+#include "api/view/view.h"
+#include "api/view/view_cut_off.h"
+#include "base/text/duration_text.h"
+#include "cluster/keys/anti_replay.h"
+#include "cluster/keys/tek_follow.h"
+#include "cluster/keys/timing.h"
+#include "cluster/state/ks_group.h"
+
+#define NOTE(draft, config, format, ...)                                                                     \
+    json_array_append_new((draft)->findings, json_sprintf("group %s: " format, (config)->name, __VA_ARGS__))
+
+enum { PPS_LOW = 100000 }; /* about 1 Gbit/s in large packets */
+
+/* ---- timers ---- */
+
+static void note_anti_replay(const struct policy_draft *draft, const struct ks_group *group,
+                             const struct group_config *config)
+{
+    const char *iv_reason = anti_replay_iv_reason(draft->maker.state, group, config);
+    const struct tek_replay replay =
+        tek_replay_plan(REPLAY_IN_SEQUENCE, config->replay_window_ms, config->tek_lifetime_s);
+    if (iv_reason != NULL)
+        NOTE(draft, config,
+             "every member needs the user backend and its firewall rules for anti-replay, because %s",
+             iv_reason);
+    else if (tek_replay_share_pps(&replay) < PPS_LOW)
+        NOTE(draft, config,
+             "anti-replay is weaker for a member that sends more than %u packets per second; a shorter "
+             "tek.lifetime_s raises that limit",
+             tek_replay_share_pps(&replay));
+}
+
+/* A requested TEK is in use for its whole lifetime. */
+static void note_sender_ids(const struct policy_draft *draft, const struct group_config *config)
+{
+    const uint32_t pps = UINT32_MAX / config->tek_lifetime_s;
+    if (config->reserve_s != 0 || pps < PPS_LOW)
+        NOTE(draft, config,
+             "one AES-GCM sender ID covers an average of %u packets per second; a busier member needs a "
+             "quorum to get another, and stops sending without one",
+             pps);
+}
+
+static void note_reserve(const struct policy_draft *draft, const struct ks_group *group,
+                         const struct group_config *config)
+{
+    char text[DURATION_TEXT_MAX];
+    NOTE(draft, config,
+         "a branch that is cut off from the key servers accepts a removed router for up to %s, and a rekey "
+         "command or policy change disconnects it",
+         duration_text(config->tek_lifetime_s, text));
+    if (group != NULL && tek_follow_is_on(group))
+        NOTE(draft, config, "the reserve of %s applies only when this cluster generates the keys",
+             duration_text(config->reserve_s, text));
+    else if (group != NULL && group->limited_members != 0 &&
+             policy_teks_room(config->selectors, config->selector_count, PEER_FIRST) < 2)
+        NOTE(draft, config,
+             "a cut-off branch has no reserve, because third-party members can register for only one TEK "
+             "with these %zu entries",
+             config->selector_count);
+    else if (config->reserve_s > KEYS_DELAY_S_MAX)
+        NOTE(draft, config, "a cut-off branch has a reserve of only %s while the others receive renewals",
+             duration_text(KEYS_DELAY_S_MAX, text));
+}
+
+void policy_costs_of_timers(const struct policy_draft *draft)
+{
+    for (size_t i = 0; draft->proposed->has_groups && i < draft->proposed->group_count; i++) {
+        const struct group_config *to = &draft->proposed->groups[i];
+        const struct group_config *from = policy_find_group(draft->current, &to->identity);
+        const struct ks_group *group = ks_state_group_by_identity(draft->maker.state, &to->identity);
+        const bool new_timers =
+            from == NULL || from->tek_lifetime_s != to->tek_lifetime_s || from->reserve_s != to->reserve_s;
+        const bool new_rate = new_timers || from->sid_bits != to->sid_bits;
+        if (to->reserve_s != 0 && new_timers)
+            note_reserve(draft, group, to);
+        if (to->sid_bits != 0 && new_rate)
+            note_sender_ids(draft, to);
+        if (to->replay_window_ms != 0 && (new_rate || from->replay_window_ms != to->replay_window_ms))
+            note_anti_replay(draft, group, to);
+    }
+}
+
+/* ---- branches that are cut off ---- */
+
+/* With a NULL member, any eviction from the group matches. */
+static bool is_evicted(const json_t *evictions, const struct ks_group *group, const json_t *member)
+{
+    for (size_t i = 0; i < json_array_size(evictions); i++) {
+        const json_t *eviction = json_array_get(evictions, i);
+        if (strcmp(json_string_value(json_object_get(eviction, "group")), group->record.config.name) == 0 &&
+            (member == NULL || json_equal(json_object_get(eviction, "member"), member)))
+            return true;
+    }
+    return false;
+}
+
+/* In a dry run, the routers that would be evicted are still members. */
+static void omit_evicted(const json_t *evictions, const struct ks_group *group, struct cut_off *list)
+{
+    for (size_t i = list->listed_count; i-- > 0;) {
+        json_t *member = view_identity(list->listed[i]);
+        if (member != NULL && is_evicted(evictions, group, member)) {
+            list->listed[i] = list->listed[--list->listed_count];
+            list->count--;
+        }
+        json_decref(member);
+    }
+}
+
+static bool sends_rekey(const struct policy_draft *draft, const struct ks_group *group)
+{
+    const struct identity *identity = &group->record.config.identity;
+    const struct group_config *from = policy_find_group(draft->current, identity);
+    const struct group_config *to = policy_find_group(draft->proposed, identity);
+    return from != NULL && to != NULL && !ks_group_same_for_members(from, to);
+}
+
+json_t *policy_costs_cut_off(const struct policy_draft *draft, const json_t *evictions)
+{
+    const struct ks_state *state = draft->maker.state;
+    const uint64_t now_ms = core_cluster_now(draft->core);
+    json_t *list = NULL;
+    struct cut_off cut_off;
+    for (size_t i = 0; i < state->group_count; i++) {
+        const struct ks_group *group = state->groups[i];
+        const bool evicts = draft->dry_run ? is_evicted(evictions, group, NULL)
+                                           : timeline_eviction_step(group, now_ms).step == EVICTION_REQUESTED;
+        if (tek_follow_is_on(group) || (!evicts && !sends_rekey(draft, group)))
+            continue;
+        cut_off_predict(state, group, now_ms, &cut_off);
+        omit_evicted(evictions, group, &cut_off);
+        if (cut_off.count == 0)
+            continue;
+        list = list != NULL ? list : json_array();
+        json_array_append_new(list, view_cut_off(group, &cut_off, evicts));
+        json_array_append_new(draft->findings, view_cut_off_text(group, &cut_off, evicts));
+    }
+    return list;
+}
