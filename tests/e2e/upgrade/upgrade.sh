@@ -4,6 +4,7 @@
 # supports, and a server can be downgraded. If this build has a higher level, it rises with the last server and the older build is then rejected.
 # From level 3, a second old and new member use G-IKEv2 with multicast rekeys and AES-GCM.
 # From level 4, each build rolls back the other's revisions, and members and servers are added and removed.
+# From level 5, a reserve of keys is refused until the last server is upgraded, and the old member then works with it.
 set -u
 E2E=qup NETLAB_CROWD=10.1.17.0/24 # G1 also admits gm5.
 . "$(dirname "$0")/../../lib/e2e.sh"
@@ -30,6 +31,15 @@ patch_group() { # SERVER JSON [CURL_OPTION...]; the group is $group, or G1
         -d "$2" "${@:3}" "http://localhost/v1/policy/groups/${group:-G1}"
 }
 gikev2_is_refused() { patch_group 3 '{"protocol": "both"}' | tee "$NETLAB_DIR/refusal" | grep -qi upgrade; }
+RESERVE='{"tek": {"reserve_s": 43200, "lifetime_s": 86400}, "kek": {"lifetime_s": 172800}}'
+reserve_is_refused() {
+    patch_group 3 "$RESERVE" | tee "$NETLAB_DIR/refusal" |
+        json_test '.status == 422 and (.detail | test("reserve_s.*upgrade all key servers"))'
+}
+members_send_with_long_key() {
+    local n
+    for n in 1 2; do ask $n show crypto gdoi json | json_test 'any(.teks[]; .sends and .remaining_s > 43200)' || return; done
+}
 # change_at SERVER BUILD ROUND: that server proposes changes to the policy, branches, API tokens, bars and keys.
 change_at() {
     local n=$1 server="the $2 server $1"
@@ -208,8 +218,17 @@ else
     check "no server had to rebuild its store" bash -c "! grep STORE_REBUILT $NETLAB_DIR/ksd*.log"
     upgrade 3
 fi
+if [ "$old" = 5 ]; then
+    check "a reserve is refused until the upgrade is complete" netlab_wait 10 reserve_is_refused
+    echo "# $(jq -r .detail "$NETLAB_DIR/refusal")"
+fi
 upgrade 1
 for n in 1 2 3; do check "with the last one server $n is at the newer level" netlab_wait 10 cluster_says "$n" ".level == $new"; done
+if [ "$old" = 5 ]; then
+    check "the group has kept its timers" json_test '.config.tek | .lifetime_s == 7004 and .reserve_s == 0' < <(netlab_api 1 /v1/groups/G1)
+    check "a reserve is now accepted" netlab_wait 10 patch_group 3 "$RESERVE" -f
+    check "the old and the new member send with a key that outlasts it" netlab_wait 60 members_send_with_long_key
+fi
 if [ "$old" -ge 3 ]; then
     check "the G-IKEv2 members have the current key" netlab_wait 30 gikev2_members_moved_from "$spi"
     check "the old one has an IKE SA" netlab_wait 30 eval 'ask 3 show crypto ikev2 sa | grep -q READY'
