@@ -247,7 +247,7 @@ and its `revision`, which is also the `ETag`. Pre-shared keys appear as `"keep":
 
 ```
 curl --unix-socket /run/ksd/ksd.sock -X PATCH -H 'Content-Type: application/json' -H 'If-Match: "7"' \
-     -d '{"tek": {"lifetime_s": 3600}}' 'http://localhost/v1/policy/groups/G1?author=ticket-4711'
+     -d '{"rekey": {"retransmit_count": 3}}' 'http://localhost/v1/policy/groups/G1?author=ticket-4711'
 ```
 
 - `PUT` replaces each list in the body and leaves omitted lists unchanged. `PATCH` (RFC 7396) uses objects keyed by name or

@@ -34,7 +34,8 @@ groups = (
         name = "G1";
         identity = 3333;
         server_address = "$(server_address 1)";
-        kek = { ack = "sha256"; };
+        kek = { lifetime_s = 172800; };
+        tek = { lifetime_s = 86400; reserve_s = 43200; };
         policy = ( { src = "192.168.0.0/16"; dst = "192.168.0.0/16"; } );
     }
 );

@@ -23,6 +23,8 @@ each_answered() {
         END { for (i = 1; i <= last; i++) if (seen[i] != 1) { print "number " i ": " seen[i] + 0 " answers"; bad = 1 }
               print last " numbers"; exit bad || last < least }' "$1"
 }
+# has_new_timers COMMAND...: the command prints groups as JSON, and the first one has the timers of a new installation.
+has_new_timers() { "$@" | json_test 'first(.. | .config? | objects) | [.tek.reserve_s, .tek.lifetime_s, .kek.lifetime_s] == [43200, 86400, 172800]' > /dev/null; }
 # The last line, which tests/run reads, and the end of the script.
 check_end() {
     echo "$passed passed, $failed failed"

@@ -85,7 +85,7 @@ shorten_rekeys() {
 # outage HOST...: stops everything until the branches' keys and the committed future keys have expired, then restarts it.
 outage() {
     local n pid pids=() end
-    require "the TEK lifetime is set to 20 s" edit_policy "$1" 's/lifetime_s = [0-9]\{4\};/lifetime_s = 20;/; s/runway = [0-9]*/runway = 0/'
+    require "the TEK lifetime is set to 20 s" edit_policy "$1" 's/lifetime_s = 86400;/lifetime_s = 20;/; s/\(runway\|reserve_s\) = [0-9]*/\1 = 0/g'
     require "the long-lived keys are deleted" run_on "$1" "deploy/container/quorate ksctl clear members G1 now"
     require "the branches hold only short-lived keys" netlab_wait 30 has_short_keys
     require "traffic passes with them" netlab_wait 30 pings
@@ -137,6 +137,7 @@ check_compose_up() {
     require "compose up builds the image and prints the guide's curl command" demo_up
     check "the demo is healthy" netlab_wait 30 demo_api /v1/health '.state == "healthy"'
     check "it has three voters" demo_api /v1/cluster '.voters == 3'
+    check "the group has a reserve of 12 hours" has_new_timers demo_api /v1/groups .
     cluster=$(demo_api /v1/cluster .cluster_id)
     check "the token cannot rekey" demo_api /v1/groups/G1/rekey '.status == 403' "--json {}"
     check "the API requires a token" as_user "curl -sS -m 10 --cacert run/ca.pem https://127.0.0.1:8443/v1/health | json_test '.status == 401'"

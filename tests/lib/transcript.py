@@ -15,7 +15,7 @@ DEADLINE_S = 30
 # The values that differ between runs. Each must still have the right form.
 VARYING = (
     r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{3})?Z",
-    r'(?<=_remaining_s": )\d+',
+    r'(?<=_remaining_s": )\d+|(?<=_in_s": )\d+',
     r'(?<="applied_index": )\d+|(?<="operation": )\d+',
 )
 

@@ -54,6 +54,8 @@ for n in 1 2 3; do
 done
 require "the released commands upgrade the branches" released_demo
 replace_all
+check "the group has kept its timers" json_test 'first(.. | .config? | objects).tek | .lifetime_s == 7200 and .reserve_s == 0' \
+    < <(inside ks1 ksctl json show groups)
 
 require "the deployment is deleted" compose down -v -t 2
 rm -r "$clone/deploy/container/run"

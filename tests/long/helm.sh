@@ -83,8 +83,8 @@ branch_enrol() { # N
     branch "$1" enrol --server 192.0.2.11 --token - --backend user
     ks 0 enrol token G1 "10.1.$((12 + $1)).2" | netlab_in "gm$1" "${agent[@]}" >> "$dir/enrol.log" 2>&1 && branch_start "$1"
 }
-set_up_group() {
-    sed 's/10\.48\.0\.11/192.0.2.11/' "$root/deploy/container/group.conf" > "$clone/groups.conf"
+set_up_group() { # [SED_SCRIPT]: edits the guide's policy.
+    sed -e '/^groups = /,/^} );/!d' -e "${1:-}" "$root/docs/how-to/kubernetes.md" > "$clone/groups.conf"
     require "guide: apply a policy and enrol a branch" guide "Apply a policy and enrol a branch"
     check "the API answers at the load balancer's address" netlab_wait 20 api 1 /v1/cluster
     check "the first branch enrols" branch_enrol 1
@@ -218,6 +218,7 @@ scenario_install() {
     check "the servers advertise their load balancers" netlab_wait 20 cluster_has 0 \
         '.voters == 3 and ([.nodes[].address] | sort) == ["192.0.2.11", "192.0.2.12", "192.0.2.13"]'
     set_up_group
+    check "the group has a reserve of 12 hours" has_new_timers api 1 /v1/groups
     check_translated_port
     check_replacement
     check_drain
@@ -240,9 +241,10 @@ scenario_upgrade() {
     require "0.4.0 installs as its guide says" install_chart "$(git -C "$root" show $released:docs/how-to/kubernetes.md > "$dir/old/kubernetes.md" &&
         guide_commands "$(realpath --relative-to "$root/docs" "$dir/old/kubernetes.md")" Install | sed "s| deploy/helm| $dir/old/deploy/helm|")"
     require "all pods become ready" pods_ready
-    set_up_group
+    set_up_group /lifetime_s/d
     upgrade_to 0.4.0
     upgrade_to "$version"
+    check "the group has kept its timers" json_test '.groups[0].config.tek | .lifetime_s == 3600 and .reserve_s == 0' < <(api 1 /v1/groups)
     check "a rekey reaches the branch" retry 5 rekey_reaches_branch 0
 }
 

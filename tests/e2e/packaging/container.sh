@@ -91,6 +91,7 @@ check "a scheduled backup is taken" netlab_wait 20 has_backup
 check "status reports the URL that serves no CRL" netlab_wait 20 reports_download
 sed -i /^CRL_URLS/d "$dir/d1/etc/timers.env"
 
+check "the group has a reserve of 12 hours" has_new_timers ks 1 1 json show groups
 require "guide: change the policy" shorten_rekeys 1
 start_traffic
 for n in 1 2 3; do

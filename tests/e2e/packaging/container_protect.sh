@@ -57,6 +57,7 @@ prints() { print_acl 1 "${2:-}" > said && grep -qF -- "$1" said; } # TEXT [CHOSE
 omits() { print_acl 1 "${2:-}" > said && ! grep -qF -- "$1" said; }
 
 require "the default is applied" protect "$DEFAULT_PREFIX"
+check "the group has a reserve of 12 hours" has_new_timers netlab_api 1 /v1/groups
 check "it is announced as the default" prints "This is the default"
 check "unless it was chosen" omits "This is the default" yes
 check "the largest ACL is accepted" protect fd00:{1..16}::/32

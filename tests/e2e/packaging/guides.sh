@@ -94,6 +94,7 @@ for n in 1 2 3; do
 done
 follow getting-started/packages 'Form the cluster'
 require "three servers vote" netlab_wait 20 netlab_voters 1 3
+check "the group has a reserve of 12 hours" has_new_timers netlab_api 1 /v1/groups
 follow how-to/monitoring 'Check health'
 follow how-to/monitoring 'Set up Prometheus'
 

@@ -34,6 +34,7 @@ if reason=$(grep -A 1 '^No traffic is encrypted' "$work/summary"); then
     echo "SKIPPED: encrypted pings, because ${reason##*$'\n'  }"
 fi
 check "three servers form a cluster" netlab_wait 20 has_health '.servers.reachable == 3 and .servers.quorum'
+check "the group has a reserve of 12 hours" has_new_timers lab ksctl json show groups
 check "both branches have registered and send with the same key" share_a_key
 check_traffic "a ping is encrypted" lab ping
 

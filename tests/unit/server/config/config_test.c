@@ -124,8 +124,9 @@ static void the_example_of_deploy_is_good(void **state)
     struct identity number = identity_from_number(3333);
     assert_string_equal(group->name, "G1");
     assert_true(identity_equal(&group->identity, &number));
-    assert_int_equal(group->kek_lifetime_s, 86400);
-    assert_int_equal(group->tek_lifetime_s, 7200);
+    assert_int_equal(group->kek_lifetime_s, 172800);
+    assert_int_equal(group->tek_lifetime_s, 86400);
+    assert_int_equal(group->reserve_s, 43200);
     assert_int_equal(group->ack, KEK_ACK_SHA256);
     assert_int_equal(group->retransmit_count, 2);
     assert_int_equal(group->activation_s, 10);
