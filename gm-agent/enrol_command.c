@@ -13,6 +13,7 @@
 #include "gm-agent/config/enrol.h"
 #include "gm-agent/config/instance.h"
 #include "gm-agent/explain/summary.h"
+#include "gm-agent/handover_file.h"
 #include "gm-agent/host_check.h"
 #include "gm-agent/show/status_socket.h"
 
@@ -201,6 +202,8 @@ static bool finish(const struct enrol_job *job, const char *unit)
     struct conf_error error;
     bool done = gm_config_load(&config, job->config_path, &error) == E_OK;
     if (done) {
+        /* A running agent recreates the file, and its successor discards it if the credentials have changed. */
+        handover_file_remove(&config);
         host_check_print_networks(&config, job->acl, job->acl_count);
         if (job->start)
             done = start(job, unit, &config);

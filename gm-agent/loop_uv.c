@@ -127,9 +127,12 @@ static void tell_systemd(struct gm_loop *loop, uint32_t registrations_before, bo
 
 void loop_step(struct gm_loop *loop, const struct agent_event *event)
 {
-    uint32_t registrations = loop->agent.stats.registrations;
+    uint32_t registrations = loop->agent.stats.registrations, failures = loop->agent.stats.failures;
     bool failed = loop->agent.datapath.failed || loop->agent.datapath.obstacle != NULL;
     agent_step(&loop->agent, event, clock_mono_ms(&clock_system), &loop->effects);
+    /* A rekey is saved before it is acknowledged, and a denial erases the keys at once. */
+    if (loop->effects.apply || loop->agent.stats.failures != failures || event->kind == AGENT_EVENT_STOP)
+        loop_handover_save(loop);
     for (;;) {
         send_all(loop);
         if (loop->effects.compute)
@@ -208,7 +211,7 @@ static err_t fail(char *why, size_t why_size, const char *what, int number)
 }
 
 err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, const char *config_path,
-                   struct event_ring *log, char *why, size_t why_size)
+                   struct event_ring *log, uint64_t previous_run_id, char *why, size_t why_size)
 {
     struct gm_loop *loop = calloc(1, sizeof(*loop));
     *out = NULL;
@@ -229,13 +232,13 @@ err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, const char *c
     uv_signal_init(&loop->uv, &loop->sighup);
     uv_timer_init(&loop->uv, &loop->watchdog);
     loop->timer.data = loop->sigterm.data = loop->sigint.data = loop->sigusr2.data = loop;
-    agent_init(&loop->agent, config, &rng_system, NULL);
+    agent_init(&loop->agent, config, &rng_system,
+               config->datapath.backend == GM_BACKEND_XFRM ? datapath_xfrm_check : datapath_user_check);
     loop_state_load(loop);
+    loop_handover_restore(loop, previous_run_id);
     err_t err = loop_datapath_open(loop, why, why_size);
     if (err == E_OK) {
         loop->agent.env.backend = reconciler_choice(loop->datapath.reconciler);
-        loop->agent.keys.check =
-            config->datapath.backend == GM_BACKEND_XFRM ? datapath_xfrm_check : datapath_user_check;
         loop_state_inherit_acl(loop);
         err = loop_address_open(loop, why, why_size);
     }
@@ -307,6 +310,7 @@ void gm_loop_free(struct gm_loop *loop)
     uv_loop_close(&loop->uv);
     loop_probe_close(loop);
     loop_datapath_close(loop);
+    handover_file_close(&loop->handover);
     agent_close(&loop->agent);
     secret_wipe(&loop->effects, sizeof(loop->effects));
     free(loop);

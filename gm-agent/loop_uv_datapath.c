@@ -110,6 +110,7 @@ struct agent_event loop_datapath_apply(struct gm_loop *loop)
 {
     struct loop_datapath *dp = &loop->datapath;
     struct datapath_state wanted;
+    loop_handover_save(loop); /* It must mark an AES-GCM key before the backend can send with it. */
     agent_datapath_state(&loop->agent, &wanted);
     struct reconcile_outcome outcome = reconciler_apply(dp->reconciler, &wanted);
     if (watch_backend(loop) != E_OK && outcome.err == E_OK) {
@@ -166,6 +167,8 @@ void loop_datapath_close(struct gm_loop *loop)
     if (loop->ran) { /* A start that fails must not open the branch. */
         event(GM_CM_DETACH, loop->config->group_name);
         reconciler_stop(loop->datapath.reconciler, loop->hands_over);
+        if (reconcile_phase_allows(reconciler_phase(loop->datapath.reconciler), RECONCILE_REMOVE_STATE))
+            handover_file_remove(loop->config);
     }
     reconciler_free(loop->datapath.reconciler);
 }

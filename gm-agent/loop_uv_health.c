@@ -210,6 +210,10 @@ static void find_lasting_errors(const struct gm_loop *loop, struct condition_lis
     if (loop->state.failed)
         condition_add(out, COND_STATE_FILE, "cannot write its state file: %s (%s)",
                       strerror(loop->state.last_error), loop->config->state_file);
+    if (loop->handover.problem != NULL)
+        condition_add(out, COND_NO_HANDOVER,
+                      "a restarted agent would need a key server, because its keys cannot be kept: %s",
+                      loop->handover.problem);
     if (loop->group.failed && group.addr.family != 0)
         condition_add(out, COND_MULTICAST_JOIN, "cannot join the multicast group %s, so rekeys do not arrive",
                       addr_format(&group.addr, text));

@@ -7,6 +7,7 @@
 #include "gm-agent/datapath/guard/drop_log.h"
 #include "gm-agent/explain/suspicion.h"
 #include "gm-agent/explain/traffic.h"
+#include "gm-agent/handover_file.h"
 #include "gm-agent/loop_uv.h"
 #include "gm-agent/member/path_probe.h"
 #include "gm-agent/reconciler.h"
@@ -125,6 +126,7 @@ struct loop_health {
 struct gm_loop {
     struct loop_health health;
     struct loop_state state;
+    struct handover_file handover;
     struct loop_probe probe;
     struct loop_name names[GM_SERVER_MAX];
     struct gm_config *config; /* its local address may change */
@@ -160,6 +162,8 @@ struct gm_loop {
 
 /* loop_uv_state.c */
 void loop_state_load(struct gm_loop *loop);
+void loop_handover_restore(struct gm_loop *loop, uint64_t previous_run_id);
+void loop_handover_save(struct gm_loop *loop);
 void loop_state_inherit_acl(struct gm_loop *loop); /* Call once the backend is selected. */
 void loop_state_save(struct gm_loop *loop); /* if it has changed, or the last write failed */
 

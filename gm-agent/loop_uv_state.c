@@ -1,5 +1,5 @@
-/* loop_uv_state.c - keeps the state file current. It is written in the thread pool, because the loop
- * also forwards packets. */
+/* loop_uv_state.c - keeps the state file and the handover current. The state file is written in the thread
+ * pool, because the loop also forwards packets. */
 #include <errno.h>
 #include <string.h>
 
@@ -17,6 +17,32 @@ void loop_state_load(struct gm_loop *loop)
     clock_boot_id(boot);
     time_mark_set_boot(&loop->agent.learned.time, boot, clock_mono_ms(&clock_system));
     exemptions_derive(&loop->agent.exemptions, loop->config, &loop->agent.learned);
+}
+
+void loop_handover_restore(struct gm_loop *loop, uint64_t previous_run_id)
+{
+    if (loop->config->datapath.backend == GM_BACKEND_NONE) {
+        handover_file_remove(loop->config);
+        return;
+    }
+    const struct bytes data = handover_file_open(&loop->handover, loop->config, previous_run_id);
+    if (data.len == 0)
+        return;
+    const err_t err = handover_restore(&loop->agent, data, clock_mono_ms(&clock_system));
+    const char *outcome = "are in use";
+    if (err == E_STALE || err == E_UNSUPPORTED)
+        outcome = "are ignored: they have expired, or do not match the configuration";
+    else if (err != E_OK)
+        outcome = "are ignored: they are damaged or in an unknown format";
+    else if (loop->agent.keys.handover == GM_HANDOVER_ON_HOLD)
+        outcome = "will be used if no key server responds";
+    event(GM_HANDOVER, loop->config->group_name, outcome);
+}
+
+void loop_handover_save(struct gm_loop *loop)
+{
+    if (loop->config->datapath.backend != GM_BACKEND_NONE)
+        handover_file_save(&loop->handover, &loop->agent, clock_mono_ms(&clock_system));
 }
 
 /* While the kernel enforces the previous run's ACL, the guard needs it to add the exemptions of a closed member,

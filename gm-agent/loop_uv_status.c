@@ -106,8 +106,10 @@ void loop_status_look(struct gm_loop *loop, struct status_view *out)
         .backend = backend_traits(backend)->name,
         .topology = backend != GM_BACKEND_NONE ? reconciler_snapshot(loop->datapath.reconciler) : NULL,
         .now_ms = clock_mono_ms(&clock_system),
+        .wall_ms = clock_wall_ms(&clock_system),
         .probe = loop->probe.core.count != 0 ? &loop->probe.core : NULL,
         .log = loop->log,
+        .inherited = reconciler_phase(loop->datapath.reconciler) == RECONCILE_INHERITED,
         .waits = loop->waits[0] != '\0'                 ? loop->waits
                  : agent_waits_for_server(&loop->agent) ? "a key server to respond"
                                                         : NULL,
@@ -145,7 +147,6 @@ static void answer(struct status_client *client)
     view.engine = datapath_engine(loop_backend(loop));
     view.line = client->line;
     view.route_lookup = route_lookup;
-    view.inherited = reconciler_phase(loop->datapath.reconciler) == RECONCILE_INHERITED;
     struct ip_traffic traffic;
     if (command == STATUS_SHOW_TRAFFIC && ip_traffic_read(&traffic) == E_OK)
         view.traffic = &traffic;

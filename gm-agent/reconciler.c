@@ -292,7 +292,9 @@ static enum reconcile_event event_of_pass(const struct reconciler *r, const stru
 {
     if (r->backend != NULL && r->backend->inherited)
         return RECONCILE_ON_INHERITED_KEYS;
-    return state->closed ? RECONCILE_ON_NO_POLICY : RECONCILE_ON_POLICY;
+    if (state->closed)
+        return RECONCILE_ON_NO_POLICY;
+    return state->resumed ? RECONCILE_ON_RESUMED_KEYS : RECONCILE_ON_POLICY;
 }
 
 struct reconcile_outcome reconciler_apply(struct reconciler *r, const struct datapath_state *wanted)
@@ -308,6 +310,9 @@ struct reconcile_outcome reconciler_apply(struct reconciler *r, const struct dat
     state.lan_routes = host_lan_routes(r->monitor);
     state.rules = &r->rules;
     state.unguarded = reconciler_is_unguarded(r);
+    /* The previous run's rules still steer the router's own flows, so the guard must not block them. */
+    if (r->phase == RECONCILE_INHERITED && state.resumed && r->backend != NULL && traits(r)->outlives_agent)
+        r->steers_own = datapath_xfrm_has_policy(r->config);
     outcome.err = apply(r, &state, &outcome);
     r->phase = reconcile_phase_next(r->phase, event_of_pass(r, &state));
     r->direction = state.direction;

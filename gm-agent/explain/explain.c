@@ -11,7 +11,7 @@ struct asked {
     struct explain_step *step;
     const struct explain_view *view;
     const struct agent *agent;
-    bool has_access;
+    bool has_access; /* by a registration of this agent */
 };
 
 /* Appends to the step's text. */
@@ -124,7 +124,7 @@ static void show_fragments(const struct asked *a)
 
 static void show_spi(const struct asked *a)
 {
-    if (a->agent->keys.registered)
+    if (gm_keys_obtained(&a->agent->keys))
         say(a, EXPLAIN_GOOD, "all received SPIs are known");
     else
         say(a, EXPLAIN_OPEN, "no keys until registration completes");
@@ -193,7 +193,7 @@ void explain_member(const struct explain_view *view, struct explain *out)
     memset(out, 0, sizeof(*out));
     for (enum explain_step_id id = 0; id < EXPLAIN_STEP_COUNT && !explain_fails(out); id++) {
         const struct asked a = {&out->steps[out->count++], view, agent,
-                                agent_has_access(agent, view->status->now_ms)};
+                                agent->keys.registered && agent_has_access(agent, view->status->now_ms)};
         const struct held_condition *held = condition_at(&a, id);
         a.step->name = steps_in_order[id].name;
         a.step->remedy = held != NULL ? agent_condition_table[held->id].remedy : "";

@@ -46,7 +46,7 @@ static void find_coverage(const struct host_facts *facts, struct condition_list 
 {
     char networks[NETWORKS_TEXT_MAX];
     const struct agent *agent = facts->status->agent;
-    if (!agent->keys.registered || gm_keys_mode(&agent->keys) == GROUP_MODE_RECEIVE_ONLY)
+    if (!gm_keys_obtained(&agent->keys) || gm_keys_mode(&agent->keys) == GROUP_MODE_RECEIVE_ONLY)
         return;
     const bool unprotected = router_networks_unprotected(facts->networks);
     router_networks_text(facts->networks, PROTECTS_NO_HOST, networks);

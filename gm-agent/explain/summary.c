@@ -5,12 +5,37 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/text/time_text.h"
+
 #define STATE_LABEL "State:            "
 
 static void print_field(FILE *f, const char *label, const char *value)
 {
     if (value[0] != '\0')
         fprintf(f, "%s:%*s%s\n", label, (int)(sizeof(STATE_LABEL) - 2 - strlen(label)), "", value);
+}
+
+/* Returns the wall-clock time at which traffic stops, or NULL if the member cannot send now. */
+static const char *traffic_stops(const struct status_view *status, uint64_t *left_s, char out[TIME_TEXT_MAX])
+{
+    const uint64_t at_ms = agent_traffic_stops_ms(status->agent, status->now_ms);
+    *left_s = status_left_s(at_ms, status->now_ms);
+    return at_ms > status->now_ms ? time_text_seconds(status->wall_ms + (at_ms - status->now_ms), out) : NULL;
+}
+
+static void print_traffic_stops(FILE *f, const struct status_view *status)
+{
+    char text[CONDITION_TEXT_MAX], at[TIME_TEXT_MAX];
+    uint64_t left_s = 0;
+    if (traffic_stops(status, &left_s, at) != NULL)
+        snprintf(text, sizeof(text),
+                 "in %" PRIu64 " h %" PRIu64 " min %" PRIu64 " s (%s) if no key server is reached",
+                 left_s / 3600, left_s / 60 % 60, left_s % 60, at);
+    else
+        snprintf(text, sizeof(text), "%s",
+                 status->inherited ? "when the previous agent's key expires in the kernel"
+                                   : "now: the member has no key that it can send with");
+    print_field(f, "Traffic stops", text);
 }
 
 static void print_member(FILE *f, const struct explain_view *view)
@@ -31,6 +56,7 @@ static void print_member(FILE *f, const struct explain_view *view)
         snprintf(text, sizeof(text), "%zu installed; the newest expires in %" PRIu64 " s",
                  agent->keys.teks.count, status_left_s(newest->expires_ms, status->now_ms));
     print_field(f, "Traffic keys", newest != NULL ? text : "none");
+    print_traffic_stops(f, status);
     for (enum protection p = PROTECTION_COUNT; p-- > 0;)
         print_field(f, protection_label(p), router_networks_text(view->networks, p, text));
 }
@@ -78,8 +104,10 @@ static json_t *networks_json(const struct local_networks *networks)
 
 size_t summary_json(const struct explain_view *view, char *out, size_t cap)
 {
-    char address[ADDR_TEXT_MAX];
+    char address[ADDR_TEXT_MAX], at[TIME_TEXT_MAX];
     const struct status_view *status = view->status;
+    uint64_t stops_in_s = 0;
+    const char *stops_at = traffic_stops(status, &stops_in_s, at);
     const struct agent *agent = status->agent;
     const struct tek_entry *newest = tek_table_longest(&agent->keys.teks, status->now_ms);
     const enum agent_state state = condition_state(view->conditions);
@@ -89,13 +117,14 @@ size_t summary_json(const struct explain_view *view, char *out, size_t cap)
         json_pack("{s:I, s:I}", "count", (json_int_t)agent->keys.teks.count, "expire_in_s",
                   (json_int_t)(newest != NULL ? status_left_s(newest->expires_ms, status->now_ms) : 0));
     json_t *root = json_pack(
-        "{s:s, s:s?, s:s?, s:s?, s:o, s:s, s:s?, s:s, s:s, s:s, s:o, s:o}", "state", agent_state_name(state),
-        "cause", info != NULL ? info->name : NULL, "reason", worst != NULL ? worst->reason : NULL, "remedy",
-        info != NULL ? info->remedy : NULL, "conditions", conditions_json(view->conditions), "group",
-        agent->config->group_name, "server",
+        "{s:s, s:s?, s:s?, s:s?, s:o, s:s, s:s?, s:s, s:s, s:s, s:o, s:o, s:I, s:s?}", "state",
+        agent_state_name(state), "cause", info != NULL ? info->name : NULL, "reason",
+        worst != NULL ? worst->reason : NULL, "remedy", info != NULL ? info->remedy : NULL, "conditions",
+        conditions_json(view->conditions), "group", agent->config->group_name, "server",
         agent->keys.registered ? addr_format(&agent->keys.registered_with.addr, address) : NULL, "protocol",
         agent->config->gikev2 ? "gikev2" : "gdoi", "backend", status->backend, "mode",
-        gm_keys_mode_name(&agent->keys), "keys", keys, "networks", networks_json(view->networks));
+        gm_keys_mode_name(&agent->keys), "keys", keys, "networks", networks_json(view->networks),
+        "traffic_stops_in_s", (json_int_t)stops_in_s, "traffic_stops_at", stops_at);
     return explain_dump(root, out, cap);
 }
 

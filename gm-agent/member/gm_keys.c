@@ -217,11 +217,15 @@ bool gm_keys_supply_sids(const struct gm_keys *keys, struct group_policy *policy
 
 static void install_sids(struct gm_keys *keys, const struct group_policy *policy)
 {
+    /* Another vendor's server may always assign the same IDs, which is what counter_file is for. */
+    const bool counters_are_stored = !keys->server_checks_policy &&
+                                     keys->env->config->datapath.counter_file[0] != '\0' &&
+                                     gm_env_backend(keys->env).backend == GM_BACKEND_USER;
     bool all_new = true;
     for (size_t i = 0; i < policy->sid_count; i++)
         for (size_t k = 0; k < keys->sid_count; k++)
             all_new = all_new && policy->sids[i] != keys->sids[k];
-    for (size_t i = 0; i < keys->teks.count && all_new; i++)
+    for (size_t i = 0; i < keys->teks.count && (all_new || counters_are_stored); i++)
         keys->teks.entries[i].counter = TEK_COUNTER_UNUSED;
     keys->sid_bits = policy->sid_bits;
     keys->sid_count = policy->sid_count;

@@ -55,6 +55,7 @@ struct status_view {
     const struct agent *agent;
     const struct datapath_counter *counters; /* DP_COUNTER_COUNT */
     const char *backend;
+    uint64_t wall_ms;                         /* Unix time at now_ms */
     bool inherited;                           /* See struct datapath. */
     const struct topology *topology;          /* NULL: not known */
     uint32_t (*route_lookup)(const struct route_query *query); /* NULL: routes are not known */

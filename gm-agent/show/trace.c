@@ -68,7 +68,7 @@ static void look_at_registration(struct walk *w)
     if (agent->keys.registered)
         step(w, "registration", "policy of group %s from key server %s, %zu keys", agent->config->group_name,
              addr_format(&agent->keys.registered_with.addr, ks), agent->keys.teks.count);
-    else if (w->view->inherited)
+    else if (w->view->inherited || w->state.resumed)
         step(w, "registration", "none: the policy and keys of the previous run still apply");
     else
         step(w, "registration", "none: %s",
