@@ -8,6 +8,7 @@
  *   sim --gikev2 ...                the same with G-IKEv2 members, and an operator in half of the seeds (gikev2.c)
  *   sim --revocation ...            runs that test the promise "Revoked means out" (revocation/revocation.h)
  *   sim --one-cluster ...           runs that test the promise "One cluster" (one_cluster/one_cluster.h)
+ *   sim --outage ...                runs that test the promise "The network outlives its key servers" (outage/outage.h)
  *       --only ACTION               with just this action or scenario
  *   sim --operator ...              the same with an operator at work (operator.c)
  *       --without ACTS              who leaves out some acts, by bit; --shorter finds out which can be */
@@ -23,6 +24,7 @@
 
 #include "tests/sim/product/one_cluster/one_cluster.h"
 #include "tests/sim/product/operator.h"
+#include "tests/sim/product/outage/outage.h"
 #include "tests/sim/product/revocation/revocation.h"
 
 enum { FOUND = 3, PLANT_SEEDS = 400 };
@@ -197,7 +199,7 @@ static int run_shorter(const struct sim_how *how, uint64_t seed)
 static int usage(void)
 {
     fprintf(stderr, "usage: sim --seed N | --seeds A..B [--plant NAME] [--trace] [--edits] [--power-cuts] "
-                    "[--wan] [--gikev2] [--revocation | --one-cluster [--only ACTION]] [--operator "
+                    "[--wan] [--gikev2] [--revocation | --one-cluster | --outage [--only ACTION]] [--operator "
                     "[--without ACTS] [--shorter]]\n");
     return 2;
 }
@@ -227,6 +229,8 @@ int main(int argc, char **argv)
             promise = revocation_seeds;
         } else if (strcmp(argv[i], "--one-cluster") == 0) {
             promise = one_cluster_seeds;
+        } else if (strcmp(argv[i], "--outage") == 0) {
+            promise = outage_seeds;
         } else if (strcmp(argv[i], "--only") == 0 && i + 1 < argc) {
             only = argv[++i];
         } else if (strcmp(argv[i], "--shorter") == 0) {
@@ -259,7 +263,7 @@ int main(int argc, char **argv)
     if (how.trace && event_add_sink(event_sink_stderr, NULL) != E_OK)
         return 1;
     if (promise != NULL)
-        return promise(&(struct promise_options){first, last, how.trace, only, reseed});
+        return promise(&(struct promise_options){first, last, how.trace, only, reseed, how.plant});
     if (shorter)
         return run_shorter(&how, first);
     return how.plant == PLANT_NONE ? run_range(&how, first, last) : run_plant(&how, first, last);

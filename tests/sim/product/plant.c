@@ -12,7 +12,7 @@
 #include "server/group/group_internal.h"
 #include "tests/sim/product/sim.h"
 
-enum by { BY_CHAOS, BY_OPERATOR, BY_EDITORS, BY_WAN, BY_GIKEV2 };
+enum by { BY_CHAOS, BY_OPERATOR, BY_EDITORS, BY_WAN, BY_GIKEV2, BY_OUTAGE };
 
 /* A bug is found by what it breaks, in a run of that kind. */
 static const struct {
@@ -66,6 +66,15 @@ static const struct {
     [PLANT_SAME_MESSAGE_ID] = {"same-message-id", "message ID", BY_GIKEV2, 0},
     [PLANT_RESEALED] = {"resealed", "message ID", BY_GIKEV2, 0},
     [PLANT_NO_LIVENESS] = {"no-liveness", "failover", BY_GIKEV2, 0},
+    /* These need --outage; see outage/bugs.c. */
+    [PLANT_SHORT_KEY] = {"short-key", "reserve", BY_OUTAGE, 0},
+    [PLANT_EARLY_SWITCH] = {"early-switch", "reserve", BY_OUTAGE, 0},
+    [PLANT_NO_HANDOVER] = {"no-handover", "reserve", BY_OUTAGE, 0},
+    [PLANT_OVERSTATED] = {"overstated", "stated time", BY_OUTAGE, 0},
+    [PLANT_UNDERSTATED] = {"understated", "stated time", BY_OUTAGE, 0},
+    [PLANT_FALSE_NO_KEY] = {"false-no-key", "no false alarm", BY_OUTAGE, 0},
+    [PLANT_STILL_HEALTHY] = {"still-healthy", "no missed failure", BY_OUTAGE, 0},
+    [PLANT_LOSSY_RETURN] = {"lossy-return", "no lost traffic", BY_OUTAGE, 0},
 };
 
 const char *plant_name(enum sim_plant plant)

@@ -55,7 +55,7 @@ void plant_draft(struct sim_server *s, struct rekey_draft *draft)
         draft->made.activate_ms = cluster_now_ms(s->cluster);
         draft->policy.activation_s = 0;
     }
-    if (plant == PLANT_SHARED_KEY && pushes_key)
+    if ((plant == PLANT_SHARED_KEY || plant == PLANT_EARLY_SWITCH) && pushes_key)
         hurry(s, draft);
     if (plant == PLANT_GONE && pushes_key)
         delete_sent(s, draft);

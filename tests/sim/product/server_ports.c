@@ -161,6 +161,8 @@ static err_t port_propose(void *context, const struct command *command, cluster_
                                             : server_propose(s, command, done, done_context);
     if (err == E_OK)
         minority_proposed(s, command);
+    if (err == E_OK && s->sim->promise != NULL && s->sim->promise->proposed != NULL)
+        s->sim->promise->proposed(s, command);
     return err;
 }
 

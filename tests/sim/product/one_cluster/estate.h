@@ -135,9 +135,6 @@ struct estate {
 
 #define EXPECT(estate, invariant, condition, format, ...)                                                    \
     SIM_CHECK((estate)->sim, (invariant), (condition), "%s: " format, (estate)->scenario, __VA_ARGS__)
-#define EACH(i, set)                                                                                         \
-    for (unsigned rest_##i = (set), i; rest_##i != 0 && ((i) = (unsigned)__builtin_ctz(rest_##i), true);     \
-         rest_##i &= rest_##i - 1)
 
 static inline unsigned draw(struct estate *estate, unsigned bound)
 {

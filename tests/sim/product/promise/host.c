@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "gm-agent/member/handover.h"
 #include "proto/wire/numbers.h"
 #include "tests/sim/product/promise/health.h"
 
@@ -117,7 +118,10 @@ static void note_keys(struct host *h)
         h->new_spi = keys.in[keys.in_count];
         h->new_key_ms = h->sim->now_ms;
     }
-    keys.has_out = state.out != NULL && (!tek_is_counter_mode(state.out) || state.sid_count > 0);
+    if (state.out == NULL || state.out->spi != h->kernel_spi)
+        h->kernel_spi = 0;
+    keys.has_out =
+        state.out != NULL && (!tek_is_counter_mode(state.out) || state.sid_count > 0 || h->kernel_spi != 0);
     if (keys.has_out)
         h->last_spi = keys.out = state.out->spi;
     h->setbacks += h->keys.has_out && !keys.has_out;
@@ -206,6 +210,10 @@ void host_start(struct host *h, struct bytes state_file)
         h->servers_replaced &= err != E_OK;
     }
     time_mark_set_boot(&h->agent.learned.time, boot_id, host_mono_ms(h));
+    if (h->handover.len > 0)
+        sim_trace(h->sim, "handover: %s",
+                  err_text(handover_restore(&h->agent, h->handover, host_mono_ms(h))));
+    h->handover = (struct bytes){0};
     exemptions_derive(&h->agent.exemptions, &h->config, &h->agent.learned);
     host_step(h, (struct agent_event){.kind = AGENT_EVENT_START});
 }

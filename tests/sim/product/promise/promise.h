@@ -1,11 +1,11 @@
-/* promise.h - what the runs that test one of the product's promises (revocation/, one_cluster/) have in common.
+/* promise.h - what the runs that test one of the product's promises (revocation/, one_cluster/, outage/) share.
  *
  *   seeds.c   runs each seed in its own process, and prints the summary
  *   rest.c    runs a request through the product's router and operations
  *   host.c    a machine that runs the gm-agent core, and its path to the key servers
  *   resets.c  notices group resets at the members, and finds them in the servers' log
  *   backup.c  the backup key, and restoring a backup
- *   health.c  the oracle for "Healthy means protected", which both runs use; see health.h
+ *   health.c  the oracle for "Healthy means protected", which all runs use; see health.h
  *
  * Such a run brings its own members and checks, in place of member.c and check.c. */
 #ifndef TESTS_SIM_PRODUCT_PROMISE_PROMISE_H
@@ -17,6 +17,11 @@
 #include "tests/sim/product/sim.h"
 
 enum { PATH_TEXT_MAX = 128 };
+
+/* Loops over the numbers of the bits in a set. */
+#define EACH(i, set)                                                                                         \
+    for (unsigned rest_##i = (set), i; rest_##i != 0 && ((i) = (unsigned)__builtin_ctz(rest_##i), true);     \
+         rest_##i &= rest_##i - 1)
 
 enum rest_row {
 #define ROUTE(name, ...) ROW_##name,
@@ -30,6 +35,7 @@ struct promise_options {
     bool trace;
     const char *only;              /* the action or scenario of every run; NULL: random ones */
     void (*reseed)(uint64_t seed); /* seeds OpenSSL's random numbers */
+    enum sim_plant plant;
 };
 
 struct rest_call {
@@ -55,6 +61,7 @@ struct sim_promise {
     void (*send)(struct sim_server *server, const struct endpoint *to, struct bytes datagram);
     void (*answered)(struct rest_call *call);
     void (*stepped)(struct sim_server *server); /* after each of its events; may be NULL */
+    void (*proposed)(struct sim_server *server, const struct command *command); /* may be NULL */
 };
 
 /* What a host's firewall drops of the datagrams that it sends to key servers. */
@@ -83,6 +90,8 @@ struct host {
     struct agent_effects effects;
     enum host_filter filter;
     bool servers_replaced; /* All its configured servers are new, so it may discard its state file. */
+    struct bytes handover; /* from the previous agent, for host_start; may be empty */
+    uint32_t kernel_spi;   /* of an outbound SA that has outlived its agent, with its counter; 0: none */
 
     /* For health.c: */
     struct sim_keys keys; /* in its data path */
@@ -94,7 +103,7 @@ struct host {
 };
 
 /* ---- seeds.c ---- */
-/* Returns true if every seed passes. */
+/* Returns true if every seed passes or, with a planted bug, if one seed finds it. */
 bool promise_seeds(const struct sim_promise *promise, const struct promise_options *options);
 void tally(const char *what, const char *detail); /* counts an action or a case for the summary */
 bool tally_has(const char *what, const char *detail);

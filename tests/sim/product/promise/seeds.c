@@ -52,6 +52,7 @@ static void run(const struct sim_promise *promise, const struct promise_options 
     sim->seed = seed;
     sim->random = seed * 0x2545f4914f6cdd1dU + 1;
     sim->trace = options->trace;
+    sim->plant = options->plant;
     sim->promise = promise;
     sim->serve_s = MINORITY_SERVE_DEFAULT;
     sim->now_ms = 1000;
@@ -63,9 +64,12 @@ static void run(const struct sim_promise *promise, const struct promise_options 
     sim_remove_tree(sim->dir);
 }
 
-static bool passes(const struct sim_promise *promise, const struct promise_options *options, uint64_t seed)
+/* Returns the exit status, or -1 after a signal. */
+static int run_in_child(const struct sim_promise *promise, const struct promise_options *options,
+                        uint64_t seed)
 {
     int status = 0;
+    options->reseed(seed);
     fflush(stdout);
     pid_t pid = fork();
     if (pid == 0) {
@@ -78,7 +82,23 @@ static bool passes(const struct sim_promise *promise, const struct promise_optio
     if (status != 0 && !(WIFEXITED(status) && WEXITSTATUS(status) == EXIT_VIOLATION))
         fprintf(stderr, "seed %llu: the process ended with wait status %d\n", (unsigned long long)seed,
                 status);
-    return status == 0;
+    return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+}
+
+/* A seed counts only if it passes without the bug. */
+static bool finds_plant(const struct sim_promise *promise, const struct promise_options *options)
+{
+    struct promise_options clean = *options;
+    clean.plant = PLANT_NONE;
+    for (uint64_t seed = options->first; seed <= options->last; seed++) {
+        if (run_in_child(promise, options, seed) == EXIT_VIOLATION &&
+            run_in_child(promise, &clean, seed) == 0) {
+            printf("%s: found by seed %llu\n", plant_name(options->plant), (unsigned long long)seed);
+            return true;
+        }
+    }
+    fprintf(stderr, "%s: not found\n", plant_name(options->plant));
+    return false;
 }
 
 static int by_name(const void *a, const void *b)
@@ -105,10 +125,10 @@ bool promise_seeds(const struct sim_promise *promise, const struct promise_optio
     tallies = mmap(NULL, sizeof(*tallies), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (tallies == MAP_FAILED)
         return false;
-    for (uint64_t seed = options->first; seed <= options->last; seed++) {
-        options->reseed(seed);
-        failures += !passes(promise, options, seed);
-    }
+    if (options->plant != PLANT_NONE)
+        return finds_plant(promise, options);
+    for (uint64_t seed = options->first; seed <= options->last; seed++)
+        failures += run_in_child(promise, options, seed) != 0;
     print_summary(seeds, failures);
     if (failures > 0 && seeds > 1)
         printf("To repeat a seed: tests/sim/run %s%s%s --seed N --trace\n", promise->option,

@@ -1,0 +1,157 @@
+/* operations.c - the group's policy, and the key operation that precedes an outage. */
+#include <string.h>
+
+#include "tests/sim/product/outage/trial.h"
+
+enum {
+    SHORT_RESERVE_S = 300, /* to twice as much */
+    SHORT_TEK_S = 600,     /* without a reserve; to three times as much */
+    SHIPPED_RESERVE_S = 43200,
+    THREE_DAYS_S = 259200,
+    REPLAY_WINDOW_MS = 5000,
+    FIRST_KEYS_MS = 5000,
+    RETRANSMISSIONS_MS = 31000, /* A rekey without acknowledgements has ended. */
+    COMMIT_MS = 1000,
+};
+
+/* The outage may begin before the answer arrives, so the call is never freed. */
+static void request(struct trial *t, const char *method, const char *path, json_t *body)
+{
+    struct rest_call *call = sim_alloc(sizeof(*call));
+    *call = (struct rest_call){
+        .method = method, .request = body, .server = &t->sim->servers[draw(t, t->sim->server_count)]};
+    snprintf(call->path, sizeof(call->path), "%s", path);
+    t->requested_ms = t->sim->now_ms;
+    rest_start(call);
+}
+
+void operations_answered(struct rest_call *call)
+{
+    struct trial *t = call->server->sim->outage;
+    bool interrupted = t->outage.began_ms != 0 && strcmp(call->method, "GET") != 0;
+    EXPECT(t, "request", call->status < 300 || interrupted, "%s returns %s", call->path,
+           json_dumps(call->response, 0));
+}
+
+static void patch_group(struct trial *t, json_t *group)
+{
+    request(t, "PATCH", "/v1/policy", json_pack("{s:{s:o}}", "groups", SIM_GROUP, group));
+}
+
+/* Most groups get the shortest lifetimes that their reserve allows, as new installations do. */
+static json_t *timers(struct trial *t, uint32_t reserve_s)
+{
+    bool slack = reserve_s < SHIPPED_RESERVE_S && draw(t, 3) == 0;
+    t->reserve_s = reserve_s;
+    t->tek_s =
+        reserve_s != 0 ? 2 * reserve_s + draw(t, slack ? reserve_s : 0) : SHORT_TEK_S * (1 + draw(t, 3));
+    t->kek_s = 2 * t->tek_s + draw(t, slack ? t->tek_s : 0);
+    return json_pack("{s:{s:i, s:i}, s:{s:i}}", "tek", "reserve_s", (int)reserve_s, "lifetime_s",
+                     (int)t->tek_s, "kek", "lifetime_s", (int)t->kek_s);
+}
+
+static json_t *transform(struct trial *t, bool gcm)
+{
+    t->gcm = gcm;
+    return json_pack("{s:s, s:i}", "transform", gcm ? "aes128-gcm16" : "aes128-sha256", "sid_bits",
+                     !gcm      ? 0
+                     : t->xfrm ? 12
+                               : 16);
+}
+
+/* Every ACL protects the simulated traffic. */
+static json_t *acl(struct trial *t)
+{
+    return json_pack("[{s:s, s:s}, {s:o, s:s}]", "src", "192.168.0.0/16", "dst", "192.168.0.0/16", "src",
+                     json_sprintf("172.16.%u.0/24", draw(t, 256)), "dst", "172.17.0.0/16");
+}
+
+void operations_create_group(struct trial *t)
+{
+    t->replay = chosen(t, WITH_CBC_REPLAY) || chosen(t, WITH_GCM_REPLAY);
+    t->xfrm = draw(t, 3) != 0 && !chosen(t, WITH_GCM_REPLAY); /* xfrm does not support that combination. */
+    json_t *group = timers(t, chosen(t, WITH_SHORT)        ? SHORT_RESERVE_S + draw(t, SHORT_RESERVE_S)
+                              : chosen(t, WITH_SHIPPED)    ? SHIPPED_RESERVE_S
+                              : chosen(t, WITH_THREE_DAYS) ? THREE_DAYS_S
+                                                           : 0);
+    json_object_update_new(group, json_pack("{s:i, s:s, s:s, s:o}", "identity", (int)sim_group_number,
+                                            "server_address", "10.1.11.2", "protocol",
+                                            choices_name(t, PROTOCOL), "policy", acl(t)));
+    json_object_update_new(json_object_get(group, "tek"),
+                           transform(t, chosen(t, WITH_GCM) || chosen(t, WITH_GCM_REPLAY)));
+    if (chosen(t, WITH_MULTICAST))
+        json_object_set_new(group, "rekey",
+                            json_pack("{s:s, s:s}", "transport", "multicast", "address", "239.1.1.1"));
+    if (t->replay)
+        json_object_set_new(group, "replay", json_pack("{s:i}", "window_ms", REPLAY_WINDOW_MS));
+    request(t, "PATCH", "/v1/policy",
+            json_pack("{s:{s:{s:s}}, s:{s:o}}", "psk", "10.1.30.0/24", "secret", SITE_SECRET, "groups",
+                      SIM_GROUP, group));
+    advance(t, FIRST_KEYS_MS);
+    t->requested_ms = 0;
+}
+
+void operations_proposed(struct sim_server *server, const struct command *command)
+{
+    struct trial *t = server->sim->outage;
+    if (command->type == CMD_KEYS_MADE && command->u.keys_made.rekey.has_tek) {
+        t->tek_proposed_ms = t->sim->now_ms;
+        t->confirmed_ms = t->sim->now_ms + RETRANSMISSIONS_MS;
+        t->reset_spi = command->u.keys_made.is_reset ? command->u.keys_made.rekey.tek.spi : 0;
+    }
+    if (command->type == CMD_PUSH_DONE)
+        t->confirmed_ms = MIN(t->confirmed_ms, t->sim->now_ms + COMMIT_MS);
+    if (command->type == CMD_KEYS_MADE && command->u.keys_made.rekey.has_kek)
+        t->kek_proposed_ms = t->sim->now_ms;
+}
+
+/* The proposal of a renewal is the worst moment for an outage: the members have the least time left. */
+static void await_proposal(struct trial *t, const uint64_t *proposed_ms)
+{
+    uint64_t start_ms = t->sim->now_ms, limit_ms = start_ms + 4 * SECOND_MS * t->kek_s;
+    while (*proposed_ms <= start_ms)
+        EXPECT(t, "renewal", sim_step(t->sim, limit_ms), "none within %u s", 4 * t->kek_s);
+}
+
+static void evict(struct trial *t)
+{
+    char path[PATH_TEXT_MAX], address[ADDR_TEXT_MAX];
+    struct site *site = sites_draw(t, t->in_service & ~t->cut_off);
+    t->evicted |= 1U << site->index;
+    t->in_service &= ~t->evicted;
+    host_stop(&site->host);
+    snprintf(path, sizeof(path), "/v1/groups/" SIM_GROUP "/members/%s/remove",
+             addr_format(&site->host.config.local.addr, address));
+    request(t, "POST", path, NULL);
+}
+
+void operations_begin(struct trial *t, enum choice operation)
+{
+    switch (operation) {
+    case WITH_RENEWAL:
+        await_proposal(t, &t->tek_proposed_ms);
+        break;
+    case WITH_KEK_RENEWAL:
+        await_proposal(t, &t->kek_proposed_ms);
+        break;
+    case WITH_REKEY:
+        request(t, "POST", "/v1/groups/" SIM_GROUP "/rekey", json_pack("{s:b}", "replace", draw(t, 2)));
+        break;
+    case WITH_POLICY:
+        patch_group(t, draw(t, 2) == 0 || (t->xfrm && t->replay)
+                           ? json_pack("{s:o}", "policy", acl(t))
+                           : json_pack("{s:o}", "tek", transform(t, !t->gcm)));
+        break;
+    case WITH_RAISE:
+        patch_group(t, timers(t, t->reserve_s + SHORT_RESERVE_S + draw(t, SHORT_RESERVE_S)));
+        break;
+    case WITH_EVICTION:
+        evict(t);
+        break;
+    case WITH_REGISTRATION:
+        sites_add(t);
+        break;
+    default:
+        break;
+    }
+}
