@@ -108,6 +108,7 @@ start_frr() { # N DAEMON
 # Follows the order of a real boot: the branch is closed before it has interfaces, and routing starts after that.
 boot_router() { # N
     local n=$1 net=10.1.$((12 + $1))
+    forget_keys "gm$n"
     netlab_namespace "gm$n"
     must "gm$n (${backend[$n]}) is closed at boot" netlab_in "gm$n" "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm$n.conf" close
     netlab_in "gm$n" sysctl -qw net.ipv4.ip_forward=1

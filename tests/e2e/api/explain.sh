@@ -22,7 +22,7 @@ names() { # WHERE PATTERN [MARK]: within 10 s; a member watches for three
 declare -A asked
 asks() { names "$@" & asked[$1]=$!; }
 told() { wait "${asked[$1]}"; }
-restart_gm() { netlab_stop "gm$1"; netlab_start_gm "$1"; }
+restart_gm() { netlab_stop "gm$1"; forget_keys "gm$1"; netlab_start_gm "$1"; }
 traced() { gm 2 show monitor event-trace gdoi rekey "${@:2}" | grep -q "$1"; }
 
 netlab_up 4 3

@@ -203,7 +203,7 @@ step_restart() {
         refnet_start "$name"
         check "the sites communicate after $name restarts" sites_communicate 40
     done
-    expect_site_outages # A restarted agent is closed until it has registered.
+    expect_site_outages # The user backend forwards nothing while its agent restarts.
     for n in 1 2 3; do
         netlab_stop ks$n
         refnet_start ks$n

@@ -45,6 +45,20 @@ netlab_stop gm2 KILL
 netlab_in gm2 ip xfrm policy flush
 start_gm 2
 check "an SA that nobody sends on is not taken over" netlab_wait 20 pings 2 1
+
+# Without a key server, a restarted agent can send only with an SA that the kernel still has.
+lost_counter() { netlab_in "gm$1" gm-agent -c "$NETLAB_DIR/gm$1.conf" status | grep gcm-counter-lost; }
+at wan 'route add blackhole 10.1.11.2'
+for i in 1 2 3; do netlab_stop gm$i KILL; done
+netlab_in gm2 ip xfrm state flush
+for i in 1 2 3; do start_gm $i; done
+for i in 2 3; do
+    check "site $i reports that its counter is lost" netlab_wait 10 lost_counter $i
+    check "and sends nothing" [ "$(seen wan gm$i "src $(host $i)" pings $i 1 1)" = 0 ]
+done
+check "site 1 continues its counter" [ "$(seen wan gm1 "esp and src $(host 1)" pings 1 2 1)" -gt 0 ]
+at wan 'route del blackhole 10.1.11.2'
+for i in 2 3; do check "site $i sends again once it has registered" netlab_wait 60 pings $i 1; done
 wire_stop 1000 4 8
 
 # Each SA that begins at another address of the uplink takes another sender id, too.

@@ -54,8 +54,9 @@ gm1 nft flush ruleset
 check "also those that are thrown away now" netlab_wait 10 table
 check "and hosts go on" netlab_wait 10 pings 1 2
 netlab_stop gm1 KILL
+forget_keys gm1
 start_gm 1
-check "the same behind one that was killed" netlab_wait 10 log_at_least gm1 'taken over' 2
+check "the same after one that was killed and left no handover" netlab_wait 10 log_at_least gm1 'taken over' 2
 gm1 nft flush ruleset
 check "rules come back" netlab_wait 10 table
 check "and hosts go on" netlab_wait 10 pings 1 2

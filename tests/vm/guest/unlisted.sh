@@ -186,6 +186,7 @@ sends() { [ "$(seen wan inet "$1" gm1 bash -c "echo > /dev/udp/$internet/$2")" =
 answers_ssh() { netlab_in wan timeout 2 bash -c ": < /dev/tcp/$1/22" 2>&1 | grep refused; }
 restart_unregistered() {
     netlab_stop gm1 KILL
+    forget_keys gm1
     start_gm 1
     netlab_wait 20 answers_ssh 10.1.13.2
 }
