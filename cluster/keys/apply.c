@@ -17,8 +17,12 @@ struct ks_group *apply_find_group(struct ks_apply *a, uint32_t group_id)
 
 void apply_add_tek(struct group_record *r, const struct tek_record *tek, uint64_t now_ms)
 {
+    /* Agents up to 0.5.0 accept an expired TEK until the pending one is activated, which a reserve delays by
+     * hours. Without its record, it would count as another cluster's key (replacement.h). */
+    uint64_t keep_s =
+        r->config.deactivation_s + (r->config.reserve_s != 0 ? timing_tek_lead_s(r, tek->lifetime_s) : 0);
     for (size_t i = r->tek_count; i-- > 0;)
-        if (tek_end_ms(&r->teks[i]) + (uint64_t)r->config.deactivation_s * 1000 <= now_ms)
+        if (tek_end_ms(&r->teks[i]) + keep_s * 1000 <= now_ms)
             KS_ARRAY_REMOVE(r->teks, r->tek_count, i);
     if (r->tek_count == GROUP_TEK_MAX)
         KS_ARRAY_REMOVE(r->teks, r->tek_count, 0);

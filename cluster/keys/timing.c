@@ -101,7 +101,7 @@ uint32_t timing_tek_min_lead_s(const struct group_config *config)
     return lead_s(config, TEK_LEAD_S, config->tek_lifetime_s);
 }
 
-static uint32_t tek_lead_s(const struct group_record *r, uint32_t lifetime_s)
+uint32_t timing_tek_lead_s(const struct group_record *r, uint32_t lifetime_s)
 {
     /* Servers of all releases must compute the same runway, so the tenth applies only from level 3. */
     uint32_t tenth_s = r->delivery_kbps != 0 ? MIN(lifetime_s / 10, TEK_LEAD_S_MAX) : 0;
@@ -115,12 +115,12 @@ static uint32_t tek_lead_s(const struct group_record *r, uint32_t lifetime_s)
 
 uint32_t timing_reserve_s(const struct group_record *r)
 {
-    return r->config.reserve_s != 0 ? r->config.reserve_s : tek_lead_s(r, r->config.tek_lifetime_s);
+    return r->config.reserve_s != 0 ? r->config.reserve_s : timing_tek_lead_s(r, r->config.tek_lifetime_s);
 }
 
 uint64_t timing_tek_renewal_ms(const struct group_record *r, const struct tek_record *tek)
 {
-    return tek_end_ms(tek) - 1000 * (uint64_t)tek_lead_s(r, tek->lifetime_s);
+    return tek_end_ms(tek) - 1000 * (uint64_t)timing_tek_lead_s(r, tek->lifetime_s);
 }
 
 uint64_t timing_kek_renewal_ms(const struct group_record *r)

@@ -46,6 +46,7 @@ uint64_t timing_deletion_ms(const struct ks_group *group);
  * The base is 200 s for a KEK. For a TEK it is a tenth of the lifetime, but between 90 s and 12 h; below
  * cluster level 3, and in timing_tek_min_lead_s, it is always 90 s. */
 uint32_t timing_tek_min_lead_s(const struct group_config *config);
+uint32_t timing_tek_lead_s(const struct group_record *record, uint32_t lifetime_s);
 /* How long members can forward if the key servers fail just before a renewal: tek.reserve_s, or without that
  * setting the lead time. */
 uint32_t timing_reserve_s(const struct group_record *record);
