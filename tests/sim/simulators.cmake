@@ -204,3 +204,11 @@ endforeach()
 foreach(plant hasty-auth hasty-rekey open-channel no-ppk same-message-id resealed no-liveness)
     sim_test(sim_product_finds_${plant} sim_fast --plant ${plant})
 endforeach()
+
+# Most of these seeds give the group a reserve of keys (reserve.h).
+sim_test(sim_keys_reserve keys_sim --seeds 10000001..10000060)
+sim_test(sim_upstream_reserve upstream_sim --seeds 10000001..10000010)
+sim_test(sim_product_reserve sim_fast --seeds 10000001..10000020)
+foreach(mode operator gikev2 revocation one-cluster)
+    sim_test(sim_product_reserve_${mode} sim_fast --${mode} --seeds 10000001..10000010)
+endforeach()

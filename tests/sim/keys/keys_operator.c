@@ -12,6 +12,7 @@ static void ask(struct sim *s, enum key_request kind)
 void set_config(struct sim *s)
 {
     struct command c = {.type = CMD_GROUP_SET, .u.group_set.config = &s->config};
+    reserve_draw(s->seed, &s->config);
     say(s, "operator: %zu entries, suite %u/%u, ids %u, TEK %u s, KEK %u s, runway %u",
         s->config.selector_count, s->config.suite.transform, s->config.suite.key_bits, s->config.sid_bits,
         s->config.tek_lifetime_s, s->config.kek_lifetime_s, s->config.runway);

@@ -68,6 +68,8 @@ static void open_group(struct sim *s)
     (void)apply_only(s, &c);
     c = (struct command){.type = CMD_CLUSTER_LEVEL_SET,
                          .u.cluster_level_set.level = s->seed % 4 == 0 ? KEYS_LEVEL : DELIVERY_LEVEL};
+    if (s->seed >= RESERVE_FIRST_SEED)
+        c.u.cluster_level_set.level = RESERVE_LEVEL;
     if (apply_only(s, &c) != E_OK)
         abort();
     s->config = (struct group_config){.name = "blue",
@@ -99,10 +101,12 @@ static void run(struct sim *s, unsigned acts)
     memset(s->wrap.key.data, 7, KEYWRAP_KEY_LEN);
     ks_state_init(&s->state, (const uint64_t[2]){1, 2});
     open_group(s);
+    /* From this level, the schedule relies on the behavior of members that identify themselves as current. */
+    const bool all_current = s->alike && s->state.level >= CONFIRMED_RESET_LEVEL;
     for (unsigned i = 0; i < MEMBERS; i++) {
         s->members[i] = (struct member){.index = i,
-                                        .router = i >= MEMBERS - 2,
-                                        .old = i % 2 == 0,
+                                        .router = i >= MEMBERS - 2 && !all_current,
+                                        .old = i % 2 == 0 && !all_current,
                                         .greedy = i == GREEDY && s->seed % 3 == 0};
         restart(s, &s->members[i]);
     }

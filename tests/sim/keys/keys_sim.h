@@ -12,6 +12,7 @@
 #include "gm-agent/datapath/packet/tek_table.h"
 #include "proto/wire/vendor_id.h"
 #include "tests/sim/fail.h"
+#include "tests/sim/reserve.h"
 
 enum {
     MEMBERS = 8,

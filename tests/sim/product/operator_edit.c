@@ -6,6 +6,7 @@
 #include "server/policy/file_policy.h"
 #include "storage/group_setting.h"
 #include "tests/sim/product/operator.h"
+#include "tests/sim/reserve.h"
 
 enum {
     ENTRIES_FEW = 6,
@@ -123,6 +124,7 @@ void operator_edit(struct sim *sim, struct group_config *config)
     };
     unsigned at = operator_below(sim, ARRAY_LEN(rows));
     rows[at].set(sim, config);
+    reserve_draw(sim->seed, config);
     if (sim->seed % 10 == 9 && !sim->mixed)
         set_dialect(sim, config);
     sim_trace(sim, "  %s: %zu entries, TEK %u s, KEK %u s, sid bits %u, delays %u %u, %u repeats, %s",

@@ -11,6 +11,7 @@
 #include "tests/sim/product/operator.h"
 #include "tests/sim/product/promise/promise.h"
 #include "tests/sim/product/thief.h"
+#include "tests/sim/reserve.h"
 
 enum { PAUSE_LOOK_MS = 100 };
 
@@ -246,6 +247,11 @@ static void make_group(struct sim *sim)
         sim->group.ack = KEK_ACK_NONE;
     if (sim->op != NULL)
         operator_policy(&sim->group);
+    reserve_draw(sim->seed, &sim->group);
+    /* A member that has missed one TEK and receives the next registers within 5 s. With a longer reserve, these
+     * lifetimes would leave it less than that. */
+    if (sim->quiet)
+        sim->group.reserve_s = MIN(sim->group.reserve_s, SIM_TEK_S / 3);
     for (size_t i = 0; i < sizeof(raw); i++)
         raw[i] = (uint8_t)sim_random(sim);
     err_t err = prefix_parse(&sim->group.selectors[0].src, "192.168.0.0/16");

@@ -59,6 +59,7 @@ static struct rig *open_at(struct addr at, uint64_t seed, struct upstream_source
     rig->groups[0].tek_lifetime_s = LIFE_S;
     rig->groups[0].kek_lifetime_s = 3 * LIFE_S;
     rig->groups[0].runway = 2;
+    reserve_draw(seed, &rig->groups[0]);
     rig->config.listen.addr = at;
     rig->config.upstreams = source;
     core_ready(rig->core, true);

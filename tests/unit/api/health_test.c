@@ -272,6 +272,43 @@ static void cleartext_is_intended_only_while_the_group_is_in_a_rollout(void **st
     }
 }
 
+static void only_reachable_voters_count_as_redundancy(void **state)
+{
+    /* V is a voter, W a witness and S a standby. Lowercase servers are unreachable. */
+    static const struct {
+        const char *servers;
+        json_int_t tolerated;
+    } cases[] = {{"V", 0},   {"VV", 0},   {"VVS", 0},  {"VVV", 1},   {"VVW", 1},  {"VVv", 0},
+                 {"VWW", 0}, {"VVVs", 1}, {"VVVV", 1}, {"VVVVV", 2}, {"VVVVw", 1}};
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        char unreachable[SERVER_LABEL_MAX] = "";
+        all_well(state);
+        own.voters = 0;
+        cluster.node_count = strlen(cases[i].servers);
+        for (size_t k = 0; k < cluster.node_count; k++) {
+            const char kind = cases[i].servers[k];
+            struct cluster_peer_status *node = &cluster.nodes[k];
+            *node = cluster.nodes[0];
+            node->self = k == 0;
+            node->name[2] = (char)('1' + k);
+            node->connected = strchr("VWS", kind) != NULL;
+            node->voter = strchr("Ss", kind) == NULL;
+            own.voters += node->voter;
+            if (strchr("Ww", kind) != NULL)
+                node->node.role = NODE_WITNESS;
+            if (!node->connected)
+                memcpy(unreachable, node->name, sizeof(unreachable));
+        }
+        expect(unreachable[0] ? "degraded" : "healthy", unreachable[0] ? "server-unreachable" : "",
+               unreachable);
+        assert_int_equal(
+            json_integer_value(json_object_get(json_object_get(report, "servers"), "failures_tolerated")),
+            cases[i].tolerated);
+        assert_string_equal(text_of(first_of(report, "warnings"), "code"),
+                            cluster.node_count == 2 ? "no-redundancy" : "");
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -284,6 +321,7 @@ int main(void)
         cmocka_unit_test_setup(an_address_that_fails_at_several_servers_counts_once, all_well),
         cmocka_unit_test_setup(a_working_member_does_not_hide_a_refused_agent_at_its_address, all_well),
         cmocka_unit_test_setup(cleartext_is_intended_only_while_the_group_is_in_a_rollout, all_well),
+        cmocka_unit_test(only_reachable_voters_count_as_redundancy),
     };
     return cmocka_run_group_tests(tests, NULL, free_report);
 }

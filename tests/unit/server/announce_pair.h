@@ -31,7 +31,7 @@ struct pair {
     struct kept recorded[KEPT_MAX];
 };
 
-static uint32_t life_s = LIFE_S;
+static uint32_t life_s = LIFE_S, reserve_s;
 static uint8_t cluster_id = 0x33;
 static uint64_t ahead_ms; /* so much the next one's clock is */
 
@@ -55,6 +55,7 @@ static inline struct rig *open_with(struct addr at, uint64_t seed, struct coop_c
     rig->mono_ms += ahead_ms;
     rig->groups[0].short_lifetimes = true;
     rig->groups[0].tek_lifetime_s = life_s;
+    rig->groups[0].reserve_s = reserve_s;
     rig->groups[0].retransmit_s = 1;
     rig->groups[0].runway = 2;
     rig->groups[0].selectors[0].dst.addr.bytes[1] ^= differs;

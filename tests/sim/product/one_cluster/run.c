@@ -4,6 +4,7 @@
 #include "cluster/cluster_admin.h"
 #include "server/rest/rest.h"
 #include "tests/sim/product/one_cluster/estate.h"
+#include "tests/sim/product/promise/reserve_json.h"
 
 enum { SHORT_TEK_S = 300, SHORT_KEK_S = 420, REPLAY_WINDOW_MS = 5000, KEYS_MS = 5000, SPARE_MACHINES = 2 };
 
@@ -87,6 +88,7 @@ static json_t *group_settings(struct estate *e, const char *protocol, unsigned n
                             json_pack("{s:s, s:s}", "transport", "multicast", "address", "239.1.1.1"));
     if (replay)
         json_object_set_new(group, "replay", json_pack("{s:i}", "window_ms", REPLAY_WINDOW_MS));
+    reserve_json_draw(e->sim->seed, group);
     tally(gcm ? "counter-mode group with" : "CBC group with", protocol);
     return group;
 }

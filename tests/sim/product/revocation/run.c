@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/product/promise/reserve_json.h"
 #include "tests/sim/product/revocation/world.h"
 
 enum {
@@ -200,6 +201,7 @@ static json_t *group_settings(struct world *w, int group)
         json_object_set_new(json, "rekey",
                             json_pack("{s:s, s:s}", "transport", "multicast", "address",
                                       group == 0 ? "239.1.1.1" : "239.1.1.2"));
+    reserve_json_draw(w->sim->seed, json);
     tally(multicast ? "multicast group with" : "unicast group with", protocol);
     return json;
 }
