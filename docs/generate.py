@@ -237,7 +237,8 @@ These support GET, PUT and DELETE. Sending a GET response back with PUT changes 
 - DELETE lists the groups that are replacing keys in `evictions`. Access has ended when `GET /v1/evictions` shows each of them with the
   state `done` and at least the same `request` number. Deleting a removed branch again returns 404, also with `evictions`.
   Deleted and renumbered groups are included. If such a group followed external key servers, it
-  is listed as `expiring` until its traffic keys expire at `ends`.
+  is listed as `expiring` until its traffic keys expire at `ends`. An entry's `cut_off` names the branches that the
+  replacement does not reach; they may accept the removed router until `keys_expire`.
 - An invalid branch returns 422 (`bad-branch`). `errors` lists up to 100 causes, each with the branch's `index` in the request.
 
 ## Changing the policy
