@@ -245,8 +245,9 @@ struct keys_record {
     /* The next group reset, from RESET_CAUSES_LEVEL on. A precaution has a cause, but no numbered request. */
     uint32_t reset_causes;
     enum obstacle reset_obstacle; /* why precautionary resets are postponed */
-    /* When the TEKs that resets and replacements have withdrawn expire on a member that missed their deletion. */
-    uint64_t withdrawn_end_ms; /* 0 below WITHDRAWN_END_LEVEL */
+    /* When older TEKs expire on a member that has missed their deletion; 0 below TEK_ENDS_LEVEL. */
+    uint64_t previous_end_ms;  /* those from before the newest TEK */
+    uint64_t withdrawn_end_ms; /* those that resets and replacements have withdrawn */
 };
 
 /* The configuration, keys and counters of a group. Its members have rows of their own. */

@@ -146,11 +146,12 @@ void keys_record_fields(struct codec *c, struct keys_record *r)
 {
     bool has_next_reset =
         codec_omit_below(c, RESET_CAUSES_LEVEL, r->reset_causes != 0 || r->reset_obstacle != OBSTACLE_NONE);
-    bool has_withdrawn_end = codec_omit_below(c, WITHDRAWN_END_LEVEL, r->withdrawn_end_ms != 0);
-    unsigned version = codec_version(c, has_withdrawn_end ? 3 : has_next_reset ? 2 : 1, 3);
+    bool has_ends = codec_omit_below(c, TEK_ENDS_LEVEL, r->previous_end_ms != 0 || r->withdrawn_end_ms != 0);
+    unsigned version = codec_version(c, has_ends ? 3 : has_next_reset ? 2 : 1, 3);
     if (version == 3) {
+        codec_u64(c, &r->previous_end_ms);
         codec_u64(c, &r->withdrawn_end_ms);
-        codec_require(c, r->withdrawn_end_ms != 0);
+        codec_require(c, r->previous_end_ms != 0 || r->withdrawn_end_ms != 0);
     }
     if (version >= 2) {
         codec_u32(c, &r->reset_causes);

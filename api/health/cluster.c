@@ -1,12 +1,14 @@
 /* cluster.c - gathers the evidence for a report, and judges the keys of each group. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "api/health/health_internal.h"
 #include "api/view/view_warnings.h"
 #include "base/text/duration_text.h"
 #include "cluster/keys/outage.h"
 #include "cluster/keys/timing.h"
+#include "cluster/state/ks_group.h"
 
 enum { ADVISED_RESERVE_HOURS = 12 };
 
@@ -34,12 +36,16 @@ static uint64_t minority_limit_ms(const struct api_health *server, uint32_t grou
 struct health_terms health_terms_of(const struct health *health, const struct health_keys *rows)
 {
     const struct keys_record *keys = rows->keys;
-    const struct timeline t = timeline_from_records(rows->group, keys, health->now_ms);
-    const bool is_pushing = rows->latest_rekey != NULL && rows->latest_rekey->done_ms == 0;
-    const uint64_t limit_ms = minority_limit_ms(&health->server, rows->group->id);
-    struct health_terms terms = {.mode = rows->group->config.mode,
-                                 .stop_ms = outage_traffic_stop_ms(rows->group, &t, is_pushing, limit_ms),
-                                 .follows = rows->upstream != NULL && rows->upstream->leader != LEADER_OWN};
+    const struct outage_facts facts = {.record = rows->group,
+                                       .keys = keys,
+                                       .is_pushing =
+                                           rows->latest_rekey != NULL && rows->latest_rekey->done_ms == 0,
+                                       .has_quorum = health->server.has_quorum,
+                                       .serve_until_ms = minority_limit_ms(&health->server, rows->group->id)};
+    struct health_terms terms = {
+        .mode = rows->group->config.mode,
+        .stop_ms = health->server.state_in_doubt ? 0 : outage_traffic_stop_ms(&facts, health->now_ms),
+        .follows = rows->upstream != NULL && rows->upstream->leader != LEADER_OWN};
     if (keys != NULL && keys->reset_activate_ms <= health->now_ms) {
         terms.seq = keys->reset_seq;
         terms.since_ms = keys->reset_activate_ms;
@@ -69,11 +75,12 @@ void health_add_group(struct health *health, const struct group_record *record,
     struct health_group *group = &health->groups[health->group_count];
     const uint64_t end_ms = terms->stop_ms;
     memcpy(group->name, record->config.name, sizeof(group->name));
+    group->tek_remaining_s = seconds_between(health->now_ms, MAX(end_ms, ks_group_teks_end_ms(record)));
     group->stop_ms = end_ms;
     group->reserve_s = terms->follows ? 0 : timing_reserve_s(record);
     group->kek_remaining_s =
         seconds_between(health->now_ms, record->kek.created_ms + 1000 * (uint64_t)record->kek.lifetime_s);
-    if (end_ms <= health->now_ms) {
+    if (end_ms <= health->now_ms && !health->server.state_in_doubt) {
         struct health_verdict verdict = {.since_ms = end_ms, .evidence_ms = health->now_ms};
         verdict_set(&verdict, CAUSE_NO_KEY, "%s",
                     end_ms != 0 ? "the last key has expired" : "no key has been generated");

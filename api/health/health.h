@@ -53,7 +53,7 @@ struct health_terms {
     enum group_mode mode;
     uint32_t seq;      /* A member that registered before this rekey has no key that the others send with. */
     uint64_t since_ms; /* since when; 0: not known */
-    uint64_t stop_ms;  /* when its traffic stops without a further rekey; 0: it has no key */
+    uint64_t stop_ms;  /* when its traffic stops without a further rekey; 0: it has no key, or not known */
     bool follows;      /* External key servers decide when its TEKs are renewed. */
 };
 

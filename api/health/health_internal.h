@@ -29,7 +29,7 @@ struct health_problem {
 
 struct health_group {
     char name[GROUP_NAME_MAX];
-    uint64_t kek_remaining_s;
+    uint64_t tek_remaining_s, kek_remaining_s;
     uint64_t stop_ms; /* as in health_terms */
     uint32_t reserve_s;
     uint32_t members[HEALTH_STATE_COUNT];

@@ -98,6 +98,7 @@ struct api_health {
         uint64_t until_ms; /* of service without a quorum; 0 unless that has started */
     } minority_limits[GROUP_MAX];
     size_t minority_limit_count;
+    bool state_in_doubt; /* It has no quorum, and its store may lack the latest keys, as after a reboot. */
     struct verdict
         verdict; /* as sent to the other key servers; it has no findings before there is a cluster */
     struct api_disk disk;

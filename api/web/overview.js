@@ -62,7 +62,9 @@ function affected(p) {
  * @param {import('./types.js').Health} health @param {number} now
  */
 function outlook({ groups, servers }, now) {
-    const [first] = groups.filter((g) => g.traffic_stops_at).sort((a, b) => a.traffic_stops_in_s - b.traffic_stops_in_s);
+    const [first] = groups.filter((g) => g.traffic_stops_at).sort((a, b) => Number(a.traffic_stops_in_s) - Number(b.traffic_stops_in_s));
+    if (groups[0]?.traffic_stops_in_s === null)
+        return h('p.outlook', mark('warn', 'The state of this server may be outdated. To see when traffic stops, run gm-agent status on a branch.'));
     if (!first?.traffic_stops_at) return null;
     const stop = Date.parse(first.traffic_stops_at), traffic = groups.length > 1 ? `Traffic in ${first.name}` : 'Traffic';
     const stops = `${traffic} stops at ${clock(stop, now)} (in ${span(stop - now)})`;
@@ -75,11 +77,12 @@ function outlook({ groups, servers }, now) {
 /** @param {Problem[]} list */
 function verdict(list) {
     const { health, groups, now, known } = picture(), [last] = look('/v1/policy/revisions?limit=1', 15)?.revisions ?? [];
-    const keyless = health?.groups.filter((g) => g.traffic_stops_in_s === 0) ?? [], all = groups.reduce((n, g) => n + g.members, 0);
+    const keyless = list.filter((p) => p.cause === 'no-key'), all = groups.reduce((n, g) => n + g.members, 0);
     return h('section',
         h('h1', isLost() ? mark('none', `At ${second(link.answered)}: ${headline(list)}`) : mark(SIGN_OF[health?.state ?? 'unknown'], headline(list))),
         known && h('p.quiet', `${many(all, 'member')} in ${many(groups.length, 'group')}; `,
-            keyless.length ? `no keys for ${keyless.map((g) => g.name).join(', ')}` : 'every group has an active key', '.',
+            keyless.length ? `no keys for ${keyless.map((p) => p.group).join(', ')}`
+                : health?.groups[0]?.traffic_stops_in_s === null ? 'their keys are unknown' : 'every group has an active key', '.',
             last && [' Last change: ', h('a', { href: '#/policy' }, `policy revision ${last.revision}`),
                 `, ${madeBy(last)}, ${span(now - Date.parse(last.time))} ago.`]),
         health && outlook(health, now),

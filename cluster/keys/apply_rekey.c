@@ -102,6 +102,16 @@ static void schedule_new_tek(struct ks_group *group, const struct cmd_keys_made 
     }
 }
 
+/* Must precede the rekey's deletions. */
+static void record_tek_ends(struct ks_group *group, const struct cmd_keys_made *c)
+{
+    const uint64_t end_ms = ks_group_teks_end_ms(&group->record);
+    if (c->rekey.has_tek)
+        group->keys.previous_end_ms = end_ms;
+    if (c->replaces)
+        group->keys.withdrawn_end_ms = MAX(group->keys.withdrawn_end_ms, end_ms);
+}
+
 static void update_teks(struct ks_group *group, const struct cmd_keys_made *c, uint64_t now_ms)
 {
     struct group_record *r = &group->record;
@@ -246,6 +256,8 @@ err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
         start_reset(a, group, c);
     r->generation = rekey->generation;
     r->seq = rekey->seq;
+    if (a->state->level >= TEK_ENDS_LEVEL)
+        record_tek_ends(group, c);
     update_teks(group, c, a->now_ms);
     apply_replacement_deleted(a, group, c);
     if (rekey->has_kek)

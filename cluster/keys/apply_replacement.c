@@ -47,8 +47,6 @@ void apply_replacement_start(struct ks_apply *a, struct ks_group *group, const s
     struct key_replacement *r = &group->keys.replacement;
     if (a->state->level < CONFIRMED_RESET_LEVEL || !(c->replaces || c->rekey.kind == REKEY_INITIAL))
         return;
-    if (c->replaces && a->state->level >= WITHDRAWN_END_LEVEL)
-        group->keys.withdrawn_end_ms = MAX(group->keys.withdrawn_end_ms, ks_group_teks_end_ms(record));
     const struct key_replacement previous = *r;
     *r = (struct key_replacement){0};
     if (!c->replaces || !c->rekey.has_tek || tek_follow_is_on(group))

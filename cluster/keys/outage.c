@@ -6,47 +6,49 @@
 #include "cluster/keys/tek_runway.h"
 #include "cluster/keys/timing.h"
 
-/* Returns when the first count TEKs have expired. Those that await their deletion extend nothing. */
-static uint64_t teks_end_ms(const struct timeline *t, size_t count)
+/* TEKs that await their deletion extend nothing. */
+static uint64_t teks_end_ms(const struct timeline *t)
 {
-    uint64_t end_ms = t->teks[count - 1].expire_ms;
-    for (const struct timeline_tek *tek = t->teks; tek < t->teks + count; tek++)
+    uint64_t end_ms = t->teks[t->count - 1].expire_ms;
+    for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++)
         if (!tek->delete_early)
             end_ms = MAX(end_ms, tek->expire_ms);
     return end_ms;
 }
 
-/* True if the latest rekey carries a TEK that waits for its predecessor to expire, or as long as it can. */
-static bool latest_rekey_renews(const struct group_record *r, const struct timeline *t)
+/* If members may still lack the newest TEK, returns when their older ones expire, and otherwise NEVER. */
+static uint64_t undelivered_end_ms(const struct outage_facts *f, const struct timeline *t)
 {
-    const struct timeline_tek *newest = &t->teks[t->count - 1];
-    if (t->count < 2 || newest->record->generation != r->generation ||
-        newest->activate_ms > newest[-1].expire_ms)
-        return false;
-    return newest->activate_ms + 1000 >= timing_switch_ms(&r->config, newest[-1].expire_ms) ||
-           timing_until_s(newest->activate_ms, newest->record->created_ms) > KEYS_DELAY_S_MAX / 2;
+    if (f->keys == NULL || t->count < 2)
+        return NEVER;
+    const uint32_t generation = t->teks[t->count - 1].record->generation;
+    const bool is_pushed = f->is_pushing && generation == f->record->generation;
+    const bool is_fetched =
+        f->keys->replacement.step == REPLACEMENT_DISTRIBUTING && generation == f->keys->reset_generation;
+    const uint64_t end_ms = MAX(f->keys->previous_end_ms, t->teks[t->count - 2].expire_ms);
+    /* With a quorum, members that run out of keys register for the new one. */
+    return (is_pushed || is_fetched) && !(f->has_quorum && end_ms <= t->now_ms) ? end_ms : NEVER;
 }
 
-/* True if members whose keys expire at end_ms can register for the next one. They do so just before they would
- * switch to it. */
-static bool can_fetch_next(const struct group_record *r, uint64_t end_ms, uint64_t serve_until_ms)
+/* True if members whose keys expire at end_ms can register for the next one without a quorum. They do so just
+ * before they would switch to it. */
+static bool can_fetch_next(const struct outage_facts *f, const struct timeline *t, uint64_t end_ms)
 {
-    return serve_until_ms != 0 && timing_switch_ms(&r->config, end_ms) <= serve_until_ms;
+    const struct group_config *config = &f->record->config;
+    return f->serve_until_ms != 0 && timing_switch_ms(config, end_ms) <= f->serve_until_ms &&
+           !key_download_needs_quorum(config, t);
 }
 
-uint64_t outage_traffic_stop_ms(const struct group_record *record, const struct timeline *t, bool is_pushing,
-                                uint64_t serve_until_ms)
+uint64_t outage_traffic_stop_ms(const struct outage_facts *facts, uint64_t now_ms)
 {
-    if (t->count == 0)
+    const struct timeline t = timeline_from_records(facts->record, facts->keys, now_ms);
+    if (t.count == 0)
         return 0;
-    if (key_download_needs_quorum(&record->config, t))
-        serve_until_ms = 0;
-    /* Members may lack a renewal that is still being sent. */
-    if (is_pushing && latest_rekey_renews(record, t) &&
-        !can_fetch_next(record, teks_end_ms(t, t->count - 1), serve_until_ms))
-        return teks_end_ms(t, t->count - 1);
-    uint64_t end_ms = teks_end_ms(t, t->count);
-    for (size_t i = 1; i <= tek_runway_usable(record) && can_fetch_next(record, end_ms, serve_until_ms); i++)
-        end_ms = MAX(end_ms, tek_runway_end_ms(record, i));
+    const uint64_t older_end_ms = undelivered_end_ms(facts, &t);
+    uint64_t end_ms = teks_end_ms(&t);
+    if (older_end_ms < end_ms && !can_fetch_next(facts, &t, older_end_ms))
+        return older_end_ms;
+    for (size_t i = 1; i <= tek_runway_usable(facts->record) && can_fetch_next(facts, &t, end_ms); i++)
+        end_ms = MAX(end_ms, tek_runway_end_ms(facts->record, i));
     return end_ms;
 }

@@ -5,10 +5,17 @@
 
 #include "cluster/keys/timeline.h"
 
-/* Returns that cluster time, which may have passed, or 0 if the group has no TEK. t is the record's timeline.
- * is_pushing is true while its latest rekey is being sent. serve_until_ms is the time limit of a server that
- * answers registrations without a quorum, or 0 if no server does. */
-uint64_t outage_traffic_stop_ms(const struct group_record *record, const struct timeline *t, bool is_pushing,
-                                uint64_t serve_until_ms);
+/* What one server knows about a group. */
+struct outage_facts {
+    const struct group_record *record;
+    const struct keys_record *keys; /* may be NULL at cluster level 1 */
+    bool is_pushing;                /* Its latest rekey is still being sent. */
+    bool has_quorum;
+    uint64_t serve_until_ms; /* the server's time limit for registrations without a quorum, or 0 */
+};
+
+/* Returns that cluster time, which may have passed, or 0 if the group has no TEK. A TEK counts only once it has
+ * been distributed, so the time is too early if the servers fail just before they record that. */
+uint64_t outage_traffic_stop_ms(const struct outage_facts *facts, uint64_t now_ms);
 
 #endif

@@ -113,9 +113,17 @@ uint32_t timing_tek_lead_s(const struct group_record *r, uint32_t lifetime_s)
     return MAX(usual_s, MIN(r->config.reserve_s, lifetime_s / 2) + margin_s);
 }
 
+static uint32_t switch_margin_s(const struct group_config *config)
+{
+    return MIN(timing_tek_min_lead_s(config) / 4, SWITCH_MARGIN_S_MAX);
+}
+
 uint32_t timing_reserve_s(const struct group_record *r)
 {
-    return r->config.reserve_s != 0 ? r->config.reserve_s : timing_tek_lead_s(r, r->config.tek_lifetime_s);
+    if (r->config.reserve_s != 0)
+        return r->config.reserve_s;
+    uint32_t left_s = timing_tek_lead_s(r, r->config.tek_lifetime_s) - switch_margin_s(&r->config);
+    return left_s - MIN(left_s, LEAD_SLACK_S);
 }
 
 uint64_t timing_tek_renewal_ms(const struct group_record *r, const struct tek_record *tek)
@@ -141,8 +149,7 @@ uint64_t timing_before_delivery_ms(const struct ks_group *group, uint64_t renewa
 
 uint64_t timing_switch_ms(const struct group_config *config, uint64_t expire_ms)
 {
-    uint64_t margin_s = timing_tek_min_lead_s(config) / 4;
-    return expire_ms - 1000 * MIN(margin_s, SWITCH_MARGIN_S_MAX);
+    return expire_ms - 1000 * (uint64_t)switch_margin_s(config);
 }
 
 uint32_t timing_remaining_s(uint64_t expire_ms, uint64_t now_ms)

@@ -48,7 +48,7 @@ uint64_t timing_deletion_ms(const struct ks_group *group);
 uint32_t timing_tek_min_lead_s(const struct group_config *config);
 uint32_t timing_tek_lead_s(const struct group_record *record, uint32_t lifetime_s);
 /* How long members can forward if the key servers fail just before a renewal: tek.reserve_s, or without that
- * setting the lead time. */
+ * setting a little less than the time from the renewal to the switch. */
 uint32_t timing_reserve_s(const struct group_record *record);
 /* These return the expiry minus the lead time, for the lifetime that the key was created with. The schedule
  * passes the result to timing_before_delivery_ms. */

@@ -55,10 +55,12 @@ uint64_t core_minority_limit_ms(const struct core *core, const struct ks_group *
 /* The same as left_ms, but no longer than the group's keys last. */
 static uint64_t useful_ms(const struct core *core, const struct ks_group *group)
 {
-    const struct timeline t = timeline_at(group, core_cluster_now(core));
-    uint64_t stop_ms =
-        outage_traffic_stop_ms(&group->record, &t, group->pushing, core_minority_limit_ms(core, group));
-    return MIN(left_ms(core, group), stop_ms - MIN(stop_ms, t.now_ms));
+    const struct outage_facts facts = {.record = &group->record,
+                                       .keys = &group->keys,
+                                       .is_pushing = group->pushing,
+                                       .serve_until_ms = core_minority_limit_ms(core, group)};
+    const uint64_t now_ms = core_cluster_now(core), stop_ms = outage_traffic_stop_ms(&facts, now_ms);
+    return MIN(left_ms(core, group), stop_ms - MIN(stop_ms, now_ms));
 }
 
 static void log_start(const struct core *core)

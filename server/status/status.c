@@ -191,6 +191,9 @@ void status_health(const struct status_source *source, struct api_health *out)
     out->witness = is_witness(source->cluster);
     out->removed = status.removed;
     out->minority_ms = core_minority_until_ms(core);
+    out->state_in_doubt =
+        !out->has_quorum &&
+        readiness_of(status_conditions(source) & ~CONDITION_BIT(WITNESS)).service == SERVE_NONE;
     out->minority_limit_count = core_state(core)->group_count;
     for (size_t i = 0; i < out->minority_limit_count; i++) {
         const struct ks_group *group = core_state(core)->groups[i];

@@ -100,6 +100,10 @@ static void render_traffic_stop(FILE *out, const json_t *health)
             (first == NULL || number_at(g, "traffic_stops_in_s") < number_at(first, "traffic_stops_in_s")))
             first = g;
     }
+    if (json_is_null(value_at(json_array_get(groups, 0), "traffic_stops_in_s")))
+        fputs("Traffic stops: unknown, as this server's state may be outdated; run gm-agent status on a "
+              "branch\n",
+              out);
     if (first == NULL)
         return;
     const uint64_t left_s = (uint64_t)number_at(first, "traffic_stops_in_s");

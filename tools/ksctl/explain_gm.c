@@ -191,6 +191,8 @@ static void ask_reachable(struct asked *a)
         say_cause(a, "Reachable", "fails", "missed-reset") ||
         say_cause(a, "Reachable", "fails", "no-known-server"))
         return;
+    if (say_cause(a, "Keys", "fails", "keys-expired"))
+        return;
     if (a->past.heard != NULL)
         say(a, "Reachable", "good", "", "last seen at %s", text_at(a->past.heard, "time"));
     else if (a->member != NULL)

@@ -245,6 +245,7 @@ static void draw_keys_record(struct draw *d, struct keys_record *r)
     *r = draw_keys(d);
     r->reset_causes = coin(d) ? draw_below(d, 1U << RESET_CAUSE_COUNT) : 0;
     r->reset_obstacle = coin(d) ? draw_below(d, OBSTACLE_COUNT) : OBSTACLE_NONE;
+    r->previous_end_ms = coin(d) ? draw_u32(d) : 0;
     r->withdrawn_end_ms = coin(d) ? draw_u32(d) : 0;
     if (coin(d))
         return;
@@ -422,7 +423,7 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
         essential(l, 5, v->group_record.teks[0].replay.format != REPLAY_UNSPECIFIED);
         break;
     case ROW_keys_record:
-        optional(l, 6, v->keys_record.withdrawn_end_ms != 0);
+        optional(l, 6, v->keys_record.previous_end_ms != 0 || v->keys_record.withdrawn_end_ms != 0);
         optional(l, 5, v->keys_record.reset_causes != 0 || v->keys_record.reset_obstacle != OBSTACLE_NONE);
         optional(l, 4, v->keys_record.replacement.step != REPLACEMENT_NONE);
         break;

@@ -280,6 +280,10 @@ static void a_counter_mode_is_refused_because_its_sender_ids_need_a_commit(void 
     assert_int_not_equal(member_pull(rig, &m, 3333), E_OK);
     assert_int_equal(rig_metric(rig, METRIC_PULL_REFUSED), 1);
     assert_int_equal(rig_metric(rig, METRIC_MINORITY_REGISTRATIONS), 0);
+    /* The server promises nothing beyond the keys that members hold. */
+    assert_int_equal(core_minority_until_ms(rig->core), tek_end_ms(&rig_g1(rig)->record.teks[0]));
+    rig_pass(rig, to_cluster_ms(rig, core_minority_until_ms(rig->core)));
+    assert_false(readiness_of(core_conditions(rig->core)).ready);
     close_all(rig, &m);
 }
 
@@ -366,8 +370,11 @@ static void no_number_of_restarts_makes_the_time_longer(void **state)
 static void a_state_older_than_this_boot_s_clock_is_reckoned_right(void **state)
 {
     (void)state;
-    struct rig *rig = rig_with_runway();
+    struct rig *rig = rig_new();
     uint64_t day_ms = 86400000;
+    rig->groups[0].tek_lifetime_s = 3 * 86400; /* The keys outlast the time limit. */
+    core_ready(rig->core, true);
+    rig_pass(rig, 2000);
     rig->config.minority_serve_s = 2 * 86400;
     cut_off(rig);
     restart_cut_off(rig, day_ms); /* the monotonic clock of the rig begins at 5,000 s */
