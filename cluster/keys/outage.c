@@ -16,7 +16,7 @@ static uint64_t teks_end_ms(const struct timeline *t)
     return end_ms;
 }
 
-/* If members may still lack the newest TEK, returns when their older ones expire, and otherwise NEVER. */
+/* If members may still lack the newest TEK, returns the last switch from the older ones, and otherwise NEVER. */
 static uint64_t undelivered_end_ms(const struct outage_facts *f, const struct timeline *t)
 {
     if (f->keys == NULL || t->count < 2)
@@ -25,7 +25,8 @@ static uint64_t undelivered_end_ms(const struct outage_facts *f, const struct ti
     const bool is_pushed = f->is_pushing && generation == f->record->generation;
     const bool is_fetched =
         f->keys->replacement.step == REPLACEMENT_DISTRIBUTING && generation == f->keys->reset_generation;
-    const uint64_t end_ms = MAX(f->keys->previous_end_ms, t->teks[t->count - 2].expire_ms);
+    const uint64_t end_ms =
+        timing_switch_ms(&f->record->config, MAX(f->keys->previous_end_ms, t->teks[t->count - 2].expire_ms));
     /* With a quorum, members that run out of keys register for the new one. */
     return (is_pushed || is_fetched) && !(f->has_quorum && end_ms <= t->now_ms) ? end_ms : NEVER;
 }
