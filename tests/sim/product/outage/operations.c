@@ -69,7 +69,8 @@ static json_t *acl(struct trial *t)
 void operations_create_group(struct trial *t)
 {
     t->replay = chosen(t, WITH_CBC_REPLAY) || chosen(t, WITH_GCM_REPLAY);
-    t->xfrm = draw(t, 3) != 0 && !chosen(t, WITH_GCM_REPLAY); /* xfrm does not support that combination. */
+    bool needs_user = t->replay && (chosen(t, WITH_GCM_REPLAY) || chosen(t, WITH_THREE_DAYS));
+    t->xfrm = draw(t, 3) != 0 && !needs_user;
     json_t *group = timers(t, chosen(t, WITH_SHORT)        ? SHORT_RESERVE_S + draw(t, SHORT_RESERVE_S)
                               : chosen(t, WITH_SHIPPED)    ? SHIPPED_RESERVE_S
                               : chosen(t, WITH_THREE_DAYS) ? THREE_DAYS_S
@@ -94,15 +95,19 @@ void operations_create_group(struct trial *t)
 void operations_proposed(struct sim_server *server, const struct command *command)
 {
     struct trial *t = server->sim->outage;
-    if (command->type == CMD_KEYS_MADE && command->u.keys_made.rekey.has_tek) {
-        t->tek_proposed_ms = t->sim->now_ms;
-        t->confirmed_ms = t->sim->now_ms + RETRANSMISSIONS_MS;
-        t->reset_spi = command->u.keys_made.is_reset ? command->u.keys_made.rekey.tek.spi : 0;
-    }
+    const struct cmd_keys_made *made = &command->u.keys_made;
     if (command->type == CMD_PUSH_DONE)
         t->confirmed_ms = MIN(t->confirmed_ms, t->sim->now_ms + COMMIT_MS);
-    if (command->type == CMD_KEYS_MADE && command->u.keys_made.rekey.has_kek)
+    if (command->type != CMD_KEYS_MADE)
+        return;
+    if (made->rekey.has_kek)
         t->kek_proposed_ms = t->sim->now_ms;
+    if (!made->rekey.has_tek)
+        return;
+    t->tek_proposed_ms = t->sim->now_ms;
+    t->confirmed_ms = t->sim->now_ms + RETRANSMISSIONS_MS;
+    /* A unicast G-IKEv2 group evicts a member by an in-band replacement instead of a reset. */
+    t->reset_spi = made->is_reset || (made->replaces && chosen(t, WITH_EVICTION)) ? made->rekey.tek.spi : 0;
 }
 
 /* The proposal of a renewal is the worst moment for an outage: the members have the least time left. */

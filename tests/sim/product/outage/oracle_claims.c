@@ -6,6 +6,7 @@
 enum {
     TOLERANCE_MS = 3000, /* Lifetimes and stated times are whole seconds. */
     NOTICE_MS = 15000,   /* A server has noticed that it has no quorum. */
+    SWITCH_MS = 30000,
     ASKS_PER_RESERVE = 20,
 };
 
@@ -64,6 +65,18 @@ void claims_before_outage(struct trial *t)
     }
 }
 
+/* Partitioned servers that know of different commits may serve different keys. Only the earliest of their
+ * figures can then hold, and the members that have a further key switch to it shortly before. */
+static bool logs_differ(const struct trial *t)
+{
+    const struct sim_server *servers = t->sim->servers;
+    EACH (i, all_servers(t))
+        if (servers[0].up && servers[i].up &&
+            servers[i].cluster->applied_index != servers[0].cluster->applied_index)
+            return true;
+    return false;
+}
+
 static void check_claims(const struct trial *t)
 {
     const struct blackout *o = &t->outage;
@@ -77,13 +90,16 @@ static void check_claims(const struct trial *t)
            seconds_between(o->began_ms, o->earliest.stops_ms));
     if (o->stopped_ms == 0)
         return;
-    EXPECT(t, "stated time", o->latest.stops_ms <= o->stopped_ms + TOLERANCE_MS,
+    bool is_late = o->latest.stops_ms > o->stopped_ms + TOLERANCE_MS;
+    EXPECT(t, "stated time",
+           !is_late || (logs_differ(t) && o->earliest.stops_ms <= o->stopped_ms + SWITCH_MS),
            "traffic stopped %.1f s earlier than server %d said %.0f s into the outage",
            seconds_between(o->stopped_ms, o->latest.stops_ms), o->latest.server,
            seconds_between(o->began_ms, o->latest.made_ms));
     if (t->sim->now_ms < o->stopped_ms + SECOND_MS)
-        tally(is_early ? "stated time omitted an unconfirmed key after the loss of"
-                       : "stated time was right after the loss of",
+        tally(is_late    ? "stated times differed after the loss of"
+              : is_early ? "stated time omitted an unconfirmed key after the loss of"
+                         : "stated time was right after the loss of",
               choices_name(t, LOSS));
 }
 

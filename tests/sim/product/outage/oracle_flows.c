@@ -130,7 +130,7 @@ static struct seen_key *note_key(struct trial *t, uint32_t spi)
     EXPECT(t, "bounded keys", t->key_count < TRIAL_KEYS_MAX, "there are %zu TEKs", t->key_count);
     bool is_change =
         spi == t->reset_spi || (t->requested_ms != 0 && t->sim->now_ms < t->requested_ms + REQUEST_MS);
-    t->keys[t->key_count] = (struct seen_key){spi, t->sim->now_ms, 0, is_change};
+    t->keys[t->key_count] = (struct seen_key){.spi = spi, .first_ms = t->sim->now_ms, .is_change = is_change};
     return &t->keys[t->key_count++];
 }
 

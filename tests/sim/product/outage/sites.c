@@ -73,6 +73,7 @@ void sites_restart_agent(struct site *site)
     EXPECT(t, "handover", writer_end(&w) == E_OK, "member %u cannot write it", site->index);
     host->handover = writer_bytes(&w);
     host->kernel_spi = t->xfrm ? host->keys.out : 0;
+    site->deliveries = 0;
     host_stop(host);
     host_start(host, (struct bytes){0});
     tally("agent restarted after the loss of", choices_name(t, LOSS));
