@@ -31,11 +31,8 @@ patch_group() { # SERVER JSON [CURL_OPTION...]; the group is $group, or G1
         -d "$2" "${@:3}" "http://localhost/v1/policy/groups/${group:-G1}"
 }
 gikev2_is_refused() { patch_group 3 '{"protocol": "both"}' | tee "$NETLAB_DIR/refusal" | grep -qi upgrade; }
-RESERVE='{"tek": {"reserve_s": 43200, "lifetime_s": 86400}, "kek": {"lifetime_s": 172800}}'
-reserve_is_refused() {
-    patch_group 3 "$RESERVE" | tee "$NETLAB_DIR/refusal" |
-        json_test '.status == 422 and (.detail | test("reserve_s.*upgrade all key servers"))'
-}
+set_reserve() { netlab_ksctl 3 policy reserve G1 12h --yes; }
+reserve_is_refused() { ! set_reserve 2> "$NETLAB_DIR/refusal" && grep 'reserve_s.*upgrade all key servers' "$NETLAB_DIR/refusal"; }
 members_send_with_long_key() {
     local n
     for n in 1 2; do ask $n show crypto gdoi json | json_test 'any(.teks[]; .sends and .remaining_s > 43200)' || return; done
@@ -220,13 +217,13 @@ else
 fi
 if [ "$old" = 5 ]; then
     check "a reserve is refused until the upgrade is complete" netlab_wait 10 reserve_is_refused
-    echo "# $(jq -r .detail "$NETLAB_DIR/refusal")"
+    echo "# $(< "$NETLAB_DIR/refusal")"
 fi
 upgrade 1
 for n in 1 2 3; do check "with the last one server $n is at the newer level" netlab_wait 10 cluster_says "$n" ".level == $new"; done
 if [ "$old" = 5 ]; then
     check "the group has kept its timers" json_test '.config.tek | .lifetime_s == 7004 and .reserve_s == 0' < <(netlab_api 1 /v1/groups/G1)
-    check "a reserve is now accepted" netlab_wait 10 patch_group 3 "$RESERVE" -f
+    check "a reserve is now accepted" netlab_wait 10 set_reserve
     check "the old and the new member send with a key that outlasts it" netlab_wait 60 members_send_with_long_key
 fi
 if [ "$old" -ge 3 ]; then
