@@ -6,15 +6,18 @@
 
 # clock_skip_begin: every program that starts from NETLAB_BIN afterwards uses the shared clock.
 clock_skip_begin() {
-    local dir=$NETLAB_DIR/clock program
-    mkdir "$dir" && : > "$dir/skipped" && gcc -shared -fPIC -O1 "$root/tests/lib/clock/skip.c" -o "$dir/skip.so" || return
-    for program in "$NETLAB_BIN"/*; do
-        printf '#!/bin/bash\nCLOCK_SKIP=%q LD_PRELOAD=%q ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 exec %q "$@"\n' \
-            "$dir/skipped" "$dir/skip.so" "$program" | install /dev/stdin "$dir/${program##*/}" || return
-    done
-    NETLAB_BIN=$dir
+    local program
+    clock_dir=$NETLAB_DIR/clock
+    mkdir "$clock_dir" && : > "$clock_dir/skipped" && gcc -shared -fPIC -O1 "$root/tests/lib/clock/skip.c" -o "$clock_dir/skip.so" || return
+    for program in "$NETLAB_BIN"/*; do clock_skip_add "$program" "${program##*/}" || return; done
+    NETLAB_BIN=$clock_dir
+}
+# clock_skip_add PROGRAM NAME: adds another program to NETLAB_BIN.
+clock_skip_add() {
+    printf '#!/bin/bash\nCLOCK_SKIP=%q LD_PRELOAD=%q ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 exec %q "$@"\n' \
+        "$clock_dir/skipped" "$clock_dir/skip.so" "$1" | install /dev/stdin "$clock_dir/$2"
 }
 
-clock_skip() { (($1 <= 0)) || truncate -s "+$1" "$NETLAB_DIR/clock/skipped"; } # SECONDS
+clock_skip() { (($1 <= 0)) || truncate -s "+$1" "$clock_dir/skipped"; } # SECONDS
 # clock_now: prints the seconds since the script began, on the programs' clock.
-clock_now() { echo $((SECONDS + $(stat -c %s "$NETLAB_DIR/clock/skipped"))); }
+clock_now() { echo $((SECONDS + $(stat -c %s "$clock_dir/skipped"))); }

@@ -1,7 +1,8 @@
 /* clock_pause.c - sets a program's monotonic and boot clocks back, as if its machine had been paused.
  *
  * Use it with LD_PRELOAD and CLOCK_PAUSE=FILE. The first byte of the file is the total length of the pauses
- * in seconds. The file is mapped at the start, before a sandbox can hide it, so overwrite it in place. */
+ * in seconds. Decimal digits may follow, which move the clocks forward by that many seconds. The file is
+ * mapped at the start, before a sandbox can hide it, so overwrite it in place. */
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
 #endif
@@ -28,6 +29,14 @@ static bool pauses(clockid_t id)
            id == CLOCK_BOOTTIME;
 }
 
+static time_t offset_s(void)
+{
+    time_t skipped_s = 0;
+    for (const volatile uint8_t *digit = paused_s + 1; *digit >= '0' && *digit <= '9'; digit++)
+        skipped_s = 10 * skipped_s + (*digit - '0');
+    return skipped_s - *paused_s;
+}
+
 static void __attribute__((constructor)) map_pause_file(void)
 {
     const char *path = getenv("CLOCK_PAUSE");
@@ -46,7 +55,7 @@ int clock_gettime(clockid_t id, struct timespec *out)
         real = (int (*)(clockid_t, struct timespec *))dlsym(RTLD_NEXT, "clock_gettime");
     int result = real(id, out);
     if (result == 0 && paused_s != NULL && pauses(id))
-        out->tv_sec -= *paused_s;
+        out->tv_sec += offset_s();
     return result;
 }
 
@@ -64,6 +73,6 @@ int timerfd_settime(int fd, int flags, const struct itimerspec *value, struct it
     struct itimerspec converted = *value;
     const bool armed = value->it_value.tv_sec != 0 || value->it_value.tv_nsec != 0;
     if (armed && (flags & TFD_TIMER_ABSTIME) != 0 && fd >= 0 && fd < TIMER_FD_MAX && timer_pauses[fd])
-        converted.it_value.tv_sec += *paused_s;
+        converted.it_value.tv_sec -= offset_s();
     return (int)syscall(SYS_timerfd_settime, fd, flags, &converted, old);
 }
