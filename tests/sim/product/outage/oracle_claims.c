@@ -40,12 +40,25 @@ uint32_t claims_reserve_s(struct trial *t)
     return reserve_s;
 }
 
+/* Servers that know of different commits count different keys. Only the earliest of their
+ * figures can then hold, and the members that have a further key switch to it shortly before. */
+static bool logs_differ(const struct trial *t)
+{
+    const struct sim_server *servers = t->sim->servers;
+    EACH (i, all_servers(t))
+        if (servers[0].up && servers[i].up &&
+            servers[i].cluster->applied_index != servers[0].cluster->applied_index)
+            return true;
+    return false;
+}
+
 static void note_claim(struct trial *t, unsigned server, const json_t *health)
 {
     struct blackout *o = &t->outage;
     uint32_t left_s = group_figure(t, health, "traffic_stops_in_s");
     struct claim claim = {t->sim->now_ms + SECOND_MS * left_s, t->sim->now_ms, (int)server};
     sim_trace(t->sim, "server %u: traffic stops at %llu", server, (unsigned long long)claim.stops_ms);
+    o->logs_differ = logs_differ(t);
     if (o->earliest.made_ms == 0 || claim.stops_ms < o->earliest.stops_ms)
         o->earliest = claim;
     if (left_s > 0 && claim.stops_ms > o->latest.stops_ms)
@@ -65,18 +78,6 @@ void claims_before_outage(struct trial *t)
     }
 }
 
-/* Partitioned servers that know of different commits may serve different keys. Only the earliest of their
- * figures can then hold, and the members that have a further key switch to it shortly before. */
-static bool logs_differ(const struct trial *t)
-{
-    const struct sim_server *servers = t->sim->servers;
-    EACH (i, all_servers(t))
-        if (servers[0].up && servers[i].up &&
-            servers[i].cluster->applied_index != servers[0].cluster->applied_index)
-            return true;
-    return false;
-}
-
 static void check_claims(const struct trial *t)
 {
     const struct blackout *o = &t->outage;
@@ -92,7 +93,7 @@ static void check_claims(const struct trial *t)
         return;
     bool is_late = o->latest.stops_ms > o->stopped_ms + TOLERANCE_MS;
     EXPECT(t, "stated time",
-           !is_late || (logs_differ(t) && o->earliest.stops_ms <= o->stopped_ms + SWITCH_MS),
+           !is_late || (o->logs_differ && o->earliest.stops_ms <= o->stopped_ms + SWITCH_MS),
            "traffic stopped %.1f s earlier than server %d said %.0f s into the outage",
            seconds_between(o->stopped_ms, o->latest.stops_ms), o->latest.server,
            seconds_between(o->began_ms, o->latest.made_ms));

@@ -60,6 +60,7 @@ struct blackout {
     unsigned rebooted;                       /* the servers that started during it */
     bool during_reset; /* When it ended, a member still lacked the TEK of a group reset. */
     bool unconfirmed;  /* It began before confirmed_ms, so servers may state too early a time. */
+    bool logs_differ;  /* The servers had applied different entries at the last claim. */
     struct claim earliest, latest;
 };
 
