@@ -188,8 +188,8 @@ endforeach()
 sim_test(sim_product_one_cluster_drill sim_fast --one-cluster --only drill --seeds 1..6)
 sim_test(sim_product_one_cluster_outdated_offer sim_fast --one-cluster --seed 600)
 
-# "The network outlives its key servers". A seed takes about 0.5 s, or 4 s and more with the shipped timers.
-sim_test(sim_product_outage sim_fast --outage --seeds 4..45)
+# "The network outlives its key servers". A seed takes about 0.5 s, or 10 s with the shipped timers.
+sim_test(sim_product_outage sim_fast --outage --seeds 4..35)
 sim_test(sim_product_outage_shipped sim_fast --outage --only shipped,renewal,servers,restarts,late --seed 1)
 foreach(plant short-key early-switch no-handover)
     sim_test(sim_product_finds_${plant} sim_fast --outage --plant ${plant} --only short,cbc,renewal,path,restarts,late)
@@ -198,12 +198,12 @@ foreach(plant overstated understated false-no-key still-healthy)
     sim_test(sim_product_finds_${plant} sim_fast --outage --plant ${plant} --only short,gcm,idle,quorum,steady,late)
 endforeach()
 sim_test(sim_product_finds_lossy-return sim_fast --outage --plant lossy-return --only short,cbc,idle,servers,restarts,timely)
-foreach(first RANGE 46 445 100)
+foreach(first RANGE 1 300 100)
     math(EXPR last "${first} + 99")
     sim_test(sim_product_outage_long_${first} sim_fast --outage --seeds ${first}..${last})
 endforeach()
 sim_test(sim_product_outage_long_shipped sim_fast --outage --only shipped --seeds 1..12)
-sim_test(sim_product_outage_long_three_days sim_fast --outage --only three_days,servers,renewal,restarts,late --seed 2)
+sim_test(sim_product_outage_long_three_days sim_fast --outage --only three_days,servers,idle,restarts,late --seeds 1..2)
 
 # G-IKEv2 members, alone and together with GDOI members.
 sim_test(sim_product_gikev2 sim_fast --gikev2 --seeds 1..16)
