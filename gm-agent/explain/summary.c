@@ -29,7 +29,8 @@ static void print_traffic_stops(FILE *f, const struct status_view *status)
     uint64_t left_s = 0;
     if (traffic_stops(status, &left_s, at) != NULL)
         snprintf(text, sizeof(text),
-                 "in %" PRIu64 " h %" PRIu64 " min %" PRIu64 " s (%s) if no key server is reached",
+                 "in %" PRIu64 " h %" PRIu64 " min %" PRIu64
+                 " s (%s) at the latest if no key server is reached",
                  left_s / 3600, left_s / 60 % 60, left_s % 60, at);
     else
         snprintf(text, sizeof(text), "%s",

@@ -84,7 +84,7 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
 
 /* True if the member must register again and a key server has refused it. It may still hold keys. */
 bool agent_is_rejected(const struct agent *agent);
-/* True if the latest round failed, and a key server in it rejected the member or its credentials. */
+/* True if the latest round failed, and a key server refused the member or most rejected its credentials. */
 bool agent_is_denied(const struct agent *agent);
 /* True if the member cannot send, because the outbound TEK's AES-GCM counter ended with an earlier agent. */
 bool agent_lost_counter(const struct agent *agent);

@@ -231,6 +231,13 @@ static struct gm_outcome refusal(err_t err, enum agent_stuck stuck, const char *
     return failure;
 }
 
+/* An offer with sender IDs comes from a quorum. A G-IKEv2 session would deliver the server's keys anyway. */
+static bool can_keep_handover(const struct agent *agent, const struct group_policy *offer)
+{
+    return agent->keys.handover != GM_HANDOVER_NONE && tek_table_out(&agent->keys.teks) != NULL &&
+           agent->keys.server_checks_policy && offer->sid_count == 0 && !agent->config->gikev2;
+}
+
 /* Completes the registration, or returns a failure. */
 static struct gm_outcome accept_offer(struct agent *agent, const struct group_policy *policy, uint32_t seq)
 {
@@ -246,6 +253,9 @@ static struct gm_outcome accept_offer(struct agent *agent, const struct group_po
         outdated.superseded = lineage_supersedes(&agent->learned.successor, &policy->lineage);
         return outdated;
     }
+    /* A restart is no reason to go back to older keys, which a removed router may hold. Like any other member,
+     * this one takes them if a primary answers its report, or if its own run out. */
+    overtaken |= why != NULL && can_keep_handover(agent, policy);
     why = gm_keys_refuse_unsupported(&agent->keys, policy);
     if (why != NULL)
         return refusal(E_UNSUPPORTED, STUCK_POLICY, "unsupported policy", why, "");

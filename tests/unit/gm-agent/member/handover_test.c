@@ -256,6 +256,24 @@ static void a_damaged_or_foreign_handover_is_ignored(void **state)
     world_close(w);
 }
 
+static void one_reinstalled_server_does_not_erase_the_handover(void **state)
+{
+    (void)state;
+    for (size_t rejecting = 1; rejecting <= 2; rejecting++) {
+        struct world *w = world_open(1, 3);
+        world_start(w);
+        world_run(w, 1000);
+        for (size_t i = 0; i < 3; i++) {
+            w->ks[i].wrong_psk = i < rejecting;
+            w->ks[i].dead = i >= rejecting;
+        }
+        restart(w, 0);
+        world_run(w, 3 * (uint64_t)ROUND_MS);
+        assert_int_equal(save(w).len == 0, rejecting == 2);
+        world_close(w);
+    }
+}
+
 static void the_largest_handover_fits(void **state)
 {
     (void)state;
@@ -301,6 +319,7 @@ int main(void)
         cmocka_unit_test(keys_that_were_deleted_during_a_stop_are_never_used),
         cmocka_unit_test(a_denial_or_a_clear_leaves_no_handover),
         cmocka_unit_test(a_damaged_or_foreign_handover_is_ignored),
+        cmocka_unit_test(one_reinstalled_server_does_not_erase_the_handover),
         cmocka_unit_test(the_largest_handover_fits),
         cmocka_unit_test(a_waiting_key_does_not_take_over_from_a_newer_one),
     };

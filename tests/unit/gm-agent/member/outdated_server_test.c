@@ -5,6 +5,7 @@
  * field counts the registrations that it has served. The group's first TEK has SPI 0x1001 and lasts 3600
  * s. world_tek() takes an SPI and a lifetime in seconds. world_rekey() builds a rekey, and world_push()
  * sends it by unicast. A server with an old_policy serves it instead of the group's. */
+#include "gm-agent/member/handover.h"
 #include "tests/unit/gm-agent/world.h"
 
 enum { OLD_SPI = 0x1001, NEW_SPI = 0x1002, ROUND_MS = GM_SPREAD_MS + 1000, TIMEOUTS_MS = 25000 };
@@ -229,6 +230,29 @@ static void a_restored_primary_that_asks_for_a_registration_gets_it_at_once(void
     world_close(w);
 }
 
+static void a_restart_returns_to_old_keys_only_if_a_primary_asks(void **state)
+{
+    (void)state;
+    static uint8_t stored[HANDOVER_LEN_MAX];
+    for (int is_primary = 0; is_primary < 2; is_primary++) {
+        struct world *w = partitioned(80, false);
+        struct writer handover = writer_over(stored, sizeof(stored));
+        reset_group(w, true);
+        world_run(w, 2 * (uint64_t)GM_SERVER_RECENT_MS);
+        w->ks[1].dead = w->ks[2].dead = true;
+        w->ks[0].requests_registration = is_primary;
+        handover_encode(&handover, &w->agent, w->now_ms);
+        agent_close(&w->agent);
+        agent_init(&w->agent, &w->config, &w->rng, datapath_user_check);
+        assert_ok(handover_restore(&w->agent, writer_bytes(&handover), w->now_ms));
+        world_start(w);
+        world_run(w, 3 * (uint64_t)TIMEOUTS_MS);
+        assert_int_equal(w->out_spi, is_primary ? OLD_SPI : NEW_SPI);
+        assert_int_equal(world_accepts_spi(w, OLD_SPI), is_primary);
+        world_close(w);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -242,6 +266,7 @@ int main(void)
         cmocka_unit_test(a_member_without_a_kek_fetches_the_next_keys_in_time),
         cmocka_unit_test(a_restored_cluster_is_accepted),
         cmocka_unit_test(a_restored_primary_that_asks_for_a_registration_gets_it_at_once),
+        cmocka_unit_test(a_restart_returns_to_old_keys_only_if_a_primary_asks),
     };
     world_trace();
     return cmocka_run_group_tests(tests, NULL, NULL);
