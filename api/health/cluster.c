@@ -92,6 +92,22 @@ void health_add_group(struct health *health, const struct group_record *record,
         note_short_reserve(health, &record->config, group->reserve_s);
 }
 
+/* Servers that lose their WAN link can keep their quorum, and renew keys that no member receives. */
+void health_finish_group(struct health *health, size_t group, const struct group_record *record)
+{
+    static const enum health_cause unheard_causes[] = {CAUSE_SILENT,    CAUSE_MISSED_RESET, CAUSE_NO_REPORT,
+                                                       CAUSE_STOPPED,   CAUSE_ABSENT,       CAUSE_DEPARTED,
+                                                       CAUSE_SUPERSEDED};
+    struct health_group *g = &health->groups[1 + group];
+    uint32_t routers = 0, unheard = 0;
+    for (size_t state = 0; state < HEALTH_STATE_COUNT; state++)
+        routers += g->members[state];
+    for (size_t i = 0; i < ARRAY_LEN(unheard_causes); i++)
+        unheard += g->problems[unheard_causes[i]].count;
+    if (health->server.has_quorum && routers > 1 && unheard == routers)
+        g->stop_ms = MIN(g->stop_ms, outage_isolated_stop_ms(record, g->contact_ms));
+}
+
 void health_add_postponed_reset(struct health *health, enum obstacle obstacle)
 {
     struct health_verdict verdict = {.evidence_ms = health->now_ms};

@@ -32,6 +32,7 @@ struct health_group {
     uint64_t tek_remaining_s, kek_remaining_s;
     uint64_t stop_ms; /* as in health_terms */
     uint32_t reserve_s;
+    uint64_t contact_ms; /* the latest of any of its routers */
     uint32_t members[HEALTH_STATE_COUNT];
     struct health_problem problems[CAUSE_NONE];
 };

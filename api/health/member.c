@@ -260,6 +260,7 @@ void health_judge_absent(struct health *health, const struct absence_record *abs
     if (!find_attempt(health, &absence->registration.addr, out))
         verdict_set(out, absence->is_anonymous && !is_provisioned ? CAUSE_DEPARTED : CAUSE_ABSENT,
                     "it was dropped from the group and has not registered again");
+    out->contact_ms = absence->contact_ms;
 }
 
 void health_judge_unconnected(struct health *health, const struct addr *address, enum unconnected why,

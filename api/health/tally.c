@@ -91,6 +91,8 @@ void health_add_member(struct health *health, size_t group, const struct health_
     if (!is_reported(health, &subject->address))
         return;
     health->groups[1 + group].members[verdict->state]++;
+    if (verdict->contact_ms > health->groups[1 + group].contact_ms)
+        health->groups[1 + group].contact_ms = verdict->contact_ms;
     if (verdict->cause != CAUSE_NONE)
         health_tally(health, &health->groups[1 + group], subject, verdict);
 }

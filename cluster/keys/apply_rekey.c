@@ -4,6 +4,7 @@
 
 #include "cluster/keys/anti_replay.h"
 #include "cluster/keys/apply.h"
+#include "cluster/keys/cut_off.h"
 #include "cluster/keys/holders.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/sender_ids.h"
@@ -102,14 +103,15 @@ static void schedule_new_tek(struct ks_group *group, const struct cmd_keys_made 
     }
 }
 
-/* Must precede the rekey's deletions. */
-static void record_tek_ends(struct ks_group *group, const struct cmd_keys_made *c)
+/* Must precede the rekey's changes to the TEKs and their holders. */
+static void record_tek_ends(const struct ks_apply *a, struct ks_group *group, const struct cmd_keys_made *c)
 {
-    const uint64_t end_ms = ks_group_teks_end_ms(&group->record);
+    if (a->state->level < TEK_ENDS_LEVEL)
+        return;
     if (c->rekey.has_tek)
-        group->keys.previous_end_ms = end_ms;
+        group->keys.previous_end_ms = ks_group_teks_end_ms(&group->record);
     if (c->replaces)
-        group->keys.withdrawn_end_ms = MAX(group->keys.withdrawn_end_ms, end_ms);
+        group->keys.withdrawn_end_ms = cut_off_keys_end_ms(a->state, group, a->now_ms);
 }
 
 static void update_teks(struct ks_group *group, const struct cmd_keys_made *c, uint64_t now_ms)
@@ -251,13 +253,12 @@ err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
     bool first_keys = !r->has_kek;
     if (r->delivery_kbps == 0) /* The group was restored from a revision that predates level 3. */
         apply_default_rate(a, group);
+    record_tek_ends(a, group, c);
     apply_replacement_start(a, group, c);
     if (!pushes)
         start_reset(a, group, c);
     r->generation = rekey->generation;
     r->seq = rekey->seq;
-    if (a->state->level >= TEK_ENDS_LEVEL)
-        record_tek_ends(group, c);
     update_teks(group, c, a->now_ms);
     apply_replacement_deleted(a, group, c);
     if (rekey->has_kek)

@@ -3,6 +3,8 @@
 #include <sys/param.h>
 
 #include "cluster/keys/replacement.h"
+#include "cluster/keys/tek_runway.h"
+#include "cluster/keys/timing.h"
 #include "cluster/state/ks_report_time.h"
 #include "storage/record_absence.h"
 
@@ -38,6 +40,7 @@ static void add_absent(const struct timeline *t, uint64_t before_ms, struct cut_
     uint64_t lifetime_s = t->group->record.config.tek_lifetime_s;
     for (size_t i = 0; i < t->count; i++)
         lifetime_s = MAX(lifetime_s, t->teks[i].record->lifetime_s);
+    lifetime_s *= 1 + tek_runway_wanted(&t->group->record.config); /* It may reach a partitioned server. */
     for (size_t at = 0; (absence = map_next(&t->group->absent, &at)) != NULL;)
         if (absence->contact_ms < before_ms && absence->registration.left_ms + 1000 * lifetime_s > t->now_ms)
             add(list, &absence->registration.identity);
@@ -62,12 +65,24 @@ static void find(const struct ks_state *state, const struct timeline *t, bool ha
     add_absent(t, has_ended ? MAX(keys->replacement.step_ms, keys->reset_activate_ms) : NEVER, list);
 }
 
+uint64_t cut_off_keys_end_ms(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms)
+{
+    const struct group_record *r = &group->record;
+    const uint64_t end_ms = MAX(ks_group_teks_end_ms(r), group->keys.withdrawn_end_ms);
+    if (!group->holders.unknown)
+        return end_ms;
+    /* A restore may have erased a recent TEK, and a partitioned server also distributes its runway. */
+    const uint32_t lifetime_s = r->config.tek_lifetime_s;
+    const uint64_t runway = state->node_count > 1 ? tek_runway_wanted(&r->config) : 0;
+    return MAX(end_ms,
+               now_ms + 1000 * (lifetime_s + runway * (lifetime_s - timing_tek_lead_s(r, lifetime_s))));
+}
+
 void cut_off_predict(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms,
                      struct cut_off *out)
 {
     const struct timeline t = timeline_at(group, now_ms);
-    *out =
-        (struct cut_off){.until_ms = MAX(ks_group_teks_end_ms(&group->record), group->keys.withdrawn_end_ms)};
+    *out = (struct cut_off){.until_ms = cut_off_keys_end_ms(state, group, now_ms)};
     find(state, &t, false, out);
 }
 

@@ -2,7 +2,7 @@
  * using its TEKs. It loses contact with the other sites when they switch to a new one, and it accepts a removed
  * router until the old ones expire. The servers cannot tell it from a branch that is switched off.
  *
- * Both functions visit all members. */
+ * Finding such branches takes a pass over all members. */
 #ifndef CLUSTER_KEYS_CUT_OFF_H
 #define CLUSTER_KEYS_CUT_OFF_H
 
@@ -17,6 +17,8 @@ struct cut_off {
     uint64_t until_ms; /* when their TEKs expire, at the latest */
 };
 
+/* Returns when the TEKs that any router may have obtained by now expire. Apply records this at an eviction. */
+uint64_t cut_off_keys_end_ms(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms);
 /* Finds the branches that would miss a change of keys now. */
 void cut_off_predict(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms,
                      struct cut_off *out);

@@ -53,3 +53,13 @@ uint64_t outage_traffic_stop_ms(const struct outage_facts *facts, uint64_t now_m
         end_ms = MAX(end_ms, tek_runway_end_ms(facts->record, i));
     return end_ms;
 }
+
+uint64_t outage_isolated_stop_ms(const struct group_record *record, uint64_t contact_ms)
+{
+    uint64_t end_ms = 0;
+    for (const struct tek_record *tek = record->teks; tek < record->teks + record->tek_count; tek++)
+        if (tek->created_ms <= contact_ms)
+            end_ms = MAX(end_ms, tek_end_ms(tek));
+    /* If the group has forgotten those TEKs, only the reserve is certain. */
+    return end_ms != 0 ? end_ms : contact_ms + 1000 * (uint64_t)timing_reserve_s(record);
+}

@@ -167,5 +167,5 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "The keys of group {{ $labels.group }} are not being renewed; its traffic stops in {{ humanizeDuration $value }}"
+          summary: "The members of group {{ $labels.group }} receive no new keys; their traffic stops in {{ humanizeDuration $value }}"
           description: "Run 'ksctl status' on the primary."

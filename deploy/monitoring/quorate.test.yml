@@ -254,5 +254,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: quorate, group: G1}
             exp_annotations:
-              summary: "The keys of group G1 are not being renewed; its traffic stops in 10h 45m 0s"
+              summary: "The members of group G1 receive no new keys; their traffic stops in 10h 45m 0s"
               description: "Run 'ksctl status' on the primary."

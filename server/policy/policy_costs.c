@@ -1,6 +1,7 @@
 #include "server/policy/policy_costs.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "api/view/view.h"
 #include "api/view/view_cut_off.h"
@@ -49,10 +50,14 @@ static void note_reserve(const struct policy_draft *draft, const struct ks_group
                          const struct group_config *config)
 {
     char text[DURATION_TEXT_MAX];
+    /* A shorter lifetime applies only after the current TEKs have expired. */
+    const uint64_t end_ms = group != NULL ? ks_group_teks_end_ms(&group->record) : 0;
+    const uint64_t lifetime_s =
+        MAX(config->tek_lifetime_s, timing_until_s(end_ms, core_cluster_now(draft->core)));
     NOTE(draft, config,
-         "a branch that is cut off from the key servers accepts a removed router for up to %s, and a rekey "
+         "a branch that is cut off from all key servers accepts a removed router for up to %s, and a rekey "
          "command or policy change disconnects it",
-         duration_text(config->tek_lifetime_s, text));
+         duration_text(lifetime_s, text));
     if (group != NULL && tek_follow_is_on(group))
         NOTE(draft, config, "the reserve of %s applies only when this cluster generates the keys",
              duration_text(config->reserve_s, text));

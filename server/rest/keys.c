@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "api/view/view_cut_off.h"
+#include "api/view/view_doc.h"
 #include "server/rest/rest.h"
 
 struct rekey {
@@ -200,8 +201,17 @@ static err_t run_rotate(struct op *op)
 static json_t *render_rotate(struct op *op)
 {
     const uint32_t *version = op->data;
-    return json_pack("{s:I, s:I}", "signing_version", (json_int_t)*version, "applied_index",
-                     (json_int_t)op->reply.applied_index);
+    const struct ks_state *state = cluster_state(op->cluster);
+    struct cut_off cut_off;
+    json_t *findings = NULL;
+    for (size_t i = 0; i < state->group_count; i++) {
+        cut_off_predict(state, state->groups[i], cluster_now_ms(op->cluster), &cut_off);
+        if (cut_off.count != 0)
+            findings = view_append(findings != NULL ? findings : json_array(),
+                                   view_cut_off_text(state->groups[i], &cut_off, false));
+    }
+    return json_pack("{s:I, s:I, s:o*}", "signing_version", (json_int_t)*version, "applied_index",
+                     (json_int_t)op->reply.applied_index, "findings", findings);
 }
 
 static void explain_rotate(struct op *op, err_t err)

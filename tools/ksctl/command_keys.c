@@ -141,6 +141,8 @@ static enum exit_code rotate_signing_key(struct ksctl *k, const char *argument)
     else if (code == EXIT_DONE)
         fprintf(k->out, "Signing key version %lld committed; a KEK rekey delivers it to each group\n",
                 (long long)number_at(answer, "signing_version"));
+    if (!k->json)
+        print_findings(answer);
     json_decref(answer);
     return code;
 }

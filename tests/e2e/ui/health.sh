@@ -254,6 +254,7 @@ require "the branch acknowledges a rekey" netlab_wait 90 has_acknowledged
 check "a healthy network is reported as healthy" netlab_wait 30 all_healthy
 check "ksctl status exits with 0" netlab_wait 10 exits_with 0
 check "the web UI agrees" netlab_wait 20 page_shows healthy
+check "it states when traffic would stop" netlab_wait 20 page_shows 'if all key servers fail now. The cluster tolerates 1 server failure.'
 check "no alert fires" netlab_wait 5 alerts_satisfy 'absent(ALERTS)'
 
 each_row "$member_failures" inject

@@ -309,6 +309,36 @@ static void only_reachable_voters_count_as_redundancy(void **state)
     }
 }
 
+static void a_renewal_that_reaches_no_member_does_not_postpone_the_stop(void **state)
+{
+    (void)state;
+    const uint64_t hour_ms = 3600000, now = now_ms(NULL);
+    const struct api_options options = {.health = read_own, .peers = read_cluster, .now_ms = now_ms};
+    static struct group_record group = {.tek_count = 2};
+    static struct member_record member;
+    group.teks[0] = (struct tek_record){.created_ms = now - 13 * hour_ms, .lifetime_s = 86400};
+    group.teks[1] = (struct tek_record){.created_ms = now - hour_ms, .lifetime_s = 86400};
+    member.last_ms = now - 2 * hour_ms;
+    for (int silent = 0; silent <= 3; silent++) {
+        struct health_verdict verdict;
+        struct health *health = health_open(&options, NULL);
+        const struct health_terms terms = health_terms_of(health, &(struct health_keys){.group = &group});
+        health_add_group(health, &group, &terms);
+        for (int i = 0; i < 3; i++) {
+            member.missed_in_row = i < silent;
+            health_judge_member(health, &terms, &(struct health_evidence){.member = &member}, &verdict);
+            health_add_member(health, 0, &(struct health_subject){0}, &verdict);
+        }
+        health_finish_group(health, 0, &group);
+        json_decref(report);
+        report = health_report_json(health);
+        health_free(health);
+        assert_int_equal(
+            json_integer_value(json_object_get(first_of(report, "groups"), "traffic_stops_in_s")),
+            (silent == 3 ? 11 : 23) * 3600);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -322,6 +352,7 @@ int main(void)
         cmocka_unit_test_setup(a_working_member_does_not_hide_a_refused_agent_at_its_address, all_well),
         cmocka_unit_test_setup(cleartext_is_intended_only_while_the_group_is_in_a_rollout, all_well),
         cmocka_unit_test(only_reachable_voters_count_as_redundancy),
+        cmocka_unit_test_setup(a_renewal_that_reaches_no_member_does_not_postpone_the_stop, all_well),
     };
     return cmocka_run_group_tests(tests, NULL, free_report);
 }

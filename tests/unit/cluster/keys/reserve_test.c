@@ -153,6 +153,21 @@ static void without_a_quorum_no_member_sends_with_a_runway_key_early(void **stat
     }
 }
 
+static void an_eviction_allows_for_the_runway_of_a_partitioned_server(void **state)
+{
+    (void)state;
+    struct command refill;
+    struct ks *ks = open_group(12 * HOUR_S, 1, PEER_LEVEL);
+    assert_ok(tek_runway_refill(&ks->state, 1, &ks->wrap, &ks->rng, ks->now_ms, &refill));
+    assert_ok(apply(ks, &refill));
+    const uint64_t runway_end_ms = tek_runway_end_ms(&group(ks)->record, 2);
+    assert_ok(apply(ks, &(struct command){.type = CMD_HOLDERS_UNKNOWN}));
+    ks->state.node_count = 3;
+    assert_request_is_prompt(ks, REQUEST_RESET);
+    assert_in_range(group(ks)->keys.withdrawn_end_ms, runway_end_ms, runway_end_ms + PROMPT_MS);
+    close_group(ks);
+}
+
 static uint32_t advised(const char *why, const char *setting)
 {
     const char *at = strstr(why, setting);
@@ -191,6 +206,7 @@ int main(void)
         cmocka_unit_test(a_tek_that_an_older_agent_still_accepts_is_not_inherited),
         cmocka_unit_test(without_a_quorum_no_member_sends_with_a_runway_key_early),
         cmocka_unit_test(inconsistent_lifetimes_are_refused_with_values_that_work),
+        cmocka_unit_test(an_eviction_allows_for_the_runway_of_a_partitioned_server),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
