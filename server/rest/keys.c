@@ -10,6 +10,12 @@ struct rekey {
     char group[GROUP_NAME_MAX];
     struct core_key_request request;
     struct core_keys result;
+    json_t *cut_off; /* NULL if the rekey is expected to reach every branch */
+};
+
+struct rotation {
+    uint32_t version;
+    json_t *findings; /* NULL if there are none */
 };
 
 static void parse_keys(struct op *op, struct call *call, enum key_request plain, enum key_request flagged)
@@ -63,6 +69,12 @@ static void on_level1_rekey(void *context, err_t err, uint32_t seq)
 static err_t run_rekey(struct op *op)
 {
     struct rekey *rekey = op->data;
+    const struct ks_group *group = ks_state_group_by_name(core_state(op->core), rekey->group);
+    struct cut_off cut_off;
+    if (group != NULL && rekey->cut_off == NULL) { /* The operation can run more than once. */
+        cut_off_predict(core_state(op->core), group, core_cluster_now(op->core), &cut_off);
+        rekey->cut_off = view_cut_off(group, &cut_off, false);
+    }
     rekey->request.operation = op->audit.number;
     err_t err = core_ask_keys(op->core, rekey->group, &rekey->request, on_keys, op);
     if (err != E_UNSUPPORTED || rekey->request.what != REQUEST_REKEY || rekey->request.seen_seq != 0)
@@ -81,16 +93,9 @@ static void recall_rekey(struct op *op, const struct operation *earlier)
                                        .members = earlier->members};
 }
 
-static json_t *cut_off_json(const struct op *op)
+static void close_rekey(struct op *op)
 {
-    const struct rekey *rekey = op->data;
-    const struct ks_state *state = cluster_state(op->cluster);
-    const struct ks_group *group = ks_state_group_by_name(state, rekey->group);
-    struct cut_off cut_off;
-    if (group == NULL)
-        return NULL;
-    cut_off_predict(state, group, cluster_now_ms(op->cluster), &cut_off);
-    return view_cut_off(group, &cut_off, false);
+    json_decref(((struct rekey *)op->data)->cut_off);
 }
 
 static json_t *render_rekey(struct op *op)
@@ -99,12 +104,12 @@ static json_t *render_rekey(struct op *op)
     const struct core_keys *keys = &rekey->result;
     op->reply.operation = rekey->request.operation;
     return json_pack(
-        "{s:s, s:I, s:o, s:o, s:b, s:I, s:I, s:o, s:s*, s:o*}", "group", rekey->group, "seq",
+        "{s:s, s:I, s:o, s:o, s:b, s:I, s:I, s:o, s:s*, s:O*}", "group", rekey->group, "seq",
         (json_int_t)keys->seq, "in_use", view_time(keys->in_use_ms), "old_end", view_time(keys->old_end_ms),
         "joined", keys->joined, "members", (json_int_t)keys->members, "applied_index",
         (json_int_t)op->reply.applied_index, "operation",
         op->reply.operation != 0 ? json_integer((json_int_t)op->reply.operation) : json_null(), "waits_for",
-        keys->joined && explain_wait(op) ? op->cause : NULL, "cut_off", cut_off_json(op));
+        keys->joined && explain_wait(op) ? op->cause : NULL, "cut_off", rekey->cut_off);
 }
 
 static void explain_rekey(struct op *op, err_t err)
@@ -137,6 +142,7 @@ const struct op_def op_rekey = {
     .render = render_rekey,
     .explain = explain_rekey,
     .recall = recall_rekey,
+    .close = close_rekey,
 };
 
 const struct op_def op_clear = {
@@ -149,6 +155,7 @@ const struct op_def op_clear = {
     .render = render_rekey,
     .explain = explain_rekey,
     .recall = recall_rekey,
+    .close = close_rekey,
 };
 
 static void parse_push(struct op *op, struct call *call)
@@ -189,29 +196,34 @@ const struct op_def op_push = {
 static void on_rotated(void *context, err_t err, uint32_t version)
 {
     struct op *op = context;
-    *(uint32_t *)op->data = version;
+    ((struct rotation *)op->data)->version = version;
     op_finish(op, err);
 }
 
 static err_t run_rotate(struct op *op)
 {
+    json_t **findings = &((struct rotation *)op->data)->findings;
+    const struct ks_state *state = core_state(op->core);
+    struct cut_off cut_off;
+    for (size_t i = 0; i < state->group_count; i++) {
+        cut_off_predict(state, state->groups[i], core_cluster_now(op->core), &cut_off);
+        if (cut_off.count != 0)
+            *findings = view_append(*findings != NULL ? *findings : json_array(),
+                                    view_cut_off_text(state->groups[i], &cut_off, false));
+    }
     return core_signing_rotate(op->core, on_rotated, op);
 }
 
 static json_t *render_rotate(struct op *op)
 {
-    const uint32_t *version = op->data;
-    const struct ks_state *state = cluster_state(op->cluster);
-    struct cut_off cut_off;
-    json_t *findings = NULL;
-    for (size_t i = 0; i < state->group_count; i++) {
-        cut_off_predict(state, state->groups[i], cluster_now_ms(op->cluster), &cut_off);
-        if (cut_off.count != 0)
-            findings = view_append(findings != NULL ? findings : json_array(),
-                                   view_cut_off_text(state->groups[i], &cut_off, false));
-    }
-    return json_pack("{s:I, s:I, s:o*}", "signing_version", (json_int_t)*version, "applied_index",
-                     (json_int_t)op->reply.applied_index, "findings", findings);
+    const struct rotation *rotation = op->data;
+    return json_pack("{s:I, s:I, s:O*}", "signing_version", (json_int_t)rotation->version, "applied_index",
+                     (json_int_t)op->reply.applied_index, "findings", rotation->findings);
+}
+
+static void close_rotate(struct op *op)
+{
+    json_decref(((struct rotation *)op->data)->findings);
 }
 
 static void explain_rotate(struct op *op, err_t err)
@@ -226,8 +238,9 @@ static void explain_rotate(struct op *op, err_t err)
 const struct op_def op_signing_rotate = {
     .subject = "Signing key",
     .flags = OP_QUORUM | OP_SLOW,
-    .size = sizeof(uint32_t),
+    .size = sizeof(struct rotation),
     .run = run_rotate,
     .render = render_rotate,
     .explain = explain_rotate,
+    .close = close_rotate,
 };

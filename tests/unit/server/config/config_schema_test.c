@@ -48,6 +48,7 @@ static bool try_value(const struct group_setting *s, uint64_t value)
 {
     static const char *const samples[] = {
         GROUP("protocol = \"gikev2\";"),
+        GROUP("tek = { lifetime_s = 1209600; }; kek = { lifetime_s = 2419200; };"),
         GROUP("legacy = true; rekey = { activation_s = 0; deactivation_s = 3600; };"),
         GROUP("tek = { transform = \"aes128-gcm16\"; sid_bits = 8; }; replay = { window_ms = 5; };"
               "rekey = { transport = \"multicast\"; address = \"239.1.1.1\"; };")};
