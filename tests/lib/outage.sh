@@ -15,7 +15,6 @@
 
 BEFORE_RENEWAL_S=30
 SWITCH_BEFORE_EXPIRY_S=28
-MINORITY_AFTER_S=4     # A server allows for an election before it serves without a quorum.
 RESET_S=150            # Servers that have lost power replace the keys in several steps, which must not be skipped.
 ACTIVATION_S_MAX=64800 # With a longer reserve, no TEK is waiting just before a renewal.
 
@@ -53,11 +52,11 @@ sites_talk() {
 traffic_start() {
     : > "$NETLAB_DIR/traffic.log"
     netlab_start traffic h1 ping -n -i 0.2 -c 5000 192.168.14.10
-    traffic_continues
+    traffic_lasts 1
 }
 has_replies() { [ "$(grep -c 'bytes from' "$NETLAB_DIR/traffic.log")" -ge "$1" ]; }
-traffic_continues() { netlab_wait 10 has_replies $(($(grep -c 'bytes from' "$NETLAB_DIR/traffic.log") + 3)); }
-lost_nothing() { traffic_continues && netlab_stop traffic INT && each_answered "$NETLAB_DIR/traffic.log" 6; }
+traffic_lasts() { netlab_wait $((2 * $1 + 10)) has_replies $(($(grep -c 'bytes from' "$NETLAB_DIR/traffic.log") + 5 * $1)); } # SECONDS
+lost_nothing() { traffic_lasts 1 && netlab_stop traffic INT && each_answered "$NETLAB_DIR/traffic.log" 6; }
 
 server_conf() { # N GROUP_SETTINGS
     local address
@@ -123,12 +122,13 @@ cut_branch() { # add|del
         printf "rule $1 from %s to %s blackhole\n" 10.1.14.2 "$(netlab_ks_net $n).2"{,} 10.1.14.2
     done | netlab_in wan ip -batch -
 }
+is_minority() { if [ "$cipher" = gcm ]; then health_has '"quorum": false'; else health_has 'serving committed keys'; fi; }
 begin_failure() {
     local n
     connected=()
     case $failure in
     servers | power) for n in 1 2 3; do netlab_stop ksd$n KILL 2> /dev/null; done ;;
-    quorum) for n in 2 3; do netlab_stop ksd$n KILL 2> /dev/null; done && netlab_wait 20 health_has '"quorum": false' && sleep $MINORITY_AFTER_S ;;
+    quorum) for n in 2 3; do netlab_stop ksd$n KILL 2> /dev/null; done && netlab_wait 20 is_minority ;;
     branch) connected=(1 "${SITES[@]:2}") && cut_branch add ;;
     *) false ;;
     esac
@@ -190,8 +190,7 @@ pass_switch() {
     local json
     if agent_value 2 sends_in_s && ((value < 300)); then
         clock_run $((value - 2))
-        sleep 4
-        traffic_continues || return
+        traffic_lasts 4 || return
     fi
     json=$(agent_json 2)
     least remaining_s "${json#*\"teks\"}" || return
@@ -204,7 +203,7 @@ returns_without_loss() {
     traffic_start && end_failure || return
     # A branch that has missed a rekey gets the key when it registers again.
     [ "$failure" != branch ] || ! agent_value 2 reregisters_in_s || clock_run $((value - 2))
-    [ "$failure" != power ] || sleep $RESET_S
+    [ "$failure" != power ] || traffic_lasts $RESET_S || return
     netlab_wait 120 keys_delivered && pass_switch && lost_nothing
 }
 
@@ -222,7 +221,8 @@ agrees_with_servers() { # TIME
     echo "# the difference is $value s"
     ((${value#-} <= MARGIN_S))
 }
-has_stopped() { clock_run $((stops_at + 4 - $(clock_now))) && sleep 1 && ! reaches 2; }
+is_unreachable() { ! reaches 2; }
+has_stopped() { clock_run $((stops_at + 4 - $(clock_now))) && netlab_wait 1 is_unreachable; }
 
 survives_outage() {
     local began predicted

@@ -16,16 +16,23 @@ printf '\0' > /tmp/clock
 eval "plain_$(declare -f netlab_start)"
 netlab_start() { LD_PRELOAD=/usr/bin/clock_pause.so CLOCK_PAUSE=/tmp/clock plain_netlab_start "$@"; }
 clock_now() { echo "$EPOCHSECONDS"; }
+await_ticks() { # COUNT: returns at the start of a second.
+    local end=$((${EPOCHREALTIME%.*} + $1)) rest
+    while ((${EPOCHREALTIME%.*} < end)); do
+        printf -v rest 0.%06d $((999999 - 10#${EPOCHREALTIME#*.}))
+        sleep "$rest"
+    done
+}
 clock_skip() {
     local pids
     (($1 > 0)) || return 0
     mapfile -t pids < <(cat "$NETLAB_DIR"/{gm,ksd}?.pid 2> /dev/null)
     kill -STOP "${pids[@]}"
     printf '\0%d' $((skipped_s += $1)) 1<> /tmp/clock
-    sleep "0.$(printf %06d $((999999 - 10#${EPOCHREALTIME#*.})))" # This date command sets only whole seconds.
-    date -s "@$((EPOCHSECONDS + $1))" > /dev/null
+    await_ticks 1 # This date command sets only whole seconds.
+    date -s "@$((${EPOCHREALTIME%.*} + $1))" > /dev/null
     kill -CONT "${pids[@]}"
-    sleep 1
+    await_ticks 1
 }
 # With anti-replay, the kernel drops packets until the agents have reacted to a skip. The long form therefore waits, and the short form
 # pauses its ping.
@@ -35,11 +42,11 @@ clock_run() {
     elif [[ $QUORATE_LONG = 0 && $1 -gt 20 ]]; then
         kill -STOP "$(< "$NETLAB_DIR/traffic.pid")"
         clock_skip $(($1 - 5))
-        sleep 1
+        await_ticks 1
         kill -CONT "$(< "$NETLAB_DIR/traffic.pid")"
-        sleep 3
+        traffic_lasts 3
     elif (($1 > 0)); then
-        sleep "$1"
+        await_ticks "$1"
     fi
 }
 
