@@ -38,7 +38,7 @@ struct ks {
     bool unprotected_refusal;   /* It sends an unprotected notification instead of main mode message 2. */
     bool third_party;           /* It implements only RFC 6407, without Quorate's extensions. */
     bool requests_registration; /* Its answers to reports request a registration. */
-    bool no_quorum;             /* Its answers to reports say that it has no quorum. */
+    bool no_quorum;             /* Its answers to reports, and its refusals, show that it has no quorum. */
     const struct group_policy *old_policy; /* If set, it serves this and old_seq instead of the group's. */
     uint32_t old_seq;
     int64_t ahead_s;      /* how far the member's clock is ahead of this server's */

@@ -117,8 +117,8 @@ static inline void ks_pull(struct ks *ks, const struct endpoint *from, const str
     if (pull_server_request(&ks->pull, &ks->sa, datagram, plain) != E_OK)
         return;
     if (ks->refuses) {
-        assert_ok(
-            informational_notify(&ks->sa, 77, NOTIFY_INVALID_ID_INFORMATION, (struct bytes){0}, &reply));
+        const uint16_t type = ks->no_quorum ? NOTIFY_NO_PROPOSAL_CHOSEN : NOTIFY_INVALID_ID_INFORMATION;
+        assert_ok(informational_notify(&ks->sa, 77, type, (struct bytes){0}, &reply));
         world_send(w, &ks->address, from, writer_bytes(&reply));
         return;
     }

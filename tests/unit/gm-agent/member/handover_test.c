@@ -221,6 +221,22 @@ static void a_denial_or_a_clear_leaves_no_handover(void **state)
     }
 }
 
+static void a_refusal_for_lack_of_a_quorum_keeps_the_keys(void **state)
+{
+    (void)state;
+    struct world *w = outage(true);
+    w->config.datapath.backend = GM_BACKEND_XFRM;
+    w->ks[0].dead = false;
+    w->ks[0].refuses = w->ks[0].no_quorum = true;
+    for (uint64_t i = 0; i < 3; i++) {
+        restart(w, i * HANDOVER_FRESH_MS);
+        world_run(w, ROUND_MS);
+        assert_int_equal(w->out_spi, ACTIVE);
+        assert_int_equal(conditions(w)->items[0].id, COND_NO_CONTACT);
+    }
+    world_close(w);
+}
+
 static void expect_ignored(struct world *w, struct bytes data, err_t expected)
 {
     assert_int_equal(handover_restore(&w->agent, data, w->now_ms), expected);
@@ -318,6 +334,7 @@ int main(void)
         cmocka_unit_test(old_keys_wait_for_a_failed_round),
         cmocka_unit_test(keys_that_were_deleted_during_a_stop_are_never_used),
         cmocka_unit_test(a_denial_or_a_clear_leaves_no_handover),
+        cmocka_unit_test(a_refusal_for_lack_of_a_quorum_keeps_the_keys),
         cmocka_unit_test(a_damaged_or_foreign_handover_is_ignored),
         cmocka_unit_test(one_reinstalled_server_does_not_erase_the_handover),
         cmocka_unit_test(the_largest_handover_fits),
