@@ -5,9 +5,11 @@
 . /suite/sites.sh
 export NETLAB_GROUP='replay = { window_ms = 2000; };'
 
+# The user backend's rules alternate between two blocks of priorities with each change, so both are mapped to the first.
 kernel_state() {
     netlab_in gm1 nft list tables | sort
-    at gm1 'xfrm state count; xfrm policy count; rule; route show table all' | sed -E 's/ +$//' | sort
+    at gm1 'xfrm state count; xfrm policy count; rule; route show table all' |
+        sed -E 's/ +$//; s/(^|goto )8486/\18483/g; s/(^|goto )8487/\18484/g; s/(^|goto )8488/\18485/g' | sort
 }
 has_clean_state() { diff "$NETLAB_DIR/$1.clean" <(kernel_state); }
 restart_with() { # BACKEND SIGNAL

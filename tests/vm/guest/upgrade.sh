@@ -88,6 +88,12 @@ upgrade 2
 check "site 2: it tries to register" netlab_wait 10 log_at_least gm2 GM_CM_ATTACH 1
 check_traffic "upgrade without key servers"
 
+start_traffic 5
+upgrade 1
+check "site 1: it uses the handover" log_at_least gm1 'GM_HANDOVER.*are in use' 1
+check "site 1: it applies the policy" netlab_wait 10 log_at_least gm1 GM_CM_ATTACH 1
+check_traffic "restart with a handover"
+
 start_traffic 250
 # Keys that were handed over expire after 30 seconds, unless the new agent has extended them.
 check "traffic flows for 35 seconds" await_rounds 140
@@ -96,7 +102,7 @@ check_traffic "outage"
 
 start_traffic 25
 at wan 'route del blackhole 10.1.11.2'
-check "site 2: it registers when the key server returns" netlab_wait 120 registered 2
+for i in 1 2; do check "site $i: it registers when the key server returns" netlab_wait 120 registered $i; done
 check "both sites switch to a new key" rolls 1
 check_traffic "registration and rekey"
 for i in 1 2; do check "site $i is healthy" healthy $i; done
