@@ -111,7 +111,7 @@ static void record_tek_ends(const struct ks_apply *a, struct ks_group *group, co
     if (c->rekey.has_tek)
         group->keys.previous_end_ms = ks_group_teks_end_ms(&group->record);
     if (c->replaces)
-        group->keys.withdrawn_end_ms = cut_off_keys_end_ms(a->state, group, a->now_ms);
+        group->keys.withdrawn_end_ms = cut_off_keys_end_ms(group, a->now_ms);
 }
 
 static void update_teks(struct ks_group *group, const struct cmd_keys_made *c, uint64_t now_ms)

@@ -33,71 +33,70 @@ static bool knows_of_deletion(const struct ks_group *group, const struct member_
            (r->delete_seq != 0 && MAX(member->seq_base, member->acked_seq[0]) >= r->delete_seq);
 }
 
-/* Adds the dropped members that were last heard before before_ms, and that may still have a TEK. */
-static void add_absent(const struct timeline *t, uint64_t before_ms, struct cut_off *list)
+/* Returns by how much a partitioned server can extend the keys of a branch. */
+static uint64_t runway_ms(struct cut_off_facts facts, const struct group_record *r)
 {
+    const uint64_t period_s = r->config.tek_lifetime_s - timing_tek_lead_s(r, r->config.tek_lifetime_s);
+    return facts.is_split ? 1000 * period_s * tek_runway_wanted(&r->config) : 0;
+}
+
+/* Adds the dropped members that were last heard before before_ms, and that may still have a TEK. */
+static void add_absent(struct cut_off_facts facts, const struct ks_group *group, uint64_t before_ms,
+                       struct cut_off *list)
+{
+    const struct group_record *r = &group->record;
     const struct absence_record *absence;
-    uint64_t lifetime_s = t->group->record.config.tek_lifetime_s;
-    for (size_t i = 0; i < t->count; i++)
-        lifetime_s = MAX(lifetime_s, t->teks[i].record->lifetime_s);
-    lifetime_s *= 1 + tek_runway_wanted(&t->group->record.config); /* It may reach a partitioned server. */
-    for (size_t at = 0; (absence = map_next(&t->group->absent, &at)) != NULL;)
-        if (absence->contact_ms < before_ms && absence->registration.left_ms + 1000 * lifetime_s > t->now_ms)
+    uint64_t lifetime_s = r->config.tek_lifetime_s;
+    for (size_t i = 0; i < r->tek_count; i++)
+        lifetime_s = MAX(lifetime_s, r->teks[i].lifetime_s);
+    const uint64_t keys_ms = 1000 * lifetime_s + runway_ms(facts, r);
+    for (size_t at = 0; (absence = map_next(&group->absent, &at)) != NULL;)
+        if (absence->contact_ms < before_ms && absence->registration.left_ms + keys_ms > facts.now_ms)
             add(list, &absence->registration.identity);
 }
 
-static void find(const struct ks_state *state, const struct timeline *t, bool has_ended, struct cut_off *list)
+/* end_ms is when the TEKs from before the change expire. has_ended is true once the others have deleted them. */
+static void find(struct cut_off_facts facts, const struct ks_group *group, uint64_t end_ms, bool has_ended,
+                 struct cut_off *out)
 {
-    const struct ks_group *group = t->group;
     const struct keys_record *keys = &group->keys;
-    const bool reset_is_over = has_ended || timeline_reset_end_ms(group) <= t->now_ms;
+    const bool reset_is_over = has_ended || timeline_reset_end_ms(group) <= facts.now_ms;
     const struct ks_member *member;
-    if (list->until_ms <= t->now_ms)
+    *out = (struct cut_off){.until_ms = end_ms + runway_ms(facts, &group->record)};
+    if (out->until_ms <= facts.now_ms)
         return;
     for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
         const struct member_record *m = &member->record;
-        const uint64_t contact_ms = ks_report_time_contact_ms(state, member, t->now_ms);
+        const uint64_t contact_ms = ks_report_time_contact_ms(facts.state, member, facts.now_ms);
         if ((reset_is_over && !timeline_holds_kek(group, m)) ||
-            (is_silent(group, member, contact_ms, t->now_ms) &&
+            (is_silent(group, member, contact_ms, facts.now_ms) &&
              !(has_ended && knows_of_deletion(group, m, contact_ms))))
-            add(list, &m->identity);
+            add(out, &m->identity);
     }
-    add_absent(t, has_ended ? MAX(keys->replacement.step_ms, keys->reset_activate_ms) : NEVER, list);
+    add_absent(facts, group, has_ended ? MAX(keys->replacement.step_ms, keys->reset_activate_ms) : NEVER,
+               out);
 }
 
-uint64_t cut_off_keys_end_ms(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms)
+uint64_t cut_off_keys_end_ms(const struct ks_group *group, uint64_t now_ms)
 {
-    const struct group_record *r = &group->record;
-    const uint64_t end_ms = MAX(ks_group_teks_end_ms(r), group->keys.withdrawn_end_ms);
-    if (!group->holders.unknown)
-        return end_ms;
-    /* A restore may have erased a recent TEK, and a partitioned server also distributes its runway. */
-    const uint32_t lifetime_s = r->config.tek_lifetime_s;
-    const uint64_t runway = state->node_count > 1 ? tek_runway_wanted(&r->config) : 0;
-    return MAX(end_ms,
-               now_ms + 1000 * (lifetime_s + runway * (lifetime_s - timing_tek_lead_s(r, lifetime_s))));
+    const uint64_t end_ms = MAX(ks_group_teks_end_ms(&group->record), group->keys.withdrawn_end_ms);
+    const uint64_t lifetime_ms = 1000 * (uint64_t)group->record.config.tek_lifetime_s;
+    /* If the holders are unknown, a restore may also have erased a recent TEK. */
+    return group->holders.unknown ? MAX(end_ms, now_ms + lifetime_ms) : end_ms;
 }
 
-void cut_off_predict(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms,
-                     struct cut_off *out)
+void cut_off_predict(struct cut_off_facts facts, const struct ks_group *group, struct cut_off *out)
 {
-    const struct timeline t = timeline_at(group, now_ms);
-    *out = (struct cut_off){.until_ms = cut_off_keys_end_ms(state, group, now_ms)};
-    find(state, &t, false, out);
+    find(facts, group, cut_off_keys_end_ms(group, facts.now_ms), false, out);
 }
 
-void cut_off_from_eviction(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms,
-                           struct cut_off *out)
+void cut_off_from_eviction(struct cut_off_facts facts, const struct ks_group *group, struct cut_off *out)
 {
-    const struct timeline t = timeline_at(group, now_ms);
-    const struct keys_record *keys = &group->keys;
-    const enum eviction_step step = timeline_eviction_step(group, now_ms).step;
-    if (step == EVICTION_REQUESTED) {
-        cut_off_predict(state, group, now_ms, out);
-        return;
-    }
-    *out = (struct cut_off){.until_ms = keys->withdrawn_end_ms};
-    if (out->until_ms == 0) /* An older cluster level did not record it. */
-        out->until_ms = keys->replacement.step_ms + 1000 * (uint64_t)group->record.config.tek_lifetime_s;
-    find(state, &t, step == EVICTION_NONE, out);
+    const enum eviction_step step = timeline_eviction_step(group, facts.now_ms).step;
+    uint64_t end_ms = group->keys.withdrawn_end_ms;
+    if (step == EVICTION_REQUESTED)
+        end_ms = cut_off_keys_end_ms(group, facts.now_ms);
+    else if (end_ms == 0) /* An older cluster level did not record it. */
+        end_ms = group->keys.replacement.step_ms + 1000 * (uint64_t)group->record.config.tek_lifetime_s;
+    find(facts, group, end_ms, step == EVICTION_NONE, out);
 }

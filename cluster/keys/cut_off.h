@@ -17,13 +17,18 @@ struct cut_off {
     uint64_t until_ms; /* when their TEKs expire, at the latest */
 };
 
-/* Returns when the TEKs that any router may have obtained by now expire. Apply records this at an eviction. */
-uint64_t cut_off_keys_end_ms(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms);
+/* What one server knows at one moment. */
+struct cut_off_facts {
+    const struct ks_state *state;
+    uint64_t now_ms;
+    bool is_split; /* Another server is out of contact, and may give its runway keys to the branches. */
+};
+
+/* Returns when the TEKs that have been distributed by now expire. Apply records this at an eviction. */
+uint64_t cut_off_keys_end_ms(const struct ks_group *group, uint64_t now_ms);
 /* Finds the branches that would miss a change of keys now. */
-void cut_off_predict(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms,
-                     struct cut_off *out);
+void cut_off_predict(struct cut_off_facts facts, const struct ks_group *group, struct cut_off *out);
 /* Finds the branches that have missed the latest eviction. While one is under way, this is a prediction. */
-void cut_off_from_eviction(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms,
-                           struct cut_off *out);
+void cut_off_from_eviction(struct cut_off_facts facts, const struct ks_group *group, struct cut_off *out);
 
 #endif

@@ -6,6 +6,7 @@
 #define SERVER_GROUP_GROUP_H
 
 #include "api/http/http_server.h"
+#include "cluster/keys/cut_off.h"
 #include "cluster/keys/rekey_due.h"
 #include "server/core/context.h"
 
@@ -99,6 +100,7 @@ const char *core_engine_fault(const struct core *core); /* why rekeying is stall
 uint64_t core_minority_until_ms(const struct core *core);
 /* Returns one group's time limit, even if it has passed, or 0 if minority service has not started. */
 uint64_t core_minority_limit_ms(const struct core *core, const struct ks_group *group);
+struct cut_off_facts core_cut_off_facts(const struct core *core);
 /* The earliest expiry of a server or CA certificate, and of a CRL, in Unix time; 0 if there is none. */
 uint64_t core_trust_expires_s(const struct core *core);
 uint64_t core_crl_due_s(const struct core *core);

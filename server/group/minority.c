@@ -124,6 +124,12 @@ uint64_t core_minority_until_ms(const struct core *core)
     return most_ms > 0 ? core_cluster_now(core) + most_ms : 0;
 }
 
+struct cut_off_facts core_cut_off_facts(const struct core *core)
+{
+    return (struct cut_off_facts){core_state(core), core_cluster_now(core),
+                                  core->ports.contact(core->ports.context) != CONTACT_WHOLE};
+}
+
 static struct bytes key_of(const struct served *s)
 {
     return (struct bytes){s->key.data, s->key.len};

@@ -10,6 +10,7 @@
 #include "cluster/keys/tek_follow.h"
 #include "cluster/keys/timing.h"
 #include "cluster/state/ks_group.h"
+#include "server/group/group.h"
 
 #define NOTE(draft, config, format, ...)                                                                     \
     json_array_append_new((draft)->findings, json_sprintf("group %s: " format, (config)->name, __VA_ARGS__))
@@ -137,7 +138,7 @@ json_t *policy_costs_cut_off(const struct policy_draft *draft, const json_t *evi
                                            : timeline_eviction_step(group, now_ms).step == EVICTION_REQUESTED;
         if (tek_follow_is_on(group) || (!evicts && !sends_rekey(draft, group)))
             continue;
-        cut_off_predict(state, group, now_ms, &cut_off);
+        cut_off_predict(core_cut_off_facts(draft->core), group, &cut_off);
         omit_evicted(evictions, group, &cut_off);
         if (cut_off.count == 0)
             continue;

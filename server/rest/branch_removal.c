@@ -184,10 +184,10 @@ static bool is_involved(const struct branch_removal *removal, const struct ks_gr
     return known_router_has_group(&removal->router, group->record.id);
 }
 
-static bool was_missed(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms)
+static bool was_missed(struct cut_off_facts facts, const struct ks_group *group)
 {
     struct cut_off cut_off;
-    cut_off_from_eviction(state, group, now_ms, &cut_off);
+    cut_off_from_eviction(facts, group, &cut_off);
     return cut_off.count != 0;
 }
 
@@ -196,6 +196,7 @@ void branch_removal_report(const struct branch_removal *removal, struct op *op)
 {
     const struct ks_state *state = cluster_state(op->cluster);
     uint64_t now_ms = cluster_now_ms(op->cluster);
+    const struct cut_off_facts facts = core_cut_off_facts(op->core);
     json_t *list = json_array();
     uint64_t ends_ms = evictions_add_deleted(&list, state, now_ms, false);
     for (size_t i = 0; i < state->group_count; i++) {
@@ -205,8 +206,8 @@ void branch_removal_report(const struct branch_removal *removal, struct op *op)
             list = view_append(list, evictions_external_json(group));
             ends_ms = NEVER;
         } else if (progress.step != EVICTION_NONE ||
-                   (is_involved(removal, group) && was_missed(state, group, now_ms))) {
-            list = view_append(list, evictions_group_json(state, group, &progress, now_ms));
+                   (is_involved(removal, group) && was_missed(facts, group))) {
+            list = view_append(list, evictions_group_json(facts, group, &progress));
             ends_ms = MAX(ends_ms, progress.deadline_ms);
         }
     }

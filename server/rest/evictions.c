@@ -38,12 +38,12 @@ static json_t *progress_json(const struct ks_group *group, const struct eviction
     return entry_json(group, steps[progress->step].state, summary, progress);
 }
 
-json_t *evictions_group_json(const struct ks_state *state, const struct ks_group *group,
-                             const struct eviction_progress *progress, uint64_t now_ms)
+json_t *evictions_group_json(struct cut_off_facts facts, const struct ks_group *group,
+                             const struct eviction_progress *progress)
 {
     struct cut_off cut_off;
     json_t *entry = progress_json(group, progress);
-    cut_off_from_eviction(state, group, now_ms, &cut_off);
+    cut_off_from_eviction(facts, group, &cut_off);
     if (cut_off.count == 0 || json_object_set_new(entry, "cut_off", view_cut_off(group, &cut_off, true)) == 0)
         return entry;
     json_decref(entry);
@@ -109,8 +109,8 @@ static err_t run_list(struct op *op)
     for (size_t i = 0; i < state->group_count; i++) {
         const struct eviction_progress progress =
             timeline_eviction_progress(state->groups[i], cluster_now_ms(op->cluster));
-        list = view_append(
-            list, evictions_group_json(state, state->groups[i], &progress, cluster_now_ms(op->cluster)));
+        list = view_append(list,
+                           evictions_group_json(core_cut_off_facts(op->core), state->groups[i], &progress));
     }
     evictions_add_deleted(&list, state, cluster_now_ms(op->cluster), true);
     reply_json(&op->reply, 200, json_pack("{s:o}", "evictions", list));

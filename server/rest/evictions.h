@@ -4,12 +4,12 @@
 
 #include <jansson.h>
 
-#include "cluster/keys/timeline.h"
+#include "cluster/keys/cut_off.h"
 
 /* Describes the progress of a group's key replacement, and the branches that it does not reach. progress may
  * lack the counts of members. */
-json_t *evictions_group_json(const struct ks_state *state, const struct ks_group *group,
-                             const struct eviction_progress *progress, uint64_t now_ms);
+json_t *evictions_group_json(struct cut_off_facts facts, const struct ks_group *group,
+                             const struct eviction_progress *progress);
 /* Describes a group whose traffic keys only external key servers can replace. */
 json_t *evictions_external_json(const struct ks_group *group);
 /* Appends the deleted groups whose exposed keys are still in use and, if with_done is set, those that have

@@ -72,7 +72,7 @@ static err_t run_rekey(struct op *op)
     const struct ks_group *group = ks_state_group_by_name(core_state(op->core), rekey->group);
     struct cut_off cut_off;
     if (group != NULL && rekey->cut_off == NULL) { /* The operation can run more than once. */
-        cut_off_predict(core_state(op->core), group, core_cluster_now(op->core), &cut_off);
+        cut_off_predict(core_cut_off_facts(op->core), group, &cut_off);
         rekey->cut_off = view_cut_off(group, &cut_off, false);
     }
     rekey->request.operation = op->audit.number;
@@ -206,7 +206,7 @@ static err_t run_rotate(struct op *op)
     const struct ks_state *state = core_state(op->core);
     struct cut_off cut_off;
     for (size_t i = 0; i < state->group_count; i++) {
-        cut_off_predict(state, state->groups[i], core_cluster_now(op->core), &cut_off);
+        cut_off_predict(core_cut_off_facts(op->core), state->groups[i], &cut_off);
         if (cut_off.count != 0)
             *findings = view_append(*findings != NULL ? *findings : json_array(),
                                     view_cut_off_text(state->groups[i], &cut_off, false));

@@ -63,10 +63,10 @@ static void add_deleted_groups(json_t *findings, const struct ks_state *state)
                                        state->policy.removed[i]->record.config.name));
 }
 
-static void add_cut_off(json_t *findings, const struct ks_state *state, const struct ks_group *group)
+static void add_cut_off(json_t *findings, const struct core *core, const struct ks_group *group)
 {
     struct cut_off cut_off;
-    cut_off_from_eviction(state, group, state->cluster.time_ms, &cut_off);
+    cut_off_from_eviction(core_cut_off_facts(core), group, &cut_off);
     if (cut_off.count != 0)
         json_array_append_new(findings, view_cut_off_text(group, &cut_off, true));
 }
@@ -86,7 +86,7 @@ static void on_removed(void *context, const struct apply_result *result)
         request->findings = json_array();
         request->evicted = removal_effects_report(state, result, &bar, request->findings);
         add_deleted_groups(request->findings, state);
-        add_cut_off(request->findings, state, result->group);
+        add_cut_off(request->findings, op->core, result->group);
     }
     op_finish(op, result->err);
 }

@@ -1,6 +1,7 @@
 /* The schedule of a group with a reserve, for ACLs that leave third-party members room for one to four TEKs. */
 #include <sys/param.h>
 
+#include "cluster/keys/cut_off.h"
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/tek_runway.h"
@@ -161,10 +162,14 @@ static void an_eviction_allows_for_the_runway_of_a_partitioned_server(void **sta
     assert_ok(tek_runway_refill(&ks->state, 1, &ks->wrap, &ks->rng, ks->now_ms, &refill));
     assert_ok(apply(ks, &refill));
     const uint64_t runway_end_ms = tek_runway_end_ms(&group(ks)->record, 2);
-    assert_ok(apply(ks, &(struct command){.type = CMD_HOLDERS_UNKNOWN}));
-    ks->state.node_count = 3;
+    struct cut_off cut_off;
     assert_request_is_prompt(ks, REQUEST_RESET);
-    assert_in_range(group(ks)->keys.withdrawn_end_ms, runway_end_ms, runway_end_ms + PROMPT_MS);
+    cut_off_from_eviction((struct cut_off_facts){&ks->state, runway_end_ms - 1, true}, group(ks), &cut_off);
+    assert_int_equal(cut_off.until_ms, runway_end_ms);
+    assert_int_equal(cut_off.count, 1);
+    /* A restored state may lack a TEK that was distributed a moment ago. */
+    assert_ok(apply(ks, &(struct command){.type = CMD_HOLDERS_UNKNOWN}));
+    assert_int_equal(cut_off_keys_end_ms(group(ks), ks->now_ms), ks->now_ms + UINT64_C(24000) * HOUR_S);
     close_group(ks);
 }
 

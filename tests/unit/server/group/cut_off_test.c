@@ -45,7 +45,7 @@ static unsigned named_sites(const struct network *n, const json_t *cut_off)
 static void assert_eviction_names(struct network *n, unsigned sites)
 {
     const struct eviction_progress now = progress(n);
-    json_t *entry = evictions_group_json(&n->rig->state, rig_g1(n->rig), &now, rig_wall(n->rig));
+    json_t *entry = evictions_group_json(core_cut_off_facts(n->rig->core), rig_g1(n->rig), &now);
     const json_t *cut_off = json_object_get(entry, "cut_off");
     const struct tek_entry *stolen = tek_table_longest(&n->sites[0].agent.keys.teks, n->rig->mono_ms);
     assert_int_equal(named_sites(n, cut_off), sites);
