@@ -117,12 +117,21 @@ static void render_traffic_stop(FILE *out, const json_t *health)
     fputc('\n', out);
 }
 
-static void render_note(FILE *out, const json_t *warning)
+/* After an upgrade, every group has a short reserve. Those notes therefore get only the lines that are spare. */
+static void render_notes(FILE *out, const json_t *warnings, size_t spare)
 {
-    if (text_at(warning, "group")[0] != '\0')
-        fprintf(out, "note     Group %s: %s\n", text_at(warning, "group"), text_at(warning, "text"));
-    else
-        fprintf(out, "note     %s\n", text_at(warning, "text"));
+    size_t reserves = 0;
+    for (size_t i = 0; i < json_array_size(warnings); i++) {
+        const json_t *warning = json_array_get(warnings, i);
+        if (strcmp(text_at(warning, "code"), "short-reserve") == 0 && ++reserves > spare)
+            continue;
+        if (text_at(warning, "group")[0] != '\0')
+            fprintf(out, "note     Group %s: %s\n", text_at(warning, "group"), text_at(warning, "text"));
+        else
+            fprintf(out, "note     %s\n", text_at(warning, "text"));
+    }
+    if (reserves > spare && spare > 0)
+        fprintf(out, "note     %zu groups have a short reserve; ksctl status --json lists all\n", reserves);
 }
 
 /* Every problem gets a line. The most serious also get their reason and remedy, as far as the screen allows. */
@@ -139,7 +148,8 @@ static void render_status(FILE *out, const json_t *health)
             true_at(health, "servers.quorum") ? "with quorum" : "no quorum");
     render_servers(out, value_at(health, "servers.list"));
     render_branch_summary(out, value_at(health, "branches"));
-    render_redundancy(out, value_at(health, "servers"));
+    if (count <= LINES_SHOWN)
+        render_redundancy(out, value_at(health, "servers"));
     render_traffic_stop(out, health);
     if (count <= LINES_SHOWN)
         render_group_table(out, value_at(health, "groups"));
@@ -152,8 +162,7 @@ static void render_status(FILE *out, const json_t *health)
         fprintf(out,
                 "note     Other key servers have up to %lld more cases; ksctl status there counts them\n",
                 (long long)number_at(health, "omitted"));
-    for (size_t i = 0; i < json_array_size(warnings); i++)
-        render_note(out, json_array_get(warnings, i));
+    render_notes(out, warnings, (spare - inactive_shown) / 2);
 }
 
 /* The exit status is that of a monitoring plug-in. */
