@@ -7,6 +7,7 @@
 #   SITES               the sites' numbers. Site 1 pings the others, and the agents of sites 1 and 2 are restarted.
 #   RENEWALS            the number of TEK renewals before the failure
 #   MARGIN_S            how long before the stated time traffic must still flow
+#   SID_BITS            tek.sid_bits, if it has AES-GCM cases
 #   ELECTION_MS         cluster.election_ms, which also sets the rate of heartbeats
 #   backend_keeps_keys  checks that the data path will hold each key until it expires
 #   clock_now           prints the seconds on the programs' clock
@@ -16,6 +17,7 @@
 BEFORE_RENEWAL_S=30
 SWITCH_BEFORE_EXPIRY_S=28
 RESET_S=150            # Servers that have lost power replace the keys in several steps, which must not be skipped.
+SID_SEARCH_S=30        # With AES-GCM, xfrm needs a random number of attempts for each new SA, which are slow under emulation.
 ACTIVATION_S_MAX=64800 # With a longer reserve, no TEK is waiting just before a renewal.
 
 # step TEXT COMMAND...: a check that also returns its result, so that a case ends at its first failure.
@@ -46,8 +48,9 @@ is_healthy() { health_has "^..  \"state\": \"healthy\".*\"failures_tolerated\": 
 
 reaches() { netlab_in h1 ping -n -q -c 1 -W 1 "192.168.$((12 + $1)).10" > /dev/null; }
 sites_talk() {
-    local site
-    for site in "${SITES[@]:1}"; do netlab_wait 5 reaches "$site" || { echo "# site $site does not answer"; return 1; }; done
+    local site limit_s=5
+    [ "$cipher" != gcm ] || limit_s=$SID_SEARCH_S
+    for site in "${SITES[@]:1}"; do netlab_wait $limit_s reaches "$site" || { echo "# site $site does not answer"; return 1; }; done
 }
 traffic_start() {
     : > "$NETLAB_DIR/traffic.log"
@@ -79,7 +82,7 @@ CONF
 group_settings() {
     local edits=''
     case $cipher in
-    gcm) edits='s/"aes256-sha256";/"aes256-gcm16"; sid_bits = 12;/;' ;;
+    gcm) edits="s/aes256-sha256/aes256-gcm16/; s/reserve_s =/sid_bits = $SID_BITS; &/;" ;;
     replay) echo 'replay = { window_ms = 5000; };' ;;
     esac
     [ "$hours" = 12 ] || edits+="s/reserve_s = [0-9]*/reserve_s = $reserve_s/
@@ -185,6 +188,14 @@ restart_agents() { # STOPPED KILLED
     netlab_stop "gm$2" KILL 2> /dev/null && netlab_start_gm "$2"
     netlab_wait 20 agent_has 1 '"sends": true' && netlab_wait 20 agent_has 2 '"sends": true' && sites_talk && netlab_wait 5 backend_keeps_keys
 }
+# An agent does not answer while it prepares its new SA. A skip at that moment would expire the key that its kernel still sends with.
+have_switched() {
+    local site json
+    for site in 1 2; do
+        json=$(agent_json $site) && [[ $json == *'"sends": true'* ]] || return
+        ! least sends_in_s "$json" || ((value >= 300)) || return
+    done
+}
 # pass_switch: under the running ping, the sites change to the waiting key, and the previous key expires if that is due within minutes.
 pass_switch() {
     local json
@@ -192,6 +203,7 @@ pass_switch() {
         clock_run $((value - 2))
         traffic_lasts 4 || return
     fi
+    netlab_wait $SID_SEARCH_S have_switched || return
     json=$(agent_json 2)
     least remaining_s "${json#*\"teks\"}" || return
     ((value > 300)) || clock_run $((value + 2))
