@@ -199,7 +199,7 @@ have_switched() {
 # pass_switch: under the running ping, the sites change to the waiting key, and the previous key expires if that is due within minutes.
 pass_switch() {
     local json
-    if agent_value 2 sends_in_s && ((value < 300)); then
+    if least sends_in_s "$(agent_json 1; agent_json 2)" && ((value < 300)); then
         clock_run $((value - 2))
         traffic_lasts 4 || return
     fi
@@ -214,7 +214,7 @@ switches_without_loss() {
 returns_without_loss() {
     traffic_start && end_failure || return
     # A branch that has missed a rekey gets the key when it registers again.
-    [ "$failure" != branch ] || ! agent_value 2 reregisters_in_s || clock_run $((value - 2))
+    if [ "$failure" = branch ] && agent_value 2 reregisters_in_s && ((value < 300)); then clock_run $((value - 2)); fi
     [ "$failure" != power ] || traffic_lasts $RESET_S || return
     netlab_wait 120 keys_delivered && pass_switch && lost_nothing
 }
