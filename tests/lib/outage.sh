@@ -259,8 +259,9 @@ stops_when_stated() {
         step "the sites talk until $MARGIN_S s before that time" advance_to $((stops_at - MARGIN_S)) &&
         step "traffic stops at that time" has_stopped
 }
+survives_until_stated() { survives_outage && stops_when_stated; }
 
-# outage_case CIPHER:FAILURE:HOURS, where CIPHER is cbc, gcm or replay, and FAILURE is one of:
+# outage_case CIPHER:FAILURE:HOURS [SCENARIO], where CIPHER is cbc, gcm or replay, and FAILURE is one of:
 #   servers  all key servers are killed
 #   power    the same, and their hosts reboot
 #   quorum   two key servers are killed
@@ -270,9 +271,9 @@ outage_case() {
     local case_name=$1 logs=$NETLAB_DIR connected=("${SITES[@]}") cipher failure hours reserve_s stops_at value renewal_s tek_renewal_s log
     IFS=: read -r cipher failure hours <<< "$1"
     reserve_s=$((hours * 3600))
-    local NETLAB_DIR=$logs/${1//:/-} runtime
+    local NETLAB_DIR=$logs/${1//:/-}${2:+-$2} runtime
     runtime=$(mktemp -d -p /dev/shm) # Agents hand over keys only on a file system in memory.
-    if ! { step "the network is healthy" start_network && survives_outage && stops_when_stated; }; then
+    if ! { step "the network is healthy" start_network && "${2:-survives_until_stated}"; }; then
         netlab_ksctl 1 status
         agent_json 1 | tr -d ' \n' && echo
         agent_json 2 | tr -d ' \n' && echo
