@@ -67,7 +67,8 @@ function outlook({ groups, servers }, now) {
         return h('p.outlook', mark('warn', 'The state of this server may be outdated. To see when traffic stops, run gm-agent status on a branch.'));
     if (!first?.traffic_stops_at) return null;
     const stop = Date.parse(first.traffic_stops_at), traffic = groups.length > 1 ? `Traffic in ${first.name}` : 'Traffic';
-    const stops = `${traffic} stops at ${clock(stop, now)} (in ${span(stop - now)})`;
+    const left = stop - now < HOUR ? span(stop - now) : `${Math.floor((stop - now) / HOUR)} h`; // Hours are never rounded up.
+    const stops = `${traffic} stops at ${clock(stop, now)} (in ${left})`;
     if (stop <= now) return h('p.outlook', mark('bad', `${traffic} stopped at ${clock(stop, now)}${isLost() ? ', unless a key server is running' : ''}.`));
     if (isLost()) return h('p.outlook', `At the last contact: ${stops} without a further rekey.`);
     return servers.quorum ? h('p.outlook.quiet', `${stops} if all key servers fail now. The cluster tolerates ${many(servers.failures_tolerated, 'server failure')}.`)

@@ -383,11 +383,12 @@ static enum exit_code apply(struct ksctl *k, const char *path)
 /* Sets the shortest lifetimes that the reserve allows. */
 static enum exit_code set_reserve(struct ksctl *k, const char *duration)
 {
+    enum { RESERVE_S_MIN = 3 * 60, RESERVE_S_MAX = 7 * 86400 };
     const char *name = k->words[2];
     const json_int_t reserve_s = duration_text_parse_s(duration);
     json_t *group;
-    if (reserve_s == 0) {
-        fprintf(stderr, "ksctl: %s: expected a duration such as 12h, 3d or 30m\n", duration);
+    if (reserve_s < RESERVE_S_MIN || reserve_s > RESERVE_S_MAX) {
+        fprintf(stderr, "ksctl: %s: expected a duration from 3m to 7d, such as 12h\n", duration);
         return EXIT_USAGE;
     }
     /* A patch would take an unknown name for a new group. */
