@@ -153,7 +153,7 @@ static void render_status(FILE *out, const json_t *health)
     render_traffic_stop(out, health);
     if (count <= LINES_SHOWN)
         render_group_table(out, value_at(health, "groups"));
-    fputs(count + inactive_shown + json_array_size(warnings) > 0 ? "\n" : "", out);
+    fputs(count <= LINES_SHOWN && count + inactive_shown + json_array_size(warnings) > 0 ? "\n" : "", out);
     for (size_t i = 0; i < count; i++)
         render_problem(out, json_array_get(problems, i), count + 2 * (i + 1) <= LINES_SHOWN);
     for (size_t i = 0; i < inactive_shown; i++)
