@@ -191,6 +191,11 @@ static void judge_running(const struct health *health, const struct health_terms
 static void judge_expiry(const struct health *health, const struct health_terms *terms,
                          struct health_verdict *out)
 {
+    if (health->server.state_in_doubt && out->state == HEALTH_HEALTHY) {
+        snprintf(out->reason, sizeof(out->reason),
+                 "this server cannot tell whether its keys are still valid");
+        out->state = HEALTH_UNKNOWN;
+    }
     if (terms->stop_ms == 0 || terms->stop_ms > health->now_ms || out->state == HEALTH_FAILED ||
         out->cause == CAUSE_NO_DATAPATH || terms->mode == GROUP_MODE_RECEIVE_ONLY)
         return;

@@ -27,16 +27,18 @@ static bool has_shared_tek(const struct timeline *t)
     return false;
 }
 
-/* Returns when the next upstream TEK is distributed, or NEVER. It waits only if the group starts to follow
- * during a group reset and another TEK is pending. A member that registered then would receive both and send
- * with the first, which the members that have yet to register lack. */
+/* Returns when the next upstream TEK is distributed, or NEVER. It waits during a group reset if another TEK is
+ * pending. A member that registered then would receive both and send with the first, which the members that have
+ * yet to register lack. Once the sides share a TEK, it waits only if upstream members do not need it so soon. */
 static uint64_t distribute_ms(const struct timeline *t)
 {
-    if (tek_follow_next(t->group, t->now_ms) == NULL)
+    const struct tek_record *next = tek_follow_next(t->group, t->now_ms);
+    if (next == NULL)
         return NEVER;
-    if (has_activated_upstream_tek(t))
-        return t->now_ms;
     uint64_t at_ms = t->now_ms, reset_end_ms = timeline_reset_end_ms(t->group);
+    if (has_activated_upstream_tek(t) &&
+        tek_follow_activate_ms(t->group, next->spi) <= reset_end_ms + timing_activation_ms(t->group))
+        return t->now_ms;
     for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++) {
         /* Its successor must be active before it expires. */
         uint64_t deadline_ms = tek->expire_ms - timing_activation_ms(t->group) - KEYS_SETTLE_MS;

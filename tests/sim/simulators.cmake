@@ -229,3 +229,6 @@ sim_test(sim_product_reserve sim_fast --seeds 10000001..10000020)
 foreach(mode operator gikev2 revocation one-cluster)
     sim_test(sim_product_reserve_${mode} sim_fast --${mode} --seeds 10000001..10000010)
 endforeach()
+# A follower receives two waiting TEKs during a group reset; the keys expire while a rebooted server has no quorum.
+sim_test(sim_upstream_two_waiting_teks upstream_sim --seed 141767002)
+sim_test(sim_product_outage_expiry_after_reboot sim_fast --outage --seed 141767045)
