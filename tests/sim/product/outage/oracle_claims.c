@@ -111,7 +111,8 @@ static void check_agent(struct site *site)
     const struct agent *agent = &site->host.agent;
     uint32_t deliveries = agent->stats.registrations + agent->stats.rekeys;
     uint64_t now_ms = t->sim->now_ms, stated_ms = agent_traffic_stops_ms(agent, now_ms);
-    if (deliveries != site->deliveries || now_ms <= t->outage.began_ms + 2 * SECOND_MS)
+    /* A member that has lost its AES-GCM counter states a time again when it switches to the next key. */
+    if (site->stops_ms == 0 || deliveries != site->deliveries || now_ms <= t->outage.began_ms + 2 * SECOND_MS)
         site->stops_ms = stated_ms;
     site->deliveries = deliveries;
     bool sends = site->host.keys.has_out;
@@ -155,6 +156,16 @@ static void ask_survivor(struct trial *t, unsigned server)
     json_decref(health);
 }
 
+/* An election makes servers unready, but can begin and end between two looks. */
+static bool had_election(struct trial *t)
+{
+    struct cluster_status status;
+    const uint64_t previous = t->term;
+    cluster_status(t->sim->servers[0].cluster, &status);
+    t->term = status.term;
+    return t->term != previous;
+}
+
 /* While there is a quorum, promise/health.c requires that a member that is cut off is named. */
 static void compare_branches(struct trial *t)
 {
@@ -162,7 +173,7 @@ static void compare_branches(struct trial *t)
     if (!in_outage(t) || chosen(t, WITH_PATH))
         EACH (i, all_servers(t))
             facts.serving |= t->sim->servers[i].ready ? 1U << i : 0;
-    facts.sound = facts.serving == all_servers(t);
+    facts.sound = facts.serving == all_servers(t) && !had_election(t);
     for (unsigned i = 0; i < t->site_count; i++)
         facts.routers[i] =
             (struct router_facts){.host = &t->sites[i].host,
