@@ -162,6 +162,7 @@ static void keep_others(struct take *t, const struct group_policy *told, const s
 {
     const struct upstream_record *up = &t->group->upstream;
     struct cmd_keys_taken *c = &t->out->command.u.keys_taken;
+    const struct timeline timeline = timeline_at(t->group, t->now_ms);
     for (size_t i = 0; i < up->taken_count; i++) {
         struct tek_record tek = up->taken[i];
         bool gone = push == NULL || push_deletes_tek(push, tek.spi);
@@ -170,10 +171,12 @@ static void keep_others(struct take *t, const struct group_policy *told, const s
         t->out->changes |= gone;
         if (gone && timeline_record(&t->group->record, tek.spi) == NULL)
             continue;
-        if (gone) {
+        if (gone)
             end_by(&tek, t->now_ms + upstream_rest_ms(tek.lifetime_s));
+        /* An earlier deletion is repeated, or this command would revive the TEK. */
+        const struct timeline_tek *distributed = timeline_find(&timeline, tek.spi);
+        if (gone || (distributed != NULL && distributed->delete_early))
             c->gone[c->gone_count++] = tek.spi;
-        }
         add(c, &tek, up->taken_use_ms[i]);
     }
 }
