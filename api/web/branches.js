@@ -54,7 +54,7 @@ export function branchButtons({ identity, groups, status }) {
 export function evictionsView() {
     /** @type {import('./types.js').Eviction[]} */
     const groups = look('/v1/evictions', 2)?.evictions ?? [];
-    return [groups.filter((e) => e.state !== 'done').map((e) => h('p', { role: 'status' },
+    return [...groups.filter((e) => e.state !== 'done').map((e) => h('p', { role: 'status' },
         mark('wait', `Group ${e.group}: ${e.summary}.`, e.ends ? ` Removed routers are expected to lose access by ${timeOf(e.ends)}.` : ''))),
     findingsView(cutOffTexts(groups))];
 }
