@@ -62,7 +62,8 @@ def compile_batch(compiler, sources, objects):
     output.parent.mkdir(parents=True, exist_ok=True)
     batch = output.with_suffix('.unity.c')  # ccache needs a file, and relative paths to share objects between clones.
     batch.write_text(''.join(f'#include "{os.path.relpath(source, ROOT)}"\n' for source in sources))
-    result = subprocess.run([*shlex.split(compiler), '-w', '-pipe', '-Wfatal-errors', '-o', output, '-c', batch], text=True, capture_output=True)
+    result = subprocess.run([*shlex.split(compiler), '-w', '-pipe', '-Wfatal-errors', '-iquote', ROOT, '-o', output, '-c', batch],
+                            text=True, capture_output=True)
     if result.returncode == 0:
         return [objects[source] for source in sources[1:]]
     if len(sources) == 1:
