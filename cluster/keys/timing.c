@@ -4,7 +4,7 @@
 
 enum {
     TEK_LEAD_S = 90,
-    TEK_LEAD_S_MAX = 43200, /* The activation delay must fit in 16 bits. */
+    TEK_LEAD_S_MAX = 43200,  /* The activation delay must fit in 16 bits. */
     RESERVE_MARGIN_PART = 8, /* With a margin of at most an eighth of the lifetime, three TEKs suffice. */
     KEK_LEAD_S = 200,
     LEAD_SLACK_S = 5,
@@ -103,8 +103,10 @@ uint32_t timing_tek_min_lead_s(const struct group_config *config)
 
 uint32_t timing_tek_lead_s(const struct group_record *r, uint32_t lifetime_s)
 {
+    /* After a reserve has been lowered, a tenth of the old lifetime can exceed the whole of the next TEK's. */
+    uint32_t basis_s = r->config.reserve_s != 0 ? MIN(lifetime_s, r->config.tek_lifetime_s) : lifetime_s;
     /* Servers of all releases must compute the same runway, so the tenth applies only from level 3. */
-    uint32_t tenth_s = r->delivery_kbps != 0 ? MIN(lifetime_s / 10, TEK_LEAD_S_MAX) : 0;
+    uint32_t tenth_s = r->delivery_kbps != 0 ? MIN(basis_s / 10, TEK_LEAD_S_MAX) : 0;
     uint32_t usual_s = lead_s(&r->config, MAX(tenth_s, TEK_LEAD_S), lifetime_s);
     if (r->config.reserve_s == 0)
         return usual_s;

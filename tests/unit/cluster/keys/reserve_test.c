@@ -114,6 +114,22 @@ static void the_reserve_is_kept_and_delays_no_request(void **state)
     }
 }
 
+static void after_lowering_the_reserve_every_tek_outlasts_its_activation(void **state)
+{
+    (void)state;
+    struct ks *ks = open_group(12 * HOUR_S, 1, PEER_LEVEL);
+    struct group_config config = group(ks)->record.config;
+    config.reserve_s = HOUR_S;
+    config.tek_lifetime_s = 2 * HOUR_S;
+    assert_ok(set_group(ks, &config));
+    for (int minutes = 0; minutes < 30 * 60; minutes += 10) {
+        assert_true(pass(ks, 600000) >= UINT64_C(1000) * HOUR_S);
+        const struct timeline t = timeline_at(group(ks), ks->now_ms);
+        assert_true(t.teks[t.count - 1].activate_ms < t.teks[t.count - 1].expire_ms);
+    }
+    close_group(ks);
+}
+
 /* Such an agent accepts every TEK that was live at a renewal until that renewal is activated. */
 static void a_tek_that_an_older_agent_still_accepts_is_not_inherited(void **state)
 {
@@ -208,6 +224,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_reserve_is_kept_and_delays_no_request),
+        cmocka_unit_test(after_lowering_the_reserve_every_tek_outlasts_its_activation),
         cmocka_unit_test(a_tek_that_an_older_agent_still_accepts_is_not_inherited),
         cmocka_unit_test(without_a_quorum_no_member_sends_with_a_runway_key_early),
         cmocka_unit_test(inconsistent_lifetimes_are_refused_with_values_that_work),
