@@ -15,6 +15,7 @@
 
 enum { HEAD_SIZE = 4096 };
 
+/* gm-agent validates a handover by the start time in its predecessor's file, so a new format must still read it. */
 static const char magic[8] = "QTRAIL1";
 
 struct slot {

@@ -118,14 +118,16 @@ size_t summary_json(const struct explain_view *view, char *out, size_t cap)
         json_pack("{s:I, s:I}", "count", (json_int_t)agent->keys.teks.count, "expire_in_s",
                   (json_int_t)(newest != NULL ? status_left_s(newest->expires_ms, status->now_ms) : 0));
     json_t *root = json_pack(
-        "{s:s, s:s?, s:s?, s:s?, s:o, s:s, s:s?, s:s, s:s, s:s, s:o, s:o, s:I, s:s?}", "state",
+        "{s:s, s:s?, s:s?, s:s?, s:o, s:s, s:s?, s:s, s:s, s:s, s:o, s:o, s:o, s:s?}", "state",
         agent_state_name(state), "cause", info != NULL ? info->name : NULL, "reason",
         worst != NULL ? worst->reason : NULL, "remedy", info != NULL ? info->remedy : NULL, "conditions",
         conditions_json(view->conditions), "group", agent->config->group_name, "server",
         agent->keys.registered ? addr_format(&agent->keys.registered_with.addr, address) : NULL, "protocol",
         agent->config->gikev2 ? "gikev2" : "gdoi", "backend", status->backend, "mode",
         gm_keys_mode_name(&agent->keys), "keys", keys, "networks", networks_json(view->networks),
-        "traffic_stops_in_s", (json_int_t)stops_in_s, "traffic_stops_at", stops_at);
+        "traffic_stops_in_s",
+        stops_at == NULL && status->inherited ? json_null() : json_integer((json_int_t)stops_in_s),
+        "traffic_stops_at", stops_at);
     return explain_dump(root, out, cap);
 }
 

@@ -116,6 +116,13 @@ static void on_datagram(struct agent *agent, const struct agent_event *event)
     }
 }
 
+/* A round that is in progress reviews the handover when it fails. */
+static uint64_t hold_end_ms(const struct agent *agent)
+{
+    const bool waits = agent->keys.handover == GM_HANDOVER_ON_HOLD && !gm_phase_is_in_round(agent->phase);
+    return waits ? agent->keys.review_ms : TIME_NEVER;
+}
+
 static void on_timer(struct agent *agent, const struct agent_event *event)
 {
     const uint64_t now_ms = agent->env.now_ms;
@@ -123,6 +130,8 @@ static void on_timer(struct agent *agent, const struct agent_event *event)
         agent->datapath.retry_ms = TIME_NEVER;
         agent->env.out->apply = true;
     }
+    if (now_ms >= hold_end_ms(agent))
+        gm_round_review_handover(agent);
     gm_rekey_send_ack(agent, now_ms);
     gm_succession_on_timer(&agent->succession, &agent->ike.server, agent->phase != GM_NO_ADDRESS);
     if (agent->phase == GM_CONNECTING && now_ms >= gm_schedule_due_ms(&agent->schedule))
@@ -312,6 +321,7 @@ static uint64_t wake_ms(const struct agent *agent)
     uint64_t at_ms = MIN(agent->datapath.retry_ms, agent->succession.query_ms);
     at_ms = MIN(at_ms, agent->ike.protocol->wake_ms(&agent->ike));
     at_ms = MIN(at_ms, agent->health.report_ms);
+    at_ms = MIN(at_ms, hold_end_ms(agent));
     at_ms = MIN(at_ms, gm_time_wake_ms(&agent->time));
     /* This time may have passed during a pass of the data path, whose result does not advance the keys. */
     at_ms = MIN(at_ms, tek_table_next_ms(&agent->keys.teks, agent->keys.advanced_ms));

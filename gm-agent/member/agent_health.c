@@ -248,6 +248,21 @@ static void find_clocks(const struct agent *agent, struct condition_list *out)
                       llabs(ahead_min), ahead_min > 0 ? "ahead of" : "behind");
 }
 
+/* The stated time at which traffic stops assumes that a restart changes nothing. */
+static void find_restart_risk(const struct agent *agent, uint64_t now_ms, struct condition_list *out)
+{
+    const enum gm_backend backend = gm_env_backend(&agent->env).backend;
+    if (backend == GM_BACKEND_NONE || agent_traffic_stops_ms(agent, now_ms) == 0)
+        return;
+    if (agent_is_denied(agent))
+        condition_add(out, COND_RESTART_UNSAFE,
+                      "a restarted agent would have no keys, because the key servers reject this member");
+    else if (condition_find(out, COND_NO_CONTACT) != NULL && !backend_traits(backend)->outlives_agent &&
+             tek_is_counter_mode(&tek_table_out(&agent->keys.teks)->tek))
+        condition_add(out, COND_RESTART_UNSAFE,
+                      "a restarted agent could not send, because the user backend loses its AES-GCM counter");
+}
+
 void agent_conditions(const struct agent *agent, uint64_t now_ms, struct condition_list *out)
 {
     find_registration(agent, now_ms, out);
@@ -257,6 +272,7 @@ void agent_conditions(const struct agent *agent, uint64_t now_ms, struct conditi
     find_keys(agent, now_ms, out);
     find_rekeys(agent, now_ms, out);
     find_clocks(agent, out);
+    find_restart_risk(agent, now_ms, out);
 }
 
 struct held_condition agent_reportable_condition(const struct agent *agent)

@@ -15,7 +15,8 @@ bool agent_is_denied(const struct agent *agent)
     const struct gm_servers *servers = &agent->servers;
     size_t rejections = 0;
     for (size_t i = 0; i < agent->config->server_count; i++)
-        rejections += servers->stuck[i] == STUCK_SECRET || servers->stuck[i] == STUCK_PHASE1;
+        if ((servers->distrusted >> i & 1) == 0)
+            rejections += servers->stuck[i] == STUCK_SECRET || servers->stuck[i] == STUCK_PHASE1;
     /* A single server that fails to authenticate the member may have been reinstalled during an outage. */
     return (agent->schedule.failed_rounds != 0 || agent->reports.failed_rounds != 0) &&
            (2 * rejections > agent->config->server_count || gm_servers_any_stuck(servers, STUCK_REFUSED));

@@ -37,6 +37,7 @@ struct gm_outcome {
     err_t err;
     enum agent_stuck stuck;
     bool in_main_mode, server_down;
+    bool distrusted; /* The member rejected the server's certificate. */
     bool superseded; /* The offer was rejected because the member knows a later restore or recovery. */
     char why[160];
 };

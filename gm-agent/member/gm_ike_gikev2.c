@@ -8,6 +8,7 @@
 #include "proto/group/cluster_refusal.h"
 #include "proto/group/quarantine.h"
 #include "proto/group/rekey_bundle.h"
+#include "proto/ike/informational.h"
 
 enum {
     LIVENESS_MS = 45000,      /* of silence before a check, plus up to 20% of jitter */
@@ -184,6 +185,7 @@ static struct gm_outcome describe_failure(const struct gm_ike *ike, const struct
     struct gm_outcome failure = {GM_OUTCOME_FAILED, .err = effects->reason, .stuck = STUCK_PHASE1};
     const char *why = effects->notify != 0 ? ike2_notify_name(effects->notify) : ike2_reason_text(effects);
     const char *advice = "";
+    failure.distrusted = effects->notify == 0 && err_is_certificate(effects->reason);
     if (effects->notify == IKE2_N_AUTHENTICATION_FAILED && initializing) {
         advice = " (the key server has no key for this address)";
     } else if (effects->notify == IKE2_N_AUTHENTICATION_FAILED) {

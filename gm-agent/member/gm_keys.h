@@ -21,7 +21,8 @@ struct gm_keys {
     uint64_t advanced_ms; /* of the latest gm_keys_advance */
 
     enum gm_handover handover;
-    bool registered; /* A registration has succeeded, although its keys may have expired since. */
+    uint64_t review_ms; /* While keys are on hold: when to stop waiting for a round to start. */
+    bool registered;    /* A registration has succeeded, although its keys may have expired since. */
     struct endpoint registered_with;
     uint64_t registered_ms;
     bool server_checks_policy; /* That server compares the ACL and mode in reports with its own. */

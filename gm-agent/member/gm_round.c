@@ -35,6 +35,8 @@ static void record_failure(struct agent *agent, const struct gm_outcome *failure
     servers->stuck[servers->current] = failure->stuck;
     servers->replaced &= ~(UINT32_C(1) << servers->current);
     servers->replaced |= (uint32_t)(failure->stuck == STUCK_REPLACED) << servers->current;
+    servers->distrusted &= ~(UINT32_C(1) << servers->current);
+    servers->distrusted |= (uint32_t)failure->distrusted << servers->current;
     if (endpoint_equal(server, &agent->ike.server))
         servers->sa_replaced = failure->stuck == STUCK_REPLACED;
     if (agent->phase == GM_REGISTERING)
@@ -55,11 +57,12 @@ static void record_failure(struct agent *agent, const struct gm_outcome *failure
     event(GM_REGISTRATION_FAILED, name, group, failure->why);
 }
 
-/* Call after a failed round. Only an authenticated refusal deletes the previous agent's keys. */
-static void review_handover(struct agent *agent)
+/* Only an authenticated refusal deletes the previous agent's keys. */
+void gm_round_review_handover(struct agent *agent)
 {
     struct gm_keys *keys = &agent->keys;
     const enum gm_handover before = keys->handover;
+    keys->review_ms = TIME_NEVER;
     if (before != GM_HANDOVER_NONE && gm_servers_any_stuck(&agent->servers, STUCK_REFUSED)) {
         gm_keys_clear(keys);
         keys->selector_count = 0;
@@ -89,7 +92,7 @@ static void fail_attempt(struct agent *agent, const struct gm_outcome *failure)
         agent->reports.due_ms = gm_env_back_off(&agent->env, &agent->reports.failed_rounds, 0);
     else
         gm_schedule_request(&agent->schedule, GM_REASON_ROUND_FAILED, NULL);
-    review_handover(agent);
+    gm_round_review_handover(agent);
     gm_round_end(agent);
 }
 

@@ -18,5 +18,7 @@ struct gm_outcome gm_round_on_offer(struct agent *agent, struct gm_outcome offer
 void gm_round_end(struct agent *agent);
 /* Ends the round in the same way, and arranges for it to be repeated later. */
 void gm_round_abort(struct agent *agent);
+/* Decides whether the previous agent's keys are used. Call after a failed round, or if none could start in time. */
+void gm_round_review_handover(struct agent *agent);
 
 #endif

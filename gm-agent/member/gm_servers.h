@@ -21,12 +21,13 @@ struct gm_servers {
     size_t current;          /* the server of the latest attempt; server_count after a failed round */
     struct endpoint address; /* its address when that attempt started; DNS may change the list */
     uint64_t started_ms;
-    uint32_t tried;                    /* in this round */
-    uint32_t retried;                  /* given another attempt in this round by a liveness hint */
-    uint32_t replaced;                 /* refused at their latest attempt, as part of a replaced cluster */
-    bool sa_replaced;                  /* The server of the current IKE SA was refused since that began. */
-    uint32_t preferred;                /* the server whose answer made a registration necessary */
-    uint64_t silent_ms[GM_SERVER_MAX]; /* when each last failed to respond; 0 if it has responded since */
+    uint32_t tried;      /* in this round */
+    uint32_t retried;    /* given another attempt in this round by a liveness hint */
+    uint32_t replaced;   /* refused at their latest attempt, as part of a replaced cluster */
+    uint32_t distrusted; /* whose certificate the member rejected at their latest failed attempt */
+    bool sa_replaced;    /* The server of the current IKE SA was refused since that began. */
+    uint32_t preferred;  /* the server whose answer made a registration necessary */
+    uint64_t silent_ms[GM_SERVER_MAX];     /* when each last failed to respond; 0 if it has responded since */
     enum agent_stuck stuck[GM_SERVER_MAX]; /* Why the latest failed attempt with each server failed. */
     struct addr hint_from;                 /* the unauthenticated source of the latest liveness hint */
     uint64_t hint_ms;

@@ -300,6 +300,7 @@ static void install(struct agent *agent, const struct handover *h, uint64_t now_
     const bool is_fresh = h->saved_ms != 0 && now_ms - h->saved_ms <= HANDOVER_FRESH_MS;
     agent->keys = h->keys;
     agent->keys.handover = is_fresh ? GM_HANDOVER_IN_USE : GM_HANDOVER_ON_HOLD;
+    agent->keys.review_ms = now_ms + HANDOVER_HOLD_MS;
     agent->succession.current = h->lineage;
     /* The state file is written asynchronously, so it may be older. */
     memcpy(agent->learned.acl, h->keys.selectors, sizeof(agent->learned.acl));

@@ -3,7 +3,8 @@
  * A restored member uses them, and accepts rekeys, while it tries to register. There are two restrictions:
  *
  * - After more than HANDOVER_FRESH_MS without an agent, the group may have deleted the keys. They are then on
- *   hold until a round of registration finds no server that can supply others.
+ *   hold until a round of registration finds no server that can supply others. If no round can start, for example
+ *   without a route to any server, the hold ends after HANDOVER_HOLD_MS.
  * - A handover has no AES-GCM counters. While the outbound TEK is one that an earlier agent may have sent with,
  *   agent_datapath_state supplies no sender IDs, so only an SA that has survived in the kernel can send.
  *
@@ -16,6 +17,7 @@
 
 enum {
     HANDOVER_FRESH_MS = 30000,
+    HANDOVER_HOLD_MS = 30000,
     HANDOVER_DIGEST_LEN = 32,
     HANDOVER_TEK_LEN_MAX = 64 + (2 * SECRET_LEN_MAX) + TEK_REPLAY_LEN,
     HANDOVER_LEN_MAX = 1024 + SIGN_PUBLIC_MAX + TIME_MARK_LEN_MAX + (TEK_TABLE_MAX * HANDOVER_TEK_LEN_MAX) +

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "gm-agent/member/handover.h"
 #include "tests/lib/pki.h"
 #include "tests/unit/gm-agent/world.h"
 
@@ -250,6 +251,38 @@ static void a_member_that_poses_as_the_server_is_rejected(void **state)
     close_world(w);
 }
 
+/* A certificate that the member rejects, such as an expired one, makes the servers unavailable. */
+static void only_the_servers_distrust_erases_the_handover(void **state)
+{
+    (void)state;
+    static uint8_t stored[HANDOVER_LEN_MAX];
+    struct pki_cert other;
+    pki_make_ca(&other, NULL, "Other");
+    for (int servers_distrust = 0; servers_distrust < 2; servers_distrust++) {
+        struct world *w = open_world(&server, &root);
+        struct writer handover = writer_over(stored, sizeof(stored));
+        world_start(w);
+        world_run(w, 1000);
+        for (size_t i = 0; i < 2; i++) {
+            struct x509_trust **trust = servers_distrust ? &w->ks[i].trust : &w->config.trust;
+            x509_trust_free(*trust);
+            *trust = pki_trust(&other);
+        }
+        handover_encode(&handover, &w->agent, w->now_ms);
+        agent_close(&w->agent);
+        agent_init(&w->agent, &w->config, &w->rng, datapath_user_check);
+        assert_ok(handover_restore(&w->agent, writer_bytes(&handover), w->now_ms));
+        world_start(w);
+        world_run(w, 25000);
+        assert_true(w->has_out && w->agent.schedule.failed_rounds != 0);
+        handover = writer_over(stored, sizeof(stored));
+        handover_encode(&handover, &w->agent, w->now_ms);
+        assert_int_equal(handover.len == 0, servers_distrust);
+        close_world(w);
+    }
+    pki_close(&other);
+}
+
 static void a_server_that_distrusts_the_member_is_skipped(void **state)
 {
     (void)state;
@@ -323,6 +356,7 @@ int main(void)
         cmocka_unit_test_setup(a_member_registers_with_a_certificate, write_valid_files),
         cmocka_unit_test_setup(an_unset_clock_is_replaced_by_the_last_server_time, write_valid_files),
         cmocka_unit_test_setup(a_member_that_poses_as_the_server_is_rejected, write_valid_files),
+        cmocka_unit_test_setup(only_the_servers_distrust_erases_the_handover, write_valid_files),
         cmocka_unit_test_setup(a_server_that_distrusts_the_member_is_skipped, write_valid_files),
         cmocka_unit_test_setup(every_allocation_of_a_registration_may_fail, write_valid_files),
     };

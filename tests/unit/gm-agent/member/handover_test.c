@@ -126,6 +126,7 @@ static void a_lost_counter_blocks_only_the_used_key(void **state)
     assert_int_equal(w->out_spi, WAITING);
     assert_int_equal(w->sid_count, 1);
     assert_int_equal(condition_state(conditions(w)), AGENT_DEGRADED);
+    assert_non_null(condition_find(conditions(w), COND_RESTART_UNSAFE));
     world_close(w);
 }
 
@@ -182,6 +183,19 @@ static void old_keys_wait_for_a_failed_round(void **state)
     assert_int_equal(agent_traffic_stops_ms(&w->agent, w->now_ms), 0);
     world_run(w, ROUND_MS);
     assert_int_equal(w->out_spi, ACTIVE);
+    world_close(w);
+}
+
+static void a_hold_ends_although_no_round_can_start(void **state)
+{
+    (void)state;
+    struct world *w = outage(false);
+    restart(w, HANDOVER_FRESH_MS + 1);
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_ADDRESS_LOST});
+    world_run(w, HANDOVER_HOLD_MS - 1);
+    assert_false(w->has_out);
+    world_run(w, 1);
+    assert_true(w->has_out);
     world_close(w);
 }
 
@@ -286,6 +300,7 @@ static void one_reinstalled_server_does_not_erase_the_handover(void **state)
         restart(w, 0);
         world_run(w, 3 * (uint64_t)ROUND_MS);
         assert_int_equal(save(w).len == 0, rejecting == 2);
+        assert_int_equal(condition_find(conditions(w), COND_RESTART_UNSAFE) != NULL, rejecting == 2);
         world_close(w);
     }
 }
@@ -332,6 +347,7 @@ int main(void)
         cmocka_unit_test(the_kernel_continues_a_counter_while_it_has_the_sa),
         cmocka_unit_test(a_rekey_is_accepted_once_and_prompts_the_registration),
         cmocka_unit_test(old_keys_wait_for_a_failed_round),
+        cmocka_unit_test(a_hold_ends_although_no_round_can_start),
         cmocka_unit_test(keys_that_were_deleted_during_a_stop_are_never_used),
         cmocka_unit_test(a_denial_or_a_clear_leaves_no_handover),
         cmocka_unit_test(a_refusal_for_lack_of_a_quorum_keeps_the_keys),
