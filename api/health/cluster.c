@@ -77,6 +77,7 @@ void health_add_group(struct health *health, const struct group_record *record,
     memcpy(group->name, record->config.name, sizeof(group->name));
     group->tek_remaining_s = seconds_between(health->now_ms, MAX(end_ms, ks_group_teks_end_ms(record)));
     group->stop_ms = end_ms;
+    group->tek_lifetime_ms = 1000 * (uint64_t)record->config.tek_lifetime_s;
     group->reserve_s = terms->follows ? 0 : timing_reserve_s(record);
     group->kek_remaining_s =
         seconds_between(health->now_ms, record->kek.created_ms + 1000 * (uint64_t)record->kek.lifetime_s);
@@ -92,20 +93,21 @@ void health_add_group(struct health *health, const struct group_record *record,
         note_short_reserve(health, &record->config, group->reserve_s);
 }
 
-/* Servers that lose their WAN link can keep their quorum, and renew keys that no member receives. */
+/* Servers that lose their WAN link can keep their quorum, and renew keys that reach only the routers next to them.
+ * The time of the others applies if they are at least half of the group. */
 void health_finish_group(struct health *health, size_t group, const struct group_record *record)
 {
-    static const enum health_cause unheard_causes[] = {CAUSE_SILENT,    CAUSE_MISSED_RESET, CAUSE_NO_REPORT,
-                                                       CAUSE_STOPPED,   CAUSE_ABSENT,       CAUSE_DEPARTED,
-                                                       CAUSE_SUPERSEDED};
     struct health_group *g = &health->groups[1 + group];
-    uint32_t routers = 0, unheard = 0;
+    uint32_t heard = 0;
     for (size_t state = 0; state < HEALTH_STATE_COUNT; state++)
-        routers += g->members[state];
-    for (size_t i = 0; i < ARRAY_LEN(unheard_causes); i++)
-        unheard += g->problems[unheard_causes[i]].count;
-    if (health->server.has_quorum && routers > 1 && unheard == routers)
-        g->stop_ms = MIN(g->stop_ms, outage_isolated_stop_ms(record, g->contact_ms));
+        heard += g->members[state];
+    heard -= g->unheard + g->problems[CAUSE_STOPPED].count + g->problems[CAUSE_SUPERSEDED].count;
+    /* A departed router may only have changed its address, so it does not outvote working sites for long. */
+    const uint32_t cut_off = g->unheard - (heard > 1 ? g->long_gone : 0);
+    if (!health->server.has_quorum || cut_off < heard || cut_off + heard < 2)
+        return;
+    g->cut_off = cut_off;
+    g->stop_ms = MIN(g->stop_ms, outage_isolated_stop_ms(record, g->contact_ms, heard != 0));
 }
 
 void health_add_postponed_reset(struct health *health, enum obstacle obstacle)

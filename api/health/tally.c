@@ -85,14 +85,25 @@ static bool is_reported(const struct health *health, const struct addr *address)
     return health->only.family == 0 || addr_equal(&health->only, address);
 }
 
+static void note_unheard(struct health_group *group, const struct health_verdict *verdict, uint64_t now_ms)
+{
+    const enum health_cause cause = verdict->cause;
+    if (cause != CAUSE_SILENT && cause != CAUSE_MISSED_RESET && cause != CAUSE_NO_REPORT &&
+        cause != CAUSE_ABSENT && cause != CAUSE_DEPARTED)
+        return;
+    group->unheard++;
+    group->long_gone += cause == CAUSE_DEPARTED && verdict->contact_ms + group->tek_lifetime_ms < now_ms;
+    if (verdict->contact_ms > group->contact_ms)
+        group->contact_ms = verdict->contact_ms;
+}
+
 void health_add_member(struct health *health, size_t group, const struct health_subject *subject,
                        const struct health_verdict *verdict)
 {
     if (!is_reported(health, &subject->address))
         return;
     health->groups[1 + group].members[verdict->state]++;
-    if (verdict->contact_ms > health->groups[1 + group].contact_ms)
-        health->groups[1 + group].contact_ms = verdict->contact_ms;
+    note_unheard(&health->groups[1 + group], verdict, health->now_ms);
     if (verdict->cause != CAUSE_NONE)
         health_tally(health, &health->groups[1 + group], subject, verdict);
 }

@@ -69,8 +69,10 @@ function outlook({ groups, servers }, now) {
     const stop = Date.parse(first.traffic_stops_at), traffic = groups.length > 1 ? `Traffic in ${first.name}` : 'Traffic';
     const left = stop - now < HOUR ? span(stop - now) : `${Math.floor((stop - now) / HOUR)} h`; // Hours are never rounded up.
     const stops = `${traffic} stops at ${clock(stop, now)} (in ${left})`;
-    if (stop <= now) return h('p.outlook', mark('bad', `${traffic} stopped at ${clock(stop, now)}${isLost() ? ', unless a key server is running' : ''}.`));
+    const scope = first.members_cut_off > 0 ? ` for ${many(first.members_cut_off, 'member')} that the key servers cannot reach` : '';
+    if (stop <= now) return h('p.outlook', mark('bad', `${traffic} stopped at ${clock(stop, now)}${scope}${isLost() ? ', unless a key server is running' : ''}.`));
     if (isLost()) return h('p.outlook', `At the last contact: ${stops} without a further rekey.`);
+    if (scope) return h('p.outlook', mark('warn', h('b', `${stops}${scope}.`)));
     return servers.quorum ? h('p.outlook.quiet', `${stops} if all key servers fail now. The cluster tolerates ${many(servers.failures_tolerated, 'server failure')}.`)
         : h('p.outlook', mark('warn', h('b', `${stops} unless the quorum returns.`)));
 }

@@ -54,12 +54,17 @@ uint64_t outage_traffic_stop_ms(const struct outage_facts *facts, uint64_t now_m
     return end_ms;
 }
 
-uint64_t outage_isolated_stop_ms(const struct group_record *record, uint64_t contact_ms)
+uint64_t outage_isolated_stop_ms(const struct group_record *record, uint64_t contact_ms, bool others_renew)
 {
     uint64_t end_ms = 0;
     for (const struct tek_record *tek = record->teks; tek < record->teks + record->tek_count; tek++)
         if (tek->created_ms <= contact_ms)
             end_ms = MAX(end_ms, tek_end_ms(tek));
-    /* If the group has forgotten those TEKs, only the reserve is certain. */
-    return end_ms != 0 ? end_ms : contact_ms + 1000 * (uint64_t)timing_reserve_s(record);
+    if (end_ms == 0) /* The group has forgotten those TEKs, so only the reserve is certain. */
+        return contact_ms + 1000 * (uint64_t)timing_reserve_s(record);
+    if (!others_renew)
+        return end_ms;
+    const uint64_t lead_s = timing_tek_lead_s(record, record->config.tek_lifetime_s);
+    return lead_s > KEYS_DELAY_S_MAX ? end_ms - 1000 * (lead_s - KEYS_DELAY_S_MAX)
+                                     : timing_switch_ms(&record->config, end_ms);
 }

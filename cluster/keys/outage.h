@@ -17,7 +17,8 @@ struct outage_facts {
 /* Returns that cluster time, which may have passed, or 0 if the group has no TEK. A TEK counts only once it has
  * been distributed, so the time is too early if the servers fail just before they record that. */
 uint64_t outage_traffic_stop_ms(const struct outage_facts *facts, uint64_t now_ms);
-/* The same if the servers run but have heard no member since contact_ms, so that later rekeys reached nobody. */
-uint64_t outage_isolated_stop_ms(const struct group_record *record, uint64_t contact_ms);
+/* The same for members that have received nothing from the running servers since contact_ms. If other members
+ * still receive renewals, the two sides lose each other when those switch to the next TEK. */
+uint64_t outage_isolated_stop_ms(const struct group_record *record, uint64_t contact_ms, bool others_renew);
 
 #endif

@@ -158,7 +158,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No key server with a quorum answers; traffic between sites {{ if gt $value 0.0 }}stops in {{ humanizeDuration $value }}{{ else }}has stopped{{ end }}"
+          summary: "No key server with a quorum answers; traffic between sites {{ if gt $value 0.0 }}stops in {{ humanizeDuration $value }}{{ else }}may have stopped{{ end }}"
           description: "Restart or reconnect the key servers, and reboot no branch until then. 'gm-agent status' on a branch shows its own deadline."
       - alert: QuorateReserveLow
         expr: >-
@@ -167,5 +167,5 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "The members of group {{ $labels.group }} receive no new keys; their traffic stops in {{ humanizeDuration $value }}"
+          summary: "Members of group {{ $labels.group }} receive no new keys; their traffic stops in {{ humanizeDuration $value }}"
           description: "Run 'ksctl status' on the primary."

@@ -237,7 +237,7 @@ tests:
         alertname: QuorateRunningOnReserve
         exp_alerts:
           - exp_labels: {severity: critical, job: quorate}
-            exp_annotations: {summary: "No key server with a quorum answers; traffic between sites has stopped", description: *on_reserve}
+            exp_annotations: {summary: "No key server with a quorum answers; traffic between sites may have stopped", description: *on_reserve}
       - {eval_time: 823m, alertname: QuorateRunningOnReserve}
   - name: a group that is not renewed raises an alert with most of its reserve left
     interval: 1m
@@ -254,5 +254,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: quorate, group: G1}
             exp_annotations:
-              summary: "The members of group G1 receive no new keys; their traffic stops in 10h 45m 0s"
+              summary: "Members of group G1 receive no new keys; their traffic stops in 10h 45m 0s"
               description: "Run 'ksctl status' on the primary."

@@ -191,6 +191,7 @@ sim_test(sim_product_one_cluster_outdated_offer sim_fast --one-cluster --seed 60
 # "The network outlives its key servers". A seed takes about 0.5 s, or 10 s with the shipped timers.
 sim_test(sim_product_outage sim_fast --outage --seeds 4..35)
 sim_test(sim_product_outage_shipped sim_fast --outage --only shipped,renewal,servers,restarts,late --seed 1)
+sim_test(sim_product_outage_hub sim_fast --outage --only short,renewal,path,late --seeds 1..8)
 foreach(plant short-key early-switch no-handover)
     sim_test(sim_product_finds_${plant} sim_fast --outage --plant ${plant} --only short,cbc,renewal,path,restarts,late)
 endforeach()

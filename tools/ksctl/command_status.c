@@ -107,11 +107,16 @@ static void render_traffic_stop(FILE *out, const json_t *health)
     if (first == NULL)
         return;
     const uint64_t left_s = (uint64_t)number_at(first, "traffic_stops_in_s");
+    const long long cut_off = (long long)number_at(first, "members_cut_off");
     fprintf(out, "Traffic %s: %.19sZ", left_s != 0 ? "stops" : "stopped", text_at(first, "traffic_stops_at"));
     if (left_s != 0)
-        fprintf(out, " (in %s) %s", duration_text(left_s, left),
-                true_at(health, "servers.quorum") ? "if all key servers fail now"
-                                                  : "unless the quorum returns");
+        fprintf(out, " (in %s)", duration_text(left_s, left));
+    if (cut_off != 0)
+        fprintf(out, " for %lld unreachable member%s", cut_off, cut_off == 1 ? "" : "s");
+    else if (left_s != 0)
+        fputs(true_at(health, "servers.quorum") ? " if all key servers fail now"
+                                                : " unless the quorum returns",
+              out);
     if (json_array_size(groups) > 1)
         fprintf(out, ", first in group %s", text_at(first, "name"));
     fputc('\n', out);

@@ -309,16 +309,17 @@ static void only_reachable_voters_count_as_redundancy(void **state)
     }
 }
 
-static void a_renewal_that_reaches_no_member_does_not_postpone_the_stop(void **state)
+static void a_renewal_that_most_members_miss_does_not_postpone_the_stop(void **state)
 {
     (void)state;
     const uint64_t hour_ms = 3600000, now = now_ms(NULL);
     const struct api_options options = {.health = read_own, .peers = read_cluster, .now_ms = now_ms};
-    static struct group_record group = {.tek_count = 2};
+    static struct group_record group = {.tek_count = 2, .config.tek_lifetime_s = 86400};
     static struct member_record member;
     group.teks[0] = (struct tek_record){.created_ms = now - 13 * hour_ms, .lifetime_s = 86400};
     group.teks[1] = (struct tek_record){.created_ms = now - hour_ms, .lifetime_s = 86400};
-    member.last_ms = now - 2 * hour_ms;
+    /* A member that is heard switches to the new key 23 s before the old one expires. */
+    const json_int_t left_s[] = {82800, 82800, 39600 - 23, 39600};
     for (int silent = 0; silent <= 3; silent++) {
         struct health_verdict verdict;
         struct health *health = health_open(&options, NULL);
@@ -326,6 +327,7 @@ static void a_renewal_that_reaches_no_member_does_not_postpone_the_stop(void **s
         health_add_group(health, &group, &terms);
         for (int i = 0; i < 3; i++) {
             member.missed_in_row = i < silent;
+            member.last_ms = i < silent ? now - 2 * hour_ms : now;
             health_judge_member(health, &terms, &(struct health_evidence){.member = &member}, &verdict);
             health_add_member(health, 0, &(struct health_subject){0}, &verdict);
         }
@@ -335,7 +337,9 @@ static void a_renewal_that_reaches_no_member_does_not_postpone_the_stop(void **s
         health_free(health);
         assert_int_equal(
             json_integer_value(json_object_get(first_of(report, "groups"), "traffic_stops_in_s")),
-            (silent == 3 ? 11 : 23) * 3600);
+            left_s[silent]);
+        assert_int_equal(json_integer_value(json_object_get(first_of(report, "groups"), "members_cut_off")),
+                         silent > 1 ? silent : 0);
     }
 }
 
@@ -352,7 +356,7 @@ int main(void)
         cmocka_unit_test_setup(a_working_member_does_not_hide_a_refused_agent_at_its_address, all_well),
         cmocka_unit_test_setup(cleartext_is_intended_only_while_the_group_is_in_a_rollout, all_well),
         cmocka_unit_test(only_reachable_voters_count_as_redundancy),
-        cmocka_unit_test_setup(a_renewal_that_reaches_no_member_does_not_postpone_the_stop, all_well),
+        cmocka_unit_test_setup(a_renewal_that_most_members_miss_does_not_postpone_the_stop, all_well),
     };
     return cmocka_run_group_tests(tests, NULL, free_report);
 }

@@ -68,7 +68,9 @@ static void note_claim(struct trial *t, unsigned server, const json_t *health)
 /* With a quorum, the figure assumes that all servers fail now. */
 void claims_before_outage(struct trial *t)
 {
-    t->outage.unconfirmed = t->sim->now_ms < t->confirmed_ms;
+    /* A member that is no longer heard is known to have only the keys from before its last report. */
+    const uint64_t lag_ms = t->outage.hub_only ? health_recovery_ms(t->sim) : 0;
+    t->outage.unconfirmed = t->sim->now_ms < t->confirmed_ms + lag_ms;
     if (!chosen(t, WITH_SERVERS))
         return;
     EACH (i, all_servers(t)) {
@@ -156,6 +158,15 @@ static void ask_survivor(struct trial *t, unsigned server)
     json_decref(health);
 }
 
+/* Once reports are overdue, servers that reach only a hub must state the time of the other members. */
+static void ask_isolated(struct trial *t)
+{
+    unsigned server = draw(t, t->sim->server_count);
+    json_t *health = get_health(t, server);
+    note_claim(t, server, health);
+    json_decref(health);
+}
+
 /* An election makes servers unready, but can begin and end between two looks. */
 static bool had_election(struct trial *t)
 {
@@ -198,6 +209,11 @@ void claims_look(struct trial *t)
         EACH (i, all_servers(t))
             if (t->sim->servers[i].up)
                 ask_survivor(t, i);
+    }
+    if (o->hub_only && o->stopped_ms == 0 &&
+        now_ms >= MAX(t->ask_ms, o->began_ms + health_silence_ms(t->sim))) {
+        t->ask_ms = now_ms + (SECOND_MS * o->reserve_s / ASKS_PER_RESERVE);
+        ask_isolated(t);
     }
     check_claims(t);
     EACH (i, t->in_service & o->affected)

@@ -78,6 +78,8 @@ static bool is_excused(struct trial *t, const struct site *from, const struct si
         return false;
     if ((o->excused & pair) != 0 && !o->during_reset)
         return true;
+    if (o->hub_only && o->excused != 0 && !in_outage(t)) /* The members catch up one by one. */
+        return true;
     if (!overdue_reset && !has_missed_change(from, to) && !has_missed_change(to, from))
         return false;
     if (o->excused == 0)

@@ -89,7 +89,11 @@ static void begin_outage(struct trial *t, uint32_t reserve_s)
     t->outage = (struct blackout){.began_ms = t->sim->now_ms, .reserve_s = reserve_s, .affected = ~0U};
     sim_trace(t->sim, "the outage begins, with a reserve of %u s", reserve_s);
     if (chosen(t, WITH_PATH)) {
-        t->outage.affected = t->cut_off = 1U << sites_draw(t, t->in_service)->index;
+        /* If reports are frequent enough to reveal it within the reserve, the servers reach only a hub. */
+        unsigned site = 1U << sites_draw(t, t->in_service)->index;
+        t->outage.hub_only = health_interval_s(t->sim) == HEALTH_SHORT_INTERVAL_S;
+        t->outage.affected = t->cut_off = t->outage.hub_only ? t->in_service & ~site : site;
+        claims_before_outage(t);
     } else if (chosen(t, WITH_QUORUM)) {
         claims_before_outage(t);
         lose_quorum(t);
@@ -125,8 +129,10 @@ static void endure_outage(struct trial *t)
     uint64_t reserve_ms = SECOND_MS * o->reserve_s;
     for (unsigned n = chosen(t, WITH_RESTARTS) ? 1 + draw(t, RESTARTS_MAX) : 0; n > 0; n--)
         sim_at(t->sim, t->sim->now_ms + draw(t, reserve_ms >> draw(t, 2) * 4), -1, on_restart, t);
-    if (chosen(t, WITH_TIMELY) && reserve_ms > IN_TIME_MS) {
-        advance(t, reserve_ms - IN_TIME_MS - draw(t, draw(t, 2) * (reserve_ms - IN_TIME_MS)));
+    /* Later, two TEKs are waiting. A member that registers sends with the first, which the others still lack. */
+    const uint64_t in_time_ms = o->hub_only ? 2 * IN_TIME_MS : IN_TIME_MS;
+    if (chosen(t, WITH_TIMELY) && reserve_ms > in_time_ms) {
+        advance(t, reserve_ms - in_time_ms - draw(t, draw(t, 2) * (reserve_ms - in_time_ms)));
         return;
     }
     while (!is_exhausted(t)) {
