@@ -77,7 +77,7 @@ void health_add_group(struct health *health, const struct group_record *record,
     memcpy(group->name, record->config.name, sizeof(group->name));
     group->tek_remaining_s = seconds_between(health->now_ms, MAX(end_ms, ks_group_teks_end_ms(record)));
     group->stop_ms = end_ms;
-    group->tek_lifetime_ms = 1000 * (uint64_t)record->config.tek_lifetime_s;
+    group->record = record;
     group->reserve_s = terms->follows ? 0 : timing_reserve_s(record);
     group->kek_remaining_s =
         seconds_between(health->now_ms, record->kek.created_ms + 1000 * (uint64_t)record->kek.lifetime_s);
@@ -94,20 +94,30 @@ void health_add_group(struct health *health, const struct group_record *record,
 }
 
 /* Servers that lose their WAN link can keep their quorum, and renew keys that reach only the routers next to them.
- * The time of the others applies if they are at least half of the group. */
-void health_finish_group(struct health *health, size_t group, const struct group_record *record)
+ * The group's traffic then stops when half of its members have run out of keys. */
+void health_finish_group(struct health *health, size_t group)
 {
     struct health_group *g = &health->groups[1 + group];
-    uint32_t heard = 0;
+    const struct unheard *end = g->unheard + ARRAY_LEN(g->unheard);
+    uint32_t total = 0, unheard = 0, long_gone = 0, cut_off = 0;
     for (size_t state = 0; state < HEALTH_STATE_COUNT; state++)
-        heard += g->members[state];
-    heard -= g->unheard + g->problems[CAUSE_STOPPED].count + g->problems[CAUSE_SUPERSEDED].count;
+        total += g->members[state];
+    total -= g->problems[CAUSE_STOPPED].count + g->problems[CAUSE_SUPERSEDED].count;
+    for (const struct unheard *u = g->unheard; u < end; u++) {
+        unheard += u->count;
+        long_gone += u->long_gone;
+    }
     /* A departed router may only have changed its address, so it does not outvote working sites for long. */
-    const uint32_t cut_off = g->unheard - (heard > 1 ? g->long_gone : 0);
-    if (!health->server.has_quorum || cut_off < heard || cut_off + heard < 2)
-        return;
-    g->cut_off = cut_off;
-    g->stop_ms = MIN(g->stop_ms, outage_isolated_stop_ms(record, g->contact_ms, heard != 0));
+    const bool omits_gone = total - unheard > 1;
+    total -= omits_gone ? long_gone : 0;
+    for (const struct unheard *u = g->unheard; u < end && health->server.has_quorum && total > 1; u++) {
+        cut_off += u->count - (omits_gone ? u->long_gone : 0);
+        if (2 * cut_off >= total) {
+            g->cut_off = cut_off;
+            g->stop_ms = MIN(g->stop_ms, outage_isolated_stop_ms(g->record, u->contact_ms, cut_off < total));
+            return;
+        }
+    }
 }
 
 void health_add_postponed_reset(struct health *health, enum obstacle obstacle)

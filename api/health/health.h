@@ -122,8 +122,8 @@ void health_add_member(struct health *health, size_t group, const struct health_
                        const struct health_verdict *verdict); /* present or absent */
 void health_add_unconnected(struct health *health, const struct health_subject *subject,
                             const struct health_verdict *verdict);
-/* Call after all of the group's routers have been added. */
-void health_finish_group(struct health *health, size_t group, const struct group_record *record);
+/* Call after all of the group's routers have been added. Until then, its record must remain valid. */
+void health_finish_group(struct health *health, size_t group);
 /* Counts a router once, with the worst of its verdicts. */
 void health_count_branch(struct health *health, const struct addr *address, enum health_state state,
                          enum health_cause cause);

@@ -32,11 +32,14 @@ struct health_group {
     uint64_t tek_remaining_s, kek_remaining_s;
     uint64_t stop_ms; /* as in health_terms */
     uint32_t reserve_s;
-    uint32_t cut_off;    /* the members whose keys determine stop_ms because they reach no server, or 0 */
-    uint32_t unheard;    /* the members that the servers no longer hear */
-    uint32_t long_gone;  /* those of them that have departed, and whose keys have expired */
-    uint64_t contact_ms; /* the latest of any unheard member */
-    uint64_t tek_lifetime_ms;
+    uint32_t cut_off; /* the members whose keys determine stop_ms because they reach no server, or 0 */
+    const struct group_record *record; /* borrowed until health_finish_group */
+    /* The members that the servers no longer hear, by how many of the record's TEKs existed at the last contact. */
+    struct unheard {
+        uint32_t count;
+        uint32_t long_gone;  /* those that have departed, and whose keys have expired */
+        uint64_t contact_ms; /* the latest */
+    } unheard[GROUP_TEK_MAX + 1];
     uint32_t members[HEALTH_STATE_COUNT];
     struct health_problem problems[CAUSE_NONE];
 };

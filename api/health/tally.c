@@ -91,10 +91,15 @@ static void note_unheard(struct health_group *group, const struct health_verdict
     if (cause != CAUSE_SILENT && cause != CAUSE_MISSED_RESET && cause != CAUSE_NO_REPORT &&
         cause != CAUSE_ABSENT && cause != CAUSE_DEPARTED)
         return;
-    group->unheard++;
-    group->long_gone += cause == CAUSE_DEPARTED && verdict->contact_ms + group->tek_lifetime_ms < now_ms;
-    if (verdict->contact_ms > group->contact_ms)
-        group->contact_ms = verdict->contact_ms;
+    const struct group_record *record = group->record;
+    struct unheard *unheard = group->unheard;
+    for (size_t i = 0; i < record->tek_count; i++)
+        unheard += record->teks[i].created_ms <= verdict->contact_ms;
+    unheard->count++;
+    unheard->long_gone += cause == CAUSE_DEPARTED &&
+                          seconds_between(verdict->contact_ms, now_ms) > record->config.tek_lifetime_s;
+    if (verdict->contact_ms > unheard->contact_ms)
+        unheard->contact_ms = verdict->contact_ms;
 }
 
 void health_add_member(struct health *health, size_t group, const struct health_subject *subject,

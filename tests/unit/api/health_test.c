@@ -318,20 +318,20 @@ static void a_renewal_that_most_members_miss_does_not_postpone_the_stop(void **s
     static struct member_record member;
     group.teks[0] = (struct tek_record){.created_ms = now - 13 * hour_ms, .lifetime_s = 86400};
     group.teks[1] = (struct tek_record){.created_ms = now - hour_ms, .lifetime_s = 86400};
-    /* A member that is heard switches to the new key 23 s before the old one expires. */
-    const json_int_t left_s[] = {82800, 82800, 39600 - 23, 39600};
-    for (int silent = 0; silent <= 3; silent++) {
+    /* Member 2 switches to the new key 23 s before the old one expires, even if it has fallen silent since. */
+    const json_int_t left_s[] = {82800, 82800, 39600 - 23, 39600 - 23, 39600}, cut_off[] = {0, 0, 2, 2, 3};
+    for (int silent = 0; silent <= 4; silent++) {
         struct health_verdict verdict;
         struct health *health = health_open(&options, NULL);
         const struct health_terms terms = health_terms_of(health, &(struct health_keys){.group = &group});
         health_add_group(health, &group, &terms);
         for (int i = 0; i < 3; i++) {
             member.missed_in_row = i < silent;
-            member.last_ms = i < silent ? now - 2 * hour_ms : now;
+            member.last_ms = i < silent && (i < 2 || silent == 4) ? now - 2 * hour_ms : now;
             health_judge_member(health, &terms, &(struct health_evidence){.member = &member}, &verdict);
             health_add_member(health, 0, &(struct health_subject){0}, &verdict);
         }
-        health_finish_group(health, 0, &group);
+        health_finish_group(health, 0);
         json_decref(report);
         report = health_report_json(health);
         health_free(health);
@@ -339,7 +339,7 @@ static void a_renewal_that_most_members_miss_does_not_postpone_the_stop(void **s
             json_integer_value(json_object_get(first_of(report, "groups"), "traffic_stops_in_s")),
             left_s[silent]);
         assert_int_equal(json_integer_value(json_object_get(first_of(report, "groups"), "members_cut_off")),
-                         silent > 1 ? silent : 0);
+                         cut_off[silent]);
     }
 }
 
