@@ -69,6 +69,14 @@ check "which registers" netlab_wait 60 registered
 netlab_wait 40 ping_ended over12
 check "no packet was lost" ping_lost_none over12
 
+resumed() { gm-agent status | grep '(resumed)'; }
+at wan 'route add blackhole 10.1.11.2'
+check "systemctl restart, without a key server" systemctl restart $unit
+check "the agent uses its predecessor's keys" netlab_wait 20 resumed
+check "hosts answer each other" netlab_wait 10 pings 1 2
+check "only its account can read the keys" [ "$(stat -c %U:%a /run/quorate/gm-G1.sock.keys)" = quorate-gm:600 ]
+at wan 'route del blackhole 10.1.11.2'
+
 echo 'nonsense;' >> /etc/quorate/gm-agent.conf
 before=$(main_pid)
 check "systemctl reload fails on a configuration with a mistake" not systemctl reload $unit
@@ -101,6 +109,7 @@ check "the package is removed" gm1 sh /prerm remove
 check "no member runs" not pgrep -u quorate-gm
 left() { gm1 ip xfrm state; gm1 ip xfrm policy; gm1 nft list ruleset; }
 check "nothing of it is left" [ -z "$(left)" ]
+check "nor are keys for a restart" not compgen -G '/run/quorate/*.keys'
 check "the branch talks in clear" [ "$(seen wan gm1 'src net 192.168.13.0/24 and not ip proto 50' try_ping)" -gt 0 ]
 [ ! -e /suite/f5960a88 ] || . /suite/upgrade.sh
 [ "$failed" = 0 ] || journalctl -u 'gm-agent*' -n 60 --no-pager
