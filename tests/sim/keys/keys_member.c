@@ -139,6 +139,8 @@ void do_register(struct sim *s, struct member *m)
         policy.teks[0] = policy.teks[policy.tek_count - 1];
         policy.tek_count = 1;
     }
+    m->early_spi =
+        r->config.reserve_s != 0 && policy.tek_count > 2 ? policy.teks[policy.tek_count - 2].spi : 0;
     m->sid_bits = policy.sid_bits;
     m->sid_count = (uint16_t)policy.sid_count;
     m->first_sid = policy.sid_count > 0 ? policy.sids[0] : 0;
@@ -269,6 +271,16 @@ static bool is_hasty(const struct sim *s, const struct member *m, const struct t
            s->push.draft->command.tek.spi == out->tek.spi;
 }
 
+/* A rekey deletes the waiting TEKs. Members without a grace period then reject one that is in use too early, until
+ * its sender has received that rekey. */
+static bool is_overtaken(const struct sim *s, const struct member *from, const struct member *to,
+                         uint32_t spi)
+{
+    const struct rekey_draft *draft = s->push.draft;
+    return spi == from->early_spi && (to->old || to->router) && draft != NULL && !s->push.had[from->index] &&
+           timeline_spi_is_listed(draft->made.deletes, draft->made.delete_count, spi);
+}
+
 static bool is_settled(const struct sim *s, const struct member *m)
 {
     return m->up && m->settled_ms != UINT64_MAX && s->now_ms >= s->gap_until_ms;
@@ -292,7 +304,7 @@ void check(struct sim *s)
             if (!is_settled(s, &s->members[b]) || s->now_ms < s->members[b].unread_until_ms)
                 continue;
             s->pairs++;
-            if (!reads(&s->members[b], out->tek.spi))
+            if (!reads(&s->members[b], out->tek.spi) && !is_overtaken(s, from, &s->members[b], out->tek.spi))
                 FAIL(s, "read", "member %u%s sends on %08x, which member %u%s has not", a,
                      from->router ? " (router)" : "", out->tek.spi, b, s->members[b].old ? " (old)" : "");
         }

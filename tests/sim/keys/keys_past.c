@@ -134,7 +134,7 @@ static void stop(struct sim *s, uint64_t for_ms)
     bool keys_last = tek != NULL && tek_end_ms(tek) > p->up_ms + SETTLE_MS &&
                      kek_end_ms(&group_of(s)->record.kek) > p->up_ms + SETTLE_MS;
     if ((for_ms > MISSED_MS && !keys_last) || group_of(s)->pushing ||
-        timeline_reset_end_ms(group_of(s)) > s->now_ms)
+        timeline_reset_end_ms(group_of(s)) > s->now_ms || s->now_ms < s->cleared_until_ms)
         keep_quiet(s, SETTLE_MS);
     if (for_ms > MISSED_MS &&
         group_of(s)->pushing) /* members hear of that key so far apart, and count its life from then */

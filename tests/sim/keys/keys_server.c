@@ -126,6 +126,8 @@ static void make(struct sim *s, const struct rekey_due *due)
         draft->made.is_reset && s->now_ms < s->gap_until_ms; /* who has not heard of it yet hears of both */
     if ((at_once || goes_on) && s->gap_until_ms < s->now_ms + 30000)
         s->gap_until_ms = s->now_ms + 30000;
+    if (at_once)
+        s->cleared_until_ms = s->now_ms + 30000;
     if (draft->made.is_reset)
         record_notice(s, draft);
     if (!group_of(s)->pushing) {

@@ -34,6 +34,7 @@ struct member {
     bool greedy;              /* it registers all the time */
     uint64_t waits_since_ms;  /* it was told to wait for sender ids; 0: it has some, or asked for none */
     uint64_t unread_until_ms; /* see there */
+    uint32_t early_spi; /* It registered while two TEKs were waiting, and got no delay for this first one. */
     bool
         late; /* a router that missed the first copy of a deletion, by which alone it changes its key, is unread until it hears of it */
     struct tek_table teks;
@@ -100,9 +101,10 @@ struct sim {
     unsigned notice_round;
     struct sender senders[SENDERS];
     size_t sender_count;
-    uint16_t places[SENDERS]; /* where some of them stand, by key and id */
-    uint64_t shrunk_ms;       /* the latest edit that left room for fewer keys */
-    uint64_t gap_until_ms;    /* all keys were deleted, as told: nobody promises anything */
+    uint16_t places[SENDERS];  /* where some of them stand, by key and id */
+    uint64_t shrunk_ms;        /* the latest edit that left room for fewer keys */
+    uint64_t cleared_until_ms; /* Members register until then after all keys were deleted. */
+    uint64_t gap_until_ms;     /* all keys were deleted, as told: nobody promises anything */
     unsigned pairs, made, registrations;
     const char *why;
     char text[200];
