@@ -33,11 +33,13 @@ static uint64_t undelivered_end_ms(const struct outage_facts *f, const struct ti
 
 /* True if members whose keys expire at end_ms can register for the next one without a quorum. They do so just
  * before they would switch to it. */
-static bool can_fetch_next(const struct outage_facts *f, const struct timeline *t, uint64_t end_ms)
+static bool can_fetch_next(const struct outage_facts *f, uint64_t now_ms, uint64_t end_ms)
 {
-    const struct group_config *config = &f->record->config;
-    return f->serve_until_ms != 0 && timing_switch_ms(config, end_ms) <= f->serve_until_ms &&
-           !key_download_needs_quorum(config, t);
+    const uint64_t fetch_ms = timing_switch_ms(&f->record->config, end_ms);
+    if (f->serve_until_ms == 0 || fetch_ms > f->serve_until_ms)
+        return false;
+    const struct timeline then = timeline_from_records(f->record, f->keys, MAX(now_ms, fetch_ms));
+    return !key_download_needs_quorum(&f->record->config, &then);
 }
 
 uint64_t outage_traffic_stop_ms(const struct outage_facts *facts, uint64_t now_ms)
@@ -47,9 +49,9 @@ uint64_t outage_traffic_stop_ms(const struct outage_facts *facts, uint64_t now_m
         return 0;
     const uint64_t older_end_ms = undelivered_end_ms(facts, &t);
     uint64_t end_ms = teks_end_ms(&t);
-    if (older_end_ms < end_ms && !can_fetch_next(facts, &t, older_end_ms))
+    if (older_end_ms < end_ms && !can_fetch_next(facts, now_ms, older_end_ms))
         return older_end_ms;
-    for (size_t i = 1; i <= tek_runway_usable(facts->record) && can_fetch_next(facts, &t, end_ms); i++)
+    for (size_t i = 1; i <= tek_runway_usable(facts->record) && can_fetch_next(facts, now_ms, end_ms); i++)
         end_ms = MAX(end_ms, tek_runway_end_ms(facts->record, i));
     return end_ms;
 }

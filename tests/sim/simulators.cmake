@@ -233,5 +233,7 @@ endforeach()
 # A follower receives two waiting TEKs during a group reset; the keys expire while a rebooted server has no quorum.
 sim_test(sim_upstream_two_waiting_teks upstream_sim --seed 141767002)
 sim_test(sim_product_outage_expiry_after_reboot sim_fast --outage --seed 141767045)
+# The quorum is lost during a change from AES-GCM to AES-CBC.
+sim_test(sim_product_outage_leaving_gcm sim_fast --outage --seed 271828093)
 # An upstream rekey coincides with the local deletion of a withdrawn TEK.
 sim_test(sim_upstream_revived_tek upstream_sim --seed 141767093)

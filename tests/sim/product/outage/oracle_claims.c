@@ -150,7 +150,9 @@ static void ask_survivor(struct trial *t, unsigned server)
     if (o->dead_ms != 0 && t->sim->now_ms > o->dead_ms + TOLERANCE_MS && o->excused == 0) {
         json_int_t healthy =
             json_integer_value(json_object_get(json_object_get(health, "branches"), "healthy"));
-        EXPECT(t, "no missed failure", healthy == 0 && (!knows || has_problem(health, "no-key")),
+        /* Members need not have asked the one server that has committed a further key. */
+        bool must_know = knows && !(o->logs_differ && group_figure(t, health, "traffic_stops_in_s") > 0);
+        EXPECT(t, "no missed failure", healthy == 0 && (!must_know || has_problem(health, "no-key")),
                "all traffic has stopped, but server %u has %lld healthy branches and %s", server, healthy,
                json_dumps(json_object_get(health, "problems"), JSON_COMPACT));
         tally("health compared", "all traffic has stopped");
