@@ -54,9 +54,8 @@ static void assert_eviction_names(struct network *n, unsigned sites)
     for (int64_t error_ms = -2000; sites != 0 && error_ms <= 2000; error_ms += 4000) {
         json_t *bound =
             view_time(rig_wall(n->rig) + stolen->expires_ms - n->rig->mono_ms + (uint64_t)error_ms);
-        assert_true(error_ms * strcmp(json_string_value(bound),
-                                      json_string_value(json_object_get(cut_off, "keys_expire"))) >
-                    0);
+        const char *stated = json_string_value(json_object_get(cut_off, "keys_expire"));
+        assert_int_equal(strcmp(json_string_value(bound), stated) > 0, error_ms > 0);
         json_decref(bound);
     }
     json_decref(entry);
