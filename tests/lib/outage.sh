@@ -7,6 +7,7 @@
 #   SITES               the sites' numbers. Site 1 pings the others, and the agents of sites 1 and 2 are restarted.
 #   RENEWALS            the number of TEK renewals before the failure
 #   MARGIN_S            how long before the stated time traffic must still flow
+#   HEALTHY_S           how soon after a skip status must be healthy
 #   SID_BITS            tek.sid_bits, if it has AES-GCM cases
 #   ELECTION_MS         cluster.election_ms, which also sets the rate of heartbeats
 #   backend_keeps_keys  checks that the data path will hold each key until it expires
@@ -180,6 +181,8 @@ run_normally() {
     local n
     for ((n = 0; n < RENEWALS; n++)); do advance_to_renewal 2 || return; done
     for n in "${SITES[@]}"; do agent_has "$n" '"registrations": 1,' || return; done
+    # A long skip makes reports overdue, and the servers then state the time of unreachable members.
+    advance_to_renewal -$((BEFORE_RENEWAL_S + 2 * HEALTHY_S)) && netlab_wait "$HEALTHY_S" is_healthy || return
     advance_to_renewal -$BEFORE_RENEWAL_S && backend_keeps_keys
 }
 

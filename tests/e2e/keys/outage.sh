@@ -6,7 +6,7 @@ E2E=qou
 . "$(dirname "$0")/../../lib/e2e.sh"
 . "$root/tests/lib/clock_skip.sh"
 . "$root/tests/lib/outage.sh"
-SHIPPED_CONF=$root/deploy/config/ksd.conf SITES=(1 2) RENEWALS=3 MARGIN_S=20 ELECTION_MS=300
+SHIPPED_CONF=$root/deploy/config/ksd.conf SITES=(1 2) RENEWALS=3 MARGIN_S=20 HEALTHY_S=30 ELECTION_MS=300
 cases=(cbc:{servers,quorum,branch}:12)
 [ "${QUORATE_LONG:-0}" = 0 ] || cases+=(cbc:power:12 cbc:servers:72)
 

@@ -4,7 +4,7 @@
 . /suite/check.sh
 . /suite/sites.sh
 . /suite/outage.sh
-SHIPPED_CONF=/suite/ksd.conf SITES=(1 2) RENEWALS=1 MARGIN_S=10 ELECTION_MS=2000
+SHIPPED_CONF=/suite/ksd.conf SITES=(1 2) RENEWALS=1 MARGIN_S=10 HEALTHY_S=90 ELECTION_MS=2000
 SID_BITS=$((QUORATE_LONG ? 12 : 8)) # Each SA takes 16 times as long to install with 12 bits.
 cases=(gcm:quorum:12 replay:servers:12)
 # With 72 hours, anti-replay needs the IV format, which xfrm does not support.
