@@ -239,6 +239,7 @@ These support GET, PUT and DELETE. Sending a GET response back with PUT changes 
   Deleted and renumbered groups are included. If such a group followed external key servers, it
   is listed as `expiring` until its traffic keys expire at `ends`. An entry's `cut_off` names the branches that the
   replacement does not reach; they may accept the removed router until `keys_expire`.
+- Access has not ended while the router has a [second credential](certificates.md#second-credentials).
 - An invalid branch returns 422 (`bad-branch`). `errors` lists up to 100 causes, each with the branch's `index` in the request.
 
 ## Changing the policy

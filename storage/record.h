@@ -396,7 +396,9 @@ struct psk_record {
     char names[PSK_NAMES_MAX]; /* that its holder may claim: "vault.example.net *.shops.example.net" */
     struct enrolment enrolment;
     bool of_branch; /* set with a branch, and deleted with it */
+    bool is_second; /* Its router has also registered with a certificate (access/second_credential.h). */
 };
+bool psk_row_is_second(struct bytes row);         /* reads is_second without decoding the row */
 bool psk_is_policy(const struct psk_record *psk); /* neither enrolled nor a branch's */
 
 /* The key that signs rekeys. */

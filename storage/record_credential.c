@@ -30,9 +30,21 @@ static uint8_t psk_version(struct codec *c, const struct psk_record *r)
     return codec_refuse_below(c, BRANCH_LEVEL, r->of_branch) ? PSK_VERSION_BRANCH : RECORD_VERSION;
 }
 
+/* is_second is stored by adding this to the version, so that a health report need not decode every key. */
+enum { PSK_SECOND_OFFSET = PSK_VERSION_BRANCH };
+
+bool psk_row_is_second(struct bytes row)
+{
+    return row.len > 0 && row.data[0] > PSK_SECOND_OFFSET;
+}
+
 void psk_record_fields(struct codec *c, struct psk_record *r)
 {
-    uint8_t version = codec_version(c, psk_version(c, r), PSK_VERSION_BRANCH);
+    uint8_t offset = codec_omit_below(c, SECOND_CREDENTIAL_LEVEL, r->is_second) ? PSK_SECOND_OFFSET : 0;
+    uint8_t version = codec_version(c, psk_version(c, r) + offset, PSK_VERSION_BRANCH + PSK_SECOND_OFFSET);
+    codec_implied(c, &r->is_second, version > PSK_SECOND_OFFSET);
+    if (version > PSK_SECOND_OFFSET)
+        version -= PSK_SECOND_OFFSET;
     codec_prefix(c, &r->peer);
     codec_wrapped(c, &r->psk);
     codec_implied(c, &r->of_branch, version == PSK_VERSION_BRANCH);

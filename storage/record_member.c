@@ -19,6 +19,7 @@ enum {
     STATUS_HAS_REPLAY_FORMATS = 32,
 };
 enum { MEMBER_HAS_KEY = 1, MEMBER_HAS_FORMER_SERVER = 2, MEMBER_HAS_RETRIES = 4, MEMBER_HAS_RETURNED = 8 };
+enum { PATH_ROUTER_ONLY = 1, PATH_HAS_EXPIRY = 2 };
 
 /* The protocol is stored as flags in the proof byte. Without them, the member would be sent GDOI rekeys. */
 bool codec_member_proof_flagged(struct codec *c, enum member_proof *proof, struct member_protocol *protocol,
@@ -50,7 +51,18 @@ void codec_cert_path(struct codec *c, struct x509_path *path)
         codec_u64(c, &path->cas[i].id);
     }
     codec_bool(c, &path->host_in_subject);
-    codec_bool(c, &path->router_only);
+    bool has_expiry = codec_omit_below(c, CERT_EXPIRY_LEVEL, path->own_expiry.until_s != 0);
+    uint8_t flags = (path->router_only ? PATH_ROUTER_ONLY : 0) | (has_expiry ? PATH_HAS_EXPIRY : 0);
+    codec_u8_max(c, &flags, PATH_ROUTER_ONLY | PATH_HAS_EXPIRY);
+    codec_implied(c, &path->router_only, flags & PATH_ROUTER_ONLY);
+    if (flags & PATH_HAS_EXPIRY) {
+        codec_u64(c, &path->own_expiry.until_s);
+        codec_require(c, path->own_expiry.until_s != 0);
+        codec_u64(c, &path->own_expiry.warn_s);
+        codec_u64(c, &path->ca_expiry.until_s);
+        codec_u64(c, &path->ca_expiry.warn_s);
+        codec_u8_max(c, &path->expiring_ca, X509_CHAIN_MAX - 1);
+    }
     for (size_t i = 0; i < X509_SUBJECT_MAX; i++) {
         codec_u64(c, &path->subject.attributes[i]);
         if (path->subject.attributes[i] == 0)

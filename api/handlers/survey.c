@@ -6,8 +6,10 @@
 
 #include "api/handlers/enrolled_branch.h"
 #include "api/handlers/lookup.h"
+#include "api/handlers/member_certificates.h"
 #include "api/handlers/stale_holders.h"
 #include "api/http/api_calendar.h"
+#include "cluster/access/second_credential.h"
 
 /* A router's standing in one group. */
 struct standing {
@@ -157,7 +159,12 @@ static err_t add_member(struct survey *s, struct member_rows *rows, const struct
     if (!member->has_returned)
         router->joined_ms = MAX(router->joined_ms, member->first_ms);
     record_standing(s, router, &standing);
-    return E_OK;
+    if (member->path == NULL || only != NULL)
+        return E_OK;
+    err_t err = s->cas == NULL ? member_certificates_read_cas(&s->cas, s->txn, s->health) : E_OK;
+    if (err == E_OK)
+        member_certificates_check(s->cas, rows->group, member);
+    return err;
 }
 
 static err_t add_quiet_members(struct survey *s, const struct identity *only)
@@ -271,6 +278,15 @@ static err_t add_provisioned(struct survey *s, const struct identity *only)
     return err == E_OK ? router_set_sort(&s->routers) : err;
 }
 
+static void add_second_credential(struct survey *s, const struct psk_record *key)
+{
+    char reason[SECOND_CREDENTIAL_TEXT_MAX] = "";
+    if (health_wants_reason(s->health, HEALTH_NO_GROUP, CAUSE_SECOND_CREDENTIAL))
+        second_credential_format(key, &key->peer.addr, reason);
+    health_add_credential(s->health, HEALTH_NO_GROUP, &(struct health_subject){.address = key->peer.addr},
+                          CAUSE_SECOND_CREDENTIAL, reason);
+}
+
 /* Most keys belong to routers that are listed already, and need not be decoded. */
 static err_t add_enrolled(struct survey *s, const struct identity *only)
 {
@@ -283,6 +299,8 @@ static err_t add_enrolled(struct survey *s, const struct identity *only)
         ks_rows_from(s->txn, TABLE_PSK, only != NULL ? psk_row_key(&first) : (struct row_key){0}, &err);
     while (ks_rows_next(&rows) && ks_rows_check(&rows, psk_row_key_decode(&peer, rows.key)) &&
            (only == NULL || addr_equal(&first.addr, &peer.addr))) {
+        if (psk_row_is_second(rows.value) && ks_rows_check(&rows, psk_record_decode(&psk, rows.value)))
+            add_second_credential(s, &psk);
         if (router_set_find_address(&s->routers, &peer.addr) != NULL ||
             !ks_rows_check(&rows, psk_record_decode(&psk, rows.value)) || !psk.enrolment.is_set)
             continue;
@@ -487,6 +505,7 @@ void survey_close(struct survey *s)
         free(s->groups[--s->group_count]);
     router_set_close(&s->routers);
     free(s->quiet);
+    free(s->cas);
 }
 
 /* ---- One router ---- */

@@ -19,6 +19,7 @@ struct survey {
     struct router_set routers;
     struct member_rows *quiet; /* members that have gone quiet, in key order; judged after all others */
     size_t quiet_count, quiet_capacity;
+    struct known_cas *cas; /* NULL until a member has a certificate */
 };
 
 /* Fills the set of routers, and adds the groups, routers and failed registrations to health. If only is not NULL, the

@@ -129,6 +129,12 @@ void health_count_branch(struct health *health, const struct addr *address, enum
                          enum health_cause cause);
 /* Adds a holder of the group's keys whose certificate is on a CRL of that trust anchor. */
 void health_add_listed(struct health *health, const struct health_subject *subject, const char *anchor);
+/* Adds a problem with a router's credential, which leaves the router's own verdict unchanged. */
+#define HEALTH_NO_GROUP SIZE_MAX
+void health_add_credential(struct health *health, size_t group, const struct health_subject *subject,
+                           enum health_cause cause, const char *reason);
+/* Whether the next such problem needs a reason. Most of a large fleet is only counted. */
+bool health_wants_reason(const struct health *health, size_t group, enum health_cause cause);
 void health_add_attempts(struct health *health);
 /* Adds notes about the server lists of the members that were judged since the last call. */
 void health_add_server_list_warnings(struct health *health, const char *group);

@@ -146,6 +146,22 @@ void health_add_listed(struct health *health, const struct health_subject *subje
     health_tally(health, &health->groups[health->group_count], subject, &verdict);
 }
 
+void health_add_credential(struct health *health, size_t group, const struct health_subject *subject,
+                           enum health_cause cause, const char *reason)
+{
+    struct health_verdict verdict = {.cause = cause, .evidence_ms = health->now_ms};
+    if (reason[0] != '\0')
+        verdict_set(&verdict, cause, "%s", reason);
+    if (is_reported(health, &subject->address))
+        health_tally(health, &health->groups[group == HEALTH_NO_GROUP ? 0 : 1 + group], subject, &verdict);
+}
+
+bool health_wants_reason(const struct health *health, size_t group, enum health_cause cause)
+{
+    return health->groups[group == HEALTH_NO_GROUP ? 0 : 1 + group].problems[cause].count <
+           HEALTH_EXAMPLE_MAX;
+}
+
 void health_add_warning(struct health *health, const char *group, const char *code, json_t *text)
 {
     json_t *warning = json_pack("{s:o, s:s, s:o}", "group", view_text(group), "code", code, "text", text);

@@ -18,6 +18,7 @@ const cutOffTexts = (evictions) => evictions.flatMap((e) => e.cut_off?.text ?? [
 /** @param {{ changes: string[], findings: string[], access_ends: string | null, evictions: import('./types.js').Eviction[] }} result */
 const removalOutcome = (result) => [
     h('p', result.evictions.length === 0 ? 'Access has ended: the branch holds no valid keys.'
+        : result.evictions.at(-1)?.state === 'second-credential' ? `Access has not ended: ${result.evictions.at(-1)?.summary}.`
         : result.access_ends ? `Access is expected to end by ${timeOf(result.access_ends)}. The Branches page shows the progress.`
             : 'Access ends when the keys have been replaced. The Branches page shows the progress.'),
     findingsView([...result.findings, ...cutOffTexts(result.evictions)])];

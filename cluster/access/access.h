@@ -15,7 +15,7 @@
  * certificate and CRLs. The module performs no I/O. Each file calls only those listed before it:
  *
  *   inputs        anchor_facts, certificate, bar_table, bars
- *   decision      access
+ *   decision      access, second_credential
  *   enforcement   affected, revoke; below cluster level 4, compat/level3_evict and compat/level3_policy
  *   exclusions    bar_edit, removals, bar_lineage; at level 3, compat/level3_branch */
 #ifndef CLUSTER_ACCESS_ACCESS_H

@@ -4,6 +4,7 @@
 
 #include "cluster/access/access.h"
 #include "cluster/access/bars.h"
+#include "cluster/access/second_credential.h"
 #include "cluster/keys/apply.h"
 #include "cluster/keys/holders.h"
 #include "cluster/keys/timeline.h"
@@ -190,6 +191,10 @@ static void enforce_holder(void *context, const struct holder *holder)
 {
     struct enforcement *e = context;
     enum denial denial = access_decide(&e->view, &holder->claim, ACCESS_HOLD);
+    /* The key may have come to admit the member after it registered. Every server visits these holders. */
+    bool is_affected = denial != DENIAL_NONE || e->a->changes->affected.certificates;
+    if (is_affected && holder->member != NULL && ks_state_group(e->a->state, e->group->record.id) != NULL)
+        second_credential_mark(e->a, e->group, &holder->claim);
     if (denial != DENIAL_NONE)
         evict(e, holder, denial);
     else if (e->a->changes->keys)

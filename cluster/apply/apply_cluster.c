@@ -103,6 +103,7 @@ err_t ks_apply_cluster_level_set(struct ks_apply *a, const struct cmd_cluster_le
     bool starts_holders = state->level < HOLDERS_LEVEL && c->level >= HOLDERS_LEVEL;
     bool widens_crls = state->level < PKI_LEVEL && c->level >= PKI_LEVEL && state->anchor_count > 0;
     bool starts_heirs = state->level < DELETED_RESET_LEVEL && c->level >= DELETED_RESET_LEVEL;
+    bool marks_keys = state->level < SECOND_CREDENTIAL_LEVEL && c->level >= SECOND_CREDENTIAL_LEVEL;
     ks_state_set_level(state, c->level);
     if (converts_bars && level3_branch_upgrade(a) != E_OK)
         return E_NO_MEMORY;
@@ -118,7 +119,7 @@ err_t ks_apply_cluster_level_set(struct ks_apply *a, const struct cmd_cluster_le
     for (size_t i = 0; starts_heirs && i < state->policy.removed_count; i++) /* bars_heir applies now. */
         revoke_report(a, state->policy.removed[i],
                       &(struct revoke_scope){.everyone = true, .no_withdrawal = true});
-    if (widens_crls)
+    if (widens_crls || (marks_keys && state->anchor_count > 0))
         revoke_report(a, NULL, &(struct revoke_scope){.certificates = true, .no_withdrawal = true});
     return state->level <= state->build->level ? E_OK : E_OLD_BUILD;
 }

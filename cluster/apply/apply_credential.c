@@ -16,7 +16,9 @@ err_t ks_apply_psk_set(struct ks_apply *a, const struct cmd_psk_set *c)
     if (err != E_OK)
         return err;
     a->result->changed = revoke_report_key(a, psk, &c->psk);
+    bool stays_second = psk->record.is_second && psk->changed_in != a->state->change_number; /* same secret */
     psk->record = c->psk;
+    psk->record.is_second = stays_second;
     ks_write_psk(a, psk);
     return E_OK;
 }

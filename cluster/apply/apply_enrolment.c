@@ -52,6 +52,7 @@ err_t ks_apply_enrol_used(struct ks_apply *a, const struct cmd_enrol_used *c)
     enrolled.psk = c->psk;
     revoke_report_key(a, psk, &enrolled);
     psk->record.psk = c->psk;
+    psk->record.is_second = false;
     token->used = true;
     memcpy(token->used_by, c->request_mac, ENROL_MAC_LEN);
     a->result->changed = true;

@@ -7,6 +7,7 @@
 
 #include "cluster/access/access.h"
 #include "cluster/access/bars.h"
+#include "cluster/access/second_credential.h"
 #include "cluster/apply/capacity.h"
 #include "cluster/apply/handlers.h"
 #include "cluster/keys/apply.h"
@@ -113,6 +114,7 @@ static err_t store_member(struct ks_apply *a, struct ks_group *group,
     member_index_add(group, member);
     capacity_member_changed(a->state, group, member);
     ks_member_end_quarantine(member);
+    second_credential_mark(a, group, &claim);
     ks_write_member(a, group, member);
     a->result->member = member;
     return E_OK;
@@ -271,6 +273,7 @@ err_t ks_apply_member_served(struct ks_apply *a, const struct cmd_member_served 
         member->record.peer_level = c->peer_level;
     member_index_add(group, member);
     capacity_member_changed(a->state, group, member);
+    second_credential_mark(a, group, &claim);
     ks_write_member(a, group, member);
     a->result->member = member;
     return E_OK;

@@ -8,6 +8,7 @@
 #include "cluster/access/bar_lineage.h"
 #include "cluster/access/certificate.h"
 #include "cluster/access/revoke.h"
+#include "cluster/access/second_credential.h"
 #include "cluster/keys/schedule_reset.h"
 #include "cluster/state/ks_anchor.h"
 #include "cluster/state/ks_psk.h"
@@ -77,8 +78,8 @@ static void check_holder(void *context, const struct holder *holder)
     if (preview->evicted != NULL)
         preview->evicted(preview->context,
                          &(struct policy_eviction){preview->view.group, holder->claim.identity,
-                                                   holder->claim.peer, denial,
-                                                   .is_former = holder->former != NULL});
+                                                   holder->claim.peer, denial, holder->former != NULL,
+                                                   second_credential_find(&preview->view, &holder->claim)});
 }
 
 static bool is_in_proposal(const struct policy *to, struct ks_group *const *groups, size_t count, uint32_t id)

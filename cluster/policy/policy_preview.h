@@ -12,7 +12,8 @@ struct policy_eviction {
     const struct identity *identity;
     const struct addr *addr;
     enum denial denial;
-    bool is_former; /* It is no longer registered with this credential. */
+    bool is_former;                      /* It is no longer registered with this credential. */
+    const struct psk_record *second_key; /* with which it can register again, or NULL */
 };
 typedef void (*policy_eviction_fn)(void *context, const struct policy_eviction *eviction);
 

@@ -180,6 +180,14 @@ bool crl_is_superseded(const struct crl_index *index, size_t n)
     return false;
 }
 
+/* A CA may publish a CRL only when the previous one expires, and the timer then has yet to download it. */
+uint64_t crl_overdue_s(const struct crl_summary *crl)
+{
+    enum { GRACE_MAX_S = 1800 }; /* two runs of the CRL timer */
+    uint64_t grace_s = (crl->next_update_s - crl->this_update_s) / 2;
+    return crl->next_update_s + (grace_s < GRACE_MAX_S ? grace_s : GRACE_MAX_S);
+}
+
 bool crl_stored_revokes(struct bytes stored, const uint64_t issuers[CRL_INDEX_CRL_MAX],
                         struct x509_serial serial)
 {

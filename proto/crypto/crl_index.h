@@ -75,6 +75,8 @@ bool crl_is_older(const struct crl_summary *crl, const struct crl_summary *other
 /* Whether the CA has renewed its key and continues the n-th CRL in one that the new key signs, so that no
  * update is due. The CRL stays in force. A CA that keeps a CRL for each key lists no certificate in both. */
 bool crl_is_superseded(const struct crl_index *index, size_t n);
+/* When a CRL that has a nextUpdate starts to count as overdue. */
+uint64_t crl_overdue_s(const struct crl_summary *crl);
 
 /* Whether a CRL with these marks, issued by the CA with that id (0: unknown), lists the certificate. */
 bool crl_marks_revoke(struct bytes marks, uint64_t issuer, struct x509_serial serial);

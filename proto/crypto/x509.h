@@ -85,6 +85,14 @@ struct x509_claim {
  * P-384). */
 err_t x509_verify(const struct x509_trust *trust, const struct x509_claim *claim, uint64_t now_s,
                   struct verify_key **out) MUST_USE;
+struct x509_expiry {
+    uint64_t until_s; /* 0: unknown */
+    uint64_t warn_s;
+};
+/* The warning starts 30 days before the expiry, but not before the last fifth of the certificate's lifetime.
+ * A short-lived certificate that is renewed on time therefore causes none. */
+struct x509_expiry x509_expiry_of(uint64_t not_before_s, uint64_t not_after_s);
+
 /* What is needed to tell later whether a verified certification path is still trusted. Zeroed if unknown. */
 struct x509_path {
     uint64_t until_s; /* when the first certificate of the path expires */
@@ -92,7 +100,10 @@ struct x509_path {
         uint64_t mark; /* of the CA certificate, as in x509_seen; 0 for a root */
         uint64_t id;   /* digest of the CA's name and key, which survives renewal; 0: the path has ended */
     } cas[X509_CHAIN_MAX]; /* from the issuing CA upwards; at least one was a trust anchor */
+    /* Of the peer's own certificate, and of the CA below the anchor whose warning starts first. */
+    struct x509_expiry own_expiry, ca_expiry;
     struct x509_subject subject;
+    uint8_t expiring_ca;  /* the position of that CA in cas */
     bool host_in_subject; /* There is no subjectAltName, and no name constraint that the subject could evade. */
     bool router_only;     /* It passed only by a host name in its subject, or by serverAuth plus clientAuth. */
     uint64_t anchor_issuer; /* id of another anchor that signed the last CA, if that is no root; or 0 */

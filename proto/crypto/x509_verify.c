@@ -28,6 +28,28 @@ static err_t record_certificate(const struct x509_chain *chain, int depth, struc
     return E_OK;
 }
 
+struct x509_expiry x509_expiry_of(uint64_t not_before_s, uint64_t not_after_s)
+{
+    enum { WARN_S = 30 * 86400, WARN_FRACTION = 5 };
+    uint64_t notice_s = not_after_s > not_before_s ? (not_after_s - not_before_s) / WARN_FRACTION : 0;
+    return (struct x509_expiry){not_after_s, not_after_s - (notice_s < WARN_S ? notice_s : WARN_S)};
+}
+
+static void record_expiry(const struct x509_chain *chain, int depth, struct x509_path *path)
+{
+    const X509 *cert = chain->certs[depth];
+    const struct x509_expiry expiry =
+        x509_expiry_of(x509_time_s(X509_get0_notBefore(cert)), x509_time_s(X509_get0_notAfter(cert)));
+    if (expiry.until_s < path->until_s)
+        path->until_s = expiry.until_s;
+    if (depth == 0) {
+        path->own_expiry = expiry;
+    } else if (depth < chain->length - 1 && (depth == 1 || expiry.warn_s < path->ca_expiry.warn_s)) {
+        path->ca_expiry = expiry;
+        path->expiring_ca = (uint8_t)(depth - 1);
+    }
+}
+
 static err_t record_chain(const struct x509_chain *chain, struct x509_seen *out)
 {
     const X509 *own = chain->certs[0];
@@ -38,9 +60,7 @@ static err_t record_chain(const struct x509_chain *chain, struct x509_seen *out)
         err_t err = record_certificate(chain, depth, out);
         if (err != E_OK)
             return err;
-        uint64_t until_s = x509_time_s(X509_get0_notAfter(chain->certs[depth]));
-        if (until_s < out->path.until_s)
-            out->path.until_s = until_s;
+        record_expiry(chain, depth, &out->path);
         if (X509_get_ext_by_NID(chain->certs[depth], NID_name_constraints, -1) >= 0)
             out->path.host_in_subject = false;
     }

@@ -1,6 +1,7 @@
 /* manager.c - passes ticks and applied commands to the parts of group management. */
 #include <stdlib.h>
 
+#include "cluster/access/second_credential.h"
 #include "server/core/acl_log.h"
 #include "server/group/group_internal.h"
 #include "server/succession/succession.h"
@@ -202,6 +203,12 @@ static void log_eviction(struct core *core, const struct ks_group *group, const 
         limited_event(core, KS_GM_CERT_REVOKED, text, name);
     else
         limited_event(core, KS_GM_EVICTED, text, name, why);
+    char remedy[SECOND_CREDENTIAL_TEXT_MAX];
+    const struct access_view view = access_view_of(core_state(core), group);
+    const struct ks_claim claim = ks_claim_of(&member->record);
+    const struct psk_record *key = second_credential_find(&view, &claim);
+    if (key != NULL)
+        limited_event(core, KS_GM_SECOND_CREDENTIAL, text, second_credential_format(key, claim.peer, remedy));
 }
 
 void group_manager_member_removed(struct core *core, const struct ks_group *group,

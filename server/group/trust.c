@@ -119,14 +119,6 @@ static void check_own_chain(struct core *core, bool warn)
     }
 }
 
-/* A CA may publish a CRL only when the previous one expires, and the timer then has yet to download it. */
-static uint64_t alarm_time_s(const struct crl_summary *crl)
-{
-    enum { GRACE_MAX_S = 1800 }; /* two runs of the CRL timer */
-    uint64_t grace_s = (crl->next_update_s - crl->this_update_s) / 2;
-    return crl->next_update_s + (grace_s < GRACE_MAX_S ? grace_s : GRACE_MAX_S);
-}
-
 static void check_crl(struct core *core, const char *anchor, const struct crl_summary *crl, bool warn)
 {
     char label[LABEL_MAX];
@@ -135,8 +127,8 @@ static void check_crl(struct core *core, const char *anchor, const struct crl_su
     if (crl->next_update_s == 0 || crl->issuer_until_s < now_s) /* An expired CA issues no further CRL. */
         return;
     keep_earliest(&core->manager->trust.crl_due_s, crl->next_update_s);
-    keep_earliest(&core->manager->trust.crl_alarm_s, alarm_time_s(crl));
-    if (core->manager->trust.crl_alarm_s == alarm_time_s(crl))
+    keep_earliest(&core->manager->trust.crl_alarm_s, crl_overdue_s(crl));
+    if (core->manager->trust.crl_alarm_s == crl_overdue_s(crl))
         snprintf(core->manager->trust.crl_overdue, READINESS_TEXT_MAX,
                  "a CRL of trust anchor %.60s expired at %.24s", anchor,
                  time_text_seconds(crl->next_update_s * 1000, time));

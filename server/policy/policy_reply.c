@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "api/view/view.h"
+#include "api/view/view_second_credential.h"
 #include "cluster/access/access.h"
 #include "cluster/keys/anti_replay.h"
 #include "cluster/keys/member_index.h"
@@ -117,8 +118,16 @@ bool policy_reply_preview_rekeys(struct rekey_previews *previews, const struct p
     return previews->next_group == count;
 }
 
-static void list_eviction(void *list, const struct policy_eviction *eviction)
+struct eviction_lists {
+    json_t *evictions, *findings;
+};
+
+static void list_eviction(void *context, const struct policy_eviction *eviction)
 {
+    const struct eviction_lists *lists = context;
+    json_t *list = lists->evictions;
+    if (eviction->second_key != NULL)
+        view_second_credential(lists->findings, eviction->second_key, eviction->addr);
     if (json_array_size(list) < LISTED_MEMBERS_MAX)
         json_array_append_new(list, json_pack("{s:o, s:o, s:o, s:b, s:s}", "group",
                                               view_text(eviction->group->record.config.name), "member",
@@ -211,7 +220,9 @@ static void reply_accepted(struct reply *reply, const struct policy_draft *draft
     json_t *evictions = draft->dry_run ? json_array() : NULL;
     if (draft->dry_run)
         counts = policy_preview(draft->maker.state, draft->proposed, core_cluster_now(draft->core),
-                                list_eviction, evictions);
+                                list_eviction, &(struct eviction_lists){evictions, draft->findings});
+    else if (counts.by_key + counts.by_list > 0)
+        view_second_credentials(draft->findings, draft->maker.state);
     warn_of_deleted_groups(draft);
     policy_costs_of_timers(draft);
     json_t *cut_off = policy_costs_cut_off(draft, evictions);

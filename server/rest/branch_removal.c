@@ -211,6 +211,8 @@ void branch_removal_report(const struct branch_removal *removal, struct op *op)
             ends_ms = MAX(ends_ms, progress.deadline_ms);
         }
     }
+    if (evictions_add_second_credential(&list, state, &removal->router.addr))
+        ends_ms = NEVER;
     reply_add(&op->reply, "evictions", list);
     reply_add(&op->reply, "access_ends", view_time(ends_ms != NEVER ? ends_ms : 0));
 }

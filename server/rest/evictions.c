@@ -4,6 +4,8 @@
 
 #include "api/view/view_cut_off.h"
 #include "api/view/view_doc.h"
+#include "api/view/view_second_credential.h"
+#include "cluster/access/second_credential.h"
 #include "cluster/keys/schedule_reset.h"
 #include "cluster/keys/timing.h"
 #include "server/rest/rest.h"
@@ -55,6 +57,24 @@ json_t *evictions_external_json(const struct ks_group *group)
     return entry_json(group, "external",
                       json_string("only the external key servers can replace its traffic keys"),
                       &(struct eviction_progress){0});
+}
+
+bool evictions_add_second_credential(json_t **list, const struct ks_state *state, const struct addr *router)
+{
+    char text[SECOND_CREDENTIAL_TEXT_MAX];
+    for (size_t i = 0; i < state->group_count && router->family != 0; i++) {
+        const struct access_view view = access_view_of(state, state->groups[i]);
+        const bool gikev2 = view.config->protocol != GROUP_PROTOCOL_GDOI;
+        const struct psk_record *key = second_credential_find(
+            &view, &(struct ks_claim){.peer = router, .proof = PROOF_CERT, .protocol = {gikev2, gikev2}});
+        if (key == NULL || !key->is_second)
+            continue;
+        json_t *summary = json_string(second_credential_format(key, router, text));
+        *list = view_append(
+            *list, entry_json(view.group, "second-credential", summary, &(struct eviction_progress){0}));
+        return true;
+    }
+    return false;
 }
 
 static struct eviction_progress deleted_progress(const struct ks_state *state, const struct ks_group *group,
@@ -113,7 +133,9 @@ static err_t run_list(struct op *op)
                            evictions_group_json(core_cut_off_facts(op->core), state->groups[i], &progress));
     }
     evictions_add_deleted(&list, state, cluster_now_ms(op->cluster), true);
-    reply_json(&op->reply, 200, json_pack("{s:o}", "evictions", list));
+    reply_json(
+        &op->reply, 200,
+        json_pack("{s:o, s:o}", "evictions", list, "findings", view_second_credentials(json_array(), state)));
     return op_finish(op, E_OK);
 }
 

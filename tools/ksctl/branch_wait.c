@@ -54,6 +54,11 @@ static bool is_expiring(const json_t *eviction)
     return has_state(eviction, "expiring");
 }
 
+static bool has_second_credential(const json_t *eviction)
+{
+    return has_state(eviction, "second-credential");
+}
+
 static bool is_pending(const json_t *eviction)
 {
     return !has_state(eviction, "done") && !has_state(eviction, "external") && !is_expiring(eviction);
@@ -95,6 +100,9 @@ enum exit_code branch_wait(struct ksctl *k, json_t *evictions, FILE *out)
     uint64_t start_ms = clock_mono_ms(&clock_system), answered_ms = start_ms;
     if (!json_is_array(evictions))
         return give_up(EXIT_REFUSED, "this key server is too old to report the progress");
+    if (any(evictions, has_second_credential))
+        return give_up(EXIT_REFUSED,
+                       "its pre-shared key still admits it; delete that key and repeat the command");
     while (any(evictions, is_pending)) {
         uint64_t now_ms = clock_mono_ms(&clock_system);
         if (now_ms - answered_ms > OUTAGE_MS_MAX)

@@ -191,7 +191,8 @@ static enum exit_code enrol_list(struct ksctl *k, const char *argument)
 
 static enum exit_code enrol_revoke(struct ksctl *k, const char *argument)
 {
-    return post(k, PATH_enrol_revoke, argument, NULL, "Member ", "revoked", " can no longer register");
+    return post(k, PATH_enrol_revoke, argument, NULL, "Member ", "revoked",
+                " can no longer register with its enrolled key");
 }
 
 const struct command cluster_commands[] = {
@@ -246,8 +247,8 @@ const struct command cluster_commands[] = {
     {"enrol list", enrol_list, "List enrolled keys and unused enrolment tokens", NULL},
     {"enrol revoke ADDRESS", enrol_revoke,
      "Alternative to \"branch remove\" for an enrolled key\n"
-     "Deletes only the enrolled key and token. The member is evicted and the\n"
-     "remaining members receive new keys.",
+     "Deletes only the enrolled key and token. The member is evicted, unless it has\n"
+     "moved to a certificate, and the remaining members receive new keys.",
      "enrol revoke 10.1.13.2"},
     {"cluster check", check,
      "Compare the state of all key servers\n"

@@ -102,7 +102,7 @@ static inline struct endpoint draw_rekey_group(struct draw *d)
 
 static inline void draw_path(struct draw *d, struct x509_path *path)
 {
-    draw_bytes(d, path, offsetof(struct x509_path, subject));
+    draw_bytes(d, path, offsetof(struct x509_path, own_expiry));
     draw_bytes(d, &path->subject, sizeof(uint64_t) * draw_below(d, X509_SUBJECT_MAX + 1));
     path->host_in_subject = draw_below(d, 2) == 1;
     path->router_only = draw_below(d, 2) == 1;

@@ -13,6 +13,7 @@
 #include "cluster/access/access.h"
 #include "cluster/access/revoke.h"
 #include "cluster/state/ks_branch.h"
+#include "cluster/state/ks_psk.h"
 
 #include "cluster/policy/policy_preview.h"
 #include "tests/lib/pki.h"
@@ -468,6 +469,42 @@ static int setup_one_member(void **state)
         *state, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = HOLDERS_LEVEL});
 }
 
+static bool is_second(int key)
+{
+    const struct prefix prefix = key_prefix(key);
+    return ks_psk_find(&model.ks->state, &prefix)->record.is_second;
+}
+
+static void an_upgrade_marks_the_own_key_of_a_certificate_until_it_is_replaced(void **state)
+{
+    enum { SHARED = 0, OWN = 3 };
+    model = (struct model){.ks = *state, .trusted = {true, true}, .revoked = {-1, -1}};
+    model.config = group()->record.config;
+    model.ks->on_removed = on_removed;
+    draw_init(&model.d, 1);
+    edit_policy(0);
+    for (unsigned i = 0; i < 20; i++) /* There is no key, so only certificates succeed. */
+        register_site(i % 2);
+    model.evicted.count = 0;
+    model.keys[SHARED].listed = model.keys[OWN].listed = true;
+    edit_policy(0);
+    assert_false(is_second(OWN));
+    assert_ok(apply(model.ks, &(struct command){.type = CMD_CLUSTER_LEVEL_SET,
+                                                .u.cluster_level_set.level = SECOND_CREDENTIAL_LEVEL}));
+    assert_true(is_second(OWN));
+    assert_false(is_second(SHARED));
+    model.trusted[0] = model.trusted[1] = false;
+    edit_policy(0);
+    model.evicted.count = 0;
+    model.keys[OWN].authorizes_names = true;
+    edit_policy(0);
+    assert_true(is_second(OWN));
+    compare_with_rows(model.ks);
+    model.keys[OWN].version++;
+    edit_policy(0);
+    assert_false(is_second(OWN));
+}
+
 static bool barring_a_non_member_resets(uint8_t n)
 {
     assert_ok(apply(model.ks,
@@ -553,6 +590,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_dry_run_and_the_change_evict_the_same_holders),
         TEST(after_an_upgrade_the_first_withdrawal_of_any_kind_resets),
+        TEST(an_upgrade_marks_the_own_key_of_a_certificate_until_it_is_replaced),
         TEST(a_full_table_makes_the_holders_unknown),
         TEST(a_holder_with_a_pre_shared_key_costs_at_most_200_bytes),
     };

@@ -129,6 +129,11 @@ static void extend_path(struct draw *d, struct x509_path *path)
 {
     if (path == NULL || path->until_s == 0 || coin(d))
         return;
+    if (coin(d)) {
+        path->own_expiry = (struct x509_expiry){draw_u64(d) | 1, draw_u64(d)};
+        path->ca_expiry = (struct x509_expiry){draw_u64(d), draw_u64(d)};
+        path->expiring_ca = (uint8_t)draw_below(d, X509_CHAIN_MAX);
+    }
     path->anchor_issuer = coin(d) ? draw_u64(d) : 0;
     for (uint32_t count = 1 + draw_below(d, 8); count > 0; count--) {
         struct identity name = {.type = ID_DER_ASN1_DN, .len = (uint8_t)(1 + draw_below(d, ID_DATA_MAX))};
@@ -349,6 +354,7 @@ static void draw_psk_record(struct draw *d, struct psk_record *r)
     *r = (struct psk_record){.peer = draw_prefix(d), .psk = draw_wrapped(d)};
     uint32_t kind = draw_below(d, 4);
     r->of_branch = kind == 0;
+    r->is_second = coin(d);
     if (kind == 1)
         snprintf(r->names, sizeof(r->names), "vault%u.example.net *.shops.example.net", draw_u32(d));
     if (kind != 2)
@@ -445,6 +451,7 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
         essential(l, 3, v->member_record.protocol.gikev2);
         optional(l, 3, v->member_record.path != NULL);
         optional(l, 4, member_cert_path(&v->member_record)->names.len != 0);
+        optional(l, 6, member_cert_path(&v->member_record)->own_expiry.until_s != 0);
         break;
     case ROW_node_record:
         node_levels(l, &v->node_record);
@@ -452,6 +459,7 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
     case ROW_psk_record:
         essential(l, 2, v->psk_record.names[0] != '\0');
         essential(l, 3, v->psk_record.of_branch);
+        optional(l, 6, v->psk_record.is_second);
         break;
     case ROW_rekey_record:
         essential(l, 2, v->rekey_record.kind >= REKEY_DELETE);
@@ -568,6 +576,7 @@ static void command_levels(struct levels *l, const struct command *c)
         essential(l, 3, c->u.member_admitted.protocol.gikev2);
         optional(l, 3, c->u.member_admitted.path.until_s != 0);
         optional(l, 4, c->u.member_admitted.path.names.len != 0);
+        optional(l, 6, c->u.member_admitted.path.own_expiry.until_s != 0);
         break;
     case CMD_MEMBER_REPORT:
         status_levels(l, &c->u.member_report.status);
@@ -577,6 +586,7 @@ static void command_levels(struct levels *l, const struct command *c)
         essential(l, 3, c->u.member_served.protocol.gikev2);
         optional(l, 3, c->u.member_served.proof_tag != 0 || c->u.member_served.path.until_s != 0);
         optional(l, 4, c->u.member_served.path.names.len != 0);
+        optional(l, 6, c->u.member_served.path.own_expiry.until_s != 0);
         optional(l, 5, c->u.member_served.has_peer_level);
         break;
     case CMD_NODE_REMOVE:
