@@ -17,6 +17,35 @@ retry() {
     [ -z "$output" ] || echo "$output"
 }
 
+# env_lines FILE: prints each line as NAME=VALUE, without quotes, comments, "export", padding, a carriage return or a byte order mark.
+env_lines() {
+    [ ! -e "$1" ] || LC_ALL=C sed -E 's/^\xef\xbb\xbf//; s/\xc2\xa0/ /g; s/\x00/?/g; s/^\s*(export\s+)?//; s/^[#;].*//
+        /^\w+\s*=\s*["\x27]/ !s/\s+#.*//; s/\s+$//; s/^(\w+)\s*=\s*/\1=/
+        s/^(\w+=)("\s*([^"]*)"|\x27\s*([^\x27]*)\x27)\s*(#.*)?$/\1\3\4/; s/\s+$//' "$1"
+}
+
+# timer_settings FILE: prints the settings for "docker run --env-file". Errors omit the value, which may contain a password.
+timer_settings() {
+    local line name value n=0 LC_ALL=C
+    local -A settings=()
+    while IFS= read -r line || [ -n "$line" ]; do
+        n=$((n + 1)) name=${line%%=*} value=${line#*=}
+        [ -n "$line" ] || continue
+        # Docker takes the value of a name without "=" from the environment.
+        [[ $line =~ ^[A-Za-z_][A-Za-z0-9_]*(=|$) ]] || die "$1:$n: expected NAME=VALUE in UTF-8"
+        [[ $value != [\"\']* ]] || die "$1:$n: the quotes must enclose the whole value of $name"
+        case $name in
+        BACKUP_KEEP | BACKUP_MAX_AGE_HOURS | CRL_MAX_AGE_HOURS)
+            [[ $value =~ ^([1-9][0-9]{0,5})?$ ]] || die "$1:$n: $name must be a number from 1 to 999999"
+            ;;
+        CRL_URLS) [[ ! $value =~ [,\;]([[:space:]]|http)|\\$|^CRL_URLS$ ]] || die "$1:$n: CRL_URLS must list URLs on one line, separated by spaces" ;;
+        *) [[ ! ${name^^} =~ BACKUP|CRL ]] || die "$1:$n: unknown setting $name; see quorate-timer(8)" ;;
+        esac
+        settings[$name]=$line
+    done < <(env_lines "$1")
+    printf '%s\n' "${settings[@]}"
+}
+
 find_compose() {
     [ -z "${COMPOSE:-}" ] || return 0
     if docker compose version > /dev/null 2>&1; then COMPOSE="docker compose"; else COMPOSE=docker-compose; fi

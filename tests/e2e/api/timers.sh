@@ -109,7 +109,7 @@ check "its time is a metric" netlab_wait 10 has_metric
 kept=("${first%-*}"-{20200103T000000Z,before-upgrade}.backup quorate-00000000-20190101T000000Z.backup quorate.backup)
 (cd timers/backup && rm "$first" && touch "${kept[@]}" "${first%-*}"-2020010{1,2}T000000Z.backup)
 BACKUP_KEEP=0 check "a retention of zero is rejected" fails timer backup
-BACKUP_KEEP=2 check "the timer takes another" timer backup
+BACKUP_KEEP='2 # as systemd passes a comment' check "the timer takes another" timer backup
 new=$(find timers/backup -name '*.backup' -size +0 -printf '%f')
 expected=$(printf '%s\n' "${kept[@]}" "$new" | sort)
 check "retention deletes only its own oldest files" same_value "$(backups)" "$expected"

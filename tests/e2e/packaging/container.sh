@@ -83,7 +83,7 @@ check "another address does not overwrite the deployment" rejects 1 differs "up 
 check "nor does another ACL" rejects 1 "differs from the ACL" "up --protect 10.0.0.0/8"
 check "destroy requires confirmation" rejects 1 permanently destroy
 
-printf '%s\n' BACKUP_KEEP=2 CRL_URLS=http://127.0.0.1:8443/ca.crl no_proxy=127.0.0.1 > "$dir/d1/etc/timers.env"
+printf '%s\r\n' 'BACKUP_KEEP="2" # Eight hours' CRL_URLS=http://127.0.0.1:8443/ca.crl no_proxy=127.0.0.1 > "$dir/d1/etc/timers.env"
 check "the timers start" run_on 1 "deploy/container/quorate timers"
 has_backup() { compgen -G "$dir/d1/etc/timers/backup/quorate-*.backup"; }
 reports_download() { grep -q 'CRL timer: ca.crl' <(ks 1 2 status); }
