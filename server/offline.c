@@ -8,6 +8,7 @@
 #include "base/text/time_text.h"
 #include "cluster/certs/node_key.h"
 #include "cluster/recovery/restore.h"
+#include "server/daemon/timer_status.h"
 #include "server/data_owner.h"
 #include "server/living.h"
 
@@ -105,14 +106,38 @@ static err_t read_all(const char *file, const struct ksd_config *config, const s
 static err_t restore_as(const struct service_user *user, const struct restore_options *options,
                         struct bytes backup, const struct secret *key, struct restore_report *report)
 {
-    err_t err = service_user_make_dir(user, options->data_dir);
+    err_t err = restore_require_empty(options->data_dir);
     if (err == E_OK)
-        err = service_user_enter_with_key(user, options->node_key_file);
+        err = service_user_claim_dir(user, options->data_dir);
+    if (err == E_OK)
+        err = service_user_enter_with_key(user, options->node_key_file, true);
     if (err != E_OK)
         return err;
     err = cluster_restore(options, backup, key, report);
     service_user_leave(user);
     return err == E_OK ? data_owner_give(options->data_dir) : err;
+}
+
+/* Lists what the restored cluster needs from this machine, and a backup does not contain. */
+static void list_missing(const struct ksd_config *config, const struct restore_report *report)
+{
+    struct timer_status crl, backup;
+    timer_status_read(config->timer_dir, "crl", &crl);
+    timer_status_read(config->timer_dir, "backup", &backup);
+    if (report->has_anchors && config->own == NULL)
+        puts("  missing     server certificate: members with certificates cannot register; set ike.certificate "
+             "and ike.private_key");
+    for (size_t i = 0; i < config->anchor_count; i++)
+        if (config->anchors[i].crl_error.message[0] != '\0')
+            printf("  missing     CRL file: %s\n", config->anchors[i].crl_error.message);
+    if (report->has_crls && (crl.last_s < report->head.wall_ms / 1000 || crl.warning[0] != '\0'))
+        puts("  missing     CRL download: certificates revoked since the backup would be accepted; run the CRL "
+             "timer or update each crl_file before you start ksd");
+    if (backup.due_s == 0)
+        puts("  missing     scheduled backups: enable the backup timer after you start ksd");
+    if (report->api_tokens > 0)
+        printf("  missing     API tokens: the backup had %zu, and none is restored; create new ones\n",
+               report->api_tokens);
 }
 
 bool offline_restore(const char *file, const struct ksd_config *config, const struct service_user *user)
@@ -166,6 +191,7 @@ bool offline_restore(const char *file, const struct ksd_config *config, const st
     if (!report.can_fence)
         puts(
             "  warning     this backup cannot fence the old servers; make sure that they do not start again");
+    list_missing(config, &report);
     printf("  restored in %s; start ksd, then join the other key servers as new nodes\n", config->data_dir);
     return true;
 }

@@ -129,7 +129,9 @@ static bool recover_locked(const struct ksd_config *config, const struct service
 {
     char why[REASON_MAX], at[ADDR_TEXT_MAX];
     struct restore_report report = {0};
-    err_t err = service_user_enter_with_key(user, config->node_key_file);
+    err_t err = user->has_data ? service_user_claim_dir(user, config->data_dir) : E_OK;
+    if (err == E_OK)
+        err = service_user_enter_with_key(user, config->node_key_file, false);
     if (err == E_OK && data_swap_is_pending(config->data_dir))
         puts("Completing an interrupted recovery.");
     else if (err == E_OK)

@@ -13,39 +13,65 @@
 #include "base/err_errno.h"
 #include "base/secret_path.h"
 #include "cluster/certs/node_key.h"
+#include "server/data_owner.h"
 
 static const char packaged_name[] = "quorate", packaged_dir[] = "/var/lib/quorate";
 static const char credentials_dir[] = "/run/credentials/ksd.service"; /* while the service runs */
 
-/* What is wrong with the file, those who read it for good will say. */
-static void look_into(struct service_user *out, const char *config_path, char data_dir[CONFIG_PATH_MAX])
+/* A ksd that runs as root rejects such a key file. */
+static bool has_backup_key(const struct passwd *user, const struct conf_node *node)
+{
+    char path[CONFIG_PATH_MAX] = "";
+    struct conf_error error = {0};
+    struct stat st;
+    return conf_text(node, "backup_key_file", false, path, sizeof(path), &error) == E_OK &&
+           stat(path, &st) == 0 &&
+           (st.st_uid == user->pw_uid || (st.st_gid == user->pw_gid && (st.st_mode & S_IRGRP) != 0));
+}
+
+/* Returns whether the backup key is set up for 'user', which may be NULL. config_read reports errors. */
+static bool look_into(struct service_user *out, const char *config_path, const struct passwd *user,
+                      char data_dir[CONFIG_PATH_MAX])
 {
     struct conf_file *file = NULL;
     struct conf_error error = {0};
     const struct conf_node *node = NULL;
+    bool owns_key = false;
     snprintf(data_dir, CONFIG_PATH_MAX, "%s", packaged_dir);
     if (config_open(&file, config_path, &error) == E_OK &&
         conf_group(conf_root(file), "node", &node, &error) == E_OK &&
-        conf_text(node, "data_dir", false, data_dir, CONFIG_PATH_MAX, &error) == E_OK)
+        conf_text(node, "data_dir", false, data_dir, CONFIG_PATH_MAX, &error) == E_OK) {
         out->names_node_key = conf_has(node, "node_key_file");
+        owns_key = user != NULL && has_backup_key(user, node);
+    }
     conf_free(file);
+    return owns_key;
+}
+
+static bool looks_packaged(const struct passwd *user, const char *config_path, const char *data_dir)
+{
+    struct stat st;
+    return strcmp(data_dir, packaged_dir) == 0 || (stat(config_path, &st) == 0 && st.st_gid == user->pw_gid);
 }
 
 void service_user_find(struct service_user *out, const char *config_path)
 {
-    char data_dir[CONFIG_PATH_MAX];
+    char data_dir[CONFIG_PATH_MAX], id_path[DISK_PATH_MAX];
     struct stat st;
     *out = (struct service_user){0};
     if (geteuid() != 0)
         return;
-    look_into(out, config_path, data_dir);
-    if (stat(data_dir, &st) == 0) {
+    const struct passwd *packaged = getpwnam(packaged_name);
+    bool owns_key = look_into(out, config_path, packaged, data_dir);
+    out->has_data = disk_path(id_path, data_dir, "node.id") == E_OK && access(id_path, F_OK) == 0;
+    out->owns_dir = stat(data_dir, &st) == 0 && st.st_uid != 0;
+    if (out->owns_dir) {
         out->uid = st.st_uid;
         out->gid = st.st_gid;
-    } else if (strcmp(data_dir, packaged_dir) == 0) {
-        const struct passwd *entry = getpwnam(packaged_name);
-        out->uid = entry != NULL ? entry->pw_uid : 0;
-        out->gid = entry != NULL ? entry->pw_gid : 0;
+    } else if (packaged != NULL &&
+               (owns_key || (!out->has_data && looks_packaged(packaged, config_path, data_dir)))) {
+        out->uid = packaged->pw_uid;
+        out->gid = packaged->pw_gid;
     }
     out->is_other = out->uid != 0;
     if (out->is_other && getenv("CREDENTIALS_DIRECTORY") == NULL && access(credentials_dir, X_OK) == 0)
@@ -68,11 +94,12 @@ void service_user_leave(const struct service_user *user)
         abort(); /* root may always become root again */
 }
 
-err_t service_user_enter_with_key(const struct service_user *user, const char *node_key_file)
+err_t service_user_enter_with_key(const struct service_user *user, const char *node_key_file, bool may_create)
 {
     struct secret key = {0};
     err_t err = service_user_enter(user);
-    if (err == E_OK && node_key_open(node_key_file, &disk_real, &rng_system, false, &key) != E_OK)
+    bool create = may_create && user->is_other && user->names_node_key; /* The service opens it directly. */
+    if (err == E_OK && node_key_open(node_key_file, &disk_real, &rng_system, create, &key) != E_OK)
         service_user_leave(user);
     secret_close(&key);
     return err;
@@ -95,11 +122,11 @@ err_t service_user_check_key(const struct service_user *user, const struct ksd_c
     return E_CONFIG;
 }
 
-err_t service_user_make_dir(const struct service_user *user, const char *dir)
+err_t service_user_claim_dir(const struct service_user *user, const char *dir)
 {
-    if (!user->is_other || access(dir, F_OK) == 0)
+    if (!user->is_other || user->owns_dir)
         return E_OK;
-    if (mkdir(dir, 0700) != 0 || chown(dir, user->uid, user->gid) != 0)
+    if (chmod(dir, 0700) != 0 || chown(dir, user->uid, user->gid) != 0)
         return err_of_errno(errno);
-    return E_OK;
+    return data_owner_give(dir);
 }

@@ -1,5 +1,6 @@
-/* service_user.h - ksd by the hand of root, with -t or --restore: files are judged as the service will find them. Its user is the one
- * whom the data directory belongs to; before there is one in the usual place, "quorate". */
+/* service_user.h - lets root run ksd -t, --restore and --recover with the file access of the service.
+ * The service user is the owner of the data directory. If that is missing or belongs to root, it is "quorate",
+ * provided that the installation is new or the backup key is set up for that user. */
 #ifndef SERVER_SERVICE_USER_H
 #define SERVER_SERVICE_USER_H
 
@@ -11,6 +12,8 @@
 
 struct service_user {
     bool is_other; /* than who runs this process */
+    bool owns_dir; /* The data directory exists and belongs to this user. */
+    bool has_data; /* It contains a key server's data. */
     uid_t uid;
     gid_t gid;
     bool names_node_key; /* node.node_key_file stands in the configuration: the unit lends it no other */
@@ -20,7 +23,8 @@ void service_user_find(struct service_user *out, const char *config_path);
 /* Effective ids, until leave. Nothing happens where is_other is false. E_PERMISSION. */
 err_t service_user_enter(const struct service_user *user) MUST_USE;
 /* Stays root if only root can read the node key; data_owner_give then corrects the ownership of new files. */
-err_t service_user_enter_with_key(const struct service_user *user, const char *node_key_file) MUST_USE;
+err_t service_user_enter_with_key(const struct service_user *user, const char *node_key_file,
+                                  bool may_create) MUST_USE;
 void service_user_leave(const struct service_user *user);
 
 /* What the service needs of the node key, if its file is there and the configuration names it. Within enter and leave. E_CONFIG, with
@@ -28,7 +32,7 @@ void service_user_leave(const struct service_user *user);
 err_t service_user_check_key(const struct service_user *user, const struct ksd_config *config,
                              struct conf_error *error) MUST_USE;
 
-/* The data directory, if there is none: it is the service's. */
-err_t service_user_make_dir(const struct service_user *user, const char *dir) MUST_USE;
+/* Transfers a data directory that root created, with its contents, to the service user. */
+err_t service_user_claim_dir(const struct service_user *user, const char *dir) MUST_USE;
 
 #endif

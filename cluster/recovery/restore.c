@@ -39,8 +39,8 @@ static const struct dirent *next_entry(DIR *dir)
     return NULL;
 }
 
-/* Creates the directory if necessary. It may contain only the socket that a killed server left behind. */
-static err_t require_empty(const char *path)
+/* The directory may contain the socket that a killed server left behind. */
+err_t restore_require_empty(const char *path)
 {
     DIR *dir = opendir(path);
     if (dir == NULL)
@@ -203,6 +203,14 @@ static err_t make_successor(struct restore *restore, const struct backup_head *h
     return source->permit.len != 0 ? fence_permit_seal(fence, &restore->new_key, rng, source->permit) : E_OK;
 }
 
+static void report_credentials(const struct ks_state *state, struct restore_report *out)
+{
+    out->api_tokens = state->api_token_count;
+    out->has_anchors = state->anchor_count > 0;
+    for (size_t i = 0; i < state->anchor_count; i++)
+        out->has_crls = out->has_crls || state->anchors[i]->record.crl.len > 0;
+}
+
 /* The meta file is written last. ksd rejects a log without it, so an interrupted restore never starts. */
 static err_t write_all(struct restore *restore, struct restore_report *out)
 {
@@ -215,6 +223,8 @@ static err_t write_all(struct restore *restore, struct restore_report *out)
         err = create_log(restore);
     if (err == E_OK)
         err = load_state(restore);
+    if (err == E_OK)
+        report_credentials(&restore->state, out);
     if (err == E_OK && restore->options->find_running != NULL &&
         restore->options->find_running(restore->state.nodes, restore->state.node_count, &out->running))
         err = E_STATE;
@@ -235,7 +245,7 @@ static err_t write_all(struct restore *restore, struct restore_report *out)
 err_t cluster_restore_from(const struct restore_options *options, const struct restore_source *source,
                            struct restore_report *report)
 {
-    err_t err = require_empty(options->data_dir);
+    err_t err = restore_require_empty(options->data_dir);
     if (err != E_OK)
         return err;
     struct restore *restore = calloc(1, sizeof(*restore));

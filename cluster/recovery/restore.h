@@ -1,5 +1,5 @@
 /* restore.h - creates a new cluster from a backup, in an empty data directory that ksd is not using. The
- * result is a snapshot at a low index, an empty log, and this server as the only voter. Both calls block. */
+ * result is a snapshot at a low index, an empty log, and this server as the only voter. All calls block. */
 #ifndef CLUSTER_RECOVERY_RESTORE_H
 #define CLUSTER_RECOVERY_RESTORE_H
 
@@ -34,8 +34,12 @@ struct restore_report {
     uint8_t cluster_id[CLUSTER_ID_LEN]; /* the new one */
     struct endpoint running;            /* the old server that caused E_STATE */
     bool can_fence;                     /* The backup has a permit. */
+    bool has_anchors, has_crls;
+    size_t api_tokens; /* the number that were discarded */
 };
 
+/* Creates a data directory if necessary. E_EXISTS if it is not empty. */
+err_t restore_require_empty(const char *path) MUST_USE;
 /* Verifies the backup first, and removes what it wrote after an error. Besides the errors of backup_open,
  * ks_restore, the disk and the store, it returns:
  *   E_EXISTS      The directory is not empty.

@@ -19,6 +19,7 @@
 #include "server/daemon/loop_meter.h"
 #include "server/daemon/server.h"
 #include "server/daemon/startup.h"
+#include "server/daemon/timer_status.h"
 #include "server/ike/crypto_pool.h"
 #include "server/ike/udp.h"
 #include "server/status/status.h"
@@ -61,11 +62,6 @@ struct own_name {
 };
 
 /* The CRL and backup timers: timer_status.c. */
-struct timer_status {
-    uint64_t last_s, due_s;           /* Unix time; both are 0 if the timer is not in use */
-    char warning[READINESS_TEXT_MAX]; /* empty unless it is overdue */
-};
-
 struct timers {
     bool running; /* While it is set, the next three belong to the worker thread. */
     char dir[CONFIG_PATH_MAX];

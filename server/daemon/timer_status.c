@@ -37,7 +37,7 @@ static void parse_status(char *line, struct timer_status *out)
                  time_text_seconds(out->last_s * 1000, time));
 }
 
-static void read_status(const char *dir, const char *job, struct timer_status *out)
+void timer_status_read(const char *dir, const char *job, struct timer_status *out)
 {
     char path[CONFIG_PATH_MAX + sizeof("/backup/status")], line[LINE_LEN_MAX + 1] = "";
     size_t len = 0;
@@ -55,8 +55,8 @@ static void read_status(const char *dir, const char *job, struct timer_status *o
 static void read_both(void *argument)
 {
     struct timers *timers = argument;
-    read_status(timers->dir, "crl", &timers->next_crl);
-    read_status(timers->dir, "backup", &timers->next_backup);
+    timer_status_read(timers->dir, "crl", &timers->next_crl);
+    timer_status_read(timers->dir, "backup", &timers->next_backup);
 }
 
 static void on_read(void *argument)

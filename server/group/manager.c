@@ -4,6 +4,7 @@
 #include "cluster/access/second_credential.h"
 #include "server/core/acl_log.h"
 #include "server/group/group_internal.h"
+#include "server/policy/crl_update.h"
 #include "server/succession/succession.h"
 
 err_t group_manager_open(struct core *core)
@@ -242,6 +243,8 @@ static condition_set limiting_conditions(const struct core *core)
         return CONDITION_BIT(MINORITY);
     if (!core_is_ready(core))
         return CONDITION_BIT(NO_QUORUM);
+    if (succession_awaits_members(core) && crl_update_is_starting(core))
+        return CONDITION_BIT(POLICY_PENDING); /* The backup's CRLs lack later revocations. */
     return core->policy_loaded || !core_is_primary(core) ? 0 : CONDITION_BIT(POLICY_PENDING);
 }
 

@@ -325,6 +325,11 @@ const char *succession_old_server(const struct core *core)
     return ping_is_answered(core, &s->ping) ? s->ping.host : "";
 }
 
+bool succession_awaits_members(const struct core *core)
+{
+    return core->succession != NULL && !core->succession->in_service;
+}
+
 condition_set succession_conditions(const struct core *core)
 {
     bool has_answered = succession_old_server(core)[0] != '\0';

@@ -25,6 +25,8 @@ struct lineage succession_lineage(const struct core *core, uint8_t peer_level);
 void succession_query(struct core *core, const struct ike_path *path, const struct isakmp_header *header,
                       struct bytes body);
 
+/* Whether this is a restored cluster with which no member has registered yet. */
+bool succession_awaits_members(const struct core *core);
 condition_set succession_conditions(const struct core *core);
 /* The host of an old server that is running and not fenced, or an empty string. */
 const char *succession_old_server(const struct core *core);

@@ -11,7 +11,7 @@ machine() {
         [ ! -s /etc/hosts ] || cp /etc/hosts "$tree/etc/hosts"
         mount -t proc proc "$tree/proc"
         chroot "$tree" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive LC_ALL=C sh -c \
-            'apt-get update && apt-get install -y --no-install-recommends systemd systemd-sysv dbus iproute2 iputils-ping nftables tcpdump procps kmod jq curl libuv1 \
+            'apt-get update && apt-get install -y --no-install-recommends systemd systemd-sysv dbus iproute2 iputils-ping nftables tcpdump procps kmod jq curl openssl libuv1 \
                 libmnl0 libnftnl11 libconfig9 libjansson4 libcap-ng0 libseccomp2 liblmdb0 libmicrohttpd12 libcsv3 libcurl4 adduser' > "$work/install.log" 2>&1 || return 1
         umount "$tree/proc"
         rm -rf "$tree"/var/cache/apt/* "$tree"/var/lib/apt/lists/* "$tree"/usr/share/{doc,man,locale,info,lintian} "$tree"/usr/lib/python*

@@ -57,6 +57,29 @@ start
 check "which runs on them" e2e_ready
 netlab_stop ksd1
 
+# On a new machine, the data directory is missing or belongs to root, and the user is found by name.
+printf '%s\n' root:x:0:0::/: "quorate:x:$user:$user::/:" > "$dir/passwd"
+offline() {
+    CREDENTIALS_DIRECTORY=$dir/lent netlab_in ks1 unshare -m sh -c 'mount --bind "$0" /etc/passwd && exec "$@"' "$dir/passwd" \
+        "$NETLAB_BIN/ksd" -c "$dir/ksd1.conf" "$@" >> "$dir/restore.log" 2>&1
+}
+is_handed_over() { [ "$(stat -c %a "$dir/ks1.data")" = 700 ] && [ -z "$(find "$dir/ks1.data" ! -uid $user)" ]; }
+for create in true mkdir; do
+    rm -r "$dir/ks1.data" && $create "$dir/ks1.data"
+    check "root restores after '$create DIRECTORY'" offline --restore "$dir/the.backup"
+    check "the directory is private to the service" is_handed_over
+done
+start
+check "the service runs on it" e2e_ready
+netlab_stop ksd1
+chown -R 0:0 "$dir/ks1.data"
+chmod 0400 "$dir/lent/node.key"
+offline --restore "$dir/the.backup"
+check "a refused restore changes no owner" [ "$? $(find "$dir/ks1.data" ! -uid 0)" = '1 ' ]
+check "root recovers from data that it has copied" offline --recover --yes
+check "the recovered directory is private to the service" is_handed_over
+chmod 0440 "$dir/lent/node.key"
+
 # What is closed to ksd is named.
 : > "$dir/ksd1.log"
 chown 0:0 "$dir/ks1.data/node.id"

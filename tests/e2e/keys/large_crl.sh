@@ -61,7 +61,9 @@ check "a backup is taken" e2e_direct 1 netlab_ksctl 1 cluster backup backup
 netlab_stop ksd1
 mv ks1.data lost.data
 sed -i '/^trust_anchors/d' ksd1.conf
-check "it is restored" netlab_in ks1 "$NETLAB_BIN/ksd" -c ksd1.conf --restore backup
+restore() { netlab_in ks1 "$NETLAB_BIN/ksd" -c ksd1.conf --restore backup > restore.log; }
+check "it is restored" restore
+for item in 'server certificate' 'CRL download' 'scheduled backups'; do check "the restore lists: $item" grep "missing  *$item" restore.log; done
 e2e_start_ksd
 check "the restored cluster has the CRL" netlab_wait 30 has_crl 02
 e2e_end

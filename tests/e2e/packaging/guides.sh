@@ -6,6 +6,7 @@ set -u
 E2E=qgd
 # shellcheck source=tests/lib/e2e.sh
 . "$(dirname "$0")/../../lib/e2e.sh"
+. "$root/tests/lib/manual.sh"
 dir=$NETLAB_DIR
 token=
 node_id=
@@ -43,11 +44,6 @@ on() { # MACHINE COMMAND
     esac
 }
 
-blocks() { # LANGUAGE PAGE HEADING: that section's fenced blocks, without indentation
-    awk -v language="$1" -v heading="$3" '/^#+ / { sub(/^#+ /, ""); section = $0 }
-        /^ *```/ { inside = section == heading && $1 == "```" language; next }
-        inside { sub(/^ +/, ""); print }' "$root/docs/$2.md"
-}
 normalize() { sed -E 's/\b(0x)?[0-9a-fA-F]{8,}\b/0/g; s/[-+]?[0-9]+/0/g; s/\s+/ /g; s/^ //; s/ $//; /^$/d'; }
 output_matches() { # EXPECTED
     local pattern actual
@@ -122,7 +118,7 @@ on ks1 'systemctl restart ksd'
 require "ks1 is ready again" e2e_ready
 follow how-to/backup-restore 'Back up'
 for machine in ks1 ks2 ks3 witness; do wipe $machine; done
-follow how-to/backup-restore 'Restore'
+follow how-to/backup-restore 'Restore' '/quorate-crl/d; s/0640/0600/' # Here ksd runs as root. lifecycle.sh follows every step.
 require "the branches reach each other after the restore" connected
 
 openssl rand -hex 32 > "$dir/gm1/etc/quorate/gm-agent.conf.psk"

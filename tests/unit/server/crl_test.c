@@ -6,6 +6,8 @@
 #include "api/http/http_server.h"
 #include "base/text/hex.h"
 #include "cluster/access/bars.h"
+#include "cluster/join/fence.h"
+#include "cluster/log/disk.h"
 #include "cluster/policy/policy_crl_merge.h"
 #include "cluster/policy/policy_fingerprint.h"
 #include "cluster/state/ks_anchor.h"
@@ -414,6 +416,45 @@ static void a_certificate_with_too_many_names_is_refused(void **state)
     assert_int_equal(events_since(KS_GM_CERT_NAMES), 1);
 }
 
+static err_t probe_nothing(UNUSED void *context, UNUSED size_t probe, UNUSED const struct host_port *target,
+                           UNUSED struct bytes notice)
+{
+    return E_IO;
+}
+
+static void a_restored_cluster_commits_its_crl_files_before_it_serves(UNUSED void **state)
+{
+    assert_ok(load(COMPANY(BOTH_CRLS)));
+    struct fence_record record = {.since_ms = rig->state.cluster.time_ms + 1};
+    struct store_txn *txn;
+    bool rebuilt;
+    record.backup_ms = record.since_ms;
+    rig_kill_core(rig);
+    assert_ok(disk_make_dir("store"));
+    assert_ok(store_open(&rig->store, "store", &rebuilt));
+    assert_ok(
+        fence_notice_make(&record, (uint8_t[CLUSTER_ID_LEN]){9}, rig->state.cluster.cluster_id, NULL, NULL));
+    assert_ok(store_begin_write(rig->store, &txn));
+    fence_record_push(txn, &record, &rig->wrap, &rig->wrap, &rig->rng);
+    assert_ok(store_commit(txn));
+    publish(&issuing, (struct pki_crl_plan){.number = 2, .revoked = &branch});
+    rig_open_core(rig);
+    rig->core->ports.probe = probe_nothing;
+    core_ready(rig->core, true);
+    for (int step = 0; step < 100 && !group_is_serving(rig->core); step++) {
+        rig->mono_ms += 100;
+        rig_commit_all(rig, false);
+        rig_run_jobs(rig);
+        core_tick(rig->core);
+    }
+    assert_true(group_is_serving(rig->core));
+    assert_int_equal(committed_number("issuing"), 2);
+    store_close(rig->store);
+    rig->store = NULL;
+    rig->core->ports.store = NULL;
+    assert_false(branch_registers());
+}
+
 /* Two CAs each have a crl_file and a file in the timer's directory. The model is the highest number that any
  * file held while there was a quorum. */
 static void the_newest_crl_wins_in_any_order_of_files_reloads_and_outages(void **state)
@@ -620,6 +661,7 @@ int main(void)
         TEST(a_server_reports_that_its_own_certificate_is_revoked),
         cmocka_unit_test(a_bar_spares_the_same_serial_number_of_another_ca_with_that_name),
         TEST(a_certificate_with_too_many_names_is_refused),
+        TEST(a_restored_cluster_commits_its_crl_files_before_it_serves),
         TEST(the_newest_crl_wins_in_any_order_of_files_reloads_and_outages),
         TEST(a_crl_is_committed_although_the_rest_of_the_file_is_refused),
         TEST(a_crl_is_never_rolled_back),
