@@ -24,6 +24,7 @@ install(CODE "
     set(services \"${services}\")
     set(staging \"${PROJECT_BINARY_DIR}/units\")
     set(units \"${QUORATE_UNITDIR}\")
+    set(bin \"${CMAKE_INSTALL_BINDIR}\")
     set(sbin \"${CMAKE_INSTALL_SBINDIR}\")")
 install(CODE [[
     if(units STREQUAL "")
@@ -36,6 +37,7 @@ install(CODE [[
     foreach(name IN LISTS services)
         file(READ "${source}/${name}" text)
         string(REPLACE "/usr/sbin/" "${CMAKE_INSTALL_PREFIX}/${sbin}/" text "${text}")
+        string(REPLACE "/usr/bin/ksctl" "${CMAKE_INSTALL_PREFIX}/${bin}/ksctl" text "${text}")
         file(WRITE "${staging}/${name}" "${text}")
         get_filename_component(directory "${units}/${name}" DIRECTORY)
         file(INSTALL "${staging}/${name}" DESTINATION "${directory}"

@@ -195,7 +195,7 @@ remembers the last 256 keys.
 For a rekey or clear whose response was not recorded, the repeated request returns the same `operation` with its current
 progress instead of `outcome-unknown`.
 
-The header is ignored for `/v1/debug`, `/v1/cluster/init`, `/v1/cluster/join`,
+The header is ignored for `/v1/debug`, `/v1/reload`, `/v1/cluster/init`, `/v1/cluster/join`,
 `/v1/cluster/backup` and `upstream/probe`.
 
 ## Tracking a rekey or clear
@@ -258,7 +258,7 @@ curl --unix-socket /run/ksd/ksd.sock -X PATCH -H 'Content-Type: application/json
 - Concurrent PATCH requests are applied one after another. Settings outside the policy, such as `coop` and `upstream`, return 422.
   In the text of a configuration file, those two produce a warning, and the sections for one server are skipped.
 - Send certificates as PEM text (`certificate`, `crl`). The server never reads a local file named in a request.
-- `If-Match` gives the revision that the change is based on; `*` matches any. If there is a newer one, the response is 409
+- `If-Match` gives the revision that the change is based on; `*` matches any. If a newer one changed more than CRLs, the response is 409
   (`newer-revision`) with the current `revision`. Without the header, `revision` in the body is the base, and concurrent
   changes to other parts of the policy are kept. With neither, the change is accepted only if it cannot overwrite another author's.
 - `dry_run=true` reports the changes without applying them. The history names the authenticated user; `author` is an unverified

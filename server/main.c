@@ -14,7 +14,6 @@
 #include "base/trail/log_send.h"
 #include "base/trail/trail.h"
 #include "base/version.h"
-#include "cluster/access/anchor_facts.h"
 #include "cluster/certs/node_key.h"
 #include "cluster/join/join.h"
 #include "cluster/log/disk.h"
@@ -25,6 +24,7 @@
 #include "server/daemon/server.h"
 #include "server/daemon/signals.h"
 #include "server/data_lock.h"
+#include "server/group/certificate_check.h"
 #include "server/key_files.h"
 #include "server/offline.h"
 
@@ -196,7 +196,10 @@ static err_t read_config(const char *path, bool at_start, struct ksd_config **ou
 static err_t reload(void *context, struct ksd_config **out, struct conf_error *error)
 {
     const struct arguments *arguments = context;
-    return read_config(arguments->config, false, out, error);
+    err_t err = read_config(arguments->config, false, out, error);
+    if (err == E_OK && !(key_files_good(*out, error) && server_web_check(&(*out)->api, error)))
+        err = E_CONFIG;
+    return err;
 }
 
 static err_t open_sinks(const struct arguments *arguments, uint32_t lines, struct event_ring **ring)
@@ -336,24 +339,26 @@ static void test_names(const struct ksd_config *config)
         test_name(config->peers.peers[i].host);
 }
 
-static void test_certificate(const struct ksd_config *config)
+/* certificate_check.h explains why most findings are only warnings. */
+static bool test_certificate(const struct ksd_config *config)
 {
-    struct x509_trust *trust = NULL;
-    char reason[X509_REASON_MAX];
-    if (config->own == NULL || config->anchor_count == 0)
-        return;
-    err_t err = x509_trust_open(&trust);
-    for (size_t i = 0; i < config->anchor_count && err == E_OK; i++)
-        err = anchor_facts_add_to_trust(trust, &config->anchors[i].record);
-    if (err == E_OK &&
-        x509_verify_own(trust, config->own, clock_wall_ms(&clock_system) / 1000, NULL, reason) != E_OK)
-        event(OWN_CERT_INVALID, reason);
-    x509_trust_free(trust);
+    char why[X509_REASON_MAX];
+    if (config->own != NULL && config->anchor_count > 0 &&
+        certificate_check_path(config, clock_wall_ms(&clock_system) / 1000, why) != E_OK)
+        event(OWN_CERT_INVALID, why);
+    uint8_t stored, missing = certificate_check_missing(config, why);
+    struct reader met = disk_read_small(config->data_dir, CERTIFICATE_MET_FILE, &stored, 1);
+    bool has_regressed = (missing & read_u8(&met)) != 0;
+    if (missing != 0)
+        fprintf(stderr, "ksd: %sike.certificate: %s, so agents with default settings reject it\n",
+                has_regressed ? "" : "warning: ", why);
+    return !has_regressed;
 }
 
 static bool test_keys(const struct ksd_config *config, const struct service_user *user)
 {
-    bool good = service_user_enter(user) == E_OK && key_files_good(config) && server_web_check(&config->api);
+    bool good = service_user_enter(user) == E_OK && test_certificate(config) && key_files_good(config, NULL) &&
+                server_web_check(&config->api, NULL);
     service_user_leave(user);
     return good;
 }
@@ -364,7 +369,7 @@ static int run(struct arguments *arguments, struct ksd_config *config, const str
     bool serves = !arguments->test && arguments->restore == NULL && !arguments->recover;
     resolve_advertised_name(config, serves);
     if (serves) {
-        IGNORE(server_web_check(&config->api)); /* Members are served even if HTTPS cannot start. */
+        IGNORE(server_web_check(&config->api, NULL)); /* Members are served even if HTTPS cannot start. */
         return serve_alone(arguments, config, locked);
     }
     int code = EXIT_GOOD;
@@ -373,7 +378,6 @@ static int run(struct arguments *arguments, struct ksd_config *config, const str
         for (size_t i = 0; i < config->group_count; i++)
             acl_log_findings(&config->groups[i]);
         test_names(config);
-        test_certificate(config);
     }
     if (arguments->test && !test_keys(config, user))
         code = EXIT_CONFIG;

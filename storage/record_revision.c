@@ -9,6 +9,11 @@ const char *revision_origin_name(enum revision_origin origin)
     return (size_t)origin < ARRAY_LEN(names) ? names[origin] : "?";
 }
 
+bool revision_origin_is_api(enum revision_origin origin)
+{
+    return origin == POLICY_BY_KSCTL || origin == POLICY_BY_REST || origin == POLICY_BY_ROLLBACK;
+}
+
 void codec_signing_kind(struct codec *c, struct signing_kind *kind)
 {
     codec_enum(c, &kind->alg, SIGN_ECDSA_384);
@@ -28,7 +33,7 @@ void revision_record_fields(struct codec *c, struct revision_record *r)
     codec_u64(c, &r->time_ms);
     codec_bytes(c, r->change_id, sizeof(r->change_id));
     codec_bytes(c, r->node_id, sizeof(r->node_id));
-    codec_enum(c, &r->origin, UINT8_MAX); /* It is only displayed, so unknown values are harmless. */
+    codec_enum(c, &r->origin, UINT8_MAX); /* A later release may add values. */
     codec_name(c, r->author, sizeof(r->author));
     codec_bytes(c, r->digest, sizeof(r->digest));
     codec_u32(c, &r->evictions.by_group);
@@ -36,6 +41,8 @@ void revision_record_fields(struct codec *c, struct revision_record *r)
     codec_u32(c, &r->evictions.by_key);
     codec_view32(c, &r->summary, POLICY_SUMMARY_MAX);
     codec_view32(c, &r->undo, POLICY_UNDO_MAX);
+    if (codec_tail(c, codec_omit_below(c, WITHDRAWAL_LEVEL, r->keeps_access)))
+        codec_require(c, codec_bool(c, &r->keeps_access));
 }
 
 void codec_policy_file(struct codec *c, struct policy_file *file)

@@ -28,6 +28,7 @@ enum revision_origin {
     POLICY_BY_UPSTREAM = 6, /* the ACL that a group adopts from external key servers */
 };
 const char *revision_origin_name(enum revision_origin origin); /* "reload" */
+bool revision_origin_is_api(enum revision_origin origin);
 
 /* The configured type of the key that signs rekeys. */
 struct signing_kind {
@@ -56,6 +57,7 @@ struct revision_record {
     struct eviction_counts evictions;
     struct bytes summary; /* a description of the change, without a NUL */
     struct bytes undo;    /* encoded commands that restore the previous revision */
+    bool keeps_access;    /* It is known to withdraw nobody's access. */
 };
 
 /* The policy in a server's configuration file when it was last loaded. */

@@ -21,6 +21,15 @@ static const enum health_cause causes[FINDING_KIND_COUNT] = {
     [FINDING_CRL_OVERDUE] = CAUSE_CRL_OVERDUE,
     [FINDING_CRL_TIMER] = CAUSE_CRL_TIMER,
     [FINDING_BACKUP_TIMER] = CAUSE_BACKUP_TIMER,
+    [FINDING_CONFIG_REJECTED] = CAUSE_CONFIG_REJECTED,
+};
+
+static const struct {
+    const char *code, *text;
+} notes[VERDICT_NOTE_COUNT] = {
+    [NOTE_RESTART] = {"restart-pending", "needs a restart to apply"},
+    [NOTE_CERTIFICATE] = {"unusual-certificate",
+                          "has a certificate that agents with default settings reject:"},
 };
 
 /* Counts each cause once per server. */
@@ -57,6 +66,11 @@ static void judge_verdict(struct health *h, struct health_server *server, const 
         REPORT(h, server, CAUSE_NOT_READY, "it gives no reason");
     if (verdict->disk_stalled)
         REPORT(h, server, CAUSE_SLOW_DISK, "a sync takes too long and has not finished");
+    for (size_t i = 0; i < VERDICT_NOTE_COUNT; i++)
+        if (verdict->notes[i][0] != '\0')
+            health_add_warning(
+                h, "", notes[i].code,
+                json_sprintf("Key server %s %s %s", server->name, notes[i].text, verdict->notes[i]));
 }
 
 static void judge_measurements(struct health *h, struct health_server *server,

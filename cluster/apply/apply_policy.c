@@ -17,6 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/access/access.h"
 #include "cluster/access/compat/level3_policy.h"
 #include "cluster/access/revoke.h"
 #include "cluster/apply/group_change.h"
@@ -37,6 +38,7 @@ struct change {
     struct writer undo;          /* the encoded undo commands, on the heap */
     struct level3_policy level3; /* decides the evictions below HOLDERS_LEVEL */
     struct eviction_counts evictions;
+    bool may_withdraw; /* A peer may lose access, whether or not it holds keys now. */
 };
 
 /* Appends change->inverse to the undo commands, as a command of this type. */
@@ -86,6 +88,7 @@ static err_t delete_group(struct change *change, const char name[GROUP_NAME_MAX]
     if (group == NULL || revision_plan_sets_group(&change->plan, &group->record.config.identity))
         return E_OK; /* The group is only renamed. */
     err_t err = add_group_undo(change, group, name);
+    change->may_withdraw = true;
     change->evictions.by_group += (uint32_t)group->members.count;
     add_effect(change, CMD_GROUP_DELETE, group->record.id, false, name);
     removed_groups_add(change->a, group->record.id);
@@ -99,6 +102,7 @@ static err_t set_group(struct change *change, const struct group_config *config)
     err_t err = add_group_undo(change, old, config->name);
     if (err != E_OK)
         return err;
+    change->may_withdraw |= old != NULL && !access_only_grants(&old->record.config, config);
     if (old != NULL && strcmp(old->record.config.name, config->name) != 0)
         bar_lineage_leave(a, old);
     struct ks_group *group = old != NULL ? ks_state_mutable_group(a->state, old->record.id)
@@ -138,6 +142,8 @@ static err_t add_psk_undo(struct change *change, const struct prefix *peer)
 {
     const struct ks_psk *old = ks_psk_find(change->a->state, peer);
     bool existed = old != NULL && psk_is_policy(&old->record);
+    if (!change->may_withdraw) /* A new key hides the key of an enclosing prefix. */
+        change->may_withdraw = existed || ks_psk_for_peer(change->a->state, &peer->addr) != NULL;
     if (existed)
         change->inverse.u.psk_set.psk = old->record;
     else
@@ -153,6 +159,7 @@ static err_t add_anchor_effect_and_undo(struct change *change, const char name[A
     add_effect(change, next != NULL ? CMD_ANCHOR_SET : CMD_ANCHOR_DELETE, 0, old == NULL, name);
     if (old != NULL && next != NULL && ks_anchor_same_certificates(old, next))
         return E_OK; /* A CRL update is never undone, because the older CRL would admit revoked members. */
+    change->may_withdraw |= old != NULL;
     if (old != NULL)
         change->inverse.u.anchor_set.anchor = *old;
     else
@@ -243,6 +250,7 @@ static err_t store_revision(struct ks_apply *a, const struct cmd_policy_commit *
                                      .evictions = change->evictions,
                                      .summary = c->summary,
                                      .undo = {change->undo.buf, change->undo.len}};
+    record.keeps_access = !change->may_withdraw && a->state->level >= WITHDRAWAL_LEVEL;
     memcpy(record.change_id, c->change_id, sizeof(record.change_id));
     memcpy(record.node_id, c->node_id, sizeof(record.node_id));
     memcpy(record.author, c->author, sizeof(record.author));

@@ -143,6 +143,7 @@ err_t ks_restore(struct ks_state *state, const struct wrap_key *old_key, const s
         state->policy.seq_floor += RESTORE_SEQ_JUMP;
     /* Undo commands contain secrets that are wrapped for the old cluster, and no server has loaded a file
      * yet. The history therefore restarts, after the last revision number. */
+    ks_revision_note_expiry(state, state->policy.revision_count);
     ks_state_free_history(state);
     state->node_count = state->token_count = 0;
     state->ca = (struct ca_record){0};

@@ -53,29 +53,26 @@ static err_t make_fingerprint(const struct policy_port *port, const struct polic
 err_t policy_file_commit(const struct policy_port *port, const struct policy_file *record,
                          const struct policy *policy, uint64_t read_at, cluster_done_fn done, void *context)
 {
-    struct bytes fingerprint = policy_file_fingerprint(record);
     uint8_t *computed = NULL;
-    if (policy != NULL) {
-        err_t err = make_fingerprint(port, policy, &computed, &fingerprint.len);
-        if (err != E_OK)
-            return err;
-        fingerprint.data = computed;
-    }
+    size_t len = 0;
+    err_t err = make_fingerprint(port, policy, &computed, &len);
+    if (err != E_OK)
+        return err;
     size_t offset = read_at != 0 ? ENTRY_LEN : 0;
-    if (offset + fingerprint.len > (size_t)POLICY_FINGERPRINT_MAX * ENTRY_LEN)
-        fingerprint.len = 0;
-    uint8_t *stored = calloc(1, ENTRY_LEN + fingerprint.len);
-    err_t err = E_NO_MEMORY;
+    if (offset + len > (size_t)POLICY_FINGERPRINT_MAX * ENTRY_LEN)
+        len = 0;
+    uint8_t *stored = calloc(1, ENTRY_LEN + len);
+    err = E_NO_MEMORY;
     if (stored != NULL) {
         for (size_t i = ENTRY_LEN; i-- > ENTRY_ID_LEN; read_at >>= 8)
             stored[i] = (uint8_t)read_at;
-        if (fingerprint.len > 0)
-            memcpy(stored + offset, fingerprint.data, fingerprint.len);
+        if (len > 0)
+            memcpy(stored + offset, computed, len);
         struct command command = {.type = CMD_POLICY_FILE, .time_ms = port->cluster_now_ms(port->context)};
         struct policy_file *file = &command.u.policy_file.file;
         *file = *record;
         memcpy(file->node_id, port->node_id(port->context), NODE_ID_LEN);
-        file->fingerprints = (struct bytes){stored, offset + fingerprint.len};
+        file->fingerprints = (struct bytes){stored, offset + len};
         err = port->propose(port->context, &command, done, context);
     }
     free(stored);

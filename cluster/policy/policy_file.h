@@ -5,12 +5,12 @@
 
 #include "cluster/policy/policy_propose.h"
 
-/* Commits the record for this server, with the fingerprint of 'policy'. If 'policy' is NULL, the record keeps
- * its fingerprint. read_at is the value for policy_file_read_at, or 0. After an error, done is not called. */
+/* Commits the record for this server, with the fingerprint of 'policy'. read_at is the value for
+ * policy_file_read_at, or 0. After an error, done is not called. */
 err_t policy_file_commit(const struct policy_port *port, const struct policy_file *record,
                          const struct policy *policy, uint64_t read_at, cluster_done_fn done,
                          void *context) MUST_USE;
-/* Returns the revision at which the server last read the file, so any edit was made later. record->revision
+/* Returns the revision at which the server first read this version of the file. record->revision
  * can be newer, because it also advances when the cluster's policy comes to match the loaded file. */
 uint64_t policy_file_read_at(const struct policy_file *record);
 /* Returns the fingerprint for policy_merge. It is empty if the file has too many items. */

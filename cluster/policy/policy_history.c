@@ -209,7 +209,10 @@ err_t policy_history_step_back(struct policy_cursor *cursor, struct store_txn *t
     struct revision_record record;
     release_reversed(cursor);
     err_t err = policy_history_record(txn, cursor->revision--, &record);
-    return err == E_OK ? command_each(record.undo, apply_undo_command, cursor) : err;
+    if (err != E_OK)
+        return err;
+    cursor->origin = record.origin;
+    return command_each(record.undo, apply_undo_command, cursor);
 }
 
 void policy_history_close(struct policy_cursor *cursor)
@@ -254,10 +257,9 @@ struct policy_history policy_history_of(const struct policy_maker *maker, const 
 {
     const struct ks_policy *stored = &maker->state->policy;
     uint64_t newest = ks_revision_now(maker->state);
-    if (stored->revision_count == 0)
-        return (struct policy_history){maker, current, newest, newest, 0};
-    const struct ks_revision *oldest = &stored->revisions[0];
-    return (struct policy_history){maker, current, oldest->number, newest, oldest->time_ms};
+    uint64_t oldest = stored->revision_count > 0 ? stored->revisions[0].number : newest;
+    return (struct policy_history){
+        maker, current, oldest, newest, stored->revision_count, stored->expired_withdrawal};
 }
 
 err_t policy_history_at(const struct policy_history *history, struct store_txn *txn, uint64_t revision,

@@ -16,7 +16,8 @@ struct policy_history {
     const struct policy_maker *maker;
     const struct policy *current; /* borrowed; from policy_make_current */
     uint64_t oldest, newest;      /* the revisions that can be rebuilt */
-    uint64_t oldest_ms;           /* the calendar time of the oldest one */
+    size_t count;                 /* of stored revisions; 0 before the first change, and after a restore */
+    uint64_t expired_withdrawal;  /* as in struct ks_policy */
 };
 
 struct policy_history policy_history_of(const struct policy_maker *maker, const struct policy *current);
@@ -37,6 +38,7 @@ struct policy_cursor {
     union policy_item *items[POLICY_SECTION_COUNT]; /* ordered as in a document */
     size_t counts[POLICY_SECTION_COUNT];
     struct policy_diff reversed; /* the edits of revision + 1, without details; valid until the next step */
+    enum revision_origin origin; /* of those edits */
     const struct policy *start;
     struct anchor_record *seen_anchors; /* the sources of CRLs: the anchors of 'start', then older ones */
     size_t seen_count;

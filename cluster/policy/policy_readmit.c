@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/policy/policy_crl.h"
 #include "cluster/policy/policy_text.h"
@@ -476,9 +477,9 @@ static void index_proposal(struct search *search)
     }
 }
 
-err_t policy_readmit_check(const struct policy_history *history, struct store_txn *txn, uint64_t since,
-                           const struct policy_diff *diff, const struct policy_grants *grants,
-                           char why[POLICY_TEXT_MAX])
+err_t policy_readmit_check(const struct policy_history *history, struct store_txn *txn,
+                           struct policy_seen seen, const struct policy_diff *diff,
+                           const struct policy_grants *grants, char why[POLICY_TEXT_MAX])
 {
     struct search search = {.maker = history->maker, .diff = diff, .grants = grants, .why = why};
     struct policy_cursor *past = &search.policies[PAST];
@@ -492,8 +493,10 @@ err_t policy_readmit_check(const struct policy_history *history, struct store_tx
     }
     if (search.err == E_OK)
         index_proposal(&search);
-    while (search.err == E_OK && past->revision > since) {
+    while (search.err == E_OK && past->revision > MAX(seen.all, history->newest - history->count)) {
         search.err = policy_history_step_back(past, txn);
+        if (past->revision < seen.by_file && !revision_origin_is_api(past->origin))
+            continue;
         for (size_t i = 0; search.err == E_OK && i < past->reversed.edit_count; i++)
             check_edit(&search, &past->reversed.edits[i]);
     }

@@ -15,11 +15,17 @@
 #include "cluster/policy/policy_grants.h"
 #include "cluster/policy/policy_history.h"
 
-/* Searches the revisions after 'since', newest first. 'diff' leads from the current to the proposed policy,
- * and 'grants' lists its grants, at least one.
+/* The revisions that the author of a document has seen, and may therefore reverse. */
+struct policy_seen {
+    uint64_t all;     /* every revision up to this one */
+    uint64_t by_file; /* and up to this one, those that were not made through the API */
+};
+
+/* Searches the stored revisions that were not seen, newest first. 'diff' leads from the current to the
+ * proposed policy, and 'grants' lists its grants, at least one.
  * E_CONFIG: a peer is readmitted, or the search needs too many comparisons. why names the cause. */
-err_t policy_readmit_check(const struct policy_history *history, struct store_txn *txn, uint64_t since,
-                           const struct policy_diff *diff, const struct policy_grants *grants,
-                           char why[POLICY_TEXT_MAX]) MUST_USE;
+err_t policy_readmit_check(const struct policy_history *history, struct store_txn *txn,
+                           struct policy_seen seen, const struct policy_diff *diff,
+                           const struct policy_grants *grants, char why[POLICY_TEXT_MAX]) MUST_USE;
 
 #endif

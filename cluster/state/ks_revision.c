@@ -11,6 +11,15 @@ uint64_t ks_revision_now(const struct ks_state *state)
     return state->policy.revision_count == 0 ? state->policy.last + 1 : state->policy.last;
 }
 
+bool ks_revision_is_current(const struct ks_state *state, uint64_t number)
+{
+    const struct ks_revision *revisions = state->policy.revisions;
+    uint64_t now = ks_revision_now(state), last_edit = now;
+    for (size_t i = state->policy.revision_count; i > 1 && !revisions[i - 1].has_undo; i--)
+        last_edit = revisions[i - 2].number;
+    return number >= last_edit && number <= now;
+}
+
 const struct ks_revision *ks_revision_of_change(const struct ks_state *state,
                                                 const uint8_t change_id[POLICY_CHANGE_ID_LEN])
 {
@@ -29,11 +38,13 @@ void ks_revision_head_encode(struct writer *w, const struct ks_policy *policy)
     write_u64(w, policy->last);
     write_u32(w, policy->seq_floor);
     signing_kind_encode(w, &policy->signing);
+    if (policy->expired_withdrawal != 0)
+        write_u64(w, policy->expired_withdrawal);
 }
 
 void ks_revision_write_head(const struct ks_apply *a)
 {
-    uint8_t buf[15]; /* the length of the encoded head */
+    uint8_t buf[23]; /* the longest encoded head */
     struct writer w = writer_over(buf, sizeof(buf));
     ks_revision_head_encode(&w, &a->state->policy);
     ks_write_row(a, TABLE_REVISION, revision_row_key(0), &w);
@@ -53,6 +64,8 @@ static err_t append(struct ks_policy *policy, const struct revision_record *reco
                                      .row_len = (uint32_t)row.len,
                                      .has_undo = record->undo.len > 0,
                                      .checksum = map_hash(checksum_seed, row)};
+    revision->withdraws =
+        revision->has_undo && !record->keeps_access && revision_origin_is_api(record->origin);
     memcpy(revision->change_id, record->change_id, POLICY_CHANGE_ID_LEN);
     policy->revision_bytes += revision->row_len;
     return E_OK;
@@ -71,10 +84,18 @@ static bool oldest_has_expired(const struct ks_state *state, uint64_t now_ms)
            (newer >= REVISION_KEPT && is_old);
 }
 
+void ks_revision_note_expiry(struct ks_state *state, size_t count)
+{
+    for (size_t i = 0; i < count && state->level >= WITHDRAWAL_LEVEL; i++)
+        if (state->policy.revisions[i].withdraws)
+            state->policy.expired_withdrawal = state->policy.revisions[i].number;
+}
+
 static void expire_revisions(struct ks_apply *a)
 {
     struct ks_policy *policy = &a->state->policy;
     while (oldest_has_expired(a->state, ks_state_calendar_ms(a->state, a->now_ms))) {
+        ks_revision_note_expiry(a->state, 1);
         ks_write_delete(a, TABLE_REVISION, revision_row_key(policy->revisions[0].number));
         policy->revision_bytes -= policy->revisions[0].row_len;
         KS_ARRAY_REMOVE(policy->revisions, policy->revision_count, 0);
@@ -96,8 +117,8 @@ err_t ks_revision_add(struct ks_apply *a, struct revision_record *record)
     if (err == E_OK) {
         policy->last = record->number;
         ks_write_row(a, TABLE_REVISION, revision_row_key(record->number), &w);
-        ks_revision_write_head(a);
         expire_revisions(a);
+        ks_revision_write_head(a);
     }
     free(row);
     return err;
@@ -109,6 +130,7 @@ static err_t load_head(struct ks_policy *policy, struct bytes value)
     policy->last = read_u64(&r);
     policy->seq_floor = read_u32(&r);
     signing_kind_decode(&r, &policy->signing);
+    policy->expired_withdrawal = reader_left(&r) > 0 ? read_u64(&r) : 0;
     return reader_end(&r) == E_OK ? E_OK : E_CORRUPT;
 }
 

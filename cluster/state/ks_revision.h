@@ -14,11 +14,16 @@ enum {
 
 /* Returns the number on which the next change must be based, or 0 below REVISIONS_LEVEL. */
 uint64_t ks_revision_now(const struct ks_state *state);
+/* Whether nothing but CRLs has changed since this revision. No edit conflicts with such a change. */
+bool ks_revision_is_current(const struct ks_state *state, uint64_t number);
 const struct ks_revision *ks_revision_of_change(const struct ks_state *state,
                                                 const uint8_t change_id[POLICY_CHANGE_ID_LEN]);
 /* Gives the record the next number, stores it and expires old revisions. E_NO_MEMORY. */
 err_t ks_revision_add(struct ks_apply *a, struct revision_record *record) MUST_USE;
-/* The head row holds the latest number, the first sequence number of new groups and the signing key type. */
+/* Updates expired_withdrawal before the oldest 'count' revisions are discarded. */
+void ks_revision_note_expiry(struct ks_state *state, size_t count);
+/* The head row holds the latest number, the first sequence number of new groups, the signing key type and
+ * expired_withdrawal. */
 void ks_revision_head_encode(struct writer *w, const struct ks_policy *policy);
 void ks_revision_write_head(const struct ks_apply *a);
 err_t ks_revision_load(struct ks_state *state, struct bytes key, struct bytes value) MUST_USE;

@@ -97,6 +97,7 @@ struct ks_revision {
     struct eviction_counts evictions;
     uint32_t row_len;
     bool has_undo;     /* false if it changed only CRLs */
+    bool withdraws;    /* It was made through the API, and may have withdrawn access. */
     uint64_t checksum; /* of the row, for the state hash */
 };
 
@@ -126,6 +127,7 @@ struct ks_policy {
     struct ks_revision *revisions; /* on the heap, oldest first */
     size_t revision_count;
     uint64_t revision_bytes;
+    uint64_t expired_withdrawal; /* the last revision with 'withdraws' that has left the history, or 0 */
     struct ks_part *parts;
     size_t part_bytes;
     struct policy_file *files[KS_NODE_MAX]; /* by node ID; each is allocated with its fingerprints */

@@ -37,6 +37,8 @@ static enum finding_kind kind_of(enum condition condition)
         return FINDING_CRL_TIMER;
     case CONDITION_BACKUP_TIMER:
         return FINDING_BACKUP_TIMER;
+    case CONDITION_CONFIG_REJECTED:
+        return FINDING_CONFIG_REJECTED;
     default:
         return readiness_of((condition_set)1 << condition).ready ? FINDING_IMPAIRED : FINDING_NOT_READY;
     }
@@ -128,6 +130,11 @@ void verdict_encode(struct writer *w, const struct verdict *verdict, const struc
     }
     if (observations != NULL)
         observations_encode(w, observations);
+    size_t note_count = VERDICT_NOTE_COUNT;
+    while (note_count > 0 && verdict->notes[note_count - 1][0] == '\0')
+        note_count--;
+    for (size_t i = 0; i < note_count; i++)
+        name_encode(w, verdict->notes[i], sizeof(verdict->notes[i]));
 }
 
 err_t verdict_decode(struct verdict *out, struct observations *observations, bool *has_observations,
@@ -154,6 +161,8 @@ err_t verdict_decode(struct verdict *out, struct observations *observations, boo
     *has_observations = (flags & FLAG_OBSERVATIONS) != 0;
     if (*has_observations)
         observations_decode(&r, observations);
+    for (size_t i = 0; i < VERDICT_NOTE_COUNT && reader_left(&r) > 0; i++)
+        text_decode(&r, out->notes[i], sizeof(out->notes[i]));
     read_rest(&r); /* Skip the fields of a later build. */
     return reader_end(&r);
 }

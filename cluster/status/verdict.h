@@ -9,13 +9,17 @@
 #include "cluster/status/readiness.h"
 #include "storage/record.h"
 
+/* What the operator should know about a healthy server. Peers receive them in this order. */
+enum verdict_note { NOTE_RESTART, NOTE_CERTIFICATE, VERDICT_NOTE_COUNT };
+
 enum {
     SERVER_NAME_MAX = 64,    /* bytes of node.name, with NUL */
     VERDICT_FRESH_MS = 5000, /* Older information does not show that a server is healthy. */
     VERDICT_FINDING_MAX = 4,
     OBSERVATION_TEXT_MAX = 160,
     OBSERVATION_SHARED_MAX = 24, /* in one heartbeat */
-    VERDICT_LEN_MAX = 8 + SERVER_NAME_MAX + VERDICT_FINDING_MAX * (1 + READINESS_TEXT_MAX) +
+    VERDICT_LEN_MAX = 8 + SERVER_NAME_MAX +
+                      (VERDICT_FINDING_MAX + VERDICT_NOTE_COUNT) * (1 + READINESS_TEXT_MAX) +
                       OBSERVATION_SHARED_MAX * (26 + GROUP_NAME_MAX + OBSERVATION_TEXT_MAX),
 };
 
@@ -32,6 +36,7 @@ enum finding_kind {
     FINDING_CRL_OVERDUE,
     FINDING_CRL_TIMER,
     FINDING_BACKUP_TIMER,
+    FINDING_CONFIG_REJECTED,
     FINDING_KIND_COUNT
 };
 
@@ -64,7 +69,8 @@ struct verdict {
     uint8_t unreachable; /* the number of key servers to which the sender has no connection */
     uint8_t obstacles;   /* to registration: a set of OBSTACLE_BIT values */
     size_t finding_count;
-    struct finding findings[VERDICT_FINDING_MAX]; /* in order of precedence */
+    struct finding findings[VERDICT_FINDING_MAX];       /* in order of precedence */
+    char notes[VERDICT_NOTE_COUNT][READINESS_TEXT_MAX]; /* empty unless they apply */
 };
 
 /* A problem that one server has seen with a member or an external key server. It is not replicated. */

@@ -229,7 +229,7 @@ static err_t read_own(const struct conf_node *root, struct credential *c, struct
                                            : "expected RSA of 2048 to 4096 bits, ECDSA P-256 or P-384");
     if (err == E_OK)
         err = x509_own_identity(out->own, &wanted, &us);
-    return err == E_OK ? E_OK : conf_fail(root, error, "certificate: %s: %s", cert, err_text(err));
+    return err == E_OK ? E_OK : conf_fail(root, error, "certificate: %s: %s", cert, x509_own_problem(err));
 }
 
 static err_t read_certificate(const struct conf_node *root, struct gm_config *out, struct conf_error *error)

@@ -148,6 +148,11 @@ void x509_own_free(struct x509_own *own); /* the last one wipes the key */
 size_t x509_own_count(const struct x509_own *own);
 struct bytes x509_own_cert(const struct x509_own *own, size_t n); /* borrows own */
 const struct sign_key *x509_own_key(const struct x509_own *own);
+/* The tests of x509_verify for usage and identity, as a peer without router_certificates makes them. */
+bool x509_own_is_for_ike(const struct x509_own *own);
+bool x509_own_has(const struct x509_own *own, const struct identity *id);
+void x509_own_names(const struct x509_own *own, struct x509_names *out);
+const char *x509_own_problem(err_t err); /* explains an error of x509_own_open */
 /* Validates our chain as a peer with this trust store would. Errors are those of x509_verify.
  * until_s, unless it is NULL, receives x509_path.until_s. */
 err_t x509_verify_own(const struct x509_trust *trust, const struct x509_own *own, uint64_t now_s,

@@ -198,6 +198,28 @@ const struct sign_key *x509_own_key(const struct x509_own *own)
     return own->key;
 }
 
+bool x509_own_is_for_ike(const struct x509_own *own)
+{
+    return x509_may_sign(own->cert, false);
+}
+
+bool x509_own_has(const struct x509_own *own, const struct identity *id)
+{
+    return x509_has(own->cert, id);
+}
+
+void x509_own_names(const struct x509_own *own, struct x509_names *out)
+{
+    *out = (struct x509_names){0};
+    x509_names_read(out, own->cert, X509_get_ext_by_NID(own->cert, NID_subject_alt_name, -1) < 0);
+}
+
+const char *x509_own_problem(err_t err)
+{
+    return err == E_CERT_USE ? "extendedKeyUsage lacks ipsecIKE, or keyUsage lacks digitalSignature"
+                             : err_text(err);
+}
+
 /* Names go before addresses: those change, and NAT changes them too (RFC 4945 3.1). */
 static struct identity first_name(const X509 *cert)
 {

@@ -501,7 +501,7 @@ err_t config_own_read(const struct conf_node *ike, struct ksd_config *config, st
         err = x509_own_open(chain.der, chain.count, key.der[0], &config->own);
         if (err != E_OK && err != E_NO_MEMORY)
             err = conf_fail(ike, error, "ike.certificate \"%.100s\" with private_key \"%.100s\": %s",
-                            chain_path, key_path, err_text(err));
+                            chain_path, key_path, x509_own_problem(err));
     }
     found_close(&chain);
     found_close(&key);

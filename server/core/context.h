@@ -61,8 +61,9 @@ struct core_ports {
     void (*refused_write)(void *context, const uint8_t *digest); /* NULL clears it */
     /* For reading the policy history. Optional; without it, ksd.conf is not checked against the history. */
     struct store *(*store)(void *context);
-    /* The calendar time at which ksd.conf was last modified, or 0 if that is unknown. Optional. */
-    uint64_t (*config_modified_ms)(const char *path);
+    /* Persist which requirements this server's certificates have met (certificate_check.h). Optional. */
+    uint8_t (*certificate_met_read)(void *context);
+    void (*certificate_met_write)(void *context, uint8_t met);
     /* Adds a change that no API request made to the audit log; lines is an array of strings. Optional. */
     void (*audit)(void *context, const char *who, const char *what, const json_t *lines);
 };

@@ -37,6 +37,11 @@ static struct status_source source_of(const struct server *server, char address[
         source.conditions |= CONDITION_BIT(BACKUP_TIMER);
         source.details[CONDITION_BACKUP_TIMER] = server->timers.backup.warning;
     }
+    if (server->reload.rejection[0] != '\0') {
+        source.conditions |= CONDITION_BIT(CONFIG_REJECTED);
+        source.details[CONDITION_CONFIG_REJECTED] = server->reload.rejection;
+    }
+    source.awaits_restart = server->reload.awaits_restart;
     return source;
 }
 
@@ -200,16 +205,6 @@ static struct x509_own *own_read(void *context)
     struct x509_own *own = x509_own_hold(server->own);
     pthread_mutex_unlock(&server->health_lock);
     return own;
-}
-
-void server_own_show(struct server *server, struct x509_own *own)
-{
-    struct x509_own *next = x509_own_hold(own);
-    pthread_mutex_lock(&server->health_lock);
-    struct x509_own *before = server->own;
-    server->own = next;
-    pthread_mutex_unlock(&server->health_lock);
-    x509_own_free(before);
 }
 
 /* HTTP thread; the counters are atomic. */

@@ -1,9 +1,10 @@
-/* commands.c - the REST operations behind "ksctl cluster init" and "ksctl cluster join". They are events of the
- * startup state machine, so at most one is in progress. */
+/* commands.c - the REST operations that act on this process. "ksctl cluster init" and "ksctl cluster join" are
+ * events of the startup state machine, so at most one is in progress. Concurrent reloads share an outcome. */
 #include <string.h>
 
 #include "base/text/hex.h"
 #include "server/daemon/server_parts.h"
+#include "server/policy/file_policy.h"
 #include "server/rest/rest.h"
 
 enum {
@@ -155,4 +156,59 @@ const struct op_def op_cluster_join = {
     .parse = parse_join,
     .run = run_join,
     .render = render_node_id,
+};
+
+static err_t run_reload(struct op *op)
+{
+    struct reload *reload = &op->server->reload;
+    if (reload->waiting_count == MAILBOX_MAX)
+        return E_FULL;
+    reload->waiting[reload->waiting_count++] = op;
+    server_reload(op->server);
+    return E_OK;
+}
+
+void server_command_poll_reload(struct server *server)
+{
+    struct reload *reload = &server->reload;
+    bool is_running = server_is_running(server);
+    if (reload->waiting_count == 0 || reload->running ||
+        (is_running && file_policy_is_reloading(server->core)))
+        return;
+    if (is_running)
+        server_health_update(server);
+    const char *policy = file_policy_rejection(server->core);
+    while (reload->waiting_count > 0) {
+        struct op *op = reload->waiting[--reload->waiting_count];
+        if (reload->rejection[0] != '\0')
+            reply_problem(&op->reply, PROBLEM_BAD_CONFIG, "%s", reload->rejection);
+        else if (policy != NULL)
+            reply_problem(&op->reply, PROBLEM_BAD_CONFIG, "The policy in the file was not applied: %s",
+                          policy);
+        op_finish(op, E_OK);
+    }
+}
+
+static json_t *render_reload(struct op *op)
+{
+    const struct server *server = op->server;
+    json_t *notes = json_array();
+    if (server->reload.awaits_restart[0] != '\0')
+        json_array_append_new(notes, json_sprintf("restart ksd to apply %s", server->reload.awaits_restart));
+    if (!server_is_running(server) || core_state(op->core)->level < REVISIONS_LEVEL)
+        json_array_append_new(notes, json_string("the policy in the file is evaluated later; see the log"));
+    else if (core_policy_differs(op->core) > 0)
+        json_array_append_new(notes, json_string("the cluster's policy differs from the file, because only "
+                                                 "edits are applied; see ksctl policy diff file"));
+    if (certificate_note(op->core)[0] != '\0')
+        json_array_append_new(notes, json_sprintf("agents with default settings reject ike.certificate: %s",
+                                                  certificate_note(op->core)));
+    return json_pack("{s:o}", "findings", notes);
+}
+
+const struct op_def op_reload = {
+    .subject = "Reload",
+    .flags = OP_NO_CLUSTER | OP_AUDIT_AFTER | OP_NO_CHANGE | OP_SLOW,
+    .run = run_reload,
+    .render = render_reload,
 };

@@ -277,6 +277,8 @@ void server_dispatch_close(struct server *server)
 {
     while (server->dispatcher.held_count > 0)
         op_free(server->dispatcher.held[--server->dispatcher.held_count]);
+    while (server->reload.waiting_count > 0)
+        op_free(server->reload.waiting[--server->reload.waiting_count]);
     op_free(server->command.op);
     server->command = (struct operator_command){0};
 }

@@ -1,9 +1,9 @@
 /* ports.c - connects the protocol core and the cluster to each other, to the sockets and to the worker threads. */
 #include <string.h>
-#include <sys/stat.h>
 
 #include "base/service_manager.h"
 #include "server/daemon/server_parts.h"
+#include "server/group/certificate_check.h"
 #include "server/ike/multicast.h"
 
 /* ---- ports of the core ---- */
@@ -118,12 +118,6 @@ static struct store *port_store(void *context)
     return cluster_store(((struct server *)context)->cluster);
 }
 
-static uint64_t port_config_modified_ms(const char *path)
-{
-    struct stat status;
-    return stat(path, &status) == 0 && status.st_mtime > 0 ? (uint64_t)status.st_mtime * 1000 : 0;
-}
-
 static void on_refused_saved(struct cluster *cluster, err_t err)
 {
     (void)cluster;
@@ -139,6 +133,27 @@ static void port_refused_write(void *context, const uint8_t *digest)
     else
         cluster_save(server->cluster, refused_file, (struct bytes){digest, POLICY_DIGEST_LEN},
                      on_refused_saved);
+}
+
+static uint8_t port_certificate_met_read(void *context)
+{
+    uint8_t met;
+    struct reader file =
+        disk_read_small(((struct server *)context)->config->data_dir, CERTIFICATE_MET_FILE, &met, 1);
+    return read_u8(&file);
+}
+
+static void on_certificate_met_saved(struct cluster *cluster, err_t err)
+{
+    (void)cluster;
+    if (err != E_OK)
+        event(FILE_NOT_SAVED, CERTIFICATE_MET_FILE, err_text(err));
+}
+
+static void port_certificate_met_write(void *context, uint8_t met)
+{
+    cluster_save(((struct server *)context)->cluster, CERTIFICATE_MET_FILE, (struct bytes){&met, 1},
+                 on_certificate_met_saved);
 }
 
 err_t server_core_open(struct server *server)
@@ -169,7 +184,8 @@ err_t server_core_open(struct server *server)
                                              .is_connected = port_is_connected,
                                              .peer_verdict = port_peer_verdict,
                                              .store = port_store,
-                                             .config_modified_ms = port_config_modified_ms,
+                                             .certificate_met_read = port_certificate_met_read,
+                                             .certificate_met_write = port_certificate_met_write,
                                              .audit = server_audit_change,
                                              .refused_read = port_refused_read,
                                              .refused_write = port_refused_write}};

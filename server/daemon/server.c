@@ -32,6 +32,7 @@ static void end_iteration(struct server *server)
     if (server->dispatcher.resume_due)
         server_dispatch_resume(server);
     server_command_poll(server);
+    server_command_poll_reload(server);
     server_dispatch_flush(server);
     server_ike_flush(server);
     uint64_t wake_ms = server->dispatcher.resume_due ? now_ms : core_wake_ms(server->core);
@@ -49,6 +50,8 @@ static void on_prepare(uv_prepare_t *prepare)
         clock_gettime(CLOCK_THREAD_CPUTIME_ID, &cpu);
         loop_meter_turn(&server->meter, uv_hrtime() - uv_metrics_idle_time(&server->loop),
                         (uint64_t)cpu.tv_sec * 1000000000 + (uint64_t)cpu.tv_nsec);
+    } else {
+        server_command_poll_reload(server);
     }
     if (server->ready_due)
         uv_timer_start(&server->wake, on_wake, 0, 0);
@@ -120,63 +123,6 @@ void server_tick_now(struct server *server)
 
 /* ---- signals ---- */
 
-static void reload(struct server *server);
-
-static void use_config(struct server *server, struct ksd_config *config)
-{
-    char later[CONFIG_LATER_MAX];
-    if (config_later(server->config, config, later, sizeof(later)))
-        event(CONFIG_LATER, config->path, later);
-    core_configure(server->core, config);
-    server_own_show(server, config->own);
-    config_free(server->config);
-    server->config = config;
-    server->web_due_ms = 0;
-    if (server_is_running(server)) /* A replaced client CA must not stay trusted until the next tick. */
-        server_web_look(server);
-}
-
-static void reload_work(void *argument)
-{
-    struct server *server = argument;
-    server->reload.err =
-        server->options.reload(server->options.context, &server->reload.config, &server->reload.error);
-}
-
-static void reload_done(void *argument)
-{
-    struct server *server = argument;
-    struct reload done = server->reload;
-    server->reload = (struct reload){0};
-    if (server_is_stopping(server)) {
-        config_free(done.config);
-        return;
-    }
-    if (done.err == E_OK) {
-        conf_notes_tell(&done.config->notes);
-        use_config(server, done.config);
-    } else {
-        event(CONFIG_ERROR, done.error.file, done.error.line, done.error.message);
-    }
-    if (done.again)
-        reload(server);
-}
-
-static void reload(struct server *server)
-{
-    /* Parsing can take seconds or fail, and a replaced client CA must lose its trust in either case. */
-    if (server_is_running(server) && server->http != NULL)
-        server_web_load_client_cas(server);
-    if (server->reload.running) {
-        server->reload.again = true;
-        return;
-    }
-    err_t err = server_offload(server, reload_work, reload_done, server);
-    server->reload.running = err == E_OK;
-    if (err != E_OK)
-        event(CONFIG_ERROR, server->config->path, 0u, "the server is too busy to reload; try again");
-}
-
 static void on_signal(uv_poll_t *poll, int status, int events)
 {
     struct server *server = poll->data;
@@ -184,7 +130,7 @@ static void on_signal(uv_poll_t *poll, int status, int events)
     (void)events;
     int number = signals_next(server->signal_fd);
     if (number == SIGHUP)
-        reload(server);
+        server_reload(server);
     else if (number != 0 && !server_is_running(server))
         server_stop(server, "signal received while waiting for a cluster");
     else if (number != 0)
@@ -235,6 +181,7 @@ static err_t open_inside_loop(struct server *server)
         err = server_api_bind(server);
     if (err != E_OK)
         return err;
+    server_reload_link_socket(server);
     err = sandbox_enter(bind_later ? SANDBOX_JOINER : SANDBOX_SERVER);
     if (err != E_OK) /* A kernel without seccomp is no reason to refuse service. */
         event(SANDBOX_OPEN, "ksd", err_text(err));

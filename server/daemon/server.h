@@ -24,7 +24,8 @@ err_t server_open(struct server **out, const struct server_options *options) MUS
 err_t server_run(struct server *server) MUST_USE;
 void server_free(struct server *server); /* accepts NULL */
 
-/* Returns false and explains on stderr if the HTTPS certificate and key files are readable but unusable. */
-bool server_web_check(const struct config_api *api);
+/* Returns false if the HTTPS certificate and key files are readable but unusable. The cause is put in error's
+ * message or, if error is NULL, printed on stderr. */
+bool server_web_check(const struct config_api *api, struct conf_error *error);
 
 #endif

@@ -41,13 +41,17 @@ struct dispatcher {
     bool resume_due;         /* held operations may be able to continue */
 };
 
-/* A reload in progress. Until it is done, only the pool thread uses err, config and error. */
+/* The latest reload: reload.c. */
 struct reload {
-    bool running;
-    bool again; /* Another SIGHUP arrived, so the files may have changed. */
+    bool running; /* While it is set, the next three belong to the worker thread. */
     err_t err;
     struct ksd_config *config;
     struct conf_error error;
+    bool again;                            /* Another reload was requested, so the files may have changed. */
+    char rejection[REPLY_DETAIL_MAX];      /* why the file was not loaded at all; otherwise empty */
+    char awaits_restart[CONFIG_LATER_MAX]; /* the names of the changed settings that need one */
+    struct op *waiting[MAILBOX_MAX];       /* requests that await the outcome */
+    size_t waiting_count;
 };
 
 /* This server's DNS name: own_name.c. */
@@ -210,6 +214,11 @@ void server_tick_now(struct server *server);
 void server_signals_hold(struct server *server, bool hold); /* Held signals stay pending. */
 void server_shut_down(struct server *server);               /* DO_SHUT_DOWN */
 
+/* reload.c */
+void server_reload(struct server *server);
+void server_reload_link_socket(const struct server *server);       /* before entering the sandbox */
+void server_own_show(struct server *server, struct x509_own *own); /* holds a reference; own may be NULL */
+
 /* ports.c */
 err_t server_core_open(struct server *server) MUST_USE;
 struct cluster_options server_cluster_options(struct server *server); /* valid until the next reload */
@@ -249,7 +258,8 @@ void server_log_storage_error(const struct server *server, err_t err);
 
 /* commands.c */
 void server_command_done(struct server *server, err_t err, const char *why); /* why may be NULL */
-void server_command_poll(struct server *server); /* replies once the new cluster appears in the API */
+void server_command_poll(struct server *server);        /* replies once the new cluster appears in the API */
+void server_command_poll_reload(struct server *server); /* replies once the outcome is known */
 
 /* bootstrap.c */
 void server_bootstrap_begin(struct server *server);           /* DO_BEGIN_BOOTSTRAP */
@@ -278,7 +288,6 @@ void server_judge(void *server, struct verdict *verdict, struct observations *ob
 void server_health_waiting(struct server *server, const char *reason);
 void server_health_update(struct server *server);
 void server_peers_update(struct server *server);
-void server_own_show(struct server *server, struct x509_own *own); /* holds a reference; own may be NULL */
 
 /* web.c: each second, opens the HTTPS listeners that are still missing. */
 void server_web_look(struct server *server);

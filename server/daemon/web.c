@@ -47,7 +47,7 @@ static err_t read_text(const char *path, char **out)
     return *out != NULL ? E_OK : E_NO_MEMORY;
 }
 
-bool server_web_check(const struct config_api *api)
+bool server_web_check(const struct config_api *api, struct conf_error *error)
 {
     struct web_texts texts = {0};
     struct cert_prints prints;
@@ -56,7 +56,10 @@ bool server_web_check(const struct config_api *api)
                     read_text(api->key_file, &texts.key) == E_OK;
     err_t err = readable ? cert_pem_prints(texts.certificate, texts.key, &prints) : E_OK;
     texts_close(&texts);
-    if (err != E_OK)
+    if (err != E_OK && error != NULL)
+        snprintf(error->message, sizeof(error->message), "api.certificate_file with api.key_file: %s",
+                 err_text(err));
+    else if (err != E_OK)
         fprintf(stderr, "%sksd: api.certificate_file \"%s\" with api.key_file \"%s\": %s\n",
                 event_priority(LOG_ERR), api->certificate_file, api->key_file, err_text(err));
     return err == E_OK;

@@ -2,7 +2,9 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "base/ignore.h"
 #include "base/text/time_text.h"
+#include "server/group/certificate_check.h"
 #include "server/group/group_internal.h"
 
 /* The warning starts 30 days before the expiry, but not before the last fifth of the certificate's lifetime.
@@ -17,6 +19,7 @@ void certificate_reloaded(struct core *core)
     struct x509_facts facts;
     *validity =
         (struct own_validity){.until_s = UINT64_MAX, .warn_s = UINT64_MAX, .trusted_until_s = UINT64_MAX};
+    validity->missing = certificate_check_missing(core->config, validity->missing_text);
     for (size_t i = 0; own != NULL && i < x509_own_count(own); i++) {
         if (x509_look(x509_own_cert(own, i), &facts) != E_OK)
             continue;
@@ -34,12 +37,35 @@ void certificate_reloaded(struct core *core)
     }
 }
 
+/* Unlike a reload, a restart cannot keep the previous certificate, so the server remembers what it offered.
+ * With router_certificates, the operator has stated that the CA omits the IKE usage. */
+static void remember_requirements(struct core *core)
+{
+    uint8_t *met = &core->manager->certificate_met, before = *met;
+    if (trust_admits_router_certificates(core))
+        *met &= CERTIFICATE_NAME;
+    *met |= (uint8_t)(CERTIFICATE_ALL & ~core->manager->validity.missing);
+    if (*met != before && core->ports.certificate_met_write != NULL)
+        core->ports.certificate_met_write(core->ports.context, *met);
+}
+
+static bool has_regressed(const struct core *core)
+{
+    return (core->manager->validity.missing & core->manager->certificate_met) != 0;
+}
+
+const char *certificate_note(const struct core *core)
+{
+    return has_regressed(core) ? "" : core->manager->validity.missing_text;
+}
+
 void certificate_tick(struct core *core)
 {
     struct own_validity *validity = &core->manager->validity;
     char reason[X509_REASON_MAX];
     if (core->config->own == NULL || core->now_ms < validity->verify_ms)
         return;
+    remember_requirements(core);
     err_t err = x509_verify_own(trust_find(core), core->config->own, core_calendar_s(core),
                                 &validity->trusted_until_s, reason);
     if (err != E_OK) /* Only revocation and expiry are conclusive for every member. */
@@ -80,9 +106,10 @@ condition_set certificate_conditions(const struct core *core, char *detail)
         return describe(invalid, "its IKE certificate chain", "is not valid until", own->from_s, detail);
     if (anchors_s != 0 && now_s > anchors_s)
         return describe(invalid, "the last trust anchor", "expired at", anchors_s, detail);
-    if (own->rejection != E_OK) {
+    if (own->rejection != E_OK || has_regressed(core)) {
         if (detail != NULL)
-            snprintf(detail, READINESS_TEXT_MAX, "%s", err_text(own->rejection));
+            snprintf(detail, READINESS_TEXT_MAX, "%s",
+                     has_regressed(core) ? own->missing_text : err_text(own->rejection));
         return CONDITION_BIT(CERTIFICATE_REJECTED);
     }
     if (now_s >= own->warn_s)
@@ -94,7 +121,41 @@ bool certificate_fails_within(const struct core *core, uint64_t period_s)
 {
     const struct own_validity *own = &core->manager->validity;
     uint64_t now_s = core_calendar_s(core), anchors_s = core->manager->trust.last_anchor_s;
-    return core->config->own == NULL || now_s < own->from_s ||
+    return core->config->own == NULL || has_regressed(core) || now_s < own->from_s ||
            now_s + period_s > MIN(own->until_s, own->trusted_until_s) ||
            (anchors_s != 0 && now_s + period_s > anchors_s);
+}
+
+static bool has_certificate_members(const struct ks_state *state)
+{
+    const struct ks_member *member;
+    for (size_t i = 0; i < state->group_count; i++)
+        for (size_t at = 0; (member = map_next(&state->groups[i]->members, &at)) != NULL;)
+            if (member->record.proof == PROOF_CERT)
+                return true;
+    return false;
+}
+
+bool certificate_may_replace(struct core *core, const struct ksd_config *next, char why[CONF_MESSAGE_MAX])
+{
+    const struct ks_state *state = core_state(core);
+    char cause[X509_REASON_MAX];
+    /* Nothing is lost if the current certificate fails already, or is no longer needed. */
+    if (state->anchor_count == 0 || (next->own == NULL && next->has_anchors && next->anchor_count == 0) ||
+        certificate_fails_within(core, 0) ||
+        (core->manager->validity.missing != 0 && !has_certificate_members(state)))
+        return true;
+    struct x509_trust *roots = NULL;
+    IGNORE(x509_trust_open(&roots));
+    for (size_t i = 0; i < state->anchor_count && roots != NULL; i++)
+        IGNORE(x509_trust_add(roots, state->anchors[i]->record.cert)); /* trust.c logs an unusable one. */
+    const struct certificate_change change = {core->config, next, trust_find(core), roots,
+                                              core_calendar_s(core)};
+    bool is_safe = certificate_check_change(&change, cause);
+    x509_trust_free(roots);
+    snprintf(why, CONF_MESSAGE_MAX,
+             "ike.certificate: %s. Members may reject it, so ksd keeps its current certificate. If they are "
+             "prepared for this change, restart ksd",
+             cause);
+    return is_safe;
 }

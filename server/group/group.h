@@ -88,6 +88,10 @@ err_t core_push_look(const struct core *core, const char *group, char **out, siz
 condition_set core_conditions(const struct core *core); /* the group manager's share of condition.def */
 /* The part of that which concerns certificates. detail, unless NULL, has READINESS_TEXT_MAX bytes. */
 condition_set certificate_conditions(const struct core *core, char *detail);
+/* What agents with default settings would miss in ike.certificate, unless that is a condition; or "". */
+const char *certificate_note(const struct core *core);
+/* Returns false if a reload must keep the current ike.certificate, because members may reject the next one. */
+bool certificate_may_replace(struct core *core, const struct ksd_config *next, char why[CONF_MESSAGE_MAX]);
 /* Returns the OBSTACLE_BIT values that keep this server, which has these conditions, from registering members. */
 uint8_t postponement_obstacles(const struct core *core, condition_set conditions);
 /* Lists the TEKs that members of a deleted group may still use. False unless the identity is that of a

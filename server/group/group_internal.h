@@ -127,7 +127,10 @@ struct group_manager {
         uint64_t trusted_until_s; /* according to the trust anchors and CRLs; 0: revoked or expired */
         err_t rejection;          /* why the trust store rejects it, or E_OK */
         uint64_t verify_ms;       /* when to validate it again */
+        uint8_t missing;          /* the requirements of certificate_check.h that it misses */
+        char missing_text[X509_REASON_MAX];
     } validity;
+    uint8_t certificate_met; /* the requirements that this or an earlier certificate has met */
     struct minority {
         enum ks_contact contact;
         bool was_ready; /* at any time since startup */

@@ -13,6 +13,8 @@ err_t group_manager_open(struct core *core)
     if (core->manager == NULL)
         return E_NO_MEMORY;
     core->manager->signing.missing_ms = core->now_ms;
+    if (core->ports.certificate_met_read != NULL)
+        core->manager->certificate_met = core->ports.certificate_met_read(core->ports.context);
     minority_init(core);
     return E_OK;
 }

@@ -183,7 +183,7 @@ void crl_update_tick(struct core *core)
         update->scan = crl_scan_open(core->config, state);
     if (update->scan == NULL)
         return;
-    /* An edit of ksd.conf goes first, because it may name the current revision as its base. */
+    /* An edit of ksd.conf goes first, so that it does not lose a race. */
     bool may_propose = core_is_ready(core) && !core->file_policy->is_pending;
     if (may_propose && update->poll_ms != 0 && core->now_ms >= update->compare_ms)
         continue_comparison(core);

@@ -10,9 +10,7 @@
 enum {
     RETRY_MS = 1000,
     LOST_RACES_MAX = 8,
-    MTIME_TOLERANCE_MS = 10000, /* between the clock of the file system and calendar time */
-    MTIME_UNKNOWN_MS = 1000,    /* Reproducible system images give all files a time of 0 or 1 second. */
-    COMPARE_DELAY_MS = 1000,    /* With a long key list, a series of changes shares one comparison. */
+    COMPARE_DELAY_MS = 1000, /* With a long key list, a series of changes shares one comparison. */
 };
 
 enum file_action file_policy_decide(const struct file_facts *facts)
@@ -57,19 +55,19 @@ static err_t compare_file(struct core *core, struct policy_draft *draft)
         return err;
     file->is_superseded = false;
     file->comparison.difference_count = text->count;
-    file->comparison.read_at =
-        file->was_just_read || base == NULL ? draft->revision : policy_file_read_at(base);
     policy_text_join(text, file->comparison.differences, sizeof(file->comparison.differences));
     file->comparison.facts = (struct file_facts){
         .matches_cluster = file->comparison.difference_count == 0,
         .is_new_cluster = is_new_cluster(draft),
         .has_base = base != NULL,
         .matches_base = base != NULL && file_cache_has_digest(&file->cache, base->digest),
-        .base_is_current = base != NULL && base->revision == draft->revision,
+        .base_is_current = base != NULL && ks_revision_is_current(core_state(core), base->revision),
         .base_was_applied = base != NULL && !base->refused,
-        .names_current_revision = core->config->revision != 0 && core->config->revision == draft->revision,
+        .names_current_revision = ks_revision_is_current(core_state(core), core->config->revision),
         .was_rejected = file->has_rejected && file_cache_has_digest(&file->cache, file->rejected_digest),
         .is_reload = file->is_reload};
+    file->comparison.read_at =
+        file->comparison.facts.matches_base ? policy_file_read_at(base) : draft->revision;
     free(text);
     return E_OK;
 }
@@ -86,9 +84,13 @@ static void report_differences(struct core *core, uint64_t revision)
           file->comparison.differences);
 }
 
-static void end_evaluation(struct core *core)
+static void end_evaluation(struct core *core, const char *rejection)
 {
-    core->file_policy->is_pending = core->file_policy->was_just_read = false;
+    struct file_policy *file = core->file_policy;
+    if (rejection != file->rejection)
+        snprintf(file->rejection, sizeof(file->rejection), "%s", rejection);
+    event_make_printable(file->rejection);
+    file->is_pending = false;
     core->policy_loaded = true;
 }
 
@@ -105,14 +107,17 @@ static void forget_rejection(struct core *core)
     core->file_policy->has_rejected = false;
 }
 
+/* digest is NULL if the file did not yield a document. */
 static void reject(struct core *core, const uint8_t *digest, const char *why)
 {
     event(POLICY_REFUSED, core->config->path, why);
+    end_evaluation(core, why);
+    if (digest == NULL)
+        return;
     core->file_policy->has_rejected = true;
     memcpy(core->file_policy->rejected_digest, digest, POLICY_MAC_LEN);
     if (core->ports.refused_write != NULL)
         core->ports.refused_write(core->ports.context, digest);
-    end_evaluation(core);
 }
 
 static void on_base_committed(void *context, const struct apply_result *result)
@@ -123,41 +128,35 @@ static void on_base_committed(void *context, const struct apply_result *result)
     core_wake(core);
 }
 
-static void commit_base(struct core *core, const struct policy_file *base, const struct policy *document,
-                        uint64_t read_at)
+static void record_as_base(const struct policy_draft *draft, uint64_t read_at, bool differs_from_cluster)
 {
+    struct core *core = draft->core;
     const struct policy_port port = policy_port_of(core);
+    struct policy_file base = {.revision = draft->result.revision, .refused = differs_from_cluster};
+    memcpy(base.digest, core->file_policy->cache.digest, sizeof(base.digest));
     core->file_policy->in_flight = true;
-    if (policy_file_commit(&port, base, document, read_at, on_base_committed, core) != E_OK)
+    if (policy_file_commit(&port, &base, draft->document, read_at, on_base_committed, core) != E_OK)
         core->file_policy->in_flight = false;
 }
 
-static void record_as_base(const struct policy_draft *draft, uint64_t read_at, bool differs_from_cluster)
-{
-    struct policy_file base = {.revision = draft->result.revision, .refused = differs_from_cluster};
-    memcpy(base.digest, draft->core->file_policy->cache.digest, sizeof(base.digest));
-    commit_base(draft->core, &base, draft->document, read_at);
-}
-
-/* Even for an unedited file, read_at is committed, so that find_known_revision can date a later edit. */
 static void end_without_change(struct core *core, const struct policy_draft *draft, enum file_action action)
 {
     const struct file_policy *file = core->file_policy;
     const struct file_facts *facts = &file->comparison.facts;
     bool is_recorded = facts->matches_base && facts->base_is_current && facts->base_was_applied;
-    end_evaluation(core);
+    const char *rejection =
+        file->rejection[0] != '\0' ? file->rejection : "its policy was rejected before ksd restarted";
+    end_evaluation(core, action == FILE_IGNORE && facts->was_rejected ? rejection : "");
     report_differences(core, draft->revision);
     if (action == FILE_CONFIRM && file->is_reload)
         event(POLICY_SAME, core->config->path, (unsigned long long)draft->revision);
-    if (action == FILE_CONFIRM)
+    if (action != FILE_IGNORE)
         forget_rejection(core);
     if (action == FILE_RECORD || (action == FILE_CONFIRM && !is_recorded))
         record_as_base(draft, file->comparison.read_at, action == FILE_RECORD);
     else if (facts->matches_base && memcmp(find_base(core)->digest, file->cache.digest, POLICY_MAC_LEN) != 0)
         record_as_base(draft, file->comparison.read_at,
                        !facts->matches_cluster); /* Replaces a 0.4.0 record. */
-    else if (facts->matches_base && file->comparison.read_at > policy_file_read_at(find_base(core)))
-        commit_base(core, find_base(core), NULL, file->comparison.read_at);
 }
 
 static void reject_draft(struct core *core, const struct policy_draft *draft)
@@ -170,7 +169,9 @@ static void reject_draft(struct core *core, const struct policy_draft *draft)
                  (unsigned long long)draft->base.revision, (unsigned long long)draft->revision, why);
     else if (draft->outcome == DRAFT_RESTORES_ACCESS)
         snprintf(text, sizeof(text),
-                 "%s. If that is intended, reload the file without it, then add it and reload again", why);
+                 "%s. If that is intended, review ksctl policy diff file, and set revision in the file to "
+                 "that number",
+                 why);
     else if (draft->outcome == DRAFT_INTERRUPTED)
         why = "the policy kept changing while the file was checked; reload it again";
     reject(core, core->file_policy->cache.digest, text[0] != '\0' ? text : why);
@@ -195,7 +196,8 @@ static void on_outcome(struct policy_draft *draft)
         file->waiting_since_ms = core->now_ms; /* The file waited for the worker thread, not for quorum. */
     if (draft->outcome == DRAFT_ACCEPTED && has_changes) {
         forget_rejection(core);
-        end_evaluation(core);
+        end_evaluation(core, "");
+        file->reported_differences = 0; /* until the next comparison */
         /* After a merge, the policy also has other authors' changes, so it differs from the file. */
         record_as_base(draft, draft->result.revision, draft->base.needs_merge);
     } else if (draft->changes != NULL && !has_changes && !lost_race) {
@@ -207,7 +209,7 @@ static void on_outcome(struct policy_draft *draft)
         reject_draft(core, draft);
     }
     if (file->is_superseded) {
-        file->is_pending = file->was_just_read = true;
+        file->is_pending = true;
         core_wake(core);
     } else if (!has_changes && draft->result.err != E_NO_MEMORY) {
         file_cache_return(&core->file_policy->cache, draft);
@@ -215,34 +217,18 @@ static void on_outcome(struct policy_draft *draft)
     policy_draft_free(draft);
 }
 
-/* Returns the newest revision that the author of an edit can have known. The edit may have waited on disk
- * since the file was last read. It may be older still if it was copied here after this server was offline. */
-static uint64_t find_known_revision(const struct core *core, const struct policy_base *base)
-{
-    const struct ks_policy *history = &core_state(core)->policy;
-    uint64_t read_at = policy_file_read_at(base->file);
-    for (size_t i = 0; base->modified_ms > MTIME_UNKNOWN_MS && i < history->revision_count; i++) {
-        const struct ks_revision *revision = &history->revisions[i];
-        if (revision->number <= read_at && revision->time_ms > base->modified_ms + MTIME_TOLERANCE_MS)
-            return revision->number - 1;
-    }
-    return read_at;
-}
-
 static void propose_edit(struct core *core, struct policy_draft *draft, bool needs_merge)
 {
     struct policy_base *base = &draft->base;
     base->file = find_base(core);
     base->needs_merge = needs_merge;
-    if (core->ports.config_modified_ms != NULL)
-        base->modified_ms = core->ports.config_modified_ms(core->config->path);
+    /* Only the revision setting shows that the author has seen a change through the API. A change by file
+     * also counts as seen if this file was edited after it. */
+    base->seen.all = core->config->revision <= draft->revision ? core->config->revision : 0;
     if (base->file != NULL) {
         base->revision = needs_merge ? base->file->revision : draft->revision;
-        base->known_revision = find_known_revision(core, base);
+        base->seen.by_file = policy_file_read_at(base->file);
     }
-    /* With the file's revision setting, the author states which revision they have seen. */
-    if (core->config->revision > base->known_revision && core->config->revision <= draft->revision)
-        base->known_revision = core->config->revision;
     enum revision_origin origin = core->file_policy->is_reload ? POLICY_BY_RELOAD : POLICY_BY_START;
     policy_draft_set_server_author(draft, origin, revision_origin_name(origin));
     draft->done = on_outcome;
@@ -267,10 +253,8 @@ static void evaluate(struct core *core)
     } else if (is_transient(err)) {
         retry_later(core);
     } else {
-        /* Without a document there is no digest to remember. */
         bool has_reason = draft != NULL && draft->result.why[0] != '\0';
-        event(POLICY_REFUSED, core->config->path, has_reason ? draft->result.why : err_text(err));
-        end_evaluation(core);
+        reject(core, NULL, has_reason ? draft->result.why : err_text(err));
     }
     policy_draft_free(draft);
 }
@@ -299,11 +283,17 @@ static void stop_waiting_for_quorum(struct core *core)
     const struct policy_file *base = find_base(core);
     struct file_cache uncached = {0};
     struct policy *document = NULL;
-    char why[POLICY_TEXT_MAX];
+    char why[POLICY_TEXT_MAX] = "";
     core->file_policy->waiting_since_ms = core->now_ms;
-    core->file_policy->was_just_read = false;
-    if (core_state(core)->initialised && file_cache_take(&uncached, core, &document, why) == E_OK &&
-        (base == NULL || !file_cache_has_digest(&uncached, base->digest)))
+    core->file_policy->is_reload = false;
+    if (!core_state(core)->initialised)
+        return;
+    err_t err = file_cache_take(&uncached, core, &document, why);
+    if (err != E_OK)
+        reject(core, NULL, why[0] != '\0' ? why : err_text(err));
+    else if (base != NULL && file_cache_has_digest(&uncached, base->digest))
+        core->file_policy->rejection[0] = '\0';
+    else
         reject(core, uncached.digest,
                "this server has no quorum. Run ksctl policy apply on a key server that has quorum, or reload "
                "this one later");
@@ -340,7 +330,6 @@ void file_policy_request_evaluation(struct core *core, bool is_reload)
     struct file_policy *file = core->file_policy;
     file->is_reload = is_reload || (file->is_pending && file->is_reload);
     file->is_pending = file->is_superseded = true;
-    file->was_just_read |= is_reload;
     file->waiting_since_ms = core->now_ms;
     file->retry_ms = 0;
     file->lost_races = 0;
@@ -358,12 +347,21 @@ void file_policy_cluster_changed(struct core *core)
     core_wake(core);
 }
 
+bool file_policy_is_reloading(const struct core *core)
+{
+    return core->file_policy->is_pending && core->file_policy->is_reload;
+}
+
+const char *file_policy_rejection(const struct core *core)
+{
+    return core->file_policy->rejection[0] != '\0' ? core->file_policy->rejection : NULL;
+}
+
 err_t file_policy_open(struct core *core)
 {
     struct file_policy *file = core->file_policy = calloc(1, sizeof(*file));
     if (file == NULL)
         return E_NO_MEMORY;
-    file->was_just_read = true;
     if (core->ports.refused_read != NULL)
         file->has_rejected = core->ports.refused_read(core->ports.context, file->rejected_digest);
     return E_OK;

@@ -21,7 +21,7 @@ struct file_facts {
     bool is_new_cluster; /* The cluster has no policy, and this server bootstrapped it. */
     bool has_base;
     bool matches_base;           /* The file was not edited. */
-    bool base_is_current;        /* No revision was committed since the base was recorded. */
+    bool base_is_current;        /* Only CRLs have changed since the base was recorded. */
     bool base_was_applied;       /* The base matched the cluster's policy at that time. */
     bool names_current_revision; /* The file's revision setting is the current revision. */
     bool was_rejected;           /* A file with exactly this content was rejected. */
@@ -39,7 +39,6 @@ enum file_action {
 struct file_policy {
     bool is_pending;      /* The file awaits evaluation. */
     bool is_reload;       /* An operator requested that evaluation. */
-    bool was_just_read;   /* The file was read from disk for that evaluation. */
     bool in_flight;       /* A change or a new base is being committed. */
     bool is_superseded;   /* Another evaluation was requested since the last comparison. */
     bool cluster_changed; /* The file must be compared again, at compare_ms. */
@@ -47,11 +46,12 @@ struct file_policy {
     unsigned lost_races; /* how often another change was committed before this edit */
     bool has_rejected;
     uint8_t rejected_digest[POLICY_MAC_LEN];
+    char rejection[2 * POLICY_TEXT_MAX]; /* why the loaded file is not in effect; otherwise empty */
     struct file_cache cache;
     struct level1_policy level1; /* loads the file instead at cluster level 1 */
     struct {
         struct file_facts facts;
-        uint64_t read_at; /* the revision at which the file was last read from disk */
+        uint64_t read_at; /* the revision at which this version of the file was first read */
         size_t difference_count;
         char differences[POLICY_REPORT_FILE_TEXT_MAX];
     } comparison;                /* the latest comparison of the file with the cluster's policy */
@@ -66,5 +66,7 @@ void file_policy_close(struct core *core);
 void file_policy_request_evaluation(struct core *core, bool is_reload);
 void file_policy_cluster_changed(struct core *core);
 void file_policy_tick(struct core *core);
+bool file_policy_is_reloading(const struct core *core);     /* The outcome of a reload is not known yet. */
+const char *file_policy_rejection(const struct core *core); /* NULL unless the loaded file was rejected */
 
 #endif

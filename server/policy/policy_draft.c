@@ -49,7 +49,7 @@ err_t policy_draft_open(struct policy_draft **out, struct core *core, const stru
     draft->maker = policy_load_maker(core);
     draft->store = core->ports.store != NULL ? core->ports.store(core->ports.context) : NULL;
     draft->revision = draft->result.revision = ks_revision_now(draft->maker.state);
-    draft->base = (struct policy_base){.revision = draft->revision, .known_revision = draft->revision};
+    draft->base = (struct policy_base){.revision = draft->revision, .seen.all = draft->revision};
     draft->findings = json_array();
     err_t err = peers != NULL ? policy_make_excerpt(&draft->maker, peers, peer_count, &draft->current)
                               : policy_make_current(&draft->maker, &draft->current);

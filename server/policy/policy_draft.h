@@ -3,7 +3,7 @@
 #ifndef SERVER_POLICY_POLICY_DRAFT_H
 #define SERVER_POLICY_POLICY_DRAFT_H
 
-#include "cluster/policy/policy_history.h"
+#include "cluster/policy/policy_readmit.h"
 #include "cluster/policy/policy_text.h"
 #include "cluster/state/ks_revision.h"
 #include "server/core/context.h"
@@ -14,8 +14,7 @@ struct policy_base {
     bool needs_merge; /* Otherwise the document replaces that revision, which must still be current. */
     /* The recorded ksd.conf to merge against, borrowed until the merge. NULL uses the history instead. */
     const struct policy_file *file;
-    uint64_t known_revision; /* The author knew all revisions up to this one. */
-    uint64_t modified_ms;    /* calendar time of the last edit, or 0 if it is unknown */
+    struct policy_seen seen;
 };
 
 struct policy_author {

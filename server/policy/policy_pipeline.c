@@ -111,17 +111,15 @@ static uint64_t expected_revision(const struct policy_draft *draft)
 /* A merge cannot see access that was granted and withdrawn again since the base, but the history shows it. */
 static bool has_unseen_revisions(const struct policy_draft *draft)
 {
-    return draft->store != NULL && draft->maker.state->policy.revision_count > 0 &&
-           draft->base.known_revision < draft->revision && policy_draft_find_earlier(draft) == NULL;
+    return draft->store != NULL && draft->revision > 1 && draft->base.seen.all < draft->revision &&
+           policy_draft_find_earlier(draft) == NULL;
 }
 
 /* Runs on the worker thread. */
 static void check_revocations(struct policy_draft *draft)
 {
-    const struct policy_candidate candidate = {.proposed = draft->proposed,
-                                               .known_revision = draft->base.known_revision,
-                                               .modified_ms = draft->base.modified_ms};
-    err_t err = policy_outdated_check(&draft->history, draft->store, &candidate, draft->result.why);
+    err_t err = policy_outdated_check(&draft->history, draft->store, draft->proposed, draft->base.seen,
+                                      draft->result.why);
     policy_draft_require(draft, err, err == E_CONFIG ? DRAFT_RESTORES_ACCESS : DRAFT_FAILED);
 }
 

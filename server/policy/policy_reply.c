@@ -276,7 +276,10 @@ void policy_reply_outcome(struct reply *reply, const struct policy_draft *draft,
         policy_reply_outdated(reply, draft, text);
         break;
     case DRAFT_RESTORES_ACCESS:
-        snprintf(text, sizeof(text), "The change is based on revision %llu, and %s", base, why);
+        if (draft->base.needs_merge)
+            snprintf(text, sizeof(text), "The change is based on revision %llu, and %s", base, why);
+        else
+            snprintf(text, sizeof(text), "The change has no base revision, and %s", why);
         policy_reply_outdated(reply, draft, text);
         break;
     case DRAFT_FORBIDDEN:

@@ -32,6 +32,7 @@ struct policy_request {
     struct policy *patch_base;       /* the older revision that a patch applies to, or NULL */
     struct ksd_config *parsed;       /* the body, until the document is complete */
     uint64_t stated_base;            /* the revision that the body is based on, or 0 if it does not say */
+    bool is_partial_file;            /* The body is a file with only some groups, and no revision. */
     struct policy_reversal reversal; /* for a rollback or an undo */
     struct rekey_previews previews;  /* for a dry run */
 };
@@ -65,11 +66,17 @@ static void note_crl_outcome(const struct policy_draft *draft, const struct repl
     }
 }
 
+/* Whether a precondition of the request holds. 0 means that it has none. */
+static bool is_current(const struct policy_draft *draft, uint64_t revision)
+{
+    return revision == 0 || ks_revision_is_current(draft->maker.state, revision);
+}
+
 static void prepare_retry(const struct policy_draft *draft, struct policy_request *request)
 {
     struct policy_input *input = request->input;
     if (draft->outcome == DRAFT_INTERRUPTED ||
-        (draft->outcome == DRAFT_OUTDATED && (input->match == 0 || input->match == draft->result.revision)))
+        (draft->outcome == DRAFT_OUTDATED && is_current(draft, input->match)))
         request->retry = POLICY_RETRY_RACE;
     /* A base that this server has not applied yet also gives an unknown outcome, but it may never exist. */
     if (draft->outcome != DRAFT_UNKNOWN || draft->base.revision > draft->revision)
@@ -107,28 +114,40 @@ static void on_outcome(struct policy_draft *draft)
     }
 }
 
-/* A document without a base could overwrite changes that its author has not seen. It is accepted only if
- * there are no changes yet, or the last one is in this server's ksd.conf or was made by the same author. */
-static bool may_omit_base(const struct policy_draft *draft, const struct policy_input *input)
+static bool made_last_edit(const struct policy_draft *draft, const struct policy_input *input)
 {
-    const struct policy_file *file = ks_revision_file_of(draft->maker.state, core_node_id(draft->core));
-    if (input->dry_run || draft->revision <= 1 || (file != NULL && file->revision == draft->revision))
-        return true;
     struct store_txn *txn = NULL;
     struct revision_record last;
-    if (draft->store == NULL || store_begin_read(draft->store, &txn) != E_OK)
+    if (!input->claims_author || draft->store == NULL || store_begin_read(draft->store, &txn) != E_OK)
         return false;
-    bool is_known = false;
-    for (uint64_t n = draft->revision; !is_known && policy_history_record(txn, n, &last) == E_OK; n--) {
-        is_known = (file != NULL && file->revision == n) ||
-                   (input->claims_author && strcmp(last.author, input->author.name) == 0);
+    bool is_own = false;
+    for (uint64_t n = draft->revision; !is_own && policy_history_record(txn, n, &last) == E_OK; n--) {
+        is_own = strcmp(last.author, input->author.name) == 0;
         if (last.undo.len > 0)
             break; /* A revision with nothing to undo changed only CRLs, which no document overwrites. */
     }
-    return store_commit(txn) == E_OK && is_known;
+    return store_commit(txn) == E_OK && is_own;
 }
 
-/* Sets the base. If-Match demands exactly its revision, whereas a revision in the body permits a merge. */
+/* A document without a base could overwrite changes that its author has not seen. It is accepted only if
+ * there are no changes yet, or the last one is in this server's ksd.conf or was made by the same author.
+ * It may still be an old copy, so it must not reverse a withdrawal through the API. Withdrawals that have
+ * left the history are not held against the last author, who could otherwise never add a site again. */
+static void check_without_base(struct policy_draft *draft, const struct policy_request *request)
+{
+    const struct ks_state *state = draft->maker.state;
+    const struct policy_file *file = ks_revision_file_of(state, core_node_id(draft->core));
+    bool is_owner = made_last_edit(draft, request->input);
+    draft->base.seen = (struct policy_seen){is_owner ? state->policy.expired_withdrawal : 0, draft->revision};
+    if (!is_owner && !request->is_partial_file && !draft->dry_run && draft->revision > 1 &&
+        (file == NULL || !ks_revision_is_current(state, file->revision)))
+        policy_reply_outdated(
+            request->reply, draft,
+            "The request has no base revision, and another author made the last policy change; review "
+            "the differences, then specify the current revision");
+}
+
+/* Sets the base. If-Match tolerates only CRL updates, whereas a revision in the body permits a merge. */
 static void submit(struct policy_draft *draft)
 {
     const struct policy_request *request = draft->context;
@@ -137,14 +156,11 @@ static void submit(struct policy_draft *draft)
     if (is_reversal(input))
         policy_reversal_keep_branch_keys(draft);
     if (input->has_match || is_reversal(input))
-        draft->base.revision = input->match != 0 ? input->match : draft->revision;
-    else if (stated != 0 && stated != draft->revision)
-        draft->base = (struct policy_base){.revision = stated, .needs_merge = true, .known_revision = stated};
-    else if (stated == 0 && !may_omit_base(draft, input))
-        policy_reply_outdated(
-            request->reply, draft,
-            "The request has no base revision, and another author made the last policy change; review "
-            "the differences, then specify the current revision");
+        draft->base.revision = is_current(draft, input->match) ? draft->revision : input->match;
+    else if (!is_current(draft, stated))
+        draft->base = (struct policy_base){.revision = stated, .needs_merge = true, .seen.all = stated};
+    else if (stated == 0 || request->is_partial_file)
+        check_without_base(draft, request);
     (request->reply->is_problem ? finish : policy_pipeline_run)(draft);
 }
 
@@ -162,7 +178,7 @@ static bool check_preconditions(struct policy_draft *draft)
         policy_reply_no_quorum(request->reply, draft->core);
     else if (draft->revision == 0)
         reply_problem(request->reply, PROBLEM_CLUSTER_LEVEL, POLICY_REPLY_UPGRADE);
-    else if (previewed != 0 && previewed != draft->revision && request->earlier_revision == 0)
+    else if (!is_current(draft, previewed) && request->earlier_revision == 0)
         policy_reply_outdated(request->reply, draft,
                               "The policy changed after the preview; preview the change again");
     stop_after_problem(draft);
@@ -215,6 +231,8 @@ static void extend_document(struct policy_draft *draft)
     if (err == E_OK && draft->document->psk_count < parsed->psk_count)
         return;
     request->stated_base = is_patch ? request->input->revision : parsed->revision;
+    request->is_partial_file =
+        parsed->partial && parsed->revision == 0 && draft->author.origin == POLICY_BY_KSCTL;
     if (request->stated_base == 0 && (is_patch || parsed->partial))
         request->stated_base = draft->revision;
     if (err == E_OK && parsed->partial && parsed->has_groups)

@@ -7,6 +7,7 @@
 #include "cluster/keys/key_download.h"
 #include "cluster/state/ks_revision.h"
 #include "server/policy/crl_update.h"
+#include "server/policy/file_policy.h"
 
 /* ---- the verdict ---- */
 
@@ -21,6 +22,8 @@ condition_set status_conditions(const struct status_source *source)
     condition_set conditions = cluster_conditions(source->cluster) | source->conditions;
     if (cluster_ready(source->cluster) && cluster_state_age_ms(source->cluster) >= VERDICT_FRESH_MS)
         conditions |= CONDITION_BIT(UNCONFIRMED);
+    if (file_policy_rejection(source->core) != NULL)
+        conditions |= CONDITION_BIT(CONFIG_REJECTED);
     if (crl_update_rejection(source->core) != NULL)
         conditions |= CONDITION_BIT(CRL_REJECTED);
     if (core_crl_overdue(source->core) != NULL)
@@ -58,6 +61,8 @@ static void judge(const struct status_source *source, struct verdict *out, char 
     if ((conditions & CONDITION_BIT(MINORITY)) != 0)
         details[CONDITION_MINORITY] = describe_minority(core, minority);
     details[CONDITION_UNFENCED] = details[CONDITION_STANDBY] = succession_old_server(core);
+    if (details[CONDITION_CONFIG_REJECTED] == NULL)
+        details[CONDITION_CONFIG_REJECTED] = file_policy_rejection(core);
     details[CONDITION_CRL_REJECTED] = crl_update_rejection(core);
     details[CONDITION_CRL_OVERDUE] = core_crl_overdue(core);
     details[CONDITION_REKEY_STALLED] = core_engine_fault(core);
@@ -65,6 +70,10 @@ static void judge(const struct status_source *source, struct verdict *out, char 
     cluster_verdict_begin(source->cluster, out);
     memcpy(out->name, core->config->name, sizeof(out->name));
     verdict_set_findings(out, conditions, details);
+    snprintf(out->notes[NOTE_RESTART], READINESS_TEXT_MAX, "%s",
+             source->awaits_restart != NULL ? source->awaits_restart : "");
+    snprintf(out->notes[NOTE_CERTIFICATE], READINESS_TEXT_MAX, "%s",
+             is_witness(source->cluster) ? "" : certificate_note(core));
     out->obstacles = postponement_obstacles(core, conditions);
     enum condition cause = readiness_of(conditions).cause;
     condition_format(cause, details[cause] != NULL ? details[cause] : "", reason);

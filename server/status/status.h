@@ -10,6 +10,7 @@ struct status_source {
     const struct core *core;
     condition_set conditions;            /* those that only the daemon knows; may be 0 */
     const char *details[CONDITION_NONE]; /* for the "%s" in their texts */
+    const char *awaits_restart;          /* the names of such settings; may be NULL */
 };
 
 condition_set status_conditions(const struct status_source *source); /* of all components */

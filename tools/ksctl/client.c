@@ -379,7 +379,7 @@ static bool another_server_may_help(const struct body *body, long status)
 /* A change that may be sent to several servers needs an Idempotency-Key, so that it happens only once. */
 static bool prepare_failover(const char *target, struct ask *ask)
 {
-    static const enum path local[] = {PATH_cluster_init, PATH_cluster_join, PATH_debug};
+    static const enum path local[] = {PATH_cluster_init, PATH_cluster_join, PATH_debug, PATH_reload};
     uint8_t key[16];
     for (size_t i = 0; i < ARRAY_LEN(local); i++) {
         if (strcmp(target, paths[local[i]]) == 0) {

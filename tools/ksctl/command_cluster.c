@@ -44,6 +44,12 @@ static enum exit_code post(struct ksctl *k, enum path path, const char *node, js
     return code;
 }
 
+static enum exit_code reload(struct ksctl *k, const char *argument)
+{
+    (void)argument;
+    return post(k, PATH_reload, "", NULL, "Configuration reloaded", NULL, "");
+}
+
 static enum exit_code found_cluster(struct ksctl *k, const char *argument)
 {
     (void)argument;
@@ -250,6 +256,10 @@ const struct command cluster_commands[] = {
      "Deletes only the enrolled key and token. The member is evicted, unless it has\n"
      "moved to a certificate, and the remaining members receive new keys.",
      "enrol revoke 10.1.13.2"},
+    {"reload", reload,
+     "Reload this key server's configuration file\n"
+     "Waits for the outcome, and fails with the reason if the file is rejected.",
+     NULL},
     {"cluster check", check,
      "Compare the state of all key servers\n"
      "The result appears in \"cluster status\".",

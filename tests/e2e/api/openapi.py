@@ -86,6 +86,7 @@ def main():
     check("DELETE", "/v1/branches/10.1.13.2")
     check("GET", "/v1/removed-branches")
     check("POST", g1 + "/enrolments", {"member": "10.1.13.2"})
+    check("POST", "/v1/reload")
     # Wrong ones: each is a problem as described.
     check("GET", "/v1/groups/G9", status=(404,))
     check("GET", "/v1/members?limit=0", status=(400,))

@@ -25,7 +25,7 @@ verify() {
     local unit
     mkdir -p "$dir/units"
     for unit in "$units"/*.{service,timer}; do
-        sed "s#/usr/sbin/quorate-timer#$root/deploy/quorate-timer#; s#/usr/sbin/#$NETLAB_BIN/#; /^Documentation=/d" "$unit" > "$dir/units/$(basename "$unit")"
+        sed "s#/usr/sbin/quorate-timer#$root/deploy/quorate-timer#; s#/usr/sbin/#$NETLAB_BIN/#; s#/usr/bin/ksctl#$NETLAB_BIN/ksctl#; /^Documentation=/d" "$unit" > "$dir/units/$(basename "$unit")"
     done
     systemd-analyze verify --man=no "$dir"/units/* 2> "$dir/verify.out"
     ! grep -F "$dir/units" "$dir/verify.out"
@@ -73,14 +73,14 @@ threads_filtered() { # every thread, not only the first
 }
 core_limit() { awk '/^Max core file size/ { exit !($5 == 0 && $6 == 0) }' "/proc/$(cat "$dir/$1.pid")/limits"; }
 e2e_notify_socket
-e2e_start_ksd
+RUNTIME_DIRECTORY=$dir e2e_start_ksd
 check "the key server is ready" e2e_ready
 # As systemd reloads: line after line of the unit, and the first that fails ends it.
 reload() { # UNIT NAME NAMESPACE
     local line
     while read -r line; do
-        MAINPID=$(cat "$dir/$2.pid") netlab_in "$3" bash -c "$line" > "$dir/reload.out" 2>&1 || return 1
-    done < <(sed -n "s#^ExecReload=+\\?##p" "$units/$1.service" | sed "s#/usr/sbin/#$NETLAB_BIN/#; s#/etc/quorate/$1.conf#$dir/$2.conf#")
+        RUNTIME_DIRECTORY=$dir MAINPID=$(cat "$dir/$2.pid") netlab_in "$3" bash -c "$line" > "$dir/reload.out" 2>&1 || return 1
+    done < <(sed -n "s#^ExecReload=+\\?##p" "$units/$1.service" | sed "s#/usr/sbin/#$NETLAB_BIN/#; s#/usr/bin/ksctl#$NETLAB_BIN/ksctl#; s#/etc/quorate/$1.conf#$dir/$2.conf#")
 }
 slipped() { # likewise; the file is as it was in the end
     cp "$dir/$2.conf" "$dir/good.conf"

@@ -134,7 +134,8 @@ use_certificate() { cp "$1" ks3.pem && kill -HUP "$(< ksd3.pid)"; }
 expire_certificate() {
     cp ks3.pem valid.pem
     openssl req -new -key ks3.private -subj /CN=ks3 | openssl x509 -req -CA ca.pem -CAkey ca.private -days 0 -out expired.pem 2> /dev/null
-    use_certificate expired.pem
+    cp expired.pem ks3.pem && netlab_stop ksd3 # A reload would keep the valid certificate.
+    start_with_clock ksd3 ks3 ks3 "$NETLAB_BIN/ksd" -c "$PWD/ksd3.conf"
     check "status names the server" netlab_wait 20 shows '(server-certificate): ks3' status
 }
 skew_clock() { use_certificate valid.pem && set_clock ks3 3600; }

@@ -380,6 +380,7 @@ static void draw_revision_record(struct draw *d, struct revision_record *r)
     snprintf(r->author, sizeof(r->author), "author-%u", draw_u32(d));
     r->summary = draw_view(d, 300);
     r->undo = draw_view(d, 1000);
+    r->keeps_access = coin(d);
 }
 
 static void draw_signing_record(struct draw *d, struct signing_record *r)

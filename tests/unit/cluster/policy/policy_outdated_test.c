@@ -29,13 +29,13 @@ static bool restores_withdrawn_access(const struct model *history, uint64_t know
 }
 
 static err_t check_outdated(struct ks *ks, const struct model *current, const struct model *proposed,
-                            uint64_t known_revision, uint64_t modified_ms)
+                            uint64_t known_revision)
 {
     struct policy_maker maker = maker_of(ks);
     struct policy *from = build_policy(ks, current), *to = build_policy(ks, proposed);
     const struct policy_history history = policy_history_of(&maker, from);
-    err_t err = policy_outdated_check(&history, ks->store,
-                                      &(struct policy_candidate){to, known_revision, modified_ms}, why);
+    err_t err =
+        policy_outdated_check(&history, ks->store, to, (struct policy_seen){.all = known_revision}, why);
     policy_free(from);
     policy_free(to);
     return err;
@@ -57,8 +57,7 @@ static void an_outdated_document_never_restores_withdrawn_access(void **state)
         /* The model's anchors are not certificates, so their CAs cannot be told apart. */
         memset(&next.values[CAS], 0, ANCHORS);
         bool is_outdated = restores_withdrawn_access(history, known_revision, last, &next);
-        assert_err(check_outdated(ks, &history[last], &next, known_revision, 0),
-                   is_outdated ? E_CONFIG : E_OK);
+        assert_err(check_outdated(ks, &history[last], &next, known_revision), is_outdated ? E_CONFIG : E_OK);
         rejected += is_outdated;
         accepted_grants += !is_outdated && count_grants(&history[last], &next) > 0;
         history[commit_and_free(ks, build_policy(ks, &next)).revision] = next;
@@ -66,22 +65,32 @@ static void an_outdated_document_never_restores_withdrawn_access(void **state)
     assert_true(rejected > 10 && accepted_grants > 10);
 }
 
-static void a_document_older_than_the_history_grants_nothing(void **state)
+static void expire_history(struct ks *ks, struct model *current)
+{
+    for (unsigned i = 0; i <= REVISION_KEPT; i++) {
+        ks->skip_reload_check = i < REVISION_KEPT;
+        ks->now_ms += REVISION_DAY_MS;
+        current->values[TEK] ^= 1;
+        assert_ok(commit_and_free(ks, build_policy(ks, current)).err);
+    }
+}
+
+static void only_an_unseen_withdrawal_outlasts_the_history(void **state)
 {
     struct ks *ks = *state;
     struct model current = {{[EXISTS] = 1}}, with_key = {{[EXISTS] = 1, [PSKS] = 1}},
                  with_new_lifetime = {{1, [KEK] = 1}};
-    uint64_t written_ms = ks->now_ms;
-    ks->skip_reload_check = true;
+    assert_ok(apply(
+        ks, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = WITHDRAWAL_LEVEL}));
+    expire_history(ks, &current);
+    assert_ok(check_outdated(ks, &current, &with_key, 0));
     assert_ok(commit_and_free(ks, build_policy(ks, &with_key)).err);
-    for (unsigned i = 0; i <= REVISION_KEPT; i++) {
-        ks->now_ms += REVISION_DAY_MS;
-        current.values[TEK] ^= 1;
-        assert_ok(commit_and_free(ks, build_policy(ks, &current)).err);
-    }
-    assert_err(check_outdated(ks, &current, &with_key, 1, written_ms), E_CONFIG);
-    assert_ok(check_outdated(ks, &current, &with_key, 1, ks->now_ms));
-    assert_ok(check_outdated(ks, &current, &with_new_lifetime, 1, written_ms));
+    uint64_t withdrawal = commit_and_free(ks, build_policy(ks, &current)).revision;
+    expire_history(ks, &current);
+    assert_true(ks->state.policy.revisions[0].number > withdrawal);
+    assert_err(check_outdated(ks, &current, &with_key, withdrawal - 1), E_CONFIG);
+    assert_ok(check_outdated(ks, &current, &with_key, withdrawal));
+    assert_ok(check_outdated(ks, &current, &with_new_lifetime, 0));
 }
 
 /* Merges the history into an anchor with this CRL number (0: no CRL), and returns the resulting number. */
@@ -126,8 +135,8 @@ static void a_deleted_anchor_returns_only_deliberately_and_with_its_last_crl(voi
     assert_ok(policy_make_current(&maker, &current));
     const struct policy_history history = policy_history_of(&maker, current);
     for (uint64_t known_revision = 1; known_revision <= removal; known_revision++)
-        assert_err(policy_outdated_check(&history, ks->store,
-                                         &(struct policy_candidate){&proposed, known_revision, 0}, why),
+        assert_err(policy_outdated_check(&history, ks->store, &proposed,
+                                         (struct policy_seen){.all = known_revision}, why),
                    known_revision < removal ? E_CONFIG : E_OK);
     policy_free(current);
     pki_close(&router);
@@ -173,9 +182,9 @@ static err_t check_after_change(struct ks *ks, struct policy *past, struct polic
     assert_ok(known.err);
     assert_true(commit_and_free(ks, current).changed);
     assert_ok(policy_make_current(&maker, &current));
-    const struct policy_candidate candidate = {proposed, known.revision, 0};
     const struct policy_history history = policy_history_of(&maker, current);
-    err_t err = policy_outdated_check(&history, ks->store, &candidate, why);
+    err_t err = policy_outdated_check(&history, ks->store, proposed,
+                                      (struct policy_seen){.all = known.revision}, why);
     policy_free(current);
     policy_free(proposed);
     return err;
@@ -311,7 +320,7 @@ int main(void)
         POLICY_TEST(full_lists_are_checked_or_rejected_as_too_large),
         POLICY_TEST(new_sites_are_accepted_after_all_keys_were_rotated),
         POLICY_TEST(an_outdated_document_never_restores_withdrawn_access),
-        POLICY_TEST(a_document_older_than_the_history_grants_nothing),
+        POLICY_TEST(only_an_unseen_withdrawal_outlasts_the_history),
         POLICY_TEST(crl_updates_do_not_displace_the_history),
         POLICY_TEST(a_deleted_anchor_returns_only_deliberately_and_with_its_last_crl),
     };

@@ -23,7 +23,8 @@
 #define WARNING                                                                                              \
     (UPKEEP | C(UNCONFIRMED) | C(UNVERIFIED) | C(DISK_SPACE) | C(NO_CERTIFICATE) | C(CERTIFICATE_REJECTED) | \
      C(CERTIFICATE_EXPIRES))
-#define NOTE (C(WITNESS) | C(CERTIFICATE_INVALID) | C(REKEY_STALLED) | C(UNFENCED) | WARNING)
+#define NOTE                                                                                                 \
+    (C(WITNESS) | C(CERTIFICATE_INVALID) | C(REKEY_STALLED) | C(UNFENCED) | C(CONFIG_REJECTED) | WARNING)
 
 static const condition_set every_condition = ((condition_set)1 << CONDITION_NONE) - 1;
 
@@ -41,7 +42,8 @@ static const condition_set outranked_by[CONDITION_NONE + 1] = {
     [CONDITION_DISK_SPACE] = ~WARNING | C(UNCONFIRMED) | C(UNVERIFIED),
     [CONDITION_UNVERIFIED] = ~WARNING | C(UNCONFIRMED),
     [CONDITION_UNCONFIRMED] = ~WARNING,
-    [CONDITION_UNFENCED] = ~(C(UNFENCED) | WARNING),
+    [CONDITION_CONFIG_REJECTED] = ~(C(CONFIG_REJECTED) | WARNING),
+    [CONDITION_UNFENCED] = ~(C(UNFENCED) | C(CONFIG_REJECTED) | WARNING),
     [CONDITION_REKEY_STALLED] = ~NOTE | C(WITNESS) | C(CERTIFICATE_INVALID),
     [CONDITION_CERTIFICATE_INVALID] = ~NOTE | C(WITNESS),
     [CONDITION_WITNESS] = ~NOTE,

@@ -62,8 +62,8 @@ static void a_later_build_can_add_kinds_and_fields(void **state)
     struct verdict decoded;
     struct observations observations;
     bool has_observations;
-    /* This verdict is not ready and has no name, one finding of kind 0x70, and two unknown trailing bytes. */
-    struct bytes body = hex("0000000170036e6577ffff", wire, sizeof(wire));
+    /* This verdict is not ready and has no name, one finding of kind 0x70, no notes and two unknown trailing bytes. */
+    struct bytes body = hex("0000000170036e65770000ffff", wire, sizeof(wire));
     assert_ok(verdict_decode(&decoded, &observations, &has_observations, body));
     assert_int_equal(decoded.findings[0].kind, FINDING_NOT_READY);
     assert_string_equal(decoded.findings[0].text, "new");
@@ -83,6 +83,8 @@ static struct bytes encode_largest(void)
     memset(verdict.name, 'n', sizeof(verdict.name) - 1);
     for (size_t i = 0; i < VERDICT_FINDING_MAX; i++)
         memset(verdict.findings[i].text, 'f', READINESS_TEXT_MAX - 1);
+    for (size_t i = 0; i < VERDICT_NOTE_COUNT; i++)
+        memset(verdict.notes[i], 'n', READINESS_TEXT_MAX - 1);
     for (struct observation *entry = observations.list; entry < observations.list + OBSERVATION_SHARED_MAX;
          entry++) {
         assert_ok(addr_parse(&entry->address, "2001:db8::1"));

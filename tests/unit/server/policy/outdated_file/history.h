@@ -5,6 +5,7 @@
 
 #include "api/view/conf_text.h"
 #include "cluster/policy/policy_propose.h"
+#include "server/policy/file_policy.h"
 #include "server/policy/policy_query.h"
 #include "server/policy/policy_request.h"
 #include "tests/unit/server/policy/outdated_file/edits.h"
@@ -12,7 +13,7 @@
 
 #define STORE_DIR_TEMPLATE "/tmp/quorate-outdated-file.XXXXXX"
 
-enum { HISTORY_STEP_MAX = 32, STEP_DURATION_MS = 1000, EDIT_DURATION_MS = 12000 };
+enum { HISTORY_STEP_MAX = 32, STEP_DURATION_MS = 1000 };
 
 enum action {
     NO_ACTION,
@@ -39,12 +40,11 @@ struct server {
     json_t *accepted_file;     /* the last version that the server read and did not reject */
     json_t *rejected_file;     /* the last version that it rejected, or NULL */
     struct ksd_config *parsed; /* owns the lists in rig->config */
-    uint64_t file_edited_ms;
     bool is_verbose;
     bool has_api_changes;            /* The API has made changes that have not been reverted. */
     unsigned loads_after_withdrawal; /* reloads and restarts while a withdrawn peer had no access */
     peer_set admitted;               /* can register in G1 now */
-    peer_set withdrawn;              /* lost access at some time since accepted_file was read */
+    peer_set withdrawn;              /* lost access through the API, and have not regained it */
     peer_set readmitted; /* were withdrawn and regained access through a file, which must never happen */
 };
 
@@ -133,6 +133,7 @@ static inline bool load_file(struct server *server, enum action action)
     config_free(server->parsed);
     server->parsed = parsed;
     if (events_since(POLICY_REFUSED) > 0) {
+        assert_non_null(file_policy_rejection(rig->core));
         json_decref(server->rejected_file);
         server->rejected_file = json_deep_copy(server->file);
         return false;
@@ -140,6 +141,7 @@ static inline bool load_file(struct server *server, enum action action)
     /* A restart does not retry a rejected file, and so does not log the rejection again. */
     bool is_still_rejected =
         action == RESTART && rig->refused && json_equal(server->file, server->rejected_file);
+    assert_int_equal(file_policy_rejection(rig->core) != NULL, is_still_rejected);
     return !is_still_rejected;
 }
 
@@ -165,7 +167,6 @@ static inline bool server_load(struct server *server, enum action action)
         assert_int_equal(server->admitted, before);
         return false;
     }
-    server->withdrawn = 0;
     json_decref(server->accepted_file);
     server->accepted_file = json_deep_copy(server->file);
     return true;
@@ -186,7 +187,7 @@ static inline void record_withdrawals(struct server *server)
     peer_set before = server->admitted;
     rig_pass(server->rig, STEP_DURATION_MS);
     server->admitted = admitted_to_g1(server->rig);
-    server->withdrawn |= before & ~server->admitted;
+    server->withdrawn = (server->withdrawn | before) & ~server->admitted;
 }
 
 static inline void server_step(struct server *server, const struct step *step)
@@ -206,8 +207,6 @@ static inline void server_step(struct server *server, const struct step *step)
         break;
     case EDIT_FILE:
         edit_document(server, &step->edit, server->file);
-        server->file_edited_ms = rig_wall(server->rig);
-        rig_pass(server->rig, EDIT_DURATION_MS);
         break;
     case RELOAD:
     case RESTART:

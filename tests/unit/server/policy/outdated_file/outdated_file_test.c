@@ -218,8 +218,8 @@ static json_t *replace_file(struct server *server, json_t *file)
     return previous;
 }
 
-/* The manual's procedure for a rejected file is to reload it without the edit, and then with it. */
-static enum property_result two_reloads_readmit(struct server *server)
+/* The manual's procedure for a rejected file is to name the revision in it. */
+static enum property_result the_revision_readmits(struct server *server)
 {
     peer_set excluded = server->withdrawn & ~server->admitted;
     struct ksd_config *parsed = parse_file(server->file);
@@ -230,10 +230,8 @@ static enum property_result two_reloads_readmit(struct server *server)
     if (server_load(server, RELOAD))
         return nobody_was_readmitted(server) == VIOLATED ? VIOLATED : VACUOUS;
 
-    json_t *edited = replace_file(server, json_deep_copy(server->accepted_file));
-    bool is_accepted = server_load(server, RELOAD);
-    json_decref(replace_file(server, edited));
-    if (!is_accepted || !server_load(server, RELOAD) || !server_has_applied_file(server))
+    server->rig->config.revision = revision(server->rig);
+    if (!server_load(server, RELOAD) || !server_has_applied_file(server))
         return VIOLATED;
     return (server->admitted & excluded) != 0 ? HOLDS : VACUOUS;
 }
@@ -241,30 +239,20 @@ static enum property_result two_reloads_readmit(struct server *server)
 static void a_withdrawn_peer_can_be_readmitted_deliberately(void **state)
 {
     (void)state;
-    check_generated(two_reloads_readmit, random_history_without_conflict, 10);
+    check_generated(the_revision_readmits, random_history_without_conflict, 10);
 }
 
-static uint64_t file_modified_ms;
-
-static uint64_t get_file_modified_ms(const char *path)
-{
-    (void)path;
-    return file_modified_ms;
-}
-
-/* The server restarts with its previous file, and only then receives the edit, with its modification time. */
+/* The server restarts with its previous file, and only then receives the edit. */
 static enum property_result late_copy_readmits_nobody(struct server *server)
 {
     peer_set excluded = server->withdrawn & ~server->admitted;
     json_t *edited = replace_file(server, json_deep_copy(server->accepted_file));
     server_load(server, RESTART);
     json_decref(replace_file(server, edited));
-    file_modified_ms = server->file_edited_ms;
-    server->rig->core->ports.config_modified_ms = get_file_modified_ms;
     bool is_accepted = server_load(server, RELOAD);
     if ((server->admitted & excluded) != 0)
         return VIOLATED;
-    file_modified_ms = rig_wall(server->rig); /* With a current time, the same edit is deliberate. */
+    server->rig->config.revision = revision(server->rig); /* This makes the same edit deliberate. */
     return !is_accepted && server_load(server, RELOAD) ? HOLDS : VACUOUS;
 }
 
@@ -272,6 +260,27 @@ static void a_file_that_arrives_after_a_restart_readmits_nobody(void **state)
 {
     (void)state;
     check_generated(late_copy_readmits_nobody, random_history_without_conflict, 6);
+}
+
+static struct history random_file_history(const struct theme *theme)
+{
+    struct history history = random_start(theme);
+    for (int round = 0; round < 4; round++) {
+        append_edits(&history, EDIT_FILE, theme, 1);
+        append_load(&history);
+    }
+    return history;
+}
+
+static enum property_result no_file_was_rejected(struct server *server)
+{
+    return server->rejected_file == NULL ? HOLDS : VIOLATED;
+}
+
+static void a_file_may_reverse_its_own_withdrawals(void **state)
+{
+    (void)state;
+    check_generated(no_file_was_rejected, random_file_history, 3);
 }
 
 /* The file adds a new site with its own key, at an address that no key has ever covered. It joins G2, which
@@ -308,7 +317,7 @@ static struct history history_of(const struct edit_pair *pair)
                              {.action = REVERT_BY_API}}};
 }
 
-static void a_file_entry_that_overlaps_a_withdrawn_one_needs_two_reloads(void **state)
+static void a_file_entry_that_overlaps_a_withdrawn_one_needs_the_revision(void **state)
 {
     (void)state;
     static const struct edit_pair pairs[] = {
@@ -327,7 +336,7 @@ static void a_file_entry_that_overlaps_a_withdrawn_one_needs_two_reloads(void **
         {ANCHOR("company", "root"), MEMBER("dn:CN=branch"), MEMBER("10.1.14.2")},
     };
     for (size_t i = 0; i < ARRAY_LEN(pairs); i++)
-        assert_true(check(two_reloads_readmit, history_of(&pairs[i])));
+        assert_true(check(the_revision_readmits, history_of(&pairs[i])));
 }
 
 /* The generator finds these histories with only some seeds. */
@@ -399,12 +408,13 @@ static int tear_down(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(a_file_entry_that_overlaps_a_withdrawn_one_needs_two_reloads, seeded_setup),
+        cmocka_unit_test_setup(a_file_entry_that_overlaps_a_withdrawn_one_needs_the_revision, seeded_setup),
         cmocka_unit_test_setup(indirect_withdrawals_and_grants_are_recognized, seeded_setup),
         cmocka_unit_test_setup(an_entry_next_to_a_withdrawn_one_is_accepted, seeded_setup),
         cmocka_unit_test_setup(no_accepted_file_readmits_a_withdrawn_peer, seeded_setup),
         cmocka_unit_test_setup(a_withdrawn_peer_can_be_readmitted_deliberately, seeded_setup),
         cmocka_unit_test_setup(a_file_that_arrives_after_a_restart_readmits_nobody, seeded_setup),
+        cmocka_unit_test_setup(a_file_may_reverse_its_own_withdrawals, seeded_setup),
         cmocka_unit_test_setup(an_edit_that_concerns_no_withdrawn_peer_is_accepted, seeded_setup),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
