@@ -9,10 +9,15 @@
 #include "server/config/config.h"
 
 /* The requirements. A set of them is stored as one byte, in this file of the data directory. */
-enum { CERTIFICATE_USAGE = 1, CERTIFICATE_NAME = 2, CERTIFICATE_ALL = 3 };
+enum {
+    CERTIFICATE_USAGE = 1,
+    CERTIFICATE_NAME = 2,
+    CERTIFICATE_CHAIN = 4, /* It includes every intermediate CA up to a trust anchor of the cluster. */
+    CERTIFICATE_ALL = 7,
+};
 #define CERTIFICATE_MET_FILE "certificate.met"
 
-/* Returns the requirements that the certificate misses, which why names. Without a certificate, it is 0. */
+/* Returns which of usage and name the certificate misses, and says so in why. Without one, it returns 0. */
 uint8_t certificate_check_missing(const struct ksd_config *config, char why[X509_REASON_MAX]);
 /* Validates the certificate against the trust anchors in the same file. Errors as x509_verify_own. */
 err_t certificate_check_path(const struct ksd_config *config, uint64_t now_s,

@@ -7,9 +7,6 @@
 #include "server/group/certificate_check.h"
 #include "server/group/group_internal.h"
 
-/* The warning starts 30 days before the expiry, but not before the last fifth of the certificate's lifetime.
- * A short-lived certificate that is renewed on time therefore causes none. */
-enum { WARN_S = 30 * 86400, WARN_FRACTION = 5 };
 enum { VERIFY_INTERVAL_MS = 60000 };
 
 void certificate_reloaded(struct core *core)
@@ -23,9 +20,7 @@ void certificate_reloaded(struct core *core)
     for (size_t i = 0; own != NULL && i < x509_own_count(own); i++) {
         if (x509_look(x509_own_cert(own, i), &facts) != E_OK)
             continue;
-        uint64_t life_s = facts.not_after_s > facts.not_before_s ? facts.not_after_s - facts.not_before_s : 0;
-        uint64_t warn_s =
-            facts.not_after_s - (life_s / WARN_FRACTION < WARN_S ? life_s / WARN_FRACTION : WARN_S);
+        uint64_t warn_s = x509_expiry_of(facts.not_before_s, facts.not_after_s).warn_s;
         if (facts.not_before_s > validity->from_s)
             validity->from_s = facts.not_before_s;
         if (warn_s < validity->warn_s)
@@ -37,13 +32,38 @@ void certificate_reloaded(struct core *core)
     }
 }
 
+/* Returns the trust anchors without their intermediate CAs, or NULL. */
+static struct x509_trust *open_roots(const struct ks_state *state)
+{
+    struct x509_trust *roots = NULL;
+    IGNORE(x509_trust_open(&roots));
+    for (size_t i = 0; i < state->anchor_count && roots != NULL; i++)
+        IGNORE(x509_trust_add(roots, state->anchors[i]->record.cert)); /* trust.c logs an unusable one. */
+    return roots;
+}
+
+static void check_chain(struct core *core)
+{
+    struct own_validity *validity = &core->manager->validity;
+    char reason[X509_REASON_MAX];
+    struct x509_trust *roots = open_roots(core_state(core));
+    validity->missing &= CERTIFICATE_USAGE | CERTIFICATE_NAME;
+    if (x509_verify_own(roots, core->config->own, core_calendar_s(core), NULL, reason) == E_CERT_UNKNOWN_CA)
+        validity->missing |= CERTIFICATE_CHAIN;
+    else
+        validity->had_chain = true;
+    x509_trust_free(roots);
+}
+
 /* Unlike a reload, a restart cannot keep the previous certificate, so the server remembers what it offered.
  * With router_certificates, the operator has stated that the CA omits the IKE usage. */
 static void remember_requirements(struct core *core)
 {
     uint8_t *met = &core->manager->certificate_met, before = *met;
     if (trust_admits_router_certificates(core))
-        *met &= CERTIFICATE_NAME;
+        *met &= (uint8_t)~CERTIFICATE_USAGE;
+    if (core->manager->validity.had_chain) /* The cluster's anchors can change while the members' do not. */
+        *met &= (uint8_t)~CERTIFICATE_CHAIN;
     *met |= (uint8_t)(CERTIFICATE_ALL & ~core->manager->validity.missing);
     if (*met != before && core->ports.certificate_met_write != NULL)
         core->ports.certificate_met_write(core->ports.context, *met);
@@ -52,6 +72,14 @@ static void remember_requirements(struct core *core)
 static bool has_regressed(const struct core *core)
 {
     return (core->manager->validity.missing & core->manager->certificate_met) != 0;
+}
+
+static const char *rejection_text(const struct core *core)
+{
+    const struct own_validity *own = &core->manager->validity;
+    if ((own->missing & core->manager->certificate_met & CERTIFICATE_CHAIN) != 0)
+        return "missing intermediate CA, or not issued by a trusted CA";
+    return has_regressed(core) ? own->missing_text : err_text(own->rejection);
 }
 
 const char *certificate_note(const struct core *core)
@@ -65,6 +93,7 @@ void certificate_tick(struct core *core)
     char reason[X509_REASON_MAX];
     if (core->config->own == NULL || core->now_ms < validity->verify_ms)
         return;
+    check_chain(core);
     remember_requirements(core);
     err_t err = x509_verify_own(trust_find(core), core->config->own, core_calendar_s(core),
                                 &validity->trusted_until_s, reason);
@@ -108,12 +137,15 @@ condition_set certificate_conditions(const struct core *core, char *detail)
         return describe(invalid, "the last trust anchor", "expired at", anchors_s, detail);
     if (own->rejection != E_OK || has_regressed(core)) {
         if (detail != NULL)
-            snprintf(detail, READINESS_TEXT_MAX, "%s",
-                     has_regressed(core) ? own->missing_text : err_text(own->rejection));
+            snprintf(detail, READINESS_TEXT_MAX, "%s", rejection_text(core));
         return CONDITION_BIT(CERTIFICATE_REJECTED);
     }
     if (now_s >= own->warn_s)
         return describe(CONDITION_BIT(CERTIFICATE_EXPIRES), first, "expires at", own->until_s, detail);
+    if (own->trusted_until_s < own->until_s &&
+        now_s >= x509_expiry_of(own->from_s, own->trusted_until_s).warn_s)
+        return describe(CONDITION_BIT(CERTIFICATE_EXPIRES), "the CA of its IKE certificate", "expires at",
+                        own->trusted_until_s, detail);
     return 0;
 }
 
@@ -143,12 +175,9 @@ bool certificate_may_replace(struct core *core, const struct ksd_config *next, c
     /* Nothing is lost if the current certificate fails already, or is no longer needed. */
     if (state->anchor_count == 0 || (next->own == NULL && next->has_anchors && next->anchor_count == 0) ||
         certificate_fails_within(core, 0) ||
-        (core->manager->validity.missing != 0 && !has_certificate_members(state)))
+        (certificate_note(core)[0] != '\0' && !has_certificate_members(state)))
         return true;
-    struct x509_trust *roots = NULL;
-    IGNORE(x509_trust_open(&roots));
-    for (size_t i = 0; i < state->anchor_count && roots != NULL; i++)
-        IGNORE(x509_trust_add(roots, state->anchors[i]->record.cert)); /* trust.c logs an unusable one. */
+    struct x509_trust *roots = open_roots(state);
     const struct certificate_change change = {core->config, next, trust_find(core), roots,
                                               core_calendar_s(core)};
     bool is_safe = certificate_check_change(&change, cause);

@@ -128,6 +128,7 @@ struct group_manager {
         err_t rejection;          /* why the trust store rejects it, or E_OK */
         uint64_t verify_ms;       /* when to validate it again */
         uint8_t missing;          /* the requirements of certificate_check.h that it misses */
+        bool had_chain;           /* It has met CERTIFICATE_CHAIN since it was loaded. */
         char missing_text[X509_REASON_MAX];
     } validity;
     uint8_t certificate_met; /* the requirements that this or an earlier certificate has met */

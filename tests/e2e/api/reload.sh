@@ -102,8 +102,8 @@ rejected() { # REASON COMMAND...
     check "and the agent still registers" agent_logs GM_REGS_COMPL
     require "a restart installs that certificate" restart
     check "and the agent rejects it" agent_logs 'IKMP_INVAL_CERT|GM_REG.*FAIL'
+    [ "$1" = 'key type' ] || check "status names the cause" reports impaired "$1"
     if [[ $1 = lacks* ]]; then
-        check "status names the cause" reports impaired "$1"
         "$NETLAB_BIN/ksd" -t -c ksd1.conf > out 2>&1
         check "ksd -t fails" test $? = 2
         check "with the cause" prints "$1"
