@@ -193,7 +193,7 @@ static void enforce_holder(void *context, const struct holder *holder)
     enum denial denial = access_decide(&e->view, &holder->claim, ACCESS_HOLD);
     /* The key may have come to admit the member after it registered. Every server visits these holders. */
     bool is_affected = denial != DENIAL_NONE || e->a->changes->affected.certificates;
-    if (is_affected && holder->member != NULL && ks_state_group(e->a->state, e->group->record.id) != NULL)
+    if (is_affected && holder->former == NULL && ks_state_group(e->a->state, e->group->record.id) != NULL)
         second_credential_mark(e->a, e->group, &holder->claim);
     if (denial != DENIAL_NONE)
         evict(e, holder, denial);
