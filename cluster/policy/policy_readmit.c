@@ -37,7 +37,8 @@ struct search {
 /* A sample peer, and what it is tried against. */
 struct sample {
     const struct group_config *groups[VERSIONS]; /* all NULL: it is tried against the keys */
-    const struct policy_grant *grant;            /* the suspected grant; NULL: the grant of its key */
+    const struct group_config *edited; /* the PAST group after the revision in hand, if that edited it */
+    const struct policy_grant *grant;  /* the suspected grant; NULL: the grant of its key */
     struct addr addr; /* zero for a certificate that presents a name, which no prefix admits */
     const struct policy_psk *keys[VERSIONS]; /* the keys that apply to that address */
     struct bytes name;
@@ -144,8 +145,10 @@ static bool is_listed(struct search *search, const struct sample *sample, enum v
 
 static void try_member_lists(struct search *search, const struct sample *sample)
 {
+    struct sample after = *sample; /* If the edit kept the peer, a later revision withdrew it. */
+    after.groups[PAST] = sample->edited;
     if (!is_listed(search, sample, CURRENT) && is_listed(search, sample, PROPOSED) &&
-        is_listed(search, sample, PAST))
+        is_listed(search, sample, PAST) && !is_listed(search, &after, PAST))
         report_readmission(search, find_grant(search, sample));
 }
 
@@ -231,6 +234,14 @@ static void try_boundaries(struct search *search, const struct sample *sample, c
     }
 }
 
+static void try_entries(struct search *search, const struct sample *sample, const struct prefix *range,
+                        const struct group_config *group)
+{
+    for (size_t i = 0; group != NULL && i < group->rule_count && count_work(search, 1); i++)
+        if (group->rules[i].is_prefix)
+            try_boundaries(search, sample, range, &group->rules[i].prefix);
+}
+
 static void search_range(struct search *search, const struct sample *sample, const struct prefix *range)
 {
     const struct policy_psk first = {.peer = *range};
@@ -238,16 +249,15 @@ static void search_range(struct search *search, const struct sample *sample, con
     for (unsigned version = 0; version < VERSIONS && range->bits < 8 * addr_len(&range->addr); version++) {
         const struct policy_cursor *policy = &search->policies[version];
         const union policy_item *keys = policy->items[POLICY_PSK];
-        const struct group_config *group = sample->groups[version];
         size_t at;
         policy_history_find(policy, POLICY_PSK, POLICY_ITEM(&first), &at);
         while (at < policy->counts[POLICY_PSK] && prefix_covers(range, &keys[at].psk->peer) &&
                count_work(search, 1))
             try_boundaries(search, sample, range, &keys[at++].psk->peer);
-        for (size_t i = 0; group != NULL && i < group->rule_count && count_work(search, 1); i++)
-            if (group->rules[i].is_prefix)
-                try_boundaries(search, sample, range, &group->rules[i].prefix);
+        try_entries(search, sample, range, sample->groups[version]);
     }
+    if (range->bits < 8 * addr_len(&range->addr))
+        try_entries(search, sample, range, sample->edited);
 }
 
 /* Searches the parts of the range in which the proposal edits keys. */
@@ -349,12 +359,14 @@ static bool match_groups(const struct search *search, const struct group_config 
     return is_same_group(past, proposed) || is_same_group(past, out->groups[CURRENT]);
 }
 
-/* Reports a restriction, such as require_ppk, that was added since PAST and that the proposal lifts. */
-static void check_settings(struct search *search, const struct group_config *const groups[VERSIONS])
+/* Reports a restriction, such as require_ppk, that the revision in hand added and that the proposal lifts. */
+static void check_settings(struct search *search, const struct sample *sample)
 {
+    const struct group_config *const *groups = sample->groups;
     const struct policy_edit edit = {POLICY_GROUP, .after.group = groups[PROPOSED]};
     for (unsigned kind = GRANT_ROUTER_CERTIFICATES; kind <= GRANT_GIKEV2 && groups[CURRENT] != NULL; kind++)
         if (policy_grants_lifts_restriction(kind, groups[CURRENT], groups[PAST]) &&
+            (sample->edited == NULL || policy_grants_lifts_restriction(kind, sample->edited, groups[PAST])) &&
             policy_grants_lifts_restriction(kind, groups[CURRENT], groups[PROPOSED]))
             report_readmission(search, &(struct policy_grant){kind, .edit = &edit});
 }
@@ -386,7 +398,8 @@ static void check_group_edit(struct search *search, const struct policy_edit *ed
     for (size_t i = 0; i < search->diff->to.group_count; i++) {
         if ((search->is_edited[i] || search->may_grant_names) &&
             match_groups(search, edit->before.group, i, &sample)) {
-            check_settings(search, sample.groups);
+            sample.edited = edit->after.group;
+            check_settings(search, &sample);
             check_members(search, &sample, edit);
         }
     }

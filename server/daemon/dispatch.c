@@ -194,7 +194,10 @@ static void on_audited(void *context, const struct apply_result *result)
         op->audit.number = result->revision;
         if (!repeated)
             audit_text_log(&op->audit, op->audit.number);
-        if (cluster_ready(op->cluster) || !hold(op)) /* The leader may have changed in the meantime. */
+        /* The store's transaction is still open, so a policy change would miss a revision in it. */
+        if ((op->flags & OP_SERIAL) != 0 && enqueue(op))
+            op->server->dispatcher.resume_due = true;
+        else if (cluster_ready(op->cluster) || !hold(op)) /* The leader may have changed in the meantime. */
             run(op);
     } else {
         op->audit_uncertain = true;

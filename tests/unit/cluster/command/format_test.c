@@ -462,6 +462,9 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
         essential(l, 3, v->psk_record.of_branch);
         optional(l, 6, v->psk_record.is_second);
         break;
+    case ROW_revision_record:
+        optional(l, 6, v->revision_record.keeps_access);
+        break;
     case ROW_rekey_record:
         essential(l, 2, v->rekey_record.kind >= REKEY_DELETE);
         break;
@@ -760,6 +763,8 @@ static size_t shortest_len(const struct format *f, size_t len)
         return len - sizeof(uint32_t);
     if (f->id == ROW_holders_record)
         return len - drawn.holders_record.seqs_unknown;
+    if (f->id == ROW_revision_record)
+        return len - drawn.revision_record.keeps_access;
     if (!has_level4_tail(f))
         return len;
     struct member_record *member = &drawn.member_record;
@@ -788,7 +793,8 @@ static void check_damage(const struct format *f, size_t len)
     }
     full_buf[len] = 0;
     err_t err = decode(f, (struct bytes){full_buf, len + 1}, &decoded);
-    bool may_have_tail = has_level4_tail(f) || f->id == ROW_status_record || f->id == ROW_holders_record;
+    bool may_have_tail = has_level4_tail(f) || f->id == ROW_status_record || f->id == ROW_holders_record ||
+                         f->id == ROW_revision_record;
     bool starts_tail = may_have_tail && shortest == len; /* The byte is read as an incomplete tail. */
     EXPECT(starts_tail ? err == E_TRUNCATED || err == E_RANGE : err == (is_archive ? E_CORRUPT : E_TRAILING));
     full_buf[0] = UINT8_MAX;

@@ -160,8 +160,8 @@ static inline struct policy_result commit_and_free(struct ks *ks, struct policy 
 {
     struct policy_port port = port_of(ks);
     struct policy_result result = {.err = E_INTERNAL};
-    assert_ok(
-        policy_submit(&port, &(struct policy_submission){.policy = policy}, save_policy_result, &result));
+    assert_ok(policy_submit(&port, &(struct policy_submission){.origin = POLICY_BY_KSCTL, .policy = policy},
+                            save_policy_result, &result));
     policy_free(policy);
     return result;
 }

@@ -146,7 +146,7 @@ static void unusable_files_are_rejected_with_the_cause(void **state)
     expect_load_error("invalid or damaged certificate");
     write_certs(cert_path, &member, NULL);
     write_certs(ca_path, &server, NULL);
-    expect_load_error("extendedKeyUsage lacks ipsecIKE");
+    expect_load_error("not valid for this use");
     write_certs(ca_path, &root, NULL);
     assert_int_equal(chmod(ca_path, 0666), 0);
     expect_load_error("only by its owner");

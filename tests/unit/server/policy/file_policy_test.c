@@ -382,7 +382,7 @@ static void a_loss_of_protection_is_recorded_even_if_the_result_is_lost(void **s
 
 static void the_first_file_is_applied_even_if_other_servers_have_joined(void **state)
 {
-    struct rig *rig = bootstrap_with(2);
+    struct rig *rig = bootstrap_with(rig_new(), 2);
     (void)state;
     assert_int_equal(revision(rig), 2);
     assert_non_null(ks_state_group_by_name(&rig->state, "G1"));

@@ -182,17 +182,14 @@ static void a_change_to_an_older_revision_is_a_conflict(void **state)
     rig_free(rig);
 }
 
-static struct store *store_of(void *rig)
-{
-    return ((struct rig *)rig)->store;
-}
-
 /* dir is a template for mkdtemp. */
-static void open_store(struct rig *rig, char *dir)
+static struct rig *bootstrap_with_store(char *dir)
 {
+    struct rig *rig = rig_new();
     assert_non_null(mkdtemp(dir));
     assert_ok(store_open(&rig->store, dir, &(bool){false}));
-    rig->core->ports.store = store_of;
+    rig->core->ports.store = rig_store;
+    return bootstrap_with(rig, 0);
 }
 
 static void free_with_store(struct rig *rig, const char *dir)
@@ -232,8 +229,7 @@ static void a_repeated_change_returns_its_first_result(void **state)
     static const char *const fields[] = {"revision", "changed", "changes", "findings", "coverage"};
     struct reply *first[ARRAY_LEN(rows)] = {0};
     char dir[] = "/tmp/policy-request-XXXXXX";
-    struct rig *rig = bootstrap();
-    open_store(rig, dir);
+    struct rig *rig = bootstrap_with_store(dir);
     for (size_t step = 0; step < 3 * ARRAY_LEN(rows); step++) {
         size_t i = step < 2 * ARRAY_LEN(rows) ? step / 2 : step % ARRAY_LEN(rows);
         struct policy_input input = rows[i].input;
@@ -261,8 +257,7 @@ static void an_invalid_merge_is_reported_only_if_it_is_neither_outdated_nor_forb
 {
     (void)state;
     char dir[] = "/tmp/policy-request-XXXXXX";
-    struct rig *rig = bootstrap();
-    open_store(rig, dir);
+    struct rig *rig = bootstrap_with_store(dir);
     expect_reply(send_request(rig, POLICY_PATCH, "", "{" ADD_G2(7) "," ADD_KEY("10.9.0.1") "}"), 200,
                  "\"revision\": 3");
     expect_reply(send_request(rig, POLICY_PATCH, "", "{'psk': {'10.9.0.1': null}}"), 200, "\"revision\": 4");

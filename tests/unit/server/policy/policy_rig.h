@@ -26,9 +26,8 @@ static inline void add_node(struct rig *rig, uint8_t id, struct addr addr)
 
 /* Returns a cluster that this server has just bootstrapped, and that joined_count other servers have
  * joined. */
-static inline struct rig *bootstrap_with(uint8_t joined_count)
+static inline struct rig *bootstrap_with(struct rig *rig, uint8_t joined_count)
 {
-    struct rig *rig = rig_new();
     rig->config.has_anchors = rig->config.has_signing = false; /* The file has only groups and keys. */
     add_node(rig, 0x11, addr_v4(10, 1, 11, 2));                /* The rig fills its own node ID with 0x11. */
     for (uint8_t i = 0; i < joined_count; i++)
@@ -41,7 +40,7 @@ static inline struct rig *bootstrap_with(uint8_t joined_count)
 
 static inline struct rig *bootstrap(void)
 {
-    return bootstrap_with(0);
+    return bootstrap_with(rig_new(), 0);
 }
 
 static inline uint64_t revision(const struct rig *rig)

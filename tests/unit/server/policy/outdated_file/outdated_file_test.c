@@ -281,6 +281,17 @@ static void a_file_may_reverse_its_own_withdrawals(void **state)
 {
     (void)state;
     check_generated(no_file_was_rejected, random_file_history, 3);
+    /* An earlier change through the API, which kept these peers, does not make the withdrawal its own. */
+    static const struct edit own[] = {MEMBER("10.1.14.2"), GROUP_SETTING("protocol", "\"gikev2\"")};
+    for (size_t i = 0; i < ARRAY_LEN(own); i++)
+        check(no_file_was_rejected, (struct history){{{EDIT_FILE, MEMBER("10.1.14.2")},
+                                                      {.action = RELOAD},
+                                                      {EDIT_BY_API, MEMBER("10.1.14.0/24")},
+                                                      {.action = REVERT_BY_API},
+                                                      {EDIT_FILE, own[i]},
+                                                      {.action = RELOAD},
+                                                      {EDIT_FILE, own[i]},
+                                                      {.action = RELOAD}}});
 }
 
 /* The file adds a new site with its own key, at an address that no key has ever covered. It joins G2, which
