@@ -78,6 +78,7 @@ struct core {
     bool standby;             /* A restored cluster must not act yet; see server/succession. */
     bool succession_loaded;
     bool policy_loaded;       /* The policy in ksd.conf has been committed or rejected. */
+    bool crls_loaded;         /* So have the CRL files that this server had when it started. */
     uint64_t seed[2];         /* for hash tables */
     size_t jobs;              /* in the pool */
     uint64_t job_progress_ms; /* when a job last finished, or the idle pool received one */

@@ -4,7 +4,6 @@
 #include "cluster/access/second_credential.h"
 #include "server/core/acl_log.h"
 #include "server/group/group_internal.h"
-#include "server/policy/crl_update.h"
 #include "server/succession/succession.h"
 
 err_t group_manager_open(struct core *core)
@@ -236,6 +235,13 @@ void group_manager_member_removed(struct core *core, const struct ks_group *grou
         channel_recheck(core, group->record.id);
 }
 
+/* The CRLs in a backup lack later revocations, so a restored cluster first loads its CRL files. */
+static bool awaits_crls(const struct core *core)
+{
+    return succession_awaits_members(core) && !core->crls_loaded && core_state(core)->anchor_count > 0 &&
+           core_state(core)->level >= REVISIONS_LEVEL;
+}
+
 /* The conditions that decide whether a request is accepted. They are read for every registration. */
 static condition_set limiting_conditions(const struct core *core)
 {
@@ -245,8 +251,8 @@ static condition_set limiting_conditions(const struct core *core)
         return CONDITION_BIT(MINORITY);
     if (!core_is_ready(core))
         return CONDITION_BIT(NO_QUORUM);
-    if (succession_awaits_members(core) && crl_update_is_starting(core))
-        return CONDITION_BIT(POLICY_PENDING); /* The backup's CRLs lack later revocations. */
+    if (awaits_crls(core))
+        return CONDITION_BIT(POLICY_PENDING);
     return core->policy_loaded || !core_is_primary(core) ? 0 : CONDITION_BIT(POLICY_PENDING);
 }
 

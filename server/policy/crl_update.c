@@ -14,7 +14,7 @@ enum rejected_by { BY_SCAN, BY_CLUSTER, BY_REQUEST, REJECTED_BY_COUNT };
 struct crl_update {
     struct crl_scan *scan;
     bool is_busy; /* A scan or a draft is running, and may use scan, was_read, anchor and notes. */
-    bool was_read, was_reloaded, has_compared;
+    bool was_read, was_reloaded;
     uint64_t cas_hash, crls_hash; /* of the committed anchors at the last tick */
     uint64_t poll_ms, compare_ms; /* when the files are next checked, and next compared with the cluster */
     /* A comparison makes one change for each anchor, so that a rejection does not affect the others. */
@@ -138,7 +138,7 @@ static void continue_comparison(struct core *core)
             return;
         }
     }
-    update->has_compared = true;
+    core->crls_loaded = true;
     set_rejection(update, BY_CLUSTER, update->notes.rejected);
     schedule_comparison(update,
                         update->notes.rejected[0] != '\0' ? core->now_ms + REJECTED_RETRY_MS : UINT64_MAX);
@@ -189,12 +189,6 @@ void crl_update_tick(struct core *core)
         continue_comparison(core);
     else if (core->now_ms >= update->poll_ms)
         poll_files(core);
-}
-
-bool crl_update_is_starting(const struct core *core)
-{
-    const struct ks_state *state = core_state(core);
-    return !core->crl_update->has_compared && state->anchor_count > 0 && state->level >= REVISIONS_LEVEL;
 }
 
 void crl_update_reloaded(struct core *core)

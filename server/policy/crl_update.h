@@ -12,8 +12,6 @@ err_t crl_update_open(struct core *core) MUST_USE;
 void crl_update_close(struct core *core);
 void crl_update_reloaded(struct core *core);
 void crl_update_tick(struct core *core);
-/* Whether the CRLs that this server had at its start have yet to be committed or rejected. */
-bool crl_update_is_starting(const struct core *core);
 /* Records why an API request's CRL was rejected. An empty text, a reload or a new CRL clears the record. */
 void crl_update_note_request(struct core *core, const char *rejection);
 /* Returns the cause of a rejection that has not been corrected, or NULL. */
