@@ -63,7 +63,7 @@ script_test(tsan tests/tsan.sh "" COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tsan.sh)
 # The longest scripts start first, so that a run does not end with one of them alone.
 set_tests_properties(tests/tsan.sh tests/e2e/cluster/reference_network.sh tests/e2e/keys/operator.sh tests/e2e/keys/revocation.sh
                      tests/e2e/packaging/container.sh tests/e2e/packaging/package.sh tests/e2e/packaging/services.sh tests/e2e/ui/health.sh
-                     PROPERTIES COST 3000)
+                     tests/e2e/packaging/lifecycle.sh PROPERTIES COST 3000)
 
 # The first suite that needs an initramfs builds it for the others. The fixture removes those of the previous run.
 set(images ${PROJECT_BINARY_DIR}/vm-images)

@@ -120,7 +120,13 @@ if [ -n "${QUORATE_LONG:-}" ]; then
     check_restored 1
     check "a restore over a running cluster is refused" rejects 1 "cannot restore" "up --restore quorate.backup"
     require "the cluster is destroyed" run_on 1 "deploy/container/quorate destroy --yes"
+    echo CRL_URLS=http://127.0.0.1:8000/ca.crl >> "$dir/d1/etc/timers.env"
+    check "a restore stops if the CRL is unavailable" rejects 1 "current CRLs" "up --address 10.1.11.2 --restore quorate.backup"
+    for step in init-pki 'build-ca nopass' gen-crl; do run_on 1 "cd $dir && /usr/share/easy-rsa/easyrsa --batch $step"; done
+    install -D "$dir/pki/crl.pem" "$dir/www/ca.crl"
+    netlab_start www ks1 busybox httpd -f -p 127.0.0.1:8000 -h "$dir/www"
     require "guide: restore" guide 1 Restore
+    check "it has downloaded the CRL" cmp "$dir/www/ca.crl" "$dir"/d1/etc/timers/crl/*.crl
     check_restored 1
 fi
 require "guide: stop" guide 1 Stop
