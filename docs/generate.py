@@ -236,7 +236,7 @@ These support GET, PUT and DELETE. Sending a GET response back with PUT changes 
   request has no `readmit` field and only that branch, it is rejected with 422.
 - DELETE lists the groups that are replacing keys in `evictions`. Access has ended when `GET /v1/evictions` shows each of them with the
   state `done` and at least the same `request` number. Deleting a removed branch again returns 404, also with `evictions`.
-  Deleted and renumbered groups are included. If such a group followed external key servers, it
+  Deleted and renumbered groups are included. If such a group followed external key servers, or its third-party routers cannot verify its reset, it
   is listed as `expiring` until its traffic keys expire at `ends`. An entry's `cut_off` names the branches that the
   replacement does not reach; they may accept the removed router until `keys_expire`.
 - Access has not ended while the router has a [second credential](certificates.md#second-credentials).

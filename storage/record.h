@@ -248,6 +248,9 @@ struct keys_record {
     /* When older TEKs expire on a member that has missed their deletion; 0 below TEK_ENDS_LEVEL. */
     uint64_t previous_end_ms;  /* those from before the newest TEK */
     uint64_t withdrawn_end_ms; /* those that resets and replacements have withdrawn */
+    /* The latest rekey that routers could not verify (cluster/keys/cut_off.h); 0 below TEK_ENDS_LEVEL. */
+    uint32_t unverified_seq;
+    uint64_t unverified_end_ms; /* when those routers drop their TEKs */
 };
 
 /* The configuration, keys and counters of a group. Its members have rows of their own. */

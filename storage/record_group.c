@@ -147,16 +147,22 @@ void keys_record_fields(struct codec *c, struct keys_record *r)
     bool has_next_reset =
         codec_omit_below(c, RESET_CAUSES_LEVEL, r->reset_causes != 0 || r->reset_obstacle != OBSTACLE_NONE);
     bool has_ends = codec_omit_below(c, TEK_ENDS_LEVEL, r->previous_end_ms != 0 || r->withdrawn_end_ms != 0);
-    unsigned version = codec_version(c, has_ends ? 3 : has_next_reset ? 2 : 1, 3);
-    if (version == 3) {
+    bool has_unverified = codec_omit_below(c, TEK_ENDS_LEVEL, r->unverified_seq != 0);
+    unsigned version = codec_version(c, has_unverified ? 4 : has_ends ? 3 : has_next_reset ? 2 : 1, 4);
+    if (version == 4) {
+        codec_u32(c, &r->unverified_seq);
+        codec_u64(c, &r->unverified_end_ms);
+        codec_require(c, r->unverified_seq != 0);
+    }
+    if (version >= 3) {
         codec_u64(c, &r->previous_end_ms);
         codec_u64(c, &r->withdrawn_end_ms);
-        codec_require(c, r->previous_end_ms != 0 || r->withdrawn_end_ms != 0);
+        codec_require(c, version == 4 || r->previous_end_ms != 0 || r->withdrawn_end_ms != 0);
     }
     if (version >= 2) {
         codec_u32(c, &r->reset_causes);
         codec_enum(c, &r->reset_obstacle, OBSTACLE_COUNT - 1);
-        codec_require(c, version == 3 || r->reset_causes != 0 || r->reset_obstacle != OBSTACLE_NONE);
+        codec_require(c, version >= 3 || r->reset_causes != 0 || r->reset_obstacle != OBSTACLE_NONE);
     }
     codec_u32(c, &r->group_id);
     for (size_t i = 0, n = codec_count(c, &r->schedule_count, GROUP_TEK_MAX); i < n; i++)

@@ -112,6 +112,11 @@ static void record_tek_ends(const struct ks_apply *a, struct ks_group *group, co
         group->keys.previous_end_ms = ks_group_teks_end_ms(&group->record);
     if (c->replaces)
         group->keys.withdrawn_end_ms = cut_off_keys_end_ms(group, a->now_ms);
+    uint64_t end_ms = cut_off_unverifiable_ms(a->state, group, a->now_ms);
+    if (end_ms > a->now_ms) {
+        group->keys.unverified_seq = c->rekey.seq;
+        group->keys.unverified_end_ms = MAX(group->keys.unverified_end_ms, end_ms);
+    }
 }
 
 static void update_teks(struct ks_group *group, const struct cmd_keys_made *c, uint64_t now_ms)

@@ -2,10 +2,12 @@
 
 #include <sys/param.h>
 
+#include "cluster/keys/member_index.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/tek_runway.h"
 #include "cluster/keys/timing.h"
 #include "cluster/state/ks_report_time.h"
+#include "cluster/state/ks_signing.h"
 #include "storage/record_absence.h"
 
 static void add(struct cut_off *list, const struct identity *identity)
@@ -99,4 +101,40 @@ void cut_off_from_eviction(struct cut_off_facts facts, const struct ks_group *gr
     else if (end_ms == 0) /* An older cluster level did not record it. */
         end_ms = group->keys.replacement.step_ms + 1000 * (uint64_t)group->record.config.tek_lifetime_s;
     find(facts, group, end_ms, step == EVICTION_NONE, out);
+}
+
+/* True if a member that registered in that range of sequence numbers depends on signed rekeys. */
+static bool needs_signed_rekeys(const struct ks_group *group, uint32_t first_seq, uint32_t last_seq)
+{
+    const bool multicast = group->record.kek.group.addr.family != 0;
+    const struct ks_member *member;
+    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;)
+        if (member_index_level(member) < PEER_CONFIRMS && (multicast || !member->record.protocol.gikev2) &&
+            member->record.seq_base >= first_seq && member->record.seq_base <= last_seq)
+            return true;
+    return false;
+}
+
+uint64_t cut_off_unverifiable_ms(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms)
+{
+    const struct group_record *r = &group->record;
+    /* Version 0 stands for the current signing key (cluster/apply/rollback_guard.c). */
+    const bool lacks_signer =
+        r->kek.signing_version != 0 && ks_signing_of(state, r->kek.signing_version) == NULL;
+    const bool lacks_kek = kek_end_ms(&r->kek) <= now_ms && ks_state_group(state, r->id) == NULL;
+    if (!(lacks_signer || lacks_kek) || !needs_signed_rekeys(group, group->keys.reset_seq, r->seq))
+        return 0;
+    return ks_group_teks_end_ms(r) + 1000 * (uint64_t)r->config.deactivation_s;
+}
+
+uint64_t cut_off_unverified_eviction_ms(const struct ks_state *state, const struct ks_group *group,
+                                        enum eviction_step step, uint64_t now_ms)
+{
+    const bool is_requested = step == EVICTION_REQUESTED;
+    const struct keys_record *keys = &group->keys;
+    uint64_t end_ms = is_requested ? cut_off_unverifiable_ms(state, group, now_ms) : 0;
+    if (keys->unverified_end_ms > now_ms && (is_requested || keys->reset_seq >= keys->unverified_seq) &&
+        needs_signed_rekeys(group, 0, keys->unverified_seq - 1))
+        end_ms = MAX(end_ms, keys->unverified_end_ms);
+    return end_ms > now_ms ? end_ms : 0;
 }

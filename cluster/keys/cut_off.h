@@ -31,4 +31,12 @@ void cut_off_predict(struct cut_off_facts facts, const struct ks_group *group, s
 /* Finds the branches that have missed the latest eviction. While one is under way, this is a prediction. */
 void cut_off_from_eviction(struct cut_off_facts facts, const struct ks_group *group, struct cut_off *out);
 
+/* A deleted group does not renew its KEK, which can therefore expire or lose its signing key. Agents then learn
+ * of a reset under their IKE SA, but third-party routers keep their TEKs. Returns when those TEKs end if such a
+ * router cannot verify the group's next rekey, and otherwise 0. Apply records this at each rekey. */
+uint64_t cut_off_unverifiable_ms(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms);
+/* The same for the requested or latest eviction. Routers that have registered again since do not count. */
+uint64_t cut_off_unverified_eviction_ms(const struct ks_state *state, const struct ks_group *group,
+                                        enum eviction_step step, uint64_t now_ms);
+
 #endif

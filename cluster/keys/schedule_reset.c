@@ -86,12 +86,17 @@ bool schedule_can_reset_deleted(const struct ks_state *state, const struct ks_gr
     return state->level >= DELETED_RESET_LEVEL && group->record.has_kek && !tek_follow_is_on(group);
 }
 
-bool schedule_resets_deleted(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms)
+bool schedule_has_exposed_keys(const struct ks_group *group, uint64_t now_ms)
 {
     const struct timeline t = timeline_at(group, now_ms);
     bool exposed = timeline_must_reset(&group->keys) || t.requested.replace;
     for (const struct timeline_tek *tek = t.teks; tek < t.teks + t.count; tek++)
         exposed |= tek->state != TEK_EXPIRED &&
                    (tek->exposed || replacement_withdraws(&group->keys.replacement, tek->record->spi));
-    return exposed && schedule_can_reset_deleted(state, group);
+    return exposed;
+}
+
+bool schedule_resets_deleted(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms)
+{
+    return schedule_has_exposed_keys(group, now_ms) && schedule_can_reset_deleted(state, group);
 }

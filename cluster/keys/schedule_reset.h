@@ -32,6 +32,8 @@ uint64_t schedule_reset(const struct timeline *t, struct sid_status sids, struct
 /* Returns now, or the end of the wait for the previous reset. */
 uint64_t schedule_reset_after_previous_ms(const struct timeline *t);
 
+/* True if a replacement of the group's keys is requested or unfinished. */
+bool schedule_has_exposed_keys(const struct ks_group *group, uint64_t now_ms);
 /* Nobody can register for the new keys of a deleted group. If its keys must be replaced, or a replacement was
  * unfinished when it was deleted, it gets an immediate reset, which leaves its members without keys. */
 bool schedule_resets_deleted(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms);

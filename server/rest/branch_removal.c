@@ -202,13 +202,14 @@ void branch_removal_report(const struct branch_removal *removal, struct op *op)
     for (size_t i = 0; i < state->group_count; i++) {
         const struct ks_group *group = state->groups[i];
         const struct eviction_progress progress = timeline_eviction_step(group, now_ms);
+        uint64_t unverified_ms = cut_off_unverified_eviction_ms(state, group, progress.step, now_ms);
         if (tek_follow_is_on(group) && is_involved(removal, group)) {
             list = view_append(list, evictions_external_json(group));
             ends_ms = NEVER;
-        } else if (progress.step != EVICTION_NONE ||
+        } else if (progress.step != EVICTION_NONE || unverified_ms != 0 ||
                    (is_involved(removal, group) && was_missed(facts, group))) {
             list = view_append(list, evictions_group_json(facts, group, &progress));
-            ends_ms = MAX(ends_ms, progress.deadline_ms);
+            ends_ms = MAX(ends_ms, MAX(progress.deadline_ms, unverified_ms));
         }
     }
     if (evictions_add_second_credential(&list, state, &removal->router.addr))

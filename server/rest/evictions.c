@@ -31,8 +31,21 @@ static json_t *entry_json(const struct ks_group *group, const char *state, json_
                      view_time(progress->deadline_ms));
 }
 
-static json_t *progress_json(const struct ks_group *group, const struct eviction_progress *progress)
+static json_t *expiring_json(const struct ks_group *group, const char *summary, uint64_t end_ms)
 {
+    return entry_json(group, "expiring", json_string(summary),
+                      &(struct eviction_progress){.deadline_ms = end_ms});
+}
+
+static json_t *progress_json(const struct ks_group *group, const struct eviction_progress *progress,
+                             uint64_t unverified_ms)
+{
+    if (unverified_ms != 0)
+        return expiring_json(group,
+                             "third-party routers cannot verify its reset, because their KEK expired or the "
+                             "signing key was rotated twice while it was deleted or renumbered; they use the "
+                             "old keys until these expire, so make them register again",
+                             unverified_ms);
     const char *text = steps[progress->step].summary;
     json_t *summary = progress->confirmed > 0 ? json_sprintf("%s (%u of %u confirmed)", text,
                                                              progress->confirmed, progress->members)
@@ -44,7 +57,8 @@ json_t *evictions_group_json(struct cut_off_facts facts, const struct ks_group *
                              const struct eviction_progress *progress)
 {
     struct cut_off cut_off;
-    json_t *entry = progress_json(group, progress);
+    json_t *entry = progress_json(
+        group, progress, cut_off_unverified_eviction_ms(facts.state, group, progress->step, facts.now_ms));
     cut_off_from_eviction(facts, group, &cut_off);
     if (cut_off.count == 0 || json_object_set_new(entry, "cut_off", view_cut_off(group, &cut_off, true)) == 0)
         return entry;
@@ -96,24 +110,22 @@ uint64_t evictions_add_deleted(json_t **list, const struct ks_state *state, uint
         const struct ks_group *group = state->policy.removed[i];
         if (schedule_can_reset_deleted(state, group)) {
             const struct eviction_progress progress = deleted_progress(state, group, now_ms);
-            if (progress.step != EVICTION_NONE ||
+            uint64_t unverified_ms = cut_off_unverified_eviction_ms(state, group, progress.step, now_ms);
+            if (progress.step != EVICTION_NONE || unverified_ms != 0 ||
                 (with_done && group->keys.replacement.step != REPLACEMENT_NONE))
-                *list = view_append(*list, progress_json(group, &progress));
-            last_ms = MAX(last_ms, progress.deadline_ms);
+                *list = view_append(*list, progress_json(group, &progress, unverified_ms));
+            last_ms = MAX(last_ms, MAX(progress.deadline_ms, unverified_ms));
             continue;
         }
-        uint64_t end_ms =
-            ks_group_teks_end_ms(&group->record) + (uint64_t)group->record.config.deactivation_s * 1000;
-        bool is_exposed = timeline_has_request(group, REQUEST_RESET) ||
-                          timeline_has_request(group, REQUEST_REPLACE) ||
+        uint64_t keep_ms = 1000 * (uint64_t)group->record.config.deactivation_s; /* after a TEK's expiry */
+        uint64_t end_ms = ks_group_teks_end_ms(&group->record) + keep_ms;
+        bool is_exposed = schedule_has_exposed_keys(group, now_ms - MIN(now_ms, keep_ms)) ||
                           (group->holders.unknown && group->holders.withdrawn_ms != 0);
         if (!is_exposed || group->record.tek_count == 0 || end_ms <= now_ms)
             continue;
-        json_t *summary =
-            json_string("it was deleted or renumbered, and its members can use the old keys until they "
-                        "expire; reconfigure the other members, or restore the group, which resets it");
-        *list = view_append(*list, entry_json(group, "expiring", summary,
-                                              &(struct eviction_progress){.deadline_ms = end_ms}));
+        const char *summary = "it was deleted or renumbered, and its members can use the old keys until they "
+                              "expire; reconfigure the other members, or restore the group, which resets it";
+        *list = view_append(*list, expiring_json(group, summary, end_ms));
         last_ms = MAX(last_ms, end_ms);
     }
     return last_ms;

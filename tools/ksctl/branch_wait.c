@@ -115,9 +115,9 @@ enum exit_code branch_wait(struct ksctl *k, json_t *evictions, FILE *out)
             answered_ms = clock_mono_ms(&clock_system);
     }
     if (any(evictions, is_expiring))
-        return give_up(EXIT_REFUSED,
-                       "the keys of a deleted group have not expired; reconfigure its other members, "
-                       "or restore the group and run the command above");
+        return give_up(
+            EXIT_REFUSED,
+            "the old keys of a group cannot be deleted and have not expired; see the remedy for that group");
     if (any(evictions, is_unfinished))
         return give_up(EXIT_REFUSED, "remove it on the external key servers too, and replace the keys there");
     return EXIT_DONE;

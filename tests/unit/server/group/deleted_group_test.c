@@ -2,6 +2,7 @@
  * access, and then drop them within the revocation deadline. */
 #include "server/policy/policy_pipeline.h"
 #include "server/policy/policy_reply.h"
+#include "server/rest/evictions.h"
 #include "storage/record_branch.h"
 #include "tests/unit/server/group/network.h"
 
@@ -24,6 +25,13 @@ static struct network *open_variant(unsigned variant)
     return network_start(n);
 }
 
+static void restart(struct rig *rig)
+{
+    rig_kill_core(rig);
+    rig_open_core(rig);
+    core_ready(rig->core, true);
+}
+
 static void delete_group(struct rig *rig, unsigned variant)
 {
     if (variant & RENUMBER) {
@@ -34,11 +42,8 @@ static void delete_group(struct rig *rig, unsigned variant)
     }
     rig_reload(rig);
     assert_int_equal(rig->state.policy.removed_count, 1);
-    if (variant & RESTART) {
-        rig_kill_core(rig);
-        rig_open_core(rig);
-        core_ready(rig->core, true);
-    }
+    if (variant & RESTART)
+        restart(rig);
 }
 
 static void restore_group(struct rig *rig)
@@ -224,18 +229,188 @@ static void the_upgrade_enforces_an_earlier_removal_from_a_renumbered_group(void
     }
 }
 
+static void rotate_signing_key(struct network *n, unsigned times)
+{
+    for (unsigned i = 0; i < times; i++) {
+        assert_ok(core_signing_rotate(n->rig->core, NULL, NULL));
+        run(n, DEADLINE_MS);
+    }
+    restart(n->rig); /* The server could otherwise still sign with a cached key. */
+}
+
+/* Checks the deleted group's state in GET /v1/evictions and in the response to a removal, which omits "done".
+ * Returns when access ends. */
+static uint64_t assert_deleted_state(struct rig *rig, const char *expected)
+{
+    uint64_t ends_ms = 0;
+    for (unsigned with_done = 0; with_done < 2; with_done++) {
+        json_t *list = json_array();
+        ends_ms = evictions_add_deleted(&list, &rig->state, rig_wall(rig), with_done);
+        const char *found = json_string_value(json_object_get(json_array_get(list, 0), "state"));
+        assert_string_equal(found != NULL ? found : "done", expected);
+        json_decref(list);
+    }
+    return ends_ms;
+}
+
+static void assert_restored_state(struct network *n, const char *expected)
+{
+    const struct eviction_progress now = progress(n);
+    json_t *entry = evictions_group_json(core_cut_off_facts(n->rig->core), rig_g1(n->rig), &now);
+    assert_string_equal(json_string_value(json_object_get(entry, "state")), expected);
+    json_decref(entry);
+}
+
+static bool accepts_a_rekey(struct rig *rig, struct rig_member *router)
+{
+    bool accepted = false;
+    while (member_get(rig, router))
+        accepted |= member_push(router) == E_OK;
+    return accepted;
+}
+
+static void pass_until(struct rig *rig, uint64_t wall_ms)
+{
+    rig_pass(rig, wall_ms - rig_wall(rig));
+}
+
+static uint64_t last_use_ms(struct rig *rig)
+{
+    const struct group_record *r = &rig_g1(rig)->record;
+    return tek_end_ms(&r->teks[r->tek_count - 1]) + 1000 * (uint64_t)r->config.deactivation_s;
+}
+
+static void assert_expires_at(struct rig *rig, uint64_t end_ms)
+{
+    pass_until(rig, end_ms - 1000);
+    assert_int_equal(assert_deleted_state(rig, "expiring"), end_ms);
+    pass_until(rig, end_ms);
+    assert_deleted_state(rig, "done");
+}
+
+static void keys_are_expiring_at_a_level_without_the_reset(void **state)
+{
+    (void)state;
+    for (unsigned removes_first = 0; removes_first < 2; removes_first++) {
+        struct network *n = network_new(DELETED_RESET_LEVEL - 1);
+        n->sites[0].config.local.addr = addr_v4(10, 1, 13, 2);
+        network_start(n);
+        uint64_t end_ms = last_use_ms(n->rig);
+        n->sites[0].offline = true;
+        if (!removes_first) {
+            delete_group(n->rig, RENUMBER);
+            assert_deleted_state(n->rig, "done");
+        }
+        n->rig->config.psks++;
+        n->rig->config.psk_count--;
+        rig_reload(n->rig);
+        if (removes_first)
+            delete_group(n->rig, RENUMBER);
+        pass_deadline(n);
+        assert_true(shares_a_key(n, &n->sites[0]));
+        pass_until(n->rig, end_ms - 1000);
+        assert_true(assert_deleted_state(n->rig, "expiring") >= end_ms);
+        pass_until(n->rig, end_ms);
+        assert_deleted_state(n->rig, "done");
+        network_close(n);
+    }
+}
+
+static void keys_are_expiring_if_a_router_cannot_verify_the_reset(void **state)
+{
+    (void)state;
+    static struct rig_member router;
+    for (unsigned rotations = 1; rotations <= 2; rotations++) {
+        struct network *n = open_variant(RENUMBER);
+        struct rig *rig = n->rig;
+        register_router(rig, &router);
+        uint64_t end_ms = last_use_ms(rig);
+        delete_group(rig, RENUMBER);
+        rotate_signing_key(n, rotations);
+        assert_deleted_state(rig, "done");
+        bar(rig, n->sites[0].config.local.addr);
+        assert_deleted_state(rig, rotations == 1 ? "requested" : "expiring");
+        pass_deadline(n);
+        assert_int_equal(accepts_a_rekey(rig, &router), rotations == 1);
+
+        /* Later rotations and resets do not change the result. */
+        for (int i = 0; i < 2; i++) {
+            assert_ok(core_signing_rotate(rig->core, NULL, NULL));
+            pass_deadline(n);
+        }
+        lose_track_of_holders(rig);
+        bar(rig, addr_v4(10, 1, 14, 100));
+        pass_deadline(n);
+        assert_int_equal(events_since(KS_GROUP_RESET), 2);
+        if (rotations == 1)
+            assert_deleted_state(rig, "done");
+        else
+            assert_expires_at(rig, end_ms);
+        member_close(&router);
+        network_close(n);
+    }
+}
+
+static void keys_are_expiring_if_they_outlive_the_kek(void **state)
+{
+    (void)state;
+    static struct rig_member router, removed;
+    struct rig *rig = rig_ready_at(CLUSTER_LEVEL);
+    uint64_t kek_ms = kek_end_ms(&rig_g1(rig)->record.kek);
+    pass_until(rig, kek_ms - 3 * (uint64_t)DEADLINE_MS);
+    register_router(rig, &router);
+    member_register(rig, &removed, 14, 2);
+    uint64_t end_ms = last_use_ms(rig);
+    assert_true(end_ms > kek_ms + DEADLINE_MS);
+    delete_group(rig, RENUMBER);
+    pass_until(rig, kek_ms);
+    bar(rig, removed.at.addr);
+    rig_pass(rig, DEADLINE_MS);
+    assert_false(accepts_a_rekey(rig, &router));
+    assert_expires_at(rig, end_ms);
+    member_close(&router);
+    member_close(&removed);
+    rig_free(rig);
+}
+
+static void a_restored_group_is_expiring_until_its_routers_register(void **state)
+{
+    (void)state;
+    static struct rig_member router;
+    for (unsigned restores_first = 0; restores_first < 2; restores_first++) {
+        struct network *n = open_variant(RENUMBER);
+        register_router(n->rig, &router);
+        delete_group(n->rig, RENUMBER);
+        rotate_signing_key(n, 2);
+        if (restores_first) {
+            restore_group(n->rig);
+            pass_deadline(n);
+            assert_restored_state(n, "done");
+        }
+        bar(n->rig, n->sites[0].config.local.addr);
+        pass_deadline(n);
+        restore_group(n->rig);
+        pass_deadline(n);
+        assert_false(accepts_a_rekey(n->rig, &router));
+        assert_restored_state(n, "expiring");
+        member_close(&router);
+        register_router(n->rig, &router);
+        assert_restored_state(n, "done");
+        member_close(&router);
+        network_close(n);
+    }
+}
+
 static void agents_drop_the_keys_after_two_signing_key_rotations(void **state)
 {
     (void)state;
     struct network *n = open_variant(RENUMBER);
     delete_group(n->rig, RENUMBER);
-    for (int i = 0; i < 2; i++) {
-        assert_ok(core_signing_rotate(n->rig->core, NULL, NULL));
-        run(n, DEADLINE_MS);
-    }
+    rotate_signing_key(n, 2);
     assert_int_equal(n->rig->state.signing.version, 3);
     n->sites[0].offline = n->sites[3].offline = true;
     bar(n->rig, n->sites[0].config.local.addr);
+    assert_deleted_state(n->rig, "requested");
     assert_site_0_is_cut_off(n);
     network_close(n);
 }
@@ -307,6 +482,10 @@ int main(void)
         cmocka_unit_test(bars_that_return_with_an_undo_are_no_withdrawal),
         cmocka_unit_test(a_new_branch_resets_other_groups_only_if_it_had_a_key),
         cmocka_unit_test(the_upgrade_enforces_an_earlier_removal_from_a_renumbered_group),
+        cmocka_unit_test(keys_are_expiring_at_a_level_without_the_reset),
+        cmocka_unit_test(keys_are_expiring_if_a_router_cannot_verify_the_reset),
+        cmocka_unit_test(keys_are_expiring_if_they_outlive_the_kek),
+        cmocka_unit_test(a_restored_group_is_expiring_until_its_routers_register),
         cmocka_unit_test(agents_drop_the_keys_after_two_signing_key_rotations),
         cmocka_unit_test(a_change_and_its_dry_run_warn_if_the_keys_end),
     };

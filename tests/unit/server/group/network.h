@@ -5,6 +5,7 @@
 
 #include "cluster/keys/timeline.h"
 #include "gm-agent/member/agent.h"
+#include "proto/wire/vendor_id.h"
 #include "tests/unit/server/member.h"
 
 enum { AGENTS = 4, TICK_MS = 50, FAST_MS = 5000, DEADLINE_MS = 120000 };
@@ -124,6 +125,26 @@ static inline void remove_site(struct network *n, size_t i)
     n->sites[i].offline = true;
     rig_apply(n->rig, &command, NULL, NULL);
     assert_int_equal(progress(n).step, EVICTION_REQUESTED);
+}
+
+/* Without Quorate's vendor ID, the server sees a third-party router. */
+static inline void register_router(struct rig *rig, struct rig_member *router)
+{
+    const struct bytes id = vendor_id_bytes(VENDOR_QUORATE);
+    struct mm_effects effects;
+    member_init(rig, router, 14, 50, RIG_PSK);
+    struct writer w = writer_over(router->out, sizeof(router->out));
+    assert_ok(main_mode_step(&router->mm, &(struct mm_event){.kind = MM_EVENT_START}, &w, &effects));
+    uint8_t *found = memmem(router->out, writer_bytes(&w).len, id.data, id.len);
+    assert_non_null(found);
+    found[0] ^= 1;
+    member_send(rig, router, writer_bytes(&w));
+    while (!router->sa.established) {
+        assert_true(member_get(rig, router));
+        assert_ok(member_mm(rig, router, MM_EVENT_DATAGRAM, NULL));
+    }
+    assert_ok(member_pull(rig, router, 3333));
+    assert_int_equal(rig_g1(rig)->limited_members, 1);
 }
 
 /* The caller may change the configurations before network_start(). */
