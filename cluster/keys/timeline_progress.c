@@ -31,8 +31,9 @@ static uint64_t requested_deletion_ms(const struct timeline *t)
     uint64_t start_ms = MAX(t->now_ms, busy_ms) + (group->pushing || busy_ms != 0 ? rekey_ms : 0);
     if (!t->requested.reset)
         return start_ms + replace_ms;
+    /* A bridge key may wait for a pending TEK, and the reset waits for the rekey that deletes the old TEKs. */
     if (sender_ids_block_reset(sender_ids_status(t).state))
-        start_ms += replace_ms + rekey_ms;
+        start_ms += rekey_ms + KEYS_SETTLE_MS + replace_ms + rekey_ms;
     return start_ms + timing_reset_window_ms(group, t->now_ms) + KEYS_LATE_MS;
 }
 

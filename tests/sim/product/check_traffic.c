@@ -124,7 +124,8 @@ static bool reads(const struct sim_keys *keys, uint32_t spi)
 enum {
     REVOCATION_MS = 120000,
     TEMPORARY_KEY_MS = 31000,
-    TEMPORARY_KEY_OFFLINE_MS = 45000,
+    TEMPORARY_KEY_TIMERS_MS = 45000,
+    DEFAULT_ACTIVATION_S = 21,
     RETRANSMISSION_MS = 21000,
 };
 
@@ -151,7 +152,8 @@ uint64_t traffic_revocation_deadline_ms(const struct sim *sim)
     if (has_router && sim->now_ms < rekey->at_ms + rekey->repeats_ms)
         start_ms += RETRANSMISSION_MS;
     if (sim->op->policy.sid_bits != 0 && sim->op->power_cut_ms > reset_ms)
-        start_ms += TEMPORARY_KEY_MS + (has_offline ? TEMPORARY_KEY_OFFLINE_MS : 0);
+        start_ms += TEMPORARY_KEY_MS + (has_offline || has_router ? TEMPORARY_KEY_TIMERS_MS : 0) +
+                    2000 * (uint64_t)MAX(sim->op->policy.activation_s - DEFAULT_ACTIVATION_S, 0);
     return start_ms + REVOCATION_MS;
 }
 

@@ -335,6 +335,57 @@ static void a_member_that_is_ahead_causes_one_reset_after_a_suspected_rollback(v
     network_close(n);
 }
 
+/* The slowest eviction in docs/design/security.md: it waits for a pending TEK, and then for a temporary AES-CBC
+ * key. The router's acknowledgements shorten nothing, because the removed member could forge them. */
+static void an_eviction_after_a_power_cut_meets_its_deadline_with_a_router(void **state)
+{
+    (void)state;
+    enum { TEMPORARY_KEY_MS = 31000 + 45000, DEFAULT_ACTIVATION_S = 21 };
+    static const uint16_t activations_s[] = {DEFAULT_ACTIVATION_S, 60};
+    static struct rig_member router;
+    for (size_t i = 0; i < 2 * ARRAY_LEN(activations_s); i++) {
+        struct network *n = network_new(CLUSTER_LEVEL);
+        struct rig *rig = n->rig;
+        struct group_config *config = &rig->groups[0];
+        config->suite = (struct esp_suite){ESP_AES_GCM_16, 256, AUTH_NONE};
+        config->sid_bits = 8;
+        config->activation_s = config->deactivation_s = activations_s[i / 2];
+        rig_reload(rig);
+        rig_pass(rig, 2 * (uint64_t)DEADLINE_MS);
+        network_start(n);
+        register_router(rig, &router);
+        struct command rekey = {.type = CMD_KEYS_ASKED,
+                                .time_ms = rig_wall(rig),
+                                .u.keys_asked = {.group_id = rig_g1(rig)->record.id, .kind = REQUEST_REKEY}};
+        if (i % 2 != 0)
+            rig_apply(rig, &rekey, NULL, NULL);
+        run(n, 500);
+        assert_int_equal(member_take_pushes(rig, &router, true), i % 2);
+        struct command power_cut = {
+            .type = CMD_ROLLBACK_SUSPECTED, .time_ms = rig_wall(rig), .u.rollback_suspected.unknown_s = 60};
+        rig_apply(rig, &power_cut, NULL, NULL);
+        remove_site(n, 0);
+
+        uint64_t start_ms = rig_wall(rig), expected_ms = progress(n).deadline_ms;
+        uint64_t deadline_ms = start_ms + DEADLINE_MS + TEMPORARY_KEY_MS +
+                               2000 * (uint64_t)(config->activation_s - DEFAULT_ACTIVATION_S);
+        uint32_t known_spi = 0; /* The removed member can read every rekey before the reset. */
+        while (progress(n).step != EVICTION_NONE) {
+            if (progress(n).step == EVICTION_REQUESTED) {
+                member_take_pushes(rig, &router, true);
+                known_spi = timeline_at(rig_g1(rig), rig_wall(rig)).newest->spi;
+            }
+            run(n, TICK_MS);
+            assert_true(rig_wall(rig) <= deadline_ms);
+        }
+        for (size_t site = 1; site < AGENTS; site++)
+            assert_false(accepts(&n->sites[site], known_spi));
+        assert_true(rig_wall(rig) <= expected_ms);
+        member_close(&router);
+        network_close(n);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -355,6 +406,7 @@ int main(void)
         cmocka_unit_test(a_server_that_may_lag_ends_no_unknown_tek),
         cmocka_unit_test(a_member_that_is_ahead_causes_one_reset_after_a_suspected_rollback),
         cmocka_unit_test(a_reset_reaches_members_after_an_undetected_rollback),
+        cmocka_unit_test(an_eviction_after_a_power_cut_meets_its_deadline_with_a_router),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
