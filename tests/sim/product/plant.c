@@ -12,7 +12,7 @@
 #include "server/group/group_internal.h"
 #include "tests/sim/product/sim.h"
 
-enum by { BY_CHAOS, BY_OPERATOR, BY_EDITORS, BY_WAN, BY_GIKEV2, BY_OUTAGE };
+enum by { BY_CHAOS, BY_OPERATOR, BY_EDITORS, BY_WAN, BY_GIKEV2, BY_OUTAGE, BY_REVOCATION };
 
 /* A bug is found by what it breaks, in a run of that kind. */
 static const struct {
@@ -75,6 +75,11 @@ static const struct {
     [PLANT_FALSE_NO_KEY] = {"false-no-key", "no false alarm", BY_OUTAGE, 0},
     [PLANT_STILL_HEALTHY] = {"still-healthy", "no missed failure", BY_OUTAGE, 0},
     [PLANT_LOSSY_RETURN] = {"lossy-return", "no lost traffic", BY_OUTAGE, 0},
+    /* These need --revocation; see conf_file.c, credentials.c and status.c in revocation/. */
+    [PLANT_NEW_FILE] = {"new-file", "stays out", BY_REVOCATION, 0},
+    [PLANT_KEPT_KEY] = {"kept-key", "stays out", BY_REVOCATION, 0},
+    [PLANT_HIDDEN_CAUSE] = {"hidden-cause", "no missed failure", BY_REVOCATION, 0},
+    [PLANT_FALSE_CAUSE] = {"false-cause", "no false alarm", BY_REVOCATION, 0},
 };
 
 const char *plant_name(enum sim_plant plant)

@@ -9,7 +9,6 @@ enum {
     SILENT_INTERVALS = 3,
     RECOVERY_INTERVALS = 2,
     FAILED_ATTEMPTS = 2,
-    NOTICE_MS = 10000,       /* for evidence to reach every server */
     FIRST_REPORT_MS = 15000, /* A router that has nothing to recover from is healthy. */
 };
 
@@ -81,7 +80,7 @@ bool health_wants_scenario(const struct sim *sim)
 
 uint64_t health_silence_ms(const struct sim *sim)
 {
-    return UINT64_C(1000) * SILENT_INTERVALS * health_interval_s(sim) + NOTICE_MS;
+    return UINT64_C(1000) * SILENT_INTERVALS * health_interval_s(sim) + HEALTH_NOTICE_MS;
 }
 
 uint64_t health_recovery_ms(const struct sim *sim)
@@ -290,10 +289,10 @@ static void watch_router(const struct look *l, int router)
 
     if (r->known && has_lasted(l, w->faulty_ms, health_silence_ms(l->sim)))
         w->due = fault;
-    else if (r->known && has_lasted(l, w->missed_ms, NOTICE_MS))
+    else if (r->known && has_lasted(l, w->missed_ms, HEALTH_NOTICE_MS))
         w->due = MISSED_RESET;
     else
-        w->due = has_lasted(l, w->failing_ms, NOTICE_MS) ? CANNOT_REGISTER : NO_FAULT;
+        w->due = has_lasted(l, w->failing_ms, HEALTH_NOTICE_MS) ? CANNOT_REGISTER : NO_FAULT;
     w->healthy = has_lasted(l, w->working_ms, settling_ms(l, w->troubled));
     w->rejected &= !w->healthy;
     w->forgotten = has_lasted(l, w->off_ms, w->rejected ? HEALTH_FORGET_MS : health_recovery_ms(l->sim));
@@ -544,7 +543,7 @@ static void compare(struct look *l)
 static struct sim_server *next_server(const struct look *l)
 {
     for (unsigned i = 1; i <= SIM_SERVER_MAX; i++)
-        if (has_lasted(l, serving_ms[(asked_server + i) % SIM_SERVER_MAX], NOTICE_MS))
+        if (has_lasted(l, serving_ms[(asked_server + i) % SIM_SERVER_MAX], HEALTH_NOTICE_MS))
             return &l->sim->servers[(asked_server + i) % SIM_SERVER_MAX];
     return NULL;
 }

@@ -10,6 +10,7 @@ enum {
     HEALTH_ROUTERS_MAX = 16,
     HEALTH_UNINSTALLED_MAX = 10,
     HEALTH_SHORT_INTERVAL_S = 60, /* Few runs last for three report intervals of the default length. */
+    HEALTH_NOTICE_MS = 10000,     /* for evidence to reach every server */
     HEALTH_FORGET_MS = 610000,    /* A rejected router that is switched off is no longer reported. */
 };
 

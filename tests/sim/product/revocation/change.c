@@ -6,7 +6,7 @@
 
 enum { REPLICATION_MS = 100 };
 
-const char pool_names[] = "*.example.net";
+static const char pool_names[] = "*.example.net";
 static const char narrow_range[] = "10.1.20.0/25";
 
 const char *group_name(int group)
@@ -30,6 +30,14 @@ const char *item_text(int item, char out[NAME_TEXT_MAX])
     if (item < ITEM_ANCHOR)
         return item == ITEM_NARROW_KEY ? narrow_range : "10.1.0.0/16";
     return item == ITEM_ANCHOR ? "first-ca" : "second-ca";
+}
+
+bool mentions(const json_t *json, const char *text)
+{
+    char *dump = json_dumps(json, JSON_COMPACT);
+    bool found = dump != NULL && strstr(dump, text) != NULL;
+    free(dump);
+    return found;
 }
 
 char *change_begin(struct change *change, const char *method, json_t *body)
@@ -154,6 +162,29 @@ static json_t *whole_key_list(const struct world *w, struct change *change)
             json_array_append_new(list, key_json(w, i, change->values.items[i], item_text(i, text)));
     }
     return json_pack("{s:o}", "psk", list);
+}
+
+static json_t *named(json_t *entry, const char *name)
+{
+    json_object_set_new(entry, "name", json_string(name));
+    return entry;
+}
+
+json_t *change_document(const struct world *w, const struct model_policy *policy)
+{
+    char text[NAME_TEXT_MAX];
+    struct change all = {.items = (1U << ITEMS) - 1, .values = *policy};
+    json_t *document = whole_key_list(w, &all), *anchors = json_array(), *groups = json_array();
+    for (int ca = 0; ca < CAS; ca++)
+        if (policy->items[ITEM_ANCHOR + ca] != 0)
+            json_array_append_new(anchors, named(pki_anchor(ca, policy->items[ITEM_CRL + ca]),
+                                                 item_text(ITEM_ANCHOR + ca, text)));
+    for (int g = 0; g < GROUPS; g++)
+        if (policy->items[ITEM_NUMBER + g] != 0)
+            json_array_append_new(groups, named(group_json(w, &all, g), group_name(g)));
+    json_object_set_new(document, "trust_anchors", anchors);
+    json_object_set_new(document, "groups", groups);
+    return document;
 }
 
 /* Chooses one of the routes that can express the change. */
@@ -312,6 +343,10 @@ static bool conclude(struct world *w, const struct change *change, unsigned stea
     tally(status < 300 ? "action" : "rejected", change->action);
     if (status >= 300)
         return false;
+    SIM_CHECK(w->sim, "warns of remaining access",
+              change->must_warn_of == NULL ||
+                  mentions(json_object_get(change->call.response, "findings"), change->must_warn_of),
+              "%s does not say that %s can still register", change->action, change->must_warn_of);
     w->action = change->action;
     if (change->apply != NULL) {
         change->apply(w, change);

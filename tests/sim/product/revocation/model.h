@@ -56,7 +56,13 @@ struct credential {
     int certificate, ca;
     uint64_t path; /* the certificate and its intermediate CA, as bits of a CRL */
     uint64_t expires_ms;
+    bool keeps_address; /* It is used at the site's address, even if it proves only a name. */
 };
+
+static inline bool credential_is_at_site(const struct credential *credential)
+{
+    return credential->keeps_address || (credential->identities >> credential->site & 1) != 0;
+}
 
 /* Such a router has a name and the wide range's key, and leases an address that no other key covers. */
 static inline bool credential_is_for_pool(const struct credential *credential)

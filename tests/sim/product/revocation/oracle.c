@@ -99,6 +99,7 @@ static void set_standing(struct party *p, enum standing standing)
             p->deadline_ms = sooner(p->deadline_ms, next_deadline(w, p->group));
     }
     p->standing = standing;
+    p->second_since_ms = 0;
     p->was_withdrawn |= standing == WITHDRAWN;
     tally("party became", names[standing]);
     sim_trace(w->sim, "oracle: party %d is %s, deadline %lld", p->index, names[standing],

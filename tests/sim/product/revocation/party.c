@@ -97,6 +97,7 @@ static void observe(struct host *host)
         p->resets_seen = p->world->groups[p->group].resets;
         p->has_registered = true;
         oracle_registered(p);
+        credentials_registered(p);
     }
 }
 
@@ -149,7 +150,7 @@ static void configure(struct party *p)
     host_configure(&p->host, local, group_name(p->group),
                    strcmp(protocol, "both") == 0 ? draw(p->world, 2) == 0 : strcmp(protocol, "gikev2") == 0);
     /* A certificate that has only a name works from any address. */
-    if ((credential->identities >> credential->site & 1) != 0)
+    if (credential_is_at_site(credential))
         err = addr_parse(&c->local.addr, identity_text(credential->site, name));
     if (err == E_OK && credential->presented >= SITES)
         err = identity_from_text(&c->name, ID_FQDN, identity_text(credential->presented, name));
@@ -224,7 +225,7 @@ void parties_reconcile(struct world *w)
             if (p->host.running && p->host.agent.stats.failures > 0 && p->accept_count == 0 &&
                 w->pending == 0)
                 party_stop(p);
-        } else if (p->closed || is_superseded(p)) {
+        } else if (p->closed || p->unused || is_superseded(p)) {
             party_stop(p);
         } else if (!p->host.running ||
                    (!party_has_group_number(p) && !w->groups[p->group].keeps_old_number)) {

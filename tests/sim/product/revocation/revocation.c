@@ -5,6 +5,7 @@
 enum { COVERAGE_SEEDS = 1000 }; /* In this many seeds, every route that is driven must succeed. */
 
 static const struct op_def *const operations[ROW_COUNT] = {
+    [ROW_policy_show] = &op_policy_show,
 #define DRIVEN(name) [ROW_##name] = &op_##name,
 #define IRRELEVANT(name, reason)
 #include "tests/sim/product/revocation/routes.def"

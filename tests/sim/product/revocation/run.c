@@ -231,7 +231,7 @@ static void provision(struct world *w, struct target t)
         ACT(w, put_branch, t);
 }
 
-static void deploy(struct world *w)
+static void deploy(struct world *w, const struct step *only)
 {
     struct change change = {.action = "deploy", .must_succeed = true};
     for (int g = 0; g < GROUPS; g++) {
@@ -245,6 +245,9 @@ static void deploy(struct world *w)
     change_submit(w, &change, 1);
     crls_install_files(w);
     run_for(w, SETTLE_MS);
+    if (only != NULL &&
+        (only->scenario == scenario_conf_file || only->scenario == scenario_move_to_certificate))
+        return;
     for (int site = 0; site < SITES; site++)
         provision(w, (struct target){site, site < 2 || draw(w, 2) == 0 ? 0 : 1, NULL});
     run_for(w, SETTLE_MS);
@@ -348,6 +351,8 @@ static void finish(struct world *w)
     run_until_settled(w);
     parties_retry(w, 1000);
     run_for(w, SETTLE_MS);
+    status_check_credentials(w);
+    status_check_files(w);
     for (int i = 0; i < w->party_count; i++)
         if (w->parties[i]->deadline_ms != TIME_NEVER && w->parties[i]->lost_ms != 0)
             tally("deadline checked after", w->parties[i]->cause);
@@ -374,7 +379,7 @@ static struct pki_layout choose_pki(uint64_t seed, const struct step *only)
         layout.two_tier |=
             only->scenario == scenario_revoke_issuer || only->scenario == scenario_renew_ca_key;
         layout.in_files |= only->scenario == scenario_crl_timer || only->scenario == scenario_crl_routes;
-        layout.in_files &= only->scenario != scenario_new_cluster;
+        layout.in_files &= only->scenario != scenario_new_cluster && only->scenario != scenario_conf_file;
     }
     layout.complete = layout.in_files || seed % 5 == 2;
     return layout;
@@ -393,7 +398,7 @@ void run_seed(struct sim *sim, const char *only_name)
         health_use_short_interval();
     form_cluster(w, only);
     sim_at(sim, sim->now_ms, -1, on_look, w);
-    deploy(w);
+    deploy(w, only);
     act(w, only);
     finish(w);
     if (only == NULL && health_wants_scenario(sim))

@@ -231,7 +231,7 @@ bool scenario_restart_member(struct world *w, struct target t)
     return true;
 }
 
-static void crash(struct world *w, struct sim_server *s)
+void crash_server(struct world *w, struct sim_server *s)
 {
     enum { ACKNOWLEDGED_MS = 300, ABSENT_MS = 2800 }; /* two heartbeats; 3 s less the time to reconnect */
     unsigned down_ms = 500 + draw(w, 3000);
@@ -250,7 +250,7 @@ bool scenario_restart_server(struct world *w, struct target t)
 {
     if (draw(w, 2) == 0 && ACT(w, withdraw, t))
         run_for(w, draw(w, 2) == 0 ? 0 : draw(w, 90000));
-    crash(w, &w->sim->servers[draw(w, w->sim->server_count)]);
+    crash_server(w, &w->sim->servers[draw(w, w->sim->server_count)]);
     run_for(w, MINORITY_MS);
     return true;
 }
@@ -292,7 +292,7 @@ bool scenario_partition(struct world *w, struct target t)
     run_for(w, REGISTER_MS);
     if (draw(w, 3) != 0) {
         tally("case", "isolated server restarted");
-        crash(w, &sim->servers[w->isolated_server]);
+        crash_server(w, &sim->servers[w->isolated_server]);
         run_for(w, MINORITY_MS);
     }
     run_end_partition(w);

@@ -1,4 +1,7 @@
 /* status.c - states the facts for the health oracle, and has the scenarios that only that oracle needs. */
+#include <stdlib.h>
+#include <string.h>
+
 #include "tests/sim/product/revocation/world.h"
 
 _Static_assert((int)PARTY_MAX <= HEALTH_ROUTERS_MAX && (int)IDENTITIES <= HEALTH_UNINSTALLED_MAX,
@@ -15,8 +18,10 @@ unsigned status_known_parties(const struct world *w)
 void status_history_lost(struct world *w, unsigned known_parties)
 {
     health_begin_again();
-    for (int i = 0; i < w->party_count; i++)
+    for (int i = 0; i < w->party_count; i++) {
         w->parties[i]->known = (known_parties >> i & 1) != 0;
+        w->parties[i]->second_since_ms = 0;
+    }
 }
 
 /* True if another router is in service under the party's identity. */
@@ -93,6 +98,12 @@ void status_look(struct world *w)
         facts.serving |= (unsigned)(i != w->isolated_server && s->up && !s->dying && s->ready) << i;
     }
     facts.sound = facts.serving == (1U << w->sim->server_count) - 1 && !w->servers_expired;
+    for (unsigned i = 0; i < w->sim->server_count; i++)
+        facts.sound &= w->file_rejected[i] == EXPECT_NO;
+    for (int site = 0; site < SITES; site++) {
+        facts.sound &= credentials_second(w, site) == EXPECT_NO;
+        installed |= (unsigned)w->model.enrolled[site] << site;
+    }
     for (int i = 0; i < w->party_count; i++) {
         facts.routers[i] = facts_of(w->parties[i], facts.serving);
         facts.sound &= !is_listed_by_namesake(w->parties[i]);
@@ -103,6 +114,57 @@ void status_look(struct world *w)
             w->sim->now_ms >= w->changed_ms + LOOK_MS)
             identity_text(i, facts.uninstalled[facts.uninstalled_count++]);
     health_look(w->sim, &facts);
+}
+
+/* ---- causes that concern access ---- */
+
+/* True if the server's health report has a problem with this cause that names the subject. */
+static bool reports(struct sim_server *s, const char *cause, const char *subject)
+{
+    struct rest_call call = {.method = "GET", .path = "/v1/health", .server = s};
+    bool found = false;
+    rest_start(&call);
+    SIM_CHECK(s->sim, "health answers", call.status == 200, "the status is %u", call.status);
+    const json_t *problems = json_object_get(call.response, "problems");
+    for (size_t i = 0; i < json_array_size(problems); i++) {
+        const json_t *problem = json_array_get(problems, i);
+        char *text = json_dumps(problem, JSON_COMPACT);
+        sim_trace(s->sim, "server %d: health has %s", s->index, text);
+        found |= strcmp(json_string_value(json_object_get(problem, "cause")), cause) == 0 &&
+                 strstr(text, subject) != NULL;
+        free(text);
+    }
+    found &= strcmp(json_string_value(json_object_get(call.response, "state")), "healthy") != 0;
+    rest_close(&call);
+    return found;
+}
+
+static void check_cause(struct world *w, const char *cause, const char *subject, enum expectation expected)
+{
+    struct sim *sim = w->sim;
+    for (unsigned i = 0; i < sim->server_count && expected != EXPECT_EITHER; i++) {
+        bool reported = sim->plant == PLANT_FALSE_CAUSE ||
+                        (sim->plant != PLANT_HIDDEN_CAUSE && reports(&sim->servers[i], cause, subject));
+        SIM_CHECK(sim, reported ? "no false alarm" : "no missed failure",
+                  reported == (expected == EXPECT_YES), "after %s, server %u %s %s for %s", w->action, i,
+                  reported ? "reports" : "does not report", cause, subject);
+        tally(reported ? "health reports" : "health does not report", cause);
+    }
+}
+
+void status_check_files(struct world *w)
+{
+    char address[ADDR_TEXT_MAX];
+    for (unsigned i = 0; i < w->sim->server_count; i++)
+        check_cause(w, "config-rejected", addr_format(&w->sim->servers[i].addr, address),
+                    w->file_rejected[i]);
+}
+
+void status_check_credentials(struct world *w)
+{
+    char address[NAME_TEXT_MAX];
+    for (int site = 0; site < SITES; site++)
+        check_cause(w, "second-credential", identity_text(site, address), credentials_second(w, site));
 }
 
 /* ---- scenarios ---- */

@@ -39,6 +39,8 @@ enum {
 };
 #define CA_BIT(number) ((uint64_t)1 << (number))
 
+enum expectation { EXPECT_NO, EXPECT_YES, EXPECT_EITHER };
+
 struct pki_layout {
     bool two_tier;
     bool complete; /* The anchors have their intermediate CAs and CRLs from the start. */
@@ -72,12 +74,14 @@ struct party {
     bool evicted_with_other;     /* The removal of its address's previous user may apply to it. */
     bool orphaned;               /* It would be authorized if its group had not been deleted. */
     uint64_t orphan_deadline_ms; /* for the keys of orphaned members, if that is later than deadline_ms */
+    uint64_t second_since_ms;    /* when a certificate registered from the address of this valid key; or 0 */
     const struct known_key *accepts[TEK_TABLE_MAX], *sends, *kek;
     size_t accept_count;
 
     /* The router: */
     struct host host;
     bool closed;                         /* It is switched off for as long as it is authorized. */
+    bool unused;                         /* Likewise, because the router uses a later credential. */
     const struct party *previous_lessee; /* of its address; may be NULL */
     bool isolated;                       /* It reaches only the isolated server. */
     bool straddles;                      /* It reaches both sides of a partition. */
@@ -128,7 +132,7 @@ struct world {
     char tokens[SITES][ENROL_TOKEN_TEXT_MAX];
     struct backup *backup;
     bool imported_many;
-    struct config_psk file_keys[ITEM_ANCHOR + 1]; /* in the ksd.conf of one server */
+    enum expectation file_rejected[SIM_SERVER_MAX]; /* Health reports the server's ksd.conf. */
 
     int isolated_server; /* -1: none */
     uint64_t log_index[SIM_SERVER_MAX],
@@ -156,8 +160,9 @@ struct change {
     struct rest_call call;
     void (*apply)(struct world *world, const struct change *change); /* on success; may be NULL */
     bool must_succeed;
-    bool is_removal;     /* of a member or branch */
-    bool resets[GROUPS]; /* It may reset the group even if no party loses its authorization. */
+    const char *must_warn_of; /* an address that keeps its access; may be NULL */
+    bool is_removal;          /* of a member or branch */
+    bool resets[GROUPS];      /* It may reset the group even if no party loses its authorization. */
     /* The arguments of apply: */
     uint32_t items; /* by bit */
     struct model_policy values;
@@ -221,8 +226,14 @@ void harm_look(struct world *world);
 
 /* ---- status.c ---- */
 void status_look(struct world *world);
+void status_check_files(struct world *world); /* HEALTH_NOTICE_MS after file_rejected has changed */
+void status_check_credentials(struct world *world);
 unsigned status_known_parties(const struct world *world); /* by bit */
 void status_history_lost(struct world *world, unsigned known_parties);
+
+/* ---- credentials.c ---- */
+void credentials_registered(const struct party *party);
+enum expectation credentials_second(const struct world *world, int site); /* Health names the site's key. */
 
 /* ---- crls.c ---- */
 void crls_install_files(struct world *world);
@@ -241,19 +252,21 @@ bool action_set_anchor(struct world *world, struct change *change, int ca, bool 
 /* Installs an unused certificate, which has the given identities unless they are 0. */
 bool install_certificate(struct world *world, struct target target, unsigned identities);
 void leave_stale_credential(struct world *world, int site, int group);
+void crash_server(struct world *world, struct sim_server *server); /* It restarts within seconds. */
 unsigned action_new_secret(struct world *world);
 struct credential action_key_credential(int site, int key_item, unsigned secret);
 
 /* ---- change.c ---- */
-extern const char pool_names[];
 const char *group_name(int group);
 const char *identity_text(int identity, char out[NAME_TEXT_MAX]);
 const char *item_text(int item, char out[NAME_TEXT_MAX]); /* of a key or an anchor */
+bool mentions(const json_t *json, const char *text);      /* json may be NULL */
 char *change_begin(struct change *change, const char *method,
                    json_t *body); /* returns the buffer for the path */
 #define change_request(change, method, body, ...)                                                            \
     snprintf(change_begin((change), (method), (body)), PATH_TEXT_MAX, __VA_ARGS__)
 void change_set(struct change *change, int item, uint64_t value);
+json_t *change_document(const struct world *world, const struct model_policy *policy); /* with secrets */
 /* These complete a change from its arguments. */
 void change_policy(struct world *world, struct change *change);
 void change_reversal(struct change *change, bool undo);
