@@ -229,6 +229,14 @@ static uint64_t routers_of(int ca)
     return routers;
 }
 
+bool pki_lacks_crl(const struct credential *c, uint64_t revoked)
+{
+    uint64_t by_root = revoked & (CA_BIT(ISSUED) - CA_BIT(CA_OLD_KEY));
+    if ((c->path & CA_BIT(CA_NEW_KEY)) != 0 && (revoked & CA_BIT(CA_RENEWED)) == 0)
+        return true;
+    return !layout.complete && (revoked == by_root || (layout.two_tier && by_root == 0));
+}
+
 json_t *pki_anchor(int ca, uint64_t revoked)
 {
     BIO *certificates = BIO_new(BIO_s_mem()), *crls = BIO_new(BIO_s_mem());

@@ -251,6 +251,7 @@ static void deploy(struct world *w, const struct step *only)
     for (int site = 0; site < SITES; site++)
         provision(w, (struct target){site, site < 2 || draw(w, 2) == 0 ? 0 : 1, NULL});
     run_for(w, SETTLE_MS);
+    status_check_credentials(w);
 }
 
 /* ---- the actions ---- */

@@ -63,6 +63,39 @@ static bool is_listed_by_namesake(const struct party *p)
     return p->credential.secret == 0 && p->world->model.policy.items[ITEM_CRL + 1 - p->credential.ca] != 0;
 }
 
+static enum expectation expires_soon(const struct party *p)
+{
+    return p->credential.expires_ms != UINT32_MAX ? EXPECT_YES : EXPECT_NO;
+}
+
+/* After a rollback or a restore, the cluster may have newer CRLs than the model, but none newer than the CA. */
+static enum expectation lacks_crl(const struct party *p)
+{
+    const struct world *w = p->world;
+    const struct credential *c = &p->credential;
+    const uint64_t *items = w->model.policy.items;
+    if (!pki_lacks_crl(c, items[ITEM_CRL + c->ca]) || (!w->pki.complete && w->model.once_revoked == 0))
+        return EXPECT_NO;
+    bool uses_crls = w->pki.complete || items[ITEM_CRL] != 0 || items[ITEM_CRL + 1] != 0;
+    return uses_crls && pki_lacks_crl(c, w->revoked[c->ca]) ? EXPECT_YES : EXPECT_EITHER;
+}
+
+/* Health must report the risk for a certificate that is in service, and may for one that is not withdrawn. */
+static enum expectation any_certificate(const struct world *w,
+                                        enum expectation (*risk)(const struct party *p))
+{
+    enum expectation expected = EXPECT_NO;
+    for (int i = 0; i < w->party_count; i++) {
+        const struct party *p = w->parties[i];
+        if (p->credential.secret != 0 || p->standing == WITHDRAWN || risk(p) == EXPECT_NO)
+            continue;
+        if (risk(p) == EXPECT_YES && party_is_in_service(p) && p->known && party_is_online(p))
+            return EXPECT_YES;
+        expected = EXPECT_EITHER;
+    }
+    return expected;
+}
+
 static struct router_facts facts_of(struct party *p, unsigned serving)
 {
     const struct world *w = p->world;
@@ -98,6 +131,8 @@ void status_look(struct world *w)
         facts.serving |= (unsigned)(i != w->isolated_server && s->up && !s->dying && s->ready) << i;
     }
     facts.sound = facts.serving == (1U << w->sim->server_count) - 1 && !w->servers_expired;
+    facts.sound &=
+        any_certificate(w, expires_soon) == EXPECT_NO && any_certificate(w, lacks_crl) == EXPECT_NO;
     for (unsigned i = 0; i < w->sim->server_count; i++)
         facts.sound &= w->file_rejected[i] == EXPECT_NO;
     for (int site = 0; site < SITES; site++) {
@@ -146,7 +181,7 @@ static void check_cause(struct world *w, const char *cause, const char *subject,
         bool reported = sim->plant == PLANT_FALSE_CAUSE ||
                         (sim->plant != PLANT_HIDDEN_CAUSE && reports(&sim->servers[i], cause, subject));
         SIM_CHECK(sim, reported ? "no false alarm" : "no missed failure",
-                  reported == (expected == EXPECT_YES), "after %s, server %u %s %s for %s", w->action, i,
+                  reported == (expected == EXPECT_YES), "after %s, server %u %s %s %s", w->action, i,
                   reported ? "reports" : "does not report", cause, subject);
         tally(reported ? "health reports" : "health does not report", cause);
     }
@@ -165,6 +200,8 @@ void status_check_credentials(struct world *w)
     char address[NAME_TEXT_MAX];
     for (int site = 0; site < SITES; site++)
         check_cause(w, "second-credential", identity_text(site, address), credentials_second(w, site));
+    check_cause(w, "member-certificate-expires", "", any_certificate(w, expires_soon));
+    check_cause(w, "revocation-unknown", "", any_certificate(w, lacks_crl));
 }
 
 /* ---- scenarios ---- */

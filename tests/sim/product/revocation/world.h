@@ -300,6 +300,7 @@ struct x509_own *pki_member(int certificate);
 struct x509_own *pki_server(int index);
 struct x509_own *pki_issue_server(int index, uint64_t expires_ms);
 struct x509_trust *pki_server_trust(void);
-json_t *pki_anchor(int ca, uint64_t revoked); /* an entry of trust_anchors */
+bool pki_lacks_crl(const struct credential *credential, uint64_t revoked); /* for a CA key on its path */
+json_t *pki_anchor(int ca, uint64_t revoked);                              /* an entry of trust_anchors */
 
 #endif
