@@ -136,6 +136,8 @@ foreach(scenario conf_file move_to_certificate)
         sim_test(sim_product_finds_${plant}_${scenario} sim_fast --revocation --plant ${plant} --only ${scenario})
     endforeach()
 endforeach()
+# The API gives a group its first member list. A file then removes one entry and restores it.
+sim_test(sim_product_revocation_first_member_list sim_fast --revocation --only conf_file --seed 17)
 sim_test(sim_product_finds_new-file sim_fast --revocation --plant new-file --only conf_file)
 sim_test(sim_product_finds_kept-key sim_fast --revocation --plant kept-key --only move_to_certificate)
 # In each of these scenarios one mechanism alone keeps the promise.

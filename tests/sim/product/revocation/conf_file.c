@@ -19,8 +19,9 @@ struct grant {
     int item;
     uint64_t granted, withdrawn; /* the item's values */
     struct party *party;
-    int withdrawn_by;      /* BY_API, or the server whose file did it */
-    uint64_t withdrawn_in; /* a revision */
+    int withdrawn_by;           /* BY_API, or the server whose file did it */
+    uint64_t withdrawn_in;      /* a revision */
+    bool once_withdrawn_by_api; /* A file may need a revision, even if a file withdrew it last. */
 };
 
 struct version {
@@ -82,6 +83,7 @@ static void record_policy(struct files *f, struct version policy, int author)
 {
     EACH (i, f->policy.grants & ~policy.grants) {
         f->grants[i].withdrawn_by = author;
+        f->grants[i].once_withdrawn_by_api |= author == BY_API;
         f->grants[i].withdrawn_in = policy.revision;
     }
     f->policy = policy;
@@ -190,7 +192,7 @@ static bool must_accept(const struct files *f, int server, struct version versio
 {
     EACH (i, edited & version.grants & ~f->policy.grants)
         if (version.revision != 0 ? version.revision < f->grants[i].withdrawn_in
-                                  : f->grants[i].withdrawn_by != server)
+                                  : f->grants[i].withdrawn_by != server || f->grants[i].once_withdrawn_by_api)
             return false;
     return true;
 }
@@ -219,6 +221,11 @@ static enum expectation judge(struct files *f, int server, struct version versio
                     changed == 0 && !(file->was_tried && must_accept(f, server, version, edited)));
         tally("file", "was rejected");
         return EXPECT_YES;
+    }
+    bool is_edited = version.grants != file->accepted.grants || version.revision != file->accepted.revision;
+    if (is_edited && !file->was_tried && changed == 0 && ignored != 0) {
+        file->has_baseline = false; /* Without a quorum, a server cannot know that an edit has no effect. */
+        return EXPECT_EITHER;
     }
     tally("file", (changed & after) != 0 ? "restored access"
                   : changed != 0         ? "withdrew access"
