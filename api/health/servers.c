@@ -22,14 +22,14 @@ static const enum health_cause causes[FINDING_KIND_COUNT] = {
     [FINDING_CRL_TIMER] = CAUSE_CRL_TIMER,
     [FINDING_BACKUP_TIMER] = CAUSE_BACKUP_TIMER,
     [FINDING_CONFIG_REJECTED] = CAUSE_CONFIG_REJECTED,
+    [FINDING_CERTIFICATE_REJECTED] = CAUSE_CERTIFICATE_REJECTED,
 };
 
 static const struct {
     const char *code, *text;
 } notes[VERDICT_NOTE_COUNT] = {
     [NOTE_RESTART] = {"restart-pending", "needs a restart to apply"},
-    [NOTE_CERTIFICATE] = {"unusual-certificate",
-                          "has a certificate that agents with default settings reject:"},
+    [NOTE_CERTIFICATE] = {"unusual-certificate", "has a certificate that agents may reject:"},
 };
 
 /* Counts each cause once per server. */

@@ -145,6 +145,9 @@ err_t ks_restore(struct ks_state *state, const struct wrap_key *old_key, const s
      * yet. The history therefore restarts, after the last revision number. */
     ks_revision_note_expiry(state, state->policy.revision_count);
     ks_state_free_history(state);
+    /* A file may name a revision from after the backup, which must not be taken for one of the new cluster. */
+    if (state->policy.last != 0 && state->level >= WITHDRAWAL_LEVEL)
+        state->policy.last += RESTORE_REVISION_JUMP;
     state->node_count = state->token_count = 0;
     state->ca = (struct ca_record){0};
     state->rollover = (struct ca_rollover){0};

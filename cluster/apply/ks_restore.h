@@ -15,8 +15,9 @@
 #include "cluster/state/ks_state.h"
 
 enum {
-    RESTORE_SEQ_JUMP = 1 << 24,   /* bound on a group's rekeys since the backup: one a second for 194 days */
-    RESTORE_EPOCH_JUMP = 1 << 16, /* bound on the elections since the backup */
+    RESTORE_SEQ_JUMP = 1 << 24,    /* bound on a group's rekeys since the backup: one a second for 194 days */
+    RESTORE_EPOCH_JUMP = 1 << 16,  /* bound on the elections since the backup */
+    RESTORE_REVISION_JUMP = 10000, /* bound on the policy revisions since the backup */
 };
 
 /* Unwraps the secrets with old_key and wraps them with new_key. Fails like keywrap_open, or with E_LIMIT if

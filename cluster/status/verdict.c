@@ -39,6 +39,8 @@ static enum finding_kind kind_of(enum condition condition)
         return FINDING_BACKUP_TIMER;
     case CONDITION_CONFIG_REJECTED:
         return FINDING_CONFIG_REJECTED;
+    case CONDITION_CERTIFICATE_REJECTED:
+        return FINDING_CERTIFICATE_REJECTED;
     default:
         return readiness_of((condition_set)1 << condition).ready ? FINDING_IMPAIRED : FINDING_NOT_READY;
     }

@@ -193,6 +193,8 @@ static json_t *render_reload(struct op *op)
 {
     const struct server *server = op->server;
     json_t *notes = json_array();
+    if (op->core->file_policy->applied[0] != '\0')
+        json_array_append_new(notes, json_sprintf("the policy changed: %s", op->core->file_policy->applied));
     if (server->reload.awaits_restart[0] != '\0')
         json_array_append_new(notes, json_sprintf("restart ksd to apply %s", server->reload.awaits_restart));
     if (!server_is_running(server) || core_state(op->core)->level < REVISIONS_LEVEL)
@@ -201,8 +203,8 @@ static json_t *render_reload(struct op *op)
         json_array_append_new(notes, json_string("the cluster's policy differs from the file, because only "
                                                  "edits are applied; see ksctl policy diff file"));
     if (certificate_note(op->core)[0] != '\0')
-        json_array_append_new(notes, json_sprintf("agents with default settings reject ike.certificate: %s",
-                                                  certificate_note(op->core)));
+        json_array_append_new(
+            notes, json_sprintf("agents may reject ike.certificate: %s", certificate_note(op->core)));
     return json_pack("{s:o}", "findings", notes);
 }
 

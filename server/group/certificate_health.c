@@ -84,7 +84,12 @@ static const char *rejection_text(const struct core *core)
 
 const char *certificate_note(const struct core *core)
 {
-    return has_regressed(core) ? "" : core->manager->validity.missing_text;
+    const struct own_validity *own = &core->manager->validity;
+    if (has_regressed(core))
+        return "";
+    /* The cluster could complete the chain, but a member that has only the root cannot. */
+    bool lacks_intermediate = own->missing == CERTIFICATE_CHAIN && own->trusted_until_s != UINT64_MAX;
+    return lacks_intermediate ? "missing intermediate CA" : own->missing_text;
 }
 
 void certificate_tick(struct core *core)
@@ -172,10 +177,13 @@ bool certificate_may_replace(struct core *core, const struct ksd_config *next, c
 {
     const struct ks_state *state = core_state(core);
     char cause[X509_REASON_MAX];
-    /* Nothing is lost if the current certificate fails already, or is no longer needed. */
-    if (state->anchor_count == 0 || (next->own == NULL && next->has_anchors && next->anchor_count == 0) ||
-        certificate_fails_within(core, 0) ||
-        (certificate_note(core)[0] != '\0' && !has_certificate_members(state)))
+    if (state->anchor_count == 0 || core->config->own == NULL ||
+        (next->own == NULL && next->has_anchors && next->anchor_count == 0))
+        return true;
+    /* A certificate that members probably reject is no standard for the next one, unless that is worse. */
+    bool is_doubtful = certificate_fails_within(core, 0) ||
+                       (certificate_note(core)[0] != '\0' && !has_certificate_members(state));
+    if (is_doubtful && (certificate_check_missing(next, cause) & ~core->manager->validity.missing) == 0)
         return true;
     struct x509_trust *roots = open_roots(state);
     const struct certificate_change change = {core->config, next, trust_find(core), roots,
@@ -184,7 +192,8 @@ bool certificate_may_replace(struct core *core, const struct ksd_config *next, c
     x509_trust_free(roots);
     snprintf(why, CONF_MESSAGE_MAX,
              "ike.certificate: %s. Members may reject it, so ksd keeps its current certificate. If they are "
-             "prepared for this change, restart ksd",
+             "prepared for this change, stop ksd, delete " CERTIFICATE_MET_FILE
+             " in its data directory and start it",
              cause);
     return is_safe;
 }

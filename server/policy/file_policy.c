@@ -197,6 +197,7 @@ static void on_outcome(struct policy_draft *draft)
     if (draft->outcome == DRAFT_ACCEPTED && has_changes) {
         forget_rejection(core);
         end_evaluation(core, "");
+        policy_text_join(draft->changes, file->applied, sizeof(file->applied));
         file->reported_differences = 0; /* until the next comparison */
         /* After a merge, the policy also has other authors' changes, so it differs from the file. */
         record_as_base(draft, draft->result.revision, draft->base.needs_merge);
@@ -331,6 +332,7 @@ void file_policy_request_evaluation(struct core *core, bool is_reload)
     file->is_reload = is_reload || (file->is_pending && file->is_reload);
     file->is_pending = file->is_superseded = true;
     file->waiting_since_ms = core->now_ms;
+    file->applied[0] = '\0';
     file->retry_ms = 0;
     file->lost_races = 0;
     file_cache_clear(&file->cache);

@@ -46,7 +46,8 @@ struct file_policy {
     unsigned lost_races; /* how often another change was committed before this edit */
     bool has_rejected;
     uint8_t rejected_digest[POLICY_MAC_LEN];
-    char rejection[2 * POLICY_TEXT_MAX]; /* why the loaded file is not in effect; otherwise empty */
+    char rejection[2 * POLICY_TEXT_MAX];       /* why the loaded file is not in effect; otherwise empty */
+    char applied[POLICY_REPORT_FILE_TEXT_MAX]; /* the changes that the last reload made */
     struct file_cache cache;
     struct level1_policy level1; /* loads the file instead at cluster level 1 */
     struct {

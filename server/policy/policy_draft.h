@@ -15,6 +15,8 @@ struct policy_base {
     /* The recorded ksd.conf to merge against, borrowed until the merge. NULL uses the history instead. */
     const struct policy_file *file;
     struct policy_seen seen;
+    bool
+        is_reused; /* The author has applied a file since that revision, perhaps an earlier version of this one. */
 };
 
 struct policy_author {
@@ -33,7 +35,7 @@ enum draft_outcome {
     DRAFT_OUTDATED,        /* Another change was committed first. */
     DRAFT_INTERRUPTED,     /* The policy changed between two steps. */
     DRAFT_CONFLICT,        /* The merge failed. E_NOT_FOUND means that the base has left the history. */
-    DRAFT_RESTORES_ACCESS, /* It would undo a revocation that its author has not seen. */
+    DRAFT_RESTORES_ACCESS, /* It would restore or keep access that its author may not intend. */
     DRAFT_FORBIDDEN,       /* result.why names a section that the author may not change. */
     DRAFT_INVALID,         /* result.why says why the cluster cannot adopt it. */
     DRAFT_FAILED,          /* The server could not evaluate it; see result.err. */

@@ -115,12 +115,39 @@ static bool has_unseen_revisions(const struct policy_draft *draft)
            policy_draft_find_earlier(draft) == NULL;
 }
 
+/* If a file is edited and applied twice with the same revision, the merge takes the first edit for another
+ * author's. Deleting a site that the first edit added would then succeed without any effect. */
+static void check_reused_base(struct policy_draft *draft)
+{
+    const struct policy file = policy_complete(draft->document, draft->current);
+    struct policy_diff kept;
+    struct policy_grants grants = {0};
+    char text[POLICY_TEXT_MAX];
+    err_t err = policy_diff_init(&kept, &file, draft->proposed);
+    if (err == E_OK)
+        err = policy_grants_list(&kept, &grants);
+    if (err == E_OK && grants.count > 0) {
+        policy_text_grant(&grants.items[0], text);
+        err = POLICY_ERROR(E_CONFIG, draft->result.why,
+                           "merging it would keep access that the file omits: %.180s", text);
+    } else if (err == E_OK && kept.change_count > 0) {
+        json_array_append_new(draft->findings,
+                              json_string("changes since the file's revision are kept, including your own; "
+                                          "to reverse one, export the policy again"));
+    }
+    policy_draft_require(draft, err, err == E_CONFIG ? DRAFT_RESTORES_ACCESS : DRAFT_FAILED);
+    free(grants.items);
+    policy_diff_close(&kept);
+}
+
 /* Runs on the worker thread. */
 static void check_revocations(struct policy_draft *draft)
 {
     err_t err = policy_outdated_check(&draft->history, draft->store, draft->proposed, draft->base.seen,
                                       draft->result.why);
-    policy_draft_require(draft, err, err == E_CONFIG ? DRAFT_RESTORES_ACCESS : DRAFT_FAILED);
+    if (policy_draft_require(draft, err, err == E_CONFIG ? DRAFT_RESTORES_ACCESS : DRAFT_FAILED) &&
+        draft->base.is_reused)
+        check_reused_base(draft);
 }
 
 /* Pre-shared keys, trust anchors and the signing key decide who obtains keys at all. An author who is limited

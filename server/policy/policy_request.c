@@ -114,19 +114,31 @@ static void on_outcome(struct policy_draft *draft)
     }
 }
 
-static bool made_last_edit(const struct policy_draft *draft, const struct policy_input *input)
+struct authorship {
+    bool made_last_edit, last_edit_is_api;
+    uint64_t last_file; /* the last revision that this author made from a file, or 0 */
+};
+
+static struct authorship find_authorship(const struct policy_draft *draft, const struct policy_input *input)
 {
+    struct authorship found = {0};
     struct store_txn *txn = NULL;
-    struct revision_record last;
-    if (!input->claims_author || draft->store == NULL || store_begin_read(draft->store, &txn) != E_OK)
-        return false;
-    bool is_own = false;
-    for (uint64_t n = draft->revision; !is_own && policy_history_record(txn, n, &last) == E_OK; n--) {
-        is_own = strcmp(last.author, input->author.name) == 0;
-        if (last.undo.len > 0)
-            break; /* A revision with nothing to undo changed only CRLs, which no document overwrites. */
+    struct revision_record record;
+    if (draft->store == NULL || store_begin_read(draft->store, &txn) != E_OK)
+        return found;
+    bool is_last = true;
+    for (uint64_t n = draft->revision;
+         n > 0 && found.last_file == 0 && policy_history_record(txn, n, &record) == E_OK; n--) {
+        bool is_own = input->claims_author && strcmp(record.author, input->author.name) == 0;
+        found.made_last_edit |= is_last && is_own;
+        if (record.undo.len == 0)
+            continue; /* It changed only CRLs, which no document overwrites. */
+        found.last_edit_is_api |= is_last && revision_origin_is_api(record.origin);
+        found.last_file = is_own && record.origin == POLICY_BY_KSCTL ? n : 0;
+        is_last = false;
     }
-    return store_commit(txn) == E_OK && is_own;
+    store_abort(txn);
+    return found;
 }
 
 /* A document without a base could overwrite changes that its author has not seen. It is accepted only if
@@ -137,10 +149,12 @@ static void check_without_base(struct policy_draft *draft, const struct policy_r
 {
     const struct ks_state *state = draft->maker.state;
     const struct policy_file *file = ks_revision_file_of(state, core_node_id(draft->core));
-    bool is_owner = made_last_edit(draft, request->input);
+    const struct authorship authorship = find_authorship(draft, request->input);
+    bool is_owner = authorship.made_last_edit;
+    bool is_in_file = file != NULL && ks_revision_is_current(state, file->revision) &&
+                      (draft->core->config->has_groups || !authorship.last_edit_is_api);
     draft->base.seen = (struct policy_seen){is_owner ? state->policy.expired_withdrawal : 0, draft->revision};
-    if (!is_owner && !request->is_partial_file && !draft->dry_run && draft->revision > 1 &&
-        (file == NULL || !ks_revision_is_current(state, file->revision)))
+    if (!is_owner && !request->is_partial_file && !draft->dry_run && draft->revision > 1 && !is_in_file)
         policy_reply_outdated(
             request->reply, draft,
             "The request has no base revision, and another author made the last policy change; review "
@@ -161,6 +175,8 @@ static void submit(struct policy_draft *draft)
         draft->base = (struct policy_base){.revision = stated, .needs_merge = true, .seen.all = stated};
     else if (stated == 0 || request->is_partial_file)
         check_without_base(draft, request);
+    draft->base.is_reused = draft->base.needs_merge && draft->author.origin == POLICY_BY_KSCTL &&
+                            find_authorship(draft, input).last_file > stated;
     (request->reply->is_problem ? finish : policy_pipeline_run)(draft);
 }
 

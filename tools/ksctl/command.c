@@ -281,7 +281,7 @@ static const char overview[] =
     "              enrol, members  Enrol a router with 'enrol command'; manage bars\n"
     "Keys          rekey, clear    Send new keys, or make all members re-register\n"
     "              signing-key     Rotate the key that signs rekeys\n"
-    "Cluster       cluster         Bootstrap, join, inspect or back up the cluster\n"
+    "Cluster       cluster, reload  Bootstrap, join or back up; reload ksd.conf\n"
     "              upstream        Use the keys of an external key server\n"
     "API access    token, audit    Manage API tokens and read the audit log\n"
     "Shell         repeat, terminal, completion\n"

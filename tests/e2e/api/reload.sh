@@ -7,7 +7,7 @@ E2E=qrl
 cd "$NETLAB_DIR" || exit
 umask 077
 
-ctl() { netlab_ksctl 1 "$@" > out 2>&1; }
+ctl() { netlab_ksctl "${KS:-1}" "$@" > out 2>&1; }
 prints() { grep -Eq -- "$1" out || { cat out; false; }; }
 reloads() { ctl reload || { cat out; false; }; }
 fails_with() { ! ctl "${@:2}" && prints "$1"; } # REGEX COMMAND...
@@ -45,6 +45,7 @@ echo "trust_anchors = ( { name = \"company\"; file = \"$PWD/anchor.pem\"; crl_fi
 before=$(revision)
 require "an edit is accepted" reloads
 check "and is committed when the reload returns" different_value "$before" "$(revision)"
+check "and is listed" prints 'policy changed: .*company'
 cp ksd1.conf template
 
 # ---- Files that are rejected ----
@@ -90,6 +91,15 @@ check "but not after another edit" fails_with 'current revision' policy apply te
 check "another CRL arrives" update_crl
 check "--over stays valid" ctl policy apply template --over "$before"
 
+# ---- Files that automation applies ----
+ctl policy export exported
+sed 's|"10.1.13.0/24"|&, "10.1.99.0/24"|' exported > extended
+check "an export adds a site" ctl policy apply extended
+check "deleting it under the same revision is not silently ignored" fails_with 'keep access.*10.1.99.0' policy apply exported
+check "another author edits the policy" edit '{"kek": {"lifetime_s": 90000}}'
+check "a server without policy sections reloads" netlab_ksctl 2 reload
+KS=2 check "and still protects that edit from a file without a base" fails_with 'another author' policy apply template
+
 # ---- The key server's certificate ----
 netlab_gm_conf 1 10.1.11.2
 sed -i "s|^psk_file.*|certificate = \"$PWD/gm1.pem\"; private_key = \"$PWD/gm1.private\"; trust_anchors = \"$PWD/root.crt\"; learn_servers = false;|" gm1.conf
@@ -102,7 +112,7 @@ rejected() { # REASON COMMAND...
     check "and the agent still registers" agent_logs GM_REGS_COMPL
     require "a restart installs that certificate" restart
     check "and the agent rejects it" agent_logs 'IKMP_INVAL_CERT|GM_REG.*FAIL'
-    [ "$1" = 'key type' ] || check "status names the cause" reports impaired "$1"
+    [ "$1" = 'key type' ] || check "status names the cause" reports certificate-rejected "$1"
     if [[ $1 = lacks* ]]; then
         "$NETLAB_BIN/ksd" -t -c ksd1.conf > out 2>&1
         check "ksd -t fails" test $? = 2
@@ -120,8 +130,15 @@ require "a reload repairs the name" reloads
 rejected 'missing intermediate' without_intermediate
 require "a reload repairs the chain" reloads
 rejected 'not issued by a trusted CA' issue ks1 other $address
+issue ks1 other $address extendedKeyUsage=serverAuth,clientAuth
+check "a doubtful certificate is not replaced by a worse one" fails_with 'lacks ipsecIKE' reload
+issue ks1 issuing $address
 require "a reload repairs the issuer" reloads
 rejected 'key type' with_other_curve
+
+without_intermediate && rm ks1.data/certificate.met
+require "a server starts without an earlier certificate" restart
+check "status notes the incomplete chain" notes unusual-certificate intermediate
 
 # An installation of an older release, whose members accept a certificate from a TLS profile under a DNS name.
 unusual() { issue ks1 issuing subjectAltName=DNS:ks1.example.net extendedKeyUsage=serverAuth,clientAuth; }
@@ -129,7 +146,7 @@ unusual && rm ks1.data/certificate.met
 sed -i 's|^servers.*|servers = ( { address = "10.1.11.2"; name = "ks1.example.net"; } ); router_certificates = true;|' gm1.conf
 require "a server starts with an unusual certificate" restart
 check "status has a note" notes unusual-certificate 'ipsecIKE.*10.1.11.2'
-check "but no alarm" lacks impaired
+check "but no alarm" lacks certificate-rejected
 unusual
 check "ksd -t passes its renewal" "$NETLAB_BIN/ksd" -t -c ksd1.conf
 check "and so does a reload" reloads

@@ -381,6 +381,19 @@ static void revisions_restart_after_the_last_number(void **state)
     secret_close(&kek.iv_key);
 }
 
+/* Files from before the restore may name any revision of the old cluster, including later ones. */
+static void the_last_withdrawal_is_kept_and_no_revision_is_reused(void **state)
+{
+    struct ks *ks = *state;
+    assert_ok(apply(
+        ks, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = WITHDRAWAL_LEVEL}));
+    struct policy_result deletion = change_policy(ks, &(struct policy_spec){.has_groups = true});
+    assert_ok(deletion.err);
+    restore(ks);
+    assert_int_equal(ks->state.policy.expired_withdrawal, deletion.revision);
+    assert_true(ks_revision_now(&ks->state) > deletion.revision + RESTORE_REVISION_JUMP);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, ks_teardown)
@@ -399,6 +412,7 @@ int main(void)
         TEST(no_spi_of_the_old_cluster_is_reused),
         TEST(the_wrong_data_key_restores_nothing),
         TEST(a_restore_fails_when_the_sequence_numbers_are_used_up),
+        TEST(the_last_withdrawal_is_kept_and_no_revision_is_reused),
         TEST(revisions_restart_after_the_last_number),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
