@@ -45,9 +45,9 @@ check "ksd names the command that replaces --recover" run_on 1 "! ksd --recover 
 check "ksctl refuses a command that is meant for another cluster" \
     run_on 1 "! KSCTL_PROFILE=staging ksctl branch list 2> said && grep -F 'unset KSCTL_SERVER' said"
 check "ksctl reload fails with the reason if any server rejects its file" run_on 1 "set -e
-    install -o 848 -m 600 /dev/stdin /etc/quorate-docker/ks2/ksd.conf <<< nonsense
+    install -o 848 -m 600 /dev/stdin $dir/d1/etc/ks2/ksd.conf <<< nonsense
     if ksctl reload 2> said; then exit 1; fi
-    rm /etc/quorate-docker/ks2/ksd.conf
+    rm $dir/d1/etc/ks2/ksd.conf
     grep 'ks2: .*syntax error' said && ksctl reload"
 check "ksctl leaves a script's input unread" run_on 1 "echo next | { ksctl show livez; grep next; }"
 check "on a terminal, a loss of protection can be declined although the output is redirected" run_on 1 "
