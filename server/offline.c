@@ -131,8 +131,9 @@ static void list_missing(const struct ksd_config *config, const struct restore_r
         if (config->anchors[i].crl_error.message[0] != '\0')
             printf("  missing     CRL file: %s\n", config->anchors[i].crl_error.message);
     if (report->has_crls && (crl.last_s < report->head.wall_ms / 1000 || crl.warning[0] != '\0'))
-        puts("  missing     CRL download: certificates revoked since the backup would be accepted; run the CRL "
-             "timer or update each crl_file before you start ksd");
+        printf("  missing     CRL download: certificates revoked since the backup would be accepted; before you "
+               "start ksd, run the CRL timer or save the current CRLs as %s/crl/*.crl\n",
+               config->timer_dir);
     if (backup.due_s == 0)
         puts("  missing     scheduled backups: enable the backup timer after you start ksd");
     if (report->api_tokens > 0)
