@@ -10,6 +10,7 @@
 #include "cluster/recovery/restore.h"
 #include "server/daemon/timer_status.h"
 #include "server/data_owner.h"
+#include "server/group/certificate_check.h"
 #include "server/living.h"
 
 enum { SHOWN_LEN = 8, REASON_MAX = 240 };
@@ -122,11 +123,14 @@ static err_t restore_as(const struct service_user *user, const struct restore_op
 static void list_missing(const struct ksd_config *config, const struct restore_report *report)
 {
     struct timer_status crl, backup;
+    char why[X509_REASON_MAX];
     timer_status_read(config->timer_dir, "crl", &crl);
     timer_status_read(config->timer_dir, "backup", &backup);
     if (report->has_anchors && config->own == NULL)
         puts("  missing     server certificate: members with certificates cannot register; set ike.certificate "
              "and ike.private_key");
+    if (certificate_check_missing(config, why) != 0)
+        printf("  missing     server certificate that agents accept by default: %s\n", why);
     for (size_t i = 0; i < config->anchor_count; i++)
         if (config->anchors[i].crl_error.message[0] != '\0')
             printf("  missing     CRL file: %s\n", config->anchors[i].crl_error.message);

@@ -211,8 +211,11 @@ for n in 1 2 3; do require "an empty ks$n boots" boot ks$n; done
 for n in 1 2 3; do copy_back ks$n; done
 cp "$safe/quorate.backup" "$dir/ks1/var/backups/"
 mkdir "$dir/ks1/var/lib/quorate"
+install_certificate ks1-unaddressed
 restore_steps ks1 '/quorate-crl/d; /--restore/q' > "$dir/restore.log" 2>&1
 check "a restore that skips the CRL step says so" grep 'missing  *CRL download' "$dir/restore.log"
+check "it also lists a certificate for another address" grep 'missing .*lacks 10.1.11.2' "$dir/restore.log"
+copy_back ks1
 rm -r "$dir/ks1/var/lib/quorate" && mkdir "$dir/ks1/var/lib/quorate"
 restore_steps ks1 '/--restore/q' > "$dir/restore.log" 2>&1
 require "the manual's restore succeeds" [ $? = 0 ]
