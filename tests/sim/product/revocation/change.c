@@ -72,17 +72,23 @@ static bool sets(const struct change *change, int item)
     return (change->items >> item & 1) != 0;
 }
 
+/* The array is a ring, because a restore skips revision numbers. */
+static struct model_policy *policy_at(struct world *w, uint64_t revision)
+{
+    return &w->revisions[revision % KNOWN_REVISION_MAX];
+}
+
 static void record_revision(struct world *w, const struct change *change)
 {
     uint64_t revision = (uint64_t)json_integer_value(json_object_get(change->call.response, "revision"));
     if (revision <= w->revision)
         return;
-    if (revision >= KNOWN_REVISION_MAX)
-        abort();
     if (revision != w->revision + 1) /* The operators do not know the revisions in between. */
         w->first_revision = revision;
+    if (revision - w->first_revision >= KNOWN_REVISION_MAX)
+        abort();
     w->revision = revision;
-    w->revisions[revision] = w->model.policy;
+    *policy_at(w, revision) = w->model.policy;
 }
 
 static void apply_policy(struct world *w, const struct change *change)
@@ -257,9 +263,9 @@ static void apply_reversal(struct world *w, const struct change *change)
     char text[NAME_TEXT_MAX];
     const struct model_policy before = w->model.policy, *after = &w->model.policy;
     if (strstr(change->action, "undo") != NULL)
-        model_undo(&w->model, &w->revisions[change->revision - 1], &w->revisions[change->revision]);
+        model_undo(&w->model, policy_at(w, change->revision - 1), policy_at(w, change->revision));
     else
-        model_set_policy(&w->model, &w->revisions[change->revision]);
+        model_set_policy(&w->model, policy_at(w, change->revision));
     keep_unlisted_keys(w, change, &before);
     for (int i = 0; i < ITEM_CRL; i++)
         if (after->items[i] != 0 && after->items[i] != before.items[i])
