@@ -2,7 +2,7 @@
 # The scenario of tests/e2e/packaging/lifecycle.sh. Three key servers and three routers each have their own systemd and file system.
 # /ca has the certificates and CRLs, and $safe is the operator's storage outside the cluster.
 root=/suite CHECK_LOG_BYTES=3000
-. /suite/lib.sh
+. /suite/lib.sh # Each router runs the real enrolment below.
 . /suite/debian_boot.sh
 . /suite/manual.sh
 dir=$NETLAB_DIR safe=$NETLAB_DIR/safe
