@@ -263,6 +263,7 @@ static int serve(struct arguments *arguments, struct ksd_config *config, err_t l
     if (err == E_OK)
         err = server_run(server);
     server_free(server);
+    server_end_threads();
     secret_wipe(arguments->token, sizeof(arguments->token));
     log_send_close();
     event_remove_sink(trail_event_sink, NULL);

@@ -271,3 +271,8 @@ void server_free(struct server *server)
     pthread_mutex_destroy(&server->health_lock);
     free(server);
 }
+
+void server_end_threads(void)
+{
+    uv_library_shutdown();
+}

@@ -23,6 +23,9 @@ err_t server_open(struct server **out, const struct server_options *options) MUS
 /* Starts up and serves until SIGTERM, SIGINT or a fatal error. Returns E_OK after a signal. */
 err_t server_run(struct server *server) MUST_USE;
 void server_free(struct server *server); /* accepts NULL */
+/* Ends the process's worker threads, after its last server. They must release their OpenSSL state before OpenSSL's
+ * exit handler runs. */
+void server_end_threads(void);
 
 /* Returns false if the HTTPS certificate and key files are readable but unusable. The cause is put in error's
  * message or, if error is NULL, printed on stderr. */
