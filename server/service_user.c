@@ -18,60 +18,58 @@
 static const char packaged_name[] = "quorate", packaged_dir[] = "/var/lib/quorate";
 static const char credentials_dir[] = "/run/credentials/ksd.service"; /* while the service runs */
 
-/* A ksd that runs as root rejects such a key file. */
-static bool has_backup_key(const struct passwd *user, const struct conf_node *node)
-{
-    char path[CONFIG_PATH_MAX] = "";
-    struct conf_error error = {0};
-    struct stat st;
-    return conf_text(node, "backup_key_file", false, path, sizeof(path), &error) == E_OK &&
-           stat(path, &st) == 0 &&
-           (st.st_uid == user->pw_uid || (st.st_gid == user->pw_gid && (st.st_mode & S_IRGRP) != 0));
-}
-
-/* Returns whether the backup key is set up for 'user', which may be NULL. config_read reports errors. */
-static bool look_into(struct service_user *out, const char *config_path, const struct passwd *user,
-                      char data_dir[CONFIG_PATH_MAX])
+/* key receives the status of the backup key file, if there is one. config_read reports errors. */
+static void look_into(struct service_user *out, const char *config_path, char data_dir[CONFIG_PATH_MAX],
+                      struct stat *key)
 {
     struct conf_file *file = NULL;
     struct conf_error error = {0};
     const struct conf_node *node = NULL;
-    bool owns_key = false;
+    char path[CONFIG_PATH_MAX] = "";
     snprintf(data_dir, CONFIG_PATH_MAX, "%s", packaged_dir);
     if (config_open(&file, config_path, &error) == E_OK &&
         conf_group(conf_root(file), "node", &node, &error) == E_OK &&
         conf_text(node, "data_dir", false, data_dir, CONFIG_PATH_MAX, &error) == E_OK) {
         out->names_node_key = conf_has(node, "node_key_file");
-        owns_key = user != NULL && has_backup_key(user, node);
+        if (conf_text(node, "backup_key_file", false, path, sizeof(path), &error) == E_OK)
+            stat(path, key);
     }
     conf_free(file);
-    return owns_key;
 }
 
-static bool looks_packaged(const struct passwd *user, const char *config_path, const char *data_dir)
+/* Returns the package's user if the files are set up for it. A ksd that runs as root rejects such a backup key. */
+static const struct passwd *find_packaged_user(const char *config_path, const char *data_dir, bool has_data,
+                                               const struct stat *key)
 {
-    struct stat st;
-    return strcmp(data_dir, packaged_dir) == 0 || (stat(config_path, &st) == 0 && st.st_gid == user->pw_gid);
+    struct stat config = {0};
+    bool is_packaged_dir = strcmp(data_dir, packaged_dir) == 0;
+    stat(config_path, &config);
+    if (!is_packaged_dir && key->st_uid == 0 && key->st_gid == 0 && config.st_gid == 0)
+        return NULL; /* Everything belongs to root, so the name service need not be loaded. */
+    const struct passwd *user = getpwnam(packaged_name);
+    if (user == NULL || key->st_uid == user->pw_uid ||
+        (key->st_gid == user->pw_gid && (key->st_mode & S_IRGRP) != 0))
+        return user;
+    return !has_data && (is_packaged_dir || config.st_gid == user->pw_gid) ? user : NULL;
 }
 
 void service_user_find(struct service_user *out, const char *config_path)
 {
     char data_dir[CONFIG_PATH_MAX], id_path[DISK_PATH_MAX];
-    struct stat st;
+    struct stat st, key = {0};
     *out = (struct service_user){0};
     if (geteuid() != 0)
         return;
-    const struct passwd *packaged = getpwnam(packaged_name);
-    bool owns_key = look_into(out, config_path, packaged, data_dir);
+    look_into(out, config_path, data_dir, &key);
     out->has_data = disk_path(id_path, data_dir, "node.id") == E_OK && access(id_path, F_OK) == 0;
     out->owns_dir = stat(data_dir, &st) == 0 && st.st_uid != 0;
     if (out->owns_dir) {
         out->uid = st.st_uid;
         out->gid = st.st_gid;
-    } else if (packaged != NULL &&
-               (owns_key || (!out->has_data && looks_packaged(packaged, config_path, data_dir)))) {
-        out->uid = packaged->pw_uid;
-        out->gid = packaged->pw_gid;
+    } else {
+        const struct passwd *packaged = find_packaged_user(config_path, data_dir, out->has_data, &key);
+        out->uid = packaged != NULL ? packaged->pw_uid : 0;
+        out->gid = packaged != NULL ? packaged->pw_gid : 0;
     }
     out->is_other = out->uid != 0;
     if (out->is_other && getenv("CREDENTIALS_DIRECTORY") == NULL && access(credentials_dir, X_OK) == 0)
