@@ -51,7 +51,8 @@ check "event-traces: it shows the earlier registration" \
 # ---- The cluster ----
 
 start_server 2
-require "cluster.crt, cluster.key, ca.crt: two servers form a quorum" has_quorum 1
+require "cluster.crt, cluster.key, ca.crt: two servers form a quorum" has_quorum 2
+require "policy.refused: server 1 is ready, and reports its rejected file" answers 1 /readyz '.reason | startswith("degraded: file rejected")'
 check "api.crt, api.key: the API keeps its certificate" netlab_wait 10 has_recorded_certificate
 check "unrecorded: the lost registration is reported" logs ksd1 KS_MINORITY_UNRECORDED
 check "audit-pending: the denied request reaches the audit log" \
