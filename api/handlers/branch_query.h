@@ -2,7 +2,7 @@
 #ifndef API_HANDLERS_BRANCH_QUERY_H
 #define API_HANDLERS_BRANCH_QUERY_H
 
-#include "api/handlers/survey.h"
+#include "api/inventory/survey.h"
 #include "api/route.h"
 
 enum { BRANCH_PLACE_MAX = 8 + 1 + BRANCH_SITE_MAX + ROW_KEY_MAX }; /* bytes of an encoded branch_place */

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/handlers/lookup.h"
+#include "api/inventory/lookup.h"
 
 /* The tag names the cluster and the applied index: together they determine the rows. It is weak,
  * because replies also contain remaining lifetimes. */

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "api/handlers/handlers.h"
-#include "api/handlers/lookup.h"
+#include "api/inventory/lookup.h"
 #include "base/text/hex.h"
 
 /* Without a limit, one page holds every bar that a cluster below REMOVALS_LEVEL can have. */

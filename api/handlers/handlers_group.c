@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "api/handlers/handlers.h"
-#include "api/handlers/lookup.h"
+#include "api/inventory/lookup.h"
 
 /* Null where keys need none. */
 static err_t sender_ids(struct call *call, const struct group_record *group, json_t **out)

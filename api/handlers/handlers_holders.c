@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "api/handlers/handlers.h"
-#include "api/handlers/lookup.h"
 #include "api/http/api_calendar.h"
+#include "api/inventory/lookup.h"
 #include "base/text/hex.h"
 #include "storage/record_departure.h"
 #include "storage/record_holder.h"

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "api/handlers/handlers.h"
-#include "api/handlers/lookup.h"
+#include "api/inventory/lookup.h"
 #include "base/text/hex.h"
 
 enum { PAGE_DEFAULT = 100, PAGE_MAX = 1000, CURSOR_MAX = 2 * ROW_KEY_MAX + 1 };

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "api/handlers/handlers.h"
-#include "api/handlers/lookup.h"
 #include "api/handlers/survey_call.h"
+#include "api/inventory/lookup.h"
 #include "cluster/keys/timeline.h"
 
 enum {

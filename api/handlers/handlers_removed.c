@@ -1,6 +1,6 @@
 /* handlers_removed.c - lists removed branches. */
 #include "api/handlers/handlers.h"
-#include "api/handlers/lookup.h"
+#include "api/inventory/lookup.h"
 #include "api/view/view_doc.h"
 #include "base/text/hex.h"
 

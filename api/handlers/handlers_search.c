@@ -3,8 +3,8 @@
 #include <strings.h>
 
 #include "api/handlers/handlers.h"
-#include "api/handlers/lookup.h"
 #include "api/handlers/survey_call.h"
+#include "api/inventory/lookup.h"
 #include "base/text/hex.h"
 
 enum { PAGE_DEFAULT = 100, PAGE_MAX = 1000, CURSOR_MAX = 2 * ROW_KEY_MAX + 1 };

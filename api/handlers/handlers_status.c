@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "api/handlers/handlers.h"
-#include "api/handlers/survey.h"
+#include "api/inventory/survey.h"
 
 /* A server without a cluster has no store, and is judged all the same. */
 static err_t survey(struct call *call, struct reply *reply, struct health *health)

@@ -2,7 +2,7 @@
 #ifndef API_HANDLERS_SURVEY_CALL_H
 #define API_HANDLERS_SURVEY_CALL_H
 
-#include "api/handlers/survey.h"
+#include "api/inventory/survey.h"
 #include "api/route.h"
 
 /* only is as in survey_init. The reply loses its entity tag, because evidence ages without any change to the

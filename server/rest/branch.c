@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/handlers/enrolled_branch.h"
 #include "api/http/body_limits.h"
+#include "api/inventory/enrolled_branch.h"
 #include "api/view/conf_text.h"
 #include "cluster/access/removals.h"
 #include "cluster/apply/branch_change.h"

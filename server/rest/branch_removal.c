@@ -2,7 +2,7 @@
 
 #include <sys/param.h>
 
-#include "api/handlers/lookup.h"
+#include "api/inventory/lookup.h"
 #include "api/view/view_doc.h"
 #include "cluster/access/removals.h"
 #include "cluster/keys/cut_off.h"

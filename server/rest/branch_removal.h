@@ -2,7 +2,7 @@
 #ifndef SERVER_REST_BRANCH_REMOVAL_H
 #define SERVER_REST_BRANCH_REMOVAL_H
 
-#include "api/handlers/known_router.h"
+#include "api/inventory/known_router.h"
 #include "server/rest/rest.h"
 #include "storage/record_branch.h"
 

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/handlers/named_member.h"
+#include "api/inventory/named_member.h"
 #include "api/view/view_cut_off.h"
 #include "cluster/access/bars.h"
 #include "cluster/keys/schedule_reset.h"

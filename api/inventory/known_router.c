@@ -1,4 +1,4 @@
-#include "api/handlers/known_router.h"
+#include "api/inventory/known_router.h"
 
 #include "cluster/state/ks_claim.h"
 #include "cluster/state/ks_rows.h"

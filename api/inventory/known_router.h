@@ -1,6 +1,6 @@
 /* known_router.h - finds a router in the current and former members of all groups. */
-#ifndef API_HANDLERS_KNOWN_ROUTER_H
-#define API_HANDLERS_KNOWN_ROUTER_H
+#ifndef API_INVENTORY_KNOWN_ROUTER_H
+#define API_INVENTORY_KNOWN_ROUTER_H
 
 #include "storage/record.h"
 #include "storage/store.h"

@@ -1,4 +1,4 @@
-#include "api/handlers/member_judge.h"
+#include "api/inventory/member_judge.h"
 
 #include <sys/param.h>
 

@@ -1,14 +1,14 @@
-#include "api/handlers/survey.h"
+#include "api/inventory/survey.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
-#include "api/handlers/enrolled_branch.h"
-#include "api/handlers/lookup.h"
-#include "api/handlers/member_certificates.h"
-#include "api/handlers/stale_holders.h"
 #include "api/http/api_calendar.h"
+#include "api/inventory/enrolled_branch.h"
+#include "api/inventory/lookup.h"
+#include "api/inventory/member_certificates.h"
+#include "api/inventory/stale_holders.h"
 #include "cluster/access/second_credential.h"
 
 /* A router's standing in one group. */

@@ -1,4 +1,4 @@
-#include "api/handlers/member_certificates.h"
+#include "api/inventory/member_certificates.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* member_certificates.h - reports members whose certification path expires soon, or lacks a current CRL.
  * It starts from the members, so a CA that nobody uses raises no alarm. */
-#ifndef API_HANDLERS_MEMBER_CERTIFICATES_H
-#define API_HANDLERS_MEMBER_CERTIFICATES_H
+#ifndef API_INVENTORY_MEMBER_CERTIFICATES_H
+#define API_INVENTORY_MEMBER_CERTIFICATES_H
 
 #include "api/health/health.h"
 #include "storage/store.h"

@@ -1,8 +1,8 @@
-#include "api/handlers/named_member.h"
+#include "api/inventory/named_member.h"
 
 #include <string.h>
 
-#include "api/handlers/lookup.h"
+#include "api/inventory/lookup.h"
 #include "base/host.h"
 #include "storage/record_departure.h"
 

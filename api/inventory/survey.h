@@ -1,10 +1,10 @@
 /* survey.h - reads the store once and judges every router. Every route that shows health is a view of a
  * survey, so they cannot disagree. */
-#ifndef API_HANDLERS_SURVEY_H
-#define API_HANDLERS_SURVEY_H
+#ifndef API_INVENTORY_SURVEY_H
+#define API_INVENTORY_SURVEY_H
 
-#include "api/handlers/member_judge.h"
-#include "api/handlers/router_set.h"
+#include "api/inventory/member_judge.h"
+#include "api/inventory/router_set.h"
 
 struct survey_group {
     struct group_record record;

@@ -1,4 +1,4 @@
-#include "api/handlers/lookup.h"
+#include "api/inventory/lookup.h"
 
 #include <stdio.h>
 #include <string.h>

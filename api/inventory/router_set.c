@@ -1,4 +1,4 @@
-#include "api/handlers/router_set.h"
+#include "api/inventory/router_set.h"
 
 #include <stdlib.h>
 #include <string.h>

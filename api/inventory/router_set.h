@@ -3,8 +3,8 @@
  *
  * The set is a sorted array. The tables list addresses in the same order, so most searches end at the router
  * after the previous result, which is several times faster than a hash table of this size. */
-#ifndef API_HANDLERS_ROUTER_SET_H
-#define API_HANDLERS_ROUTER_SET_H
+#ifndef API_INVENTORY_ROUTER_SET_H
+#define API_INVENTORY_ROUTER_SET_H
 
 #include "api/health/health.h"
 #include "base/map.h"

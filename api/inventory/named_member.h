@@ -1,6 +1,6 @@
 /* named_member.h - resolves the text by which an operator names a member. */
-#ifndef API_HANDLERS_NAMED_MEMBER_H
-#define API_HANDLERS_NAMED_MEMBER_H
+#ifndef API_INVENTORY_NAMED_MEMBER_H
+#define API_INVENTORY_NAMED_MEMBER_H
 
 #include "proto/wire/id_payload.h"
 #include "storage/store.h"

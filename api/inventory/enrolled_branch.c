@@ -1,4 +1,4 @@
-#include "api/handlers/enrolled_branch.h"
+#include "api/inventory/enrolled_branch.h"
 
 #include "cluster/cluster_admin.h"
 

@@ -1,7 +1,7 @@
 /* member_judge.h - gathers the stored evidence about the members of one group, and has the health model judge
  * them. It belongs to one request. */
-#ifndef API_HANDLERS_MEMBER_JUDGE_H
-#define API_HANDLERS_MEMBER_JUDGE_H
+#ifndef API_INVENTORY_MEMBER_JUDGE_H
+#define API_INVENTORY_MEMBER_JUDGE_H
 
 #include "api/health/health.h"
 #include "storage/store.h"

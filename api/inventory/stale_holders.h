@@ -1,8 +1,8 @@
 /* stale_holders.h - lists, for the status, the parties that hold a group's keys with a credential that was replaced
  * or has expired. They keep access until the next KEK renewal (cluster/keys/holders.h).
  * It also reports holders on the CRL of a CA with their issuer's name, but no known relation to it. */
-#ifndef API_HANDLERS_STALE_HOLDERS_H
-#define API_HANDLERS_STALE_HOLDERS_H
+#ifndef API_INVENTORY_STALE_HOLDERS_H
+#define API_INVENTORY_STALE_HOLDERS_H
 
 #include "api/health/health.h"
 #include "storage/store.h"

@@ -1,7 +1,7 @@
 /* enrolled_branch.h - presents a router that has an enrolled key or an enrolment token, but no branch row, as a
  * branch. Nothing is stored for it: its groups are those whose member lists admit its address. */
-#ifndef API_HANDLERS_ENROLLED_BRANCH_H
-#define API_HANDLERS_ENROLLED_BRANCH_H
+#ifndef API_INVENTORY_ENROLLED_BRANCH_H
+#define API_INVENTORY_ENROLLED_BRANCH_H
 
 #include "storage/record_branch.h"
 

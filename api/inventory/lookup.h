@@ -1,7 +1,7 @@
 /* lookup.h - rows of the store by what a request names them. Errors: E_NOT_FOUND, E_CORRUPT, those of
  * store.h. Decoding goes to memory that the caller owns, since a group is large. */
-#ifndef API_HANDLERS_LOOKUP_H
-#define API_HANDLERS_LOOKUP_H
+#ifndef API_INVENTORY_LOOKUP_H
+#define API_INVENTORY_LOOKUP_H
 
 #include "api/view/view.h"
 #include "cluster/state/ks_rows.h"

@@ -1,4 +1,4 @@
-#include "api/handlers/stale_holders.h"
+#include "api/inventory/stale_holders.h"
 
 #include <stdlib.h>
 #include <string.h>
