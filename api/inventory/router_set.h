@@ -20,7 +20,7 @@ struct router {
     uint64_t joined_ms;          /* when it last joined a group that did not know it; 0 if it has not */
     uint64_t contact_ms;         /* 0: never */
     /* These describe the group in which its verdict is worst. */
-    struct bytes row;
+    struct bytes row_key, row;
     struct addr address; /* family 0: unknown */
     uint8_t source;      /* enum router_source */
     uint8_t state;       /* enum health_state */

@@ -27,6 +27,8 @@ struct survey {
  * an error. E_NO_MEMORY, E_CORRUPT, and the errors of store.h. */
 err_t survey_init(struct survey *survey, struct store_txn *txn, struct health *health,
                   const struct identity *only) MUST_USE;
+/* The same, but reads only the groups and leaves the set of routers empty. */
+err_t survey_init_groups(struct survey *survey, struct store_txn *txn, struct health *health) MUST_USE;
 void survey_close(struct survey *survey);
 
 enum router_origin { ORIGIN_PROVISIONED, ORIGIN_ENROLLED, ORIGIN_POLICY };
