@@ -22,7 +22,8 @@ enum exit_code branch_enrol_request(struct ksctl *k, const char *group, const ch
                                     json_t **out)
 {
     json_t *body = json_pack("{s:s, s:o*}", "member", address, "readmit", readmit ? NULL : json_false());
-    enum exit_code code = client_post(k->client, PATH_enrol_token, group, body, out);
+    enum exit_code code =
+        client_send(k->client, (struct client_request){PATH_enrol_token, group, .body = body}, out);
     json_decref(body);
     if (code == EXIT_DONE ? is_there(*out, "command")
                           : strstr(text_at(*out, "detail"), "Unknown field") == NULL)
@@ -160,7 +161,7 @@ static enum exit_code add_branch(struct command_file *file, struct ksctl *k, con
     if (code == EXIT_REFUSED && number_at(branch, "status") == 404) {
         code = EXIT_DONE;
     } else if (code == EXIT_REFUSED) {
-        client_explain(branch);
+        client_explain(k->client, branch);
     } else if (code == EXIT_DONE && group != NULL &&
                strcmp(text_at(branch, "status.state"), "not-enrolled") == 0 &&
                json_object_get(file->listed, text_at(branch, "identity")) == NULL) {

@@ -35,6 +35,7 @@ struct client {
     char list[PROFILE_TEXT_MAX]; /* the text of servers */
     const char *servers[SERVER_MAX];
     size_t server_count, current;
+    json_t *refusal;
 };
 
 struct body {
@@ -45,6 +46,12 @@ struct body {
 
 static const char *const paths[PATH_COUNT] = {
 #define ROUTE(name, method, path, command, summary, role, flags) [PATH_##name] = path,
+#include "api/routes.def"
+#undef ROUTE
+};
+
+static const char *const methods[PATH_COUNT] = {
+#define ROUTE(name, method, path, command, summary, role, flags) [PATH_##name] = #method,
 #include "api/routes.def"
 #undef ROUTE
 };
@@ -125,6 +132,7 @@ void client_free(struct client *client)
 {
     if (client == NULL)
         return;
+    json_decref(client->refusal);
     curl_easy_cleanup(client->curl);
     curl_global_cleanup();
     free(client);
@@ -217,8 +225,22 @@ static bool make_target(struct client *client, enum path path, const char *g, co
     return fits && append(url, &len, query, strlen(query));
 }
 
-void client_explain(const json_t *problem)
+void client_keep_refusal(struct client *client, json_t *problem)
 {
+    if (client->refusal == NULL)
+        client->refusal = json_incref(problem);
+}
+
+json_t *client_take_refusal(struct client *client)
+{
+    json_t *problem = client->refusal;
+    client->refusal = NULL;
+    return problem;
+}
+
+void client_explain(struct client *client, json_t *problem)
+{
+    client_keep_refusal(client, problem);
     const char *title = text_at(problem, "title");
     const char *detail = text_at(problem, "detail");
     fprintf(stderr, "ksctl: %s%s%s\n", *title != '\0' ? title : "the server rejected the request",
@@ -442,7 +464,7 @@ static json_t *lines_of(const char *text, size_t len)
     return json_pack("{s:o}", "lines", lines);
 }
 
-static enum exit_code request(struct client *client, const char *url, const struct ask *ask, bool quiet,
+static enum exit_code exchange(struct client *client, const char *url, const struct ask *ask, bool quiet,
                               json_t **out)
 {
     struct body body = {.max = BODY_MAX};
@@ -460,74 +482,44 @@ static enum exit_code request(struct client *client, const char *url, const stru
                 "ksctl: %s: the response (HTTP %ld) is not a JSON object; check that the URL points to a key "
                 "server\n",
                 client->url.shown, status);
+        json_decref(*out);
+        *out = NULL;
         return EXIT_UNREACHABLE;
     }
     if (status >= 200 && status < 300)
         return EXIT_DONE;
     if (!quiet)
-        client_explain(*out);
+        client_explain(client, *out);
     return EXIT_REFUSED;
 }
 
-enum exit_code client_get(struct client *client, enum path path, const char *g, const char *identity,
-                          const char *query, bool quiet, json_t **out)
+enum exit_code client_send(struct client *client, struct client_request request, json_t **out)
 {
     char url[URL_MAX];
+    struct ask ask = {.method = methods[request.path], .if_match = request.if_match};
     *out = NULL;
-    if (!make_target(client, path, g, identity, query, url)) {
+    if (!make_target(client, request.path, request.parameter, request.identity,
+                     request.query != NULL ? request.query : "", url)) {
         fprintf(stderr, "ksctl: an argument is too long for the request URL\n");
         return EXIT_USAGE;
     }
-    return request(client, url, &(struct ask){0}, quiet, out);
-}
-
-enum exit_code client_post(struct client *client, enum path path, const char *g, const json_t *send,
-                           json_t **out)
-{
-    return client_post_to(client, path, g, "", send, out);
-}
-
-enum exit_code client_post_to(struct client *client, enum path path, const char *g, const char *identity,
-                              const json_t *send, json_t **out)
-{
-    char url[URL_MAX];
-    *out = NULL;
-    if (!make_target(client, path, g, identity, "", url)) {
-        fprintf(stderr, "ksctl: an argument is too long for the request URL\n");
+    char *text = request.body != NULL ? json_dumps(request.body, JSON_COMPACT) : strdup("");
+    if (text == NULL) {
+        fprintf(stderr, "ksctl: out of memory\n");
         return EXIT_USAGE;
     }
-    char *text = send != NULL ? json_dumps(send, JSON_COMPACT) : NULL;
-    enum exit_code code = request(client, url, &(struct ask){.send = text != NULL ? text : ""}, false, out);
-    free(text);
-    return code;
-}
-
-enum exit_code client_send(struct client *client, enum path path, const char *method, const char *query,
-                           const char *if_match, const json_t *send, json_t **out)
-{
-    char url[URL_MAX];
-    *out = NULL;
-    char *text = json_dumps(send, JSON_COMPACT);
-    if (text == NULL || !make_target(client, path, "", "", query, url)) {
-        fprintf(stderr, "ksctl: cannot build the request: an argument is too long or memory is exhausted\n");
-        free(text);
-        return EXIT_USAGE;
-    }
-    enum exit_code code =
-        request(client, url, &(struct ask){.method = method, .if_match = if_match, .send = text}, true, out);
+    if (strcmp(ask.method, "GET") != 0)
+        ask.send = text;
+    enum exit_code code = exchange(client, url, &ask, request.quiet, out);
     secret_wipe(text, strlen(text));
     free(text);
     return code;
 }
 
-enum exit_code client_delete(struct client *client, enum path path, const char *identity, json_t **out)
+enum exit_code client_get(struct client *client, enum path path, const char *g, const char *identity,
+                          const char *query, bool quiet, json_t **out)
 {
-    char url[URL_MAX];
-    *out = NULL;
-    if (make_target(client, path, "", identity, "", url))
-        return request(client, url, &(struct ask){.method = "DELETE", .send = ""}, true, out);
-    fprintf(stderr, "ksctl: an argument is too long for the request URL\n");
-    return EXIT_USAGE;
+    return client_send(client, (struct client_request){path, g, identity, query, .quiet = quiet}, out);
 }
 
 char *client_escape(struct client *client, const char *text)
@@ -577,7 +569,7 @@ enum exit_code client_save(struct client *client, enum path path, const char *fi
     } else {
         json_t *problem = json_loadb(body.data != NULL ? body.data : "", body.len, 0, NULL);
         tame(problem);
-        client_explain(problem);
+        client_explain(client, problem);
         json_decref(problem);
         code = EXIT_REFUSED;
     }

@@ -7,23 +7,8 @@
 #include "tools/ksctl/branch_csv.h"
 #include "tools/ksctl/branch_enrol.h"
 #include "tools/ksctl/branch_wait.h"
+#include "tools/ksctl/command.h"
 #include "tools/ksctl/input_file.h"
-#include "tools/ksctl/ksctl.h"
-
-void print_findings(const json_t *response)
-{
-    size_t i;
-    json_t *line;
-    json_array_foreach(value_at(response, "findings"), i, line)
-        fprintf(stderr, "ksctl: warning: %s\n", json_string_value(line));
-}
-
-bool print_cut_off(const json_t *response)
-{
-    if (is_there(response, "cut_off"))
-        fprintf(stderr, "ksctl: warning: %s\n", text_at(response, "cut_off.text"));
-    return is_there(response, "cut_off");
-}
 
 static void print_result(struct ksctl *k, const json_t *result)
 {
@@ -36,17 +21,6 @@ static void print_result(struct ksctl *k, const json_t *result)
         fprintf(k->out, "and %lld more\n", (long long)count - (long long)i);
     if (!true_at(result, "changed"))
         fputs(count > 0 ? "Dry run: nothing was changed\n" : "No changes\n", k->out);
-}
-
-static enum exit_code finish(struct ksctl *k, enum exit_code code, json_t *response,
-                             void (*print)(struct ksctl *k, const json_t *response))
-{
-    if (k->json && response != NULL)
-        print_json(k, response);
-    else if (code == EXIT_DONE)
-        print(k, response);
-    json_decref(response);
-    return code;
 }
 
 /* ---- add ---- */
@@ -151,14 +125,15 @@ static void apply_defaults(json_t *branch, json_t *defaults)
         json_object_set_new(branch, "credential", json_string(credential));
 }
 
-static void explain_rows(const json_t *problem, const struct branch_table *table, const char *path)
+static void explain_rows(struct ksctl *k, json_t *problem, const struct branch_table *table, const char *path)
 {
     size_t i;
     json_t *error;
     if (path == NULL || !is_there(problem, "errors")) {
-        client_explain(problem);
+        client_explain(k->client, problem);
         return;
     }
+    client_keep_refusal(k->client, problem);
     json_array_foreach(value_at(problem, "errors"), i, error)
     {
         json_int_t row = json_integer_value(json_array_get(table->rows, (size_t)number_at(error, "index")));
@@ -172,54 +147,53 @@ static enum exit_code issue_commands(struct ksctl *k, struct command_file *file,
                                      json_t *result)
 {
     if (!k->json)
-        print_result(k, result);
+        print_response(k, result);
     fflush(k->out);
     const enum exit_code code = command_file_fill(file, k, branches);
     json_object_set_new(result, "commands_written", json_integer((json_int_t)file->written));
     if (k->json)
-        print_json(k, result);
+        print_response(k, result);
     else if (file->written != 0)
         fprintf(k->out, "Wrote %zu enrolment command%s to %s, valid for 24 hours\n", file->written,
                 file->written == 1 ? "" : "s", file->path);
     else if (code == EXIT_DONE)
         fputs("No further branch awaits an enrolment command\n", k->out);
-    json_decref(result);
     return code;
 }
 
 /* file is NULL unless enrolment commands are to be written. */
 static enum exit_code submit(struct ksctl *k, const struct add_options *options,
-                             const struct branch_table *table, struct command_file *file)
+                             const struct branch_table *table, struct command_file *file, json_t **out)
 {
     char query[64];
     size_t i;
-    json_t *response, *branch,
-        *body = json_pack("{s:O, s:b}", "branches", table->branches, "readmit",
-                          options->readmit || options->csv == NULL);
+    json_t *branch, *body = json_pack("{s:O, s:b}", "branches", table->branches, "readmit",
+                                      options->readmit || options->csv == NULL);
     json_array_foreach(table->branches, i, branch) apply_defaults(branch, options->fields);
     snprintf(query, sizeof(query), "?replace=%s&dry_run=%s", options->replace ? "true" : "false",
              options->dry_run ? "true" : "false");
-    enum exit_code code = client_send(k->client, PATH_branches_add, "POST", query, "", body, &response);
-    if (code == EXIT_REFUSED && strcmp(text_at(response, "type"), "urn:quorate:problem:bad-request") == 0 &&
-        strstr(text_at(response, "detail"), "Unknown field") != NULL) {
+    const struct client_request request = {PATH_branches_add, .query = query, .body = body, .quiet = true};
+    enum exit_code code = client_send(k->client, request, out);
+    if (code == EXIT_REFUSED && strcmp(text_at(*out, "type"), "urn:quorate:problem:bad-request") == 0 &&
+        strstr(text_at(*out, "detail"), "Unknown field") != NULL) {
         /* A server of cluster level 3 does not know readmit, and always readmits. */
-        json_decref(response);
+        json_decref(*out);
         json_object_del(body, "readmit");
-        code = client_send(k->client, PATH_branches_add, "POST", query, "", body, &response);
+        code = client_send(k->client, request, out);
     }
     json_decref(body);
     if (code == EXIT_REFUSED)
-        explain_rows(response, table, options->csv);
+        explain_rows(k, *out, table, options->csv);
     if (code == EXIT_DONE && file != NULL && !options->dry_run)
-        return issue_commands(k, file, table->branches, response);
-    return finish(k, code, response, print_result);
+        return issue_commands(k, file, table->branches, *out);
+    return code;
 }
 
-static enum exit_code add(struct ksctl *k, const char *argument)
+static enum exit_code add(struct ksctl *k, json_t **out)
 {
     struct add_options options = {.fields = json_object()};
     struct branch_table table = {0};
-    bool valid = read_options(k, argument, &options);
+    bool valid = read_options(k, last_argument(k), &options);
     if (options.csv == NULL)
         table.branches = json_pack("[{}]");
     else if (valid)
@@ -228,7 +202,7 @@ static enum exit_code add(struct ksctl *k, const char *argument)
     if (valid && options.commands != NULL)
         valid = command_file_open(&file, options.commands, options.append);
     enum exit_code code =
-        valid ? submit(k, &options, &table, options.commands != NULL ? &file : NULL) : EXIT_USAGE;
+        valid ? submit(k, &options, &table, options.commands != NULL ? &file : NULL, out) : EXIT_USAGE;
     command_file_close(&file);
     json_decref(table.branches);
     json_decref(table.rows);
@@ -236,26 +210,12 @@ static enum exit_code add(struct ksctl *k, const char *argument)
     return code;
 }
 
-static void print_command(struct ksctl *k, const json_t *response)
+static enum exit_code enrol_command(struct ksctl *k, json_t **out)
 {
-    fprintf(k->out, "%s\n", text_at(response, "command"));
-    print_findings(response);
-}
-
-static enum exit_code enrol_command(struct ksctl *k, const char *address)
-{
-    json_t *response;
-    enum exit_code code = branch_enrol_request(k, k->words[2], address, true, &response);
-    return finish(k, code, response, print_command);
+    return branch_enrol_request(k, argument_of(k, "GROUP"), last_argument(k), true, out);
 }
 
 /* ---- list, show, remove ---- */
-
-/* The server's counts ignore --state, so they would not add up to the total. */
-static void print_list(struct ksctl *k, const json_t *response)
-{
-    render_branches(k->out, response, option_of(k, "--state") == NULL);
-}
 
 static void print_removed(struct ksctl *k, const json_t *response)
 {
@@ -267,11 +227,13 @@ static void print_removed(struct ksctl *k, const json_t *response)
                 true_at(branch, "partly_readmitted") ? "  (admitted to some groups)" : "");
 }
 
-static enum exit_code list_removed(struct ksctl *k)
+/* The server's counts ignore --state, so they would not add up to the total. */
+static void print_list(struct ksctl *k, const json_t *response)
 {
-    json_t *response;
-    enum exit_code code = fetch_pages(k, PATH_removed_branches, "?limit=1000", "", &response);
-    return finish(k, code, response, print_removed);
+    if (option_of(k, "--removed") != NULL)
+        print_removed(k, response);
+    else
+        render_branches(k->out, response, option_of(k, "--state") == NULL);
 }
 
 /* Replaces the query by a longer one, or by NULL if memory is exhausted. */
@@ -287,36 +249,25 @@ static void add_parameter(struct ksctl *k, json_t **query, const char *name, con
     *query = longer;
 }
 
-static enum exit_code list(struct ksctl *k, const char *filter)
+static enum exit_code list(struct ksctl *k, json_t **out)
 {
+    const struct client_request removed = {PATH_removed_branches, .query = "?limit=1000"};
     const char *state = option_of(k, "--state"), *sort = option_of(k, "--sort");
     if (option_of(k, "--removed") != NULL) {
         if (state == NULL && sort == NULL)
-            return list_removed(k);
+            return fetch_pages(k, removed, "branches", out);
         fputs("ksctl: --removed cannot be combined with --state or --sort\n", stderr);
         return EXIT_USAGE;
     }
-    json_t *response = NULL, *query = json_string("?limit=1000");
-    add_parameter(k, &query, "q", filter);
+    json_t *query = json_string("?limit=1000");
+    add_parameter(k, &query, "q", last_argument(k));
     add_parameter(k, &query, "group", k->group);
     add_parameter(k, &query, "state", state);
     add_parameter(k, &query, "sort", sort);
-    enum exit_code code =
-        query != NULL ? fetch_pages(k, PATH_branches, json_string_value(query), "", &response) : EXIT_USAGE;
+    const struct client_request request = {PATH_branches, .query = json_string_value(query)};
+    const enum exit_code code = query != NULL ? fetch_pages(k, request, "branches", out) : EXIT_USAGE;
     json_decref(query);
-    return finish(k, code, response, print_list);
-}
-
-static void print_branch(struct ksctl *k, const json_t *branch)
-{
-    render_branch(k->out, branch);
-}
-
-static enum exit_code show(struct ksctl *k, const char *identity)
-{
-    json_t *response;
-    enum exit_code code = client_get(k->client, PATH_branch, "", identity, "", false, &response);
-    return finish(k, code, response, print_branch);
+    return code;
 }
 
 static void print_removal(struct ksctl *k, const json_t *result)
@@ -341,10 +292,10 @@ static bool warn_of_cut_off(const json_t *result)
 }
 
 /* A site is deleted with its branch. The server then reports it as unknown, or as an invalid identity. */
-static void explain_removal(const json_t *problem)
+static void explain_removal(struct ksctl *k, json_t *problem)
 {
     const char *type = text_at(problem, "type");
-    client_explain(problem);
+    client_explain(k->client, problem);
     if (!is_there(problem, "evictions") &&
         (strstr(type, ":no-such-branch") != NULL || strstr(type, ":bad-request") != NULL))
         fputs("ksctl: a removed router is known only by its identity; see 'ksctl branch list --removed'\n",
@@ -367,59 +318,47 @@ static void print_resume_command(const char *identity)
     fprintf(stderr, "%s --wait\n", quote);
 }
 
-/* The problem for a branch that is already removed lists its evictions too. This resumes an interrupted wait,
- * and covers a removal whose response was lost in a failover. */
-static enum exit_code remove_and_wait(struct ksctl *k, const char *identity)
+static void print_access_end(struct ksctl *k, const json_t *result)
 {
-    json_t *response;
-    enum exit_code code = client_delete(k->client, PATH_branch_delete, identity, &response);
-    if (code == EXIT_REFUSED && is_there(response, "evictions")) {
-        json_t *result =
-            json_pack("{s:b, s:b, s:i, s:[], s:[], s:O, s:O?}", "changed", false, "dry_run", false, "count",
-                      0, "changes", "findings", "evictions", value_at(response, "evictions"), "access_ends",
-                      value_at(response, "access_ends"));
-        fprintf(stderr, "ksctl: %s\n", text_at(response, "detail"));
-        json_decref(response);
-        response = result;
+    const json_t *evictions = value_at(result, "evictions");
+    const bool is_cut_off = warn_of_cut_off(result);
+    if (true_at(result, "access_ended") || (json_is_array(evictions) && json_array_size(evictions) == 0))
+        fputs(is_cut_off ? "Access has ended, except at the branches that are cut off\n"
+                         : "Access has ended: it holds no valid keys\n",
+              k->out);
+}
+
+/* The problem for a branch that is already removed lists its evictions too. This resumes an interrupted wait,
+ * and covers a removal whose response was lost in a failover. Releases the problem. */
+static json_t *earlier_removal(json_t *problem)
+{
+    json_t *result = json_pack("{s:b, s:b, s:i, s:[], s:[], s:O, s:O?}", "changed", false, "dry_run", false,
+                               "count", 0, "changes", "findings", "evictions", value_at(problem, "evictions"),
+                               "access_ends", value_at(problem, "access_ends"));
+    fprintf(stderr, "ksctl: %s\n", text_at(problem, "detail"));
+    json_decref(problem);
+    return result;
+}
+
+static enum exit_code remove_branch(struct ksctl *k, json_t **out)
+{
+    const bool waits = option_of(k, "--wait") != NULL;
+    const struct client_request request = {PATH_branch_delete, .identity = last_argument(k), .quiet = true};
+    enum exit_code code = client_send(k->client, request, out);
+    if (code == EXIT_REFUSED && waits && is_there(*out, "evictions")) {
+        *out = earlier_removal(*out);
         code = EXIT_DONE;
     }
     if (code == EXIT_REFUSED)
-        explain_removal(response);
+        explain_removal(k, *out);
     if (code == EXIT_DONE && !k->json)
-        print_removal(k, response);
-    if (code == EXIT_DONE)
-        print_resume_command(identity);
-    if (code == EXIT_DONE)
-        code = branch_wait(k, json_object_get(response, "evictions"), k->json ? stderr : k->out);
-    if (k->json && response != NULL) {
-        json_object_set_new(response, "access_ended", json_boolean(code == EXIT_DONE));
-        print_json(k, response);
-    } else if (code == EXIT_DONE) {
-        fputs(warn_of_cut_off(response) ? "Access has ended, except at the branches that are cut off\n"
-                                        : "Access has ended: it holds no valid keys\n",
-              k->out);
+        print_removal(k, *out);
+    if (code == EXIT_DONE && waits) {
+        print_resume_command(request.identity);
+        code = branch_wait(k, json_object_get(*out, "evictions"), k->json ? stderr : k->out);
     }
-    json_decref(response);
-    return code;
-}
-
-static enum exit_code remove_branch(struct ksctl *k, const char *identity)
-{
-    if (option_of(k, "--wait") != NULL)
-        return remove_and_wait(k, identity);
-    json_t *response;
-    enum exit_code code = client_delete(k->client, PATH_branch_delete, identity, &response);
-    if (code == EXIT_REFUSED)
-        explain_removal(response);
-    if (code == EXIT_DONE && !k->json) {
-        print_removal(k, response);
-        warn_of_cut_off(response);
-        if (is_there(response, "evictions") && json_array_size(value_at(response, "evictions")) == 0)
-            fputs("Access has ended: it holds no valid keys\n", k->out);
-    } else if (k->json && response != NULL) {
-        print_json(k, response);
-    }
-    json_decref(response);
+    if (waits)
+        json_object_set_new(*out, "access_ended", json_boolean(code == EXIT_DONE));
     return code;
 }
 
@@ -429,7 +368,6 @@ const struct command branch_commands[] = {
     {"branch add ... [--csv FILE] [--group GROUP]... [--site TEXT] [--label KEY=VALUE]... [--credential "
      "TYPE] "
      "[--secret-file FILE] [--replace] [--readmit] [--enrol-commands FILE] [--append] [--dry-run]",
-     add,
      "Add a branch, or all branches in a CSV file\n"
      "Give an address or a name, or --csv FILE. Options:\n"
      "  --group GROUP        a group that the branch may join; repeatable\n"
@@ -442,27 +380,30 @@ const struct command branch_commands[] = {
      "  --append             complete that file after an interruption\n"
      "  --dry-run            check without changing anything\n"
      "CSV columns: identity, groups, site, credential, secret, label:KEY.",
-     "branch add 10.1.13.2 --group G1 --site Leeds"},
-    {"enrol command GROUP ADDRESS", enrol_command,
+     "branch add 10.1.13.2 --group G1 --site Leeds", .run = add, .print = print_result, .name = NAME_NEW,
+     .flags = USES_GROUP},
+    {"enrol command GROUP ADDRESS",
      "Print the command that enrols and starts a branch\n"
      "ADDRESS is the branch's WAN address. Run the command there, as root. It\n"
      "contains a new one-time token, which is valid for 24 hours.",
-     "enrol command G1 10.1.13.2"},
-    {"branch list [--state STATE] [--sort KEY] [--removed]", list,
+     "enrol command G1 10.1.13.2", .run = enrol_command, .message = "{command}", .name = NAME_ADDRESS},
+    {"branch list [--state STATE] [--sort KEY] [--removed]",
      "List all routers and their health\n"
      "  --state STATE  attention, or a list of healthy, inactive, unknown, degraded\n"
      "                 and failed, separated by commas\n"
      "  --sort KEY     identity, site, state, backend, version or last_contact;\n"
      "                 -KEY reverses the order\n"
      "  --removed      list the removed routers instead",
-     "branch list --state attention --sort site"},
-    {"branch list TEXT [--state STATE] [--sort KEY]", list, "Find routers by identity, site or label",
-     "branch list region=north"},
-    {"branch show ROUTER", show, "Show a router and its health\n" ROUTER_HELP, "branch show 10.1.13.2"},
-    {"branch remove ROUTER [--wait]", remove_branch,
+     "branch list --state attention --sort site", .run = list, .print = print_list, .flags = USES_GROUP},
+    {"branch list TEXT [--state STATE] [--sort KEY]", "Find routers by identity, site or label",
+     "branch list region=north", .run = list, .print = print_list, .flags = USES_GROUP},
+    {"branch show ROUTER", "Show a router and its health\n" ROUTER_HELP, "branch show 10.1.13.2",
+     .route = PATH_branch, .render = render_branch, .name = NAME_ROUTER},
+    {"branch remove ROUTER [--wait]",
      "Revoke a router's access to all groups\n" ROUTER_HELP "\n"
      "With --wait, exits with 0 only when the keys that the router holds are\n"
      "deleted in every group.",
-     "branch remove 10.1.13.2 --wait"},
+     "branch remove 10.1.13.2 --wait", .run = remove_branch, .print = print_access_end, .name = NAME_REMOVAL,
+     .flags = ALL_GROUPS | IS_CHECK},
+    {0},
 };
-const size_t branch_command_count = ARRAY_LEN(branch_commands);

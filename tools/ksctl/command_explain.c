@@ -4,12 +4,12 @@
 
 #include "base/addr.h"
 #include "base/ignore.h"
+#include "tools/ksctl/command.h"
 #include "tools/ksctl/explain_gm.h"
-#include "tools/ksctl/ksctl.h"
 
 static const char no_peer[] = "0.0.0.0";
 
-static void render(FILE *out, const json_t *answer, const json_t *branch)
+static void render(FILE *out, const json_t *answer)
 {
     size_t i;
     const json_t *step;
@@ -25,10 +25,10 @@ static void render(FILE *out, const json_t *answer, const json_t *branch)
             fprintf(out, "%-28s %s\n", "", text_at(step, "remedy"));
     }
     const json_t *problems = value_at(answer, "problems");
-    fputs(is_there(branch, "health") || json_array_size(problems) > 0 ? "\n" : "", out);
-    render_verdict(out, branch);
+    fputs(is_there(answer, "health") || json_array_size(problems) > 0 ? "\n" : "", out);
+    render_verdict(out, answer);
     for (i = 0; i < json_array_size(problems); i++)
-        if (strcmp(text_at(json_array_get(problems, i), "cause"), text_at(branch, "health.cause")) != 0)
+        if (strcmp(text_at(json_array_get(problems, i), "cause"), text_at(answer, "health.cause")) != 0)
             render_problem(out, json_array_get(problems, i), false);
 }
 
@@ -90,8 +90,9 @@ static void add_by_address(struct ksctl *k, const char *argument, json_t *groups
     json_decref(found);
 }
 
-static enum exit_code explain(struct ksctl *k, const char *argument)
+static enum exit_code explain(struct ksctl *k, json_t **out)
 {
+    const char *argument = last_argument(k);
     char query[160], peer[ADDR_TEXT_MAX];
     json_t *health = NULL, *cluster = NULL, *groups = NULL, *traces = NULL, *status = NULL;
     enum exit_code code = client_get(k->client, PATH_readyz, "", "", "", true, &health);
@@ -124,21 +125,19 @@ static enum exit_code explain(struct ksctl *k, const char *argument)
     json_t *answer = code == EXIT_DONE || gone ? explain_gm(&facts) : NULL;
     json_object_set(answer, "problems", json_object_get(status, "problems"));
     json_object_set(answer, "health", json_object_get(k->named, "health"));
-    if (answer != NULL && k->json)
-        print_json(k, answer);
-    else if (answer != NULL)
-        render(k->out, answer, k->named);
-    json_t *all[] = {health, cluster, groups, traces, status, answer};
+    *out = answer;
+    json_t *all[] = {health, cluster, groups, traces, status};
     for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++)
         json_decref(all[i]);
     return code;
 }
 
 const struct command explain_commands[] = {
-    {"explain gm MEMBER", explain,
+    {"explain gm MEMBER",
      "Diagnose a member step by step\n"
      "MEMBER is an address, name or site. Stops at the first failed check, suggests\n"
      "a fix, and ends with the router's health as in \"branch list\".",
-     "explain gm 10.1.13.2"},
+     "explain gm 10.1.13.2", .run = explain, .render = render, .name = NAME_MEMBER,
+     .flags = USES_GROUP | IS_CHECK | RUNS_UNREACHABLE},
+    {0},
 };
-const size_t explain_command_count = sizeof(explain_commands) / sizeof(explain_commands[0]);

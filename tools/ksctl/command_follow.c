@@ -4,7 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "tools/ksctl/ksctl.h"
+#include "tools/ksctl/command.h"
 
 enum { LINE_MAX_LEN = 512, WORD_MAX_LEN = 64 };
 
@@ -90,26 +90,12 @@ static void print_upstream(FILE *out, const json_t *told)
         fprintf(out, "! A policy change is pending until the next upstream key\n");
 }
 
-static enum exit_code print_answer(struct ksctl *k, enum exit_code code, json_t *told)
+/* States when the cluster's members lose contact with those that remain upstream. */
+static void print_lead_effect(struct ksctl *k, const json_t *response)
 {
-    if (k->json && told != NULL)
-        print_json(k, told);
-    else if (code == EXIT_DONE)
-        print_upstream(k->out, told);
-    json_decref(told);
-    return code;
-}
-
-static enum exit_code follow(struct ksctl *k, const char *argument)
-{
-    json_t *told;
-    enum exit_code code = client_post(k->client, PATH_upstream_follow, argument, NULL, &told);
-    return print_answer(k, code, told);
-}
-
-/* When they are parted, and who. */
-static void print_led(struct ksctl *k, const char *group, long long left)
-{
+    const char *group = argument_of(k, "GROUP");
+    const long long left = strtoll(option_of(k, "--left"), NULL, 10);
+    print_upstream(k->out, response);
     json_t *told = NULL;
     const json_t *teks = NULL, *last = NULL;
     if (client_get(k->client, PATH_policy, group, "", "", true, &told) == EXIT_DONE)
@@ -126,38 +112,11 @@ static void print_led(struct ksctl *k, const char *group, long long left)
     json_decref(told);
 }
 
-/* Whoever says how many members of the others cannot read ours from the next key on has looked. What is no number goes as it is: the server
- * says what it expects. */
-static enum exit_code lead(struct ksctl *k, const char *argument)
-{
-    char *end;
-    json_t *told;
-    errno = 0;
-    long long left = strtoll(argument, &end, 10);
-    bool is_number = *argument >= '0' && *argument <= '9' && *end == '\0' && errno == 0;
-    json_t *body =
-        is_number ? json_pack("{s:I}", "left", (json_int_t)left) : json_pack("{s:s}", "left", argument);
-    enum exit_code code = client_post(k->client, PATH_upstream_lead, k->words[2], body, &told);
-    json_decref(body);
-    code = print_answer(k, code, told);
-    if (code == EXIT_DONE && !k->json)
-        print_led(k, k->words[2], left);
-    return code;
-}
-
-static enum exit_code show_one(struct ksctl *k, const char *argument)
-{
-    json_t *told;
-    enum exit_code code = client_get(k->client, PATH_upstream, argument, "", "", false, &told);
-    return print_answer(k, code, told);
-}
-
-static enum exit_code show_all(struct ksctl *k, const char *argument)
+static enum exit_code get_all(struct ksctl *k, json_t **out)
 {
     json_t *groups, *all = json_array();
     const json_t *one;
     size_t i;
-    (void)argument;
     enum exit_code code = fetch_groups(k, NEED_GROUP, NULL, &groups);
     json_array_foreach(groups, i, one)
     {
@@ -168,13 +127,15 @@ static enum exit_code show_all(struct ksctl *k, const char *argument)
             json_array_append(all, told);
         json_decref(told);
     }
-    if (k->json && code == EXIT_DONE)
-        print_json(k, all);
-    else if (code == EXIT_DONE)
-        json_array_foreach(all, i, one) print_upstream(k->out, one);
     json_decref(groups);
-    json_decref(all);
+    *out = all;
     return code;
+}
+
+static void render_all(FILE *out, const json_t *all)
+{
+    for (size_t i = 0; i < json_array_size(all); i++)
+        print_upstream(out, json_array_get(all, i));
 }
 
 /* An answer to group's GET; NULL: none, as of a server of before. */
@@ -305,7 +266,7 @@ static enum exit_code sort_members(struct ksctl *k, const char *path, json_t **o
     json_t *groups, *cluster = NULL, *here = json_array(), *servers = json_array();
     const json_t *member;
     size_t i;
-    k->group = k->words[2];
+    k->group = argument_of(k, "GROUP");
     enum exit_code code = fetch_groups(k, NEED_MEMBERS, NULL, &groups);
     if (code == EXIT_DONE)
         code = client_get(k->client, PATH_cluster, "", "", "", false, &cluster);
@@ -327,26 +288,18 @@ static enum exit_code sort_members(struct ksctl *k, const char *path, json_t **o
     return code == EXIT_DONE && *out == NULL ? EXIT_REFUSED : code;
 }
 
-static enum exit_code compare(struct ksctl *k, const char *argument)
+static enum exit_code compare(struct ksctl *k, json_t **out)
 {
-    json_t *answer;
-    enum exit_code code = sort_members(k, argument, &answer);
-    if (code == EXIT_DONE && k->json)
-        print_json(k, answer);
-    else if (code == EXIT_DONE)
-        print_compared(k->out, answer);
-    json_decref(answer);
-    return code;
+    return sort_members(k, last_argument(k), out);
 }
 
 /* Only if as many are left as the operator thinks. */
-static enum exit_code lead_checked(struct ksctl *k, const char *argument)
+static enum exit_code lead(struct ksctl *k, json_t **out)
 {
     const char *expected = option_of(k, "--left"), *list = option_of(k, "--list");
     json_t *answer;
-    (void)argument;
     if (list == NULL)
-        return lead(k, expected);
+        return command_send(k, number_body("left", expected), out);
     enum exit_code code = sort_members(k, list, &answer);
     const json_t *left = json_object_get(answer, "only_there");
     size_t count = json_array_size(left);
@@ -360,26 +313,28 @@ static enum exit_code lead_checked(struct ksctl *k, const char *argument)
         code = EXIT_REFUSED;
     }
     json_decref(answer);
-    return code == EXIT_DONE ? lead(k, expected) : code;
+    return code == EXIT_DONE ? command_send(k, number_body("left", expected), out) : code;
 }
 
 const struct command follow_commands[] = {
-    {"show upstream", show_all, "Show the source of each group's traffic keys", NULL},
-    {"show upstream GROUP", show_one, "Show the source of one group's traffic keys", "show upstream G1"},
-    {"upstream follow GROUP", follow,
+    {"show upstream", "Show the source of each group's traffic keys", .run = get_all, .render = render_all,
+     .flags = USES_GROUP | IN_TECH},
+    {"show upstream GROUP", "Show the source of one group's traffic keys", "show upstream G1",
+     .route = PATH_upstream, .render = print_upstream},
+    {"upstream follow GROUP",
      "Use the traffic keys of upstream key servers\n"
      "The servers are listed in the group's \"upstream\" setting in ksd.conf. See\n"
      "docs/how-to/migrate-from-cisco.md.",
-     "upstream follow G1"},
-    {"upstream lead GROUP --left N [--list FILE]", lead_checked,
+     "upstream follow G1", .route = PATH_upstream_follow, .render = print_upstream},
+    {"upstream lead GROUP --left N [--list FILE]",
      "Generate the traffic keys in this cluster again\n"
      "N confirms how many members remain upstream. From the next key on, they\n"
      "cannot exchange traffic with this cluster's members. With --list, refused\n"
      "unless exactly N members in FILE are registered only upstream.",
-     "upstream lead G1 --left 0"},
-    {"upstream compare GROUP FILE", compare,
+     "upstream lead G1 --left 0", .route = PATH_upstream_lead, .run = lead, .print = print_lead_effect},
+    {"upstream compare GROUP FILE",
      "Compare upstream and local member lists\n"
      "FILE holds the upstream server's \"show crypto gdoi ks members\" output.",
-     "upstream compare G1 members.txt"},
+     "upstream compare G1 members.txt", .run = compare, .render = print_compared},
+    {0},
 };
-const size_t follow_command_count = sizeof(follow_commands) / sizeof(follow_commands[0]);

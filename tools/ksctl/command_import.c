@@ -132,7 +132,7 @@ static void print_as_json(struct ksctl *k, const struct ios_request *request, co
     for (size_t i = 0; i < result->file_count; i++)
         json_array_append_new(files, json_string(result->files[i].name));
     json_t *all = json_pack("{s:o, s:o}", "findings", findings, "files", files);
-    print_json(k, all);
+    print_response(k, all);
     json_decref(all);
 }
 
@@ -170,12 +170,12 @@ static enum exit_code convert(struct ksctl *k, const struct ios_request *request
     return code;
 }
 
-enum exit_code policy_import(struct ksctl *k, const char *argument)
+enum exit_code policy_import(struct ksctl *k, json_t **out)
 {
     struct ios_request request = {0};
     struct input_file files[IOS_INPUT_MAX] = {0};
     char directory[PATH_MAX];
-    (void)argument;
+    (void)out;
     bool ready = parse_arguments(k, &request);
     for (size_t i = 0; i < request.input_count && ready; i++) {
         ready = input_file_open(&files[i], request.inputs[i].name);

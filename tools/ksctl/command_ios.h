@@ -2,9 +2,9 @@
 #ifndef API_CLI_COMMAND_IOS_H
 #define API_CLI_COMMAND_IOS_H
 
-#include "tools/ksctl/ksctl.h"
+#include "tools/ksctl/command.h"
 
-enum exit_code policy_import(struct ksctl *k, const char *argument);
-enum exit_code policy_router_config(struct ksctl *k, const char *argument);
+enum exit_code policy_import(struct ksctl *k, json_t **out);
+enum exit_code policy_router_config(struct ksctl *k, json_t **out);
 
 #endif

@@ -13,9 +13,9 @@
 #include "base/secret.h"
 #include "base/text/duration_text.h"
 #include "base/text/hex.h"
+#include "tools/ksctl/command.h"
 #include "tools/ksctl/command_ios.h"
 #include "tools/ksctl/input_file.h"
-#include "tools/ksctl/ksctl.h"
 
 enum {
     ACT_LEN = 16,
@@ -141,21 +141,6 @@ static void render_arrivals(struct ksctl *k, const json_t *answer)
     }
 }
 
-static void render_changes(FILE *out, const json_t *answer)
-{
-    size_t i;
-    json_t *line;
-    json_array_foreach(value_at(answer, "changes"), i, line) fprintf(out, "  %s\n", json_string_value(line));
-}
-
-static void render_restores(FILE *out, const json_t *answer)
-{
-    size_t i;
-    json_t *line;
-    json_array_foreach(value_at(answer, "restores"), i, line)
-        fprintf(out, "Restores access: %s\n", json_string_value(line));
-}
-
 static void render_coverage(FILE *out, const json_t *answer)
 {
     size_t i;
@@ -199,11 +184,11 @@ static void render_outcome(struct ksctl *k, const json_t *answer)
                 count == 1 ? "" : "s");
     else
         fprintf(k->out, "Revision %lld, %lld change%s:\n", revision, count, count == 1 ? "" : "s");
-    render_changes(k->out, answer);
+    render_strings(k->out, "  ", value_at(answer, "changes"));
     render_coverage(k->out, answer);
     json_array_foreach(value_at(answer, "findings"), i, line)
         fprintf(k->out, "Note: %s\n", json_string_value(line));
-    render_restores(k->out, answer);
+    render_strings(k->out, "Restores access: ", value_at(answer, "restores"));
     render_warnings(k->out, answer);
     if (shut_out > 0)
         fprintf(k->out, "Registered members denied access: %lld\n", shut_out);
@@ -219,7 +204,6 @@ static void render_outcome(struct ksctl *k, const json_t *answer)
 
 struct change {
     enum path path;
-    const char *method;
     const json_t *body;
     char match[32]; /* If-Match; empty: none */
 };
@@ -240,10 +224,11 @@ static enum exit_code send_change(struct ksctl *k, const struct change *change, 
     snprintf(query, sizeof(query), "?act=%s&author=%s%s", hex_text(id, raw, sizeof(raw)),
              escaped != NULL ? escaped : "", option);
     free(escaped);
+    const struct client_request request = {change->path, .query = query, .if_match = change->match,
+                                           .body = change->body, .quiet = true};
     for (int i = 0; i < TRIES; i++) {
         json_decref(*answer);
-        code =
-            client_send(k->client, change->path, change->method, query, change->match, change->body, answer);
+        code = client_send(k->client, request, answer);
         if (code != EXIT_REFUSED || strstr(text_at(*answer, "type"), ":outcome-unknown") == NULL)
             break;
     }
@@ -265,9 +250,9 @@ static bool is_confirmed(const json_t *preview)
     if (!loses && !restores && !unchecked && cut_off == NULL)
         return true;
     if (unchecked)
-        render_changes(stderr, preview);
+        render_strings(stderr, "  ", value_at(preview, "changes"));
     render_coverage(stderr, preview);
-    render_restores(stderr, preview);
+    render_strings(stderr, "Restores access: ", value_at(preview, "restores"));
     for (size_t i = 0; i < json_array_size(cut_off); i++)
         fprintf(stderr, "Note: %s\n", text_at(json_array_get(cut_off, i), "text"));
     if (unchecked)
@@ -320,25 +305,19 @@ static bool is_interactive(void)
     return getenv("KSCTL_INTERACTIVE") != NULL || (isatty(STDIN_FILENO) && isatty(STDERR_FILENO));
 }
 
-static enum exit_code act(struct ksctl *k, const struct change *change)
+static enum exit_code submit(struct ksctl *k, const struct change *change, json_t **out)
 {
     const bool dry_run = option_of(k, "--dry-run") != NULL;
-    json_t *answer = NULL;
     enum exit_code code = !dry_run && option_of(k, "--yes") == NULL && is_interactive()
-                              ? preview_and_send(k, *change, &answer)
-                              : send_change(k, change, dry_run ? "&dry_run=true" : "", &answer);
-    if (code == EXIT_REFUSED && answer != NULL)
-        client_explain(answer);
-    if (code == EXIT_REFUSED && is_conflict(answer) && change->path == PATH_policy_put)
+                              ? preview_and_send(k, *change, out)
+                              : send_change(k, change, dry_run ? "&dry_run=true" : "", out);
+    if (code == EXIT_REFUSED && *out != NULL)
+        client_explain(k->client, *out);
+    if (code == EXIT_REFUSED && is_conflict(*out) && change->path == PATH_policy_put)
         fprintf(stderr,
                 "ksctl: the current revision is %lld; review 'ksctl policy history', then add '--over %lld' "
                 "to override it\n",
-                (long long)number_at(answer, "revision"), (long long)number_at(answer, "revision"));
-    if (k->json && answer != NULL)
-        print_json(k, answer);
-    else if (code == EXIT_DONE)
-        render_outcome(k, answer);
-    json_decref(answer);
+                (long long)number_at(*out, "revision"), (long long)number_at(*out, "revision"));
     return code;
 }
 
@@ -359,9 +338,9 @@ static bool make_plain(struct input_file *file, const char *path)
     return true;
 }
 
-static enum exit_code apply(struct ksctl *k, const char *path)
+static enum exit_code apply(struct ksctl *k, json_t **out)
 {
-    const char *over = option_of(k, "--over");
+    const char *path = last_argument(k), *over = option_of(k, "--over");
     struct input_file file;
     if (!input_file_open(&file, path) || !make_plain(&file, path))
         return EXIT_REFUSED;
@@ -372,19 +351,19 @@ static enum exit_code apply(struct ksctl *k, const char *path)
         fprintf(stderr, "ksctl: %s: is not UTF-8 text\n", path);
     json_t *body = json_pack("{s:s, s:o, s:o}", "name", path, "conf", text, "files", files);
     input_file_close(&file);
-    struct change change = {.path = PATH_policy_put, .method = "PUT", .body = body};
+    struct change change = {.path = PATH_policy_put, .body = body};
     if (over != NULL)
         snprintf(change.match, sizeof(change.match), "\"%.20s\"", over);
-    enum exit_code code = body != NULL ? act(k, &change) : EXIT_REFUSED;
+    enum exit_code code = body != NULL ? submit(k, &change, out) : EXIT_REFUSED;
     json_decref(body);
     return code;
 }
 
 /* Sets the shortest lifetimes that the reserve allows. */
-static enum exit_code set_reserve(struct ksctl *k, const char *duration)
+static enum exit_code set_reserve(struct ksctl *k, json_t **out)
 {
     enum { RESERVE_S_MIN = 3 * 60, RESERVE_S_MAX = 7 * 86400 };
-    const char *name = k->words[2];
+    const char *name = argument_of(k, "GROUP"), *duration = last_argument(k);
     const json_int_t reserve_s = duration_text_parse_s(duration);
     json_t *group;
     if (reserve_s < RESERVE_S_MIN || reserve_s > RESERVE_S_MAX) {
@@ -393,49 +372,29 @@ static enum exit_code set_reserve(struct ksctl *k, const char *duration)
     }
     /* A patch would take an unknown name for a new group. */
     enum exit_code code = client_get(k->client, PATH_policy_group, name, "", "", false, &group);
-    if (code != EXIT_DONE && k->json && group != NULL)
-        print_json(k, group);
     json_decref(group);
     if (code != EXIT_DONE)
         return code;
     json_t *body = json_pack("{s:{s:{s:{s:I, s:I}, s:{s:I}}}}", "groups", name, "tek", "reserve_s", reserve_s,
                              "lifetime_s", 2 * reserve_s, "kek", "lifetime_s", 4 * reserve_s);
-    code = act(k, &(struct change){.path = PATH_policy_patch, .method = "PATCH", .body = body});
+    code = submit(k, &(struct change){.path = PATH_policy_patch, .body = body}, out);
     json_decref(body);
     return code;
 }
 
-/* An argument that is not a number is sent unchanged, and the server reports the error. */
-static enum exit_code reverse(struct ksctl *k, enum path path)
+static enum exit_code reverse(struct ksctl *k, json_t **out)
 {
-    char *end;
-    const char *number = k->words[2];
-    long long revision = strtoll(number, &end, 10);
-    bool is_number = *number >= '0' && *number <= '9' && *end == '\0';
-    json_t *body = is_number ? json_pack("{s:I}", "revision", (json_int_t)revision)
-                             : json_pack("{s:s}", "revision", number);
-    enum exit_code code = act(k, &(struct change){.path = path, .method = "POST", .body = body});
+    json_t *body = number_body("revision", last_argument(k));
+    enum exit_code code = submit(k, &(struct change){.path = k->command->route, .body = body}, out);
     json_decref(body);
     return code;
 }
 
-static enum exit_code rollback(struct ksctl *k, const char *argument)
-{
-    (void)argument;
-    return reverse(k, PATH_policy_rollback);
-}
+/* ---- revisions ---- */
 
-static enum exit_code undo(struct ksctl *k, const char *argument)
+static enum exit_code fetch(struct ksctl *k, const char *query, json_t **out)
 {
-    (void)argument;
-    return reverse(k, PATH_policy_undo);
-}
-
-/* ---- what is and was ---- */
-
-static enum exit_code fetch(struct ksctl *k, const char *number, json_t **out)
-{
-    const char *query = k->json ? "" : "?as=file";
+    const char *number = argument_of(k, "N");
     if (*number != '\0')
         return client_get(k->client, PATH_policy_revision, number, "", query, false, out);
     if (k->group != NULL)
@@ -443,104 +402,70 @@ static enum exit_code fetch(struct ksctl *k, const char *number, json_t **out)
     return client_get(k->client, PATH_policy_show, "", "", query, false, out);
 }
 
-static enum exit_code show(struct ksctl *k, const char *argument)
+static enum exit_code show(struct ksctl *k, json_t **out)
 {
-    json_t *answer, *line;
-    size_t i;
-    enum exit_code code = fetch(k, argument, &answer);
-    if (k->json && answer != NULL)
-        print_json(k, answer);
-    else if (code == EXIT_DONE)
-        json_array_foreach(value_at(answer, "lines"), i, line)
-            fprintf(k->out, "%s\n", json_string_value(line));
-    json_decref(answer);
-    return code;
+    return fetch(k, k->json ? "" : "?as=file", out);
 }
 
-static enum exit_code export_file(struct ksctl *k, const char *argument)
+static enum exit_code export_file(struct ksctl *k, json_t **out)
 {
+    const char *path = last_argument(k);
     char *text = NULL;
     size_t len = 0;
-    FILE *out = k->out, *memory = open_memstream(&text, &len);
+    json_t *policy;
+    FILE *memory = open_memstream(&text, &len);
     if (memory == NULL)
         return EXIT_REFUSED;
-    const bool json = k->json;
-    k->out = memory;
-    k->json = false;
-    enum exit_code code = show(k, "");
-    k->out = out;
+    enum exit_code code = fetch(k, "?as=file", &policy);
+    render_lines(memory, policy);
+    json_decref(policy);
     fclose(memory);
-    if (code == EXIT_DONE && file_save(argument, (struct bytes){(uint8_t *)text, len}, NULL) != E_OK) {
-        fprintf(stderr, "ksctl: %s: %s\n", argument, strerror(errno));
+    if (code == EXIT_DONE && file_save(path, (struct bytes){(uint8_t *)text, len}, NULL) != E_OK) {
+        fprintf(stderr, "ksctl: %s: %s\n", path, strerror(errno));
         code = EXIT_REFUSED;
     }
-    json_t *result = json_pack("{s:s, s:I}", "file", argument, "bytes", (json_int_t)len);
-    if (code == EXIT_DONE && json)
-        print_json(k, result);
-    json_decref(result);
+    *out = json_pack("{s:s, s:I}", "file", path, "bytes", (json_int_t)len);
     free(text);
     return code;
 }
 
-static enum exit_code show_diff(struct ksctl *k, const char *query, const char *none)
+static enum exit_code diff(struct ksctl *k, json_t **out)
 {
-    json_t *answer, *line;
-    size_t i;
-    enum exit_code code = client_get(k->client, PATH_policy_diff, "", "", query, false, &answer);
-    if (k->json && answer != NULL)
-        print_json(k, answer);
-    else if (code == EXIT_DONE && number_at(answer, "count") == 0)
-        fprintf(k->out, "%s\n", none);
-    else if (code == EXIT_DONE)
-        json_array_foreach(value_at(answer, "changes"), i, line)
-            fprintf(k->out, "%s\n", json_string_value(line));
-    json_decref(answer);
-    return code;
+    char query[96] = "";
+    if (argument_find(k, "M") != NULL)
+        snprintf(query, sizeof(query), "?from=%.20s&to=%.20s", argument_of(k, "N"), argument_of(k, "M"));
+    else if (*last_argument(k) != '\0')
+        snprintf(query, sizeof(query), "?from=%.20s", last_argument(k));
+    return client_get(k->client, PATH_policy_diff, "", "", query, false, out);
 }
 
-static enum exit_code diff(struct ksctl *k, const char *argument)
+static void render_diff(FILE *out, const json_t *answer)
 {
-    char query[64] = "";
-    if (*argument != '\0')
-        snprintf(query, sizeof(query), "?from=%.20s", argument);
-    return show_diff(k, query, "No difference");
+    if (number_at(answer, "count") == 0)
+        fputs("No difference\n", out);
+    render_strings(out, "", value_at(answer, "changes"));
 }
 
-static enum exit_code diff_two(struct ksctl *k, const char *argument)
+static void render_file_diff(FILE *out, const json_t *answer)
 {
-    char query[96];
-    snprintf(query, sizeof(query), "?from=%.20s&to=%.20s", k->words[2], argument);
-    return show_diff(k, query, "No difference");
+    if (number_at(answer, "count") == 0)
+        fputs("This key server's configuration file matches the cluster policy\n", out);
+    render_strings(out, "", value_at(answer, "changes"));
 }
 
-static enum exit_code diff_file(struct ksctl *k, const char *argument)
+static void render_history(FILE *out, const json_t *answer)
 {
-    (void)argument;
-    return show_diff(k, "?to=file", "This key server's configuration file matches the cluster policy");
-}
-
-static enum exit_code history(struct ksctl *k, const char *argument)
-{
-    json_t *answer, *revision, *line;
-    size_t i, j;
-    (void)argument;
-    enum exit_code code = client_get(k->client, PATH_policy_revisions, "", "", "", false, &answer);
-    if (k->json && answer != NULL)
-        print_json(k, answer);
-    else if (code == EXIT_DONE)
-        json_array_foreach(value_at(answer, "revisions"), i, revision)
-        {
-            const char *way = text_at(revision, "way");
-            fprintf(k->out, "%lld  %s  %s", (long long)number_at(revision, "revision"),
-                    text_at(revision, "time"), text_at(revision, "author"));
-            if (strcmp(way, "ksctl") == 0 || strcmp(way, "REST") == 0 || strcmp(way, "rollback") == 0)
-                fprintf(k->out, " by %s at %s", way, text_at(revision, "server"));
-            fprintf(k->out, "\n");
-            json_array_foreach(value_at(revision, "changes"), j, line)
-                fprintf(k->out, "    %s\n", json_string_value(line));
-        }
-    json_decref(answer);
-    return code;
+    const json_t *revisions = value_at(answer, "revisions");
+    for (size_t i = 0; i < json_array_size(revisions); i++) {
+        const json_t *revision = json_array_get(revisions, i);
+        const char *way = text_at(revision, "way");
+        fprintf(out, "%lld  %s  %s", (long long)number_at(revision, "revision"), text_at(revision, "time"),
+                text_at(revision, "author"));
+        if (strcmp(way, "ksctl") == 0 || strcmp(way, "REST") == 0 || strcmp(way, "rollback") == 0)
+            fprintf(out, " by %s at %s", way, text_at(revision, "server"));
+        fputc('\n', out);
+        render_strings(out, "    ", value_at(revision, "changes"));
+    }
 }
 
 #define APPROVAL_HELP                                                                                        \
@@ -550,42 +475,49 @@ static enum exit_code history(struct ksctl *k, const char *argument)
     "              a branch"
 
 const struct command policy_commands[] = {
-    {"policy show", show, "Show the cluster policy in ksd.conf syntax", NULL},
-    {"policy show N", show, "Show policy revision N", "policy show 3"},
-    {"policy apply FILE [--over N] [--dry-run] [--yes]", apply,
+    {"policy show", "Show the cluster policy in ksd.conf syntax", .run = show, .render = render_lines,
+     .flags = USES_GROUP | IN_TECH},
+    {"policy show N", "Show policy revision N", "policy show 3", .run = show, .render = render_lines},
+    {"policy apply FILE [--over N] [--dry-run] [--yes]",
      "Apply a policy file to the cluster\n"
      "FILE uses ksd.conf syntax. Files that it refers to are read on this host.\n"
      "Refused if it conflicts with a newer revision.\n"
      "  --over N    override revision N, which must be the current one\n" APPROVAL_HELP,
-     "policy apply groups.conf --dry-run"},
-    {"policy reserve GROUP DURATION [--dry-run] [--yes]", set_reserve,
+     "policy apply groups.conf --dry-run", .run = apply, .print = render_outcome},
+    {"policy reserve GROUP DURATION [--dry-run] [--yes]",
      "Set how long traffic outlasts the key servers\n"
      "Also sets the TEK lifetime to twice and the KEK lifetime to four times DURATION.\n" APPROVAL_HELP,
-     "policy reserve G1 12h --dry-run"},
-    {"policy diff", diff, "Show the changes in the latest revision", NULL},
-    {"policy diff N", diff, "Show the changes since revision N", "policy diff 3"},
-    {"policy diff N M", diff_two, "Compare two policy revisions", "policy diff 3 5"},
-    {"policy diff file", diff_file, "Compare the policy with the server's ksd.conf", NULL},
-    {"policy history", history, "List policy revisions with authors and changes", NULL},
-    {"policy rollback N [--dry-run] [--yes]", rollback,
-     "Restore revision N as a new revision\n" APPROVAL_HELP, "policy rollback 3"},
-    {"policy undo N [--dry-run] [--yes]", undo,
+     "policy reserve G1 12h --dry-run", .run = set_reserve, .print = render_outcome},
+    {"policy diff", "Show the changes in the latest revision", .route = PATH_policy_diff,
+     .render = render_diff},
+    {"policy diff N", "Show the changes since revision N", "policy diff 3", .run = diff,
+     .render = render_diff},
+    {"policy diff N M", "Compare two policy revisions", "policy diff 3 5", .run = diff,
+     .render = render_diff},
+    {"policy diff file", "Compare the policy with the server's ksd.conf", .route = PATH_policy_diff,
+     .query = "?to=file", .render = render_file_diff},
+    {"policy history", "List policy revisions with authors and changes", .route = PATH_policy_revisions,
+     .render = render_history, .flags = IN_TECH},
+    {"policy rollback N [--dry-run] [--yes]", "Restore revision N as a new revision\n" APPROVAL_HELP,
+     "policy rollback 3", .route = PATH_policy_rollback, .run = reverse, .print = render_outcome},
+    {"policy undo N [--dry-run] [--yes]",
      "Reverse revision N and keep later changes\n"
      "Refused if a later revision changed the same setting or entry.\n" APPROVAL_HELP,
-     "policy undo 4"},
-    {"policy export", show, "Print the policy for editing, without secrets", NULL},
-    {"policy export FILE", export_file, "Save the policy to a file, without secrets",
-     "policy export groups.conf"},
-    {"policy import FILE ... --out DIR [--address IP] [--group NAME] [--accept CODE,...]", policy_import,
+     "policy undo 4", .route = PATH_policy_undo, .run = reverse, .print = render_outcome},
+    {"policy export", "Print the policy for editing, without secrets", .run = show, .render = render_lines,
+     .flags = USES_GROUP},
+    {"policy export FILE", "Save the policy to a file, without secrets", "policy export groups.conf",
+     .run = export_file, .flags = USES_GROUP},
+    {"policy import FILE ... --out DIR [--address IP] [--group NAME] [--accept CODE,...]",
      "Convert IOS configurations; nothing is applied\n"
      "--address is that of a Quorate key server.\n"
      "Exits with status 1 while decisions are open, and 2 on errors.",
-     "policy import ks1.cfg --out imported --address 192.0.2.10"},
+     "policy import ks1.cfg --out imported --address 192.0.2.10", .run = policy_import, .flags = USES_GROUP},
     {"policy router-config GROUP --member ADDRESS --interface NAME [--for OS] [--ike PROPOSAL] "
      "[--fail-close]",
-     policy_router_config,
      "Print the IOS configuration of a member\n"
      "OS is ios, the default. PROPOSAL is an IKE proposal, as in ksd.conf.",
-     "policy router-config G1 --member 192.0.2.7 --interface Gi0/1"},
+     "policy router-config G1 --member 192.0.2.7 --interface Gi0/1", .run = policy_router_config,
+     .name = NAME_ADDRESS},
+    {0},
 };
-const size_t policy_command_count = sizeof(policy_commands) / sizeof(policy_commands[0]);

@@ -97,8 +97,10 @@ static bool print_config(const struct ksctl *k, const char *policy, const struct
     return printed;
 }
 
-enum exit_code policy_router_config(struct ksctl *k, const char *group)
+enum exit_code policy_router_config(struct ksctl *k, json_t **out)
 {
+    const char *group = last_argument(k);
+    (void)out;
     struct ios_router router = {0};
     char reason[IOS_REASON_MAX] = "out of memory";
     json_t *answer = NULL;

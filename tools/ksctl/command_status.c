@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "base/text/duration_text.h"
-#include "tools/ksctl/ksctl.h"
+#include "tools/ksctl/command.h"
 
 enum { GROUPS_SHOWN = 4, LINES_SHOWN = 11 };
 
@@ -171,28 +171,22 @@ static void render_status(FILE *out, const json_t *health)
 }
 
 /* The exit status is that of a monitoring plug-in. */
-static enum exit_code status(struct ksctl *k, const char *argument)
+static enum exit_code status(struct ksctl *k, json_t **out)
 {
     static const char *const states[EXIT_UNREACHABLE] = {"healthy", "degraded", "failed"};
-    json_t *health = NULL;
     enum exit_code code = EXIT_DONE;
-    (void)argument;
-    bool answered = client_get(k->client, PATH_health, "", "", "", false, &health) == EXIT_DONE;
-    if (k->json && health != NULL)
-        print_json(k, health);
-    else if (answered)
-        render_status(k->out, health);
-    while (code < EXIT_UNREACHABLE && strcmp(states[code], text_at(health, "state")) != 0)
+    if (command_send(k, NULL, out) != EXIT_DONE)
+        return EXIT_UNREACHABLE;
+    while (code < EXIT_UNREACHABLE && strcmp(states[code], text_at(*out, "state")) != 0)
         code++;
-    json_decref(health);
     return code;
 }
 
 const struct command status_commands[] = {
-    {"status", status,
+    {"status",
      "Show the health of key servers, groups and routers\n"
      "'ksctl branch list --state attention' lists the routers that need attention.\n"
      "Exit status: 0 healthy, 1 degraded, 2 failed, 3 unknown.",
-     NULL},
+     .route = PATH_health, .run = status, .render = render_status, .flags = IS_CHECK},
+    {0},
 };
-const size_t status_command_count = sizeof(status_commands) / sizeof(status_commands[0]);

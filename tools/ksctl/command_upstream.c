@@ -5,7 +5,7 @@
 #include <time.h>
 
 #include "base/file_save.h"
-#include "tools/ksctl/ksctl.h"
+#include "tools/ksctl/command.h"
 
 enum { POLL_MS = 250, SUBJECT_WIDTH = 28 };
 
@@ -112,14 +112,17 @@ static bool is_refused_by_members(const json_t *result)
 }
 
 /* A server of an earlier release returns only the policy. */
+static void render_result(FILE *out, const json_t *result)
+{
+    if (has_policy(result))
+        print_policy(out, result);
+    if (is_there(result, "observations"))
+        print_wire_format(out, result);
+}
+
 static enum exit_code print_result(struct ksctl *k, const json_t *result)
 {
-    if (k->json)
-        print_json(k, result);
-    if (!k->json && has_policy(result))
-        print_policy(k->out, result);
-    if (!k->json && is_there(result, "observations"))
-        print_wire_format(k->out, result);
+    print_response(k, result);
     fflush(k->out);
     if (has_state(result, "waiting") || has_state(result, "registering"))
         fprintf(stderr, "ksctl: the probe is still running\n");
@@ -136,10 +139,8 @@ static bool set_number(const struct ksctl *k, json_t *body, const char *key, con
     const char *text = option_of(k, option);
     if (text == NULL)
         return true;
-    char *end;
-    errno = 0;
-    long long value = strtoll(text, &end, 10);
-    if (*text >= '0' && *text <= '9' && *end == '\0' && errno == 0)
+    json_int_t value;
+    if (number_parse(text, &value))
         return json_object_set_new(body, key, json_integer(value)) == 0;
     fprintf(stderr, "ksctl: %s: expected a number, found '%s'\n", option, text);
     return false;
@@ -159,7 +160,7 @@ static enum exit_code save_report(struct ksctl *k, const char *file)
 {
     json_t *report;
     enum exit_code code =
-        client_get(k->client, PATH_upstream_probe_report, k->words[2], "", "", false, &report);
+        client_get(k->client, PATH_upstream_probe_report, argument_of(k, "GROUP"), "", "", false, &report);
     char *text = code == EXIT_DONE ? json_dumps(report, JSON_INDENT(2)) : NULL;
     json_decref(report);
     if (code != EXIT_DONE)
@@ -184,7 +185,7 @@ static enum exit_code await_rekeys(struct ksctl *k, json_t **result)
         json_t *next;
         nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
         enum exit_code code =
-            client_get(k->client, PATH_upstream_probe_result, k->words[2], "", "", false, &next);
+            client_get(k->client, PATH_upstream_probe_result, argument_of(k, "GROUP"), "", "", false, &next);
         if (code == EXIT_DONE && number_at(next, "id") != id) {
             fprintf(stderr, "ksctl: another probe has replaced this one\n");
             code = EXIT_REFUSED;
@@ -214,7 +215,8 @@ static void print_partial_result(struct ksctl *k)
 {
     json_t *result = NULL;
     if (!k->json &&
-        client_get(k->client, PATH_upstream_probe_result, k->words[2], "", "", false, &result) == EXIT_DONE &&
+        client_get(k->client, PATH_upstream_probe_result, argument_of(k, "GROUP"), "", "", false, &result) ==
+            EXIT_DONE &&
         has_policy(result)) {
         print_policy(k->out, result);
         print_wire_format(k->out, result);
@@ -222,59 +224,43 @@ static void print_partial_result(struct ksctl *k)
     json_decref(result);
 }
 
-static enum exit_code run_probe(struct ksctl *k, const json_t *body)
+static enum exit_code probe(struct ksctl *k, json_t **out)
 {
-    json_t *result;
-    enum exit_code code = client_post(k->client, PATH_upstream_probe, k->words[2], body, &result);
-    if (code != EXIT_DONE && k->json && result != NULL)
-        print_json(k, result);
-    if (code == EXIT_DONE)
-        code = await_rekeys(k, &result);
-    if (code == EXIT_DONE) {
-        code = finish(k, print_result(k, result));
-    } else if (strstr(text_at(result, "type"), "no-keys-there") !=
-               NULL) { /* The probe ran, and has a report. */
-        print_partial_result(k);
-        code = finish(k, code);
+    json_t *body = json_pack("{s:s}", "server", last_argument(k));
+    if (!read_options(k, body)) {
+        json_decref(body);
+        return EXIT_USAGE;
     }
-    json_decref(result);
-    return code;
-}
-
-static enum exit_code probe(struct ksctl *k, const char *argument)
-{
-    json_t *body = json_pack("{s:s}", "server", argument);
-    enum exit_code code = read_options(k, body) ? run_probe(k, body) : EXIT_USAGE;
-    json_decref(body);
-    return code;
-}
-
-static enum exit_code show_result(struct ksctl *k, const char *argument)
-{
-    json_t *result;
-    (void)argument;
-    enum exit_code code =
-        client_get(k->client, PATH_upstream_probe_result, k->words[2], "", "", false, &result);
+    enum exit_code code = command_send(k, body, out);
     if (code == EXIT_DONE)
-        code = finish(k, print_result(k, result));
-    else if (k->json && result != NULL)
-        print_json(k, result);
-    json_decref(result);
-    return code;
+        code = await_rekeys(k, out);
+    if (code == EXIT_DONE)
+        return finish(k, print_result(k, *out));
+    if (strstr(text_at(*out, "type"), "no-keys-there") == NULL)
+        return code;
+    print_partial_result(k); /* The probe ran, and has a report. */
+    return finish(k, code);
+}
+
+static enum exit_code show_result(struct ksctl *k, json_t **out)
+{
+    const enum exit_code code = command_send(k, NULL, out);
+    return code == EXIT_DONE ? finish(k, print_result(k, *out)) : code;
 }
 
 const struct command upstream_commands[] = {
     {"upstream probe GROUP SERVER [--identity N] [--wait SECONDS] [--wait-kek SECONDS] [--report FILE]",
-     probe,
      "Show another key server's policy and dialect\n"
      "Registers with SERVER as a member, and prints the settings that imitate it.\n"
      "--identity is the group's number on SERVER, if it differs.\n"
      "--wait also observes the next rekey, and --wait-kek the next KEK change.\n"
      "--report saves the structure of the messages, without secrets.",
-     "upstream probe G1 10.1.10.2 --wait 600"},
-    {"upstream result GROUP [--report FILE]", show_result,
+     "upstream probe G1 10.1.10.2 --wait 600", .route = PATH_upstream_probe, .run = probe,
+     .render = render_result},
+    {"upstream result GROUP [--report FILE]",
      "Show the result of this server's latest probe\n"
      "A probe keeps waiting after 'ksctl upstream probe' is interrupted.",
-     "upstream result G1 --report probe.json"},
+     "upstream result G1 --report probe.json", .route = PATH_upstream_probe_result, .run = show_result,
+     .render = render_result},
+    {0},
 };
-const size_t upstream_command_count = sizeof(upstream_commands) / sizeof(upstream_commands[0]);

@@ -21,19 +21,14 @@ static enum exit_code put(json_t *object, const char *name, json_t *value, enum 
     return json_object_set_new(object, name, value) == 0 ? EXIT_DONE : no_memory();
 }
 
-enum exit_code fetch_pages(struct ksctl *k, enum path path, const char *first, const char *g, json_t **out)
+enum exit_code fetch_pages(struct ksctl *k, struct client_request request, const char *list, json_t **out)
 {
-    bool of_branches = path == PATH_branches || path == PATH_removed_branches;
-    const char *list = path == PATH_enrolments ? "enrolments"
-                       : of_branches           ? "branches"
-                       : path == PATH_barred   ? "barred"
-                                               : "members";
+    const char *first = request.query != NULL ? request.query : "";
     char query[4096];
-    snprintf(query, sizeof(query), "%s", first);
     *out = NULL;
     for (unsigned i = 0; i < PAGES_MAX; i++) {
         json_t *page;
-        enum exit_code code = client_get(k->client, path, g, "", query, path == PATH_elsewhere, &page);
+        enum exit_code code = client_send(k->client, request, &page);
         if (code != EXIT_DONE) {
             json_decref(page);
             return code;
@@ -49,6 +44,7 @@ enum exit_code fetch_pages(struct ksctl *k, enum path path, const char *first, c
         }
         bool more = *next != '\0';
         int len = snprintf(query, sizeof(query), "%s%ccursor=%s", first, *first != '\0' ? '&' : '?', next);
+        request.query = query;
         free(next);
         json_decref(page);
         if (!more || len >= (int)sizeof(query))
@@ -76,7 +72,7 @@ static void keep_only(json_t *members, const char *member)
 static enum exit_code fetch_elsewhere(struct ksctl *k, const char *g, const char *member, json_t *entry)
 {
     json_t *part = NULL;
-    if (fetch_pages(k, PATH_elsewhere, "", g, &part) != EXIT_DONE) {
+    if (fetch_pages(k, (struct client_request){PATH_elsewhere, g, .quiet = true}, "members", &part) != EXIT_DONE) {
         json_decref(part);
         return EXIT_DONE;
     }
@@ -97,7 +93,7 @@ static enum exit_code fetch_member(struct ksctl *k, const char *g, const char *m
     }
     if (code != EXIT_DONE) {
         if (code == EXIT_REFUSED)
-            client_explain(found);
+            client_explain(k->client, found);
         json_decref(found);
         return code;
     }
@@ -115,7 +111,7 @@ static enum exit_code fetch_barred(struct ksctl *k, const char *g, const char *m
     json_decref(*out);
     bool is_address = member != NULL && member[strspn(member, "0123456789abcdef.:")] == '\0';
     snprintf(query, sizeof(query), "%s%s", is_address ? "?q=" : "", is_address ? member : "");
-    return fetch_pages(k, PATH_barred, query, g, out);
+    return fetch_pages(k, (struct client_request){PATH_barred, g, .query = query}, "barred", out);
 }
 
 static enum exit_code fetch_one(struct ksctl *k, json_t *group, unsigned needs, const char *member,
@@ -143,8 +139,8 @@ static enum exit_code fetch_one(struct ksctl *k, json_t *group, unsigned needs, 
             json_decref(part); /* a server of before */
     }
     if (code == EXIT_DONE && (needs & NEED_MEMBERS) != 0) {
-        code = member != NULL ? fetch_member(k, g, member, &part)
-                              : fetch_pages(k, PATH_members, "?limit=1000", g, &part);
+        const struct client_request all = {PATH_members, g, .query = "?limit=1000"};
+        code = member != NULL ? fetch_member(k, g, member, &part) : fetch_pages(k, all, "members", &part);
         code = put(entry, "members", part, code);
     }
     if (code == EXIT_DONE && (needs & NEED_ELSEWHERE) != 0)

@@ -1,7 +1,10 @@
 /* ksctl - the key server's state and actions from the shell. */
-#include "tools/ksctl/ksctl.h"
+#include <string.h>
+
 #include "base/secret.h"
 #include "base/version.h"
+#include "tools/ksctl/command.h"
+#include "tools/ksctl/names.h"
 
 static enum exit_code complete_groups(struct ksctl *k)
 {
@@ -17,14 +20,50 @@ static enum exit_code complete_groups(struct ksctl *k)
     return code;
 }
 
+/* A wrapper may pass -g to every command, so it is not an error. */
+static void warn_of_unused_group(const struct ksctl *k)
+{
+    const char *own = argument_find(k, "GROUP") != NULL ? argument_of(k, "GROUP") : option_of(k, "--group");
+    const bool is_used = (k->command->flags & USES_GROUP) != 0 && option_of(k, "--removed") == NULL;
+    if (k->group == NULL || (own != NULL ? strcmp(own, k->group) == 0 : is_used))
+        return;
+    fprintf(stderr, "ksctl: warning: -g %s has no effect on this command\n", k->group);
+    if ((k->command->flags & ALL_GROUPS) != 0)
+        fputs("ksctl: it applies to all groups; 'ksctl members remove GROUP ROUTER' applies to one\n",
+              stderr);
+}
+
+static enum exit_code run_once(struct ksctl *k, const struct command_call *call)
+{
+    char *words[COMMAND_ARGUMENT_MAX]; /* Each round of "repeat" resolves the names that were typed. */
+    enum exit_code code = client_open(&k->client, &k->profile);
+    if (code != EXIT_DONE)
+        return code;
+    for (k->word_count = 0; k->word_count < call->word_count; k->word_count++)
+        words[k->word_count] = call->words[k->word_count];
+    k->words = words;
+    k->command = command_at(call->index);
+    k->has_printed = false;
+    code = names_resolve(k);
+    if (code == EXIT_DONE)
+        warn_of_unused_group(k);
+    if (code == EXIT_DONE || (code == EXIT_UNREACHABLE && (k->command->flags & RUNS_UNREACHABLE) != 0))
+        code = command_run(k);
+    else
+        print_refusal(k);
+    client_free(k->client);
+    json_decref(k->named);
+    k->named = NULL;
+    k->words = NULL;
+    return code;
+}
+
 static enum exit_code run(struct ksctl *k, const struct command_call *call)
 {
     enum exit_code code = EXIT_DONE;
     for (unsigned i = 0; i < call->rounds.count && code == EXIT_DONE; i++) {
         rounds_begin(&call->rounds, i, k->json ? stderr : k->out);
-        k->words = call->words;
-        k->word_count = call->word_count;
-        code = command_run(k, command_at(call->index));
+        code = run_once(k, call);
     }
     return code;
 }
@@ -49,7 +88,8 @@ static enum exit_code read_profile(struct ksctl *k)
 static enum exit_code parse_and_run(struct ksctl *k, char **arguments, size_t count)
 {
     static struct command_call call;
-    const enum command_outcome outcome = command_call_parse(&call, &ksctl_help, version_text, arguments, count);
+    const enum command_outcome outcome =
+        command_call_parse(&call, &ksctl_help, version_text, arguments, count);
     if (outcome == COMMAND_ABSENT)
         fputs(ksctl_help.overview, stderr);
     if (outcome != COMMAND_FOUND && outcome != COMMAND_GROUPS)

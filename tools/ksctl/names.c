@@ -99,14 +99,6 @@ static enum exit_code resolve_node(struct ksctl *k, char **name)
 
 /* ---- routers ---- */
 
-enum use {
-    USE_SHOW,
-    USE_IDENTITY,
-    USE_MEMBER,
-    USE_ADDRESS,
-    USE_BAR, /* in one group */
-};
-
 static bool is_address(const char *text)
 {
     struct addr addr;
@@ -181,7 +173,8 @@ static enum exit_code find_routers(struct ksctl *k, const char *name, const char
 static enum exit_code is_removed(struct ksctl *k, const char *name, bool *out)
 {
     json_t *response = NULL;
-    const enum exit_code code = fetch_pages(k, PATH_removed_branches, "?limit=1000", "", &response);
+    const enum exit_code code = fetch_pages(
+        k, (struct client_request){PATH_removed_branches, .query = "?limit=1000"}, "branches", &response);
     const json_t *removed = value_at(response, "branches");
     for (size_t i = 0; i < json_array_size(removed); i++)
         *out |= strcasecmp(text_at(json_array_get(removed, i), "identity"), name) == 0;
@@ -189,38 +182,38 @@ static enum exit_code is_removed(struct ksctl *k, const char *name, bool *out)
     return code;
 }
 
-static const char *name_for(enum use use, const json_t *router, const char *typed)
+static const char *name_for(enum name_kind kind, const json_t *router, const char *typed)
 {
     const char *identity = text_at(router, "identity");
-    if (use == USE_MEMBER && is_there(router, "status.member"))
+    if (kind == NAME_MEMBER && is_there(router, "status.member"))
         return text_at(router, "status.member");
-    if (use == USE_ADDRESS && !is_address(identity) && is_there(router, "address"))
+    if (kind == NAME_ADDRESS && !is_address(identity) && is_there(router, "address"))
         return text_at(router, "address");
     /* A bar is lifted by the name that set it, and the server itself knows the names in a certificate and
      * the address of a pre-shared key. */
     const bool has_key = strcmp(text_at(router, "credential"), "certificate") != 0;
     const bool is_known = is_address(typed) ? has_key || strcmp(typed, text_at(router, "status.member")) == 0
                                             : strcasecmp(typed, text_at(router, "site")) != 0;
-    if (use == USE_BAR && is_known)
+    if (kind == NAME_BAR && is_known)
         return typed;
     return identity;
 }
 
-static enum exit_code resolve_router(struct ksctl *k, enum use use, char **name)
+static enum exit_code resolve_router(struct ksctl *k, enum name_kind kind, char **name)
 {
     json_t *response = NULL;
     bool removed = false;
     if (**name == '\0')
         return EXIT_DONE;
-    enum exit_code code = find_routers(k, *name, use == USE_BAR ? k->words[2] : "", &response);
+    enum exit_code code = find_routers(k, *name, kind == NAME_BAR ? argument_of(k, "GROUP") : "", &response);
     json_t *others = json_object_get(response, "branches"), *owner = take_owner(others, *name);
     json_t *other = json_array_get(others, 0);
-    if (owner == NULL && other != NULL && use != USE_MEMBER && use != USE_SHOW)
+    if (owner == NULL && other != NULL && kind != NAME_MEMBER && kind != NAME_ROUTER)
         code = is_removed(k, *name, &removed);
     if (owner != NULL || removed) {
         warn_of_others(*name, others);
         if (owner != NULL)
-            replace(k, name, owner, name_for(use, owner, *name));
+            replace(k, name, owner, name_for(kind, owner, *name));
     } else if (code == EXIT_DONE && json_array_size(others) > 1) {
         fprintf(stderr, "ksctl: \"%s\" is ambiguous; use the identity of one of these routers:\n", *name);
         print_routers(others);
@@ -228,7 +221,7 @@ static enum exit_code resolve_router(struct ksctl *k, enum use use, char **name)
     } else if (code == EXIT_DONE && other != NULL) {
         fprintf(stderr, "ksctl: \"%s\" is router ", *name);
         print_router(other);
-        replace(k, name, other, name_for(use, other, *name));
+        replace(k, name, other, name_for(kind, other, *name));
     }
     json_decref(owner);
     json_decref(response);
@@ -263,26 +256,7 @@ static enum exit_code check_new_identity(struct ksctl *k, const char *name)
     return code;
 }
 
-/* ---- types ---- */
-
-static enum exit_code resolve(struct ksctl *k, const struct command *command, const char *type, char **name)
-{
-    if (strcmp(type, "NODE") == 0)
-        return resolve_node(k, name);
-    if (strcmp(type, "ROUTER") == 0)
-        return resolve_router(k, strcmp(command->words, "branch show ROUTER") == 0 ? USE_SHOW : USE_IDENTITY,
-                              name);
-    if (strcmp(type, "ADDRESS") == 0)
-        return is_address(*name) ? EXIT_DONE : resolve_router(k, USE_ADDRESS, name);
-    if (strcmp(type, "MEMBER") != 0)
-        return EXIT_DONE;
-    if (strstr(command->words, "GROUP MEMBER") == NULL)
-        return resolve_router(k, USE_MEMBER, name);
-    /* Admitting an address releases it for another router, and must leave the router that had it barred. */
-    if (strstr(command->words, "members admit") != NULL && is_address(*name))
-        return EXIT_DONE;
-    return resolve_router(k, USE_BAR, name);
-}
+/* ---- kinds of name ---- */
 
 static bool abbreviates(const char *typed, const char *keyword)
 {
@@ -290,12 +264,10 @@ static bool abbreviates(const char *typed, const char *keyword)
 }
 
 /* Recognizes "[un]debug crypto gdoi condition KEYWORD... PEER", which the server parses in debug_words.c. */
-static bool is_peer_filter(const struct ksctl *k, const struct command *command)
+static bool is_peer_filter(const struct ksctl *k)
 {
     const size_t condition = 3;
     bool has_peer = false;
-    if (strstr(command->words, "debug crypto") == NULL)
-        return false;
     for (size_t i = condition + 1; i + 1 < k->word_count; i++) {
         const char *word = k->words[i];
         if (abbreviates(word, "group"))
@@ -307,34 +279,54 @@ static bool is_peer_filter(const struct ksctl *k, const struct command *command)
 
 /* Logs print a peer as ADDRESS:PORT. Commands that change access do not drop the port, because behind a NAT
  * the address alone can identify another router. */
-static void drop_port(struct ksctl *k, const struct command *command)
+static char **drop_port(struct ksctl *k, char **name)
 {
     struct endpoint endpoint;
-    char **name = &k->words[k->word_count - 1];
-    const bool is_diagnostic = strcmp(command->words, "explain gm MEMBER") == 0 ||
-                               strcmp(command->words, "branch show ROUTER") == 0 ||
-                               strcmp(command->words, "show crypto gdoi ks members MEMBER") == 0 ||
-                               is_peer_filter(k, command);
-    if (is_diagnostic && endpoint_parse(&endpoint, *name, 0) == E_OK) {
+    if (endpoint_parse(&endpoint, *name, 0) == E_OK) {
         addr_format(&endpoint.addr, k->address);
         *name = k->address;
     }
+    return name;
 }
 
-/* No command has more than one name. */
-enum exit_code names_resolve(struct ksctl *k, const struct command *command)
+/* An address stays as it is, because it may be that of a new router. */
+static enum exit_code resolve_address(struct ksctl *k, char **name)
 {
-    char type[COMMAND_WORD_MAX];
-    enum exit_code code = EXIT_DONE;
-    if (strstr(command->words, "branch add") != NULL && k->word_count == 3)
-        return check_new_identity(k, k->words[2]);
-    drop_port(k, command);
-    if (is_peer_filter(k, command))
-        return resolve(k, command, "ADDRESS", &k->words[k->word_count - 1]);
-    for (size_t i = 0; i < k->word_count && code == EXIT_DONE && k->named == NULL; i++)
-        if (command_word_at(command->words, i, type))
-            code = resolve(k, command, type, &k->words[i]);
-    for (size_t i = k->arguments->option_count; i-- > 0 && code == EXIT_DONE && k->named == NULL;)
-        code = resolve(k, command, k->arguments->options[i].type, &k->arguments->options[i].value);
-    return code;
+    return is_address(*name) ? EXIT_DONE : resolve_router(k, NAME_ADDRESS, name);
+}
+
+/* A router is named by an option of type ADDRESS, or else by the last word. */
+static char **router_argument(const struct ksctl *k)
+{
+    for (size_t i = k->arguments->option_count; i-- > 0;)
+        if (strcmp(k->arguments->options[i].type, "ADDRESS") == 0)
+            return &k->arguments->options[i].value;
+    return &k->words[k->word_count - 1];
+}
+
+enum exit_code names_resolve(struct ksctl *k)
+{
+    const enum name_kind kind = k->command->name;
+    char **name = router_argument(k);
+    switch (kind) {
+    case NAME_NONE:
+        break;
+    case NAME_NODE:
+        return resolve_node(k, argument_find(k, "NODE"));
+    case NAME_ROUTER:
+    case NAME_MEMBER:
+        return resolve_router(k, kind, drop_port(k, name));
+    case NAME_REMOVAL:
+    case NAME_BAR:
+        return resolve_router(k, kind, name);
+    case NAME_ADMISSION: /* Admitting an address releases it, and leaves the router that had it barred. */
+        return is_address(*name) ? EXIT_DONE : resolve_router(k, NAME_BAR, name);
+    case NAME_ADDRESS:
+        return resolve_address(k, name);
+    case NAME_NEW:
+        return check_new_identity(k, last_argument(k));
+    case NAME_PEER_FILTER:
+        return is_peer_filter(k) ? resolve_address(k, drop_port(k, name)) : EXIT_DONE;
+    }
+    return EXIT_DONE;
 }

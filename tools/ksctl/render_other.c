@@ -60,10 +60,10 @@ static void put_shown(FILE *out, const json_t *sas)
         fprintf(out, "%zu of %lld shown\n", shown, (long long)number_at(sas, "count"));
 }
 
-static void put_sas(FILE *out, const json_t *sas, const json_t *server, bool detail)
+static void put_sas(FILE *out, const json_t *sas, bool detail)
 {
     char own[64]; /* "10.1.11.2:848" without its port */
-    snprintf(own, sizeof(own), "%s", text_at(server, "listen"));
+    snprintf(own, sizeof(own), "%s", text_at(sas, "server.listen"));
     char *colon = strrchr(own, ':');
     if (colon != NULL)
         *colon = '\0';
@@ -84,14 +84,14 @@ void render_ikev2(FILE *out, const json_t *sas)
     put_shown(out, sas);
 }
 
-void render_isakmp(FILE *out, const json_t *sas, const json_t *server)
+void render_isakmp(FILE *out, const json_t *sas)
 {
-    put_sas(out, sas, server, false);
+    put_sas(out, sas, false);
 }
 
-void render_isakmp_detail(FILE *out, const json_t *sas, const json_t *server)
+void render_isakmp_detail(FILE *out, const json_t *sas)
 {
-    put_sas(out, sas, server, true);
+    put_sas(out, sas, true);
 }
 
 /* "Nov 24 13:44:01.123" of "2026-11-24T13:44:01.123Z". */

@@ -5,7 +5,7 @@ usage: command_line.py orders|released|record PROGRAM SOCKET DIRECTORY
 
 orders    Runs each command of "help all" with all its options, and then in shuffled orders and spellings. The first run reaches
           the real server through a recording proxy. The others receive the recorded responses, and must send the same requests
-          and print the same output. ksctl must also use -g or warn that it has no effect.
+          and print the same output. ksctl must also use -g or warn that it has no effect, and print a refusal of any request as JSON.
 released  Runs each form of tests/vectors/*-commands.tsv, and compares the change that it requests with that of the release.
 record    Prints the rows for the forms that those files lack, given the programs of a release in QUORATE_BIN.
 """
@@ -201,6 +201,25 @@ def check_group_option(program, arguments, plain):
     require(not is_ignored or result._replace(stderr=result.stderr.replace(warning, "")) == plain, arguments, result, plain)
 
 
+def check_refusals(program, form, arguments, plain):
+    """The server refuses everything from the Nth request on. Only the refusal of a later request may leave the result intact."""
+    problem = {"type": "urn:quorate:problem:forbidden", "title": "Insufficient permissions", "status": 403}
+    refusal = b"HTTP/1.1 403 Forbidden\r\nConnection: close\r\n\r\n" + json.dumps(problem).encode()
+    recorded = program.proxy.responses
+    for first in range(1 if form == "show tech" else len(recorded)):
+        program.proxy.responses = recorded[:first] + [refusal] * 100
+        result = program.run(arguments, replay=True)
+        require(is_json(result.stdout, ""), arguments, first, result)
+        output = json.loads(result.stdout)
+        if form == "show tech":
+            require(output and all(section == problem for section in output.values()), arguments, result)
+        elif isinstance(output, dict) and problem.items() <= output.items():
+            require(result.status != 0 and problem["title"] in result.stderr, arguments, first, result)
+        else:
+            require(first > 0 and result.status == plain.status, arguments, first, result)
+    program.proxy.responses = recorded
+
+
 def check_command(program, dice, form):
     positional = re.split(r" [-[]", form)[0]
     words = fill(positional, TAILS)
@@ -220,6 +239,8 @@ def check_command(program, dice, form):
     first = program.run(arguments)
     require(not is_usage_error(first), arguments, first)
     require(is_json(first.stdout, form) or (first.status != 0 and not first.stdout), arguments, first)
+    if program.name == "ksctl":
+        check_refusals(program, form, arguments, first)
     if program.name == "ksctl" and not form.startswith(WITHOUT_GROUP_CHECK):
         check_group_option(program, arguments, first)
     orders = [shuffled(dice, words, options) for _ in range(SHUFFLES if own else 1)]
