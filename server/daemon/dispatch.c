@@ -8,13 +8,6 @@
 #include "server/rest/idempotency.h"
 #include "server/rest/rest.h"
 
-const struct op_def *const rest_operations[] = {
-#define ROUTE(...) NULL,
-#define OPERATION(name, ...) &op_##name,
-#include "api/routes.def"
-#undef ROUTE
-};
-
 enum { RESTART_MAX = 100 };
 
 static bool enqueue(struct op *op)
