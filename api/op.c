@@ -19,6 +19,7 @@ void op_free(struct op *op)
         return;
     if (op->def->close != NULL)
         op->def->close(op);
+    json_decref(op->resolved);
     reply_close(&op->reply);
     secret_wipe(op->data, op->def->size);
     free(op);
@@ -63,4 +64,6 @@ void op_render(struct op *op, err_t err, uint64_t applied_index)
                    op->def->render != NULL ? op->def->render(op)
                                            : json_pack("{s:I}", "applied_index", (json_int_t)applied_index));
     }
+    if (op->resolved != NULL)
+        reply_add(reply, "resolved", json_incref(op->resolved));
 }

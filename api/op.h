@@ -58,6 +58,7 @@ struct op {
     /* Optional: the field of data that holds a large parsed body. The dispatcher wipes it on the worker thread and
      * sets it to NULL before it replies. */
     json_t **large_body;
+    json_t *resolved; /* from struct call; added to the reply and the audit record */
     struct reply reply;
     char cause[OP_CAUSE_MAX];
     struct audit_record audit;  /* number is 0 until the record is committed */

@@ -130,6 +130,10 @@ static struct op *run_route(const struct route *route, struct call *call, struct
         if (err != E_OK)
             reply_error(reply, err, "Reading the state");
     }
+    if (op != NULL)
+        op->resolved = call->resolved;
+    else if (call->resolved != NULL)
+        reply_add(reply, "resolved", call->resolved);
     reply_apply_if_none_match(reply, call->if_none_match);
     if (!reply->is_problem)
         return op;

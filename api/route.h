@@ -40,6 +40,7 @@ struct call {
     const char *params[ROUTE_PARAM_MAX]; /* what stood in the place of {g}, {identity} */
     struct store_txn *txn;               /* set by call_read */
     json_t *json;                        /* the body, while an operation parses it */
+    json_t *resolved;                    /* the router that a change applies to (router_call.h), or NULL */
 };
 
 /* What its user must be. A path or method that is not there: a viewer. */

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "api/handlers/handlers.h"
+#include "api/inventory/router_name.h"
 #include "api/view/view.h"
 #include "base/text/hex.h"
 
@@ -149,59 +150,34 @@ static bool has_text(const struct router *router, const char *wanted)
     return strcasestr(text, wanted) != NULL;
 }
 
-/* parsed is the name as an address or host name, and has length 0 if it is neither. */
-static bool has_name(const struct router *router, const char *name, const struct identity *parsed)
-{
-    const struct identity identity = router_identity(router);
-    struct router_registration registration;
-    struct identity other;
-    struct addr address;
-    const struct bytes site = router_site(router);
-    if ((parsed->len != 0 ? identity_alike(&identity, parsed) : identity_is(&identity, name)) ||
-        (site.len != 0 && name_equal(site, bytes_of_text(name))) ||
-        (identity_addr(parsed, &address) == E_OK && addr_equal(&address, &router->address)))
-        return true;
-    survey_read_registration(router, &registration);
-    other = ks_claim_alias(&(struct ks_claim){
-        .identity = &registration.identity, .proof = PROOF_CERT, .cert = &registration.path});
-    bool found = registration.identity.len != 0 &&
-                 (identity_is(&registration.identity, name) || (other.len != 0 && identity_is(&other, name)));
-    for (size_t at = 0; !found && x509_names_next(&registration.path.names, &at, &other);)
-        found = identity_is(&other, name);
-    return found;
-}
-
 /* The filters, as resolved against one survey. */
 struct filter {
     const struct branch_query *query;
     const struct survey *survey;
-    uint32_t group_id;    /* 0: any */
-    struct identity name; /* as in has_name */
+    uint32_t group_id; /* 0: any */
 };
 
-static err_t filter_init(struct filter *out, const struct branch_query *query, const struct survey *survey)
+static err_t filter_init(struct filter *out, const struct branch_query *query, struct survey *survey)
 {
     *out = (struct filter){.query = query, .survey = survey};
     for (size_t i = 0; i < survey->group_count && query->group != NULL; i++)
         if (strcmp(survey->groups[i]->record.config.name, query->group) == 0)
             out->group_id = survey->groups[i]->record.id;
-    if (query->name != NULL && !branch_identity_parse(&out->name, query->name))
-        out->name = (struct identity){0};
-    return query->group != NULL && out->group_id == 0 ? E_UNKNOWN_GROUP : E_OK;
+    if (query->group != NULL && out->group_id == 0)
+        return E_UNKNOWN_GROUP;
+    if (query->name == NULL)
+        return E_OK;
+    struct router_name name;
+    router_name_init(&name, query->name);
+    return router_name_mark(&name, survey);
 }
 
 static bool is_selected(const struct filter *filter, const struct router *router)
 {
     const struct branch_query *query = filter->query;
-    struct router_settings settings;
-    if (query->name != NULL && !has_name(router, query->name, &filter->name))
-        return false;
-    if (query->text != NULL && !has_text(router, query->text))
-        return false;
-    if (filter->group_id == 0)
-        return true;
-    survey_read_settings(filter->survey, router, &settings);
-    return branch_has_group(&settings.branch, filter->group_id);
+    return (query->name == NULL || router->name_kind != NAME_NONE) &&
+           (query->text == NULL || has_text(router, query->text)) &&
+           survey_is_in_group(filter->survey, router, filter->group_id);
 }
 
 static bool has_wanted_verdict(const struct branch_query *query, const struct router *router)
@@ -262,7 +238,7 @@ static int compare_reversed(const void *a, const void *b)
     return compare_places(b, a);
 }
 
-err_t branch_query_run(const struct branch_query *query, const struct survey *survey, struct branch_page *out)
+err_t branch_query_run(const struct branch_query *query, struct survey *survey, struct branch_page *out)
 {
     int (*compare)(const void *, const void *) = query->descending ? compare_reversed : compare_places;
     struct filter filter;

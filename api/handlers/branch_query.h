@@ -46,7 +46,7 @@ struct branch_page {
 /* Returns false after putting a problem in the reply. *out must not be moved. */
 bool branch_query_read(struct branch_query *out, const struct call *call, struct reply *reply);
 /* The caller frees out->places, even after an error. E_UNKNOWN_GROUP, E_NO_MEMORY. */
-err_t branch_query_run(const struct branch_query *query, const struct survey *survey,
+err_t branch_query_run(const struct branch_query *query, struct survey *survey,
                        struct branch_page *out) MUST_USE;
 /* The cursor of the page that begins at this place. */
 json_t *branch_query_cursor(const struct branch_query *query, const struct branch_place *place);

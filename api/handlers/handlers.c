@@ -22,6 +22,8 @@ err_t call_read(struct call *call, struct reply *reply)
 {
     uint64_t term;
     struct store *store = call->options->store;
+    if (call->txn != NULL)
+        return E_OK;
     err_t err = store != NULL ? store_begin_read(store, &call->txn) : E_NO_CLUSTER;
     if (err == E_OK)
         err = store_applied(call->txn, &reply->applied_index, &term);

@@ -11,7 +11,7 @@
 #undef ROUTE
 
 /* What handlers share (handlers.c). */
-/* Opens the call's read transaction and sets the reply's index and tag. */
+/* Opens the call's read transaction and sets the reply's index and tag, unless it is open already. */
 err_t call_read(struct call *call, struct reply *reply) MUST_USE;
 /* Refuses parameters outside the NULL-ended list (NULL: none at all) with 400; true if it did. */
 bool handler_refuses_query(const struct call *call, struct reply *reply, const char *const *names);

@@ -4,6 +4,7 @@
 
 #include "api/handlers/branch_query.h"
 #include "api/handlers/handlers.h"
+#include "api/handlers/router_call.h"
 #include "api/handlers/survey_call.h"
 #include "api/view/view.h"
 #include "api/view/view_doc.h"
@@ -65,64 +66,28 @@ static json_t *branch_json(struct survey *survey, const struct router *router,
         status_json(survey, router, settings));
 }
 
-static const struct router *find_listed(const struct survey *survey, const char *text)
-{
-    for (size_t i = 0; i < survey->routers.count; i++) {
-        const struct identity identity = router_identity(survey->routers.all[i]);
-        if (identity_is(&identity, text))
-            return survey->routers.all[i];
-    }
-    return NULL;
-}
-
-/* A branch without a problem is judged without reading the others. Any other verdict can depend on them all. */
-static err_t find_router(struct call *call, struct reply *reply, struct survey *survey,
-                         const struct router **out)
+static void reply_branch(struct call *call, struct reply *reply, struct router_match *match)
 {
     struct router_settings settings;
-    struct identity identity;
-    if (branch_identity_parse(&identity, call->params[0])) {
-        err_t err = survey_call_init(survey, call, reply, &identity);
-        *out = err == E_OK ? router_set_find(&survey->routers, &identity) : NULL;
-        if (*out != NULL)
-            survey_read_settings(survey, *out, &settings);
-        bool is_final = *out == NULL ? identity.type != ID_FQDN
-                                     : settings.origin != ORIGIN_POLICY &&
-                                           !health_needs_attention((*out)->state, (*out)->cause);
-        if (err != E_OK || is_final)
-            return err;
-        survey_call_close(survey);
-    } else {
-        identity.len = 0;
+    if (match->router == NULL) {
+        reply_problem(reply, PROBLEM_NO_SUCH_BRANCH, "%s", call->params[0]);
+        return;
     }
-    err_t err = survey_call_init(survey, call, reply, NULL);
-    if (err == E_OK)
-        *out = identity.len != 0 ? router_set_find(&survey->routers, &identity)
-                                 : find_listed(survey, call->params[0]);
-    return err;
+    survey_read_settings(&match->survey, match->router, &settings);
+    if (settings.origin != ORIGIN_POLICY)
+        snprintf(reply->tag, sizeof(reply->tag), "\"%llu\"", (unsigned long long)settings.branch.modified_ms);
+    call->if_none_match = NULL; /* The tag does not cover the status. */
+    reply_json(reply, 200, branch_json(&match->survey, match->router, &settings));
 }
 
 void handle_branch(struct call *call, struct reply *reply)
 {
-    const struct router *router = NULL;
-    struct router_settings settings;
-    struct survey survey;
+    struct router_match match;
     if (handler_refuses_query(call, reply, NULL))
         return;
-    err_t err = find_router(call, reply, &survey, &router);
-    if (err != E_OK) {
-        reply_error(reply, err, "Reading the branch");
-    } else if (router == NULL) {
-        reply_problem(reply, PROBLEM_NO_SUCH_BRANCH, "%s", call->params[0]);
-    } else {
-        survey_read_settings(&survey, router, &settings);
-        if (settings.origin != ORIGIN_POLICY)
-            snprintf(reply->tag, sizeof(reply->tag), "\"%llu\"",
-                     (unsigned long long)settings.branch.modified_ms);
-        call->if_none_match = NULL; /* The tag does not cover the status. */
-        reply_json(reply, 200, branch_json(&survey, router, &settings));
-    }
-    survey_call_close(&survey);
+    if (router_call_resolve(&match, call, reply, (struct router_query){call->params[0], .use = ROUTER_SHOW}))
+        reply_branch(call, reply, &match);
+    router_match_close(&match);
 }
 
 static json_t *page_json(struct survey *survey, const struct branch_query *query,

@@ -4,7 +4,9 @@
 #include <string.h>
 
 #include "api/handlers/handlers.h"
+#include "api/handlers/router_call.h"
 #include "api/inventory/lookup.h"
+#include "api/inventory/router_history.h"
 #include "base/text/hex.h"
 
 enum { PAGE_DEFAULT = 100, PAGE_MAX = 1000, CURSOR_MAX = 2 * ROW_KEY_MAX + 1 };
@@ -105,8 +107,14 @@ void handle_member(struct call *call, struct reply *reply)
     uint8_t node_id[NODE_ID_LEN];
     if (handler_refuses_query(call, reply, NULL) || handler_group(call, reply, &group) != E_OK)
         return;
-    err_t err = lookup_member(call->txn, group->id, call->params[1], &member);
+    const struct router_query query = {call->params[1], ROUTER_READ, group->id};
+    struct router_match match;
+    bool is_resolved = router_call_resolve(&match, call, reply, query);
+    router_match_close(&match);
     free(group);
+    if (!is_resolved)
+        return;
+    err_t err = router_history_find_member(call->txn, query.group_id, &match.identity, &member);
     handler_node_id(call, node_id);
     if (err == E_OK)
         reply_json(reply, 200, member_view(call->txn, &member, node_id));

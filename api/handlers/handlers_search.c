@@ -5,6 +5,7 @@
 #include "api/handlers/handlers.h"
 #include "api/handlers/survey_call.h"
 #include "api/inventory/lookup.h"
+#include "api/inventory/router_name.h"
 #include "base/text/hex.h"
 
 enum { PAGE_DEFAULT = 100, PAGE_MAX = 1000, CURSOR_MAX = 2 * ROW_KEY_MAX + 1 };
@@ -24,39 +25,40 @@ struct search {
     bool more;
 };
 
-/* In any letter case. */
-static bool has_text(const char *where, const char *text)
+static const struct router *find_owner(struct survey *survey, const struct member_record *member)
 {
-    size_t len = strlen(text);
-    for (; *where != '\0'; where++)
-        if (strncasecmp(where, text, len) == 0)
-            return true;
-    return len == 0;
+    const struct ks_claim claim = ks_claim_of(member);
+    return router_set_find_claimed(&survey->routers, &claim, member->group_id);
 }
 
-static const char *site_of(struct call *call, const struct member_record *member,
-                           char out[BRANCH_SITE_MAX + 1])
+static const char *site_of(const struct router *router, char out[BRANCH_SITE_MAX + 1])
 {
-    struct branch_record branch;
-    if (!lookup_branch(call->txn, &member->identity, &branch) || branch.site.len == 0)
+    const struct bytes site = router != NULL ? router_site(router) : (struct bytes){0};
+    if (site.len == 0)
         return "";
-    snprintf(out, BRANCH_SITE_MAX + 1, "%.*s", (int)branch.site.len, (const char *)branch.site.data);
+    snprintf(out, BRANCH_SITE_MAX + 1, "%.*s", (int)site.len, (const char *)site.data);
     return out;
 }
 
-static bool is_named(const struct search *s, const struct member_record *member)
+static bool has_text(struct search *s, const struct member_record *member)
 {
     char text[ID_TEXT_MAX], addr[ADDR_TEXT_MAX], site[BRANCH_SITE_MAX + 1];
-    return s->text[0] == '\0' || has_text(identity_format(&member->identity, text), s->text) ||
-           strncasecmp(addr_format(&member->endpoint.addr, addr), s->text, strlen(s->text)) == 0 ||
-           has_text(site_of(s->call, member, site), s->text);
+    if (s->text[0] == '\0' || strcasestr(identity_format(&member->identity, text), s->text) != NULL ||
+        strncasecmp(addr_format(&member->endpoint.addr, addr), s->text, strlen(s->text)) == 0)
+        return true;
+    const struct router *router = find_owner(&s->survey, member);
+    if (router == NULL)
+        return false;
+    const struct identity branch = router_identity(router);
+    return router->name_kind != NAME_NONE || strcasestr(site_of(router, site), s->text) != NULL ||
+           (branch.type == ID_FQDN && strcasestr(identity_format(&branch, text), s->text) != NULL);
 }
 
 static bool is_wanted(struct search *s, const struct member_record *member)
 {
     struct status_record told;
     struct health_verdict trouble;
-    if (!is_named(s, member))
+    if (!has_text(s, member))
         return false;
     if (!s->only_trouble)
         return true;
@@ -66,8 +68,8 @@ static bool is_wanted(struct search *s, const struct member_record *member)
 }
 
 /* As /v1/groups/{g}/members has it, with its group and its trouble. NULL: no memory. */
-static json_t *member_found(struct call *call, struct survey *survey, const struct member_record *member,
-                            const char *group, const uint8_t node_id[NODE_ID_LEN])
+static json_t *member_found(struct survey *survey, const struct member_record *member, const char *group,
+                            const uint8_t node_id[NODE_ID_LEN])
 {
     struct status_record told;
     struct health_verdict trouble;
@@ -79,7 +81,7 @@ static json_t *member_found(struct call *call, struct survey *survey, const stru
                                    view_time(trouble.since_ms), "detail", view_text(trouble.reason));
     json_t *more = json_pack("{s:o, s:o, s:o, s:s}", "group", view_text(group), "attention", what, "health",
                              health_verdict_json(survey->health, &trouble, &member->endpoint.addr), "site",
-                             site_of(call, member, site));
+                             site_of(find_owner(survey, member), site));
     json_t *json = view_member(member, has_told ? &told.status : NULL, node_id);
     if (json != NULL && (more == NULL || json_object_update(json, more) != 0)) {
         json_decref(json);
@@ -92,9 +94,11 @@ static json_t *member_found(struct call *call, struct survey *survey, const stru
 static err_t search_group(struct search *s, const struct group_record *group)
 {
     struct member_record member;
+    struct x509_path path;
     err_t err = E_OK;
     struct ks_rows rows = ks_rows_of_group(s->call->txn, TABLE_MEMBER, group->id, NULL, &err);
-    while (ks_rows_next_member_record(&rows, &member)) {
+    while (ks_rows_next(&rows) &&
+           ks_rows_check(&rows, member_record_decode_path(&member, &path, rows.value))) {
         if (!is_wanted(s, &member))
             continue;
         s->found++;
@@ -103,7 +107,7 @@ static err_t search_group(struct search *s, const struct group_record *group)
         s->more = s->count == s->limit;
         if (s->more)
             continue;
-        json_t *json = member_found(s->call, &s->survey, &member, group->config.name, s->node_id);
+        json_t *json = member_found(&s->survey, &member, group->config.name, s->node_id);
         if (json_array_append_new(s->array, json) != 0)
             return E_NO_MEMORY;
         s->count++;
@@ -159,6 +163,10 @@ void handle_search(struct call *call, struct reply *reply)
     s.array = json_array();
     handler_node_id(call, s.node_id);
     err_t err = survey_call_init(&s.survey, call, reply, NULL);
+    struct router_name name;
+    router_name_init(&name, s.text);
+    if (err == E_OK && name.identity.len != 0)
+        err = router_name_mark(&name, &s.survey);
     for (size_t i = 0; i < s.survey.group_count && err == E_OK; i++) {
         const struct group_record *record = &s.survey.groups[i]->record;
         if (in_all_groups || strcmp(record->config.name, group) == 0) {

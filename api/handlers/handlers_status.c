@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "api/handlers/handlers.h"
+#include "api/handlers/router_call.h"
 #include "api/inventory/survey.h"
 
 /* A server without a cluster has no store, and is judged all the same. */
@@ -20,14 +21,9 @@ static err_t survey(struct call *call, struct reply *reply, struct health *healt
 void handle_health(struct call *call, struct reply *reply)
 {
     static const char *const names[] = {"address", NULL};
-    const char *address = request_parameter(call->request, "address");
     struct addr only = {0};
-    if (handler_refuses_query(call, reply, names))
+    if (handler_refuses_query(call, reply, names) || !router_call_filter(&only, call, reply, "address"))
         return;
-    if (address != NULL && addr_parse(&only, address) != E_OK) {
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "address: expected the address of a member");
-        return;
-    }
     struct health *health = health_open(call->options, &only);
     err_t err = survey(call, reply, health);
     if (err == E_OK)

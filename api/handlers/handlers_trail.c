@@ -1,7 +1,9 @@
 /* handlers_trail.c - event traces and debugging. Both are thread-safe, so the loop is not asked. */
 #include <string.h>
+#include <strings.h>
 
 #include "api/handlers/handlers.h"
+#include "api/handlers/router_call.h"
 #include "api/view/view.h"
 #include "base/clock.h"
 #include "base/trail/debug.h"
@@ -51,11 +53,8 @@ static bool read_query(struct call *call, struct reply *reply, struct trail_curs
     }
     if (name != NULL)
         cursor->kinds = 1u << kind;
-    const char *peer = request_parameter(call->request, "peer");
-    if (peer != NULL && addr_parse(&cursor->peer, peer) != E_OK) {
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "peer: expected an address");
+    if (!router_call_filter(&cursor->peer, call, reply, "peer"))
         return false;
-    }
     if (request_number(call->request, "after", 0, INT64_MAX, &cursor->after) != E_OK ||
         request_number(call->request, "from_ms", 0, INT64_MAX, &cursor->from_ms) != E_OK ||
         request_number(call->request, "limit", 1, TRAILS_MAX, limit) != E_OK) {
@@ -118,6 +117,47 @@ void handle_debug_show(struct call *call, struct reply *reply)
                           : "show debug");
 }
 
+/* Skips a word that abbreviates the keyword, unless it is the last one. */
+static bool skip_keyword(const char **text, const char *keyword)
+{
+    size_t len = strcspn(*text, " ");
+    if (len == 0 || (*text)[len] == '\0' || strncasecmp(*text, keyword, len) != 0)
+        return false;
+    *text += len + strspn(*text + len, " ");
+    return true;
+}
+
+/* Returns PEER in "... condition KEYWORD... PEER" (base/trail/debug_words.c), or NULL. It may contain spaces. */
+static const char *find_peer(const char *text)
+{
+    static const char *const prefix[] = {"no", "undebug", "debug", "crypto", "gdoi", "gkm", "isakmp"};
+    bool has_peer = false;
+    for (size_t i = 0; i < ARRAY_LEN(prefix); i++)
+        skip_keyword(&text, prefix[i]);
+    if (!skip_keyword(&text, "condition"))
+        return NULL;
+    for (;;) {
+        if (skip_keyword(&text, "peer") || skip_keyword(&text, "ipv4") || skip_keyword(&text, "ipv6"))
+            has_peer = true;
+        else if (!skip_keyword(&text, "add") && !skip_keyword(&text, "remove"))
+            return has_peer && !skip_keyword(&text, "group") ? text : NULL;
+    }
+}
+
+static void run_debug(struct call *call, struct reply *reply, const char *command)
+{
+    const struct router_query peer = {find_peer(command), .use = ROUTER_READ};
+    char resolved[DEBUG_SAID_MAX], text[ADDR_TEXT_MAX];
+    struct addr address;
+    if (peer.text == NULL) {
+        answer(reply, command);
+    } else if (router_call_address(&address, call, reply, "peer", peer)) {
+        snprintf(resolved, sizeof(resolved), "%.*s%s", (int)(peer.text - command), command,
+                 addr_format(&address, text));
+        answer(reply, resolved);
+    }
+}
+
 void handle_debug(struct call *call, struct reply *reply)
 {
     json_t *body = handler_body(call, reply, "command");
@@ -126,6 +166,6 @@ void handle_debug(struct call *call, struct reply *reply)
         reply_problem(reply, PROBLEM_BAD_REQUEST,
                       "command: expected a debug command, such as \"debug crypto gdoi ks rekey event\"");
     else if (body != NULL)
-        answer(reply, command);
+        run_debug(call, reply, command);
     json_decref(body);
 }

@@ -9,7 +9,7 @@ err_t survey_call_init(struct survey *out, struct call *call, struct reply *repl
     *out = (struct survey){.health = health};
     if (health == NULL)
         return E_NO_MEMORY;
-    err_t err = call->txn != NULL ? E_OK : call_read(call, reply);
+    err_t err = call_read(call, reply);
     reply->tag[0] = '\0';
     return err == E_OK ? survey_init(out, call->txn, health, only) : err;
 }

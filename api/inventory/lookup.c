@@ -13,30 +13,15 @@ err_t lookup_group(struct store_txn *txn, const char *name, struct group_record 
     return err != E_OK ? err : E_NOT_FOUND;
 }
 
-void lookup_group_names(struct store_txn *txn, struct group_record *room, char *out, size_t size)
+void lookup_group_names(struct store_txn *txn, struct group_record *scratch, char *out, size_t size)
 {
     err_t err = E_OK;
     struct ks_rows rows = ks_rows_all(txn, TABLE_GROUP, &err);
     size_t len = 0;
-    while (len + 1 < size && ks_rows_next_group_record(&rows, room))
-        len += (size_t)snprintf(out + len, size - len, "%s%s", len > 0 ? ", " : "", room->config.name);
+    while (len + 1 < size && ks_rows_next_group_record(&rows, scratch))
+        len += (size_t)snprintf(out + len, size - len, "%s%s", len > 0 ? ", " : "", scratch->config.name);
     if (len == 0 || err != E_OK)
         out[0] = '\0';
-}
-
-err_t lookup_member(struct store_txn *txn, uint32_t group_id, const char *text, struct member_record *out)
-{
-    struct addr addr;
-    if (addr_parse(&addr, text) == E_OK) { /* as most are: no need to look at all of them */
-        struct identity identity = identity_from_addr(&addr);
-        return ks_rows_get_member_record(txn, TABLE_MEMBER, member_row_key(group_id, &identity), out);
-    }
-    err_t err = E_OK;
-    struct ks_rows rows = ks_rows_of_group(txn, TABLE_MEMBER, group_id, NULL, &err);
-    while (ks_rows_next_member_record(&rows, out))
-        if (identity_is(&out->identity, text))
-            return E_OK;
-    return err != E_OK ? err : E_NOT_FOUND;
 }
 
 err_t lookup_last_rekey(struct store_txn *txn, uint32_t group_id, struct rekey_record *out)

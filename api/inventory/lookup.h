@@ -1,5 +1,5 @@
-/* lookup.h - rows of the store by what a request names them. Errors: E_NOT_FOUND, E_CORRUPT, those of
- * store.h. Decoding goes to memory that the caller owns, since a group is large. */
+/* lookup.h - reads single rows of the store into the caller's memory. Errors are E_NOT_FOUND, E_CORRUPT and those
+ * of store.h. */
 #ifndef API_INVENTORY_LOOKUP_H
 #define API_INVENTORY_LOOKUP_H
 
@@ -7,14 +7,10 @@
 #include "cluster/state/ks_rows.h"
 #include "storage/record_branch.h"
 
-/* The group of that name. */
 err_t lookup_group(struct store_txn *txn, const char *name, struct group_record *out) MUST_USE;
-/* Of all groups, "G1, G2", as far as they fit. room: for a row. */
-void lookup_group_names(struct store_txn *txn, struct group_record *room, char *out, size_t size);
-/* The member whose identity reads like text. */
-err_t lookup_member(struct store_txn *txn, uint32_t group_id, const char *text,
-                    struct member_record *out) MUST_USE;
-/* The rekey going on, or else the last one. */
+/* Formats the names of all groups as "G1, G2", truncated to fit. */
+void lookup_group_names(struct store_txn *txn, struct group_record *scratch, char *out, size_t size);
+/* Reads the rekey in progress, or else the latest one. */
 err_t lookup_last_rekey(struct store_txn *txn, uint32_t group_id, struct rekey_record *out) MUST_USE;
 /* False, with *out zeroed, if the identity is not a provisioned branch. */
 bool lookup_branch(struct store_txn *txn, const struct identity *identity, struct branch_record *out);

@@ -43,6 +43,8 @@ struct router_settings {
 };
 void survey_read_settings(const struct survey *survey, const struct router *router,
                           struct router_settings *out);
+/* Whether those settings include the group. Every router is in group 0. */
+bool survey_is_in_group(const struct survey *survey, const struct router *router, uint32_t group_id);
 
 /* The registration on which a router's verdict rests. */
 struct router_registration {

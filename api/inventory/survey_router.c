@@ -79,6 +79,15 @@ void survey_read_settings(const struct survey *s, const struct router *router, s
         out->is_barred = lookup_barred(s->txn, out->branch.groups[i], &out->branch.identity);
 }
 
+bool survey_is_in_group(const struct survey *s, const struct router *router, uint32_t group_id)
+{
+    struct router_settings settings;
+    if (group_id == 0)
+        return true;
+    survey_read_settings(s, router, &settings);
+    return branch_has_group(&settings.branch, group_id);
+}
+
 static enum unconnected why_unconnected(struct survey *s, const struct router *router,
                                         const struct router_settings *settings)
 {

@@ -201,6 +201,9 @@ static void on_audited(void *context, const struct apply_result *result)
 
 static void audit_then_run(struct op *op)
 {
+    const char *router = json_string_value(json_object_get(op->resolved, "identity"));
+    if (router != NULL && !op->audit_uncertain)
+        audit_text_append(&op->audit, "router: ", router);
     if (op->def->annotate != NULL && !op->audit_uncertain)
         op->def->annotate(op);
     err_t err = server_audit_begin(op->server, op, on_audited);

@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "api/handlers/router_call.h"
 #include "api/inventory/lookup.h"
 #include "api/view/view_doc.h"
 #include "cluster/access/removals.h"
@@ -16,24 +17,27 @@
 
 void branch_removal_parse(struct branch_removal *removal, struct op *op, struct call *call)
 {
-    struct identity *identity = &removal->router.identity;
+    const struct router_query query = {call->params[0], .use = ROUTER_REMOVE};
+    struct router_match match;
     struct branch_record branch;
     struct psk_record key;
-    struct reply unused = {0};
-    const char *text = call->params[0];
-    bool is_valid = branch_identity_parse(identity, text);
-    err_t err = call_read(call, &unused);
-    if (err == E_OK && is_valid &&
-        (lookup_branch(call->txn, identity, &branch) ||
-         (lookup_own_key(call->txn, identity, &key) && key.enrolment.is_set)))
+    bool is_resolved = router_call_resolve(&match, call, &op->reply, query);
+    router_match_close(&match);
+    if (!is_resolved)
+        return;
+    if (match.identity.len == 0) {
+        reply_problem(&op->reply, PROBLEM_BAD_REQUEST,
+                      "%s: expected a unicast IP address, a domain name or the identity of a member",
+                      query.text);
+        return;
+    }
+    removal->router.identity = match.identity;
+    if (lookup_branch(call->txn, &match.identity, &branch) ||
+        (lookup_own_key(call->txn, &match.identity, &key) && key.enrolment.is_set))
         return; /* A branch needs no search of all members. */
-    if (err == E_OK)
-        err = known_router_find(call->txn, text, &removal->router);
+    err_t err = router_history_read(call->txn, &match.identity, &removal->router);
     if (err != E_OK)
         reply_error(&op->reply, err, "Reading the members");
-    else if (identity->len == 0)
-        reply_problem(&op->reply, PROBLEM_BAD_REQUEST,
-                      "%s: expected a unicast IP address, a domain name or the identity of a member", text);
 }
 
 bool branch_removal_is_complete(const struct ks_state *state, const struct identity *identity)
@@ -90,7 +94,7 @@ static void add_key_finding(const struct psk_record *key, const char *name, json
 }
 
 /* Completes the description of a branch, for which the members were not searched. */
-static void describe_branch(struct known_router *router, const struct ks_state *state,
+static void describe_branch(struct router_history *router, const struct ks_state *state,
                             const struct branch_record *branch)
 {
     static const enum member_proof proofs[] = {
@@ -113,7 +117,7 @@ static void describe_branch(struct known_router *router, const struct ks_state *
 void branch_removal_prepare(struct branch_removal *removal, const struct ks_state *state,
                             const struct branch_record *branch, json_t *findings)
 {
-    struct known_router *router = &removal->router;
+    struct router_history *router = &removal->router;
     char name[ID_TEXT_MAX];
     identity_format(&router->identity, name);
     if (branch != NULL)
@@ -138,7 +142,7 @@ void branch_removal_prepare(struct branch_removal *removal, const struct ks_stat
         const struct ks_group *group = state->groups[i];
         removal->before[i].group_id = group->record.id;
         removal->before[i].asked = group->keys.asked;
-        if (group->upstream.coop.peer_count > 0 && known_router_has_group(router, group->record.id))
+        if (group->upstream.coop.peer_count > 0 && router_history_has_group(router, group->record.id))
             json_array_append_new(
                 findings, json_sprintf("group %s is shared with external key servers; remove %s there too",
                                        group->record.config.name, name));
@@ -181,7 +185,7 @@ static bool is_involved(const struct branch_removal *removal, const struct ks_gr
     for (size_t i = 0; i < removal->before_count; i++)
         if (removal->before[i].group_id == group->record.id && removal->before[i].asked != group->keys.asked)
             return true;
-    return known_router_has_group(&removal->router, group->record.id);
+    return router_history_has_group(&removal->router, group->record.id);
 }
 
 static bool was_missed(struct cut_off_facts facts, const struct ks_group *group)

@@ -2,13 +2,13 @@
 #ifndef SERVER_REST_BRANCH_REMOVAL_H
 #define SERVER_REST_BRANCH_REMOVAL_H
 
-#include "api/inventory/known_router.h"
+#include "api/inventory/router_history.h"
 #include "server/rest/rest.h"
 #include "storage/record_branch.h"
 
 /* Starts zeroed. */
 struct branch_removal {
-    struct known_router router;
+    struct router_history router;
     struct {
         uint32_t group_id, asked;
     } before[GROUP_MAX]; /* each group's latest key request before the removal */

@@ -1,6 +1,7 @@
 /* enrol.c - enrolment tokens, with which members fetch their pre-shared keys. */
 #include <string.h>
 
+#include "api/handlers/router_call.h"
 #include "cluster/access/bars.h"
 #include "cluster/access/removals.h"
 #include "cluster/cluster_admin.h"
@@ -15,10 +16,10 @@ struct enrol_input {
     bool may_readmit, readmits;
 };
 
-static void read_member(struct op *op, const char *text)
+static void read_member(struct op *op, struct call *call, const char *text)
 {
-    if (text == NULL || addr_parse(&((struct enrol_input *)op->data)->member, text) != E_OK)
-        reply_problem(&op->reply, PROBLEM_BAD_REQUEST, "member: expected the address of a member");
+    const struct router_query query = {text != NULL ? text : "", .use = ROUTER_ADMIT};
+    router_call_address(&((struct enrol_input *)op->data)->member, call, &op->reply, "member", query);
 }
 
 static void parse_token(struct op *op, struct call *call)
@@ -31,7 +32,7 @@ static void parse_token(struct op *op, struct call *call)
     else if (snprintf(enrol->group, GROUP_NAME_MAX, "%s", call->params[0]) >= GROUP_NAME_MAX)
         reply_problem(&op->reply, PROBLEM_NO_SUCH_GROUP, "%s", call->params[0]);
     else
-        read_member(op, json_string_value(json_object_get(call->json, "member")));
+        read_member(op, call, json_string_value(json_object_get(call->json, "member")));
 }
 
 static bool is_removed(const struct op *op)
@@ -100,7 +101,7 @@ const struct op_def op_enrol_token = {
 
 static void parse_revoke(struct op *op, struct call *call)
 {
-    read_member(op, call->params[0]);
+    read_member(op, call, call->params[0]);
 }
 
 static err_t run_revoke(struct op *op)

@@ -2,7 +2,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/inventory/named_member.h"
+#include "api/handlers/router_call.h"
+#include "api/inventory/lookup.h"
+#include "api/inventory/router_history.h"
 #include "api/view/view_cut_off.h"
 #include "cluster/access/bars.h"
 #include "cluster/keys/schedule_reset.h"
@@ -13,7 +15,9 @@
 
 struct member_request {
     char group[GROUP_NAME_MAX];
-    struct named_member member;
+    struct identity identity;
+    struct identity registered_as; /* empty if it is not registered in the group */
+    bool known;
     char author[ACCESS_NAME_MAX];
     bool replaces_keys;
     struct prefix key_range; /* of the member's pre-shared key */
@@ -24,21 +28,43 @@ struct member_request {
     json_t *evicted, *findings; /* NULL below REMOVALS_LEVEL */
 };
 
-static void parse_member(struct op *op, struct call *call)
+static void read_match(struct op *op, struct call *call, struct router_query query,
+                       const struct router_match *match)
+{
+    struct member_request *request = op->data;
+    struct branch_record branch;
+    struct member_record member;
+    if (match->identity.len == 0) {
+        reply_problem(&op->reply, PROBLEM_BAD_REQUEST,
+                      "%.100s: %s; expected a member's address or name, as shown in the member list",
+                      query.text, match->name.fault);
+        return;
+    }
+    request->identity = match->identity;
+    request->known = match->is_known || lookup_branch(call->txn, &match->identity, &branch);
+    if (query.use == ROUTER_BAR &&
+        router_history_find_member(call->txn, query.group_id, &match->identity, &member) == E_OK)
+        request->registered_as = member.identity;
+}
+
+static void parse_member(struct op *op, struct call *call, enum router_use use)
 {
     struct member_request *request = op->data;
     struct group_record *group;
+    struct router_match match;
     if (handler_group(call, &op->reply, &group) != E_OK)
         return;
     memcpy(request->group, group->config.name, sizeof(request->group));
-    err_t err = named_member_find(call->txn, group->id, call->params[1], &request->member);
-    if (err == E_BAD_ID)
-        reply_problem(&op->reply, PROBLEM_BAD_REQUEST,
-                      "%.100s: %s; expected a member's address or name, as shown in the member list",
-                      call->params[1], request->member.fault);
-    else if (err != E_OK)
-        reply_error(&op->reply, err, "Reading the members");
+    const struct router_query query = {call->params[1], use, group->id};
+    if (router_call_resolve(&match, call, &op->reply, query))
+        read_match(op, call, query, &match);
+    router_match_close(&match);
     free(group);
+}
+
+static void parse_admit(struct op *op, struct call *call)
+{
+    parse_member(op, call, ROUTER_ADMIT);
 }
 
 static void parse_remove(struct op *op, struct call *call)
@@ -50,7 +76,7 @@ static void parse_remove(struct op *op, struct call *call)
         reply_problem(&op->reply, PROBLEM_BAD_REQUEST, "by: expected a name of at most %d bytes",
                       BARRED_BY_MAX - 1);
     else
-        parse_member(op, call);
+        parse_member(op, call, ROUTER_BAR);
 }
 
 static void add_deleted_groups(json_t *findings, const struct ks_state *state)
@@ -78,11 +104,11 @@ static void on_removed(void *context, const struct apply_result *result)
     struct member_request *request = op->data;
     request->replaces_keys = result->replaces_keys || (result->err == E_OK && !result->changed &&
                                                        timeline_has_request(result->group, REQUEST_RESET));
-    request->member.known |= result->removed > 0; /* by another name in its certificate */
+    request->known |= result->removed > 0; /* by another name in its certificate */
     const struct ks_state *state = cluster_state(op->cluster);
     struct barred_record bar;
     if (result->err == E_OK && state->level >= REMOVALS_LEVEL &&
-        bar_table_get(state, result->group->record.id, &request->member.identity, &bar)) {
+        bar_table_get(state, result->group->record.id, &request->identity, &bar)) {
         request->findings = json_array();
         request->evicted = removal_effects_report(state, result, &bar, request->findings);
         add_deleted_groups(request->findings, state);
@@ -98,7 +124,7 @@ static err_t run_remove(struct op *op)
     const struct ks_group *group = ks_state_group_by_name(state, request->group);
     if (group == NULL)
         return E_UNKNOWN_GROUP;
-    const struct ks_member *member = ks_group_member(group, &request->member.identity);
+    const struct ks_member *member = ks_group_member(group, &request->registered_as);
     if (member != NULL && member->record.proof != PROOF_CERT)
         request->key_sharers =
             ks_psk_count_sharers(state, group, &member->record.endpoint.addr, &request->key_range);
@@ -108,7 +134,7 @@ static err_t run_remove(struct op *op)
         request->peer_mirrors[i] = announce_shares_bars(op->core, group, i);
     }
     struct command command = {.type = CMD_MEMBER_BARRED,
-                              .u.member_barred = {group->record.id, request->member.identity, ""}};
+                              .u.member_barred = {group->record.id, request->identity, ""}};
     snprintf(command.u.member_barred.by, BARRED_BY_MAX, "%.*s", BARRED_BY_MAX - 1, request->author);
     command.time_ms = cluster_now_ms(op->cluster);
     return cluster_propose(op->cluster, &command, on_removed, op);
@@ -124,8 +150,8 @@ static json_t *render_remove(struct op *op)
                               json_pack("{s:s, s:b}", "address", addr_format(&request->peers[i], range),
                                         "propagates", request->peer_mirrors[i]));
     return json_pack("{s:s, s:s, s:b, s:b, s:b, s:s?, s:I, s:o*, s:O*, s:O*}", "group", request->group,
-                     "removed", identity_format(&request->member.identity, name), "was_registered",
-                     request->member.registered, "known", request->member.known, "replaces_keys",
+                     "removed", identity_format(&request->identity, name), "was_registered",
+                     request->registered_as.len != 0, "known", request->known, "replaces_keys",
                      request->replaces_keys, "key_of",
                      request->key_range.addr.family != 0 ? prefix_format(&request->key_range, range) : NULL,
                      "others_with_that_key", (json_int_t)request->key_sharers, "peers", peers, "evicted",
@@ -174,7 +200,7 @@ static err_t run_admit(struct op *op)
     if (group == NULL)
         return E_UNKNOWN_GROUP;
     struct command command = {.type = CMD_MEMBER_READMITTED,
-                              .u.member_readmitted = {group->record.id, request->member.identity}};
+                              .u.member_readmitted = {group->record.id, request->identity}};
     return op_propose(op, &command);
 }
 
@@ -183,7 +209,7 @@ static json_t *render_admit(struct op *op)
     const struct member_request *request = op->data;
     char name[ID_TEXT_MAX];
     return json_pack("{s:s, s:s}", "group", request->group, "admitted",
-                     identity_format(&request->member.identity, name));
+                     identity_format(&request->identity, name));
 }
 
 static void explain_admit(struct op *op, err_t err)
@@ -191,16 +217,16 @@ static void explain_admit(struct op *op, err_t err)
     const struct member_request *request = op->data;
     char name[ID_TEXT_MAX];
     if (err == E_NOT_FOUND)
-        op_cause(op, "%.80s is not barred from group %s%s", identity_format(&request->member.identity, name),
+        op_cause(op, "%.80s is not barred from group %s%s", identity_format(&request->identity, name),
                  request->group,
-                 request->member.identity.type == ID_FQDN ? "; if its address is, admit that instead" : "");
+                 request->identity.type == ID_FQDN ? "; if its address is, admit that instead" : "");
 }
 
 const struct op_def op_member_admit = {
     .subject = "Member",
     .flags = OP_QUORUM | OP_RETRYABLE,
     .size = sizeof(struct member_request),
-    .parse = parse_member,
+    .parse = parse_admit,
     .run = run_admit,
     .render = render_admit,
     .explain = explain_admit,
