@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "api/view/view.h"
+#include "proto/wire/algorithm_name.h"
 #include "storage/group_setting.h"
 
 const char *cipher_word(enum cipher_alg alg)
@@ -30,7 +31,7 @@ const char *ack_word(enum kek_ack ack)
 
 const char *suite_word(const struct esp_suite *suite, char out[SUITE_TEXT_MAX])
 {
-    uint64_t value = SUITE_VALUE(suite->transform, suite->key_bits, suite->auth);
-    snprintf(out, SUITE_TEXT_MAX, "%s", setting_word("transform", value));
+    const struct algorithm_name name = algorithm_name_esp(suite->transform, suite->key_bits, suite->auth);
+    snprintf(out, SUITE_TEXT_MAX, "%s", suite->transform != 0 ? name.text : "none");
     return out;
 }

@@ -3,6 +3,7 @@
 
 #include "proto/gdoi/entry_list.h"
 #include "proto/group/policy_flat.h"
+#include "proto/wire/unsupported.h"
 
 enum {
     ID_V4_LEN = 4,
@@ -304,17 +305,17 @@ static bool is_key_length_open(const struct gdoi_sat *sat)
 /* Returns NULL if the algorithms are supported. */
 static const char *algorithm_refusal(const struct gdoi_sat *sat, bool any_dialect)
 {
-    uint16_t key_bits = is_key_length_open(sat) ? 128 : sat->key_bits;
+    const struct esp_suite suite = {sat->transform, is_key_length_open(sat) ? 128 : sat->key_bits, sat->auth};
     if (sat->protocol != SAT_ESP)
         return "AH is not supported";
     if (sat->transform == ESP_DES)
         return "DES traffic keys are never accepted";
-    if (sat->transform == ESP_3DES && !any_dialect)
-        return "3DES traffic keys are never accepted";
     if (sat->auth == AUTH_HMAC_MD5)
         return "HMAC-MD5 is never accepted";
-    if (tek_key_len(&(struct esp_suite){sat->transform, key_bits, sat->auth}) == 0)
-        return "unsupported ESP algorithms";
+    if (tek_key_len(&suite) == 0 || (sat->auth != AUTH_NONE && tek_integrity_len(&suite) == 0))
+        return "this ESP transform is not supported";
+    if (sat->transform == ESP_3DES && !any_dialect)
+        return "3DES traffic keys are never accepted";
     return NULL;
 }
 
@@ -353,8 +354,11 @@ static err_t tek_of_sat(const struct gdoi_sat *sat, bool any_dialect, struct tek
         out->suite = (struct esp_suite){.transform = sat->transform, .key_bits = sat->key_bits, .auth = sat->auth};
     } else {
         wire_place_set(&notes->place, PAYLOAD_SAT, "Transform ID", sat->transform_at);
-        gdoi_notes_explain(notes, "%s (transform %u, %u bits, integrity %u)", why, sat->transform, sat->key_bits,
-                           sat->auth);
+        const struct algorithm_name name = sat->protocol == SAT_AH
+                                               ? algorithm_name_ah(sat->transform)
+                                               : algorithm_name_esp(sat->transform, sat->key_bits, sat->auth);
+        unsupported_add_tek(notes->place.unsupported, sat->spi, name);
+        gdoi_notes_explain(notes, "%s: %s", name.text, why);
         err = gdoi_notes_skip(notes, E_UNSUPPORTED, NULL);
     }
     if (err == E_OK)
@@ -471,20 +475,23 @@ static bool is_cipher_open(const struct gdoi_sak *sak)
 static err_t check_kek_algorithms(const struct kek *kek, const struct gdoi_sak *sak, struct gdoi_notes *notes)
 {
     err_t err = E_OK;
+    const bool implies_sha512 = sak->sig_hash == 0 && sak->sig_algorithm == SIG_ALG_ECDSA_521;
+    const struct algorithm_name cipher = algorithm_name_kek(sak->algorithm, sak->key_bits),
+                                signature = algorithm_name_signature(sak->sig_algorithm),
+                                hash = algorithm_name_signature_hash(implies_sha512 ? SIG_HASH_SHA512 : sak->sig_hash);
+    struct unsupported_list *list = notes->place.unsupported;
+    if (list != NULL && list->kek_cipher.text[0] == '\0') {
+        list->kek_cipher = cipher;
+        list->signature = signature;
+        list->signature_hash = hash;
+    }
     if (kek->cipher == CIPHER_NONE && !is_cipher_open(sak)) {
         notes->observed.unknown_kek_cipher = true;
-        if (sak->algorithm == KEK_ALG_DES)
-            gdoi_notes_explain(notes, "DES in rekeys is never accepted");
-        else
-            gdoi_notes_explain(notes, "KEK_ALGORITHM %u with %u bits is not supported", sak->algorithm, sak->key_bits);
+        gdoi_notes_explain(notes, "the KEK cipher %s is not supported", cipher.text);
         err = gdoi_notes_skip(notes, E_UNSUPPORTED, NULL);
     }
     if (err == E_OK && (kek->sig_alg == SIGN_NONE || kek->sig_hash == HASH_NONE)) {
-        if (sak->sig_hash == SIG_HASH_MD5)
-            gdoi_notes_explain(notes, "MD5 in rekeys is never accepted");
-        else
-            gdoi_notes_explain(notes, "SIG_ALGORITHM %u with SIG_HASH_ALGORITHM %u is not supported",
-                               sak->sig_algorithm, sak->sig_hash);
+        gdoi_notes_explain(notes, "rekeys signed by %s with %s are not supported", signature.text, hash.text);
         err = gdoi_notes_skip(notes, E_UNSUPPORTED, NULL);
     }
     if (err == E_OK && sak->management != 0) {

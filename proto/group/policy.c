@@ -103,6 +103,8 @@ size_t tek_key_len(const struct esp_suite *suite)
 
 size_t tek_integrity_len(const struct esp_suite *suite)
 {
+    if (suite->transform == ESP_3DES) /* The HMAC key does not depend on the cipher. */
+        return esp_integrity_len(&(struct esp_suite){ESP_AES_CBC, 128, suite->auth});
     return suite->auth == AUTH_HMAC_SHA1 ? INTEGRITY_LEN_SHA1 : esp_integrity_len(suite);
 }
 

@@ -39,6 +39,22 @@ void unsupported_ignore(const struct wire_place *place, const char *reason)
         add(place, reason, true);
 }
 
+const char *unsupported_find_tek(const struct unsupported_list *list, uint32_t spi)
+{
+    for (size_t i = 0; i < list->tek_count; i++)
+        if (list->teks[i].spi == spi)
+            return list->teks[i].name.text;
+    return NULL;
+}
+
+void unsupported_add_tek(struct unsupported_list *list, uint32_t spi, struct algorithm_name name)
+{
+    if (list == NULL || list->tek_count == UNSUPPORTED_MAX || unsupported_find_tek(list, spi) != NULL)
+        return;
+    list->teks[list->tek_count].spi = spi;
+    list->teks[list->tek_count++].name = name;
+}
+
 void unsupported_locate(struct unsupported_list *list, const char *message, struct bytes clear)
 {
     for (size_t i = 0; list != NULL && i < list->count; i++) {

@@ -6,6 +6,7 @@
 #ifndef PROTO_WIRE_UNSUPPORTED_H
 #define PROTO_WIRE_UNSUPPORTED_H
 
+#include "proto/wire/algorithm_name.h"
 #include "proto/wire/wire_place.h"
 
 enum {
@@ -25,12 +26,22 @@ struct unsupported_item {
 struct unsupported_list {
     struct unsupported_item items[UNSUPPORTED_MAX];
     size_t count;
+    /* A decoded policy cannot hold unsupported algorithms, so their names are kept here. */
+    struct algorithm_name kek_cipher, signature, signature_hash; /* of the first SAK */
+    struct {
+        uint32_t spi;
+        struct algorithm_name name;
+    } teks[UNSUPPORTED_MAX];
+    size_t tek_count;
 };
 
 /* Returns err, or E_OK if the place has a list. place may be NULL. A NULL reason selects the error's text. */
 err_t unsupported_skip(const struct wire_place *place, err_t err, const char *reason) MUST_USE;
 /* Records something that members skip too. */
 void unsupported_ignore(const struct wire_place *place, const char *reason);
+/* Records the transform of a TEK that is not supported. list may be NULL. */
+void unsupported_add_tek(struct unsupported_list *list, uint32_t spi, struct algorithm_name name);
+const char *unsupported_find_tek(const struct unsupported_list *list, uint32_t spi); /* or NULL */
 /* Completes the new items, before the buffer is reused. clear is the decrypted message after its header. */
 void unsupported_locate(struct unsupported_list *list, const char *message, struct bytes clear);
 /* These two withdraw the items of a message that turns out to be unreadable. list may be NULL, as above. */

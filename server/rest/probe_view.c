@@ -22,32 +22,35 @@ static json_t *entries_of(const struct group_policy *policy)
     return array;
 }
 
-static const char *algorithm_text(const char *word)
+static const char *algorithm_text(const char *word, const char *announced)
 {
-    return strcmp(word, "none") == 0 ? "unsupported" : word;
+    return strcmp(word, "none") == 0 && announced != NULL ? announced : word;
 }
 
-static json_t *kek_of(const struct group_policy *policy)
+static json_t *kek_of(const struct group_policy *policy, const struct unsupported_list *names)
 {
     const struct kek *kek = &policy->kek;
     if (!policy->has_kek)
         return json_null();
-    return json_pack("{s:s, s:I, s:s, s:s, s:i, s:s}", "cipher", algorithm_text(cipher_word(kek->cipher)),
-                     "remaining_s", (json_int_t)kek->lifetime_s, "signature",
-                     algorithm_text(sign_word(kek->sig_alg)), "hash",
-                     algorithm_text(hash_word(kek->sig_hash)), "signature_bits", kek->sig_key_bits, "ack",
-                     ack_word(kek->ack));
+    return json_pack("{s:s, s:I, s:s, s:s, s:i, s:s}", "cipher",
+                     algorithm_text(cipher_word(kek->cipher), names->kek_cipher.text), "remaining_s",
+                     (json_int_t)kek->lifetime_s, "signature",
+                     algorithm_text(sign_word(kek->sig_alg), names->signature.text), "hash",
+                     algorithm_text(hash_word(kek->sig_hash), names->signature_hash.text), "signature_bits",
+                     kek->sig_key_bits, "ack", ack_word(kek->ack));
 }
 
-static json_t *teks_of(const struct group_policy *policy)
+static json_t *teks_of(const struct group_policy *policy, const struct unsupported_list *names)
 {
     json_t *array = json_array();
     for (size_t i = 0; i < policy->tek_count; i++) {
         char suite[SUITE_TEXT_MAX], spi[16];
         snprintf(spi, sizeof(spi), "0x%08X", (unsigned)policy->teks[i].spi);
-        json_array_append_new(array, json_pack("{s:s, s:s, s:I}", "spi", spi, "transform",
-                                               algorithm_text(suite_word(&policy->teks[i].suite, suite)),
-                                               "remaining_s", (json_int_t)policy->teks[i].lifetime_s));
+        json_array_append_new(array,
+                              json_pack("{s:s, s:s, s:I}", "spi", spi, "transform",
+                                        algorithm_text(suite_word(&policy->teks[i].suite, suite),
+                                                       unsupported_find_tek(names, policy->teks[i].spi)),
+                                        "remaining_s", (json_int_t)policy->teks[i].lifetime_s));
     }
     return array;
 }
@@ -324,12 +327,13 @@ static json_t *wire_format_of(const struct probe_result *result)
 json_t *probe_view(const struct probe_result *result, const struct group_config *local)
 {
     const struct group_policy *policy = &result->policy;
-    json_t *view = json_pack(
-        "{s:s, s:o, s:o, s:o, s:o, s:o, s:i, s:i, s:o, s:I, s:o}", "group", local->name, "server",
-        view_endpoint(&result->request.server), "identity", view_identity(&result->request.identity), "kek",
-        kek_of(policy), "teks", teks_of(policy), "entries", entries_of(policy), "activation_s",
-        policy->activation_s, "deactivation_s", policy->deactivation_s, "findings",
-        findings_of(result, local), "id", (json_int_t)result->id, "settings", settings_of(result));
+    json_t *view =
+        json_pack("{s:s, s:o, s:o, s:o, s:o, s:o, s:i, s:i, s:o, s:I, s:o}", "group", local->name, "server",
+                  view_endpoint(&result->request.server), "identity",
+                  view_identity(&result->request.identity), "kek", kek_of(policy, &result->unsupported),
+                  "teks", teks_of(policy, &result->unsupported), "entries", entries_of(policy),
+                  "activation_s", policy->activation_s, "deactivation_s", policy->deactivation_s, "findings",
+                  findings_of(result, local), "id", (json_int_t)result->id, "settings", settings_of(result));
     if (json_object_update_new(view, wire_format_of(result)) == 0)
         return view;
     json_decref(view);

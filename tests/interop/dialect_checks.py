@@ -43,9 +43,9 @@ KD_DAMAGE = [("KD.kek_length", u16(2000), "length"), ("KD.tek_spi_size", u8(7), 
 SA_UNSUPPORTED = [
     ("SA.doi", u32(7), "SA payload, DOI"), ("SA.situation", u32(1), "SA payload, Situation"), ("SAK.next", u8(130), "type 130"),
     ("SAK.signature_key_length", basic(200, 1), "SAK payload, attribute 200"), ("SAK.signature_key_length", basic(1, 1), "LKH"),
-    ("SAK.algorithm", basic(2, 1), "DES"), ("SAK.hash", basic(5, 1), "MD5"), ("SAK.signature", basic(6, 2), "SIG_ALGORITHM 2"),
+    ("SAK.algorithm", basic(2, 1), "KEK cipher des"), ("SAK.hash", basic(5, 1), "rsa with md5"), ("SAK.signature", basic(6, 2), "dss"),
     ("GAP.deactivation", basic(200, 1), "GAP payload, attribute 200"), ("GAP.deactivation", basic(1, 1), "GAP payload, attribute 1.*duplicate"),
-    ("SAT.protocol_id", u8(2), "AH"), ("SAT.transform", u8(13), "transform 13"), ("SAT.authentication", basic(5, 1), "HMAC-MD5"),
+    ("SAT.protocol_id", u8(2), "AH"), ("SAT.transform", u8(13), "aes256-ctr-sha256"), ("SAT.authentication", basic(5, 1), "HMAC-MD5"),
     ("SAT.mode", basic(4, 3), "Encapsulation Mode"), ("SAT.life_type", basic(1, 2), "no lifetime in seconds"), ("SAT.spi", u32(5), "below 256")]
 ENTRY_UNSUPPORTED = [("SAT.protocol_id", u8(9), "Protocol-ID.*not shown"), ("SAT.source_type", u8(99), "SRC ID.*not shown"),
                      ("SAT.destination", bytes([10, 0, 1, 0, 255, 0, 255, 0]), "DST ID.*not shown")]

@@ -41,8 +41,8 @@ static void words_are_those_of_the_configuration(void **state)
         {{ESP_AES_GCM_8, 128, AUTH_NONE}, "aes128-gcm8"},
         {{ESP_AES_GCM_12, 256, AUTH_NONE}, "aes256-gcm12"},
         {{ESP_AES_GCM_16, 192, AUTH_NONE}, "aes192-gcm16"},
-        {{ESP_AES_CBC, 128, AUTH_NONE}, "none"},
-        {{ESP_3DES, 0, AUTH_HMAC_SHA1}, "none"},
+        {{ESP_AES_CBC, 128, AUTH_NONE}, "aes128"},
+        {{ESP_3DES, 0, AUTH_HMAC_SHA1}, "3des-sha1"},
         {{0, 0, 0}, "none"},
     };
     char word[SUITE_TEXT_MAX];
