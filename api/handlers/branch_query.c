@@ -7,11 +7,12 @@
 #include <sys/param.h>
 
 #include "api/handlers/handlers.h"
+#include "api/handlers/paging.h"
 #include "api/inventory/router_name.h"
 #include "api/view/view.h"
 #include "base/text/hex.h"
 
-enum { PAGE_DEFAULT = 100, PAGE_MAX = 1000, ATTENTION_BIT = 1 << HEALTH_STATE_COUNT };
+enum { ATTENTION_BIT = 1 << HEALTH_STATE_COUNT };
 enum { CURSOR_MARK = '~' }; /* begins an encoded place, and no identity */
 
 /* ---- Parameters ---- */
@@ -91,21 +92,18 @@ json_t *branch_query_cursor(const struct branch_query *query, const struct branc
     return json_string(text);
 }
 
-bool branch_query_read(struct branch_query *out, const struct call *call, struct reply *reply)
+bool branch_query_read(struct branch_query *out, struct call *call, struct reply *reply)
 {
     static const char *const names[] = {"limit", "cursor", "group", "q", "name",
                                         "state", "cause",  "sort",  NULL};
     const char *cause = parameter(call, "cause");
     *out = (struct branch_query){.text = parameter(call, "q"),
                                  .name = request_parameter(call->request, "name"),
-                                 .group = request_parameter(call->request, "group"),
                                  .cause = cause != NULL ? health_cause_find(cause) : CAUSE_NONE,
                                  .limit = PAGE_DEFAULT};
-    if (handler_refuses_query(call, reply, names))
+    if (handler_refuses_query(call, reply, names) || !paging_read_limit(call, reply, PAGE_MAX, &out->limit))
         return false;
-    if (request_number(call->request, "limit", 1, PAGE_MAX, &out->limit) != E_OK)
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "limit: expected a number from 1 to %d", PAGE_MAX);
-    else if (!read_states(&out->states, parameter(call, "state")))
+    if (!read_states(&out->states, parameter(call, "state")))
         reply_problem(reply, PROBLEM_BAD_REQUEST,
                       "state: expected attention, healthy, inactive, unknown, degraded or failed, or several "
                       "of them separated by commas");
@@ -118,9 +116,9 @@ bool branch_query_read(struct branch_query *out, const struct call *call, struct
             "sort: expected identity, site, state, backend, version or last_contact, with a leading "
             "- for the reverse order");
     else if (!read_cursor(out, request_parameter(call->request, "cursor")))
-        reply_problem(reply, PROBLEM_BAD_REQUEST,
-                      "cursor: expected the value of next from the previous page");
-    return !reply->is_problem;
+        paging_reject_cursor(reply);
+    return !reply->is_problem &&
+           handler_group_id(call, reply, request_parameter(call->request, "group"), &out->group_id);
 }
 
 /* ---- Filters ---- */
@@ -150,34 +148,12 @@ static bool has_text(const struct router *router, const char *wanted)
     return strcasestr(text, wanted) != NULL;
 }
 
-/* The filters, as resolved against one survey. */
-struct filter {
-    const struct branch_query *query;
-    const struct survey *survey;
-    uint32_t group_id; /* 0: any */
-};
-
-static err_t filter_init(struct filter *out, const struct branch_query *query, struct survey *survey)
+static bool is_selected(const struct branch_query *query, const struct survey *survey,
+                        const struct router *router)
 {
-    *out = (struct filter){.query = query, .survey = survey};
-    for (size_t i = 0; i < survey->group_count && query->group != NULL; i++)
-        if (strcmp(survey->groups[i]->record.config.name, query->group) == 0)
-            out->group_id = survey->groups[i]->record.id;
-    if (query->group != NULL && out->group_id == 0)
-        return E_UNKNOWN_GROUP;
-    if (query->name == NULL)
-        return E_OK;
-    struct router_name name;
-    router_name_init(&name, query->name);
-    return router_name_mark(&name, survey);
-}
-
-static bool is_selected(const struct filter *filter, const struct router *router)
-{
-    const struct branch_query *query = filter->query;
     return (query->name == NULL || router->name_kind != NAME_NONE) &&
            (query->text == NULL || has_text(router, query->text)) &&
-           survey_is_in_group(filter->survey, router, filter->group_id);
+           survey_is_in_group(survey, router, query->group_id);
 }
 
 static bool has_wanted_verdict(const struct branch_query *query, const struct router *router)
@@ -241,14 +217,18 @@ static int compare_reversed(const void *a, const void *b)
 err_t branch_query_run(const struct branch_query *query, struct survey *survey, struct branch_page *out)
 {
     int (*compare)(const void *, const void *) = query->descending ? compare_reversed : compare_places;
-    struct filter filter;
+    struct router_name name;
     *out = (struct branch_page){.places = malloc((survey->routers.count + 1) * sizeof(*out->places))};
-    err_t err = out->places != NULL ? filter_init(&filter, query, survey) : E_NO_MEMORY;
+    err_t err = out->places != NULL ? E_OK : E_NO_MEMORY;
+    if (err == E_OK && query->name != NULL) {
+        router_name_init(&name, query->name);
+        err = router_name_mark(&name, survey);
+    }
     if (err != E_OK)
         return err;
     for (size_t i = 0; i < survey->routers.count; i++) {
         const struct router *r = survey->routers.all[i];
-        if (!is_selected(&filter, r))
+        if (!is_selected(query, survey, r))
             continue;
         health_counts_add(&out->counts, r->state, r->cause);
         if (!has_wanted_verdict(query, r))

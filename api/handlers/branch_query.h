@@ -26,9 +26,10 @@ struct branch_place {
 };
 
 struct branch_query {
-    const char *text, *name, *group; /* NULL: any */
-    unsigned states;                 /* a set of enum health_state, and of the attention bit; 0: any */
-    enum health_cause cause;         /* CAUSE_NONE: any */
+    const char *text, *name; /* NULL: any */
+    uint32_t group_id;       /* 0: any */
+    unsigned states;         /* a set of enum health_state, and of the attention bit; 0: any */
+    enum health_cause cause; /* CAUSE_NONE: any */
     enum branch_sort sort;
     bool descending;
     uint64_t limit;
@@ -44,8 +45,8 @@ struct branch_page {
 };
 
 /* Returns false after putting a problem in the reply. *out must not be moved. */
-bool branch_query_read(struct branch_query *out, const struct call *call, struct reply *reply);
-/* The caller frees out->places, even after an error. E_UNKNOWN_GROUP, E_NO_MEMORY. */
+bool branch_query_read(struct branch_query *out, struct call *call, struct reply *reply);
+/* The caller frees out->places, even after an error. The errors are those of survey_init. */
 err_t branch_query_run(const struct branch_query *query, struct survey *survey,
                        struct branch_page *out) MUST_USE;
 /* The cursor of the page that begins at this place. */

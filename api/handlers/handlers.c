@@ -47,13 +47,13 @@ bool handler_refuses_query(const struct call *call, struct reply *reply, const c
 
 enum { GROUP_NAMES_SHOWN = 160 }; /* bytes with NUL, where somebody names another one */
 
-err_t handler_group(struct call *call, struct reply *reply, struct group_record **out)
+static err_t find_group(struct call *call, struct reply *reply, const char *name, struct group_record **out)
 {
     *out = NULL;
     struct group_record *group = malloc(sizeof(*group));
     err_t err = group == NULL ? E_NO_MEMORY : call_read(call, reply);
     if (err == E_OK)
-        err = lookup_group(call->txn, call->params[0], group);
+        err = lookup_group(call->txn, name, group);
     if (err == E_OK) {
         *out = group;
         return E_OK;
@@ -68,11 +68,25 @@ err_t handler_group(struct call *call, struct reply *reply, struct group_record 
     if (err == E_NOT_FOUND && !health.ready)
         reply_problem(reply, PROBLEM_NOT_READY, "%s", health.reason);
     else if (err == E_NOT_FOUND)
-        reply_problem(reply, PROBLEM_NO_SUCH_GROUP, "%s%s%s", call->params[0],
+        reply_problem(reply, PROBLEM_NO_SUCH_GROUP, "%s%s%s", name,
                       names[0] != '\0' ? "; this server has " : "", names);
     else
         reply_error(reply, err, "Reading the group");
     return err;
+}
+
+err_t handler_group(struct call *call, struct reply *reply, struct group_record **out)
+{
+    return find_group(call, reply, call->params[0], out);
+}
+
+bool handler_group_id(struct call *call, struct reply *reply, const char *name, uint32_t *out)
+{
+    struct group_record *group = NULL;
+    err_t err = name != NULL ? find_group(call, reply, name, &group) : E_OK;
+    *out = group != NULL ? group->id : 0;
+    free(group);
+    return err == E_OK;
 }
 
 void handler_node_id(const struct call *call, uint8_t out[NODE_ID_LEN])

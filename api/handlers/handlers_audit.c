@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "api/handlers/handlers.h"
+#include "api/handlers/paging.h"
 #include "api/view/view.h"
 #include "base/text/hex.h"
 #include "base/text/redact.h"
@@ -79,15 +80,14 @@ void handle_audit(struct call *call, struct reply *reply)
 {
     struct trail t = {.request = call->request, .limit = AUDIT_LIMIT, .until_ms = UINT64_MAX};
     uint64_t before = 0;
-    if (handler_refuses_query(call, reply, filters))
+    if (handler_refuses_query(call, reply, filters) ||
+        !paging_read_limit(call, reply, AUDIT_LIMIT_MAX, &t.limit))
         return;
     if (request_number(call->request, "after", 0, UINT64_MAX - 1, &t.after) != E_OK ||
         request_number(call->request, "before", 1, UINT64_MAX, &before) != E_OK ||
-        request_number(call->request, "limit", 1, AUDIT_LIMIT_MAX, &t.limit) != E_OK ||
         request_number(call->request, "from_ms", 0, UINT64_MAX, &t.from_ms) != E_OK ||
         request_number(call->request, "until_ms", 0, UINT64_MAX, &t.until_ms) != E_OK) {
-        reply_problem(reply, PROBLEM_BAD_REQUEST,
-                      "after, before, from_ms, until_ms: expected numbers; limit: 1 to %d", AUDIT_LIMIT_MAX);
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "after, before, from_ms, until_ms: expected numbers");
         return;
     }
     t.array = json_array();

@@ -117,8 +117,6 @@ void handle_branches(struct call *call, struct reply *reply)
         err = branch_query_run(&query, &survey, &page);
     if (err == E_OK)
         reply_json(reply, 200, page_json(&survey, &query, &page));
-    else if (err == E_UNKNOWN_GROUP)
-        reply_problem(reply, PROBLEM_NO_SUCH_GROUP, "%s", query.group);
     else
         reply_error(reply, err, "Reading the branches");
     free(page.places);

@@ -2,10 +2,9 @@
 #include <stdlib.h>
 
 #include "api/handlers/handlers.h"
+#include "api/handlers/paging.h"
 #include "api/view/view.h"
 #include "cluster/state/ks_rows.h"
-
-enum { PAGE_DEFAULT = 100, PAGE_MAX = 1000 };
 
 struct listing {
     struct call *call;
@@ -56,13 +55,10 @@ static bool read_query(const struct call *call, struct reply *reply, uint64_t *l
     static const char *const names[] = {"limit", "cursor", NULL};
     const char *cursor = request_parameter(call->request, "cursor");
     struct prefix first;
-    if (handler_refuses_query(call, reply, names))
+    if (handler_refuses_query(call, reply, names) || !paging_read_limit(call, reply, PAGE_MAX, limit))
         return false;
-    if (request_number(call->request, "limit", 1, PAGE_MAX, limit) != E_OK)
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "limit: expected a number from 1 to %d", PAGE_MAX);
-    else if (cursor != NULL && prefix_parse(&first, cursor) != E_OK)
-        reply_problem(reply, PROBLEM_BAD_REQUEST,
-                      "cursor: expected the value of next from the previous page");
+    if (cursor != NULL && prefix_parse(&first, cursor) != E_OK)
+        paging_reject_cursor(reply);
     else if (cursor != NULL)
         *start = psk_row_key(&first);
     return !reply->is_problem;

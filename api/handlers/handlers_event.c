@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "api/handlers/handlers.h"
+#include "api/handlers/paging.h"
 #include "api/view/view.h"
 
 enum { EVENTS_DEFAULT = 100, EVENTS_MAX = 512 };
@@ -102,10 +103,8 @@ void handle_events(struct call *call, struct reply *reply)
         reply_problem(reply, PROBLEM_BAD_REQUEST, "after: expected an event sequence number");
         return;
     }
-    if (request_number(call->request, "limit", 1, EVENTS_MAX, &limit) != E_OK) {
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "limit: expected a number from 1 to %d", EVENTS_MAX);
+    if (!paging_read_limit(call, reply, EVENTS_MAX, &limit))
         return;
-    }
     if (call->accept != NULL && strstr(call->accept, "text/event-stream") != NULL) {
         stream_events(call, reply, after);
         return;

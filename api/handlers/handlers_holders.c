@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "api/handlers/handlers.h"
+#include "api/handlers/paging.h"
 #include "api/http/api_calendar.h"
 #include "api/inventory/lookup.h"
 #include "base/text/hex.h"
@@ -12,7 +13,7 @@
 
 static const uint64_t AT_MS_MAX = 253402300799999; /* the end of the year 9999 */
 
-enum { HOLDERS_DEFAULT = 100, HOLDERS_MAX = 1000, CURSOR_MAX = 2 * ROW_KEY_MAX + 2 };
+enum { CURSOR_MAX = 2 * ROW_KEY_MAX + 2 };
 
 struct holders {
     const char *group;
@@ -112,12 +113,8 @@ static void add_members(struct store_txn *txn, struct holders *h, const struct r
 
 static bool read_cursor(const char *text, char *kind, struct row_key *out)
 {
-    size_t len = strlen(text);
     *kind = text[0];
-    if (len < 3 || len % 2 != 1 || len / 2 > ROW_KEY_MAX || strchr("lfm", text[0]) == NULL)
-        return false;
-    out->len = (uint16_t)(len / 2);
-    return hex_read(out->data, (const uint8_t *)text + 1, out->len);
+    return *kind != '\0' && strchr("lfm", *kind) != NULL && paging_parse_key(text + 1, out);
 }
 
 /* from: the cursor's; kind 0: from the beginning. */
@@ -142,6 +139,22 @@ static err_t read_rows(struct call *call, struct holders *h, char kind, const st
     if (err == E_OK && h->group_id != 0)
         add_members(call->txn, h, kind == 'm' ? from : NULL);
     return err != E_OK ? err : h->err;
+}
+
+/* Whether a group that no longer has this name has left a record. */
+static bool has_history(struct store_txn *txn, const char *name, err_t *err)
+{
+    struct former_group former;
+    struct departure_record left;
+    struct ks_rows rows = ks_rows_all(txn, TABLE_FORMER, err);
+    while (ks_rows_next_former_group(&rows, &former))
+        if (strcmp(former.name, name) == 0)
+            return true;
+    rows = ks_rows_from(txn, TABLE_DEPARTURE, audit_row_key(1), err); /* Row 0 is not a member. */
+    while (ks_rows_next_departure_record(&rows, &left))
+        if (strcmp(left.group, name) == 0)
+            return true;
+    return false;
 }
 
 static err_t find_group(struct call *call, struct holders *h)
@@ -175,18 +188,17 @@ void handle_audit_holders(struct call *call, struct reply *reply)
     const char *cursor = request_parameter(call->request, "cursor");
     struct holders h = {.group = request_parameter(call->request, "group"),
                         .at_ms = api_calendar_ms(call->options->now_ms(call->options->context))};
-    uint64_t limit = HOLDERS_DEFAULT;
+    uint64_t limit = PAGE_DEFAULT;
     struct row_key from = {0};
     char kind = 0;
-    if (handler_refuses_query(call, reply, names))
+    if (handler_refuses_query(call, reply, names) || !paging_read_limit(call, reply, PAGE_MAX, &limit))
         return;
-    if (h.group == NULL || request_number(call->request, "at_ms", 1, AT_MS_MAX, &h.at_ms) != E_OK ||
-        request_number(call->request, "limit", 1, HOLDERS_MAX, &limit) != E_OK ||
-        (cursor != NULL && !read_cursor(cursor, &kind, &from))) {
-        reply_problem(reply, PROBLEM_BAD_REQUEST,
-                      "Expected group (a name), at_ms (Unix time in ms), limit (1 to %d) and cursor (next "
-                      "from the previous page)",
-                      HOLDERS_MAX);
+    if (h.group == NULL || request_number(call->request, "at_ms", 1, AT_MS_MAX, &h.at_ms) != E_OK) {
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "Expected group (a name) and at_ms (Unix time in ms)");
+        return;
+    }
+    if (cursor != NULL && !read_cursor(cursor, &kind, &from)) {
+        paging_reject_cursor(reply);
         return;
     }
     h.calendar_s = h.at_ms / 1000;
@@ -198,9 +210,10 @@ void handle_audit_holders(struct call *call, struct reply *reply)
         err = find_group(call, &h);
     if (err == E_OK)
         err = read_rows(call, &h, kind, &from);
-    if (err == E_OK)
-        tell(reply, &h);
-    else
+    bool is_known = h.group_id != 0 || (err == E_OK && has_history(call->txn, h.group, &err));
+    if (err != E_OK)
         reply_error(reply, err, "Reading the key holders");
+    else if (is_known || handler_group_id(call, reply, h.group, &h.group_id))
+        tell(reply, &h);
     json_decref(h.array);
 }

@@ -1,14 +1,12 @@
-/* handlers_search.c - members of all groups, by a part of their name, a beginning of their address, their group, or what troubles them. */
+/* handlers_search.c - searches the members of all groups by name, site, address, group or health cause. */
 #include <string.h>
 #include <strings.h>
 
 #include "api/handlers/handlers.h"
+#include "api/handlers/paging.h"
 #include "api/handlers/survey_call.h"
 #include "api/inventory/lookup.h"
 #include "api/inventory/router_name.h"
-#include "base/text/hex.h"
-
-enum { PAGE_DEFAULT = 100, PAGE_MAX = 1000, CURSOR_MAX = 2 * ROW_KEY_MAX + 1 };
 
 struct search {
     struct call *call;
@@ -16,13 +14,11 @@ struct search {
     bool only_trouble, any_trouble;
     struct survey survey;
     enum health_cause trouble;
-    struct row_key after; /* len 0: from the first */
-    size_t limit, count;  /* of this page */
-    uint32_t found;       /* in all */
+    uint32_t group_id; /* 0: any */
+    struct paging paging;
+    uint32_t found; /* on all pages */
     json_t *array;
     uint8_t node_id[NODE_ID_LEN];
-    struct row_key last;
-    bool more;
 };
 
 static const struct router *find_owner(struct survey *survey, const struct member_record *member)
@@ -56,25 +52,25 @@ static bool has_text(struct search *s, const struct member_record *member)
 
 static bool is_wanted(struct search *s, const struct member_record *member)
 {
-    struct status_record told;
+    struct status_record report;
     struct health_verdict trouble;
     if (!has_text(s, member))
         return false;
     if (!s->only_trouble)
         return true;
-    survey_judge_member(&s->survey, member, &told, &trouble);
+    survey_judge_member(&s->survey, member, &report, &trouble);
     return s->any_trouble ? health_needs_attention(trouble.state, trouble.cause)
                           : trouble.cause == s->trouble;
 }
 
-/* As /v1/groups/{g}/members has it, with its group and its trouble. NULL: no memory. */
+/* Adds the group, the site and the verdict to the member's view. Returns NULL if there is no memory. */
 static json_t *member_found(struct survey *survey, const struct member_record *member, const char *group,
                             const uint8_t node_id[NODE_ID_LEN])
 {
-    struct status_record told;
+    struct status_record report;
     struct health_verdict trouble;
     char site[BRANCH_SITE_MAX + 1];
-    bool has_told = survey_judge_member(survey, member, &told, &trouble);
+    bool has_report = survey_judge_member(survey, member, &report, &trouble);
     json_t *what = !health_needs_attention(trouble.state, trouble.cause)
                        ? json_null()
                        : json_pack("{s:s, s:o, s:o}", "trouble", health_cause_name(trouble.cause), "since",
@@ -82,7 +78,7 @@ static json_t *member_found(struct survey *survey, const struct member_record *m
     json_t *more = json_pack("{s:o, s:o, s:o, s:s}", "group", view_text(group), "attention", what, "health",
                              health_verdict_json(survey->health, &trouble, &member->endpoint.addr), "site",
                              site_of(find_owner(survey, member), site));
-    json_t *json = view_member(member, has_told ? &told.status : NULL, node_id);
+    json_t *json = view_member(member, has_report ? &report.status : NULL, node_id);
     if (json != NULL && (more == NULL || json_object_update(json, more) != 0)) {
         json_decref(json);
         json = NULL;
@@ -102,38 +98,23 @@ static err_t search_group(struct search *s, const struct group_record *group)
         if (!is_wanted(s, &member))
             continue;
         s->found++;
-        if (row_key_order(rows.key, row_key_bytes(&s->after)) <= 0)
+        if (row_key_order(rows.key, row_key_bytes(&s->paging.after)) <= 0)
             continue; /* An earlier page listed this member. */
-        s->more = s->count == s->limit;
-        if (s->more)
+        if (!paging_add(&s->paging, rows.key))
             continue;
         json_t *json = member_found(&s->survey, &member, group->config.name, s->node_id);
         if (json_array_append_new(s->array, json) != 0)
             return E_NO_MEMORY;
-        s->count++;
-        s->last.len = (uint16_t)rows.key.len;
-        memcpy(s->last.data, rows.key.data, rows.key.len);
     }
     return err;
 }
 
-static bool parse_cursor(const char *text, struct row_key *out)
-{
-    size_t len = strlen(text);
-    if (len == 0 || len % 2 != 0 || len / 2 > ROW_KEY_MAX ||
-        !hex_read(out->data, (const uint8_t *)text, len / 2))
-        return false;
-    out->len = (uint16_t)(len / 2);
-    return true;
-}
-
-/* false: refused. */
-static bool take_query(struct call *call, struct reply *reply, struct search *s)
+/* Returns false after putting a problem in the reply. */
+static bool read_query(struct call *call, struct reply *reply, struct search *s)
 {
     static const char *const names[] = {"q", "group", "trouble", "limit", "cursor", NULL};
-    uint64_t limit = PAGE_DEFAULT;
     const char *trouble = request_parameter(call->request, "trouble");
-    const char *cursor = request_parameter(call->request, "cursor");
+    const char *group = request_parameter(call->request, "group");
     if (handler_refuses_query(call, reply, names))
         return false;
     s->text = request_parameter(call->request, "q");
@@ -143,23 +124,15 @@ static bool take_query(struct call *call, struct reply *reply, struct search *s)
     if (s->only_trouble && !s->any_trouble && (s->trouble = health_cause_find(trouble)) == CAUSE_NONE)
         reply_problem(reply, PROBLEM_BAD_REQUEST,
                       "trouble: expected any, datapath, policy, silent, clock or another health cause");
-    else if (request_number(call->request, "limit", 1, PAGE_MAX, &limit) != E_OK)
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "limit: expected a number from 1 to %d", PAGE_MAX);
-    else if (cursor != NULL && !parse_cursor(cursor, &s->after))
-        reply_problem(reply, PROBLEM_BAD_REQUEST,
-                      "cursor: expected the value of next from the previous page");
-    s->limit = (size_t)limit;
-    return !reply->is_problem;
+    return !reply->is_problem && paging_init(&s->paging, call, reply, PAGE_DEFAULT, PAGE_MAX, NULL) &&
+           handler_group_id(call, reply, group != NULL && *group != '\0' ? group : NULL, &s->group_id);
 }
 
 void handle_search(struct call *call, struct reply *reply)
 {
     struct search s = {.call = call};
-    char cursor[CURSOR_MAX] = "";
-    if (!take_query(call, reply, &s))
+    if (!read_query(call, reply, &s))
         return;
-    const char *group = request_parameter(call->request, "group");
-    bool in_all_groups = group == NULL || *group == '\0', group_exists = false;
     s.array = json_array();
     handler_node_id(call, s.node_id);
     err_t err = survey_call_init(&s.survey, call, reply, NULL);
@@ -169,20 +142,14 @@ void handle_search(struct call *call, struct reply *reply)
         err = router_name_mark(&name, &s.survey);
     for (size_t i = 0; i < s.survey.group_count && err == E_OK; i++) {
         const struct group_record *record = &s.survey.groups[i]->record;
-        if (in_all_groups || strcmp(record->config.name, group) == 0) {
-            group_exists = true;
+        if (s.group_id == 0 || record->id == s.group_id)
             err = search_group(&s, record);
-        }
     }
     survey_call_close(&s.survey);
-    if (s.more)
-        hex_text(cursor, s.last.data, s.last.len);
-    if (err == E_OK && !in_all_groups && !group_exists)
-        reply_problem(reply, PROBLEM_NO_SUCH_GROUP, "%s", group);
-    else if (err == E_OK)
+    if (err == E_OK)
         reply_json(reply, 200,
                    json_pack("{s:I, s:O, s:o}", "found", (json_int_t)s.found, "members", s.array, "next",
-                             s.more ? json_string(cursor) : json_null()));
+                             paging_next(&s.paging)));
     else
         reply_error(reply, err, "Reading the members");
     json_decref(s.array);

@@ -3,6 +3,7 @@
 #include <strings.h>
 
 #include "api/handlers/handlers.h"
+#include "api/handlers/paging.h"
 #include "api/handlers/router_call.h"
 #include "api/view/view.h"
 #include "base/clock.h"
@@ -56,15 +57,12 @@ static bool read_query(struct call *call, struct reply *reply, struct trail_curs
     if (!router_call_filter(&cursor->peer, call, reply, "peer"))
         return false;
     if (request_number(call->request, "after", 0, INT64_MAX, &cursor->after) != E_OK ||
-        request_number(call->request, "from_ms", 0, INT64_MAX, &cursor->from_ms) != E_OK ||
-        request_number(call->request, "limit", 1, TRAILS_MAX, limit) != E_OK) {
-        reply_problem(
-            reply, PROBLEM_BAD_REQUEST,
-            "Expected numbers for after (a trace number), from_ms (Unix time in ms) and limit (1 to %d)",
-            TRAILS_MAX);
+        request_number(call->request, "from_ms", 0, INT64_MAX, &cursor->from_ms) != E_OK) {
+        reply_problem(reply, PROBLEM_BAD_REQUEST,
+                      "Expected numbers for after (a trace number) and from_ms (Unix time in ms)");
         return false;
     }
-    return true;
+    return paging_read_limit(call, reply, TRAILS_MAX, limit);
 }
 
 void handle_event_traces(struct call *call, struct reply *reply)

@@ -77,6 +77,8 @@ static void explain_token(struct op *op, err_t err)
         op_cause(op, "at most %zu pre-shared keys can exist; remove an unused one", psks->max);
     else if (psks != NULL && !bars_have_room(cluster_state(op->cluster), 1))
         op_cause(op, BARS_FULL);
+    else if (err == E_UNKNOWN_GROUP)
+        op_cause(op, "%s", enrol->group);
     else if (err == E_EXISTS)
         op_cause(op, "that address already has a pre-shared key and does not need to enrol");
     else if (err == E_NOT_AUTHORIZED && !enrol->readmits && is_removed(op))

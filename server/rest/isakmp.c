@@ -1,6 +1,7 @@
 /* isakmp.c - lists this server's IKEv1 and IKEv2 SAs. */
 #include <stdlib.h>
 
+#include "api/handlers/paging.h"
 #include "api/handlers/router_call.h"
 #include "api/view/isakmp_row.h"
 #include "server/rest/rest.h"
@@ -14,10 +15,7 @@ static void parse(struct op *op, struct call *call)
 {
     struct sa_filter *filter = op->data;
     filter->limit = ISAKMP_ROW_DEFAULT;
-    if (request_number(call->request, "limit", 1, ISAKMP_ROW_MAX, &filter->limit) != E_OK)
-        reply_problem(&op->reply, PROBLEM_BAD_REQUEST, "limit: expected a number from 1 to %d",
-                      ISAKMP_ROW_MAX);
-    else
+    if (paging_read_limit(call, &op->reply, ISAKMP_ROW_MAX, &filter->limit))
         router_call_filter(&filter->peer, call, &op->reply, "peer");
 }
 

@@ -1,6 +1,7 @@
 /* policy.c - requests that show or change the policy. server/policy evaluates them. */
 #include <string.h>
 
+#include "api/handlers/paging.h"
 #include "api/view/conf_text.h"
 #include "base/text/hex.h"
 #include "server/policy/policy_query.h"
@@ -52,8 +53,7 @@ static void parse_history(struct op *op, struct call *call)
 {
     struct policy_input *input = op->data;
     *input = (struct policy_input){.verb = POLICY_HISTORY, .limit = HISTORY_DEFAULT};
-    if (request_number(call->request, "limit", 1, HISTORY_MAX, &input->limit) != E_OK)
-        reply_problem(&op->reply, PROBLEM_BAD_REQUEST, "limit: expected a number from 1 to %d", HISTORY_MAX);
+    paging_read_limit(call, &op->reply, HISTORY_MAX, &input->limit);
 }
 
 static void parse_diff(struct op *op, struct call *call)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/handlers/paging.h"
 #include "base/text/hex.h"
 #include "cluster/keys/tek_follow.h"
 #include "proto/coop/election.h"
@@ -205,22 +206,19 @@ const struct op_def op_upstream = {
 /* A cursor is the type and the octets of the last identity, in hexadecimal. */
 static bool parse_cursor(const char *text, struct identity *out)
 {
-    uint8_t octets[1 + ID_DATA_MAX];
-    size_t len = strlen(text) / 2;
-    if (len < 2 || len > sizeof(octets) || !hex_read(octets, (const uint8_t *)text, len) ||
-        strlen(text) % 2 != 0)
+    struct row_key key = {0};
+    if (!paging_parse_key(text, &key) || key.len < 2 || key.len > 1 + ID_DATA_MAX)
         return false;
-    *out = (struct identity){.type = octets[0], .len = (uint8_t)(len - 1)};
-    memcpy(out->data, octets + 1, len - 1);
-    return octets[0] != 0;
+    *out = (struct identity){.type = key.data[0], .len = (uint8_t)(key.len - 1)};
+    memcpy(out->data, key.data + 1, out->len);
+    return out->type != 0;
 }
 
 static void parse_elsewhere(struct op *op, struct call *call)
 {
     const char *cursor = request_parameter(call->request, "cursor");
     if (cursor != NULL && !parse_cursor(cursor, &((struct upstream_request *)op->data)->after))
-        reply_problem(&op->reply, PROBLEM_BAD_REQUEST,
-                      "cursor: expected the value of next from the previous page");
+        paging_reject_cursor(&op->reply);
     else
         parse_group(op, call);
 }
