@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "api/health/health_internal.h"
+#include "cluster/state/ks_rows.h"
 
 static const enum health_cause causes[OBSERVATION_KIND_COUNT] = {
     [OBSERVED_WRONG_KEY] = CAUSE_WRONG_KEY,
@@ -18,6 +19,18 @@ static const enum health_cause causes[OBSERVATION_KIND_COUNT] = {
     [OBSERVED_UPSTREAM] = CAUSE_UPSTREAM,
     [OBSERVED_PEER_CLUSTER] = CAUSE_PEER_CLUSTER,
     [OBSERVED_REPLACED] = CAUSE_REPLACED,
+    [OBSERVED_HALF_OPEN] = CAUSE_PHASE1,
+    [OBSERVED_REVOKED] = CAUSE_PHASE1,
+    [OBSERVED_CERTIFICATE] = CAUSE_PHASE1,
+    [OBSERVED_ANTI_REPLAY] = CAUSE_ANTI_REPLAY,
+    [OBSERVED_POLICY_UNANSWERED] = CAUSE_POLICY_UNANSWERED,
+    [OBSERVED_REKEYS_UNUSED] = CAUSE_REKEYS_UNUSED,
+};
+
+static const enum health_detail details[OBSERVATION_KIND_COUNT] = {
+    [OBSERVED_HALF_OPEN] = DETAIL_HALF_OPEN,
+    [OBSERVED_REVOKED] = DETAIL_REVOKED,
+    [OBSERVED_CERTIFICATE] = DETAIL_CERTIFICATE,
 };
 
 static uint64_t observed_at(const struct health *health, uint64_t age_ms)
@@ -28,10 +41,12 @@ static uint64_t observed_at(const struct health *health, uint64_t age_ms)
 void observation_judge(const struct health *health, const struct observation *observation,
                        struct health_verdict *out)
 {
-    *out = (struct health_verdict){.evidence_ms = observed_at(health, observation->age_ms)};
+    const uint64_t delay_ms = observation->kind == OBSERVED_HALF_OPEN ? OBSERVATION_HALF_OPEN_MS : 0;
+    *out = (struct health_verdict){.detail = details[observation->kind],
+                                   .evidence_ms = observed_at(health, delay_ms + observation->age_ms)};
     verdict_set(out, causes[observation->kind], "%s", observation->text);
     if (health_causes[out->cause].scope == SCOPE_REGISTRATION)
-        out->since_ms = observed_at(health, 1000 * (uint64_t)observation->first_s);
+        out->since_ms = observed_at(health, delay_ms + (1000 * (uint64_t)observation->first_s));
 }
 
 static int by_address(const void *a, const void *b)
@@ -82,12 +97,80 @@ struct health_attempt *attempts_find(struct health *health, const struct addr *a
                    compare_with_address);
 }
 
+/* A removal deletes the router's own key, so its attempts can fail in any way. A policy change leaves only a
+ * departure, which explains no other failure than a lack of authorization. After a read error, attempts remain problems. */
+static void find_removals(struct health *health)
+{
+    struct health_attempt *attempt;
+    struct barred_record bar;
+    struct departure_record left;
+    err_t err = E_OK;
+    struct ks_rows rows = ks_rows_all(health->txn, TABLE_BARRED, &err);
+    while (ks_rows_next_barred_record(&rows, &bar))
+        if (bar.admitted_count == 0 &&
+            (bar.addr.family != 0 || identity_addr(&bar.identity, &bar.addr) == E_OK) &&
+            (attempt = attempts_find(health, &bar.addr)) != NULL)
+            attempt->is_removed = true;
+    rows = ks_rows_all(health->txn, TABLE_DEPARTURE, &err);
+    while (ks_rows_next(&rows))
+        if (departure_record_decode(&left, rows.value) == E_OK &&
+            (attempt = attempts_find(health, &left.addr)) != NULL)
+            attempt->is_removed |=
+                attempt->verdict.cause == CAUSE_UNAUTHORIZED || attempt->verdict.cause == CAUSE_UNKNOWN_PEER;
+}
+
+static void add_removal_note(struct health *health, const struct health_attempt *first, size_t count)
+{
+    char address[ADDR_TEXT_MAX];
+    addr_format(&first->address, address);
+    health_add_warning(
+        health, "", "removed-router",
+        count == 1 ? json_sprintf(
+                         "A removed router at %s keeps trying to register; switch it off, or stop its agent",
+                         address)
+                   : json_sprintf("Removed routers at %s and %zu more keep trying to register; switch them "
+                                  "off, or stop their agents",
+                                  address, count - 1));
+}
+
 void health_add_attempts(struct health *health)
 {
-    for (size_t i = 0; i < health->attempt_count; i++) {
-        const struct health_attempt *attempt = &health->attempts[i];
-        if (!attempt->attributed)
-            health_tally(health, &health->groups[0], &(struct health_subject){.address = attempt->address},
-                         &attempt->verdict);
+    const struct health_attempt *first_removed = NULL;
+    size_t removed_count = 0;
+    bool has_searched = health->txn == NULL;
+    for (struct health_attempt *a = health->attempts; a < health->attempts + health->attempt_count; a++) {
+        if (a->attributed || a->verdict.cause == CAUSE_REKEYS_UNUSED)
+            continue;
+        a->is_removed |= a->verdict.cause == CAUSE_BARRED || a->verdict.detail == DETAIL_REVOKED;
+        if (!a->is_removed && !has_searched) {
+            find_removals(health);
+            has_searched = true;
+        }
+        if (!a->is_removed) {
+            health->unlisted_count++;
+            health_tally(health, &health->groups[0], &(struct health_subject){.address = a->address},
+                         &a->verdict);
+        } else if (removed_count++ == 0) {
+            first_removed = a;
+        }
     }
+    if (first_removed != NULL)
+        add_removal_note(health, first_removed, removed_count);
+}
+
+void attempts_judge_unlisted(struct health *health, const struct addr *address, bool is_barred,
+                             struct health_verdict *out)
+{
+    const struct health_attempt *attempt = attempts_find(health, address);
+    *out = (struct health_verdict){.detail = DETAIL_UNLISTED, .evidence_ms = health->now_ms};
+    if (attempt != NULL && attempt->is_removed)
+        verdict_set(out, CAUSE_ACCESS_WITHDRAWN, "its access was withdrawn: %s", attempt->verdict.reason);
+    else if (attempt != NULL && attempt->verdict.cause != CAUSE_REKEYS_UNUSED)
+        *out = attempt->verdict;
+    else if (is_barred)
+        verdict_set(out, CAUSE_ACCESS_WITHDRAWN, "an operator has removed it");
+    else
+        verdict_set(out, CAUSE_NEVER_CONNECTED,
+                    "it is in no group, and no key server has seen it fail repeatedly");
+    out->contact_ms = attempt != NULL ? attempt->verdict.evidence_ms : 0;
 }

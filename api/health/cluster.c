@@ -44,6 +44,9 @@ struct health_terms health_terms_of(const struct health *health, const struct he
                                        .serve_until_ms = minority_limit_ms(&health->server, rows->group->id)};
     struct health_terms terms = {
         .mode = rows->group->config.mode,
+        .rekey_ms = rows->latest_rekey != NULL ? rows->latest_rekey->created_ms : 0,
+        .omits_acks = rows->group->config.ack == KEK_ACK_NONE,
+        .has_anti_replay = rows->group->config.replay_window_ms != 0,
         .stop_ms = health->server.state_in_doubt ? 0 : outage_traffic_stop_ms(&facts, health->now_ms),
         .follows = rows->upstream != NULL && rows->upstream->leader != LEADER_OWN};
     if (keys != NULL && keys->reset_activate_ms <= health->now_ms) {
@@ -148,6 +151,11 @@ struct health *health_open(const struct api_options *server, const struct addr *
     servers_judge(health);
     attempts_read(health);
     return health;
+}
+
+void health_use_store(struct health *health, struct store_txn *txn)
+{
+    health->txn = txn;
 }
 
 uint64_t health_now_ms(const struct health *health)

@@ -29,12 +29,27 @@ enum health_cause {
     CAUSE_NONE
 };
 
+/* What is known beyond the cause, and changes the remedy. */
+enum health_detail {
+    DETAIL_NONE,
+    DETAIL_ENROLLED,
+    DETAIL_THIRD_PARTY,
+    DETAIL_HALF_OPEN,
+    DETAIL_CERTIFICATE,
+    DETAIL_REVOKED,
+    DETAIL_REPORTING, /* Its agent is in contact. */
+    DETAIL_FAILS_OPEN,
+    DETAIL_NO_QUORUM,
+    DETAIL_UNLISTED, /* It is not in the branch list. */
+};
+
 enum { HEALTH_REASON_MAX = 200 };
 
 struct health_verdict {
     enum health_state state;
     enum health_cause cause; /* CAUSE_NONE if healthy, or unknown because the member never reports. */
-    uint64_t since_ms;       /* 0: not known. */
+    enum health_detail detail;
+    uint64_t since_ms; /* 0: not known. */
     uint64_t evidence_ms;
     uint64_t contact_ms; /* a member's latest registration, report or acknowledgement */
     char reason[HEALTH_REASON_MAX];
@@ -55,6 +70,9 @@ struct health_terms {
     uint64_t since_ms; /* since when; 0: not known */
     uint64_t stop_ms;  /* when its traffic stops without a further rekey; 0: it has no key, or not known */
     bool follows;      /* External key servers decide when its TEKs are renewed. */
+    uint64_t rekey_ms; /* when its latest rekey began; 0: not known */
+    bool omits_acks;   /* GDOI members are not asked to acknowledge rekeys. */
+    bool has_anti_replay;
 };
 
 /* The rows that describe a group's keys. All but the first may be NULL. */
@@ -93,10 +111,10 @@ struct health *health_open(const struct api_options *server, const struct addr *
 void health_free(struct health *health);
 uint64_t health_now_ms(const struct health *health);
 
-/* Returns the calendar time at which a member last sent this stored status, to any server. All calls
- * must use the same transaction. */
-uint64_t health_last_report_ms(struct health *health, struct store_txn *txn,
-                               const struct member_status *status);
+/* Call before any router is judged. The transaction must stay open until the results are rendered. */
+void health_use_store(struct health *health, struct store_txn *txn);
+/* Returns the calendar time at which a member last sent this stored status, to any server. */
+uint64_t health_last_report_ms(struct health *health, const struct member_status *status);
 struct health_terms health_terms_of(const struct health *health, const struct health_keys *rows);
 
 /* A router is a member of a group, absent from it, or has not connected to any. */
@@ -153,6 +171,7 @@ json_t *health_counts_json(const struct health_counts *counts);
 
 /* True if the verdict affects the overall state. A member that never reports is unknown without a cause. */
 bool health_needs_attention(enum health_state state, enum health_cause cause);
+bool health_is_quiet(const struct health_verdict *verdict);             /* The member has fallen silent. */
 unsigned health_rank(enum health_state state, enum health_cause cause); /* higher is worse */
 const char *health_state_name(enum health_state state);
 const char *health_cause_name(enum health_cause cause);

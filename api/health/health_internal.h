@@ -9,12 +9,29 @@
 
 enum { HEALTH_EXAMPLE_MAX = 3 };
 
-enum health_scope { SCOPE_SERVER, SCOPE_GROUP, SCOPE_REGISTRATION, SCOPE_MEMBER };
+enum health_scope { SCOPE_SERVER, SCOPE_GROUP, SCOPE_CREDENTIAL, SCOPE_REGISTRATION, SCOPE_MEMBER };
+
+/* The steps of "explain" that concern a router, in their order. */
+enum health_step {
+    STEP_NONE,
+    STEP_REACHABLE,
+    STEP_KEYS,
+    STEP_PHASE1,
+    STEP_REGISTERED,
+    STEP_POLICY,
+    STEP_DATAPATH,
+    STEP_REKEYED,
+    STEP_ACKNOWLEDGED,
+    STEP_CLOCK,
+    STEP_TRAFFIC,
+    STEP_COUNT
+};
 
 struct cause_info {
     const char *name;
     enum health_scope scope;
     enum health_state state;
+    enum health_step step;
     const char *summary, *remedy;
 };
 extern const struct cause_info health_causes[CAUSE_NONE + 1];
@@ -23,7 +40,8 @@ extern const struct cause_info health_causes[CAUSE_NONE + 1];
 struct health_problem {
     uint32_t count;
     uint64_t since_ms, evidence_ms; /* The earliest onset, and the latest evidence. */
-    struct prefix network;          /* The smallest one that contains them all. */
+    struct prefix network; /* The smallest one that contains them all. Its address is that of the first. */
+    enum health_detail detail; /* of the first */
     json_t *examples;
 };
 
@@ -48,6 +66,7 @@ struct health_group {
 struct health_attempt {
     struct addr address;
     bool attributed; /* A member's verdict covers it. */
+    bool is_removed; /* An operator or a CA has ended its access. */
     struct health_verdict verdict;
 };
 
@@ -56,12 +75,14 @@ struct health_server {
     struct addr address;
     const uint8_t *id; /* points into the same struct health */
     bool self;
+    int64_t clock_ahead_ms;
     struct health_verdict worst;
     bool has_cause[CAUSE_NONE];
 };
 
 struct health {
     const struct api_options *options;
+    struct store_txn *txn; /* NULL on a server without a cluster */
     uint64_t now_ms;
     struct addr only;
     struct api_health server;
@@ -72,6 +93,7 @@ struct health {
     unsigned failures_tolerated; /* of key servers, beyond those that have failed already */
     struct health_attempt attempts[API_OBSERVATION_MAX]; /* sorted by address */
     size_t attempt_count;
+    uint32_t unlisted_count;                   /* the attempts that are problems of their own */
     struct health_group groups[1 + GROUP_MAX]; /* The first holds problems that belong to no group. */
     size_t group_count;
     struct current_servers current;                        /* empty without a quorum */
@@ -88,6 +110,15 @@ void verdict_set(struct health_verdict *verdict, enum health_cause cause, const 
 void health_tally(struct health *health, struct health_group *group, const struct health_subject *subject,
                   const struct health_verdict *verdict);
 
+/* remedy.c: the remedy for the router at this address, which may contain ADDRESS. Empty for CAUSE_NONE. */
+enum { REMEDY_MAX = 320 };
+char *remedy_format(const struct health *health, enum health_cause cause, enum health_detail detail,
+                    const struct addr *address, char out[REMEDY_MAX]);
+char *remedy_fill_address(char remedy[REMEDY_MAX], const struct addr *address);
+
+/* render.c: lists the problems with states from worst down to best. */
+json_t *health_problems_json(const struct health *health, enum health_state worst, enum health_state best);
+
 /* servers.c */
 void servers_judge(struct health *health);
 
@@ -98,6 +129,9 @@ void attempts_read(struct health *health);
 /* Returns the failure of an address that keeps failing to register, or NULL. It is reported on its own unless the
  * caller attributes it to a member. */
 struct health_attempt *attempts_find(struct health *health, const struct addr *address);
+/* Judges a peer that is not in the branch list. Call it after health_add_attempts. */
+void attempts_judge_unlisted(struct health *health, const struct addr *address, bool is_barred,
+                             struct health_verdict *out);
 
 static inline uint64_t time_before(const struct health *health, uint64_t age_ms)
 {

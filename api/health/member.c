@@ -7,6 +7,11 @@
 #include "api/http/api_calendar.h"
 #include "api/view/view.h"
 
+enum {
+    OBSERVATION_SKEW_MS = 1000, /* between a registration and the observation that it causes */
+    RESTART_S = 30,             /* An agent that hands over its data path leaves SAs that last this long. */
+};
+
 static const enum health_cause problem_causes[REPORT_PROBLEM_COUNT] = {
     [REPORT_PROBLEM_NONE] = CAUSE_TRAFFIC, /* An older agent sends only a text. */
     [REPORT_PROBLEM_TRAFFIC] = CAUSE_TRAFFIC,
@@ -35,6 +40,12 @@ static bool find_reported_failure(const struct member_record *member, const stru
     return out->cause != CAUSE_NONE;
 }
 
+static bool is_third_party(const struct health_evidence *evidence)
+{
+    return evidence->report == NULL && evidence->member->proof != PROOF_UNKNOWN &&
+           evidence->member->peer_level == PEER_FOREIGN;
+}
+
 /* A report after a single missed rekey is newer evidence: if the member lacks the keys, the answer makes it
  * register, and it reports any failure to do so. */
 static bool find_missing_keys(const struct health_terms *terms, const struct health_evidence *evidence,
@@ -46,12 +57,20 @@ static bool find_missing_keys(const struct health_terms *terms, const struct hea
     if (member->seq_base < terms->seq) {
         verdict_set(out, CAUSE_MISSED_RESET, "it did not fetch the new keys when the group was reset");
         out->since_ms = terms->since_ms;
-    } else if (member->missed_in_row > 0 && !has_reported_since) {
+        return true;
+    }
+    if (member->missed_in_row == 0 || has_reported_since || (terms->omits_acks && !member->protocol.gikev2))
+        return false;
+    if (is_third_party(evidence) && member->acks == 0 && !member->protocol.gikev2)
+        verdict_set(out, CAUSE_NO_ACKS,
+                    "it probably lacks RFC 8263, because it has never acknowledged a rekey");
+    else
         verdict_set(out, CAUSE_SILENT, "did not acknowledge %u rekey%s", member->missed_in_row,
                     member->missed_in_row == 1 ? "" : "s in a row");
-        out->since_ms = evidence->missed_ms;
-    }
-    return out->cause != CAUSE_NONE;
+    if (terms->rekey_ms != 0 && heard_ms > terms->rekey_ms)
+        out->detail = DETAIL_REPORTING;
+    out->since_ms = evidence->missed_ms;
+    return true;
 }
 
 /* Returns the seconds between a member's reports if the next is overdue, and otherwise 0. An agent that has sent
@@ -67,8 +86,16 @@ static unsigned overdue_interval_s(const struct health *health, const struct hea
                : 0;
 }
 
-static void judge_stopped(const struct member_status *told, struct health_verdict *out)
+/* An agent cannot tell a stop from a restart. */
+static void judge_stopped(const struct health *health, const struct member_status *told,
+                          struct health_verdict *out)
 {
+    if (told->datapath == REPORT_DATAPATH_WORKS &&
+        seconds_between(out->evidence_ms, health->now_ms) < RESTART_S) {
+        snprintf(out->reason, sizeof(out->reason), "its agent is restarting, or has just been stopped");
+        out->state = HEALTH_UNKNOWN;
+        return;
+    }
     verdict_set(out, CAUSE_STOPPED, "%s", told->why);
     out->since_ms = out->evidence_ms;
 }
@@ -78,6 +105,7 @@ static void judge_overdue(const struct health *health, unsigned interval_s, stru
     verdict_set(out, CAUSE_NO_REPORT, "no report for %llu s; one is due every %u s%s",
                 (unsigned long long)seconds_between(out->evidence_ms, health->now_ms), interval_s,
                 health->server.has_quorum ? "" : ", but reports are not recorded without a quorum");
+    out->detail = health->server.has_quorum ? DETAIL_NONE : DETAIL_NO_QUORUM;
     out->since_ms = out->evidence_ms;
 }
 
@@ -90,6 +118,7 @@ static void judge_report(const struct health_terms *terms, const struct member_s
     const bool is_rollout = terms->mode != GROUP_MODE_ENCRYPT;
     if (told->datapath == REPORT_DATAPATH_OPEN) {
         verdict_set(out, CAUSE_CLEARTEXT, "it has no policy and fails open, so its traffic is not encrypted");
+        out->detail = DETAIL_FAILS_OPEN;
     } else if (told->mode == GROUP_MODE_RECEIVE_ONLY && !is_rollout) {
         verdict_set(out, CAUSE_CLEARTEXT, "%s", modes[told->mode]);
     } else if (told->why[0] != '\0') {
@@ -98,7 +127,7 @@ static void judge_report(const struct health_terms *terms, const struct member_s
     } else if (told->mode == GROUP_MODE_PASSIVE && !is_rollout) {
         verdict_set(out, CAUSE_PASSIVE, "%s", modes[told->mode]);
     } else if (told->clock_known && told->clock_ahead_s != 0) {
-        verdict_set(out, CAUSE_CLOCK, "%lld min %s", llabs(told->clock_ahead_s) / 60,
+        verdict_set(out, CAUSE_CLOCK, "its clock is %lld min %s", llabs(told->clock_ahead_s) / 60,
                     told->clock_ahead_s < 0 ? "behind" : "ahead");
     } else if (told->datapath == REPORT_DATAPATH_NONE) {
         verdict_set(out, CAUSE_NO_DATAPATH, "its backend is none, so it protects no traffic");
@@ -113,26 +142,49 @@ static void judge_report(const struct health_terms *terms, const struct member_s
     }
 }
 
-/* Returns the latest failure at a member's address, or NULL. A refusal that no registration has followed is not the
- * member's if it has reported since. Then another agent on that router, or behind that NAT, is being refused. */
-static const struct health_verdict *take_attempt(struct health *health, const struct member_record *member,
-                                                 uint64_t heard_ms)
+/* A later report or registration, possibly at another server, ends a failure. But a registration is committed even
+ * if its last reply is lost or refused. */
+static bool is_still_failing(const struct health_verdict *failure, const struct member_record *member,
+                             uint64_t heard_ms)
 {
-    struct health_attempt *attempt = attempts_find(health, &member->endpoint.addr);
-    if (attempt == NULL)
-        return NULL;
-    const struct health_verdict *verdict = &attempt->verdict;
-    bool is_refusal = verdict->cause == CAUSE_UNKNOWN_GROUP || verdict->cause == CAUSE_UNAUTHORIZED;
-    attempt->attributed |=
-        !is_refusal || verdict->evidence_ms > heard_ms || verdict->evidence_ms <= member->last_ms;
-    return verdict;
+    return failure->evidence_ms > heard_ms &&
+           (failure->evidence_ms > member->last_ms || failure->cause == CAUSE_REPLY_LOST ||
+            failure->cause == CAUSE_REPLACED || failure->cause == CAUSE_AGENT_TOO_OLD ||
+            (failure->cause == CAUSE_NO_CAPACITY && heard_ms != 0));
 }
 
-uint64_t health_last_report_ms(struct health *health, struct store_txn *txn,
-                               const struct member_status *status)
+/* Replaces the verdict if the latest failure at the member's address is its own. It can also be that of another agent on
+ * that router or behind that NAT, which is then reported separately. */
+static void judge_attempt(struct health *health, const struct health_evidence *evidence, uint64_t heard_ms,
+                          struct health_verdict *out)
+{
+    const struct member_record *member = evidence->member;
+    struct health_attempt *attempt = attempts_find(health, &member->endpoint.addr);
+    if (attempt == NULL)
+        return;
+    const struct health_verdict *failure = &attempt->verdict;
+    const bool is_in_contact = !health_is_quiet(out) && (heard_ms != 0 || member->protocol.gikev2);
+    bool is_own = is_still_failing(failure, member, heard_ms);
+    bool is_refusal = failure->cause == CAUSE_UNKNOWN_GROUP || failure->cause == CAUSE_UNAUTHORIZED;
+    if (failure->cause == CAUSE_REKEYS_UNUSED) {
+        is_own = is_third_party(evidence) && out->state < HEALTH_FAILED &&
+                 failure->evidence_ms + OBSERVATION_SKEW_MS > MAX(member->last_ms, evidence->acked_ms);
+    } else if (failure->detail == DETAIL_HALF_OPEN) { /* It proves nothing about its sender. */
+        is_own &= !is_in_contact && failure->evidence_ms > evidence->acked_ms;
+    } else if (failure->cause ==
+               CAUSE_BARRED) { /* The bar is not for this group, or it would be no member. */
+        is_own &= health_is_quiet(out);
+        is_refusal = true;
+    }
+    attempt->attributed |= is_own || !is_refusal || failure->evidence_ms <= member->last_ms;
+    if (is_own)
+        *out = *failure;
+}
+
+uint64_t health_last_report_ms(struct health *health, const struct member_status *status)
 {
     const struct api_options *options = health->options;
-    uint32_t heard_s = ks_report_time_read_s(txn, &health->report_times, status->time_slot);
+    uint32_t heard_s = ks_report_time_read_s(health->txn, &health->report_times, status->time_slot);
     if (heard_s != 0 && options->report_time_s != NULL)
         heard_s = options->report_time_s(options->context, status->time_slot, heard_s);
     return MAX(status->heard_ms, 1000 * (uint64_t)heard_s);
@@ -185,6 +237,8 @@ static void judge_running(const struct health *health, const struct health_terms
     else if (overdue_s == 0 && !find_reported_failure(evidence->member, told, out) &&
              !find_missing_keys(terms, evidence, heard_ms, out))
         judge_report(terms, told, out);
+    if (out->cause == CAUSE_NONE && evidence->report == NULL && evidence->member->peer_level >= PEER_REPORTS)
+        snprintf(out->reason, sizeof(out->reason), "registered; its first report is due");
 }
 
 /* A report can be older than the expiry, and none is recorded without a quorum. */
@@ -210,23 +264,20 @@ void health_judge_member(struct health *health, const struct health_terms *terms
     const struct member_record *member = evidence->member;
     const struct member_status *told = report_of(evidence);
     uint64_t heard_ms = told->interval_s != 0 ? api_key_time_ms(told->heard_ms) : 0;
-    const struct health_verdict *attempt = take_attempt(health, member, heard_ms);
     /* Every path sets the reason. Clearing it first would be a noticeable part of the cost of a member. */
     out->state = HEALTH_HEALTHY;
     out->cause = CAUSE_NONE;
+    out->detail = is_third_party(evidence) ? DETAIL_THIRD_PARTY : DETAIL_NONE;
     out->since_ms = 0;
     out->evidence_ms = heard_ms != 0 ? heard_ms : member->last_ms;
-    /* A later report or registration, possibly at another server, ends the failure. But a registration is
-     * committed even if its last reply is lost or refused. */
-    if (attempt != NULL && attempt->evidence_ms > heard_ms &&
-        (attempt->evidence_ms > member->last_ms || attempt->cause == CAUSE_REPLY_LOST ||
-         attempt->cause == CAUSE_REPLACED || attempt->cause == CAUSE_AGENT_TOO_OLD ||
-         (attempt->cause == CAUSE_NO_CAPACITY && heard_ms != 0)))
-        *out = *attempt;
+    if (terms->has_anti_replay && is_third_party(evidence))
+        verdict_set(out, CAUSE_ANTI_REPLAY,
+                    "only gm-agent supports the group's anti-replay, so agents drop its packets");
     else if (told->problem != REPORT_PROBLEM_STOPPED)
         judge_running(health, terms, evidence, heard_ms, out);
-    else if (!find_missing_keys(terms, evidence, heard_ms, out))
-        judge_stopped(told, out);
+    else
+        judge_stopped(health, told, out);
+    judge_attempt(health, evidence, heard_ms, out);
     judge_expiry(health, terms, out);
     judge_server_list(health, member, told, out);
     out->contact_ms = MAX(MAX(heard_ms, member->last_ms), evidence->acked_ms);
@@ -250,7 +301,7 @@ void health_name_successor(struct health_verdict *verdict, const struct identity
 static bool find_attempt(struct health *health, const struct addr *address, struct health_verdict *out)
 {
     struct health_attempt *attempt = attempts_find(health, address);
-    if (attempt == NULL)
+    if (attempt == NULL || attempt->verdict.cause == CAUSE_REKEYS_UNUSED)
         return false;
     attempt->attributed = true;
     *out = attempt->verdict;
@@ -281,9 +332,10 @@ void health_judge_unconnected(struct health *health, const struct addr *address,
                                   "it has fetched its key, but no registration has followed"},
         [UNCONNECTED_BARRED] = {CAUSE_ACCESS_WITHDRAWN, "an operator has removed it from its group"},
     };
-    if (find_attempt(health, address, out)) {
-        bool is_readmitted = why != UNCONNECTED_BARRED && out->evidence_ms < modified_ms;
-        if (out->cause != CAUSE_BARRED || !is_readmitted)
+    if (why != UNCONNECTED_BARRED && find_attempt(health, address, out)) {
+        bool is_readmitted = out->evidence_ms < modified_ms &&
+                             (out->cause == CAUSE_BARRED || out->cause == CAUSE_UNKNOWN_PEER);
+        if (!is_readmitted)
             return;
     }
     *out = (struct health_verdict){.evidence_ms = health->now_ms};

@@ -6,12 +6,12 @@
 #include "api/view/view.h"
 #include "api/view/view_doc.h"
 
-enum { NETWORK_BITS_MIN = 8 };
+enum { NETWORK_BITS_MIN = 8, EXTENT_MAX = 160 };
 
 /* The values of the state metrics. Neither a cluster nor a server can be inactive. */
 static const int gauges[HEALTH_STATE_COUNT] = {
     [HEALTH_UNKNOWN] = 1, [HEALTH_DEGRADED] = 2, [HEALTH_FAILED] = 3};
-static const char *const scopes[] = {"server", "group", "registration", "member"};
+static const char *const scopes[] = {"server", "group", "group", "registration", "member"};
 
 static enum health_state worst_state(const struct health *health)
 {
@@ -36,23 +36,56 @@ static json_t *network_json(const struct health_problem *problem)
     return json_string(prefix_format(&network, text));
 }
 
-static json_t *remedy_json(const char *remedy, const struct addr *address)
+static void add_extent(char out[EXTENT_MAX], size_t count, size_t total, const char *singular,
+                       const char *plural)
 {
-    char text[ADDR_TEXT_MAX];
-    const char *slot = remedy != NULL && address->family != 0 ? strstr(remedy, "ADDRESS") : NULL;
-    if (slot == NULL)
-        return remedy != NULL ? json_string(remedy) : json_null();
-    return json_sprintf("%.*s%s%s", (int)(slot - remedy), remedy, addr_format(address, text),
-                        slot + strlen("ADDRESS"));
+    const size_t len = strlen(out);
+    if (count > 0 && total > 0)
+        snprintf(out + len, EXTENT_MAX - len, "%s%zu of %zu %s", len > 0 ? ", " : "", count, total,
+                 total == 1 ? singular : plural);
+    else if (count > 0)
+        snprintf(out + len, EXTENT_MAX - len, "%s%zu %s", len > 0 ? ", " : "", count,
+                 count == 1 ? singular : plural);
+}
+
+static size_t count_in_scope(const struct health_group *group, enum health_scope scope)
+{
+    size_t count = 0;
+    for (size_t cause = 0; cause < CAUSE_NONE; cause++)
+        count += health_causes[cause].scope == scope ? group->problems[cause].count : 0;
+    return count;
+}
+
+/* How much of the network the problems affect, such as "1 of 3 key servers, 2 of 40 branches". */
+static json_t *extent_json(const struct health *health)
+{
+    char text[EXTENT_MAX] = "";
+    size_t servers = 0, groups = 0, branches = 0, credentials = 0;
+    for (size_t i = 0; i < health->server_count; i++)
+        servers += memchr(health->servers[i].has_cause, true, CAUSE_NONE) != NULL;
+    for (size_t i = 0; i <= health->group_count; i++) {
+        groups += count_in_scope(&health->groups[i], SCOPE_GROUP) > 0;
+        credentials += count_in_scope(&health->groups[i], SCOPE_CREDENTIAL);
+    }
+    for (size_t state = 0; state < HEALTH_STATE_COUNT; state++)
+        branches += health->branches.states[state];
+    add_extent(text, servers, health->server_count, "key server", "key servers");
+    add_extent(text, groups, health->group_count, "group", "groups");
+    add_extent(text, health->branches.attention, branches, "branch", "branches");
+    add_extent(text, health->unlisted_count, 0, "unlisted peer", "unlisted peers");
+    add_extent(text, credentials, 0, "credential", "credentials");
+    return text[0] != '\0' ? json_string(text) : json_null();
 }
 
 json_t *health_verdict_json(const struct health *health, const struct health_verdict *verdict,
                             const struct addr *address)
 {
     const struct cause_info *info = &health_causes[verdict->cause];
-    return json_pack("{s:s, s:s?, s:s?, s:o, s:o, s:o, s:I}", "state", health_state_name(verdict->state),
+    char remedy[REMEDY_MAX];
+    remedy_fill_address(remedy_format(health, verdict->cause, verdict->detail, address, remedy), address);
+    return json_pack("{s:s, s:s?, s:s?, s:s?, s:o, s:o, s:I}", "state", health_state_name(verdict->state),
                      "cause", info->name, "summary", info->summary, "remedy",
-                     remedy_json(info->remedy, address), "reason", view_text(verdict->reason), "since",
+                     info->remedy != NULL ? remedy : NULL, "reason", view_text(verdict->reason), "since",
                      view_time(verdict->since_ms), "evidence_age_s",
                      (json_int_t)seconds_between(verdict->evidence_ms, health->now_ms));
 }
@@ -61,9 +94,11 @@ static json_t *problem_json(const struct health *health, const struct health_gro
 {
     const struct cause_info *info = &health_causes[cause];
     const struct health_problem *problem = &group->problems[cause];
+    char remedy[REMEDY_MAX];
+    remedy_format(health, cause, problem->detail, &problem->network.addr, remedy);
     return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s?, s:I, s:o, s:I, s:o, s:O}", "state",
                      health_state_name(info->state), "cause", info->name, "scope", scopes[info->scope],
-                     "summary", info->summary, "remedy", info->remedy, "group",
+                     "summary", info->summary, "remedy", remedy, "group",
                      group != health->groups ? group->name : NULL, "count", (json_int_t)problem->count,
                      "since", view_time(problem->since_ms), "evidence_age_s",
                      (json_int_t)seconds_between(problem->evidence_ms, health->now_ms), "network",
@@ -91,8 +126,7 @@ json_t *health_counts_json(const struct health_counts *counts)
     return NULL;
 }
 
-/* Lists the problems with states from worst down to best. */
-static json_t *problems_json(const struct health *health, enum health_state worst, enum health_state best)
+json_t *health_problems_json(const struct health *health, enum health_state worst, enum health_state best)
 {
     json_t *problems = json_array();
     for (enum health_state state = worst; state >= best; state--)
@@ -137,15 +171,15 @@ json_t *health_report_json(const struct health *health)
     json_int_t servers = health->cluster.node_count > 0 ? (json_int_t)health->cluster.node_count : 1;
     json_int_t reachable =
         health->server.removed ? 1 : servers - health->groups[0].problems[CAUSE_PEER_UNREACHABLE].count;
-    return json_pack("{s:s, s:o, s:{s:I, s:I, s:b, s:I, s:o}, s:o, s:o, s:o, s:o, s:O, s:I}", "state",
-                     health_state_name(worst_state(health)), "now", view_time(health->now_ms), "servers",
-                     "count", servers, "reachable", reachable, "quorum", health->server.has_quorum,
-                     "failures_tolerated", (json_int_t)health->failures_tolerated, "list",
-                     servers_json(health), "groups", groups, "branches",
+    return json_pack("{s:s, s:o, s:o, s:{s:I, s:I, s:b, s:I, s:o}, s:o, s:o, s:o, s:o, s:O, s:I}", "state",
+                     health_state_name(worst_state(health)), "extent", extent_json(health), "now",
+                     view_time(health->now_ms), "servers", "count", servers, "reachable", reachable, "quorum",
+                     health->server.has_quorum, "failures_tolerated", (json_int_t)health->failures_tolerated,
+                     "list", servers_json(health), "groups", groups, "branches",
                      health_counts_json(&health->branches), "problems",
-                     problems_json(health, HEALTH_FAILED, HEALTH_UNKNOWN), "inactive",
-                     problems_json(health, HEALTH_INACTIVE, HEALTH_INACTIVE), "warnings", health->warnings,
-                     "omitted", (json_int_t)health->observations.omitted);
+                     health_problems_json(health, HEALTH_FAILED, HEALTH_UNKNOWN), "inactive",
+                     health_problems_json(health, HEALTH_INACTIVE, HEALTH_INACTIVE), "warnings",
+                     health->warnings, "omitted", (json_int_t)health->observations.omitted);
 }
 
 json_t *health_troubles_json(const struct health *health, size_t group)
@@ -153,7 +187,7 @@ json_t *health_troubles_json(const struct health *health, size_t group)
     json_t *troubles = health->out_of_memory ? NULL : json_array();
     for (size_t cause = 0; cause < CAUSE_NONE; cause++) {
         const struct health_problem *problem = &health->groups[1 + group].problems[cause];
-        if (problem->count > 0 && health_causes[cause].scope != SCOPE_GROUP &&
+        if (problem->count > 0 && health_causes[cause].scope >= SCOPE_REGISTRATION &&
             health_causes[cause].state != HEALTH_INACTIVE)
             troubles = view_append(troubles,
                                    json_pack("{s:s, s:I, s:o, s:o, s:O}", "trouble",

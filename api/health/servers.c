@@ -83,6 +83,7 @@ static void judge_measurements(struct health *h, struct health_server *server,
     if (node->catch_up.entries != 0)
         REPORT(h, server, CAUSE_CATCHING_UP, "%llu log entries behind",
                (unsigned long long)node->catch_up.entries);
+    server->clock_ahead_ms = node->clock_ahead_ms;
     if (node->clock_known && llabs(node->clock_ahead_ms) >= CLOCK_OFF_MS)
         REPORT(h, server, CAUSE_SERVER_CLOCK, "%lld s %s", llabs(node->clock_ahead_ms) / 1000,
                node->clock_ahead_ms < 0 ? "behind" : "ahead");

@@ -6,7 +6,8 @@
 #include "api/view/view.h"
 
 const struct cause_info health_causes[CAUSE_NONE + 1] = {
-#define CAUSE(id, name, scope, state, summary, remedy) {name, SCOPE_##scope, HEALTH_##state, summary, remedy},
+#define CAUSE(id, name, scope, state, step, summary, remedy)                                                 \
+    {name, SCOPE_##scope, HEALTH_##state, STEP_##step, summary, remedy},
 #include "api/health/cause.def"
 #undef CAUSE
 };
@@ -14,6 +15,13 @@ const struct cause_info health_causes[CAUSE_NONE + 1] = {
 bool health_needs_attention(enum health_state state, enum health_cause cause)
 {
     return state > HEALTH_INACTIVE && cause != CAUSE_NONE;
+}
+
+bool health_is_quiet(const struct health_verdict *verdict)
+{
+    return verdict->cause == CAUSE_NO_REPORT || verdict->cause == CAUSE_SILENT ||
+           verdict->cause == CAUSE_NO_ACKS || verdict->cause == CAUSE_MISSED_RESET ||
+           verdict->cause == CAUSE_STOPPED;
 }
 
 unsigned health_rank(enum health_state state, enum health_cause cause)
@@ -67,6 +75,7 @@ void health_tally(struct health *health, struct health_group *group, const struc
     const struct addr *address = &subject->address;
     if (problem->count++ == 0) {
         problem->network = (struct prefix){*address, (uint8_t)(8 * addr_len(address))};
+        problem->detail = verdict->detail;
         problem->examples = json_array();
     }
     while (problem->network.bits > 0 && !prefix_has(&problem->network, address))

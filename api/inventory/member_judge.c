@@ -55,7 +55,7 @@ bool member_judge_row(struct member_judge *judge, const struct member_record *me
 {
     struct health_evidence evidence = {.member = member};
     if (report_row.len != 0 && status_record_decode(report, report_row) == E_OK) {
-        report->status.heard_ms = health_last_report_ms(judge->health, judge->txn, &report->status);
+        report->status.heard_ms = health_last_report_ms(judge->health, &report->status);
         if (is_own_report(member, &report->status))
             evidence.report = &report->status;
     }

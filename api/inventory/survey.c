@@ -84,6 +84,7 @@ static err_t read_groups(struct survey *s)
 err_t survey_init_groups(struct survey *s, struct store_txn *txn, struct health *health)
 {
     *s = (struct survey){.txn = txn, .health = health};
+    health_use_store(health, txn);
     /* Only authenticated identities become keys, so the seed need not be secret. */
     router_set_init(&s->routers, (const uint64_t[2]){health_now_ms(health), (uintptr_t)s});
     return read_groups(s);

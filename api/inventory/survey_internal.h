@@ -31,7 +31,6 @@ bool standing_is_wanted(const struct router *router, const struct ks_claim *clai
                         const struct identity *only);
 /* Adds a router that is not provisioned. Returns NULL if there is no memory. */
 struct router *standing_add_router(struct survey *s, const struct identity *identity);
-bool standing_is_quiet(const struct health_verdict *verdict);
 /* Whether the entry of a router that has not been heard since contact_ms is only left over. That is so if the
  * router is in the group under another identity, has moved to another group, or has a successor at its address.
  * The last two do not apply to a provisioned branch, which states where it belongs. router may be NULL. */

@@ -45,7 +45,7 @@ static err_t add_member(struct survey *s, struct member_rows *rows, const struct
         standing.backend = report.status.backend;
     }
     standing.contact_ms = verdict.contact_ms;
-    if (!is_deferred && standing_is_quiet(&verdict))
+    if (!is_deferred && health_is_quiet(&verdict))
         return defer_member(s, rows);
     rows->is_superseded =
         is_deferred && standing_is_superseded(s, router, rows->group, &claim, verdict.contact_ms);
@@ -165,7 +165,7 @@ bool survey_judge_member(struct survey *s, const struct member_record *member, s
 {
     bool has_report =
         member_judge(&s->groups[survey_find_group(s, member->group_id)]->judge, member, report, out);
-    if (standing_is_quiet(out) && survey_is_superseded(s, member))
+    if (health_is_quiet(out) && survey_is_superseded(s, member))
         health_judge_superseded(out);
     return has_report;
 }

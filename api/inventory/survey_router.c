@@ -125,6 +125,6 @@ void survey_judge(struct survey *s, const struct router *router, struct health_v
         health_judge_absent(s->health, &left, router->branch.len != 0, out);
     else
         judge_unconnected(s, router, out);
-    if (standing_is_quiet(out) || out->cause == CAUSE_ABSENT)
+    if (health_is_quiet(out) || out->cause == CAUSE_ABSENT)
         standing_name_successor(s, router, &router->address, router->contact_ms, out);
 }

@@ -72,9 +72,3 @@ void standing_name_successor(struct survey *s, const struct router *router, cons
     const struct identity identity = router_identity(successor);
     health_name_successor(verdict, &identity);
 }
-
-bool standing_is_quiet(const struct health_verdict *verdict)
-{
-    return verdict->cause == CAUSE_NO_REPORT || verdict->cause == CAUSE_SILENT ||
-           verdict->cause == CAUSE_MISSED_RESET || verdict->cause == CAUSE_STOPPED;
-}

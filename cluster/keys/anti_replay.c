@@ -60,6 +60,8 @@ void anti_replay_pin(struct group_record *record)
 bool anti_replay_admits(const struct ks_group *group, uint8_t peer_level)
 {
     const struct group_record *r = &group->record;
+    if (peer_level == PEER_FOREIGN)
+        return r->config.replay_window_ms == 0;
     return !peer_level_is_iv_only(peer_level) || group->kernel_members == 0 || r->tek_count == 0 ||
            r->teks[r->tek_count - 1].replay.format != REPLAY_IN_SEQUENCE;
 }

@@ -22,7 +22,8 @@ bool anti_replay_is_outdated(const struct ks_state *state, const struct ks_group
                              const struct tek_record *tek);
 /* Records the current setting with the TEKs of an older cluster level. Call it before the setting changes. */
 void anti_replay_pin(struct group_record *record);
-/* False for an older agent if the group would have to return to the IV format while members use the kernel.
+/* False for a third-party router if the group has anti-replay, because agents would drop its packets.
+ * Also false for an older agent if the group would have to return to the IV format while members use the kernel.
  * Those would be cut off, or would change to a backend for which their firewall may have no rules. */
 bool anti_replay_admits(const struct ks_group *group, uint8_t peer_level);
 

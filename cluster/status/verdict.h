@@ -17,7 +17,8 @@ enum {
     VERDICT_FRESH_MS = 5000, /* Older information does not show that a server is healthy. */
     VERDICT_FINDING_MAX = 4,
     OBSERVATION_TEXT_MAX = 160,
-    OBSERVATION_SHARED_MAX = 24, /* in one heartbeat */
+    OBSERVATION_HALF_OPEN_MS = 32000, /* A half-open exchange is observed at most this long after it began. */
+    OBSERVATION_SHARED_MAX = 24,      /* in one heartbeat */
     VERDICT_LEN_MAX = 8 + SERVER_NAME_MAX +
                       (VERDICT_FINDING_MAX + VERDICT_NOTE_COUNT) * (1 + READINESS_TEXT_MAX) +
                       OBSERVATION_SHARED_MAX * (26 + GROUP_NAME_MAX + OBSERVATION_TEXT_MAX),
@@ -54,8 +55,14 @@ enum observation_kind {
     OBSERVED_BARRED,
     OBSERVED_UPSTREAM, /* A group is out of sync with the external key server that it follows. */
     OBSERVED_PEER_CLUSTER,
-    OBSERVED_REPLACED, /* The member refuses this cluster, because it has used a restored copy. */
-    OBSERVED_TOO_OLD,  /* The agent lacks the anti-replay format that the group needs. */
+    OBSERVED_REPLACED,  /* The member refuses this cluster, because it has used a restored copy. */
+    OBSERVED_TOO_OLD,   /* The agent lacks the anti-replay format that the group needs. */
+    OBSERVED_HALF_OPEN, /* An IKE exchange timed out before the peer authenticated. */
+    OBSERVED_REVOKED,
+    OBSERVED_CERTIFICATE, /* Its certificate is rejected for another reason. */
+    OBSERVED_ANTI_REPLAY, /* This and the next two concern third-party routers. */
+    OBSERVED_POLICY_UNANSWERED,
+    OBSERVED_REKEYS_UNUSED,
     OBSERVATION_KIND_COUNT
 };
 

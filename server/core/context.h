@@ -138,9 +138,9 @@ bool core_may_log(struct core *core, enum event_id id);
 /* Records a step or a failure of a registration for the health report. A failure is also traced. */
 #define registration_step(core, peer, step)                                                                  \
     attempts_step(&(core)->attempts, peer, ATTEMPT_##step, (core)->now_ms)
-#define registration_failed(core, subject, name, peer, group, ...)                                           \
+#define registration_failed(core, kind, subject, name, peer, group, ...)                                     \
     do {                                                                                                     \
-        attempts_fail(&(core)->attempts, peer, name, (core)->now_ms, __VA_ARGS__);                           \
+        attempts_fail(&(core)->attempts, peer, kind, (core)->now_ms, __VA_ARGS__);                           \
         limited_trail(core, subject, name, peer, group, __VA_ARGS__);                                        \
     } while (0)
 

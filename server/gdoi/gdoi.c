@@ -7,6 +7,8 @@
 #include "server/gdoi/gdoi_internal.h"
 #include "server/group/delivery.h"
 
+enum { UNFRAGMENTED_LEN_MAX = 1232 }; /* The UDP payload that fits the minimum MTU of IPv6. */
+
 err_t gdoi_open(struct core *core, const uint64_t seed[2], gdoi_peer_fn on_peer)
 {
     core->gdoi = calloc(1, sizeof(*core->gdoi));
@@ -66,6 +68,8 @@ bool gdoi_is_retransmission(struct core *core, struct ike_work *work, const stru
     case ANSWER_RESEND:
         core_count(core, METRIC_ANSWERS_REPEATED);
         registration_step(core, &path->peer.addr, RETRANSMITTED);
+        if (reply.len > UNFRAGMENTED_LEN_MAX)
+            registration_step(core, &path->peer.addr, LARGE_REPLY);
         if (rate_window_allow(&core->rate_limit.traces, TRACES_PER_S, core->now_ms))
             trail(ISAKMP, EVENT, "REPLY_REPEATED", &path->peer.addr, NULL,
                   "the peer retransmitted its request");
@@ -201,7 +205,8 @@ void gdoi_refuse_disabled(struct core *core, const struct ike_path *path, const 
     core_count(core, METRIC_EXCHANGE_REFUSED);
     if (header->exchange != EXCHANGE_MAIN || !core_rate_allow(core, RATE_UNVERIFIED, &path->peer.addr))
         return;
-    registration_failed(core, ISAKMP, "MM_FAILED", &path->peer.addr, NULL, "IKEv1 is disabled (ike.ikev1)");
+    registration_failed(core, OBSERVED_PROTOCOL, ISAKMP, "MM_FAILED", &path->peer.addr, NULL,
+                        "IKEv1 is disabled (ike.ikev1)");
     limited_event(core, IKMP_MODE_FAILURE, "Main", addr_format(&path->peer.addr, text),
                   "IKEv1 is disabled (ike.ikev1)");
     gdoi_notify_clear(core, path, header, notify_for_error(E_BAD_VERSION));

@@ -93,7 +93,7 @@ void gdoi_informational_datagram(struct core *core, const struct ike_path *path,
             informational_open(NULL, header, body, core->gdoi->plain, &info) == E_OK &&
             info.kind == INFO_NOTIFY && info.notify_type == NOTIFY_INVALID_CERTIFICATE)
             registration_failed(
-                core, ISAKMP, "MM_REJECTED", &sa->peer, NULL,
+                core, OBSERVED_SERVER_REJECTED, ISAKMP, "MM_REJECTED", &sa->peer, NULL,
                 "the peer rejects this server's certificate: its clock, trust anchor or expected "
                 "server name is wrong");
         return;

@@ -8,11 +8,11 @@
 
 enum { SWEEP_GAP_MS = 250 };
 
-static void failed(struct core *core, const struct addr *peer, const char *reason)
+static void failed(struct core *core, enum observation_kind kind, const struct addr *peer, const char *reason)
 {
     char text[ADDR_TEXT_MAX];
     core_count(core, METRIC_PHASE1_FAILED);
-    registration_failed(core, ISAKMP, "MM_FAILED", peer, NULL, "%s", reason);
+    registration_failed(core, kind, ISAKMP, "MM_FAILED", peer, NULL, "%s", reason);
     limited_event(core, IKMP_MODE_FAILURE, "Main", addr_format(peer, text), reason);
 }
 
@@ -35,8 +35,12 @@ static void report(struct core *core, struct ike_sa *sa, err_t err, const char *
     bool hint = (err == E_CERT_ID || err == E_CERT_USE) && !sa->half->mm.router_certificates;
     snprintf(why, sizeof(why), "%s%s", details[0] != '\0' ? details : err_text(sa->half->last_error),
              hint ? "; for a router, see the group setting router_certificates" : "");
-    registration_failed(core, ISAKMP, sa->half->last_error == E_AUTH ? "MM_WRONG_KEY" : "MM_FAILED",
-                        &sa->peer, NULL, "%s", why);
+    enum observation_kind kind = attempts_kind_of(sa->half->last_error);
+    if (kind == OBSERVED_WRONG_KEY && sa->half->mm.sa.suite.auth != IKE_AUTH_PSK)
+        kind = OBSERVED_CERTIFICATE;
+    const bool is_wrong_key = kind == OBSERVED_WRONG_KEY;
+    registration_failed(core, kind, ISAKMP, is_wrong_key ? "MM_WRONG_KEY" : "MM_FAILED", &sa->peer, NULL,
+                        "%s%s", is_wrong_key ? "the pre-shared keys differ: " : "", why);
     addr_format(&sa->peer, text);
     if (err_is_certificate(err))
         limited_event(core, IKMP_INVAL_CERT, text, why);
@@ -137,11 +141,12 @@ static void refused(struct core *core, const struct ike_sa *sa, err_t err, const
 {
     char text[ADDR_TEXT_MAX];
     if (err != E_NO_PROPOSAL || sa->half->mm.psk.len != 0 || effects->offers_signature) {
-        failed(core, &sa->peer, err == E_NO_PROPOSAL ? effects->refusal : err_text(err));
+        failed(core, OBSERVED_PHASE1, &sa->peer, err == E_NO_PROPOSAL ? effects->refusal : err_text(err));
         return;
     }
     core_count(core, METRIC_PHASE1_UNAUTHORIZED);
-    registration_failed(core, ISAKMP, "MM_NO_KEY", &sa->peer, NULL, "no pre-shared key for this address");
+    registration_failed(core, OBSERVED_UNKNOWN_PEER, ISAKMP, "MM_NO_KEY", &sa->peer, NULL,
+                        "no pre-shared key for this address");
     limited_event(core, IKMP_MODE_FAILURE, "Main", addr_format(&sa->peer, text),
                   "no pre-shared key for this address, and no matching certificate proposal");
 }
@@ -162,7 +167,7 @@ static void advance(struct core *core, struct ike_sa *sa, const struct ike_path 
             refused(core, sa, err, &effects);
             ike_table_remove(&core->gdoi->table, sa);
         } else if (sa->half->mm.state == MM_R_AWAIT_1) {
-            failed(core, &sa->peer, err_text(err));
+            failed(core, OBSERVED_PHASE1, &sa->peer, err_text(err));
             ike_table_remove(&core->gdoi->table, sa); /* nothing was begun */
         } else {
             report(core, sa, err, "");
@@ -270,7 +275,8 @@ static bool admits_offer(struct core *core, const struct addr *peer, size_t long
     _Static_assert(LONG_SA_BODY_MAX == 16384, "the message names the limit");
     if (long_len <= LONG_SA_BODY_MAX)
         return long_len == 0 ? has_room(core, peer) : has_room_for_long_offer(core, peer, long_len);
-    failed(core, peer, "its offer exceeds 16384 bytes; configure fewer proposals on the peer");
+    failed(core, OBSERVED_PHASE1, peer,
+           "its offer exceeds 16384 bytes; configure fewer proposals on the peer");
     return false;
 }
 
@@ -356,7 +362,7 @@ static void begin(struct core *core, const struct ike_path *path, const struct i
     }
     secret_close(&psk);
     if (err != E_OK)
-        failed(core, &path->peer.addr, err_text(err));
+        failed(core, OBSERVED_PHASE1, &path->peer.addr, err_text(err));
     if (sa == NULL)
         return;
     if (long_len != 0)
@@ -403,8 +409,7 @@ void gdoi_tick(struct core *core)
     check_trust(core);
     while ((sa = ike_table_overdue(&core->gdoi->table, core->now_ms)) != NULL) {
         if (!sa->half->reported)
-            failed(core, &sa->peer,
-                   err_text(sa->half->last_error != E_OK ? sa->half->last_error : E_TIMEOUT));
+            failed(core, OBSERVED_HALF_OPEN, &sa->peer, err_text(E_TIMEOUT));
         else
             core_count(core, METRIC_PHASE1_FAILED);
         ike_table_remove(&core->gdoi->table, sa);

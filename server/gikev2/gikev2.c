@@ -160,10 +160,14 @@ static void failed(struct core *core, struct session *s, err_t reason, const cha
     char text[ADDR_TEXT_MAX];
     if (err_is_certificate(reason)) {
         core_count(core, METRIC_IKEV2_FAILED);
-        registration_failed(core, ISAKMP, "IKEV2_FAILED", &s->path.peer.addr, NULL, "%s", why);
+        registration_failed(core, attempts_kind_of(reason), ISAKMP, "IKEV2_FAILED", &s->path.peer.addr, NULL,
+                            "%s", why);
         limited_event(core, IKMP_INVAL_CERT, addr_format(&s->path.peer.addr, text), why);
     } else {
-        session_failed(core, &s->path.peer.addr, reason == E_AUTH ? "wrong pre-shared key or PPK" : why);
+        if (reason == E_AUTH)
+            why = core->config->ppk_count > 0 ? "wrong pre-shared key or PPK" : "wrong pre-shared key";
+        session_failed(core, core->config->ppk_count > 0 ? OBSERVED_PHASE1 : attempts_kind_of(reason),
+                       &s->path.peer.addr, why);
     }
     session_free(core, s);
 }
@@ -196,7 +200,8 @@ static void handle(struct core *core, struct session *s, struct ike2_effects *ef
         break;
     case IKE2_DELETED:
         if (effects->notify == IKE2_N_AUTHENTICATION_FAILED)
-            session_failed(core, &s->path.peer.addr, "the member rejects this server's certificate or key");
+            session_failed(core, OBSERVED_SERVER_REJECTED, &s->path.peer.addr,
+                           "the member rejects this server's certificate or key");
         gikev2_deleted(core, s, &effects->message);
         break;
     case IKE2_FAILED:
@@ -299,7 +304,7 @@ static void begin(struct core *core, const struct ike_path *path, const uint8_t 
         err = E_NO_CREDENTIAL;
         admit_log_unknown_peer(core, &path->peer.addr);
     } else if (err == E_NO_PROPOSAL) {
-        session_failed(core, &path->peer.addr,
+        session_failed(core, OBSERVED_PHASE1, &path->peer.addr,
                        "no proposal matches ike.proposals and has a key wrap algorithm");
     } else if (err != E_OK && err != E_BAD_GROUP_MODE) {
         rejected(core, path, err);
@@ -370,5 +375,5 @@ bool gikev2_datagram(struct core *core, const struct ike_path *path, struct byte
 
 void gikev2_refuse_disabled(struct core *core, const struct ike_path *path)
 {
-    session_failed(core, &path->peer.addr, "no group allows G-IKEv2");
+    session_failed(core, OBSERVED_PROTOCOL, &path->peer.addr, "no group allows G-IKEv2");
 }

@@ -80,7 +80,8 @@ void session_delete(struct core *core, struct session *s);
 /* False once it is being deleted, its certificate has expired or its PPK was withdrawn. */
 bool session_may_get_keys(const struct core *core, const struct session *s);
 void session_renew(struct core *core, struct session *s); /* gives it the full lifetime */
-void session_failed(struct core *core, const struct addr *peer, const char *reason); /* counts and logs */
+void session_failed(struct core *core, enum observation_kind kind, const struct addr *peer,
+                    const char *reason); /* counts and logs */
 
 /* registration.c. These may free the session. */
 void gikev2_register(struct core *core, struct session *s, const struct ike2_message *request);

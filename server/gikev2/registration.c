@@ -183,7 +183,7 @@ static enum admit_result send_keys(const struct commit *commit, struct session *
         return ADMIT_RETRY;
     if (body.len == 0 || !reply(core, s, body)) {
         drop_channel(s, slot);
-        session_failed(core, &s->path.peer.addr,
+        session_failed(core, OBSERVED_PHASE1, &s->path.peer.addr,
                        "the policy does not fit in a response; the member may lack fragmentation (RFC 7383)");
         return ADMIT_NO_CAPACITY;
     }

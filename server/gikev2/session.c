@@ -195,11 +195,12 @@ void session_delete(struct core *core, struct session *s)
         session_free(core, s);
 }
 
-void session_failed(struct core *core, const struct addr *peer, const char *reason)
+void session_failed(struct core *core, enum observation_kind kind, const struct addr *peer,
+                    const char *reason)
 {
     char text[ADDR_TEXT_MAX];
     core_count(core, METRIC_IKEV2_FAILED);
-    registration_failed(core, ISAKMP, "IKEV2_FAILED", peer, NULL, "%s", reason);
+    registration_failed(core, kind, ISAKMP, "IKEV2_FAILED", peer, NULL, "%s", reason);
     limited_event(core, IKEV2_SA_FAILED, addr_format(peer, text), reason);
 }
 
@@ -277,7 +278,7 @@ static void sweep(struct core *core)
         next = LIST_NEXT(s, half_link);
         if (core->now_ms < s->expires_ms)
             continue;
-        session_failed(core, &s->path.peer.addr,
+        session_failed(core, OBSERVED_HALF_OPEN, &s->path.peer.addr,
                        "the peer did not authenticate in time; it may require a PPK");
         session_free(core, s);
     }

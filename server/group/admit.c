@@ -10,6 +10,7 @@
 #include "cluster/keys/tek_limit.h"
 #include "cluster/state/ks_psk.h"
 #include "server/group/group_internal.h"
+#include "server/group/router_advice.h"
 
 enum { NO_ROOM_TEXT_MAX = 200 };
 
@@ -35,6 +36,15 @@ static void log_unproven_name(struct core *core, const struct group_peer *peer, 
                   group->record.config.name, name, prefix_format(&psk->peer, key));
 }
 
+static enum observation_kind kind_of(enum denial denial)
+{
+    if (denial == DENIAL_GDOI || denial == DENIAL_GIKEV2 || denial == DENIAL_NO_PPK)
+        return OBSERVED_PROTOCOL;
+    if (denial == DENIAL_CERTIFICATE_REVOKED)
+        return OBSERVED_REVOKED;
+    return denial == DENIAL_BARRED ? OBSERVED_BARRED : OBSERVED_UNAUTHORIZED;
+}
+
 /* Returns false, and logs nothing, if the member only has to try again. */
 static bool log_denial(struct core *core, const struct group_peer *peer, const struct ks_group *group,
                        enum denial denial)
@@ -48,11 +58,14 @@ static bool log_denial(struct core *core, const struct group_peer *peer, const s
     if (is_unlisted)
         log_unproven_name(core, peer, group);
     identity_format(&peer->identity, text);
-    registration_failed(
-        core, REGISTRATION, info->trace, &peer->endpoint.addr, name, "%s: %s", text,
+    const char *why =
         is_unlisted && !identity_equal(&peer->identity, &peer->claimed)
             ? "its address is not in the group's member list, and its key does not prove its name"
-            : info->text);
+            : info->text;
+    /* A long identity must not push the cause out of the health report. */
+    attempts_fail(&core->attempts, &peer->endpoint.addr, kind_of(denial), core->now_ms,
+                  "%s; group %s refused %s", why, name, text);
+    limited_trail(core, REGISTRATION, info->trace, &peer->endpoint.addr, name, "%s: %s", text, why);
     if (denial == DENIAL_BARRED)
         limited_event(core, KS_GM_BARRED, text, name);
     else if (denial == access_check_protocol(&group->record.config, peer->protocol))
@@ -69,12 +82,16 @@ static bool log_denial(struct core *core, const struct group_peer *peer, const s
 static bool supports_anti_replay(struct core *core, const struct group_peer *peer,
                                  const struct ks_group *group)
 {
-    static const char why[] = "its gm-agent lacks the anti-replay format that the group's xfrm members need";
+    const bool is_router = peer->level == PEER_FOREIGN;
+    const char *why = is_router
+                          ? "only gm-agent supports the group's anti-replay, so agents would drop its packets"
+                          : "its gm-agent lacks the anti-replay format that the group's xfrm members need";
     char text[ID_TEXT_MAX];
     const char *name = group->record.config.name;
     if (anti_replay_admits(group, peer->level))
         return true;
-    registration_failed(core, REGISTRATION, "REG_ANTI_REPLAY", &peer->endpoint.addr, name, "%s", why);
+    registration_failed(core, is_router ? OBSERVED_ANTI_REPLAY : OBSERVED_TOO_OLD, REGISTRATION,
+                        "REG_ANTI_REPLAY", &peer->endpoint.addr, name, "%s (group %s)", why, name);
     limited_event(core, KS_GM_TOO_OLD, identity_format(&peer->identity, text), name, why);
     return false;
 }
@@ -124,7 +141,8 @@ void admit_log_unknown_peer(struct core *core, const struct addr *peer)
 {
     char text[ADDR_TEXT_MAX];
     core_count(core, METRIC_PHASE1_UNAUTHORIZED);
-    registration_failed(core, ISAKMP, "MM_NO_KEY", peer, NULL, "no pre-shared key for this address");
+    registration_failed(core, OBSERVED_UNKNOWN_PEER, ISAKMP, "MM_NO_KEY", peer, NULL,
+                        "no pre-shared key for this address");
     limited_event(core, KS_UNAUTHORIZED, addr_format(peer, text));
 }
 
@@ -136,8 +154,8 @@ enum admit_result admit_begin(struct core *core, const struct group_peer *peer, 
     trail_step();
     if (group == NULL) {
         identity_format(wanted, text);
-        registration_failed(core, REGISTRATION, "REG_UNKNOWN_GROUP", &peer->endpoint.addr, NULL,
-                            "requested group %s", text);
+        registration_failed(core, OBSERVED_UNKNOWN_GROUP, REGISTRATION, "REG_UNKNOWN_GROUP",
+                            &peer->endpoint.addr, NULL, "requested group %s", text);
         limited_event(core, KS_UNKNOWN_GROUP, addr_format(&peer->endpoint.addr, address), text);
     }
     if (group == NULL || !authorize(core, peer, group))
@@ -193,8 +211,8 @@ static enum admit_result classify_failure(const struct admission *a, err_t err)
     const struct ks_group *group = ks_state_group(core_state(a->core), a->group_id);
     /* Unlike a race with a rekey, this lasts until the group has a new key, so health must show it. */
     if (err == E_STALE && group != NULL && sender_ids_are_lost(group))
-        registration_failed(a->core, REGISTRATION, "REG_NO_ROOM", &a->peer.endpoint.addr,
-                            group->record.config.name,
+        registration_failed(a->core, OBSERVED_NO_CAPACITY, REGISTRATION, "REG_NO_ROOM",
+                            &a->peer.endpoint.addr, group->record.config.name,
                             "it gets no sender ID until the IDs are replaced after a reboot or restore");
     if (err != E_CANCELED && err != E_NO_QUORUM && err != E_NO_MEMORY)
         return ADMIT_STALE;
@@ -209,7 +227,8 @@ static enum admit_result log_no_room(const struct admission *a, const struct ks_
     char text[ID_TEXT_MAX], buffer[NO_ROOM_TEXT_MAX];
     const char *name = group->record.config.name;
     const char *why = no_room_text(a->core, group, &a->peer.identity, refusal, buffer);
-    registration_failed(a->core, REGISTRATION, "REG_NO_ROOM", &a->peer.endpoint.addr, name, "%s", why);
+    registration_failed(a->core, OBSERVED_NO_CAPACITY, REGISTRATION, "REG_NO_ROOM", &a->peer.endpoint.addr,
+                        name, "%s", why);
     limited_event(a->core, KS_GM_NO_ROOM, identity_format(&a->peer.identity, text), name, why);
     return ADMIT_NO_CAPACITY;
 }
@@ -331,6 +350,23 @@ static void log_move(struct core *core, const struct group_peer *peer, const str
                       addr_format(&member->record.endpoint.addr, before));
 }
 
+/* A router that cannot verify rekeys says nothing, but registers again to get each key. */
+static void check_use_of_rekeys(struct core *core, const struct group_peer *peer,
+                                const struct ks_group *group)
+{
+    const struct ks_member *member = peer->level == PEER_FOREIGN && !peer->protocol.gikev2
+                                         ? ks_group_member(group, &peer->identity)
+                                         : NULL;
+    if (member == NULL)
+        return;
+    const struct group_config *config = &group->record.config;
+    const uint32_t seq = member->record.seq_base;
+    const bool is_unused =
+        seq < group->record.seq && seq >= group->keys.reset_seq && member->record.acked_seq[0] <= seq;
+    attempts_refetch(&core->attempts, &peer->endpoint.addr, config,
+                     is_unused ? router_advice_for_rekeys(config) : NULL, core->now_ms);
+}
+
 void admit_commit(struct core *core, const struct group_peer *peer, const struct admit_offer *offer,
                   uint16_t sender_ids, admit_done_fn done, void *context)
 {
@@ -343,6 +379,7 @@ void admit_commit(struct core *core, const struct group_peer *peer, const struct
         done(context, log_no_room(&a, group, CAPACITY_TOO_MANY_IDS), NULL);
     } else if (minority_contact(core, group) != CONTACT_MINORITY) {
         log_move(core, peer, group);
+        check_use_of_rekeys(core, peer, group);
         if (propose(&a, offer, sender_ids) != E_OK)
             done(context, ADMIT_RETRY, NULL);
     } else if (minority_may_release(core)) {

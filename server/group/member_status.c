@@ -176,7 +176,7 @@ static void log_datapath(struct core *core, const struct ks_group *group, const 
 static uint64_t committed_age_ms(const struct core *core, const struct member_status *stored,
                                  const struct member_status *status)
 {
-    if (stored == NULL || !same(stored, status))
+    if (stored == NULL || !same(stored, status) || status->problem == REPORT_PROBLEM_STOPPED)
         return UINT64_MAX;
     uint64_t repeated_ms = 1000 * (uint64_t)ks_report_time_s(core_state(core), stored->time_slot);
     uint64_t heard_ms = MAX(stored->heard_ms, repeated_ms);
@@ -305,7 +305,7 @@ bool member_status_report(struct core *core, const struct identity *sender, cons
 
 void member_status_refuses_cluster(struct core *core, const struct addr *from)
 {
-    registration_failed(core, REGISTRATION, "REG_REPLACED", from, NULL,
+    registration_failed(core, OBSERVED_REPLACED, REGISTRATION, "REG_REPLACED", from, NULL,
                         "it has registered with a restored or recovered copy that replaced this cluster");
 }
 

@@ -31,7 +31,7 @@ planned     25  10.1.70.1 G1 enrolment inactive never-connected
 dropped     6   10.1.71.1 G2 psk       failed   absent
 gone        2   10.1.72.1 G2 -         unknown  departed
 barred      3   10.1.73.1 G3 psk       inactive access-withdrawn
-insistent   2   10.1.74.1 G3 psk       degraded barred
+insistent   2   10.1.74.1 G3 psk       inactive access-withdrawn
 '
 timers='report_interval_s = 5; request_timeout_s = 3; retry_max_s = 4;'
 

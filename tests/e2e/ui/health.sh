@@ -24,8 +24,7 @@ member_failures='
 25 traffic          did.not.arrive       drop ip daddr 10.1.64.25 udp dport 848 @th,208,8 33
 26 silent           acknowledge          drop ip saddr 10.1.64.26 udp dport 848 @th,208,8 35
 27 protocol         only.G-IKEv2         restart s/3333/8888/
-30 barred           removed|barred       restart s/3333/7777/
-32 reply-lost       fragments            lose_large_replies
+32 reply-lost       dropped              lose_large_replies
 33 phase1           certificate          with_certificate stranger restart
 34 server-rejected  clock                with_certificate ca with_clock 1970
 35 server-rejected  certificate          with_certificate ca restart s/ca.pem/stranger.pem/
@@ -202,7 +201,7 @@ build_network() {
     printf '%s\n' 'address add 10.1.64.8 dev manage0' 'route add 10.1.11.2 via 10.1.63.1' | netlab_in gm8 ip -batch -
     printf 'route add %s\n' '10.1.64.8 via 10.1.63.2' {10.1.65.0/24,10.2.0.1}' dev crowd' | netlab_in wan ip -batch -
     netlab_in wan nft 'add table ip lab; add chain ip lab path { type filter hook forward priority 0; }'
-    for n in {1..8} {20..27} 30 {32..38} {64..66}; do
+    for n in {1..8} {20..27} {32..38} {64..66}; do
         netlab_gm_conf "$n" 10.1.11.2
         sed -i "s/^local = { address = [^;]*/local = { address = \"$(address_of "$n")\"/" "gm$n.conf"
         echo 'report_interval_s = 5; request_timeout_s = 3; retry_max_s = 4;' >> "gm$n.conf"
@@ -219,7 +218,6 @@ start_cluster() {
     sed -i "s|^ike = {|& certificate = \"$PWD/ks1.pem\"; private_key = \"$PWD/ks1.private\";|; s|members = \\[|& \"10.1.16.0/22\", \"x.example\",|; s/count = 8/count = 3/
         s|^groups = (|& { name = \"G2\"; identity = 4444; $common replay = { window_ms = 1900; }; },|
         s|^groups = (|& { name = \"G3\"; identity = 5555; $common rekey = { transport = \"multicast\"; address = \"239.1.1.1\"; }; },|
-        s|^groups = (|& { name = \"G5\"; identity = 7777; $common },|
         s|^groups = (|& { name = \"G6\"; identity = 8888; $common protocol = \"gikev2\"; },|
         s|^groups = (|& { name = \"G4\"; identity = 6666; $common tek = { transform = \"aes256-gcm16\"; sid_bits = 8; }; },|" ksd1.conf
     echo "trust_anchors = ( \"$PWD/ca.pem\" ); cluster = { listen = \"10.1.11.2\"; priority = 100; };" >> ksd1.conf
@@ -234,7 +232,7 @@ start_cluster() {
     start_with_clock ksd3 ks3 ks3 "$NETLAB_BIN/ksd" -c "$PWD/ksd3.conf" --join "$(netlab_ksctl 1 cluster token)"
     netlab_wait 30 netlab_voters 1 3
 }
-stop_members() { for name in gm{{1..8},{21..23},25,26,27,30,{32..38},{64..66}} ping{1..7}; do netlab_stop "$name"; done; }
+stop_members() { for name in gm{{1..8},{21..23},25,26,27,{32..38},{64..66}} ping{1..7}; do netlab_stop "$name"; done; }
 is_healthy() { netlab_api 1 "/v1/health?address=$(address_of "$n")" | json_test '.branches.healthy + .branches.inactive > 0'; }
 all_healthy() { netlab_api 1 /v1/health | json_test '.state == "healthy" and .branches.healthy == 7 and [.inactive[] | .cause, .count] == ["no-datapath", 7]'; }
 has_acknowledged() { grep -q GM_RECV_REKEY gm20.log || { netlab_registered 20 && netlab_ksctl 1 rekey G1; false; }; }
@@ -248,7 +246,6 @@ build_network
 mkdir correct && cp gm*.conf correct
 require "three key servers form one cluster" start_cluster
 require "a branch is provisioned" netlab_ksctl 1 branch add 10.1.64.20 --group G1 --credential psk --site Leeds
-require "an address is barred" netlab_ksctl 1 members remove G5 10.1.64.30
 NODE_PATH=$npm_home/node_modules HOME=$PWD netlab_start page ks1 node "$root/tests/e2e/ui/health_page.mjs"
 for n in {1..6} 8 {20..26}; do restart; done
 require "the branch acknowledges a rekey" netlab_wait 90 has_acknowledged

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "api/health/health_internal.h"
 #include "tests/lib/test.h"
 
 static struct api_health own;
@@ -204,6 +205,44 @@ static void a_working_member_does_not_hide_a_refused_agent_at_its_address(void *
     }
 }
 
+static void a_half_open_exchange_fails_only_a_member_that_has_fallen_silent(void **state)
+{
+    (void)state;
+    const struct api_options options = {
+        .health = read_own, .peers = read_cluster, .observations = read_observations, .now_ms = now_ms};
+    static struct member_record member;
+    member.endpoint.addr = addr_v4(10, 1, 13, 2);
+    observed.count = 1;
+    observed.list[0] = (struct observation){.kind = OBSERVED_HALF_OPEN, .address = member.endpoint.addr};
+    for (uint64_t age_s = 1; age_s < 1000; age_s += 25) {
+        const struct member_status told = {
+            .interval_s = 240, .heard_ms = now_ms(NULL) - 1000 * age_s, .datapath = REPORT_DATAPATH_WORKS};
+        struct health_verdict verdict;
+        struct health *health = health_open(&options, NULL);
+        member.protocol.gikev2 = age_s % 2 == 0;
+        health_judge_member(health, &(struct health_terms){0},
+                            &(struct health_evidence){.member = &member, .report = &told}, &verdict);
+        health_add_attempts(health);
+        assert_int_equal(verdict.cause, age_s <= 720 ? CAUSE_NONE : CAUSE_PHASE1);
+        assert_int_equal(health->unlisted_count, 0);
+        health_free(health);
+    }
+}
+
+static void a_removed_router_that_keeps_trying_is_a_note(void **state)
+{
+    (void)state;
+    observed.count = 2;
+    observed.list[0] = (struct observation){.kind = OBSERVED_BARRED, .address = addr_v4(10, 1, 13, 2)};
+    observed.list[1] = (struct observation){.kind = OBSERVED_REVOKED, .address = addr_v4(10, 1, 14, 2)};
+    expect("healthy", "", "");
+    assert_string_equal(text_of(first_of(report, "warnings"), "code"), "removed-router");
+    observed.list[1].kind = OBSERVED_CERTIFICATE;
+    cluster.nodes[1].connected = false;
+    expect("failed", "phase1", "");
+    assert_string_equal(text_of(report, "extent"), "1 of 3 key servers, 1 unlisted peer");
+}
+
 static void a_readmitted_branch_is_not_barred_by_its_earlier_attempts(void **state)
 {
     (void)state;
@@ -215,7 +254,7 @@ static void a_readmitted_branch_is_not_barred_by_its_earlier_attempts(void **sta
     } cases[] = {
         {OBSERVED_BARRED, UNCONNECTED_NOT_ENROLLED, 1000, CAUSE_NEVER_CONNECTED},
         {OBSERVED_BARRED, UNCONNECTED_NOT_ENROLLED, 3000, CAUSE_BARRED},
-        {OBSERVED_BARRED, UNCONNECTED_BARRED, 1000, CAUSE_BARRED},
+        {OBSERVED_BARRED, UNCONNECTED_BARRED, 1000, CAUSE_ACCESS_WITHDRAWN},
         {OBSERVED_WRONG_KEY, UNCONNECTED_NOT_ENROLLED, 1000, CAUSE_WRONG_KEY},
     };
     const struct api_options options = {
@@ -346,6 +385,8 @@ static void a_renewal_that_most_members_miss_does_not_postpone_the_stop(void **s
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(a_half_open_exchange_fails_only_a_member_that_has_fallen_silent, all_well),
+        cmocka_unit_test_setup(a_removed_router_that_keeps_trying_is_a_note, all_well),
         cmocka_unit_test_setup(no_condition_of_any_server_is_healthy, all_well),
         cmocka_unit_test_setup(a_rolling_upgrade_never_looks_failed, all_well),
         cmocka_unit_test_setup(a_peer_that_is_not_at_its_address_counts_as_unreachable, all_well),

@@ -53,9 +53,9 @@ reaches() { netlab_in "h$1" ping -q -c 1 -W 1 "192.168.$((12 + $2)).10"; } # SIT
 all_connected() { reaches 1 2 && reaches 1 3 && reaches 2 3; }
 site_3_is_out() { reaches 1 2 && not reaches 3 1 && not reaches 3 2; }
 is_healthy() { on ks1 'ksctl status'; }
-only_gm3_fails() {
-    prints ks1 'ksctl status' '^Branches: 2 in total, 2 healthy' && grep 'has been revoked' /tmp/output &&
-        on ks1 'ksctl json status' | json_test '[.problems[] | [.examples[]?.address]] == [["10.1.15.2"]]'
+gm3_is_only_noted() {
+    prints ks1 'ksctl status' '^Branches: 2 in total, 2 healthy' && grep '^note .*10.1.15.2' /tmp/output && is_healthy &&
+        prints ks1 'ksctl explain gm 10.1.15.2' 'has been revoked'
 }
 reports() { eventually 30 fails_with ks1 'ksctl json status' "$1"; }
 check_locked_memory() { # NAME UNIT
@@ -235,7 +235,7 @@ for n in 2 3; do
     require "ks$n joins the restored cluster" join $n
 done
 for n in 1 2 3; do check "ks$n takes scheduled backups" schedule_backups ks$n; done
-check "the attempts of gm3 are the only problem after the restore" eventually 120 only_gm3_fails
+check "the attempts of gm3 are only a note after the restore" eventually 120 gm3_is_only_noted
 for n in 1 2 3; do check "gm3 never registered with the new ks$n" not has_logged ks$n 'KS_GM_REGISTERED.*10.1.15.2'; done
 check "sites 1 and 2 still communicate without site 3" site_3_is_out
 check "the WAN carried ESP" counted encrypted '[1-9]'
