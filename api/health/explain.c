@@ -65,17 +65,17 @@ static void read_traces(struct explanation *e)
 }
 
 /* The trace of a refusal reads "NAME: reason". */
-bool explain_find_refused(const char *name, struct addr *out)
+struct addr explain_find_refused(const char *name)
 {
     struct trail_cursor cursor = {.map = trail_opened(), .kinds = TRAIL_ALL};
     struct trail_entry entry;
     enum trail_kind kind;
-    *out = (struct addr){0};
+    struct addr address = {0};
     while (cursor.map != NULL && trail_read(&cursor, &entry, &kind))
         if (has_prefix(&entry, "REG_") && strncasecmp(entry.text, name, strlen(name)) == 0 &&
             entry.text[strlen(name)] == ':')
-            *out = entry.peer;
-    return out->family != 0;
+            address = entry.peer;
+    return address;
 }
 
 /* ---- Key servers ---- */

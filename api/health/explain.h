@@ -16,8 +16,8 @@ struct explain_subject {
     const struct member_status *report;
 };
 
-/* Finds the address of a peer that this server has recently refused under that name. */
-bool explain_find_refused(const char *name, struct addr *out);
+/* Returns the address of a peer that this server has recently refused under that name, or one of family 0. */
+struct addr explain_find_refused(const char *name);
 /* Returns "steps", "fails" and "problems", or NULL if there is no memory. health must hold a complete report. */
 json_t *explain_json(struct health *health, const struct explain_subject *subject);
 

@@ -148,7 +148,10 @@ static void render_status(FILE *out, const json_t *health)
     /* Inactive entries get only the lines that the problems leave. */
     const size_t spare = 3 * count < LINES_SHOWN ? LINES_SHOWN - (3 * count) : 0;
     const size_t inactive_shown = json_array_size(inactive) < spare ? json_array_size(inactive) : spare;
-    fprintf(out, "Status: %s\nKey servers: %lld of %lld reachable, %s\n", text_at(health, "state"),
+    fprintf(out, "Status: %s", text_at(health, "state"));
+    if (is_there(health, "extent"))
+        fprintf(out, " (%s)", text_at(health, "extent"));
+    fprintf(out, "\nKey servers: %lld of %lld reachable, %s\n",
             (long long)number_at(health, "servers.reachable"), (long long)number_at(health, "servers.count"),
             true_at(health, "servers.quorum") ? "with quorum" : "no quorum");
     render_servers(out, value_at(health, "servers.list"));

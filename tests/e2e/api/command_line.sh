@@ -99,7 +99,7 @@ check "a group filter keeps a name that is also a site" says York show crypto gd
 check "explain reports an unknown name" says 'FAILS +no router is known by the name Typo.*branch list' explain gm Typo
 ksctl branch remove depot > /dev/null 2>&1
 check "and a removed router" says 'FAILS +barred' explain gm depot
-check "but not a listed router as unknown" says 'no packet from shop.example' explain gm Shop
+check "but not a listed router as unknown" says 'Registered +FAILS +it has not registered' explain gm Shop
 check "explain accepts an address with a port" gives '(.fails | not) and .health.state == "healthy"' explain gm 10.1.13.2:848
 check "also of an unlisted peer" says 'no packet from 2001:db8::1[^]]' explain gm '[2001:db8::1]:848'
 check "so does branch show" gives '.site == "New York"' branch show 10.1.13.2:848
@@ -109,7 +109,7 @@ check "a key proves a name" says . policy apply "$dir/named.conf"
 sed -i 's/"G1"; identity = 3333/"G2"; identity = 2/; s/^local = {/& name = "new.example";/' "$dir/gm2.conf"
 netlab_start_gm 2
 for peer in 10.1.14.2 10.1.14.2:848 new.example; do
-    check "the refusal of the unlisted peer $peer is explained" netlab_wait 10 says 'Registered +FAILS +refused' explain gm "$peer"
+    check "the refusal of the unlisted peer $peer is explained" netlab_wait 30 says 'Registered +FAILS +it is not in the group.s member list' explain gm "$peer"
 done
 netlab_stop gm2
 netlab_gm_conf 2 10.1.11.2

@@ -83,6 +83,7 @@ def main():
                 path = path.replace(name, value)
             if ("GET", path) not in asked:
                 check("GET", path)
+    check("GET", "/v1/branches/10.1.13.2/explain")
     check("DELETE", "/v1/branches/10.1.13.2")
     check("GET", "/v1/removed-branches")
     check("POST", g1 + "/enrolments", {"member": "10.1.13.2"})

@@ -68,7 +68,7 @@ netlab_start gm1 gm1 env WALL_OFFSET="$NETLAB_DIR/gm1.offset" LD_PRELOAD="$NETLA
 check "a member whose clock is two hours ahead registers" netlab_wait 30 netlab_registered 1
 member_shown() { netlab_ksctl 1 show crypto gdoi ks members | grep -q "Clock  *: 2:00 h ahead of the key server's"; }
 check "the key servers show it" netlab_wait 60 member_shown
-check "explain names it there" explains 1 '^Clock +FAILS +the member.s clock is off by 72[0-9][0-9] s'
+check "explain names it there" explains 1 '^Clock +FAILS +its clock is 12[01] min ahead'
 member_counted() { netlab_api 2 /metrics | grep -q '^quorate_members_clock_off 1$'; }
 check "/metrics counts it" netlab_wait 15 member_counted
 netlab_stop gm1

@@ -314,6 +314,12 @@ static void every_view_has_the_same_verdict(void **state)
         struct answer a = get(*state, target);
         seeded_check(json_equal(a.json, row), "%s differs from its row", target);
         answer_close(&a);
+        snprintf(target, sizeof(target), "/v1/branches/%s/explain", r->name);
+        a = get(*state, target);
+        seeded_check(json_equal(at(&a, "health"), json_object_get(row, "health")) &&
+                         json_is_true(at(&a, "fails")) == (needs_attention(r->fate) || !has_registered),
+                     "%s", target);
+        answer_close(&a);
         snprintf(target, sizeof(target), "/v1/branches?name=%s", has_registered ? r->address : r->name);
         a = get(*state, target);
         seeded_check(json_equal(at(&a, "branches.0"), row) && json_array_size(at(&a, "branches")) == 1, "%s",

@@ -353,7 +353,8 @@ static void a_renewal_that_most_members_miss_does_not_postpone_the_stop(void **s
     (void)state;
     const uint64_t hour_ms = 3600000, now = now_ms(NULL);
     const struct api_options options = {.health = read_own, .peers = read_cluster, .now_ms = now_ms};
-    static struct group_record group = {.tek_count = 2, .config.tek_lifetime_s = 86400};
+    static struct group_record group = {.tek_count = 2,
+                                        .config = {.tek_lifetime_s = 86400, .ack = KEK_ACK_SHA256}};
     static struct member_record member;
     group.teks[0] = (struct tek_record){.created_ms = now - 13 * hour_ms, .lifetime_s = 86400};
     group.teks[1] = (struct tek_record){.created_ms = now - hour_ms, .lifetime_s = 86400};
