@@ -307,8 +307,7 @@ static void dispatch(struct agent *agent, const struct agent_event *event)
         on_clear(agent);
         break;
     case AGENT_EVENT_STOP:
-        if (!event->hands_over)
-            gm_reporter_on_stop(agent);
+        gm_reporter_on_stop(agent, event->hands_over);
         agent->ike.protocol->delete_sa(&agent->ike);
         gm_round_end(agent);
         gm_phase_advance(&agent->phase, GM_ON_STOP);

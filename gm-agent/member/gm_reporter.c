@@ -99,13 +99,14 @@ void gm_reporter_on_unusable_offer(struct agent *agent, const char *why)
     transmit(agent, GM_NOTICE_OFFER_REPORT, &report);
 }
 
-void gm_reporter_on_stop(struct agent *agent)
+void gm_reporter_on_stop(struct agent *agent, bool hands_over)
 {
     if (!agent->reports.supported || !gm_ike_has_sa(&agent->ike) ||
         agent->config->datapath.backend == GM_BACKEND_NONE)
         return;
     struct member_report report = make_report(agent);
-    report.datapath = REPORT_DATAPATH_CLOSED;
+    if (!hands_over)
+        report.datapath = REPORT_DATAPATH_CLOSED;
     report.problem = REPORT_PROBLEM_STOPPED;
     snprintf(report.why, sizeof(report.why), "its agent was stopped");
     transmit(agent, GM_NOTICE_LAST_REPORT, &report);

@@ -12,7 +12,8 @@ agent() { netlab_in "gm$1" "$NETLAB_BIN/gm-agent" -c "$PWD/gm$1.conf" "${@:2}"; 
 has_verdict() { # MEMBER CAUSE
     netlab_api 1 "/v1/branches/10.1.$((12 + $1)).2" | tee branch.json | json_test --arg cause "$2" '(.health.cause // .health.state) == $cause'
 }
-becomes() { netlab_wait 30 has_verdict "$@" || { cat branch.json && false; }; }
+becomes() { netlab_wait "${3:-30}" has_verdict "$@" || { cat branch.json && false; }; } # MEMBER CAUSE [SECONDS]
+raises_no_alarm() { netlab_api 1 "/v1/branches/10.1.$((12 + $1)).2" | json_test '.health.state | . == "healthy" or . == "unknown"'; }
 reaches() { netlab_in "h$1" ping -n -q -c 2 -i 0.2 -W 1 "192.168.$((12 + $2)).10" > /dev/null; }
 is_cut_off() { ! reaches "$@"; }
 probe_is_answered() { agent 1 show crypto gdoi gm path --json | json_test '.paths[0].verdict == "clear"'; }
@@ -28,7 +29,6 @@ for n in 1 2 3 4; do
     echo 'report_interval_s = 5;' >> gm$n.conf
 done
 echo 'protocol = "gikev2";' >> gm2.conf
-open_on_sigterm 2 3 # Only such an agent reports its stop. An enrolled one, stopped by its unit, does not.
 
 # Site 1 sends through gm1, and the WAN returns its traffic through gm3. The first LAN of gm1 is a guest network outside the ACL.
 netlab_in h3 ip link set eth0 netns "$NETLAB-h1" name eth1
@@ -52,11 +52,17 @@ for n in 2 3 4; do require "gm$n registers" netlab_wait 30 netlab_registered $n;
 require "the agent finds the stateful firewall" netlab_wait 30 notes_firewall
 require "site 1 reaches site 2" netlab_wait 30 reaches 1 2
 require "gm2 has reported" becomes 2 healthy
-netlab_stop gm2 TERM
+netlab_stop gm2
 check "a stopped G-IKEv2 agent passes no traffic" is_cut_off 1 2
-check "and is reported" becomes 2 stopped
+check "it raises no alarm while it may be restarting" becomes 2 unknown 5
+check "it is reported within a minute" becomes 2 stopped 55
 netlab_start_gm 2
 check "it is healthy again after a start" becomes 2 healthy
+netlab_stop gm3
+check "a restart raises no alarm between the two agents" becomes 3 unknown 5
+netlab_start_gm 3
+check "or when the next one starts" raises_no_alarm 3
+check "which is healthy" becomes 3 healthy
 netlab_start ping h1 ping -n -q -i 0.5 192.168.14.10
 require "gm1 probes again" netlab_wait 90 probe_is_answered
 check "traffic flows over the asymmetric path" reaches 1 2
@@ -70,10 +76,8 @@ check "which is reported" becomes 4 traffic-blocked
 check "connections from the site itself work" netlab_wait 10 reaches 4 2
 check "and show that the rule is intended" becomes 4 healthy
 
-netlab_stop gm3 TERM
+netlab_stop gm3
 check "a stopped GDOI agent passes no traffic" is_cut_off 1 2
-check "and is reported" becomes 3 stopped
-check "explain agrees" json_test '.fails and .health.cause == "stopped"' < <(netlab_ksctl 1 explain gm 10.1.15.2 --json)
 
 netlab_ksctl 1 policy export | sed 's/^\( *\)identity = 3333;/& mode = "passive";/' > passive.conf
 require "the group changes to passive mode" netlab_ksctl 1 policy apply "$PWD/passive.conf" --yes
@@ -82,4 +86,7 @@ check "that is no fault" becomes 4 rollout
 netlab_in wan nft 'add table ip wan; add chain ip wan transit { type filter hook forward priority 0; }; add rule ip wan transit ip protocol esp drop'
 check "a WAN that drops ESP stops its traffic" is_cut_off 4 2
 check "which is reported" becomes 4 no-replies
+
+check "the stopped GDOI agent is reported too" becomes 3 stopped 45
+check "explain agrees" json_test '.fails and .health.cause == "stopped"' < <(netlab_ksctl 1 explain gm 10.1.15.2 --json)
 e2e_end

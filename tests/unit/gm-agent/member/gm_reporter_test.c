@@ -57,7 +57,7 @@ static void a_new_condition_is_reported_even_after_the_ike_sa_has_expired(void *
     world_close(w);
 }
 
-static void a_stop_is_reported_unless_the_data_path_stays(void **state)
+static void every_stop_is_reported_with_the_state_of_the_data_path(void **state)
 {
     (void)state;
     for (unsigned hands_over = 0; hands_over <= 1; hands_over++) {
@@ -65,7 +65,9 @@ static void a_stop_is_reported_unless_the_data_path_stays(void **state)
         world_run(w, 20000);
         world_event(w, &(struct agent_event){.kind = AGENT_EVENT_STOP, .hands_over = hands_over});
         world_run(w, 1000);
-        assert_int_equal(w->ks[0].report.problem, hands_over ? REPORT_PROBLEM_NONE : REPORT_PROBLEM_STOPPED);
+        assert_int_equal(w->ks[0].report.problem, REPORT_PROBLEM_STOPPED);
+        assert_int_equal(w->ks[0].report.datapath,
+                         hands_over ? REPORT_DATAPATH_WORKS : REPORT_DATAPATH_CLOSED);
         world_close(w);
     }
 }
@@ -408,7 +410,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_registration_is_followed_by_a_report),
         cmocka_unit_test(a_new_condition_is_reported_even_after_the_ike_sa_has_expired),
-        cmocka_unit_test(a_stop_is_reported_unless_the_data_path_stays),
+        cmocka_unit_test(every_stop_is_reported_with_the_state_of_the_data_path),
         cmocka_unit_test(a_data_path_failure_and_its_recovery_are_reported),
         cmocka_unit_test(a_failure_while_a_report_is_in_flight_is_reported_promptly),
         cmocka_unit_test(a_lost_rekey_is_detected_within_minutes),
