@@ -150,15 +150,13 @@ static bool wait_for_registration(const char *socket_path, unsigned timeout_s)
     return registered;
 }
 
-/* Prints the diagnosis. Returns true if the branch works. Traffic from outside can fail a step of "explain", so
- * that alone does not fail the enrolment. */
+/* Prints the diagnosis. Returns true if the branch works. */
 static bool judge(const struct enrol_job *job, const char *unit, const char *socket_path, bool registered)
 {
     enum agent_state state = AGENT_FAILED;
     char *steps = status_query(socket_path, "explain"), *summary = status_query(socket_path, "status");
     const bool answers = steps != NULL && summary != NULL && summary_read_state(summary, &state);
-    const bool step_fails = answers && explain_text_fails(steps);
-    const bool works = registered && answers && state < (step_fails ? AGENT_DEGRADED : AGENT_FAILED);
+    const bool works = registered && answers && state < AGENT_FAILED && !explain_text_fails(steps);
     if (steps != NULL)
         printf("%s\n", steps);
     fflush(stdout);
@@ -168,7 +166,7 @@ static bool judge(const struct enrol_job *job, const char *unit, const char *soc
         fprintf(stderr, "gm-agent: not registered after %u s; the agent keeps trying\n", job->timeout_s);
     else if (!works)
         fputs("gm-agent: the branch is registered, but a check failed\n", stderr);
-    else if (step_fails || state >= AGENT_UNKNOWN)
+    else if (state >= AGENT_UNKNOWN)
         printf("The branch is registered and %s; see the findings above.\n", agent_state_name(state));
     else
         puts("The branch is registered, and no check failed.");

@@ -5,9 +5,8 @@
 #include <uv.h>
 
 #include "gm-agent/datapath/guard/drop_log.h"
-#include "gm-agent/explain/suspicion.h"
-#include "gm-agent/explain/traffic.h"
 #include "gm-agent/handover_file.h"
+#include "gm-agent/health/host_health.h"
 #include "gm-agent/loop_uv.h"
 #include "gm-agent/member/path_probe.h"
 #include "gm-agent/reconciler.h"
@@ -104,23 +103,9 @@ struct loop_state {
 
 struct loop_health {
     const char *weakness; /* a hardening measure that failed at the start, or NULL; static */
-    uv_timer_t period, soon;
-    struct traffic_sample sample; /* at the start of this period */
-    bool worked;                  /* The data path had keys then. */
-    struct traffic_watch watch;
-    uint64_t received, received_ms; /* DP_DECAPS, and when it last changed */
-    bool had_access;                /* at the latest check */
-    uint64_t access_ms;
-
-    struct local_networks networks;
-    uint64_t sent, accepted; /* ESP packets at the latest check */
-    struct suspicion unprotected, blocked;
-
-    struct router_report findings; /* of the latest inspection */
-    uint64_t inspected_digest; /* of its ACL */
-    bool inspecting;
-    unsigned periods_since_inspection;
-    uint64_t rest_until_ms; /* No periodic inspection starts earlier. */
+    struct host_health core;
+    bool wants_meter;
+    uv_timer_t timer;
 };
 
 struct gm_loop {
@@ -235,9 +220,8 @@ void loop_health_check(struct gm_loop *loop);
 void loop_health_check_soon(struct gm_loop *loop);
 /* Starts an inspection of the firewall and the router's settings, after any that is in progress. */
 void loop_health_inspect(struct gm_loop *loop);
-void loop_health_sample(struct gm_loop *loop, struct traffic_sample *out);
-/* Fills *status, and adds all standing conditions. */
-void loop_health_conditions(struct gm_loop *loop, struct status_view *status, struct condition_list *out);
+/* Fills both structs. It consumes no evidence, so queries may call it. */
+void loop_health_sample(struct gm_loop *loop, struct status_view *status, struct host_sample *out);
 
 /* loop_uv_explain.c: "status" is answered at once, and "explain" after a few seconds. */
 void loop_summary(struct status_client *client);

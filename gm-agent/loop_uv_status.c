@@ -99,7 +99,6 @@ static void answer_debug(struct status_client *client)
 void loop_status_look(struct gm_loop *loop, struct status_view *out)
 {
     const enum gm_backend backend = loop_selected_backend(loop);
-    loop_waits_tell(loop);
     *out = (struct status_view){
         .agent = &loop->agent,
         .counters = loop_counters(loop),

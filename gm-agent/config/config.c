@@ -384,6 +384,16 @@ static err_t read_all(const struct conf_node *root, struct gm_config *out, struc
     return err;
 }
 
+/* Enrolment stores the key in CONFIGURATION.psk. Directories are ignored, because either path may be relative. */
+static bool is_enrolled(const struct conf_node *root, const char *path)
+{
+    char key_file[CONF_TEXT_MAX], expected[CONF_TEXT_MAX];
+    struct conf_error ignored;
+    snprintf(expected, sizeof(expected), "%s.psk", basename(path));
+    return conf_text(root, "psk_file", true, key_file, sizeof(key_file), &ignored) == E_OK &&
+           strcmp(basename(key_file), expected) == 0;
+}
+
 err_t gm_config_load(struct gm_config *out, const char *path, struct conf_error *error)
 {
     memset(out, 0, sizeof(*out));
@@ -393,6 +403,7 @@ err_t gm_config_load(struct gm_config *out, const char *path, struct conf_error 
         return err;
     err = read_all(conf_root(file), out, error);
     if (err == E_OK) {
+        out->enrolled = is_enrolled(conf_root(file), path);
         directories_default_state_file(out, path);
         err = conf_text(conf_root(file), "state_file", false, out->state_file, sizeof(out->state_file), error);
     }

@@ -100,6 +100,7 @@ struct gm_config {
     struct identity name;     /* what we call ourselves; type 0: our address */
     char vrf[GM_DEVICE_MAX];  /* the device that the registration socket is bound to; empty: none */
     struct secret psk;        /* empty: none */
+    bool enrolled;            /* psk_file names the file that enrolment writes. */
     struct x509_own *own;     /* NULL: no certificate */
     struct x509_trust *trust; /* with own: who signs the key servers' certificates */
     struct ike_policy ike;

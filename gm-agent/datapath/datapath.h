@@ -191,7 +191,7 @@ struct datapath_ops {
      * such SPI, or 0 if the backend cannot identify it. It is polled every few seconds, after counters. */
     bool (*lacks)(struct datapath *datapath, uint32_t *spi);
     /* True if a counter of the active key will soon run out and no unused sender ID is left. The agent then
-     * registers again for new IDs. It is polled with lacks, and either operation may set stale. */
+     * registers again for new IDs. It is polled with lacks, and may set stale. */
     bool (*needs_sids)(struct datapath *datapath);
     /* Lists the worker threads. */
     size_t (*lanes)(const struct datapath *datapath, struct datapath_lane out[GM_THREAD_MAX]);

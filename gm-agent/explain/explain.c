@@ -5,9 +5,10 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* Each show_ function describes a step that has no condition. */
-struct asked {
+struct step_context {
     struct explain_step *step;
     const struct explain_view *view;
     const struct agent *agent;
@@ -16,144 +17,162 @@ struct asked {
 
 /* Appends to the step's text. */
 PRINTF_LIKE(3, 4)
-static void say(const struct asked *a, enum explain_verdict verdict, const char *format, ...)
+static void describe(const struct step_context *c, enum explain_verdict verdict, const char *format, ...)
 {
-    const size_t len = strlen(a->step->found);
+    const size_t len = strlen(c->step->found);
     va_list args;
     va_start(args, format);
-    vsnprintf(a->step->found + len, sizeof(a->step->found) - len, format, args);
+    vsnprintf(c->step->found + len, sizeof(c->step->found) - len, format, args);
     va_end(args);
-    a->step->verdict = verdict;
+    c->step->verdict = verdict;
 }
 
-static void show_machine(const struct asked *a)
+static enum explain_verdict good_if(bool has_evidence)
 {
-    say(a, EXPLAIN_GOOD, "all configured interfaces and addresses exist");
+    return has_evidence ? EXPLAIN_GOOD : EXPLAIN_OPEN;
 }
 
-static void show_reachable(const struct asked *a)
+static void show_machine(const struct step_context *c)
+{
+    describe(c, EXPLAIN_GOOD, "all configured interfaces and addresses exist");
+}
+
+static void show_reachable(const struct step_context *c)
 {
     char all[AGENT_SERVERS_TEXT_MAX], server[ADDR_TEXT_MAX];
-    const struct agent *agent = a->agent;
+    const struct agent *agent = c->agent;
     const struct addr *at =
-        agent->keys.registered ? &agent->keys.registered_with.addr : &agent->stats.stuck_at;
-    if (condition_find(a->view->conditions, COND_REPLACED) != NULL)
-        say(a, EXPLAIN_GOOD, "a key server responds");
-    else if (a->has_access || agent->stats.stuck != STUCK_NOWHERE)
-        say(a, EXPLAIN_GOOD, "key server %s responds", addr_format(at, server));
+        c->has_access ? &agent->ike.server.addr : &agent->stats.stuck_at;
+    if (condition_find(c->view->conditions, COND_REPLACED) != NULL)
+        describe(c, EXPLAIN_GOOD, "a key server responds");
+    else if (c->has_access || agent->stats.stuck > STUCK_SILENT)
+        describe(c, EXPLAIN_GOOD, "key server %s responds", addr_format(at, server));
     else
-        say(a, EXPLAIN_OPEN, "waiting for the first response from %s", agent_servers_text(agent, all));
+        describe(c, EXPLAIN_OPEN, "waiting for the first response from %s", agent_servers_text(agent, all));
 }
 
-static void show_phase1(const struct asked *a)
+static void show_phase1(const struct step_context *c)
 {
-    if (a->has_access || a->agent->stats.stuck >= STUCK_LOST ||
-        condition_find(a->view->conditions, COND_REPLACED) != NULL)
-        say(a, EXPLAIN_GOOD, "mutually authenticated");
+    const enum agent_stuck stuck = c->agent->stats.stuck;
+    /* With G-IKEv2, the response that carries the policy also authenticates the key server. */
+    if (c->has_access || stuck > STUCK_LOST || (stuck == STUCK_LOST && !c->agent->config->gikev2) ||
+        condition_find(c->view->conditions, COND_REPLACED) != NULL)
+        describe(c, EXPLAIN_GOOD, "mutually authenticated");
     else
-        say(a, EXPLAIN_OPEN, "not tried yet");
+        describe(c, EXPLAIN_OPEN, "not completed yet");
 }
 
-static void show_registered(const struct asked *a)
+static void show_registered(const struct step_context *c)
 {
     char server[ADDR_TEXT_MAX];
-    const struct gm_keys *keys = &a->agent->keys;
+    const struct gm_keys *keys = &c->agent->keys;
     if (keys->registered)
-        say(a, EXPLAIN_GOOD, "with %s, %" PRIu64 " s ago", addr_format(&keys->registered_with.addr, server),
-            (a->view->status->now_ms - keys->registered_ms) / 1000);
+        describe(c, EXPLAIN_GOOD, "with %s, %" PRIu64 " s ago", addr_format(&keys->registered_with.addr, server),
+            (c->view->status->now_ms - keys->registered_ms) / 1000);
+    else if (c->agent->stats.stuck == STUCK_POLICY)
+        describe(c, EXPLAIN_GOOD, "admitted");
     else
-        say(a, EXPLAIN_GOOD, "admitted");
+        describe(c, EXPLAIN_OPEN, "not registered since the agent started");
 }
 
-static void show_policy(const struct asked *a)
+static void show_policy(const struct step_context *c)
 {
     static const char *const labels[PROTECTION_COUNT] = {"not encrypted", "partly encrypted", "encrypted"};
     char text[NETWORKS_TEXT_MAX];
-    const size_t count = a->agent->keys.selector_count;
-    say(a, count != 0 ? EXPLAIN_GOOD : EXPLAIN_OPEN, "%zu entries", count);
+    const size_t count = c->agent->keys.selector_count;
+    describe(c, good_if(count != 0), "%zu entries", count);
     for (enum protection p = PROTECTION_COUNT; p-- > 0;)
-        if (router_networks_text(a->view->networks, p, text)[0] != '\0')
-            say(a, a->step->verdict, "; %s: %s", labels[p], text);
+        if (router_networks_text(c->view->networks, p, text)[0] != '\0')
+            describe(c, c->step->verdict, "; %s: %s", labels[p], text);
 }
 
-static void show_datapath(const struct asked *a)
+static void show_datapath(const struct step_context *c)
 {
     const char *why;
-    const enum report_datapath state = agent_datapath_report(a->agent, &why);
-    say(a, state == REPORT_DATAPATH_WORKS ? EXPLAIN_GOOD : EXPLAIN_OPEN, "%s%s%s",
+    const enum report_datapath state = agent_datapath_report(c->agent, &why);
+    describe(c, good_if(state == REPORT_DATAPATH_WORKS), "%s%s%s",
         report_datapath_name(state), why[0] != '\0' ? ": " : "", why);
-    if (a->view->legacy_unread)
-        a->step->remedy = "the agent cannot read iptables-legacy; if you use it, run gm-agent -t as root";
+    if (c->view->legacy_unread)
+        snprintf(c->step->remedy, sizeof(c->step->remedy), "the agent cannot read iptables-legacy; if you use it, run gm-agent -t as root");
 }
 
-static void show_rekeyed(const struct asked *a)
+static void show_rekeyed(const struct step_context *c)
 {
-    say(a, EXPLAIN_GOOD, "%u rekeys, last sequence number %u", a->agent->stats.rekeys,
-        a->agent->stats.last_rekey_seq);
+    describe(c, good_if(c->agent->stats.rekeys != 0), "%u rekeys, last sequence number %u", c->agent->stats.rekeys,
+        c->agent->stats.last_rekey_seq);
 }
 
-static void show_acknowledged(const struct asked *a)
+static void show_acknowledged(const struct step_context *c)
 {
-    const uint32_t acks = a->agent->stats.acks;
-    if (a->agent->keys.transport == REKEY_TRANSPORT_MULTICAST)
-        say(a, EXPLAIN_OPEN, "multicast rekeys are retransmitted regardless of acknowledgements");
+    const uint32_t acks = c->agent->stats.acks;
+    if (c->agent->keys.transport == REKEY_TRANSPORT_MULTICAST)
+        describe(c, EXPLAIN_OPEN, "multicast rekeys are retransmitted regardless of acknowledgements");
     else
-        say(a, acks != 0 ? EXPLAIN_GOOD : EXPLAIN_OPEN, "%u acknowledgements sent", acks);
+        describe(c, good_if(acks != 0 && c->agent->stats.repeated_since == 0), "%u acknowledgements sent", acks);
 }
 
-static void show_clock(const struct asked *a)
+static void show_clock(const struct step_context *c)
 {
-    if (a->agent->time.window_ms != 0)
-        say(a, EXPLAIN_GOOD, "packets are within the anti-replay window");
+    if (c->agent->time.window_ms == 0)
+        describe(c, EXPLAIN_OPEN, "time-based anti-replay is disabled; ksctl explain gm checks this host's clock");
+    else if (c->view->received != 0)
+        describe(c, EXPLAIN_GOOD, "packets are within the anti-replay window");
     else
-        say(a, EXPLAIN_OPEN, "time-based anti-replay is disabled; ksctl explain gm checks this host's clock");
+        describe(c, EXPLAIN_OPEN, "not tested: no ESP was received");
 }
 
-static void show_mtu(const struct asked *a)
+static void show_mtu(const struct step_context *c)
 {
-    if (a->view->status->probe != NULL)
-        say(a, EXPLAIN_GOOD, "no black hole");
+    const struct path_probe *probe = c->view->status->probe;
+    bool measured = false;
+    for (size_t i = 0; probe != NULL && i < probe->count; i++)
+        measured |= probe->targets[i].verdict == PATH_CLEAR;
+    if (measured)
+        describe(c, EXPLAIN_GOOD, "no black hole");
     else
-        say(a, EXPLAIN_OPEN, "not tested: datapath.probe lists no hosts");
+        describe(c, EXPLAIN_OPEN, "not tested: %s", probe != NULL ? "no probed host has answered" : "datapath.probe lists no hosts");
 }
 
-static void show_fragments(const struct asked *a)
+/* A path that drops all fragments causes no reassembly failure either. */
+static void show_fragments(const struct step_context *c)
 {
-    say(a, EXPLAIN_GOOD, "no reassembly failures");
+    describe(c, EXPLAIN_OPEN, "no reassembly failures");
 }
 
-static void show_spi(const struct asked *a)
+static void show_spi(const struct step_context *c)
 {
-    if (gm_keys_obtained(&a->agent->keys))
-        say(a, EXPLAIN_GOOD, "all received SPIs are known");
+    if (!gm_keys_obtained(&c->agent->keys))
+        describe(c, EXPLAIN_OPEN, "no keys until registration completes");
+    else if (c->view->received != 0)
+        describe(c, EXPLAIN_GOOD, "all received SPIs are known");
     else
-        say(a, EXPLAIN_OPEN, "no keys until registration completes");
+        describe(c, EXPLAIN_OPEN, "not tested: no ESP was received");
 }
 
-static void show_guard(const struct asked *a)
+static void show_guard(const struct step_context *c)
 {
-    say(a, EXPLAIN_GOOD, "no packets dropped");
+    describe(c, good_if(c->view->sent != 0), "no packets dropped");
 }
 
-static void show_esp(const struct asked *a)
+static void show_esp(const struct step_context *c)
 {
     char clear[NETWORKS_TEXT_MAX];
-    if (a->view->sent != 0 || a->view->received != 0) {
-        say(a, EXPLAIN_GOOD, "%" PRIu64 " sent, %" PRIu64 " received in %d s", a->view->sent,
-            a->view->received, EXPLAIN_WATCH_MS / 1000);
+    if (c->view->sent != 0 || c->view->received != 0) {
+        describe(c, good_if(c->view->sent != 0 && c->view->received != 0), "%" PRIu64 " sent, %" PRIu64 " received in %d s", c->view->sent,
+            c->view->received, EXPLAIN_WATCH_MS / 1000);
         return;
     }
-    say(a, EXPLAIN_OPEN, "no encrypted traffic in %d s: run gm-agent explain during a ping to another branch",
+    describe(c, EXPLAIN_OPEN, "no encrypted traffic in %d s: run gm-agent explain during a ping to another branch",
         EXPLAIN_WATCH_MS / 1000);
-    if (gm_keys_mode(&a->agent->keys) == GROUP_MODE_RECEIVE_ONLY)
-        say(a, EXPLAIN_OPEN, "; in receive-only mode, all traffic leaves in cleartext");
-    else if (router_networks_text(a->view->networks, PROTECTS_NO_HOST, clear)[0] != '\0')
-        say(a, EXPLAIN_OPEN, "; traffic from %s leaves in cleartext", clear);
+    if (gm_keys_mode(&c->agent->keys) == GROUP_MODE_RECEIVE_ONLY)
+        describe(c, EXPLAIN_OPEN, "; in receive-only mode, all traffic leaves in cleartext");
+    else if (router_networks_text(c->view->networks, PROTECTS_NO_HOST, clear)[0] != '\0')
+        describe(c, EXPLAIN_OPEN, "; traffic from %s leaves in cleartext", clear);
 }
 
 static const struct {
     const char *name;
-    void (*show)(const struct asked *a);
+    void (*show)(const struct step_context *c);
 } steps_in_order[EXPLAIN_STEP_COUNT] = {
     [STEP_MACHINE] = {"This machine", show_machine},
     [STEP_REACHABLE] = {"Key server reachable", show_reachable},
@@ -171,15 +190,23 @@ static const struct {
     [STEP_ESP] = {"ESP both ways", show_esp},
 };
 
-/* Returns the step's condition with the worst verdict, or NULL. */
-static const struct held_condition *condition_at(const struct asked *a, enum explain_step_id step)
+/* Returns the only condition that may fail a step, or NULL. */
+static const struct held_condition *find_failure(const struct condition_list *list)
 {
-    const struct condition_list *list = a->view->conditions;
+    for (size_t i = 0; i < list->count; i++)
+        if (agent_condition_table[list->items[i].id].verdict == EXPLAIN_FAILS)
+            return &list->items[i];
+    return NULL;
+}
+
+/* Returns the step's condition with the worst verdict, or NULL. */
+static const struct held_condition *condition_at(const struct agent *agent, const struct condition_list *list, enum explain_step_id step)
+{
     const struct held_condition *worst = NULL;
     for (const struct held_condition *held = list->items; held < list->items + list->count; held++) {
         const struct agent_condition_info *info = &agent_condition_table[held->id];
         /* A member that refuses the policy has passed the registration step. */
-        if (info->step != step || (held->id == COND_NOT_REGISTERED && a->agent->stats.stuck == STUCK_POLICY))
+        if (info->step != step || (held->id == COND_NOT_REGISTERED && agent->stats.stuck == STUCK_POLICY))
             continue;
         if (info->verdict > (worst != NULL ? agent_condition_table[worst->id].verdict : EXPLAIN_GOOD))
             worst = held;
@@ -190,17 +217,23 @@ static const struct held_condition *condition_at(const struct asked *a, enum exp
 void explain_member(const struct explain_view *view, struct explain *out)
 {
     const struct agent *agent = view->status->agent;
+    const struct held_condition *failure = find_failure(view->conditions);
+    struct condition_list all = *view->symptoms; /* Their texts are more recent, so they take precedence. */
+    for (size_t i = 0; i < view->conditions->count; i++)
+        condition_add(&all, view->conditions->items[i].id, "%s", view->conditions->items[i].reason);
     memset(out, 0, sizeof(*out));
     for (enum explain_step_id id = 0; id < EXPLAIN_STEP_COUNT && !explain_fails(out); id++) {
-        const struct asked a = {&out->steps[out->count++], view, agent,
+        const struct step_context c = {&out->steps[out->count++], view, agent,
                                 agent->keys.registered && agent_has_access(agent, view->status->now_ms)};
-        const struct held_condition *held = condition_at(&a, id);
-        a.step->name = steps_in_order[id].name;
-        a.step->remedy = held != NULL ? agent_condition_table[held->id].remedy : "";
-        if (held != NULL)
-            say(&a, agent_condition_table[held->id].verdict, "%s", held->reason);
-        else
-            steps_in_order[id].show(&a);
+        const bool fails = failure != NULL && agent_condition_table[failure->id].step == id;
+        const struct held_condition *held = fails ? condition_find(&all, failure->id) : condition_at(agent, &all, id);
+        c.step->name = steps_in_order[id].name;
+        if (held == NULL) {
+            steps_in_order[id].show(&c);
+            continue;
+        }
+        describe(&c, fails ? EXPLAIN_FAILS : MIN(agent_condition_table[held->id].verdict, EXPLAIN_ODD), "%s", held->reason);
+        condition_remedy(held->id, agent->config, c.step->remedy);
     }
 }
 

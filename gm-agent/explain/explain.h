@@ -1,9 +1,10 @@
 /* explain.h - "gm-agent explain": the member's conditions, arranged in the order in which an engineer would check
- * them. A step without a condition shows its evidence. The list ends at the first step that fails. Pure. */
+ * them. A step without a condition is good only on positive evidence. Only a condition that makes the member
+ * degraded or failed can fail a step, and the list ends there. Pure. */
 #ifndef GM_AGENT_EXPLAIN_EXPLAIN_H
 #define GM_AGENT_EXPLAIN_EXPLAIN_H
 
-#include "gm-agent/explain/traffic.h"
+#include "gm-agent/health/traffic.h"
 #include "gm-agent/router/router_networks.h"
 #include "gm-agent/show/status.h"
 
@@ -13,12 +14,13 @@ struct explain_step {
     const char *name;
     enum explain_verdict verdict;
     char found[2 * CONDITION_TEXT_MAX];
-    const char *remedy; /* empty if none is needed */
+    char remedy[CONDITION_REMEDY_MAX]; /* empty if none is needed */
 };
 
 struct explain_view {
     const struct status_view *status;
     const struct condition_list *conditions;
+    const struct condition_list *symptoms; /* seen within EXPLAIN_WATCH_MS */
     const struct local_networks *networks;
     uint64_t sent, received; /* ESP packets within EXPLAIN_WATCH_MS */
     bool legacy_unread;      /* The agent may not read iptables-legacy. */

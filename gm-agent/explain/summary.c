@@ -64,6 +64,7 @@ static void print_member(FILE *f, const struct explain_view *view)
 
 size_t summary_text(const struct explain_view *view, char *out, size_t cap)
 {
+    char remedy[CONDITION_REMEDY_MAX];
     const struct condition_list *list = view->conditions;
     FILE *f = fmemopen(out, cap, "w");
     if (f == NULL)
@@ -74,20 +75,21 @@ size_t summary_text(const struct explain_view *view, char *out, size_t cap)
         const struct agent_condition_info *info = &agent_condition_table[held->id];
         fprintf(f, "\n%-8s %s (%s)\n%-8s %s\n",
                 info->state == AGENT_HEALTHY ? "note" : agent_state_name(info->state), held->reason,
-                info->name, "", info->remedy);
+                info->name, "", condition_remedy(held->id, view->status->agent->config, remedy));
     }
     fclose(f);
     return strnlen(out, cap - 1);
 }
 
-static json_t *conditions_json(const struct condition_list *list)
+static json_t *conditions_json(const struct condition_list *list, const struct gm_config *config)
 {
+    char remedy[CONDITION_REMEDY_MAX];
     json_t *array = json_array();
     for (const struct held_condition *held = list->items; held < list->items + list->count; held++) {
         const struct agent_condition_info *info = &agent_condition_table[held->id];
         json_array_append_new(array, json_pack("{s:s, s:s, s:s, s:s}", "cause", info->name, "state",
                                                agent_state_name(info->state), "reason", held->reason,
-                                               "remedy", info->remedy));
+                                               "remedy", condition_remedy(held->id, config, remedy)));
     }
     return array;
 }
@@ -105,7 +107,7 @@ static json_t *networks_json(const struct local_networks *networks)
 
 size_t summary_json(const struct explain_view *view, char *out, size_t cap)
 {
-    char address[ADDR_TEXT_MAX], at[TIME_TEXT_MAX];
+    char address[ADDR_TEXT_MAX], at[TIME_TEXT_MAX], remedy[CONDITION_REMEDY_MAX];
     const struct status_view *status = view->status;
     uint64_t stops_in_s = 0;
     const char *stops_at = traffic_stops(status, &stops_in_s, at);
@@ -120,8 +122,8 @@ size_t summary_json(const struct explain_view *view, char *out, size_t cap)
     json_t *root = json_pack(
         "{s:s, s:s?, s:s?, s:s?, s:o, s:s, s:s?, s:s, s:s, s:s, s:o, s:o, s:o, s:s?}", "state",
         agent_state_name(state), "cause", info != NULL ? info->name : NULL, "reason",
-        worst != NULL ? worst->reason : NULL, "remedy", info != NULL ? info->remedy : NULL, "conditions",
-        conditions_json(view->conditions), "group", agent->config->group_name, "server",
+        worst != NULL ? worst->reason : NULL, "remedy", worst != NULL ? condition_remedy(worst->id, agent->config, remedy) : NULL, "conditions",
+        conditions_json(view->conditions, agent->config), "group", agent->config->group_name, "server",
         agent->keys.registered ? addr_format(&agent->keys.registered_with.addr, address) : NULL, "protocol",
         agent->config->gikev2 ? "gikev2" : "gdoi", "backend", status->backend, "mode",
         gm_keys_mode_name(&agent->keys), "keys", keys, "networks", networks_json(view->networks),

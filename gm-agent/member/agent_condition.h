@@ -4,11 +4,13 @@
 #define GM_AGENT_MEMBER_AGENT_CONDITION_H
 
 #include "base/compiler.h"
+#include "gm-agent/config/config.h"
 #include "proto/group/member_report.h"
 
 enum {
     CONDITION_LIST_MAX = 16,  /* Beyond this, the mildest conditions are omitted. */
     CONDITION_TEXT_MAX = 320, /* bytes with NUL */
+    CONDITION_REMEDY_MAX = 512,
 };
 
 enum agent_state { AGENT_HEALTHY, AGENT_INACTIVE, AGENT_UNKNOWN, AGENT_DEGRADED, AGENT_FAILED };
@@ -73,6 +75,8 @@ void condition_add(struct condition_list *list, enum agent_condition id, const c
 const struct held_condition *condition_find(const struct condition_list *list, enum agent_condition id);
 const struct held_condition *condition_to_report(const struct condition_list *list);
 enum agent_state condition_state(const struct condition_list *list);
+/* Returns the remedy for a member with this configuration. */
+const char *condition_remedy(enum agent_condition id, const struct gm_config *config, char out[CONDITION_REMEDY_MAX]);
 const char *agent_state_name(enum agent_state state);
 
 #endif

@@ -18,6 +18,20 @@ void gm_round_abort(struct agent *agent)
     gm_round_end(agent);
 }
 
+/* If the member has no keys, one server's response explains that better than the silence of another. */
+static void record_obstacle(struct agent *agent, const struct addr *server, const struct gm_outcome *failure)
+{
+    struct agent_stats *stats = &agent->stats;
+    const size_t previous = gm_servers_find_host(&agent->servers, &stats->stuck_at);
+    const bool has_keys = gm_keys_obtained(&agent->keys) && tek_table_longest(&agent->keys.teks, agent->env.now_ms) != NULL;
+    const bool other_responds = stats->stuck > STUCK_SILENT && previous != GM_NO_SERVER && agent->servers.stuck[previous] == stats->stuck;
+    if (failure->stuck == STUCK_SILENT && other_responds && !has_keys)
+        return;
+    stats->stuck = failure->stuck;
+    stats->stuck_at = *server;
+    snprintf(stats->stuck_why, sizeof(stats->stuck_why), "%s", failure->why);
+}
+
 static void record_failure(struct agent *agent, const struct gm_outcome *failure)
 {
     char name[ADDR_TEXT_MAX], next_name[ADDR_TEXT_MAX];
@@ -30,9 +44,8 @@ static void record_failure(struct agent *agent, const struct gm_outcome *failure
     addr_format(&server->addr, name);
     trail(REGISTRATION, ERROR, silent ? "KS_SILENT" : "REG_FAILED", &server->addr, group, "%s", failure->why);
     agent->stats.failures++;
-    agent->stats.stuck = failure->stuck;
-    agent->stats.stuck_at = server->addr;
     servers->stuck[servers->current] = failure->stuck;
+    record_obstacle(agent, &server->addr, failure);
     servers->replaced &= ~(UINT32_C(1) << servers->current);
     servers->replaced |= (uint32_t)(failure->stuck == STUCK_REPLACED) << servers->current;
     servers->distrusted &= ~(UINT32_C(1) << servers->current);

@@ -53,7 +53,7 @@ static void on_sender(struct bytes key, uint64_t expires_ms, void *context)
     packet.protocol = key.data[2 * len];
     datapath_counter_merge_addresses(
         senders->seen,
-        &(struct datapath_counter){1, at_ms, at_ms, packet.src, packet.dst, packet.src, packet.dst});
+        &(struct datapath_counter){1, at_ms, at_ms, packet.src, packet.dst, packet.src, packet.dst, 0});
     if (at_ms >= senders->latest_ms)
         *senders = (struct senders){senders->seen, packet, at_ms};
 }

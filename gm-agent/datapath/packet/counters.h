@@ -31,6 +31,9 @@ struct datapath_counter {
     uint64_t last_ms;
     struct addr first_src, first_dst;
     struct addr last_src, last_dst;
+    /* The part of count that is displayed, but is no evidence of the member's health: the kernel has counted it
+     * for the whole host, or before it dropped the packet. */
+    uint64_t display_only;
 };
 
 /* Returns the static name that JSON and the log use, such as "no_key". */

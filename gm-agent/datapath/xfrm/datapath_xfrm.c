@@ -278,6 +278,7 @@ static err_t xfrm_apply(struct datapath *datapath, const struct datapath_state *
     datapath->inherited = may_inherit && dp->kernel.sa_count != 0;
     if (datapath->inherited)
         return keep_inherited(dp, state, why);
+    xfrm_mtu6_expire(&dp->mtu6);
     xfrm_source_prepare(&dp->source);
     datapath->limitation = dp->source.limitation;
     err = make_plan(dp, state, why);
@@ -312,6 +313,12 @@ static void xfrm_ready(struct datapath *datapath, int fd)
     }
 }
 
+/* The host's count includes the packets of other IPsec software and of other agents. */
+static struct datapath_counter with_host_count(uint64_t own, uint64_t host)
+{
+    return (struct datapath_counter){.count = own + host, .display_only = host};
+}
+
 /* Reads the kernel's counters. If that fails, the previous values remain. */
 static const struct datapath_counter *xfrm_counters(const struct datapath *datapath)
 {
@@ -330,11 +337,12 @@ static const struct datapath_counter *xfrm_counters(const struct datapath *datap
     c[DP_VERIFY_ERROR].count = totals.integrity_failed;
     c[DP_REPLAY].count = totals.replay;
     c[DP_INVALID_SPI].count = xfrm_rules_drops(&dp->rules, NFT_COUNTER_INVALID_SPI);
-    c[DP_NO_POLICY].count = xfrm_rules_drops(&dp->rules, NFT_COUNTER_NO_POLICY) + stat.in_no_policy -
-                            dp->stat_at_open.in_no_policy;
-    c[DP_NO_KEY].count = stat.out_blocked - dp->stat_at_open.out_blocked;
-    c[DP_SEND_ERROR].count =
-        xfrm_rules_drops(&dp->rules, NFT_COUNTER_ANCHOR) + stat.out_error - dp->stat_at_open.out_error;
+    c[DP_DECAPS].display_only = xfrm_rules_drops(&dp->rules, NFT_COUNTER_NO_POLICY);
+    c[DP_NO_POLICY] = with_host_count(xfrm_rules_drops(&dp->rules, NFT_COUNTER_NO_POLICY),
+                                      stat.in_no_policy - dp->stat_at_open.in_no_policy);
+    c[DP_NO_KEY] = with_host_count(0, stat.out_blocked - dp->stat_at_open.out_blocked);
+    c[DP_SEND_ERROR] = with_host_count(xfrm_rules_drops(&dp->rules, NFT_COUNTER_ANCHOR),
+                                       stat.out_error - dp->stat_at_open.out_error);
     return c;
 }
 
@@ -353,8 +361,6 @@ static bool xfrm_lacks(struct datapath *datapath, uint32_t *spi)
     struct xfrm_datapath *dp = (struct xfrm_datapath *)datapath;
     const uint64_t before = dp->invalid_spi_seen;
     *spi = 0; /* The rules only count these packets. */
-    if (xfrm_mtu6_expire(&dp->mtu6))
-        datapath->stale = true;
     dp->invalid_spi_seen = xfrm_rules_drops(&dp->rules, NFT_COUNTER_INVALID_SPI);
     return dp->invalid_spi_seen > before;
 }

@@ -91,10 +91,8 @@ bool xfrm_mtu6_ready(struct xfrm_mtu6 *mtu)
     return mtu->learned != before;
 }
 
-bool xfrm_mtu6_expire(struct xfrm_mtu6 *mtu)
+void xfrm_mtu6_expire(struct xfrm_mtu6 *mtu)
 {
-    if (mtu->learned == 0 || clock_mono_ms(&clock_system) < mtu->expire_ms)
-        return false;
-    mtu->learned = 0;
-    return true;
+    if (clock_mono_ms(&clock_system) >= mtu->expire_ms)
+        mtu->learned = 0;
 }

@@ -24,9 +24,10 @@ err_t xfrm_mtu6_init(struct xfrm_mtu6 *mtu, const struct xfrm_host *host, const 
 void xfrm_mtu6_close(struct xfrm_mtu6 *mtu); /* Accepts a zeroed struct. */
 /* Subscribes to the messages, unless it already has. */
 err_t xfrm_mtu6_listen(struct xfrm_mtu6 *mtu, const char **why) MUST_USE;
-/* These two return true if the learned MTU has changed. The backend then needs an apply to update the MSS. */
+/* Returns true if the learned MTU has changed. The backend then needs an apply to update the MSS. */
 bool xfrm_mtu6_ready(struct xfrm_mtu6 *mtu);
-bool xfrm_mtu6_expire(struct xfrm_mtu6 *mtu);
+/* Forgets a learned MTU that is too old. Call it before making a plan. */
+void xfrm_mtu6_expire(struct xfrm_mtu6 *mtu);
 uint32_t xfrm_mtu6_plaintext(const struct xfrm_mtu6 *mtu); /* See datapath_ops.plaintext_mtu. */
 uint32_t xfrm_mtu6_of_anchor(const struct xfrm_mtu6 *mtu); /* See xfrm_route_options. */
 

@@ -7,6 +7,7 @@ netlab_psk > /dev/null
 ksd_conf aes256-sha256 12 60 # a new TEK every 6 s
 for i in 1 2 3; do netlab_gm_conf $i 10.1.11.2; done
 use_backend user 3
+echo 'report_interval_s = 30;' >> "$NETLAB_DIR/gm2.conf"
 wire_start
 start_all 1 2 3
 
@@ -18,6 +19,9 @@ check "a host reaches its own router in clear" bash -c ". /suite/sites.sh; netla
 check "fragments of 3000 octets pass between kernels" pings 1 2 2 -s 3000
 check "fragments of 3000 octets pass to the user data path" pings 1 3 2 -s 3000
 
+# Site 2 also has a tunnel to a partner, which is down. The kernel counts its drops together with the group's.
+at gm2 'xfrm policy add src 192.168.14.0/24 dst 172.20.0.0/24 dir out priority 375424 tmpl src 10.1.14.2 dst 10.1.14.1 proto esp reqid 1 mode tunnel'
+netlab_start partner h2 ping -q -c 90 172.20.0.5
 ping_start roll12 1 2 600 0.02
 ping_start roll31 3 1 600 0.02
 date -s "@$(($(date +%s) + 3600))" > /dev/null # nothing of the data path goes by the wall clock
@@ -28,6 +32,9 @@ check "no packet lost from 1 to 2 over rollovers and a clock step of an hour" pi
 netlab_wait 20 ping_ended roll31
 check "no packet lost from 3 to 1 over rollovers" ping_lost_none roll31
 check "the agent did not take its own changes for somebody else's" not log_at_least gm1 'changed externally' 1
+check "the drops of the other tunnel are displayed" counter_above 2 no_key 8
+check "but do not affect the branch's health" gm-agent -c "$NETLAB_DIR/gm2.conf" status
+netlab_stop partner
 
 # Right after a takeover, so that the next key comes when the agent is back.
 sends_on_another() { [ "$(sends_on 1)" != "$before" ]; }

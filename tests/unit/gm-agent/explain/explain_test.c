@@ -1,7 +1,7 @@
 /* The failures that the guide for routers teaches people to find, made one by one at a member: explain names each. */
-#include "gm-agent/explain/host_conditions.h"
 #include "gm-agent/explain/summary.h"
-#include "gm-agent/explain/suspicion.h"
+#include "gm-agent/health/host_conditions.h"
+#include "gm-agent/health/suspicion.h"
 #include "tests/unit/gm-agent/world.h"
 
 static uint8_t push_buffer[ISAKMP_MESSAGE_MAX];
@@ -11,6 +11,7 @@ static const struct path_probe *probe;
 static struct local_networks networks;
 static struct condition_list conditions;
 static struct explain explain;
+static bool symptoms_last;
 
 static int begin(void **state)
 {
@@ -19,6 +20,7 @@ static int begin(void **state)
     later = (struct traffic_sample){.at_ms = EXPLAIN_WATCH_MS};
     networks.count = 0;
     probe = NULL;
+    symptoms_last = true;
     return 0;
 }
 
@@ -28,14 +30,24 @@ static void look(const struct world *w)
     static char answer[16384];
     const struct status_view status = {
         .agent = &w->agent, .counters = now, .backend = "user", .now_ms = w->now_ms, .probe = probe};
-    const struct explain_view view = {&status, &conditions, .networks = &networks};
+    struct condition_list symptoms = {0};
+    struct host_evidence evidence = {.receives_esp = now[DP_DECAPS].count != 0};
+    const struct explain_view view = {&status,
+                                      &conditions,
+                                      &symptoms,
+                                      &networks,
+                                      traffic_moved(&earlier, &later, DP_ENCAPS),
+                                      .received = traffic_moved(&earlier, &later, DP_DECAPS)};
     conditions.count = 0;
-    traffic_symptoms(&earlier, &later, agent_has_access(&w->agent, w->now_ms), &conditions);
-    host_conditions(&(struct host_facts){&status, &networks, .findings = &(struct router_report){0},
-                                         .receives_esp = now[DP_DECAPS].count != 0},
-                    &conditions);
+    traffic_symptoms(&earlier, &later, agent_has_access(&w->agent, w->now_ms), &symptoms);
+    if (symptoms_last)
+        evidence.watch.standing = symptoms;
+    host_conditions(
+        &(struct host_sample){&w->agent, {.at_ms = w->now_ms}, .networks = networks, .probe = probe},
+        &evidence, &conditions);
     agent_conditions(&w->agent, w->now_ms, &conditions);
     explain_member(&view, &explain);
+    assert_true(!explain_fails(&explain) || condition_state(&conditions) >= AGENT_DEGRADED);
     for (int json = 0; json <= 1; json++) {
         enum agent_state state = AGENT_HEALTHY;
         (json ? summary_json : summary_text)(&view, answer, sizeof(answer));
@@ -71,6 +83,79 @@ static void all_is_well(const struct world *w)
     explain_text(&explain, text, sizeof(text));
     if (explain_fails(&explain))
         fail_msg("nothing is wrong:\n%s", text);
+}
+
+static void warns_at(const struct world *w, enum explain_step_id id, const char *text)
+{
+    all_is_well(w);
+    assert_int_equal(explain.steps[id].verdict, EXPLAIN_ODD);
+    assert_non_null(strstr(explain.steps[id].found, text));
+    assert_string_not_equal(explain.steps[id].remedy, "");
+}
+
+static void has_no_condition(const struct world *w)
+{
+    all_is_well(w);
+    assert_int_equal(conditions.count, 0);
+}
+
+static void a_step_is_good_only_on_evidence(void **state)
+{
+    (void)state;
+    const struct path_probe untested = {.count = 1};
+    struct world *w = world_open(1, 1);
+    probe = &untested;
+    for (int registered = 0; registered <= 1; registered++) {
+        look(w);
+        for (size_t id = registered ? STEP_REKEYED : STEP_REACHABLE; id < EXPLAIN_STEP_COUNT; id++)
+            assert_int_equal(explain.steps[id].verdict, EXPLAIN_OPEN);
+        world_start(w);
+        world_run(w, 1000);
+    }
+    now[DP_DECAPS].count = 1;
+    look(w);
+    assert_int_equal(explain.steps[STEP_SPI].verdict, EXPLAIN_GOOD);
+    assert_int_equal(explain.steps[STEP_ESP].verdict, EXPLAIN_OPEN);
+    now[DP_ENCAPS].count = 1;
+    look(w);
+    assert_int_equal(explain.steps[STEP_ESP].verdict, EXPLAIN_GOOD);
+    world_close(w);
+}
+
+static void only_the_worst_lasting_condition_fails_a_step(void **state)
+{
+    (void)state;
+    struct world *w = world_registered(1);
+    later.drops.packets[GUARD_DROP_NAT] = 1;
+    symptoms_last = false;
+    warns_at(w, STEP_GUARD, "source NAT");
+    symptoms_last = true;
+    w->config.datapath.deny[w->config.datapath.deny_count++] =
+        world_selector("192.168.13.0/24", "192.168.0.0/16");
+    fails_at(w, "Egress guard", "source NAT");
+    assert_int_equal(explain.steps[STEP_POLICY].verdict, EXPLAIN_ODD);
+    world_close(w);
+}
+
+static void a_dead_server_does_not_hide_a_wrong_key(void **state)
+{
+    (void)state;
+    struct world *w = world_open(1, 2);
+    w->ks[0].wrong_psk = w->ks[1].dead = true;
+    world_start(w);
+    world_run(w, 60000);
+    for (int i = 0; i < 120; i++) {
+        w->config.enrolled = i % 2 != 0;
+        world_run(w, 1000);
+        fails_at(w, "Phase 1", "10.1.11.2 failed: the pre-shared keys differ");
+        assert_non_null(strstr(explain.steps[STEP_PHASE1].remedy, w->config.enrolled
+                                                                      ? "ksctl enrol command G1 10.1.20.2"
+                                                                      : "set psk or psk_file"));
+    }
+    w->ks[0].dead = true;
+    world_run(w, 600000);
+    fails_at(w, "Key server reachable", "no key server responds");
+    world_close(w);
 }
 
 static void a_member_that_works_is_not_blamed(void **state)
@@ -172,23 +257,23 @@ static void rekeys_that_are_blocked(void **state)
     world_run(w, 10000);
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_REPORT}); /* as explain does */
     world_run(w, EXPLAIN_WATCH_MS);
-    fails_at(w, "Rekeyed", "rekey 1 did not arrive");
+    warns_at(w, STEP_REKEYED, "rekey 1 did not arrive");
     world_run(w, 30000);
     assert_int_equal(w->ks[0].registered, 2); /* it has the keys, and looked healthy once */
-    fails_at(w, "Rekeyed", "do not reach this member");
+    warns_at(w, STEP_REKEYED, "do not reach this member");
     world_push(w, late);
     world_run(w, 100);
-    all_is_well(w); /* the first copy was lost, no more */
+    has_no_condition(w); /* the first copy was lost, no more */
     w->policy.teks[w->policy.tek_count++] = world_tek(w, 0x1004, 7200);
     w->seq++;
     world_run(w, 10000);
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
     world_run(w, EXPLAIN_WATCH_MS);
-    fails_at(w, "Rekeyed", "rekey 2 did not arrive");
+    warns_at(w, STEP_REKEYED, "rekey 2 did not arrive");
     struct tek next = world_tek(w, 0x1003, 7200);
     world_push(w, world_rekey(w, &next, push_buffer));
     world_run(w, 1000);
-    all_is_well(w);
+    has_no_condition(w);
     world_close(w);
 }
 
@@ -202,9 +287,9 @@ static void acknowledgements_that_are_blocked(void **state)
         world_push(w, push);
         world_run(w, 10000);
     }
-    fails_at(w, "Acknowledged", "keeps retransmitting rekey 1 (2 times)");
+    warns_at(w, STEP_ACKNOWLEDGED, "keeps retransmitting rekey 1 (2 times)");
     w->agent.keys.transport = REKEY_TRANSPORT_MULTICAST; /* repeated always */
-    all_is_well(w);
+    has_no_condition(w);
     world_close(w);
 }
 
@@ -218,7 +303,7 @@ static void only_repeated_loss_is_a_lasting_fault(void **state)
         world_push(w, push);
         world_run(w, i < 2 ? 250 : 10000);
         look(w);
-        assert_int_equal(explain_fails(&explain), i == 4);
+        assert_int_equal(condition_find(&conditions, COND_ACKS_LOST) != NULL, i == 4);
     }
     for (uint32_t missed = 1; missed <= 2; missed++) {
         world_run(w, AGENT_LOSS_SHOWN_MS);
@@ -227,7 +312,8 @@ static void only_repeated_loss_is_a_lasting_fault(void **state)
         w->seq++;
         world_event(w, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
         world_run(w, 10000);
-        fails_at(w, "Rekeyed", "did not arrive");
+        look(w);
+        assert_non_null(strstr(explain.steps[STEP_REKEYED].found, "did not arrive"));
         world_run(w, 2 * AGENT_SETTLE_MS);
         is(w, missed == 1 ? AGENT_HEALTHY : AGENT_DEGRADED);
         assert_int_equal(w->ks[0].report.problem, missed == 1 ? REPORT_PROBLEM_NONE : REPORT_PROBLEM_TRAFFIC);
@@ -244,7 +330,7 @@ static void fragments_that_are_dropped(void **state)
     w->lose_longer = 280; /* message 2 of PULL is longer, all before it are shorter */
     world_start(w);
     world_run(w, 30000);
-    fails_at(w, "Registered", "fragments are dropped in transit");
+    fails_at(w, "Registered", "fragments are probably dropped in transit");
     assert_null(strstr(w->agent.stats.failure, "group known"));
     world_close(w);
 }
@@ -329,7 +415,7 @@ static void probes_that_no_host_answers(void **state)
     is(w, AGENT_FAILED);
     now[DP_DECAPS].count = 1;
     is(w, AGENT_UNKNOWN);
-    fails_at(w, "ESP both ways", "ESP arrives, but no host in datapath.probe answers");
+    warns_at(w, STEP_ESP, "ESP arrives, but no host in datapath.probe answers");
     world_close(w);
 }
 
@@ -338,10 +424,11 @@ static void an_unknown_spi(void **state)
     (void)state;
     struct world *w = world_registered(1);
     now[DP_INVALID_SPI] = (struct datapath_counter){.count = 3, .last_src = addr_v4(10, 1, 14, 2)};
-    fails_at(w, "SPI known", "10.1.14.2 is sending with an unknown SPI");
+    warns_at(w, STEP_SPI, "10.1.14.2 is sending with an unknown SPI");
     world_close(w);
     w = world_open(1, 1); /* it was just started: others send, and no rekey was missed */
-    all_is_well(w);
+    look(w);
+    assert_int_equal(explain.steps[STEP_SPI].verdict, EXPLAIN_OPEN);
     world_close(w);
 }
 
@@ -352,7 +439,7 @@ static void esp_that_is_dropped(void **state)
     before[DP_ENCAPS].count = before[DP_DECAPS].count = 1000;
     now[DP_ENCAPS] = (struct datapath_counter){.count = 1030, .last_dst = addr_v4(192, 168, 14, 10)};
     now[DP_DECAPS].count = 1000;
-    fails_at(w, "ESP both ways", "30 ESP packets sent");
+    warns_at(w, STEP_ESP, "30 ESP packets sent");
     world_close(w);
 }
 
@@ -367,8 +454,9 @@ static void each_drop_of_the_guard_is_named_with_its_interface(void **state)
         later.drops.packets[reason] = 12;
         is(w, reason == GUARD_DROP_QUOTED || reason == GUARD_DROP_INBOUND ? AGENT_HEALTHY : AGENT_FAILED);
         explain_text(&explain, text, sizeof(text));
-        assert_non_null(strstr(text, "7 packets dropped in 3 s on lte0: "));
-        assert_int_equal(explain_fails(&explain), reason != GUARD_DROP_QUOTED);
+        assert_non_null(strstr(text, "on lte0 (7 packets dropped in 3 s)"));
+        assert_int_equal(explain_fails(&explain),
+                         reason != GUARD_DROP_QUOTED && reason != GUARD_DROP_INBOUND);
     }
     world_close(w);
 }
@@ -534,7 +622,7 @@ static void a_wrong_deny_entry(void **state)
     w->config.datapath.deny_count = 0; /* and at the other end */
     now[DP_NOT_IPSEC] = (struct datapath_counter){
         .count = 2, .last_src = addr_v4(192, 168, 14, 10), .last_dst = addr_v4(192, 168, 13, 10)};
-    fails_at(w, "ESP both ways", "192.168.14.10 to 192.168.13.10 arrive in cleartext");
+    warns_at(w, STEP_ESP, "192.168.14.10 to 192.168.13.10 arrive in cleartext");
     world_close(w);
 }
 
@@ -543,7 +631,7 @@ static void packets_out_of_time(void **state)
     (void)state;
     struct world *w = world_registered(1);
     now[DP_TIME_REPLAY] = (struct datapath_counter){.count = 9, .last_src = addr_v4(10, 1, 14, 2)};
-    fails_at(w, "Clock", "outside the anti-replay window");
+    warns_at(w, STEP_CLOCK, "outside the anti-replay window");
     world_close(w);
 }
 
@@ -552,7 +640,7 @@ static void json_has_the_same_steps(void **state)
     (void)state;
     char json[16384];
     struct world *w = world_registered(1);
-    now[DP_INVALID_SPI].count = 1;
+    now[DP_NO_KEY].count = 1;
     look(w);
     assert_true(explain_json(&explain, json, sizeof(json)) > 100);
     assert_non_null(strstr(json, "\"fails\": true"));
@@ -566,6 +654,9 @@ int main(void)
 #define CASE(test) cmocka_unit_test_setup(test, begin)
     const struct CMUnitTest tests[] = {
         CASE(a_member_that_works_is_not_blamed),
+        CASE(a_step_is_good_only_on_evidence),
+        CASE(only_the_worst_lasting_condition_fails_a_step),
+        CASE(a_dead_server_does_not_hide_a_wrong_key),
         CASE(a_wrong_secret),
         CASE(a_group_or_a_member_that_is_not_known_there),
         CASE(a_revoked_member_that_still_holds_keys),

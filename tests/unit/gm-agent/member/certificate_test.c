@@ -224,6 +224,7 @@ static void an_unset_clock_is_replaced_by_the_last_server_time(void **state)
     world_start(w);
     world_run(w, 30000);
     assert_false(w->agent.keys.registered);
+    assert_int_equal(agent_reportable_condition(&w->agent).id, COND_SERVER_DISTRUSTED);
     w->clock_unset = false;
     world_run(w, 60000);
     assert_true(w->agent.keys.registered);

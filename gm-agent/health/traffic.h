@@ -3,8 +3,8 @@
  * Anybody can send packets that the member rejects, so they alone are no fault. Traffic without any replies may be
  * intended, so it leaves the state unknown. Packets that the router drops on their way out are a fault, and so is
  * the combination: the member sends ESP, and rejects everything that comes back. */
-#ifndef GM_AGENT_EXPLAIN_TRAFFIC_H
-#define GM_AGENT_EXPLAIN_TRAFFIC_H
+#ifndef GM_AGENT_HEALTH_TRAFFIC_H
+#define GM_AGENT_HEALTH_TRAFFIC_H
 
 #include "gm-agent/datapath/datapath.h"
 #include "gm-agent/member/agent_condition.h"
@@ -36,7 +36,7 @@ struct traffic_watch {
     } recurrences[AGENT_CONDITION_COUNT];
 };
 
-/* Returns 0 if the counter has started again, as it does with a new backend. */
+/* Returns a counter's growth without its display-only part, or 0 if it has restarted, as with a new backend. */
 uint64_t traffic_moved(const struct traffic_sample *before, const struct traffic_sample *now,
                        enum datapath_counter_id id);
 /* Adds the symptoms of one period. has_keys is false while the member cannot be expected to decrypt. */

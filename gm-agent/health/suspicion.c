@@ -1,4 +1,4 @@
-#include "gm-agent/explain/suspicion.h"
+#include "gm-agent/health/suspicion.h"
 
 bool suspicion_update(struct suspicion *suspicion, const struct suspicion_facts *facts)
 {

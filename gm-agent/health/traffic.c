@@ -1,4 +1,4 @@
-#include "gm-agent/explain/traffic.h"
+#include "gm-agent/health/traffic.h"
 
 #include <inttypes.h>
 
@@ -8,11 +8,16 @@ struct period {
     struct condition_list *out;
 };
 
+static uint64_t excess(uint64_t value, uint64_t base)
+{
+    return value > base ? value - base : 0;
+}
+
 uint64_t traffic_moved(const struct traffic_sample *before, const struct traffic_sample *now,
                        enum datapath_counter_id id)
 {
-    const uint64_t earlier = before->counters[id].count, later = now->counters[id].count;
-    return later > earlier ? later - earlier : 0;
+    const struct datapath_counter *earlier = &before->counters[id], *later = &now->counters[id];
+    return excess(excess(later->count, earlier->count), excess(later->display_only, earlier->display_only));
 }
 
 static uint64_t moved(const struct period *p, enum datapath_counter_id id)
@@ -32,20 +37,20 @@ static void find_guard_drops(const struct period *p, bool has_keys)
         enum agent_condition id;
         const char *cause;
     } reasons[GUARD_DROP_COUNT] = {
-        [GUARD_DROP_CLOSED] = {COND_DROPS_CLOSED, "the branch is closed because no policy is in force"},
-        [GUARD_DROP_ROUTE] = {COND_DROPS_ROUTE, "protected traffic is routed there without encryption"},
+        [GUARD_DROP_CLOSED] = {COND_DROPS_CLOSED, "no policy is in force, so the branch is closed"},
+        [GUARD_DROP_ROUTE] = {COND_DROPS_ROUTE, "protected traffic is routed without encryption"},
         [GUARD_DROP_NAT] = {COND_DROPS_NAT, "source NAT takes protected traffic out of the policy"},
         [GUARD_DROP_SOURCE] = {COND_DROPS_SOURCE,
                                "the router sends to protected hosts from an uplink's address"},
         [GUARD_DROP_QUOTED] = {COND_DROPS_QUOTED, "cleartext ICMP errors would quote protected packets"},
         [GUARD_DROP_INBOUND] = {COND_DROPS_INBOUND,
-                                "packets arrive in cleartext, but the policy requires encryption"},
+                                "packets that the policy protects arrive in cleartext"},
     };
     const struct guard_drops *now = &p->now->drops, *before = &p->before->drops;
     uint64_t outbound = 0;
     if (!has_keys && moved(p, DP_NO_KEY) != 0) /* The guard's reasons would mislead. */
         condition_add(p->out, COND_DROPS_CLOSED,
-                      "%" PRIu64 " packets dropped in %u s: there is no key to encrypt them with",
+                      "there is no key to encrypt with (%" PRIu64 " packets dropped in %u s)",
                       moved(p, DP_NO_KEY), p->seconds);
     for (enum guard_drop reason = 0; reason < GUARD_DROP_COUNT; reason++) {
         const bool inbound = reason == GUARD_DROP_INBOUND,
@@ -55,13 +60,12 @@ static void find_guard_drops(const struct period *p, bool has_keys)
         const uint64_t count = now->packets[reason] - before->packets[reason];
         const char *interface = inbound ? now->inbound_interface : now->interface;
         outbound += inbound ? 0 : count;
-        condition_add(p->out, reasons[reason].id, "%" PRIu64 " packets dropped in %u s on %s: %s%s%s", count,
-                      p->seconds, interface[0] != '\0' ? interface : "an uplink", reasons[reason].cause,
+        condition_add(p->out, reasons[reason].id, "%s on %s (%" PRIu64 " packets dropped in %u s)%s%s", reasons[reason].cause, interface[0] != '\0' ? interface : "an uplink", count, p->seconds,
                       both ? "; inbound cleartext is dropped on " : "", both ? now->inbound_interface : "");
     }
     if (moved(p, DP_NO_KEY) > outbound)
         condition_add(p->out, COND_DROPS_CLOSED,
-                      "%" PRIu64 " packets dropped in %u s: there is no key to encrypt them with",
+                      "there is no key to encrypt with (%" PRIu64 " packets dropped in %u s)",
                       moved(p, DP_NO_KEY) - outbound, p->seconds);
 }
 
@@ -75,7 +79,7 @@ static void find_rejected(const struct period *p, bool has_keys)
     if (has_keys && moved(p, DP_INVALID_SPI) != 0)
         condition_add(p->out, COND_UNKNOWN_SPI,
                       "%s is sending with an unknown SPI (%" PRIu64
-                      " packets in %u s): one of the two members missed a rekey",
+                      " packets in %u s): it is not a member, or one of the two missed a rekey",
                       sender(p, DP_INVALID_SPI, src), moved(p, DP_INVALID_SPI), p->seconds);
     if (has_keys && moved(p, DP_VERIFY_ERROR) != 0)
         condition_add(p->out, COND_FORGED,
@@ -108,12 +112,8 @@ static void find_one_way(const struct period *p)
             (peer->family == 0 || addr_equal(peer, &p->now->counters[rejections[i].id].last_src)))
             condition_add(p->out, COND_REPLIES_REJECTED, "no valid ESP is received: replies from %s %s",
                           sender(p, rejections[i].id, text), rejections[i].fate);
-    condition_add(p->out, COND_ONE_WAY,
-                  "%" PRIu64
-                  " ESP packets sent in %u s%s%s, and none received: ESP is dropped in transit, or "
-                  "the destination does not reply",
-                  moved(p, DP_ENCAPS), p->seconds, peer->family != 0 ? ", the last to " : "",
-                  peer->family != 0 ? addr_format(peer, text) : "");
+    condition_add(p->out, COND_ONE_WAY, "no ESP is received: %s does not reply, or ESP is dropped in transit (%" PRIu64 " ESP packets sent in %u s)",
+                  peer->family != 0 ? addr_format(peer, text) : "the destination", moved(p, DP_ENCAPS), p->seconds);
 }
 
 void traffic_symptoms(const struct traffic_sample *before, const struct traffic_sample *now, bool has_keys,

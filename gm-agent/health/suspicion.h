@@ -2,8 +2,8 @@
  *
  * The evidence does not age, because a site may be idle for days. It ends with the configuration under which it
  * was gathered. */
-#ifndef GM_AGENT_EXPLAIN_SUSPICION_H
-#define GM_AGENT_EXPLAIN_SUSPICION_H
+#ifndef GM_AGENT_HEALTH_SUSPICION_H
+#define GM_AGENT_HEALTH_SUSPICION_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,0 +1,40 @@
+/* host_conditions.h - the conditions that follow from the router's interfaces, settings and probes. Pure. */
+#ifndef GM_AGENT_HEALTH_HOST_CONDITIONS_H
+#define GM_AGENT_HEALTH_HOST_CONDITIONS_H
+
+#include "gm-agent/health/traffic.h"
+#include "gm-agent/member/agent.h"
+#include "gm-agent/member/path_probe.h"
+#include "gm-agent/router/router_networks.h"
+
+/* The host at one moment. Pointers are borrowed, and each text is NULL if there is no such problem. */
+struct host_sample {
+    const struct agent *agent;
+    struct traffic_sample traffic; /* Its time is that of the whole sample. */
+    uint64_t wall_s;
+    const struct topology *topology; /* NULL without a backend */
+    bool has_path;                   /* An uplink and a LAN exist. */
+    struct local_networks networks;
+    uint64_t acl_digest;
+    const struct path_probe *probe; /* NULL if no host is probed */
+    bool probe_answered;            /* A host has answered the latest round of encrypted probes. */
+    uint64_t sequence_lead_us;      /* See struct datapath_replay. */
+
+    const char *missing; /* a configured interface, address or name */
+    const char *backend_fault, *state_file_error, *handover_problem, *limitation;
+    bool unguarded, multicast_join_failed;
+};
+
+/* What earlier samples and inspections have established. */
+struct host_evidence {
+    struct router_report findings; /* of the latest inspection */
+    struct traffic_watch watch;
+    bool acl_in_use;        /* Protected traffic reaches the site, although the ACL covers no local network. */
+    bool finding_confirmed; /* No forwarded traffic has disproved a FINDING_BLOCKS. */
+    uint64_t access_ms;     /* when the member last lacked keys */
+    bool receives_esp;      /* within the latest round of probes */
+};
+
+void host_conditions(const struct host_sample *sample, const struct host_evidence *evidence, struct condition_list *out);
+
+#endif

@@ -1,0 +1,189 @@
+#include "gm-agent/health/host_health.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "gm-agent/host/digest.h"
+
+enum {
+    PERIODS_PER_REPORT = 16,
+    PERIOD_MS_MIN = 2000, /* longer than the gaps of a ping */
+    PERIODS_PER_INSPECTION = 8,
+    INSPECTION_PAUSE = 50, /* times its CPU time, which a large blocklist can raise to seconds */
+    CONFIRM_PERIODS = 2,   /* for traffic to disprove a finding */
+    RECENT_ESP_MS = PATH_PROBE_ROUND_MS + 5000, /* A reply to a probe is noticed only at the next step. */
+    SEEN_INBOUND = PASSAGE_BIT(PASSAGE_FORWARDED_IN),
+    SEEN_OUTBOUND = PASSAGE_BIT(PASSAGE_FORWARDED_OUT) | PASSAGE_BIT(PASSAGE_ESP_OUT),
+};
+
+static uint64_t period_ms(const struct agent *agent)
+{
+    return MAX(gm_reports_interval_ms(&agent->reports) / PERIODS_PER_REPORT, PERIOD_MS_MIN);
+}
+
+static bool has_finding(const struct host_health *health, enum finding_effect effect)
+{
+    const struct router_report *findings = &health->evidence.findings;
+    for (size_t i = 0; i < findings->count; i++)
+        if (findings->kinds[i] == effect)
+            return true;
+    return false;
+}
+
+static void watch_traffic(struct host_health *health, const struct host_sample *sample)
+{
+    struct traffic_watch *watch = &health->evidence.watch;
+    struct condition_list symptoms = {0};
+    const char *why;
+    /* Drops without keys have their own condition, and must not outlast it. */
+    const bool works = agent_datapath_report(sample->agent, &why) == REPORT_DATAPATH_WORKS;
+    if (works && health->worked) {
+        traffic_symptoms(&health->period_start, &sample->traffic, true, &symptoms);
+        traffic_watch_update(watch, &symptoms, has_finding(health, FINDING_DROPS) || has_finding(health, FINDING_BLOCKS));
+        traffic_watch_hold(watch, &symptoms, &health->period_start, &sample->traffic,
+                           gm_reports_interval_ms(&sample->agent->reports));
+    } else {
+        memset(watch, 0, sizeof(*watch));
+    }
+    health->period_start = sample->traffic;
+    health->worked = works;
+}
+
+/* While a finding raises an alarm, it is checked in every period, so that its repair is noticed soon. */
+static void schedule_inspection(struct host_health *health, const struct host_sample *sample)
+{
+    const enum agent_condition worst = sample->agent->health.host.id;
+    const bool is_due = ++health->periods_since_inspection >= PERIODS_PER_INSPECTION ||
+                        worst == COND_ROUTER_BLOCKS || worst == COND_ROUTER_RISK;
+    if (is_due && !health->inspecting && sample->traffic.at_ms >= health->rest_until_ms)
+        health->inspection_wanted = true;
+}
+
+static void record_activity(struct host_health *health, const struct host_sample *sample)
+{
+    const uint64_t now_ms = sample->traffic.at_ms;
+    const bool has_access = agent_has_access(sample->agent, now_ms);
+    if (!has_access || !health->had_access)
+        health->evidence.access_ms = now_ms;
+    health->had_access = has_access;
+    if (traffic_moved(&health->previous, &sample->traffic, DP_DECAPS) != 0)
+        health->received_ms = now_ms;
+    health->evidence.receives_esp = health->received_ms != 0 && now_ms < health->received_ms + RECENT_ESP_MS;
+    health->previous = sample->traffic;
+}
+
+/* Without the meter, any ESP is accepted as evidence. */
+static unsigned find_passages(const struct host_health *health, const struct host_sample *sample, const unsigned *metered)
+{
+    unsigned seen = metered != NULL ? *metered : 0;
+    if (metered == NULL && traffic_moved(&health->previous, &sample->traffic, DP_ENCAPS) != 0)
+        seen |= SEEN_OUTBOUND;
+    if (metered == NULL && traffic_moved(&health->previous, &sample->traffic, DP_DECAPS) != 0)
+        seen |= SEEN_INBOUND | PASSAGE_BIT(PASSAGE_ARRIVED);
+    if (!router_networks_unprotected(&sample->networks))
+        return seen;
+    /* LAN traffic enters the ACL only through NAT or a tunnel, so the meter cannot recognize it on its way out. */
+    return seen | PASSAGE_BIT(PASSAGE_FORWARDED_OUT) |
+           ((seen & PASSAGE_BIT(PASSAGE_TUNNEL_IN)) != 0 ? SEEN_INBOUND : 0);
+}
+
+/* Returns 0 if no finding blocks traffic. */
+static uint64_t blocking_digest(const struct router_report *report)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; i < report->count; i++)
+        if (finding_blocks(report->kinds[i]))
+            sum += digest_add(report->firewall_digest, report->lines[i], strlen(report->lines[i]));
+    return sum;
+}
+
+static bool suspicion_holds(struct host_health *health, struct suspicion *suspicion, const struct suspicion_facts *facts)
+{
+    const bool was_open = suspicion->missing != 0;
+    const bool holds = suspicion_update(suspicion, facts);
+    health->inspection_wanted |= was_open && suspicion->just_disproved;
+    return holds;
+}
+
+/* The ACL may cover something that no interface reveals, such as a NAT pool, and the firewall may admit packets other
+ * than those that the inspection tries. */
+static void weigh_evidence(struct host_health *health, const struct host_sample *sample, unsigned passages)
+{
+    struct host_evidence *evidence = &health->evidence;
+    const bool unprotected = router_networks_unprotected(&sample->networks);
+    struct suspicion_facts facts = {
+        .basis = unprotected ? sample->acl_digest + evidence->findings.firewall_digest : 0,
+        .needed = SEEN_INBOUND,
+        .seen = passages,
+        .now_ms = sample->traffic.at_ms,
+        .renewal_wait_ms = CONFIRM_PERIODS * period_ms(sample->agent),
+        .rereading = health->inspecting || health->inspection_wanted,
+    };
+    evidence->acl_in_use = !suspicion_holds(health, &health->unprotected, &facts) && unprotected;
+    facts.basis = blocking_digest(&evidence->findings);
+    facts.needed = SEEN_INBOUND | SEEN_OUTBOUND;
+    facts.trigger = has_finding(health, FINDING_BLOCKS) ? 0 : PASSAGE_BIT(PASSAGE_ARRIVED);
+    facts.first_wait_ms = facts.renewal_wait_ms;
+    evidence->finding_confirmed = suspicion_holds(health, &health->blocked, &facts);
+}
+
+static bool start_inspection(struct host_health *health, const struct host_sample *sample)
+{
+    if (!health->inspection_wanted || health->inspecting || sample->topology == NULL)
+        return false;
+    health->inspection_wanted = false;
+    health->inspecting = true;
+    health->inspected_acl = sample->acl_digest;
+    health->periods_since_inspection = 0;
+    return true;
+}
+
+void host_health_step(struct host_health *health, const struct host_sample *sample, const unsigned *passages,
+                      struct host_health_effects *out)
+{
+    if (sample->traffic.at_ms >= health->period_start.at_ms + period_ms(sample->agent)) {
+        watch_traffic(health, sample);
+        schedule_inspection(health, sample);
+    }
+    health->inspection_wanted |= sample->acl_digest != health->inspected_acl;
+    weigh_evidence(health, sample, find_passages(health, sample, passages));
+    record_activity(health, sample);
+
+    struct condition_list conditions = {0};
+    host_conditions(sample, &health->evidence, &conditions);
+    const struct held_condition *worst = condition_to_report(&conditions), *known = &sample->agent->health.host;
+    out->worst = worst != NULL ? *worst : (struct held_condition){.id = AGENT_CONDITION_COUNT};
+    out->report = out->worst.id != known->id || strcmp(out->worst.reason, known->reason) != 0;
+    out->inspect = start_inspection(health, sample);
+    out->meter = !sample->networks.router_is_host && (health->unprotected.missing | health->blocked.missing) != 0;
+    out->wake_at_ms = health->period_start.at_ms + period_ms(sample->agent);
+}
+
+void host_health_request_inspection(struct host_health *health)
+{
+    health->inspection_wanted = true;
+}
+
+void host_health_on_inspected(struct host_health *health, const struct router_report *findings, uint64_t cpu_ms,
+                              uint64_t now_ms)
+{
+    health->evidence.findings = *findings;
+    health->rest_until_ms = now_ms + (INSPECTION_PAUSE * cpu_ms);
+    health->inspecting = false;
+}
+
+void host_health_conditions(const struct host_health *health, const struct host_sample *sample, struct condition_list *out)
+{
+    out->count = 0;
+    host_conditions(sample, &health->evidence, out);
+    agent_conditions(sample->agent, sample->traffic.at_ms, out);
+}
+
+void host_health_symptoms(const struct host_health *health, const struct traffic_sample *before,
+                          const struct host_sample *sample, struct condition_list *out)
+{
+    out->count = 0;
+    traffic_symptoms(before, &sample->traffic, agent_has_access(sample->agent, sample->traffic.at_ms), out);
+    if (health->inspecting && health->evidence.findings.count == 0)
+        condition_add(out, COND_ROUTER_ADVICE, "cannot read the firewall rules in time");
+}

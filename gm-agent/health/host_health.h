@@ -1,0 +1,53 @@
+/* host_health.h - judges the router and its traffic, which the member's protocol logic cannot see.
+ *
+ * The event loop takes samples and carries out the effects. An inspection interprets the firewall and the router's
+ * settings, and its findings suggest faults. The guard's meter then shows whether traffic passes nevertheless.
+ * Pure: no clock, no I/O, no allocation. */
+#ifndef GM_AGENT_HEALTH_HOST_HEALTH_H
+#define GM_AGENT_HEALTH_HOST_HEALTH_H
+
+#include "gm-agent/health/host_conditions.h"
+#include "gm-agent/health/suspicion.h"
+
+/* Starts zeroed. */
+struct host_health {
+    struct host_evidence evidence;
+    struct suspicion unprotected, blocked;
+
+    struct traffic_sample previous; /* of the latest step */
+    bool had_access;
+    uint64_t received_ms; /* when ESP was last accepted, or 0 */
+
+    struct traffic_sample period_start;
+    bool worked; /* The data path had keys at the start of the period. */
+
+    bool inspection_wanted, inspecting;
+    uint64_t inspected_acl; /* a digest */
+    unsigned periods_since_inspection;
+    uint64_t rest_until_ms; /* No periodic inspection starts earlier. */
+};
+
+struct host_health_effects {
+    bool inspect; /* Start an inspection, and pass its result to host_health_on_inspected. */
+    bool meter;   /* The meter must run. */
+    bool report;  /* The member must be given worst, because it has changed. */
+    struct held_condition worst; /* Its ID is AGENT_CONDITION_COUNT if there is nothing to report. */
+    uint64_t wake_at_ms;         /* The next step is due then. Earlier steps are allowed. */
+};
+
+/* passages has a PASSAGE_BIT for each path that the meter has seen since the previous step. It is NULL if the
+ * meter does not run. Overwrites *out. */
+void host_health_step(struct host_health *health, const struct host_sample *sample, const unsigned *passages,
+                      struct host_health_effects *out);
+/* These two take effect at the next step. A requested inspection follows any that is in progress. */
+void host_health_request_inspection(struct host_health *health);
+void host_health_on_inspected(struct host_health *health, const struct router_report *findings, uint64_t cpu_ms,
+                              uint64_t now_ms);
+
+/* Lists all conditions of the member, including those of its protocol state. The first is the verdict. */
+void host_health_conditions(const struct host_health *health, const struct host_sample *sample, struct condition_list *out);
+/* Lists what has been observed since an earlier sample. That may be too brief to affect the verdict. */
+void host_health_symptoms(const struct host_health *health, const struct traffic_sample *before,
+                          const struct host_sample *sample, struct condition_list *out);
+
+#endif
