@@ -12,7 +12,7 @@ int status_command_run(const char *socket_path, const char *request)
     enum agent_state state = AGENT_FAILED;
     char *answer = status_query(socket_path, request);
     const bool known = answer != NULL && summary_read_state(answer, &state);
-    const char *why = "no agent answers on this socket; check systemctl status gm-agent";
+    const char *why = "no agent answers on this socket; run systemctl start gm-agent";
     if (answer != NULL)
         why = "the running agent is too old for this command; restart it";
     else if (access(socket_path, W_OK) != 0 && errno == EACCES)

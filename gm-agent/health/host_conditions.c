@@ -40,7 +40,7 @@ static void find_denied_entry(const struct agent *agent, enum agent_condition id
         for (size_t i = 0; i < config->deny_count && !s->deny; i++)
             if (selector_covers(&config->deny[i], s))
                 condition_add(
-                    out, id, "the local deny entry %s sends all of %s in cleartext, which other members drop",
+                    out, id, "datapath.deny sends protected traffic in cleartext, which other members drop: the local deny entry %s covers %s",
                     selector_format(&config->deny[i], deny), selector_format(s, entry));
 }
 
@@ -54,7 +54,7 @@ static void find_coverage(const struct host_sample *sample, const struct host_ev
     router_networks_text(&sample->networks, PROTECTS_NO_HOST, networks);
     if (unprotected && sample->networks.denied_locally && !sample->networks.incomplete) {
         find_denied_entry(agent, COND_ALL_DENIED, out);
-        condition_add(out, COND_ALL_DENIED, "local deny entries send all traffic in cleartext: %s",
+        condition_add(out, COND_ALL_DENIED, "datapath.deny sends all traffic in cleartext: %s",
                       networks);
         return;
     }

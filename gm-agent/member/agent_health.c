@@ -49,6 +49,8 @@ static void find_phase1_failure(const struct agent *agent, const char *server, s
     const size_t index = gm_servers_find_host(&agent->servers, &agent->stats.stuck_at);
     if (strstr(failure, "MAJOR-VERSION") != NULL)
         condition_add(out, COND_IKEV1_DISABLED, "key server %s has disabled IKEv1", server);
+    else if (strstr(failure, "PROPOSAL") != NULL)
+        condition_add(out, COND_NO_PROPOSAL, "%s (key server %s)", failure, server);
     else if (strstr(failure, "PPK") != NULL && agent->config->ppk.secret.len != 0)
         condition_add(out, COND_WRONG_PPK, "%s (key server %s)", failure, server);
     else if (index != GM_NO_SERVER && (agent->servers.distrusted >> index & 1) != 0)
@@ -145,11 +147,12 @@ static void find_registration(const struct agent *agent, uint64_t now_ms, struct
         else
             find_obstacle(agent, out);
     }
+    const char *refusal = stats->stuck == STUCK_POLICY ? stats->stuck_why : stats->failure;
     const uint64_t refused_ms = agent->rekey.refusal_sent_ms;
     if ((stats->stuck == STUCK_POLICY && (!has_access || agent->schedule.failed_rounds != 0)) ||
         (refused_ms > stats->last_rekey_ms && refused_ms > agent->keys.registered_ms))
-        condition_add(out, COND_UNSUPPORTED, "this member does not support the group's policy: %s",
-stats->stuck == STUCK_POLICY ? stats->stuck_why : stats->failure);
+        condition_add(out, strstr(refusal, " = true") != NULL ? COND_NEEDS_SETTING : COND_UNSUPPORTED, "this member does not support the group's policy: %s",
+refusal);
     if (has_access && !agent->keys.registered)
         condition_add(out, COND_RESUMED,
                       "it has not registered since its restart, and uses the previous agent's keys");

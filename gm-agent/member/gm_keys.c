@@ -116,9 +116,12 @@ static const char *why_unsupported(const struct gm_keys *keys, const struct grou
                 return "different keys for different selectors";
     /* An agent that tolerates other vendors' formats and has no data path may fetch SHA-1 keys too. */
     bool allows_sha1 = config->legacy || (config->accept_dialect && datapath->backend == GM_BACKEND_NONE);
-    for (size_t i = 0; i < policy->tek_count; i++)
+    for (size_t i = 0; i < policy->tek_count; i++) {
+        if (policy->teks[i].suite.transform == ESP_3DES && datapath->backend != GM_BACKEND_NONE)
+            return "3DES traffic keys are not supported";
         if (policy->teks[i].suite.auth == AUTH_HMAC_SHA1 && !allows_sha1)
             return "HMAC-SHA-1 needs legacy = true in gm-agent.conf";
+    }
     if (!supports_iv_format(datapath) && needs_user_backend(keys, policy))
         return iv_format_refusal;
     const char *why = NULL;

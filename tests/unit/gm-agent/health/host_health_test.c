@@ -127,7 +127,10 @@ static void take_sample(struct world *w, const struct scenario *s)
 static enum agent_condition run(struct world *w, const struct scenario *s, unsigned periods)
 {
     const struct router_report findings = {
-        .count = s->has_finding, .lines = {"a finding"}, .kinds = {s->finding}};
+        .count = s->has_finding,
+        .lines = {"the firewall drops ESP from wan0: nft insert rule inet filter input handle 12 iifname "
+                  "wan0 meta l4proto esp accept"},
+        .kinds = {s->finding}};
     struct condition_list list = {0};
     while (periods-- > 0) {
         take_sample(w, s);
@@ -160,7 +163,7 @@ static void every_condition_is_raised_reported_and_cleared(void **state)
 {
     (void)state;
     struct pki_cert cert;
-    pki_make_end(&cert, NULL, NULL, "IP:10.1.20.2");
+    pki_make_end(&cert, NULL, "P-256", "IP:10.1.20.2");
     certificate = pki_own(&cert, NULL);
     assert_ok(x509_look(pki_der(&cert), &certificate_facts));
     for (const struct scenario *s = scenarios; s < scenarios + ARRAY_LEN(scenarios); s++) {
@@ -171,6 +174,8 @@ static void every_condition_is_raised_reported_and_cleared(void **state)
                      found != NO_CONDITION ? agent_condition_table[found].name : "none");
         assert_int_equal(w->ks[0].report.problem,
                          found != NO_CONDITION ? agent_condition_table[found].problem : REPORT_PROBLEM_NONE);
+        if (found == COND_ROUTER_BLOCKS)
+            assert_string_equal(w->ks[0].report.why, "the firewall drops ESP from wan0");
         assert_false(effects.report);
         assert_int_equal(run(w, &working, 2 * SETTLE_PERIODS), NO_CONDITION);
         assert_int_equal(w->ks[0].report.problem, REPORT_PROBLEM_NONE);
