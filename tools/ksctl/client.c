@@ -11,6 +11,7 @@
 #include "base/rng.h"
 #include "base/secret.h"
 #include "base/text/hex.h"
+#include "tools/ksctl/router_note.h"
 #include "tools/ksctl/server_url.h"
 #include "tools/ksctl/transfer_progress.h"
 
@@ -36,6 +37,7 @@ struct client {
     const char *servers[SERVER_MAX];
     size_t server_count, current;
     json_t *refusal;
+    bool passes_name, passes_alias;
 };
 
 struct body {
@@ -245,6 +247,8 @@ void client_explain(struct client *client, json_t *problem)
     const char *detail = text_at(problem, "detail");
     fprintf(stderr, "ksctl: %s%s%s\n", *title != '\0' ? title : "the server rejected the request",
             *detail != '\0' ? ": " : "", detail);
+    if (is_there(problem, "candidates"))
+        router_note_list(value_at(problem, "candidates"), (size_t)number_at(problem, "count"));
 }
 
 /* How, and what: method NULL is GET without a body, POST with one ("": empty). */
@@ -419,6 +423,31 @@ static bool prepare_failover(const char *target, struct ask *ask)
     return true;
 }
 
+bool client_resolves_names(struct client *client)
+{
+    struct body body = {.max = BODY_MAX};
+    long status = 0;
+    IGNORE(ask_once(client, paths[PATH_livez], &(struct ask){.quiet = true}, &body, &status));
+    json_t *server = json_loadb(body.data != NULL ? body.data : "", body.len, 0, NULL);
+    const bool resolves = true_at(server, "resolves_names");
+    json_decref(server);
+    free(body.data);
+    return resolves;
+}
+
+void client_pass_name(struct client *client, bool is_alias)
+{
+    client->passes_name = true;
+    client->passes_alias = is_alias;
+}
+
+static enum exit_code skip_server(const struct client *client)
+{
+    fprintf(stderr, "ksctl: %s: unreachable, or too old to resolve this name; give the router's identity\n",
+            client->socket[0] != '\0' ? client->socket : client->url.shown);
+    return EXIT_UNREACHABLE;
+}
+
 /* Tries the servers in turn. Later requests start with the one that answered. */
 static enum exit_code perform(struct client *client, const char *target, const struct ask *first, struct body *body,
                               long *status)
@@ -431,7 +460,8 @@ static enum exit_code perform(struct client *client, const char *target, const s
         if (ask.send != NULL)
             look_for_socket(client);
         body->len = 0;
-        enum exit_code code = ask_once(client, target, &ask, body, status);
+        const bool is_unsafe = attempt > 1 && ask.send != NULL && client->passes_alias && !client_resolves_names(client);
+        enum exit_code code = is_unsafe ? skip_server(client) : ask_once(client, target, &ask, body, status);
         if (attempt == attempts || (code == EXIT_DONE && !another_server_may_help(body, *status)))
             return code;
         if (code == EXIT_DONE)
@@ -486,6 +516,8 @@ static enum exit_code exchange(struct client *client, const char *url, const str
         *out = NULL;
         return EXIT_UNREACHABLE;
     }
+    if (client->passes_name)
+        router_note_resolved(value_at(*out, "resolved"));
     if (status >= 200 && status < 300)
         return EXIT_DONE;
     if (!quiet)

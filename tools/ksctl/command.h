@@ -7,15 +7,16 @@
 /* What a command's argument names (names.h). */
 enum name_kind {
     NAME_NONE,
-    NAME_NODE,        /* a key server */
-    NAME_ROUTER,      /* a router to show */
-    NAME_MEMBER,      /* a registration to show */
-    NAME_REMOVAL,     /* a router to remove from all groups */
-    NAME_BAR,         /* a router to bar from GROUP */
-    NAME_ADMISSION,   /* a router to admit to GROUP */
-    NAME_ADDRESS,     /* a router's address */
-    NAME_NEW,         /* an identity that may not exist yet */
-    NAME_PEER_FILTER, /* a router's address, if the words set a debug filter on a peer */
+    NAME_NODE,           /* a key server */
+    NAME_ROUTER,         /* a router to show */
+    NAME_MEMBER,         /* a registration to show */
+    NAME_REMOVAL,        /* a router to remove from all groups */
+    NAME_BAR,            /* a router to bar from GROUP */
+    NAME_ADMISSION,      /* a router to admit to GROUP */
+    NAME_ADDRESS,        /* a router's address */
+    NAME_ADDRESS_OPTION, /* likewise, in an option that is not sent to the server */
+    NAME_NEW,            /* an identity that may not exist yet */
+    NAME_PEER_FILTER,    /* a router's address, if the words set a debug filter on a peer */
 };
 
 enum command_flag {

@@ -336,6 +336,7 @@ static json_t *earlier_removal(json_t *problem)
                                "count", 0, "changes", "findings", "evictions", value_at(problem, "evictions"),
                                "access_ends", value_at(problem, "access_ends"));
     fprintf(stderr, "ksctl: %s\n", text_at(problem, "detail"));
+    json_object_set(result, "resolved", json_object_get(problem, "resolved"));
     json_decref(problem);
     return result;
 }
@@ -354,7 +355,8 @@ static enum exit_code remove_branch(struct ksctl *k, json_t **out)
     if (code == EXIT_DONE && !k->json)
         print_removal(k, *out);
     if (code == EXIT_DONE && waits) {
-        print_resume_command(request.identity);
+        print_resume_command(is_there(*out, "resolved") ? text_at(*out, "resolved.identity")
+                                                        : request.identity);
         code = branch_wait(k, json_object_get(*out, "evictions"), k->json ? stderr : k->out);
     }
     if (waits)

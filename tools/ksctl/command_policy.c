@@ -518,6 +518,6 @@ const struct command policy_commands[] = {
      "Print the IOS configuration of a member\n"
      "OS is ios, the default. PROPOSAL is an IKE proposal, as in ksd.conf.",
      "policy router-config G1 --member 192.0.2.7 --interface Gi0/1", .run = policy_router_config,
-     .name = NAME_ADDRESS},
+     .name = NAME_ADDRESS_OPTION},
     {0},
 };

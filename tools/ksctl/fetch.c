@@ -55,7 +55,7 @@ enum exit_code fetch_pages(struct ksctl *k, struct client_request request, const
 }
 
 /* By its name or its address; NULL: anybody. */
-static void keep_only(json_t *members, const char *member)
+static void keep_only(json_t *members, const char *member, const json_t *router)
 {
     for (size_t i = json_array_size(members); i-- > 0 && member != NULL;) {
         const json_t *at = json_array_get(members, i);
@@ -63,7 +63,8 @@ static void keep_only(json_t *members, const char *member)
         bool boxed = *endpoint == '['; /* IPv6 */
         size_t len = port != NULL ? (size_t)(port - endpoint) - 2 * boxed : 0;
         bool there = strlen(member) == len && strncmp(endpoint + boxed, member, len) == 0;
-        if (!there && strcmp(text_at(at, "identity"), member) != 0)
+        const char *identity = text_at(at, "identity");
+        if (!there && strcmp(identity, member) != 0 && strcmp(identity, text_at(router, "identity")) != 0)
             json_array_remove(members, i);
     }
 }
@@ -76,7 +77,7 @@ static enum exit_code fetch_elsewhere(struct ksctl *k, const char *g, const char
         json_decref(part);
         return EXIT_DONE;
     }
-    keep_only(json_object_get(part, "members"), member);
+    keep_only(json_object_get(part, "members"), member, k->named);
     return put(entry, "elsewhere", part, EXIT_DONE);
 }
 

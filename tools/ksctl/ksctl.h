@@ -77,6 +77,11 @@ void client_free(struct client *client);
 enum exit_code client_send(struct client *client, struct client_request request, json_t **out);
 enum exit_code client_get(struct client *client, enum path path, const char *g, const char *identity,
                           const char *query, bool quiet, json_t **out);
+/* Asks the current server whether its routes accept every name of a router. */
+bool client_resolves_names(struct client *client);
+/* Later requests report the router that the server selects. With is_alias, they do not fail over to a server
+ * that would mistake the name for an identity. */
+void client_pass_name(struct client *client, bool is_alias);
 /* Percent-encoded, heap; NULL: no memory. */
 char *client_escape(struct client *client, const char *text);
 /* Saves a binary response atomically in a file of mode 0600. */

@@ -6,18 +6,17 @@
 
 #include "base/addr.h"
 #include "base/host.h"
+#include "tools/ksctl/router_note.h"
 
 enum {
     NODE_ID_DIGITS = 32,
     NODE_PREFIX_MIN = 4, /* "1" is more likely to mean the first server than the start of an ID. */
     MATCHES_MAX = 1000,
-    MATCHES_SHOWN = 20,
 };
 
-/* The text stays valid as long as the object, and commands do not write to their names. */
-static void replace(struct ksctl *k, char **name, json_t *object, const char *text)
+/* The text belongs to k->named, and commands do not write to their names. */
+static void replace(char **name, const char *text)
 {
-    k->named = json_incref(object);
     *name = (char *)(uintptr_t)text;
 }
 
@@ -64,9 +63,10 @@ static json_t *find_nodes(const json_t *nodes, const char *name)
     return matches;
 }
 
-static enum exit_code reject_node(const char *name, const char *reason, const json_t *nodes)
+static enum exit_code reject_node(struct ksctl *k, const char *type, int status, const char *name,
+                                  const char *reason, const json_t *nodes)
 {
-    fprintf(stderr, "ksctl: \"%s\" %s\n", name, reason);
+    refuse(k, type, status, json_sprintf("\"%s\" %s", name, reason));
     for (size_t i = 0; i < json_array_size(nodes); i++)
         fprintf(stderr, "  %s  %s\n", text_at(json_array_get(nodes, i), "node_id"),
                 node_name(json_array_get(nodes, i)));
@@ -82,15 +82,16 @@ static enum exit_code resolve_node(struct ksctl *k, char **name)
     const json_t *nodes = value_at(cluster, "nodes");
     json_t *matches = find_nodes(nodes, *name), *node = json_array_get(matches, 0);
     if (code == EXIT_DONE && node == NULL) {
-        code =
-            reject_node(*name, "is not the name, address or node ID of a key server in this cluster", nodes);
+        code = reject_node(k, "no-such-node", 404, *name,
+                           "is not the name, address or node ID of a key server in this cluster", nodes);
     } else if (code == EXIT_DONE && json_array_size(matches) > 1) {
-        code =
-            reject_node(*name, "is ambiguous; use the name or node ID of one of these key servers:", matches);
+        code = reject_node(k, "ambiguous-name", 409, *name,
+                           "is ambiguous; use the name or node ID of one of these key servers:", matches);
     } else if (code == EXIT_DONE) {
         fprintf(stderr, "ksctl: \"%s\" is key server %s, node %s\n", *name, node_name(node),
                 text_at(node, "node_id"));
-        replace(k, name, node, text_at(node, "node_id"));
+        k->named = json_incref(node);
+        replace(name, text_at(node, "node_id"));
     }
     json_decref(matches);
     json_decref(cluster);
@@ -103,26 +104,6 @@ static bool is_address(const char *text)
 {
     struct addr addr;
     return addr_parse(&addr, text) == E_OK;
-}
-
-static void print_router(const json_t *router)
-{
-    fputs(text_at(router, "identity"), stderr);
-    if (is_there(router, "address") && strcmp(text_at(router, "address"), text_at(router, "identity")) != 0)
-        fprintf(stderr, ", address %s", text_at(router, "address"));
-    if (text_at(router, "site")[0] != '\0')
-        fprintf(stderr, ", site %s", text_at(router, "site"));
-    fputc('\n', stderr);
-}
-
-static void print_routers(const json_t *routers)
-{
-    for (size_t i = 0; i < json_array_size(routers) && i < MATCHES_SHOWN; i++) {
-        fputs("  ", stderr);
-        print_router(json_array_get(routers, i));
-    }
-    if (json_array_size(routers) > MATCHES_SHOWN)
-        fprintf(stderr, "  and %zu more\n", json_array_size(routers) - MATCHES_SHOWN);
 }
 
 /* Removes the router with this identity from the matches. Returns NULL if there is none; the caller releases it. */
@@ -139,18 +120,6 @@ static json_t *take_owner(json_t *matches, const char *name)
         }
     }
     return NULL;
-}
-
-/* An identity takes precedence, or its router could not be named at all. The operator may still have meant another. */
-static void warn_of_others(const char *name, const json_t *others)
-{
-    if (json_array_size(others) == 0)
-        return;
-    fprintf(stderr,
-            "ksctl: warning: this command applies to the identity \"%s\". That is also the address, site or "
-            "certificate name of these routers; to select one of them, give its identity:\n",
-            name);
-    print_routers(others);
 }
 
 /* A refusal counts as no match: a 0.4.0 server does not know the parameter, and the command reports other causes. */
@@ -199,31 +168,52 @@ static const char *name_for(enum name_kind kind, const json_t *router, const cha
     return identity;
 }
 
+/* Selects the router for a server of release 0.5.0, or for a command that does not send the name. */
+static enum exit_code select_router(struct ksctl *k, enum name_kind kind, char **name, const json_t *others)
+{
+    bool removed = false;
+    if (k->named == NULL && kind != NAME_MEMBER && kind != NAME_ROUTER) {
+        const enum exit_code code = is_removed(k, *name, &removed);
+        if (removed)
+            router_note_others(*name, others);
+        if (code != EXIT_DONE || removed)
+            return code;
+    }
+    if (k->named == NULL && json_array_size(others) > 1) {
+        refuse(k, "ambiguous-name", 409,
+               json_sprintf("\"%s\" is ambiguous; use the identity of one of these routers:", *name));
+        router_note_list(others, json_array_size(others));
+        return EXIT_REFUSED;
+    }
+    if (k->named == NULL) {
+        k->named = json_incref(json_array_get(others, 0));
+        router_note_selected(*name, k->named);
+    }
+    replace(name, name_for(kind, k->named, *name));
+    return EXIT_DONE;
+}
+
+/* A current server receives the name as typed. The matches then serve only for the notes that its response
+ * lacks: it does not look for other routers when the name is an identity, and reports no selection for a read. */
 static enum exit_code resolve_router(struct ksctl *k, enum name_kind kind, char **name)
 {
     json_t *response = NULL;
-    bool removed = false;
     if (**name == '\0')
         return EXIT_DONE;
     enum exit_code code = find_routers(k, *name, kind == NAME_BAR ? argument_of(k, "GROUP") : "", &response);
-    json_t *others = json_object_get(response, "branches"), *owner = take_owner(others, *name);
-    json_t *other = json_array_get(others, 0);
-    if (owner == NULL && other != NULL && kind != NAME_MEMBER && kind != NAME_ROUTER)
-        code = is_removed(k, *name, &removed);
-    if (owner != NULL || removed) {
-        warn_of_others(*name, others);
-        if (owner != NULL)
-            replace(k, name, owner, name_for(kind, owner, *name));
-    } else if (code == EXIT_DONE && json_array_size(others) > 1) {
-        fprintf(stderr, "ksctl: \"%s\" is ambiguous; use the identity of one of these routers:\n", *name);
-        print_routers(others);
-        code = EXIT_REFUSED;
-    } else if (code == EXIT_DONE && other != NULL) {
-        fprintf(stderr, "ksctl: \"%s\" is router ", *name);
-        print_router(other);
-        replace(k, name, other, name_for(kind, other, *name));
+    json_t *others = json_object_get(response, "branches");
+    const bool has_match = json_array_size(others) != 0;
+    k->named = take_owner(others, *name);
+    if (k->named != NULL) {
+        router_note_others(*name, others);
+    } else if (json_array_size(others) == 1 && (kind == NAME_MEMBER || kind == NAME_ROUTER)) {
+        k->named = json_incref(json_array_get(others, 0));
+        router_note_selected(*name, k->named);
     }
-    json_decref(owner);
+    if (has_match && (k->command->name == NAME_ADDRESS_OPTION || !client_resolves_names(k->client)))
+        code = select_router(k, kind, name, others);
+    else if (k->named == NULL)
+        client_pass_name(k->client, has_match);
     json_decref(response);
     return code;
 }
@@ -245,11 +235,11 @@ static enum exit_code check_new_identity(struct ksctl *k, const char *name)
     enum exit_code code = find_routers(k, name, "", &response);
     json_t *others = json_object_get(response, "branches"), *owner = take_owner(others, name);
     if (owner == NULL && has_site(others, name) && command_option_value(k->arguments, "--replace") != NULL) {
-        fprintf(stderr, "ksctl: \"%s\" is a site; give the identity of the branch to change:\n", name);
-        print_routers(others);
-        code = EXIT_REFUSED;
+        code = refuse(k, "ambiguous-name", 409,
+                      json_sprintf("\"%s\" is a site; give the identity of the branch to change:", name));
+        router_note_list(others, json_array_size(others));
     } else {
-        warn_of_others(name, others);
+        router_note_others(name, others);
     }
     json_decref(owner);
     json_decref(response);
@@ -322,6 +312,7 @@ enum exit_code names_resolve(struct ksctl *k)
     case NAME_ADMISSION: /* Admitting an address releases it, and leaves the router that had it barred. */
         return is_address(*name) ? EXIT_DONE : resolve_router(k, NAME_BAR, name);
     case NAME_ADDRESS:
+    case NAME_ADDRESS_OPTION:
         return resolve_address(k, name);
     case NAME_NEW:
         return check_new_identity(k, last_argument(k));

@@ -4,8 +4,8 @@
 
 #include "tools/ksctl/command.h"
 
-/* Replaces the names among the command's words and options. They then point into k, and the caller releases
- * k->named after the command. A router's name that matches nothing stays as typed. Prints its errors. */
+/* Replaces a name that the server cannot resolve: that of a key server, or that of a router if the server is
+ * of release 0.5.0. The caller releases k->named after the command. Prints its errors. */
 enum exit_code names_resolve(struct ksctl *k);
 
 #endif
