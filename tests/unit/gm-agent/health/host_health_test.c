@@ -154,7 +154,7 @@ static struct world *open_host(void)
     effects.meter = false;
     w->config.datapath.deny[0] = world_selector("192.168.13.0/24", "192.168.0.0/16");
     w->agent.keys.rekey_group.addr = addr_v4(239, 1, 1, 1);
-    w->agent.keys.teks.entries[0].tek.replay.format = REPLAY_IN_SEQUENCE;
+    w->agent.keys.teks.entries[0].tek.replay = (struct tek_replay){REPLAY_IN_SEQUENCE, .slot_us = 1000};
     assert_int_equal(run(w, &working, 2), NO_CONDITION);
     return w;
 }
