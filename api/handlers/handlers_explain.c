@@ -19,9 +19,15 @@ static err_t read_bar(const struct router_match *match, struct subject_rows *row
 {
     err_t err = E_OK;
     struct ks_rows bars = ks_rows_all(match->survey.txn, TABLE_BARRED, &err);
-    while (out->bar == NULL && ks_rows_next_barred_record(&bars, &rows->bar))
-        if (rows->bar.admitted_count == 0 && identity_alike(&rows->bar.identity, &match->identity))
+    while (out->bar == NULL && ks_rows_next_barred_record(&bars, &rows->bar)) {
+        if (rows->bar.admitted_count > 0 || !identity_alike(&rows->bar.identity, &match->identity))
+            continue;
+        for (size_t i = 0; i < match->survey.group_count; i++)
+            if (match->survey.groups[i]->record.id == rows->bar.group_id)
+                out->bar_group = match->survey.groups[i]->record.config.name;
+        if (out->bar_group != NULL || rows->bar.group_id == BAR_ALL_GROUPS)
             out->bar = &rows->bar;
+    }
     return err;
 }
 

@@ -127,6 +127,14 @@ static bool is_in_contact(const struct health_verdict *verdict)
     return !health_is_quiet(verdict) || verdict->detail == DETAIL_REPORTING;
 }
 
+/* A report does not say at which step its problem lies, so it then confirms none. */
+static enum mark mark_for(const struct explanation *e, bool has_evidence)
+{
+    const bool has_problem =
+        e->report != NULL && e->report->why[0] != '\0' && e->report->problem != REPORT_PROBLEM_NO_REPLIES;
+    return has_evidence && !has_problem ? MARK_GOOD : MARK_OPEN;
+}
+
 static void check_reachable(struct explanation *e)
 {
     char time[TIME_TEXT_MAX], address[ADDR_TEXT_MAX];
@@ -192,7 +200,7 @@ static void check_policy(struct explanation *e)
 {
     const struct group_config *group = e->subject->group;
     const struct member_status *report = e->subject->report;
-    add_step(e, e->report != NULL ? MARK_GOOD : MARK_OPEN, "", "no rejection reported");
+    add_step(e, mark_for(e, e->report != NULL), "", "no rejection reported");
     e->step = "Mode";
     if (e->report != NULL && e->report->mode_known && e->report->mode != group->mode)
         add_step(e, MARK_ODD, "check datapath.direction in gm-agent.conf, or wait for the rekey",
@@ -212,7 +220,7 @@ static void check_policy(struct explanation *e)
 static void check_datapath(struct explanation *e)
 {
     if (e->report != NULL)
-        add_step(e, e->report->datapath == REPORT_DATAPATH_WORKS ? MARK_GOOD : MARK_OPEN, "", "%s",
+        add_step(e, mark_for(e, e->report->datapath == REPORT_DATAPATH_WORKS), "", "%s",
                  report_datapath_name(e->report->datapath));
     else
         add_step(e, MARK_OPEN, "", "%s",
@@ -225,7 +233,7 @@ static void check_rekeyed(struct explanation *e)
     const struct member_record *member = e->subject->member;
     const bool has_acknowledged = member->acks > 0 && member->acked_seq[0] == member->sent_seq[0] &&
                                   member->acked_seq[0] >= member->seq_base;
-    add_step(e, has_acknowledged ? MARK_GOOD : MARK_OPEN, "", "%u sent, %u acknowledged", member->rekeys_sent,
+    add_step(e, mark_for(e, has_acknowledged), "", "%u sent, %u acknowledged", member->rekeys_sent,
              member->acks);
 }
 
@@ -237,7 +245,7 @@ static void check_clock(struct explanation *e)
         add_step(e, MARK_ODD, health_causes[CAUSE_CLOCK].remedy, "the member's clock is off by %d s",
                  e->report->clock_ahead_s);
     else
-        add_step(e, MARK_GOOD, "", "in sync with this server");
+        add_step(e, mark_for(e, true), "", "in sync with this server");
 }
 
 static void check_traffic(struct explanation *e)
@@ -266,18 +274,42 @@ static const struct {
 
 /* ---- The verdict ---- */
 
+static void add_bar(struct explanation *e)
+{
+    char remedy[REMEDY_MAX + ID_TEXT_MAX], time[TIME_TEXT_MAX], name[ID_TEXT_MAX];
+    const struct barred_record *bar = e->subject->bar;
+    struct addr address;
+    identity_format(&bar->identity, name);
+    time_text(api_calendar_ms(bar->since_ms), time);
+    if (e->subject->bar_group != NULL)
+        snprintf(remedy, sizeof(remedy), "If it should be a member, run ksctl members admit %s %s.",
+                 e->subject->bar_group, name);
+    else if (bar->proof_mark == 0 && identity_addr(&bar->identity, &address) == E_OK)
+        snprintf(remedy, sizeof(remedy),
+                 "If it should be a member, run ksctl enrol command GROUP %s, and run the printed command on "
+                 "the router with --force. For a router with a configured key, use ksctl branch add.",
+                 name);
+    else
+        snprintf(remedy, sizeof(remedy), "If it should be a member, run ksctl branch add %s --group GROUP.",
+                 name);
+    if (e->subject->bar_group != NULL)
+        add_step(e, MARK_FAILS, remedy, "barred by %s at %s", bar->by[0] != '\0' ? bar->by : "an operator",
+                 time);
+    else
+        add_step(e, MARK_FAILS, remedy, "barred since its branch was removed at %s", time);
+}
+
 /* A registered router's step does not fail for an intended state, or for a lack of evidence. */
 static void add_verdict(struct explanation *e, enum health_step step)
 {
-    char remedy[REMEDY_MAX], time[TIME_TEXT_MAX];
+    char remedy[REMEDY_MAX];
     const struct health_verdict *verdict = &e->verdict;
     const struct explain_subject *s = e->subject;
     const enum mark mark = step > STEP_REGISTERED && verdict->state < HEALTH_DEGRADED ? MARK_ODD : MARK_FAILS;
     remedy_fill_address(remedy_format(e->health, verdict->cause, verdict->detail, &s->address, remedy),
                         &s->address);
     if (verdict->cause == CAUSE_ACCESS_WITHDRAWN && s->bar != NULL)
-        add_step(e, mark, remedy, "barred by %s at %s", s->bar->by[0] != '\0' ? s->bar->by : "an operator",
-                 time_text(api_calendar_ms(s->bar->since_ms), time));
+        add_bar(e);
     else
         add_step(e, mark, remedy, "%s", verdict->reason);
 }

@@ -10,6 +10,7 @@ struct explain_subject {
     struct addr address;                  /* family 0: unknown */
     const struct health_verdict *verdict; /* NULL: it is not in the branch list. */
     const struct barred_record *bar;      /* that keeps it out, or NULL */
+    const char *bar_group;                /* the name of that bar's group; NULL for a removal */
     /* Its registration in one group. Each may be NULL, and member requires group and verdict. */
     const struct group_config *group;
     const struct member_record *member;

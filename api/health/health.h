@@ -37,6 +37,7 @@ enum health_detail {
     DETAIL_HALF_OPEN,
     DETAIL_CERTIFICATE,
     DETAIL_REVOKED,
+    DETAIL_NO_PPK,
     DETAIL_REPORTING, /* Its agent is in contact. */
     DETAIL_FAILS_OPEN,
     DETAIL_NO_QUORUM,

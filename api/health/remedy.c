@@ -26,6 +26,8 @@ static const struct variant {
      "again."},
     {CAUSE_PHASE1, DETAIL_REVOKED,
      "Give the router a new certificate. If it is retired, run ksctl branch remove ADDRESS."},
+    {CAUSE_PROTOCOL, DETAIL_NO_PPK,
+     "Give the router a key from the servers' ike.ppk (ppk in gm-agent.conf), and make it register again."},
     {CAUSE_SILENT, DETAIL_REPORTING,
      "Its status reports arrive. Look for a filter on UDP 848 between the member and the primary key "
      "server."},
@@ -41,8 +43,8 @@ static const struct variant {
      "Check the router's key server addresses, and routes and filters for UDP 848. If it is behind NAT, look "
      "for the translated address in ksctl status."},
     {CAUSE_ACCESS_WITHDRAWN, DETAIL_UNLISTED,
-     "Switch it off, or stop its agent. To bring it back, see \"Readmit a branch\" in "
-     "docs/how-to/branches.md."},
+     "Switch it off, or stop its agent. To bring it back, authorize it again and give it a valid "
+     "credential."},
 };
 
 static const char *find_variant(enum health_cause cause, enum health_detail detail)

@@ -58,6 +58,7 @@ enum observation_kind {
     OBSERVED_REPLACED,  /* The member refuses this cluster, because it has used a restored copy. */
     OBSERVED_TOO_OLD,   /* The agent lacks the anti-replay format that the group needs. */
     OBSERVED_HALF_OPEN, /* An IKE exchange timed out before the peer authenticated. */
+    OBSERVED_NO_PPK,
     OBSERVED_REVOKED,
     OBSERVED_CERTIFICATE, /* Its certificate is rejected for another reason. */
     OBSERVED_ANTI_REPLAY, /* This and the next two concern third-party routers. */

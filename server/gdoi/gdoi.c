@@ -205,7 +205,7 @@ void gdoi_refuse_disabled(struct core *core, const struct ike_path *path, const 
     core_count(core, METRIC_EXCHANGE_REFUSED);
     if (header->exchange != EXCHANGE_MAIN || !core_rate_allow(core, RATE_UNVERIFIED, &path->peer.addr))
         return;
-    registration_failed(core, OBSERVED_PROTOCOL, ISAKMP, "MM_FAILED", &path->peer.addr, NULL,
+    registration_failed(core, OBSERVED_PHASE1, ISAKMP, "MM_FAILED", &path->peer.addr, NULL,
                         "IKEv1 is disabled (ike.ikev1)");
     limited_event(core, IKMP_MODE_FAILURE, "Main", addr_format(&path->peer.addr, text),
                   "IKEv1 is disabled (ike.ikev1)");

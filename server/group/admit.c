@@ -38,8 +38,10 @@ static void log_unproven_name(struct core *core, const struct group_peer *peer, 
 
 static enum observation_kind kind_of(enum denial denial)
 {
-    if (denial == DENIAL_GDOI || denial == DENIAL_GIKEV2 || denial == DENIAL_NO_PPK)
+    if (denial == DENIAL_GDOI || denial == DENIAL_GIKEV2)
         return OBSERVED_PROTOCOL;
+    if (denial == DENIAL_NO_PPK)
+        return OBSERVED_NO_PPK;
     if (denial == DENIAL_CERTIFICATE_REVOKED)
         return OBSERVED_REVOKED;
     return denial == DENIAL_BARRED ? OBSERVED_BARRED : OBSERVED_UNAUTHORIZED;
