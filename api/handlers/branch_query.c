@@ -167,7 +167,7 @@ static bool has_wanted_verdict(const struct branch_query *query, const struct ro
 
 /* ---- Order ---- */
 
-static struct branch_place place_of(const struct router *router, enum branch_sort sort)
+static struct branch_place place_of(struct router *router, enum branch_sort sort)
 {
     struct branch_place place = {.key = router_key(router), .router = router};
     switch (sort) {
@@ -227,7 +227,7 @@ err_t branch_query_run(const struct branch_query *query, struct survey *survey, 
     if (err != E_OK)
         return err;
     for (size_t i = 0; i < survey->routers.count; i++) {
-        const struct router *r = survey->routers.all[i];
+        struct router *r = survey->routers.all[i];
         if (!is_selected(query, survey, r))
             continue;
         health_counts_add(&out->counts, r->state, r->cause);

@@ -22,7 +22,7 @@ struct branch_place {
     uint64_t number;
     struct bytes text; /* in any letter case */
     struct bytes key;
-    const struct router *router; /* NULL for a cursor */
+    struct router *router; /* NULL for a cursor */
 };
 
 struct branch_query {

@@ -1,11 +1,9 @@
 /* handlers_branch.c - the branch list: every router with its settings and its verdict. */
-#include <stdlib.h>
 #include <string.h>
 
-#include "api/handlers/branch_query.h"
+#include "api/handlers/branch_listings.h"
 #include "api/handlers/handlers.h"
 #include "api/handlers/router_call.h"
-#include "api/handlers/survey_call.h"
 #include "api/view/view.h"
 #include "api/view/view_doc.h"
 
@@ -107,18 +105,16 @@ static json_t *page_json(struct survey *survey, const struct branch_query *query
 
 void handle_branches(struct call *call, struct reply *reply)
 {
-    struct branch_page page = {0};
     struct branch_query query;
-    struct survey survey;
+    json_t *page = NULL;
     if (!branch_query_read(&query, call, reply))
         return;
-    err_t err = survey_call_init(&survey, call, reply, NULL);
+    err_t err = call_read(call, reply);
+    reply->tag[0] = '\0'; /* Evidence ages without any change to the store. */
     if (err == E_OK)
-        err = branch_query_run(&query, &survey, &page);
+        err = branch_listings_page(call, &query, page_json, &page);
     if (err == E_OK)
-        reply_json(reply, 200, page_json(&survey, &query, &page));
+        reply_json(reply, 200, page);
     else
         reply_error(reply, err, "Reading the branches");
-    free(page.places);
-    survey_call_close(&survey);
 }

@@ -156,6 +156,7 @@ struct api_options {
         *_Atomic store; /* NULL: none yet, http_server_attach brings it; what reads it is not ready */
     struct event_ring *ring;
     struct mailbox *mailbox;
+    struct branch_listings *listings;       /* may be NULL */
     const struct op_def *const *operations; /* indexed by row of routes.def */
     void *context;
     void (*health)(void *context, struct api_health *out);   /* any thread */

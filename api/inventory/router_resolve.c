@@ -108,6 +108,25 @@ static bool is_candidate(const struct resolver *r, const struct router *router)
     return router->name_kind != NAME_NONE && survey_is_in_group(&r->match->survey, router, r->query.group_id);
 }
 
+static void collect_candidates(struct resolver *r)
+{
+    struct router_match *match = r->match;
+    const struct router_set *routers = &match->survey.routers;
+    for (size_t i = 0; i < routers->count; i++) {
+        const struct router *router = routers->all[i];
+        if (!is_candidate(r, router))
+            continue;
+        if (router->name_kind == NAME_IDENTITY) {
+            select_router(match, router);
+            continue;
+        }
+        add_other(match,
+                  (struct router_candidate){router_identity(router), router->address, router_site(router)});
+        if (r->other == NULL || router->name_kind > r->other->name_kind)
+            r->other = router;
+    }
+}
+
 static err_t find_listed(struct resolver *r)
 {
     struct router_match *match = r->match;
@@ -122,19 +141,7 @@ static err_t find_listed(struct resolver *r)
         return E_OK;
     }
     err = router_name_mark(&match->name, &match->survey);
-    for (size_t i = 0; i < routers->count && err == E_OK; i++) {
-        const struct router *router = routers->all[i];
-        if (!is_candidate(r, router))
-            continue;
-        if (router->name_kind == NAME_IDENTITY) {
-            select_router(match, router);
-            continue;
-        }
-        add_other(match,
-                  (struct router_candidate){router_identity(router), router->address, router_site(router)});
-        if (r->other == NULL || router->name_kind > r->other->name_kind)
-            r->other = router;
-    }
+    collect_candidates(r);
     return err;
 }
 
@@ -213,6 +220,18 @@ static void select_former(struct resolver *r)
         match->address = (struct addr){0}; /* Another router may have it now. */
 }
 
+/* Nothing matches in the group, but a router of another group can be barred in advance. A bar on its site or its
+ * source address would have no effect. */
+static void search_other_groups(struct resolver *r)
+{
+    const struct router_set *routers = &r->match->survey.routers;
+    for (size_t i = 0; i < routers->count; i++)
+        if (routers->all[i]->name_kind > NAME_LOCATION)
+            return;
+    r->query.group_id = 0;
+    collect_candidates(r);
+}
+
 static void decide(struct resolver *r)
 {
     struct router_match *match = r->match;
@@ -222,6 +241,8 @@ static void decide(struct resolver *r)
         select_former(r);
         return;
     }
+    if (r->other == NULL && r->query.use != ROUTER_READ)
+        search_other_groups(r);
     if (r->other == NULL)
         return;
     if (r->former_match != FORMER_NONE)

@@ -23,7 +23,7 @@ enum router_use {
 struct router_query {
     const char *text;
     enum router_use use;
-    uint32_t group_id; /* limits the search to one group; 0: all groups */
+    uint32_t group_id; /* whose routers take precedence; 0: none */
 };
 
 struct router_candidate {

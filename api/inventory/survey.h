@@ -57,6 +57,9 @@ void survey_read_registration(const struct router *router, struct router_registr
 
 /* The whole verdict, of which struct router keeps only the state and the cause. */
 void survey_judge(struct survey *survey, const struct router *router, struct health_verdict *out);
+/* Reads the rows of a router from an earlier survey of the same groups again. Its row_key must still be valid.
+ * Returns false if a row is gone or the verdict has changed. */
+bool survey_refresh(struct survey *survey, struct router *router);
 /* The verdict of one entry in a group's member table, which may be superseded. Requires a survey of all
  * routers. The member's last report is left in *report; returns false if there is none. */
 bool survey_judge_member(struct survey *survey, const struct member_record *member,

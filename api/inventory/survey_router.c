@@ -128,3 +128,18 @@ void survey_judge(struct survey *s, const struct router *router, struct health_v
     if (health_is_quiet(out) || out->cause == CAUSE_ABSENT)
         standing_name_successor(s, router, &router->address, router->contact_ms, out);
 }
+
+bool survey_refresh(struct survey *s, struct router *router)
+{
+    static const enum store_table tables[] = {[SOURCE_MEMBER] = TABLE_MEMBER,
+                                              [SOURCE_ABSENCE] = TABLE_ABSENCE,
+                                              [SOURCE_DEPARTURE] = TABLE_DEPARTURE};
+    struct health_verdict verdict;
+    if ((router->branch.len != 0 &&
+         store_get(s->txn, TABLE_BRANCH, router_key(router), &router->branch) != E_OK) ||
+        (router->source != SOURCE_NONE &&
+         store_get(s->txn, tables[router->source], router->row_key, &router->row) != E_OK))
+        return false;
+    survey_judge(s, router, &verdict);
+    return verdict.state == router->state && verdict.cause == router->cause;
+}

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/handlers/branch_listings.h"
 #include "api/http/api_calendar.h"
 #include "base/ignore.h"
 #include "server/daemon/server_parts.h"
@@ -248,6 +249,8 @@ err_t server_api_open(struct server *server)
             http_server_attach(server->http, cluster_store(server->cluster));
         return E_OK;
     }
+    if (server->listings == NULL)
+        server->listings = branch_listings_open();
     struct api_options options = {.listen = server->config->api.listen,
                                   .socket = server->config->api.socket,
                                   .port_writes = server->config->api.loopback_writes,
@@ -255,6 +258,7 @@ err_t server_api_open(struct server *server)
                                   .store = server->cluster != NULL ? cluster_store(server->cluster) : NULL,
                                   .ring = server->options.ring,
                                   .mailbox = server->mailbox,
+                                  .listings = server->listings,
                                   .operations = rest_operations,
                                   .context = server,
                                   .health = health_read,
@@ -289,6 +293,8 @@ void server_api_close(struct server *server)
     server_dispatch_flush(server);
     http_server_free(server->http); /* joins the HTTP thread, so no further wake-up can arrive */
     server->http = NULL;
+    branch_listings_free(server->listings);
+    server->listings = NULL;
     server_dispatch_close(server);
     server_own_show(server, NULL);
     if (server->mail_open)

@@ -163,6 +163,7 @@ struct server {
     /* the REST API */
     struct http_server *http;
     struct mailbox *mailbox;
+    struct branch_listings *listings;
     uv_async_t mail_wake;
     bool mail_open;
     struct dispatcher dispatcher;

@@ -10,8 +10,10 @@ from cluster import cpu_s
 from scale import BULK, DIR, PSK, address, branch, request, wait
 
 PATHS = "/v1/health", "/metrics", "/v1/overview", "/v1/members?trouble=any", "/v1/members", "/v1/branches"
-NEW_PATHS = "/v1/branches?state=attention", "/v1/branches?sort=last_contact", "/v1/branches?q=York"
-ROUNDS = 61
+NEW_PATHS = "/v1/branches?state=attention", "/v1/branches?sort=last_contact", "/v1/branches?q=York", "/v1/branches?name=York"
+LOOKUPS = f"/v1/branches/{address(7)}", f"/v1/groups/G1/members/{address(7)}"
+LISTING = "/v1/branches?limit=1000"  # All its pages are read.
+ROUNDS, LISTING_ROUNDS = 61, 5
 
 
 def provision(size):
@@ -29,19 +31,21 @@ def request_cpu_ms(path):
             return cpu_s(pid) - int(file.read().split()[0]) / 1e9
 
     before = worker_cpu_s()
-    request(1, "GET", path)
+    page = request(1, "GET", path)
+    while path == LISTING and page["next"]:
+        page = request(1, "GET", f"{path}&cursor={page['next']}")
     return (worker_cpu_s() - before) * 1e3
 
 
-def measure(paths):
+def measure(paths, count=ROUNDS):
     """Returns each path's lowest and median time. The paths take turns, so that a slow period affects all alike."""
-    rounds = [[request_cpu_ms(path) for path in paths] for _ in range(ROUNDS)]
+    rounds = [[request_cpu_ms(path) for path in paths] for _ in range(count)]
     return {path: (min(times), statistics.median(times)) for path, times in zip(paths, zip(*rounds))}
 
 
 def baseline(size):
     wait("the first reports", lambda: request(1, "GET", "/v1/health")["groups"][0]["members"]["healthy"] == size, 5)
-    (DIR / "baseline.json").write_text(json.dumps(measure(PATHS)))
+    (DIR / "baseline.json").write_text(json.dumps(measure(PATHS + LOOKUPS) | measure([LISTING], LISTING_ROUNDS)))
 
 
 def current(size):
@@ -53,7 +57,7 @@ def current(size):
 
     wait("a report from every branch", all_have_reported, 10)
     before = json.loads((DIR / "baseline.json").read_text())
-    after = measure(PATHS + NEW_PATHS)
+    after = measure(PATHS + LOOKUPS + NEW_PATHS) | measure([LISTING], LISTING_ROUNDS)
     for i, statistic in enumerate(("lowest", "median")):
         lab.table([(path, f"{ms[i]:.1f}", *((f"{before[path][i]:.1f}", f"{ms[i] / before[path][i]:.2f}") if path in before else ("", "")))
                    for path, ms in after.items()],

@@ -1,5 +1,6 @@
 /* The branch list has every router once, in the requested order, and every other view of health agrees with it.
  * Routers are generated from a fate and an origin, which alone give the expected entry. */
+#include "api/handlers/branch_listings.h"
 #include "storage/record_absence.h"
 #include "storage/record_branch.h"
 #include "tests/lib/seeded.h"
@@ -40,7 +41,7 @@ static const struct fate {
   enrolled_only = {.state = "unknown", .cause = "not-registered"},
   provisioned_later = {"failed", "absent", .is_absent = true, .is_anonymous = true, .silent_s = 9000};
 
-static struct router {
+static struct model {
     const struct fate *fate;
     enum origin origin;
     char name[ID_TEXT_MAX], site[NAME_MAX_LEN], address[ADDR_TEXT_MAX];
@@ -106,7 +107,7 @@ static void put_registration(struct store_txn *txn, struct member_record member,
     fixture_put(txn, TABLE_ABSENCE, member_row_key(member.group_id, &member.identity), &w);
 }
 
-static void put_inventory(struct store_txn *txn, const struct router *r, const struct identity *identity)
+static void put_inventory(struct store_txn *txn, const struct model *r, const struct identity *identity)
 {
     uint8_t row[BRANCH_ROW_MAX];
     struct writer w = writer_over(row, sizeof(row));
@@ -131,7 +132,7 @@ static void put_inventory(struct store_txn *txn, const struct router *r, const s
 }
 
 /* A working router may have left a quiet or absent entry: under an earlier name, or in an earlier group. */
-static void put_leftover(struct store_txn *txn, const struct router *r, struct member_record member,
+static void put_leftover(struct store_txn *txn, const struct model *r, struct member_record member,
                          unsigned n)
 {
     const unsigned silent_s = 2 * 86400;
@@ -153,9 +154,9 @@ static void put_leftover(struct store_txn *txn, const struct router *r, struct m
 static void put_router(struct store_txn *txn, unsigned n)
 {
     static const char *const sites[] = {"", "New York", "leeds", "Leiden", "York"};
-    struct router *r = &routers[n];
+    struct model *r = &routers[n];
     const enum naming naming = seeded_below(NAMING_COUNT);
-    *r = (struct router){&fates[seeded_below(ARRAY_LEN(fates))], .origin = seeded_below(ORIGIN_COUNT)};
+    *r = (struct model){&fates[seeded_below(ARRAY_LEN(fates))], .origin = seeded_below(ORIGIN_COUNT)};
     const bool has_registered = r->fate->is_member || r->fate->is_absent;
     if ((r->origin == ENROLLED && naming != BY_IPV4) || (r->origin == POLICY && !has_registered))
         r->origin = PROVISIONED;
@@ -190,13 +191,32 @@ static void put_router(struct store_txn *txn, unsigned n)
         put_registration(txn, member, &fates[0], n);
 }
 
+static _Atomic uint64_t elapsed_ms;
+
+static uint64_t now_ms(void *context)
+{
+    return fixture_now(context) + elapsed_ms;
+}
+
+static int teardown_routers(void **state)
+{
+    struct branch_listings *listings = ((struct fixture *)*state)->options.listings;
+    teardown_server(state);
+    branch_listings_free(listings);
+    return 0;
+}
+
 static int setup_routers(void **state)
 {
     struct store_txn *txn;
     uint8_t row[4096];
     struct writer w = writer_over(row, sizeof(row));
     seeded_setup(state);
-    setup_server(state);
+    struct fixture *f = *state = malloc(sizeof(*f));
+    fixture_open(f);
+    f->options.listings = branch_listings_open();
+    f->options.now_ms = now_ms;
+    fixture_serve(f);
     assert_ok(store_begin_write(((struct fixture *)*state)->store, &txn));
     store_clear(txn, TABLE_MEMBER);
     store_clear(txn, TABLE_REPORT);
@@ -215,9 +235,9 @@ static const char *text_in(const json_t *row, const char *object, const char *fi
     return text != NULL ? text : "";
 }
 
-static const struct router *router_of(const json_t *row)
+static const struct model *router_of(const json_t *row)
 {
-    const struct router *r = routers;
+    const struct model *r = routers;
     while (r < routers + ROUTER_COUNT && strcmp(r->name, text_in(row, NULL, "identity")) != 0)
         r++;
     seeded_check(r < routers + ROUTER_COUNT, "%s is not a router", text_in(row, NULL, "identity"));
@@ -251,7 +271,7 @@ static json_t *list_all(struct fixture *f, unsigned limit, const char *query)
     return rows;
 }
 
-static void expect_listed(struct fixture *f, const char *query, bool (*is_wanted)(const struct router *r))
+static void expect_listed(struct fixture *f, const char *query, bool (*is_wanted)(const struct model *r))
 {
     unsigned times[ROUTER_COUNT] = {0}, wanted = 0;
     json_t *rows = list_all(f, 20, query);
@@ -266,7 +286,7 @@ static void expect_listed(struct fixture *f, const char *query, bool (*is_wanted
 }
 
 #define FILTER(name, condition)                                                                              \
-    static bool name(const struct router *r)                                                                 \
+    static bool name(const struct model *r)                                                                  \
     {                                                                                                        \
         return condition;                                                                                    \
     }
@@ -297,7 +317,7 @@ static void every_view_has_the_same_verdict(void **state)
     char target[2 * ID_TEXT_MAX];
     for (size_t i = 0; i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);
-        const struct router *r = router_of(row);
+        const struct model *r = router_of(row);
         const char *cause = text_in(row, "health", "cause");
         bool has_registered = r->fate->is_member || r->fate->is_absent;
         seeded_check(strcmp(cause, r->fate->cause != NULL ? r->fate->cause : "") == 0, "%s: %s", r->name,
@@ -345,7 +365,7 @@ static void every_view_has_the_same_verdict(void **state)
 static unsigned count_troubled(const char *cause, bool with_absent)
 {
     unsigned count = 0;
-    for (const struct router *r = routers; r < routers + ROUTER_COUNT; r++)
+    for (const struct model *r = routers; r < routers + ROUTER_COUNT; r++)
         count += needs_attention(r->fate) && (r->fate->is_member || (with_absent && r->fate->is_absent)) &&
                  (strcmp(cause, "any") == 0 || strcmp(cause, r->fate->cause) == 0);
     return count;
@@ -426,7 +446,7 @@ static void pages_follow_the_requested_order(void **state)
     }
 }
 
-/* This test and the next run last, because they add routers. */
+/* This test and the next two run last, because they add routers. */
 static void only_a_new_router_supersedes_an_absent_one_at_its_address(void **state)
 {
     for (unsigned has_returned = 0; has_returned <= 1; has_returned++) {
@@ -460,7 +480,7 @@ static void a_provisioned_branch_names_its_successor(void **state)
         renamed.identity = subject_of(990 + i);
         renamed.first_ms = renamed.last_ms = FIXTURE_NOW_MS - 86400000;
         assert_ok(store_begin_write(((struct fixture *)*state)->store, &txn));
-        put_inventory(txn, &(struct router){&old[i], .origin = PROVISIONED}, &member.identity);
+        put_inventory(txn, &(struct model){&old[i], .origin = PROVISIONED}, &member.identity);
         put_registration(txn, member, &old[i], 0);
         put_registration(txn, renamed, &fates[0], 0);
         assert_ok(store_commit(txn));
@@ -471,6 +491,54 @@ static void a_provisioned_branch_names_its_successor(void **state)
                                identity_format(&renamed.identity, successor)));
         answer_close(&a);
     }
+}
+
+/* Adds or changes the member 10.7.0.N, or deletes it if fate is NULL. */
+static void set_member(struct fixture *f, unsigned n, const struct fate *fate, bool is_audited)
+{
+    char address[ADDR_TEXT_MAX];
+    struct store_txn *txn;
+    snprintf(address, sizeof(address), "10.7.0.%u", n);
+    const struct member_record member = fixture_member(G1, address, 0x0a);
+    const struct row_key key = member_row_key(G1, &member.identity), audit_key = audit_row_key(n);
+    assert_ok(store_begin_write(f->store, &txn));
+    if (fate != NULL)
+        put_registration(txn, member, fate, 0);
+    else
+        store_delete(txn, TABLE_MEMBER, row_key_bytes(&key));
+    if (is_audited)
+        store_put(txn, TABLE_AUDIT, row_key_bytes(&audit_key), bytes_of_text("record"));
+    assert_ok(store_commit(txn));
+}
+
+static json_int_t healthy_on_page(struct fixture *f, const char *cursor)
+{
+    char target[128];
+    snprintf(target, sizeof(target), "/v1/branches?q=10.7.0.&state=healthy&limit=1%s", cursor);
+    struct answer a = get(f, target);
+    const json_int_t total = json_integer_value(at(&a, "total"));
+    assert_at_text(&a, "branches.0.health.state", "healthy");
+    answer_close(&a);
+    return total;
+}
+
+static void later_pages_share_a_survey_until_it_is_outdated(void **state)
+{
+    for (unsigned n = 1; n <= 12; n++)
+        set_member(*state, n, &fates[0], false);
+    assert_int_equal(healthy_on_page(*state, "&cursor=10.7.0.2"), 12);
+    set_member(*state, 13, &fates[0], false);
+    assert_int_equal(healthy_on_page(*state, ""), 13);
+    assert_int_equal(healthy_on_page(*state, "&cursor=10.7.0.3"), 12);
+    elapsed_ms += LISTING_AGE_MS_MAX + 1;
+    assert_int_equal(healthy_on_page(*state, "&cursor=10.7.0.4"), 13);
+    set_member(*state, 14, &fates[0], true);
+    assert_int_equal(healthy_on_page(*state, "&cursor=10.7.0.5"), 14);
+    set_member(*state, 6, NULL, false);
+    assert_int_equal(healthy_on_page(*state, "&cursor=10.7.0.6"), 13);
+    set_member(*state, 8,
+               &(struct fate){.is_member = true, .reports = true, .datapath = REPORT_DATAPATH_CLOSED}, false);
+    assert_int_equal(healthy_on_page(*state, "&cursor=10.7.0.8"), 12);
 }
 
 static void a_bad_parameter_is_named(void **state)
@@ -499,6 +567,7 @@ int main(void)
         cmocka_unit_test(a_bad_parameter_is_named),
         cmocka_unit_test(only_a_new_router_supersedes_an_absent_one_at_its_address),
         cmocka_unit_test(a_provisioned_branch_names_its_successor),
+        cmocka_unit_test(later_pages_share_a_survey_until_it_is_outdated),
     };
-    return cmocka_run_group_tests(tests, setup_routers, teardown_server);
+    return cmocka_run_group_tests(tests, setup_routers, teardown_routers);
 }

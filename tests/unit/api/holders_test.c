@@ -106,11 +106,23 @@ static void wrong_questions_are_refused(void **state)
     }
 }
 
+static void a_deleted_group_keeps_its_history(void **state)
+{
+    char names[1024];
+    bool complete;
+    struct store_txn *txn;
+    assert_ok(store_begin_write(((struct fixture *)*state)->store, &txn));
+    store_clear(txn, TABLE_GROUP);
+    assert_ok(store_commit(txn));
+    names_at(*state, FIXTURE_NOW_MS - 29ULL * HOUR_MS, 100, names, &complete);
+    assert_string_equal(names, "10.1.13.78 ");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown_server)
-    const struct CMUnitTest tests[] = {TEST(those_who_left_since_count),
-                                       TEST(what_is_not_known_any_more_is_told),
-                                       TEST(wrong_questions_are_refused)};
+    const struct CMUnitTest tests[] = {
+        TEST(those_who_left_since_count), TEST(what_is_not_known_any_more_is_told),
+        TEST(a_deleted_group_keeps_its_history), TEST(wrong_questions_are_refused)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -369,6 +369,11 @@ static void rest_operations_run_through_the_dispatcher(void **state)
         {"POST", "/v1/groups/G1/members/127.0.0.1/admit", "", "", 404, "127.0.0.1 is not barred from group G1"},
         {"POST", "/v1/groups/G1/members/127.0.0.1/remove", "", "", 202, "\"key_of\": \"127.0.0.0/8\""},
         {"POST", "/v1/groups/G1/members/127.0.0.1/admit", "", "", 202, "\"admitted\""},
+        {"PUT", "/v1/branches/127.0.0.9", "",
+         "{\"credential\":\"enrolment\",\"groups\":[\"G1\"],\"site\":\"New York\"}", 200, "added"},
+        {"POST", "/v1/groups/G1/enrolments", "", "{\"member\":\"new york\"}", 202, "\"identity\": \"127.0.0.9\""},
+        {"DELETE", "/v1/branches/New%20York", "", "", 200, "branch 127.0.0.9 removed"},
+        {"GET", "/v1/audit?what=York", "", "", 200, "router: 127.0.0.9"},
         {"POST", "/v1/tokens", key, token, 202, "\"ksd_"},
         {"POST", "/v1/tokens", "", token, 409, "ada already exists"},
         {"POST", "/v1/tokens", key, token, 202, "\"ksd_"},
@@ -402,12 +407,45 @@ static void rest_operations_run_through_the_dispatcher(void **state)
     client_close(&c);
 }
 
+static void an_unknown_group_is_the_same_problem_on_every_route(void **state)
+{
+    static const char *const routes[][2] = {
+        {"GET", "/v1/branches?group={g}"}, {"GET", "/v1/members?group={g}"}, {"GET", "/v1/audit/holders?group={g}"},
+#define ROUTE(name, method, path, ...) {#method, path},
+#include "api/routes.def"
+#undef ROUTE
+    };
+    static const char *const bodies[][2] = {{"/enrolments", "{\"member\":\"127.0.0.2\"}"},
+                                            {"/probe", "{\"server\":\"127.0.0.2\"}"},
+                                            {"/lead", "{\"left\":0}"},
+                                            {"/acl", "{\"entries\":[]}"}};
+    struct daemon d;
+    char headers[160];
+    (void)state;
+    daemon_start(&d);
+    for (size_t i = 0; i < ARRAY_LEN(routes); i++) {
+        const char *method = routes[i][0], *target = routes[i][1], *body = method[0] == 'P' ? "{}" : "";
+        bool creates_it = strcmp(method, "PUT") == 0 && strstr(target, "/acl") == NULL;
+        if (strstr(target, "{g}") == NULL || creates_it) /* The placeholder serves as the unknown name. */
+            continue;
+        for (size_t k = 0; k < ARRAY_LEN(bodies) && method[0] == 'P'; k++)
+            body = strstr(target, bodies[k][0]) != NULL ? bodies[k][1] : body;
+        snprintf(headers, sizeof(headers), "Content-Type: application/json\r\nContent-Length: %zu\r\n", strlen(body));
+        struct answer a = request_plain(&(struct fixture){.server = d.server->http}, method, target, headers, body);
+        if (a.status != 404 || strstr(a.body, "no-such-group") == NULL || strstr(a.body, "{g}") == NULL)
+            fail_msg("%s %s: %s", method, target, a.body);
+        answer_close(&a);
+    }
+    daemon_stop(&d);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_member_registers_is_rekeyed_and_survives_a_restart, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(rest_operations_run_through_the_dispatcher, setup, teardown),
+        cmocka_unit_test_setup_teardown(an_unknown_group_is_the_same_problem_on_every_route, setup, teardown),
         cmocka_unit_test_setup_teardown(a_stop_with_everything_under_way_is_clean, setup, teardown),
         cmocka_unit_test_setup_teardown(a_socket_that_cannot_be_bound_is_reported, setup, teardown),
     };
