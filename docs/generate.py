@@ -166,12 +166,27 @@ API_GUIDE = r"""
 - **Consistency.** A write returns after it is committed and applied, so a later GET on that server reflects it.
 - **Caching.** Responses from replicated state include `X-Applied-Index` (the Raft index) and an `ETag`. Send the ETag in
   `If-None-Match` to get 304 if nothing has been committed since.
-- **Pagination.** In member lists, `next` is the `cursor` for the next page, or null. Members that register during
-  pagination may be omitted, but none appears twice.
+- **Pagination.** In lists, `next` is the `cursor` for the next page, or null. Members that register during
+  pagination may be omitted, but none appears twice. The first page of `/v1/branches` is always current. In the order
+  by identity, later pages can be up to 10 seconds old.
 - **Compression.** With `Accept-Encoding: gzip`, lists of 8 kB or more are compressed and keep the same weak `ETag`. POST
   responses can contain tokens and are never compressed, so the compressed length cannot reveal a secret.
 - **Event stream.** `GET /v1/events` with `Accept: text/event-stream` streams server-sent events, starting from `after`,
   `Last-Event-ID` or the current time. A client that stops reading is disconnected.
+
+## Router names
+
+A route that refers to an existing router accepts its identity, a name in its certificate, its address or its site. So do the
+filters `peer` and `address`. Reads also accept `ADDRESS:PORT`. `GET /v1/branches?name=NAME` lists every router with a name.
+
+- An exact identity takes precedence. For a change, so does the identity of a former, barred or removed router.
+- A name that several routers share returns 409 (`ambiguous-name`), with their `count` and up to 20 `candidates`. A removal by an
+  address that a former router also had is rejected in the same way, so that a repeated request cannot remove the address's next owner.
+- A change by another name than the identity returns the selected router in `resolved`, and records it in the audit log.
+- Admitting or enrolling an address applies to that address, and adding a branch always uses the given identity.
+- An identity that matches no router can be barred in advance. The response then has `"known": false`.
+
+Scripts should use identities. Any other name requires a search of all routers, and a site can pass to a replacement router.
 
 ## Limits
 

@@ -106,7 +106,7 @@ void handle_overview(struct call *call, struct reply *reply)
         return;
     struct survey survey;
     json_t *groups = json_array();
-    err_t err = survey_call_init(&survey, call, reply, NULL);
+    err_t err = survey_call_init(&survey, call, reply);
     for (size_t i = 0; i < survey.group_count && err == E_OK; i++)
         if (json_array_append_new(groups, group_json(call, &survey, i, &err)) != 0 && err == E_OK)
             err = E_NO_MEMORY;

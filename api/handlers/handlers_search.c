@@ -135,7 +135,7 @@ void handle_search(struct call *call, struct reply *reply)
         return;
     s.array = json_array();
     handler_node_id(call, s.node_id);
-    err_t err = survey_call_init(&s.survey, call, reply, NULL);
+    err_t err = survey_call_init(&s.survey, call, reply);
     struct router_name name;
     router_name_init(&name, s.text);
     if (err == E_OK && name.identity.len != 0)

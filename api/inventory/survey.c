@@ -112,7 +112,8 @@ err_t survey_init(struct survey *s, struct store_txn *txn, struct health *health
         add_router(s, s->routers.all[i]);
     for (size_t i = 0; i < s->group_count && err == E_OK; i++)
         health_finish_group(health, i);
-    health_add_attempts(health);
+    if (only == NULL)
+        health_add_attempts(health);
     return err != E_OK ? err : s->routers.index_err;
 }
 

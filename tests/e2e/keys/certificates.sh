@@ -141,6 +141,14 @@ check "and its second name with it" refused twice 'KS_GM_BARRED: GM branch\.exam
 netlab_ksctl 3 members admit G1 10.1.13.2
 gm1_with twice 10.1.13.3
 check "until it is admitted" netlab_wait 20 netlab_registered 1
+remove_by_address() {
+    curl -fsS --unix-socket "$NETLAB_DIR/ks3.data/ksd.sock" --json '{}' http://localhost/v1/groups/G1/members/10.1.13.3/remove |
+        json_test '.removed == "branch.example"'
+}
+check "the API finds it by an address that is not in its certificate" netlab_wait 10 netlab_api 3 /v1/groups/G1/members/10.1.13.3
+check "and removes it by that address" remove_by_address
+check "so that it gets no keys" refused twice 'KS_GM_BARRED: GM branch\.example' 10.1.13.3
+netlab_ksctl 3 members admit G1 branch.example
 
 openssl ca -config "$pki/company/ca.cnf" -revoke "$pki/branch.pem" >> "$pki/openssl.out" 2>&1
 gm1_with branch

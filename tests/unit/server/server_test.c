@@ -371,7 +371,7 @@ static void rest_operations_run_through_the_dispatcher(void **state)
         {"POST", "/v1/groups/G1/members/127.0.0.1/admit", "", "", 202, "\"admitted\""},
         {"PUT", "/v1/branches/127.0.0.9", "",
          "{\"credential\":\"enrolment\",\"groups\":[\"G1\"],\"site\":\"New York\"}", 200, "added"},
-        {"POST", "/v1/groups/G1/enrolments", "", "{\"member\":\"new york\"}", 202, "\"identity\": \"127.0.0.9\""},
+        {"POST", "/v1/groups/G1/members/new%20york/remove", "", "", 202, "\"removed\": \"127.0.0.9\""},
         {"DELETE", "/v1/branches/New%20York", "", "", 200, "branch 127.0.0.9 removed"},
         {"GET", "/v1/audit?what=York", "", "", 200, "router: 127.0.0.9"},
         {"POST", "/v1/tokens", key, token, 202, "\"ksd_"},
@@ -420,9 +420,12 @@ static void an_unknown_group_is_the_same_problem_on_every_route(void **state)
                                             {"/lead", "{\"left\":0}"},
                                             {"/acl", "{\"entries\":[]}"}};
     struct daemon d;
+    struct client c;
     char headers[160];
     (void)state;
     daemon_start(&d);
+    client_open(&c, &d.at);
+    client_register(&c); /* This waits until the server is ready. */
     for (size_t i = 0; i < ARRAY_LEN(routes); i++) {
         const char *method = routes[i][0], *target = routes[i][1], *body = method[0] == 'P' ? "{}" : "";
         bool creates_it = strcmp(method, "PUT") == 0 && strstr(target, "/acl") == NULL;
@@ -437,6 +440,7 @@ static void an_unknown_group_is_the_same_problem_on_every_route(void **state)
         answer_close(&a);
     }
     daemon_stop(&d);
+    client_close(&c);
 }
 
 int main(void)
