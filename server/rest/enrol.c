@@ -46,6 +46,8 @@ static bool is_removed(const struct op *op)
 static err_t run_token(struct op *op)
 {
     struct enrol_input *enrol = op->data;
+    if (ks_state_group_by_name(cluster_state(op->cluster), enrol->group) == NULL)
+        return E_UNKNOWN_GROUP;
     enrol->readmits = enrol->may_readmit && is_removed(op);
     return cluster_enrol_token(op->cluster, enrol->group, &enrol->member, enrol->readmits, enrol->token,
                                op_committed, op);
