@@ -102,19 +102,6 @@ static enum exit_code fetch_member(struct ksctl *k, const char *g, const char *m
     return *out != NULL ? EXIT_DONE : no_memory();
 }
 
-/* Only a server that pages the list can filter it. An address needs no escaping. */
-static enum exit_code fetch_barred(struct ksctl *k, const char *g, const char *member, json_t **out)
-{
-    char query[64];
-    enum exit_code code = client_get(k->client, PATH_barred, g, "", "", false, out);
-    if (code != EXIT_DONE || *text_at(*out, "next") == '\0')
-        return code;
-    json_decref(*out);
-    bool is_address = member != NULL && member[strspn(member, "0123456789abcdef.:")] == '\0';
-    snprintf(query, sizeof(query), "%s%s", is_address ? "?q=" : "", is_address ? member : "");
-    return fetch_pages(k, (struct client_request){PATH_barred, g, .query = query}, "barred", out);
-}
-
 static enum exit_code fetch_one(struct ksctl *k, json_t *group, unsigned needs, const char *member,
                                 json_t *entry)
 {
@@ -128,10 +115,6 @@ static enum exit_code fetch_one(struct ksctl *k, json_t *group, unsigned needs, 
     if (code == EXIT_DONE && (needs & NEED_REKEYS) != 0) {
         code = client_get(k->client, PATH_rekeys, g, "", "", false, &part);
         code = put(entry, "rekeys", part, code);
-    }
-    if (code == EXIT_DONE && (needs & NEED_BARRED) != 0) {
-        code = fetch_barred(k, g, member, &part);
-        code = put(entry, "barred", part, code);
     }
     if (code == EXIT_DONE && (needs & NEED_UPSTREAM) != 0) {
         if (client_get(k->client, PATH_upstream, g, "", "", true, &part) == EXIT_DONE)

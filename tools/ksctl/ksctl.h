@@ -95,15 +95,14 @@ void client_keep_refusal(struct client *client, json_t *problem);
 json_t *client_take_refusal(struct client *client);
 
 /* fetch.c: what a command needs, for each group: an array of objects {"group", "policy", "members",
- * "rekeys", "barred", "elsewhere"}, each as the API gave it, members of all pages in one. */
+ * "rekeys", "upstream", "elsewhere"}, each as the API gave it, members of all pages in one. */
 enum need {
     NEED_GROUP = 0,
     NEED_POLICY = 1,
     NEED_MEMBERS = 2,
     NEED_REKEYS = 4,
-    NEED_UPSTREAM = 8, /* omitted if the server does not provide it */
-    NEED_BARRED = 16,
-    NEED_ELSEWHERE = 32, /* members of key servers outside the cluster, likewise */
+    NEED_UPSTREAM = 8,   /* omitted if the server does not provide it */
+    NEED_ELSEWHERE = 16, /* members of key servers outside the cluster, likewise */
 };
 /* member: only this one, as "members" with at most one element; NULL: all. */
 enum exit_code fetch_groups(struct ksctl *k, unsigned needs, const char *member, json_t **out);
