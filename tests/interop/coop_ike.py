@@ -154,16 +154,21 @@ def _header(cookies: bytes, first: int, exchange: int, message_id: int, length: 
 # Main mode
 
 class _Modp:
-    number = 14
+    number, prime, size = 14, _MODP_2048, 256
 
     def __init__(self) -> None:
         self._secret = secrets.randbits(512)
-        self.public = pow(2, self._secret, _MODP_2048).to_bytes(256, "big")
+        self.public = pow(2, self._secret, self.prime).to_bytes(self.size, "big")
 
     def shared(self, public: bytes) -> bytes:
         value = int.from_bytes(public, "big")
-        require(len(public) == 256 and 1 < value < _MODP_2048 - 1, "key exchange: not of group 14")
-        return pow(value, self._secret, _MODP_2048).to_bytes(256, "big")
+        require(len(public) == self.size and 1 < value < self.prime - 1, f"key exchange: not of group {self.number}")
+        return pow(value, self._secret, self.prime).to_bytes(self.size, "big")
+
+
+class _LegacyModp(_Modp):
+    """RFC 3526, group 5. Its prime starts with the same digits as that of group 14."""
+    number, prime, size = 5, _MODP_2048 >> 608 << 96 | 0xCA237327FFFFFFFFFFFFFFFF, 192
 
 
 class _Ecp:
@@ -185,7 +190,7 @@ class _Ecp:
         return self._secret.exchange(ec.ECDH(), theirs)
 
 
-_GROUPS: dict[int, type[_Modp] | type[_Ecp]] = {14: _Modp, 19: _Ecp}
+_GROUPS: dict[int, type[_Modp] | type[_Ecp]] = {5: _LegacyModp, 14: _Modp, 19: _Ecp}
 # Encryption AES-CBC with 256 bits, SHA-256, pre-shared key
 _WANTED = {1: 7, 14: 256, 2: 4, 3: 1}
 

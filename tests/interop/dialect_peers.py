@@ -239,6 +239,7 @@ class Member:
     def __init__(self, address: str, server: str, psk: bytes, dialect: Dialect, rng: random.Random) -> None:
         self.address, self.dialect = address, dialect
         self._server, self._psk, self._rng = server, psk, rng
+        self.rekey_sources = [server]
         self._rekeys: set[bytes] = set()
         self.socket = _bind(address)
         self.socket.connect((server, PORT))
@@ -262,13 +263,13 @@ class Member:
         request = pull.seal(wire.NONCE, join(chain([(wire.NONCE, "NONCE", [("nonce", nonce)]), group])))
         pull.nonces = nonce
         server_nonce, sa = self._bodies(pull.open(self._request(request)), [wire.NONCE, wire.SA])
-        policy = wire.read_sa(self.dialect, sa, self._server, self.address)
+        policy = wire.read_sa(self.dialect, sa, self.rekey_sources, self.address)
         pull.nonces += server_nonce
         sequence, kd = self._bodies(pull.open(self._request(pull.seal(0, b""))), [wire.SEQ, wire.KD])
         kek, public_key = wire.read_kd(self.dialect, kd, policy)
         require(kek is not None and bool(policy.tek_spis), "the registration lacks a KEK or TEK")
         self.kek, self.sequence, self.tek_spis = kek, wire.number(sequence), set(policy.tek_spis)
-        self._public_key = public_key
+        self._public_key, self.policies = public_key, [policy]
 
     @staticmethod
     def _bodies(payloads: list[tuple[int, bytes]], expected: list[int]) -> list[bytes]:
@@ -290,12 +291,13 @@ class Member:
         public = serialization.load_der_public_key(self._public_key).public_numbers()
         require(pow(wire.number(signature), public.e, public.n) == block, "the signature is not in the expected form")
         require(wire.number(sequence) == self.sequence + 1, f"sequence number {wire.number(sequence)} follows {self.sequence}")
-        policy = wire.read_sa(self.dialect, sa, self._server, "0.0.0.0")
+        policy = wire.read_sa(self.dialect, sa, self.rekey_sources, "0.0.0.0")
         old_spi = self.kek.spi
         kek, public_key = wire.read_kd(self.dialect, kd, policy, old_spi)
         require(bool(kek and kek.spi != old_spi) or not self.tek_spis.issuperset(policy.tek_spis), "the rekey contains no new key")
         self.kek, self._public_key, self.sequence = kek or self.kek, public_key or self._public_key, self.sequence + 1
         self.tek_spis.update(policy.tek_spis)
+        self.policies.append(policy)
         self.rekey_spi = old_spi
 
     def replies(self) -> list[bytes]:

@@ -14,7 +14,7 @@ from coop_wire import require
 SETTINGS = ("bare_signature", "kek_under_old_spi", "lifetime_basic", "sign_padded_length", "long_sak_id_length", "long_sat_id_length",
             "long_sak_reserved", "zero_kek_key_length", "zero_tek_key_length", "der_sig_key_length", "omit_gap")
 RAISED_SEQUENCE, HOST_ORDER, NO_KEK_LIFETIME, IPSEC_DOI = "raised_sequence", "host_order", "no_kek_lifetime", "ipsec_doi"
-LONG_OFFER = "long_offer"  # of a member
+LONG_OFFER, REJECTS_ACK_REQUEST = "long_offer", "rejects_ack_request"  # of a member
 SA, ID, HASH, SIG, NONCE, NOTIFY, DELETE, VENDOR, SAK, SAT, KD, SEQ, GAP = 1, 5, 8, 9, 10, 11, 12, 13, 15, 16, 17, 18, 22
 EMPTY_KEY = "an empty cipher key"
 PULL, PUSH = 32, 33
@@ -190,10 +190,11 @@ class Reader:
 
 @dataclass
 class Policy:
-    """The content of an SA payload."""
+    """The content of an SA payload. read_kd adds the keys."""
     kek_spi: bytes = b""
     signature_key_length: int = 0
     tek_spis: list[bytes] = field(default_factory=list)
+    teks: list[Tek] = field(default_factory=list)
 
 
 def _expect_attributes(name: str, found: dict[int, bytes], required: dict[int, int], optional: dict[int, int]) -> None:
@@ -202,11 +203,11 @@ def _expect_attributes(name: str, found: dict[int, bytes], required: dict[int, i
     require({**optional, **values} == {**optional, **required}, f"{name} attributes are {values}, expected {required}")
 
 
-def _read_sak(dialect: Dialect, body: bytes, policy: Policy, source: str, destination: str) -> None:
+def _read_sak(dialect: Dialect, body: bytes, policy: Policy, sources: list[str], destination: str) -> None:
     reader = Reader("SAK", body)
     prefix = u8(1) + u16(PORT) + (u16 if "long_sak_id_length" in dialect else u8)(4)
     reader.expect("protocol", u8(17))
-    reader.expect("source", prefix + socket.inet_aton(source))
+    reader.expect("source", *(prefix + socket.inet_aton(source) for source in sources))
     reader.expect("destination", prefix + socket.inet_aton(destination))
     policy.kek_spi = reader.read(16)
     reader.expect("reserved field", bytes(6 if "long_sak_reserved" in dialect else 4))
@@ -215,7 +216,8 @@ def _read_sak(dialect: Dialect, body: bytes, policy: Policy, source: str, destin
     lifetime = found.pop(kind, b"")
     require(len(lifetime) == size and 3600 < number(lifetime) <= 86_400, f"SAK has no plausible KEK lifetime of {size} octets: {body.hex()}")
     policy.signature_key_length = number(found.pop(0x8007, b""))
-    _expect_attributes("SAK", found, {2: 3, 3: 0 if "zero_kek_key_length" in dialect else 256, 5: 3, 6: 1}, {9: 1})
+    _expect_attributes("SAK", found, {2: 3, 3: 0 if "zero_kek_key_length" in dialect else 256, 5: 3, 6: 1},
+                       {} if REJECTS_ACK_REQUEST in dialect else {9: 1})
 
 
 def _read_sat(dialect: Dialect, body: bytes, policy: Policy) -> None:
@@ -232,7 +234,7 @@ def _read_sat(dialect: Dialect, body: bytes, policy: Policy) -> None:
     _expect_attributes("SAT", found, {1: 1, 4: 1, 5: 5, 6: 0 if "zero_tek_key_length" in dialect else 256}, {14: 4, 15: 3})
 
 
-def read_sa(dialect: Dialect, body: bytes, source: str, destination: str) -> Policy:
+def read_sa(dialect: Dialect, body: bytes, sources: list[str], destination: str) -> Policy:
     reader, policy = Reader("SA", body), Policy()
     reader.expect("DOI and situation", u32(2) + u32(0))
     first = number(reader.read(2))
@@ -244,7 +246,7 @@ def read_sa(dialect: Dialect, body: bytes, source: str, destination: str) -> Pol
     require(kinds == [SAK] * (SAK in kinds) + gap + [SAT] * kinds.count(SAT), f"SA contains payloads {kinds}")
     for kind, content in inner:
         if kind == SAK:
-            _read_sak(dialect, content, policy, source, destination)
+            _read_sak(dialect, content, policy, sources, destination)
         elif kind == SAT:
             _read_sat(dialect, content, policy)
         else:
@@ -268,6 +270,7 @@ def read_kd(dialect: Dialect, body: bytes, policy: Policy, old_spi: bytes = b"")
         if kind == 1:
             require(len(keys[1]) == len(keys[2]) == 32, "TEK has the wrong size")
             tek_spis.append(spi)
+            policy.teks.append(Tek(spi, keys[1], keys[2]))
             continue
         expected = old_spi if old_spi and "kek_under_old_spi" in dialect else policy.kek_spi
         require(spi == expected, f"KEK packet has SPI {spi.hex()}, expected {expected.hex()}")
