@@ -1,4 +1,4 @@
-"""health.py PART SIZE - called by health.sh, in the network that it made: provision, baseline or current."""
+"""health.py PART SIZE - called by health.sh (provision, baseline, current) and listing.sh (listing), in their network."""
 import json
 import os
 import statistics
@@ -13,7 +13,7 @@ PATHS = "/v1/health", "/metrics", "/v1/overview", "/v1/members?trouble=any", "/v
 NEW_PATHS = "/v1/branches?state=attention", "/v1/branches?sort=last_contact", "/v1/branches?q=York", "/v1/branches?name=York"
 LOOKUPS = f"/v1/branches/{address(7)}", f"/v1/groups/G1/members/{address(7)}"
 LISTING = "/v1/branches?limit=1000"  # All its pages are read.
-ROUNDS, LISTING_ROUNDS = 61, 5
+ROUNDS, LISTING_ROUNDS = 61, 3
 
 
 def provision(size):
@@ -64,5 +64,16 @@ def current(size):
                   (f"{statistic} CPU ms, {size} branches, load average {os.getloadavg()[0]:.1f}", "current", "baseline", "ratio"))
 
 
+def listing(size):
+    costs = []
+    for count in size // 10, size:
+        provision(count)
+        costs.append(measure([LISTING], LISTING_ROUNDS)[LISTING][1])
+        lookup_ms = measure(LOOKUPS[:1])[LOOKUPS[0]][1]
+        print(f"{count} branches: median CPU time {costs[-1]:.0f} ms for the list, {lookup_ms:.2f} ms for one branch")
+    print(f"ratio {costs[1] / costs[0]:.1f}")
+    sys.exit(costs[1] > 15 * costs[0])
+
+
 if __name__ == "__main__":
-    {"provision": provision, "baseline": baseline, "current": current}[sys.argv[1]](int(sys.argv[2]))
+    {"provision": provision, "baseline": baseline, "current": current, "listing": listing}[sys.argv[1]](int(sys.argv[2]))

@@ -1,0 +1,19 @@
+#!/usr/bin/env bash
+# CPU time of reading the whole branch list and a single branch, at 10,000 and 100,000 provisioned branches without agents.
+# Fails if the longer list costs more than 15 times as much. QUORATE_BIN selects another optimized build. Needs root.
+set -eu
+cd "$(dirname "$(readlink -f "$0")")/../.."
+if [ -z "${QUORATE_BIN:-}" ]; then
+    cmake --preset bench > /dev/null
+    ninja -C build/bench ksd ksctl > /dev/null
+    export QUORATE_BIN=$PWD/build/bench/bin
+fi
+export E2E=qbl
+. tests/lib/e2e.sh
+export NETLAB NETLAB_DIR NETLAB_BIN PYTHONPATH=$PWD/tests/torture
+
+netlab_up 1 1
+netlab_psk > /dev/null
+require "the server forms a cluster" netlab_cluster 1
+check "the cost of a listing is linear" python3 -B -u tests/bench/health.py listing 100000
+e2e_end
