@@ -171,6 +171,14 @@ static bool find_barred_name(struct store_txn *txn, const struct router_entry *e
     return true;
 }
 
+/* Whether a provisioned branch authenticates with the name. Removing a former identity of that name would evict the
+ * branch but leave it listed. A bar is meant to do just that. */
+static bool is_branch_alias(const struct resolver *r)
+{
+    return r->query.use != ROUTER_BAR && r->other != NULL && r->other->name_kind == NAME_CREDENTIAL &&
+           r->other->branch.len != 0;
+}
+
 static void check_former(void *context, const struct router_entry *entry)
 {
     struct resolver *r = context;
@@ -183,9 +191,8 @@ static void check_former(void *context, const struct router_entry *entry)
     struct identity identity =
         owner != NULL && owner->branch.len != 0 && !is_bar ? router_identity(owner) : *entry->claim.identity;
     const bool is_barred = is_bar || find_barred_name(r->txn, entry, &identity);
-    const bool is_in_use = r->other != NULL && r->other->name_kind == NAME_CREDENTIAL;
     enum former_match match = kind == NAME_LOCATION ? FORMER_LOCATION : FORMER_CREDENTIAL;
-    if (router_name_is(&r->match->name, &identity) && (is_barred || !is_in_use))
+    if (router_name_is(&r->match->name, &identity) && (is_barred || !is_branch_alias(r)))
         match = FORMER_IDENTITY;
     else if (owner != NULL && (is_candidate(r, owner) || (owner->registered != 0 && !is_barred)))
         return; /* That router is a candidate already, or it has only changed its address or certificate. */

@@ -220,6 +220,9 @@ static void an_exact_identity_takes_precedence(void **state)
     put_router(*state, G1, (struct router){"z.example", "z.example", "10.2.0.1", "c.example", "z2.example"});
     expect_all_routes(*state, &routers[0], "10.2.0.1");
     expect_all_routes(*state, &routers[2], "c.example");
+    put_former(*state, "10.2.0.3", "10.2.0.3", 1);
+    expect(*state, METHOD_POST, "/v1/groups/G1/members/@/remove", "10.2.0.3", "removed", "10.2.0.3");
+    expect_removal(*state, "10.2.0.3", "10.2.0.3");
     put_former(*state, "hull", "10.3.0.1", 0);
     expect_removal(*state, "hull", "hull");
     expect(*state, METHOD_DELETE, "/v1/branches/@", "hull", "resolved.others.0.identity", "f.example");

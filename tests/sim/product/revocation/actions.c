@@ -295,9 +295,21 @@ bool action_readmit_branch(struct world *w, struct target t, struct change *chan
     return true;
 }
 
+/* The server resolves a router's other names, and its response gives the identity that it has used. */
+static int used_identity(const struct change *change, const json_t *object, const char *field)
+{
+    char text[NAME_TEXT_MAX];
+    const char *used = json_string_value(json_object_get(object, field));
+    for (int identity = 0; identity < IDENTITIES && used != NULL; identity++)
+        if (strcmp(identity_text(identity, text), used) == 0)
+            return identity;
+    return change->identity;
+}
+
 static void apply_remove_branch(struct world *w, const struct change *change)
 {
-    model_remove_branch(&w->model, change->identity);
+    const json_t *resolved = json_object_get(change->call.response, "resolved");
+    model_remove_branch(&w->model, used_identity(change, resolved, "identity"));
 }
 
 bool action_remove_identity(struct world *w, int identity, struct change *change)
@@ -373,7 +385,7 @@ bool action_enrol_revoke(struct world *w, struct target t, struct change *change
 
 static void apply_bar(struct world *w, const struct change *change)
 {
-    w->model.barred[change->group] |= 1U << change->identity;
+    w->model.barred[change->group] |= 1U << used_identity(change, change->call.response, "removed");
 }
 
 static void apply_admit(struct world *w, const struct change *change)
