@@ -34,8 +34,8 @@ member_failures='
 66 unknown-peer     no.pre-shared        restart
 1  cleartext        receive-only         with_datapath direction="receive-only";
 2  traffic-blocked  in.cleartext         ping_from 2 1
-3  unprotected      local.deny           with_datapath deny=({src="192.168.0.0/16";dst="192.168.0.0/16";});
-4  no-replies       none.received        block_esp
+3  unprotected      datapath.deny        with_datapath deny=({src="192.168.0.0/16";dst="192.168.0.0/16";});
+4  no-replies       no.ESP.is.received   block_esp
 5  traffic-blocked  integrity            corrupt_esp
 7  policy           anti-replay          restart s/3333/4444/;s/"user"/"xfrm"/
 8  traffic-blocked  WAN                  netlab_in gm8 ip link delete wan0
