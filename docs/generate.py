@@ -168,7 +168,7 @@ API_GUIDE = r"""
   `If-None-Match` to get 304 if nothing has been committed since.
 - **Pagination.** In lists, `next` is the `cursor` for the next page, or null. Members that register during
   pagination may be omitted, but none appears twice. The first page of `/v1/branches` is always current. In the order
-  by identity, later pages can be up to 10 seconds old.
+  by identity, later pages can be up to 30 seconds old.
 - **Compression.** With `Accept-Encoding: gzip`, lists of 8 kB or more are compressed and keep the same weak `ETag`. POST
   responses can contain tokens and are never compressed, so the compressed length cannot reveal a secret.
 - **Event stream.** `GET /v1/events` with `Accept: text/event-stream` streams server-sent events, starting from `after`,

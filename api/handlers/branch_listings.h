@@ -11,7 +11,7 @@
 
 #include "api/handlers/branch_query.h"
 
-enum { LISTINGS_MAX = 4, LISTING_AGE_MS_MAX = 10000 };
+enum { LISTINGS_MAX = 4, LISTING_AGE_MS_MAX = 30000 };
 
 struct branch_listings *branch_listings_open(void); /* NULL if there is no memory */
 void branch_listings_free(struct branch_listings *listings);
