@@ -123,6 +123,50 @@ static void a_router_is_shown_its_local_acl_and_an_agent_its_mode(void **state)
     json_decref(json);
 }
 
+static void read_observation(void *context, struct api_observations *out)
+{
+    out->list[out->count++] = *(const struct observation *)context;
+}
+
+static void only_a_recorded_removal_turns_failures_into_a_note(void **state)
+{
+    struct fixture *f = *state;
+    struct store_txn *txn;
+    uint8_t row[2048];
+    const struct addr removed = addr_v4(10, 9, 0, 1), departed = addr_v4(10, 9, 0, 2),
+                      other = addr_v4(10, 9, 0, 3);
+    const struct barred_record bar = {.identity = identity_from_addr(&removed), .addr = removed};
+    const struct {
+        const struct addr *address;
+        enum observation_kind kind;
+        bool is_note;
+    } cases[] = {{&removed, OBSERVED_UNKNOWN_PEER, true},  {&removed, OBSERVED_WRONG_KEY, true},
+                 {&departed, OBSERVED_UNAUTHORIZED, true}, {&departed, OBSERVED_UNKNOWN_PEER, true},
+                 {&departed, OBSERVED_WRONG_KEY, false},   {&departed, OBSERVED_CERTIFICATE, false},
+                 {&other, OBSERVED_UNAUTHORIZED, false},   {&other, OBSERVED_UNKNOWN_PEER, false}};
+    assert_ok(store_begin_write(f->store, &txn));
+    struct writer w = writer_over(row, sizeof(row));
+    barred_record_encode(&w, &bar);
+    fixture_put(txn, TABLE_BARRED, member_row_key(BAR_ALL_GROUPS, &bar.identity), &w);
+    w = writer_over(row, sizeof(row));
+    departure_record_encode(&w, &(struct departure_record){.group_id = 1,
+                                                           .identity = identity_from_addr(&departed),
+                                                           .addr = departed});
+    fixture_put(txn, TABLE_DEPARTURE, audit_row_key(1), &w);
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        struct observation seen = {cases[i].kind, .address = *cases[i].address};
+        const struct api_options options = {
+            .context = &seen, .health = read_own, .observations = read_observation, .now_ms = read_clock};
+        struct health *health = health_open(&options, NULL);
+        health_use_store(health, txn);
+        health_add_attempts(health);
+        assert_int_equal(json_array_size(health->warnings), cases[i].is_note);
+        assert_int_equal(health->unlisted_count, !cases[i].is_note);
+        health_free(health);
+    }
+    assert_ok(store_commit(txn));
+}
+
 static int setup(void **state)
 {
     seeded_setup(state);
@@ -132,6 +176,7 @@ static int setup(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_a_recorded_removal_turns_failures_into_a_note),
         cmocka_unit_test(only_the_verdict_fails_a_step_and_always_the_same),
         cmocka_unit_test(a_step_without_evidence_is_open),
         cmocka_unit_test(a_router_is_shown_its_local_acl_and_an_agent_its_mode),
