@@ -84,18 +84,20 @@ static err_t explain_match(struct call *call, struct reply *reply, struct router
 {
     struct subject_rows rows;
     struct health_verdict listed;
-    struct explain_subject subject = {call->params[0], .address = match->address};
+    struct explain_subject subject = {.address = match->address};
     if (match->router != NULL) {
         survey_judge(&match->survey, match->router, &listed);
         rows.verdict = listed;
         subject.verdict = &rows.verdict;
     } else if (subject.address.family == 0) {
-        subject.address = explain_find_refused(subject.name);
+        subject.address = explain_find_refused(call->params[0]);
     }
     err_t err = read_member(match, group, &rows, &subject);
     if (err == E_OK && subject.member == NULL)
         err = read_bar(match, &rows, &subject);
-    if (err == E_OK)
+    if (err == E_OK && subject.verdict == NULL && subject.bar == NULL && subject.address.family == 0)
+        reply_problem(reply, PROBLEM_NO_SUCH_BRANCH, "no router is known by the name %s", call->params[0]);
+    else if (err == E_OK)
         err = reply_steps(call, reply, &subject);
     if (err == E_OK && match->router != NULL)
         reply_add(reply, "health",
@@ -112,7 +114,7 @@ void handle_explain(struct call *call, struct reply *reply)
     if (handler_refuses_query(call, reply, names))
         return;
     if (call->options->store == NULL)
-        err = reply_steps(call, reply, &(struct explain_subject){.name = call->params[0]});
+        err = reply_steps(call, reply, &(struct explain_subject){0});
     else if (router_call_resolve(&match, call, reply,
                                  (struct router_query){call->params[0], .use = ROUTER_SHOW}))
         err = explain_match(call, reply, &match, group);

@@ -306,8 +306,7 @@ static void add_verdict(struct explanation *e, enum health_step step)
     const struct health_verdict *verdict = &e->verdict;
     const struct explain_subject *s = e->subject;
     const enum mark mark = step > STEP_REGISTERED && verdict->state < HEALTH_DEGRADED ? MARK_ODD : MARK_FAILS;
-    remedy_fill_address(remedy_format(e->health, verdict->cause, verdict->detail, &s->address, remedy),
-                        &s->address);
+    remedy_for_router(e->health, verdict, &s->address, remedy);
     if (verdict->cause == CAUSE_ACCESS_WITHDRAWN && s->bar != NULL)
         add_bar(e);
     else
@@ -326,12 +325,6 @@ json_t *explain_json(struct health *health, const struct explain_subject *subjec
         e.report = subject->report;
     read_traces(&e);
     check_servers(&e);
-    e.step = "Name";
-    if (!e.fails && subject->verdict == NULL && subject->bar == NULL && subject->address.family == 0)
-        add_step(&e, MARK_FAILS,
-                 "look it up with ksctl branch list, or ksctl branch list --removed; for a router that has "
-                 "never registered, give its address",
-                 "no router is known by the name %s", subject->name);
     for (enum health_step step = STEP_REACHABLE; step < STEP_COUNT && !e.fails; step++) {
         e.step = steps[step].name;
         if (health_causes[e.verdict.cause].step == step)

@@ -6,7 +6,6 @@
 #include "api/health/health.h"
 
 struct explain_subject {
-    const char *name;                     /* as the operator gave it */
     struct addr address;                  /* family 0: unknown */
     const struct health_verdict *verdict; /* NULL: it is not in the branch list. */
     const struct barred_record *bar;      /* that keeps it out, or NULL */

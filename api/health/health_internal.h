@@ -41,7 +41,7 @@ struct health_problem {
     uint32_t count;
     uint64_t since_ms, evidence_ms; /* The earliest onset, and the latest evidence. */
     struct prefix network; /* The smallest one that contains them all. Its address is that of the first. */
-    enum health_detail detail; /* of the first */
+    unsigned details;      /* one bit for each enum health_detail */
     json_t *examples;
 };
 
@@ -110,11 +110,12 @@ void verdict_set(struct health_verdict *verdict, enum health_cause cause, const 
 void health_tally(struct health *health, struct health_group *group, const struct health_subject *subject,
                   const struct health_verdict *verdict);
 
-/* remedy.c: the remedy for the router at this address, which may contain ADDRESS. Empty for CAUSE_NONE. */
+/* remedy.c: these return out. The remedy of a problem may contain ADDRESS; that of CAUSE_NONE is empty. */
 enum { REMEDY_MAX = 320 };
-char *remedy_format(const struct health *health, enum health_cause cause, enum health_detail detail,
-                    const struct addr *address, char out[REMEDY_MAX]);
-char *remedy_fill_address(char remedy[REMEDY_MAX], const struct addr *address);
+const char *remedy_for_router(const struct health *health, const struct health_verdict *verdict,
+                              const struct addr *address, char out[REMEDY_MAX]);
+const char *remedy_for_problem(const struct health *health, enum health_cause cause,
+                               const struct health_problem *problem, char out[REMEDY_MAX]);
 
 /* render.c: lists the problems with states from worst down to best. */
 json_t *health_problems_json(const struct health *health, enum health_state worst, enum health_state best);

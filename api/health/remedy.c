@@ -83,23 +83,39 @@ static void format_for_enrolled(struct store_txn *txn, const char *remedy, const
     free(group);
 }
 
-char *remedy_format(const struct health *health, enum health_cause cause, enum health_detail detail,
-                    const struct addr *address, char out[REMEDY_MAX])
+static void format(const struct health *health, enum health_cause cause, const char *variant,
+                   const struct addr *address, char out[REMEDY_MAX])
 {
-    out[0] = '\0';
-    if (cause == CAUSE_NONE)
-        return out;
-    const char *variant = find_variant(cause, detail), *for_enrolled = find_variant(cause, DETAIL_ENROLLED);
+    const char *for_enrolled = find_variant(cause, DETAIL_ENROLLED);
     snprintf(out, REMEDY_MAX, "%s", variant != NULL ? variant : health_causes[cause].remedy);
     if (for_enrolled != NULL && health->txn != NULL && address->family != 0)
         format_for_enrolled(health->txn, for_enrolled, address, out);
+}
+
+const char *remedy_for_router(const struct health *health, const struct health_verdict *verdict,
+                              const struct addr *address, char out[REMEDY_MAX])
+{
+    char text[ADDR_TEXT_MAX];
+    out[0] = '\0';
+    if (verdict->cause == CAUSE_NONE)
+        return out;
+    format(health, verdict->cause, find_variant(verdict->cause, verdict->detail), address, out);
+    if (address->family != 0)
+        fill(out, "ADDRESS", addr_format(address, text));
     return out;
 }
 
-char *remedy_fill_address(char remedy[REMEDY_MAX], const struct addr *address)
+const char *remedy_for_problem(const struct health *health, enum health_cause cause,
+                               const struct health_problem *problem, char out[REMEDY_MAX])
 {
-    char text[ADDR_TEXT_MAX];
-    if (address->family != 0)
-        fill(remedy, "ADDRESS", addr_format(address, text));
-    return remedy;
+    const char *variant = find_variant(cause, (enum health_detail)__builtin_ctz(problem->details));
+    bool differs = problem->count > 1 && find_variant(cause, DETAIL_ENROLLED) != NULL;
+    for (enum health_detail detail = DETAIL_NONE; problem->details >> detail != 0; detail++)
+        differs |= (problem->details >> detail & 1) != 0 && find_variant(cause, detail) != variant;
+    if (differs)
+        snprintf(out, REMEDY_MAX,
+                 "The remedy depends on the router. Run ksctl explain gm ADDRESS, and then for the others.");
+    else
+        format(health, cause, variant, &problem->network.addr, out);
+    return out;
 }

@@ -82,7 +82,7 @@ json_t *health_verdict_json(const struct health *health, const struct health_ver
 {
     const struct cause_info *info = &health_causes[verdict->cause];
     char remedy[REMEDY_MAX];
-    remedy_fill_address(remedy_format(health, verdict->cause, verdict->detail, address, remedy), address);
+    remedy_for_router(health, verdict, address, remedy);
     return json_pack("{s:s, s:s?, s:s?, s:s?, s:o, s:o, s:I}", "state", health_state_name(verdict->state),
                      "cause", info->name, "summary", info->summary, "remedy",
                      info->remedy != NULL ? remedy : NULL, "reason", view_text(verdict->reason), "since",
@@ -95,7 +95,7 @@ static json_t *problem_json(const struct health *health, const struct health_gro
     const struct cause_info *info = &health_causes[cause];
     const struct health_problem *problem = &group->problems[cause];
     char remedy[REMEDY_MAX];
-    remedy_format(health, cause, problem->detail, &problem->network.addr, remedy);
+    remedy_for_problem(health, cause, problem, remedy);
     return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s?, s:I, s:o, s:I, s:o, s:O}", "state",
                      health_state_name(info->state), "cause", info->name, "scope", scopes[info->scope],
                      "summary", info->summary, "remedy", remedy, "group",

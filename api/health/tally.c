@@ -75,9 +75,9 @@ void health_tally(struct health *health, struct health_group *group, const struc
     const struct addr *address = &subject->address;
     if (problem->count++ == 0) {
         problem->network = (struct prefix){*address, (uint8_t)(8 * addr_len(address))};
-        problem->detail = verdict->detail;
         problem->examples = json_array();
     }
+    problem->details |= 1U << verdict->detail;
     while (problem->network.bits > 0 && !prefix_has(&problem->network, address))
         problem->network.bits--;
     if (verdict->since_ms != 0 && (problem->since_ms == 0 || verdict->since_ms < problem->since_ms))

@@ -188,7 +188,7 @@ void attempts_offer(struct attempts *attempts, const struct addr *peer, const st
 }
 
 void attempts_refetch(struct attempts *attempts, const struct addr *peer, const struct group_config *group,
-                      const char *advice, uint64_t now_ms)
+                      uint32_t seq, const char *advice, uint64_t now_ms)
 {
     struct attempt *attempt = entry_for(attempts, peer, advice != NULL, now_ms);
     if (attempt == NULL)
@@ -196,8 +196,10 @@ void attempts_refetch(struct attempts *attempts, const struct addr *peer, const 
     /* A router that stays away for longer than its key lasts has taken a rekey. */
     const uint64_t duration_ms =
         advice != NULL ? (1000 * (uint64_t)group->tek_lifetime_s) + POLICY_ANSWER_MS : 0;
-    if (suspect(attempts, &attempt->rekeys, group, advice, now_ms, duration_ms))
+    if (suspect(attempts, &attempt->rekeys, group, advice, now_ms, duration_ms) &&
+        seq != attempt->refetched_seq)
         attempt->rekeys.from_ms = now_ms;
+    attempt->refetched_seq = seq;
 }
 
 static void observe(struct observation *out, enum observation_kind kind, uint64_t first_ms, uint64_t last_ms,

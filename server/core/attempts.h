@@ -25,6 +25,7 @@ struct attempt {
     enum observation_kind kind;
     char text[OBSERVATION_TEXT_MAX];
     struct mismatch policy, rekeys;
+    uint32_t refetched_seq; /* so that a retried registration counts once */
 };
 
 struct attempts {
@@ -51,10 +52,10 @@ enum observation_kind attempts_kind_of(err_t err);
 /* A third-party router was sent the policy. It is reported with this advice unless it answers. */
 void attempts_offer(struct attempts *attempts, const struct addr *peer, const struct group_config *group,
                     const char *advice, uint64_t now_ms);
-/* A third-party router registers again. advice is NULL unless a rekey should have made that unnecessary. The router is
+/* A third-party router registers again, having last done so at rekey seq. advice is NULL unless a rekey should have made that unnecessary. The router is
  * reported if that happens twice in a row with the same advice. */
 void attempts_refetch(struct attempts *attempts, const struct addr *peer, const struct group_config *group,
-                      const char *advice, uint64_t now_ms);
+                      uint32_t seq, const char *advice, uint64_t now_ms);
 /* Iterates over the peers that keep failing. Start with *at = 0. */
 bool attempts_next(const struct attempts *attempts, size_t *at, uint64_t now_ms, struct observation *out);
 

@@ -10,7 +10,6 @@
 #include "cluster/keys/tek_limit.h"
 #include "cluster/state/ks_psk.h"
 #include "server/group/group_internal.h"
-#include "server/group/router_advice.h"
 
 enum { NO_ROOM_TEXT_MAX = 200 };
 
@@ -352,23 +351,6 @@ static void log_move(struct core *core, const struct group_peer *peer, const str
                       addr_format(&member->record.endpoint.addr, before));
 }
 
-/* A router that cannot verify rekeys says nothing, but registers again to get each key. */
-static void check_use_of_rekeys(struct core *core, const struct group_peer *peer,
-                                const struct ks_group *group)
-{
-    const struct ks_member *member = peer->level == PEER_FOREIGN && !peer->protocol.gikev2
-                                         ? ks_group_member(group, &peer->identity)
-                                         : NULL;
-    if (member == NULL)
-        return;
-    const struct group_config *config = &group->record.config;
-    const uint32_t seq = member->record.seq_base;
-    const bool is_unused =
-        seq < group->record.seq && seq >= group->keys.reset_seq && member->record.acked_seq[0] <= seq;
-    attempts_refetch(&core->attempts, &peer->endpoint.addr, config,
-                     is_unused ? router_advice_for_rekeys(config) : NULL, core->now_ms);
-}
-
 void admit_commit(struct core *core, const struct group_peer *peer, const struct admit_offer *offer,
                   uint16_t sender_ids, admit_done_fn done, void *context)
 {
@@ -381,7 +363,6 @@ void admit_commit(struct core *core, const struct group_peer *peer, const struct
         done(context, log_no_room(&a, group, CAPACITY_TOO_MANY_IDS), NULL);
     } else if (minority_contact(core, group) != CONTACT_MINORITY) {
         log_move(core, peer, group);
-        check_use_of_rekeys(core, peer, group);
         if (propose(&a, offer, sender_ids) != E_OK)
             done(context, ADMIT_RETRY, NULL);
     } else if (minority_may_release(core)) {

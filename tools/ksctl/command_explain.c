@@ -73,9 +73,16 @@ static json_t *explain_with_older_server(struct ksctl *k)
 static enum exit_code explain(struct ksctl *k, json_t **out)
 {
     const enum exit_code code = get(k, PATH_explain, "group", k->group, out);
-    if (strcmp(text_at(*out, "type"), "urn:quorate:problem:no-such-path") == 0) {
+    json_t *response = NULL;
+    if (strcmp(text_at(*out, "type"), "urn:quorate:problem:no-such-path") == 0)
+        response = explain_with_older_server(k);
+    else if (strcmp(text_at(*out, "type"), "urn:quorate:problem:no-such-branch") == 0)
+        response = single_step("Name", true, text_at(*out, "detail"),
+                               "look it up with ksctl branch list, or ksctl branch list --removed; for a "
+                               "router that has never registered, give its address");
+    if (response != NULL) {
         json_decref(*out);
-        *out = explain_with_older_server(k);
+        *out = response;
         return EXIT_DONE;
     }
     if (code != EXIT_DONE && *out != NULL)

@@ -58,7 +58,7 @@ static void check_cause(struct fixture *f, enum health_cause cause)
         struct member_status report = {.datapath = seeded_below(REPORT_DATAPATH_FAILED + 1),
                                        .clock_known = true};
         struct health_verdict verdict = {.detail = seeded_below(2) ? DETAIL_NONE : DETAIL_UNLISTED};
-        struct explain_subject subject = {"gm1", member.endpoint.addr, &verdict, .group = &group};
+        struct explain_subject subject = {member.endpoint.addr, &verdict, .group = &group};
         member.missed_in_row = (uint8_t)seeded_below(3);
         report.clock_ahead_s = 3600 * (int32_t)seeded_below(2);
         subject.member = seeded_below(3) != 0 ? &member : NULL;
@@ -94,8 +94,8 @@ static void a_step_without_evidence_is_open(void **state)
     static const struct member_record member = {.rekeys_sent = 3};
     const struct health_verdict verdict = {HEALTH_UNKNOWN, CAUSE_NONE,
                                            .contact_ms = FIXTURE_NOW_MS - 3600000};
-    json_t *json = explain(
-        *state, &(struct explain_subject){"gm1", .verdict = &verdict, .group = &group, .member = &member});
+    json_t *json =
+        explain(*state, &(struct explain_subject){.verdict = &verdict, .group = &group, .member = &member});
     for (size_t i = 0; i < ARRAY_LEN(names); i++)
         assert_string_equal(text_of(find_step(json, "step", names[i]), "verdict"), "open");
     json_decref(json);
@@ -107,7 +107,7 @@ static void a_router_is_shown_its_local_acl_and_an_agent_its_mode(void **state)
     static const struct member_record member;
     const struct health_verdict verdict = {.cause = CAUSE_NONE};
     const struct member_status report = {.mode_known = true, .mode = GROUP_MODE_PASSIVE};
-    struct explain_subject subject = {"gm1", .verdict = &verdict, .group = &group, .member = &member};
+    struct explain_subject subject = {.verdict = &verdict, .group = &group, .member = &member};
     group.selectors[0] = group.selectors[1] =
         (struct selector){.src = prefix_of("0.0.0.0/0"), .dst = prefix_of("0.0.0.0/0")};
     group.selectors[0].deny = true;
@@ -149,9 +149,9 @@ static void only_a_recorded_removal_turns_failures_into_a_note(void **state)
     barred_record_encode(&w, &bar);
     fixture_put(txn, TABLE_BARRED, member_row_key(BAR_ALL_GROUPS, &bar.identity), &w);
     w = writer_over(row, sizeof(row));
-    departure_record_encode(&w, &(struct departure_record){.group_id = 1,
-                                                           .identity = identity_from_addr(&departed),
-                                                           .addr = departed});
+    departure_record_encode(
+        &w, &(struct departure_record){
+                .group_id = 1, .group = "G1", .identity = identity_from_addr(&departed), .addr = departed});
     fixture_put(txn, TABLE_DEPARTURE, audit_row_key(1), &w);
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct observation seen = {cases[i].kind, .address = *cases[i].address};

@@ -436,9 +436,10 @@ static uint64_t oldest_report_ms(const struct ks *ks)
     options.context = ks->cluster;
     memset(&health.report_times, 0, sizeof(health.report_times));
     assert_ok(store_begin_read(cluster_store(ks->cluster), &txn));
+    health_use_store(&health, txn);
     for (size_t n = 0; n < REPORTERS; n++) {
         struct identity id = reporter(n);
-        oldest_ms = MIN(oldest_ms, health_last_report_ms(&health, txn, ks_group_member(group, &id)->report));
+        oldest_ms = MIN(oldest_ms, health_last_report_ms(&health, ks_group_member(group, &id)->report));
     }
     store_abort(txn);
     return oldest_ms;

@@ -115,7 +115,9 @@ static void rekeys_are_unused_if_two_in_a_row_end_in_a_registration(void **state
                  {200, second, true}, {201, NULL, false},  {202, NULL, false}, {203, second, false}};
     struct observation o;
     for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
-        attempts_refetch(&table, &peer, &group, steps[i].advice, steps[i].minute * minute_ms);
+        for (int retry = 0; retry < 2; retry++)
+            attempts_refetch(&table, &peer, &group, (uint32_t)i, steps[i].advice,
+                             steps[i].minute * minute_ms);
         assert_int_equal(is_reported((steps[i].minute + 59) * minute_ms, &o), steps[i].is_reported);
         assert_false(is_reported((steps[i].minute + 61) * minute_ms, &o));
     }
