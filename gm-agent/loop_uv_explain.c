@@ -27,12 +27,15 @@ static void on_watched(uv_timer_t *timer)
     loop_health_sample(loop, &status, &sample);
     host_health_conditions(&loop->health.core, &sample, &conditions);
     host_health_symptoms(&loop->health.core, &client->before, &sample, &symptoms);
-    explain_member(&(struct explain_view){.status = &status, .conditions = &conditions, .symptoms = &symptoms,
-                                          .networks = &sample.networks,
-                                          .sent = traffic_moved(&client->before, &sample.traffic, DP_ENCAPS),
-                                          .received = traffic_moved(&client->before, &sample.traffic, DP_DECAPS),
-                                          .legacy_unread = loop->health.core.evidence.findings.legacy_unread},
-                   &explain);
+    explain_member(
+        &(struct explain_view){.status = &status,
+                               .conditions = &conditions,
+                               .symptoms = &symptoms,
+                               .networks = &sample.networks,
+                               .sent = traffic_moved(&client->before, &sample.traffic, DP_ENCAPS),
+                               .received = traffic_moved(&client->before, &sample.traffic, DP_DECAPS),
+                               .legacy_unread = loop->health.core.evidence.findings.legacy_unread},
+        &explain);
     loop_status_answer(client, client->json ? explain_json(&explain, client->answer, sizeof(client->answer))
                                             : explain_text(&explain, client->answer, sizeof(client->answer)));
 }

@@ -30,7 +30,8 @@ void loop_health_sample(struct gm_loop *loop, struct status_view *status, struct
         .traffic = {.at_ms = status->now_ms, .drops = loop->datapath.drops},
         .wall_s = status->wall_ms / 1000,
         .topology = status->topology,
-        .has_path = status->topology == NULL || router_has_a_way(check.config, check.backend, status->topology),
+        .has_path =
+            status->topology == NULL || router_has_a_way(check.config, check.backend, status->topology),
         .acl_digest = policy_terms_digest(check.acl, check.acl_count, GROUP_MODE_ENCRYPT),
         .probe = status->probe,
         .probe_answered = loop_probe_is_answered(loop),
@@ -115,7 +116,8 @@ void loop_health_check(struct gm_loop *loop)
     if (effects.inspect)
         start_inspection(loop);
     if (effects.report)
-        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_HOST_CONDITION, .condition = &effects.worst});
+        loop_step(loop,
+                  &(struct agent_event){.kind = AGENT_EVENT_HOST_CONDITION, .condition = &effects.worst});
 }
 
 void loop_health_check_soon(struct gm_loop *loop)

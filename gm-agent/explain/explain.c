@@ -41,8 +41,7 @@ static void show_reachable(const struct step_context *c)
 {
     char all[AGENT_SERVERS_TEXT_MAX], server[ADDR_TEXT_MAX];
     const struct agent *agent = c->agent;
-    const struct addr *at =
-        c->has_access ? &agent->ike.server.addr : &agent->stats.stuck_at;
+    const struct addr *at = c->has_access ? &agent->ike.server.addr : &agent->stats.stuck_at;
     if (condition_find(c->view->conditions, COND_REPLACED) != NULL)
         describe(c, EXPLAIN_GOOD, "a key server responds");
     else if (c->has_access || agent->stats.stuck > STUCK_SILENT)
@@ -67,8 +66,9 @@ static void show_registered(const struct step_context *c)
     char server[ADDR_TEXT_MAX];
     const struct gm_keys *keys = &c->agent->keys;
     if (keys->registered)
-        describe(c, EXPLAIN_GOOD, "with %s, %" PRIu64 " s ago", addr_format(&keys->registered_with.addr, server),
-            (c->view->status->now_ms - keys->registered_ms) / 1000);
+        describe(c, EXPLAIN_GOOD, "with %s, %" PRIu64 " s ago",
+                 addr_format(&keys->registered_with.addr, server),
+                 (c->view->status->now_ms - keys->registered_ms) / 1000);
     else if (c->agent->stats.stuck == STUCK_POLICY)
         describe(c, EXPLAIN_GOOD, "admitted");
     else
@@ -90,16 +90,17 @@ static void show_datapath(const struct step_context *c)
 {
     const char *why;
     const enum report_datapath state = agent_datapath_report(c->agent, &why);
-    describe(c, good_if(state == REPORT_DATAPATH_WORKS), "%s%s%s",
-        report_datapath_name(state), why[0] != '\0' ? ": " : "", why);
+    describe(c, good_if(state == REPORT_DATAPATH_WORKS), "%s%s%s", report_datapath_name(state),
+             why[0] != '\0' ? ": " : "", why);
     if (c->view->legacy_unread)
-        snprintf(c->step->remedy, sizeof(c->step->remedy), "the agent cannot read iptables-legacy; if you use it, run gm-agent -t as root");
+        snprintf(c->step->remedy, sizeof(c->step->remedy),
+                 "the agent cannot read iptables-legacy; if you use it, run gm-agent -t as root");
 }
 
 static void show_rekeyed(const struct step_context *c)
 {
-    describe(c, good_if(c->agent->stats.rekeys != 0), "%u rekeys, last sequence number %u", c->agent->stats.rekeys,
-        c->agent->stats.last_rekey_seq);
+    describe(c, good_if(c->agent->stats.rekeys != 0), "%u rekeys, last sequence number %u",
+             c->agent->stats.rekeys, c->agent->stats.last_rekey_seq);
 }
 
 static void show_acknowledged(const struct step_context *c)
@@ -108,13 +109,15 @@ static void show_acknowledged(const struct step_context *c)
     if (c->agent->keys.transport == REKEY_TRANSPORT_MULTICAST)
         describe(c, EXPLAIN_OPEN, "multicast rekeys are retransmitted regardless of acknowledgements");
     else
-        describe(c, good_if(acks != 0 && c->agent->stats.repeated_since == 0), "%u acknowledgements sent", acks);
+        describe(c, good_if(acks != 0 && c->agent->stats.repeated_since == 0), "%u acknowledgements sent",
+                 acks);
 }
 
 static void show_clock(const struct step_context *c)
 {
     if (c->agent->time.window_ms == 0)
-        describe(c, EXPLAIN_OPEN, "time-based anti-replay is disabled; ksctl explain gm checks this host's clock");
+        describe(c, EXPLAIN_OPEN,
+                 "time-based anti-replay is disabled; ksctl explain gm checks this host's clock");
     else if (c->view->received != 0)
         describe(c, EXPLAIN_GOOD, "packets are within the anti-replay window");
     else
@@ -130,7 +133,8 @@ static void show_mtu(const struct step_context *c)
     if (measured)
         describe(c, EXPLAIN_GOOD, "no black hole");
     else
-        describe(c, EXPLAIN_OPEN, "not tested: %s", probe != NULL ? "no probed host has answered" : "datapath.probe lists no hosts");
+        describe(c, EXPLAIN_OPEN, "not tested: %s",
+                 probe != NULL ? "no probed host has answered" : "datapath.probe lists no hosts");
 }
 
 /* A path that drops all fragments causes no reassembly failure either. */
@@ -158,12 +162,14 @@ static void show_esp(const struct step_context *c)
 {
     char clear[NETWORKS_TEXT_MAX];
     if (c->view->sent != 0 || c->view->received != 0) {
-        describe(c, good_if(c->view->sent != 0 && c->view->received != 0), "%" PRIu64 " sent, %" PRIu64 " received in %d s", c->view->sent,
-            c->view->received, EXPLAIN_WATCH_MS / 1000);
+        describe(c, good_if(c->view->sent != 0 && c->view->received != 0),
+                 "%" PRIu64 " sent, %" PRIu64 " received in %d s", c->view->sent, c->view->received,
+                 EXPLAIN_WATCH_MS / 1000);
         return;
     }
-    describe(c, EXPLAIN_OPEN, "no encrypted traffic in %d s: run gm-agent explain during a ping to another branch",
-        EXPLAIN_WATCH_MS / 1000);
+    describe(c, EXPLAIN_OPEN,
+             "no encrypted traffic in %d s: run gm-agent explain during a ping to another branch",
+             EXPLAIN_WATCH_MS / 1000);
     if (gm_keys_mode(&c->agent->keys) == GROUP_MODE_RECEIVE_ONLY)
         describe(c, EXPLAIN_OPEN, "; in receive-only mode, all traffic leaves in cleartext");
     else if (router_networks_text(c->view->networks, PROTECTS_NO_HOST, clear)[0] != '\0')
@@ -200,7 +206,8 @@ static const struct held_condition *find_failure(const struct condition_list *li
 }
 
 /* Returns the step's condition with the worst verdict, or NULL. */
-static const struct held_condition *condition_at(const struct agent *agent, const struct condition_list *list, enum explain_step_id step)
+static const struct held_condition *condition_at(const struct agent *agent, const struct condition_list *list,
+                                                 enum explain_step_id step)
 {
     const struct held_condition *worst = NULL;
     for (const struct held_condition *held = list->items; held < list->items + list->count; held++) {
@@ -224,15 +231,18 @@ void explain_member(const struct explain_view *view, struct explain *out)
     memset(out, 0, sizeof(*out));
     for (enum explain_step_id id = 0; id < EXPLAIN_STEP_COUNT && !explain_fails(out); id++) {
         const struct step_context c = {&out->steps[out->count++], view, agent,
-                                agent->keys.registered && agent_has_access(agent, view->status->now_ms)};
+                                       agent->keys.registered &&
+                                           agent_has_access(agent, view->status->now_ms)};
         const bool fails = failure != NULL && agent_condition_table[failure->id].step == id;
-        const struct held_condition *held = fails ? condition_find(&all, failure->id) : condition_at(agent, &all, id);
+        const struct held_condition *held =
+            fails ? condition_find(&all, failure->id) : condition_at(agent, &all, id);
         c.step->name = steps_in_order[id].name;
         if (held == NULL) {
             steps_in_order[id].show(&c);
             continue;
         }
-        describe(&c, fails ? EXPLAIN_FAILS : MIN(agent_condition_table[held->id].verdict, EXPLAIN_ODD), "%s", held->reason);
+        describe(&c, fails ? EXPLAIN_FAILS : MIN(agent_condition_table[held->id].verdict, EXPLAIN_ODD), "%s",
+                 held->reason);
         condition_remedy(held->id, agent->config, c.step->remedy);
     }
 }

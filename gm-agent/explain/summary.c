@@ -122,7 +122,8 @@ size_t summary_json(const struct explain_view *view, char *out, size_t cap)
     json_t *root = json_pack(
         "{s:s, s:s?, s:s?, s:s?, s:o, s:s, s:s?, s:s, s:s, s:s, s:o, s:o, s:o, s:s?}", "state",
         agent_state_name(state), "cause", info != NULL ? info->name : NULL, "reason",
-        worst != NULL ? worst->reason : NULL, "remedy", worst != NULL ? condition_remedy(worst->id, agent->config, remedy) : NULL, "conditions",
+        worst != NULL ? worst->reason : NULL, "remedy",
+        worst != NULL ? condition_remedy(worst->id, agent->config, remedy) : NULL, "conditions",
         conditions_json(view->conditions, agent->config), "group", agent->config->group_name, "server",
         agent->keys.registered ? addr_format(&agent->keys.registered_with.addr, address) : NULL, "protocol",
         agent->config->gikev2 ? "gikev2" : "gdoi", "backend", status->backend, "mode",

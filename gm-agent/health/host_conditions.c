@@ -39,12 +39,14 @@ static void find_denied_entry(const struct agent *agent, enum agent_condition id
          s < agent->keys.selectors + agent->keys.selector_count; s++)
         for (size_t i = 0; i < config->deny_count && !s->deny; i++)
             if (selector_covers(&config->deny[i], s))
-                condition_add(
-                    out, id, "datapath.deny sends protected traffic in cleartext, which other members drop: the local deny entry %s covers %s",
-                    selector_format(&config->deny[i], deny), selector_format(s, entry));
+                condition_add(out, id,
+                              "datapath.deny sends protected traffic in cleartext, which other members drop: "
+                              "the local deny entry %s covers %s",
+                              selector_format(&config->deny[i], deny), selector_format(s, entry));
 }
 
-static void find_coverage(const struct host_sample *sample, const struct host_evidence *evidence, struct condition_list *out)
+static void find_coverage(const struct host_sample *sample, const struct host_evidence *evidence,
+                          struct condition_list *out)
 {
     char networks[NETWORKS_TEXT_MAX];
     const struct agent *agent = sample->agent;
@@ -54,8 +56,7 @@ static void find_coverage(const struct host_sample *sample, const struct host_ev
     router_networks_text(&sample->networks, PROTECTS_NO_HOST, networks);
     if (unprotected && sample->networks.denied_locally && !sample->networks.incomplete) {
         find_denied_entry(agent, COND_ALL_DENIED, out);
-        condition_add(out, COND_ALL_DENIED, "datapath.deny sends all traffic in cleartext: %s",
-                      networks);
+        condition_add(out, COND_ALL_DENIED, "datapath.deny sends all traffic in cleartext: %s", networks);
         return;
     }
     if (unprotected && !evidence->acl_in_use)
@@ -75,7 +76,8 @@ static void find_conflicts(const struct host_evidence *evidence, struct conditio
         if (findings->kinds[i] == FINDING_LOSES ||
             (finding_blocks(findings->kinds[i]) && evidence->finding_confirmed))
             id = COND_ROUTER_BLOCKS;
-        if (findings->kinds[i] == FINDING_SOURCE && condition_find(&evidence->watch.standing, COND_DROPS_SOURCE) != NULL)
+        if (findings->kinds[i] == FINDING_SOURCE &&
+            condition_find(&evidence->watch.standing, COND_DROPS_SOURCE) != NULL)
             id = COND_DROPS_SOURCE;
         if (findings->kinds[i] == FINDING_MODEM)
             id = COND_MODEM_IN_ACL;
@@ -84,7 +86,8 @@ static void find_conflicts(const struct host_evidence *evidence, struct conditio
 }
 
 /* A round that ran before the member had keys proves nothing, and the next one is a minute later. */
-static bool is_silent(const struct host_sample *sample, const struct host_evidence *evidence, const struct path_target *target)
+static bool is_silent(const struct host_sample *sample, const struct host_evidence *evidence,
+                      const struct path_target *target)
 {
     const uint64_t round_ms = (uint64_t)PATH_PROBE_TRIES * PATH_PROBE_WAIT_MS;
     return target->verdict == PATH_SILENT &&
@@ -92,7 +95,8 @@ static bool is_silent(const struct host_sample *sample, const struct host_eviden
             sample->traffic.at_ms >= evidence->access_ms + PATH_PROBE_ROUND_MS + (2 * round_ms));
 }
 
-static void find_paths(const struct host_sample *sample, const struct host_evidence *evidence, struct condition_list *out)
+static void find_paths(const struct host_sample *sample, const struct host_evidence *evidence,
+                       struct condition_list *out)
 {
     char host[ADDR_TEXT_MAX];
     const struct path_probe *probe = sample->probe;
@@ -140,13 +144,18 @@ static void find_lasting_errors(const struct host_sample *sample, struct conditi
     if (sample->backend_fault != NULL)
         condition_add(out, COND_BACKEND_FAULT, "%s", sample->backend_fault);
     if (sample->unguarded)
-        condition_add(out, COND_UNGUARDED, "nftables is unavailable, so protected traffic can leave in cleartext");
+        condition_add(out, COND_UNGUARDED,
+                      "nftables is unavailable, so protected traffic can leave in cleartext");
     if (sample->state_file_error != NULL)
-        condition_add(out, COND_STATE_FILE, "cannot write its state file: %s (%s)", sample->state_file_error, sample->agent->config->state_file);
+        condition_add(out, COND_STATE_FILE, "cannot write its state file: %s (%s)", sample->state_file_error,
+                      sample->agent->config->state_file);
     if (sample->handover_problem != NULL)
-        condition_add(out, COND_NO_HANDOVER, "a restarted agent would need a key server, because its keys cannot be kept: %s", sample->handover_problem);
+        condition_add(out, COND_NO_HANDOVER,
+                      "a restarted agent would need a key server, because its keys cannot be kept: %s",
+                      sample->handover_problem);
     if (sample->multicast_join_failed && group.family != 0)
-        condition_add(out, COND_MULTICAST_JOIN, "cannot join the multicast group %s, so rekeys do not arrive", addr_format(&group, text));
+        condition_add(out, COND_MULTICAST_JOIN, "cannot join the multicast group %s, so rekeys do not arrive",
+                      addr_format(&group, text));
     if (sample->limitation != NULL)
         condition_add(out, COND_LIMITED, "%s", sample->limitation);
 }
@@ -165,18 +174,21 @@ static void find_certificate_expiry(const struct host_sample *sample, struct con
 
 /* A member in receive-only mode replies in cleartext. Probes are sent less often than traffic is sampled, and
  * their replies may return through another router of the site. */
-static void find_traffic(const struct host_sample *sample, const struct host_evidence *evidence, struct condition_list *out)
+static void find_traffic(const struct host_sample *sample, const struct host_evidence *evidence,
+                         struct condition_list *out)
 {
     const struct condition_list *standing = &evidence->watch.standing;
     const struct gm_keys *keys = &sample->agent->keys;
-    const bool expects_esp = keys->group_mode != GROUP_MODE_RECEIVE_ONLY && gm_keys_mode(keys) != GROUP_MODE_RECEIVE_ONLY &&
+    const bool expects_esp = keys->group_mode != GROUP_MODE_RECEIVE_ONLY &&
+                             gm_keys_mode(keys) != GROUP_MODE_RECEIVE_ONLY &&
                              !(sample->probe != NULL && (evidence->receives_esp || sample->probe_answered));
     for (size_t i = 0; i < standing->count; i++)
         if (expects_esp || standing->items[i].id != COND_ONE_WAY)
             condition_add(out, standing->items[i].id, "%s", standing->items[i].reason);
 }
 
-void host_conditions(const struct host_sample *sample, const struct host_evidence *evidence, struct condition_list *out)
+void host_conditions(const struct host_sample *sample, const struct host_evidence *evidence,
+                     struct condition_list *out)
 {
     find_interfaces(sample, out);
     find_lasting_errors(sample, out);

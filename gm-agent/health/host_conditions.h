@@ -29,12 +29,13 @@ struct host_sample {
 struct host_evidence {
     struct router_report findings; /* of the latest inspection */
     struct traffic_watch watch;
-    bool acl_in_use;        /* Protected traffic reaches the site, although the ACL covers no local network. */
+    bool acl_in_use; /* Protected traffic reaches the site, although the ACL covers no local network. */
     bool finding_confirmed; /* No forwarded traffic has disproved a FINDING_BLOCKS. */
     uint64_t access_ms;     /* when the member last lacked keys */
     bool receives_esp;      /* within the latest round of probes */
 };
 
-void host_conditions(const struct host_sample *sample, const struct host_evidence *evidence, struct condition_list *out);
+void host_conditions(const struct host_sample *sample, const struct host_evidence *evidence,
+                     struct condition_list *out);
 
 #endif

@@ -39,7 +39,8 @@ static void watch_traffic(struct host_health *health, const struct host_sample *
     const bool works = agent_datapath_report(sample->agent, &why) == REPORT_DATAPATH_WORKS;
     if (works && health->worked) {
         traffic_symptoms(&health->period_start, &sample->traffic, true, &symptoms);
-        traffic_watch_update(watch, &symptoms, has_finding(health, FINDING_DROPS) || has_finding(health, FINDING_BLOCKS));
+        traffic_watch_update(watch, &symptoms,
+                             has_finding(health, FINDING_DROPS) || has_finding(health, FINDING_BLOCKS));
         traffic_watch_hold(watch, &symptoms, &health->period_start, &sample->traffic,
                            gm_reports_interval_ms(&sample->agent->reports));
     } else {
@@ -73,7 +74,8 @@ static void record_activity(struct host_health *health, const struct host_sample
 }
 
 /* Without the meter, any ESP is accepted as evidence. */
-static unsigned find_passages(const struct host_health *health, const struct host_sample *sample, const unsigned *metered)
+static unsigned find_passages(const struct host_health *health, const struct host_sample *sample,
+                              const unsigned *metered)
 {
     unsigned seen = metered != NULL ? *metered : 0;
     if (metered == NULL && traffic_moved(&health->previous, &sample->traffic, DP_ENCAPS) != 0)
@@ -97,7 +99,8 @@ static uint64_t blocking_digest(const struct router_report *report)
     return sum;
 }
 
-static bool suspicion_holds(struct host_health *health, struct suspicion *suspicion, const struct suspicion_facts *facts)
+static bool suspicion_holds(struct host_health *health, struct suspicion *suspicion,
+                            const struct suspicion_facts *facts)
 {
     const bool was_open = suspicion->missing != 0;
     const bool holds = suspicion_update(suspicion, facts);
@@ -151,11 +154,13 @@ void host_health_step(struct host_health *health, const struct host_sample *samp
 
     struct condition_list conditions = {0};
     host_conditions(sample, &health->evidence, &conditions);
-    const struct held_condition *worst = condition_to_report(&conditions), *known = &sample->agent->health.host;
+    const struct held_condition *worst = condition_to_report(&conditions),
+                                *known = &sample->agent->health.host;
     out->worst = worst != NULL ? *worst : (struct held_condition){.id = AGENT_CONDITION_COUNT};
     out->report = out->worst.id != known->id || strcmp(out->worst.reason, known->reason) != 0;
     out->inspect = start_inspection(health, sample);
-    out->meter = !sample->networks.router_is_host && (health->unprotected.missing | health->blocked.missing) != 0;
+    out->meter =
+        !sample->networks.router_is_host && (health->unprotected.missing | health->blocked.missing) != 0;
     out->wake_at_ms = health->period_start.at_ms + period_ms(sample->agent);
 }
 
@@ -164,15 +169,16 @@ void host_health_request_inspection(struct host_health *health)
     health->inspection_wanted = true;
 }
 
-void host_health_on_inspected(struct host_health *health, const struct router_report *findings, uint64_t cpu_ms,
-                              uint64_t now_ms)
+void host_health_on_inspected(struct host_health *health, const struct router_report *findings,
+                              uint64_t cpu_ms, uint64_t now_ms)
 {
     health->evidence.findings = *findings;
     health->rest_until_ms = now_ms + (INSPECTION_PAUSE * cpu_ms);
     health->inspecting = false;
 }
 
-void host_health_conditions(const struct host_health *health, const struct host_sample *sample, struct condition_list *out)
+void host_health_conditions(const struct host_health *health, const struct host_sample *sample,
+                            struct condition_list *out)
 {
     out->count = 0;
     host_conditions(sample, &health->evidence, out);

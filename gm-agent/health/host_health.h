@@ -28,9 +28,9 @@ struct host_health {
 };
 
 struct host_health_effects {
-    bool inspect; /* Start an inspection, and pass its result to host_health_on_inspected. */
-    bool meter;   /* The meter must run. */
-    bool report;  /* The member must be given worst, because it has changed. */
+    bool inspect;                /* Start an inspection, and pass its result to host_health_on_inspected. */
+    bool meter;                  /* The meter must run. */
+    bool report;                 /* The member must be given worst, because it has changed. */
     struct held_condition worst; /* Its ID is AGENT_CONDITION_COUNT if there is nothing to report. */
     uint64_t wake_at_ms;         /* The next step is due then. Earlier steps are allowed. */
 };
@@ -41,11 +41,12 @@ void host_health_step(struct host_health *health, const struct host_sample *samp
                       struct host_health_effects *out);
 /* These two take effect at the next step. A requested inspection follows any that is in progress. */
 void host_health_request_inspection(struct host_health *health);
-void host_health_on_inspected(struct host_health *health, const struct router_report *findings, uint64_t cpu_ms,
-                              uint64_t now_ms);
+void host_health_on_inspected(struct host_health *health, const struct router_report *findings,
+                              uint64_t cpu_ms, uint64_t now_ms);
 
 /* Lists all conditions of the member, including those of its protocol state. The first is the verdict. */
-void host_health_conditions(const struct host_health *health, const struct host_sample *sample, struct condition_list *out);
+void host_health_conditions(const struct host_health *health, const struct host_sample *sample,
+                            struct condition_list *out);
 /* Lists what has been observed since an earlier sample. That may be too brief to affect the verdict. */
 void host_health_symptoms(const struct host_health *health, const struct traffic_sample *before,
                           const struct host_sample *sample, struct condition_list *out);

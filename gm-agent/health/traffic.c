@@ -43,8 +43,7 @@ static void find_guard_drops(const struct period *p, bool has_keys)
         [GUARD_DROP_SOURCE] = {COND_DROPS_SOURCE,
                                "the router sends to protected hosts from an uplink's address"},
         [GUARD_DROP_QUOTED] = {COND_DROPS_QUOTED, "cleartext ICMP errors would quote protected packets"},
-        [GUARD_DROP_INBOUND] = {COND_DROPS_INBOUND,
-                                "packets that the policy protects arrive in cleartext"},
+        [GUARD_DROP_INBOUND] = {COND_DROPS_INBOUND, "packets that the policy protects arrive in cleartext"},
     };
     const struct guard_drops *now = &p->now->drops, *before = &p->before->drops;
     uint64_t outbound = 0;
@@ -60,8 +59,10 @@ static void find_guard_drops(const struct period *p, bool has_keys)
         const uint64_t count = now->packets[reason] - before->packets[reason];
         const char *interface = inbound ? now->inbound_interface : now->interface;
         outbound += inbound ? 0 : count;
-        condition_add(p->out, reasons[reason].id, "%s on %s (%" PRIu64 " packets dropped in %u s)%s%s", reasons[reason].cause, interface[0] != '\0' ? interface : "an uplink", count, p->seconds,
-                      both ? "; inbound cleartext is dropped on " : "", both ? now->inbound_interface : "");
+        condition_add(p->out, reasons[reason].id, "%s on %s (%" PRIu64 " packets dropped in %u s)%s%s",
+                      reasons[reason].cause, interface[0] != '\0' ? interface : "an uplink", count,
+                      p->seconds, both ? "; inbound cleartext is dropped on " : "",
+                      both ? now->inbound_interface : "");
     }
     if (moved(p, DP_NO_KEY) > outbound)
         condition_add(p->out, COND_DROPS_CLOSED,
@@ -112,8 +113,11 @@ static void find_one_way(const struct period *p)
             (peer->family == 0 || addr_equal(peer, &p->now->counters[rejections[i].id].last_src)))
             condition_add(p->out, COND_REPLIES_REJECTED, "no valid ESP is received: replies from %s %s",
                           sender(p, rejections[i].id, text), rejections[i].fate);
-    condition_add(p->out, COND_ONE_WAY, "no ESP is received: %s does not reply, or ESP is dropped in transit (%" PRIu64 " ESP packets sent in %u s)",
-                  peer->family != 0 ? addr_format(peer, text) : "the destination", moved(p, DP_ENCAPS), p->seconds);
+    condition_add(p->out, COND_ONE_WAY,
+                  "no ESP is received: %s does not reply, or ESP is dropped in transit (%" PRIu64
+                  " ESP packets sent in %u s)",
+                  peer->family != 0 ? addr_format(peer, text) : "the destination", moved(p, DP_ENCAPS),
+                  p->seconds);
 }
 
 void traffic_symptoms(const struct traffic_sample *before, const struct traffic_sample *now, bool has_keys,

@@ -11,8 +11,9 @@ const struct agent_condition_info agent_condition_table[AGENT_CONDITION_COUNT] =
 #undef AGENT_CONDITION
 };
 
-#define AGENT_CONDITION(id, name, state, problem, step, verdict, remedy) \
-    _Static_assert(EXPLAIN_##verdict != EXPLAIN_FAILS || AGENT_##state >= AGENT_DEGRADED, name " cannot fail a step");
+#define AGENT_CONDITION(id, name, state, problem, step, verdict, remedy)                                     \
+    _Static_assert(EXPLAIN_##verdict != EXPLAIN_FAILS || AGENT_##state >= AGENT_DEGRADED,                    \
+                   name " cannot fail a step");
 #include "gm-agent/member/agent_condition.def"
 #undef AGENT_CONDITION
 
@@ -59,7 +60,8 @@ enum agent_state condition_state(const struct condition_list *list)
     return list->count != 0 ? agent_condition_table[list->items[0].id].state : AGENT_HEALTHY;
 }
 
-const char *condition_remedy(enum agent_condition id, const struct gm_config *config, char out[CONDITION_REMEDY_MAX])
+const char *condition_remedy(enum agent_condition id, const struct gm_config *config,
+                             char out[CONDITION_REMEDY_MAX])
 {
     char address[ADDR_TEXT_MAX];
     snprintf(out, CONDITION_REMEDY_MAX, "%s", agent_condition_table[id].remedy);
@@ -68,12 +70,17 @@ const char *condition_remedy(enum agent_condition id, const struct gm_config *co
         return out;
     const size_t left = CONDITION_REMEDY_MAX - (size_t)(end - out);
     if (config->own != NULL && id != COND_WRONG_KEY)
-        snprintf(end, left, "correct or renew certificate and trust_anchors in gm-agent.conf, and restart the agent");
+        snprintf(end, left,
+                 "correct or renew certificate and trust_anchors in gm-agent.conf, and restart the agent");
     else if (config->enrolled)
-        snprintf(end, left, "enrol again: run ksctl enrol command %s %s on a key server, then run the printed command here with --force",
+        snprintf(end, left,
+                 "enrol again: run ksctl enrol command %s %s on a key server, then run the printed command "
+                 "here with --force",
                  config->group_name, addr_format(&config->local.addr, address));
     else
-        snprintf(end, left, "set psk or psk_file in gm-agent.conf to the key that the key servers have for this member, and restart the agent");
+        snprintf(end, left,
+                 "set psk or psk_file in gm-agent.conf to the key that the key servers have for this member, "
+                 "and restart the agent");
     return out;
 }
 

@@ -76,7 +76,8 @@ const struct held_condition *condition_find(const struct condition_list *list, e
 const struct held_condition *condition_to_report(const struct condition_list *list);
 enum agent_state condition_state(const struct condition_list *list);
 /* Returns the remedy for a member with this configuration. */
-const char *condition_remedy(enum agent_condition id, const struct gm_config *config, char out[CONDITION_REMEDY_MAX]);
+const char *condition_remedy(enum agent_condition id, const struct gm_config *config,
+                             char out[CONDITION_REMEDY_MAX]);
 const char *agent_state_name(enum agent_state state);
 
 #endif

@@ -54,7 +54,8 @@ static void find_phase1_failure(const struct agent *agent, const char *server, s
     else if (strstr(failure, "PPK") != NULL && agent->config->ppk.secret.len != 0)
         condition_add(out, COND_WRONG_PPK, "%s (key server %s)", failure, server);
     else if (index != GM_NO_SERVER && (agent->servers.distrusted >> index & 1) != 0)
-        condition_add(out, COND_SERVER_DISTRUSTED, "rejects the certificate of key server %s: %s", server, failure);
+        condition_add(out, COND_SERVER_DISTRUSTED, "rejects the certificate of key server %s: %s", server,
+                      failure);
     else
         condition_add(out, COND_PHASE1, "%s (key server %s)", failure, server);
 }
@@ -66,7 +67,8 @@ static void find_obstacle(const struct agent *agent, struct condition_list *out)
     addr_format(&agent->stats.stuck_at, server);
     switch (agent->stats.stuck) {
     case STUCK_SILENT:
-        condition_add(out, COND_UNREACHABLE, "no key server responds: %s%s", agent_servers_text(agent, all), agent->config->gikev2 ? "; the group's protocol setting may not allow G-IKEv2" : "");
+        condition_add(out, COND_UNREACHABLE, "no key server responds: %s%s", agent_servers_text(agent, all),
+                      agent->config->gikev2 ? "; the group's protocol setting may not allow G-IKEv2" : "");
         break;
     case STUCK_SECRET:
         condition_add(out, COND_WRONG_KEY, "authentication with %s failed: the pre-shared keys differ",
@@ -76,13 +78,15 @@ static void find_obstacle(const struct agent *agent, struct condition_list *out)
         find_phase1_failure(agent, server, out);
         break;
     case STUCK_LOST:
-        condition_add(out, COND_REPLY_LOST,
-                      "IP fragments%s are probably dropped in transit: %s responds, but the policy does not arrive", agent->config->gikev2 ? ", or packets to UDP 4500 behind NAT," : "", server);
+        condition_add(
+            out, COND_REPLY_LOST,
+            "IP fragments%s are probably dropped in transit: %s responds, but the policy does not arrive",
+            agent->config->gikev2 ? ", or packets to UDP 4500 behind NAT," : "", server);
         break;
     case STUCK_REFUSED:
         condition_add(
             out, COND_REFUSED,
-            "the group does not exist, or this member is not authorized: %s rejects %s for group %s",  server,
+            "the group does not exist, or this member is not authorized: %s rejects %s for group %s", server,
             addr_format(&agent->config->local.addr, self), identity_format(&agent->config->group, group));
         break;
     case STUCK_UNABLE:
@@ -151,8 +155,8 @@ static void find_registration(const struct agent *agent, uint64_t now_ms, struct
     const uint64_t refused_ms = agent->rekey.refusal_sent_ms;
     if ((stats->stuck == STUCK_POLICY && (!has_access || agent->schedule.failed_rounds != 0)) ||
         (refused_ms > stats->last_rekey_ms && refused_ms > agent->keys.registered_ms))
-        condition_add(out, strstr(refusal, " = true") != NULL ? COND_NEEDS_SETTING : COND_UNSUPPORTED, "this member does not support the group's policy: %s",
-refusal);
+        condition_add(out, strstr(refusal, " = true") != NULL ? COND_NEEDS_SETTING : COND_UNSUPPORTED,
+                      "this member does not support the group's policy: %s", refusal);
     if (has_access && !agent->keys.registered)
         condition_add(out, COND_RESUMED,
                       "it has not registered since its restart, and uses the previous agent's keys");
@@ -164,13 +168,14 @@ refusal);
 static void find_keys(const struct agent *agent, uint64_t now_ms, struct condition_list *out)
 {
     const struct gm_schedule *schedule = &agent->schedule;
-    const char *failure = agent->stats.stuck != STUCK_NOWHERE || schedule->failed_rounds != 0 ? agent->stats.stuck_why : "no rekey or registration replaced them";
+    const char *failure = agent->stats.stuck != STUCK_NOWHERE || schedule->failed_rounds != 0
+                              ? agent->stats.stuck_why
+                              : "no rekey or registration replaced them";
     /* A restart or a lost session requires a registration, but does not imply that the keys are out of date. */
     const bool may_be_current =
         schedule->required_ms != 0 ? schedule->only_for_session : !agent->keys.registered;
     if (tek_table_longest(&agent->keys.teks, now_ms) == NULL)
-        condition_add(out, COND_KEYS_EXPIRED,
-                      "all keys have expired: %s", failure);
+        condition_add(out, COND_KEYS_EXPIRED, "all keys have expired: %s", failure);
     else if (may_be_current && (condition_find(out, COND_NO_CONTACT) != NULL || !agent->keys.registered))
         return;
     else if (schedule->failed_rounds != 0)

@@ -100,8 +100,8 @@ struct agent_stats {
     struct endpoint last_rekey_from;
     uint32_t last_rekey_seq;
     uint64_t last_rekey_ms;
-    enum agent_stuck stuck;      /* of the latest attempt */
-    struct addr stuck_at;        /* its key server */
+    enum agent_stuck stuck; /* of the latest attempt */
+    struct addr stuck_at;   /* its key server */
     char stuck_why[2 * AGENT_WHY_MAX];
     char failure[AGENT_WHY_MAX]; /* the latest failure of any kind, or empty */
 };

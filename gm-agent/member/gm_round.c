@@ -23,8 +23,10 @@ static void record_obstacle(struct agent *agent, const struct addr *server, cons
 {
     struct agent_stats *stats = &agent->stats;
     const size_t previous = gm_servers_find_host(&agent->servers, &stats->stuck_at);
-    const bool has_keys = gm_keys_obtained(&agent->keys) && tek_table_longest(&agent->keys.teks, agent->env.now_ms) != NULL;
-    const bool other_responds = stats->stuck > STUCK_SILENT && previous != GM_NO_SERVER && agent->servers.stuck[previous] == stats->stuck;
+    const bool has_keys =
+        gm_keys_obtained(&agent->keys) && tek_table_longest(&agent->keys.teks, agent->env.now_ms) != NULL;
+    const bool other_responds = stats->stuck > STUCK_SILENT && previous != GM_NO_SERVER &&
+                                agent->servers.stuck[previous] == stats->stuck;
     if (failure->stuck == STUCK_SILENT && other_responds && !has_keys)
         return;
     stats->stuck = failure->stuck;
