@@ -73,7 +73,7 @@ static err_t reply_steps(struct call *call, struct reply *reply, const struct ex
         return E_NO_MEMORY;
     err_t err = call->txn != NULL ? survey_init(&survey, call->txn, health, NULL) : E_OK;
     if (err == E_OK)
-        reply_json(reply, 200, explain_json(health, subject));
+        reply_json(reply, 200, health_explain_json(health, subject));
     survey_close(&survey);
     health_free(health);
     return err;
@@ -90,7 +90,7 @@ static err_t explain_match(struct call *call, struct reply *reply, struct router
         rows.verdict = listed;
         subject.verdict = &rows.verdict;
     } else if (subject.address.family == 0) {
-        subject.address = explain_find_refused(call->params[0]);
+        subject.address = health_find_refused(call->params[0]);
     }
     err_t err = read_member(match, group, &rows, &subject);
     if (err == E_OK && subject.member == NULL)

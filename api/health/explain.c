@@ -65,7 +65,7 @@ static void read_traces(struct explanation *e)
 }
 
 /* The trace of a refusal reads "NAME: reason". */
-struct addr explain_find_refused(const char *name)
+struct addr health_find_refused(const char *name)
 {
     struct trail_cursor cursor = {.map = trail_opened(), .kinds = TRAIL_ALL};
     struct trail_entry entry;
@@ -313,7 +313,7 @@ static void add_verdict(struct explanation *e, enum health_step step)
         add_step(e, mark, remedy, "%s", verdict->reason);
 }
 
-json_t *explain_json(struct health *health, const struct explain_subject *subject)
+json_t *health_explain_json(struct health *health, const struct explain_subject *subject)
 {
     struct explanation e = {.health = health, .subject = subject, .steps = json_array()};
     if (subject->verdict != NULL)

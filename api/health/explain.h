@@ -17,8 +17,8 @@ struct explain_subject {
 };
 
 /* Returns the address of a peer that this server has recently refused under that name, or one of family 0. */
-struct addr explain_find_refused(const char *name);
+struct addr health_find_refused(const char *name);
 /* Returns "steps", "fails" and "problems", or NULL if there is no memory. health must hold a complete report. */
-json_t *explain_json(struct health *health, const struct explain_subject *subject);
+json_t *health_explain_json(struct health *health, const struct explain_subject *subject);
 
 #endif

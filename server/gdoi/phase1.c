@@ -5,6 +5,7 @@
 #include "base/ignore.h"
 #include "cluster/state/ks_claim.h"
 #include "server/gdoi/gdoi_internal.h"
+#include "server/gdoi/router_mismatch.h"
 
 enum { SWEEP_GAP_MS = 250 };
 
@@ -418,4 +419,5 @@ void gdoi_tick(struct core *core)
         return;
     core->gdoi->sweep_ms = core->now_ms + SWEEP_GAP_MS;
     ike_table_sweep(&core->gdoi->table, core->now_ms);
+    router_mismatch_sweep(core);
 }

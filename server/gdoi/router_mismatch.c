@@ -1,5 +1,7 @@
 #include "server/gdoi/router_mismatch.h"
 
+#include <string.h>
+
 static const char profile[] = "profile = \"routers\" and kek.ack = \"none\"";
 static const char others[] = "the other dialect settings in docs/reference/gdoi.md";
 
@@ -54,4 +56,16 @@ void router_mismatch_confirmed(struct core *core, const struct group_peer *peer,
         seq < group->record.seq && seq >= group->keys.reset_seq && member->record.acked_seq[0] <= seq;
     attempts_refetch(&core->attempts, &peer->endpoint.addr, config, seq,
                      is_unused ? advice_for_rekeys(config) : NULL, core->now_ms);
+}
+
+void router_mismatch_sweep(struct core *core)
+{
+    for (size_t i = 0; i < ATTEMPT_MAX && core->now_ms < core->attempts.until_ms; i++) {
+        struct mismatch *rekeys = &core->attempts.list[i].rekeys;
+        if (core->now_ms >= rekeys->until_ms)
+            continue;
+        const struct ks_group *group = ks_state_group_by_name(core_state(core), rekeys->group);
+        if (group == NULL || strcmp(advice_for_rekeys(&group->record.config), rekeys->advice) != 0)
+            rekeys->until_ms = 0;
+    }
 }

@@ -9,5 +9,7 @@
 void router_mismatch_offered(struct core *core, const struct group_peer *peer,
                              const struct group_config *config);
 void router_mismatch_confirmed(struct core *core, const struct group_peer *peer, uint32_t group_id);
+/* Forgets unused rekeys once their advice was followed, because a router that then accepts them says nothing. */
+void router_mismatch_sweep(struct core *core);
 
 #endif

@@ -34,7 +34,7 @@ static json_t *explain(struct fixture *f, const struct explain_subject *subject)
     struct health *health = health_open(&options, NULL);
     assert_ok(store_begin_read(f->store, &txn));
     health_use_store(health, txn);
-    json_t *json = explain_json(health, subject);
+    json_t *json = health_explain_json(health, subject);
     health_free(health);
     assert_ok(store_commit(txn));
     return json;
