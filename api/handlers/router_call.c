@@ -73,11 +73,13 @@ bool router_call_address(struct addr *out, struct call *call, struct reply *repl
         return true;
     if (router_call_resolve(&match, call, reply, query)) {
         *out = match.name.address; /* It is set if the text is an address with a port. */
-        if (out->family == 0 && identity_addr(&match.identity, out) != E_OK)
+        /* A named router's last address may be another router's by now, so a change does not use it. */
+        if (out->family == 0 && identity_addr(&match.identity, out) != E_OK && query.use == ROUTER_READ)
             *out = match.address;
         if (out->family == 0)
             reply_problem(reply, PROBLEM_BAD_REQUEST,
-                          "%s: expected an address, or the name of a router whose address is known", label);
+                          "%s: expected an address, or the name of a router whose %s", label,
+                          query.use == ROUTER_READ ? "address is known" : "identity is an address");
     }
     router_match_close(&match);
     return !reply->is_problem;

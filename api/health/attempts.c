@@ -99,20 +99,30 @@ struct health_attempt *attempts_find(struct health *health, const struct addr *a
                    compare_with_address);
 }
 
+bool attempt_fits_bar(const struct health_attempt *attempt)
+{
+    const struct health_verdict *v = &attempt->verdict;
+    return v->cause == CAUSE_BARRED || v->cause == CAUSE_UNKNOWN_PEER || v->detail == DETAIL_REVOKED ||
+           v->detail == DETAIL_HALF_OPEN;
+}
+
 /* A removal deletes the router's own key, so its attempts can fail in any way. A policy change leaves only a
  * departure, which explains no other failure than a lack of authorization. After a read error, attempts remain problems. */
-static void find_removals(struct health *health)
+void attempts_find_removals(struct health *health)
 {
     struct health_attempt *attempt;
     struct barred_record bar;
     struct departure_record left;
     err_t err = E_OK;
+    if (health->txn == NULL || health->has_removals)
+        return;
+    health->has_removals = true;
     struct ks_rows rows = ks_rows_all(health->txn, TABLE_BARRED, &err);
     while (ks_rows_next_barred_record(&rows, &bar))
         if (bar.admitted_count == 0 &&
             (bar.addr.family != 0 || identity_addr(&bar.identity, &bar.addr) == E_OK) &&
             (attempt = attempts_find(health, &bar.addr)) != NULL)
-            attempt->is_removed = true;
+            attempt->is_removed |= bar.group_id == BAR_ALL_GROUPS || attempt_fits_bar(attempt);
     rows = ks_rows_all(health->txn, TABLE_DEPARTURE, &err);
     while (ks_rows_next(&rows))
         if (departure_record_decode(&left, rows.value) == E_OK &&
@@ -139,15 +149,12 @@ void health_add_attempts(struct health *health)
 {
     const struct health_attempt *first_removed = NULL;
     size_t removed_count = 0;
-    bool has_searched = health->txn == NULL;
     for (struct health_attempt *a = health->attempts; a < health->attempts + health->attempt_count; a++) {
         if (a->attributed || a->verdict.cause == CAUSE_REKEYS_UNUSED)
             continue;
         a->is_removed |= a->verdict.cause == CAUSE_BARRED || a->verdict.detail == DETAIL_REVOKED;
-        if (!a->is_removed && !has_searched) {
-            find_removals(health);
-            has_searched = true;
-        }
+        if (!a->is_removed)
+            attempts_find_removals(health);
         if (!a->is_removed) {
             health->unlisted_count++;
             health_tally(health, &health->groups[0], &(struct health_subject){.address = a->address},

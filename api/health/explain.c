@@ -278,6 +278,7 @@ static void add_bar(struct explanation *e)
 {
     char remedy[REMEDY_MAX + ID_TEXT_MAX], time[TIME_TEXT_MAX], name[ID_TEXT_MAX];
     const struct barred_record *bar = e->subject->bar;
+    const struct health_attempt *attempt = attempts_find(e->health, &e->subject->address);
     struct addr address;
     identity_format(&bar->identity, name);
     time_text(api_calendar_ms(bar->since_ms), time);
@@ -296,7 +297,8 @@ static void add_bar(struct explanation *e)
         add_step(e, MARK_FAILS, remedy, "barred by %s at %s", bar->by[0] != '\0' ? bar->by : "an operator",
                  time);
     else
-        add_step(e, MARK_FAILS, remedy, "barred since its branch was removed at %s", time);
+        add_step(e, MARK_FAILS, remedy, "barred since its branch was removed at %s%s%s", time,
+                 attempt != NULL ? "; last attempt: " : "", attempt != NULL ? attempt->verdict.reason : "");
 }
 
 /* A registered router's step does not fail for an intended state, or for a lack of evidence. */

@@ -93,6 +93,7 @@ struct health {
     unsigned failures_tolerated; /* of key servers, beyond those that have failed already */
     struct health_attempt attempts[API_OBSERVATION_MAX]; /* sorted by address */
     size_t attempt_count;
+    bool has_removals;                         /* attempts_find_removals has run. */
     uint32_t unlisted_count;                   /* the attempts that are problems of their own */
     struct health_group groups[1 + GROUP_MAX]; /* The first holds problems that belong to no group. */
     size_t group_count;
@@ -130,6 +131,9 @@ void attempts_read(struct health *health);
 /* Returns the failure of an address that keeps failing to register, or NULL. It is reported on its own unless the
  * caller attributes it to a member. */
 struct health_attempt *attempts_find(struct health *health, const struct addr *address);
+/* Whether a bar in one group explains the failure. Any other shows that the router is meant to work elsewhere. */
+bool attempt_fits_bar(const struct health_attempt *attempt);
+void attempts_find_removals(struct health *health); /* Sets is_removed from the store, once. */
 /* Judges a peer that is not in the branch list. Call it after health_add_attempts. */
 void attempts_judge_unlisted(struct health *health, const struct addr *address, bool is_barred,
                              struct health_verdict *out);

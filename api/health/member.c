@@ -96,7 +96,10 @@ static void judge_stopped(const struct health *health, const struct member_statu
         out->state = HEALTH_UNKNOWN;
         return;
     }
-    verdict_set(out, CAUSE_STOPPED, "%s", told->why);
+    verdict_set(out, CAUSE_STOPPED, "%s, and %s", told->why,
+                health->server.has_quorum ? "has not registered in this group since"
+                                          : "a new start is not recorded without a quorum");
+    out->detail = health->server.has_quorum ? DETAIL_NONE : DETAIL_NO_QUORUM;
     out->since_ms = out->evidence_ms;
 }
 
@@ -173,7 +176,7 @@ static void judge_attempt(struct health *health, const struct health_evidence *e
         is_own &= !is_in_contact && failure->evidence_ms > evidence->acked_ms;
     } else if (failure->cause ==
                CAUSE_BARRED) { /* The bar is not for this group, or it would be no member. */
-        is_own &= health_is_quiet(out);
+        is_own = false;
         is_refusal = true;
     }
     attempt->attributed |= is_own || !is_refusal || failure->evidence_ms <= member->last_ms;
@@ -304,6 +307,11 @@ static bool find_attempt(struct health *health, const struct addr *address, stru
     if (attempt == NULL || attempt->verdict.cause == CAUSE_REKEYS_UNUSED)
         return false;
     attempt->attributed = true;
+    if (attempt->verdict.cause == CAUSE_BARRED) {
+        attempts_find_removals(health);
+        if (health->has_removals && !attempt->is_removed) /* It has been admitted since. */
+            return false;
+    }
     *out = attempt->verdict;
     return true;
 }
@@ -332,7 +340,9 @@ void health_judge_unconnected(struct health *health, const struct addr *address,
                                   "it has fetched its key, but no registration has followed"},
         [UNCONNECTED_BARRED] = {CAUSE_ACCESS_WITHDRAWN, "an operator has removed it from its group"},
     };
-    if (why != UNCONNECTED_BARRED && find_attempt(health, address, out)) {
+    const struct health_attempt *attempt = attempts_find(health, address);
+    const bool is_intended = why == UNCONNECTED_BARRED && attempt != NULL && attempt_fits_bar(attempt);
+    if (!is_intended && find_attempt(health, address, out)) {
         bool is_readmitted = out->evidence_ms < modified_ms &&
                              (out->cause == CAUSE_BARRED || out->cause == CAUSE_UNKNOWN_PEER);
         if (!is_readmitted)

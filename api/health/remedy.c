@@ -24,8 +24,7 @@ static const struct variant {
     {CAUSE_PHASE1, DETAIL_CERTIFICATE,
      "Give the router a valid certificate for its identity, from a CA in trust_anchors, and make it register "
      "again."},
-    {CAUSE_PHASE1, DETAIL_REVOKED,
-     "Give the router a new certificate. If it is retired, run ksctl branch remove ADDRESS."},
+    {CAUSE_PHASE1, DETAIL_REVOKED, "Give the router a new certificate. If it is retired, remove its branch."},
     {CAUSE_PROTOCOL, DETAIL_NO_PPK,
      "Give the router a key from the servers' ike.ppk (ppk in gm-agent.conf), and make it register again."},
     {CAUSE_SILENT, DETAIL_REPORTING,
@@ -35,6 +34,7 @@ static const struct variant {
      "Make the router register again, as with clear crypto gdoi. Until then, it may still exchange traffic "
      "with removed routers."},
     {CAUSE_CLEARTEXT, DETAIL_FAILS_OPEN, "Run gm-agent explain on the member."},
+    {CAUSE_STOPPED, DETAIL_NO_QUORUM, "Run gm-agent status on the member, and start its agent if necessary."},
     {CAUSE_NO_REPORT, DETAIL_NO_QUORUM, "Restore the quorum. Until then, run gm-agent status on the member."},
     {CAUSE_NEVER_CONNECTED, DETAIL_ENROLLED,
      "Run its enrolment command on the router, or remove the branch. ksctl enrol command GROUP ADDRESS "

@@ -33,7 +33,7 @@ export const problems = () => picture().health?.problems ?? [];
 export function headline(list) {
     const { health } = picture(), unknown = health?.groups.reduce((n, g) => n + g.members.unknown, 0);
     if (!health) return problemOf('/v1/health') ? 'Health is unknown' : 'Loading status';
-    if (list.length) return list[0].summary + (list.length > 1 ? `, and ${many(list.length - 1, 'more problem')}` : '') + (health.extent ? ` (${health.extent})` : '');
+    if (list.length) return list[0].summary + (list.length > 1 ? `, and ${many(list.length - 1, 'more problem')}` : '') + (health.extent ? ` (${health.extent} affected)` : '');
     return unknown ? `No known problems; ${many(unknown, 'member sends', 'members send')} no status reports` : 'Cluster and members are healthy';
 }
 

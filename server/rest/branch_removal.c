@@ -4,6 +4,7 @@
 
 #include "api/handlers/router_call.h"
 #include "api/inventory/lookup.h"
+#include "api/inventory/router_entries.h"
 #include "api/view/view_doc.h"
 #include "cluster/access/removals.h"
 #include "cluster/keys/cut_off.h"
@@ -14,6 +15,32 @@
 #include "server/rest/removal_effects.h"
 
 /* ---- checks ---- */
+
+struct survivor_search {
+    struct router_name name;
+    struct identity *found;
+};
+
+static void check_survivor(void *context, const struct router_entry *entry)
+{
+    const struct survivor_search *search = context;
+    if (entry->claim.proof == PROOF_CERT && router_name_match(&search->name, &entry->claim) == NAME_LOCATION)
+        *search->found = *entry->claim.identity;
+}
+
+/* A router that has changed from this key to a certificate can have another identity. The key records that change,
+ * so other removals need no search. */
+static err_t find_survivor(struct store_txn *txn, const struct psk_record *key, struct identity *out)
+{
+    char address[ADDR_TEXT_MAX];
+    struct survivor_search search = {.found = out};
+    struct bytes row;
+    router_name_init(&search.name, addr_format(&key->peer.addr, address));
+    err_t err = ks_rows_get(txn, TABLE_PSK, psk_row_key(&key->peer), &row);
+    return err == E_OK && psk_row_is_second(row)
+               ? router_entries_each(txn, TABLE_MEMBER, 0, check_survivor, &search)
+               : err;
+}
 
 void branch_removal_parse(struct branch_removal *removal, struct op *op, struct call *call)
 {
@@ -32,10 +59,12 @@ void branch_removal_parse(struct branch_removal *removal, struct op *op, struct 
         return;
     }
     removal->router.identity = match.identity;
-    if (lookup_branch(call->txn, &match.identity, &branch) ||
-        (lookup_own_key(call->txn, &match.identity, &key) && key.enrolment.is_set))
-        return; /* A branch needs no search of all members. */
-    err_t err = router_history_read(call->txn, &match.identity, &removal->router);
+    const bool has_key = lookup_own_key(call->txn, &match.identity, &key);
+    err_t err = has_key ? find_survivor(call->txn, &key, &removal->survivor) : E_OK;
+    /* A branch needs no search of all members. */
+    if (err == E_OK && !lookup_branch(call->txn, &match.identity, &branch) &&
+        !(has_key && key.enrolment.is_set))
+        err = router_history_read(call->txn, &match.identity, &removal->router);
     if (err != E_OK)
         reply_error(&op->reply, err, "Reading the members");
 }
@@ -119,6 +148,10 @@ void branch_removal_prepare(struct branch_removal *removal, const struct ks_stat
 {
     struct router_history *router = &removal->router;
     char name[ID_TEXT_MAX];
+    if (removal->survivor.len != 0)
+        json_array_append_new(findings, json_sprintf("%s registers from this address with a certificate, and "
+                                                     "keeps its access; remove it by that name",
+                                                     identity_format(&removal->survivor, name)));
     identity_format(&router->identity, name);
     if (branch != NULL)
         describe_branch(router, state, branch);

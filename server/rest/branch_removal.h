@@ -9,6 +9,7 @@
 /* Starts zeroed. */
 struct branch_removal {
     struct router_history router;
+    struct identity survivor; /* a member at its address that the removal does not affect; may be empty */
     struct {
         uint32_t group_id, asked;
     } before[GROUP_MAX]; /* each group's latest key request before the removal */

@@ -4,6 +4,7 @@
 
 #include "api/handlers/router_call.h"
 #include "api/inventory/lookup.h"
+#include "api/inventory/router_entries.h"
 #include "api/inventory/router_history.h"
 #include "api/view/view_cut_off.h"
 #include "cluster/access/bars.h"
@@ -17,6 +18,7 @@ struct member_request {
     char group[GROUP_NAME_MAX];
     struct identity identity;
     struct identity registered_as; /* empty if it is not registered in the group */
+    struct identity still_barred;  /* a named router whose bar has the admitted address; may be empty */
     bool known;
     char author[ACCESS_NAME_MAX];
     bool replaces_keys;
@@ -27,6 +29,15 @@ struct member_request {
     size_t peer_count;
     json_t *evicted, *findings; /* NULL below REMOVALS_LEVEL */
 };
+
+static void find_named_bar(void *context, const struct router_entry *entry)
+{
+    struct member_request *request = context;
+    struct addr address;
+    if (identity_addr(&request->identity, &address) == E_OK && addr_equal(&address, entry->claim.peer) &&
+        !identity_alike(entry->claim.identity, &request->identity))
+        request->still_barred = *entry->claim.identity;
+}
 
 static void read_match(struct op *op, struct call *call, struct router_query query,
                        const struct router_match *match)
@@ -45,6 +56,11 @@ static void read_match(struct op *op, struct call *call, struct router_query que
     if (query.use == ROUTER_BAR &&
         router_history_find_member(call->txn, query.group_id, &match->identity, &member) == E_OK)
         request->registered_as = member.identity;
+    err_t err = query.use == ROUTER_ADMIT
+                    ? router_entries_each(call->txn, TABLE_BARRED, query.group_id, find_named_bar, request)
+                    : E_OK;
+    if (err != E_OK)
+        reply_error(&op->reply, err, "Reading the bars");
 }
 
 static void parse_member(struct op *op, struct call *call, enum router_use use)
@@ -208,8 +224,14 @@ static json_t *render_admit(struct op *op)
 {
     const struct member_request *request = op->data;
     char name[ID_TEXT_MAX];
-    return json_pack("{s:s, s:s}", "group", request->group, "admitted",
-                     identity_format(&request->identity, name));
+    json_t *findings = NULL;
+    if (request->still_barred.len != 0)
+        findings =
+            json_pack("[o]", json_sprintf("this releases only the address; to readmit the router that had "
+                                          "it, run ksctl members admit %s %s",
+                                          request->group, identity_format(&request->still_barred, name)));
+    return json_pack("{s:s, s:s, s:o*}", "group", request->group, "admitted",
+                     identity_format(&request->identity, name), "findings", findings);
 }
 
 static void explain_admit(struct op *op, err_t err)

@@ -150,7 +150,7 @@ static void render_status(FILE *out, const json_t *health)
     const size_t inactive_shown = json_array_size(inactive) < spare ? json_array_size(inactive) : spare;
     fprintf(out, "Status: %s", text_at(health, "state"));
     if (is_there(health, "extent"))
-        fprintf(out, " (%s)", text_at(health, "extent"));
+        fprintf(out, " (%s affected)", text_at(health, "extent"));
     fprintf(out, "\nKey servers: %lld of %lld reachable, %s\n",
             (long long)number_at(health, "servers.reachable"), (long long)number_at(health, "servers.count"),
             true_at(health, "servers.quorum") ? "with quorum" : "no quorum");

@@ -135,15 +135,19 @@ static void only_a_recorded_removal_turns_failures_into_a_note(void **state)
     uint8_t row[2048];
     const struct addr removed = addr_v4(10, 9, 0, 1), departed = addr_v4(10, 9, 0, 2),
                       other = addr_v4(10, 9, 0, 3);
+    const struct addr barred = addr_v4(10, 9, 0, 4);
+    const struct barred_record group_bar = {1, identity_from_addr(&barred), .addr = barred};
     const struct barred_record bar = {.identity = identity_from_addr(&removed), .addr = removed};
     const struct {
         const struct addr *address;
         enum observation_kind kind;
         bool is_note;
-    } cases[] = {{&removed, OBSERVED_UNKNOWN_PEER, true},  {&removed, OBSERVED_WRONG_KEY, true},
-                 {&departed, OBSERVED_UNAUTHORIZED, true}, {&departed, OBSERVED_UNKNOWN_PEER, true},
-                 {&departed, OBSERVED_WRONG_KEY, false},   {&departed, OBSERVED_CERTIFICATE, false},
-                 {&other, OBSERVED_UNAUTHORIZED, false},   {&other, OBSERVED_UNKNOWN_PEER, false}};
+    } cases[] = {{&barred, OBSERVED_BARRED, true},         {&barred, OBSERVED_UNKNOWN_GROUP, false},
+                 {&other, OBSERVED_BARRED, true},          {&removed, OBSERVED_UNKNOWN_PEER, true},
+                 {&removed, OBSERVED_WRONG_KEY, true},     {&departed, OBSERVED_UNAUTHORIZED, true},
+                 {&departed, OBSERVED_UNKNOWN_PEER, true}, {&departed, OBSERVED_WRONG_KEY, false},
+                 {&departed, OBSERVED_CERTIFICATE, false}, {&other, OBSERVED_UNAUTHORIZED, false},
+                 {&other, OBSERVED_UNKNOWN_PEER, false}};
     assert_ok(store_begin_write(f->store, &txn));
     struct writer w = writer_over(row, sizeof(row));
     barred_record_encode(&w, &bar);
@@ -153,6 +157,9 @@ static void only_a_recorded_removal_turns_failures_into_a_note(void **state)
         &w, &(struct departure_record){
                 .group_id = 1, .group = "G1", .identity = identity_from_addr(&departed), .addr = departed});
     fixture_put(txn, TABLE_DEPARTURE, audit_row_key(1), &w);
+    w = writer_over(row, sizeof(row));
+    barred_record_encode(&w, &group_bar);
+    fixture_put(txn, TABLE_BARRED, member_row_key(1, &group_bar.identity), &w);
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct observation seen = {cases[i].kind, .address = *cases[i].address};
         const struct api_options options = {
@@ -162,6 +169,14 @@ static void only_a_recorded_removal_turns_failures_into_a_note(void **state)
         health_add_attempts(health);
         assert_int_equal(json_array_size(health->warnings), cases[i].is_note);
         assert_int_equal(health->unlisted_count, !cases[i].is_note);
+        health_free(health);
+        /* An expected router is reported as barred only while a bar has its address. */
+        struct health_verdict verdict;
+        health = health_open(&options, NULL);
+        health_use_store(health, txn);
+        health_judge_unconnected(health, &seen.address, UNCONNECTED_ENROLLED, 0, &verdict);
+        assert_int_equal(verdict.cause == CAUSE_BARRED,
+                         seen.kind == OBSERVED_BARRED && cases[i].address == &barred);
         health_free(health);
     }
     assert_ok(store_commit(txn));

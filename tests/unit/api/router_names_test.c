@@ -159,7 +159,12 @@ static void expect_all_routes(struct fixture *f, const struct router *r, const c
     expect(f, METHOD_GET, "/v1/branches?name=@", name, "branches.0.identity", r->identity);
     expect(f, METHOD_GET, "/v1/members?q=@", name, "members.0.identity", r->member);
     expect(f, METHOD_GET, "/v1/members?q=@", name, "members.0.site", r->site != NULL ? r->site : "");
-    expect(f, METHOD_POST, "/v1/enrolments/@/revoke", name, "revoked", r->address);
+    struct answer revocation = ask(f, METHOD_POST, "/v1/enrolments/@/revoke", name);
+    if (is_address || strcmp(r->identity, r->address) == 0)
+        assert_at_text(&revocation, "revoked", r->address);
+    else
+        assert_int_equal(revocation.status, 400);
+    answer_close(&revocation);
     expect(f, METHOD_POST, "/v1/groups/G1/members/@/admit", name, "admitted",
            is_address || is_member ? name : r->identity);
     expect_removal(f, name, r->identity);
@@ -233,6 +238,9 @@ static void a_repeated_removal_spares_the_next_owner_of_the_address(void **state
 {
     put_former(*state, "gone.example", "10.3.0.1", 0);
     expect_removal(*state, "10.3.0.1", "gone.example");
+    expect(*state, METHOD_POST, "/v1/groups/G1/members/@/admit", "10.3.0.1", "findings.0",
+           "this releases only the address; to readmit the router that had it, run ksctl members admit G1 "
+           "gone.example");
     put_former(*state, "old.example", "10.2.0.5", 0);
     expect_removals_refused(*state, "10.2.0.5", "e.example", "old.example");
     expect_reads(*state, &routers[4], "10.2.0.5");
