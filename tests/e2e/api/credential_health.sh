@@ -94,10 +94,13 @@ check "the key is refused" netlab_wait 10 grep "IKMP_.*$address.*pre-shared key"
 
 require "the router enrols again" enrols
 require "and presents a name in its certificate" uses named
+check "removing the address says that the name keeps its access" says 'gm2.example.net registers from this address' ctl branch remove $address
+require "the router enrols once more" enrols
+require "and presents that name again" uses named
 check "status names the key of its address" reports second-credential ''
 check "so does the removal of the name" says "$warning" ctl branch remove gm2.example.net
 check "and waiting for it fails" says 'still admits it' ctl branch remove gm2.example.net --wait
-require "the address is provisioned" ctl branch add $address --group G1
+require "the address is provisioned" ctl branch add $address --group G1 --replace
 check "changing its credential succeeds" ctl branch add $address --group G1 --credential certificate --replace
 check "the branch registers with its certificate" uses second
 check "and its key is gone" is_quiet
