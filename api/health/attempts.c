@@ -106,13 +106,12 @@ bool attempt_fits_bar(const struct health_attempt *attempt)
            v->detail == DETAIL_HALF_OPEN;
 }
 
-/* A removal deletes the router's own key, so its attempts can fail in any way. A policy change leaves only a
- * departure, which explains no other failure than a lack of authorization. After a read error, attempts remain problems. */
+/* A removal deletes the router's own key, so its attempts can fail in any way. After a read error, attempts
+ * remain problems. */
 void attempts_find_removals(struct health *health)
 {
     struct health_attempt *attempt;
     struct barred_record bar;
-    struct departure_record left;
     err_t err = E_OK;
     if (health->txn == NULL || health->has_removals)
         return;
@@ -123,12 +122,6 @@ void attempts_find_removals(struct health *health)
             (bar.addr.family != 0 || identity_addr(&bar.identity, &bar.addr) == E_OK) &&
             (attempt = attempts_find(health, &bar.addr)) != NULL)
             attempt->is_removed |= bar.group_id == BAR_ALL_GROUPS || attempt_fits_bar(attempt);
-    rows = ks_rows_all(health->txn, TABLE_DEPARTURE, &err);
-    while (ks_rows_next(&rows))
-        if (departure_record_decode(&left, rows.value) == E_OK &&
-            (attempt = attempts_find(health, &left.addr)) != NULL)
-            attempt->is_removed |=
-                attempt->verdict.cause == CAUSE_UNAUTHORIZED || attempt->verdict.cause == CAUSE_UNKNOWN_PEER;
 }
 
 static void add_removal_note(struct health *health, const struct health_attempt *first, size_t count)

@@ -142,11 +142,11 @@ static void only_a_recorded_removal_turns_failures_into_a_note(void **state)
         const struct addr *address;
         enum observation_kind kind;
         bool is_note;
-    } cases[] = {{&barred, OBSERVED_BARRED, true},         {&barred, OBSERVED_UNKNOWN_GROUP, false},
-                 {&other, OBSERVED_BARRED, true},          {&removed, OBSERVED_UNKNOWN_PEER, true},
-                 {&removed, OBSERVED_WRONG_KEY, true},     {&departed, OBSERVED_UNAUTHORIZED, true},
-                 {&departed, OBSERVED_UNKNOWN_PEER, true}, {&departed, OBSERVED_WRONG_KEY, false},
-                 {&departed, OBSERVED_CERTIFICATE, false}, {&other, OBSERVED_UNAUTHORIZED, false},
+    } cases[] = {{&barred, OBSERVED_BARRED, true},          {&barred, OBSERVED_UNKNOWN_GROUP, false},
+                 {&other, OBSERVED_BARRED, true},           {&removed, OBSERVED_UNKNOWN_PEER, true},
+                 {&removed, OBSERVED_WRONG_KEY, true},      {&departed, OBSERVED_UNAUTHORIZED, false},
+                 {&departed, OBSERVED_UNKNOWN_PEER, false}, {&departed, OBSERVED_WRONG_KEY, false},
+                 {&departed, OBSERVED_CERTIFICATE, false},  {&other, OBSERVED_UNAUTHORIZED, false},
                  {&other, OBSERVED_UNKNOWN_PEER, false}};
     assert_ok(store_begin_write(f->store, &txn));
     struct writer w = writer_over(row, sizeof(row));
