@@ -184,6 +184,7 @@ filters `peer` and `address`. Reads also accept `ADDRESS:PORT`. `GET /v1/branche
   address that a former router also had is rejected in the same way, so that a repeated request cannot remove the address's next owner.
 - A change by another name than the identity returns the selected router in `resolved`, and records it in the audit log.
 - Admitting or enrolling an address applies to that address, and adding a branch always uses the given identity.
+  Enrolments accept another name only for a router whose identity is an address.
 - An identity that matches no router can be barred in advance. The response then has `"known": false`.
 
 Scripts should use identities. Any other name requires a search of all routers, and a site can pass to a replacement router.
