@@ -7,6 +7,7 @@
 #include "api/inventory/member_certificates.h"
 #include "api/inventory/stale_holders.h"
 #include "api/inventory/survey_internal.h"
+#include "cluster/state/ks_absence.h"
 
 struct member_rows {
     size_t group;
@@ -26,6 +27,22 @@ static err_t defer_member(struct survey *s, const struct member_rows *member)
     }
     s->quiet[s->quiet_count++] = *member;
     return E_OK;
+}
+
+/* A return to an earlier group is not a new membership, so standing_is_superseded cannot recognize it. */
+static bool has_moved(const struct survey *s, const struct router *router, const struct member_record *member)
+{
+    struct member_record other;
+    if (router == NULL || router->branch.len != 0)
+        return false;
+    for (size_t i = 0; i < s->group_count; i++)
+        if ((router->registered & group_bit(i)) != 0 &&
+            ks_rows_get_member_record(s->txn, TABLE_MEMBER,
+                                      member_row_key(s->groups[i]->record.id, &member->identity),
+                                      &other) == E_OK &&
+            ks_absence_is_move(member, &other))
+            return true;
+    return false;
 }
 
 /* is_deferred is set in the second pass, when all members that may supersede a quiet one are known. */
@@ -48,7 +65,8 @@ static err_t add_member(struct survey *s, struct member_rows *rows, const struct
     if (!is_deferred && health_is_quiet(&verdict))
         return defer_member(s, rows);
     rows->is_superseded =
-        is_deferred && standing_is_superseded(s, router, rows->group, &claim, verdict.contact_ms);
+        is_deferred && (standing_is_superseded(s, router, rows->group, &claim, verdict.contact_ms) ||
+                        has_moved(s, router, member));
     if (rows->is_superseded)
         return E_OK;
     if (router == NULL && (router = standing_add_router(s, claim.identity)) == NULL)

@@ -69,6 +69,24 @@ static bool is_anonymous(const struct ks_state *state, const struct ks_group *gr
     return true;
 }
 
+bool ks_absence_is_move(const struct member_record *member, const struct member_record *other)
+{
+    return other->peer_level != PEER_FOREIGN && other->last_ms > member->last_ms &&
+           endpoint_equal(&other->endpoint, &member->endpoint);
+}
+
+static bool has_moved(const struct ks_state *state, const struct member_record *member)
+{
+    const struct ks_claim claim = ks_claim_of(member);
+    struct branch_record branch;
+    for (size_t i = 0; i < state->group_count && state->level >= GROUP_MOVE_LEVEL; i++) {
+        const struct ks_member *other = ks_group_member(state->groups[i], &member->identity);
+        if (other != NULL && ks_absence_is_move(member, &other->record))
+            return !ks_branch_of(state, &claim, &branch);
+    }
+    return false;
+}
+
 static void add(struct ks_apply *a, struct ks_group *group, const struct ks_member *member,
                 bool may_be_renamed)
 {
@@ -102,7 +120,8 @@ static void add(struct ks_apply *a, struct ks_group *group, const struct ks_memb
 
 void ks_absence_add(struct ks_apply *a, struct ks_group *group, const struct ks_member *member)
 {
-    add(a, group, member, false);
+    if (!has_moved(a->state, &member->record))
+        add(a, group, member, false);
 }
 
 void ks_absence_add_displaced(struct ks_apply *a, struct ks_group *group, const struct ks_member *member)

@@ -10,7 +10,11 @@
  * would then never end, so it expires unless that address has been provisioned since. */
 enum { ABSENCE_ANONYMOUS_MS = 7 * 24 * 3600 * 1000 };
 
-/* Records a member that is being dropped. Must precede the release of its report time. */
+/* Whether other, the same identity's entry in another group, shows that the member has moved there. An agent has one
+ * group and its own port, unlike a third-party router. */
+bool ks_absence_is_move(const struct member_record *member, const struct member_record *other);
+/* Records a member that is being dropped, unless it has moved and is not provisioned. Must precede the release of its
+ * report time. */
 void ks_absence_add(struct ks_apply *a, struct ks_group *group, const struct ks_member *member);
 /* For a member whose address a new identity has taken. In an address pool it may be dead rather than renamed, so it
  * gets an absence that expires like an anonymous one. */

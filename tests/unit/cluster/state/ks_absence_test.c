@@ -109,7 +109,9 @@ static void edit_branch(uint8_t n, bool remove)
     uint8_t encoded[BRANCH_EDIT_MAX];
     struct writer w = writer_over(encoded, sizeof(encoded));
     struct branch_edit edit = {
-        {member_id(n), BRANCH_PSK, .group_count = 1, .groups = {1}}, .remove = remove, .readmit = !remove};
+        {member_id(n), BRANCH_PSK, .group_count = ks->state.group_count, .groups = {1, 2}},
+        .remove = remove,
+        .readmit = !remove};
     struct branch_record old;
     if (ks_branch_find(&ks->state, &edit.branch.identity, &old))
         edit.branch.modified_ms = old.modified_ms;
@@ -169,6 +171,13 @@ static void take_step(uint8_t n)
         write_rows_as_a_restore_does();
 }
 
+static const struct absence_record *absence_of(uint8_t n)
+{
+    const struct identity identity = member_id(n);
+    const struct row_key key = member_row_key(1, &identity);
+    return map_find(&group_of(ks, 1)->absent, row_key_bytes(&key));
+}
+
 static void expect_model(unsigned step)
 {
     size_t older = 0; /* They keep the group's anti-replay in the IV format, even while they are absent. */
@@ -176,9 +185,7 @@ static void expect_model(unsigned step)
         older += is_older(n) && (routers[n].is_member || routers[n].is_absent);
     seeded_check(group_of(ks, 1)->iv_only_members == older, "step %u", step);
     for (uint8_t n = 0; n < (uint8_t)ROUTERS; n++) {
-        const struct identity identity = member_id(n);
-        const struct row_key key = member_row_key(1, &identity);
-        const struct absence_record *found = map_find(&group_of(ks, 1)->absent, row_key_bytes(&key));
+        const struct absence_record *found = absence_of(n);
         seeded_check((member_of(ks, 1, n) != NULL) == routers[n].is_member, "step %u, router %u", step, n);
         seeded_check((found != NULL) == routers[n].is_absent, "step %u, router %u", step, n);
         seeded_check(found == NULL || (found->is_anonymous == routers[n].is_anonymous &&
@@ -200,10 +207,57 @@ static void a_dropped_router_is_recorded_while_it_is_expected(void **state)
     seeded_check(drops > 0 && expiries > 0 && withdrawals > 0, "%u, %u, %u", drops, expiries, withdrawals);
 }
 
+static void register_in(uint32_t group_id, uint8_t n, uint16_t port, uint8_t level)
+{
+    const struct group_record *group = &group_of(ks, group_id)->record;
+    struct cmd_member_admitted c = {.registered = {group_id,
+                                                   member_id(n),
+                                                   {addr_v4(10, 2, 2, n), port},
+                                                   .offered_generation = group->generation,
+                                                   .offered_seq = group->seq},
+                                    .proof = PROOF_PSK,
+                                    .peer_level = level};
+    c.proof_tag = ks_claim_tag(&ks->state, c.proof, &c.registered.endpoint.addr);
+    ks->now_ms++;
+    assert_ok(apply(ks, &(struct command){.type = CMD_MEMBER_ADMITTED, .u.member_admitted = c}));
+}
+
+static void only_an_agent_that_has_moved_leaves_no_absence(void **state)
+{
+    enum { MOVED, RETURNED, SECOND_INSTANCE, THIRD_PARTY, PROVISIONED, CASES };
+    const struct group_config other = test_config("green", 4444);
+    ks = *state;
+    assert_ok(set_group(ks, &other));
+    commit_due_rekey(ks);
+    add_shared_key(ks);
+    for (uint32_t level = GROUP_MOVE_LEVEL - 1; level <= GROUP_MOVE_LEVEL; level++) {
+        assert_ok(ks_raise_level(ks, level));
+        memset(routers, 0, sizeof(routers));
+        for (uint8_t n = 0; n < (uint8_t)CASES; n++)
+            register_in(1, n, 848, n == THIRD_PARTY ? PEER_FOREIGN : PEER_LEVEL);
+        send_rekey();
+        for (uint8_t n = 0; n < (uint8_t)CASES; n++) {
+            register_in(2, n, n == SECOND_INSTANCE ? 849 : 848, n == THIRD_PARTY ? PEER_FOREIGN : PEER_LEVEL);
+            routers[n] = (struct router){.is_member = true, .is_dead = true};
+        }
+        register_in(1, RETURNED, 848, PEER_LEVEL);
+        if (level == GROUP_MOVE_LEVEL)
+            edit_branch(PROVISIONED, false);
+        for (unsigned i = 0; i < REKEY_LOST_AFTER; i++)
+            send_rekey();
+        assert_int_equal(group_of(ks, 1)->members.count, 0);
+        assert_int_equal(group_of(ks, 2)->members.count, CASES);
+        for (uint8_t n = 0; n < (uint8_t)CASES; n++)
+            assert_int_equal(absence_of(n) == NULL, n == MOVED && level == GROUP_MOVE_LEVEL);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_dropped_router_is_recorded_while_it_is_expected, keys_setup,
+                                        ks_teardown),
+        cmocka_unit_test_setup_teardown(only_an_agent_that_has_moved_leaves_no_absence, keys_setup,
                                         ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
