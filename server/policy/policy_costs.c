@@ -7,6 +7,7 @@
 #include "api/view/view_cut_off.h"
 #include "base/text/duration_text.h"
 #include "cluster/keys/anti_replay.h"
+#include "cluster/keys/member_index.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/keys/timing.h"
 #include "cluster/state/ks_group.h"
@@ -34,6 +35,21 @@ static void note_anti_replay(const struct policy_draft *draft, const struct ks_g
              "anti-replay is weaker for a member that sends more than %u packets per second; a shorter "
              "tek.lifetime_s raises that limit",
              tek_replay_share_pps(&replay));
+}
+
+static void note_third_parties(const struct policy_draft *draft, const struct ks_group *group,
+                               const struct group_config *config)
+{
+    char name[ID_TEXT_MAX];
+    const struct ks_member *member;
+    size_t count = 0;
+    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;)
+        if (member_index_level(member) == PEER_FOREIGN && count++ == 0)
+            identity_format(&member->record.identity, name);
+    if (count > 0)
+        NOTE(draft, config,
+             "anti-replay disconnects %zu third-party %s%s), because only gm-agent supports it", count,
+             count == 1 ? "router (" : "routers (such as ", name);
 }
 
 /* A requested TEK is in use for its whole lifetime. */
@@ -88,6 +104,8 @@ void policy_costs_of_timers(const struct policy_draft *draft)
             note_sender_ids(draft, to);
         if (to->replay_window_ms != 0 && (new_rate || from->replay_window_ms != to->replay_window_ms))
             note_anti_replay(draft, group, to);
+        if (to->replay_window_ms != 0 && from != NULL && from->replay_window_ms == 0 && group != NULL)
+            note_third_parties(draft, group, to);
     }
 }
 

@@ -34,17 +34,24 @@ class Scene:
         command = eventually(SETUP_S, lambda: self.server.run(f"ksctl enrol command {self.group} {site.address}")).stdout
         site.run(command.replace(" --start", ""))
 
-    def set_policy(self, **patch: Any) -> None:
-        """Returns when every server has the change."""
-        revision = eventually(30, lambda: self.server.api("/v1/policy", patch))["revision"]
+    def set_policy(self, **patch: Any) -> Any:
+        """Returns the response when every server has the change."""
+        response = eventually(30, lambda: self.server.api("/v1/policy", patch))
+        revision = response["revision"]
         for server in self.servers:
             eventually(30, lambda: require(server.api(f"/v1/policy/groups/{self.group}")["revision"] >= revision, "a server lags"), 0.1)
+        return response
 
-    def set_group(self, **settings: Any) -> None:
-        self.set_policy(groups={self.group: settings})
+    def set_group(self, **settings: Any) -> Any:
+        return self.set_policy(groups={self.group: settings})
 
     def start_agent(self, preparation: str = ":") -> None:
         self.subject.run(f"{preparation}; systemctl start gm-agent")
+
+    def register_agent_in(self, identity: int) -> None:
+        before = self.registrations()
+        self.subject.edit(r"identity = \d+", f"identity = {identity}")
+        eventually(60, lambda: require(self.registrations() > before, "the agent does not register"), 0.2)
 
     def add_key(self) -> None:
         self.set_policy(psk={self.address: {"secret": self.key}})

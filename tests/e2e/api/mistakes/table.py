@@ -6,8 +6,9 @@ from typing import Any, Callable
 
 import remedies
 from dialect_wire import PUSH, REJECTS_ACK_REQUEST
+from network import require
 from remedies import Remedy, manual
-from scene import Scene
+from scene import ACL, Scene
 
 # The subject before the mistake: a site that passes traffic, a site whose agent has never run, or a third-party router that is switched off.
 WORKING, ENROLLED, ROUTER = "working", "enrolled", "router"
@@ -61,6 +62,20 @@ def change_to_sha1(scene: Scene) -> None:
     scene.start_agent()
 
 
+def move_and_return(scene: Scene) -> None:
+    other = scene.identity + 500
+    scene.set_policy(groups={"other": {"identity": other, "server_address": scene.server.address, "policy": ACL, "members": [scene.address]}})
+    for identity in other, scene.identity:
+        scene.register_agent_in(identity)
+
+
+def enable_anti_replay(scene: Scene) -> None:
+    scene.start_router()
+    scene.await_traffic()
+    findings = scene.set_group(replay={"window_ms": 5000})["findings"]
+    require(any("third-party" in text and scene.address in text for text in findings), f"the change gives no warning: {findings}")
+
+
 def rekey_router(count: int, **settings: Any) -> Callable[[Scene], None]:
     def make(scene: Scene) -> None:
         scene.start_router(**settings)
@@ -80,6 +95,7 @@ WRONG_KEY = "keys differ|wrong pre-shared key"
 # These rows share a cluster, whose status must stay healthy.
 HARMLESS = [
     Row("restart", WORKING, lambda s: s.subject.run("systemctl restart gm-agent"), state="healthy", traffic_flows=True),
+    Row("moved-back", WORKING, move_and_return, state="healthy", traffic_flows=True),
     Row("removed", WORKING, lambda s: s.server.run(f"ksctl branch remove {s.address}"),
         "removed", remedies.ENROL, f"{PATH}|{CREDENTIALS}|unknown peer", state=NOTE, agent_cause="refuse|reject|removed", agent_state="failed"),
     Row("barred", WORKING, lambda s: s.server.run(f"ksctl members remove {s.group} {s.address}"),
@@ -138,6 +154,8 @@ FAULTS = [
         f"fragment|{CREDENTIALS}|gm-agent", state="degraded|unknown", traffic_flows=True, needs_rekey=True),
     Row("router-anti-replay", ROUTER, Scene.start_router, "anti-replay", remedies.DISABLE_ANTI_REPLAY,
         f"{PATH}|{CREDENTIALS}|members list", group={"replay": {"window_ms": 5000}, "kek": {"ack": "none"}}),
+    Row("router-anti-replay-later", ROUTER, enable_anti_replay, "anti-replay", remedies.DISABLE_ANTI_REPLAY,
+        f"{PATH}|{CREDENTIALS}|members list", group={"kek": {"ack": "none"}}),
     Row("router-legacy-ike", ROUTER, lambda s: s.start_router(dh_group=5),
         "modp1536", remedies.SERVER_SETTING, f"{PATH}|{WRONG_KEY}", group=ROUTERS_PROFILE),
     Row("router-wrong-key", ROUTER, lambda s: s.start_router(key="a mistyped pre-shared key"), WRONG_KEY,
