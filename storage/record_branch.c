@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/host.h"
+#include "base/map.h"
 #include "storage/record_fields.h"
 
 const char *branch_credential_name(enum branch_credential credential)
@@ -35,6 +36,12 @@ struct row_key branch_row_key(const struct identity *identity)
     for (size_t i = 0; i < identity->len; i++)
         key.data[1 + i] = folded_byte(identity, i);
     return key;
+}
+
+uint64_t branch_tag(const struct identity *identity)
+{
+    const struct row_key key = branch_row_key(identity);
+    return map_hash((const uint64_t[2]){0}, row_key_bytes(&key));
 }
 
 /* This is the order of the row keys. */

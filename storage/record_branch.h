@@ -37,6 +37,8 @@ struct branch_edit {
 /* Accepts an address or a domain name. */
 bool branch_identity_parse(struct identity *out, const char *text);
 struct row_key branch_row_key(const struct identity *identity); /* ignores the case of a name */
+/* A hash of the row key that is the same on every server. It serves diagnosis only, never authorization. */
+uint64_t branch_tag(const struct identity *identity);
 int branch_order(const struct identity *a, const struct identity *b);
 bool branch_has_group(const struct branch_record *branch, uint32_t group_id);
 /* Whether both have the same credential type and groups. */

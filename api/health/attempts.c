@@ -1,8 +1,10 @@
 /* attempts.c - the failed registrations that this server and its peers have observed. */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "api/health/health_internal.h"
 #include "cluster/state/ks_rows.h"
+#include "storage/record_branch.h"
 
 static const enum health_cause causes[OBSERVATION_KIND_COUNT] = {
     [OBSERVED_WRONG_KEY] = CAUSE_WRONG_KEY,
@@ -58,12 +60,41 @@ static int by_address(const void *a, const void *b)
 }
 
 /* Several servers may have seen one address fail. The latest failure counts, with the earliest onset. */
-static void merge(struct health_verdict *kept, const struct health_verdict *other)
+static void merge(struct health_attempt *kept, const struct health_attempt *other)
 {
-    uint64_t since_ms = other->since_ms < kept->since_ms ? other->since_ms : kept->since_ms;
-    if (other->evidence_ms > kept->evidence_ms)
+    const uint64_t since_ms = MIN(kept->verdict.since_ms, other->verdict.since_ms);
+    if (other->verdict.evidence_ms > kept->verdict.evidence_ms)
         *kept = *other;
-    kept->since_ms = since_ms;
+    kept->verdict.since_ms = since_ms;
+}
+
+static int compare_with_tag(const void *tag, const void *entry)
+{
+    const uint64_t wanted = *(const uint64_t *)tag,
+                   own = (*(const struct health_attempt *const *)entry)->branch_tag;
+    return (wanted > own) - (wanted < own);
+}
+
+static int by_tag(const void *a, const void *b)
+{
+    return compare_with_tag(&(*(const struct health_attempt *const *)a)->branch_tag, b);
+}
+
+static void index_tags(struct health *health)
+{
+    const struct health_attempt **tagged = health->tagged;
+    size_t count = 0, kept = 0;
+    for (size_t i = 0; i < health->attempt_count; i++)
+        if (health->attempts[i].branch_tag != 0)
+            tagged[count++] = &health->attempts[i];
+    qsort((void *)tagged, count, sizeof(struct health_attempt *), by_tag);
+    for (size_t i = 0; i < count; i++) {
+        if (kept == 0 || tagged[kept - 1]->branch_tag != tagged[i]->branch_tag)
+            tagged[kept++] = tagged[i];
+        else if (tagged[i]->verdict.evidence_ms > tagged[kept - 1]->verdict.evidence_ms)
+            tagged[kept - 1] = tagged[i];
+    }
+    health->tagged_count = kept;
 }
 
 void attempts_read(struct health *health)
@@ -76,16 +107,29 @@ void attempts_read(struct health *health)
             (health->only.family != 0 && !addr_equal(&health->only, &o->address)))
             continue;
         attempts[count].address = o->address;
+        attempts[count].branch_tag = o->branch_tag;
         observation_judge(health, o, &attempts[count++].verdict);
     }
     qsort(attempts, count, sizeof(*attempts), by_address);
     for (size_t i = 0; i < count; i++) {
         if (kept > 0 && by_address(&attempts[kept - 1], &attempts[i]) == 0)
-            merge(&attempts[kept - 1].verdict, &attempts[i].verdict);
+            merge(&attempts[kept - 1], &attempts[i]);
         else
             attempts[kept++] = attempts[i];
     }
     health->attempt_count = kept;
+    index_tags(health);
+}
+
+struct addr health_attempt_address(const struct health *health, const struct identity *branch)
+{
+    if (health->tagged_count == 0)
+        return (struct addr){0};
+    const uint64_t tag = branch_tag(branch);
+    const struct health_attempt *const *found = (const struct health_attempt *const *)bsearch(
+        &tag, (const void *)health->tagged, health->tagged_count, sizeof(struct health_attempt *),
+        compare_with_tag);
+    return found != NULL && !(*found)->is_outdated ? (*found)->address : (struct addr){0};
 }
 
 static int compare_with_address(const void *address, const void *attempt)
@@ -148,6 +192,8 @@ void health_add_attempts(struct health *health)
         a->is_removed |= a->verdict.cause == CAUSE_BARRED || a->verdict.detail == DETAIL_REVOKED;
         if (!a->is_removed)
             attempts_find_removals(health);
+        if (a->verdict.detail == DETAIL_CERTIFICATE && health->awaits_named_branch)
+            a->is_removed = false; /* It may be the removed router's replacement. */
         if (!a->is_removed) {
             health->unlisted_count++;
             health_tally(health, &health->groups[0], &(struct health_subject){.address = a->address},

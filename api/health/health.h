@@ -155,6 +155,8 @@ void health_add_credential(struct health *health, size_t group, const struct hea
 /* Whether the next such problem needs a reason. Most of a large fleet is only counted. */
 bool health_wants_reason(const struct health *health, size_t group, enum health_cause cause);
 void health_add_attempts(struct health *health);
+/* Returns the address from which a provisioned branch authenticates but fails to register; family 0 if there is none. */
+struct addr health_attempt_address(const struct health *health, const struct identity *branch);
 /* Adds notes about the server lists of the members that were judged since the last call. */
 void health_add_server_list_warnings(struct health *health, const char *group);
 /* Adds a note that does not affect the state. group is empty if it concerns the cluster. Takes the reference to text. */

@@ -65,8 +65,10 @@ struct health_group {
 /* An address that keeps failing to register. */
 struct health_attempt {
     struct addr address;
-    bool attributed; /* A member's verdict covers it. */
-    bool is_removed; /* An operator or a CA has ended its access. */
+    uint64_t branch_tag;
+    bool attributed;  /* A member's verdict covers it. */
+    bool is_outdated; /* A member has registered from its address since. */
+    bool is_removed;  /* An operator or a CA has ended its access. */
     struct health_verdict verdict;
 };
 
@@ -93,6 +95,9 @@ struct health {
     unsigned failures_tolerated; /* of key servers, beyond those that have failed already */
     struct health_attempt attempts[API_OBSERVATION_MAX]; /* sorted by address */
     size_t attempt_count;
+    const struct health_attempt *tagged[API_OBSERVATION_MAX]; /* the latest for each tag, sorted by tag */
+    size_t tagged_count;
+    bool awaits_named_branch;                  /* A branch has yet to connect, from an unknown address. */
     bool has_removals;                         /* attempts_find_removals has run. */
     uint32_t unlisted_count;                   /* the attempts that are problems of their own */
     struct health_group groups[1 + GROUP_MAX]; /* The first holds problems that belong to no group. */

@@ -179,7 +179,8 @@ static void judge_attempt(struct health *health, const struct health_evidence *e
         is_own = false;
         is_refusal = true;
     }
-    attempt->attributed |= is_own || !is_refusal || failure->evidence_ms <= member->last_ms;
+    attempt->is_outdated |= failure->evidence_ms <= member->last_ms;
+    attempt->attributed |= is_own || !is_refusal || attempt->is_outdated;
     if (is_own)
         *out = *failure;
 }
@@ -342,6 +343,7 @@ void health_judge_unconnected(struct health *health, const struct addr *address,
     };
     const struct health_attempt *attempt = attempts_find(health, address);
     const bool is_intended = why == UNCONNECTED_BARRED && attempt != NULL && attempt_fits_bar(attempt);
+    health->awaits_named_branch |= why == UNCONNECTED_NOT_REGISTERED && address->family == 0;
     if (!is_intended && find_attempt(health, address, out)) {
         bool is_readmitted = out->evidence_ms < modified_ms &&
                              (out->cause == CAUSE_BARRED || out->cause == CAUSE_UNKNOWN_PEER);

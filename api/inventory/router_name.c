@@ -117,6 +117,20 @@ static void mark_entry(void *context, const struct router_entry *entry)
         router->name_kind = kind == NAME_LOCATION ? NAME_LOCATION : NAME_CREDENTIAL;
 }
 
+/* The address of a failed registration names its branch only if it names no other router. */
+static void mark_failed_attempt(const struct router_name *name, const struct router_set *routers)
+{
+    struct router *found = NULL;
+    for (size_t i = 0; i < routers->count; i++) {
+        if (routers->all[i]->name_kind != NAME_NONE)
+            return;
+        if (is_address(name, &routers->all[i]->address))
+            found = routers->all[i];
+    }
+    if (found != NULL)
+        found->name_kind = NAME_LOCATION;
+}
+
 err_t router_name_mark(const struct router_name *name, struct survey *survey)
 {
     struct marking marking = {name, survey};
@@ -126,10 +140,13 @@ err_t router_name_mark(const struct router_name *name, struct survey *survey)
         const struct bytes site = router_site(router);
         if (router_name_is(name, &identity))
             router->name_kind = NAME_IDENTITY;
-        else if (is_address(name, &router->address) ||
+        else if ((router->source != SOURCE_NONE && is_address(name, &router->address)) ||
                  (site.len != 0 && name_equal(site, bytes_of_text(name->text))))
             router->name_kind = NAME_LOCATION;
     }
     err_t err = router_entries_each(survey->txn, TABLE_MEMBER, 0, mark_entry, &marking);
-    return err == E_OK ? router_entries_each(survey->txn, TABLE_ABSENCE, 0, mark_entry, &marking) : err;
+    if (err == E_OK)
+        err = router_entries_each(survey->txn, TABLE_ABSENCE, 0, mark_entry, &marking);
+    mark_failed_attempt(name, &survey->routers);
+    return err;
 }

@@ -55,7 +55,7 @@ static void add_router(struct survey *s, struct router *router)
         const struct identity identity = router_identity(router);
         struct health_verdict verdict;
         if (identity_addr(&identity, &router->address) != E_OK)
-            router->address = (struct addr){0};
+            router->address = health_attempt_address(s->health, &identity);
         survey_judge(s, router, &verdict);
         router->state = (uint8_t)verdict.state;
         router->cause = (uint8_t)verdict.cause;

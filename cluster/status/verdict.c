@@ -117,6 +117,25 @@ static void observations_decode(struct reader *r, struct observations *out)
     }
 }
 
+/* The tags follow the notes, where older servers ignore them. */
+_Static_assert(VERDICT_NOTE_COUNT == 2, "a further note must be sent after the tags");
+
+static void tags_encode(struct writer *w, const struct observations *observations)
+{
+    write_u8(w, (uint8_t)observations->count);
+    for (size_t i = 0; i < observations->count; i++)
+        write_u64(w, observations->list[i].branch_tag);
+}
+
+/* If an observation was skipped, the positions no longer match. */
+static void tags_decode(struct reader *r, struct observations *out)
+{
+    if (read_u8(r) != out->count)
+        return;
+    for (size_t i = 0; i < out->count; i++)
+        out->list[i].branch_tag = read_u64(r);
+}
+
 void verdict_encode(struct writer *w, const struct verdict *verdict, const struct observations *observations)
 {
     write_u8(w, (uint8_t)((verdict->ready ? FLAG_READY : 0) | (verdict->has_quorum ? FLAG_QUORUM : 0) |
@@ -132,11 +151,14 @@ void verdict_encode(struct writer *w, const struct verdict *verdict, const struc
     }
     if (observations != NULL)
         observations_encode(w, observations);
+    const bool has_tags = observations != NULL && observations->count > 0;
     size_t note_count = VERDICT_NOTE_COUNT;
-    while (note_count > 0 && verdict->notes[note_count - 1][0] == '\0')
+    while (!has_tags && note_count > 0 && verdict->notes[note_count - 1][0] == '\0')
         note_count--;
     for (size_t i = 0; i < note_count; i++)
         name_encode(w, verdict->notes[i], sizeof(verdict->notes[i]));
+    if (has_tags)
+        tags_encode(w, observations);
 }
 
 err_t verdict_decode(struct verdict *out, struct observations *observations, bool *has_observations,
@@ -165,6 +187,8 @@ err_t verdict_decode(struct verdict *out, struct observations *observations, boo
         observations_decode(&r, observations);
     for (size_t i = 0; i < VERDICT_NOTE_COUNT && reader_left(&r) > 0; i++)
         text_decode(&r, out->notes[i], sizeof(out->notes[i]));
+    if (*has_observations && reader_left(&r) > 0)
+        tags_decode(&r, observations);
     read_rest(&r); /* Skip the fields of a later build. */
     return reader_end(&r);
 }

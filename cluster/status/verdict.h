@@ -19,9 +19,9 @@ enum {
     OBSERVATION_TEXT_MAX = 160,
     OBSERVATION_HALF_OPEN_MS = 32000, /* A half-open exchange is observed at most this long after it began. */
     OBSERVATION_SHARED_MAX = 24,      /* in one heartbeat */
-    VERDICT_LEN_MAX = 8 + SERVER_NAME_MAX +
+    VERDICT_LEN_MAX = 9 + SERVER_NAME_MAX +
                       (VERDICT_FINDING_MAX + VERDICT_NOTE_COUNT) * (1 + READINESS_TEXT_MAX) +
-                      OBSERVATION_SHARED_MAX * (26 + GROUP_NAME_MAX + OBSERVATION_TEXT_MAX),
+                      OBSERVATION_SHARED_MAX * (34 + GROUP_NAME_MAX + OBSERVATION_TEXT_MAX),
 };
 
 /* The values of both enums are sent to peers, so add new ones at the end. */
@@ -90,6 +90,7 @@ struct observation {
     uint32_t first_s;           /* how long ago it was first seen */
     uint32_t age_ms;            /* how long ago it was last seen */
     char text[OBSERVATION_TEXT_MAX];
+    uint64_t branch_tag; /* of the provisioned branch as which the peer has authenticated; 0: none */
 };
 
 struct observations {

@@ -81,6 +81,8 @@ static void count_failure(struct attempts *attempts, struct attempt *attempt, en
     if (attempt->failures == 0)
         attempt->first_ms = now_ms;
     attempt->failures += attempt->failures < FAILURES_MIN;
+    if (!attempt->authenticated)
+        attempt->branch_tag = 0;
     attempt->kind = kind;
     attempt->failed_ms = now_ms;
     attempt->authenticated = attempt->registered = false;
@@ -159,6 +161,14 @@ void attempts_step(struct attempts *attempts, const struct addr *peer, enum atte
     }
 }
 
+void attempts_identify(struct attempts *attempts, const struct addr *peer, uint64_t branch_tag,
+                       uint64_t now_ms)
+{
+    struct attempt *attempt = entry_for(attempts, peer, 0, now_ms);
+    if (attempt != NULL)
+        attempt->branch_tag = branch_tag;
+}
+
 /* Returns true if the same mismatch was already suspected. */
 static bool suspect(struct attempts *attempts, struct mismatch *mismatch, const struct group_config *group,
                     const char *advice, uint64_t now_ms, uint64_t duration_ms)
@@ -234,6 +244,7 @@ static bool describe(const struct attempt *attempt, uint64_t now_ms, struct obse
         return false;
     }
     out->address = attempt->address;
+    out->branch_tag = attempt->branch_tag;
     return true;
 }
 

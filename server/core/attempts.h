@@ -24,6 +24,7 @@ struct attempt {
     uint64_t seen_ms, first_ms, failed_ms; /* its last step, and its first and last failure */
     enum observation_kind kind;
     char text[OBSERVATION_TEXT_MAX];
+    uint64_t branch_tag; /* of its latest exchange that reached a group request; see struct observation */
     struct mismatch policy, rekeys;
     uint32_t refetched_seq; /* so that a retried registration counts once */
 };
@@ -47,6 +48,9 @@ void attempts_step(struct attempts *attempts, const struct addr *peer, enum atte
                    uint64_t now_ms);
 void attempts_fail(struct attempts *attempts, const struct addr *peer, enum observation_kind kind,
                    uint64_t now_ms, const char *format, ...) PRINTF_LIKE(5, 6);
+/* The peer has authenticated as that branch. A later failure in phase 1 may be another router's, and clears it. */
+void attempts_identify(struct attempts *attempts, const struct addr *peer, uint64_t branch_tag,
+                       uint64_t now_ms);
 /* The kind of failure for an error in IKE phase 1. */
 enum observation_kind attempts_kind_of(err_t err);
 /* A third-party router was sent the policy. It is reported with this advice unless it answers. */

@@ -8,6 +8,7 @@
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/sender_ids.h"
 #include "cluster/keys/tek_limit.h"
+#include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_psk.h"
 #include "server/group/group_internal.h"
 
@@ -97,6 +98,17 @@ static bool supports_anti_replay(struct core *core, const struct group_peer *pee
     return false;
 }
 
+static struct ks_claim claim_of(const struct group_peer *peer)
+{
+    return (struct ks_claim){.identity = &peer->identity,
+                             .peer = &peer->endpoint.addr,
+                             .proof = peer->proof,
+                             .tag = peer->proof_tag,
+                             .mark = peer->certificate.mark,
+                             .cert = &peer->certificate.path,
+                             .protocol = peer->protocol};
+}
+
 static bool authorize(struct core *core, const struct group_peer *peer, const struct ks_group *group)
 {
     char text[ID_TEXT_MAX];
@@ -107,13 +119,7 @@ static bool authorize(struct core *core, const struct group_peer *peer, const st
         return false;
     }
     struct access_view view = access_view_of(core_state(core), group);
-    struct ks_claim claim = {.identity = &peer->identity,
-                             .peer = &peer->endpoint.addr,
-                             .proof = peer->proof,
-                             .tag = peer->proof_tag,
-                             .mark = peer->certificate.mark,
-                             .cert = &peer->certificate.path,
-                             .protocol = peer->protocol};
+    const struct ks_claim claim = claim_of(peer);
     enum denial denial = access_decide(&view, &claim, ACCESS_REGISTER);
     log_denial(core, peer, group, denial);
     return denial == DENIAL_NONE && supports_anti_replay(core, peer, group);
@@ -147,6 +153,16 @@ void admit_log_unknown_peer(struct core *core, const struct addr *peer)
     limited_event(core, KS_UNAUTHORIZED, addr_format(peer, text));
 }
 
+/* A branch that is provisioned by name has no known address until it registers, so failures must name it. */
+static void identify_attempt(struct core *core, const struct group_peer *peer)
+{
+    const struct ks_claim claim = claim_of(peer);
+    struct branch_record branch;
+    const bool is_provisioned = ks_branch_of(core_state(core), &claim, &branch);
+    attempts_identify(&core->attempts, &peer->endpoint.addr,
+                      is_provisioned ? branch_tag(&branch.identity) : 0, core->now_ms);
+}
+
 enum admit_result admit_begin(struct core *core, const struct group_peer *peer, const struct identity *wanted,
                               struct admit_offer *offer, struct group_policy *policy)
 {
@@ -159,7 +175,9 @@ enum admit_result admit_begin(struct core *core, const struct group_peer *peer, 
                             &peer->endpoint.addr, NULL, "requested group %s", text);
         limited_event(core, KS_UNKNOWN_GROUP, addr_format(&peer->endpoint.addr, address), text);
     }
-    if (group == NULL || !authorize(core, peer, group))
+    const bool is_authorized = group != NULL && authorize(core, peer, group);
+    identify_attempt(core, peer);
+    if (!is_authorized)
         return ADMIT_DENIED;
     err_t err = policy_for(core, peer, group, NULL, NULL, policy);
     if (err == E_NO_QUORUM) {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Status names a key that outlasts a certificate, a CA without a CRL, and certificates that expire soon.
+# Status names a key that outlasts a certificate, a CA without a CRL, certificates that expire soon, and a new branch that is refused.
 set -u
 E2E=qch
 . "$(dirname "$0")/../../lib/e2e.sh"
@@ -25,14 +25,15 @@ trust() { # 'CERTIFICATE...' 'CRL...' [QUERY]
     jq -n --arg certificate "$(xargs cat <<< "$1")" --arg crl "$(xargs -r cat <<< "$2")" \
         '{trust_anchors: {ca: ({$certificate, $crl} | del(.[] | select(. == "")))}}' | patch "${3:-}"
 }
-start_with() { # SETTINGS
+start_with() { # SETTINGS [SED_COMMAND]
     netlab_stop gm2
     netlab_gm_conf 2 10.1.11.2
-    sed -i "s|^psk_file.*|$1|" gm2.conf
+    sed -i "s|^psk_file.*|$1|; ${2:-}" gm2.conf
     netlab_start_gm 2
 }
 registers() { start_with "$1" && netlab_wait 20 netlab_registered 2; }
-uses() { registers "certificate = \"$PWD/$1.pem\"; private_key = \"$PWD/$1.key\"; trust_anchors = \"$PWD/root.crt\";"; }
+certificate() { echo "certificate = \"$PWD/$1.pem\"; private_key = \"$PWD/$1.key\"; trust_anchors = \"$PWD/root.crt\";"; }
+uses() { registers "$(certificate "$1")"; }
 key="psk_file = \"$PWD/enrolled.conf.psk\";"
 enrols() {
     netlab_in gm2 "$NETLAB_BIN/gm-agent" enrol -c "$PWD/enrolled.conf" --force --server 10.1.11.2 \
@@ -44,6 +45,7 @@ has_only() { problems | json_test "length == 1 and (.[0] | test(\"^$1 $address .
 reports() { netlab_wait 10 has_only "$@" || { problems && false; }; } # CAUSE TEXT
 is_quiet() { same_value "$(problems)" '[]'; }
 says() { "${@:2}" | grep -- "$1"; }
+lacks_cause() { health | json_test "all(.problems[]; .cause != \"$1\")"; }
 is_settled() { netlab_api 1 /v1/evictions | json_test '.evictions[0].state == "done"'; }
 warning="$address can still register with the pre-shared key"
 
@@ -135,4 +137,27 @@ check "which ends the alarm" is_quiet
 issue root root Root $is_ca '-900 days' '20 days'
 require "the trust anchor has 20 days left" trust "$chain" 'root.crl old.crl new.crl'
 check "status names it" reports ca-expires 'CN=Root expires at'
+
+issue bath root gm2 subjectAltName=DNS:Bath.example.net
+require "a branch is provisioned by its name" ctl branch add bath.example.net --group G1 --site Bath
+start_with "$(certificate bath)" 's/identity = [0-9]*/identity = 77/'
+check "its site leads to the reason why it cannot register" netlab_wait 40 says 'FAILS.*requested group 77' ctl explain gm Bath
+check "status names the branch" says 'unknown-group.*bath.example.net at Bath' ctl status
+check "and its entry has that cause" says unknown-group netlab_api 1 /v1/branches/Bath
+require "it registers with the right group number" uses bath
+check "and is no longer blamed" netlab_wait 10 lacks_cause unknown-group
+
+issue stranger stranger Stranger $is_ca
+issue untrusted stranger gm2 subjectAltName=DNS:hull.example.net
+issue hull root gm2 subjectAltName=DNS:hull.example.net
+require "the address is retired" ctl branch remove $address
+require "a replacement is provisioned" ctl branch add hull.example.net --group G1 --site Hull
+start_with "$(certificate hull)" 's/identity = [0-9]*/identity = 78/'
+check "its failure is reported" netlab_wait 40 says 'FAILS.*requested group 78' ctl explain gm Hull
+check "and does not make the address ambiguous" says 'FAILS.*requested group 78' ctl explain gm $address
+require "the old branch is removed" ctl branch remove Bath
+check "the address then leads to the replacement" says '"identity": "hull' netlab_api 1 /v1/branches/$address
+start_with "$(certificate untrusted)"
+check "a rejected certificate is not mistaken for the removed router" netlab_wait 40 says "^failed.*phase1.*$address" ctl status
+check "and has its own remedy" says 'valid certificate' ctl explain gm $address
 e2e_end

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "api/health/health_internal.h"
+#include "storage/record_branch.h"
 #include "tests/lib/test.h"
 
 static struct api_health own;
@@ -273,6 +274,38 @@ static void a_readmitted_branch_is_not_barred_by_its_earlier_attempts(void **sta
     }
 }
 
+static void a_named_branch_has_the_address_of_its_latest_failure(void **state)
+{
+    (void)state;
+    enum { ADDRESSES = 5 };
+    const struct api_options options = {
+        .health = read_own, .peers = read_cluster, .observations = read_observations, .now_ms = now_ms};
+    struct identity branch, other;
+    assert_true(branch_identity_parse(&branch, "a.example.net") &&
+                branch_identity_parse(&other, "b.example.net"));
+    observed.count = ADDRESSES;
+    for (unsigned latest = 0; latest < ADDRESSES; latest++) {
+        for (unsigned i = 0; i < ADDRESSES; i++)
+            observed.list[i] =
+                (struct observation){OBSERVED_UNKNOWN_GROUP, addr_v4(10, 1, (uint8_t)i, 2),
+                                     .age_ms = i == latest ? 2000 : 9000, .branch_tag = branch_tag(&branch)};
+        struct health *health = health_open(&options, NULL);
+        const struct addr found = health_attempt_address(health, &branch);
+        assert_true(addr_equal(&found, &observed.list[latest].address));
+        assert_int_equal(health_attempt_address(health, &other).family, 0);
+        /* Only a later registration from that address ends the failure. */
+        for (unsigned is_later = 0; is_later <= 1; is_later++) {
+            const struct member_record member = {.endpoint.addr = found,
+                                                 .last_ms = now_ms(NULL) - (is_later ? 1000 : 3000)};
+            struct health_verdict verdict;
+            health_judge_member(health, &(struct health_terms){0},
+                                &(struct health_evidence){.member = &member}, &verdict);
+            assert_int_equal(health_attempt_address(health, &branch).family == 0, is_later);
+        }
+        health_free(health);
+    }
+}
+
 static void cleartext_is_intended_only_while_the_group_is_in_a_rollout(void **state)
 {
     (void)state;
@@ -395,6 +428,7 @@ int main(void)
         cmocka_unit_test_setup(a_missing_or_stale_verdict_is_unknown, all_well),
         cmocka_unit_test_setup(a_broken_link_between_two_peers_is_reported, all_well),
         cmocka_unit_test_setup(a_readmitted_branch_is_not_barred_by_its_earlier_attempts, all_well),
+        cmocka_unit_test_setup(a_named_branch_has_the_address_of_its_latest_failure, all_well),
         cmocka_unit_test_setup(an_address_that_fails_at_several_servers_counts_once, all_well),
         cmocka_unit_test_setup(a_working_member_does_not_hide_a_refused_agent_at_its_address, all_well),
         cmocka_unit_test_setup(cleartext_is_intended_only_while_the_group_is_in_a_rollout, all_well),

@@ -88,10 +88,30 @@ static struct bytes encode_largest(void)
     for (struct observation *entry = observations.list; entry < observations.list + OBSERVATION_SHARED_MAX;
          entry++) {
         assert_ok(addr_parse(&entry->address, "2001:db8::1"));
+        entry->branch_tag = 1 + (uint64_t)(entry - observations.list);
         memset(entry->group, 'g', sizeof(entry->group) - 1);
         memset(entry->text, 't', sizeof(entry->text) - 1);
     }
     return encode(&verdict, &observations);
+}
+
+static void branch_tags_are_a_suffix_that_a_sender_may_omit(void **state)
+{
+    (void)state;
+    struct verdict decoded;
+    struct observations observations = {.count = 2, .list[1].branch_tag = 77};
+    bool has_observations;
+    struct bytes body = encode(&(struct verdict){0}, &observations);
+    assert_ok(verdict_decode(&decoded, &observations, &has_observations, body));
+    assert_true(observations.list[0].branch_tag == 0 && observations.list[1].branch_tag == 77);
+    body.len -= 1 + (2 * sizeof(uint64_t));
+    assert_ok(verdict_decode(&decoded, &observations, &has_observations, body));
+    assert_true(observations.count == 2 && observations.list[1].branch_tag == 0);
+    /* An observation of an unknown kind must not pass its tag to the next one. */
+    observations.list[0] = (struct observation){OBSERVATION_KIND_COUNT, .branch_tag = 77};
+    body = encode(&(struct verdict){0}, &observations);
+    assert_ok(verdict_decode(&decoded, &observations, &has_observations, body));
+    assert_true(observations.count == 1 && observations.list[0].branch_tag == 0);
 }
 
 /* Each byte of the largest verdict gets values that are wrong for a length, a kind or a character. */
@@ -136,6 +156,7 @@ int main(void)
         cmocka_unit_test(every_condition_reaches_the_peer),
         cmocka_unit_test(a_warning_is_not_hidden_by_an_earlier_condition),
         cmocka_unit_test(a_later_build_can_add_kinds_and_fields),
+        cmocka_unit_test(branch_tags_are_a_suffix_that_a_sender_may_omit),
         cmocka_unit_test(a_damaged_verdict_is_rejected_or_stays_bounded_text),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
