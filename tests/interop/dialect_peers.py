@@ -291,11 +291,15 @@ class Member:
         public = serialization.load_der_public_key(self._public_key).public_numbers()
         require(pow(wire.number(signature), public.e, public.n) == block, "the signature is not in the expected form")
         require(wire.number(sequence) == self.sequence + 1, f"sequence number {wire.number(sequence)} follows {self.sequence}")
+        self._install_rekey(sa, kd)
+        self.sequence += 1
+
+    def _install_rekey(self, sa: bytes, kd: bytes) -> None:
         policy = wire.read_sa(self.dialect, sa, self.rekey_sources, "0.0.0.0")
         old_spi = self.kek.spi
         kek, public_key = wire.read_kd(self.dialect, kd, policy, old_spi)
         require(bool(kek and kek.spi != old_spi) or not self.tek_spis.issuperset(policy.tek_spis), "the rekey contains no new key")
-        self.kek, self._public_key, self.sequence = kek or self.kek, public_key or self._public_key, self.sequence + 1
+        self.kek, self._public_key = kek or self.kek, public_key or self._public_key
         self.tek_spis.update(policy.tek_spis)
         self.policies.append(policy)
         self.rekey_spi = old_spi

@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from coop_ike import MainMode
 from coop_wire import Refused
 from dialect_peers import Member
-from dialect_wire import BLOCK, DELETE, PORT, PUSH, Policy, Tek, u16, u32
+from dialect_wire import BLOCK, DELETE, KD, PORT, PUSH, SA, SEQ, SIG, Policy, Tek, u16, u32
 from network import Site, shell
 
 RETRY_S, RESPONSE_S, TRANSMISSIONS = 5, 2, 4
@@ -74,8 +74,15 @@ class Router(Member):
 
     @staticmethod
     def _bodies(payloads: list[tuple[int, bytes]], expected: list[int]) -> list[bytes]:
-        """Frequent rekeys also delete the oldest TEK, which this router no longer sends with."""
-        return Member._bodies([payload for payload in payloads if payload[0] != DELETE], expected)
+        """A rekey may also, or only, delete old TEKs, which this router no longer sends with."""
+        kept = [payload for payload in payloads if payload[0] != DELETE]
+        if kept != payloads and [kind for kind, _ in kept] == [SEQ, SIG]:
+            kept[1:1] = [(SA, b""), (KD, b"")]
+        return Member._bodies(kept, expected)
+
+    def _install_rekey(self, sa: bytes, kd: bytes) -> None:
+        if sa or kd:
+            super()._install_rekey(sa, kd)
 
     def _request(self, datagram: bytes) -> bytes:
         for _ in range(TRANSMISSIONS):
