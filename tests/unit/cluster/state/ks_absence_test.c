@@ -42,18 +42,24 @@ static void serve_without_quorum(const struct cmd_member_admitted *admitted)
     assert_true(!has_level || member->record.peer_level == admitted->peer_level);
 }
 
-static void admit(uint8_t n)
+static struct cmd_member_admitted admission_of(uint32_t group_id, uint8_t n, uint16_t port, uint8_t level)
 {
-    const struct group_record *group = &group_of(ks, 1)->record;
-    struct cmd_member_admitted c = {.registered = {1,
+    const struct group_record *group = &group_of(ks, group_id)->record;
+    struct cmd_member_admitted c = {.registered = {group_id,
                                                    member_id(n),
-                                                   {addr_v4(10, 2, 2, n), 848},
+                                                   {addr_v4(10, 2, 2, n), port},
                                                    .offered_generation = group->generation,
                                                    .offered_seq = group->seq},
                                     .proof = PROOF_PSK,
-                                    .peer_level = is_older(n) ? PEER_CONFIRMS : PEER_FOREIGN};
+                                    .peer_level = level};
     c.proof_tag = ks_claim_tag(&ks->state, c.proof, &c.registered.endpoint.addr);
-    if (group->has_kek && seeded_below(3) == 0)
+    return c;
+}
+
+static void admit(uint8_t n)
+{
+    const struct cmd_member_admitted c = admission_of(1, n, 848, is_older(n) ? PEER_CONFIRMS : PEER_FOREIGN);
+    if (group_of(ks, 1)->record.has_kek && seeded_below(3) == 0)
         serve_without_quorum(&c);
     else
         assert_ok(apply(ks, &(struct command){.type = CMD_MEMBER_ADMITTED, .u.member_admitted = c}));
@@ -209,15 +215,7 @@ static void a_dropped_router_is_recorded_while_it_is_expected(void **state)
 
 static void register_in(uint32_t group_id, uint8_t n, uint16_t port, uint8_t level)
 {
-    const struct group_record *group = &group_of(ks, group_id)->record;
-    struct cmd_member_admitted c = {.registered = {group_id,
-                                                   member_id(n),
-                                                   {addr_v4(10, 2, 2, n), port},
-                                                   .offered_generation = group->generation,
-                                                   .offered_seq = group->seq},
-                                    .proof = PROOF_PSK,
-                                    .peer_level = level};
-    c.proof_tag = ks_claim_tag(&ks->state, c.proof, &c.registered.endpoint.addr);
+    const struct cmd_member_admitted c = admission_of(group_id, n, port, level);
     ks->now_ms++;
     assert_ok(apply(ks, &(struct command){.type = CMD_MEMBER_ADMITTED, .u.member_admitted = c}));
 }
