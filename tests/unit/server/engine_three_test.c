@@ -247,8 +247,8 @@ static void the_second_makes_rekeys(struct lab *t)
     assert_int_equal(epoch_of(&t->ks[1]), 2);
     uint32_t seq = seq_at(&t->ks[1]);
     wait_until(t, seq_at(&t->ks[1]) > seq + 1 && seq_at(&t->ks[0]) > seq + 1);
-    assert_int_equal(primary_count(t), 1);
-    assert_true(t->ks[0].ready);
+    assert_sole_primary(&t->ks[1]);
+    wait_until(t, t->ks[0].ready);
 }
 
 static void a_primary_whose_rekeys_are_not_made_loses_the_role(void **state)
@@ -474,8 +474,7 @@ static void unchanged_reports_share_one_commit_and_survive_the_leader(void **sta
     uint64_t at_ms = repeat_reports(t, u);
     ks_isolate(leader); /* It can commit nothing when it stops, as in a crash. */
     ks_close(leader);
-    wait_until(t, leader_of(t) != NULL && leader_of(t)->ready);
-    assert_true(oldest_report_ms(leader_of(t)) >= at_ms);
+    assert_true(oldest_report_ms(wait_for_leader(t)) >= at_ms);
     ks_start(leader);
     wait_until(t, leader->ready && oldest_report_ms(leader) >= at_ms && states_agree(t));
     assert_int_equal(u[1].batches, 2);

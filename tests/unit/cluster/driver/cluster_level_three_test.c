@@ -152,7 +152,7 @@ static void the_level_rises_when_the_last_server_is_upgraded(void **state)
     assert_level_2_command_refused(&lab->ks[0]);
     upgrade(&lab->ks[2], new_build);
     upgrade(&lab->ks[1], new_build);
-    assert_level_2_command_refused(leader_of(lab));
+    assert_level_2_command_refused(wait_for_leader(lab));
     assert_level_2_command_refused(&lab->ks[1]);
     assert_true(all_at_level(lab, 1));
     uint64_t logged = event_count(EV_CLUSTER_LEVEL);
@@ -178,14 +178,14 @@ static void the_level_waits_for_a_server_that_is_down(void **state)
     ks_close(&lab->ks[2]);
     upgrade(&lab->ks[1], new_build);
     upgrade(&lab->ks[0], new_build);
-    struct ks *leader = leader_of(lab);
+    struct ks *leader = wait_for_leader(lab);
     /* Twenty more commits give the leader ample opportunity to raise the level. */
     uint64_t end = applied_index_of(leader) + 20;
     while (applied_index_of(leader) < end) {
         struct group_config busy = group_named("busy", 5);
         busy.tek_lifetime_s = 3600 + (uint32_t)applied_index_of(leader) % 1000;
         set_group(leader, &busy);
-        leader = leader_of(lab) != NULL ? leader_of(lab) : leader;
+        leader = wait_for_leader(lab);
     }
     assert_int_equal(cluster_state(lab->ks[0].cluster)->level, 1);
     lab->ks[2].build = new_build;

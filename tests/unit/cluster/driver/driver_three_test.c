@@ -21,8 +21,7 @@ static void three_servers_form_a_cluster_with_join_tokens(void **state)
     wait_until(lab, states_agree(lab));
     const struct ks_state *replicated = cluster_state(lab->ks[2].cluster);
     assert_int_equal(replicated->node_count, 3);
-    assert_int_equal(primary_count(lab), 1);
-    assert_true(cluster_is_primary(lab->ks[0].cluster));
+    assert_sole_primary(&lab->ks[0]);
     /* Every server has the same data key, and has committed its own priority. */
     for (size_t i = 0; i < SERVERS; i++) {
         assert_true(secret_equal(secret_view(&cluster_wrap_key(lab->ks[i].cluster)->key),
@@ -102,8 +101,7 @@ static void the_server_with_the_next_priority_replaces_a_failed_primary(void **s
     /* The former primary returns as a secondary, although its priority is the highest. */
     ks_start(&lab->ks[0]);
     wait_until(lab, lab->ks[0].ready && states_agree(lab));
-    assert_int_equal(primary_count(lab), 1);
-    assert_false(cluster_is_primary(lab->ks[0].cluster));
+    assert_sole_primary(&lab->ks[1]);
     assert_int_equal(cluster_state(lab->ks[0].cluster)->cluster.coop_epoch, 2);
 }
 

@@ -68,7 +68,7 @@ static void minority_service_ends_when_a_leader_is_heard(void **state)
     ks_start(&lab->ks[0]);
     ks_start(&lab->ks[1]);
     set_group(&lab->ks[0], &config);
-    wait_until(lab, leader_of(lab) != NULL && leader_of(lab)->ready);
+    wait_for_leader(lab);
     ks_start(&lab->ks[2]);
     assert_int_equal(cluster_contact(lab->ks[2].cluster), CONTACT_MINORITY);
     wait_until(lab, has_heard_a_leader(&lab->ks[2]));

@@ -383,6 +383,23 @@ static inline unsigned primary_count(struct lab *lab)
     return count;
 }
 
+/* Returns the leader, once there is one and it is ready. */
+static inline struct ks *wait_for_leader(struct lab *lab)
+{
+    wait_until(lab, leader_of(lab) != NULL && leader_of(lab)->ready);
+    return leader_of(lab);
+}
+
+/* Asserts that ks is the elected primary, and that it alone acts as such. The second part needs a wait: no
+ * server acts as the primary while Raft leadership moves, which it can do a second after any election. */
+static inline void assert_sole_primary(struct ks *ks)
+{
+    assert_memory_equal(cluster_state(ks->cluster)->cluster.primary_id, cluster_node_id(ks->cluster),
+                        NODE_ID_LEN);
+    wait_until(ks->lab, cluster_is_primary(ks->cluster));
+    assert_int_equal(primary_count(ks->lab), 1);
+}
+
 /* Returns the number of the latest election of a primary that this server has applied. */
 static inline uint32_t epoch_of(const struct ks *ks)
 {

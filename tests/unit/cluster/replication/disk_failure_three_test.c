@@ -65,12 +65,12 @@ static void assert_only_first_server_stops(struct lab *lab, err_t expected)
     wait_until(lab, cluster_is_primary(lab->ks[1].cluster));
     set_group(&lab->ks[2], &after);
     wait_until(lab, states_agree(lab));
-    assert_int_equal(primary_count(lab), 1);
+    assert_sole_primary(&lab->ks[1]);
     /* Once its disk is repaired, the server catches up. */
     atomic_store(&faulty.errnum, 0);
     ks_start(&lab->ks[0]);
     wait_until(lab, lab->ks[0].ready && states_agree(lab));
-    assert_false(cluster_is_primary(lab->ks[0].cluster));
+    assert_sole_primary(&lab->ks[1]);
 }
 
 static void a_full_disk_stops_only_that_server(void **state)
@@ -110,7 +110,7 @@ static void a_server_with_a_stalled_disk_loses_its_roles_and_recovers(void **sta
     wait_until(lab, !status_of(&lab->ks[0]).disk_slow);
     wait_until(lab, lab->ks[0].ready && states_agree(lab));
     assert_ok(lab->ks[0].fatal);
-    assert_true(cluster_is_primary(lab->ks[1].cluster)); /* The role does not return to server 0. */
+    assert_sole_primary(&lab->ks[1]); /* The role does not return to server 0. */
 }
 
 int main(int argc, char **argv)

@@ -84,7 +84,7 @@ static void a_step_down_elects_the_successor_and_leadership_follows(void **state
     assert_int_equal(epoch_of(&lab->ks[1]), 2);
     wait_until(lab, leader_of(lab) == &lab->ks[1]);
     /* There is no preemption. Server 0 stays secondary despite its priority, but is the next successor. */
-    assert_int_equal(primary_count(lab), 1);
+    assert_sole_primary(&lab->ks[1]);
     step_down(&lab->ks[1]);
     wait_until(lab, cluster_is_primary(lab->ks[0].cluster));
     assert_int_equal(epoch_of(&lab->ks[0]), 3);
@@ -119,7 +119,7 @@ static void a_priority_override_decides_the_next_election_and_survives_a_restart
     retry_until_ok(&lab->ks[1], cluster_priority(lab->ks[1].cluster, cluster_node_id(lab->ks[2].cluster), 200,
                                                  on_completion, &completion));
     wait_until(lab, row_of(&lab->ks[0], &lab->ks[2])->priority == 200);
-    assert_true(cluster_is_primary(lab->ks[0].cluster));
+    assert_sole_primary(&lab->ks[0]);
     ks_close(&lab->ks[2]);
     ks_start(&lab->ks[2]);
     wait_until(lab, lab->ks[2].ready && states_agree(lab));

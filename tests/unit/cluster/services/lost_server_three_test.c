@@ -23,7 +23,7 @@ static void a_leader_that_was_restarted_replaces_a_lost_server(void **state)
     uint8_t id[NODE_ID_LEN];
     lab_form_cluster(lab);
     ks_close(first);
-    wait_until(lab, leader_of(lab) != NULL && leader_of(lab)->ready);
+    wait_for_leader(lab);
     ks_start(first);
     wait_until(lab, first->ready && lab->ks[1].ready && lost->ready && states_agree(lab));
     make_leader(lab, first);
@@ -60,9 +60,8 @@ static void a_leader_that_joined_after_the_last_snapshot_is_accepted(void **stat
     wait_until(lab, first->ready && lab->ks[1].ready && lost->ready);
     memcpy(id, cluster_node_id(lost->cluster), NODE_ID_LEN);
     ks_close(lost);
-    wait_until(lab, leader_of(lab) != NULL && leader_of(lab)->ready);
-    retry_until_ok(leader_of(lab),
-                   cluster_node_remove(leader_of(lab)->cluster, id, on_completion, &completion));
+    struct ks *leader = wait_for_leader(lab);
+    retry_until_ok(leader, cluster_node_remove(leader->cluster, id, on_completion, &completion));
     wait_until(lab, voter_count(first) == 2 && voter_count(&lab->ks[1]) == 2);
     assert_int_equal(test_remove_tree(lost->dir), 0);
     ks_join(lost, first);

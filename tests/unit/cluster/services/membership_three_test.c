@@ -193,6 +193,7 @@ static void a_voter_whose_row_an_older_leader_removed_is_dropped(void **state)
 {
     struct lab *lab = *state;
     form_with_older_leader(lab);
+    wait_for_priorities(lab); /* With an older leader, a priority that is in flight would restore the row. */
     struct command command = removal_command(&lab->ks[2]);
     retry_until_ok(&lab->ks[0], cluster_propose(lab->ks[0].cluster, &command, on_completion, &completion));
     assert_false(voters_have_rows(&lab->ks[0]));

@@ -78,7 +78,7 @@ static void a_diverged_server_serves_no_keys_and_is_not_primary(void **state)
     cluster_status(lab->ks[1].cluster, &status);
     assert_false(status.diverged);
     assert_true(status.divergences > 0);
-    assert_true(lab->ks[1].ready && lab->ks[2].ready);
+    wait_until(lab, lab->ks[1].ready && lab->ks[2].ready);
     corrupted->groups[0]->record.next_sid ^= 0x40; /* This repairs the state, as a snapshot would. */
     wait_until(lab, !status_of(&lab->ks[0]).diverged && lab->ks[0].ready);
     restart_alone(lab);
