@@ -18,7 +18,7 @@ echo "$name 0 1 $category 0" > "$out.result"
 
 # Concurrent tests that build images can stall the disk for longer than the API's timeout, so labs keep their files in memory
 # if there is room. Long runs use the disk, and so do the packaging tests.
-if [[ $category =~ ^(e2e/|interop) && $category != e2e/packaging && ${QUORATE_LONG:-0} != 1 ]] &&
+if [[ $category =~ ^(e2e/|interop|unit|tsan) && $category != e2e/packaging && ${QUORATE_LONG:-0} != 1 ]] &&
     findmnt -nbo AVAIL,OPTIONS /dev/shm | awk '{ usable = $1 >= 2 ^ 32 && $2 !~ /noexec/ } END { exit !usable }'; then
     export QUORATE_LAB_PARENT=/dev/shm
 fi

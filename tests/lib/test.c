@@ -41,6 +41,13 @@ static int remove_one(const char *path, const struct stat *info, int type, struc
     return unlinkat(AT_FDCWD, path, type == FTW_DP ? AT_REMOVEDIR : 0);
 }
 
+int test_make_lab_dir(char *out, size_t size, const char *name)
+{
+    const char *parent = getenv("QUORATE_LAB_PARENT");
+    int len = snprintf(out, size, "%s/%s-XXXXXX", parent != NULL && parent[0] != '\0' ? parent : "/tmp", name);
+    return len > 0 && (size_t)len < size && mkdtemp(out) != NULL ? 0 : -1;
+}
+
 int test_remove_tree(const char *dir)
 {
     enum { OPEN_DIRECTORIES = 8 };

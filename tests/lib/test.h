@@ -34,6 +34,9 @@ struct bytes hex(const char *text, uint8_t *out, size_t cap);
             assert_memory_equal(g_.data, w_.data, w_.len);                                  \
     } while (0)
 
+/* Creates a directory for the files of running servers, in memory if run_test.sh has found room there. Returns 0 or -1. */
+int test_make_lab_dir(char *out, size_t size, const char *name);
+
 /* A directory with all that is in it; no program is started for it. Returns 0, or -1 with errno. */
 int test_remove_tree(const char *dir);
 

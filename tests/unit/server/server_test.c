@@ -269,9 +269,7 @@ static uint32_t client_push(struct client *c, bool ack)
 static int setup(void **state)
 {
     (void)state;
-    snprintf(dir, sizeof(dir), "/tmp/ksd-server-XXXXXX");
-    assert_non_null(mkdtemp(dir));
-    return 0;
+    return test_make_lab_dir(dir, sizeof(dir), "ksd-server");
 }
 
 /* No shell: by now this process is in the daemon's sandbox, which starts no programs. */

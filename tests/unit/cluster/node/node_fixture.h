@@ -143,8 +143,7 @@ static inline void node_stop(struct node *node)
 static inline int node_setup(void **state)
 {
     struct node *node = calloc(1, sizeof(*node));
-    strcpy(node->dir, "/tmp/cluster-test-XXXXXX");
-    if (mkdtemp(node->dir) == NULL)
+    if (test_make_lab_dir(node->dir, sizeof(node->dir), "cluster-test") != 0)
         return -1;
     snprintf(node->key, sizeof(node->key), "%s/node.key", node->dir);
     *state = node;

@@ -439,8 +439,7 @@ static inline void wait_for_priorities(struct lab *lab)
 static inline int lab_setup(void **state)
 {
     struct lab *lab = calloc(1, sizeof(*lab));
-    strcpy(lab->dir, "/tmp/three-test-XXXXXX");
-    if (mkdtemp(lab->dir) == NULL)
+    if (test_make_lab_dir(lab->dir, sizeof(lab->dir), "three-test") != 0)
         return -1;
     uv_loop_init(&lab->loop);
     uv_timer_init(&lab->loop, &lab->deadline);
