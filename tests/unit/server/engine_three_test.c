@@ -234,8 +234,7 @@ static void form(struct lab *t, struct upper u[SERVERS])
     for (size_t i = 0; i < SERVERS; i++)
         upper_open(&u[i], &t->ks[i]);
     lab_form_cluster(t);
-    for (size_t i = 0; i < SERVERS; i++)
-        wait_until(t, row_of(&t->ks[0], &t->ks[i])->priority == 100 - i * 10);
+    wait_for_priorities(t);
     wait_until(t, cluster_is_primary(t->ks[0].cluster) && seq_at(&t->ks[0]) > 0);
     assert_int_equal(epoch_of(&t->ks[0]), 1);
 }

@@ -91,8 +91,7 @@ static void the_server_with_the_next_priority_replaces_a_failed_primary(void **s
     struct lab *lab = *state;
     struct group_config after = group_named("after", 7);
     lab_form_cluster(lab);
-    wait_until(lab, row_of(&lab->ks[1], &lab->ks[1])->priority == 90 &&
-                        row_of(&lab->ks[1], &lab->ks[2])->priority == 80);
+    wait_for_priorities(lab);
     ks_close(&lab->ks[0]);
     wait_until(lab, cluster_is_primary(lab->ks[1].cluster));
     assert_int_equal(cluster_state(lab->ks[1].cluster)->cluster.coop_epoch, 2);

@@ -12,6 +12,7 @@
 #include "base/ignore.h"
 #include "cluster/link/raft_transport_uv.h"
 #include "cluster/node/node.h"
+#include "cluster/services/leadership.h"
 #include "tests/lib/join.h"
 #include "tests/unit/cluster/node/node_fixture.h"
 
@@ -429,11 +430,30 @@ static inline void lab_form_cluster(struct lab *lab)
                         voter_count(&lab->ks[2]) == 3);
 }
 
-/* A server joins with priority 1, and commits its configured priority later. */
+/* An election chooses among the servers that have recently reported that they are healthy. */
+static inline bool all_report_healthy(const struct lab *lab)
+{
+    for (size_t i = 0; i < SERVERS; i++) {
+        const struct cluster *c = lab->ks[i].cluster;
+        const uint64_t now_ms = node_mono_ms(c);
+        struct coop_server servers[KS_NODE_MAX + 1];
+        if (leadership_candidates(c, now_ms, servers) != SERVERS)
+            return false;
+        for (size_t j = 0; j < SERVERS; j++)
+            if (!servers[j].connected || servers[j].healthy_ms == 0 ||
+                now_ms - servers[j].healthy_ms > timing_dead_ms(c) / 2)
+                return false;
+    }
+    return true;
+}
+
+/* Waits until the configured priorities would decide an election. A server joins with priority 1 and commits
+ * its own later, and two followers may not have connected to each other yet. */
 static inline void wait_for_priorities(struct lab *lab)
 {
     for (size_t index = 0; index < SERVERS; index++)
         wait_until(lab, row_of(&lab->ks[0], &lab->ks[index])->priority == 100 - index * 10);
+    wait_until(lab, all_report_healthy(lab));
 }
 
 static inline int lab_setup(void **state)

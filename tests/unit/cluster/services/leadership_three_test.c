@@ -4,33 +4,14 @@
  * Their priorities are 100, 90 and 80. retry_until_ok() declares the variable completion, and repeats a
  * call through elections. row_of(a, b) is b's row in a's node table. The epoch increases with each
  * election of a primary. */
-#include "cluster/services/leadership.h"
 #include "tests/unit/cluster/node/three_fixture.h"
-
-/* A step-down chooses among the servers that have recently reported that they are healthy. */
-static bool all_report_healthy(const struct lab *lab)
-{
-    for (size_t i = 0; i < SERVERS; i++) {
-        const struct cluster *c = lab->ks[i].cluster;
-        const uint64_t now_ms = node_mono_ms(c);
-        struct coop_server servers[KS_NODE_MAX + 1];
-        if (leadership_candidates(c, now_ms, servers) != SERVERS)
-            return false;
-        for (size_t j = 0; j < SERVERS; j++)
-            if (!servers[j].connected || servers[j].healthy_ms == 0 ||
-                now_ms - servers[j].healthy_ms > timing_dead_ms(c) / 2)
-                return false;
-    }
-    return true;
-}
 
 /* Forms a cluster in which server 0 is the leader and the primary, and all priorities are committed. */
 static void form_settled(struct lab *lab)
 {
     lab_form_cluster(lab);
     wait_for_priorities(lab);
-    wait_until(lab, leader_of(lab) == &lab->ks[0] && cluster_is_primary(lab->ks[0].cluster) &&
-                        all_report_healthy(lab));
+    wait_until(lab, leader_of(lab) == &lab->ks[0] && cluster_is_primary(lab->ks[0].cluster));
 }
 
 static void transfer(struct ks *via, const struct ks *to)

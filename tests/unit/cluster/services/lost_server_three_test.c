@@ -22,6 +22,7 @@ static void a_leader_that_was_restarted_replaces_a_lost_server(void **state)
     struct ks *first = &lab->ks[0], *lost = &lab->ks[2];
     uint8_t id[NODE_ID_LEN];
     lab_form_cluster(lab);
+    wait_for_priorities(lab);
     ks_close(first);
     wait_for_leader(lab);
     ks_start(first);
