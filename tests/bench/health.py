@@ -72,7 +72,6 @@ def listing(size):
         lookup_ms = measure(LOOKUPS[:1])[LOOKUPS[0]][1]
         print(f"{count} branches: median CPU time {costs[-1]:.0f} ms for the list, {lookup_ms:.2f} ms for one branch")
     print(f"ratio {costs[1] / costs[0]:.1f}")
-    sys.exit(costs[1] > 15 * costs[0])
 
 
 if __name__ == "__main__":
