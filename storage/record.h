@@ -77,6 +77,7 @@ bool member_rule_is_dn(const struct member_rule *rule);
 const char *member_rule_format(const struct member_rule *rule, char out[ID_TEXT_MAX]);
 
 enum group_profile { GROUP_PROFILE_DEFAULT, GROUP_PROFILE_ROUTERS };
+enum group_probes { GROUP_PROBES_ON, GROUP_PROBES_OFF };
 enum group_protocol { GROUP_PROTOCOL_GDOI, GROUP_PROTOCOL_BOTH, GROUP_PROTOCOL_GIKEV2 };
 
 /* What an operator configures for a group. group_settings.def has the ranges and defaults. */
@@ -103,6 +104,7 @@ struct group_config {
     struct gdoi_dialect dialect;
 #define SETTING(tag, name, field, ...) uint32_t field;
 #include "storage/group_settings.def"
+#include "storage/record_paths.h"
     struct selector selectors[POLICY_SELECTOR_MAX];
     size_t selector_count;
     size_t rule_count;                        /* 0: every authenticated peer may register */
@@ -374,6 +376,8 @@ struct member_status {
     uint16_t interval_s;  /* between its reports; 0 below SETTING_TAGGED_LEVEL, which records only changes */
     uint64_t heard_ms;    /* when it was last committed in full; stored only with interval_s */
     uint32_t time_slot;   /* locates the time of its last repetition (ks_report_time.h); only in rows */
+    struct site site;     /* without a host name if it is not recorded; then there are no paths either */
+    struct member_paths paths;
 };
 struct status_record {
     uint32_t group_id;

@@ -17,6 +17,7 @@ enum {
     STATUS_HAS_SERVERS = 8,
     STATUS_HAS_PROBLEM = 16,
     STATUS_HAS_REPLAY_FORMATS = 32,
+    STATUS_HAS_SITE = 64,
 };
 enum { MEMBER_HAS_KEY = 1, MEMBER_HAS_FORMER_SERVER = 2, MEMBER_HAS_RETRIES = 4, MEMBER_HAS_RETURNED = 8 };
 enum { PATH_ROUTER_ONLY = 1, PATH_HAS_EXPIRY = 2 };
@@ -235,13 +236,15 @@ void codec_member_status(struct codec *c, struct member_status *status)
         flags |= STATUS_HAS_PROBLEM;
     if (codec_omit_below(c, TEK_REPLAY_LEVEL, status->replay_formats != 0))
         flags |= STATUS_HAS_REPLAY_FORMATS;
+    if (codec_omit_below(c, PATHS_LEVEL, status->site.host_name[0] != '\0'))
+        flags |= STATUS_HAS_SITE;
     codec_u8(c, &status->build.level);
     codec_bytes(c, status->build.version, sizeof(status->build.version));
     codec_enum(c, &status->datapath, REPORT_DATAPATH_NONE);
     codec_printable(c, status->backend, sizeof(status->backend));
     codec_printable(c, status->why, sizeof(status->why));
     codec_printable(c, status->failure, sizeof(status->failure));
-    codec_u8_max(c, &flags, 2 * STATUS_HAS_REPLAY_FORMATS - 1);
+    codec_u8_max(c, &flags, 2 * STATUS_HAS_SITE - 1);
     codec_implied(c, &status->clock_known, flags & STATUS_HAS_CLOCK);
     codec_u32(c, (uint32_t *)&status->clock_ahead_s);
     if (codec_implied(c, &status->mode_known, flags & STATUS_HAS_MODE))
@@ -263,6 +266,11 @@ void codec_member_status(struct codec *c, struct member_status *status)
     if (flags & STATUS_HAS_REPLAY_FORMATS) {
         codec_u8(c, &status->replay_formats);
         codec_require(c, status->replay_formats != 0);
+    }
+    if (flags & STATUS_HAS_SITE) {
+        codec_site(c, &status->site);
+        codec_member_paths(c, &status->paths);
+        codec_require(c, status->site.host_name[0] != '\0');
     }
 }
 

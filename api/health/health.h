@@ -111,6 +111,7 @@ struct health;
 struct health *health_open(const struct api_options *server, const struct addr *only);
 void health_free(struct health *health);
 uint64_t health_now_ms(const struct health *health);
+const struct path_map *health_path_map(const struct health *health); /* may be NULL */
 
 /* Call before any router is judged. The transaction must stay open until the results are rendered. */
 void health_use_store(struct health *health, struct store_txn *txn);

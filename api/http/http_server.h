@@ -165,6 +165,8 @@ struct api_options {
     void (*observations)(void *context, struct api_observations *out); /* any thread; may be NULL */
     /* See cluster_report_time_s. Any thread; may be NULL. */
     uint32_t (*report_time_s)(void *context, uint32_t slot, uint32_t stored_s);
+    /* Returns a reference to the current map, or NULL if there is none. Any thread; may be NULL. */
+    struct path_map *(*path_map)(void *context);
     char *(*metrics)(
         void *context); /* any thread; text of /metrics for the caller to free; NULL: no memory */
     /* What this server shows to members, held for the caller; NULL: no certificate. Any thread; NULL: none ever. */

@@ -137,7 +137,7 @@ void ks_write_report(const struct ks_apply *a, struct ks_group *group, struct ks
 {
     if (member->report == NULL)
         return;
-    uint8_t buf[MEMBER_ROW_MAX];
+    uint8_t buf[MEMBER_ROW_MAX + SITE_LEN_MAX + MEMBER_PATHS_LEN_MAX];
     struct writer w = writer_over(buf, sizeof(buf));
     status_row_encode(&w, member->record.group_id, &member->record.identity, member->report);
     update_sum(&group->member_sum, &member->report_checksum, &w);

@@ -303,6 +303,9 @@ static void dispatch(struct agent *agent, const struct agent_event *event)
     case AGENT_EVENT_HOST_CONDITION:
         gm_reporter_on_host_condition(agent, event->condition);
         break;
+    case AGENT_EVENT_SITE:
+    case AGENT_EVENT_PROBED:
+        break;
     case AGENT_EVENT_CLEAR:
         on_clear(agent);
         break;

@@ -7,6 +7,7 @@
 #include "gm-agent/datapath/packet/tek_table.h"
 #include "gm-agent/member/agent_condition.h"
 #include "gm-agent/member/learned.h"
+#include "gm-agent/member/probe_round.h"
 #include "proto/ike/main_mode.h"
 
 enum {
@@ -34,6 +35,8 @@ enum agent_event_kind {
     AGENT_EVENT_CLEAR,         /* The operator wants the member to drop its keys and register again. */
     AGENT_EVENT_STOP,
     AGENT_EVENT_HOST_CONDITION, /* The worst condition of the host has changed (condition, or NULL). */
+    AGENT_EVENT_SITE,           /* The router was examined, and its site may have changed (site). */
+    AGENT_EVENT_PROBED,         /* The caller has completed effects.probes. */
 };
 
 struct agent_event {
@@ -53,6 +56,7 @@ struct agent_event {
     bool moved;      /* config->local has changed. */
     bool hands_over; /* The data path outlasts the stop, for the next agent. */
     const struct held_condition *condition;
+    const struct site *site;
 };
 
 struct agent_send {
@@ -67,8 +71,9 @@ struct agent_effects {
     bool compute; /* Run the job, and return it with its ID in AGENT_EVENT_JOB_DONE. */
     struct mm_job job;
     uint64_t job_id;
-    bool apply;          /* Apply agent_datapath_state, then send AGENT_EVENT_APPLIED. */
-    uint64_t wake_at_ms; /* when AGENT_EVENT_TIMER is due, or TIME_NEVER */
+    bool apply;                 /* Apply agent_datapath_state, then send AGENT_EVENT_APPLIED. */
+    struct probe_round *probes; /* Complete it, then send AGENT_EVENT_PROBED. Borrowed; NULL: none. */
+    uint64_t wake_at_ms;        /* when AGENT_EVENT_TIMER is due, or TIME_NEVER */
 };
 
 /* How far a failed attempt to register got. */

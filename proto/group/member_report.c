@@ -72,7 +72,8 @@ void member_report_encode(struct writer *w, const struct member_report *report)
     if (report->interval_s == 0 || report->keys.in_count == 0)
         return;
     key_status_write(w, &report->keys);
-    bool has_problem = report->problem != REPORT_PROBLEM_NONE || report->replay_formats != 0;
+    bool has_problem =
+        report->problem != REPORT_PROBLEM_NONE || report->replay_formats != 0 || report->has_site;
     if (report->time.pseudotime_us == 0 && report->servers.count == 0 && !has_problem)
         return;
     write_u64(w, report->time.pseudotime_us);
@@ -83,8 +84,12 @@ void member_report_encode(struct writer *w, const struct member_report *report)
         write_u32(w, report->servers.tags[i]);
     if (has_problem)
         write_u8(w, (uint8_t)report->problem);
-    if (report->replay_formats != 0)
+    if (report->replay_formats != 0 || report->has_site)
         write_u8(w, report->replay_formats);
+    if (report->has_site) {
+        site_write(w, &report->site);
+        path_report_write(w, &report->paths);
+    }
 }
 
 static void read_optional_fields(struct reader *r, struct member_report *out)
@@ -101,6 +106,11 @@ static void read_optional_fields(struct reader *r, struct member_report *out)
     uint8_t problem = reader_left(r) > 0 ? read_u8(r) : REPORT_PROBLEM_NONE;
     out->problem = problem < REPORT_PROBLEM_COUNT ? (enum report_problem)problem : REPORT_PROBLEM_TRAFFIC;
     out->replay_formats = reader_left(r) > 0 ? read_u8(r) : 0;
+    out->has_site = reader_left(r) > 0;
+    if (out->has_site) {
+        site_read(r, &out->site);
+        path_report_read(r, &out->paths);
+    }
 }
 
 err_t member_report_decode(struct member_report *out, struct bytes data)
@@ -147,7 +157,8 @@ void report_answer_encode(struct writer *w, const struct report_answer *answer)
     write_u32(w, answer->seq);
     write_u8(w, answer->register_again);
     write_u64(w, answer->wall_s);
-    bool has_directive = answer->keys.spread_ms != 0 || answer->no_quorum || answer->pseudotime_us != 0;
+    bool has_time = answer->pseudotime_us != 0 || answer->has_plan;
+    bool has_directive = answer->keys.spread_ms != 0 || answer->no_quorum || has_time;
     if (answer->cluster.count == 0 && !has_directive)
         return;
     server_list_write(w, &answer->cluster);
@@ -155,10 +166,12 @@ void report_answer_encode(struct writer *w, const struct report_answer *answer)
         write_u8(w, answer->report_soon && answer->cluster.count != 0);
     if (has_directive)
         key_directive_write(w, &answer->keys);
-    if (answer->no_quorum || answer->pseudotime_us != 0)
+    if (answer->no_quorum || has_time)
         write_u8(w, answer->no_quorum);
-    if (answer->pseudotime_us != 0)
+    if (has_time)
         write_u64(w, answer->pseudotime_us);
+    if (answer->has_plan)
+        path_plan_write(w, &answer->plan);
 }
 
 err_t report_answer_decode(struct report_answer *out, struct bytes data)
@@ -185,8 +198,13 @@ err_t report_answer_decode(struct report_answer *out, struct bytes data)
     key_directive_read(&r, &out->keys);
     uint8_t no_quorum = reader_left(&r) > 0 ? read_u8(&r) : 0;
     out->no_quorum = no_quorum == 1;
-    if (no_quorum <= 1 && reader_left(&r) >= 8)
+    if (no_quorum <= 1 && reader_left(&r) >= 8) {
         out->pseudotime_us = read_u64(&r);
-    reader_require(&r, out->keys.spread_ms != 0 || out->no_quorum || out->pseudotime_us != 0);
+        out->has_plan = reader_left(&r) > 0;
+    }
+    if (out->has_plan)
+        path_plan_read(&r, &out->plan);
+    reader_require(&r,
+                   out->keys.spread_ms != 0 || out->no_quorum || out->pseudotime_us != 0 || out->has_plan);
     return r.err;
 }

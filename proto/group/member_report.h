@@ -11,15 +11,17 @@
  *           | optionally the key servers that it knows: count (1), tags (4 each). The pseudotime before them may be 0.
  *           | optionally the kind of its problem (1). The count before it may be 0.
  *           | optionally the anti-replay formats that its data path supports, as bits (1)
+ *           | optionally its site (site.h) and its paths (path_report.h)
  *   answer: "quorate3" | number (4) | KEK SPI (16) | newest push (4) | register again (1) | its wall clock, as above (8)
  *           | optionally the cluster's servers (server_list.h), and then optionally 1 to request an early report, else 0 (1)
  *           | optionally a directive for its keys (key_status.h), and then optionally 1 if the server has no quorum, else 0 (1)
- *           | optionally the group's pseudotime in microseconds (8)
+ *           | optionally the group's pseudotime in microseconds (8), and then optionally a plan (path_report.h)
  *           The directive may be empty only if something follows it. */
 #ifndef PROTO_GROUP_MEMBER_REPORT_H
 #define PROTO_GROUP_MEMBER_REPORT_H
 
 #include "proto/group/key_status.h"
+#include "proto/group/path_report.h"
 #include "proto/group/policy.h"
 #include "proto/group/server_list.h"
 #include "proto/wire/id_payload.h"
@@ -29,10 +31,12 @@ enum {
     REPORT_BACKEND_MAX = 16, /* bytes with NUL */
     REPORT_TEXT_MAX = 96,    /* the same */
     REPORT_LEN_MAX = 8 + 4 + 2 + ID_DATA_MAX + 4 + 1 + KEK_SPI_LEN + 4 + 4 + REPORT_BACKEND_MAX +
-                     2 * REPORT_TEXT_MAX + 8 + 9 + 2 + KEY_STATUS_LEN_MAX + 9 + 1 + 4 * SERVER_LIST_MAX + 2,
+                     2 * REPORT_TEXT_MAX + 8 + 9 + 2 + KEY_STATUS_LEN_MAX + 9 + 1 + 4 * SERVER_LIST_MAX + 2 +
+                     SITE_LEN_MAX + PATH_REPORT_LEN_MAX,
     REPORT_INTERVAL_S = 240,                             /* of an agent that sends none */
     REPORT_ANSWER_LEN = 8 + 4 + KEK_SPI_LEN + 4 + 1 + 8, /* without servers */
-    REPORT_ANSWER_LEN_MAX = REPORT_ANSWER_LEN + SERVER_LIST_LEN_MAX + 1 + KEY_DIRECTIVE_LEN_MAX + 1 + 8,
+    REPORT_ANSWER_LEN_MAX =
+        REPORT_ANSWER_LEN + SERVER_LIST_LEN_MAX + 1 + KEY_DIRECTIVE_LEN_MAX + 1 + 8 + PATH_PLAN_LEN_MAX,
 };
 
 enum report_datapath {
@@ -86,6 +90,9 @@ struct member_report {
     struct server_tags servers;  /* configured and learned; sent only with keys; empty: not sent */
     enum report_problem problem; /* sent only with keys */
     uint8_t replay_formats;      /* of REPLAY_FORMAT_BIT; sent only with keys; 0: not sent */
+    bool has_site;               /* The next two are sent, but only with keys. */
+    struct site site;            /* without a host name if the member has yet to examine its router */
+    struct path_report paths;
 };
 
 struct report_answer {
@@ -99,6 +106,8 @@ struct report_answer {
     struct key_directive keys;
     bool no_quorum;         /* Other servers may have newer keys. */
     uint64_t pseudotime_us; /* 0: not sent */
+    bool has_plan;          /* If not, the member keeps its plan. */
+    struct path_plan plan;
 };
 
 /* What is not printable becomes '?', what is too long is cut. */
