@@ -19,6 +19,7 @@
 #include "proto/wire/id_payload.h"
 #include "storage/levels.h"
 #include "storage/reset_cause.h"
+#include "storage/record_paths.h"
 
 /* Lengths are in bytes. The limit of a string includes its NUL. */
 enum {
@@ -104,7 +105,6 @@ struct group_config {
     struct gdoi_dialect dialect;
 #define SETTING(tag, name, field, ...) uint32_t field;
 #include "storage/group_settings.def"
-#include "storage/record_paths.h"
     struct selector selectors[POLICY_SELECTOR_MAX];
     size_t selector_count;
     size_t rule_count;                        /* 0: every authenticated peer may register */
