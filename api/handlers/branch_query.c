@@ -9,6 +9,7 @@
 #include "api/handlers/handlers.h"
 #include "api/handlers/paging.h"
 #include "api/inventory/router_name.h"
+#include "api/inventory/router_sites.h"
 #include "api/view/view.h"
 #include "base/text/hex.h"
 
@@ -152,7 +153,7 @@ static bool is_selected(const struct branch_query *query, const struct survey *s
                         const struct router *router)
 {
     return (query->name == NULL || router->name_kind != NAME_NONE) &&
-           (query->text == NULL || has_text(router, query->text)) &&
+           (query->text == NULL || router->is_site_match || has_text(router, query->text)) &&
            survey_is_in_group(survey, router, query->group_id);
 }
 
@@ -224,6 +225,8 @@ err_t branch_query_run(const struct branch_query *query, struct survey *survey, 
         router_name_init(&name, query->name);
         err = router_name_mark(&name, survey);
     }
+    if (err == E_OK && query->text != NULL)
+        err = router_sites_mark(survey, query->text);
     if (err != E_OK)
         return err;
     for (size_t i = 0; i < survey->routers.count; i++) {

@@ -7,6 +7,7 @@
 #include "api/handlers/survey_call.h"
 #include "api/inventory/lookup.h"
 #include "api/inventory/router_name.h"
+#include "api/inventory/router_sites.h"
 
 struct search {
     struct call *call;
@@ -46,7 +47,8 @@ static bool has_text(struct search *s, const struct member_record *member)
     if (router == NULL)
         return false;
     const struct identity branch = router_identity(router);
-    return router->name_kind != NAME_NONE || strcasestr(site_of(router, site), s->text) != NULL ||
+    return router->name_kind != NAME_NONE || router->is_site_match ||
+           strcasestr(site_of(router, site), s->text) != NULL ||
            (branch.type == ID_FQDN && strcasestr(identity_format(&branch, text), s->text) != NULL);
 }
 
@@ -140,6 +142,8 @@ void handle_search(struct call *call, struct reply *reply)
     router_name_init(&name, s.text);
     if (err == E_OK && name.identity.len != 0)
         err = router_name_mark(&name, &s.survey);
+    if (err == E_OK && s.text[0] != '\0')
+        err = router_sites_mark(&s.survey, s.text);
     for (size_t i = 0; i < s.survey.group_count && err == E_OK; i++) {
         const struct group_record *record = &s.survey.groups[i]->record;
         if (s.group_id == 0 || record->id == s.group_id)

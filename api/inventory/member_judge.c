@@ -43,8 +43,10 @@ static uint32_t first_missed(const struct member_record *member)
 /* A report outlives its agent if a third-party router takes over the identity. A registration without a quorum
  * records no peer level either, but an agent then shows itself by reporting. The last report of a stopped
  * agent says nothing about the next one. */
-static bool is_own_report(const struct member_record *member, const struct member_status *report)
+bool member_judge_owns_report(struct health *health, const struct member_record *member,
+                              struct member_status *report)
 {
+    report->heard_ms = health_last_report_ms(health, report);
     return (report->problem != REPORT_PROBLEM_STOPPED &&
             (member->proof == PROOF_UNKNOWN || member->peer_level != PEER_FOREIGN)) ||
            api_key_time_ms(report->heard_ms) >= member->last_ms;
@@ -54,11 +56,9 @@ bool member_judge_row(struct member_judge *judge, const struct member_record *me
                       struct status_record *report, struct health_verdict *out)
 {
     struct health_evidence evidence = {.member = member};
-    if (report_row.len != 0 && status_record_decode(report, report_row) == E_OK) {
-        report->status.heard_ms = health_last_report_ms(judge->health, &report->status);
-        if (is_own_report(member, &report->status))
-            evidence.report = &report->status;
-    }
+    if (report_row.len != 0 && status_record_decode(report, report_row) == E_OK &&
+        member_judge_owns_report(judge->health, member, &report->status))
+        evidence.report = &report->status;
     if (member->acked_seq[0] != 0)
         evidence.acked_ms = find_rekey(judge, member->group_id, member->acked_seq[0])->created_ms;
     if (member->missed_in_row > 0) {

@@ -21,5 +21,8 @@ bool member_judge(struct member_judge *judge, const struct member_record *member
 /* The same for a caller that has read the row of the report. That is empty if there is none. */
 bool member_judge_row(struct member_judge *judge, const struct member_record *member, struct bytes report_row,
                       struct status_record *report, struct health_verdict *out);
+/* Whether a stored report comes from the router that is registered now. Brings its heard_ms up to date. */
+bool member_judge_owns_report(struct health *health, const struct member_record *member,
+                              struct member_status *report);
 
 #endif

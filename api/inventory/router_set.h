@@ -28,6 +28,7 @@ struct router {
     uint8_t version[3];
     char backend[REPORT_BACKEND_MAX]; /* empty if it has sent no report */
     uint8_t name_kind;                /* enum name_kind; see router_name_mark */
+    bool is_site_match;               /* see router_sites_mark */
     uint16_t key_len;
     uint8_t key[]; /* its branch_row_key */
 };

@@ -1,0 +1,109 @@
+#include "api/inventory/router_sites.h"
+
+#include <string.h>
+
+#include "api/inventory/survey_internal.h"
+#include "cluster/state/ks_rows.h"
+
+/* If a report is given, it must be that of the router that is registered now. */
+static struct router *find_owner(struct survey *survey, uint32_t group_id, const struct identity *identity,
+                                 struct member_status *report)
+{
+    struct member_record member;
+    struct x509_path path;
+    struct bytes row;
+    if (ks_rows_get(survey->txn, TABLE_MEMBER, member_row_key(group_id, identity), &row) != E_OK ||
+        member_record_decode_path(&member, &path, row) != E_OK || survey_is_superseded(survey, &member) ||
+        (report != NULL && !member_judge_owns_report(survey->health, &member, report)))
+        return NULL;
+    const struct ks_claim claim = ks_claim_of(&member);
+    return router_set_find_claimed(&survey->routers, &claim, group_id);
+}
+
+struct router *router_sites_owner(struct survey *survey, uint32_t group_id, const struct identity *member)
+{
+    return find_owner(survey, group_id, member, NULL);
+}
+
+bool router_sites_read(struct survey *survey, const struct router *router, size_t group,
+                       struct status_record *out)
+{
+    const uint32_t group_id = survey->groups[group]->record.id;
+    struct router_registration registration;
+    struct bytes row;
+    if ((router->registered & group_bit(group)) == 0)
+        return false;
+    survey_read_registration(router, &registration);
+    const struct row_key key = member_row_key(group_id, &registration.identity);
+    return ks_rows_get(survey->txn, TABLE_REPORT, key, &row) == E_OK &&
+           status_record_decode(out, row) == E_OK && out->status.site.host_name[0] != '\0' &&
+           find_owner(survey, group_id, &out->identity, &out->status) == router;
+}
+
+static unsigned rank_of(const struct host_router *entry)
+{
+    return health_rank(entry->router->state, entry->router->cause);
+}
+
+/* Drops the entry with the worst health if the list is full. */
+static void insert_entry(struct host_routers *list, const struct host_router *entry)
+{
+    size_t at = list->count;
+    list->count += list->count < HOST_ROUTER_MAX;
+    for (; at > 0 && rank_of(&list->entries[at - 1]) > rank_of(entry); at--)
+        if (at < HOST_ROUTER_MAX)
+            list->entries[at] = list->entries[at - 1];
+    if (at < HOST_ROUTER_MAX)
+        list->entries[at] = *entry;
+}
+
+err_t router_sites_find_host(struct survey *survey, const struct addr *host, uint32_t group_id,
+                             struct host_routers *out)
+{
+    struct status_record report;
+    struct site_network network;
+    unsigned longest = 0;
+    err_t err = E_OK;
+    struct ks_rows rows = ks_rows_all(survey->txn, TABLE_REPORT, &err);
+    out->count = 0;
+    while (ks_rows_next(&rows) && ks_rows_check(&rows, status_record_decode(&report, rows.value))) {
+        if ((group_id != 0 && report.group_id != group_id) ||
+            !site_find_network(&report.status.site, host, &network) || network.prefix.bits < longest)
+            continue;
+        const struct router *router = find_owner(survey, report.group_id, &report.identity, &report.status);
+        if (router == NULL)
+            continue;
+        if (network.prefix.bits > longest)
+            out->count = 0;
+        longest = network.prefix.bits;
+        insert_entry(out, &(struct host_router){router, report.group_id, report.identity, network});
+    }
+    return err;
+}
+
+static bool has_overlap(const struct site *site, const struct prefix *prefix)
+{
+    struct site_network network;
+    for (size_t cursor = 0; site_next_network(site, &cursor, &network);)
+        if (prefix_covers(&network.prefix, prefix) || prefix_covers(prefix, &network.prefix))
+            return true;
+    return false;
+}
+
+err_t router_sites_mark(struct survey *survey, const char *text)
+{
+    struct status_record report;
+    struct prefix prefix;
+    const struct site *site = &report.status.site;
+    const bool is_prefix = prefix_parse(&prefix, text) == E_OK;
+    err_t err = E_OK;
+    struct ks_rows rows = ks_rows_all(survey->txn, TABLE_REPORT, &err);
+    while (ks_rows_next(&rows) && ks_rows_check(&rows, status_record_decode(&report, rows.value))) {
+        if (is_prefix ? !has_overlap(site, &prefix) : strcasestr(site->host_name, text) == NULL)
+            continue;
+        struct router *router = find_owner(survey, report.group_id, &report.identity, &report.status);
+        if (router != NULL)
+            router->is_site_match = true;
+    }
+    return err;
+}

@@ -1,0 +1,38 @@
+/* router_sites.h - finds routers by the host names and networks that their agents report.
+ *
+ * Reports are unverified, so router_resolve.h never consults them. Resolve a text as a name first, and do not use
+ * these functions to select the target of a change. The errors are E_CORRUPT and those of store.h. */
+#ifndef API_INVENTORY_ROUTER_SITES_H
+#define API_INVENTORY_ROUTER_SITES_H
+
+#include "api/inventory/survey.h"
+
+enum { HOST_ROUTER_MAX = 16 };
+
+/* A router has one entry for each group in which it reports the network. */
+struct host_router {
+    const struct router *router;
+    uint32_t group_id;
+    struct identity member; /* under which it is registered in that group */
+    struct site_network network;
+};
+
+struct host_routers {
+    struct host_router entries[HOST_ROUTER_MAX]; /* the best health first */
+    size_t count;
+};
+
+/* Finds the routers that report the longest prefix that contains the host. group_id 0 searches all groups. */
+err_t router_sites_find_host(struct survey *survey, const struct addr *host, uint32_t group_id,
+                             struct host_routers *out) MUST_USE;
+/* Sets is_site_match in each router whose host name contains the text, or that has a network that overlaps the
+ * address or prefix in the text. Shorter prefixes match too, so that no report can hide another router. */
+err_t router_sites_mark(struct survey *survey, const char *text) MUST_USE;
+
+/* Returns the router that a member represents. NULL if the member is gone or superseded. */
+struct router *router_sites_owner(struct survey *survey, uint32_t group_id, const struct identity *member);
+/* Reads the router's report in the group at this position of the survey. False if it describes no site. */
+bool router_sites_read(struct survey *survey, const struct router *router, size_t group,
+                       struct status_record *out);
+
+#endif
