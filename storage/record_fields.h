@@ -11,6 +11,7 @@
 #include "storage/record_join.h"
 #include "storage/record_operation.h"
 #include "storage/record_part.h"
+#include "storage/record_path_check.h"
 #include "storage/record_revision.h"
 #include "storage/record_rollover.h"
 #include "storage/record_upstream.h"
@@ -47,6 +48,7 @@ void codec_member_status(struct codec *c, struct member_status *status); /* with
 void codec_multicast_group(struct codec *c, struct endpoint *group);
 void codec_node_cert(struct codec *c, struct node_cert *cert);
 void codec_operation_mark(struct codec *c, struct operation_mark *mark);
+void codec_optional_prefix(struct codec *c, struct prefix *prefix); /* family 0: none */
 void codec_policy_file(struct codec *c, struct policy_file *file);
 void codec_prefix(struct codec *c, struct prefix *prefix);
 void codec_printable(struct codec *c, char *text, size_t size); /* a string of printable ASCII */

@@ -7,6 +7,7 @@
 #include "cluster/keys/apply.h"
 #include "cluster/keys/holders.h"
 #include "cluster/keys/member_index.h"
+#include "cluster/paths/path_check.h"
 #include "cluster/state/ks_report_time.h"
 
 static err_t find_member(struct ks_apply *a, uint32_t group_id, const struct identity *identity,
@@ -43,6 +44,7 @@ err_t ks_apply_member_report(struct ks_apply *a, const struct cmd_member_report 
         return err;
     a->result->member = member;
     ks_write_report(a, group, member);
+    path_check_record_report(a, member);
     return E_OK;
 }
 

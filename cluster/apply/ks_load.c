@@ -7,6 +7,7 @@
 #include "cluster/keys/holders.h"
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/tek_limit.h"
+#include "cluster/paths/path_check.h"
 #include "cluster/state/ks_absence.h"
 #include "cluster/state/ks_anchor.h"
 #include "cluster/state/ks_audit.h"

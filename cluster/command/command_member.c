@@ -118,6 +118,18 @@ bool slot_update_advances(const struct slot_update *time, uint32_t stored_s)
     return stored_s != 0 && stored_s == time->stored_s && time->heard_s > stored_s;
 }
 
+void cmd_path_check_fields(struct codec *c, struct cmd_path_check *cmd)
+{
+    path_check_fields(c, &cmd->check);
+}
+
+void cmd_path_accept_fields(struct codec *c, struct cmd_path_accept *cmd)
+{
+    codec_u32(c, &cmd->group_id);
+    codec_optional_prefix(c, &cmd->from);
+    codec_optional_prefix(c, &cmd->to);
+}
+
 void cmd_report_times_fields(struct codec *c, struct cmd_report_times *cmd)
 {
     codec_rest(c, &cmd->entries, SIZE_MAX);

@@ -2,7 +2,7 @@
 #ifndef CLUSTER_COMMAND_COMMAND_MEMBER_H
 #define CLUSTER_COMMAND_COMMAND_MEMBER_H
 
-#include "storage/record.h"
+#include "storage/record_path_check.h"
 
 struct cmd_member_registered {
     uint32_t group_id;
@@ -97,6 +97,13 @@ struct slot_update slot_update_decode(struct reader *r);
 bool slot_update_advances(const struct slot_update *time, uint32_t stored_s);
 struct cmd_report_times {
     struct bytes entries; /* encoded slot_update values; those that do not apply are ignored */
+};
+struct cmd_path_check {
+    struct path_check check;
+};
+struct cmd_path_accept {
+    uint32_t group_id;
+    struct prefix from, to; /* the LANs of the sending and the receiving site; family 0: any */
 };
 struct cmd_enrol_set {
     struct prefix peer;         /* one address; E_EXISTS: it has a configured key */

@@ -41,6 +41,8 @@ void ks_state_free_history(struct ks_state *state)
         free(policy->files[--policy->file_count]);
     while (state->operation_count > 0)
         free(state->operations[--state->operation_count]);
+    while (state->path_check_count > 0)
+        free(state->path_checks[--state->path_check_count]);
     free(policy->revisions);
     policy->revisions = NULL;
     policy->revision_count = 0;

@@ -190,6 +190,8 @@ struct ks_state {
     struct ks_audit audit;
     struct operation *operations[OPERATION_MAX]; /* by number, on the heap */
     size_t operation_count;
+    struct path_check *path_checks[PATH_CHECK_MAX]; /* by ID, on the heap */
+    size_t path_check_count;
     struct ks_departures departures;
     struct ks_report_times {
         uint8_t *rows; /* the table's rows, concatenated, on the heap */
@@ -232,7 +234,7 @@ typedef void (*ks_member_fn)(void *context, const struct ks_group *group, const 
 
 void ks_state_init(struct ks_state *state, const uint64_t map_seed[2]);
 void ks_state_close(struct ks_state *state);
-/* Frees the revisions, staged parts, policy files and API operations, without deleting their rows. */
+/* Frees the revisions, staged parts, policy files, API operations and path checks, but keeps their rows. */
 void ks_state_free_history(struct ks_state *state);
 void ks_state_set_level(struct ks_state *state, uint32_t level); /* also raises the limits of the tables */
 size_t ks_state_member_limit(const struct ks_state *state);

@@ -316,6 +316,7 @@ static const struct {
     [TABLE_HOLDERS] = {4, NULL, recode_holders_record},
     [TABLE_REPORT_TIME] = {5, NULL, NULL},
     [TABLE_ABSENCE] = {5, NULL, recode_absence_record},
+    [TABLE_PATH_CHECK] = {6, NULL, NULL},
 };
 
 static inline void assert_written(const struct writer *w, struct bytes expected)

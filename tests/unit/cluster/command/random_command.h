@@ -41,6 +41,23 @@ static inline void draw_command_done(struct draw *d, struct cmd_push_done *c)
     *c = (struct cmd_push_done){draw_u32(d), draw_u32(d), draw_u32(d), silent, count, 0};
 }
 
+static inline void draw_path_check(struct draw *d, struct path_check *r)
+{
+    *r = (struct path_check){draw_u64(d), (uint16_t)draw_u32(d), draw_u64(d), draw_u32(d),
+                             .mode = draw_below(d, GROUP_MODE_RECEIVE_ONLY + 1)};
+    for (struct check_end *end = r->ends; end < r->ends + 2; end++) {
+        end->branch = draw_identity(d);
+        end->hosts = draw_prefix(d);
+        end->probe = (struct site_address){end->hosts.addr, 24};
+        end->obstacle = draw_below(d, CHECK_NO_ADDRESS + 1);
+        end->acl = draw_below(d, CHECK_ACL_ALL + 1);
+        end->router_count = draw_below(d, CHECK_ROUTER_MAX + 1);
+        for (size_t i = 0; i < end->router_count; i++)
+            end->routers[i] = (struct check_router){
+                draw_identity(d), {r->probe_id, SENDING_NO_UPLINK, 1400, draw_u32(d), true, i == 0, 1300}};
+    }
+}
+
 static inline struct node_record draw_node(struct draw *d)
 {
     struct node_record node = {.role = 1 + draw_below(d, NODE_STANDBY),
@@ -170,6 +187,14 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
     case CMD_HOLDERS_UNKNOWN:
         c->u.holders_unknown.since_ms = draw_u64(d);
         c->u.holders_unknown.group_id = draw_u32(d);
+        return;
+    case CMD_PATH_CHECK:
+        draw_path_check(d, &c->u.path_check.check);
+        return;
+    case CMD_PATH_ACCEPT:
+        c->u.path_accept = (struct cmd_path_accept){draw_u32(d), .to = draw_prefix(d)};
+        if (draw_below(d, 2) == 0)
+            c->u.path_accept.from = draw_prefix(d);
         return;
     case CMD_REKEY_FORGOTTEN:
         c->u.rekey_forgotten = (struct cmd_rekey_forgotten){draw_u32(d), draw_u32(d)};

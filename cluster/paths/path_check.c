@@ -1,0 +1,211 @@
+#include "cluster/paths/path_check.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+const struct path_check *path_check_find(const struct ks_state *state, uint64_t id)
+{
+    for (size_t i = 0; i < state->path_check_count; i++)
+        if (state->path_checks[i]->id == id)
+            return state->path_checks[i];
+    return NULL;
+}
+
+const struct path_check_result *path_check_sender(const struct check_end *end)
+{
+    const struct path_check_result *best = NULL;
+    for (size_t i = 0; i < end->router_count; i++) {
+        const struct path_check_result *result = &end->routers[i].result;
+        if (result->id != 0 && (best == NULL || result->sending < best->sending))
+            best = result;
+    }
+    return best;
+}
+
+/* True once this end's bursts are over. A router that has not reported by then takes no further part, because its
+ * probes might arrive after the other end has answered. */
+static bool has_sent(const struct path_check *check, size_t side, uint64_t now_ms)
+{
+    const struct check_end *end = &check->ends[side];
+    const struct path_check_result *sender = path_check_sender(end);
+    for (size_t i = 0; sender != NULL && i < end->router_count; i++)
+        if (end->routers[i].result.id == 0)
+            return sender->sending == SENDING_YES &&
+                   now_ms >= check->started_ms + PATH_CHECK_SECOND_ROUTER_MS;
+    return sender != NULL;
+}
+
+bool path_check_awaits(const struct path_check *check, size_t side, const struct check_router *router,
+                       uint64_t now_ms)
+{
+    if (now_ms >= check->started_ms + PATH_CHECK_TIMEOUT_MS || router->result.is_answered)
+        return false;
+    return router->result.id == 0 ? !has_sent(check, side, now_ms) : has_sent(check, 1 - side, now_ms);
+}
+
+bool path_check_is_running(const struct path_check *check, uint64_t now_ms)
+{
+    for (size_t side = 0; side < 2; side++)
+        for (size_t i = 0; i < check->ends[side].router_count; i++)
+            if (path_check_awaits(check, side, &check->ends[side].routers[i], now_ms))
+                return true;
+    return false;
+}
+
+/* A router's place in a running check. */
+struct participant {
+    struct path_check *check; /* NULL: none */
+    size_t side;
+    struct check_router *router;
+};
+
+static struct participant find_participant(const struct ks_state *state, uint32_t group_id,
+                                           const struct identity *identity, uint64_t now_ms)
+{
+    for (size_t n = state->path_check_count; n-- > 0;) {
+        struct path_check *check = state->path_checks[n];
+        if (now_ms >= check->started_ms + PATH_CHECK_TIMEOUT_MS)
+            break;
+        if (check->group_id != group_id || !path_check_is_running(check, now_ms))
+            continue;
+        for (size_t side = 0; side < 2; side++)
+            for (size_t i = 0; i < check->ends[side].router_count; i++)
+                if (identity_equal(&check->ends[side].routers[i].identity, identity))
+                    return (struct participant){check, side, &check->ends[side].routers[i]};
+    }
+    return (struct participant){0};
+}
+
+struct path_check_order path_check_order_for(const struct ks_state *state, const struct ks_member *member,
+                                             uint64_t now_ms)
+{
+    const struct participant p =
+        find_participant(state, member->record.group_id, &member->record.identity, now_ms);
+    if (p.check == NULL)
+        return (struct path_check_order){0};
+    const struct check_end *peer = &p.check->ends[1 - p.side];
+    const bool is_query = has_sent(p.check, 1 - p.side, now_ms);
+    return (struct path_check_order){p.check->probe_id, peer->probe, is_query,
+                                     is_query ? path_check_sender(peer)->spi : 0};
+}
+
+void path_check_record_report(const struct ks_apply *a, const struct ks_member *member)
+{
+    const struct path_check_result *result = &member->report->paths.report.check;
+    const struct participant p =
+        find_participant(a->state, member->record.group_id, &member->record.identity, a->now_ms);
+    if (p.check == NULL || result->id != p.check->probe_id ||
+        !path_check_awaits(p.check, p.side, p.router, a->now_ms))
+        return;
+    p.router->result = *result;
+    ks_write_path_check(a, p.check);
+}
+
+err_t path_check_load(const struct ks_apply *a, const struct path_check *check)
+{
+    if (a->state->path_check_count == PATH_CHECK_MAX)
+        return E_FULL;
+    struct path_check *copy = malloc(sizeof(*copy));
+    if (copy == NULL)
+        return E_NO_MEMORY;
+    *copy = *check;
+    a->state->path_checks[a->state->path_check_count++] = copy;
+    return E_OK;
+}
+
+static const struct path_check *find_conflict(const struct ks_apply *a, const struct path_check *check)
+{
+    const struct path_check *other = NULL;
+    for (const struct check_end *end = check->ends; end < check->ends + 2; end++)
+        for (size_t i = 0; other == NULL && i < end->router_count; i++)
+            other = find_participant(a->state, check->group_id, &end->routers[i].identity, a->now_ms).check;
+    return other;
+}
+
+static bool is_same_end(const struct check_end *a, const struct check_end *b)
+{
+    return identity_equal(&a->branch, &b->branch) && prefix_equal(&a->hosts, &b->hosts);
+}
+
+/* An agent repeats its latest result indefinitely, and remembers the probes of recent checks. */
+static bool is_probe_id_used(const struct ks_state *state, const struct ks_group *group,
+                             const struct path_check *check)
+{
+    bool is_used = check->probe_id == 0;
+    for (size_t i = 0; i < state->path_check_count; i++)
+        is_used |= state->path_checks[i]->probe_id == check->probe_id;
+    for (const struct check_end *end = check->ends; end < check->ends + 2; end++) {
+        for (size_t i = 0; i < end->router_count; i++) {
+            const struct ks_member *member = ks_group_member(group, &end->routers[i].identity);
+            is_used |= member != NULL && member->report != NULL &&
+                       member->report->paths.report.check.id == check->probe_id;
+        }
+    }
+    return is_used;
+}
+
+err_t ks_apply_path_check(struct ks_apply *a, const struct cmd_path_check *c)
+{
+    struct ks_state *state = a->state;
+    struct path_check check = c->check;
+    const struct ks_group *group = ks_state_group(state, check.group_id);
+    if (group == NULL)
+        return E_UNKNOWN_GROUP;
+    const struct path_check *other = find_conflict(a, &check);
+    if (other != NULL) {
+        a->result->revision = other->id;
+        return is_same_end(&other->ends[0], &check.ends[0]) && is_same_end(&other->ends[1], &check.ends[1])
+                   ? E_OK
+                   : E_EXISTS;
+    }
+    if (state->path_check_count == PATH_CHECK_MAX) {
+        if (a->now_ms < state->path_checks[0]->started_ms + PATH_CHECK_KEPT_MS)
+            return E_LIMIT;
+        ks_write_delete(a, TABLE_PATH_CHECK, audit_row_key(state->path_checks[0]->id));
+        free(state->path_checks[0]);
+        KS_ARRAY_REMOVE(state->path_checks, state->path_check_count, 0);
+    }
+    /* IDs follow the time, because a counter would repeat its values after a restore. */
+    const uint64_t last_id =
+        state->path_check_count != 0 ? state->path_checks[state->path_check_count - 1]->id : 0;
+    a->result->revision = check.id = MAX(last_id + 1, a->now_ms);
+    check.started_ms = a->now_ms;
+    check.probe_id = (uint16_t)check.id;
+    while (is_probe_id_used(state, group, &check))
+        check.probe_id++;
+    ks_write_path_check(a, &check);
+    return path_check_load(a, &check);
+}
+
+static bool matches(const struct prefix *wanted, const struct prefix *lan)
+{
+    return wanted->addr.family == 0 || prefix_equal(wanted, lan);
+}
+
+err_t ks_apply_path_accept(struct ks_apply *a, const struct cmd_path_accept *c)
+{
+    struct ks_group *group = ks_state_mutable_group(a->state, c->group_id);
+    struct ks_member *member;
+    if (group == NULL)
+        return E_UNKNOWN_GROUP;
+    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
+        struct member_status *status = member->report;
+        bool changed = false;
+        for (size_t i = 0; status != NULL && i < status->paths.report.count; i++) {
+            struct path_history *history = &status->paths.history[i];
+            const struct prefix *from = &status->paths.report.observations[i].lan;
+            const struct prefix to =
+                site_address_lan(&status->site.addresses[site_family_index(&from->addr)]);
+            if (history->fault_s == 0 || !matches(&c->from, from) || !matches(&c->to, &to))
+                continue;
+            changed |= !history->is_accepted;
+            history->is_accepted = true;
+            a->result->revision++;
+        }
+        if (changed)
+            ks_write_report(a, group, member);
+        a->result->changed |= changed;
+    }
+    return E_OK;
+}
