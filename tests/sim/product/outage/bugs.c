@@ -6,7 +6,7 @@ enum { ERROR_S = 10 };
 
 /* short-key: a member that reaches no quorum loses its newest key. lossy-return: a member discards its keys
  * when it registers after an outage. */
-void bugs_after_step(struct site *site)
+void bugs_after_step(struct trial_site *site)
 {
     const struct trial *t = site->trial;
     struct tek_table *teks = &site->host.agent.keys.teks;

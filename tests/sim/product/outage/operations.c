@@ -121,7 +121,7 @@ static void await_proposal(struct trial *t, const uint64_t *proposed_ms)
 static void evict(struct trial *t)
 {
     char path[PATH_TEXT_MAX], address[ADDR_TEXT_MAX];
-    struct site *site = sites_draw(t, t->in_service & ~t->cut_off);
+    struct trial_site *site = sites_draw(t, t->in_service & ~t->cut_off);
     t->evicted |= 1U << site->index;
     t->in_service &= ~t->evicted;
     host_stop(&site->host);

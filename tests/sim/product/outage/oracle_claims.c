@@ -107,7 +107,7 @@ static void check_claims(const struct trial *t)
 }
 
 /* An agent states when its own keys end, unless it receives more. */
-static void check_agent(struct site *site)
+static void check_agent(struct trial_site *site)
 {
     const struct trial *t = site->trial;
     const struct agent *agent = &site->host.agent;

@@ -12,7 +12,7 @@ enum {
     DROPS_LOOK_S = 5,          /* gm-agent asks its data path for dropped packets this often. */
 };
 
-static uint64_t pseudotime_us(const struct site *site, uint32_t spi)
+static uint64_t pseudotime_us(const struct trial_site *site, uint32_t spi)
 {
     uint64_t us = group_clock_us(&site->clock, host_mono_ms(&site->host));
     for (size_t i = 0; i < site->host.keys.in_count; i++)
@@ -21,7 +21,7 @@ static uint64_t pseudotime_us(const struct site *site, uint32_t spi)
 }
 
 /* Returns why a packet is lost, or NULL if it arrives. */
-static const char *find_obstacle(const struct site *from, const struct site *to)
+static const char *find_obstacle(const struct trial_site *from, const struct trial_site *to)
 {
     const struct tek_replay *replay = &from->replay;
     uint32_t spi = from->host.keys.out;
@@ -51,7 +51,7 @@ static bool was_interrupted(const struct trial *t, const struct seen_key *key)
 
 /* The promise's exception: the outage kept a change of keys from this member, and its peer now sends with
  * that key or a later one. A scheduled renewal is no such change. */
-static bool has_missed_change(const struct site *site, const struct site *peer)
+static bool has_missed_change(const struct trial_site *site, const struct trial_site *peer)
 {
     const struct trial *t = site->trial;
     bool missed = false;
@@ -69,7 +69,7 @@ static bool has_missed_change(const struct site *site, const struct site *peer)
 }
 
 /* Servers that return finish an overdue group reset at once, because revocation takes precedence. */
-static bool is_excused(struct trial *t, const struct site *from, const struct site *to)
+static bool is_excused(struct trial *t, const struct trial_site *from, const struct trial_site *to)
 {
     struct blackout *o = &t->outage;
     uint64_t pair = UINT64_C(1) << (from->index * SIM_MEMBER_MAX + to->index);
@@ -137,7 +137,7 @@ static struct seen_key *note_key(struct trial *t, uint32_t spi)
 }
 
 /* An agent that gives a sender ID to its data path starts a counter, which no other agent knows. */
-static void check_nonce(const struct site *site, struct seen_key *key, uint32_t sid)
+static void check_nonce(const struct trial_site *site, struct seen_key *key, uint32_t sid)
 {
     for (unsigned i = 0; i < SIM_MEMBER_MAX; i++) {
         bool is_own = i == site->index && key->senders[i].boots == site->host.boots;
@@ -148,7 +148,7 @@ static void check_nonce(const struct site *site, struct seen_key *key, uint32_t 
     key->senders[site->index].boots = site->host.boots;
 }
 
-void flows_installed(struct site *site)
+void flows_installed(struct trial_site *site)
 {
     struct trial *t = site->trial;
     struct datapath_state state;

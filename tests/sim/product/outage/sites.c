@@ -7,7 +7,7 @@
 
 static bool reaches(const struct host *host, const struct sim_server *server)
 {
-    const struct site *site = host->context;
+    const struct trial_site *site = host->context;
     (void)server;
     return (site->trial->cut_off >> site->index & 1) == 0;
 }
@@ -25,7 +25,7 @@ static void install(struct host *host)
 void sites_add(struct trial *t)
 {
     static const struct host_ops ops = {reaches, observe, install};
-    struct site *site = &t->sites[t->site_count];
+    struct trial_site *site = &t->sites[t->site_count];
     struct gm_config *c = &site->host.config;
     site->trial = t;
     site->index = t->site_count++;
@@ -43,7 +43,7 @@ void sites_add(struct trial *t)
     host_start(&site->host, (struct bytes){0});
 }
 
-struct site *sites_draw(struct trial *t, unsigned set)
+struct trial_site *sites_draw(struct trial *t, unsigned set)
 {
     for (unsigned skip = draw(t, (unsigned)__builtin_popcount(set)); skip > 0; skip--)
         set &= set - 1;
@@ -52,7 +52,7 @@ struct site *sites_draw(struct trial *t, unsigned set)
 
 /* The restart takes no time. With xfrm, the outbound SA keeps its AES-GCM counter. The user backend
  * loses it and must stay closed, so that member is out of service until it can send again. */
-void sites_restart_agent(struct site *site)
+void sites_restart_agent(struct trial_site *site)
 {
     static uint8_t buffer[HANDOVER_LEN_MAX];
     struct trial *t = site->trial;

@@ -33,7 +33,7 @@ struct seen_key {
     } senders[SIM_MEMBER_MAX]; /* the latest AES-GCM counter of each member; boots 0: none */
 };
 
-struct site {
+struct trial_site {
     struct host host;
     struct trial *trial;
     unsigned index;
@@ -78,7 +78,7 @@ struct trial {
     uint64_t tek_proposed_ms, kek_proposed_ms; /* the latest of each */
     uint64_t confirmed_ms; /* when all servers know that members have received the latest TEK */
 
-    struct site sites[SIM_MEMBER_MAX];
+    struct trial_site sites[SIM_MEMBER_MAX];
     unsigned site_count;
     unsigned in_service; /* the members that have had a key and were not evicted */
     unsigned evicted, cut_off;
@@ -130,12 +130,12 @@ void operations_answered(struct rest_call *call);
 
 /* ---- sites.c ---- */
 void sites_add(struct trial *t);
-struct site *sites_draw(struct trial *t, unsigned set);
-void sites_restart_agent(struct site *site);
+struct trial_site *sites_draw(struct trial *t, unsigned set);
+void sites_restart_agent(struct trial_site *site);
 void sites_hear(struct sim_server *server, const struct endpoint *to, struct bytes datagram);
 
 /* ---- oracle_flows.c ---- */
-void flows_installed(struct site *site);
+void flows_installed(struct trial_site *site);
 bool flows_all_received(const struct trial *t, uint32_t spi);
 void flows_look(struct trial *t); /* once a second */
 
@@ -145,7 +145,7 @@ void claims_before_outage(struct trial *t);
 void claims_look(struct trial *t); /* once a second */
 
 /* ---- bugs.c ---- */
-void bugs_after_step(struct site *site);
+void bugs_after_step(struct trial_site *site);
 void bugs_in_health(const struct trial *t, json_t *health);
 
 #endif
