@@ -133,10 +133,19 @@ void loop_step(struct gm_loop *loop, const struct agent_event *event)
     /* A rekey is saved before it is acknowledged, and a denial erases the keys at once. */
     if (loop->effects.apply || loop->agent.stats.failures != failures || event->kind == AGENT_EVENT_STOP)
         loop_handover_save(loop);
-    for (;;) {
+    for (struct probe_round *round = NULL;;) {
         send_all(loop);
         if (loop->effects.compute)
             start_job(loop);
+        if (loop->effects.probes != NULL)
+            round = loop->effects.probes;
+        if (round != NULL && !loop->effects.apply) { /* Probes wait until the data path is up to date. */
+            loop_paths_probe(loop, round);
+            round = NULL;
+            agent_step(&loop->agent, &(struct agent_event){.kind = AGENT_EVENT_PROBED},
+                       clock_mono_ms(&clock_system), &loop->effects);
+            continue;
+        }
         if (!loop->effects.apply)
             break;
         const struct agent_event applied = loop_datapath_apply(loop);

@@ -115,6 +115,8 @@ void loop_health_check(struct gm_loop *loop)
     health->wants_meter = effects.meter;
     if (effects.inspect)
         start_inspection(loop);
+    if (loop_site_update(loop, &sample.networks))
+        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_SITE, .site = &loop->site});
     if (effects.report)
         loop_step(loop,
                   &(struct agent_event){.kind = AGENT_EVENT_HOST_CONDITION, .condition = &effects.worst});

@@ -113,6 +113,7 @@ struct gm_loop {
     struct loop_state state;
     struct handover_file handover;
     struct loop_probe probe;
+    struct site site; /* as the member knows it */
     struct loop_name names[GM_SERVER_MAX];
     struct gm_config *config; /* its local address may change */
     struct event_ring *log;   /* NULL: none */
@@ -157,6 +158,11 @@ err_t loop_probe_open(struct gm_loop *loop, char *why, size_t why_size) MUST_USE
 /* True if a host has answered the latest round of encrypted probes. */
 bool loop_probe_is_answered(const struct gm_loop *loop);
 void loop_probe_close(struct gm_loop *loop);
+
+/* loop_uv_paths.c */
+/* Returns true if loop->site has changed. */
+bool loop_site_update(struct gm_loop *loop, const struct local_networks *networks);
+void loop_paths_probe(struct gm_loop *loop, struct probe_round *round);
 
 /* loop_uv_datapath.c */
 err_t loop_datapath_open(struct gm_loop *loop, char *why, size_t why_size) MUST_USE;

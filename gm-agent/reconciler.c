@@ -367,6 +367,11 @@ const struct lan_routes *reconciler_lan_routes(const struct reconciler *r)
     return host_lan_routes(r->monitor);
 }
 
+const struct policy_list *reconciler_rules(const struct reconciler *r)
+{
+    return &r->rules;
+}
+
 bool reconciler_is_unguarded(const struct reconciler *r)
 {
     return r->guard != NULL && !guard_is_supported(r->guard);

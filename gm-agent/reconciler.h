@@ -51,6 +51,7 @@ struct datapath *reconciler_backend(const struct reconciler *r);
 /* Valid until the next pass. */
 const struct topology *reconciler_snapshot(const struct reconciler *r);
 const struct lan_routes *reconciler_lan_routes(const struct reconciler *r);
+const struct policy_list *reconciler_rules(const struct reconciler *r);
 /* True if the kernel has no nftables. */
 bool reconciler_is_unguarded(const struct reconciler *r);
 /* Static text on a feature of the guard or backend that this host lacks, or NULL. */

@@ -68,6 +68,7 @@ struct gm_datapath_config {
     size_t fail_close_allow_count;
     struct addr probe[GM_PROBE_MAX]; /* hosts behind other members, IPv4 (path_probe.h) */
     size_t probe_count;
+    bool path_probes_off;
     bool copy_df; /* xfrm: ESP has DF as the packet in it; default: never, so that routers may fragment it */
     bool own_by_routes; /* xfrm: routes, not our policy rules, give this machine's own packets a LAN's address */
     bool offload; /* user: the kernel hands us long packets to cut, and takes joined ones */

@@ -77,13 +77,14 @@ err_t config_read_traffic(const struct conf_node *datapath, struct gm_datapath_c
                           struct conf_error *error)
 {
     static const char *const df_words[] = {"clear", "copy", NULL};
+    static const char *const switches[] = {"on", "off", NULL};
     static const char *const sources[] = {"rules", "routes", NULL};
     static const char *const directions[] = {"both", "inbound-optional", "receive-only", NULL};
     static const char *const engines[] = {"auto", "openssl", NULL};
     bool fail_close = true;
     out->offload = true;
     out->threads = 1;
-    unsigned direction = DATAPATH_BOTH, df = 0, source = 0, engine = 0;
+    unsigned direction = DATAPATH_BOTH, df = 0, source = 0, probes = 0, engine = 0;
     uint32_t attribute = SAT_ATTR_REPLAY_DEFAULT;
     err_t err;
     if ((err = conf_bool(datapath, "fail_close", false, &fail_close, error)) != E_OK ||
@@ -96,12 +97,14 @@ err_t config_read_traffic(const struct conf_node *datapath, struct gm_datapath_c
         (err = conf_word(datapath, "direction", false, directions, &direction, error)) != E_OK ||
         (err = conf_word(datapath, "df", false, df_words, &df, error)) != E_OK ||
         (err = conf_word(datapath, "own_source", false, sources, &source, error)) != E_OK ||
+        (err = conf_word(datapath, "path_probes", false, switches, &probes, error)) != E_OK ||
         (err = conf_u32(datapath, "replay_window", false, 0, 1024, &out->replay_window, error)) != E_OK ||
         (err = conf_u32(datapath, "time_attribute", false, 0, 32767, &attribute, error)) != E_OK ||
         (err = conf_text(datapath, "counter_file", false, out->counter_file, sizeof(out->counter_file),
                          error)) != E_OK)
         return err;
     out->fail_open = !fail_close;
+    out->path_probes_off = probes != 0;
     out->copy_df = df != 0;
     out->openssl_only = engine != 0;
     out->own_by_routes = source != 0;

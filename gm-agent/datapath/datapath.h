@@ -28,6 +28,7 @@
 #include "gm-agent/datapath/packet/counters.h"
 #include "gm-agent/datapath/packet/dscp.h"
 #include "gm-agent/datapath/packet/policy.h"
+#include "gm-agent/datapath/packet/probe_packet.h"
 #include "gm-agent/datapath/packet/tek_table.h"
 #include "gm-agent/datapath/packet/time_check.h"
 #include "gm-agent/host/topology.h"
@@ -185,6 +186,12 @@ struct datapath_ops {
     /* Returns the longest cleartext packet of the address family whose ESP fits through every uplink, within
      * datapath.mtu. Returns 0 if there is no outbound key. */
     uint32_t (*plaintext_mtu)(const struct datapath *datapath, uint8_t family);
+    /* Encrypts and sends a path probe that the applied rule list protects. Its route leads to device. Probes appear
+     * in no counter. A backend with this operation also has the previous two and the next one. */
+    enum path_sending (*send_probe)(struct datapath *datapath, const struct ip_packet *probe,
+                                    uint32_t device);
+    /* Adds the probes that were decrypted, and then dropped, since the previous call. */
+    void (*collect_probes)(struct datapath *datapath, struct probe_record *out);
     /* Reports the traffic by DSCP. Rekeys and policy changes do not reset it. Call counters first. */
     void (*dscp)(const struct datapath *datapath, struct dscp_table *out);
     /* True if ESP between the group's hosts has arrived with an unknown SPI since the previous call. *spi is one

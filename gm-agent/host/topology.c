@@ -207,6 +207,8 @@ static bool on_address(const struct nlmsghdr *message, void *context)
     for (size_t i = 0; i < addr_len(&peer); i++)
         address->network.addr.bytes[i] &= mask[i];
     address->tentative = (header->ifa_flags & IFA_F_TENTATIVE) != 0;
+    address->secondary = (header->ifa_flags & (IFA_F_SECONDARY | IFA_F_DEPRECATED)) != 0;
+    address->skips_dad = (header->ifa_flags & IFA_F_NODAD) != 0;
     address->link = link->index;
     link->has_address = true;
     link->has_source[header->ifa_family == AF_INET6] |=

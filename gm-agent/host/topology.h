@@ -51,6 +51,8 @@ struct topology_address {
     struct addr local;
     struct prefix network;
     bool tentative;
+    bool secondary;       /* It is a further IPv4 address in its network, or is temporary or deprecated. */
+    bool skips_dad;       /* It has no duplicate address detection, like the virtual addresses of VRRP. */
     bool is_route_source; /* A route through an uplink names it as src. */
     bool spans_sites;     /* A part of this LAN network is routed through an uplink, as with proxy ARP. */
     uint32_t link;        /* Position in links. */

@@ -118,6 +118,12 @@ static enum protection protection_of(const struct router_check *check, const str
     return encrypts_all(check, network, &walk) ? PROTECTS_ALL_HOSTS : PROTECTS_SOME_HOSTS;
 }
 
+bool router_networks_protect(const struct router_check *check, const struct addr *host)
+{
+    return protection_of(check, &(struct prefix){*host, (uint8_t)(8 * addr_len(host))}, NULL) !=
+           PROTECTS_NO_HOST;
+}
+
 /* Returns count if the network is not listed yet. */
 static size_t position_of(const struct local_networks *networks, const struct prefix *network)
 {
@@ -258,6 +264,7 @@ void router_networks_find(const struct router_check *check, const struct lan_rou
                  (!has_lans || (link->loopback && protection_of(check, &local, NULL) != PROTECTS_NO_HOST)))
             add(check, &local, own, out);
     }
+    out->connected_count = out->count;
     survey_routes(check, routes, &survey, out);
     if (has_lans)
         add_unlisted(check, out);

@@ -27,6 +27,7 @@ struct local_network {
 
 struct local_networks {
     size_t count;
+    size_t connected_count; /* The first ones come from the router's addresses. */
     struct local_network list[ROUTER_NETWORK_MAX];
     bool incomplete;     /* Some were not examined. */
     bool router_is_host; /* It has no LAN, or the ACL permits only tunnels. */
@@ -39,6 +40,7 @@ struct local_networks {
 /* Uses the configuration, topology and ACL of check. */
 void router_networks_find(const struct router_check *check, const struct lan_routes *routes,
                           struct local_networks *out);
+bool router_networks_protect(const struct router_check *check, const struct addr *host);
 /* True if there are local networks, and no host in those that were examined is protected. */
 bool router_networks_unprotected(const struct local_networks *networks);
 /* Lists those with this protection, as many as fit. The text is empty if there are none. */

@@ -220,6 +220,17 @@ void user_lanes_dscp(const struct datapath *datapath, struct dscp_table *out)
     }
 }
 
+void user_lanes_collect_probes(struct datapath *datapath, struct probe_record *out)
+{
+    struct user_datapath *dp = (struct user_datapath *)datapath;
+    probe_record_move(out, &dp->path.probes);
+    for (size_t i = 0; i < dp->lane_count; i++) {
+        pthread_mutex_lock(&dp->lanes[i].lock);
+        probe_record_move(out, &dp->lanes[i].dp->path.probes);
+        pthread_mutex_unlock(&dp->lanes[i].lock);
+    }
+}
+
 static void take_unknown(struct user_datapath *dp, uint32_t *spi)
 {
     if (dp->unknown_spi != 0)

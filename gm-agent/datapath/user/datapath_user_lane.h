@@ -37,6 +37,7 @@ err_t user_lanes_apply(struct user_datapath *dp, const struct datapath_state *st
 /* Of all lanes together. */
 struct datapath_counter *user_lanes_counters(struct user_datapath *dp);
 void user_lanes_dscp(const struct datapath *datapath, struct dscp_table *out);
+void user_lanes_collect_probes(struct datapath *datapath, struct probe_record *out);
 /* datapath_ops.lacks, of all lanes. */
 bool user_lanes_lack(struct datapath *datapath, uint32_t *spi);
 bool user_lanes_need_sids(struct datapath *datapath);

@@ -20,6 +20,18 @@ void user_encrypt_later(struct user_datapath *dp, struct bytes packet, struct ra
          &(struct flow_note){route, .must_encrypt = true});
 }
 
+/* The probe skips the TUN device, because firewalls need not let the router's own traffic out through it. */
+enum path_sending user_send_probe(struct datapath *datapath, const struct ip_packet *probe, uint32_t device)
+{
+    struct user_datapath *dp = (struct user_datapath *)datapath;
+    struct esp_packet esp = {.out = dp->piece, .cap = sizeof(dp->piece)};
+    (void)device;
+    if (esp_path_seal_probe(&dp->path, probe, &esp) != E_OK)
+        return SENDING_UNABLE;
+    raw_send(&dp->wan_out, &(struct raw_packet){esp.out, esp.len, user_wan_route(dp, probe->whole)}, 1);
+    return SENDING_YES;
+}
+
 void user_read_tun(struct user_datapath *dp)
 {
     static const struct addr nobody;

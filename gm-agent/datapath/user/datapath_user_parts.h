@@ -137,6 +137,7 @@ void user_backlog_signal(struct user_backlog *backlog);
 void user_read_tun(struct user_datapath *dp);
 void user_encrypt_later(struct user_datapath *dp, struct bytes packet, struct raw_route route);
 void user_send_batch(struct user_datapath *dp);
+enum path_sending user_send_probe(struct datapath *datapath, const struct ip_packet *probe, uint32_t device);
 
 /* datapath_user_inbound.c: reads an ESP socket and delivers a batch. True: the backlog is gone and some packets were
  * coalesced, which indicates a bulk transfer. */

@@ -231,6 +231,19 @@ void esp_path_encapsulate_batch(struct esp_path *path, struct esp_packet *packet
     }
 }
 
+err_t esp_path_seal_probe(struct esp_path *path, const struct ip_packet *probe, struct esp_packet *packet)
+{
+    struct esp_sealing sealing;
+    uint8_t iv[ESP_IV_MAX];
+    esp_path_tick(path);
+    const err_t err = path->has_out ? plan_sealing(path, probe, packet, iv, &sealing) : E_NOT_FOUND;
+    if (err != E_OK)
+        return err;
+    esp_seal_batch(path->sas[path->out].context, &sealing, 1);
+    packet->len = (size_t)(sealing.out - packet->out) + sealing.len;
+    return sealing.err;
+}
+
 bool esp_path_may_bypass(struct esp_path *path, struct bytes raw, bool must_encrypt)
 {
     struct ip_packet packet;
@@ -348,18 +361,26 @@ static enum esp_verdict check_opened(struct esp_path *path, const struct inbound
 {
     struct esp_note *note = &inbound->packet->note;
     struct ip_packet inner;
+    struct probe probe;
     if (opened->err != E_OK)
         return drop(path, opened->err == E_AUTH ? DP_VERIFY_ERROR : DP_MALFORMED, note);
-    esp_path_count(path, DP_DECRYPT, &note->src, &note->dst);
+    const bool is_ip = ip_packet_decode(&inner, (struct bytes){opened->out, opened->len}) == E_OK &&
+                       opened->next_header == ip_inner_protocol(inner.src.family);
+    const bool is_probe = is_ip && probe_packet_decode(&probe, &inner);
+    if (!is_probe)
+        esp_path_count(path, DP_DECRYPT, &note->src, &note->dst);
     if (!is_fresh(path, inbound->sa, opened->packet, note))
         return ESP_DROP;
     if (opened->next_header == IP_PROTOCOL_NONE)
         return ESP_IGNORE;
-    if (ip_packet_decode(&inner, (struct bytes){opened->out, opened->len}) != E_OK ||
-        opened->next_header != ip_inner_protocol(inner.src.family))
+    if (!is_ip)
         return drop(path, DP_MALFORMED, note);
     if (!inner_allowed(path, note, &inner))
         return drop(path, DP_NO_POLICY, note);
+    if (is_probe) {
+        probe_record_add(&path->probes, &probe);
+        return ESP_IGNORE;
+    }
     if (!ip_ecn_decapsulate(opened->out, inner.header_len, inbound->outer_tos))
         return drop(path, DP_MALFORMED, note);
     inbound->packet->len = inner.whole.len;

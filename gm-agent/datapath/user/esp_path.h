@@ -73,6 +73,7 @@ struct esp_path {
     uint32_t stamp_sender; /* AES-CBC has no assigned sender IDs; 0: not drawn yet */
     struct datapath_counter counters[DP_COUNTER_COUNT];
     struct dscp_table dscp;
+    struct probe_record probes;
 };
 
 /* What happened, for the log. */
@@ -113,6 +114,9 @@ err_t esp_path_set_replay(struct esp_path *path, uint32_t window) MUST_USE;
 err_t esp_path_apply(struct esp_path *path, const struct datapath_state *state) MUST_USE;
 /* Up to ESP_BATCH_MAX packets from the protected side. Each out needs in.len + IP_OUTER_MAX + ESP_OVERHEAD_MAX bytes. */
 void esp_path_encapsulate_batch(struct esp_path *path, struct esp_packet *packets, size_t count);
+/* Encrypts a path probe into packet->out and sets packet->len, without counting it. */
+err_t esp_path_seal_probe(struct esp_path *path, const struct ip_packet *probe,
+                          struct esp_packet *packet) MUST_USE;
 /* Up to ESP_BATCH_MAX packets from the WAN with protocol 50. Each out needs in.len bytes. ESP_PASS is the verdict on
  * the hosts' own ESP, if the policy denies it. */
 void esp_path_decapsulate_batch(struct esp_path *path, struct esp_packet *packets, size_t count);

@@ -8,7 +8,7 @@
  *
  *   host       xfrm_host: sockets and uplinks; xfrm_abilities; xfrm_stat; xfrm_kernel: single requests
  *   routing    xfrm_routes: anchors; xfrm_source: the router's own traffic; xfrm_mtu; xfrm_mtu6
- *   nftables   xfrm_rules: address preservation; xfrm_replay: time-based anti-replay
+ *   nftables   xfrm_rules: address preservation; xfrm_replay: time-based anti-replay; xfrm_paths: path probes
  *   IPsec      xfrm_sids: AES-GCM sender IDs; xfrm_sas; xfrm_policies
  *   shutdown   xfrm_expiry: handover; xfrm_cleanup: removal
  *
@@ -18,6 +18,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/event.h"
 #include "gm-agent/datapath/kernel/clock_watch.h"
 #include "gm-agent/datapath/xfrm/xfrm_abilities.h"
@@ -25,6 +26,7 @@
 #include "gm-agent/datapath/xfrm/xfrm_expiry.h"
 #include "gm-agent/datapath/xfrm/xfrm_mtu.h"
 #include "gm-agent/datapath/xfrm/xfrm_mtu6.h"
+#include "gm-agent/datapath/xfrm/xfrm_paths.h"
 #include "gm-agent/datapath/xfrm/xfrm_policies.h"
 #include "gm-agent/datapath/xfrm/xfrm_replay.h"
 #include "gm-agent/datapath/xfrm/xfrm_rules.h"
@@ -63,6 +65,8 @@ struct xfrm_datapath {
     struct xfrm_replay replay;
 
     struct xfrm_stat stat_at_open;
+    uint64_t probes_in_at_open, probes_out_at_open;
+    uint64_t probes_collected_ms;
     uint64_t invalid_spi_seen; /* the counter at the last call of xfrm_lacks */
     struct datapath_counter counters[DP_COUNTER_COUNT];
 };
@@ -319,6 +323,12 @@ static struct datapath_counter with_host_count(uint64_t own, uint64_t host)
     return (struct datapath_counter){.count = own + host, .display_only = host};
 }
 
+/* The SAs also count path probes. One that arrives between the two readings must not lower the result. */
+static uint64_t without_probes(uint64_t previous, uint64_t packets, uint64_t probes)
+{
+    return packets > previous + probes ? packets - probes : previous;
+}
+
 /* Reads the kernel's counters. If that fails, the previous values remain. */
 static const struct datapath_counter *xfrm_counters(const struct datapath *datapath)
 {
@@ -332,8 +342,11 @@ static const struct datapath_counter *xfrm_counters(const struct datapath *datap
     xfrm_rules_read_counters(&dp->rules);
     c[DP_TIME_REPLAY] = xfrm_replay_count(&dp->replay, totals.in_packets);
     xfrm_stat_read(&stat);
-    c[DP_ENCAPS].count = c[DP_ENCRYPT].count = totals.out_packets;
-    c[DP_DECAPS].count = c[DP_DECRYPT].count = totals.in_packets;
+    const uint64_t *counted = dp->rules.table.packets;
+    c[DP_ENCAPS].count = c[DP_ENCRYPT].count = without_probes(
+        c[DP_ENCAPS].count, totals.out_packets, counted[NFT_COUNTER_PROBES_OUT] - dp->probes_out_at_open);
+    c[DP_DECAPS].count = c[DP_DECRYPT].count = without_probes(
+        c[DP_DECAPS].count, totals.in_packets, counted[NFT_COUNTER_PROBES_IN] - dp->probes_in_at_open);
     c[DP_VERIFY_ERROR].count = totals.integrity_failed;
     c[DP_REPLAY].count = totals.replay;
     c[DP_INVALID_SPI].count = xfrm_rules_drops(&dp->rules, NFT_COUNTER_INVALID_SPI);
@@ -391,6 +404,20 @@ static uint32_t xfrm_plaintext_mtu(const struct datapath *datapath, uint8_t fami
     return family == AF_INET6 ? xfrm_mtu6_plaintext(&dp->mtu6) : xfrm_mtu_plaintext(&dp->mtu);
 }
 
+static enum path_sending xfrm_send_probe(struct datapath *datapath, const struct ip_packet *probe,
+                                         uint32_t device)
+{
+    return xfrm_paths_send(&((struct xfrm_datapath *)datapath)->rules, probe, device);
+}
+
+static void xfrm_collect_probes(struct datapath *datapath, struct probe_record *out)
+{
+    struct xfrm_datapath *dp = (struct xfrm_datapath *)datapath;
+    const uint64_t since_ms = dp->probes_collected_ms;
+    dp->probes_collected_ms = clock_mono_ms(&clock_system);
+    xfrm_paths_collect(&dp->rules, since_ms, out);
+}
+
 static size_t xfrm_abilities(struct datapath *datapath, struct datapath_ability out[DATAPATH_ABILITY_MAX])
 {
     const struct xfrm_datapath *dp = (const struct xfrm_datapath *)datapath;
@@ -443,6 +470,8 @@ static const struct datapath_ops xfrm_ops = {
     .replay = xfrm_replay,
     .fits = xfrm_fits,
     .plaintext_mtu = xfrm_plaintext_mtu,
+    .send_probe = xfrm_send_probe,
+    .collect_probes = xfrm_collect_probes,
     .dscp = xfrm_dscp,
     .lacks = xfrm_lacks,
     .needs_sids = xfrm_needs_sids,
@@ -514,6 +543,10 @@ err_t datapath_xfrm_open(const struct gm_datapath_config *config, const struct t
     if (xfrm_expiry_restore(&dp->kernel, &dp->host) != E_OK)
         event(DATAPATH_ERROR, "xfrm", "the keys of the previous run expire in 30 seconds");
     xfrm_stat_read(&dp->stat_at_open);
+    managed_table_read_counters(&dp->rules.table);
+    dp->probes_in_at_open = dp->rules.table.packets[NFT_COUNTER_PROBES_IN];
+    dp->probes_out_at_open = dp->rules.table.packets[NFT_COUNTER_PROBES_OUT];
+    dp->probes_collected_ms = clock_mono_ms(&clock_system);
     *why = NULL;
     *out = &dp->base;
     return E_OK;

@@ -9,7 +9,7 @@
 
 enum { TCP_FLAGS_AT = 13, TCP_SYN = 0x02, IP6_NEXT_HEADER_AT = 6 };
 
-const char nft_spi_set[] = "spis";
+const char nft_spi_set[] = "spis", nft_probe_set[] = "probes";
 
 bool nft_rules_need_arrivals(const struct xfrm_site *site)
 {
@@ -41,6 +41,15 @@ void nft_rules_match_dst(struct nft_batch *b, const struct xfrm_site *site, enum
     nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, addr.family == AF_INET ? IP_DST_AT : IP6_DST_AT, len,
                      NFT_REG_1);
     nft_compare(b, NFT_REG_1, true, addr.bytes, len);
+}
+
+void nft_rules_begin_probe(struct nft_batch *b, const char *chain)
+{
+    nft_rule_begin(b, chain);
+    nft_rules_match_protocol(b, probe_protocol(nft_rules_family(b)), true);
+    nft_comment_begin(b, NFT_META_OIFNAME);
+    nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, PROBE_MAGIC_AT, PROBE_MAGIC_LEN, NFT_REG_1);
+    nft_compare(b, NFT_REG_1, true, probe_magic, PROBE_MAGIC_LEN);
 }
 
 void nft_rules_drop(struct nft_batch *b, enum nft_counter_id counter)

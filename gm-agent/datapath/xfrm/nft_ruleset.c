@@ -83,7 +83,7 @@ static void begin_table(struct nft_batch *b, uint8_t family, const char *table, 
         return;
     }
     nft_table_new(b);
-    for (int i = 0; i < NFT_COUNTER_COUNT; i++)
+    for (int i = 0; i < NFT_COUNTER_PROBES_IN; i++)
         nft_counter_new(b, nft_counter_name(i));
 }
 
@@ -104,6 +104,9 @@ static void fill_table(struct nft_batch *b, const struct xfrm_site *site, const 
         spis[i] = htonl(state->in[i]->spi);
     nft_set_add(b, nft_spi_set, spis, state->in_count);
     rule_mss(b, site, state);
+    /* An update also creates these, so that the table of release 0.5.0 need not be replaced. */
+    for (int i = NFT_COUNTER_PROBES_IN; i < NFT_COUNTER_COUNT; i++)
+        nft_counter_new(b, nft_counter_name(i));
     nft_ruleset_in_write(b, site, state);
     nft_ruleset_out_write(b, site, state);
 }

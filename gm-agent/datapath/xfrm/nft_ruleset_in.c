@@ -130,6 +130,29 @@ static void rules_once_in_vrf(struct nft_batch *b)
     }
 }
 
+/* Records and drops path probes, whatever their destination. A full set ends only the rule that records. */
+static void rules_path_probes(struct nft_batch *b)
+{
+    enum { TYPE_MARK = 19 }; /* the data type number of nft(8) */
+    const uint32_t words = b->family == NFPROTO_IPV6 ? 4 : 1, len = words * NFT_REG32_SIZE;
+    const uint32_t type = (nft_address_type(b) << NFT_TYPE_BITS | TYPE_MARK) << NFT_TYPE_BITS | TYPE_MARK;
+    nft_set_new(b, &(struct nft_set){nft_probe_set, b->seq, type, len + PROBE_FIELDS_LEN,
+                                     .size = NFT_PROBE_SET_SIZE, .timeout_ms = NFT_PROBE_TIMEOUT_MS});
+    nft_chain_new(b, "probed", NULL);
+    nft_rules_begin_probe(b, "received");
+    nft_rule_finish(b, NFT_GOTO, "probed");
+    nft_rule_begin(b, "probed");
+    nft_comment_begin(b, NFT_META_IIFNAME);
+    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, nft_address_at(b, false), len, NFT_REG32_00);
+    for (uint32_t i = 0; i < PROBE_FIELDS_LEN / NFT_REG32_SIZE; i++)
+        nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, PROBE_FIELDS_AT + (i * NFT_REG32_SIZE),
+                         NFT_REG32_SIZE, NFT_REG32_00 + words + i);
+    nft_set_update(b, NFT_REG32_00, nft_probe_set);
+    nft_rule_end(b);
+    nft_rule_begin(b, "probed");
+    nft_rules_drop(b, NFT_COUNTER_PROBES_IN);
+}
+
 /* Any permit accepts a packet, because the sender may not know of a deny entry. */
 static void rules_decrypted(struct nft_batch *b, const struct xfrm_site *site,
                             const struct datapath_state *state)
@@ -152,6 +175,7 @@ static void rules_decrypted(struct nft_batch *b, const struct xfrm_site *site,
     nft_acl_write(b, &acl);
     nft_rule_begin(b, "decrypted");
     nft_rules_drop(b, NFT_COUNTER_NO_POLICY);
+    rules_path_probes(b);
     nft_rules_clamp_mss(b, "received");
     nft_rule_begin(b, "received");
     nft_tally_match_default(b);

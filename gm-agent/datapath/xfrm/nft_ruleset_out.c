@@ -283,7 +283,7 @@ static void rules_stash(struct nft_batch *b, const struct xfrm_site *site, const
     nft_rule_begin(b, "stash");
     nft_match_reqid(b, true, xfrm_plan_reqid_out(site));
     nft_rule_finish(b, NFT_GOTO, "encrypting");
-    if (state->sid_bits != 0) { /* Probes are not counted. */
+    if (state->sid_bits != 0) { /* Sender ID probes are not counted. */
         nft_rule_begin(b, "encrypting");
         nft_rules_match_dst(b, site, XFRM_PROBE);
         stash_in_map(b, site, false);
@@ -293,6 +293,11 @@ static void rules_stash(struct nft_batch *b, const struct xfrm_site *site, const
     nft_rules_clamp_mss(b, "encrypting");
     if (uses_routing_mark(site))
         rules_routing_mark(b, site);
+    nft_rules_begin_probe(b, "encrypting");
+    stash_in_map(b, site, false);
+    store_key(b);
+    nft_count(b, nft_counter_name(NFT_COUNTER_PROBES_OUT));
+    nft_rule_finish(b, NF_ACCEPT, NULL);
     if (!is_ipv6(b))
         rules_stash_unicast(b, site, false, multicast);
     if (multicast)
@@ -557,12 +562,31 @@ static void rules_own_ipv6(struct nft_batch *b, const struct xfrm_site *site,
     }
 }
 
+/* Path probes are exempt from NAT. The firewall may still reroute one, so any that is about to leave in cleartext is
+ * dropped. A VRF device is only the first of two passes. */
+static void rules_path_probes(struct nft_batch *b)
+{
+    nft_rules_begin_probe(b, "restore");
+    nft_notrack(b);
+    nft_rule_end(b);
+    nft_chain_new(b, "stray_probe", NULL);
+    nft_rules_begin_probe(b, "stash");
+    nft_match_flag(b, true, 0);
+    nft_rule_finish(b, NFT_GOTO, "stray_probe");
+    nft_rule_begin(b, "stray_probe");
+    nft_comment_begin(b, NFT_META_OIFNAME);
+    nft_match_device(b, NFT_META_OIFKIND, "vrf", true);
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+    nft_rule_always(b, "stray_probe", NF_DROP, NULL);
+}
+
 void nft_ruleset_out_write(struct nft_batch *b, const struct xfrm_site *site,
                            const struct datapath_state *state)
 {
     const bool multicast = !is_ipv6(b) && xfrm_plan_protects_multicast(state->rules);
     rules_stash(b, site, state, multicast);
     rules_restore(b, site, multicast);
+    rules_path_probes(b);
     nft_chain_new(b, "own", NULL);
     nft_rule_begin(b, "restore");
     nft_rules_match_protocol(b, IPPROTO_ESP, false);
