@@ -24,6 +24,7 @@ void agent_init(struct agent *agent, const struct gm_config *config, const struc
     agent->schedule = (struct gm_schedule){env, &agent->phase, &agent->keys, .ike = &agent->ike};
     agent->servers = (struct gm_servers){env, .schedule = &agent->schedule};
     agent->succession = (struct gm_succession){env, .query_ms = TIME_NEVER};
+    agent->paths = (struct gm_paths){env, &agent->reports, .keys = &agent->keys};
     agent->datapath.retry_ms = TIME_NEVER;
     agent->health.host.id = agent->health.reported = AGENT_CONDITION_COUNT;
     agent->health.report_ms = TIME_NEVER;
@@ -84,6 +85,8 @@ static void on_outcome(struct agent *agent, const struct agent_event *event, str
         gm_ike_reply(&agent->ike, gm_rekey_on_in_band(agent, outcome.rekey, outcome.err));
     else if (outcome.kind == GM_OUTCOME_ANSWER)
         gm_reporter_on_answer(agent, outcome.data);
+    else if (outcome.kind == GM_OUTCOME_REPORT_REQUEST)
+        gm_reports_on_server_request(&agent->reports);
     else if (outcome.kind == GM_OUTCOME_LIVENESS_HINT)
         on_liveness_hint(agent, &event->from.addr);
     else if (outcome.kind == GM_OUTCOME_SESSION_DELETED)
@@ -304,7 +307,10 @@ static void dispatch(struct agent *agent, const struct agent_event *event)
         gm_reporter_on_host_condition(agent, event->condition);
         break;
     case AGENT_EVENT_SITE:
+        gm_paths_on_site(&agent->paths, event->site);
+        break;
     case AGENT_EVENT_PROBED:
+        gm_paths_on_probed(&agent->paths);
         break;
     case AGENT_EVENT_CLEAR:
         on_clear(agent);
@@ -324,6 +330,7 @@ static uint64_t wake_ms(const struct agent *agent)
     at_ms = MIN(at_ms, agent->ike.protocol->wake_ms(&agent->ike));
     at_ms = MIN(at_ms, agent->health.report_ms);
     at_ms = MIN(at_ms, hold_end_ms(agent));
+    at_ms = MIN(at_ms, gm_paths_wake_ms(&agent->paths));
     at_ms = MIN(at_ms, gm_time_wake_ms(&agent->time));
     /* This time may have passed during a pass of the data path, whose result does not advance the keys. */
     at_ms = MIN(at_ms, tek_table_next_ms(&agent->keys.teks, agent->keys.advanced_ms));
@@ -345,6 +352,7 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
     trail_about(event->kind == AGENT_EVENT_DATAGRAM ? &event->from.addr : NULL);
     out->send_count = 0;
     out->compute = out->apply = false;
+    out->probes = NULL;
     agent->env.out = out;
     agent->env.now_ms = now_ms;
     if (event->now_s != 0)
@@ -363,6 +371,11 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
             time_mark_update(&agent->learned.time, &agent->time.clock, &agent->time.key_times,
                              agent->phase == GM_STOPPED, now_ms);
     }
+    /* A plan outlasts an outage of the key servers, but not a refusal or a move to a third-party server. */
+    if (!agent->reports.supported || (agent->schedule.failed_rounds != 0 && agent_is_rejected(agent)))
+        gm_paths_drop_plan(&agent->paths);
+    if (event->kind == AGENT_EVENT_TIMER)
+        gm_paths_on_timer(&agent->paths);
     gm_reporter_watch_conditions(agent);
     if (out->apply)
         exemptions_derive(&agent->exemptions, agent->config, &agent->learned);

@@ -15,8 +15,9 @@
  * A component's struct starts with pointers to the earlier components that it uses. Only the procedures,
  * handover and agent.c modify the agent as a whole. Each file calls only those listed before it:
  *
- *   helpers      key_times, time_mark, learned, exemptions, path_probe, agent_condition, gm_env
- *   components   gm_phase, gm_reports, gm_keys, gm_time, gm_ike*, gm_schedule, gm_servers, gm_succession
+ *   helpers      key_times, time_mark, learned, exemptions, path_probe, probe_burst, agent_condition, gm_env
+ *   components   gm_phase, gm_reports, gm_keys, gm_time, gm_ike*, gm_schedule, gm_servers, gm_succession,
+ *                gm_path_check, gm_paths
  *   queries      agent_status, agent_health
  *   restarts     handover
  *   procedures   gm_round: registrations; gm_reporter: reports and their answers; gm_rekey: rekeys
@@ -25,6 +26,7 @@
 #define GM_AGENT_MEMBER_AGENT_H
 
 #include "gm-agent/member/exemptions.h"
+#include "gm-agent/member/gm_paths.h"
 #include "gm-agent/member/gm_rekey.h"
 #include "gm-agent/member/gm_servers.h"
 #include "gm-agent/member/gm_succession.h"
@@ -66,6 +68,7 @@ struct agent {
     struct gm_schedule schedule;
     struct gm_servers servers;
     struct gm_succession succession;
+    struct gm_paths paths;
     struct gm_rekey rekey;
     struct agent_datapath datapath;
     struct agent_health health;

@@ -18,10 +18,11 @@ enum gm_outcome_kind {
     GM_OUTCOME_REPLACED,  /* Its server belongs to a cluster that a restore or recovery has replaced. */
     GM_OUTCOME_FAILED,    /* The attempt has failed (err, stuck, in_main_mode, server_down, why). */
     /* These do not affect the attempt: */
-    GM_OUTCOME_REKEY,         /* A rekey has arrived, and is still encrypted with the KEK (data). */
-    GM_OUTCOME_ANSWER,        /* The server has answered a report (data). */
-    GM_OUTCOME_IN_BAND_REKEY, /* A rekey under the IKE SA awaits gm_ike_reply (rekey, err). */
-    GM_OUTCOME_LIVENESS_HINT, /* The primary lacks an acknowledgement, so the IKE SA's server may be dead. */
+    GM_OUTCOME_REKEY,          /* A rekey has arrived, and is still encrypted with the KEK (data). */
+    GM_OUTCOME_ANSWER,         /* The server has answered a report (data). */
+    GM_OUTCOME_IN_BAND_REKEY,  /* A rekey under the IKE SA awaits gm_ike_reply (rekey, err). */
+    GM_OUTCOME_LIVENESS_HINT,  /* The primary lacks an acknowledgement, so the IKE SA's server may be dead. */
+    GM_OUTCOME_REPORT_REQUEST, /* The server asks for a report. */
     GM_OUTCOME_SESSION_DELETED, /* The server has deleted the G-IKEv2 session (server_down, why). */
     GM_OUTCOME_SESSION_FAILED,  /* The server has lost that session or does not respond (server_down, why). */
 };

@@ -5,6 +5,7 @@
 #include "gm-agent/member/gm_ike.h"
 #include "proto/group/cluster_refusal.h"
 #include "proto/group/quarantine.h"
+#include "proto/group/report_request.h"
 
 enum { INFORMATIONAL_OVERHEAD = ISAKMP_HEADER_LEN + 256 }; /* header, hash, payload headers and padding */
 
@@ -86,6 +87,8 @@ static struct gm_outcome on_informational(struct gm_ike *ike, const struct isakm
         ike->env->stats->strays++;
     } else if (info.kind == INFO_NOTIFY && info.notify_type == NOTIFY_REPORT_ANSWER) {
         return (struct gm_outcome){GM_OUTCOME_ANSWER, .data = info.data};
+    } else if (info.kind == INFO_NOTIFY && info.notify_type == NOTIFY_REPORT_REQUEST) {
+        return (struct gm_outcome){.kind = GM_OUTCOME_REPORT_REQUEST};
     } else if (info.kind == INFO_DELETE_SA) {
         isakmp_sa_close(sa);
     } else if (info.kind == INFO_DPD_REQUEST) {

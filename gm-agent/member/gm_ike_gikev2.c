@@ -8,6 +8,7 @@
 #include "proto/group/cluster_refusal.h"
 #include "proto/group/quarantine.h"
 #include "proto/group/rekey_bundle.h"
+#include "proto/group/report_request.h"
 #include "proto/ike/informational.h"
 
 enum {
@@ -257,6 +258,8 @@ static struct gm_outcome on_session_event(struct gm_ike *ike, const struct ike2_
         outcome = (struct gm_outcome){GM_OUTCOME_IN_BAND_REKEY, .rekey = &ike->gikev2_content};
         outcome.err = gsa_content_receive(outcome.rekey, &s->ike.sa, &effects->message);
     } else if (effects->event == IKE2_REQUEST) {
+        if (ike2_notify_find(&effects->message.payloads, IKE2_N_REPORT_REQUEST, NULL))
+            outcome.kind = GM_OUTCOME_REPORT_REQUEST;
         gm_ike_reply(ike, NULL);
     } else if (effects->event == IKE2_RESPONSE &&
                ike2_notify_find(&effects->message.payloads, IKE2_N_REPORT_ANSWER, &outcome.data)) {

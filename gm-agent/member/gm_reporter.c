@@ -66,6 +66,7 @@ static struct member_report make_report(struct agent *agent)
                                    .wall_s = agent->env.wall_s};
     describe_keys(agent, &report);
     describe_problem(agent, &report);
+    gm_paths_describe(&agent->paths, &report);
     snprintf(report.backend, sizeof(report.backend), "%s",
              backend_traits(gm_env_backend(&agent->env).backend)->name);
     snprintf(report.failure, sizeof(report.failure), "%s", agent->stats.failure);
@@ -88,7 +89,7 @@ static void send_report(struct agent *agent)
     const struct member_report report = make_report(agent);
     transmit(agent, GM_NOTICE_REPORT, &report);
     reports->awaited = report.number;
-    reports->status_changed = false;
+    reports->status_changed = reports->is_urgent = false;
     reports->sent_ms = agent->env.now_ms;
     reports->due_ms = reports->sent_ms + (wait_ms << reports->tries++);
 }
@@ -244,6 +245,7 @@ void gm_reporter_on_answer(struct agent *agent, struct bytes data)
         gm_schedule_request(&agent->schedule, GM_REASON_TIME_BEHIND, "the pseudotime was behind");
     }
     gm_keys_follow_directive(&agent->keys, &answer.keys);
+    gm_paths_on_answer(&agent->paths, &answer);
     if (!answer.no_quorum)
         gm_servers_end_search(&agent->servers, 0);
     else if (agent->phase == GM_IDLE && gm_servers_note_no_quorum(&agent->servers, &agent->ike.server))

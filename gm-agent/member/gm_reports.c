@@ -27,6 +27,19 @@ void gm_reports_on_status_change(struct gm_reports *reports)
     gm_reports_request(reports, reports->env->now_ms);
 }
 
+void gm_reports_on_urgent_change(struct gm_reports *reports)
+{
+    reports->status_changed = reports->is_urgent = true;
+    gm_reports_on_server_request(reports);
+}
+
+/* Under IKEv1 the request can be replayed, so it has the limits of a hint, apart from a shorter gap. */
+void gm_reports_on_server_request(struct gm_reports *reports)
+{
+    if (reports->supported && reports->awaited == 0 && reports->failed_rounds == 0)
+        gm_reports_expedite(reports, MAX(reports->env->now_ms, reports->sent_ms + GM_REPORT_RUSH_MS));
+}
+
 /* Anybody can forge a hint, so it shortens neither the wait for an answer nor a back-off. */
 void gm_reports_on_hint(struct gm_reports *reports)
 {
@@ -57,4 +70,6 @@ void gm_reports_on_answer(struct gm_reports *reports, const struct report_answer
     reports->due_ms = env->now_ms + interval_ms / 2 + gm_env_random(env, interval_ms);
     if (reports->status_changed)
         gm_reports_request(reports, env->now_ms);
+    if (reports->is_urgent)
+        gm_reports_on_server_request(reports);
 }

@@ -8,6 +8,7 @@
 
 enum {
     GM_REPORT_GAP_MS = 5000,    /* the minimum time between reports, except retries and expedited ones */
+    GM_REPORT_RUSH_MS = 1000,   /* the same, for a report that a key server is waiting for */
     GM_REPORT_WAIT_MS = 1000,   /* the time allowed for an answer, doubled with each try */
     GM_REPORT_TRIES = 3,        /* before the member looks for another key server */
     GM_REPORT_SOON_MS = 30000,  /* the interval while the key server has yet to record or act on a report */
@@ -19,6 +20,7 @@ struct gm_reports {
     const struct gm_env *env;
     bool supported;           /* The server of the latest IKE SA accepts reports. */
     bool status_changed;      /* since the latest report */
+    bool is_urgent;           /* A key server is waiting for that change. */
     uint64_t due_ms, sent_ms; /* when the next report is due, and when the latest was sent or 0 */
     uint32_t awaited;         /* the number of the report whose answer is awaited, or 0 */
     unsigned tries;           /* unanswered reports in a row */
@@ -36,7 +38,9 @@ void gm_reports_request(struct gm_reports *reports, uint64_t at_ms);
 void gm_reports_expedite(struct gm_reports *reports, uint64_t at_ms);
 
 void gm_reports_on_status_change(struct gm_reports *reports);
-void gm_reports_on_hint(struct gm_reports *reports); /* see rekey_report_hint */
+void gm_reports_on_urgent_change(struct gm_reports *reports);
+void gm_reports_on_server_request(struct gm_reports *reports); /* see proto/group/report_request.h */
+void gm_reports_on_hint(struct gm_reports *reports);           /* see rekey_report_hint */
 void gm_reports_on_new_sa(struct gm_reports *reports, uint8_t server_level);
 void gm_reports_on_answer(struct gm_reports *reports, const struct report_answer *answer);
 

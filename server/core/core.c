@@ -23,7 +23,7 @@ err_t core_open(struct core **out, const struct core_options *options)
     memcpy(core->seed, &seeds[2], sizeof(core->seed));
     memcpy(core->attempts.seed, core->seed, sizeof(core->seed));
     rate_limit_init(&core->rate_limit, options->config->rate_per_s, options->config->rate_burst, core->seed);
-    if (group_manager_open(core) != E_OK || gdoi_open(core, seeds, announce_notice) != E_OK ||
+    if (group_manager_open(core, gdoi_wake) != E_OK || gdoi_open(core, seeds, announce_notice) != E_OK ||
         gikev2_open(core) != E_OK || upstream_open(core) != E_OK || policy_report_open(core) != E_OK ||
         file_policy_open(core) != E_OK || crl_update_open(core) != E_OK) {
         core_free(core);

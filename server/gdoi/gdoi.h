@@ -46,6 +46,8 @@ err_t gdoi_message_id(const struct core *core, uint32_t *out) MUST_USE;         
 /* Builds an encrypted notification. *out points into the reply buffer. */
 err_t gdoi_notify(struct core *core, const struct isakmp_sa *sa, uint16_t type, struct bytes data,
                   struct bytes *out) MUST_USE;
+void gdoi_wake(struct core *core, const struct addr *local,
+               const struct ks_member *member); /* group_wake_fn */
 /* Runs a main mode computation in the pool, taking ownership of *work. done finds its exchange by id. */
 typedef void (*gdoi_computed_fn)(struct core *core, uint64_t id, struct mm_job *work);
 err_t gdoi_compute(struct core *core, uint64_t id, struct mm_job *work, gdoi_computed_fn done);

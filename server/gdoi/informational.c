@@ -1,6 +1,7 @@
 /* informational.c - informational exchanges (RFC 2409 5.7) and dead peer detection (RFC 3706). Unencrypted
  * messages are only counted and traced. */
 #include "proto/group/cluster_refusal.h"
+#include "proto/group/report_request.h"
 #include "server/gdoi/gdoi_internal.h"
 
 void gdoi_notify_clear(struct core *core, const struct ike_path *path, const struct isakmp_header *header,
@@ -23,6 +24,22 @@ err_t gdoi_notify(struct core *core, const struct isakmp_sa *sa, uint16_t type, 
         err = informational_notify(sa, message_id, type, data, &w);
     *out = err == E_OK ? writer_bytes(&w) : (struct bytes){0};
     return err;
+}
+
+void gdoi_wake(struct core *core, const struct addr *local, const struct ks_member *member)
+{
+    const struct ike_path path = {.peer = member->record.endpoint, .local = *local};
+    const struct ike_sa *sa = ike_table_of_peer(&core->gdoi->table, &path.peer.addr);
+    for (bool found = false; sa != NULL && !found; sa = sa->peer_next) {
+        struct isakmp_sa full;
+        struct group_peer peer;
+        struct bytes request;
+        gdoi_sa_open(core, sa, &path, &full, &peer);
+        found = core->now_ms < sa->expires_ms && identity_equal(&peer.identity, &member->record.identity);
+        if (found && gdoi_notify(core, &full, NOTIFY_REPORT_REQUEST, (struct bytes){0}, &request) == E_OK)
+            gdoi_send(core, &path, request);
+        isakmp_sa_close(&full);
+    }
 }
 
 static void answer_dpd(struct core *core, const struct ike_path *path, const struct isakmp_sa *sa,

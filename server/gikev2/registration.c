@@ -6,6 +6,7 @@
 #include "cluster/keys/inband.h"
 #include "proto/gikev2/gsa_rekey.h"
 #include "proto/group/cluster_refusal.h"
+#include "proto/group/report_request.h"
 #include "server/gikev2/gikev2_internal.h"
 #include "server/succession/succession.h"
 
@@ -159,7 +160,21 @@ static void end_channel(struct core *core, void *owner, struct channel *channel,
         session_free(core, s);
 }
 
-static const struct channel_ops channel_ops = {is_idle, send_update, end_channel};
+static bool request_report(struct core *core, void *owner)
+{
+    struct session *s = owner;
+    struct ike2_context c = session_context(core, &s->path);
+    struct writer w = writer_over(core->gikev2->body, sizeof(core->gikev2->body));
+    struct payload_chain chain = ike2_body_begin(&w);
+    struct bytes send;
+    ike2_notify_put(&chain, IKE2_N_REPORT_REQUEST, (struct bytes){0});
+    if (ike2_session_request(&s->ike, &c, IKE2_INFORMATIONAL, writer_bytes(&w), &send) != E_OK)
+        return false;
+    session_send_request(core, s, send);
+    return true;
+}
+
+static const struct channel_ops channel_ops = {is_idle, send_update, end_channel, request_report};
 
 /* ---- Registration ---- */
 

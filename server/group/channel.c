@@ -44,6 +44,7 @@ struct channel {
 struct channel_group {
     uint32_t group_id;
     TAILQ_HEAD(, channel) channels;
+    struct map by_identity; /* the newest channel of each member */
     struct channel *cursor; /* of the current pass; NULL between passes */
     uint64_t pass_ms;       /* start of the next pass */
     size_t outstanding;
@@ -67,6 +68,18 @@ static struct identity identity_of(const struct channel *channel)
     return identity;
 }
 
+static struct bytes key_of(const struct channel *channel)
+{
+    return (struct bytes){channel->id, channel->id_len};
+}
+
+static void free_list(struct channel_group *list)
+{
+    if (list != NULL)
+        map_close(&list->by_identity);
+    free(list);
+}
+
 static struct channel_group *list_of(struct core *core, uint32_t group_id)
 {
     struct channel_group **lists = core->manager->channels, **unused = NULL;
@@ -82,6 +95,7 @@ static struct channel_group *list_of(struct core *core, uint32_t group_id)
     list->group_id = group_id;
     list->pass_ms = core->now_ms + PASS_IDLE_MS;
     TAILQ_INIT(&list->channels);
+    map_init(&list->by_identity, GROUP_MEMBER_MAX, core->seed);
     pacer_init(&list->pacer, TYPICAL_UPDATE_LEN, 0, core->now_ms);
     pacer_start(&list->pacer, KEYS_DEFAULT_KBPS, KEYS_MIN_KBPS);
     *unused = list;
@@ -146,6 +160,8 @@ struct channel *channel_open(struct core *core, const struct group_peer *peer,
     memcpy(channel->id, peer->identity.data, peer->identity.len);
     inband_init(&channel->held, grant->group, grant->policy, grant->seq, core_cluster_now(core));
     TAILQ_INSERT_TAIL(&list->channels, channel, link);
+    map_remove(&list->by_identity, key_of(channel));
+    IGNORE(map_insert(&list->by_identity, key_of(channel), channel)); /* Otherwise a hint wakes the member. */
     /* A rekey may have been committed while the registration was. */
     if (grant->member == NULL || grant->member->record.seq_base != grant->group->record.seq)
         revisit(core, list, core->now_ms);
@@ -161,6 +177,8 @@ void channel_close(struct channel *channel)
         list->cursor = TAILQ_NEXT(channel, link);
     list->outstanding -= channel->sent_ms != 0;
     TAILQ_REMOVE(&list->channels, channel, link);
+    if (map_find(&list->by_identity, key_of(channel)) == channel)
+        map_remove(&list->by_identity, key_of(channel));
     free(channel);
 }
 
@@ -220,6 +238,20 @@ static const struct ks_member *member_of(struct core *core, const struct ks_grou
                 member->record.protocol.has_ppk == channel->has_ppk &&
                 memcmp(member->record.key_server, core_node_id(core), NODE_ID_LEN) == 0;
     return same ? member : NULL;
+}
+
+bool channel_wake(struct core *core, const struct ks_group *group, const struct ks_member *member)
+{
+    const struct bytes key = {member->record.identity.data, member->record.identity.len};
+    for (size_t i = 0; i < GROUP_TASK_MAX; i++) {
+        const struct channel_group *list = core->manager->channels[i];
+        if (list == NULL || list->group_id != group->record.id)
+            continue;
+        const struct channel *channel = map_find(&list->by_identity, key);
+        return channel != NULL && member_of(core, group, channel) == member &&
+               channel->ops->is_idle(channel->owner) && channel->ops->wake(core, channel->owner);
+    }
+    return false;
 }
 
 static enum standing standing_of(struct core *core, const struct ks_group *group, struct channel *channel)
@@ -327,7 +359,7 @@ static void reset(struct core *core, const struct ks_group *group, struct channe
     if (channel->reset_ms == 0) {
         bool spreads = deadline_ms != UINT64_MAX && !past_deadline &&
                        (group->members.count > SPREAD_MEMBERS || !channel->in_band);
-        uint64_t share = map_hash(core->seed, (struct bytes){channel->id, channel->id_len});
+        uint64_t share = map_hash(core->seed, key_of(channel));
         uint64_t spread_ms = spreads ? replacement_notice_spread_ms(group, deadline_ms - cluster_ms) : 0;
         channel->reset_ms = core->now_ms + share % (spread_ms + 1);
     }
@@ -418,7 +450,7 @@ void channel_tick(struct core *core, uint64_t *next_ms)
             continue;
         step(core, list, next_ms);
         if (TAILQ_EMPTY(&list->channels) && channel_acks_is_idle(&list->acks)) {
-            free(list);
+            free_list(list);
             core->manager->channels[i] = NULL;
         }
     }
@@ -436,5 +468,5 @@ void channel_recheck(struct core *core, uint32_t group_id)
 void channel_close_all(struct core *core)
 {
     for (size_t i = 0; i < GROUP_TASK_MAX; i++)
-        free(core->manager->channels[i]);
+        free_list(core->manager->channels[i]);
 }

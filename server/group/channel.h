@@ -20,6 +20,7 @@ struct channel_ops {
     size_t (*send)(struct core *core, void *owner, struct channel *channel, struct inband_update *update);
     /* Must call channel_close. tell: the member is to learn that its registration has ended. */
     void (*end)(struct core *core, void *owner, struct channel *channel, bool tell);
+    bool (*wake)(struct core *core, void *owner); /* requests a report over an idle connection */
 };
 
 /* Call it from an admit_done_fn. Returns NULL if out of memory. */
@@ -30,6 +31,8 @@ void channel_retransmitted(struct core *core, struct channel *channel);
 void channel_answered(struct core *core, struct channel *channel, bool accepted);
 /* Deregisters the member. The group replaces the keys that it holds. */
 void channel_leave(struct core *core, const struct channel *channel);
+/* Requests a report. Returns false if the member has no idle channel on this server. */
+bool channel_wake(struct core *core, const struct ks_group *group, const struct ks_member *member);
 uint32_t channel_group_id(const struct channel *channel);
 
 #endif

@@ -3,10 +3,9 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "cluster/keys/rekey_terms.h"
 #include "cluster/state/known_servers.h"
-#include "proto/group/rekey_bundle.h"
 #include "server/group/delivery.h"
+#include "server/group/member_wake.h"
 #include "server/succession/succession.h"
 
 _Static_assert((int)KS_NODE_MAX <= (int)SERVER_LIST_MAX, "every node fits into a server list");
@@ -78,7 +77,6 @@ static bool needs_hint(const struct core *core, const struct list_hints *hints,
 static size_t send_batch(struct core *core, struct list_hints *hints)
 {
     const struct ks_state *state = core_state(core);
-    const struct delivery_sink sink = {core->ports.context, core->ports.send_many};
     size_t sent = 0;
     for (size_t i = 0; i < SCAN_MAX && sent < BATCH && hints->group < state->group_count; i++) {
         const struct ks_group *group = state->groups[hints->group];
@@ -87,11 +85,7 @@ static size_t send_batch(struct core *core, struct list_hints *hints)
             hints->group++;
             hints->cursor = 0;
         } else if (needs_hint(core, hints, member)) {
-            struct addr local =
-                core_is_primary(core) ? rekey_terms_source(state, &group->record.config) : (struct addr){0};
-            struct bytes hint = member->record.protocol.gikev2 ? rekey_liveness_hint() : rekey_report_hint();
-            sink.send_many(sink.context, &local, hint, &member->record.endpoint, 1);
-            delivery_to_standard_port(&sink, &local, hint, &member->record.endpoint, 1);
+            member_wake_by_hint(core, group, member);
             sent++;
         }
     }

@@ -10,7 +10,9 @@
 #include "cluster/keys/rekey_due.h"
 #include "server/core/context.h"
 
-err_t group_manager_open(struct core *core) MUST_USE;
+/* Requests a report under the GDOI member's newest IKE SA with this server, if there is one. */
+typedef void (*group_wake_fn)(struct core *core, const struct addr *local, const struct ks_member *member);
+err_t group_manager_open(struct core *core, group_wake_fn wake_gdoi) MUST_USE;
 void group_manager_close(struct core *core);
 void group_manager_reloaded(struct core *core);
 void group_manager_tick(struct core *core, uint64_t *next_ms);

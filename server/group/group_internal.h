@@ -91,6 +91,7 @@ struct group_manager {
     condition_set conflict;                  /* between ksd.conf and a group, as last logged */
     struct rate_window quarantines, reports; /* bound the commands that members can cause */
     struct list_hints list_hints;
+    group_wake_fn wake_gdoi;
     struct confirmations {
         uint8_t entries[CONFIRMATION_BATCH_BYTES]; /* of the next KEYS_CONFIRMED */
         size_t len;

@@ -6,11 +6,12 @@
 #include "server/group/group_internal.h"
 #include "server/succession/succession.h"
 
-err_t group_manager_open(struct core *core)
+err_t group_manager_open(struct core *core, group_wake_fn wake_gdoi)
 {
     core->manager = calloc(1, sizeof(*core->manager));
     if (core->manager == NULL)
         return E_NO_MEMORY;
+    core->manager->wake_gdoi = wake_gdoi;
     core->manager->signing.missing_ms = core->now_ms;
     if (core->ports.certificate_met_read != NULL)
         core->manager->certificate_met = core->ports.certificate_met_read(core->ports.context);
