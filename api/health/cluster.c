@@ -91,6 +91,7 @@ void health_add_group(struct health *health, const struct group_record *record,
         health_tally(health, group, &(struct health_subject){0}, &verdict);
     }
     judge_key_sharing(health, group);
+    paths_add_problems(health, group);
     health->warnings = view_warnings(health->warnings, &record->config);
     if (!terms->follows)
         note_short_reserve(health, &record->config, group->reserve_s);
@@ -146,6 +147,8 @@ struct health *health_open(const struct api_options *server, const struct addr *
         server->peers(server->context, &health->cluster);
     if (server->observations != NULL)
         server->observations(server->context, &health->observations);
+    if (server->path_map != NULL)
+        health->paths = server->path_map(server->context);
     for (size_t i = 0; i < health->cluster.node_count && health->server.has_quorum; i++)
         known_servers_add_node(&health->current, &health->cluster.nodes[i].node);
     servers_judge(health);
@@ -171,5 +174,6 @@ void health_free(struct health *health)
         for (size_t cause = 0; cause < CAUSE_NONE; cause++)
             json_decref(health->groups[i].problems[cause].examples);
     json_decref(health->warnings);
+    path_map_release(health->paths);
     free(health);
 }

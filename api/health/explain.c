@@ -250,10 +250,22 @@ static void check_clock(struct explanation *e)
 
 static void check_traffic(struct explanation *e)
 {
-    add_step(e, MARK_OPEN,
-             e->subject->report != NULL ? "run gm-agent explain on the member during a ping to another branch"
-                                        : "check the router's IPsec counters during a ping to another branch",
-             "MTU, fragments, SPIs and ESP can be checked only on the member");
+    unsigned paths[PATH_BROKEN + 1] = {0};
+    if (e->report != NULL && e->subject->member != NULL)
+        paths_count(e->health, e->subject->member->group_id, &e->report->site, paths);
+    if (paths[PATH_BROKEN] + paths[PATH_LIMITED] > 0)
+        add_step(e, MARK_ODD, "run ksctl path list",
+                 "probes are lost on %u of its paths to and from other sites",
+                 paths[PATH_BROKEN] + paths[PATH_LIMITED]);
+    else if (paths[PATH_WORKS] > 0 && paths[PATH_UNVERIFIED] == 0)
+        add_step(e, MARK_GOOD, "", "probes arrive on %u of its paths; ksctl path checks any other",
+                 paths[PATH_WORKS]);
+    else
+        add_step(e, MARK_OPEN,
+                 e->subject->report != NULL
+                     ? "run gm-agent explain on the member during a ping to another branch"
+                     : "check the router's IPsec counters during a ping to another branch",
+                 "MTU, fragments, SPIs and ESP can be checked only on the member");
 }
 
 static const struct {

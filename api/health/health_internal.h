@@ -4,12 +4,20 @@
 
 #include "api/health/health.h"
 #include "cluster/cluster_status.h"
+#include "cluster/paths/path_map.h"
 #include "cluster/state/known_servers.h"
 #include "cluster/state/ks_report_time.h"
 
 enum { HEALTH_EXAMPLE_MAX = 3 };
 
-enum health_scope { SCOPE_SERVER, SCOPE_GROUP, SCOPE_CREDENTIAL, SCOPE_REGISTRATION, SCOPE_MEMBER };
+enum health_scope {
+    SCOPE_SERVER,
+    SCOPE_GROUP,
+    SCOPE_CREDENTIAL,
+    SCOPE_REGISTRATION,
+    SCOPE_MEMBER,
+    SCOPE_PATH
+};
 
 /* The steps of "explain" that concern a router, in their order. */
 enum health_step {
@@ -90,6 +98,7 @@ struct health {
     struct api_health server;
     struct api_cluster cluster;
     struct api_observations observations;
+    struct path_map *paths; /* may be NULL */
     struct health_server servers[KS_NODE_MAX + 1];
     size_t server_count;
     unsigned failures_tolerated; /* of key servers, beyond those that have failed already */
@@ -125,6 +134,14 @@ const char *remedy_for_problem(const struct health *health, enum health_cause ca
 
 /* render.c: lists the problems with states from worst down to best. */
 json_t *health_problems_json(const struct health *health, enum health_state worst, enum health_state best);
+
+/* paths.c */
+void paths_judge_member(const struct health *health, const struct health_evidence *evidence,
+                        struct health_verdict *out); /* Replaces the verdict if its site has a worse one. */
+void paths_add_problems(struct health *health, struct health_group *group); /* those that no site covers */
+/* Adds a member's paths in both directions to counts, by their state. */
+void paths_count(const struct health *health, uint32_t group_id, const struct site *reported,
+                 unsigned counts[PATH_BROKEN + 1]);
 
 /* servers.c */
 void servers_judge(struct health *health);

@@ -7,10 +7,7 @@
 #include "api/http/api_calendar.h"
 #include "api/view/view.h"
 
-enum {
-    OBSERVATION_SKEW_MS = 1000, /* between a registration and the observation that it causes */
-    RESTART_S = 30,             /* An agent that hands over its data path leaves SAs that last this long. */
-};
+enum { OBSERVATION_SKEW_MS = 1000 }; /* between a registration and the observation that it causes */
 
 static const enum health_cause problem_causes[REPORT_PROBLEM_COUNT] = {
     [REPORT_PROBLEM_NONE] = CAUSE_TRAFFIC, /* An older agent sends only a text. */
@@ -91,7 +88,7 @@ static void judge_stopped(const struct health *health, const struct member_statu
                           struct health_verdict *out)
 {
     if (told->datapath == REPORT_DATAPATH_WORKS &&
-        seconds_between(out->evidence_ms, health->now_ms) < RESTART_S) {
+        seconds_between(out->evidence_ms, health->now_ms) < REPORT_RESTART_S) {
         snprintf(out->reason, sizeof(out->reason), "its agent is restarting, or has just been stopped");
         out->state = HEALTH_UNKNOWN;
         return;
@@ -243,6 +240,7 @@ static void judge_running(const struct health *health, const struct health_terms
         judge_report(terms, told, out);
     if (out->cause == CAUSE_NONE && evidence->report == NULL && evidence->member->peer_level >= PEER_REPORTS)
         snprintf(out->reason, sizeof(out->reason), "registered; its first report is due");
+    paths_judge_member(health, evidence, out);
 }
 
 /* A report can be older than the expiry, and none is recorded without a quorum. */

@@ -11,7 +11,7 @@ enum { NETWORK_BITS_MIN = 8, EXTENT_MAX = 160 };
 /* The values of the state metrics. Neither a cluster nor a server can be inactive. */
 static const int gauges[HEALTH_STATE_COUNT] = {
     [HEALTH_UNKNOWN] = 1, [HEALTH_DEGRADED] = 2, [HEALTH_FAILED] = 3};
-static const char *const scopes[] = {"server", "group", "group", "registration", "member"};
+static const char *const scopes[] = {"server", "group", "group", "registration", "member", "path"};
 
 static enum health_state worst_state(const struct health *health)
 {
@@ -60,18 +60,20 @@ static size_t count_in_scope(const struct health_group *group, enum health_scope
 static json_t *extent_json(const struct health *health)
 {
     char text[EXTENT_MAX] = "";
-    size_t servers = 0, groups = 0, branches = 0, credentials = 0;
+    size_t servers = 0, groups = 0, branches = 0, credentials = 0, paths = 0;
     for (size_t i = 0; i < health->server_count; i++)
         servers += memchr(health->servers[i].has_cause, true, CAUSE_NONE) != NULL;
     for (size_t i = 0; i <= health->group_count; i++) {
         groups += count_in_scope(&health->groups[i], SCOPE_GROUP) > 0;
         credentials += count_in_scope(&health->groups[i], SCOPE_CREDENTIAL);
+        paths += count_in_scope(&health->groups[i], SCOPE_PATH);
     }
     for (size_t state = 0; state < HEALTH_STATE_COUNT; state++)
         branches += health->branches.states[state];
     add_extent(text, servers, health->server_count, "key server", "key servers");
     add_extent(text, groups, health->group_count, "group", "groups");
     add_extent(text, health->branches.attention, branches, "branch", "branches");
+    add_extent(text, paths, 0, "path", "paths");
     add_extent(text, health->unlisted_count, 0, "unlisted peer", "unlisted peers");
     add_extent(text, credentials, 0, "credential", "credentials");
     return text[0] != '\0' ? json_string(text) : json_null();

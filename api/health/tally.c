@@ -21,7 +21,7 @@ bool health_is_quiet(const struct health_verdict *verdict)
 {
     return verdict->cause == CAUSE_NO_REPORT || verdict->cause == CAUSE_SILENT ||
            verdict->cause == CAUSE_NO_ACKS || verdict->cause == CAUSE_MISSED_RESET ||
-           verdict->cause == CAUSE_STOPPED;
+           verdict->cause == CAUSE_STOPPED || verdict->cause == CAUSE_UNREACHABLE;
 }
 
 unsigned health_rank(enum health_state state, enum health_cause cause)
@@ -98,7 +98,7 @@ static void note_unheard(struct health_group *group, const struct health_verdict
 {
     const enum health_cause cause = verdict->cause;
     if (cause != CAUSE_SILENT && cause != CAUSE_MISSED_RESET && cause != CAUSE_NO_REPORT &&
-        cause != CAUSE_ABSENT && cause != CAUSE_DEPARTED)
+        cause != CAUSE_UNREACHABLE && cause != CAUSE_ABSENT && cause != CAUSE_DEPARTED)
         return;
     const struct group_record *record = group->record;
     struct unheard *unheard = group->unheard;

@@ -45,14 +45,16 @@ struct path {
     bool has_worked, is_accepted;
     bool is_probed; /* Both sites are active, and the sender sends probes. */
     bool is_burst_sent, is_confirmed;
+    bool is_suspected; /* Its fault becomes an alarm once it is confirmed. */
 };
 
 struct path_router {
-    const uint8_t *identity; /* borrowed from the map; see path_router_identity */
-    struct addr address;     /* from which it has registered */
-    bool is_active;          /* Its report is recent, and says that its data path works. */
-    bool is_outdated;        /* Its report does not reflect its plan. */
-    bool is_awaited;         /* A burst or a query is waiting for it. */
+    const uint8_t *identity;            /* borrowed from the map; see path_router_identity */
+    const struct member_status *status; /* only while the map is being built */
+    struct addr address;                /* from which it has registered */
+    bool is_active;                     /* Its report is recent, and says that its data path works. */
+    bool is_outdated;                   /* Its report does not reflect its plan. */
+    bool is_awaited;                    /* A burst or a query is waiting for it. */
 };
 
 struct path_site {
@@ -64,8 +66,11 @@ struct path_site {
     bool is_active; /* One of its routers is. */
     uint8_t router_count, path_count;
     struct path_router *routers;
-    uint32_t heard_s; /* calendar time of the latest report of any of them */
+    uint32_t heard_s;   /* calendar time of the latest report of any of them */
+    uint32_t overdue_s; /* when all their reports are overdue */
     enum site_fault fault;
+    uint32_t fault_s;             /* when a neighbour first reported it */
+    uint16_t longest;             /* with SITE_FAULT_LIMITED */
     bool is_inbound, is_outbound; /* the directions of SITE_FAULT_LIMITED and SITE_FAULT_BROKEN */
     struct path paths[PATH_NEIGHBOUR_MAX];
 };
@@ -76,7 +81,7 @@ struct path_map {
     struct path_router *routers;
     uint8_t *identities;
     size_t site_count, router_count;
-    size_t faulty_sites;
+    size_t faulty_sites, faulty_paths;
     uint32_t expires_s; /* calendar time at which a verdict changes even if no report does */
 };
 
@@ -88,6 +93,7 @@ void path_map_release(struct path_map *map);
 const struct path_site *path_map_find(const struct path_map *map, uint32_t group_id,
                                       const struct site_address *address);
 
+uint64_t path_position(const struct site_address *address);
 /* Returns the path in the other direction. Every path has one. */
 struct path *path_reverse(const struct path_site *to, const struct path *path);
 struct identity path_router_identity(const struct path_router *router);

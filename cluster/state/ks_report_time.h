@@ -12,6 +12,7 @@
 enum { REPORT_SLOT_MAX = 1 << 20, REPORT_ROW_SLOTS = 250 }; /* Four rows fill a page of LMDB. */
 /* Reports come at most 1.5 intervals apart, and the stored time may lag by half an interval. */
 enum { REPORT_OVERDUE_INTERVALS = 3 };
+enum { REPORT_RESTART_S = 30 }; /* An agent that hands over its data path leaves SAs that last this long. */
 
 /* The rows that one transaction has read so far. It starts zeroed. */
 struct report_time_rows {

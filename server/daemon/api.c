@@ -145,11 +145,14 @@ void server_peers_update(struct server *server)
     if (looked_at && next.hash_index != next.status.applied_index &&
         ks_state_digest(cluster_state(server->cluster), next.state_hash) == E_OK)
         next.hash_index = next.status.applied_index;
+    struct path_map *old_paths = server->paths;
     pthread_mutex_lock(&server->health_lock);
     server->peers = next;
+    server->paths = core_path_map(server->core);
     status_observations(&source, &server->observations);
     server->peers_mono_ms = now_ms;
     pthread_mutex_unlock(&server->health_lock);
+    path_map_release(old_paths);
 }
 
 /* Requires health_lock. */
@@ -206,6 +209,16 @@ static struct x509_own *own_read(void *context)
     struct x509_own *own = x509_own_hold(server->own);
     pthread_mutex_unlock(&server->health_lock);
     return own;
+}
+
+/* HTTP thread. */
+static struct path_map *paths_read(void *context)
+{
+    struct server *server = context;
+    pthread_mutex_lock(&server->health_lock);
+    struct path_map *map = path_map_retain(server->paths);
+    pthread_mutex_unlock(&server->health_lock);
+    return map;
 }
 
 /* HTTP thread; the counters are atomic. */
@@ -265,6 +278,7 @@ err_t server_api_open(struct server *server)
                                   .cluster = peers_read,
                                   .peers = peers_copy,
                                   .report_time_s = report_time_s,
+                                  .path_map = paths_read,
                                   .observations = observations_copy,
                                   .metrics = metrics_read,
                                   .own = own_read,

@@ -268,6 +268,7 @@ void server_free(struct server *server)
     if (server->signal_fd >= 0)
         close(server->signal_fd);
     config_free(server->config);
+    path_map_release(server->paths);
     pthread_mutex_destroy(&server->health_lock);
     free(server);
 }

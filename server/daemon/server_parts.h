@@ -11,6 +11,7 @@
 #include "cluster/cluster.h"
 #include "cluster/cluster_replication.h"
 #include "cluster/cluster_status.h"
+#include "cluster/paths/path_map.h"
 #include "cluster/services/joiner.h"
 #include "server/audit_queue.h"
 #include "server/core/core.h"
@@ -183,6 +184,7 @@ struct server {
     bool alone_told;
     atomic_uint_least64_t peers_read_ms; /* when a client last read the peers */
     pthread_mutex_t health_lock;         /* guards the rest, which the HTTP thread reads */
+    struct path_map *paths;
     struct api_health health;
     struct x509_own *own; /* the configured certificate */
     struct api_cluster peers;

@@ -112,5 +112,6 @@ uint64_t core_trust_expires_s(const struct core *core);
 uint64_t core_crl_due_s(const struct core *core);
 const char *core_crl_overdue(const struct core *core); /* describes that CRL if it has expired, or is NULL */
 void core_count_members(const struct core *core, struct api_members *out); /* visits every member */
+struct path_map *core_path_map(const struct core *core);                   /* a new reference, or NULL */
 
 #endif

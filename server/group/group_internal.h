@@ -6,6 +6,7 @@
 #include "server/group/admit.h"
 #include "server/group/cluster_list.h"
 #include "server/group/delivery.h"
+#include "server/group/paths.h"
 
 enum {
     SIGNER_MAX = 2,                 /* the current signing key and the previous one */
@@ -92,6 +93,7 @@ struct group_manager {
     struct rate_window quarantines, reports; /* bound the commands that members can cause */
     struct list_hints list_hints;
     group_wake_fn wake_gdoi;
+    struct paths paths;
     struct confirmations {
         uint8_t entries[CONFIRMATION_BATCH_BYTES]; /* of the next KEYS_CONFIRMED */
         size_t len;

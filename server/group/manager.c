@@ -29,7 +29,13 @@ void group_manager_close(struct core *core)
     signing_close(core);
     minority_close(core);
     x509_trust_free(core->manager->trust.opened);
+    path_map_release(core->manager->paths.map);
     free(core->manager);
+}
+
+struct path_map *core_path_map(const struct core *core)
+{
+    return path_map_retain(core->manager->paths.map);
 }
 
 void group_manager_reloaded(struct core *core)
@@ -101,6 +107,7 @@ void group_manager_tick(struct core *core, uint64_t *next_ms)
     delivery_driver_tick(core, next_ms);
     channel_tick(core, next_ms);
     eviction_tick(core, next_ms);
+    paths_tick(core, &core->manager->paths, next_ms);
     rekey_request_tick(core);
     watchdog_tick(core);
     review_next_acl(core);

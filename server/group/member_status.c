@@ -7,6 +7,7 @@
 #include "cluster/keys/anti_replay.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/timing.h"
+#include "cluster/paths/path_plan.h"
 #include "cluster/state/ks_report_time.h"
 #include "proto/group/member_report.h"
 #include "server/group/cluster_list.h"
@@ -132,7 +133,8 @@ static bool same(const struct member_status *a, const struct member_status *b)
            a->mode_known == b->mode_known && a->mode == b->mode && a->datapath == b->datapath &&
            a->problem == b->problem && strcmp(a->backend, b->backend) == 0 && strcmp(a->why, b->why) == 0 &&
            strcmp(a->failure, b->failure) == 0 && server_tags_equal(&a->servers, &b->servers) &&
-           a->replay_formats == b->replay_formats;
+           a->replay_formats == b->replay_formats && site_equal(&a->site, &b->site) &&
+           member_paths_equal(&a->paths, &b->paths);
 }
 
 void core_count_members(const struct core *core, struct api_members *out)
@@ -188,7 +190,8 @@ static uint64_t committed_age_ms(const struct core *core, const struct member_st
  * Returns true if the judgement is right even if this update is lost: a member is overdue after three intervals,
  * and its next report comes within one and a half. */
 static bool replicate(struct core *core, const struct ks_group *group, const struct ks_member *member,
-                      const struct identity *sender, const struct member_report *report)
+                      const struct identity *sender, const struct member_report *report,
+                      const struct path_plan *plan)
 {
     struct command command = {.type = CMD_MEMBER_REPORT,
                               .time_ms = core_cluster_now(core),
@@ -208,6 +211,7 @@ static bool replicate(struct core *core, const struct ks_group *group, const str
     told->interval_s = report->interval_s != 0 ? report->interval_s : REPORT_INTERVAL_S;
     /* Calendar time, because key time stands still while the whole cluster is down. */
     told->heard_ms = ks_state_calendar_ms(core_state(core), command.time_ms);
+    path_plan_record(plan, report, member->report, told);
     if (member_status_restrict(told, core_state(core)->level) != E_OK)
         return false;
     uint64_t interval_ms = 1000 * (uint64_t)told->interval_s;
@@ -281,7 +285,11 @@ bool member_status_report(struct core *core, const struct identity *sender, cons
     answer.report_soon = answer.no_quorum;
     if (member != NULL || answer.no_quorum)
         cluster_list_fill(core, &answer.cluster);
-    if (member != NULL && (!replicate(core, group, member, sender, &report) || calendar_lags(core)))
+    if (member != NULL)
+        path_plan_make(paths_current_map(core, &core->manager->paths), member, &answer.plan);
+    answer.has_plan = member != NULL && report.has_site && core_is_ready(core);
+    if (member != NULL &&
+        (!replicate(core, group, member, sender, &report, &answer.plan) || calendar_lags(core)))
         answer.report_soon = true;
     if (member != NULL && report.keys.in_count != 0 && core_state(core)->level >= CONFIRMED_RESET_LEVEL) {
         bool current = is_current(core, group, &report);

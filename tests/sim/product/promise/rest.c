@@ -140,6 +140,11 @@ static uint32_t report_time_s(void *context, uint32_t slot, uint32_t stored_s)
     return cluster_report_time_s(((struct sim_server *)context)->cluster, slot, stored_s);
 }
 
+static struct path_map *current_paths(void *server)
+{
+    return core_path_map(source_of(server).core);
+}
+
 static void observations(void *server, struct api_observations *out)
 {
     const struct status_source source = source_of(server);
@@ -156,6 +161,7 @@ void rest_start(struct rest_call *call)
                                   .context = s,
                                   .peers = peers,
                                   .report_time_s = report_time_s,
+                                  .path_map = current_paths,
                                   .observations = observations,
                                   .health = health,
                                   .now_ms = cluster_time_ms};

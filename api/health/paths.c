@@ -1,0 +1,134 @@
+/* paths.c - turns the path map into the verdicts of branches, and into problems of single paths. */
+#include <string.h>
+
+#include "api/health/health_internal.h"
+#include "api/http/api_calendar.h"
+
+enum { MTU_MIN_IPV4 = 576, MTU_MIN_IPV6 = 1280, NAME_SHOWN_MAX = 48, CURE_MAX = 80 };
+
+const struct path_map *health_path_map(const struct health *health)
+{
+    return health->paths;
+}
+
+static const char *site_name(const struct path_site *site, char out[ID_TEXT_MAX])
+{
+    const struct identity identity = path_router_identity(&site->routers[0]);
+    identity_format(&identity, out);
+    out[NAME_SHOWN_MAX] = '\0';
+    return out;
+}
+
+static const char *family_name(const struct path_site *site)
+{
+    return site->lan.addr.family == AF_INET6 ? "IPv6 " : "";
+}
+
+static const char *cure(const struct path_site *site, unsigned longest, const char *where, char out[CURE_MAX])
+{
+    if (longest < (site->lan.addr.family == AF_INET6 ? MTU_MIN_IPV6 : MTU_MIN_IPV4))
+        return "that is below the minimum MTU, so repair the line";
+    snprintf(out, CURE_MAX, "set datapath.mtu = %u on %s", longest, where);
+    return out;
+}
+
+static void describe_site(const struct path_site *site, struct health_verdict *out)
+{
+    char text[CURE_MAX];
+    const char *direction = "to it from";
+    if (site->is_outbound)
+        direction = site->is_inbound ? "in both directions between it and" : "from it to";
+    if (site->fault == SITE_FAULT_UNREACHABLE)
+        verdict_set(out, CAUSE_UNREACHABLE,
+                    "two other sites no longer hear it, and it does not answer the key servers");
+    else if (site->fault == SITE_FAULT_UNHEARD)
+        verdict_set(out, CAUSE_NO_REPORT,
+                    "another site no longer hears it, and it does not answer the key servers");
+    else if (site->fault == SITE_FAULT_BROKEN)
+        verdict_set(out, CAUSE_SITE_PATHS, "protected %spackets %s other sites are lost", family_name(site),
+                    direction);
+    else
+        verdict_set(out, CAUSE_SITE_MTU, "protected %spackets %s other sites arrive only up to %u bytes; %s",
+                    family_name(site), direction, site->longest,
+                    cure(site, site->longest, site->is_inbound ? "every branch" : "it", text));
+    out->since_ms = api_key_time_ms(1000 * (uint64_t)site->fault_s);
+}
+
+/* Missing contact outweighs anything that the member reported earlier, unless the member has reported since the map
+ * was built. Causes of equal rank stay, because they are more specific. */
+void paths_judge_member(const struct health *health, const struct health_evidence *evidence,
+                        struct health_verdict *out)
+{
+    const struct member_status *status = evidence->report;
+    if (health->paths == NULL || health->paths->faulty_sites == 0 || status == NULL ||
+        !status->site.is_probing)
+        return;
+    for (size_t family = 0; family < SITE_FAMILIES; family++) {
+        const struct path_site *site =
+            path_map_find(health->paths, evidence->member->group_id, &status->site.addresses[family]);
+        if (site == NULL || site->fault == SITE_FAULT_NONE)
+            continue;
+        struct health_verdict found = *out;
+        describe_site(site, &found);
+        if (health_is_quiet(&found) && status->heard_ms / 1000 >= site->fault_s)
+            continue;
+        if (health_is_quiet(&found) == health_is_quiet(out) ? found.state > out->state
+                                                            : health_is_quiet(&found))
+            *out = found;
+    }
+}
+
+static void add_path(struct health *health, struct health_group *group, const struct path_site *to,
+                     const struct path *path)
+{
+    char sender[ID_TEXT_MAX], receiver[ID_TEXT_MAX], text[CURE_MAX];
+    const struct path_router *router = &path->from->routers[0];
+    const struct identity identity = path_router_identity(router);
+    struct health_verdict verdict = {.since_ms = api_key_time_ms(1000 * (uint64_t)path->fault_s),
+                                     .evidence_ms = api_key_time_ms(1000 * (uint64_t)to->heard_s)};
+    site_name(path->from, sender);
+    site_name(to, receiver);
+    if (path->state == PATH_BROKEN)
+        verdict_set(&verdict, CAUSE_PATH_BROKEN, "protected %spackets from %s to %s are lost",
+                    family_name(to), sender, receiver);
+    else
+        verdict_set(&verdict, CAUSE_PATH_MTU, "%spackets from %s to %s arrive only up to %u bytes; %s",
+                    family_name(to), sender, receiver, path->longest,
+                    cure(to, path->longest, "the sender", text));
+    health_tally(health, group, &(struct health_subject){&identity, .address = router->address}, &verdict);
+}
+
+static bool is_selected(const struct health *health, const struct path_site *site)
+{
+    for (size_t i = 0; i < site->router_count; i++)
+        if (addr_equal(&health->only, &site->routers[i].address))
+            return true;
+    return health->only.family == 0;
+}
+
+void paths_add_problems(struct health *health, struct health_group *group)
+{
+    const struct path_map *map = health->paths;
+    if (map == NULL || map->faulty_paths == 0)
+        return;
+    for (const struct path_site *to = map->sites; to < map->sites + map->site_count; to++) {
+        for (size_t i = 0; i < to->path_count && to->group_id == group->record->id; i++) {
+            const struct path *path = &to->paths[i];
+            if (path->state >= PATH_LIMITED && !path->is_attributed &&
+                (is_selected(health, to) || is_selected(health, path->from)))
+                add_path(health, group, to, path);
+        }
+    }
+}
+
+void paths_count(const struct health *health, uint32_t group_id, const struct site *reported,
+                 unsigned counts[PATH_BROKEN + 1])
+{
+    for (size_t family = 0; family < SITE_FAMILIES && reported->is_probing; family++) {
+        const struct path_site *site = path_map_find(health->paths, group_id, &reported->addresses[family]);
+        for (size_t i = 0; site != NULL && i < site->path_count; i++) {
+            counts[site->paths[i].state]++;
+            counts[path_reverse(site, &site->paths[i])->state]++;
+        }
+    }
+}

@@ -1,0 +1,99 @@
+#include "cluster/paths/path_plan.h"
+
+#include <sys/param.h>
+
+static bool has_router(const struct path_site *site, const struct ks_member *member)
+{
+    for (size_t i = 0; i < site->router_count; i++) {
+        const struct identity identity = path_router_identity(&site->routers[i]);
+        if (identity_equal(&identity, &member->record.identity))
+            return true;
+    }
+    return false;
+}
+
+static struct path_peer describe_peer(const struct path_site *site, const struct path *in,
+                                      const struct path_report *stored)
+{
+    const struct path *out = path_reverse(site, in);
+    const size_t at = path_report_find(stored, &in->from->lan);
+    return (struct path_peer){.address = {in->from->target, in->from->lan.bits},
+                              .tick_s = MAX(site->tick_s, in->from->tick_s),
+                              .short_only = !in->from->is_active && in->reception == RECEPTION_SILENT,
+                              .is_limited = at < stored->count &&
+                                            stored->observations[at].reception == RECEPTION_SHORT_ONLY,
+                              .burst_has_sizes = out->is_suspected && out->reception == RECEPTION_SHORT_ONLY,
+                              .burst_id = out->is_suspected ? out->fault_s : 0,
+                              .query_id = in->is_suspected && in->is_burst_sent ? in->fault_s : 0};
+}
+
+void path_plan_make(const struct path_map *map, const struct ks_member *member, struct path_plan *out)
+{
+    const struct member_status *stored = member->report;
+    *out = (struct path_plan){0};
+    for (size_t family = 0; family < SITE_FAMILIES && stored != NULL; family++) {
+        const struct path_site *site =
+            path_map_find(map, member->record.group_id, &stored->site.addresses[family]);
+        if (site == NULL || !has_router(site, member))
+            continue;
+        for (size_t i = 0; i < site->path_count; i++)
+            out->peers[out->count++] = describe_peer(site, &site->paths[i], &stored->paths.report);
+    }
+}
+
+static void update(struct path_observation *kept, struct path_history *history,
+                   const struct path_observation *seen, uint32_t now_s)
+{
+    if (seen->reception != RECEPTION_PENDING && seen->reception != kept->reception) {
+        history->has_worked |= seen->reception != RECEPTION_SILENT;
+        history->fault_s = seen->reception != RECEPTION_GOOD ? now_s : 0;
+        history->is_accepted = false;
+        kept->reception = seen->reception;
+        kept->longest = 0;
+    }
+    kept->sending = seen->sending;
+    if (seen->reception == RECEPTION_SHORT_ONLY)
+        kept->longest = MAX(kept->longest, seen->longest);
+    if (seen->burst_id != 0)
+        kept->burst_id = seen->burst_id;
+    if (seen->query_id != 0 && seen->reception != RECEPTION_PENDING)
+        kept->query_id = seen->query_id;
+}
+
+static void record_peer(const struct prefix *lan, const struct path_report *report,
+                        const struct member_paths *stored, struct member_status *status)
+{
+    struct member_paths *out = &status->paths;
+    const size_t old = path_report_find(&stored->report, lan), seen = path_report_find(report, lan);
+    if (old == stored->report.count && seen == report->count)
+        return;
+    const size_t at = out->report.count++;
+    out->report.observations[at].lan = *lan;
+    if (old < stored->report.count) {
+        out->report.observations[at] = stored->report.observations[old];
+        out->history[at] = stored->history[old];
+    }
+    if (seen < report->count)
+        update(&out->report.observations[at], &out->history[at], &report->observations[seen],
+               (uint32_t)(status->heard_ms / 1000));
+}
+
+void path_plan_record(const struct path_plan *plan, const struct member_report *report,
+                      const struct member_status *stored, struct member_status *status)
+{
+    static const struct member_status nothing;
+    if (!report->has_site && report->keys.in_count != 0) /* The agent predates sites. */
+        return;
+    stored = stored != NULL ? stored : &nothing;
+    status->site = report->site.host_name[0] != '\0' ? report->site : stored->site;
+    status->paths = (struct member_paths){
+        .report.check = report->paths.check.id != 0 ? report->paths.check : stored->paths.report.check};
+    for (size_t i = 0; i < plan->count; i++) {
+        const struct prefix lan = site_address_lan(&plan->peers[i].address);
+        const size_t family = site_family_index(&lan.addr);
+        const struct prefix own = site_address_lan(&status->site.addresses[family]);
+        const struct prefix former = site_address_lan(&stored->site.addresses[family]);
+        if (prefix_equal(&own, &former)) /* The observations say nothing about paths to another LAN. */
+            record_peer(&lan, &report->paths, &stored->paths, status);
+    }
+}

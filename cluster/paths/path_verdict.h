@@ -1,0 +1,12 @@
+/* path_verdict.h - judges the paths and sites of a map while it is being built. */
+#ifndef CLUSTER_PATHS_PATH_VERDICT_H
+#define CLUSTER_PATHS_PATH_VERDICT_H
+
+#include "cluster/paths/path_map.h"
+
+/* Combines what the routers of both sites have reported. */
+void path_gather_evidence(const struct path_site *to, struct path *path);
+/* Requires the evidence of every path. */
+void path_judge_map(struct path_map *map, uint32_t now_s);
+
+#endif
