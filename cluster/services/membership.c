@@ -114,14 +114,15 @@ static bool process_update(struct cluster *c, err_t err, const struct raft_node_
 /* Starts the probe if necessary. Returns E_AGAIN while it is in progress, then the result of check_change. */
 static err_t advance_probe(struct cluster *c, uint64_t raft_id, enum raft_member role)
 {
-    struct probe *current = &c->services->membership.probe;
+    struct membership_probe *current = &c->services->membership.probe;
     if (current->index == 0 || current->raft_id != raft_id || current->role != role) {
         static const uint8_t empty[8];
         struct raft_node_update update;
         uint64_t now_ms = node_mono_ms(c);
         err_t err = raft_node_submit(c->raft, now_ms, ENTRY_BARRIER, BYTES_OF(empty), &update);
         if (process_update(c, err, &update))
-            *current = (struct probe){update.first_index, raft_id, role, now_ms + membership_probe_ms(c)};
+            *current =
+                (struct membership_probe){update.first_index, raft_id, role, now_ms + membership_probe_ms(c)};
         return E_AGAIN;
     }
     if (raft_node_commit(c->raft) < current->index)

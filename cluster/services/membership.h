@@ -25,7 +25,7 @@ struct removal {
     uint64_t number; /* of the request or the forwarded command */
 };
 
-struct probe {
+struct membership_probe {
     uint64_t index; /* of its log entry; 0 if no probe is in progress */
     uint64_t raft_id;
     enum raft_member role; /* that the server is to have */
@@ -35,7 +35,7 @@ struct probe {
 /* Reset in each term. If a server has left Raft's configuration but has a row, the next leader re-adds it. */
 struct membership {
     uint64_t term;
-    struct probe probe;
+    struct membership_probe probe;
     struct removal queue[REMOVAL_QUEUE_MAX]; /* queue[0] is in progress. */
     size_t count;
     bool removing_row; /* CMD_NODE_REMOVE for queue[0] is in flight. */
