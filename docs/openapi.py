@@ -11,7 +11,7 @@ BASIC = {"int": {"type": "integer"}, "text": {"type": "string"}, "bool": {"type"
          "object": {}}
 PARAMETERS = {"g": "Group name", "identity": "Member identity, as shown in the member list", "node": "Key server node ID",
               "member": "Member address", "n": "Revision or operation number", "token": "Token name"}
-TAGS = (("/v1/branches", "groups"),
+TAGS = (("/v1/branches", "groups"), ("/v1/network", "groups"), ("/v1/paths", "groups"),
         ("/v1/groups", "groups"), ("/v1/members", "groups"), ("/v1/overview", "groups"), ("/v1/cluster", "cluster"), ("/v1/policy", "policy"),
         ("/v1/tokens", "access"), ("/v1/audit", "access"), ("/v1/user", "access"), ("/v1/", "server"), ("/", "server"))
 

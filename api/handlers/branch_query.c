@@ -8,6 +8,7 @@
 
 #include "api/handlers/handlers.h"
 #include "api/handlers/paging.h"
+#include "api/inventory/router_labels.h"
 #include "api/inventory/router_name.h"
 #include "api/inventory/router_sites.h"
 #include "api/view/view.h"
@@ -95,11 +96,12 @@ json_t *branch_query_cursor(const struct branch_query *query, const struct branc
 
 bool branch_query_read(struct branch_query *out, struct call *call, struct reply *reply)
 {
-    static const char *const names[] = {"limit", "cursor", "group", "q", "name",
-                                        "state", "cause",  "sort",  NULL};
+    static const char *const names[] = {"limit", "cursor", "group", "q",     "name",
+                                        "state", "cause",  "sort",  "label", NULL};
     const char *cause = parameter(call, "cause");
     *out = (struct branch_query){.text = parameter(call, "q"),
                                  .name = request_parameter(call->request, "name"),
+                                 .label = parameter(call, "label"),
                                  .cause = cause != NULL ? health_cause_find(cause) : CAUSE_NONE,
                                  .limit = PAGE_DEFAULT};
     if (handler_refuses_query(call, reply, names) || !paging_read_limit(call, reply, PAGE_MAX, &out->limit))
@@ -111,6 +113,9 @@ bool branch_query_read(struct branch_query *out, struct call *call, struct reply
     else if (cause != NULL && out->cause == CAUSE_NONE)
         reply_problem(reply, PROBLEM_BAD_REQUEST,
                       "cause: expected the name of a health cause, such as absent");
+    else if (out->label != NULL && strchr(out->label, '=') == NULL)
+        reply_problem(reply, PROBLEM_BAD_REQUEST,
+                      "label: expected key=value, or key= for the routers without that label");
     else if (!read_sort(out, parameter(call, "sort")))
         reply_problem(
             reply, PROBLEM_BAD_REQUEST,
@@ -149,11 +154,18 @@ static bool has_text(const struct router *router, const char *wanted)
     return strcasestr(text, wanted) != NULL;
 }
 
+static bool has_label(const struct router *router, const char *label)
+{
+    const struct bytes key = {(const uint8_t *)label, strcspn(label, "=")};
+    return bytes_equal(router_label(router, key), bytes_of_text(label + key.len + 1));
+}
+
 static bool is_selected(const struct branch_query *query, const struct survey *survey,
                         const struct router *router)
 {
     return (query->name == NULL || router->name_kind != NAME_NONE) &&
            (query->text == NULL || router->is_site_match || has_text(router, query->text)) &&
+           (query->label == NULL || has_label(router, query->label)) &&
            survey_is_in_group(survey, router, query->group_id);
 }
 

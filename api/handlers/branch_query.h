@@ -27,6 +27,7 @@ struct branch_place {
 
 struct branch_query {
     const char *text, *name; /* NULL: any */
+    const char *label;       /* as key=value; NULL: any */
     uint32_t group_id;       /* 0: any */
     unsigned states;         /* a set of enum health_state, and of the attention bit; 0: any */
     enum health_cause cause; /* CAUSE_NONE: any */

@@ -4,6 +4,7 @@
 #include "api/handlers/branch_listings.h"
 #include "api/handlers/handlers.h"
 #include "api/handlers/router_call.h"
+#include "api/inventory/router_sites.h"
 #include "api/view/view.h"
 #include "api/view/view_doc.h"
 
@@ -17,11 +18,24 @@ static json_t *labels_json(struct bytes encoded)
     return labels;
 }
 
-static json_t *status_json(const struct survey *survey, const struct router *router,
+static json_t *networks_json(const struct router_networks *networks)
+{
+    char text[PREFIX_TEXT_MAX];
+    json_t *lists[] = {json_array(), json_array(), json_array()};
+    for (const struct site_network *n = networks->all; n < networks->all + networks->count; n++)
+        lists[n->protection] =
+            view_append(lists[n->protection], json_string(prefix_format(&n->prefix, text)));
+    return json_pack("{s:o, s:o, s:o, s:i}", "encrypted", lists[SITE_ENCRYPTED], "partly_encrypted",
+                     lists[SITE_PARTLY_ENCRYPTED], "cleartext", lists[SITE_CLEARTEXT], "omitted",
+                     (int)networks->omitted);
+}
+
+static json_t *status_json(struct survey *survey, const struct router *router,
                            const struct router_settings *settings)
 {
     static const char *const origins[] = {"provisioned", "enrolled", "policy"};
     struct router_registration registration;
+    struct router_networks networks;
     json_t *registered = json_array();
     for (size_t i = 0; i < survey->group_count; i++)
         if ((router->registered >> i & 1) != 0)
@@ -32,11 +46,15 @@ static json_t *status_json(const struct survey *survey, const struct router *rou
                         : must_enrol            ? "not-enrolled"
                                                 : "not-registered";
     survey_read_registration(router, &registration);
-    return json_pack("{s:s, s:o, s:b, s:b, s:s, s:o, s:o}", "state", state, "registered_in", registered,
-                     "has_key", settings->has_key, "provisioned", settings->origin == ORIGIN_PROVISIONED,
-                     "origin", origins[settings->origin], "member",
+    router_sites_read_networks(survey, router, &networks);
+    const bool has_site = networks.host_name[0] != '\0';
+    return json_pack("{s:s, s:o, s:b, s:b, s:s, s:o, s:o, s:s*, s:o*}", "state", state, "registered_in",
+                     registered, "has_key", settings->has_key, "provisioned",
+                     settings->origin == ORIGIN_PROVISIONED, "origin", origins[settings->origin], "member",
                      registration.identity.len != 0 ? view_identity(&registration.identity) : json_null(),
-                     "modified", view_time(settings->branch.modified_ms));
+                     "modified", view_time(settings->branch.modified_ms), "host_name",
+                     has_site ? networks.host_name : NULL, "networks",
+                     has_site ? networks_json(&networks) : NULL);
 }
 
 static json_t *branch_json(struct survey *survey, const struct router *router,

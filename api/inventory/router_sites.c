@@ -1,6 +1,7 @@
 #include "api/inventory/router_sites.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "api/inventory/survey_internal.h"
 #include "cluster/state/ks_rows.h"
@@ -25,11 +26,26 @@ struct router *router_sites_owner(struct survey *survey, uint32_t group_id, cons
     return find_owner(survey, group_id, member, NULL);
 }
 
+const struct router *router_sites_representative(struct survey *survey, const struct path_site *site)
+{
+    const struct router *found = NULL;
+    for (size_t i = 0; i < site->router_count; i++) {
+        const struct identity identity = path_router_identity(&site->routers[i]);
+        const struct router *router = router_sites_owner(survey, site->group_id, &identity);
+        if (router != NULL && site->routers[i].is_active)
+            return router;
+        found = found != NULL ? found : router;
+    }
+    return found;
+}
+
+/* This must not search the set of routers, because a continued listing has valid rows only for its page. */
 bool router_sites_read(struct survey *survey, const struct router *router, size_t group,
                        struct status_record *out)
 {
     const uint32_t group_id = survey->groups[group]->record.id;
     struct router_registration registration;
+    struct member_record member;
     struct bytes row;
     if ((router->registered & group_bit(group)) == 0)
         return false;
@@ -37,7 +53,38 @@ bool router_sites_read(struct survey *survey, const struct router *router, size_
     const struct row_key key = member_row_key(group_id, &registration.identity);
     return ks_rows_get(survey->txn, TABLE_REPORT, key, &row) == E_OK &&
            status_record_decode(out, row) == E_OK && out->status.site.host_name[0] != '\0' &&
-           find_owner(survey, group_id, &out->identity, &out->status) == router;
+           ks_rows_get_member_record(survey->txn, TABLE_MEMBER, key, &member) == E_OK &&
+           member_judge_owns_report(survey->health, &member, &out->status);
+}
+
+static void add_networks(struct router_networks *list, const struct site *site)
+{
+    struct site_network network;
+    size_t omitted = site->omitted;
+    for (size_t cursor = 0; site_next_network(site, &cursor, &network);) {
+        size_t at = 0;
+        while (at < list->count && !prefix_equal(&list->all[at].prefix, &network.prefix))
+            at++;
+        if (at < list->count)
+            list->all[at].protection = MAX(list->all[at].protection, network.protection);
+        else if (at < ROUTER_NETWORK_MAX)
+            list->all[list->count++] = network;
+        else
+            omitted++;
+    }
+    list->omitted = MAX(list->omitted, omitted);
+    memcpy(list->host_name, site->host_name, sizeof(list->host_name));
+}
+
+void router_sites_read_networks(struct survey *survey, const struct router *router,
+                                struct router_networks *out)
+{
+    struct status_record report;
+    out->host_name[0] = '\0';
+    out->count = out->omitted = 0;
+    for (size_t group = 0; group < survey->group_count; group++)
+        if (router_sites_read(survey, router, group, &report))
+            add_networks(out, &report.status.site);
 }
 
 static unsigned rank_of(const struct host_router *entry)

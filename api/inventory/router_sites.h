@@ -6,8 +6,16 @@
 #define API_INVENTORY_ROUTER_SITES_H
 
 #include "api/inventory/survey.h"
+#include "cluster/paths/path_map.h"
 
-enum { HOST_ROUTER_MAX = 16 };
+enum { HOST_ROUTER_MAX = 16, ROUTER_NETWORK_MAX = 64 };
+
+/* What a router reports in all of its groups. A network has the best protection that any group gives it. */
+struct router_networks {
+    char host_name[SITE_HOST_NAME_MAX]; /* empty if it reports no site */
+    struct site_network all[ROUTER_NETWORK_MAX];
+    size_t count, omitted;
+};
 
 /* A router has one entry for each group in which it reports the network. */
 struct host_router {
@@ -31,6 +39,10 @@ err_t router_sites_mark(struct survey *survey, const char *text) MUST_USE;
 
 /* Returns the router that a member represents. NULL if the member is gone or superseded. */
 struct router *router_sites_owner(struct survey *survey, uint32_t group_id, const struct identity *member);
+/* Returns the router by which a site is named, preferably an active one. NULL if all are gone. */
+const struct router *router_sites_representative(struct survey *survey, const struct path_site *site);
+void router_sites_read_networks(struct survey *survey, const struct router *router,
+                                struct router_networks *out);
 /* Reads the router's report in the group at this position of the survey. False if it describes no site. */
 bool router_sites_read(struct survey *survey, const struct router *router, size_t group,
                        struct status_record *out);

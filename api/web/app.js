@@ -11,6 +11,7 @@ import { listUrl, redirectOf } from './links.js';
 import { auditPage, eventsPage } from './log.js';
 import { operationsPage } from './operations.js';
 import { headline, overviewPage, problems } from './overview.js';
+import { pathsPage } from './paths.js';
 import { policyPage } from './policy.js';
 import { ksctlHint, mark, second } from './words.js';
 
@@ -18,7 +19,7 @@ import { ksctlHint, mark, second } from './words.js';
 
 /** @type {Record<string, (place: Place) => import('./dom.js').Child>} */
 const PAGES = { '': overviewPage, branch: branchPage, policy: policyPage, events: eventsPage, audit: auditPage,
-    operations: operationsPage, branches: branchesPage, acl: aclPage };
+    operations: operationsPage, branches: branchesPage, acl: aclPage, paths: pathsPage };
 /**
  * Who may what, by the act; all others are for OPERATORS.
  * @type {Record<string, string[]>}
@@ -124,6 +125,7 @@ addEventListener('input', ({ target }) => {
     const field = /** @type {HTMLInputElement} */ (target);
     if (field.id === 'draft') { draftOf('/v1/policy').edit(field.value); draw(); }
     if (field.dataset.row) { editAcl(field); draw(); }
+    if (field.id === 'network-label') location.replace(`#/?${new URLSearchParams({ label: field.value })}`);
     if (target !== find) return;
     const { path, query } = address();
     if (path.join('/') === 'branches') location.replace(listUrl({ ...query, q: find.value, cursor: '' })); // One step in the history, not one for each letter.
@@ -152,5 +154,6 @@ addEventListener('keydown', (event) => {
     find.select();
 });
 addEventListener('redraw', draw);
+addEventListener('resize', draw);
 setInterval(step, 1000);
 step();

@@ -4,6 +4,7 @@ import { act, look } from './data.js';
 import { h } from './dom.js';
 import { draftOf } from './draft.js';
 import { confirmationText, outcomeView } from './outcome.js';
+import { PATH_ACTS } from './paths.js';
 import { clock, many, mark, shortList } from './words.js';
 
 /** @typedef {import('./dom.js').Child} Child */
@@ -33,6 +34,7 @@ const at = (name) => `/v1/groups/${encodeURIComponent(name)}`;
 /** @type {Record<string, (on: string) => Question | Promise<Question>>} */
 const ACTS = {
     ...BRANCH_ACTS,
+    ...PATH_ACTS,
     rekey(name) {
         const g = group(name), hit = many(g?.members ?? 0, 'member'), used = g?.keys.find((k) => k.use === 'in-use');
         const sick = g?.troubles.filter((t) => !['absent', 'departed'].includes(t.trouble)).reduce((n, t) => n + t.members, 0) ?? 0;

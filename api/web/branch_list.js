@@ -3,14 +3,14 @@ import { branchButtons, evictionsView } from './branches.js';
 import { clusterNow, look, problemOf } from './data.js';
 import { h, table } from './dom.js';
 import { branchLink, listLink, queryOf } from './links.js';
-import { STATES, clock, count, labelsText, many, span, stateMark, timesIn } from './words.js';
+import { STATES, clock, count, labelsText, many, networksView, span, stateMark, timesIn } from './words.js';
 
 /** @typedef {import('./types.js').Branch} Branch */
 /** @typedef {import('./types.js').BranchList} BranchList */
 /** @typedef {import('./links.js').Filter} Filter */
 
 /** The headings, each with its sort key if it has one. */
-const COLUMNS = [['Branch', 'identity'], ['Site', 'site'], ['Health', 'state'], ['Cause'], ['Groups'], ['Backend', 'backend'], ['Version', 'version'],
+const COLUMNS = [['Branch', 'identity'], ['Site', 'site'], ['Health', 'state'], ['Cause'], ['Networks'], ['Groups'], ['Backend', 'backend'], ['Version', 'version'],
     ['Last contact', 'last_contact'], ['']];
 
 /** @type {BranchList | null} The previous list stays until the next one arrives, or the page would flicker at each letter of a search. */
@@ -28,10 +28,12 @@ function headings(filter) {
 function row(b, filter, now) {
     const { state, cause, summary, reason } = b.health, labels = labelsText(b.labels);
     return h('tr',
-        h('th', { scope: 'row' }, branchLink(b.identity), b.address && b.address !== b.identity && h('div.quiet', b.address)),
+        h('th', { scope: 'row' }, branchLink(b.identity), b.address && b.address !== b.identity && h('div.quiet', b.address),
+            b.status.host_name && h('div.quiet', { title: 'Reported host name' }, b.status.host_name)),
         h('td.site', b.site || null, labels !== '' && h('div.quiet', labels)),
         h('td.state', stateMark(state)),
         h('td.why', cause && listLink({ ...filter, state: '', cause }, summary), state !== 'healthy' && h('div.quiet', timesIn(reason))),
+        h('td.networks', b.status.networks && networksView(b.status.networks, 1)),
         h('td', b.groups.join(', ') || null),
         h('td', b.backend),
         h('td', b.version),
@@ -44,7 +46,8 @@ function stateTabs(filter, counts) {
     const all = Object.keys(STATES).reduce((sum, state) => sum + counts[state], 0), chosen = filter.state ?? '';
     return h('p.tabs', { role: 'group', 'aria-label': 'State' }, Object.entries({ '': 'All', attention: 'Needs attention', ...STATES }).map(([state, label]) =>
         listLink({ ...filter, state, cause: '' }, `${label} ${count(state ? counts[state] : all)}`, state === chosen && !filter.cause)),
-    filter.cause && listLink({ ...filter, cause: '' }, `Cause: ${filter.cause} ✕`, true));
+    filter.cause && listLink({ ...filter, cause: '' }, `Cause: ${filter.cause} ✕`, true),
+    filter.label && listLink({ ...filter, label: '' }, `Label: ${filter.label} ✕`, true));
 }
 
 /** @param {Filter} filter @param {import('./types.js').Group[]} groups */
@@ -70,9 +73,9 @@ function removedPage(cursor) {
 }
 
 /** @param {import('./types.js').Place} place */
-export function branchesPage({ path: [, which], query: { q, group, state, cause, sort, cursor } }) {
+export function branchesPage({ path: [, which], query: { q, group, state, cause, label, sort, cursor } }) {
     if (which === 'removed') return removedPage(cursor);
-    const filter = { q, group, state, cause, sort }, path = `/v1/branches?${queryOf({ ...filter, cursor })}`, now = clusterNow();
+    const filter = { q, group, state, cause, label, sort }, path = `/v1/branches?${queryOf({ ...filter, cursor })}`, now = clusterNow();
     /** @type {BranchList | null} */
     const answer = look(path), problem = problemOf(path), list = problem ? null : answer ?? previous;
     /** @type {import('./types.js').Group[]} */

@@ -3,7 +3,8 @@ import { branchButtons, evictionsView } from './branches.js';
 import { clusterNow, look, lookEvents, problemOf } from './data.js';
 import { h } from './dom.js';
 import { branchLink, listLink, queryOf } from './links.js';
-import { CREDENTIALS, STATES, clock, count, labelsText, many, mark, span, stateMark, timesIn } from './words.js';
+import { branchPathsView } from './paths.js';
+import { CREDENTIALS, STATES, clock, count, labelsText, many, mark, networksView, span, stateMark, timesIn } from './words.js';
 
 /** @typedef {import('./types.js').Branch} Branch */
 /** @typedef {import('./types.js').Member} Member */
@@ -92,10 +93,13 @@ function branchView(b) {
         h('p.lead', remedy),
         h('div', [...new Set([b.identity, member])].map(barsView)),
         h('div.registrations', b.status.registered_in.map((group) => registrationView(b, group))),
+        h('div', b.status.networks && branchPathsView(b.identity)),
         h('div.columns',
             h('section', h('h2', 'Details'), facts({
                 Groups: h('span', b.groups.map((group, i) => [i > 0 && ', ', listLink({ group }, group)]), b.groups.length === 0 && 'none'),
                 Address: b.address && h('code', b.address),
+                'Host name': b.status.host_name,
+                Networks: b.status.networks && networksView(b.status.networks, Infinity),
                 'Member identity': member !== b.identity && member,
                 Origin: ORIGINS[b.status.origin],
                 Credential: CREDENTIALS[b.credential],

@@ -1,7 +1,7 @@
 // dom.js - elements and their renewal. A view is a function that returns elements; it keeps nothing.
 // Text becomes text nodes only, so what members and users wrote can never be markup.
 
-const SVG = new Set(['svg', 'rect', 'path', 'line', 'text', 'title']);
+const SVG = new Set(['svg', 'g', 'rect', 'path', 'line', 'text', 'title']);
 
 /** @typedef {string | number | boolean | null | undefined | Node} Leaf */
 /** @typedef {Leaf | Leaf[] | (Leaf | Leaf[])[]} Child */

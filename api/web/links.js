@@ -14,8 +14,8 @@ export const listLink = (filter, text, current) => h('a', { 'aria-current': curr
 
 /** @param {string} name Any name that the API prints for the router. */
 const branchUrl = (name) => `#/branch/${encodeURIComponent(name)}`;
-/** @param {string} name */
-export const branchLink = (name) => h('a', { href: branchUrl(name) }, name);
+/** @param {string} name @param {string} [text] */
+export const branchLink = (name, text = name) => h('a', { href: branchUrl(name) }, text);
 
 /**
  * Returns the current URL for one that release 0.4.0 used, or null.

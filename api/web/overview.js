@@ -1,8 +1,9 @@
-// overview.js - the first page. In this order: is all well, and if not, what and since when; the branches by state; the key servers;
+// overview.js - the first page. In this order: is all well, and if not, what and since when; the branches by state; the network; the key servers;
 // what the keys of each group are doing; the branches that need attention, with the next step; the inactive ones.
 import { clusterNow, isLost, link, look, problemOf } from './data.js';
 import { h } from './dom.js';
 import { branchLink, listLink } from './links.js';
+import { networkView } from './network.js';
 import { lastOf, operationView } from './operations.js';
 import { SIGN_OF, STATES, clock, count, ksctlHint, madeBy, many, mark, milliseconds, moment, second, span, stateMark, timesIn } from './words.js';
 
@@ -47,11 +48,15 @@ function subject(p, { identity, address, site, server }) {
  * A peer that fails to register is in the branch list only if it is a known router.
  * @param {Problem} p @param {string} text
  */
-const causeLink = (p, text) => (p.group || p.scope === 'member' || p.examples.some((e) => e.site) ? listLink({ group: p.group ?? '', cause: p.cause }, text) : text);
+function causeLink(p, text) {
+    if (p.scope === 'path') return h('a', { href: `#/paths?state=${p.cause === 'path-mtu' ? 'limited' : 'broken'}` }, text);
+    return p.group || p.scope === 'member' || p.examples.some((e) => e.site) ? listLink({ group: p.group ?? '', cause: p.cause }, text) : text;
+}
 
 /** @param {Problem} p */
 function affected(p) {
     if (p.scope === 'server' || p.scope === 'group') return h('span', p.examples.map((e) => [...subject(p, e), `: ${timesIn(e.detail)}. `]), p.remedy);
+    if (p.scope === 'path') return h('span', causeLink(p, many(p.count, 'path')), ` in ${p.group}`);
     const all = many(p.count, 'member');
     return h('span', p.count === 1 ? subject(p, p.examples[0]) : causeLink(p, all),
         p.group && ` of ${p.group}`, p.network && `, all in ${p.network}`);
@@ -255,10 +260,12 @@ const attention = (title, list, none) => h('section',
             p.examples.map((e) => h('li', subject(p, e), h('span.quiet', ` ${e.detail}`))),
             p.count > p.examples.length && h('li', causeLink(p, `${count(p.count - p.examples.length)} more`))))));
 
-export function overviewPage() {
-    const list = problems(), inactive = picture().health?.inactive ?? [];
-    return [verdict(list), h('div', branchesView(), serversView()), groupsView(),
+/** @param {import('./types.js').Place} place */
+export function overviewPage({ query: { label } }) {
+    const list = problems(), inactive = picture().health?.inactive ?? [], size = picture().health?.branches?.total ?? 0;
+    return [verdict(list), h('div', branchesView(), size > 0 && networkView(label, size), serversView()), groupsView(),
         attention('Branches that need attention', list.filter((p) => p.scope === 'member'), 'None. Branches with a problem are listed here with a suggested fix.'),
+        list.some((p) => p.scope === 'path') && attention('Paths that need attention', list.filter((p) => p.scope === 'path'), ''),
         attention('Failed registrations', list.filter((p) => p.scope === 'registration'), 'None in the last ten minutes.'),
         inactive.length > 0 && attention('Inactive branches', inactive, ''),
         [...list, ...inactive].some((p) => p.remedy.includes('ksctl')) && h('p.quiet.more', 'Run the ', h('code', 'ksctl'), ' commands on a key server or its Docker host.')];

@@ -39,11 +39,25 @@ export interface Member {
 }
 export interface Branch {
     identity: string; credential: 'enrolment' | 'psk' | 'certificate'; groups: string[]; site: string; labels: Record<string, string>;
-    status: { state: string; registered_in: string[]; provisioned: boolean; origin: 'provisioned' | 'enrolled' | 'policy'; member: string | null };
+    status: { state: string; registered_in: string[]; provisioned: boolean; origin: 'provisioned' | 'enrolled' | 'policy'; member: string | null;
+        host_name?: string; networks?: Networks };
     health: { state: string; cause: string | null; summary: string | null; remedy: string | null; reason: string; since: string | null; evidence_age_s: number | null };
     address: string | null; backend: string | null; version: string | null; last_contact: string | null;
 }
 export interface BranchList { total: number; counts: Record<string, number>; branches: Branch[]; next: string | null }
+export interface Networks { encrypted: string[]; partly_encrypted: string[]; cleartext: string[]; omitted: number }
+export interface Network {
+    label: string; labels: string[]; areas: { node: number; value: string; values: number; counts: Record<string, number> }[];
+    branches: { node: number; area: number; identity: string; site: string; host_name: string; state: string }[];
+    links: { from: number; to: number; broken: number; limited: number; site_fault: boolean }[];
+}
+export interface PathSite { branch: string; site: string; network: string }
+export interface Path { group: string; from: PathSite; to: PathSite; state: string; largest_packet: number | null; since: string | null; site_fault: boolean }
+export interface PathList { total: number; counts: Record<string, number>; paths: Path[] }
+export interface PathCheck {
+    group: string; ok: boolean | null; summary: string; shared_key: boolean | null;
+    directions: { from: string; to: string; acl: string; protected: boolean | null; state: string; largest_packet: number | null; detail: string; remedy: string | null }[];
+}
 export interface Traffic { text: string }
 export interface Coverage {
     loses_protection: boolean; complete: boolean;

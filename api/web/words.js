@@ -47,7 +47,7 @@ export function span(ms) {
 export const milliseconds = (n) => `${count(n).replace('-', '−')} ms`;
 
 /** A state is a sign, a word and a colour, in this order of importance. */
-const SIGNS = { bad: '✕', warn: '▲', good: '✓', wait: '○', none: '–' };
+export const SIGNS = { bad: '✕', warn: '▲', good: '✓', wait: '○', none: '–' };
 /** @param {State} state @param {...Child} words */
 export const mark = (state, ...words) =>
     h(`span.mark.${state}`, h('span.sign', { 'aria-hidden': 'true' }, SIGNS[state]), ' ', ...words);
@@ -76,6 +76,17 @@ export const ksctlHint = (words) => h('span', h('code', `ksctl ${words}`), ' on 
 export const CREDENTIALS = { enrolment: 'Enrolment token', certificate: 'Certificate', psk: 'Existing pre-shared key' };
 /** @param {Record<string, string>} labels */
 export const labelsText = (labels) => Object.entries(labels).map((label) => label.join('=')).join(', ');
+
+/**
+ * The networks that a branch reports, by their protection.
+ * @param {import('./types.js').Networks} networks @param {number} shown How many of each kind are listed.
+ */
+export function networksView({ encrypted, partly_encrypted: partly, cleartext, omitted }, shown) {
+    const line = (/** @type {string} */ tag, /** @type {string} */ kind, /** @type {string[]} */ list) => list.length > 0
+        && h('div', h(tag, kind), ' ', list.slice(0, shown).join(', '), list.length > shown && ` +${list.length - shown}`);
+    return [line('span.quiet', 'Encrypted', encrypted), line('b', 'Partly encrypted', partly), line('b', 'Cleartext', cleartext),
+        omitted > 0 && h('div.quiet', `${count(omitted)} more not reported`), encrypted.length + partly.length + cleartext.length === 0 && 'none'];
+}
 
 /** @type {Record<string, State>} */
 export const SIGN_OF = { healthy: 'good', inactive: 'none', unknown: 'wait', degraded: 'warn', failed: 'bad' };

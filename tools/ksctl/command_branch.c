@@ -270,6 +270,22 @@ static enum exit_code list(struct ksctl *k, json_t **out)
     return code;
 }
 
+/* The JSON form has no paths, so that it remains a valid body for PUT. */
+static enum exit_code show(struct ksctl *k, json_t **out)
+{
+    enum exit_code code = command_send(k, NULL, out);
+    if (code != EXIT_DONE || k->json || !is_there(*out, "status.networks"))
+        return code;
+    json_t *query = json_string("?limit=1000"), *found = NULL;
+    add_parameter(k, &query, "branch", text_at(*out, "identity"));
+    const struct client_request request = {PATH_paths, .query = json_string_value(query)};
+    code = query != NULL ? client_send(k->client, request, &found) : EXIT_USAGE;
+    json_object_set(*out, "paths", json_object_get(found, "paths"));
+    json_decref(found);
+    json_decref(query);
+    return code;
+}
+
 static void print_removal(struct ksctl *k, const json_t *result)
 {
     const json_t *evictions = value_at(result, "evictions");
@@ -397,10 +413,11 @@ const struct command branch_commands[] = {
      "                 -KEY reverses the order\n"
      "  --removed      list the removed routers instead",
      "branch list --state attention --sort site", .run = list, .print = print_list, .flags = USES_GROUP},
-    {"branch list TEXT [--state STATE] [--sort KEY]", "Find routers by identity, site or label",
+    {"branch list TEXT [--state STATE] [--sort KEY]", "Find routers by name, label or a host's address",
      "branch list region=north", .run = list, .print = print_list, .flags = USES_GROUP},
-    {"branch show ROUTER", "Show a router and its health\n" ROUTER_HELP, "branch show 10.1.13.2",
-     .route = PATH_branch, .render = render_branch, .name = NAME_ROUTER},
+    {"branch show ROUTER", "Show a router's health, networks and paths\n" ROUTER_HELP,
+     "branch show 10.1.13.2", .route = PATH_branch, .run = show, .render = render_branch,
+     .name = NAME_ROUTER},
     {"branch remove ROUTER [--wait]",
      "Revoke a router's access to all groups\n" ROUTER_HELP "\n"
      "With --wait, exits with 0 only when the keys that the router holds are\n"

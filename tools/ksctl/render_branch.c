@@ -1,13 +1,15 @@
 /* render_branch.c - the branch list, one branch and a router's verdict, as text. */
 #include <string.h>
 
+#include "base/addr.h"
 #include "tools/ksctl/ksctl.h"
 
 enum {
     CELL_MAX = 8192, /* enough for the names of all groups */
     WIDTH_MAX = 40,  /* A longer cell, such as a certificate subject, shifts only its own row. */
     SECONDS_LEN = sizeof("2026-12-24T18:00:00") - 1,
-    COLUMN_MAX = 8,
+    COLUMN_MAX = 10,
+    REPORTED_COLUMNS = 2, /* The last ones appear only if a branch has reported its site. */
 };
 
 struct column {
@@ -15,10 +17,22 @@ struct column {
 };
 
 static const struct column columns[COLUMN_MAX] = {
-    {"Identity", "identity"}, {"Health", "health.state"}, {"Cause", "health.cause"},
-    {"Backend", "backend"},   {"Version", "version"},     {"Last contact", "last_contact"},
-    {"Groups", "groups"},     {"Site", "site"},
+    {"Identity", "identity"},
+    {"Health", "health.state"},
+    {"Cause", "health.cause"},
+    {"Backend", "backend"},
+    {"Version", "version"},
+    {"Last contact", "last_contact"},
+    {"Groups", "groups"},
+    {"Site", "site"},
+    {"Host name", "status.host_name"},
+    {"Networks", "status.networks"},
 };
+
+static const struct {
+    const char *field, *word;
+} protections[] = {
+    {"encrypted", "encrypted"}, {"partly_encrypted", "partly encrypted"}, {"cleartext", "cleartext"}};
 
 /* A 0.4.0 server reports no health. */
 static const struct column older_columns[] = {
@@ -26,11 +40,33 @@ static const struct column older_columns[] = {
     {"Site", "site"},
 };
 
+/* Names the first network of each kind, and counts the others. */
+static const char *networks_cell(const json_t *networks, char out[CELL_MAX])
+{
+    static const char separator[] = ", ";
+    int len = 0;
+    for (size_t i = 0; i < ARRAY_LEN(protections); i++) {
+        const json_t *list = value_at(networks, protections[i].field);
+        const char *first = json_string_value(json_array_get(list, 0));
+        if (first != NULL)
+            len += snprintf(out + len, CELL_MAX - (size_t)len, "%s%s %.*s", separator, protections[i].word,
+                            PREFIX_TEXT_MAX, first);
+        if (json_array_size(list) > 1)
+            len += snprintf(out + len, CELL_MAX - (size_t)len, " +%zu", json_array_size(list) - 1);
+    }
+    if (number_at(networks, "omitted") > 0)
+        len += snprintf(out + len, CELL_MAX - (size_t)len, "%s%lld not reported", separator,
+                        (long long)number_at(networks, "omitted"));
+    return len > 0 ? out + strlen(separator) : "-";
+}
+
 /* Joins a list with commas. An empty value is shown as "-". */
 static const char *cell(const json_t *branch, const char *path, char out[CELL_MAX])
 {
     const json_t *list = value_at(branch, path);
     const char *text = text_at(branch, path);
+    if (strcmp(path, "status.networks") == 0)
+        return networks_cell(list, out);
     if (strcmp(path, "last_contact") == 0 && *text != '\0')
         snprintf(out, CELL_MAX, "%.*sZ", (int)SECONDS_LEN, text);
     else
@@ -43,6 +79,15 @@ static const char *cell(const json_t *branch, const char *path, char out[CELL_MA
     return out[0] != '\0' ? out : "-";
 }
 
+/* Counts UTF-8 characters, so that a site's name does not shift the columns after it. */
+static size_t width_of(const char *text)
+{
+    size_t width = 0;
+    for (; *text != '\0'; text++)
+        width += ((unsigned char)*text & 0xc0) != 0x80;
+    return width;
+}
+
 static void print_table(FILE *out, const json_t *branches, const struct column *table, size_t count)
 {
     char text[CELL_MAX];
@@ -50,17 +95,18 @@ static void print_table(FILE *out, const json_t *branches, const struct column *
     for (size_t c = 0; c + 1 < count; c++) {
         size_t width = strlen(table[c].heading);
         for (size_t i = 0; i < json_array_size(branches); i++) {
-            const size_t len = strlen(cell(json_array_get(branches, i), table[c].path, text));
+            const size_t len = width_of(cell(json_array_get(branches, i), table[c].path, text));
             width = len > width && len <= WIDTH_MAX ? len : width;
         }
         widths[c] = (int)width;
     }
     for (size_t row = 0; row <= json_array_size(branches); row++)
-        for (size_t c = 0; c < count; c++)
-            fprintf(out, "%-*s%s", widths[c],
-                    row == 0 ? table[c].heading
-                             : cell(json_array_get(branches, row - 1), table[c].path, text),
+        for (size_t c = 0; c < count; c++) {
+            const char *value =
+                row == 0 ? table[c].heading : cell(json_array_get(branches, row - 1), table[c].path, text);
+            fprintf(out, "%-*s%s", widths[c] + (int)(strlen(value) - width_of(value)), value,
                     c + 1 < count ? "  " : "\n");
+        }
 }
 
 void render_branch_counts(FILE *out, const json_t *counts)
@@ -79,8 +125,11 @@ void render_branch_counts(FILE *out, const json_t *counts)
 void render_branches(FILE *out, const json_t *response, bool with_counts)
 {
     const json_t *branches = value_at(response, "branches"), *counts = value_at(response, "counts");
+    bool has_reports = false;
+    for (size_t i = 0; i < json_array_size(branches) && !has_reports; i++)
+        has_reports = is_there(json_array_get(branches, i), "status.networks");
     if (counts != NULL)
-        print_table(out, branches, columns, ARRAY_LEN(columns));
+        print_table(out, branches, columns, COLUMN_MAX - (has_reports ? 0 : REPORTED_COLUMNS));
     else
         print_table(out, branches, older_columns, ARRAY_LEN(older_columns));
     fprintf(out, "%zu in total", json_array_size(branches));
@@ -112,6 +161,34 @@ static void print_field(FILE *out, const char *label, const json_t *branch, cons
         fprintf(out, "%-14s: %s\n", label, cell(branch, path, text));
 }
 
+static void print_networks(FILE *out, const json_t *networks)
+{
+    for (size_t i = 0; i < ARRAY_LEN(protections); i++) {
+        const json_t *list = value_at(networks, protections[i].field);
+        for (size_t n = 0; n < json_array_size(list); n++)
+            fprintf(out, "Network       : %s %s\n", json_string_value(json_array_get(list, n)),
+                    protections[i].word);
+    }
+    if (number_at(networks, "omitted") > 0)
+        fprintf(out, "Network       : %lld more not reported; see 'gm-agent status' on the router\n",
+                (long long)number_at(networks, "omitted"));
+}
+
+static void print_paths(FILE *out, const json_t *paths)
+{
+    for (size_t i = 0; i < json_array_size(paths); i++) {
+        const json_t *path = json_array_get(paths, i);
+        fprintf(out, "Path          : %s (%s) -> %s (%s) in %s: %s", text_at(path, "from.branch"),
+                text_at(path, "from.network"), text_at(path, "to.branch"), text_at(path, "to.network"),
+                text_at(path, "group"), text_at(path, "state"));
+        if (is_there(path, "largest_packet"))
+            fprintf(out, ", up to %lld bytes", (long long)number_at(path, "largest_packet"));
+        if (is_there(path, "since"))
+            fprintf(out, ", since %s", text_at(path, "since"));
+        fputc('\n', out);
+    }
+}
+
 void render_branch(FILE *out, const json_t *branch)
 {
     char text[CELL_MAX];
@@ -122,6 +199,7 @@ void render_branch(FILE *out, const json_t *branch)
     render_verdict(out, branch);
     print_field(out, "Last contact", branch, "last_contact");
     print_field(out, "Address", branch, "address");
+    print_field(out, "Host name", branch, "status.host_name");
     print_field(out, "Backend", branch, "backend");
     print_field(out, "Version", branch, "version");
     print_field(out, "Credential", branch, "credential");
@@ -133,6 +211,8 @@ void render_branch(FILE *out, const json_t *branch)
     print_field(out, "Modified", branch, "status.modified");
     json_object_foreach(json_object_get(branch, "labels"), key, value)
         fprintf(out, "Label         : %s=%s\n", key, json_string_value(value));
+    print_networks(out, value_at(branch, "status.networks"));
+    print_paths(out, value_at(branch, "paths"));
     if (strcmp(text_at(branch, "status.state"), "not-enrolled") == 0 && group != NULL)
         fprintf(out, "Next step     : ksctl enrol command %s %s\n", group, text_at(branch, "identity"));
 }
