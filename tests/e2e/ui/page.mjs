@@ -143,6 +143,7 @@ await check('from elsewhere one signs in, and a viewer may look alone', async ()
     await there.getByRole('button', { name: 'Sign in' }).click();
     await there.getByText('ada (viewer) at').waitFor();
     if (await there.getByRole('button', { name: 'Rekey G1…' }).isEnabled()) throw new Error('a viewer may rekey');
+    if (await there.getByRole('button', { name: 'Check path…' }).isEnabled()) throw new Error('a viewer may check a path');
     await page.evaluate(() => fetch('/v1/tokens/ada/revoke', { method: 'POST' }));
     await there.clock.runFor(30e3);
     await there.getByLabel('Token').waitFor(); // revoked while the page is open
