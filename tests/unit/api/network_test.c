@@ -230,7 +230,7 @@ static void paths_are_listed_worst_first(void **state)
     expect(state, "/v1/paths?state=broken,limited&limit=1", "total", NULL, "3");
     expect(state, "/v1/paths?state=broken", "counts", NULL,
            "{'broken':2,'limited':1,'accepted':0,'unverified':1,'works':96}");
-    expect(state, "/v1/paths?group=G2", "total", NULL, "0");
+    expect(state, "/v1/paths?group=vpn%202%2F%C3%A9", "total", NULL, "0");
     expect(state, "/v1/paths?branch=Site1", "paths", "state", "['limited','unverified']");
     expect_problem(state, "/v1/paths?state=broken,", 400, "bad-request");
     expect_problem(state, "/v1/paths?branch=Atlantis", 404, "no-such-branch");
