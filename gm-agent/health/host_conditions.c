@@ -1,5 +1,8 @@
 #include "gm-agent/health/host_conditions.h"
 
+#include <stdio.h>
+#include <string.h>
+
 #include "gm-agent/datapath/packet/selector_text.h"
 
 static void find_interfaces(const struct host_sample *sample, struct condition_list *out)
@@ -95,17 +98,31 @@ static bool is_silent(const struct host_sample *sample, const struct host_eviden
             sample->traffic.at_ms >= evidence->access_ms + PATH_PROBE_ROUND_MS + (2 * round_ms));
 }
 
+/* True if the key servers would report that this site's ESP is lost, and can tell which site is at fault. */
+static bool is_monitored(const struct agent *agent)
+{
+    for (size_t i = 0; i < agent->paths.count; i++)
+        if (agent->paths.neighbours[i].plan.is_monitored &&
+            agent->paths.neighbours[i].seen.sending == SENDING_YES)
+            return true;
+    return false;
+}
+
 static void find_paths(const struct host_sample *sample, const struct host_evidence *evidence,
                        struct condition_list *out)
 {
     char host[ADDR_TEXT_MAX];
     const struct path_probe *probe = sample->probe;
-    bool all_silent = agent_has_access(sample->agent, sample->traffic.at_ms);
+    char silent[GM_PROBE_MAX * sizeof(", 255.255.255.255")] = "";
+    size_t silent_count = 0;
     if (probe == NULL)
         return;
     for (const struct path_target *target = probe->targets; target < probe->targets + probe->count;
          target++) {
-        all_silent = all_silent && is_silent(sample, evidence, target);
+        const size_t len = strlen(silent);
+        if (is_silent(sample, evidence, target))
+            snprintf(silent + len, sizeof(silent) - len, "%s%s", silent_count++ != 0 ? ", " : "",
+                     addr_format(&target->addr, host));
         if (target->verdict == PATH_BLACK_HOLE)
             condition_add(
                 out, COND_BLACK_HOLE,
@@ -113,14 +130,14 @@ static void find_paths(const struct host_sample *sample, const struct host_evide
                 "dropped",
                 addr_format(&target->addr, host), target->measured_mtu, target->known_mtu);
     }
-    if (all_silent && !evidence->receives_esp)
+    if (silent_count == 0 || !agent_has_access(sample->agent, sample->traffic.at_ms))
+        return;
+    if (silent_count == probe->count && !evidence->receives_esp && !is_monitored(sample->agent))
         condition_add(out, COND_PROBES_SILENT,
                       "no ESP is received, and no host in datapath.probe answers, such as %s",
                       addr_format(&probe->targets[0].addr, host));
-    else if (all_silent)
-        condition_add(out, COND_PROBES_ONE_WAY,
-                      "ESP arrives, but no host in datapath.probe answers, such as %s",
-                      addr_format(&probe->targets[0].addr, host));
+    else
+        condition_add(out, COND_PROBES_ONE_WAY, "hosts in datapath.probe do not answer: %s", silent);
 }
 
 static void find_sequence_lead(const struct host_sample *sample, struct condition_list *out)
@@ -179,7 +196,7 @@ static void find_traffic(const struct host_sample *sample, const struct host_evi
 {
     const struct condition_list *standing = &evidence->watch.standing;
     const struct gm_keys *keys = &sample->agent->keys;
-    const bool expects_esp = keys->group_mode != GROUP_MODE_RECEIVE_ONLY &&
+    const bool expects_esp = !is_monitored(sample->agent) && keys->group_mode != GROUP_MODE_RECEIVE_ONLY &&
                              gm_keys_mode(keys) != GROUP_MODE_RECEIVE_ONLY &&
                              !(sample->probe != NULL && (evidence->receives_esp || sample->probe_answered));
     for (size_t i = 0; i < standing->count; i++)

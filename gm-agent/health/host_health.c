@@ -78,7 +78,9 @@ static unsigned find_passages(const struct host_health *health, const struct hos
                               const unsigned *metered)
 {
     unsigned seen = metered != NULL ? *metered : 0;
-    if (metered == NULL && traffic_moved(&health->previous, &sample->traffic, DP_ENCAPS) != 0)
+    if (traffic_moved(&health->previous, &sample->traffic, DP_ENCAPS) == 0)
+        seen &= ~PASSAGE_BIT(PASSAGE_ESP_OUT); /* The meter also sees the ESP of path probes. */
+    else if (metered == NULL)
         seen |= SEEN_OUTBOUND;
     if (metered == NULL && traffic_moved(&health->previous, &sample->traffic, DP_DECAPS) != 0)
         seen |= SEEN_INBOUND | PASSAGE_BIT(PASSAGE_ARRIVED);

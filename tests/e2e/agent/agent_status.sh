@@ -39,6 +39,7 @@ for n in 1 2 3; do
     netlab_gm_conf $n 10.1.11.2 10.1.12.2
     echo "report_interval_s = 5; request_timeout_s = 2; retry_max_s = 2; state_file = \"$PWD/state$n/file\";" >> gm$n.conf
 done
+edit_agents 's/^datapath = {/& path_probes = "off";/' 1
 echo 'protocol = "gikev2";' >> gm2.conf
 check "without an agent, the exit status is 3" [ "$(agent 1 status 2> /dev/null; echo $?)" = 3 ]
 mkdir state2 state3
@@ -64,7 +65,7 @@ check "a firewall that drops protected traffic fails" both_say 2 2 router-blocks
 netlab_in gm2 nft delete table inet fw
 check "a protected network behind the LAN is enough" is_healthy 3
 check "the repaired firewall is noticed" is_healthy 2
-check "a site that only pings a dead host is unknown" both_say 1 3 no-replies no-replies
+check "without path probes, a site that only pings a dead host is unknown" both_say 1 3 no-replies no-replies
 netlab_stop ping
 netlab_in gm2 ip address flush dev lan0 scope global
 netlab_in h3 ip link set eth0 down

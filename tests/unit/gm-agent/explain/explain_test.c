@@ -409,13 +409,16 @@ static void probes_that_no_host_answers(void **state)
     struct world *w = world_registered(1);
     struct path_probe silent = {.count = 2, .targets = {{.verdict = PATH_SILENT, .since_ms = w->now_ms}}};
     probe = &silent;
+    silent.targets[0].addr = addr_v4(192, 168, 14, 10);
     silent.targets[1].verdict = PATH_CLEAR;
-    is(w, AGENT_HEALTHY);
+    is(w, AGENT_UNKNOWN);
+    warns_at(w, STEP_ESP, "do not answer: 192.168.14.10");
     silent.targets[1] = silent.targets[0];
+    silent.targets[1].addr = addr_v4(192, 168, 15, 10);
     is(w, AGENT_FAILED);
     now[DP_DECAPS].count = 1;
     is(w, AGENT_UNKNOWN);
-    warns_at(w, STEP_ESP, "ESP arrives, but no host in datapath.probe answers");
+    warns_at(w, STEP_ESP, "do not answer: 192.168.14.10, 192.168.15.10");
     world_close(w);
 }
 

@@ -64,7 +64,10 @@ static const struct scenario scenarios[] = {
     {COND_FRAGMENTS, .fragments_lost = true},
     /* Forwarded traffic disproves a suspicion, but the router's own does not. */
     {NO_CONDITION, .outside_acl = true, .passages = PASSAGE_BIT(PASSAGE_FORWARDED_IN)},
-    {COND_ROUTER_ADVICE, .has_finding = true, .finding = FINDING_BLOCKS, .passages = ~0U},
+    {COND_ROUTER_ADVICE, .has_finding = true, .finding = FINDING_BLOCKS, .passages = ~0U,
+     .counters = COUNTER(ENCAPS) | COUNTER(DECAPS)},
+    {COND_ROUTER_BLOCKS, .has_finding = true, .finding = FINDING_BLOCKS,
+     .passages = ~0U}, /* only probes leave */
     {COND_UNPROTECTED, .outside_acl = true, .counters = COUNTER(ENCAPS) | COUNTER(DECAPS)},
     {NO_CONDITION, .path = PATH_CLEAR, .counters = COUNTER(ENCAPS)},
     /* Display-only counts neither raise nor clear a condition. */
@@ -197,6 +200,34 @@ static void a_member_without_a_key_fails_although_only_the_host_counts_its_drops
     world_close(w);
 }
 
+static enum agent_condition first_condition(void)
+{
+    struct condition_list list;
+    host_health_conditions(&health, &sample, &list);
+    return list.count != 0 ? list.items[0].id : NO_CONDITION;
+}
+
+static void silence_is_left_to_the_key_servers_only_on_a_monitored_path(void **state)
+{
+    (void)state;
+    for (int has_target = 0; has_target < 2; has_target++) {
+        struct world *w = open_host();
+        const struct scenario s = {.counters = COUNTER(ENCAPS),
+                                   .path = has_target ? PATH_SILENT : PATH_UNKNOWN};
+        const enum agent_condition alone = has_target ? COND_PROBES_SILENT : COND_ONE_WAY;
+        struct gm_neighbour *neighbour = &w->agent.paths.neighbours[0];
+        assert_int_equal(run(w, &s, SETTLE_PERIODS), alone);
+        w->agent.paths.count = 1;
+        neighbour->seen.reception = RECEPTION_GOOD; /* This says nothing about the outbound direction. */
+        assert_int_equal(first_condition(), alone);
+        neighbour->plan.is_monitored = true;
+        assert_int_equal(first_condition(), has_target ? COND_PROBES_ONE_WAY : NO_CONDITION);
+        neighbour->seen.sending = SENDING_UNABLE;
+        assert_int_equal(first_condition(), alone);
+        world_close(w);
+    }
+}
+
 static void a_requested_inspection_follows_the_one_in_progress(void **state)
 {
     (void)state;
@@ -218,6 +249,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_condition_is_raised_reported_and_cleared),
         cmocka_unit_test(a_member_without_a_key_fails_although_only_the_host_counts_its_drops),
+        cmocka_unit_test(silence_is_left_to_the_key_servers_only_on_a_monitored_path),
         cmocka_unit_test(a_requested_inspection_follows_the_one_in_progress),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -5,6 +5,7 @@
 #include <netinet/in.h>
 
 #include "base/rng.h"
+#include "gm-agent/router/router_site.h"
 #include "tests/lib/test.h"
 
 enum { ROUNDS = 3000, HOST_BITS = 4, HOSTS = 1 << HOST_BITS, ACL_MAX = 5, DENY_MAX = 2 };
@@ -260,6 +261,67 @@ static void a_lan_without_an_address_needs_another_way_to_its_hosts(void **state
     assert_string_equal(found()->empty_lan, "");
 }
 
+static struct site described(void)
+{
+    struct site site = {0};
+    router_site_describe(&check, found(), &site);
+    return site;
+}
+
+static void assert_probes_from(const char *address, unsigned bits)
+{
+    char text[ADDR_TEXT_MAX];
+    const struct site site = described();
+    assert_string_equal(addr_format(&site.addresses[0].addr, text), address);
+    assert_int_equal(site.addresses[0].bits, bits);
+}
+
+static void probes_use_a_stable_address_on_the_largest_protected_lan(void **state)
+{
+    (void)state;
+    permit("192.168.0.0/16", "192.168.0.0/16");
+    attach(LINK_WAN, net("192.168.0.0/22"));
+    config.lan_count = 0;
+    assert_probes_from("192.168.0.0", 32);
+    config.lan_count = 1;
+    attach(LINK_LAN, net("10.0.0.0/8"));
+    assert_probes_from("none", 0);
+    attach(LINK_LAN, net("192.168.8.0/30"));
+    attach(LINK_LAN, net("192.168.15.0/24"));
+    attach(LINK_LAN, net("192.168.14.0/24"));
+    attach(LINK_LAN, net("192.168.14.0/24"));
+    topology.addresses[4].secondary = true;
+    topology.addresses[5].local = addr_v4(192, 168, 14, 2);
+    assert_probes_from("192.168.14.2", 24);
+    topology.addresses[5].spans_sites = true;
+    assert_probes_from("192.168.14.2", 32);
+    topology.links[5].running = false;
+    assert_probes_from("192.168.15.0", 24);
+}
+
+static void a_full_report_keeps_connected_and_cleartext_networks_in_any_order(void **state)
+{
+    (void)state;
+    enum { ROUTES = 100 };
+    struct site sites[2];
+    struct site_network network;
+    permit("10.0.0.0/8", "10.0.0.0/8");
+    attach(LINK_LAN, net("10.200.0.0/24"));
+    routes.count = ROUTES;
+    for (size_t reversed = 0; reversed < 2; reversed++) {
+        for (int i = 0; i < ROUTES; i++)
+            routes.networks[reversed ? ROUTES - 1 - i : i] =
+                (struct prefix){addr_v4(i == 0 ? 172 : 10, 16, (uint8_t)i, 0), 24};
+        sites[reversed] = described();
+    }
+    assert_true(site_equal(&sites[0], &sites[1]));
+    assert_int_equal(sites[0].omitted, 1 + ROUTES - 48);
+    assert_true(site_find_network(&sites[0], &topology.addresses[0].local, &network));
+    assert_int_equal(network.protection, SITE_ENCRYPTED);
+    assert_true(site_find_network(&sites[0], &routes.networks[ROUTES - 1].addr, &network));
+    assert_int_equal(network.protection, SITE_CLEARTEXT);
+}
+
 int main(void)
 {
     static struct rng_seeded seeded;
@@ -272,6 +334,9 @@ int main(void)
         cmocka_unit_test_setup(one_protected_route_is_found_among_many, clear_router),
         cmocka_unit_test_setup(a_lan_is_down_if_no_protected_network_is_reachable, clear_router),
         cmocka_unit_test_setup(a_lan_without_an_address_needs_another_way_to_its_hosts, clear_router),
+        cmocka_unit_test_setup(probes_use_a_stable_address_on_the_largest_protected_lan, clear_router),
+        cmocka_unit_test_setup(a_full_report_keeps_connected_and_cleartext_networks_in_any_order,
+                               clear_router),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
