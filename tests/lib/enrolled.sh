@@ -7,6 +7,7 @@
 #   AGENT_SETTINGS=handwritten   the file of deploy/netlab.sh and SIGTERM, for a whole script or for one call
 #   use_backend BACKEND N...     another backend
 #   open_on_sigterm N...         no close_on_exit, so that "netlab_stop gmN TERM" empties the kernel, for a clean start or a reboot
+#   without_path_probes N...     no routine probes, for exact counts of ESP or for the conditions that replace them
 #   forget_keys NAME             no handover from the stopped agent, as after a reboot or an older release
 
 # A unit that runs a command when it stops needs more than a signal here.
@@ -57,5 +58,6 @@ edit_agents() { # SED_SCRIPT N...
     for n in "${@:2}"; do sed -i "$1" "$NETLAB_DIR/gm$n.conf"; done
 }
 use_backend() { edit_agents "s/backend = \"[a-z]*\"/backend = \"$1\"/" "${@:2}"; }
+without_path_probes() { edit_agents 's/^datapath = {/& path_probes = "off";/' "$@"; }
 forget_keys() { rm -f "$NETLAB_DIR/$1.sock.keys"; }
 open_on_sigterm() { edit_agents 's/ close_on_exit = true;//' "$@"; }

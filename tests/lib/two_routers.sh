@@ -157,7 +157,7 @@ build_network() {
 table ip provider {
     set paths { type ifname . ifname; flags dynamic; }
     chain broken { type filter hook prerouting priority 0; }
-    chain forward { type filter hook forward priority 0; ip protocol esp ip length 1000-1500 add @paths { iifname . oifname }; }
+    chain forward { type filter hook forward priority 0; ip protocol esp ip length 1000-1200 add @paths { iifname . oifname }; }
 }
 NFT
 }

@@ -88,6 +88,7 @@ check "another run changes nothing" changes_nothing
 check "check mode predicts no change" changes_nothing --check
 check "the agents and their keys are the same" same_value "$(agents)" "$before"
 
+on gm1 'sed -i "s/^datapath = {/& path_probes = \"off\";/" /etc/quorate/gm-agent.conf && systemctl restart gm-agent'
 on gm2 'systemctl disable --now gm-agent 2> /dev/null'
 netlab_start stream h1 ping -n -q -i 0.2 -c 3000 192.168.14.10
 check "branch 1 reports that the stopped site does not reply" netlab_wait 120 lacks_replies

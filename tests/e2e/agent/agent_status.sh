@@ -39,7 +39,7 @@ for n in 1 2 3; do
     netlab_gm_conf $n 10.1.11.2 10.1.12.2
     echo "report_interval_s = 5; request_timeout_s = 2; retry_max_s = 2; state_file = \"$PWD/state$n/file\";" >> gm$n.conf
 done
-edit_agents 's/^datapath = {/& path_probes = "off";/' 1
+without_path_probes 1
 echo 'protocol = "gikev2";' >> gm2.conf
 check "without an agent, the exit status is 3" [ "$(agent 1 status 2> /dev/null; echo $?)" = 3 ]
 mkdir state2 state3

@@ -75,7 +75,7 @@ restart() { # DATAPATH_SETTINGS
 
 e2e_start 7200 86400
 netlab_in gm2 nft 'add table ip seen; add counter ip seen packets_in; add chain ip seen arrive { type filter hook prerouting priority raw; }
-                   add rule ip seen arrive ip protocol esp counter name packets_in'
+                   add rule ip seen arrive ip daddr 192.168.14.10 ip protocol esp counter name packets_in'
 require "the sites exchange traffic" netlab_wait 30 netlab_in h1 ping -c 1 -W 0.3 192.168.14.10
 netlab_in h1 ip address add 192.168.13.11/32 dev lo
 PHONE=192.168.13.11 check "another host's unmarked voice overtakes the backlog of the sending agent" overtakes 1 0

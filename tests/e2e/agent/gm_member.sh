@@ -88,7 +88,7 @@ check "a killed one leaves its rules: nothing goes out in clear" [ "$(rules)" = 
 netlab_capture wan2 wan gm1
 netlab_in h1 ping -q -c 3 -i 0.05 -W 1 192.168.14.10 > /dev/null
 netlab_stop wan2 INT
-check "indeed nothing does" [ "$(netlab_count "$NETLAB_DIR/wan2.pcap" 'net 192.168.0.0/16')" = 0 ]
+check "indeed nothing does" [ "$(netlab_count "$NETLAB_DIR/wan2.pcap" 'net 192.168.0.0/16 and not (esp and src 192.168.14.1)')" = 0 ]
 netlab_gm_conf 1 10.1.11.99 10.1.11.2 # the first one does not exist
 open_on_sigterm 1
 sed -i '$ a request_timeout_s = 2;' "$NETLAB_DIR/gm1.conf"

@@ -47,7 +47,7 @@ check "dropped ESP shows before it affects the health" names gm1 'ESP packets se
 # In one step: a repeat of the rekey would slip through between two.
 filter 'flush chain ip lab way; add rule ip lab way ip daddr 10.1.13.2 udp dport 848 drop'
 asks gm3 'keeps retransmitting rekey 1 .[0-9]+ times'
-check "packets under a key that is not here" names gm1 '192.168.14.10 is sending with an unknown SPI'
+check "packets under a key that is not here" names gm1 '192.168.1[45].10? is sending with an unknown SPI'
 check "acknowledgements that are blocked" told gm3
 filter 'flush chain ip lab way; add rule ip lab way ip daddr 10.1.13.2 udp dport 848 @th,208,8 33 drop'
 check "rekeys that are blocked" names gm1 'rekey 1 did not arrive'

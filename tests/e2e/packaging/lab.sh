@@ -64,7 +64,7 @@ read_only() { refuses_write && refuses_write "${as[@]}"; }
 explains() { grep -A 2 'No traffic is encrypted' screen | grep -qiE "$1"; }
 encrypts() { # The first four packets between the hosts on a router's WAN interface are ESP.
     ! grep -A 2 'No traffic is encrypted' screen && : > capture || return
-    nsenter -t "$(pgrep -ox gm-agent)" -n timeout 90 tcpdump -nl --immediate-mode -c 4 -i wan0 ip and net 192.168.0.0/16 2>&1 | cat > capture &
+    nsenter -t "$(pgrep -ox gm-agent)" -n timeout 90 tcpdump -nl --immediate-mode -c 4 -i wan0 ip and host 192.168.13.10 2>&1 | cat > capture &
     eventually grep -q 'listening on' capture && lab ping && wait $! && [ "$(grep -c ' ESP(' capture)" = 4 ]
 }
 renders() {

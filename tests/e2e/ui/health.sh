@@ -205,6 +205,7 @@ build_network() {
         netlab_gm_conf "$n" 10.1.11.2
         sed -i "s/^local = { address = [^;]*/local = { address = \"$(address_of "$n")\"/" "gm$n.conf"
         echo 'report_interval_s = 5; request_timeout_s = 3; retry_max_s = 4;' >> "gm$n.conf"
+        without_path_probes "$n" # Each row must have a single cause.
         ((n >= 20)) || continue
         sed -i 's/^datapath.*/datapath = { backend = "none"; };/' "gm$n.conf"
         netlab_in crowd ip address add "$(address_of "$n")" dev wan0

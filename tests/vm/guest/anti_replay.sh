@@ -574,6 +574,7 @@ sed -i 's|retransmit_s = 10;|retransmit_s = 2;|; s|short_lifetimes = false|short
 echo 'cluster = { listen = "10.1.11.2"; priority = 100; };' >> "$lab/ksd1.conf"
 for site in 1 2 3 4; do
     netlab_gm_conf $site 10.1.11.2 10.1.12.2 10.1.21.2
+    without_path_probes $site # Every rejected packet must be one of the copies.
     new_boot_id $site
     : > "$lab/gm$site.log"
     printf '\0' > "$lab/gm$site.pause"

@@ -59,7 +59,7 @@ check "ECMP delivers every packet" [ "$(seen h2 eth0 'udp dst port 9' burst)" = 
 netlab_stop second
 is_shared() { [ "$1" -gt 0 ] && [ "$1" -lt 28 ]; }
 for family in ip ip6; do
-    check "and $family uses both uplinks" is_shared "$(netlab_count "$NETLAB_DIR/second.pcap" "$family proto 50")"
+    check "and $family uses both uplinks" is_shared "$(netlab_count "$NETLAB_DIR/second.pcap" "$family proto 50 and $not_probes")"
 done
 
 ping_start flow4 1 2 250 0.1

@@ -144,7 +144,9 @@ let_go() {
     done
 }
 rules='nftables table was changed externally; restored' policies='SAs and .*restored'
-# seen NAMESPACE DEVICE FILTER COMMAND...: how many packets that match are on the device while the command runs.
+# Path probes are the ESP between the routers' LAN addresses.
+not_probes='not (ip proto 50 and dst net 192.168.0.0/16 and ip[15] = 1 and ip[19] = 1) and not (ip6 proto 50 and ip6[20:4] = 1 and ip6[36:4] = 1)'
+# seen NAMESPACE DEVICE FILTER COMMAND...: how many packets that match, other than path probes, are on the device while the command runs.
 seen() {
     local ns=$1 device=$2 filter=$3
     shift 3
@@ -152,7 +154,7 @@ seen() {
     netlab_capture seen "$ns" "$device"
     "$@" > /dev/null 2>&1
     netlab_stop seen
-    netlab_count "$NETLAB_DIR/seen.pcap" "$filter"
+    netlab_count "$NETLAB_DIR/seen.pcap" "($filter) and $not_probes"
 }
 try_ping() { netlab_in h1 ping -q -p $payload -c "${1:-3}" -i 0.2 -W 1 "${@:2}" "$(host 2)" > /dev/null; }
 # reqid N DIRECTION: by which the kernel finds the SAs of a site's policies.

@@ -21,7 +21,7 @@ start_all 1 2 3
 
 to_wan() { ip -n "$(netlab_ns gm1)" route replace 192.168.14.0/24 via "$1"; }
 from_wan() { ip -n "$(netlab_ns wan)" route replace 192.168.13.0/24 via "$1"; }
-esp_on() { netlab_in gm1 timeout 3 tcpdump -n -c 1 -i "$1" -Q "$2" ip proto 50 > /dev/null 2>&1; }
+esp_on() { netlab_in gm1 timeout 3 tcpdump -n -c 1 -i "$1" -Q "$2" "ip proto 50 and $not_probes" > /dev/null 2>&1; }
 # by DEVICE DIRECTION: ESP is seen there while h1 pings h2.
 by() {
     netlab_start flow h1 ping -q -i 0.1 -c 30 192.168.14.10

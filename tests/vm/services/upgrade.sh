@@ -9,7 +9,7 @@ both_ping() { pings 1 2 && router_pings; }
 # Omits what depends on history: the agent alternates between two ranges of priorities, and keeps a route of another scope.
 kernel_state() {
     { at gm1 'rule show; route show table all; xfrm policy list'; gm1 ip -6 rule; gm1 nft -s list ruleset; gm1 ls /sys/class/net; } |
-        sed -E 's/(dir out priority) [0-9]+/\1/; s/^84[0-9]{2}://; s/goto 84[0-9]{2}/goto/; s/ scope link//' | sort
+        sed -E '/set probes/,/^\t}/d; s/(dir out priority) [0-9]+/\1/; s/^84[0-9]{2}://; s/goto 84[0-9]{2}/goto/; s/ scope link//' | sort
 }
 state_is() { kernel_state | diff "$1" -; }
 
