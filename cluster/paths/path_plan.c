@@ -12,6 +12,13 @@ static bool has_router(const struct path_site *site, const struct ks_member *mem
     return false;
 }
 
+/* If this holds, missing replies to the hosts' traffic say nothing new about the site's own paths. */
+static bool is_monitored(const struct path *in, const struct path *out)
+{
+    return in->has_worked && in->state != PATH_BROKEN && out->reception != RECEPTION_SILENT &&
+           (out->has_worked || !in->from->is_active);
+}
+
 static struct path_peer describe_peer(const struct path_site *site, const struct path *in,
                                       const struct path_report *stored)
 {
@@ -22,6 +29,7 @@ static struct path_peer describe_peer(const struct path_site *site, const struct
                               .short_only = !in->from->is_active && in->reception == RECEPTION_SILENT,
                               .is_limited = at < stored->count &&
                                             stored->observations[at].reception == RECEPTION_SHORT_ONLY,
+                              .is_monitored = is_monitored(in, out),
                               .burst_has_sizes = out->is_suspected && out->reception == RECEPTION_SHORT_ONLY,
                               .burst_id = out->is_suspected ? out->fault_s : 0,
                               .query_id = in->is_suspected && in->is_burst_sent ? in->fault_s : 0};

@@ -31,6 +31,7 @@ void path_plan_write(struct writer *w, const struct path_plan *plan)
         write_u8(w, peer->tick_s);
         write_u8(w, peer->short_only);
         write_u8(w, peer->is_limited);
+        write_u8(w, peer->is_monitored);
         write_u8(w, peer->burst_has_sizes);
         write_u32(w, peer->burst_id);
         write_u32(w, peer->query_id);
@@ -52,6 +53,7 @@ void path_plan_read(struct reader *r, struct path_plan *out)
         peer->tick_s = read_u8(r);
         peer->short_only = read_at_most(r, 1);
         peer->is_limited = read_at_most(r, 1);
+        peer->is_monitored = read_at_most(r, 1);
         peer->burst_has_sizes = read_at_most(r, 1);
         peer->burst_id = read_u32(r);
         peer->query_id = read_u32(r);

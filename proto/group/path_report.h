@@ -13,7 +13,7 @@ enum {
     PATH_PEER_MAX = SITE_FAMILIES * PATH_NEIGHBOUR_MAX,
     PATH_TICK_S_MAX = 15,
     PATH_REPORT_LEN_MAX = 1 + (PATH_PEER_MAX * (SITE_ADDRESS_LEN_MAX + 12)) + 14,
-    PATH_PLAN_LEN_MAX = 1 + (PATH_PEER_MAX * (SITE_ADDRESS_LEN_MAX + 12)) + SITE_ADDRESS_LEN_MAX + 7,
+    PATH_PLAN_LEN_MAX = 1 + (PATH_PEER_MAX * (SITE_ADDRESS_LEN_MAX + 13)) + SITE_ADDRESS_LEN_MAX + 7,
 };
 
 /* What a member receives from another site. */
@@ -39,6 +39,7 @@ struct path_peer {
     uint8_t tick_s;              /* between two short probes, in both directions */
     bool short_only;             /* The site is down, so routine full-size probes would be wasted. */
     bool is_limited;      /* Its stored reception is RECEPTION_SHORT_ONLY, which a restarted agent resumes. */
+    bool is_monitored;    /* Both directions have worked, and still do unless that site is down. */
     bool burst_has_sizes; /* The burst has probes of many lengths, instead of short ones. */
     uint32_t burst_id;    /* 0: none */
     uint32_t query_id;    /* 0: none */
