@@ -4,6 +4,43 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "proto/group/coverage.h"
+
+static bool stop_walk(void *context, const struct coverage_region *region)
+{
+    (void)context;
+    (void)region;
+    return false;
+}
+
+/* True if b is proven to encrypt every packet that a does. */
+static bool is_subset(struct coverage_acl a, struct coverage_acl b)
+{
+    enum { COMPARISON_MAX = 1000000 };
+    return coverage_subtract(a, b, &(struct coverage_walk){stop_walk, NULL, COMPARISON_MAX});
+}
+
+enum check_acl path_check_acl(const struct group_config *config, const struct prefix *from,
+                              const struct prefix *to)
+{
+    struct selector pair = {.src = *from, .dst = *to}, entries[POLICY_SELECTOR_MAX];
+    struct coverage_acl acl = {entries, 0};
+    pair.src.addr.family = pair.dst.addr.family = MAX(from->addr.family, to->addr.family);
+    if (pair.src.addr.family == 0)
+        return CHECK_ACL_UNKNOWN;
+    for (size_t i = 0; i < config->selector_count; i++) {
+        if (!selector_meets(&config->selectors[i], &pair))
+            continue;
+        entries[acl.count] = selector_intersection(&config->selectors[i], &pair);
+        entries[acl.count++].deny = config->selectors[i].deny;
+    }
+    if (is_subset(acl, (struct coverage_acl){entries, 0}))
+        return CHECK_ACL_NONE;
+    if (is_subset((struct coverage_acl){&pair, 1}, acl))
+        return CHECK_ACL_ALL;
+    return from->addr.family == to->addr.family ? CHECK_ACL_PART : CHECK_ACL_UNKNOWN;
+}
+
 const struct path_check *path_check_find(const struct ks_state *state, uint64_t id)
 {
     for (size_t i = 0; i < state->path_check_count; i++)
@@ -160,8 +197,11 @@ err_t ks_apply_path_check(struct ks_apply *a, const struct cmd_path_check *c)
                    : E_EXISTS;
     }
     if (state->path_check_count == PATH_CHECK_MAX) {
-        if (a->now_ms < state->path_checks[0]->started_ms + PATH_CHECK_KEPT_MS)
+        const uint64_t kept_until_ms = state->path_checks[0]->started_ms + PATH_CHECK_KEPT_MS;
+        if (a->now_ms < kept_until_ms) {
+            a->result->revision = kept_until_ms - a->now_ms;
             return E_LIMIT;
+        }
         ks_write_delete(a, TABLE_PATH_CHECK, audit_row_key(state->path_checks[0]->id));
         free(state->path_checks[0]);
         KS_ARRAY_REMOVE(state->path_checks, state->path_check_count, 0);

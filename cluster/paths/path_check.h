@@ -14,6 +14,10 @@ enum {
     PATH_CHECK_KEPT_MS = 60000, /* at least; with PATH_CHECK_MAX, this limits the rate of checks */
 };
 
+/* A zeroed prefix stands for hosts whose addresses are unknown. */
+enum check_acl path_check_acl(const struct group_config *config, const struct prefix *from,
+                              const struct prefix *to);
+
 const struct path_check *path_check_find(const struct ks_state *state, uint64_t id);
 /* Returns the result of the router that sent probes, or else of any that has reported, or else NULL. */
 const struct path_check_result *path_check_sender(const struct check_end *end);
@@ -27,7 +31,7 @@ struct path_check_order path_check_order_for(const struct ks_state *state, const
 
 /* Sets result->revision to the ID of the new check, or of an identical one that is running.
  * E_EXISTS  A router is busy with the check result->revision.
- * E_LIMIT   The rate limit is reached. */
+ * E_LIMIT   The rate limit allows the next check in result->revision milliseconds. */
 err_t ks_apply_path_check(struct ks_apply *a, const struct cmd_path_check *c) MUST_USE;
 /* Copies the result from the member's new report into the check that it belongs to. */
 void path_check_record_report(const struct ks_apply *a, const struct ks_member *member);

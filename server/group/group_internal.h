@@ -94,6 +94,7 @@ struct group_manager {
     struct list_hints list_hints;
     group_wake_fn wake_gdoi;
     struct paths paths;
+    uint64_t check_wake_ms; /* earliest time to wake the agents of path checks again */
     struct confirmations {
         uint8_t entries[CONFIRMATION_BATCH_BYTES]; /* of the next KEYS_CONFIRMED */
         size_t len;
@@ -224,5 +225,8 @@ void postponement_log(const struct ks_group *group);
 
 /* deleted_group.c: returns an empty directive unless the report is for a deleted group. */
 struct key_directive deleted_group_directive(const struct core *core, const struct member_report *report);
+
+/* check_wake.c */
+void check_wake_tick(struct core *core, uint64_t *next_ms);
 
 #endif

@@ -98,6 +98,7 @@ void group_manager_tick(struct core *core, uint64_t *next_ms)
         certificate_tick(core);
         postponement_tick(core);
         rekey_tick(core, next_ms);
+        check_wake_tick(core, next_ms);
         confirmation_tick(core, next_ms);
         cluster_list_tick(core, &core->manager->list_hints, next_ms);
         minority_tick(core);

@@ -7,6 +7,7 @@
 #include "cluster/keys/anti_replay.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/timing.h"
+#include "cluster/paths/path_check.h"
 #include "cluster/paths/path_plan.h"
 #include "cluster/state/ks_report_time.h"
 #include "proto/group/member_report.h"
@@ -288,6 +289,8 @@ bool member_status_report(struct core *core, const struct identity *sender, cons
     if (member != NULL)
         path_plan_make(paths_current_map(core, &core->manager->paths), member, &answer.plan);
     answer.has_plan = member != NULL && report.has_site && core_is_ready(core);
+    if (answer.has_plan)
+        answer.plan.check = path_check_order_for(core_state(core), member, core_cluster_now(core));
     if (member != NULL &&
         (!replicate(core, group, member, sender, &report, &answer.plan) || calendar_lags(core)))
         answer.report_soon = true;

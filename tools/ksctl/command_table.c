@@ -57,7 +57,7 @@ const struct command *command_at(size_t index)
     static const struct command *const tables[] = {
         gdoi_commands,     status_commands, tech_commands,    server_commands, keys_commands,
         branch_commands,   member_commands, cluster_commands, policy_commands, access_commands,
-        upstream_commands, trace_commands,  explain_commands, follow_commands};
+        upstream_commands, trace_commands,  explain_commands, path_commands,   follow_commands};
     for (size_t i = 0; i < ARRAY_LEN(tables); i++)
         for (const struct command *command = tables[i]; command->words != NULL; command++)
             if (index-- == 0)
@@ -87,7 +87,7 @@ static const char overview[] =
     "usage: ksctl COMMAND [OPTIONS]\n"
     "\n"
     "Monitor       status, show    Show health, groups, members, keys and logs\n"
-    "Troubleshoot  explain, debug, undebug  Diagnose a router; set debug logging\n"
+    "Troubleshoot  explain, path, debug, undebug  Diagnose a router or a path\n"
     "Policy        policy          Show, apply, compare or roll back the policy\n"
     "Routers       branch          List, show, add or remove (revoke) routers\n"
     "              enrol, members  Enrol a router with 'enrol command'; manage bars\n"
