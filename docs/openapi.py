@@ -10,7 +10,7 @@ from settings import add_settings
 BASIC = {"int": {"type": "integer"}, "text": {"type": "string"}, "bool": {"type": "boolean"}, "time": {"type": "string", "format": "date-time"},
          "object": {}}
 PARAMETERS = {"g": "Group name", "identity": "Member identity, as shown in the member list", "node": "Key server node ID",
-              "member": "Member address", "n": "Revision or operation number", "token": "Token name", "id": "Path check ID"}
+              "member": "Member address", "n": "Revision or operation number", "token": "Token name", "check": "Path check ID"}
 TAGS = (("/v1/branches", "groups"), ("/v1/network", "groups"), ("/v1/paths", "groups"),
         ("/v1/groups", "groups"), ("/v1/members", "groups"), ("/v1/overview", "groups"), ("/v1/cluster", "cluster"), ("/v1/policy", "policy"),
         ("/v1/tokens", "access"), ("/v1/audit", "access"), ("/v1/user", "access"), ("/v1/", "server"), ("/", "server"))

@@ -241,18 +241,72 @@ static void build(struct check_request *r, struct path_check *out)
         add_routers(r, family, out);
 }
 
+/* Call survey_call_close even if this fails. *group_id is 0 unless the request names a group. */
+static bool open_request(struct check_request *r, uint32_t *group_id)
+{
+    const char *group = NULL;
+    return read_name(r, "from", &r->ends[0].text) && read_name(r, "to", &r->ends[1].text) &&
+           (json_object_get(r->call->json, "group") == NULL || read_name(r, "group", &group)) &&
+           handler_group_id(r->call, r->reply, group, group_id) &&
+           was_read(r, survey_call_init(&r->survey, r->call, r->reply)) && has_level(r);
+}
+
 void path_check_call_parse(struct path_check *out, struct call *call, struct reply *reply)
 {
     struct check_request r = {.call = call, .reply = reply};
-    const char *group = NULL;
     uint32_t group_id;
-    if (!read_name(&r, "from", &r.ends[0].text) || !read_name(&r, "to", &r.ends[1].text) ||
-        (json_object_get(call->json, "group") != NULL && !read_name(&r, "group", &group)) ||
-        !handler_group_id(call, reply, group, &group_id))
-        return;
-    if (was_read(&r, survey_call_init(&r.survey, call, reply)) && has_level(&r) &&
-        resolve(&r, &r.ends[0], group_id) && resolve(&r, &r.ends[1], group_id) &&
-        select_group(&r, group_id) && locate(&r, &r.ends[0]) && locate(&r, &r.ends[1]) && is_valid_pair(&r))
+    if (open_request(&r, &group_id) && resolve(&r, &r.ends[0], group_id) &&
+        resolve(&r, &r.ends[1], group_id) && select_group(&r, group_id) && locate(&r, &r.ends[0]) &&
+        locate(&r, &r.ends[1]) && is_valid_pair(&r))
         build(&r, out);
+    survey_call_close(&r.survey);
+}
+
+/* Sets either end->router, or end->host to a network, or neither for "any". */
+static bool resolve_site(struct check_request *r, struct named_end *end, uint32_t group_id)
+{
+    if (strcmp(end->text, "any") == 0 ||
+        (strchr(end->text, '/') != NULL && prefix_parse(&end->host, end->text) == E_OK))
+        return true;
+    if (resolve(r, end, group_id) && end->router == NULL)
+        reply_problem(r->reply, PROBLEM_NO_SUCH_BRANCH,
+                      "%s; expected a branch or a network of 'ksctl path list'", end->text);
+    return !r->reply->is_problem;
+}
+
+/* False if the end has no LAN of that family in the current group. */
+static bool find_lan(struct check_request *r, struct named_end *end, size_t family, struct prefix *out)
+{
+    *out = end->host;
+    if (end->router == NULL)
+        return out->addr.family == 0 || site_family_index(&out->addr) == family;
+    if (!router_sites_read(&r->survey, end->router, r->group, &end->report))
+        return false;
+    *out = site_address_lan(&end->report.status.site.addresses[family]);
+    return out->addr.family != 0;
+}
+
+static void add_acceptances(struct check_request *r, uint32_t group_id, struct path_acceptances *out)
+{
+    struct prefix a, b;
+    for (size_t family = 0; family < SITE_FAMILIES; family++) {
+        if (!find_lan(r, &r->ends[0], family, &a) || !find_lan(r, &r->ends[1], family, &b))
+            continue;
+        out->commands[out->count++] = (struct cmd_path_accept){group_id, a, b};
+        if (a.addr.family == 0 && b.addr.family == 0)
+            return;
+        out->commands[out->count++] = (struct cmd_path_accept){group_id, b, a};
+    }
+}
+
+void path_check_call_parse_accept(struct path_acceptances *out, struct call *call, struct reply *reply)
+{
+    struct check_request r = {.call = call, .reply = reply};
+    uint32_t group_id;
+    if (open_request(&r, &group_id) && resolve_site(&r, &r.ends[0], group_id) &&
+        resolve_site(&r, &r.ends[1], group_id))
+        for (; r.group < r.survey.group_count; r.group++)
+            if (group_id == 0 || r.survey.groups[r.group]->record.id == group_id)
+                add_acceptances(&r, r.survey.groups[r.group]->record.id, out);
     survey_call_close(&r.survey);
 }

@@ -1,4 +1,4 @@
-/* path_check.c - starts a check of the paths between two branches, and shows its result. */
+/* path_check.c - starts a check of the paths between two branches, shows its result, and accepts faults. */
 #include "cluster/paths/path_check.h"
 
 #include <inttypes.h>
@@ -83,4 +83,57 @@ const struct op_def op_path_check_result = {
     .size = sizeof(uint64_t),
     .parse = parse_id,
     .run = run_result,
+};
+
+struct accept_request {
+    struct path_acceptances wanted;
+    size_t applied;
+    json_int_t faults;
+};
+
+static void parse_accept(struct op *op, struct call *call)
+{
+    path_check_call_parse_accept(&((struct accept_request *)op->data)->wanted, call, &op->reply);
+}
+
+static err_t run_accept(struct op *op);
+
+static void on_accepted(void *context, const struct apply_result *result)
+{
+    struct op *op = context;
+    struct accept_request *request = op->data;
+    err_t err = op_is_abandoned(op) ? E_CANCELED : result->err;
+    if (err == E_OK) {
+        request->faults += (json_int_t)result->revision;
+        request->applied++;
+        err = run_accept(op);
+    }
+    if (err != E_OK)
+        op_finish(op, err);
+}
+
+static err_t run_accept(struct op *op)
+{
+    const struct accept_request *request = op->data;
+    if (request->applied < request->wanted.count) {
+        struct command command = {CMD_PATH_ACCEPT, cluster_now_ms(op->cluster),
+                                  .u.path_accept = request->wanted.commands[request->applied]};
+        return cluster_propose(op->cluster, &command, on_accepted, op);
+    }
+    if (request->faults == 0) {
+        reply_problem(&op->reply, PROBLEM_CONFLICT,
+                      "No such path has a fault to accept; see 'ksctl path list'");
+        return E_NOT_FOUND;
+    }
+    reply_json(&op->reply, 200, json_pack("{s:I}", "accepted", request->faults));
+    return op_finish(op, E_OK);
+}
+
+const struct op_def op_path_accept = {
+    .subject = "Path",
+    .flags = OP_QUORUM | OP_RETRYABLE,
+    .size = sizeof(struct accept_request),
+    .fields = "from to group",
+    .parse = parse_accept,
+    .run = run_accept,
 };

@@ -1,4 +1,5 @@
 /* command_path.c - "path": the paths between branches. */
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
@@ -49,20 +50,33 @@ static void render_check(FILE *out, const json_t *check)
     fprintf(out, "\n%s\n", text_at(check, "summary"));
 }
 
-static enum exit_code run_check(struct ksctl *k, json_t **out)
+static enum exit_code send_request(struct ksctl *k, struct client_request request, json_t **out)
 {
-    char id[24];
-    json_t *body = json_pack("{s:s, s:s, s:s*}", "from", argument_of(k, "FROM"), "to", argument_of(k, "TO"),
-                             "group", k->group);
-    enum exit_code code = client_send(
-        k->client, (struct client_request){PATH_path_check, "", "", .body = body, .quiet = true}, out);
-    json_decref(body);
+    request.quiet = true;
+    const enum exit_code code = client_send(k->client, request, out);
     if (has_text(*out, "type", "urn:quorate:problem:no-such-path"))
         return refuse(
             k, "no-such-path", 404,
             json_string("this key server's release has no path checks; upgrade all key servers first"));
     if (code != EXIT_DONE && *out != NULL)
         client_explain(k->client, *out);
+    return code;
+}
+
+static enum exit_code send_ends(struct ksctl *k, enum path route, json_t **out)
+{
+    char **from = argument_find(k, "FROM"), **to = argument_find(k, "TO");
+    json_t *body = json_pack("{s:s, s:s, s:s*}", "from", from != NULL ? *from : "any", "to",
+                             to != NULL ? *to : "any", "group", k->group);
+    const enum exit_code code = send_request(k, (struct client_request){route, "", "", .body = body}, out);
+    json_decref(body);
+    return code;
+}
+
+static enum exit_code run_check(struct ksctl *k, json_t **out)
+{
+    char id[24];
+    enum exit_code code = send_ends(k, PATH_path_check, out);
     snprintf(id, sizeof(id), "%lld", (long long)number_at(*out, "id"));
     for (int i = 0; i < POLL_MAX && code == EXIT_DONE && has_text(*out, "state", "running"); i++) {
         nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
@@ -72,6 +86,60 @@ static enum exit_code run_check(struct ksctl *k, json_t **out)
     return code == EXIT_DONE && !true_at(*out, "ok") ? EXIT_REFUSED : code;
 }
 
+static enum exit_code run_accept(struct ksctl *k, json_t **out)
+{
+    /* In "path A B", A is a site. As an abbreviation, it would clear the alarms of B. */
+    if (k->word_count == 3 && strcasecmp(k->words[1], "accept") != 0) {
+        k->command = &path_commands[0];
+        return run_check(k, out);
+    }
+    return send_ends(k, PATH_path_accept, out);
+}
+
+static enum exit_code run_list(struct ksctl *k, json_t **out)
+{
+    char *group = k->group != NULL ? client_escape(k->client, k->group) : NULL;
+    json_t *query = json_sprintf("?state=broken,limited,accepted,unverified&limit=1000%s%s",
+                                 k->group != NULL ? "&group=" : "", group != NULL ? group : "");
+    const enum exit_code code =
+        send_request(k, (struct client_request){PATH_paths, "", "", .query = text_at(query, "")}, out);
+    json_decref(query);
+    free(group);
+    return code;
+}
+
+static void render_site(FILE *out, const json_t *end)
+{
+    const char *site = text_at(end, "site");
+    fprintf(out, "%s (%s%s%s)", text_at(end, "branch"), site, *site != '\0' ? ", " : "",
+            text_at(end, "network"));
+}
+
+static void render_list(FILE *out, const json_t *response)
+{
+    static const char *const states[] = {"broken", "limited", "accepted", "unverified"};
+    const json_t *paths = value_at(response, "paths");
+    for (size_t i = 0; i < json_array_size(paths); i++) {
+        const json_t *path = json_array_get(paths, i);
+        fprintf(out, "%-10s  %s  ", text_at(path, "state"), text_at(path, "group"));
+        render_site(out, value_at(path, "from"));
+        fputs(" -> ", out);
+        render_site(out, value_at(path, "to"));
+        if (is_there(path, "largest_packet"))
+            fprintf(out, ", up to %lld bytes", (long long)number_at(path, "largest_packet"));
+        fprintf(out, "%s%s\n", is_there(path, "since") ? ", since " : "", text_at(path, "since"));
+    }
+    if (number_at(response, "total") > (json_int_t)json_array_size(paths))
+        fprintf(out, "Only the worst %zu are listed.\n", json_array_size(paths));
+    fprintf(out, "Paths: %lld working", (long long)number_at(response, "counts.works"));
+    for (size_t i = 0; i < ARRAY_LEN(states); i++)
+        fprintf(out, ", %lld %s", (long long)number_at(value_at(response, "counts"), states[i]), states[i]);
+    fputc('\n', out);
+}
+
+static const char accepted[] =
+    "Faults accepted: {accepted}. An acceptance ends when the path's state changes.";
+
 const struct command path_commands[] = {
     {"path FROM TO",
      "Check the paths between two branches\n"
@@ -79,5 +147,16 @@ const struct command path_commands[] = {
      "the pair, whether they share a key, and the largest packet that arrives in each\n"
      "direction. Exits with 0 only if full-size packets arrive in both directions.",
      "path Leeds 192.168.14.10", .run = run_check, .render = render_check, .flags = USES_GROUP | IS_CHECK},
+    {"path list", "List the probed paths that are faulty or unverified", .run = run_list,
+     .render = render_list, .flags = USES_GROUP},
+    {"path accept FROM TO",
+     "Accept the faults between two sites\n"
+     "Clears the alarms of a path that is closed on purpose, in both directions. Each\n"
+     "end is a branch's name or a network of \"path list\".",
+     "path accept Leeds York", .run = run_accept, .message = accepted, .flags = USES_GROUP},
+    {"path accept FROM", "Accept the faults of all paths of a site", "path accept Leeds", .run = run_accept,
+     .message = accepted, .flags = USES_GROUP},
+    {"path accept --all", "Accept the current faults of all paths", "path accept --all -g G1",
+     .run = run_accept, .message = accepted, .flags = USES_GROUP},
     {0},
 };

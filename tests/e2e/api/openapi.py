@@ -41,7 +41,8 @@ def main():
     g1 = "/v1/groups/G1"
     path_check = check("POST", "/v1/paths/checks", {"from": "10.1.13.2", "to": "192.168.14.10"})
     check("GET", "/v1/paths/checks/%s" % path_check.get("id"))
-    asked.add(("GET", "/v1/paths/checks/{id}"))
+    asked.add(("GET", "/v1/paths/checks/{check}"))
+    check("POST", "/v1/paths/accept", {"from": "10.1.13.2", "to": "any"}, status=(409,))
     rekey = check("POST", g1 + "/rekey", {"replace": False}, headers={"Idempotency-Key": "8e03978e"})
     again = check("POST", g1 + "/rekey", {"replace": False}, headers={"Idempotency-Key": "8e03978e"})
     print("ok - sent again, it has the same answer" if rekey and rekey == again else

@@ -61,14 +61,15 @@ for n in 1 2; do netlab_ksctl 3 branch add 10.9.0.$n --group G1 --site Leeds > /
 check "an ambiguous name is rejected" says 1 'ambiguous.*10.9.0.1, 10.9.0.2' $a Leeds
 check "an unregistered branch is rejected" says 1 '10.9.0.1 is not registered' $a 10.9.0.1
 check "mixed families are rejected" says 1 'different address families' 192.168.13.10 fd00:2::10
-rest PUT /v1/policy/groups/G2 '{"identity": 4444}' > /dev/null
+rest PUT /v1/policy/groups/G2 '{"identity": 4444, "server_address": "10.1.11.2", "policy": [{"src": "10.0.0.0/8"}]}' > "$out"
+check "a second group is added" shown json_test .revision < "$out"
 check "another group is rejected" says 1 'not both in that group' $a $b -g G2
 netlab_ksctl 3 token create noc --role viewer --json | json_test -r .token | install -m 600 /dev/stdin "$NETLAB_DIR/token"
 check "a viewer cannot start a check" says 1 'Insufficient permissions' $a $b -s http://127.0.0.1:8480 --token-file "$NETLAB_DIR/token"
 
 netlab_gm_conf 3 10.1.21.2
 netlab_start_gm 3
-require "the second router is reported" netlab_wait 30 has_site $standby 192.168.14.0/24
+check "the second router is reported" netlab_wait 30 has_site $standby 192.168.14.0/24
 check "two routers of one site are rejected" says 1 'same site' $b $standby
 check "either router may receive the probes" gives 0 "$works and (.to.routers | length) == 2" $a $standby
 
