@@ -1,24 +1,3 @@
 #!/usr/bin/env bash
 # Runs tests/e2e/api/mistakes.sh in a virtual machine, where the agents select the xfrm backend. It accepts the same arguments.
-set -euo pipefail
-cd "$(dirname "$0")/../.."
-. tests/vm/qemu.sh
-kernel=build/vm-kernel/6.1/root
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
-
-tests/vm/run.sh --prepare
-bash tests/vm/initramfs.sh "$kernel" "$work/init.cpio" "${QUORATE_BUILD:-build/check}"/bin/{ksd,ksctl,gm-agent} \
-    /usr/bin/python3 sh env unshare nsenter mount openssl
-
-# A second archive adds the test, and the Python modules and libraries that it loads.
-mkdir -p "$work"/tree/{suite,etc/quorate,var/lib}
-cp -r --parents tests/e2e/api/mistakes{,.sh} tests/interop deploy/systemd "$work/tree/suite"
-tar -chP "$(/usr/bin/python3 -c 'import os; print(os.path.dirname(os.__file__))')" \
-    /usr/lib/python3/dist-packages/{cryptography,_cffi_backend*} /usr/lib/*/ossl-modules | tar -x -C "$work/tree"
-find "$work/tree" -name '*.so' -exec ldd {} + | awk '$2 == "=>" { print $3 }' | sort -u | xargs cp -L --parents -t "$work/tree"
-echo "mkdir /dev/shm; QUORATE_BIN=/usr/bin /suite/tests/e2e/api/mistakes.sh --expect-backend xfrm ${*@Q}" > "$work/tree/suite/run.sh"
-(cd "$work/tree" && find . | cpio -o -H newc --quiet) >> "$work/init.cpio"
-
-vm_boot "${QUORATE_VM_LIMIT_S:-3000}" "$kernel" "$work/init.cpio" '' -m 2500 | tee "$work/console"
-grep -aE '^[0-9]+ passed, 0 failed$' "$work/console"
+exec "$(dirname "$0")/../lib/vm_lab.sh" mistakes "$@"

@@ -26,6 +26,17 @@ static void require_fallback(struct writer *w, struct bytes input, size_t at, ui
     w->buf[at] = input.data[at];
 }
 
+static size_t len_after_problem(const struct member_report *report)
+{
+    uint8_t tail[SITE_LEN_MAX + PATH_REPORT_LEN_MAX];
+    struct writer w = writer_over(tail, sizeof(tail));
+    if (!report->has_site)
+        return report->replay_formats != 0;
+    site_write(&w, &report->site);
+    path_report_write(&w, &report->paths);
+    return 1 + w.len;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     uint8_t again[REPORT_LEN_MAX + REPORT_ANSWER_LEN_MAX];
@@ -40,9 +51,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         require_fallback(&w, input, DATAPATH_AT + (size_t)report.group.len, REPORT_DATAPATH_NONE,
                          REPORT_DATAPATH_UNKNOWN);
         if (report.problem != REPORT_PROBLEM_NONE)
-            require_fallback(&w, input, w.len - (report.replay_formats != 0 ? 2 : 1),
-                             REPORT_PROBLEM_COUNT - 1, REPORT_PROBLEM_TRAFFIC);
-        else if (report.time.pseudotime_us != 0 && report.servers.count == 0 && report.replay_formats == 0)
+            require_fallback(&w, input, w.len - 1 - len_after_problem(&report), REPORT_PROBLEM_COUNT - 1,
+                             REPORT_PROBLEM_TRAFFIC);
+        else if (report.time.pseudotime_us != 0 && report.servers.count == 0 &&
+                 len_after_problem(&report) == 0)
             require_fallback(&w, input, w.len - 1, 1, 0); /* The report ends with needs_key. */
         require_begins(&w, data, size);
     } else if (report_answer_decode(&answer, input) == E_OK) {

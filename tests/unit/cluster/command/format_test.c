@@ -105,6 +105,12 @@ static void extend_status(struct draw *d, struct member_status *status)
     status->problem =
         coin(d) ? (enum report_problem)draw_below(d, REPORT_PROBLEM_COUNT) : REPORT_PROBLEM_NONE;
     status->replay_formats = coin(d) ? (uint8_t)draw_u32(d) : 0;
+    if (!coin(d))
+        return;
+    status->site = (struct site){"branch", {{addr_v4(10, 0, 0, 1), 24}}, .is_probing = coin(d)};
+    status->paths.report.count = coin(d);
+    status->paths.report.observations[0].lan = (struct prefix){addr_v4(10, 0, 1, 0), 24};
+    status->paths.history[0].fault_s = draw_u32(d);
 }
 
 static void status_levels(struct levels *l, const struct member_status *status)
@@ -112,6 +118,7 @@ static void status_levels(struct levels *l, const struct member_status *status)
     optional(l, 3, status->mode_known || status->interval_s != 0);
     optional(l, 5, status->servers.count != 0 || status->problem != REPORT_PROBLEM_NONE);
     optional(l, 5, status->replay_formats != 0);
+    optional(l, 6, status->site.host_name[0] != '\0');
 }
 
 static void extend_anchor(struct draw *d, struct anchor_record *anchor)

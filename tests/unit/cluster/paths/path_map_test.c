@@ -1,0 +1,131 @@
+/* Rings and verdicts for generated fleets whose members report arbitrary things. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "cluster/paths/path_plan.h"
+#include "tests/lib/seeded.h"
+#include "tests/lib/test.h"
+
+enum { FLEETS = 200, FLEET_MAX = 14, STEPS = 25, STEP_S = 100, START_S = 1800000000 };
+
+static struct ks_group group = {.record.id = 1};
+static struct ks_state cluster = {.groups = {&group}, .group_count = 1};
+static struct ks_member *members[FLEET_MAX];
+static struct site sites[FLEET_MAX];
+static size_t member_count;
+
+static struct site site_on(size_t lan, size_t host)
+{
+    struct site site = {
+        "router", {{addr_v4(10, 0, (uint8_t)lan, (uint8_t)(1 + host)), 24}}, .is_probing = true};
+    if (seeded_below(2) != 0)
+        site.addresses[1] = (struct site_address){{AF_INET6, {0xfd, (uint8_t)lan, [15] = (uint8_t)host}}, 64};
+    return site;
+}
+
+static void create_fleet(void)
+{
+    member_count = 1 + seeded_below(FLEET_MAX);
+    const size_t lans = 1 + seeded_below(3 * member_count);
+    map_init(&group.members, FLEET_MAX, (const uint64_t[2]){seeded_next()});
+    for (size_t i = 0; i < member_count; i++) {
+        const struct addr address = addr_v4(192, 0, 2, (uint8_t)i);
+        members[i] =
+            ks_member_new(&(struct member_record){.group_id = 1, .identity = identity_from_addr(&address)});
+        assert_ok(map_insert(&group.members, ks_member_key(members[i]), members[i]));
+        sites[i] = site_on(seeded_below(lans), i);
+    }
+}
+
+static void destroy_fleet(void)
+{
+    while (member_count > 0)
+        ks_member_free(members[--member_count]);
+    map_close(&group.members);
+}
+
+/* An honest member has working paths. Any member completes the steps of a confirmation. */
+static void send_report(const struct path_map *map, size_t i, bool is_honest, uint32_t now_s)
+{
+    struct path_plan plan;
+    struct member_status status = {
+        .datapath = REPORT_DATAPATH_WORKS, .interval_s = REPORT_INTERVAL_S, .heard_ms = 1000ULL * now_s};
+    path_plan_make(map, members[i], &plan);
+    struct member_report report = {.has_site = true, .site = sites[i], .paths.count = plan.count};
+    for (size_t k = 0; k < plan.count; k++)
+        report.paths.observations[k] = (struct path_observation){
+            site_address_lan(&plan.peers[k].address),
+            is_honest ? RECEPTION_GOOD : (uint8_t)seeded_below(RECEPTION_SILENT + 1),
+            .burst_id = plan.peers[k].burst_id, .query_id = plan.peers[k].query_id};
+    path_plan_record(&plan, &report, members[i]->report, &status);
+    assert_ok(ks_member_set_report(members[i], &status));
+}
+
+static void rings_are_mutual_and_bounded(void **state)
+{
+    (void)state;
+    size_t substitutes = 0;
+    for (int fleet = 0; fleet < FLEETS; fleet++) {
+        create_fleet();
+        for (uint32_t now_s = START_S; now_s < START_S + (STEPS * STEP_S); now_s += STEP_S) {
+            struct path_map *map = path_map_new(&cluster, now_s);
+            for (const struct path_site *site = map->sites; site < map->sites + map->site_count; site++) {
+                size_t active = 0;
+                assert_ptr_equal(path_map_find(map, 1, &(struct site_address){site->target, site->lan.bits}),
+                                 site);
+                assert_in_range(site->router_count, 1, PATH_ROUTER_MAX);
+                for (const struct path *path = site->paths; path < site->paths + site->path_count; path++) {
+                    assert_false(prefix_equal(&path->from->lan, &site->lan));
+                    assert_int_equal(path->from->lan.addr.family, site->lan.addr.family);
+                    assert_in_range(path_reverse(site, path) - path->from->paths, 0,
+                                    path->from->path_count - 1);
+                    active += path->from->is_active;
+                }
+                assert_in_range(active, 0, 2);
+                substitutes += site->path_count > 2;
+            }
+            for (size_t i = 0; i < member_count; i++)
+                if (i % 2 == 0 || seeded_below(10) == 0)
+                    send_report(map, i, false, now_s);
+            path_map_release(map);
+        }
+        destroy_fleet();
+    }
+    assert_true(substitutes > 0);
+}
+
+/* The others report only now and then, as if they could not be woken. */
+static void one_member_cannot_fail_another_site(void **state)
+{
+    (void)state;
+    size_t marked = 0;
+    for (int fleet = 0; fleet < FLEETS; fleet++) {
+        create_fleet();
+        for (uint32_t step = 0; step < 2 * STEPS; step++) {
+            const uint32_t now_s = START_S + (step * STEP_S);
+            struct path_map *map = path_map_new(&cluster, now_s);
+            for (const struct path_site *site = map->sites; site < map->sites + map->site_count; site++) {
+                const bool is_liar =
+                    prefix_has(&site->lan, &sites[0].addresses[site_family_index(&site->target)].addr);
+                seeded_check(site->fault <= SITE_FAULT_UNHEARD || (is_liar && site->router_count == 1),
+                             "fleet %d", fleet);
+            }
+            marked += map->faulty_paths;
+            for (size_t i = 0; i < member_count; i++)
+                if (i == 0 || step % 2 == 0)
+                    send_report(map, i, i != 0, now_s);
+            path_map_release(map);
+        }
+        destroy_fleet();
+    }
+    assert_true(marked > 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(rings_are_mutual_and_bounded, seeded_setup),
+        cmocka_unit_test_setup(one_member_cannot_fail_another_site, seeded_setup),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
