@@ -34,6 +34,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#define PROBE_MAGIC "Quorate\xd3\x1c"
 #define MARKER "SECRET!!"
 
 enum {
@@ -574,11 +575,21 @@ static bool is_between_tunnel_ends(const struct observation *packet)
     return false;
 }
 
+/* Only path probes use the far router's LAN addresses. */
+static bool is_path_probe(const struct observation *esp)
+{
+    static const uint8_t four[] = {192, 168, 203, 1}, six[] = {0xfd, 0, 2, 3, [15] = 1};
+    const struct endpoint far = endpoint_of(is_ipv4(&esp->source) ? four : six, is_ipv4(&esp->source), 0);
+    return same_address(&far, &esp->source) || same_address(&far, &esp->destination);
+}
+
 /* ESP keeps the destination address. Small flows to one destination differ in length by whole cipher blocks,
  * and each large flow has a destination of its own. */
 static struct flow *encrypted_flow(const struct observation *esp)
 {
     if (esp->dscp >= 48) /* An ICMP error, because no flow uses network control. */
+        return NULL;
+    if (is_path_probe(esp))
         return NULL;
     EACH_FLOW(flow)
     {
@@ -604,6 +615,8 @@ static bool observe_wire(enum network network)
         return len >= 0;
     struct observation packet = {0};
     unsigned protocol = parse_packet(&packet, ipv4);
+    if (memmem(buffer, (size_t)len, PROBE_MAGIC, sizeof(PROBE_MAGIC) - 1) != NULL)
+        puts("fault path-probe LEAK: cleartext");
     struct flow *marked = stamped_flow((size_t)len);
     struct flow *flow = marked == NULL && protocol == IPPROTO_ESP ? encrypted_flow(&packet) : marked;
     struct ifreq device = {.ifr_ifindex = from.sll_ifindex};

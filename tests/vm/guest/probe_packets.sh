@@ -31,9 +31,12 @@ path_is() { # FROM TO PATTERN: matches "STATE LENGTH STATE LENGTH", for the two 
 }
 works_in_both_families() { path_is "$(host "$1")" "$(host "$2")" "works $3" && path_is "fd00:$1::10" "fd00:$2::10" "works $4"; }
 CHECK_LOG_BYTES=3000
+traffic() { for i in 1 2 3; do counter $i encaps && counter $i decaps || return; done; }
+save_traffic() { traffic > /tmp/traffic; }
+check "the sites have counters" save_traffic
 check "full-size probes pass both firewalls" netlab_wait 15 works_in_both_families 1 2 '1446 works 1426' '1426 works 1426'
 check "and a VRF, within datapath.mtu" works_in_both_families 3 1 '1350 works 1446' '1350 works 1426'
-for i in 1 2 3; do check "site $i does not count them as traffic" [ "$(counter $i encaps) $(counter $i decaps)" = '0 0' ]; done
+check "no site counts them as traffic" diff /tmp/traffic <(traffic)
 check "a ruleset with recorded probes can be saved and loaded" netlab_in gm1 bash -c 'nft list ruleset > /tmp/saved && nft -c -f /tmp/saved'
 
 at wan 'route change 192.168.13.0/24 via 10.1.13.2 mtu 1400; route change 192.168.14.0/24 via 10.1.14.2 mtu 1400
@@ -44,13 +47,16 @@ check "nor is a route with an MTU" works_in_both_families 1 3 13 13
 
 at gm1 'route add 192.168.14.0/24 via 192.168.13.10'
 at gm2 'route add 192.168.13.0/24 via 192.168.14.10'
-check "a route through the LAN is not probed" path_is "$(host 1)" "$(host 2)" 'unverified null unverified'
+check "a route through the LAN is not probed" path_is 10.1.13.2 10.1.14.2 'unverified null unverified'
 at gm1 'route delete 192.168.14.0/24; rule add fwmark 7 lookup 7; route add default via 192.168.13.10 table 7'
 at gm2 'route delete 192.168.13.0/24'
+netlab_in gm1 nft 'insert rule inet filter output meta l4proto 50 drop'
+check "a firewall that drops outbound ESP breaks the path" path_is 10.1.13.2 10.1.14.2 'broken (null|0) works'
+netlab_in gm1 nft 'insert rule inet filter output meta l4proto 50 accept'
 netlab_in gm1 nft 'flush chain inet filter own'
-check "a firewall that drops only the router's own traffic is no fault" path_is "$(host 1)" "$(host 2)" unverified
+check "a firewall that drops only the router's own traffic is no fault" path_is 10.1.13.2 10.1.14.2 'unverified null works'
 netlab_in gm1 nft 'delete table inet filter; table ip divert { chain out { type route hook output priority 0; ip protocol 1 meta mark set 7; }; }'
-check "probes that the firewall reroutes to the LAN are not sent" path_is "$(host 1)" "$(host 2)" unverified
+check "probes that the firewall reroutes to the LAN are not sent" path_is 10.1.13.2 10.1.14.2 'unverified null works'
 
 for name in wan h1 h2 h3; do
     netlab_stop $name
