@@ -1,6 +1,8 @@
-"""idle.py FIGURES PART - called by idle.sh, in the network that it made: writes SIZE SECONDS, refusal, or churn MINUTES."""
+"""idle.py FIGURES PART - called by idle.sh, in the network that it made: writes or paths SIZE SECONDS, refusal, or churn MINUTES."""
 import atexit
 import collections
+import contextlib
+import json
 import os
 import pathlib
 import re
@@ -9,6 +11,7 @@ import statistics
 import subprocess
 import sys
 import time
+import urllib.parse
 
 import lab
 from cluster import cpu_s, memory_kb
@@ -42,9 +45,10 @@ def start_agents(size, *options):
         request(1, "POST", "/v1/branches", {"branches": [branch(i) for i in range(first, min(first + BULK, size))]})
     (DIR / "crowd.csv").write_text("address,secret\n" + "".join(f"{address(i)},{PSK}{address(i)}\n" for i in range(size)))
     crowd = subprocess.Popen(["ip", "netns", "exec", lab.namespace("gm1"), BUILD / "tests/agent_crowd", DIR / "gm1.conf", DIR / "crowd.csv",
-                              *options], stdout=subprocess.DEVNULL)
+                              *options], stdout=(DIR / "crowd.json").open("w"))
     atexit.register(crowd.kill)
     wait("the first reports", lambda: healthy(1) == size, 5)
+    return crowd
 
 
 def written_mb():
@@ -96,6 +100,64 @@ def writes(size, seconds):
     figure("MB in the data directory", sum(path.stat().st_size for path in DATA.rglob("*")) / 1e6)
     figure("MB of state (a backup)", len(request(1, "POST", "/v1/cluster/backup")) / 1e6)
     figure("healthy branches, on the server that shows fewest", min(map(healthy, cluster.names())))
+
+
+def crowd_status():
+    return json.loads((DIR / "crowd.json").read_text().split("\n")[-2])
+
+
+def delivery_s(members):
+    """The time from the request for a rekey until the last running agent has installed it."""
+    before, start = crowd_status()["rekeys"], time.time()
+    request(1, "POST", "/v1/groups/G1/rekey")
+    lab.wait_until(40, lambda: crowd_status()["rekeys"] >= before + members, 0.5)
+    figure("running agents that received no rekey in 40 s", max(before + members - crowd_status()["rekeys"], 0))
+    return crowd_status()["last_rekey_ms"] / 1e3 - start
+
+
+def listed(query):
+    found, cursor = set(), ""
+    while True:
+        page = request(2, "GET", f"/v1/branches?limit=1000&{query}{cursor}")
+        found |= {row["address"] for row in page["branches"]}
+        if page["next"] is None:
+            return found
+        cursor = "&cursor=" + urllib.parse.quote(page["next"])
+
+
+@contextlib.contextmanager
+def cost(phase):
+    def counters():
+        return sum(map(cpu_s, pids)) * 1e3, written_mb() * 1e3, applied_index(), total("member_reports_total")
+
+    before = counters()
+    yield
+    for name, now, then in zip(("CPU ms of three servers", "kB written", "log entries", "reports"), counters(), before):
+        figure(f"{phase}: {name}", now - then)
+
+
+def paths(size, seconds):
+    living = {address(i) for i in range(size // 2)}
+    with cost("start"):
+        crowd = start_agents(size, "--sites")
+        figure("seconds to deliver a rekey to all", delivery_s(size))
+        lab.let_pass(min(WARM_UP_S + 60, 2 * seconds))
+    good_paths = crowd_status()["good_paths"]
+    figure("working paths", good_paths)
+    with cost("steady state"):
+        lab.let_pass(seconds)
+    crowd.send_signal(signal.SIGUSR1)
+    failed = time.monotonic()
+    with cost("half fail"):
+        lab.let_pass(105)  # The neighbours are reporting the silence, and the servers are waking the failed sites.
+        figure("seconds to deliver a rekey to the surviving half", delivery_s(len(living)))
+        lab.let_pass(failed + 180 - time.monotonic())
+    for minutes in 3, 5:
+        lab.let_pass(failed + 60 * minutes - time.monotonic())
+        unreachable = listed("cause=unreachable") if good_paths else set()  # An older build lacks this cause.
+        figure(f"after {minutes} minutes: failed sites shown as unreachable", len(unreachable - living))
+        figure(f"after {minutes} minutes: failed sites shown as no-report", len(listed("cause=no-report") - living))
+        figure(f"after {minutes} minutes: surviving sites not shown as healthy", len(living - listed("state=healthy")))
 
 
 def refuse_policy():
@@ -156,4 +218,4 @@ def churn(minutes, size=200):
 
 
 with open(sys.argv[1], "w") as figures:
-    {"writes": writes, "refusal": refusal, "churn": churn}[sys.argv[2]](*map(int, sys.argv[3:]))
+    {"writes": writes, "paths": paths, "refusal": refusal, "churn": churn}[sys.argv[2]](*map(int, sys.argv[3:]))

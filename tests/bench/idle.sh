@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
 # Disk writes and memory of three key servers over time.
 #   tests/bench/idle.sh writes [SIZES] [SECONDS]   agents report with default timers; default: "2 1000 10000 100000" 600
+#   tests/bench/idle.sh paths [SIZE] [SECONDS]     the sites also probe each other, and then half of them fail; default: 10000 300
 #   tests/bench/idle.sh refusal                    memory after two refused policies of 1 MB
 #   tests/bench/idle.sh churn [MINUTES]            memory under accelerated churn; default: 60
 # QUORATE_BASELINE may name a directory with the ksd and ksctl of another optimized build (see compare.sh). That build then runs at the
 # same time, and ratios are printed. Asserts nothing about time. Needs root, loop devices, and 10 GB of memory per build for 100,000 agents.
 set -eu
 cd "$(dirname "$(readlink -f "$0")")/../.."
-part=${1:?writes, refusal or churn}
+part=${1:?writes, paths, refusal or churn}
 if [ -z "${QUORATE_BIN:-}" ]; then
     cmake --preset bench > /dev/null
     ninja -C build/bench ksd ksctl gdoi_load agent_crowd > /dev/null
@@ -33,6 +34,7 @@ if [ "$part" != one ]; then
     trap 'rm -rf "$results"' EXIT
     case $part in
     writes) for size in ${2:-2 1000 10000 100000}; do compare writes "$size" "${3:-600}"; done ;;
+    paths) compare paths "${2:-10000}" "${3:-300}" ;;
     churn) compare churn "${2:-60}" ;;
     *) compare "$part" ;;
     esac
@@ -63,9 +65,9 @@ netlab_crowd 1
 netlab_psk > /dev/null
 (umask 077 && openssl rand -hex 32 > "$NETLAB_DIR/backup.key")
 netlab_gm_conf 1 10.1.11.2 10.1.12.2 10.1.21.2
-sed -i 's/backend = "user";[^}]*/backend = "none"; /' "$NETLAB_DIR/gm1.conf"
+[ "$1" = paths ] || sed -i 's/backend = "user";[^}]*/backend = "none"; /' "$NETLAB_DIR/gm1.conf"
 case $1 in
-writes) # The third server gets its own device, whose counters include the file system's journal.
+writes | paths) # The third server gets its own device, whose counters include the file system's journal.
     truncate -s 1G "$NETLAB_DIR/disk"
     mkfs.ext4 -q -E lazy_itable_init=0,lazy_journal_init=0 "$NETLAB_DIR/disk"
     mkdir "$data"

@@ -1,13 +1,16 @@
 /* agent_crowd.c - runs gm-agent's state machine for many members in one process, without a data path.
  *
- *   agent_crowd CONFIG CSV [--mixed | --watch]
+ *   agent_crowd CONFIG CSV [--mixed | --watch | --sites]
  *
  * CSV has a header and then one ADDRESS,SECRET line per member. The addresses must be local. The server list
  * of CONFIG is rotated for each member. A line of JSON is printed every second: see report().
  * With --mixed, every second member uses G-IKEv2 and the others use GDOI. With --watch, a line is printed
- * every 100 ms. Every member receives the rekeys that are sent to the first member's multicast group. */
+ * every 100 ms. Every member receives the rekeys that are sent to the first member's multicast group.
+ * With --sites, each member has a LAN and probes its neighbours, which receive the probes in memory.
+ * SIGUSR1 silences the second half of the members for good. */
 #include <err.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,6 +30,8 @@ enum {
     WATCH_MS = 100,
     RECEIVE_BATCH = 1024,
     SOCKET_BYTES = 64 << 20,
+    LAN_HOST_BITS = 4,
+    FULL_PROBE_LEN = 1446,
     LIFETIME_MS = 4 * 3600 * 1000,
 };
 
@@ -34,6 +39,8 @@ struct member {
     struct gm_config config;
     struct agent agent;
     size_t index;
+    size_t arrival_count;
+    struct probe arrivals[PROBE_ARRIVAL_MAX];
 };
 
 union packet_info {
@@ -45,6 +52,8 @@ static struct member *members[MEMBER_MAX], *by_address[MEMBER_MAX];
 static uint64_t wake_ms[MEMBER_MAX]; /* Separate from the members, because it is scanned on every tick. */
 static size_t count, started;
 static int udp;
+static bool has_sites;
+static volatile sig_atomic_t must_halve;
 static struct addr joined;
 static uint32_t first_spi; /* the first key that all members sent with */
 
@@ -92,6 +101,38 @@ static void discard_zero_pages(struct member *member)
     }
 }
 
+/* The LANs are consecutive subnets of 10.128.0.0/9. */
+static struct addr lan_address(size_t index)
+{
+    const size_t host = (index << LAN_HOST_BITS) + 1;
+    return addr_v4(10, (uint8_t)(128 | host >> 16), (uint8_t)(host >> 8), (uint8_t)host);
+}
+
+static struct member *member_on_lan(const struct addr *host)
+{
+    const size_t index =
+        (size_t)((host->bytes[1] & 127) << 16 | host->bytes[2] << 8 | host->bytes[3]) >> LAN_HOST_BITS;
+    return index < started ? members[index] : NULL;
+}
+
+static void complete_round(struct member *member, struct probe_round *round)
+{
+    for (size_t i = 0; i < round->request_count; i++) {
+        struct probe *probe = &round->requests[i];
+        struct member *to = member_on_lan(&probe->peer);
+        probe->len = probe->is_full_size ? FULL_PROBE_LEN : probe->len;
+        round->results[i] = SENDING_YES;
+        if (to != NULL && to->arrival_count < PROBE_ARRIVAL_MAX) {
+            to->arrivals[to->arrival_count] = *probe;
+            to->arrivals[to->arrival_count++].peer = lan_address(member->index);
+        }
+    }
+    round->is_listening = true;
+    round->arrival_count = member->arrival_count;
+    memcpy(round->arrivals, member->arrivals, member->arrival_count * sizeof(member->arrivals[0]));
+    member->arrival_count = 0;
+}
+
 /* Delivers an event, and then the results of the work that it requests. */
 static void step(struct member *member, struct agent_event event)
 {
@@ -113,6 +154,9 @@ static void step(struct member *member, struct agent_event event)
         if (effects.apply) {
             applied = true;
             event = (struct agent_event){.kind = AGENT_EVENT_APPLIED};
+        } else if (effects.probes != NULL) {
+            complete_round(member, effects.probes);
+            event = (struct agent_event){.kind = AGENT_EVENT_PROBED};
         } else if (job_done.job != NULL) {
             event = job_done;
             job_done.job = NULL;
@@ -123,6 +167,16 @@ static void step(struct member *member, struct agent_event event)
     wake_ms[member->index] = effects.wake_at_ms;
     if (applied)
         discard_zero_pages(member);
+}
+
+static void start(struct member *member)
+{
+    struct site site = {.addresses = {{lan_address(member->index), 32 - LAN_HOST_BITS}}, .is_probing = true};
+    snprintf(site.host_name, sizeof(site.host_name), "branch-%zu", member->index);
+    site_add_network(&site, &(struct site_network){site_address_lan(&site.addresses[0]), SITE_ENCRYPTED});
+    step(member, (struct agent_event){.kind = AGENT_EVENT_START});
+    if (has_sites)
+        step(member, (struct agent_event){.kind = AGENT_EVENT_SITE, .site = &site});
 }
 
 static bool receive(void)
@@ -177,18 +231,23 @@ static bool holds(const struct member *member, uint32_t spi)
 /* broken_pairs counts the senders and receivers that could not communicate, because the sender has no key or
  * the receiver lacks it. spi is the key that all members send with, or 0. failed_rounds is the
  * longest series of failed rounds over the server list that a member is in. first_key_senders and
- * first_key_receivers count the members that still use first_spi. */
+ * first_key_receivers count the members that still use first_spi. good_paths counts the neighbours that
+ * members hear, and last_rekey_ms is the Unix time at which a member last installed a rekey. */
 static void report(void)
 {
     uint32_t spis[KEYS_IN_USE_MAX] = {0};
     size_t senders[KEYS_IN_USE_MAX] = {0}, keys = 0, registrations = 0, rekeys = 0, working_pairs = 0;
-    size_t first_senders = 0, first_receivers = 0;
+    size_t first_senders = 0, first_receivers = 0, good_paths = 0;
+    uint64_t last_rekey_ms = 0;
     unsigned failed_rounds = 0;
     for (size_t i = 0; i < count; i++) {
         const struct agent *agent = &members[i]->agent;
         size_t k = 0;
         registrations += agent->stats.registrations;
         rekeys += agent->stats.rekeys;
+        last_rekey_ms = MAX(last_rekey_ms, agent->stats.last_rekey_ms);
+        for (size_t n = 0; n < agent->paths.count; n++)
+            good_paths += agent->paths.neighbours[n].seen.reception == RECEPTION_GOOD;
         first_senders += agent->keys.teks.has_out && agent->keys.teks.out_spi == first_spi;
         first_receivers += holds(members[i], first_spi);
         failed_rounds = MAX(failed_rounds, agent->schedule.failed_rounds);
@@ -210,6 +269,8 @@ static void report(void)
         first_spi = spis[0];
     printf("{\"time_ms\":%llu,\"first_key_senders\":%zu,\"first_key_receivers\":%zu,",
            (unsigned long long)clock_wall_ms(&clock_system), first_senders, first_receivers);
+    last_rekey_ms += clock_wall_ms(&clock_system) - clock_mono_ms(&clock_system);
+    printf("\"good_paths\":%zu,\"last_rekey_ms\":%llu,", good_paths, (unsigned long long)last_rekey_ms);
     printf("\"time\":%llu,\"registrations\":%zu,\"rekeys\":%zu,\"broken_pairs\":%zu,\"spi\":%u,\"failed_"
            "rounds\":%u}\n",
            (unsigned long long)(clock_wall_ms(&clock_system) / 1000), registrations, rekeys,
@@ -254,6 +315,12 @@ static void open_socket(uint16_t port)
         err(2, "UDP port %u", port);
 }
 
+static void on_signal(int number)
+{
+    (void)number;
+    must_halve = 1;
+}
+
 static void run(uint64_t report_gap_ms)
 {
     const uint64_t start_ms = clock_mono_ms(&clock_system);
@@ -268,8 +335,12 @@ static void run(uint64_t report_gap_ms)
         if (received == RECEIVE_BATCH || now_ms < tick_ms)
             continue;
         tick_ms = now_ms + TICK_MS;
+        if (must_halve && started == count) {
+            must_halve = 0;
+            started = count /= 2;
+        }
         for (size_t i = 0; i < STARTS_PER_S * TICK_MS / 1000 && started < count; i++)
-            step(members[started++], (struct agent_event){.kind = AGENT_EVENT_START});
+            start(members[started++]);
         for (size_t i = 0; i < started; i++)
             if (wake_ms[i] <= now_ms)
                 step(members[i], (struct agent_event){.kind = AGENT_EVENT_TIMER});
@@ -287,12 +358,14 @@ int main(int argc, char **argv)
     struct conf_error error;
     bool mixed = argc == 4 && strcmp(argv[3], "--mixed") == 0;
     bool watch = argc == 4 && strcmp(argv[3], "--watch") == 0;
-    if (argc != 3 && !mixed && !watch)
-        errx(2, "usage: agent_crowd CONFIG CSV [--mixed | --watch]");
+    has_sites = argc == 4 && strcmp(argv[3], "--sites") == 0;
+    if (argc != 3 && !mixed && !watch && !has_sites)
+        errx(2, "usage: agent_crowd CONFIG CSV [--mixed | --watch | --sites]");
     if (gm_config_load(&common, argv[1], &error) != E_OK)
         errx(2, "%s is invalid; check it with gm-agent -t", argv[1]);
     load_members(&common, argv[2], mixed);
     open_socket(common.local.port);
+    signal(SIGUSR1, on_signal);
     run(watch ? WATCH_MS : 1000);
     return 0;
 }
