@@ -372,7 +372,8 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
                              agent->phase == GM_STOPPED, now_ms);
     }
     /* A plan outlasts an outage of the key servers, but not a refusal or a move to a third-party server. */
-    if (!agent->reports.supported || (agent->schedule.failed_rounds != 0 && agent_is_rejected(agent)))
+    if ((agent->keys.registered && !agent->reports.supported) ||
+        (agent->schedule.failed_rounds != 0 && agent_is_rejected(agent)))
         gm_paths_drop_plan(&agent->paths);
     if (event->kind == AGENT_EVENT_TIMER)
         gm_paths_on_timer(&agent->paths);

@@ -124,10 +124,18 @@ void gm_paths_on_answer(struct gm_paths *paths, const struct report_answer *answ
     paths->count = answer->plan.count;
     memcpy(paths->neighbours, next, paths->count * sizeof(next[0]));
     paths->planless = 0;
-    if (paths->origin_ms == 0)
-        paths->origin_ms = paths->env->now_ms;
     start_bursts(paths);
     gm_path_check_on_order(&paths->check, &answer->plan.check, paths->env->now_ms);
+}
+
+struct path_plan gm_paths_routine_plan(const struct gm_paths *paths)
+{
+    struct path_plan plan = {.count = (uint8_t)paths->count};
+    for (size_t i = 0; i < paths->count; i++) {
+        plan.peers[i] = paths->neighbours[i].plan;
+        plan.peers[i].burst_id = plan.peers[i].query_id = 0;
+    }
+    return plan;
 }
 
 void gm_paths_drop_plan(struct gm_paths *paths)
@@ -173,6 +181,8 @@ void gm_paths_on_timer(struct gm_paths *paths)
     publish_site(paths);
     if (now_ms < round_due_ms(paths) || paths->env->out->apply) /* The data path is updated first. */
         return;
+    if (paths->origin_ms == 0)
+        paths->origin_ms = now_ms;
     round->request_count = round->arrival_count = 0;
     round->is_listening = false;
     for (size_t i = 0; i < probed_count(paths); i++) {
@@ -232,6 +242,9 @@ static void update_reception(const struct probe_round *round, struct gm_neighbou
         if (!prefix_has(&seen->lan, &probe->peer))
             continue;
         neighbour->without_any = 0;
+        if (seen->reception == RECEPTION_PENDING &&
+            neighbour->plan.is_limited) /* A restart cures no limit. */
+            neighbour->without_full = (uint64_t)GM_PATHS_SHORT_ONLY_TICKS * TICK;
         if (probe->is_full_size || seen->reception == RECEPTION_SILENT)
             neighbour->without_full = 0;
         seen->reception = neighbour->without_full / TICK >= GM_PATHS_SHORT_ONLY_TICKS ? RECEPTION_SHORT_ONLY

@@ -45,7 +45,7 @@ struct gm_paths {
     struct site site, reported_site;
     bool site_differs;
     uint64_t site_ms;   /* the earliest time at which reported_site changes again */
-    uint64_t origin_ms; /* of the schedule: when the first plan arrived */
+    uint64_t origin_ms; /* of the schedule: the time of the first round */
     uint64_t refill_ms; /* when the budget will be full again */
     unsigned planless;
     size_t count;
@@ -56,6 +56,7 @@ struct gm_paths {
 
 void gm_paths_on_site(struct gm_paths *paths, const struct site *site);
 void gm_paths_on_answer(struct gm_paths *paths, const struct report_answer *answer);
+struct path_plan gm_paths_routine_plan(const struct gm_paths *paths); /* without bursts, queries and checks */
 void gm_paths_drop_plan(struct gm_paths *paths);
 void gm_paths_on_timer(struct gm_paths *paths); /* may set effects.probes */
 void gm_paths_on_probed(struct gm_paths *paths);

@@ -1,7 +1,7 @@
 /* handover.c - the format is:
  *
  *   version (4) | digest of the owner (32) | time (8) | registration | policy | TEKs | Rekey SA | lineage
- *   | time mark, if there is a pseudotime | SHA-256 of the above
+ *   | path plan | time mark, if there is a pseudotime | SHA-256 of the above
  *
  * Times are monotonic. A release that changes the format must still read this one, or upgrades lose the keys. */
 #include "gm-agent/member/handover.h"
@@ -17,6 +17,7 @@ struct handover {
     uint64_t saved_ms;
     struct gm_keys keys;
     struct lineage lineage;
+    struct path_plan plan;
     struct time_mark time;
 };
 
@@ -249,6 +250,8 @@ void handover_encode(struct writer *w, const struct agent *agent, uint64_t now_m
         write_tek(w, &keys->teks.entries[i]);
     write_rekey_sa(w, &keys->listen);
     lineage_write(w, &agent->succession.current);
+    const struct path_plan plan = gm_paths_routine_plan(&agent->paths);
+    path_plan_write(w, &plan);
     if (time.clock.set)
         time_mark_write(w, &time);
     const struct bytes body = writer_bytes(w);
@@ -280,6 +283,7 @@ static err_t decode(const struct agent *agent, struct bytes data, struct handove
         read_tek(&r, &out->keys.teks.entries[i]);
     read_rekey_sa(&r, agent->config->accept_dialect, &out->keys.listen);
     lineage_read(&r, &out->lineage);
+    path_plan_read(&r, &out->plan);
     if (reader_left(&r) != 0)
         time_mark_read(&r, &out->time);
     return reader_end(&r) == E_OK ? E_OK : E_CORRUPT;
@@ -308,6 +312,8 @@ static void install(struct agent *agent, const struct handover *h, uint64_t now_
     time_mark_update(&agent->learned.time, &h->time.clock, &h->time.keys, true, now_ms);
     agent->time.clock = h->time.clock;
     agent->time.key_times = h->time.keys;
+    /* Without its plan, a site that cannot reach the key servers would appear dead to its neighbours. */
+    gm_paths_on_answer(&agent->paths, &(struct report_answer){.has_plan = true, .plan = h->plan});
 }
 
 err_t handover_restore(struct agent *agent, struct bytes data, uint64_t now_ms)

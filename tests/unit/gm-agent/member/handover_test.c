@@ -60,6 +60,21 @@ static struct condition_list *conditions(const struct world *w)
     return &list;
 }
 
+static void the_neighbours_survive_a_restart_during_an_outage(void **state)
+{
+    (void)state;
+    struct world *w = outage(false);
+    const struct path_peer peer = {{addr_v4(10, 0, 2, 1), 24}, .tick_s = PATH_TICK_S_MAX};
+    gm_paths_on_answer(&w->agent.paths,
+                       &(struct report_answer){.has_plan = true, .plan = {.count = 1, .peers = {peer}}});
+    restart(w, 1000);
+    world_run(w, SWITCH_MS);
+    const struct path_plan plan = gm_paths_routine_plan(&w->agent.paths);
+    assert_int_equal(plan.count, 1);
+    assert_true(addr_equal(&plan.peers[0].address.addr, &peer.address.addr));
+    world_close(w);
+}
+
 static void restarts_change_neither_keys_nor_times(void **state)
 {
     (void)state;
@@ -341,6 +356,7 @@ static void a_waiting_key_does_not_take_over_from_a_newer_one(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_neighbours_survive_a_restart_during_an_outage),
         cmocka_unit_test_setup(restarts_change_neither_keys_nor_times, seeded_setup),
         cmocka_unit_test_setup(no_two_agents_get_the_same_key_and_sender_id, seeded_setup),
         cmocka_unit_test(a_lost_counter_blocks_only_the_used_key),
