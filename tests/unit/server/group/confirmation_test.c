@@ -190,7 +190,7 @@ static void a_confirmation_needs_the_new_key(void **state)
 {
     (void)state;
     struct network *n = network_open(CLUSTER_LEVEL);
-    struct site *old = &n->sites[3];
+    struct test_site *old = &n->sites[3];
     old->offline = true;
     remove_site(n, 0);
     run(n, FAST_MS);
@@ -222,7 +222,7 @@ static void give_unknown_tek(struct network *n)
     static struct group_policy policy = {.tek_count = 1, .has_delays = true};
     policy.teks[0] = tek_table_out(&n->sites[0].agent.keys.teks)->tek;
     policy.teks[0].spi = UNKNOWN_SPI;
-    for (struct site *site = n->sites; site < n->sites + AGENTS; site++) {
+    for (struct test_site *site = n->sites; site < n->sites + AGENTS; site++) {
         tek_table_rekey(&site->agent.keys.teks, &policy, n->rig->mono_ms);
         tek_table_activate(&site->agent.keys.teks, UNKNOWN_SPI, n->rig->mono_ms);
         assert_int_equal(site->agent.keys.teks.out_spi, UNKNOWN_SPI);

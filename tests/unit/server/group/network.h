@@ -10,7 +10,7 @@
 
 enum { AGENTS = 4, TICK_MS = 50, FAST_MS = 5000, DEADLINE_MS = 120000 };
 
-struct site {
+struct test_site {
     struct gm_config config;
     struct agent agent;
     uint64_t wake_ms;
@@ -19,7 +19,7 @@ struct site {
 
 struct network {
     struct rig *rig;
-    struct site sites[AGENTS];
+    struct test_site sites[AGENTS];
 };
 
 static inline err_t accept_policy(const struct group_policy *policy, const char **why)
@@ -29,7 +29,7 @@ static inline err_t accept_policy(const struct group_policy *policy, const char 
     return E_OK;
 }
 
-static inline void step(struct rig *rig, struct site *site, struct agent_event event)
+static inline void step(struct rig *rig, struct test_site *site, struct agent_event event)
 {
     static struct agent_effects effects;
     struct mm_job job;
@@ -52,7 +52,7 @@ static inline void step(struct rig *rig, struct site *site, struct agent_event e
     site->wake_ms = effects.wake_at_ms;
 }
 
-static inline bool accepts(const struct site *site, uint32_t spi)
+static inline bool accepts(const struct test_site *site, uint32_t spi)
 {
     for (size_t i = 0; i < site->agent.keys.teks.count; i++)
         if (site->agent.keys.teks.entries[i].tek.spi == spi)
@@ -65,7 +65,7 @@ static inline void tick(struct network *n)
     static uint8_t buffer[ISAKMP_MESSAGE_MAX];
     struct agent_event event = {.kind = AGENT_EVENT_DATAGRAM, .from = n->rig->config.listen};
     rig_pass(n->rig, TICK_MS);
-    for (struct site *site = n->sites; site < n->sites + AGENTS; site++) {
+    for (struct test_site *site = n->sites; site < n->sites + AGENTS; site++) {
         while (rig_out(n->rig, &site->config.local, buffer, &event.datagram))
             if (!site->offline)
                 step(n->rig, site, event);
@@ -78,15 +78,15 @@ static inline void run(struct network *n, uint64_t ms)
 {
     for (uint64_t passed_ms = 0; passed_ms < ms; passed_ms += TICK_MS) {
         tick(n);
-        for (const struct site *from = n->sites; from < n->sites + AGENTS; from++)
-            for (const struct site *to = n->sites; to < n->sites + AGENTS; to++)
+        for (const struct test_site *from = n->sites; from < n->sites + AGENTS; from++)
+            for (const struct test_site *to = n->sites; to < n->sites + AGENTS; to++)
                 assert_true(from->offline || to->offline || accepts(to, from->agent.keys.teks.out_spi));
     }
 }
 
-static inline bool shares_a_key(const struct network *n, const struct site *removed)
+static inline bool shares_a_key(const struct network *n, const struct test_site *removed)
 {
-    for (const struct site *site = n->sites; site < n->sites + AGENTS; site++)
+    for (const struct test_site *site = n->sites; site < n->sites + AGENTS; site++)
         for (size_t i = 0; i < removed->agent.keys.teks.count && !site->offline; i++)
             if (accepts(site, removed->agent.keys.teks.entries[i].tek.spi))
                 return true;

@@ -66,7 +66,7 @@ static struct network *open_certified(bool gcm)
         use_gcm(n->rig, 8);
     ask(n->rig, REQUEST_RESET_NOW); /* The new keys have the short lifetimes. */
     rig_pass(n->rig, DEADLINE_MS);
-    for (struct site *site = n->sites; site < n->sites + AGENTS; site++) {
+    for (struct test_site *site = n->sites; site < n->sites + AGENTS; site++) {
         struct pki_cert cert;
         char address[ADDR_TEXT_MAX], name[ADDR_TEXT_MAX + 3];
         snprintf(name, sizeof(name), "IP:%s", addr_format(&site->config.local.addr, address));
@@ -226,7 +226,7 @@ static void a_registration_a_removal_or_time_ends_the_wait_for_the_wan(void **st
     enum { REGISTRATION, REMOVAL, TIME, CAUSE_COUNT };
     for (int cause = 0; cause < CAUSE_COUNT; cause++) {
         struct network *n = reboot_without_wan(cause == TIME ? 590000 : DEADLINE_MS);
-        struct site *site = &n->sites[0];
+        struct test_site *site = &n->sites[0];
         assert_int_equal(events_since(KS_GROUP_RESET), 0);
         if (cause == REGISTRATION) {
             agent_close(&site->agent);

@@ -20,7 +20,7 @@ enum {
     CAPTURE_LEN = 160,
 };
 
-struct site {
+struct test_site {
     struct gm_config config;
     struct agent agent;
     struct esp_path path;
@@ -41,7 +41,7 @@ struct capture {
 
 struct network {
     struct rig *rig;
-    struct site sites[SITES];
+    struct test_site sites[SITES];
     bool server_paused;
     uint64_t seed, draws;
     struct capture captures[CAPTURE_MAX];
@@ -57,10 +57,10 @@ static uint64_t draw(struct network *n, uint64_t bound)
 
 static uint64_t site_clock(void *context)
 {
-    return ((const struct site *)context)->mono_ms;
+    return ((const struct test_site *)context)->mono_ms;
 }
 
-static void step(struct network *n, struct site *site, struct agent_event event)
+static void step(struct network *n, struct test_site *site, struct agent_event event)
 {
     static struct agent_effects effects;
     struct mm_job job;
@@ -88,7 +88,7 @@ static void step(struct network *n, struct site *site, struct agent_event event)
 }
 
 /* Sites with an even index keep their state file, and site 2 is rebooted too. */
-static void restart(struct network *n, struct site *site)
+static void restart(struct network *n, struct test_site *site)
 {
     uint8_t file[LEARNED_LEN_MAX], boot[CLOCK_BOOT_LEN] = {1};
     struct writer w = writer_over(file, sizeof(file));
@@ -112,7 +112,7 @@ static void restart(struct network *n, struct site *site)
 }
 
 /* As the event loop does. */
-static void watch_time(struct network *n, struct site *site)
+static void watch_time(struct network *n, struct test_site *site)
 {
     struct datapath_replay replay = {0};
     if (site->agent.time.window_ms == 0)
@@ -132,7 +132,7 @@ static void tick(struct network *n, uint64_t ms)
     struct agent_event event = {.kind = AGENT_EVENT_DATAGRAM, .from = n->rig->config.listen};
     if (!n->server_paused)
         rig_pass(n->rig, ms);
-    for (struct site *site = n->sites; site < n->sites + SITES; site++) {
+    for (struct test_site *site = n->sites; site < n->sites + SITES; site++) {
         site->mono_ms += ms;
         if (site->mono_ms % TIME_WATCH_MS < ms)
             watch_time(n, site);
@@ -149,7 +149,7 @@ static void tick(struct network *n, uint64_t ms)
 }
 
 /* Without notify, the packet gives the agent no hint that its time or its keys are wrong. */
-static bool receives(struct network *n, struct site *site, const struct capture *capture, bool notify)
+static bool receives(struct network *n, struct test_site *site, const struct capture *capture, bool notify)
 {
     uint8_t out[CAP];
     size_t len = 0;
@@ -166,7 +166,7 @@ static bool receives(struct network *n, struct site *site, const struct capture 
 }
 
 /* The sequence format accepts a packet that is ahead, whose age counts from the time that it carries. */
-static uint64_t ahead_ms(const struct site *from, const struct site *to)
+static uint64_t ahead_ms(const struct test_site *from, const struct test_site *to)
 {
     const struct esp_sa *sa = &from->path.sas[from->path.out];
     const uint64_t sent_us = group_clock_us(&from->path.time.clock, from->mono_ms) + sa->lead_us;
@@ -260,7 +260,7 @@ static struct network *network_open(uint64_t seed)
     core_ready(rig->core, true);
     rig_pass(rig, 2000);
     for (size_t i = 0; i < SITES; i++) {
-        struct site *site = &n->sites[i];
+        struct test_site *site = &n->sites[i];
         site->config = (struct gm_config){.group = identity_from_number(3333),
                                           .local = {addr_v4(10, 1, 14, (uint8_t)(2 + i)), 848},
                                           .servers = {rig->config.listen},
@@ -302,7 +302,7 @@ static void disturb(struct network *n)
 {
     static const uint64_t longest_ms[] = {6000, 60000, 3 * (uint64_t)HOUR_MS};
     uint64_t ms = 1 + draw(n, longest_ms[draw(n, ARRAY_LEN(longest_ms))]);
-    struct site *site = &n->sites[draw(n, SITES)];
+    struct test_site *site = &n->sites[draw(n, SITES)];
     switch (n->seed / 2 % 4) {
     case 0:
         pause_server(n, ms);
@@ -312,7 +312,7 @@ static void disturb(struct network *n)
         break;
     case 2: /* One member is paused, so all other clocks advance. */
         rig_pass(n->rig, ms);
-        for (struct site *other = n->sites; other < n->sites + SITES; other++)
+        for (struct test_site *other = n->sites; other < n->sites + SITES; other++)
             other->mono_ms += other != site ? ms : 0;
         break;
     default: /* One member's clock jumps. */
@@ -426,7 +426,7 @@ static void changing_the_setting_loses_no_packet(void **state)
         for (int round = 0; round < 4; round++) {
             const uint32_t window_ms = round % 2 == 0 ? 0 : (uint32_t)(2000 + draw(n, 8000));
             const size_t before = n->capture_count;
-            struct site *site = &n->sites[draw(n, SITES)];
+            struct test_site *site = &n->sites[draw(n, SITES)];
             site->deaf_until_ms = site->mono_ms + 1000 * draw(n, rig_g1(n->rig)->record.config.retransmit_s);
             set_window(n, window_ms);
             talk_without_copies(n, 1000 * (10 + draw(n, 20)));
@@ -444,7 +444,7 @@ static void a_member_that_uses_up_its_numbers_gets_a_new_key_each_time(void **st
 {
     (void)state;
     struct network *n = network_open(0);
-    struct site *site = &n->sites[1];
+    struct test_site *site = &n->sites[1];
     for (unsigned round = 1; round <= 2; round++) {
         const uint32_t spi = site->agent.keys.teks.out_spi;
         site->path.sas[site->path.out].timed_seq = REPLAY_SEQUENCE_END;
@@ -472,7 +472,7 @@ static void drift_needs_no_rekey(void **state)
 }
 
 /* Sends a report under that site's IKE SA. */
-static void claim_time(struct network *n, struct site *site, int64_t ahead_ms)
+static void claim_time(struct network *n, struct test_site *site, int64_t ahead_ms)
 {
     uint8_t data[REPORT_LEN_MAX], datagram[2 * REPORT_LEN_MAX];
     struct writer body = writer_over(data, sizeof(data)), w = writer_over(datagram, sizeof(datagram));
@@ -496,7 +496,7 @@ static void a_retransmitted_rekey_is_installed_before_others_send_with_it(void *
     (void)state;
     for (uint64_t lost_copies = 1; lost_copies <= 2; lost_copies++) {
         struct network *n = network_open(lost_copies);
-        struct site *site = &n->sites[0];
+        struct test_site *site = &n->sites[0];
         const struct group_record *group = &rig_g1(n->rig)->record;
         uint32_t old_spi = site->agent.keys.teks.out_spi;
         struct command rekey = {.type = CMD_KEYS_ASKED,
@@ -515,7 +515,7 @@ static void a_lying_member_causes_one_replacement_and_moves_no_clock(void **stat
 {
     (void)state;
     struct network *n = network_open(1);
-    const struct site *honest = &n->sites[1];
+    const struct test_site *honest = &n->sites[1];
     uint64_t offset_us = group_clock_us(&honest->agent.time.clock, honest->mono_ms) - 1000 * honest->mono_ms;
     for (int i = 0; i < 30; i++) {
         claim_time(n, &n->sites[0], i % 2 == 0 ? HOUR_MS : -10000);
