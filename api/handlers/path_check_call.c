@@ -130,6 +130,22 @@ static bool is_same_site(const struct site *a, const struct site *b)
     return share_lan(a, b, 0) || share_lan(a, b, 1);
 }
 
+/* A standby router can learn other sites' networks through its LAN, so routers on the host's own LAN win a tie. */
+static void prefer_connected(struct check_request *r, const struct addr *host, struct host_routers *found)
+{
+    struct status_record report;
+    size_t count = 0;
+    for (size_t i = 0; i < found->count; i++) {
+        if (!router_sites_read(&r->survey, found->entries[i].router, r->group, &report))
+            continue;
+        const struct prefix lan = site_address_lan(&report.status.site.addresses[site_family_index(host)]);
+        if (prefix_has(&lan, host))
+            found->entries[count++] = found->entries[i];
+    }
+    if (count != 0)
+        found->count = count;
+}
+
 /* Finds the router and its report in the selected group. */
 static bool locate(struct check_request *r, struct named_end *end)
 {
@@ -140,6 +156,7 @@ static bool locate(struct check_request *r, struct named_end *end)
         !was_read(r, router_sites_find_host(&r->survey, &end->host.addr,
                                             r->survey.groups[r->group]->record.id, &found)))
         return false;
+    prefer_connected(r, &end->host.addr, &found);
     if (found.count != 0)
         end->router = found.entries[0].router;
     if (end->router != NULL && !router_sites_read(&r->survey, end->router, r->group, &end->report))

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# "ksctl path" with real agents that report to different key servers, while a third server is asked. Routine probes are off.
-# Router 3 is a second router of site 2, to which the WAN routes nothing.
+# "ksctl path" with real agents that report to different key servers, while a third server is asked. Routine probes are off until the end.
+# Router 3 is a standby router of site 2, which reaches site 1 through its LAN.
 set -u
 E2E=qpc
 NETLAB_QUICK=1
@@ -67,16 +67,34 @@ check "another group is rejected" says 1 'not both in that group' $a $b -g G2
 netlab_ksctl 3 token create noc --role viewer --json | json_test -r .token | install -m 600 /dev/stdin "$NETLAB_DIR/token"
 check "a viewer cannot start a check" says 1 'Insufficient permissions' $a $b -s http://127.0.0.1:8480 --token-file "$NETLAB_DIR/token"
 
+for network in 192.168.13.0/24 10.20.13.0/24; do netlab_in gm3 ip route add $network via 192.168.14.1; done
 netlab_gm_conf 3 10.1.21.2
 netlab_start_gm 3
 check "the second router is reported" netlab_wait 30 has_site $standby 192.168.14.0/24
 check "two routers of one site are rejected" says 1 'same site' $b $standby
-check "either router may receive the probes" gives 0 "$works and (.to.routers | length) == 2" $a $standby
+check "either router may receive the probes" gives 0 "$works and (.to.routers | length) == 2" 192.168.13.10 $standby
+check "a network that two sites report is ambiguous" says 1 'report the network of 10.20.13.9' 10.20.13.9 $b
 
 netlab_stop gm1 KILL
 rest POST /v1/paths/checks "{\"from\": \"$a\", \"to\": \"$b\"}" > /dev/null
 check "a site takes part in one check at a time" says 1 'busy with path check' $standby $a
 check "an identical request joins the check, which names the dead agent" says 1 "Not verified: the agent on $a did not answer" $a $b
+
+netlab_stop gm2
+netlab_stop gm3
+check "routine probes are switched on" set_group '{"path_probes": "on"}'
+for n in 1 2 3; do
+    echo 'report_interval_s = 8;' >> "$NETLAB_DIR/gm$n.conf"
+    netlab_start_gm $n
+done
+check "working paths are counted" shown netlab_wait 30 says 0 '^Paths: 4 working' list
+check "a working path cannot be accepted" says 1 'has a fault to accept' accept --all
+drop "oifname gm1"
+check "broken paths are listed" shown netlab_wait 40 says 0 "192.168.14.0/24. -> $a .* 2 broken" list
+check "a site named A does not abbreviate accept" says 1 'Branch not found: "A"' A $b
+check "a network selects one family" gives 0 '.accepted == 1' accept fd00:2::/64
+check "two names select both families and directions" says 0 'Faults accepted: 2' accept $a $b
+check "accepted paths are not broken" shown netlab_wait 10 says 0 ' 0 broken, 0 limited, 2 accepted' list
 
 for _ in {1..31}; do rest POST /v1/paths/checks '{"from": "10.20.13.9", "to": "10.20.14.9", "group": "G1"}' -i; done > "$out"
 check "the rate is limited" shown grep -Eqz ' 429 .*Retry-After: [1-9]' "$out"
