@@ -7,6 +7,7 @@
 #include "api/handlers/survey_call.h"
 #include "api/inventory/router_sites.h"
 #include "cluster/paths/path_check.h"
+#include "cluster/paths/path_map.h"
 #include "cluster/state/ks_rows.h"
 
 struct named_end {
@@ -303,16 +304,32 @@ static bool find_lan(struct check_request *r, struct named_end *end, size_t fami
     return out->addr.family != 0;
 }
 
+/* Faults are counted in the map, because a standby router reports silence even on a path that works. */
+static void add_if_faulty(const struct check_request *r, struct cmd_path_accept command,
+                          struct path_acceptances *out)
+{
+    const struct path_map *map = health_path_map(r->survey.health);
+    const size_t before = out->faulty_paths;
+    for (size_t i = 0; map != NULL && i < map->site_count; i++) {
+        const struct path_site *to = &map->sites[i];
+        for (size_t n = 0; to->group_id == command.group_id && n < to->path_count; n++)
+            out->faulty_paths += to->paths[n].state >= PATH_ACCEPTED &&
+                                 path_accept_matches(&command, &to->paths[n].from->lan, &to->lan);
+    }
+    if (out->faulty_paths != before)
+        out->commands[out->count++] = command;
+}
+
 static void add_acceptances(struct check_request *r, uint32_t group_id, struct path_acceptances *out)
 {
     struct prefix a, b;
     for (size_t family = 0; family < SITE_FAMILIES; family++) {
         if (!find_lan(r, &r->ends[0], family, &a) || !find_lan(r, &r->ends[1], family, &b))
             continue;
-        out->commands[out->count++] = (struct cmd_path_accept){group_id, a, b};
+        add_if_faulty(r, (struct cmd_path_accept){group_id, a, b}, out);
         if (a.addr.family == 0 && b.addr.family == 0)
             return;
-        out->commands[out->count++] = (struct cmd_path_accept){group_id, b, a};
+        add_if_faulty(r, (struct cmd_path_accept){group_id, b, a}, out);
     }
 }
 

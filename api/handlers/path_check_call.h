@@ -9,7 +9,7 @@
 /* One command for each group, address family and direction that the request selects. */
 struct path_acceptances {
     struct cmd_path_accept commands[GROUP_MAX * SITE_FAMILIES * 2];
-    size_t count;
+    size_t count, faulty_paths;
 };
 
 /* These fill *out, which starts zeroed, or put a problem in the reply. */

@@ -218,9 +218,10 @@ err_t ks_apply_path_check(struct ks_apply *a, const struct cmd_path_check *c)
     return path_check_load(a, &check);
 }
 
-static bool matches(const struct prefix *wanted, const struct prefix *lan)
+bool path_accept_matches(const struct cmd_path_accept *c, const struct prefix *from, const struct prefix *to)
 {
-    return wanted->addr.family == 0 || prefix_equal(wanted, lan);
+    return (c->from.addr.family == 0 || prefix_equal(&c->from, from)) &&
+           (c->to.addr.family == 0 || prefix_equal(&c->to, to));
 }
 
 err_t ks_apply_path_accept(struct ks_apply *a, const struct cmd_path_accept *c)
@@ -237,11 +238,10 @@ err_t ks_apply_path_accept(struct ks_apply *a, const struct cmd_path_accept *c)
             const struct prefix *from = &status->paths.report.observations[i].lan;
             const struct prefix to =
                 site_address_lan(&status->site.addresses[site_family_index(&from->addr)]);
-            if (history->fault_s == 0 || !matches(&c->from, from) || !matches(&c->to, &to))
+            if (history->fault_s == 0 || !path_accept_matches(c, from, &to))
                 continue;
             changed |= !history->is_accepted;
             history->is_accepted = true;
-            a->result->revision++;
         }
         if (changed)
             ks_write_report(a, group, member);

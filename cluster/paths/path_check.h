@@ -35,7 +35,7 @@ struct path_check_order path_check_order_for(const struct ks_state *state, const
 err_t ks_apply_path_check(struct ks_apply *a, const struct cmd_path_check *c) MUST_USE;
 /* Copies the result from the member's new report into the check that it belongs to. */
 void path_check_record_report(const struct ks_apply *a, const struct ks_member *member);
-/* Sets result->revision to the number of matching observations with a fault. */
+bool path_accept_matches(const struct cmd_path_accept *c, const struct prefix *from, const struct prefix *to);
 err_t ks_apply_path_accept(struct ks_apply *a, const struct cmd_path_accept *c) MUST_USE;
 err_t path_check_load(const struct ks_apply *a, const struct path_check *check) MUST_USE;
 

@@ -88,7 +88,6 @@ const struct op_def op_path_check_result = {
 struct accept_request {
     struct path_acceptances wanted;
     size_t applied;
-    json_int_t faults;
 };
 
 static void parse_accept(struct op *op, struct call *call)
@@ -104,7 +103,6 @@ static void on_accepted(void *context, const struct apply_result *result)
     struct accept_request *request = op->data;
     err_t err = op_is_abandoned(op) ? E_CANCELED : result->err;
     if (err == E_OK) {
-        request->faults += (json_int_t)result->revision;
         request->applied++;
         err = run_accept(op);
     }
@@ -120,12 +118,12 @@ static err_t run_accept(struct op *op)
                                   .u.path_accept = request->wanted.commands[request->applied]};
         return cluster_propose(op->cluster, &command, on_accepted, op);
     }
-    if (request->faults == 0) {
+    if (request->wanted.count == 0) {
         reply_problem(&op->reply, PROBLEM_CONFLICT,
                       "No such path has a fault to accept; see 'ksctl path list'");
         return E_NOT_FOUND;
     }
-    reply_json(&op->reply, 200, json_pack("{s:I}", "accepted", request->faults));
+    reply_json(&op->reply, 200, json_pack("{s:I}", "accepted", (json_int_t)request->wanted.faulty_paths));
     return op_finish(op, E_OK);
 }
 

@@ -96,7 +96,7 @@ check "a network selects one family" gives 0 '.accepted == 1' accept fd00:2::/64
 check "two names select both families and directions" says 0 'Faults accepted: 2' accept $a $b
 check "accepted paths are not broken" shown netlab_wait 10 says 0 ' 0 broken, 0 limited, 2 accepted' list
 
-for _ in {1..31}; do rest POST /v1/paths/checks '{"from": "10.20.13.9", "to": "10.20.14.9", "group": "G1"}' -i; done > "$out"
+for _ in {1..31}; do rest POST /v1/paths/checks '{"from": "10.20.15.9", "to": "10.20.14.9", "group": "G1"}' -i; done > "$out"
 check "the rate is limited" shown grep -Eqz ' 429 .*Retry-After: [1-9]' "$out"
 netlab_stop ksd1 KILL
 netlab_stop ksd2 KILL

@@ -48,7 +48,7 @@ static inline void draw_path_check(struct draw *d, struct path_check *r)
     for (struct check_end *end = r->ends; end < r->ends + 2; end++) {
         end->branch = draw_identity(d);
         end->hosts = draw_prefix(d);
-        end->probe = (struct site_address){end->hosts.addr, 24};
+        end->probe = (struct site_address){addr_v4(10, 0, (uint8_t)draw_u32(d), 1), 24};
         end->obstacle = draw_below(d, CHECK_NO_ADDRESS + 1);
         end->acl = draw_below(d, CHECK_ACL_ALL + 1);
         end->router_count = draw_below(d, CHECK_ROUTER_MAX + 1);
