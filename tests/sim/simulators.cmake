@@ -10,7 +10,7 @@ endfunction()
 # sim/product: the whole product in one program, on a simulated loop, network and disk. It brings its own
 # cluster_loop, raft_transport and join port, and the linker takes those before the library's.
 file(GLOB sim_sources CONFIGURE_DEPENDS sim/product/*.c sim/product/promise/*.c sim/product/revocation/*.c
-     sim/product/one_cluster/*.c sim/product/outage/*.c)
+     sim/product/one_cluster/*.c sim/product/outage/*.c sim/product/paths/*.c)
 list(FILTER sim_sources EXCLUDE REGEX "_test\\.c$")
 set(product_sim sim_fast)
 if(QUORATE_SANITIZE)

@@ -9,7 +9,9 @@
  *   sim --revocation ...            runs that test the promise "Revoked means out" (revocation/revocation.h)
  *   sim --one-cluster ...           runs that test the promise "One cluster" (one_cluster/one_cluster.h)
  *   sim --outage ...                runs that test the promise "The network outlives its key servers" (outage/outage.h)
+ *   sim --paths ...                 runs that test the alarms for paths between sites (paths/paths.h)
  *       --only ACTION               with just this action or scenario
+ *       --probes                    with path probes, which --paths always has
  *   sim --operator ...              the same with an operator at work (operator.c)
  *       --without ACTS              who leaves out some acts, by bit; --shorter finds out which can be */
 #define OPENSSL_SUPPRESS_DEPRECATED
@@ -25,6 +27,7 @@
 #include "tests/sim/product/one_cluster/one_cluster.h"
 #include "tests/sim/product/operator.h"
 #include "tests/sim/product/outage/outage.h"
+#include "tests/sim/product/paths/paths.h"
 #include "tests/sim/product/revocation/revocation.h"
 
 enum { FOUND = 3, PLANT_SEEDS = 400 };
@@ -199,8 +202,8 @@ static int run_shorter(const struct sim_how *how, uint64_t seed)
 static int usage(void)
 {
     fprintf(stderr, "usage: sim --seed N | --seeds A..B [--plant NAME] [--trace] [--edits] [--power-cuts] "
-                    "[--wan] [--gikev2] [--revocation | --one-cluster | --outage [--only ACTION]] [--operator "
-                    "[--without ACTS] [--shorter]]\n");
+                    "[--wan] [--gikev2] [--revocation | --one-cluster | --outage | --paths [--only ACTION] "
+                    "[--probes]] [--operator [--without ACTS] [--shorter]]\n");
     return 2;
 }
 
@@ -208,7 +211,7 @@ int main(int argc, char **argv)
 {
     uint64_t first = 0, last = 0;
     struct sim_how how = {0};
-    bool shorter = false;
+    bool shorter = false, probes = false;
     int (*promise)(const struct promise_options *options) = NULL;
     const char *only = NULL;
     for (int i = 1; i < argc; i++) {
@@ -231,6 +234,10 @@ int main(int argc, char **argv)
             promise = one_cluster_seeds;
         } else if (strcmp(argv[i], "--outage") == 0) {
             promise = outage_seeds;
+        } else if (strcmp(argv[i], "--paths") == 0) {
+            promise = paths_seeds;
+        } else if (strcmp(argv[i], "--probes") == 0) {
+            probes = true;
         } else if (strcmp(argv[i], "--only") == 0 && i + 1 < argc) {
             only = argv[++i];
         } else if (strcmp(argv[i], "--shorter") == 0) {
@@ -263,7 +270,7 @@ int main(int argc, char **argv)
     if (how.trace && event_add_sink(event_sink_stderr, NULL) != E_OK)
         return 1;
     if (promise != NULL)
-        return promise(&(struct promise_options){first, last, how.trace, only, reseed, how.plant});
+        return promise(&(struct promise_options){first, last, how.trace, only, reseed, how.plant, probes});
     if (shorter)
         return run_shorter(&how, first);
     return how.plant == PLANT_NONE ? run_range(&how, first, last) : run_plant(&how, first, last);

@@ -12,7 +12,7 @@
 #include "server/group/group_internal.h"
 #include "tests/sim/product/sim.h"
 
-enum by { BY_CHAOS, BY_OPERATOR, BY_EDITORS, BY_WAN, BY_GIKEV2, BY_OUTAGE, BY_REVOCATION };
+enum by { BY_CHAOS, BY_OPERATOR, BY_EDITORS, BY_WAN, BY_GIKEV2, BY_OUTAGE, BY_REVOCATION, BY_PATHS };
 
 /* A bug is found by what it breaks, in a run of that kind. */
 static const struct {
@@ -80,6 +80,14 @@ static const struct {
     [PLANT_KEPT_KEY] = {"kept-key", "stays out", BY_REVOCATION, 0},
     [PLANT_HIDDEN_CAUSE] = {"hidden-cause", "no missed failure", BY_REVOCATION, 0},
     [PLANT_FALSE_CAUSE] = {"false-cause", "no false alarm", BY_REVOCATION, 0},
+    /* These need --paths; see alarms.c and network.c in paths/. */
+    [PLANT_HIDDEN_PATH] = {"hidden-path", "no missed failure", BY_PATHS, 0},
+    [PLANT_FLAPPING_PATH] = {"flapping-path", "no missed failure", BY_PATHS, 0},
+    [PLANT_FALSE_PATH] = {"false-path", "no false alarm", BY_PATHS, 0},
+    [PLANT_REVERSED_PATH] = {"reversed-path", "no false alarm", BY_PATHS, 0},
+    [PLANT_WRONG_SITE] = {"wrong-site", "no false alarm", BY_PATHS, 0},
+    [PLANT_WRONG_SIZE] = {"wrong-size", "no false alarm", BY_PATHS, 0},
+    [PLANT_PROBE_FLOOD] = {"probe-flood", "probe traffic", BY_PATHS, 0},
 };
 
 const char *plant_name(enum sim_plant plant)

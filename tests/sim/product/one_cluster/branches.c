@@ -54,7 +54,7 @@ static void configure(struct host *host, uint8_t number, bool gikev2)
 
 void branches_open(struct estate *e, const char *protocol)
 {
-    static const struct host_ops ops = {reaches, observe, install};
+    static const struct host_ops ops = {.reaches = reaches, .observe = observe, .install = install};
     e->branch_count = BRANCHES_MIN + (int)draw(e, SIM_MEMBER_MAX - BRANCHES_MIN + 1);
     EACH (i, branches_all(e)) {
         struct branch *b = &e->branches[i];
@@ -62,6 +62,8 @@ void branches_open(struct estate *e, const char *protocol)
         b->index = (int)i;
         b->cluster = NONE;
         b->host = (struct host){.sim = e->sim, .ops = &ops, .context = b};
+        if (e->sim->probes)
+            probes_attach(&b->host, PROBES_IPV4, i, 0);
         b->host.config.gikev2 = strcmp(protocol, "both") == 0 ? draw(e, 2) == 0 : !e->gdoi_only;
     }
     branches_list_servers(e, (1U << e->listed) - 1);
@@ -188,7 +190,7 @@ static void ignore(struct host *host)
 /* The visitor stands for routers other than gm-agent, which know nothing of succession. */
 bool visitor_gets_keys(struct estate *e, int machine)
 {
-    static const struct host_ops ops = {visitor_reaches, ignore, ignore};
+    static const struct host_ops ops = {.reaches = visitor_reaches, .observe = ignore, .install = ignore};
     struct host *host = &e->visitor;
     host->sim = e->sim;
     host->ops = &ops;

@@ -1,7 +1,6 @@
 /* run.c - one seed: a cluster, its group and members, and one or two outages. */
 #include <string.h>
 
-#include "cluster/cluster_admin.h"
 #include "server/rest/rest.h"
 #include "tests/sim/product/outage/trial.h"
 
@@ -30,22 +29,7 @@ static void on_look(struct sim *sim, void *arg, bool live)
 static void deploy(struct trial *t)
 {
     struct sim *sim = t->sim;
-    struct sim_server *first = &sim->servers[0];
-    struct cluster_status status;
-    sim->server_count = SERVERS;
-    EACH (i, all_servers(t)) {
-        server_init(sim, (int)i);
-        sim->servers[i].wall_shift = 0;
-        sim->servers[i].config.ike.lifetime_s = IKE_LIFETIME_CONFIG_S;
-    }
-    link_init(sim);
-    SIM_CHECK(sim, "formation", server_boot(first), "the first server does not start");
-    SIM_UNTIL(sim, first->ready && cluster_state(first->cluster)->node_count == 1);
-    EACH (i, all_servers(t) & ~1U)
-        sim_join(sim, &sim->servers[i], first);
-    SIM_UNTIL(sim, (cluster_status(first->cluster, &status), status.voters == SERVERS));
-    SIM_UNTIL(sim, cluster_state(first->cluster)->level == CLUSTER_LEVEL);
-    advance(t, SECOND_MS);
+    servers_deploy(sim, SERVERS);
     operations_create_group(t);
     while (t->site_count < SITES)
         sites_add(t);

@@ -24,7 +24,7 @@ static void install(struct host *host)
 
 void sites_add(struct trial *t)
 {
-    static const struct host_ops ops = {reaches, observe, install};
+    static const struct host_ops ops = {.reaches = reaches, .observe = observe, .install = install};
     struct trial_site *site = &t->sites[t->site_count];
     struct gm_config *c = &site->host.config;
     site->trial = t;
@@ -40,6 +40,8 @@ void sites_add(struct trial *t)
     c->server_count = t->sim->server_count;
     for (size_t i = 0, first = draw(t, c->server_count); i < c->server_count; i++)
         c->servers[i] = (struct endpoint){t->sim->servers[(first + i) % c->server_count].addr, GDOI_PORT};
+    if (t->sim->probes)
+        probes_attach(&site->host, PROBES_IPV4, site->index, 0);
     host_start(&site->host, (struct bytes){0});
 }
 

@@ -166,6 +166,7 @@ void host_step(struct host *h, struct agent_event event)
     if (!gm_phase_is_in_round(h->agent.phase))
         learned_extend_servers(&h->agent.learned, &h->config);
     h->ops->observe(h);
+    struct probe_round *round = effects->probes;
     if (effects->apply) {
         note_keys(h);
         h->ops->install(h);
@@ -174,6 +175,10 @@ void host_step(struct host *h, struct agent_event event)
         uint64_t at_ms = effects->wake_at_ms + h->lost_ms;
         h->wake_ms = at_ms > sim->now_ms ? at_ms : sim->now_ms + 1;
         sim_at(sim, h->wake_ms, -1, on_wake, h);
+    }
+    if (round != NULL) {
+        probes_complete(h, round);
+        host_step(h, (struct agent_event){.kind = AGENT_EVENT_PROBED});
     }
 }
 
@@ -216,6 +221,8 @@ void host_start(struct host *h, struct bytes state_file)
     h->handover = (struct bytes){0};
     exemptions_derive(&h->agent.exemptions, &h->config, &h->agent.learned);
     host_step(h, (struct agent_event){.kind = AGENT_EVENT_START});
+    if (h->site.networks_len > 0)
+        host_step(h, (struct agent_event){.kind = AGENT_EVENT_SITE, .site = &h->site});
 }
 
 void host_stop(struct host *h)
@@ -224,6 +231,7 @@ void host_stop(struct host *h)
         agent_close(&h->agent);
     h->setbacks += h->running;
     h->running = false;
+    h->arrival_count = 0;
     h->keys = (struct sim_keys){0};
     memset(h->failures, 0, sizeof(h->failures));
 }

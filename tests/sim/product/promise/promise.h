@@ -1,11 +1,13 @@
-/* promise.h - what the runs that test one of the product's promises (revocation/, one_cluster/, outage/) share.
+/* promise.h - what the runs that test one of the product's promises (revocation/, one_cluster/, outage/, paths/) share.
  *
  *   seeds.c   runs each seed in its own process, and prints the summary
  *   rest.c    runs a request through the product's router and operations
  *   host.c    a machine that runs the gm-agent core, and its path to the key servers
+ *   probes.c  its data path for path probes
+ *   servers.c forms a cluster
  *   resets.c  notices group resets at the members, and finds them in the servers' log
  *   backup.c  the backup key, and restoring a backup
- *   health.c  the oracle for "Healthy means protected", which all runs use; see health.h
+ *   health.c  the oracle for "Healthy means protected", which paths/ extends; see health.h
  *
  * Such a run brings its own members and checks, in place of member.c and check.c. */
 #ifndef TESTS_SIM_PRODUCT_PROMISE_PROMISE_H
@@ -36,6 +38,7 @@ struct promise_options {
     const char *only;              /* the action or scenario of every run; NULL: random ones */
     void (*reseed)(uint64_t seed); /* seeds OpenSSL's random numbers */
     enum sim_plant plant;
+    bool probes;
 };
 
 struct rest_call {
@@ -72,6 +75,9 @@ struct host_ops {
     bool (*reaches)(const struct host *host, const struct sim_server *server);
     void (*observe)(struct host *host); /* after each step of the agent */
     void (*install)(struct host *host); /* The data path has new instructions. */
+    /* True if the WAN delivers a probe to this router of the destination's LAN. NULL: always. */
+    bool (*carries)(const struct host *from, const struct host *to, const struct probe *probe);
+    void (*probed)(struct host *host, struct probe_round *round); /* before the agent sees it; may be NULL */
 };
 
 struct host {
@@ -92,6 +98,13 @@ struct host {
     bool servers_replaced; /* All its configured servers are new, so it may discard its state file. */
     struct bytes handover; /* from the previous agent, for host_start; may be empty */
     uint32_t kernel_spi;   /* of an outbound SA that has outlived its agent, with its counter; 0: none */
+
+    /* For probes.c: */
+    struct site site; /* as its agent reports it; without networks, the agent learns of no site */
+    struct prefix lans[SITE_FAMILIES]; /* that the WAN routes to it */
+    bool lacks_uplink;                 /* Its routes to other sites lead through its LAN. */
+    struct probe arrivals[PROBE_ARRIVAL_MAX];
+    size_t arrival_count;
 
     /* For health.c: */
     struct sim_keys keys; /* in its data path */
@@ -130,6 +143,17 @@ static inline uint64_t host_mono_ms(const struct host *host)
 {
     return host->sim->now_ms - host->lost_ms;
 }
+
+/* ---- probes.c ---- */
+enum { PROBES_IPV4 = 1, PROBES_FULL_LEN = 1422 };
+/* Families are numbered by site_family_index. */
+struct site_address probes_address(unsigned family, unsigned lan, unsigned router);
+/* Gives a host its site in a set of families, from the next start of its agent. The host must not be freed. */
+void probes_attach(struct host *host, unsigned families, unsigned lan, unsigned router);
+void probes_complete(struct host *host, struct probe_round *round);
+
+/* ---- servers.c ---- */
+void servers_deploy(struct sim *sim, unsigned count);
 
 /* ---- resets.c ---- */
 void resets_open(struct sim *sim);
