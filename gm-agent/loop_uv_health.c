@@ -115,7 +115,8 @@ void loop_health_check(struct gm_loop *loop)
     health->wants_meter = effects.meter;
     if (effects.inspect)
         start_inspection(loop);
-    if (loop_site_update(loop, &sample.networks))
+    const struct router_check check = loop_router_check(loop, NULL);
+    if (loop_site_update(loop, &check, &sample.networks))
         loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_SITE, .site = &loop->site});
     if (effects.report)
         loop_step(loop,

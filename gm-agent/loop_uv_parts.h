@@ -161,7 +161,8 @@ void loop_probe_close(struct gm_loop *loop);
 
 /* loop_uv_paths.c */
 /* Returns true if loop->site has changed. */
-bool loop_site_update(struct gm_loop *loop, const struct local_networks *networks);
+bool loop_site_update(struct gm_loop *loop, const struct router_check *check,
+                      const struct local_networks *networks);
 void loop_paths_probe(struct gm_loop *loop, struct probe_round *round);
 
 /* loop_uv_datapath.c */

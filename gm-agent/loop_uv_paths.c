@@ -9,17 +9,17 @@
 #include "gm-agent/loop_uv_parts.h"
 #include "gm-agent/router/router_site.h"
 
-bool loop_site_update(struct gm_loop *loop, const struct local_networks *networks)
+bool loop_site_update(struct gm_loop *loop, const struct router_check *check,
+                      const struct local_networks *networks)
 {
-    const struct router_check check = loop_router_check(loop, NULL);
     struct utsname host;
     struct site site = {0};
     const bool has_name = uname(&host) == 0 && host.nodename[0] != '\0';
     snprintf(site.host_name, sizeof(site.host_name), "%s", has_name ? host.nodename : "localhost");
-    if (check.backend != GM_BACKEND_NONE) {
-        router_site_describe(&check, networks, &site);
+    if (check->backend != GM_BACKEND_NONE) {
+        router_site_describe(check, networks, &site);
         site.is_probing =
-            !check.config->path_probes_off && gm_keys_mode(&loop->agent.keys) != GROUP_MODE_RECEIVE_ONLY;
+            !check->config->path_probes_off && gm_keys_mode(&loop->agent.keys) != GROUP_MODE_RECEIVE_ONLY;
     }
     const bool changed = !site_equal(&site, &loop->site);
     loop->site = site;
@@ -62,7 +62,7 @@ static enum path_sending send_probe(struct gm_loop *loop, struct netlink_socket 
 {
     const struct topology *topology = reconciler_snapshot(loop->datapath.reconciler);
     const struct site_address *source = &loop->site.addresses[site_family_index(&probe->peer)];
-    struct datapath *backend = loop_backend(loop);
+    struct datapath *backend = reconciler_backend(loop->datapath.reconciler);
     uint8_t buffer[PROBE_LEN_MAX];
     if (source->addr.family == 0 || source->addr.family != probe->peer.family)
         return SENDING_UNABLE;
@@ -92,7 +92,7 @@ static enum path_sending send_probe(struct gm_loop *loop, struct netlink_socket 
 
 void loop_paths_probe(struct gm_loop *loop, struct probe_round *round)
 {
-    struct datapath *backend = loop_backend(loop);
+    struct datapath *backend = reconciler_backend(loop->datapath.reconciler);
     struct netlink_socket *netlink = NULL;
     /* Otherwise the rule list may differ from what the backend enforces. */
     const bool works = backend != NULL && backend->ops->send_probe != NULL && !backend->inherited &&
