@@ -67,7 +67,7 @@ static void add_networks(struct router_networks *list, const struct site *site)
             at++;
         if (at < list->count)
             list->all[at].protection = MAX(list->all[at].protection, network.protection);
-        else if (at < ROUTER_NETWORK_MAX)
+        else if (at < SHOWN_NETWORK_MAX)
             list->all[list->count++] = network;
         else
             omitted++;
@@ -104,25 +104,35 @@ static void insert_entry(struct host_routers *list, const struct host_router *en
         list->entries[at] = *entry;
 }
 
+/* A standby router can learn other sites' prefixes through its LAN, so a router's own LAN wins a tie. */
+static unsigned match_score(const struct site *site, const struct prefix *prefix)
+{
+    const struct prefix lan = site_address_lan(&site->addresses[site_family_index(&prefix->addr)]);
+    return (2U * prefix->bits) + prefix_equal(&lan, prefix);
+}
+
 err_t router_sites_find_host(struct survey *survey, const struct addr *host, uint32_t group_id,
                              struct host_routers *out)
 {
     struct status_record report;
     struct site_network network;
-    unsigned longest = 0;
+    unsigned best = 0;
     err_t err = E_OK;
     struct ks_rows rows = ks_rows_all(survey->txn, TABLE_REPORT, &err);
     out->count = 0;
     while (ks_rows_next(&rows) && ks_rows_check(&rows, status_record_decode(&report, rows.value))) {
         if ((group_id != 0 && report.group_id != group_id) ||
-            !site_find_network(&report.status.site, host, &network) || network.prefix.bits < longest)
+            !site_find_network(&report.status.site, host, &network))
+            continue;
+        const unsigned score = match_score(&report.status.site, &network.prefix);
+        if (score < best)
             continue;
         const struct router *router = find_owner(survey, report.group_id, &report.identity, &report.status);
         if (router == NULL)
             continue;
-        if (network.prefix.bits > longest)
+        if (score > best)
             out->count = 0;
-        longest = network.prefix.bits;
+        best = score;
         insert_entry(out, &(struct host_router){router, report.group_id, report.identity, network});
     }
     return err;

@@ -8,12 +8,12 @@
 #include "api/inventory/survey.h"
 #include "cluster/paths/path_map.h"
 
-enum { HOST_ROUTER_MAX = 16, ROUTER_NETWORK_MAX = 64 };
+enum { HOST_ROUTER_MAX = 16, SHOWN_NETWORK_MAX = 64 };
 
 /* What a router reports in all of its groups. A network has the best protection that any group gives it. */
 struct router_networks {
     char host_name[SITE_HOST_NAME_MAX]; /* empty if it reports no site */
-    struct site_network all[ROUTER_NETWORK_MAX];
+    struct site_network all[SHOWN_NETWORK_MAX];
     size_t count, omitted;
 };
 
@@ -30,7 +30,8 @@ struct host_routers {
     size_t count;
 };
 
-/* Finds the routers that report the longest prefix that contains the host. group_id 0 searches all groups. */
+/* Finds the routers that report the longest prefix that contains the host, preferring those whose probe address is on
+ * that network. group_id 0 searches all groups. */
 err_t router_sites_find_host(struct survey *survey, const struct addr *host, uint32_t group_id,
                              struct host_routers *out) MUST_USE;
 /* Sets is_site_match in each router whose host name contains the text, or that has a network that overlaps the

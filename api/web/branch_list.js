@@ -10,7 +10,7 @@ import { STATES, clock, count, labelsText, many, networksView, span, stateMark, 
 /** @typedef {import('./links.js').Filter} Filter */
 
 /** The headings, each with its sort key if it has one. */
-const COLUMNS = [['Branch', 'identity'], ['Site', 'site'], ['Health', 'state'], ['Cause'], ['Networks'], ['Groups'], ['Backend', 'backend'], ['Version', 'version'],
+const COLUMNS = [['Branch', 'identity'], ['Site', 'site'], ['Health', 'state'], ['Cause'], ['Host name, networks'], ['Groups'], ['Backend', 'backend'], ['Version', 'version'],
     ['Last contact', 'last_contact'], ['']];
 
 /** @type {BranchList | null} The previous list stays until the next one arrives, or the page would flicker at each letter of a search. */
@@ -28,12 +28,11 @@ function headings(filter) {
 function row(b, filter, now) {
     const { state, cause, summary, reason } = b.health, labels = labelsText(b.labels);
     return h('tr',
-        h('th', { scope: 'row' }, branchLink(b.identity), b.address && b.address !== b.identity && h('div.quiet', b.address),
-            b.status.host_name && h('div.quiet', { title: 'Reported host name' }, b.status.host_name)),
+        h('th', { scope: 'row' }, branchLink(b.identity), b.address && b.address !== b.identity && h('div.quiet', b.address)),
         h('td.site', b.site || null, labels !== '' && h('div.quiet', labels)),
         h('td.state', stateMark(state)),
         h('td.why', cause && listLink({ ...filter, state: '', cause }, summary), state !== 'healthy' && h('div.quiet', timesIn(reason))),
-        h('td.networks', b.status.networks && networksView(b.status.networks, 1)),
+        h('td.networks', b.status.host_name, b.status.networks && networksView(b.status.networks, 1)),
         h('td', b.groups.join(', ') || null),
         h('td', b.backend),
         h('td', b.version),

@@ -41,6 +41,8 @@ static struct site site_of(uint8_t n, uint32_t group_id)
         add_network(&site, "192.168.1.77/32", SITE_ENCRYPTED);
     } else if (n == STANDBY) {
         add_network(&site, "192.168.99.0/24", SITE_ENCRYPTED);
+        add_network(&site, "192.168.50.0/24", SITE_ENCRYPTED); /* learned from the active router */
+        site.addresses[0] = lan_address(FAILED);
     }
     for (uint8_t i = 0; n == CROWDED && i < 50; i++)
         site_add_network(&site, &(struct site_network){{addr_v4(172, 17, i, 0), 24}, SITE_CLEARTEXT});
@@ -202,8 +204,10 @@ static void a_host_belongs_to_the_routers_with_the_longest_prefix(void **state)
         const char *host;
         uint32_t group_id;
         size_t count, first;
-    } rows[] = {
-        {"192.168.1.77", 0, 1, IMPOSTOR}, {"192.168.1.77", G2, 1, 1}, {"192.168.99.1", 0, 2, STANDBY}};
+    } rows[] = {{"192.168.1.77", 0, 1, IMPOSTOR},
+                {"192.168.1.77", G2, 1, 1},
+                {"192.168.99.1", 0, 2, STANDBY},
+                {"192.168.50.1", 0, 1, 50}};
     struct fixture *f = *state;
     struct health *health = health_open(&f->options, NULL);
     struct store_txn *txn;
