@@ -57,11 +57,21 @@ bool router_sites_read(struct survey *survey, const struct router *router, size_
            member_judge_owns_report(survey->health, &member, &out->status);
 }
 
-static void add_networks(struct router_networks *list, const struct site *site)
+/* The reported protection is only that of the ACL. */
+static bool sends_cleartext(const struct member_status *status)
 {
+    return (status->mode_known && status->mode == GROUP_MODE_RECEIVE_ONLY) ||
+           status->datapath == REPORT_DATAPATH_NONE || status->datapath == REPORT_DATAPATH_OPEN;
+}
+
+static void add_networks(struct router_networks *list, const struct member_status *status)
+{
+    const struct site *site = &status->site;
     struct site_network network;
     size_t omitted = site->omitted;
     for (size_t cursor = 0; site_next_network(site, &cursor, &network);) {
+        if (sends_cleartext(status))
+            network.protection = SITE_CLEARTEXT;
         size_t at = 0;
         while (at < list->count && !prefix_equal(&list->all[at].prefix, &network.prefix))
             at++;
@@ -84,7 +94,7 @@ void router_sites_read_networks(struct survey *survey, const struct router *rout
     out->count = out->omitted = 0;
     for (size_t group = 0; group < survey->group_count; group++)
         if (router_sites_read(survey, router, group, &report))
-            add_networks(out, &report.status.site);
+            add_networks(out, &report.status);
 }
 
 static unsigned rank_of(const struct host_router *entry)

@@ -3,15 +3,16 @@
 import { look, problemOf } from './data.js';
 import { h, select } from './dom.js';
 import { branchLink, listLink } from './links.js';
-import { PATH_STATES, checkButton, pathCounts, pathsTable } from './paths.js';
-import { SIGNS, STATES, count, many, stateMark } from './words.js';
+import { checkButton, pathCounts, pathsTable } from './paths.js';
+import { STATES, count, many, stateMark } from './words.js';
 
 /** @typedef {import('./types.js').Network} Network */
 /** @typedef {{ node?: number, name?: string, view: Element }} Row Arrows end at the rows that have a node. */
-/** @typedef {{ x: number, y: number }} Point */
+/** @typedef {Network['links'][0]} Link */
 
 const REM = 14, ROW = 2 * REM, GAP = REM; // in SVG units; style.css has the same sizes
-const ARROW_MAX = 10, PATHS_SHOWN = 6, HEAD = 9, LARGE_NETWORK = 1000;
+const WIDE = { width: 20 * REM, edges: [0, 20 * REM], arrows: 10 }, NARROW = { width: 6 * REM, edges: [0], arrows: 5 };
+const PATHS_SHOWN = 6, BEND = 9, LARGE_NETWORK = 1000;
 
 /** @type {Network | null} It stays until the picture for another label arrives, so that the menu keeps its focus. */
 let previous = null;
@@ -44,8 +45,8 @@ function boxesOf({ label, branches }, { node, value, values, counts }) {
     const link = (/** @type {string} */ state, /** @type {import('./dom.js').Child} */ text) =>
         (values > 1 ? text : listLink({ label: label && `${label}=${value}`, state }, text));
     const title = { view: h('li.area', h('b.name', { title: name }, link('', name)), !isComplete && shareBar(counts), h('span.quiet', many(counts.total, 'site'))) };
-    const summary = { node, name, view: h('li.states', Object.keys(STATES).map((state) => counts[state] > 0
-        && stateMark(state, link(state, [count(counts[state]), h('span.skip', ` ${state} in ${name}`)])))) };
+    const states = Object.keys(STATES).filter((state) => counts[state] > 0), word = states.length > 2 ? 'span.skip' : 'span'; // Screen readers always get it.
+    const summary = { node, name, view: h('li.states', states.map((state) => stateMark(state, link(state, [count(counts[state]), h(word, ` ${state}`)])))) };
     if (label) return [[title, ...isComplete ? [] : [summary], ...sites]];
     return [...isComplete ? [] : [[title, summary]], ...sites.map((site) => [site])];
 }
@@ -56,7 +57,7 @@ function boxesOf({ label, branches }, { node, value, values, counts }) {
  */
 function layOut(boxes, edges) {
     const columns = edges.map((x) => ({ x, height: 0, view: h('div') }));
-    /** @type {Record<number, Point & { name?: string }>} */
+    /** @type {Record<number, { x: number, y: number, name?: string }>} */
     const nodes = {};
     for (const rows of boxes) {
         const column = columns.reduce((a, b) => (b.height < a.height ? b : a)), padding = rows.length === 1 ? GAP : 0;
@@ -69,38 +70,38 @@ function layOut(boxes, edges) {
 }
 
 /**
- * An arrow leaves a row above its middle and arrives below it, so that the two directions stay apart.
- * @param {Network['links'][0]} link @param {ReturnType<typeof layOut>['nodes']} nodes @param {number} width @param {Point[]} badges Those placed so far.
+ * An arrow leaves a row above its middle and arrives below it. The offset differs between the columns, whose rows can face each other.
+ * @param {Link} link @param {ReturnType<typeof layOut>['nodes']} nodes @param {number} lane The x of its vertical part, which no other arrow shares.
  */
-function arrow({ from, to, broken, limited }, nodes, width, badges) {
-    const a = nodes[from], b = nodes[to], inward = (/** @type {Point} */ p) => (p.x === 0 ? 1 : -1), state = broken > 0 ? 'broken' : 'limited';
-    const start = a.y - ROW / 4, end = b.y + ROW / 4, reach = a.x === b.x ? Math.min(width, 3 * REM + 4 * Math.sqrt(Math.abs(end - start))) : width / 2;
-    const xs = [a.x, a.x + inward(a) * reach, b.x + inward(b) * reach, b.x + inward(b) * HEAD], ys = [start, start, end, end];
-    const along = (/** @type {number[]} */ [p, q, r, s], /** @type {number} */ t) => (1 - t) ** 3 * p + 3 * (1 - t) * t * ((1 - t) * q + t * r) + t ** 3 * s;
-    const places = [0.4, 0.3, 0.6, 0.2, 0.7, 0.5].map((t) => ({ x: along(xs, t), y: along(ys, t) }));
-    const badge = places.find((p) => badges.every((q) => Math.abs(p.x - q.x) > 3 * REM || Math.abs(p.y - q.y) > REM)) ?? places[0];
-    badges.push(badge);
-    return h(`g.${state}`, { role: 'img' },
+function arrow({ from, to, broken, limited }, nodes, lane) {
+    const a = nodes[from], b = nodes[to], start = a.y - (a.x === 0 ? 5 : 8), end = b.y + (b.x === 0 ? 5 : 8);
+    const leaving = Math.sign(lane - a.x) * BEND, arriving = Math.sign(b.x - lane) * BEND, turn = Math.max(-BEND, Math.min(BEND, (end - start) / 2));
+    const middle = (start + end) / 2;
+    return h(broken > 0 ? 'g.broken' : 'g.limited', { role: 'img' },
         h('title', `From ${a.name} to ${b.name}: ${[broken && many(broken, 'broken path'), limited && many(limited, 'limited path')].filter(Boolean).join(', ')}`),
-        h('path.curve', { d: `M${xs[0]} ${start}C${xs[1]} ${start} ${xs[2]} ${end} ${xs[3]} ${end}` }),
-        h('path', { d: `M${b.x} ${end}l${inward(b) * (HEAD + 2)} -5v10z` }),
-        h('text', badge, SIGNS[PATH_STATES[state].sign], broken + limited > 1 && count(broken + limited)));
+        h('path.curve', { d: `M${a.x} ${start}H${lane - leaving}q${leaving} 0 ${leaving} ${turn}V${end - turn}q0 ${turn} ${arriving} ${turn}H${b.x - arriving}` }),
+        h('path', { d: `M${b.x} ${end}l${-arriving} -5v10z` }),
+        broken + limited > 1 && h('text', { x: lane, y: middle, transform: `rotate(-90 ${lane} ${middle})` }, count(broken + limited)));
 }
 
 /** @param {Network} network */
 function picture(network) {
-    const boxes = network.areas.flatMap((area) => boxesOf(network, area)), isNarrow = matchMedia('(max-width: 48rem)').matches;
-    const width = (isNarrow ? 6 : 20) * REM, { nodes, columns, height } = layOut(boxes, isNarrow ? [0] : [0, width]);
-    const sizeOf = (/** @type {Network['links'][0]} */ l) => l.broken + l.limited;
+    const { width, edges, arrows } = matchMedia('(max-width: 48rem)').matches ? NARROW : WIDE;
+    const { nodes, columns, height } = layOut(network.areas.flatMap((area) => boxesOf(network, area)), edges);
+    const sizeOf = (/** @type {Link} */ l) => l.broken + l.limited;
     const links = [...network.links].sort((a, b) => Number(a.site_fault) - Number(b.site_fault) || sizeOf(b) - sizeOf(a) || b.broken - a.broken);
-    const omitted = links.slice(ARROW_MAX).reduce((n, l) => n + sizeOf(l), 0), badges = /** @type {Point[]} */ ([]);
+    const omitted = links.splice(arrows).reduce((n, l) => n + sizeOf(l), 0);
+    // Short arrows stay close to their column, so that few arrows cross.
+    const position = (/** @type {Link} */ { from, to }) => (nodes[from].x + nodes[to].x - width) / (1 + Math.abs(nodes[from].y - nodes[to].y));
+    links.sort((a, b) => position(a) - position(b));
     return h('figure',
         h('div.network', columns[0],
             h('svg.wan', { width: `${width / REM}rem`, height: `${height / REM}rem`, viewBox: `0 0 ${width} ${height}`, role: 'group', 'aria-label': 'Faulty paths' },
-                h('path.backbone', { d: `M${width / 2} 0V${height}${Object.values(nodes).map(({ x, y }) => `M${x} ${y}H${width / 2}`).join('')}` }),
-                links.slice(0, ARROW_MAX).map((link) => arrow(link, nodes, width, badges))),
+                links.map((link, i) => arrow(link, nodes, BEND + width * (i + 1) / (links.length + 1))),
+                links.length === 0 && h('path.backbone', { d: `M${width / 2} 0V${height}${Object.values(nodes).map(({ x, y }) => `M${x} ${y}H${width / 2}`).join('')}` })),
             columns[1]),
-        links.length > 0 && h('figcaption.quiet', `Arrows point from sender to receiver. Solid ${SIGNS.bad}: nothing arrives. Dashed ${SIGNS.warn}: only small packets arrive.`,
+        links.length > 0 && h('figcaption.quiet', 'Arrows point from sender to receiver. Solid: nothing arrives. Dashed: only small packets arrive.',
+            links.some((l) => sizeOf(l) > 1) && ' A number counts the faulty paths.',
             omitted > 0 && ` ${many(omitted, 'more faulty path is', 'more faulty paths are')} not drawn.`));
 }
 

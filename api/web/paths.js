@@ -11,7 +11,7 @@ import { clock, count, mark } from './words.js';
 const POLL_MS = 500, POLL_MAX = 120, PAGE_SIZE = 200;
 
 /** @type {Record<string, { sign: import('./words.js').State, text: string }>} Worst first. */
-export const PATH_STATES = {
+const PATH_STATES = {
     broken: { sign: 'bad', text: 'Broken' },
     limited: { sign: 'warn', text: 'Limited' },
     accepted: { sign: 'none', text: 'Accepted' },
@@ -88,7 +88,7 @@ const checkView = ({ ok, summary, group, shared_key: hasKey, directions }) => [
     h('p', mark(ok === null ? 'wait' : ok ? 'good' : 'bad', h('b', summary))),
     h('p.quiet', `Group ${group}. Shared key: ${yesOrNo(hasKey)}.`),
     directions.map((d) => h('div', h('h3', `From ${d.from} to ${d.to}`),
-        h('p', stateView(d), `. Encrypted: ${d.protected === null && d.acl === 'part' ? 'partly' : yesOrNo(d.protected)}.`, h('br'), d.detail), d.remedy && h('p', d.remedy)))];
+        h('p', stateView(d), `. Encrypted: ${d.protected === null && d.acl === 'part' ? 'partly' : yesOrNo(d.protected)}.`, h('br'), `Evidence: ${d.detail}`), d.remedy && h('p', `Remedy: ${d.remedy}`)))];
 
 /** @param {string} label @param {string} name @param {string} value */
 const field = (label, name, value) => h('label', label,

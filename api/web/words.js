@@ -47,7 +47,7 @@ export function span(ms) {
 export const milliseconds = (n) => `${count(n).replace('-', '−')} ms`;
 
 /** A state is a sign, a word and a colour, in this order of importance. */
-export const SIGNS = { bad: '✕', warn: '▲', good: '✓', wait: '○', none: '–' };
+const SIGNS = { bad: '✕', warn: '▲', good: '✓', wait: '○', none: '–' };
 /** @param {State} state @param {...Child} words */
 export const mark = (state, ...words) =>
     h(`span.mark.${state}`, h('span.sign', { 'aria-hidden': 'true' }, SIGNS[state]), ' ', ...words);

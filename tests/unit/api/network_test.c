@@ -65,6 +65,8 @@ static void put_router(struct store_txn *txn, uint8_t n, uint32_t group_id)
     const struct member_status status = {.datapath =
                                              n == FAILED ? REPORT_DATAPATH_CLOSED : REPORT_DATAPATH_WORKS,
                                          .backend = "xfrm",
+                                         .mode_known = true,
+                                         .mode = n == FAILED ? GROUP_MODE_RECEIVE_ONLY : GROUP_MODE_ENCRYPT,
                                          .interval_s = 240,
                                          .heard_ms = n == REPLACED ? member.last_ms - 1000 : FIXTURE_NOW_MS,
                                          .site = site_of(n, group_id)};
@@ -167,6 +169,11 @@ static void a_network_has_its_best_protection_in_any_group(void **state)
            "24'],'omitted':0}");
     expect(state, "/v1/branches", "branches.3.status.networks.omitted", NULL, "3");
     expect(state, "/v1/branches/10.0.3.2", "status.host_name", NULL, "'gw3.example'");
+}
+
+static void a_receive_only_router_encrypts_no_network(void **state)
+{
+    expect(state, "/v1/branches/Site99", "status.networks.cleartext", NULL, "['192.168.99.0/24']");
 }
 
 static void both_searches_find_hosts_and_host_names(void **state)
@@ -277,6 +284,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_network_has_its_best_protection_in_any_group),
+        cmocka_unit_test(a_receive_only_router_encrypts_no_network),
         cmocka_unit_test(both_searches_find_hosts_and_host_names),
         cmocka_unit_test(a_report_never_names_a_router),
         cmocka_unit_test(a_host_belongs_to_the_routers_with_the_longest_prefix),
