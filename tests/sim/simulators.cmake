@@ -120,6 +120,7 @@ endforeach()
 
 # The promise "Revoked means out". It also fails if a write operation of the REST API is not covered.
 sim_test(sim_product_revocation sim_fast --revocation --seeds 1..45)
+sim_test(sim_product_revocation_probes sim_fast --revocation --probes --seeds 46..50)
 sim_test(sim_product_sanitized_revocation sim --revocation --seeds 151..154)
 # Random runs rarely meet the preconditions of these scenarios.
 foreach(scenario bring_back offline_member partition renew_keys restore retire_host_key retire_shared_key silent_member)
@@ -169,7 +170,8 @@ foreach(seed 5003 5120 5664 5688)
 endforeach()
 
 # "One cluster": random combinations, and then each scenario alone. A seed takes about 0.2 s.
-sim_test(sim_product_one_cluster sim_fast --one-cluster --seeds 1..30)
+sim_test(sim_product_one_cluster sim_fast --one-cluster --seeds 1..20)
+sim_test(sim_product_one_cluster_probes sim_fast --one-cluster --probes --seeds 21..30)
 sim_test(sim_product_one_cluster_superseded_restore sim_fast --one-cluster --seed 1741)
 sim_test(sim_product_one_cluster_long_standby sim_fast --one-cluster --seed 21134)
 foreach(scenario membership pause power_cut snapshots)
@@ -200,7 +202,8 @@ sim_test(sim_product_one_cluster_drill sim_fast --one-cluster --only drill --see
 sim_test(sim_product_one_cluster_outdated_offer sim_fast --one-cluster --seed 600)
 
 # "The network outlives its key servers". A seed takes about 0.5 s, or 10 s with the shipped timers.
-sim_test(sim_product_outage sim_fast --outage --seeds 4..35)
+sim_test(sim_product_outage sim_fast --outage --seeds 4..27)
+sim_test(sim_product_outage_probes sim_fast --outage --probes --seeds 28..35)
 sim_test(sim_product_outage_shipped sim_fast --outage --only shipped,renewal,servers,restarts,late --seed 1)
 sim_test(sim_product_outage_hub sim_fast --outage --only short,renewal,path,late --seeds 1..8)
 foreach(plant short-key early-switch no-handover)
@@ -216,6 +219,21 @@ foreach(first RANGE 1 300 100)
 endforeach()
 sim_test(sim_product_outage_long_shipped sim_fast --outage --only shipped --seeds 1..12)
 sim_test(sim_product_outage_long_three_days sim_fast --outage --only three_days,servers,idle,restarts,late --seeds 1..2)
+
+# Alarms for the paths between sites. Twenty consecutive seeds have every scenario except lossy_day. A seed takes about 1 s.
+sim_test(sim_product_paths sim_fast --paths --seeds 1..20)
+sim_test(sim_product_sanitized_paths sim --paths --only one_fault,outbound,join --seed 1)
+foreach(choices new_neighbours,two_way,lan_flap backup_router,faulty_backup,inbound backup_router,metered_backup faulty_neighbours,two_way,ipv4)
+    string(REPLACE "," "_" name ${choices})
+    sim_test(sim_product_paths_${name} sim_fast --paths --only ${choices} --seed 1)
+endforeach()
+foreach(plant hidden-path flapping-path false-path reversed-path wrong-site)
+    sim_test(sim_product_finds_${plant} sim_fast --paths --plant ${plant} --only one_fault,outbound,undisturbed --seeds 1..5)
+endforeach()
+sim_test(sim_product_finds_wrong-size sim_fast --paths --plant wrong-size --only one_fault,size,undisturbed --seeds 1..5)
+sim_test(sim_product_finds_probe-flood sim_fast --paths --plant probe-flood --only lossy_hour --seeds 1..5)
+sim_test(sim_product_paths_long_seeds sim_fast --paths --seeds 21..120)
+sim_test(sim_product_paths_long_day sim_fast --paths --only lossy_day --seeds 1..2)
 
 # G-IKEv2 members, alone and together with GDOI members.
 sim_test(sim_product_gikev2 sim_fast --gikev2 --seeds 1..16)

@@ -40,6 +40,16 @@ static unsigned size_in(const struct network *n, const char *detail)
     return (unsigned)strtoul(at, NULL, 10);
 }
 
+static unsigned directions_in(const struct network *n, const char *detail)
+{
+    if (strstr(detail, "from it to") != NULL)
+        return TO_PEERS;
+    if (strstr(detail, "to it from") != NULL)
+        return FROM_PEERS;
+    find_words(n, detail, "both directions");
+    return BOTH_WAYS;
+}
+
 static struct alarm parse(const struct network *n, const char *identity, const char *cause,
                           const char *detail)
 {
@@ -58,6 +68,8 @@ static struct alarm parse(const struct network *n, const char *identity, const c
         alarm.to = router_named(n, find_words(n, ends, " to ") + strlen(" to "));
     } else {
         alarm.router = router_named(n, identity);
+        alarm.directions =
+            alarm.kind == ALARM_LOSS || alarm.kind == ALARM_LIMIT ? directions_in(n, detail) : 0;
     }
     return alarm;
 }

@@ -45,7 +45,7 @@ struct wan_fault {
     unsigned site, peers, directions, families;
     unsigned limit;
     bool is_dead;         /* The site reaches no key server either. */
-    bool may_be_bypassed; /* A new site may have come between the pair, which is then no longer probed. */
+    bool may_be_bypassed; /* The paths that revealed it may no longer be probed. */
     uint64_t began_ms, shown_ms, repaired_ms;
 };
 
@@ -63,7 +63,8 @@ struct alarm {
     const struct edge_router *router, *from, *to;
     bool is_problem; /* Health lists it. Otherwise it is from the list of branches or paths. */
     const char *cause, *detail;
-    unsigned size; /* with ALARM_LIMIT */
+    unsigned directions; /* that the text about a router names */
+    unsigned size;       /* with ALARM_LIMIT */
 };
 
 struct alarms {

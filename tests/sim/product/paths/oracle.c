@@ -51,8 +51,10 @@ static void check_traffic(struct network *n)
     if (n->sim->now_ms < n->metered_ms + HOUR_MS)
         return;
     EACH (site, all_sites(n)) {
+        const struct edge_router *router = &n->routers[site];
+        bool is_own_choice = router == n->liar || router->host.config.report_interval_s < REPORT_INTERVAL_S;
         unsigned month_mb = (unsigned)(n->bytes[site] * MONTH_HOURS / 1000000);
-        EXPECT(n, "probe traffic", month_mb <= MONTH_MB_MAX || (n->liar != NULL && n->liar->site == site),
+        EXPECT(n, "probe traffic", month_mb <= MONTH_MB_MAX || is_own_choice,
                "the last hour of site %u amounts to %u MB a month", site, month_mb);
         n->bytes[site] = 0;
     }
@@ -72,8 +74,26 @@ static bool describes(const struct alarm *alarm, const struct wan_fault *f)
     if (kind == ALARM_LIMIT && (alarm->size > f->limit || alarm->size + SIZE_STEP < f->limit))
         return false;
     if (alarm->router != NULL)
-        return alarm->router->site == f->site && !is_of_pair(f);
+        return alarm->router->site == f->site && !is_of_pair(f) && (alarm->directions & ~f->directions) == 0;
     return affects(f, alarm->from->site, alarm->to->site);
+}
+
+/* A site whose only neighbours are both faulty looks faulty itself, until it has probed a third site. */
+static bool is_being_cleared(const struct network *n, const struct alarm *alarm)
+{
+    const struct wan_fault *a = &n->faults[0], *b = &n->faults[1];
+    bool is_between = false;
+    if (n->fault_count < 2 || alarm->router == NULL ||
+        (alarm->kind != ALARM_LOSS && alarm->kind != ALARM_LIMIT) ||
+        (a->shown_ms != 0 && b->shown_ms != 0 && n->sim->now_ms > MAX(a->shown_ms, b->shown_ms) + MINUTE_MS))
+        return false;
+    EACH (family, a->families & b->families) {
+        unsigned neighbours = paths_oracle_neighbours(n, family, alarm->router->site);
+        is_between |= has_bit(neighbours, a->site) && has_bit(neighbours, b->site);
+    }
+    if (is_between)
+        tally("exception", "a site between two faulty ones was blamed briefly");
+    return is_between;
 }
 
 static bool is_justified(const struct network *n, const struct alarm *alarm)
@@ -100,10 +120,15 @@ static bool is_justified(const struct network *n, const struct alarm *alarm)
         if ((is_dead || describes(alarm, f)) && (f->repaired_ms == 0 || now_ms < f->repaired_ms + cleared_ms))
             return true;
     }
-    return false;
+    return is_being_cleared(n, alarm);
 }
 
 /* ---- every fault has an alarm ---- */
+
+static uint64_t deadline_ms(const struct wan_fault *f)
+{
+    return f->limit > 0 ? LIMIT_SHOWN_MS : LOSS_SHOWN_MS;
+}
 
 static bool hears(const struct network *n, unsigned family, unsigned to, unsigned from)
 {
@@ -118,8 +143,14 @@ static bool is_evident(const struct network *n, const struct wan_fault *f, unsig
     bool hears_another = false;
     if (!affects(f, a, b) || !is_probed(n, path) || network_limit(n, family, a, b) != f->limit)
         return false;
+    for (const struct wan_fault *other = n->faults; other < n->faults + n->fault_count; other++)
+        if (other != f && other->is_dead && affects(other, a, b) &&
+            (other->repaired_ms == 0 || n->sim->now_ms < other->repaired_ms + CLEARED_MS + deadline_ms(f)))
+            return false; /* A dead site is no witness. */
     EACH (other, all_sites(n))
         hears_another |= hears(n, family, b, other);
+    if (n->fault_count > 1 && n->sim->now_ms < path->first_ms + deadline_ms(f))
+        return false; /* The neighbour has only just replaced a faulty one. */
     return f->limit > 0 || path->has_worked || (hears(n, family, a, b) && hears_another);
 }
 
@@ -140,6 +171,17 @@ static unsigned count_witnesses(const struct network *n, const struct wan_fault 
     return most;
 }
 
+static const char *list_problems(const struct alarms *alarms)
+{
+    json_t *list = json_array(); /* The process is about to end. */
+    for (const struct alarm *a = alarms->list; a < alarms->list + alarms->count; a++)
+        if (a->is_problem)
+            json_array_append_new(
+                list,
+                json_sprintf("%s %s: %s", a->cause, a->router != NULL ? a->router->identity : "", a->detail));
+    return json_dumps(list, 0);
+}
+
 static void check_fault(struct network *n, struct wan_fault *f, const struct alarms *alarms)
 {
     uint64_t now_ms = n->sim->now_ms;
@@ -153,18 +195,16 @@ static void check_fault(struct network *n, struct wan_fault *f, const struct ala
     }
     unsigned age_s = (unsigned)((now_ms - f->began_ms) / SECOND_MS), witnesses = count_witnesses(n, f);
     bool is_shown = names_site || names_path;
-    bool is_due =
-        now_ms >= MAX(f->began_ms, n->disturbed_ms) + (f->limit > 0 ? LIMIT_SHOWN_MS : LOSS_SHOWN_MS);
+    bool is_due = now_ms >= MAX(f->began_ms, n->disturbed_ms) + deadline_ms(f);
     const char *lack = NULL;
     if (!is_shown && f->shown_ms != 0 && !f->may_be_bypassed)
         lack = "has lost its alarm";
-    else if (is_due && !is_shown && (witnesses > 0 || f->is_dead))
+    else if (is_due && !is_shown && (witnesses > 0 || f->is_dead || (f->shown_ms != 0 && !is_of_pair(f))))
         lack = "has no alarm";
     else if (is_due && witnesses > 1 && !(names_site && has_row))
         lack = "is not attributed to its site";
     EXPECT(n, "no missed failure", lack == NULL, "after %u s, fault %d %s; server %d has %s", age_s,
-           (int)(f - n->faults), lack, alarms->health.server->index,
-           json_dumps(json_object_get(alarms->health.response, "problems"), JSON_COMPACT));
+           (int)(f - n->faults), lack, alarms->health.server->index, list_problems(alarms));
     if (is_shown && f->shown_ms == 0) {
         char text[TITLE_MAX];
         f->shown_ms = now_ms;

@@ -194,6 +194,72 @@ static void two_faults(struct network *n)
     repair(n);
 }
 
+static void faulty_neighbours(struct network *n)
+{
+    enum fault_kind kind = CHOOSE(n, "dead", "outbound", "inbound", "two_way");
+    add_sites(n, 5);
+    settle(n);
+    unsigned neighbours = paths_oracle_neighbours(n, draw_from(n, n->families), 0);
+    EXPECT(n, "neighbours", __builtin_popcount(neighbours) == FAULTS_MAX, "site 0 probes the set %#x",
+           neighbours);
+    EACH (site, neighbours)
+        plant_fault(n, kind, site);
+    await_alarms(n);
+    advance(n, SETTLE_MS);
+    repair(n);
+}
+
+static void new_neighbours(struct network *n)
+{
+    enum fault_kind kind = OUTBOUND + CHOOSE(n, "outbound", "inbound", "two_way");
+    unsigned change = CHOOSE(n, "lan_flap", "probes_toggled", "growth");
+    struct host *host = &n->routers[0].host;
+    while (n->site_count < 3)
+        network_add_router(n, n->site_count);
+    settle(n);
+    plant_fault(n, kind, 0);
+    await_alarms(n);
+    n->faults[0].may_be_bypassed = true;
+    n->disturbed_ms = n->sim->now_ms + MINUTE_MS;
+    if (change == 0) {
+        struct site without_lan = {.host_name = "router", .is_probing = true};
+        host_step(host, (struct agent_event){.kind = AGENT_EVENT_SITE, .site = &without_lan});
+        advance(n, MINUTE_MS);
+        host_step(host, (struct agent_event){.kind = AGENT_EVENT_SITE, .site = &host->site});
+    } else if (change == 1) {
+        network_set(n, "path_probes", json_string("off"));
+        advance(n, MINUTE_MS);
+        network_set(n, "path_probes", json_string("on"));
+    } else {
+        while (n->site_count < SITES_MAX)
+            network_add_router(n, n->site_count);
+    }
+    settle(n);
+    repair(n);
+}
+
+/* The backup router takes over. Either it does not probe, or the first router is gone and the line fails later. */
+static void backup_router(struct network *n)
+{
+    bool is_metered = CHOOSE(n, "faulty_backup", "metered_backup") == 1;
+    add_sites(n, 3);
+    struct edge_router *first = &n->routers[0], *backup = network_add_router(n, 0);
+    backup->host.site.is_probing = !is_metered;
+    settle(n);
+    first->is_standby = true;
+    backup->is_standby = false;
+    if (is_metered) {
+        advance(n, 15 * MINUTE_MS);
+        return;
+    }
+    first->absent_until_ms = TIME_NEVER;
+    host_stop(&first->host);
+    advance(n, 15 * MINUTE_MS);
+    plant_fault(n, OUTBOUND + CHOOSE(n, "outbound", "inbound", "two_way"), 0);
+    await_alarms(n);
+    repair(n);
+}
+
 /* ---- scenarios that must raise no path alarm ---- */
 
 static void routine_event(struct network *n)
@@ -290,6 +356,8 @@ static void opting_out(struct network *n)
             host->site.is_probing = has_bit(probing, site);
             if (!host->site.is_probing && draw(n, 2) == 0)
                 host->site = (struct site){0};
+            sim_trace(n->sim, "site %u: probing %d, reports a site %d", site, host->site.is_probing,
+                      host->site.networks_len > 0);
             if (host->running)
                 network_restart_agent(&n->routers[site], draw(n, RESTART_MS_MAX));
         }
@@ -400,12 +468,21 @@ static const struct scenario {
     {                                                                                                        \
 #name, name, share                                                                                   \
     }
-    SCENARIO(one_fault, 7),     SCENARIO(from_the_start, 2),
-    SCENARIO(two_faults, 2),    SCENARIO(isolated_spokes, 1),
-    SCENARIO(two_routers, 1),   SCENARIO(rollout, 1),
-    SCENARIO(opting_out, 1),    SCENARIO(mixed_intervals, 1),
-    SCENARIO(server_outage, 1), SCENARIO(liar, 2),
-    SCENARIO(lossy_hour, 1),    SCENARIO(lossy_day, 0),
+    SCENARIO(one_fault, 5),
+    SCENARIO(faulty_neighbours, 1),
+    SCENARIO(new_neighbours, 1),
+    SCENARIO(backup_router, 1),
+    SCENARIO(from_the_start, 2),
+    SCENARIO(two_faults, 1),
+    SCENARIO(isolated_spokes, 1),
+    SCENARIO(two_routers, 1),
+    SCENARIO(rollout, 1),
+    SCENARIO(opting_out, 1),
+    SCENARIO(mixed_intervals, 1),
+    SCENARIO(server_outage, 1),
+    SCENARIO(liar, 2),
+    SCENARIO(lossy_hour, 1),
+    SCENARIO(lossy_day, 0),
 };
 
 static const struct scenario *choose_scenario(struct network *n)
