@@ -138,6 +138,8 @@ def cost(phase):
 
 def paths(size, seconds):
     living = {address(i) for i in range(size // 2)}
+    # A finished rekey would reveal the failed sites by itself, so its retransmissions must outlast the measurement.
+    request(1, "PATCH", "/v1/policy", {"groups": {"G1": {"rekey": {"retransmit_count": 10}}}})
     with cost("start"):
         crowd = start_agents(size, "--sites")
         figure("seconds to deliver a rekey to all", delivery_s(size))
@@ -152,12 +154,10 @@ def paths(size, seconds):
         lab.let_pass(105)  # The neighbours are reporting the silence, and the servers are waking the failed sites.
         figure("seconds to deliver a rekey to the surviving half", delivery_s(len(living)))
         lab.let_pass(failed + 180 - time.monotonic())
-    for minutes in 3, 5:
-        lab.let_pass(failed + 60 * minutes - time.monotonic())
-        unreachable = listed("cause=unreachable") if good_paths else set()  # An older build lacks this cause.
-        figure(f"after {minutes} minutes: failed sites shown as unreachable", len(unreachable - living))
-        figure(f"after {minutes} minutes: failed sites shown as no-report", len(listed("cause=no-report") - living))
-        figure(f"after {minutes} minutes: surviving sites not shown as healthy", len(living - listed("state=healthy")))
+    unreachable = listed("cause=unreachable") if good_paths else set()  # An older build lacks this cause.
+    figure("after 3 minutes: failed sites shown as unreachable", len(unreachable - living))
+    figure("after 3 minutes: failed sites shown as no-report", len(listed("cause=no-report") - living))
+    figure("after 3 minutes: surviving sites not shown as healthy", len(living - listed("state=healthy")))
 
 
 def refuse_policy():
