@@ -81,7 +81,7 @@ function arrow({ from, to, broken, limited }, nodes, lane) {
         h('title', `From ${a.name} to ${b.name}: ${[broken && many(broken, 'broken path'), limited && many(limited, 'limited path')].filter(Boolean).join(', ')}`),
         h('path.curve', { d: `M${a.x} ${start}H${lane - leaving}q${leaving} 0 ${leaving} ${turn}V${end - turn}q0 ${turn} ${arriving} ${turn}H${b.x - arriving}` }),
         h('path', { d: `M${b.x} ${end}l${-arriving} -5v10z` }),
-        broken + limited > 1 && h('text', { x: lane, y: middle, transform: `rotate(-90 ${lane} ${middle})` }, count(broken + limited)));
+        broken + limited > 1 && h('text', { x: lane, y: middle, transform: broken + limited > 99 && `rotate(-90 ${lane} ${middle})` }, count(broken + limited)));
 }
 
 /** @param {Network} network */
