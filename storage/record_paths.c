@@ -19,6 +19,8 @@ void codec_member_paths(struct codec *c, struct member_paths *paths)
         codec_bool(c, &paths->history[i].has_worked);
         codec_bool(c, &paths->history[i].is_accepted);
     }
+    for (size_t i = 0; i < SITE_FAMILIES; i++)
+        codec_bool(c, &paths->is_cut_off[i]);
 }
 
 static struct bytes encode(const struct member_paths *paths, uint8_t buffer[MEMBER_PATHS_LEN_MAX])
@@ -33,6 +35,12 @@ bool member_paths_equal(const struct member_paths *a, const struct member_paths 
 {
     uint8_t first[MEMBER_PATHS_LEN_MAX], second[MEMBER_PATHS_LEN_MAX];
     return bytes_equal(encode(a, first), encode(b, second));
+}
+
+bool member_paths_is_confirmed(const struct member_paths *paths, size_t at)
+{
+    return paths->history[at].fault_s != 0 &&
+           paths->report.observations[at].query_id == paths->history[at].fault_s;
 }
 
 size_t path_report_find(const struct path_report *report, const struct prefix *lan)

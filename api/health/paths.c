@@ -106,12 +106,25 @@ static bool is_selected(const struct health *health, const struct path_site *sit
     return health->only.family == 0;
 }
 
+static void note_shared_address(struct health *health, const struct health_group *group,
+                                const struct path_site *site)
+{
+    char address[ADDR_TEXT_MAX], lan[PREFIX_TEXT_MAX];
+    health_add_warning(health, group->name, "shared-probe-address",
+                       json_sprintf("several routers have the LAN address %s, so their paths are not "
+                                    "checked; if %s is local to each site, deny it in the ACL",
+                                    addr_format(&site->target, address), prefix_format(&site->lan, lan)));
+}
+
 void paths_add_problems(struct health *health, struct health_group *group)
 {
     const struct path_map *map = health->paths;
-    if (map == NULL || map->faulty_paths == 0)
+    size_t notes = 0;
+    if (map == NULL || map->faulty_paths + map->ambiguous_sites == 0)
         return;
     for (const struct path_site *to = map->sites; to < map->sites + map->site_count; to++) {
+        if (to->is_ambiguous && to->group_id == group->record->id && notes++ < HEALTH_EXAMPLE_MAX)
+            note_shared_address(health, group, to);
         for (size_t i = 0; i < to->path_count && to->group_id == group->record->id; i++) {
             const struct path *path = &to->paths[i];
             if (path->state >= PATH_LIMITED && !path->is_attributed &&

@@ -238,10 +238,11 @@ err_t ks_apply_path_accept(struct ks_apply *a, const struct cmd_path_accept *c)
             const struct prefix *from = &status->paths.report.observations[i].lan;
             const struct prefix to =
                 site_address_lan(&status->site.addresses[site_family_index(&from->addr)]);
-            if (history->fault_s == 0 || !path_accept_matches(c, from, &to))
+            if (!member_paths_is_confirmed(&status->paths, i) || !path_accept_matches(c, from, &to))
                 continue;
             changed |= !history->is_accepted;
             history->is_accepted = true;
+            status->paths.is_cut_off[site_family_index(&from->addr)] = false;
         }
         if (changed)
             ks_write_report(a, group, member);

@@ -12,6 +12,7 @@
 
 enum {
     PATH_ROUTER_MAX = 4,     /* of one site; further ones do not probe */
+    PATH_WITNESSES = 2,      /* One site's report marks a path, but never fails another site. */
     PATH_ANSWER_WAIT_S = 45, /* for a silent site to answer the key servers, which includes a failover */
 };
 
@@ -52,6 +53,7 @@ struct path_router {
     const uint8_t *identity;            /* borrowed from the map; see path_router_identity */
     const struct member_status *status; /* only while the map is being built */
     struct addr address;                /* from which it has registered */
+    uint32_t heard_s;                   /* calendar time of its latest report */
     bool is_active;                     /* Its report is recent, and says that its data path works. */
     bool is_outdated;                   /* Its report does not reflect its plan. */
     bool is_awaited;                    /* A burst or a query is waiting for it. */
@@ -63,7 +65,9 @@ struct path_site {
     struct prefix lan;
     struct addr target; /* of the probes that it receives */
     uint8_t tick_s;
-    bool is_active; /* One of its routers is. */
+    bool is_active;           /* One of its routers is. */
+    bool has_unprobed_router; /* A router with probes switched off may be the one that receives them. */
+    bool is_ambiguous; /* Two routers have the same address, so several sites must be using this LAN. */
     uint8_t router_count, path_count;
     struct path_router *routers;
     uint32_t heard_s;   /* calendar time of the latest report of any of them */
@@ -81,7 +85,7 @@ struct path_map {
     struct path_router *routers;
     uint8_t *identities;
     size_t site_count, router_count;
-    size_t faulty_sites, faulty_paths;
+    size_t faulty_sites, faulty_paths, ambiguous_sites;
     uint32_t expires_s; /* calendar time at which a verdict changes even if no report does */
 };
 

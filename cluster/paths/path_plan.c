@@ -24,12 +24,15 @@ static struct path_peer describe_peer(const struct path_site *site, const struct
 {
     const struct path *out = path_reverse(site, in);
     const size_t at = path_report_find(stored, &in->from->lan);
+    const enum path_reception own =
+        at < stored->count ? stored->observations[at].reception : RECEPTION_PENDING;
+    /* The probes of a standby router would hide the outbound loss of the one that carries the site's traffic. */
+    const bool has_standby = site->router_count > 1 && site->routers[1].is_active && own != RECEPTION_SILENT;
     return (struct path_peer){.address = {in->from->target, in->from->lan.bits},
                               .tick_s = MAX(site->tick_s, in->from->tick_s),
                               .short_only = !in->from->is_active && in->reception == RECEPTION_SILENT,
-                              .is_limited = at < stored->count &&
-                                            stored->observations[at].reception == RECEPTION_SHORT_ONLY,
-                              .is_monitored = is_monitored(in, out),
+                              .is_limited = own == RECEPTION_SHORT_ONLY,
+                              .is_monitored = is_monitored(in, out) && !has_standby,
                               .burst_has_sizes = out->is_suspected && out->reception == RECEPTION_SHORT_ONLY,
                               .burst_id = out->is_suspected ? out->fault_s : 0,
                               .query_id = in->is_suspected && in->is_burst_sent ? in->fault_s : 0};
@@ -77,6 +80,7 @@ static void record_peer(const struct prefix *lan, const struct path_report *repo
         return;
     const size_t at = out->report.count++;
     out->report.observations[at].lan = *lan;
+    out->history[at].has_worked = stored->is_cut_off[site_family_index(&lan->addr)];
     if (old < stored->report.count) {
         out->report.observations[at] = stored->report.observations[old];
         out->history[at] = stored->history[old];
@@ -84,6 +88,22 @@ static void record_peer(const struct prefix *lan, const struct path_report *repo
     if (seen < report->count)
         update(&out->report.observations[at], &out->history[at], &report->observations[seen],
                (uint32_t)(status->heard_ms / 1000));
+}
+
+static bool is_cut_off(const struct member_paths *paths, size_t family, bool was_cut_off)
+{
+    size_t count = 0, broken = 0;
+    for (size_t i = 0; i < paths->report.count; i++) {
+        const struct path_observation *seen = &paths->report.observations[i];
+        if (site_family_index(&seen->lan.addr) != family)
+            continue;
+        if (seen->reception == RECEPTION_GOOD || seen->reception == RECEPTION_SHORT_ONLY ||
+            paths->history[i].is_accepted)
+            return false;
+        count++;
+        broken += member_paths_is_confirmed(paths, i);
+    }
+    return was_cut_off || (count != 0 && broken >= MIN(count, PATH_WITNESSES));
 }
 
 void path_plan_record(const struct path_plan *plan, const struct member_report *report,
@@ -104,4 +124,6 @@ void path_plan_record(const struct path_plan *plan, const struct member_report *
         if (prefix_equal(&own, &former)) /* The observations say nothing about paths to another LAN. */
             record_peer(&lan, &report->paths, &stored->paths, status);
     }
+    for (size_t i = 0; i < SITE_FAMILIES; i++)
+        status->paths.is_cut_off[i] = is_cut_off(&status->paths, i, stored->paths.is_cut_off[i]);
 }

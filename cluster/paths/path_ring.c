@@ -12,7 +12,7 @@ struct candidate {
     const struct ks_member *member;
     const struct site_address *address;
     uint32_t group_id, heard_s, overdue_s;
-    bool is_active;
+    bool is_probing, is_active;
 };
 
 struct candidates {
@@ -37,10 +37,11 @@ static void add_candidates(struct candidates *all, const struct ks_state *state,
                            const struct ks_member *member, uint32_t now_s)
 {
     const struct member_status *status = member->report;
-    if (status == NULL || !status->site.is_probing)
+    if (status == NULL)
         return;
     const uint32_t repeated_s = ks_report_time_s(state, status->time_slot);
     struct candidate candidate = {.member = member,
+                                  .is_probing = status->site.is_probing,
                                   .group_id = member->record.group_id,
                                   .heard_s = MAX((uint32_t)(status->heard_ms / 1000), repeated_s)};
     candidate.overdue_s = candidate.heard_s + (status->problem == REPORT_PROBLEM_STOPPED
@@ -64,6 +65,8 @@ static int compare_candidates(const void *first, const void *second)
         return a->group_id < b->group_id ? -1 : 1;
     if (a->position != b->position)
         return a->position < b->position ? -1 : 1;
+    if (a->is_probing != b->is_probing)
+        return a->is_probing ? -1 : 1;
     if (a->is_active != b->is_active)
         return a->is_active ? -1 : 1;
     return row_key_order(ks_member_key(a->member), ks_member_key(b->member));
@@ -96,7 +99,16 @@ static void add_sites(struct path_map *map, const struct candidates *all)
     uint8_t *identity = map->identities;
     struct path_site *site = NULL;
     for (const struct candidate *c = all->list; c < all->list + all->count; c++) {
-        if (site == NULL || site->group_id != c->group_id || site->position != c->position) {
+        const bool is_new = site == NULL || site->group_id != c->group_id || site->position != c->position;
+        if (c->is_active)
+            map->expires_s = MIN(map->expires_s, c->overdue_s);
+        if (!is_new && c->is_active) {
+            site->has_unprobed_router |= !c->is_probing;
+            site->is_ambiguous |= addr_equal(&site->target, &c->address->addr);
+        }
+        if (!c->is_probing)
+            continue;
+        if (is_new) {
             site = &map->sites[map->site_count++];
             *site = (struct path_site){.group_id = c->group_id,
                                        .position = c->position,
@@ -111,14 +123,13 @@ static void add_sites(struct path_map *map, const struct candidates *all)
         map->routers[map->router_count++] = (struct path_router){.identity = identity,
                                                                  .status = c->member->report,
                                                                  .address = c->member->record.endpoint.addr,
+                                                                 .heard_s = c->heard_s,
                                                                  .is_active = c->is_active};
         memcpy(identity, &c->member->record.identity, identity_size(c->member));
         identity += identity_size(c->member);
         site->tick_s = MAX(site->tick_s, path_tick_s(c->member->report->interval_s));
         site->heard_s = MAX(site->heard_s, c->heard_s);
         site->overdue_s = MAX(site->overdue_s, c->overdue_s);
-        if (c->is_active)
-            map->expires_s = MIN(map->expires_s, c->overdue_s);
     }
 }
 
@@ -132,7 +143,7 @@ static const struct path *find_path(const struct path_site *from, const struct p
 
 static void link_sites(struct path_site *a, struct path_site *b)
 {
-    if (a == b || find_path(a, b) != NULL)
+    if (a == b || find_path(a, b) != NULL || MAX(a->path_count, b->path_count) == PATH_NEIGHBOUR_MAX)
         return;
     a->paths[a->path_count].from = b;
     b->paths[b->path_count].from = a;
@@ -148,7 +159,7 @@ static bool is_silent(const struct path_site *from, const struct path_site *to)
 
 /* A site that is down keeps its place, because its neighbours hold the evidence. The active sites on both sides of
  * the gap then also probe each other. Overdue reports alone open no gap, so an outage of the key servers changes
- * no ring. A site gains at most two paths in each direction around the ring. */
+ * no ring. */
 static void link_ring(struct path_site *ring, size_t count)
 {
     for (size_t i = 0; i < count; i++)
@@ -165,6 +176,28 @@ static void link_ring(struct path_site *ring, size_t count)
     }
 }
 
+static bool is_faulty(const struct path *path)
+{
+    return path->fault_s != 0 && path->is_confirmed && !path->is_accepted;
+}
+
+/* The first two paths of a site are those along the ring. */
+static bool appears_faulty(const struct path_site *site)
+{
+    const struct path *in = site->paths;
+    return (is_faulty(&in[0]) && is_faulty(&in[1])) ||
+           (is_faulty(path_reverse(site, &in[0])) && is_faulty(path_reverse(site, &in[1])));
+}
+
+/* A working site between two faulty ones appears faulty too, until it has a path to a third. */
+static void link_enclosed_sites(struct path_site *ring, size_t count)
+{
+    for (size_t i = 0; i < count && count > 3; i++)
+        if (appears_faulty(&ring[i]) && appears_faulty(ring[i].paths[0].from) &&
+            appears_faulty(ring[i].paths[1].from))
+            link_sites(&ring[i], &ring[(i + 2) % count]);
+}
+
 static void link_rings(struct path_map *map)
 {
     for (size_t first = 0, end = 1; first < map->site_count; end++) {
@@ -173,6 +206,7 @@ static void link_rings(struct path_map *map)
             map->sites[end].lan.addr.family == ring->lan.addr.family)
             continue;
         link_ring(ring, end - first);
+        link_enclosed_sites(ring, end - first);
         first = end;
     }
 }

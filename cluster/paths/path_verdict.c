@@ -2,8 +2,6 @@
 
 #include <sys/param.h>
 
-enum { WITNESSES = 2 }; /* One site's word marks a path, but never fails another site. */
-
 /* Returns NULL if the router has reported nothing about that site. */
 static const struct path_observation *observation_of(const struct path_router *router,
                                                      const struct path_site *peer)
@@ -13,8 +11,17 @@ static const struct path_observation *observation_of(const struct path_router *r
     return at < report->count ? &report->observations[at] : NULL;
 }
 
-/* Any router of a site may be the one that receives its traffic, so the best reception counts. A router that has
- * only lost contact with the key servers may still be receiving. */
+/* A router that has only lost contact with the key servers may still be receiving, unless its partner has taken over
+ * since. The active routers come first, so their evidence is in the path already. */
+static bool may_still_receive(const struct path *path, const struct path_router *router)
+{
+    const struct path_observation *seen = observation_of(router, path->from);
+    return seen != NULL && seen->reception == RECEPTION_GOOD &&
+           router->status->problem != REPORT_PROBLEM_STOPPED &&
+           !(path->has_worked && path->fault_s > router->heard_s);
+}
+
+/* Any router of a site may be the one that receives its traffic, so the best reception counts. */
 static void add_reception(struct path *path, const struct path_router *router)
 {
     static const int ranks[] = {
@@ -23,8 +30,7 @@ static void add_reception(struct path *path, const struct path_router *router)
     const struct path_observation *seen = observation_of(router, path->from);
     const bool listens = router->is_active && seen != NULL &&
                          (seen->sending == SENDING_YES || seen->sending == SENDING_NO_UPLINK);
-    if (!router->is_active && (seen == NULL || seen->reception != RECEPTION_GOOD ||
-                               router->status->problem == REPORT_PROBLEM_STOPPED))
+    if (!router->is_active && !may_still_receive(path, router))
         return;
     const enum path_reception reception = listens ? seen->reception : RECEPTION_PENDING;
     const struct path_history history =
@@ -47,6 +53,8 @@ void path_gather_evidence(const struct path_site *to, struct path *path)
     path->reception = RECEPTION_SILENT;
     for (size_t i = 0; i < to->router_count; i++)
         add_reception(path, &to->routers[i]);
+    if (path->reception == RECEPTION_SILENT && (to->has_unprobed_router || to->is_ambiguous))
+        *path = (struct path){.from = path->from};
     for (size_t i = 0; i < path->from->router_count; i++) {
         const struct path_router *sender = &path->from->routers[i];
         const struct path_observation *seen = observation_of(sender, to);
@@ -77,7 +85,7 @@ static void judge_liveness(struct path_map *map, struct path_site *site, uint32_
             continue;
         }
         site->fault_s = witnesses++ == 0 ? out->fault_s : MIN(site->fault_s, out->fault_s);
-        site->fault = witnesses >= WITNESSES ? SITE_FAULT_UNREACHABLE : SITE_FAULT_UNHEARD;
+        site->fault = witnesses >= PATH_WITNESSES ? SITE_FAULT_UNREACHABLE : SITE_FAULT_UNHEARD;
     }
 }
 
@@ -102,7 +110,7 @@ static void judge_path(const struct path_site *to, struct path *path)
         return;
     if (path->reception == RECEPTION_GOOD)
         path->state = PATH_WORKS;
-    if (!path->is_probed || path->fault_s == 0 || !should_work(to, path))
+    if (!path->is_probed || path->from->is_ambiguous || path->fault_s == 0 || !should_work(to, path))
         return;
     if (path->is_accepted)
         path->state = PATH_ACCEPTED;
@@ -112,24 +120,25 @@ static void judge_path(const struct path_site *to, struct path *path)
         path->is_suspected = true;
 }
 
-/* Attributes the paths of one direction to the site if enough of them are in that state. */
+/* Attributes the paths of one direction to the site if enough of them are in that state, and none works. */
 static bool attribute(struct path_site *site, enum path_state state, bool is_inbound)
 {
     struct path *faulty[PATH_NEIGHBOUR_MAX];
     size_t count = 0;
     for (size_t i = 0; i < site->path_count; i++) {
         struct path *path = is_inbound ? &site->paths[i] : path_reverse(site, &site->paths[i]);
+        if (path->state == PATH_WORKS)
+            return false;
         if (path->state == state)
             faulty[count++] = path;
     }
-    for (size_t i = 0; i < count && count >= WITNESSES; i++) {
-        faulty[i]->is_attributed = true;
+    for (size_t i = 0; i < count && count >= PATH_WITNESSES; i++) {
         if (site->fault_s == 0 || faulty[i]->fault_s < site->fault_s)
             site->fault_s = faulty[i]->fault_s;
         if (site->longest == 0 || faulty[i]->longest < site->longest)
             site->longest = faulty[i]->longest;
     }
-    return count >= WITNESSES;
+    return count >= PATH_WITNESSES;
 }
 
 static void judge_site(struct path_site *site, enum path_state state, enum site_fault fault)
@@ -138,8 +147,16 @@ static void judge_site(struct path_site *site, enum path_state state, enum site_
         return;
     site->is_inbound = attribute(site, state, true);
     site->is_outbound = attribute(site, state, false);
-    if (site->is_inbound || site->is_outbound)
-        site->fault = fault;
+    if (!site->is_inbound && !site->is_outbound)
+        return;
+    site->fault = fault;
+    for (size_t i = 0; i < site->path_count; i++) {
+        struct path *in = &site->paths[i], *out = path_reverse(site, in);
+        /* Its path to a new neighbour stays unverified, so one broken outbound path can be part of that fault. */
+        const bool is_cut_off = state == PATH_BROKEN && site->is_inbound;
+        in->is_attributed |= site->is_inbound && in->state == state;
+        out->is_attributed |= (site->is_outbound || is_cut_off) && out->state == state;
+    }
 }
 
 static void find_pending_steps(const struct path_site *site, struct path_router *router)
@@ -167,6 +184,7 @@ void path_judge_map(struct path_map *map, uint32_t now_s)
     for (struct path_site *site = map->sites; site < end; site++) {
         judge_site(site, PATH_BROKEN, SITE_FAULT_BROKEN);
         judge_site(site, PATH_LIMITED, SITE_FAULT_LIMITED);
+        map->ambiguous_sites += site->is_ambiguous;
         map->faulty_sites += site->fault != SITE_FAULT_NONE;
         for (size_t i = 0; i < site->path_count; i++)
             map->faulty_paths += site->paths[i].state >= PATH_LIMITED;

@@ -29,7 +29,7 @@ struct site_address {
 
 /* Starts zeroed. */
 struct site {
-    char host_name[SITE_HOST_NAME_MAX];           /* printable ASCII, or empty */
+    char host_name[SITE_HOST_NAME_MAX];           /* printable ASCII; empty if the site is not known */
     struct site_address addresses[SITE_FAMILIES]; /* by site_family_index */
     bool is_probing;                              /* It takes part in routine probes. */
     uint16_t omitted;                             /* the number of networks that did not fit */

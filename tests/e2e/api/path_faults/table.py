@@ -31,10 +31,16 @@ def outbound_loss(ring):
 def inbound_loss(ring):
     start_working(ring)
     ring.drop(f"ip daddr {ring.first.network}")
-    ring.await_status(LOSS_S, ring.inbound, "broken", "site-paths-broken", "to it from other sites")
+    status = ring.inbound, "broken", "site-paths-broken", "to it from other sites"
+    ring.await_status(LOSS_S, *status)
     ring.set_group(path_probes="off")
     ring.await_status(60)
     require(not ring.paths(), "the group still has paths")
+    for site in ring.sites:  # Their next reports have no neighbours.
+        site.run("systemctl restart gm-agent")
+    ring.await_status(60)
+    ring.set_group(path_probes="on")
+    ring.await_status(LOSS_S, *status)
 
 
 def size_limit(ring):

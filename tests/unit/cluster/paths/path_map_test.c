@@ -81,7 +81,7 @@ static void rings_are_mutual_and_bounded(void **state)
                                     path->from->path_count - 1);
                     active += path->from->is_active;
                 }
-                assert_in_range(active, 0, 2);
+                assert_in_range(active, 0, map->faulty_paths != 0 ? PATH_NEIGHBOUR_MAX : 2);
                 substitutes += site->path_count > 2;
             }
             for (size_t i = 0; i < member_count; i++)
