@@ -37,7 +37,7 @@ static const char *builtin_example(size_t index)
     return builtins[index].example;
 }
 
-static const struct command_list builtin_list = {builtin_words, builtin_summary};
+static const struct command_list builtin_list = {builtin_words, builtin_summary, NULL};
 
 static bool starts_with(char *const *typed, size_t count, const char *word)
 {

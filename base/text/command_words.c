@@ -180,6 +180,9 @@ static err_t narrow(struct live *live, size_t index, const char *typed, char sai
     char word[COMMAND_WORD_MAX], chosen[COMMAND_WORD_MAX] = "";
     int best = 1;
     bool any = false, clear = true;
+    const char *short_word = live->list->short_word;
+    if (index == 0 && short_word != NULL && strlen(typed) == 1 && strncasecmp(typed, short_word, 1) == 0)
+        typed = short_word;
     for (size_t i = 0; i < live->count; i++)
         if (live->is[i] && command_word_at(live->list->words(i), index, word) && fit(typed, word) > best)
             best = fit(typed, word);

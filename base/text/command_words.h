@@ -21,6 +21,8 @@ struct command_list {
     const char *(*words)(size_t index);
     /* One line without a final period. Any further lines appear only in the command's own help. */
     const char *(*summary)(size_t index);
+    const char
+        *short_word; /* a first word that its initial letter selects even if that is ambiguous, or NULL */
 };
 
 /* Which command it is. E_RANGE: none; said names the word, and what was expected. */

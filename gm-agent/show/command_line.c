@@ -99,7 +99,7 @@ static const char *summary_at(size_t index)
     return index < count ? status_command_summary(index) : own[index - count].summary;
 }
 
-static const struct command_list list = {words_at, summary_at};
+static const struct command_list list = {words_at, summary_at, NULL};
 
 static const char *example_at(size_t index)
 {

@@ -76,7 +76,8 @@ static const char *summary_at(size_t index)
     return command_at(index)->summary;
 }
 
-static const struct command_list list = {words_at, summary_at};
+/* "p" means "policy" in released versions. */
+static const struct command_list list = {words_at, summary_at, "policy"};
 
 static const char *example_at(size_t index)
 {

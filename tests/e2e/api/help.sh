@@ -62,6 +62,7 @@ check "help needs no valid profile" grep -q Example <(ksctl -p missing rekey G1 
 check "help for an unknown command suggests one" grep -q 'did you mean "rekey"' <(ksctl rkeey --help 2>&1)
 check "completion skips options" offers "ksctl -s http://[::1]:9 --ca=x -g show json show crypto isakmp " sa
 check "completion accepts abbreviations" offers "ksctl sh cry gd ks me" members
+check "p still means policy" offers "ksctl p sho" show
 check "completion continues after an argument" offers "ksctl token create noc " "--expires --role"
 check "completion continues after an option" offers "ksctl token --role viewer cr" create
 check "completion continues after repeat" offers "gm-agent repeat 3 every 1 show lo" logging

@@ -32,7 +32,7 @@ static const char *summary_at(size_t index)
     return index == 0 ? "Groups" : "More";
 }
 
-static const struct command_list list = {words_at, summary_at};
+static const struct command_list list = {words_at, summary_at, NULL};
 
 static size_t split(const char *line, char copy[LINE_MAX_OCTETS], char *words[WORDS_MAX])
 {
