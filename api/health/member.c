@@ -240,7 +240,6 @@ static void judge_running(const struct health *health, const struct health_terms
         judge_report(terms, told, out);
     if (out->cause == CAUSE_NONE && evidence->report == NULL && evidence->member->peer_level >= PEER_REPORTS)
         snprintf(out->reason, sizeof(out->reason), "registered; its first report is due");
-    paths_judge_member(health, evidence, out);
 }
 
 /* A report can be older than the expiry, and none is recorded without a quorum. */
@@ -279,6 +278,7 @@ void health_judge_member(struct health *health, const struct health_terms *terms
         judge_running(health, terms, evidence, heard_ms, out);
     else
         judge_stopped(health, told, out);
+    paths_judge_member(health, evidence, out);
     judge_attempt(health, evidence, heard_ms, out);
     judge_expiry(health, terms, out);
     judge_server_list(health, member, told, out);

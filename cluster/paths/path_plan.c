@@ -71,23 +71,41 @@ static void update(struct path_observation *kept, struct path_history *history,
         kept->query_id = seen->query_id;
 }
 
-static void record_peer(const struct prefix *lan, const struct path_report *report,
-                        const struct member_paths *stored, struct member_status *status)
+static bool has_moved(const struct site *before, const struct site *now, size_t family)
 {
-    struct member_paths *out = &status->paths;
-    const size_t old = path_report_find(&stored->report, lan), seen = path_report_find(report, lan);
-    if (old == stored->report.count && seen == report->count)
+    const struct prefix former = site_address_lan(&before->addresses[family]);
+    const struct prefix current = site_address_lan(&now->addresses[family]);
+    return !prefix_equal(&former, &current);
+}
+
+/* A member that has moved to another LAN still hears the probes to its former address for a while. They do not show
+ * that the new one is routed, so that reception counts only once it has lasted. */
+static void record_peer(const struct prefix *lan, const struct path_report *report,
+                        const struct member_status *stored, struct member_status *status)
+{
+    enum { SETTLE_MS = 10 * 1000 * PATH_TICK_S_MAX };
+    const struct member_paths *before = &stored->paths;
+    const size_t old = path_report_find(&before->report, lan), seen = path_report_find(report, lan);
+    const size_t family = site_family_index(&lan->addr);
+    if (old == before->report.count && seen == report->count)
         return;
-    const size_t at = out->report.count++;
-    out->report.observations[at].lan = *lan;
-    out->history[at].has_worked = stored->is_cut_off[site_family_index(&lan->addr)];
-    if (old < stored->report.count) {
-        out->report.observations[at] = stored->report.observations[old];
-        out->history[at] = stored->history[old];
+    struct path_history *history = &status->paths.history[status->paths.report.count];
+    struct path_observation *kept = &status->paths.report.observations[status->paths.report.count++];
+    kept->lan = *lan;
+    history->has_worked = before->is_cut_off[family];
+    if (old < before->report.count) {
+        *kept = before->report.observations[old];
+        *history = before->history[old];
     }
-    if (seen < report->count)
-        update(&out->report.observations[at], &out->history[at], &report->observations[seen],
-               (uint32_t)(status->heard_ms / 1000));
+    if (has_moved(&stored->site, &status->site, family)) {
+        *kept = (struct path_observation){*lan, .reception = before->is_cut_off[family] ? RECEPTION_PENDING
+                                                                                        : RECEPTION_GOOD};
+        *history = (struct path_history){.has_worked = before->is_cut_off[family]};
+    } else if (seen < report->count) {
+        update(kept, history, &report->observations[seen], (uint32_t)(status->heard_ms / 1000));
+        history->has_worked |= report->observations[seen].reception == RECEPTION_GOOD &&
+                               status->heard_ms >= stored->heard_ms + SETTLE_MS;
+    }
 }
 
 static bool is_cut_off(const struct member_paths *paths, size_t family, bool was_cut_off)
@@ -118,11 +136,7 @@ void path_plan_record(const struct path_plan *plan, const struct member_report *
         .report.check = report->paths.check.id != 0 ? report->paths.check : stored->paths.report.check};
     for (size_t i = 0; i < plan->count; i++) {
         const struct prefix lan = site_address_lan(&plan->peers[i].address);
-        const size_t family = site_family_index(&lan.addr);
-        const struct prefix own = site_address_lan(&status->site.addresses[family]);
-        const struct prefix former = site_address_lan(&stored->site.addresses[family]);
-        if (prefix_equal(&own, &former)) /* The observations say nothing about paths to another LAN. */
-            record_peer(&lan, &report->paths, &stored->paths, status);
+        record_peer(&lan, &report->paths, stored, status);
     }
     for (size_t i = 0; i < SITE_FAMILIES; i++)
         status->paths.is_cut_off[i] = is_cut_off(&status->paths, i, stored->paths.is_cut_off[i]);

@@ -91,7 +91,7 @@ static void judge_liveness(struct path_map *map, struct path_site *site, uint32_
 
 static bool is_heard(const struct path *path)
 {
-    return path->reception == RECEPTION_GOOD || path->reception == RECEPTION_SHORT_ONLY;
+    return path->has_worked && (path->reception == RECEPTION_GOOD || path->reception == RECEPTION_SHORT_ONLY);
 }
 
 /* A path that has never worked may be closed on purpose, or lead to an address that is not routed. Neither explains
@@ -108,7 +108,7 @@ static void judge_path(const struct path_site *to, struct path *path)
 {
     if (to->fault != SITE_FAULT_NONE || path->from->fault != SITE_FAULT_NONE)
         return;
-    if (path->reception == RECEPTION_GOOD)
+    if (path->reception == RECEPTION_GOOD && path->has_worked)
         path->state = PATH_WORKS;
     if (!path->is_probed || path->from->is_ambiguous || path->fault_s == 0 || !should_work(to, path))
         return;

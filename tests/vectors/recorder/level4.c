@@ -12,7 +12,7 @@
 enum { RANDOM_STEPS = 300, CERTIFICATE_END_S = 1831536000 };
 enum { SHOP, KIOSK, VAULT, DEPOT, OFFICE, OFFICE_ALIAS, PARTNER, SITE_COUNT };
 
-static struct site {
+static struct recorded_site {
     const char *name, *address;
     const struct pki_cert *ca; /* NULL if the site uses a pre-shared key */
     uint64_t mark;
@@ -40,7 +40,7 @@ uint32_t current_id(uint32_t first_id)
 static void issue_certificate(int first, int last)
 {
     static struct pki_cert cert;
-    struct site *site = &sites[first];
+    struct recorded_site *site = &sites[first];
     struct x509_path path = {
         CERTIFICATE_END_S, {{0, x509_ca_id_of(pki_der(site->ca))}}, .anchor_issuer = 0xa4};
     uint8_t mark[CRL_MARK_LEN];
@@ -63,7 +63,7 @@ static void issue_certificate(int first, int last)
 
 static struct cmd_member_admitted request_of(uint32_t group_id, int site)
 {
-    const struct site *s = &sites[site];
+    const struct recorded_site *s = &sites[site];
     struct cmd_member_admitted request = admission(group_id, s->name, s->address, s->mark).u.member_admitted;
     request.path = s->path;
     request.protocol.gikev2 = site == KIOSK;

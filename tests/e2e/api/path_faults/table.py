@@ -6,7 +6,7 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from network import CRASH, Failure, create_cluster, create_wan, require, shell
+from network import CRASH, Failure, create_cluster, create_wan, eventually, require, shell
 from ring import Ring
 
 LOSS_S, SIZE_S = 180, 600  # the deadlines of docs/reference/health.md
@@ -111,6 +111,13 @@ def unrouted_address(ring):
     stay_unverified(ring, ring.inbound)
 
 
+def new_unrouted_lan(ring):
+    start_working(ring)
+    ring.first.run("ip address add 192.168.200.1/23 dev lan0")
+    eventually(LOSS_S, lambda: require("192.168.200.0/23" in str(ring.servers[0].api("/v1/paths")), "the site keeps its probe address"))
+    stay_unverified(ring, {(site, ring.first) for site in ring.sites})
+
+
 def run(name, ring):
     try:
         ROWS[name](ring)
@@ -127,7 +134,7 @@ def run(name, ring):
 
 ROWS = {row.__name__.replace("_", "-"): row
         for row in (outbound_loss, inbound_loss, size_limit, route_to_neighbour, route_to_other_site, failed_wan,
-                    narrow_link_and_hosts_off, isolated_spokes, unrouted_address)}
+                    narrow_link_and_hosts_off, isolated_spokes, unrouted_address, new_unrouted_lan)}
 parser = argparse.ArgumentParser(prog="path_faults.sh")
 parser.add_argument("--default-timers", action="store_true", help="instead of a report every 30 seconds and a probe every second")
 parser.add_argument("--expect-backend", help="fail unless the agents select this backend")
