@@ -49,11 +49,12 @@ void site_add_network(struct site *site, const struct site_network *network)
     const struct prefix *prefix = &network->prefix;
     const size_t len = NETWORK_HEADER_LEN + prefix_len(prefix->bits);
     if (site->networks_len + len > sizeof(site->networks)) {
-        site->omitted += site->omitted < UINT16_MAX;
+        if (site->omitted < UINT16_MAX)
+            site->omitted++;
         return;
     }
     uint8_t *entry = site->networks + site->networks_len;
-    entry[0] = (uint8_t)((int)network->protection | (prefix->addr.family == AF_INET6 ? NETWORK_IS_IPV6 : 0));
+    entry[0] = (uint8_t)(network->protection | (prefix->addr.family == AF_INET6 ? NETWORK_IS_IPV6 : 0));
     entry[1] = prefix->bits;
     memcpy(entry + NETWORK_HEADER_LEN, prefix->addr.bytes, len - NETWORK_HEADER_LEN);
     site->networks_len += (uint8_t)len;

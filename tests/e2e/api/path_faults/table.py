@@ -10,6 +10,7 @@ from network import CRASH, Failure, create_cluster, create_wan, eventually, requ
 from ring import Ring
 
 LOSS_S, SIZE_S = 180, 600  # the deadlines of docs/reference/health.md
+QUICK_ROWS = 4  # run with short timers unless others are named
 
 
 def start_working(ring):
@@ -147,7 +148,7 @@ for number in signal.SIGTERM, signal.SIGINT:
     signal.signal(number, lambda *_: os._exit(1))  # Process 1 has no default action. Its exit ends all other processes.
 create_wan()
 servers = create_cluster(1)
-names = options.rows or list(ROWS)
+names = options.rows or list(ROWS)[:None if options.default_timers else QUICK_ROWS]
 with ThreadPoolExecutor(2) as pool:
     rings = list(pool.map(lambda i: Ring(servers, i + 1, None if options.default_timers else 30), range(len(names))))
 with ThreadPoolExecutor(len(names)) as pool:

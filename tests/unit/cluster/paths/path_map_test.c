@@ -121,11 +121,38 @@ static void one_member_cannot_fail_another_site(void **state)
     assert_true(marked > 0);
 }
 
+/* A partner's probes can hide a router's own loss, and routers with the same address are no partners at all. */
+static void shared_lans_are_recognized(void **state)
+{
+    (void)state;
+    for (int fleet = 0; fleet < FLEETS; fleet++) {
+        struct path_plan plan;
+        create_fleet();
+        for (size_t i = 0; i < member_count; i++)
+            sites[i] = site_on(i < 2 ? 0 : i, fleet % 2 == 0 ? i : 0);
+        for (int round = 0; round < 3; round++) {
+            struct path_map *map = path_map_new(&cluster, START_S);
+            for (size_t i = 0; i < member_count; i++) {
+                send_report(map, i, true, START_S);
+                path_plan_make(map, members[i], &plan);
+                if (round < 2 || member_count < 3)
+                    continue;
+                assert_int_equal(plan.peers[0].is_monitored, i >= 2);
+                assert_int_equal(path_map_find(map, 1, &sites[i].addresses[0])->is_ambiguous,
+                                 i < 2 && fleet % 2 != 0);
+            }
+            path_map_release(map);
+        }
+        destroy_fleet();
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(rings_are_mutual_and_bounded, seeded_setup),
         cmocka_unit_test_setup(one_member_cannot_fail_another_site, seeded_setup),
+        cmocka_unit_test_setup(shared_lans_are_recognized, seeded_setup),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
