@@ -145,13 +145,13 @@ static void concurrent_and_frequent_checks_are_refused(void **state)
     assert_null(path_check_find(&ks->state, first));
 }
 
-static void only_matching_faults_are_accepted(void **state)
+static void only_matching_confirmed_faults_are_accepted(void **state)
 {
     struct ks *ks = *state;
-    const struct member_paths paths = {{3, .observations = {{.lan = end_of(7, 0).hosts},
-                                                            {.lan = end_of(8, 0).hosts},
+    const struct member_paths paths = {{3, .observations = {{.lan = end_of(7, 0).hosts, .query_id = 1},
+                                                            {.lan = end_of(8, 0).hosts, .query_id = 1},
                                                             {.lan = end_of(9, 0).hosts}}},
-                                       {{.fault_s = 1}, {.fault_s = 1}}};
+                                       {{.fault_s = 1}, {.fault_s = 1}, {.fault_s = 1}}};
     struct command command = {.type = CMD_PATH_ACCEPT,
                               .u.path_accept = {1, end_of(7, 0).hosts, end_of(1, 0).hosts}};
     report_paths(ks, 1, paths);
@@ -230,7 +230,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_dead_second_router_only_delays_the_check, setup, ks_teardown),
         cmocka_unit_test_setup_teardown(an_earlier_result_is_not_mistaken_for_an_answer, setup, ks_teardown),
         cmocka_unit_test_setup_teardown(concurrent_and_frequent_checks_are_refused, setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(only_matching_faults_are_accepted, setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(only_matching_confirmed_faults_are_accepted, setup, ks_teardown),
         cmocka_unit_test(the_verdict_follows_the_evidence),
         cmocka_unit_test(the_acl_is_judged_for_the_pair),
     };
