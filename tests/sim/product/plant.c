@@ -80,7 +80,7 @@ static const struct {
     [PLANT_KEPT_KEY] = {"kept-key", "stays out", BY_REVOCATION, 0},
     [PLANT_HIDDEN_CAUSE] = {"hidden-cause", "no missed failure", BY_REVOCATION, 0},
     [PLANT_FALSE_CAUSE] = {"false-cause", "no false alarm", BY_REVOCATION, 0},
-    /* These need --paths; see alarms.c and network.c in paths/. */
+    /* These need --paths; see alarms.c and oracle.c in paths/. */
     [PLANT_HIDDEN_PATH] = {"hidden-path", "no missed failure", BY_PATHS, 0},
     [PLANT_FLAPPING_PATH] = {"flapping-path", "no missed failure", BY_PATHS, 0},
     [PLANT_FALSE_PATH] = {"false-path", "no false alarm", BY_PATHS, 0},

@@ -107,17 +107,19 @@ static bool carries(const struct host *sender, const struct host *receiver, cons
     bool arrives =
         probe->len <= network_limit(n, (unsigned)site_family_index(&probe->peer), from->site, to->site) &&
         !sim_chance(n->sim, n->loss);
-    for (int copies = n->sim->plant == PLANT_PROBE_FLOOD ? 3 : 1; copies > 0; copies--)
-        paths_oracle_see_probe(n, from->site, to->site, probe, arrives);
+    paths_oracle_see_probe(n, from->site, to->site, probe, arrives);
     return arrives && !(to == n->liar && is_suppressed(n, probe, LIE_DEAF));
 }
 
 /* ---- routers ---- */
 
-static void falsify_round(struct host *host, struct probe_round *round)
+static void on_probed(struct host *host, struct probe_round *round)
 {
     const struct edge_router *router = host->context;
     struct network *n = router->network;
+    for (size_t i = 0; i < round->request_count; i++)
+        if (round->results[i] == SENDING_YES)
+            paths_oracle_meter(n, router->site, &round->requests[i]);
     if (router != n->liar || n->lie != LIE_RANDOM)
         return;
     for (size_t i = 0; i < round->request_count; i++)
@@ -137,7 +139,7 @@ static void ignore(struct host *host)
 
 struct edge_router *network_add_router(struct network *n, unsigned site)
 {
-    static const struct host_ops ops = {reaches, ignore, ignore, carries, falsify_round};
+    static const struct host_ops ops = {reaches, ignore, ignore, carries, on_probed};
     struct addr address = addr_v4(10, 1, 30, (uint8_t)(FIRST_ADDRESS + n->router_count));
     struct edge_router *router = &n->routers[n->router_count++];
     struct gm_config *c = &router->host.config;

@@ -147,6 +147,7 @@ void alarms_close(struct alarms *alarms);
 
 /* ---- oracle.c ---- */
 void paths_oracle_start(struct network *n);
+void paths_oracle_meter(struct network *n, unsigned site, const struct probe *probe);
 void paths_oracle_see_probe(struct network *n, unsigned from, unsigned to, const struct probe *probe,
                             bool arrives);
 unsigned paths_oracle_neighbours(const struct network *n, unsigned family,

@@ -22,20 +22,25 @@ static bool is_probed(const struct network *n, const struct wan_path *path)
     return path->last_ms != 0 && n->sim->now_ms < path->last_ms + NEIGHBOUR_MS;
 }
 
+void paths_oracle_meter(struct network *n, unsigned site, const struct probe *probe)
+{
+    uint64_t copies = n->sim->plant == PLANT_PROBE_FLOOD ? 4 : 1;
+    n->bytes[site] += copies * (probe->len + (probe->peer.family == AF_INET ? IPV4_OVERHEAD : IPV6_OVERHEAD));
+}
+
 void paths_oracle_see_probe(struct network *n, unsigned from, unsigned to, const struct probe *probe,
                             bool arrives)
 {
     size_t family = site_family_index(&probe->peer);
     struct wan_path *path = &n->paths[family][from][to];
-    unsigned bytes = probe->len + (family == 0 ? IPV4_OVERHEAD : IPV6_OVERHEAD);
     sim_trace(n->sim, "probe from site %u to %u, IPv%d, %u bytes%s", from, to, family == 0 ? 4 : 6,
               probe->len, arrives ? "" : ": lost");
     if (!is_probed(n, path))
         *path = (struct wan_path){.first_ms = n->sim->now_ms};
     path->last_ms = n->sim->now_ms;
     path->has_worked |= arrives;
-    n->bytes[from] += bytes;
-    n->bytes[to] += arrives ? bytes : 0;
+    if (arrives)
+        paths_oracle_meter(n, to, probe);
 }
 
 unsigned paths_oracle_neighbours(const struct network *n, unsigned family, unsigned site)
@@ -185,10 +190,14 @@ static const char *list_problems(const struct alarms *alarms)
 static void check_fault(struct network *n, struct wan_fault *f, const struct alarms *alarms)
 {
     uint64_t now_ms = n->sim->now_ms;
-    bool has_row = false, names_site = false, names_path = false;
+    bool has_row = false, names_site = false, names_path = false, is_own = false;
+    const struct wan_fault *other = &n->faults[f == n->faults];
     for (const struct alarm *a = alarms->list; a < alarms->list + alarms->count; a++) {
-        if (!describes(a, f) && !(f->is_dead && a->kind == ALARM_OTHER && a->router->site == f->site))
+        if (!describes(a, f) &&
+            !(f->is_dead && a->kind == ALARM_OTHER && a->router != NULL && a->router->site == f->site))
             continue;
+        is_own |=
+            a->is_problem && (n->fault_count == 1 || !describes(a, other)); /* A path can have both faults. */
         has_row |= a->router != NULL && !a->is_problem;
         names_site |= a->router != NULL && a->is_problem;
         names_path |= a->router == NULL && a->is_problem;
@@ -205,7 +214,7 @@ static void check_fault(struct network *n, struct wan_fault *f, const struct ala
         lack = "is not attributed to its site";
     EXPECT(n, "no missed failure", lack == NULL, "after %u s, fault %d %s; server %d has %s", age_s,
            (int)(f - n->faults), lack, alarms->health.server->index, list_problems(alarms));
-    if (is_shown && f->shown_ms == 0) {
+    if (is_own && f->shown_ms == 0) {
         char text[TITLE_MAX];
         f->shown_ms = now_ms;
         snprintf(text, sizeof(text), "%2u min", (age_s + 59) / 60);
