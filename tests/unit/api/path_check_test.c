@@ -151,7 +151,7 @@ static void only_matching_confirmed_faults_are_accepted(void **state)
     const struct member_paths paths = {{3, .observations = {{.lan = end_of(7, 0).hosts, .query_id = 1},
                                                             {.lan = end_of(8, 0).hosts, .query_id = 1},
                                                             {.lan = end_of(9, 0).hosts}}},
-                                       {{.fault_s = 1}, {.fault_s = 1}, {.fault_s = 1}}};
+                                       .history = {{.fault_s = 1}, {.fault_s = 1}, {.fault_s = 1}}};
     struct command command = {.type = CMD_PATH_ACCEPT,
                               .u.path_accept = {1, end_of(7, 0).hosts, end_of(1, 0).hosts}};
     report_paths(ks, 1, paths);
