@@ -25,14 +25,6 @@ static size_t identity_size(const struct ks_member *member)
     return offsetof(struct identity, data) + member->record.identity.len;
 }
 
-/* Any other status is a problem of that member, which its paths would only repeat. */
-static bool should_carry_traffic(const struct member_status *status)
-{
-    return status->datapath == REPORT_DATAPATH_WORKS &&
-           (status->problem == REPORT_PROBLEM_NONE || status->problem == REPORT_PROBLEM_TRAFFIC ||
-            status->problem == REPORT_PROBLEM_NO_REPLIES || status->problem == REPORT_PROBLEM_STOPPED);
-}
-
 static void add_candidates(struct candidates *all, const struct ks_state *state,
                            const struct ks_member *member, uint32_t now_s)
 {
@@ -47,7 +39,7 @@ static void add_candidates(struct candidates *all, const struct ks_state *state,
     candidate.overdue_s = candidate.heard_s + (status->problem == REPORT_PROBLEM_STOPPED
                                                    ? REPORT_RESTART_S
                                                    : REPORT_OVERDUE_INTERVALS * (uint32_t)status->interval_s);
-    candidate.is_active = now_s < candidate.overdue_s && should_carry_traffic(status);
+    candidate.is_active = now_s < candidate.overdue_s && path_expects_traffic(status);
     for (size_t family = 0; family < SITE_FAMILIES; family++) {
         candidate.address = &status->site.addresses[family];
         if (candidate.address->addr.family == 0)
@@ -189,13 +181,18 @@ static bool appears_faulty(const struct path_site *site)
            (is_faulty(path_reverse(site, &in[0])) && is_faulty(path_reverse(site, &in[1])));
 }
 
-/* A working site between two faulty ones appears faulty too, until it has a path to a third. */
+/* A working site between two faulty ones appears faulty too, until it has a path to a third. It keeps that path for as
+ * long as it appears faulty, because the paths of a repaired neighbour recover one by one. */
 static void link_enclosed_sites(struct path_site *ring, size_t count)
 {
-    for (size_t i = 0; i < count && count > 3; i++)
-        if (appears_faulty(&ring[i]) && appears_faulty(ring[i].paths[0].from) &&
-            appears_faulty(ring[i].paths[1].from))
-            link_sites(&ring[i], &ring[(i + 2) % count]);
+    for (size_t i = 0; i < count && count > 3; i++) {
+        struct path_site *site = &ring[i], *third = &ring[(i + 2) % count];
+        const struct path_report *report = &site->routers[0].status->paths.report;
+        if (appears_faulty(site) &&
+            ((appears_faulty(site->paths[0].from) && appears_faulty(site->paths[1].from)) ||
+             path_report_find(report, &third->lan) < report->count))
+            link_sites(site, third);
+    }
 }
 
 static void link_rings(struct path_map *map)

@@ -2,6 +2,14 @@
 
 #include <sys/param.h>
 
+/* Any other status is a problem of that member, which its paths would only repeat. */
+bool path_expects_traffic(const struct member_status *status)
+{
+    return status->datapath == REPORT_DATAPATH_WORKS &&
+           (status->problem == REPORT_PROBLEM_NONE || status->problem == REPORT_PROBLEM_TRAFFIC ||
+            status->problem == REPORT_PROBLEM_NO_REPLIES || status->problem == REPORT_PROBLEM_STOPPED);
+}
+
 /* Returns NULL if the router has reported nothing about that site. */
 static const struct path_observation *observation_of(const struct path_router *router,
                                                      const struct path_site *peer)
@@ -71,6 +79,19 @@ void path_gather_evidence(const struct path_site *to, struct path *path)
     }
 }
 
+/* Only such a site is woken when it falls silent, so only its failure to answer is evidence. */
+static bool was_sending(const struct path_site *from, const struct path_site *to)
+{
+    for (size_t i = 0; i < from->router_count && !from->is_ambiguous; i++) {
+        const struct path_router *router = &from->routers[i];
+        const struct path_observation *seen = observation_of(router, to);
+        if ((router->is_active || router->heard_s == from->heard_s) && path_expects_traffic(router->status) &&
+            seen != NULL && seen->sending == SENDING_YES)
+            return true;
+    }
+    return false;
+}
+
 /* A site that was cut off from the key servers before it fell silent may only have lost its plan. */
 static void judge_liveness(struct path_map *map, struct path_site *site, uint32_t now_s)
 {
@@ -78,7 +99,7 @@ static void judge_liveness(struct path_map *map, struct path_site *site, uint32_
     for (size_t i = 0; i < site->path_count; i++) {
         const struct path *out = path_reverse(site, &site->paths[i]);
         if (out->reception != RECEPTION_SILENT || !out->has_worked || out->fault_s <= site->heard_s ||
-            out->fault_s > site->overdue_s)
+            out->fault_s > site->overdue_s || !was_sending(site, site->paths[i].from))
             continue;
         if (now_s < out->fault_s + PATH_ANSWER_WAIT_S) {
             map->expires_s = MIN(map->expires_s, out->fault_s + PATH_ANSWER_WAIT_S);

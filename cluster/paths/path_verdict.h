@@ -4,6 +4,7 @@
 
 #include "cluster/paths/path_map.h"
 
+bool path_expects_traffic(const struct member_status *status);
 /* Combines what the routers of both sites have reported. */
 void path_gather_evidence(const struct path_site *to, struct path *path);
 /* Requires the evidence of every path. */

@@ -354,7 +354,8 @@ static void opting_out(struct network *n)
                 continue;
             probes_attach(host, n->families, site, 0);
             host->site.is_probing = has_bit(probing, site);
-            if (!host->site.is_probing && draw(n, 2) == 0)
+            /* This imitates an older agent only at the first start. Later, it means that the site is unchanged. */
+            if (!host->site.is_probing && draw(n, 2) == 0 && !host->running)
                 host->site = (struct site){0};
             sim_trace(n->sim, "site %u: probing %d, reports a site %d", site, host->site.is_probing,
                       host->site.networks_len > 0);

@@ -105,6 +105,8 @@ static void one_member_cannot_fail_another_site(void **state)
             const uint32_t now_s = START_S + (step * STEP_S);
             struct path_map *map = path_map_new(&cluster, now_s);
             for (const struct path_site *site = map->sites; site < map->sites + map->site_count; site++) {
+                /* A site with a failed data path is not woken, so it cannot fail to answer. */
+                assert_true(site->is_active || site->fault == SITE_FAULT_NONE);
                 const bool is_liar =
                     prefix_has(&site->lan, &sites[0].addresses[site_family_index(&site->target)].addr);
                 seeded_check(site->fault <= SITE_FAULT_UNHEARD || (is_liar && site->router_count == 1),
@@ -114,6 +116,10 @@ static void one_member_cannot_fail_another_site(void **state)
             for (size_t i = 0; i < member_count; i++)
                 if (i == 0 || step % 2 == 0)
                     send_report(map, i, i != 0, now_s);
+            if (step > 3 && member_count > 1 &&
+                sites[0].addresses[0].addr.bytes[2] != sites[1].addresses[0].addr.bytes[2])
+                members[1]->report->datapath =
+                    fleet % 2 == 0 ? REPORT_DATAPATH_WORKS : REPORT_DATAPATH_FAILED;
             path_map_release(map);
         }
         destroy_fleet();
@@ -147,12 +153,26 @@ static void shared_lans_are_recognized(void **state)
     }
 }
 
+static void a_restart_keeps_the_site_and_a_downgrade_clears_it(void **state)
+{
+    (void)state;
+    const struct member_status stored = {.site = site_on(1, 1)};
+    for (int is_current = 0; is_current < 2; is_current++) {
+        struct member_status status = {0};
+        path_plan_record(&(struct path_plan){0},
+                         &(struct member_report){.has_site = is_current, .keys.in_count = 1}, &stored,
+                         &status);
+        assert_int_equal(status.site.is_probing, is_current);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(rings_are_mutual_and_bounded, seeded_setup),
         cmocka_unit_test_setup(one_member_cannot_fail_another_site, seeded_setup),
         cmocka_unit_test_setup(shared_lans_are_recognized, seeded_setup),
+        cmocka_unit_test_setup(a_restart_keeps_the_site_and_a_downgrade_clears_it, seeded_setup),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
