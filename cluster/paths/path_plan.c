@@ -62,6 +62,9 @@ static void update(struct path_observation *kept, struct path_history *history,
         kept->reception = seen->reception;
         kept->longest = 0;
     }
+    /* A member that cannot probe is no witness, so the sender's time to answer starts again. */
+    if (seen->sending != kept->sending && history->fault_s != 0 && kept->query_id != history->fault_s)
+        history->fault_s = now_s;
     kept->sending = seen->sending;
     if (seen->reception == RECEPTION_SHORT_ONLY)
         kept->longest = MAX(kept->longest, seen->longest);

@@ -223,6 +223,7 @@ sim_test(sim_product_outage_long_three_days sim_fast --outage --only three_days,
 # Alarms for the paths between sites. Twenty consecutive seeds have every scenario except lossy_day. A seed takes about 1 s.
 sim_test(sim_product_paths sim_fast --paths --seeds 1..20)
 sim_test(sim_product_sanitized_paths sim --paths --only one_fault,outbound,join --seed 1)
+sim_test(sim_product_paths_changing_witness sim_fast --paths --only liar,false_lan --seed 4)
 foreach(choices new_neighbours,two_way,lan_flap backup_router,faulty_backup,inbound backup_router,metered_backup faulty_neighbours,two_way,ipv4)
     string(REPLACE "," "_" name ${choices})
     sim_test(sim_product_paths_${name} sim_fast --paths --only ${choices} --seed 1)
