@@ -4,10 +4,10 @@
 
 #include "base/event.h"
 #include "base/trail/trail.h"
+#include "gm-agent/datapath/packet/probe_round.h"
 #include "gm-agent/datapath/packet/tek_table.h"
 #include "gm-agent/member/agent_condition.h"
 #include "gm-agent/member/learned.h"
-#include "gm-agent/member/probe_round.h"
 #include "proto/ike/main_mode.h"
 
 enum {

@@ -3,7 +3,7 @@
 #ifndef GM_AGENT_MEMBER_PROBE_BURST_H
 #define GM_AGENT_MEMBER_PROBE_BURST_H
 
-#include "gm-agent/member/probe_round.h"
+#include "gm-agent/datapath/packet/probe_round.h"
 
 enum {
     PROBE_OVERHEAD = 80,         /* typical bytes of ESP and the outer header */

@@ -7,7 +7,7 @@
 #define GM_AGENT_DATAPATH_PACKET_PROBE_PACKET_H
 
 #include "gm-agent/datapath/packet/ip_packet.h"
-#include "gm-agent/member/probe_round.h"
+#include "gm-agent/datapath/packet/probe_round.h"
 
 enum {
     PROBE_HOP_LIMIT = 1,

@@ -1,7 +1,7 @@
 /* probe_round.h - the path probes that the member wants sent now, and those that have arrived. The member fills in
  * the requests. Its caller sends them, completes the round, and returns it with AGENT_EVENT_PROBED. */
-#ifndef GM_AGENT_MEMBER_PROBE_ROUND_H
-#define GM_AGENT_MEMBER_PROBE_ROUND_H
+#ifndef GM_AGENT_DATAPATH_PACKET_PROBE_ROUND_H
+#define GM_AGENT_DATAPATH_PACKET_PROBE_ROUND_H
 
 #include "proto/group/path_report.h"
 
