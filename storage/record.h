@@ -18,8 +18,8 @@
 #include "proto/ike/enrol.h"
 #include "proto/wire/id_payload.h"
 #include "storage/levels.h"
-#include "storage/reset_cause.h"
 #include "storage/record_paths.h"
+#include "storage/reset_cause.h"
 
 /* Lengths are in bytes. The limit of a string includes its NUL. */
 enum {

@@ -30,7 +30,7 @@ static void every_network_arrives_or_is_counted(void **state)
     for (int round = 0; round < ROUNDS; round++) {
         uint8_t wire[SITE_LEN_MAX];
         struct site sent = {.addresses = {some_address(false), some_address(true)}}, received;
-        struct site_network kept[NETWORK_MAX], network;
+        struct site_network kept[NETWORK_MAX] = {0}, network;
         const size_t total = seeded_below(NETWORK_MAX);
         memset(sent.host_name, 'x', seeded_below(SITE_HOST_NAME_MAX));
         for (size_t i = 0; i < total; i++) {
