@@ -209,6 +209,8 @@ EXAMPLES = {
     "cluster_join": {"server": "127.0.0.1", "token": "qj1.%s.%s.%s" % ("0" * 32, "0" * 64, "0" * 64)},
     "cluster_priority": {"priority": 1},
     "enrol_token": {"member": "192.0.2.1"},
+    "path_check": {"from": "192.0.2.1", "to": "192.0.2.2"},
+    "path_accept": {"from": "any", "to": "any"},
     "policy_rollback": {"revision": 999},
     "policy_undo": {"revision": 999},
     "upstream_probe": {"server": "127.0.0.1"},
