@@ -14,9 +14,9 @@ enum health_scope {
     SCOPE_SERVER,
     SCOPE_GROUP,
     SCOPE_CREDENTIAL,
+    SCOPE_PATH,
     SCOPE_REGISTRATION,
-    SCOPE_MEMBER,
-    SCOPE_PATH
+    SCOPE_MEMBER
 };
 
 /* The steps of "explain" that concern a router, in their order. */

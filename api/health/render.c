@@ -11,7 +11,7 @@ enum { NETWORK_BITS_MIN = 8, EXTENT_MAX = 160 };
 /* The values of the state metrics. Neither a cluster nor a server can be inactive. */
 static const int gauges[HEALTH_STATE_COUNT] = {
     [HEALTH_UNKNOWN] = 1, [HEALTH_DEGRADED] = 2, [HEALTH_FAILED] = 3};
-static const char *const scopes[] = {"server", "group", "group", "registration", "member", "path"};
+static const char *const scopes[] = {"server", "group", "group", "path", "registration", "member"};
 
 static enum health_state worst_state(const struct health *health)
 {

@@ -50,7 +50,7 @@ check "the member says to which group" e2e_log_at_least gm1 "Received Rekey for 
 check "and the key server" e2e_log_at_least ksd1 "Sending Multicast Rekey for group G1 from address 10.1.11.2 to $group" 6
 netlab_stop pushes INT
 check "none goes to a member's own address" [ "$(netlab_count "$NETLAB_DIR/pushes.pcap" \
-    'udp[26] = 33 and src net 10.1.11.0/24 and not dst host 239.1.1.1')" = 0 ]
+    'udp[26] = 33 and udp[4:2] > 36 and src net 10.1.11.0/24 and not dst host 239.1.1.1')" = 0 ] # A report hint has only a header.
 check "each goes out three times" bash -c "[ $(netlab_count "$NETLAB_DIR/pushes.pcap" "udp[26] = 33 and dst host $group") -ge 15 ]"
 
 # Lost on its way to one member: the repeat brings it.
