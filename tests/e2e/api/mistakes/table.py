@@ -110,7 +110,8 @@ SINGLE = Row("lan-cable", WORKING, lambda s: s.subject.host.run("ip link set eth
 # These rows run concurrently in a second cluster, the slowest first.
 FAULTS = [
     Row("wan-drops-esp", WORKING, lambda s: s.drop_in_wan(f"ip saddr {s.subject.network} ip protocol esp"),
-        "no replies|no ESP|none received", manual("protocol 50", Scene.repair_wan), f"UDP 848|fragment|{CREDENTIALS}", state="unknown", within_s=160),
+        "no replies|no ESP|none received", manual("protocol 50", Scene.repair_wan), f"UDP 848|fragment|{CREDENTIALS}", state="unknown", within_s=65,
+        group={"path_probes": "off"}),  # path_faults.sh has this fault with probes.
     Row("firewall-drops-esp", ENROLLED, firewall("input", "policy drop; ct state established accept; udp dport 848 accept"),
         "firewall drops ESP", remedies.FIREWALL_RULES, f"UDP 848|fragment|cable|{CREDENTIALS}", within_s=160),
     Row("firewall-drops-forwarding", ENROLLED, firewall("forward", "policy drop"),
