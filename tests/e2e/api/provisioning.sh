@@ -131,7 +131,7 @@ provision() { NODE_EXTRA_CA_CERTS=proxy.pem netlab_in gm3 node client.mjs $proxy
 batch() { api GET '/v1/branches?q=batch=one&limit=1000'; }
 require "a typed client is generated" generate_client
 require "the proxy's active server is the leader" netlab_wait 20 gives '.raft.role == "leader"' netlab_api 1 /readyz
-check "it adds 200 branches while the leader is killed" gives '.finished == 200 and .changed >= 180' provision "$(cat ksd1.pid)"
+check "it adds 200 branches while the leader is killed" gives '.finished == 200 and .changed >= 180 and .retries >= 4' provision "$(cat ksd1.pid)"
 netlab_stop ksd1
 check "all exist" netlab_wait 5 gives '.branches | length == 200 and all(.status.has_key)' batch
 check "the remaining servers agree" netlab_wait 20 netlab_same 2 3

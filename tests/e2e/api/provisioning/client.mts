@@ -15,13 +15,25 @@ export const acl: components["schemas"]["acl"] = { entries: [{ action: "allow" }
 // @ts-expect-error Keys in the policy are typed.
 export const policy: components["schemas"]["policy"] = { psk: [{ peer: 7 }] };
 
+// A server can die between the header and the body of a response, when nginx can no longer retry. The kill rarely hits that moment.
+async function fetchWithoutBody(request: Request): Promise<Response> {
+    const response = await fetch(request);
+    await response.arrayBuffer();
+    return new Response(new ReadableStream({ start: (body) => body.error(new TypeError("terminated")) }), response);
+}
+
 async function add(n: number): Promise<void> {
     const header = { "Idempotency-Key": crypto.randomUUID() };
     for (let attempt = 0; attempt < 20; attempt++, retries++) {
-        const { data, error, response } = await client.PUT("/v1/branches/{identity}", {
+        const result = await client.PUT("/v1/branches/{identity}", {
             params: { path: { identity: `10.7.${n}.1` }, header },
             body: { credential: "psk", secret: `branch-key-0123456789-${n}`, groups: ["G1"], site: `Shop ${n}`, labels: { batch: "one" } },
+            fetch: n % 50 === 0 && attempt === 0 ? fetchWithoutBody : fetch,
+        }).catch((error: unknown) => {
+            if (!(error instanceof TypeError)) throw error; // fetch reports a network error as a TypeError.
         });
+        if (!result) continue;
+        const { data, error, response } = result;
         if (data) {
             changed += data.count;
             return;
