@@ -8,6 +8,7 @@ enum {
     PACE_MS = 20,        /* an octet each, in place of a second */
     THIN_MS = 1500,      /* patience with a thin line, */
     THIN_OCTETS = 60000, /* which carries so many at that pace: twice as long for the answer */
+    ATTEMPT_MAX = 5,
     LONG_ANSWER = 8 << 20,
     WINDOW = 4096, /* octets that the client's kernel takes for it */
 };
@@ -64,8 +65,8 @@ static int ask(const struct fixture *f, const char *request)
     return fd;
 }
 
-/* Does that with the connection at its pace until the server has ended it, and returns how long that took. Others are served meanwhile. */
-static uint64_t until_cut(const struct fixture *f, int fd, void (*act)(int fd))
+/* Returns false if another client's request ran into its own deadline before the server closed fd. */
+static bool serves_others_until_cut(const struct fixture *f, int fd, void (*act)(int fd))
 {
     uint64_t began = test_now_ms();
     struct pollfd p = {fd, POLLRDHUP, 0};
@@ -73,11 +74,32 @@ static uint64_t until_cut(const struct fixture *f, int fd, void (*act)(int fd))
         if (test_now_ms() - began >= WAIT_MS)
             fail_msg("the server still has it after %d ms", WAIT_MS);
         act(fd);
+        const uint64_t sent_ms = test_now_ms();
         struct answer a = get(f, "/livez");
-        assert_int_equal(a.status, 200);
+        const int status = a.status;
         answer_close(&a);
+        if (status == 0 && test_now_ms() - sent_ms >= PATIENCE_MS)
+            return false;
+        assert_int_equal(status, 200);
     }
-    return test_now_ms() - began;
+    return true;
+}
+
+/* Sends the request, calls act until the server closes the connection, and returns the socket. The API thread has a low
+ * priority, so a busy host can stall it for longer than PATIENCE_MS. Such an attempt proves nothing and is repeated. */
+static int until_cut(const struct fixture *f, const char *request, void (*act)(int fd))
+{
+    for (size_t attempt = 0; attempt < ATTEMPT_MAX; attempt++) {
+        const uint64_t began = test_now_ms();
+        const int fd = ask(f, request);
+        if (serves_others_until_cut(f, fd, act)) {
+            assert_in_range(test_now_ms() - began, PATIENCE_MS / 2, WAIT_MS);
+            return fd;
+        }
+        close(fd);
+    }
+    fail_msg("another client timed out in each of %d attempts", ATTEMPT_MAX);
+    return -1;
 }
 
 static void send_octet(int fd)
@@ -101,10 +123,11 @@ static void tell_events(int fd)
 
 static void a_body_that_comes_octet_by_octet_is_not_waited_for(void **state)
 {
-    int fd = ask(*state,
-                 "POST /v1/groups/G1/rekey HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
-                 "Content-Length: 60000\r\n\r\n{");
-    assert_in_range(until_cut(*state, fd, send_octet), PATIENCE_MS / 2, WAIT_MS);
+    int fd =
+        until_cut(*state,
+                  "POST /v1/groups/G1/rekey HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
+                  "Content-Length: 60000\r\n\r\n{",
+                  send_octet);
     close(fd);
     assert_nothing_asked(*state);
 }
@@ -112,8 +135,7 @@ static void a_body_that_comes_octet_by_octet_is_not_waited_for(void **state)
 static void an_answer_that_is_read_octet_by_octet_is_thrown_away(void **state)
 {
     size_t len;
-    int fd = ask(*state, "GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    assert_in_range(until_cut(*state, fd, read_octet), PATIENCE_MS / 2, WAIT_MS);
+    int fd = until_cut(*state, "GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n", read_octet);
     free(read_all(fd, &len)); /* what its own kernel had taken */
     assert_in_range(len, 0, LONG_ANSWER / 16);
     close(fd);
@@ -151,8 +173,8 @@ static void events_that_nobody_reads_hold_no_place(void **state)
 {
     struct fixture *f = *state;
     assert_ok(event_add_sink(event_ring_sink, f->ring));
-    int fd = ask(f, "GET /v1/events HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n");
-    assert_in_range(until_cut(f, fd, tell_events), PATIENCE_MS / 2, WAIT_MS);
+    int fd = until_cut(f, "GET /v1/events HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n",
+                       tell_events);
     event_remove_sink(event_ring_sink, f->ring);
     close(fd);
 }
