@@ -37,7 +37,7 @@ void path_check_fields(struct codec *c, struct path_check *r)
             site_address_write(c->writer, &end->probe);
         codec_enum(c, &end->obstacle, CHECK_NO_ADDRESS);
         codec_enum(c, &end->acl, CHECK_ACL_ALL);
-        for (size_t i = 0, n = codec_count(c, &end->router_count, CHECK_ROUTER_MAX); i < n; i++)
+        for (size_t i = 0, n = codec_count(c, &end->router_count, SITE_ROUTER_MAX); i < n; i++)
             codec_router(c, &end->routers[i]);
     }
 }

@@ -5,10 +5,7 @@
 
 #include "storage/record.h"
 
-enum {
-    PATH_CHECK_MAX = 30,  /* checks that are kept */
-    CHECK_ROUTER_MAX = 4, /* at each end */
-};
+enum { PATH_CHECK_MAX = 30 }; /* checks that are kept */
 
 /* Why a branch cannot take part in probes. */
 enum check_obstacle {
@@ -33,7 +30,7 @@ struct check_end {
     enum check_obstacle obstacle;
     enum check_acl acl;  /* towards the other end */
     size_t router_count; /* 0 at both ends if no probes are sent */
-    struct check_router routers[CHECK_ROUTER_MAX];
+    struct check_router routers[SITE_ROUTER_MAX];
 };
 
 struct path_check {

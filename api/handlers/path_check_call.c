@@ -121,9 +121,7 @@ static bool select_group(struct check_request *r, uint32_t group_id)
 
 static bool share_lan(const struct site *a, const struct site *b, size_t family)
 {
-    const struct prefix first = site_address_lan(&a->addresses[family]),
-                        second = site_address_lan(&b->addresses[family]);
-    return first.addr.family != 0 && prefix_equal(&first, &second);
+    return a->addresses[family].addr.family != 0 && site_lan_equal(a, b, family);
 }
 
 static bool is_same_site(const struct site *a, const struct site *b)
@@ -233,7 +231,7 @@ static void add_routers(struct check_request *r, size_t family, struct path_chec
     while (ks_rows_next_status_record(&rows, &report)) {
         for (size_t side = 0; side < 2; side++) {
             struct check_end *end = &check->ends[side];
-            if (end->router_count < CHECK_ROUTER_MAX &&
+            if (end->router_count < SITE_ROUTER_MAX &&
                 share_lan(&report.status.site, &r->ends[side].report.status.site, family) &&
                 !identity_equal(&report.identity, &end->routers[0].identity) &&
                 router_sites_owner(&r->survey, check->group_id, &report.identity) != NULL)

@@ -4,7 +4,7 @@
 #include "api/health/health_internal.h"
 #include "api/http/api_calendar.h"
 
-enum { MTU_MIN_IPV4 = 576, MTU_MIN_IPV6 = 1280, NAME_SHOWN_MAX = 48, CURE_MAX = 80 };
+enum { NAME_SHOWN_MAX = 48, CURE_MAX = 80 };
 
 const struct path_map *health_path_map(const struct health *health)
 {
@@ -26,7 +26,7 @@ static const char *family_name(const struct path_site *site)
 
 static const char *cure(const struct path_site *site, unsigned longest, const char *where, char out[CURE_MAX])
 {
-    if (longest < (site->lan.addr.family == AF_INET6 ? MTU_MIN_IPV6 : MTU_MIN_IPV4))
+    if (longest < path_curable_len_min(&site->lan.addr))
         return "that is below the minimum MTU, so repair the line";
     snprintf(out, CURE_MAX, "set datapath.mtu = %u on %s", longest, where);
     return out;

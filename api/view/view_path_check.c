@@ -117,7 +117,7 @@ static void judge_loss(struct direction *d)
 
 static void judge_limit(struct direction *d)
 {
-    const unsigned mtu_min = d->to->probe.addr.family == AF_INET6 ? 1280 : 576;
+    const unsigned mtu_min = path_curable_len_min(&d->to->probe.addr);
     conclude(
         d, LIMITED,
         json_sprintf("packets of %u bytes from %s arrive at %s, but full-size packets of %u bytes are lost",

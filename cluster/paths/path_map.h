@@ -11,7 +11,6 @@
 #include "cluster/state/ks_state.h"
 
 enum {
-    PATH_ROUTER_MAX = 4,     /* of one site; further ones do not probe */
     PATH_WITNESSES = 2,      /* One site's report marks a path, but never fails another site. */
     PATH_ANSWER_WAIT_S = 45, /* for a silent site to answer the key servers, which includes a failover */
 };

@@ -74,13 +74,6 @@ static void update(struct path_observation *kept, struct path_history *history,
         kept->query_id = seen->query_id;
 }
 
-static bool has_moved(const struct site *before, const struct site *now, size_t family)
-{
-    const struct prefix former = site_address_lan(&before->addresses[family]);
-    const struct prefix current = site_address_lan(&now->addresses[family]);
-    return !prefix_equal(&former, &current);
-}
-
 /* A member that has moved to another LAN still hears the probes to its former address for a while. They do not show
  * that the new one is routed, so that reception counts only once it has lasted. */
 static void record_peer(const struct prefix *lan, const struct path_report *report,
@@ -100,7 +93,7 @@ static void record_peer(const struct prefix *lan, const struct path_report *repo
         *kept = before->report.observations[old];
         *history = before->history[old];
     }
-    if (has_moved(&stored->site, &status->site, family)) {
+    if (!site_lan_equal(&stored->site, &status->site, family)) {
         *kept = (struct path_observation){*lan, .reception = before->is_cut_off[family] ? RECEPTION_PENDING
                                                                                         : RECEPTION_GOOD};
         *history = (struct path_history){.has_worked = before->is_cut_off[family]};

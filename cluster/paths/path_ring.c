@@ -109,7 +109,7 @@ static void add_sites(struct path_map *map, const struct candidates *all)
                                        .is_active = c->is_active,
                                        .routers = &map->routers[map->router_count]};
         }
-        if (site->router_count == PATH_ROUTER_MAX)
+        if (site->router_count == SITE_ROUTER_MAX)
             continue;
         site->router_count++;
         map->routers[map->router_count++] = (struct path_router){.identity = identity,

@@ -84,6 +84,12 @@ struct path_report {
     struct path_check_result check;
 };
 
+/* Lowering datapath.mtu cannot cure a size limit below this length. */
+static inline unsigned path_curable_len_min(const struct addr *addr)
+{
+    return addr->family == AF_INET6 ? 1280 : 576;
+}
+
 /* Returns the shortest tick that a member with this report interval uses. */
 uint8_t path_tick_s(unsigned report_interval_s);
 

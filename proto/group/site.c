@@ -23,6 +23,13 @@ struct prefix site_address_lan(const struct site_address *address)
     return lan;
 }
 
+bool site_lan_equal(const struct site *a, const struct site *b, size_t family)
+{
+    const struct prefix first = site_address_lan(&a->addresses[family]);
+    const struct prefix second = site_address_lan(&b->addresses[family]);
+    return prefix_equal(&first, &second);
+}
+
 void site_address_write(struct writer *w, const struct site_address *address)
 {
     write_u8(w, (uint8_t)addr_len(&address->addr));

@@ -8,6 +8,7 @@
 enum {
     SITE_HOST_NAME_MAX = 65,     /* bytes with NUL */
     SITE_NETWORKS_LEN_MAX = 240, /* bytes: 48 networks of length /24, or 24 of length /64 */
+    SITE_ROUTER_MAX = 4,         /* Further routers of one site do not probe. */
     SITE_FAMILIES = 2,
     SITE_ADDRESS_LEN_MAX = 18,
     SITE_LEN_MAX = SITE_HOST_NAME_MAX + (SITE_FAMILIES * SITE_ADDRESS_LEN_MAX) + 4 + SITE_NETWORKS_LEN_MAX,
@@ -43,6 +44,8 @@ static inline size_t site_family_index(const struct addr *addr)
 }
 
 struct prefix site_address_lan(const struct site_address *address);
+/* Also true if neither site has an address of that family. */
+bool site_lan_equal(const struct site *a, const struct site *b, size_t family);
 void site_address_write(struct writer *w, const struct site_address *address);
 void site_address_read(struct reader *r, struct site_address *out);
 

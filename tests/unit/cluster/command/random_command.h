@@ -51,7 +51,7 @@ static inline void draw_path_check(struct draw *d, struct path_check *r)
         end->probe = (struct site_address){addr_v4(10, 0, (uint8_t)draw_u32(d), 1), 24};
         end->obstacle = draw_below(d, CHECK_NO_ADDRESS + 1);
         end->acl = draw_below(d, CHECK_ACL_ALL + 1);
-        end->router_count = draw_below(d, CHECK_ROUTER_MAX + 1);
+        end->router_count = draw_below(d, SITE_ROUTER_MAX + 1);
         for (size_t i = 0; i < end->router_count; i++)
             end->routers[i] = (struct check_router){
                 draw_identity(d), {r->probe_id, SENDING_NO_UPLINK, 1400, draw_u32(d), true, i == 0, 1300}};

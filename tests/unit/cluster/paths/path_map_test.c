@@ -73,7 +73,7 @@ static void rings_are_mutual_and_bounded(void **state)
                 size_t active = 0;
                 assert_ptr_equal(path_map_find(map, 1, &(struct site_address){site->target, site->lan.bits}),
                                  site);
-                assert_in_range(site->router_count, 1, PATH_ROUTER_MAX);
+                assert_in_range(site->router_count, 1, SITE_ROUTER_MAX);
                 for (const struct path *path = site->paths; path < site->paths + site->path_count; path++) {
                     assert_false(prefix_equal(&path->from->lan, &site->lan));
                     assert_int_equal(path->from->lan.addr.family, site->lan.addr.family);
