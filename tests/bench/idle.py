@@ -148,6 +148,7 @@ def paths(size, seconds):
     figure("working paths", good_paths)
     with cost("steady state"):
         lab.let_pass(seconds)
+    figure("steady state: resident MB of the first server", memory_kb(pids[0])[0] / 1e3)
     crowd.send_signal(signal.SIGUSR1)
     failed = time.monotonic()
     with cost("half fail"):
