@@ -1,6 +1,9 @@
 #include "gm-agent/health/traffic.h"
 
 #include <inttypes.h>
+#include <string.h>
+
+#include "gm-agent/host/digest.h"
 
 struct period {
     const struct traffic_sample *before, *now;
@@ -144,13 +147,46 @@ void traffic_watch_update(struct traffic_watch *watch, const struct condition_li
         const bool outlasts = watch->recurrences[id].hold_ends_ms != 0;
         watch->seen[id] = seen != NULL ? watch->seen[id] + (watch->seen[id] < UINT8_MAX) : 0;
         watch->absent[id] = seen == NULL ? watch->absent[id] + (watch->absent[id] < UINT8_MAX) : 0;
-        /* A standing condition keeps its text, because each change costs the key servers a commit. */
         if (held != NULL &&
             (outlasts || watch->absent[id] < (explained ? TRAFFIC_HOLD_PERIODS : TRAFFIC_CLEAR_PERIODS)))
             condition_add(&watch->standing, id, "%s", held->reason);
         else if (seen != NULL && (explained || watch->seen[id] >= TRAFFIC_RAISE_PERIODS))
             condition_add(&watch->standing, id, "%s", seen->reason);
     }
+}
+
+static bool concerns_replies(enum agent_condition id)
+{
+    return id == COND_ONE_WAY || id == COND_REPLIES_REJECTED;
+}
+
+/* Returns a digest of the peer or the interfaces that a reported symptom names, or 0 if they are unknown. */
+static uint64_t subject_of(enum agent_condition id, const struct traffic_sample *now)
+{
+    char text[ADDR_TEXT_MAX];
+    const struct addr *peer = &now->counters[DP_ENCAPS].last_dst;
+    const char *name = now->drops.interface;
+    if (concerns_replies(id))
+        name = peer->family != 0 ? addr_format(peer, text) : "";
+    return name[0] != '\0' ? digest_add(DIGEST_START, name, strlen(name)) : 0;
+}
+
+/* Each change of a reported text costs the key servers a commit, so it changes only when its subject becomes known,
+ * or has been replaced for several periods. */
+static void renew_reason(struct traffic_subject *subject, struct held_condition *held,
+                         const struct held_condition *seen, const struct traffic_sample *now)
+{
+    const uint64_t digest = subject_of(held->id, now);
+    if (digest != 0) {
+        subject->periods = digest == subject->latest ? subject->periods + 1 : 1;
+        subject->latest = digest;
+    }
+    const bool has_moved = digest != 0 && digest != subject->shown &&
+                           (subject->shown == 0 || subject->periods >= TRAFFIC_RAISE_PERIODS);
+    if (has_moved || agent_condition_table[held->id].problem == REPORT_PROBLEM_NONE)
+        *held = *seen;
+    if (strcmp(held->reason, seen->reason) == 0)
+        subject->shown = digest;
 }
 
 void traffic_watch_hold(struct traffic_watch *watch, const struct condition_list *symptoms,
@@ -163,8 +199,7 @@ void traffic_watch_hold(struct traffic_watch *watch, const struct condition_list
         struct traffic_recurrence *recurrence = &watch->recurrences[id];
         const struct held_condition *seen = condition_find(symptoms, id);
         const bool continuous = watch->seen[id] >= TRAFFIC_RAISE_PERIODS;
-        const bool answered =
-            (id == COND_ONE_WAY || id == COND_REPLIES_REJECTED) && traffic_moved(before, now, DP_DECAPS) != 0;
+        const bool answered = concerns_replies(id) && traffic_moved(before, now, DP_DECAPS) != 0;
         if (answered || continuous || now->at_ms > recurrence->seen_ms + gap_ms)
             recurrence->periods = 0;
         if (answered || continuous || now->at_ms >= recurrence->hold_ends_ms)
@@ -177,5 +212,11 @@ void traffic_watch_hold(struct traffic_watch *watch, const struct condition_list
             recurrence->hold_ends_ms = now->at_ms + (id == COND_ONE_WAY ? reply_wait_ms : gap_ms);
             condition_add(&watch->standing, id, "%s", seen->reason);
         }
+    }
+    for (size_t i = 0; i < watch->standing.count; i++) {
+        struct held_condition *held = &watch->standing.items[i];
+        const struct held_condition *seen = condition_find(symptoms, held->id);
+        if (seen != NULL)
+            renew_reason(&watch->subjects[held->id], held, seen, now);
     }
 }

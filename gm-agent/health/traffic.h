@@ -34,6 +34,11 @@ struct traffic_watch {
         uint64_t seen_ms;
         uint64_t hold_ends_ms; /* 0 unless the condition outlasts its symptom */
     } recurrences[AGENT_CONDITION_COUNT];
+    struct traffic_subject {
+        uint64_t shown,
+            latest;       /* digests of the interfaces or peer in the condition and in the last symptom */
+        unsigned periods; /* in a row with the latest, not counting idle ones */
+    } subjects[AGENT_CONDITION_COUNT];
 };
 
 /* Returns a counter's growth without its display-only part, or 0 if it has restarted, as with a new backend. */
@@ -47,7 +52,8 @@ void traffic_watch_update(struct traffic_watch *watch, const struct condition_li
                           bool has_finding);
 /* Idle periods do not show that a fault has ended. A symptom that keeps recurring therefore becomes a condition, which
  * lasts through the gaps. Senders give up when nothing comes back, so "no-replies" lasts until ESP arrives or the
- * wait is over. Call it after each traffic_watch_update. */
+ * wait is over. A condition whose symptom has moved to another interface or peer gets the new text.
+ * Call it after each traffic_watch_update. */
 void traffic_watch_hold(struct traffic_watch *watch, const struct condition_list *symptoms,
                         const struct traffic_sample *before, const struct traffic_sample *now,
                         uint64_t report_interval_ms);

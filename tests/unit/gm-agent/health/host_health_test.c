@@ -228,6 +228,42 @@ static void silence_is_left_to_the_key_servers_only_on_a_monitored_path(void **s
     }
 }
 
+/* Place 0 is unknown, as after a firewall reload. Returns true if the key server's text names the place. */
+static bool loses_traffic_at(struct world *w, const struct scenario *s, uint8_t place, unsigned periods)
+{
+    char peer[ADDR_TEXT_MAX];
+    struct traffic_sample *traffic = &sample.traffic;
+    const struct addr address = place != 0 ? addr_v4(192, 168, place, 1) : (struct addr){0};
+    traffic->counters[DP_ENCAPS].last_dst = traffic->counters[DP_INVALID_SPI].last_src = address;
+    traffic->drops.interface[0] = '\0';
+    if (place != 0)
+        snprintf(traffic->drops.interface, sizeof(traffic->drops.interface), "eth%u", place);
+    assert_int_equal(run(w, s, periods), s->expected);
+    return strstr(w->ks[0].report.why,
+                  s->drops != 0 ? traffic->drops.interface : addr_format(&address, peer)) != NULL;
+}
+
+static void an_alarm_follows_the_loss_to_another_interface_or_peer(void **state)
+{
+    (void)state;
+    for (const struct scenario *s = scenarios; s < scenarios + ARRAY_LEN(scenarios); s++) {
+        if (s->expected != COND_ONE_WAY && s->expected != COND_REPLIES_REJECTED &&
+            (s->drops & ~(DROP(QUOTED) | DROP(INBOUND))) == 0)
+            continue;
+        struct world *w = open_host();
+        loses_traffic_at(w, s, 0, SETTLE_PERIODS);
+        assert_true(loses_traffic_at(w, s, 1, 1));
+        assert_true(loses_traffic_at(w, s, 2, TRAFFIC_RAISE_PERIODS));
+        /* Neither alternating nor unknown places cause a commit. */
+        const struct member_report reported = w->ks[0].report;
+        for (unsigned i = 0; i < 2 * SETTLE_PERIODS; i++) {
+            loses_traffic_at(w, s, i < SETTLE_PERIODS ? 3 + (i % 2) : 0, 1);
+            assert_string_equal(w->ks[0].report.why, reported.why);
+        }
+        world_close(w);
+    }
+}
+
 static void a_requested_inspection_follows_the_one_in_progress(void **state)
 {
     (void)state;
@@ -250,6 +286,7 @@ int main(void)
         cmocka_unit_test(every_condition_is_raised_reported_and_cleared),
         cmocka_unit_test(a_member_without_a_key_fails_although_only_the_host_counts_its_drops),
         cmocka_unit_test(silence_is_left_to_the_key_servers_only_on_a_monitored_path),
+        cmocka_unit_test(an_alarm_follows_the_loss_to_another_interface_or_peer),
         cmocka_unit_test(a_requested_inspection_follows_the_one_in_progress),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
