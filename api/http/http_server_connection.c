@@ -33,6 +33,7 @@ void http_hold(struct exchange *x, bool hold)
     if (slot == NULL)
         return;
     slot->waits = hold;
+    slot->owes_response |= hold;
     /* The time that it waited was not its client's: as the oldest, the next one to come would end it before its answer is out. */
     if (!hold && slot->deadline_ms != UINT64_MAX)
         http_connection_rearm(x->server, slot);
@@ -110,7 +111,7 @@ static void connection_started(const struct http_door *door, struct MHD_Connecti
         if (c->fd < 0)
             return;
         c->door = door;
-        c->waits = false;
+        c->waits = c->owes_response = false;
         c->taken = 0;
         http_connection_rearm(server, c);
         *slot = c;
@@ -155,8 +156,11 @@ static bool reads_on(struct http_connection *c)
     struct tcp_info info = {0};
     socklen_t len = sizeof(info);
     int unread = 0;
-    if (ioctl(c->fd, SIOCOUTQ, &unread) != 0 || unread == 0 ||
-        getsockopt(c->fd, IPPROTO_TCP, TCP_INFO, &info, &len) != 0)
+    if (ioctl(c->fd, SIOCOUTQ, &unread) != 0)
+        return false;
+    if (unread == 0) /* The client has read everything, so any delay of a response is the server's. */
+        return c->owes_response;
+    if (getsockopt(c->fd, IPPROTO_TCP, TCP_INFO, &info, &len) != 0)
         return false;
     uint64_t more = info.tcpi_bytes_acked - c->taken;
     c->taken = info.tcpi_bytes_acked;

@@ -19,7 +19,8 @@
 struct http_connection {
     int fd; /* -1: free */
     const struct http_door *door;
-    bool waits; /* for the loop: not for its client */
+    bool waits;         /* for the loop: not for its client */
+    bool owes_response; /* The request is complete, and the response is not. */
     uint64_t deadline_ms;
     uint64_t taken; /* octets that its client had read when it was looked at last */
 };

@@ -56,8 +56,11 @@ void http_on_completed(void *context, struct MHD_Connection *connection, void **
     pthread_mutex_lock(&server->lock);
     server->active--;
     server->large -= was_large;
-    if (info != NULL && info->socket_context != NULL)
-        http_connection_rearm(server, info->socket_context);
+    if (info != NULL && info->socket_context != NULL) {
+        struct http_connection *slot = info->socket_context;
+        slot->owes_response = false;
+        http_connection_rearm(server, slot);
+    }
     pthread_cond_broadcast(&server->changed);
     pthread_mutex_unlock(&server->lock);
 }

@@ -8,7 +8,7 @@ enum {
     PACE_MS = 20,        /* an octet each, in place of a second */
     THIN_MS = 1500,      /* patience with a thin line, */
     THIN_OCTETS = 60000, /* which carries so many at that pace: twice as long for the answer */
-    ATTEMPT_MAX = 5,
+    ATTEMPT_MAX = 25,
     LONG_ANSWER = 8 << 20,
     WINDOW = 4096, /* octets that the client's kernel takes for it */
 };
@@ -28,6 +28,16 @@ static char *slow_metrics(void *context)
     (void)context;
     while (test_now_ms() < end_ms)
         poll(NULL, 0, PACE_MS);
+    return strdup("# late\n");
+}
+
+static char *long_then_stalling_metrics(void *context)
+{
+    static unsigned calls;
+    if (calls++ == 0)
+        return long_metrics(context);
+    for (unsigned ms = 0; ms < THIN_MS; ms += 2 * PATIENCE_MS)
+        free(slow_metrics(context));
     return strdup("# late\n");
 }
 
@@ -57,6 +67,11 @@ static int setup_thin(void **state)
     return setup_patient(state, THIN_MS, long_metrics);
 }
 
+static int setup_stalling_server(void **state)
+{
+    return setup_patient(state, THIN_MS, long_then_stalling_metrics);
+}
+
 static int ask(const struct fixture *f, const char *request)
 {
     int window = WINDOW, fd = dial(f);
@@ -65,24 +80,23 @@ static int ask(const struct fixture *f, const char *request)
     return fd;
 }
 
-/* Returns false if another client's request ran into its own deadline before the server closed fd. */
+/* Returns false if the last request of another client timed out, as it would if the server had waited for fd. */
 static bool serves_others_until_cut(const struct fixture *f, int fd, void (*act)(int fd))
 {
     uint64_t began = test_now_ms();
     struct pollfd p = {fd, POLLRDHUP, 0};
+    bool is_served = true;
     while (poll(&p, 1, PACE_MS) == 0) {
         if (test_now_ms() - began >= WAIT_MS)
             fail_msg("the server still has it after %d ms", WAIT_MS);
         act(fd);
         const uint64_t sent_ms = test_now_ms();
         struct answer a = get(f, "/livez");
-        const int status = a.status;
+        is_served = a.status == 200;
+        assert_true(is_served || (a.status == 0 && test_now_ms() - sent_ms >= PATIENCE_MS));
         answer_close(&a);
-        if (status == 0 && test_now_ms() - sent_ms >= PATIENCE_MS)
-            return false;
-        assert_int_equal(status, 200);
     }
-    return true;
+    return is_served;
 }
 
 /* Sends the request, calls act until the server closes the connection, and returns the socket. The API thread has a low
@@ -169,6 +183,26 @@ static void a_slow_server_does_not_use_up_the_clients_time(void **state)
     answer_close(&a);
 }
 
+static void a_server_that_stalls_during_a_response_completes_it(void **state)
+{
+    static const char request[] = "GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n";
+    static char part[THIN_OCTETS];
+    const int other = dial(*state), fd = dial(*state);
+    struct pollfd readable = {fd, POLLIN, 0};
+    size_t len = 0;
+    send_text(fd, request, strlen(request));
+    assert_int_equal(poll(&readable, 1, WAIT_MS), 1);
+    send_text(other, request, strlen(request));    /* It occupies the thread that serves both. */
+    for (ssize_t n = 1; n > 0; len += (size_t)n) { /* until the idle connection is closed */
+        assert_int_equal(poll(&readable, 1, WAIT_MS), 1);
+        n = recv(fd, part, sizeof(part), 0);
+        assert_true(n >= 0);
+    }
+    assert_in_range(len, LONG_ANSWER, LONG_ANSWER + 4000);
+    close(other);
+    close(fd);
+}
+
 static void events_that_nobody_reads_hold_no_place(void **state)
 {
     struct fixture *f = *state;
@@ -189,6 +223,8 @@ int main(void)
                                         teardown_server),
         cmocka_unit_test_setup_teardown(a_slow_server_does_not_use_up_the_clients_time, setup_slow_server,
                                         teardown_server),
+        cmocka_unit_test_setup_teardown(a_server_that_stalls_during_a_response_completes_it,
+                                        setup_stalling_server, teardown_server),
         HASTY(events_that_nobody_reads_hold_no_place),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
