@@ -35,8 +35,8 @@ struct traffic_watch {
         uint64_t hold_ends_ms; /* 0 unless the condition outlasts its symptom */
     } recurrences[AGENT_CONDITION_COUNT];
     struct traffic_subject {
-        uint64_t shown,
-            latest;       /* digests of the interfaces or peer in the condition and in the last symptom */
+        uint64_t shown;   /* a digest of the interfaces or the peer that the condition names */
+        uint64_t latest;  /* the same for the last symptom */
         unsigned periods; /* in a row with the latest, not counting idle ones */
     } subjects[AGENT_CONDITION_COUNT];
 };
