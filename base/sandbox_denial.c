@@ -36,7 +36,7 @@ static char prefix[96];
 
 static void report(unsigned number)
 {
-    static char remedy[] = "); if the program fails, see docs/reference/platforms.md\n";
+    static char remedy[] = "); if the program fails, see docs/plan/platforms.md\n";
     static char unknown[] = "unknown";
     struct call *call = &calls[number < CALLS_MAX ? number : CALLS_MAX];
     if (atomic_exchange(&call->reported, true))

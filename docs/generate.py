@@ -135,7 +135,7 @@ def route_rows(root):
 
 API_INTRODUCTION = """\
 `ksd` serves JSON (UTF-8) over HTTP/1.1 on `api.listen`, by default `http://127.0.0.1:8480`. Non-loopback addresses use TLS
-and require authentication; see [API access](../how-to/api-access.md). No response contains group keys or pre-shared keys
+and require authentication; see [API access](../monitor/api-access.md). No response contains group keys or pre-shared keys
 in readable form. `GET /v1/openapi.json` returns the [OpenAPI 3.1 description](../openapi.json).
 
 ## Routes
@@ -150,7 +150,7 @@ Every GET route also supports HEAD.
 API_GUIDE = r"""
 ## Access control
 
-- The Role column gives the [role](../how-to/api-access.md) that a route requires. A missing or invalid token returns 401
+- The Role column gives the [role](../monitor/api-access.md) that a route requires. A missing or invalid token returns 401
   (`not-proven`). An insufficient role returns 403 (`role`), with the user's `role` and the required one in `needs`.
 - The Unix socket (`api.socket`) accepts changes from root and the group `quorate`:
   `curl --unix-socket /run/ksd/ksd.sock -X POST http://localhost/v1/...`.
@@ -192,7 +192,7 @@ Scripts should use identities. Any other name requires a search of all routers, 
 ## Limits
 
 - A request body must be `application/json`, or `application/merge-patch+json` for PATCH, and may be chunked. The limit is
-  65536 bytes, or 24 MiB for a policy or a list of branches; see [all limits](limits.md#api-requests).
+  65536 bytes, or 24 MiB for a policy or a list of branches; see [all limits](../plan/limits.md#api-requests).
 - A client has 15 seconds from connecting, or from the previous response, to send a request, and 15 seconds to read the response.
   Reading 16 KiB of the response, or sending 16 KiB of an authorized request's body, extends the deadline by another 15 seconds.
 - With 192 or more connections open, a new connection closes the one that has been slowest to send its request.
@@ -243,7 +243,7 @@ These support GET, PUT and DELETE. Sending a GET response back with PUT changes 
 |---|---|---|
 | Group | `/v1/policy/groups/{g}` | With `revision` in the body, 409 if the same setting has changed since |
 | ACL | `/v1/policy/groups/{g}/acl` | With `revision` in the body, 409 if the ACL has changed since |
-| [Branch](../how-to/provisioning.md) | `/v1/branches/{identity}` | With its `ETag` in `If-Match`, or `If-None-Match: *` to create it, 412 |
+| [Branch](../branches/provisioning.md) | `/v1/branches/{identity}` | With its `ETag` in `If-Match`, or `If-None-Match: *` to create it, 412 |
 
 - A group is returned as a policy with `"partial": true`, which leaves unlisted groups unchanged, also in `PUT /v1/policy`.
 - A group always has an ACL. DELETE resets it to `permit ip any any`.
@@ -255,7 +255,7 @@ These support GET, PUT and DELETE. Sending a GET response back with PUT changes 
   Deleted and renumbered groups are included. If such a group followed external key servers, or its third-party routers cannot verify its reset, it
   is listed as `expiring` until its traffic keys expire at `ends`. An entry's `cut_off` names the branches that the
   replacement does not reach; they may accept the removed router until `keys_expire`.
-- Access has not ended while the router has a [second credential](certificates.md#second-credentials).
+- Access has not ended while the router has a [second credential](../policy/certificates.md#second-credentials).
 - An invalid branch returns 422 (`bad-branch`). `errors` lists up to 100 causes, each with the branch's `index` in the request.
 
 ## Changing the policy
@@ -299,7 +299,7 @@ curl --unix-socket /run/ksd/ksd.sock -X PATCH -H 'Content-Type: application/json
 | Field of `coverage` | Meaning |
 |---|---|
 | `loses_protection` | Traffic stops being encrypted, members start to accept cleartext, or the change is too large to rule out the first. Each group also has this field. |
-| `complete` | False if the lists were cut short by the [limits](limits.md). The listed regions are still correct. |
+| `complete` | False if the lists were cut short by the [limits](../plan/limits.md). The listed regions are still correct. |
 | `summary` | The first regions of each list as lines of text, as `ksctl` and the audit log show them. |
 | `groups[].stops`, `starts` | The regions that stop and start being encrypted on any member, widest first. A `deleted` group encrypts nothing. In `receive-only` mode, only members that ignore the mode encrypt, and the `text` of the region says so. |
 | `groups[].one_way` | Regions of unicast traffic that the change touches, and that are encrypted although their replies are not. |

@@ -151,7 +151,7 @@ void host_check_report(struct gm_config *config)
     print_findings(config, backend, &learned, &topology, "this router: ");
     if (backend_is_kept(choice) && config->state_file[0] != '\0')
         printf("backend: this site keeps the user backend from before the upgrade. To switch to xfrm, add "
-               "its firewall rules (how-to/firewall in the manual), run this command and restart the "
+               "its firewall rules (network/firewall in the manual), run this command and restart the "
                "agent:\n    echo auto > %s" STATE_FILE_HISTORY_SUFFIX "\n",
                config->state_file);
     if (running == RUNNING_AGENT_OLDER || (running == RUNNING_AGENT_NONE && state_file_is_older(config)))

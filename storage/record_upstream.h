@@ -16,14 +16,14 @@ enum {
 enum key_leader {
     LEADER_OWN,
     LEADER_THERE,     /* external servers, with which the cluster registers */
-    LEADER_ANNOUNCED, /* external servers that announce their keys (docs/reference/announcements.md) */
+    LEADER_ANNOUNCED, /* external servers that announce their keys (docs/protocols/announcements.md) */
 };
 
 enum leader_why {
     LEADER_ASKED,   /* by an operator */
     LEADER_FILE,    /* The configuration of a new group names external servers. */
     LEADER_LOST,    /* No external server answered, and their last TEK is about to expire. */
-    LEADER_ELECTED, /* by the rules of docs/reference/announcements.md */
+    LEADER_ELECTED, /* by the rules of docs/protocols/announcements.md */
     LEADER_GIVEN,   /* An operator resigned the role; the cluster creates keys until an election. */
 };
 
@@ -38,7 +38,7 @@ struct upstream_source {
     bool legacy;              /* 3DES and SHA-1 are accepted, for groups of routers only. */
 };
 
-/* An external peer with which the cluster exchanges announcements (docs/reference/announcements.md). It is a
+/* An external peer with which the cluster exchanges announcements (docs/protocols/announcements.md). It is a
  * single server, or a cluster with several addresses. */
 struct coop_peer_config {
     struct addr addresses[COOP_ADDRESSES_MAX];

@@ -212,7 +212,7 @@ static void judge_redundancy(struct health *h)
         health_add_warning(
             h, "", "no-redundancy",
             json_string("Two key servers tolerate no failure, because a quorum needs both. Add a "
-                        "third server or a witness; see docs/how-to/witness.md."));
+                        "third server or a witness; see docs/install/witness.md."));
 }
 
 static int by_name(const void *a, const void *b)

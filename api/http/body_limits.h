@@ -1,5 +1,5 @@
 /* body_limits.h - the limits of each kind of request body. A row of routes.def selects one with a ROUTE_BODY_ flag.
- * The handlers then check the exact bounds. docs/reference/limits.md lists them. */
+ * The handlers then check the exact bounds. docs/plan/limits.md lists them. */
 #ifndef API_HTTP_BODY_LIMITS_H
 #define API_HTTP_BODY_LIMITS_H
 

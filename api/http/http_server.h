@@ -104,7 +104,7 @@ struct api_health {
     struct api_disk disk;
 };
 
-/* A key server or cluster outside this one that announces its state for a group (docs/reference/announcements.md); the primary alone hears it. */
+/* A key server or cluster outside this one that announces its state for a group (docs/protocols/announcements.md); the primary alone hears it. */
 enum { API_ANNOUNCED_MAX = 64 };
 struct api_announced {
     char group[GROUP_NAME_MAX];

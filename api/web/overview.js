@@ -186,7 +186,7 @@ function progress(g, now) {
     if (g.registered_again !== null) {
         if (lastOf(g.name)?.seq === rekey.seq) return null; // it says the same
         const all = g.registered_again === g.members;
-        const late = now - Date.parse(rekey.created) > 120e3 + g.members * 20; // docs/design/security.md: a minute, and 1 s for each 100; twice that
+        const late = now - Date.parse(rekey.created) > 120e3 + g.members * 20; // docs/security/model.md: a minute, and 1 s for each 100; twice that
         const says = [`${begun}: `, h('b', count(g.registered_again)), ` of ${count(g.members)} re-registered`];
         return h('p', { class: all && 'quiet' }, all || !late ? says : mark('warn', ...says));
     }

@@ -1,7 +1,7 @@
 /* access.h - the one decision whether a peer may hold a group's keys. Start reading cluster/access here.
  *
  * The module guarantees that a party that loses authorization soon holds no key that the group uses
- * (docs/design/security.md). A holder is a present or former member that has received those keys.
+ * (docs/security/model.md). A holder is a present or former member that has received those keys.
  *
  *   access    decides about one peer. Registration, apply and dry runs all call it.
  *   holders   (in cluster/keys) records every credential that has received the keys since the last reset.

@@ -1,4 +1,4 @@
-/* timing.h - the durations from which a key schedule is computed. docs/reference/gdoi.md lists the defaults.
+/* timing.h - the durations from which a key schedule is computed. docs/protocols/gdoi.md lists the defaults.
  *
  *   created                           renewal: the successor is distributed       switch     expiry
  *   |---------------------------------------------|---------------------------------|----------|

@@ -1,4 +1,4 @@
-# Installs the Quorate agent on Debian branches and enrols them. See docs/how-to/ansible.md for the variables.
+# Installs the Quorate agent on Debian branches and enrols them. See docs/install/ansible.md for the variables.
 - name: Install and enrol Quorate branches
   hosts: quorate_branches
   become: true

@@ -4,7 +4,7 @@
 #                                       +-- "wan" ---+-- ks2 10.48.0.12
 #   h2 192.168.14.10 - gm2 10.48.0.22 --+            +-- ks3 10.48.0.13
 #
-# "docker compose up" builds the images, generates secrets in ./run and prints a curl command. See docs/getting-started/containers.md.
+# "docker compose up" builds the images, generates secrets in ./run and prints a curl command. See docs/install/containers.md.
 x-script: &script
   image: ${QUORATE_IMAGES:-quorate}/ksd:${QUORATE_TAG:-latest}
   pull_policy: &pull ${QUORATE_PULL_POLICY:-never} # The default image names are local; never fetch them from a registry.

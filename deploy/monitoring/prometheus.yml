@@ -1,7 +1,7 @@
 # Scrapes the key servers over HTTPS. Export the cluster CA certificate and create a viewer token:
 #   ksctl cluster authority > /etc/prometheus/quorate-ca.pem
 #   ksctl token create prometheus --role viewer --expires 365d > /etc/prometheus/quorate.token
-# Prometheus must be able to read both files. Each key server issues its own API certificate (docs/how-to/api-access.md).
+# Prometheus must be able to read both files. Each key server issues its own API certificate (docs/monitor/api-access.md).
 rule_files: [quorate.rules.yml]
 scrape_configs:
   - job_name: quorate

@@ -71,12 +71,12 @@ static void name_rule(struct firewall *firewall, struct router_report *out, cons
                  nftnl_rule_get_u64(firewall->rules[remedy->rule], NFTNL_RULE_HANDLE));
     const char *manager = manager_of(firewall, at);
     if (manager != NULL)
-        router_say(out, "%s: add the rules for %s from docs/how-to/firewall.md", what, manager);
+        router_say(out, "%s: add the rules for %s from docs/network/firewall.md", what, manager);
     else if (remedy->kind == POSITION_NONE)
-        router_say(out, "%s: chain %s is shared, so add a rule by hand; see docs/how-to/firewall.md", what,
+        router_say(out, "%s: chain %s is shared, so add a rule by hand; see docs/network/firewall.md", what,
                    remedy->chain);
     else if ((legacy || old) && hidden) /* A rule for the VRF device would also open the uplinks. */
-        router_say(out, "%s: iptables sees the VRF %s as its input interface; see docs/how-to/firewall.md",
+        router_say(out, "%s: iptables sees the VRF %s as its input interface; see docs/network/firewall.md",
                    what, at->master);
     else if (legacy || old)
         router_say(out, "%s: iptables%s -t %s %s %s%s %s%s -j ACCEPT", what, legacy ? "-legacy" : "",

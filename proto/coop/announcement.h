@@ -1,4 +1,4 @@
-/* announcement.h - what key servers of different clusters tell each other about a group (docs/reference/announcements.md), whatever octets a layout makes
+/* announcement.h - what key servers of different clusters tell each other about a group (docs/protocols/announcements.md), whatever octets a layout makes
  * of it. Views borrow the octets that they were read from. 'has' says what came: a layout may lack a field, which is not the same as 0.
  */
 #ifndef PROTO_COOP_ANNOUNCEMENT_H

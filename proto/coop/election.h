@@ -1,4 +1,4 @@
-/* election.h - who makes the keys of one group, among clusters and single servers that announce their state to each other (docs/reference/announcements.md,
+/* election.h - who makes the keys of one group, among clusters and single servers that announce their state to each other (docs/protocols/announcements.md,
  * Election). A cluster is one peer; the server that speaks for it runs this. Pure: the caller has the clock and the network.
  *
  * Two things never go back. What a peer says of itself counts only under a higher sequence than before; what it brings, only with a higher

@@ -71,7 +71,7 @@ struct coop_layout {
     size_t section_count;
 };
 
-/* Ours, version 1: docs/reference/announcements.md. */
+/* Ours, version 1: docs/protocols/announcements.md. */
 extern const struct coop_layout coop_layout_quorate;
 
 #endif

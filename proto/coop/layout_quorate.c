@@ -1,4 +1,4 @@
-/* layout_quorate.c - our own announcements, version 1, row by row as docs/reference/announcements.md has them. */
+/* layout_quorate.c - our own announcements, version 1, row by row as docs/protocols/announcements.md has them. */
 #include "proto/coop/layout.h"
 #include "proto/wire/numbers.h"
 

@@ -1,4 +1,4 @@
-/* lists.h - when a peer is told our list of members, and what it has of it (docs/reference/announcements.md#member-lists). Pure: the caller has the clock and
+/* lists.h - when a peer is told our list of members, and what it has of it (docs/protocols/announcements.md#member-lists). Pure: the caller has the clock and
  * the network. Nothing is acknowledged but by the numbers that each announcement has (section LISTS), so whatever is lost is told again. */
 #ifndef PROTO_COOP_LISTS_H
 #define PROTO_COOP_LISTS_H

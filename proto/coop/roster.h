@@ -1,4 +1,4 @@
-/* roster.h - a list of members as key servers of different clusters tell it each other (docs/reference/announcements.md#member-lists): one's own, which
+/* roster.h - a list of members as key servers of different clusters tell it each other (docs/protocols/announcements.md#member-lists): one's own, which
  * becomes announcements, and one that was heard. Pure. Rows are in the order of their identities.
  *
  * Each change of the own list has a number. So "what has changed since" and "all, in several announcements" are the same: rows with a higher

@@ -1,4 +1,4 @@
-/* shared.h - the records of the BARRED and RUNWAY sections (docs/reference/announcements.md). Pure.
+/* shared.h - the records of the BARRED and RUNWAY sections (docs/protocols/announcements.md). Pure.
  * Errors are left in the reader or writer. */
 #ifndef PROTO_COOP_SHARED_H
 #define PROTO_COOP_SHARED_H

@@ -1,5 +1,5 @@
 /* dialect.h - the ways in which other GDOI implementations deviate from RFC 6407, and what decoding a message
- * reveals about them (docs/reference/gdoi.md, Dialects). Pure. */
+ * reveals about them (docs/protocols/gdoi.md, Dialects). Pure. */
 #ifndef PROTO_GDOI_DIALECT_H
 #define PROTO_GDOI_DIALECT_H
 

@@ -2,7 +2,7 @@
  *   HDR*, SEQ, [D..,] [SA, KD,] SIG      cookies = SPI of the KEK that encrypts, M-ID 0
  * The hashed header has the E flag and the length without padding; the IV is the one delivered with the KEK, for
  * every push; RSA with DigestInfo. A push that brings a new KEK is itself under the old one. Why, and what others
- * do: docs/reference/gdoi.md, Rekeys. */
+ * do: docs/protocols/gdoi.md, Rekeys. */
 #ifndef PROTO_GDOI_PUSH_H
 #define PROTO_GDOI_PUSH_H
 

@@ -55,7 +55,7 @@ err_t gsa_request_decode(struct gsa_request *out, const struct payload_list *pay
     return err == E_OK ? identity_from_payload(&out->group, &id) : err;
 }
 
-/* What RFC 9838 cannot express; see docs/reference/gikev2.md. */
+/* What RFC 9838 cannot express; see docs/protocols/gikev2.md. */
 static void put_terms(struct payload_chain *chain, const struct push_content *content)
 {
     uint8_t data[32 + ENTRY_LIST_LEN_MAX];

@@ -1,7 +1,7 @@
 /* gdoi_sa.h - the GDOI SA payload with its SAK, GAP and SAT payloads (RFC 6407 5.2-5.5, RFC 8263 3).
  * Neither SAK nor SAT has a DST ID Prot octet. Unknown SAK and GAP attributes are errors, unknown SAT attributes
  * are counted, and Group Description is ignored. The layouts of other implementations are recognized where RFC 6407
- * allows no other reading (docs/reference/gdoi.md, Dialects). */
+ * allows no other reading (docs/protocols/gdoi.md, Dialects). */
 #ifndef PROTO_WIRE_GDOI_SA_H
 #define PROTO_WIRE_GDOI_SA_H
 

@@ -88,7 +88,7 @@ enum { MEMBER_BAG_WRAP_KEY = 1, MEMBER_BAG_AUTH_KEY = 2, MEMBER_BAG_SENDER_ID = 
     X(USE_PPK, 16435)                                                                                        \
     X(PPK_IDENTITY, 16436)                                                                                   \
     X(NO_PPK_AUTH, 16437)                                                                                    \
-    /* Private status types, which other implementations ignore: docs/reference/gikev2.md. */                \
+    /* Private status types, which other implementations ignore: docs/protocols/gikev2.md. */                \
     X(GROUP_TERMS, 49616)                                                                                    \
     X(MEMBER_REPORT, 49617)                                                                                  \
     X(REPORT_ANSWER, 49618)                                                                                  \

@@ -1,4 +1,4 @@
-/* announce.h - exchanges state with peer key servers outside the cluster (docs/reference/announcements.md). */
+/* announce.h - exchanges state with peer key servers outside the cluster (docs/protocols/announcements.md). */
 #ifndef SERVER_ANNOUNCE_ANNOUNCE_H
 #define SERVER_ANNOUNCE_ANNOUNCE_H
 

@@ -1,4 +1,4 @@
-/* announce_parts.h - the inside of this room: what a key server knows of those outside its cluster that announce their state (docs/reference/announcements.md).
+/* announce_parts.h - the inside of this room: what a key server knows of those outside its cluster that announce their state (docs/protocols/announcements.md).
  * link.c: phase-1 SAs with them; speak.c and hear.c: what is said; members.c: lists of members; announce.c: the elections and the time. */
 #ifndef SERVER_ANNOUNCE_ANNOUNCE_PARTS_H
 #define SERVER_ANNOUNCE_ANNOUNCE_PARTS_H

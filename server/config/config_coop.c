@@ -1,4 +1,4 @@
-/* config_coop.c - the part 'coop' of a group: key servers outside the cluster that announce their state to it (docs/reference/announcements.md). It is this server's
+/* config_coop.c - the part 'coop' of a group: key servers outside the cluster that announce their state to it (docs/protocols/announcements.md). It is this server's
  * own, no policy of the cluster: that of the primary counts. */
 #include <string.h>
 

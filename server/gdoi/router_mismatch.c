@@ -3,7 +3,7 @@
 #include <string.h>
 
 static const char profile[] = "profile = \"routers\" and kek.ack = \"none\"";
-static const char others[] = "the other dialect settings in docs/reference/gdoi.md";
+static const char others[] = "the other dialect settings in docs/protocols/gdoi.md";
 
 static const char *advice_for_policy(const struct group_config *config)
 {

@@ -1,5 +1,5 @@
 /* router_mismatch.h - notices that a third-party router rejects a message, and chooses the group setting to try next.
- * A router does not say what it rejects, so the order follows the known dialects (docs/reference/gdoi.md). */
+ * A router does not say what it rejects, so the order follows the known dialects (docs/protocols/gdoi.md). */
 #ifndef SERVER_GDOI_ROUTER_MISMATCH_H
 #define SERVER_GDOI_ROUTER_MISMATCH_H
 

@@ -344,7 +344,7 @@ static void explain_backup(struct op *op, err_t err)
 {
     if (err == E_MISSING || err == E_NOT_FOUND || err == E_PERMISSION || err == E_BAD_LENGTH)
         reply_problem(&op->reply, PROBLEM_CONFLICT, "Cannot use the backup key (node.backup_key_file): %s",
-                      err == E_MISSING ? "it is not configured; see docs/how-to/backup-restore.md"
+                      err == E_MISSING ? "it is not configured; see docs/maintain/backup-restore.md"
                                        : err_text(err));
     else if (err == E_AGAIN)
         op_cause(op, "another backup or a snapshot is being written; retry in a few seconds");

@@ -258,7 +258,7 @@ static const char *text_of(err_t err)
     switch (err) {
     case E_MISSING:
         return "no upstream key servers are configured; add 'upstream' to the group in this server's "
-               "ksd.conf and reload (docs/how-to/migrate-from-cisco.md)";
+               "ksd.conf and reload (docs/cisco/migrate.md)";
     case E_UNSUPPORTED:
         return "requires cluster level 2; upgrade all key servers first";
     default:

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Announcements between key servers, by a program in another language that was written from docs/reference/announcements.md alone: it makes and reads the page's worked
+# Announcements between key servers, by a program in another language that was written from docs/protocols/announcements.md alone: it makes and reads the page's worked
 # example, octet for octet, two of it find their primary, and it plays all roles against ksd, as well as what ksd must refuse. Then it is the key server
 # that coop-learn is to learn from.
 set -u
@@ -20,7 +20,7 @@ learn() { # OUT: what 127.84.8.4 says to a peer that keeps quiet
 said() { grep -q -- "$2" "$log/$1" || { cat "$log/$1"; return 1; }; }
 differ() { "$QUORATE_BIN/coop-learn" diff "$log/one" "$log/two" > "$log/diff"; [ $? = 1 ]; }
 
-check "the worked example" /usr/bin/python3 "$here/coop_peer.py" --example "$root/docs/reference/announcements.md"
+check "the worked example" /usr/bin/python3 "$here/coop_peer.py" --example "$root/docs/protocols/announcements.md"
 
 interop_net
 INTEROP_GROUP='short_lifetimes = true; coop = { priority = 100; refresh_s = 1; patience_s = 2; retries = 0; peers = ( { address = "10.7.0.2"; } ); };'

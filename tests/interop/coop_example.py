@@ -1,4 +1,4 @@
-"""Builds the worked example of docs/reference/announcements.md, compares it with the page and decodes it again."""
+"""Builds the worked example of docs/protocols/announcements.md, compares it with the page and decodes it again."""
 from __future__ import annotations
 
 import ipaddress

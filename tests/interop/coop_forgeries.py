@@ -1,4 +1,4 @@
-"""Announcements that docs/reference/announcements.md wants refused, and odd ones that it wants taken. Pure.
+"""Announcements that docs/protocols/announcements.md wants refused, and odd ones that it wants taken. Pure.
 
 All that is to be refused has a sequence far ahead: who takes one of them is deaf for what its sender says afterwards.
 """

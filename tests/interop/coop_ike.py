@@ -1,4 +1,4 @@
-"""The carrier of docs/reference/announcements.md: phase 1 of RFC 2409 (main mode, pre-shared key), and Informational exchanges under it.
+"""The carrier of docs/protocols/announcements.md: phase 1 of RFC 2409 (main mode, pre-shared key), and Informational exchanges under it.
 
 Pure: it takes and gives datagrams and knows no clock or socket. What is wrong raises Refused.
 """

@@ -1,4 +1,4 @@
-"""Policy and keys of a group as RFC 6407 sections 5.2, 5.5 and 5.6 write them: the sections SA and KD of docs/reference/announcements.md. Pure."""
+"""Policy and keys of a group as RFC 6407 sections 5.2, 5.5 and 5.6 write them: the sections SA and KD of docs/protocols/announcements.md. Pure."""
 from __future__ import annotations
 
 import ipaddress

@@ -1,4 +1,4 @@
-"""Lists of members that key servers tell each other: the rules of docs/reference/announcements.md#member-lists. Pure."""
+"""Lists of members that key servers tell each other: the rules of docs/protocols/announcements.md#member-lists. Pure."""
 from __future__ import annotations
 
 from dataclasses import dataclass, field, replace

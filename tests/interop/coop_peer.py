@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A key server's peer in another language, written from docs/reference/announcements.md and the RFCs that it names, without a look at ksd's code.
+"""A key server's peer in another language, written from docs/protocols/announcements.md and the RFCs that it names, without a look at ksd's code.
 
 It elects, makes or takes keys, and tells of members, but serves none: what it says on its output is for tests.
 --example PAGE makes and reads the page's worked example instead.

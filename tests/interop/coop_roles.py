@@ -1,4 +1,4 @@
-"""The state machine of docs/reference/announcements.md#election. Takes events and the time, returns announcements."""
+"""The state machine of docs/protocols/announcements.md#election. Takes events and the time, returns announcements."""
 from __future__ import annotations
 
 from dataclasses import dataclass, field

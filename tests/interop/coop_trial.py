@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Plays every role of docs/reference/announcements.md against a running key server, and sends messages that it must reject.
+"""Plays every role of docs/protocols/announcements.md against a running key server, and sends messages that it must reject.
 
 coop_trial.py OWN OTHER PSK SCENE...: in the order of SCENES, of which the first is always there.
 The key server has priority 100, this peer alone, refresh_s 1, patience_s 2 and retries 0. All that is known of it is what it announces.

@@ -1,4 +1,4 @@
-"""The octets of docs/reference/announcements.md: parts, announcements, their sections and records.
+"""The octets of docs/protocols/announcements.md: parts, announcements, their sections and records.
 
 Pure: no clock, no socket. What does not have the page's form raises Refused, and then nothing of it is used.
 """
@@ -36,7 +36,7 @@ _PEER = struct.Struct(">16sBBBBI")
 
 
 class Refused(ValueError):
-    """It does not have the form of docs/reference/announcements.md."""
+    """It does not have the form of docs/protocols/announcements.md."""
 
 
 def require(held: bool, what: str) -> None:

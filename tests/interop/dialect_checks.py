@@ -1,4 +1,4 @@
-"""Black-box checks of the wire dialects in docs/reference/gdoi.md. Run them with dialect.sh.
+"""Black-box checks of the wire dialects in docs/protocols/gdoi.md. Run them with dialect.sh.
 
 The seed selects the combinations of variants, the group keys and the pre-shared key.
 """

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
-# The steps of docs/getting-started/containers.md that are the same on one host and on three. Source it after docker.sh.
-commands() { guide_commands getting-started/containers.md "$1"; }
+# The steps of docs/install/containers.md that are the same on one host and on three. Source it after docker.sh.
+commands() { guide_commands install/containers.md "$1"; }
 guide() { run_on "$1" "$(commands "$2")"; }              # N HEADING
 printed() { grep "^ *$2" "$dir/out$1.log"; }             # N START: a command in the last output on host N
 ks() { on "$1" docker exec "quorate-ks$2" ksctl "${@:3}"; } # HOST SERVER ARGUMENT...

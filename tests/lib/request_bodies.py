@@ -1,6 +1,6 @@
 """request_bodies.py - the largest valid and several oversized bodies for every route, and a server to send them to.
 
-The routes and the lists in their bodies come from docs/openapi.json. The limits are those of docs/reference/limits.md.
+The routes and the lists in their bodies come from docs/openapi.json. The limits are those of docs/plan/limits.md.
 """
 import contextlib
 import http.client

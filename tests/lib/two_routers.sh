@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# A site with two routers under "permit any any", configured from docs/how-to/dynamic-routing.md. Sourced after netlab.sh.
+# A site with two routers under "permit any any", configured from docs/network/dynamic-routing.md. Sourced after netlab.sh.
 # The caller sets FRR (the directory from frr.sh) and MANUAL (that page), and defines check and finish.
 #
 #          +- gm2 (VRRP master) -- eBGP -+                  +- ks1

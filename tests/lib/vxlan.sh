@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Runs the commands of docs/how-to/vxlan.md on a network that does not route the LANs. Site 13 is behind NAT, and site 14 masquerades its hosts.
+# Runs the commands of docs/network/vxlan.md on a network that does not route the LANs. Site 13 is behind NAT, and site 14 masquerades its hosts.
 # tests/e2e/agent/vxlan.sh and tests/vm/guest/vxlan.sh call vxlan_test, so this file uses only programs that the virtual machines have.
 vxlan_payload=4d41524b45442121 # MARKED!!
 

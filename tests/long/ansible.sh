@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Follows docs/how-to/ansible.md with Debian's ansible-core: the playbook installs and enrols two branches over SSH.
+# Follows docs/install/ansible.md with Debian's ansible-core: the playbook installs and enrols two branches over SSH.
 # shellcheck disable=SC2016,SC2317 # Scripts are expanded on the machines, and functions are called through "check".
 set -u
 E2E=qans
@@ -8,7 +8,7 @@ E2E=qans
 for tool in debootstrap gpg; do command -v $tool > /dev/null || skip "$tool is not installed"; done
 . "$root/tests/lib/machines.sh"
 . "$root/tests/lib/release.sh"
-readonly PAGE=docs/how-to/ansible.md TOKEN='qe1\.[0-9a-f]{16,}'
+readonly PAGE=docs/install/ansible.md TOKEN='qe1\.[0-9a-f]{16,}'
 
 # Every machine gets Python, sudo and SSH, and accepts one key. Commands that the playbook runs first record all process arguments.
 prepare_template() {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The demo of docs/getting-started/containers.md: first as an upgrade of a deployment of release c34edbad, then from scratch.
+# The demo of docs/install/containers.md: first as an upgrade of a deployment of release c34edbad, then from scratch.
 # The current images are compiled by the Dockerfile, unless QUORATE_PREBUILT=1. The released images have this machine's
 # Debian release, so on Debian 12 the upgrade also moves their volumes to Debian 13.
 set -u
@@ -12,7 +12,7 @@ docker_start 1
 require "a base image for the release" docker_prebuilt_base 1
 [ -n "${QUORATE_PREBUILT:-}" ] || require "a base image" docker_base 1
 
-demo() { no_proxy=127.0.0.1 run_on 1 "$(guide_commands getting-started/containers.md "Run the demo" | sed "s|docker compose|$COMPOSE|")"; }
+demo() { no_proxy=127.0.0.1 run_on 1 "$(guide_commands install/containers.md "Run the demo" | sed "s|docker compose|$COMPOSE|")"; }
 # The commands that releases up to 0.4.0 document.
 released_demo() {
     run_on 1 "for image in ksd host gm-agent; do

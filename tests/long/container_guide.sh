@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the commands of docs/getting-started/containers.md on three hosts and on one, with a packaged branch under systemd.
+# Runs the commands of docs/install/containers.md on three hosts and on one, with a packaged branch under systemd.
 # The images contain the programs of the build. QUORATE_DEB=DIR uses existing packages.
 set -u
 E2E=qd3

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Follows "Move from one host to three" in docs/getting-started/containers.md while two branches exchange traffic.
+# Follows "Move from one host to three" in docs/install/containers.md while two branches exchange traffic.
 # The images contain the programs of the build.
 set -u
 E2E=qdm

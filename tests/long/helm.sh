@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# tests/long/helm.sh [install|upgrade] - runs the Helm chart on three real Kubernetes nodes, with the commands of docs/how-to/kubernetes.md.
+# tests/long/helm.sh [install|upgrade] - runs the Helm chart on three real Kubernetes nodes, with the commands of docs/install/kubernetes.md.
 #   install  validation, bootstrap, two branches, drained nodes, a rekey through a Service, lost volumes and a recovery
 #   upgrade  from the chart and image of 0.4.0, with traffic
 # Both run by default. tests/lib/kubernetes.sh describes the cluster.
@@ -28,7 +28,7 @@ finish() {
 }
 
 run() { k8s_client env -C "$clone" timeout 1200 bash -e -o pipefail -c "$1" > "$dir/out.log" 2>&1 < /dev/null; }
-guide() { run "$(guide_commands how-to/kubernetes.md "$1")"; }
+guide() { run "$(guide_commands install/kubernetes.md "$1")"; }
 rejects() { ! run "$2" && grep -q "$1" "$dir/out.log"; }
 ks() { kubectl exec "quorate-$1" -- ksctl "${@:2}"; }
 cluster_has() { ks "$1" json cluster status | json_test -r "$2"; }
@@ -84,7 +84,7 @@ branch_enrol() { # N
     ks 0 enrol token G1 "10.1.$((12 + $1)).2" | netlab_in "gm$1" "${agent[@]}" >> "$dir/enrol.log" 2>&1 && branch_start "$1"
 }
 set_up_group() { # [SED_SCRIPT]: edits the guide's policy.
-    sed -e '/^groups = /,/^} );/!d' -e "${1:-}" "$root/docs/how-to/kubernetes.md" > "$clone/groups.conf"
+    sed -e '/^groups = /,/^} );/!d' -e "${1:-}" "$root/docs/install/kubernetes.md" > "$clone/groups.conf"
     require "guide: apply a policy and enrol a branch" guide "Apply a policy and enrol a branch"
     check "the API answers at the load balancer's address" netlab_wait 20 api 1 /v1/cluster
     check "the first branch enrols" branch_enrol 1
@@ -212,7 +212,7 @@ check_recovery() {
 }
 
 scenario_install() {
-    require "guide: install" install_chart "$(guide_commands how-to/kubernetes.md Install)"
+    require "guide: install" install_chart "$(guide_commands install/kubernetes.md Install)"
     check_validation
     require "all pods become ready" pods_ready
     check "the servers advertise their load balancers" netlab_wait 20 cluster_has 0 \
@@ -238,7 +238,7 @@ upgrade_to() { # VERSION
     check "the cluster is healthy" netlab_wait 20 is_healthy
 }
 scenario_upgrade() {
-    require "0.4.0 installs as its guide says" install_chart "$(git -C "$root" show $released:docs/how-to/kubernetes.md > "$dir/old/kubernetes.md" &&
+    require "0.4.0 installs as its guide says" install_chart "$(git -C "$root" show $released:docs/install/kubernetes.md > "$dir/old/kubernetes.md" &&
         guide_commands "$(realpath --relative-to "$root/docs" "$dir/old/kubernetes.md")" Install | sed "s| deploy/helm| $dir/old/deploy/helm|")"
     require "all pods become ready" pods_ready
     set_up_group /lifetime_s/d

@@ -14,7 +14,7 @@ halt() { netlab_stop init KILL 2> /dev/null; }
 trap 'halt; netlab_down; rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' INT TERM
 finish() { halt; cp "$tree/var/log/gm-agent.log" "$dir/gm1.log" 2> /dev/null; e2e_end; }
-guide() { code_block docs/how-to/other-linux.md "$@"; }
+guide() { code_block docs/install/other-linux.md "$@"; }
 
 # ---- The check that is part of the build ----
 

@@ -21,7 +21,7 @@ build_options="export DEB_BUILD_OPTIONS='${DEB_BUILD_OPTIONS:-}'
 [[ ${DEB_BUILD_OPTIONS:-} != *noopt* ]] || build_options+="; QUORATE_BUILD_OPTIONS+=' --build-arg OPTIMIZATION=-O0'"
 
 readme() { code_block README.md "$@"; }
-guide() { code_block docs/how-to/build-release.md "$@"; }
+guide() { code_block docs/install/build-release.md "$@"; }
 unpack() { mkdir "$dir/$1/src" && git -C "$root" archive "$2" | tar -x -C "$dir/$1/src"; } # MACHINE COMMIT
 in_source() { run "$1" "cd /src; $2"; }                                                    # MACHINE SCRIPT
 install_docker() { run "$1" "apt-get install --no-install-recommends docker.io docker-cli $2; systemctl start docker"; }

@@ -6,7 +6,7 @@ set -u
 E2E=qtr
 . "$(dirname "$0")/../lib/e2e.sh"
 FRR=$("$root/tests/lib/frr.sh") || exit 1
-MANUAL=$root/docs/how-to/dynamic-routing.md
+MANUAL=$root/docs/network/dynamic-routing.md
 . "$root/tests/lib/two_routers.sh"
 
 # FRR requires its group and writes to /var/tmp/frr. Both mounts stay in this namespace.

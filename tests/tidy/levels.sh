@@ -20,12 +20,12 @@ for text in 'Level 3' $'cluster level\n4' '[cluster level](upgrade.md#releases) 
 done
 [ -z "$(mentions <<< 'protocol level 5, 16 levels, "level": 5')" ] || { echo "levels: self-test reported allowed text"; exit 1; }
 
-mapfile -t pages < <(find README.md SECURITY.md docs deploy/config -type f ! -path docs/how-to/upgrade.md ! -path 'docs/design/decisions/*' \
+mapfile -t pages < <(find README.md SECURITY.md docs deploy/config -type f ! -path docs/maintain/upgrade.md ! -path 'docs/design/decisions/*' \
     \( -name '*.md' -o -name '*.[1-8]' -o -name '*.json' -o -name '*.conf' \))
 found=$(mentions "${pages[@]}")
 if [ -n "$found" ]; then
     echo "$found"
-    echo "levels: move these statements to docs/how-to/upgrade.md"
+    echo "levels: move these statements to docs/maintain/upgrade.md"
     exit 1
 fi
 echo "levels: none in ${#pages[@]} pages"

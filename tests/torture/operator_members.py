@@ -9,7 +9,7 @@ import lab
 from operator_policy import SITES, member
 from operator_world import REGISTER_S, Finding, World
 
-EVICTED_S = 60 + 1 + 60.0  # docs/design/security.md: the others' new beginning, and about a minute
+EVICTED_S = 60 + 1 + 60.0  # docs/security/model.md: the others' new beginning, and about a minute
 CATCH_UP_S = 30.0  # a member that missed something
 
 

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Prints a cpio archive for guest/recipes.sh: iptables, and each firewall's ruleset before and after the commands of
-# docs/how-to/firewall.md. The firewall programs are too slow under emulation, so they run here, in private namespaces.
+# docs/network/firewall.md. The firewall programs are too slow under emulation, so they run here, in private namespaces.
 # Each router starts with masqueraded Internet access through wan0, and blocks UDP port 445 and site 3.
 # Run as root from the top of the source tree.
 set -euo pipefail
 . deploy/netlab.sh
 
-recipe() { awk -v head="## $1" '/^##/ { on = $0 == head } on && /^```/ { fence++; next } on && fence == 1' docs/how-to/firewall.md; }
+recipe() { awk -v head="## $1" '/^##/ { on = $0 == head } on && /^```/ { fence++; next } on && fence == 1' docs/network/firewall.md; }
 
 iptables_internet() {
     iptables -A FORWARD -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT

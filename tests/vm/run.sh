@@ -93,7 +93,7 @@ boot() { # boot SUITE KERNEL: adds to the counts
     cpu_began=$(cpu_s)
     prepare "$2" || return 1
     rm -rf "$work/suite" && mkdir "$work/suite"
-    cp deploy/netlab.sh tests/lib/{router_setups,vxlan}.sh tests/vm/guest/{lib,shaken,bench_lab}.sh docs/how-to/{firewall,vxlan}.md "$work/suite/"
+    cp deploy/netlab.sh tests/lib/{router_setups,vxlan}.sh tests/vm/guest/{lib,shaken,bench_lab}.sh docs/network/{firewall,vxlan}.md "$work/suite/"
     cp "tests/vm/guest/$1" "$work/suite/run.sh" || return 1
     case $1 in
     cores.sh) VM_CPUS=2 ;;

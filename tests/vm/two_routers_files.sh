@@ -9,7 +9,7 @@ mkdir -p "$root"/{usr/bin,suite/frr}
 daemons=("$(command -v keepalived)" "$(command -v bird)")
 cp "${daemons[@]}" "$root/usr/bin"
 cp -a "$frr"/{zebra,ospfd,bgpd,lib*} "$root/suite/frr"
-cp tests/lib/two_routers.sh docs/how-to/dynamic-routing.md "$root/suite"
+cp tests/lib/two_routers.sh docs/network/dynamic-routing.md "$root/suite"
 LD_LIBRARY_PATH=$frr ldd "${daemons[@]}" "$frr"/{zebra,ospfd,bgpd} | awk -v frr="$frr" '$2 == "=>" && index($3, frr) != 1 { print $3 }' |
     sort -u | xargs cp -L --parents -t "$root"
 cd "$root"

@@ -324,7 +324,7 @@ const struct command follow_commands[] = {
     {"upstream follow GROUP",
      "Use the traffic keys of upstream key servers\n"
      "The servers are listed in the group's \"upstream\" setting in ksd.conf. See\n"
-     "docs/how-to/migrate-from-cisco.md.",
+     "docs/cisco/migrate.md.",
      "upstream follow G1", .route = PATH_upstream_follow, .render = print_upstream},
     {"upstream lead GROUP --left N [--list FILE]",
      "Generate the traffic keys in this cluster again\n"

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# docs/how-to/firewall.md: a router with each of these firewalls, as people set them up, stops its member. "gm-agent -t" says so, the lines of the
+# docs/network/firewall.md: a router with each of these firewalls, as people set them up, stops its member. "gm-agent -t" says so, the lines of the
 # page mend it, and then it says nothing any more.
 set -u
 E2E=qfw
 . "$(dirname "$0")/../../lib/e2e.sh"
 . "$root/tests/lib/debian_base.sh"
-page=$root/docs/how-to/firewall.md
+page=$root/docs/network/firewall.md
 dir=$NETLAB_DIR
 
 lines_of() { awk -v head="### $1 with \`user\`" '$0 == head { on = 1; next } /^##/ { on = 0 } on && /^```/ { fence++; next } on && fence == 1' "$page"; }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the commands of docs/getting-started/curl.md, and compares their output with the page. The cluster has the lab's configuration.
+# Runs the commands of docs/start/curl.md, and compares their output with the page. The cluster has the lab's configuration.
 set -u
 E2E=qcu
 . "$(dirname "$0")/../../lib/e2e.sh"
@@ -25,5 +25,5 @@ netlab_up 2 3
 cluster_create
 require "the cluster is healthy" netlab_wait 30 is_healthy
 check "the commands print what the page shows" \
-    netlab_in ks1 env -C "$dir/clone" no_proxy=127.0.0.1 python3 -B "$root/tests/lib/transcript.py" "$root/docs/getting-started/curl.md"
+    netlab_in ks1 env -C "$dir/clone" no_proxy=127.0.0.1 python3 -B "$root/tests/lib/transcript.py" "$root/docs/start/curl.md"
 e2e_end

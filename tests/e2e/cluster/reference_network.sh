@@ -156,7 +156,7 @@ step_power() {
 remote_decrypts() { "$FLOWS" for 4000 "forged-$1,$NETLAB-h1,-,-,192.168.6.10,7000,100" > /dev/null; grep -q "forged-$1" h6.log; }
 remote_is_excluded() { ! remote_decrypts "$SRANDOM"; }
 step_revoke() {
-    local registrations all=("${probes[@]}") deadline=$((120 + REFNET_BRANCHES / 100)) # docs/design/security.md
+    local registrations all=("${probes[@]}") deadline=$((120 + REFNET_BRANCHES / 100)) # docs/security/model.md
     note_key
     check "the ACL is edited" edit_policy 's|policy = (|& { action = "deny"; src = "0.0.0.0/0"; protocol = "tcp"; dst_port = 49; },|'
     check "the branches change to the new ACL's key" key_changes 120
@@ -178,7 +178,7 @@ find_primary() { for primary in 1 2 3; do api_says "$primary" /readyz .primary &
 destroy_server() { stop_now "ks$1" KILL; rm -r "/dev/shm/quorate-$(< "ks$1.data/node.id").mark" "ks$1.data" "ks$1.key"; }
 request_join() { netlab_ksctl "$1" cluster join "ks$2.test" "$(netlab_ksctl "$2" cluster token)"; }
 # G-IKEv2 members re-register after a recovery and learn a list of one server. Raft then pauses after each join, until the
-# routers at both ends exempt the new server (docs/how-to/cold-start.md).
+# routers at both ends exempt the new server (docs/network/cold-start.md).
 retry_join() { [ "$QUORATE_PROTOCOL" != gdoi ] && netlab_wait 60 request_join "$@"; }
 join_server() { # N VIA
     refnet_start "ks$1"

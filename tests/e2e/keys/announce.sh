@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Key servers of different clusters share a group: a cluster of three, which is one peer, a single server, and one in another language. They announce
-# their state to each other (docs/reference/announcements.md), one of them makes the keys, and members read each other wherever they are registered.
+# their state to each other (docs/protocols/announcements.md), one of them makes the keys, and members read each other wherever they are registered.
 # QUORATE_LONG=1: also a split, and a worse peer.
 set -u
 E2E=qan

@@ -61,7 +61,7 @@ check "the third with ours" with 3 '1[12]'
 netlab_wait 5 netlab_in h1 ping -q -c 1 -W 1 192.168.15.10
 streams begin
 
-# they change, by the two ways of docs/how-to/migrate-from-cisco.md
+# they change, by the two ways of docs/cisco/migrate.md
 sed -i 's|members = \[ |&"10.1.13.0/24", "10.1.14.0/24", |' "$NETLAB_DIR/ksd1.conf"
 kill -HUP "$(cat "$NETLAB_DIR/ksd1.pid")"
 netlab_in gm1 nft "table ip block { chain in { type filter hook input priority 0; ip saddr $old udp sport 848 drop; }; }"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # One of 1,000 members is put out while traffic runs. It has recorded the WAN, with all pushes, and has its keys: from the time on that
-# docs/design/security.md states it reads nothing more. The others lose no packet, and it cannot come back.
+# docs/security/model.md states it reads nothing more. The others lose no packet, and it cannot come back.
 set -u
 E2E=qpo
 NETLAB_CROWD=10.1.64.0/20

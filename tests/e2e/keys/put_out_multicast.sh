@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A member of a group with multicast rekeys is put out under traffic. Rekeys reach it still, as they reach everybody who joins the group: with
-# its keys and a recording of the WAN, it opens none of those that bring new keys, and reads nothing after the time that docs/design/security.md
+# its keys and a recording of the WAN, it opens none of those that bring new keys, and reads nothing after the time that docs/security/model.md
 # states. The others lose no packet. Admitted again, it reads nothing of what was sent before its new keys began.
 set -u
 E2E=qpm

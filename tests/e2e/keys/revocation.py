@@ -558,7 +558,7 @@ def site_count():
 
 
 def check_document():
-    text = (Path(__file__).resolve().parents[3] / "docs/design/security.md").read_text()
+    text = (Path(__file__).resolve().parents[3] / "docs/security/model.md").read_text()
     table = text[text.index("| Credential | Withdrawal |"):].split("\n\n")[0].splitlines()[2:]
     for line in sorted(set(table) ^ {f"| {' | '.join(row.cells)} |" for row in MATRIX}):
         report(False, f"only in the {'document' if line in table else 'test'}: {line}")

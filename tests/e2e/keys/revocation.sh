@@ -15,7 +15,7 @@ NETLAB_IKE="certificate = \"$NETLAB_DIR/pki/ks%N.pem\"; private_key = \"$NETLAB_
 NETLAB_GROUP=$protocol_group
 NETLAB_API="listen = [ \"127.0.0.1\", \"0.0.0.0\" ]; client_authority_file = \"$NETLAB_DIR/pki/client-ca.pem\";"
 
-require "docs/design/security.md states the deadlines of the matrix" python3 "$matrix" document
+require "docs/security/model.md states the deadlines of the matrix" python3 "$matrix" document
 require "the certificates are issued" python3 "$matrix" pki
 sites=$(python3 "$matrix" sites)
 netlab_up "$sites" 4

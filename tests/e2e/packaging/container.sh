@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the commands of docs/getting-started/containers.md on one host, starting from a minimal Debian 13, with two branches outside
+# Runs the commands of docs/install/containers.md on one host, starting from a minimal Debian 13, with two branches outside
 # Docker. The programs are compiled in the image. QUORATE_LONG=1 optimizes them, and adds an outage longer than the key lifetime,
 # a recovery and a restore. QUORATE_PREBUILT=1 takes the programs from QUORATE_BIN and runs them on this machine's Debian release.
 # It ends with "docker compose up" as an ordinary user, which reuses the cached build.

@@ -6,7 +6,7 @@ E2E=qdc
 . "$(dirname "$0")/../../lib/e2e.sh"
 dir=$NETLAB_DIR
 cd "$root" || exit 1
-mapfile -t pages < <(grep -L "^<!-- " README.md CONTRIBUTING.md docs/{getting-started,how-to,reference}/*.md docs/design/{data-path,security}.md)
+mapfile -t pages < <(grep -L "^<!-- " README.md CONTRIBUTING.md docs/[!d]*/*.md docs/design/data-path.md)
 
 # Code of a page: what stands in backticks, and the lines of fenced blocks without their comments.
 code_of() {
@@ -17,7 +17,7 @@ code_of() {
 }
 # The IOS reference lists a command's optional suffixes in its comment.
 ios_variants() {
-    awk -F ' +# |, ' '/^(ksctl|gm-agent) / { gsub(/[][]/, ""); for (i = 2; i <= NF; i++) print $1, $i }' docs/reference/cisco-ios.md
+    awk -F ' +# |, ' '/^(ksctl|gm-agent) / { gsub(/[][]/, ""); for (i = 2; i <= NF; i++) print $1, $i }' docs/cisco/ios-commands.md
 }
 # commands PROGRAM: its uses in all pages, one a line, from the program's name on; what comes before it (docker, ip netns) is cut.
 commands() {

@@ -83,52 +83,52 @@ wipe() { on "$1" 'systemctl stop ksd' && find "$dir/$1/var/lib/quorate" -mindept
 
 netlab_up 2 4
 for machine in ks1 ks2 ks3 witness gm1 gm2; do create_machine $machine; done
-blocks conf getting-started/packages 'Configure the servers' > "$(conf ks1)"
+blocks conf install/packages 'Configure the servers' > "$(conf ks1)"
 for n in 1 2 3; do
     [ $n = 1 ] || sed "/^groups/,\$d; s/10.1.11/$(netlab_ks_net $n)/" "$(conf ks1)" > "$(conf ks$n)"
-    follow getting-started/packages 'Configure the servers' "s/^ks1#/ks$n#/"
+    follow install/packages 'Configure the servers' "s/^ks1#/ks$n#/"
 done
-follow getting-started/packages 'Form the cluster'
+follow install/packages 'Form the cluster'
 require "three servers vote" netlab_wait 20 netlab_voters 1 3
 check "the group has a reserve of 12 hours" has_new_timers netlab_api 1 /v1/groups
-follow how-to/monitoring 'Check health'
-follow how-to/monitoring 'Set up Prometheus'
+follow monitor/monitoring 'Check health'
+follow monitor/monitoring 'Set up Prometheus'
 
 any_servers='s/^gm-agent enrol --server 10.1.11.2/gm-agent enrol --server .../' # The printed command names all servers of the cluster.
-follow how-to/branches 'Add a branch with a token' "$any_servers"
-follow how-to/branches 'Add a branch with a token' "$any_servers; s/^gm1#/gm2#/; s/10.1.13/10.1.14/"
+follow branches/add-remove 'Add a branch with a token' "$any_servers"
+follow branches/add-remove 'Add a branch with a token' "$any_servers; s/^gm1#/gm2#/; s/10.1.13/10.1.14/"
 require "the branches reach each other" connected
-follow how-to/monitoring 'Check members'
+follow monitor/monitoring 'Check members'
 
-follow how-to/policy 'Change the ACL' '1!d'
-ACL=$(blocks conf how-to/policy 'Change the ACL') perl -0pi -e 's/\bpolicy = \(.*?\);/$ENV{ACL}/s' "$dir/ks1/groups.conf"
-follow how-to/policy 'Change the ACL' '1d'
-follow how-to/policy 'Undo or roll back'
+follow policy/change 'Change the ACL' '1!d'
+ACL=$(blocks conf policy/change 'Change the ACL') perl -0pi -e 's/\bpolicy = \(.*?\);/$ENV{ACL}/s' "$dir/ks1/groups.conf"
+follow policy/change 'Change the ACL' '1d'
+follow policy/change 'Undo or roll back'
 
 node_id=$(netlab_api 3 /v1/cluster | jq -r '.nodes[] | select(.self) | .node_id')
 wipe ks3
-follow how-to/replace-server 'Replace a server'
+follow maintain/replace-server 'Replace a server'
 require "the replacement votes" netlab_wait 20 netlab_voters 1 3
-blocks conf how-to/witness 'Run two sites with a witness' > "$(conf witness)"
-follow how-to/witness 'Run two sites with a witness'
+blocks conf install/witness 'Run two sites with a witness' > "$(conf witness)"
+follow install/witness 'Run two sites with a witness'
 
-follow how-to/backup-restore 'Create a backup key'
-sed -i "s#^node = {#& $(blocks conf how-to/backup-restore 'Create a backup key')#" "$(conf ks1)"
+follow maintain/backup-restore 'Create a backup key'
+sed -i "s#^node = {#& $(blocks conf maintain/backup-restore 'Create a backup key')#" "$(conf ks1)"
 on ks1 'systemctl restart ksd'
 require "ks1 is ready again" e2e_ready
-follow how-to/backup-restore 'Back up'
+follow maintain/backup-restore 'Back up'
 for machine in ks1 ks2 ks3 witness; do wipe $machine; done
-follow how-to/backup-restore 'Restore' '/quorate-crl/d; s/0640/0600/' # Here ksd runs as root. lifecycle.sh follows every step.
+follow maintain/backup-restore 'Restore' '/quorate-crl/d; s/0640/0600/' # Here ksd runs as root. lifecycle.sh follows every step.
 require "the branches reach each other after the restore" connected
 
 openssl rand -hex 32 > "$dir/gm1/etc/quorate/gm-agent.conf.psk"
 sed -i 's/^servers = .*/servers = ( "10.1.11.2" );/' "$dir/gm1/etc/quorate/gm-agent.conf"
 on gm1 'systemctl restart gm-agent'
-follow how-to/troubleshooting 'Example: wrong pre-shared key'
-follow how-to/troubleshooting 'Debug logging'
+follow monitor/troubleshooting 'Example: wrong pre-shared key'
+follow monitor/troubleshooting 'Debug logging'
 
-follow how-to/branches 'Revoke a branch'
-follow how-to/branches 'Readmit a branch'
+follow branches/add-remove 'Revoke a branch'
+follow branches/add-remove 'Readmit a branch'
 require "the readmitted branch reaches the other" connected
-follow how-to/policy 'Rotate the signing key'
+follow policy/change 'Rotate the signing key'
 e2e_end

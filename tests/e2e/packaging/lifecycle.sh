@@ -29,10 +29,10 @@ step() {
     require "$1" [ $? = 0 ]
 }
 
-easy_rsa() { eval "$(console_commands how-to/easy-rsa "$1" | sed "${2:-}")"; } # HEADING [SED_SCRIPT]
+easy_rsa() { eval "$(console_commands policy/easy-rsa "$1" | sed "${2:-}")"; } # HEADING [SED_SCRIPT]
 issue() { # NAME ADDRESS PROFILE [SED_SCRIPT]
     local rename="s/ks1.example/${1%-*}.example/; s/ ks1/ $1/g; s/10.1.11.2/$2/"
-    eval "$(grep -m 1 -o 'openssl req .*' "$root/docs/how-to/certificates.md" | sed "$rename")"
+    eval "$(grep -m 1 -o 'openssl req .*' "$root/docs/policy/certificates.md" | sed "$rename")"
     easy_rsa 'Sign a request' "$rename; s/ server / $3 /; ${4:-}"
     cp "$1.key" "pki/issued/$1.crt" "$tree/ca/"
 }

@@ -99,7 +99,7 @@ for program in ksd gm-agent ksctl quorate-hooks coop-learn; do check "$program -
 for program in ksctl gm-agent; do
     check "bash completion for $program loads" quiet inside bash -c ". /usr/share/bash-completion/completions/$program && complete -p $program"
 done
-for page in README.md docs/getting-started/packages.md docs/how-to/troubleshooting.md docs/openapi.json; do
+for page in README.md docs/install/packages.md docs/monitor/troubleshooting.md docs/openapi.json; do
     check "the manual has $page" test -s "$tree/usr/share/doc/quorate/$page"
 done
 check "without configuration ksd ends with 2" bash -c "chroot $tree /usr/sbin/ksd 2> /dev/null; [ \$? = 2 ]"

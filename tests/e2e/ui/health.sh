@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Injects the failures of docs/how-to/troubleshooting.md. For each, REST names the cause within 40 s (members report every 5 s), ksctl status,
+# Injects the failures of docs/monitor/troubleshooting.md. For each, REST names the cause within 40 s (members report every 5 s), ksctl status,
 # explain, the metrics and the web UI agree, and a shipped alert fires. None fires on a healthy network.
 set -u
 E2E=qhe

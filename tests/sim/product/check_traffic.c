@@ -120,7 +120,7 @@ static bool reads(const struct sim_keys *keys, uint32_t spi)
 
 /* ---- Revoked members ---- */
 
-/* The times in "Revocation deadlines" of docs/design/security.md. A simulated group is too small to add any by its size. */
+/* The times in "Revocation deadlines" of docs/security/model.md. A simulated group is too small to add any by its size. */
 enum {
     REVOCATION_MS = 120000,
     TEMPORARY_KEY_MS = 31000,
@@ -157,7 +157,7 @@ uint64_t traffic_revocation_deadline_ms(const struct sim *sim)
     return start_ms + REVOCATION_MS;
 }
 
-/* docs/design/security.md: who goes on with a deleted key. A member that a server served while it was cut off; and a router that has lost
+/* docs/security/model.md: who goes on with a deleted key. A member that a server served while it was cut off; and a router that has lost
  * every copy of the deletion, where a gm-agent sees the gap. No new beginning is missed like that: it calls until all have come. */
 static bool is_unaware(const struct sim_member *m)
 {
@@ -241,7 +241,7 @@ static bool is_late(const struct sim_member *m)
     return false;
 }
 
-/* A router sends at once with a TEK that expires before the older ones ("Timing" in docs/reference/gdoi.md). A member that has lost
+/* A router sends at once with a TEK that expires before the older ones ("Timing" in docs/protocols/gdoi.md). A member that has lost
  * that rekey cannot read the router until a retransmission arrives. */
 static bool is_early(const struct sim_member *from, const struct sim_member *to, uint32_t spi)
 {

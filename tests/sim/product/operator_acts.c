@@ -223,7 +223,7 @@ static struct sim_server *gone(struct sim *sim)
     return NULL;
 }
 
-/* A removal revokes unused join tokens, so the operator awaits its answer (docs/how-to/replace-server.md). */
+/* A removal revokes unused join tokens, so the operator awaits its answer (docs/maintain/replace-server.md). */
 static bool lacks_one(struct sim *sim)
 {
     return gone(sim) != NULL && !sim->op->removing && has_primary(sim);

@@ -102,7 +102,7 @@ static void note_revival(struct sim *s, const struct push_received *push)
 }
 
 /* "follow" soon after "lead" can revive an older upstream TEK, which members then use until it expires. For a member that received only
- * a retransmission, it expires later ("Limitations" in docs/reference/upstream.md). */
+ * a retransmission, it expires later ("Limitations" in docs/cisco/migrate.md). */
 static bool outlasts_revived_tek(const struct sim *s, const struct sim_member *from, uint32_t spi)
 {
     return from->here && spi == s->revived_spi && s->now_ms >= s->revived_expires_ms &&

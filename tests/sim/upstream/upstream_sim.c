@@ -1,4 +1,4 @@
-/* upstream_sim.c - a cluster beside another key server (docs/how-to/migrate-from-cisco.md), whatever operators, networks and crashes do. The other one is the product as well;
+/* upstream_sim.c - a cluster beside another key server (docs/cisco/migrate.md), whatever operators, networks and crashes do. The other one is the product as well;
  * nothing in the messages tells it apart from another make. Its primary, whose place another one takes when it dies, is the core with its replicated state.
  * Checked after each step: the rules U1 to U5 of tek_follow.h, and that members of both sides read each other.
  *   upstream_sim --seeds A..B | --seed N [--trace] | --plant U1..U5|read (found within these seeds, or it fails) */

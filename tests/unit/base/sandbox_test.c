@@ -176,7 +176,7 @@ static int mount_is_reported(void)
     char line[256];
     snprintf(line, sizeof(line),
              "%s: sandbox denied system call mount (%d); if the program fails, see "
-             "docs/reference/platforms.md\n",
+             "docs/plan/platforms.md\n",
              program_invocation_short_name, SYS_mount);
     return reports(mount_something, line);
 }

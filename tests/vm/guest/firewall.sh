@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# firewall.sh - docs/how-to/firewall.md for the kernel's IPsec: a router's own firewall and NAT stop its member, "gm-agent -t" says so, and the
+# firewall.sh - docs/network/firewall.md for the kernel's IPsec: a router's own firewall and NAT stop its member, "gm-agent -t" says so, and the
 # lines of the page mend it. Then the branch is shaken (shaken.sh), ROUNDS=N times. CIPHER=aes256-gcm16 does it all with AES-GCM.
 . /suite/sites.sh
 

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# recipes.sh - the recipes of docs/how-to/firewall.md with xfrm, on the rulesets that recipes_files.sh took from the real firewalls.
+# recipes.sh - the recipes of docs/network/firewall.md with xfrm, on the rulesets that recipes_files.sh took from the real firewalls.
 # Each blocks UDP port 445 and site 3. Neither a recipe nor the commands that -t suggests may override that.
 . /suite/sites.sh
 export NETLAB_QUICK=1 CHECK_LOG_BYTES=2000

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# vxlan.sh - docs/how-to/vxlan.md with the xfrm backend.
+# vxlan.sh - docs/network/vxlan.md with the xfrm backend.
 . /suite/sites.sh
 . /suite/vxlan.sh
 ln -s /usr/bin/bash /bin/bash

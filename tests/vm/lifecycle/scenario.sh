@@ -75,9 +75,9 @@ configure_server() { # N
     local edit
     edit="s/10.1.11.2/$(netlab_ks_net "$1").2/; /^groups/,\$d"
     [ "$1" != 1 ] || edit=''
-    blocks conf getting-started/packages 'Configure the servers' | sed "$edit" > "$dir/ks$1/etc/quorate/ksd.conf"
+    blocks conf install/packages 'Configure the servers' | sed "$edit" > "$dir/ks$1/etc/quorate/ksd.conf"
     echo 'signing = { algorithm = "ecdsa256"; };' >> "$dir/ks$1/etc/quorate/ksd.conf" # Generating an RSA key is slow under emulation.
-    follow "ks$1" getting-started/packages 'Configure the servers'
+    follow "ks$1" install/packages 'Configure the servers'
 }
 join() { # N
     on "ks$1" "ksctl cluster join 10.1.11.2 $(on ks1 'ksctl cluster token')" && eventually 60 prints ks1 'ksctl cluster status' "^Voters +: $1"
@@ -88,7 +88,7 @@ install_certificate() { # CERTIFICATE: on the machine that its name begins with
     [[ $name = ks? ]] || access='-g quorate-gm -m 0640'
     on "$name" "cd /etc/quorate; install -m 0644 /ca/$1.crt $name.pem; install $access /ca/$1.key $name.key; install -m 0644 /ca/ca.crt company-ca.pem"
 }
-example() { sed -nE "s/^ +(($1) = .*)/\1/p" /suite/docs/how-to/certificates.md; } # SETTINGS
+example() { sed -nE "s/^ +(($1) = .*)/\1/p" /suite/docs/policy/certificates.md; } # SETTINGS
 use_certificate() { # NAME
     if [[ $1 = ks? ]]; then
         example ike | sed "s/ks1/$1/g" >> "$dir/$1/etc/quorate/ksd.conf"
@@ -105,7 +105,7 @@ load_crl() { # NAME REVOKED_COUNT
 schedule_backups() { on "$1" 'systemctl enable --now quorate-backup.timer; systemctl start quorate-backup'; }
 # The copies lose their owner and mode, as they do in most transfers.
 copy_back() { (umask 077 && cp -r "$safe/$1/etc" "$dir/$1/"); }
-restore_steps() { follow "$1" how-to/backup-restore Restore "$2"; } # NAME SED_SCRIPT
+restore_steps() { follow "$1" maintain/backup-restore Restore "$2"; } # NAME SED_SCRIPT
 
 # ---- Install and enrol ----
 
@@ -133,11 +133,11 @@ install_certificate ks1-default
 check "ksd -t names the usage that the default server profile lacks" prints ks1 'ksd -t' ipsecIKE
 install_certificate ks1-unaddressed
 check "and then the missing address" prints ks1 'ksd -t' 'subjectAltName lacks 10.1.11.2'
-require "a backup key is created" follow ks1 how-to/backup-restore 'Create a backup key'
+require "a backup key is created" follow ks1 maintain/backup-restore 'Create a backup key'
 for n in 1 2 3; do
     install_certificate ks$n
     [ $n = 1 ] || cp -p "$dir"/{ks1,ks$n}/etc/quorate/backup.key
-    sed -i "s#^node = {#& $(blocks conf how-to/backup-restore 'Create a backup key')#" "$dir/ks$n/etc/quorate/ksd.conf"
+    sed -i "s#^node = {#& $(blocks conf maintain/backup-restore 'Create a backup key')#" "$dir/ks$n/etc/quorate/ksd.conf"
     require "ks$n reloads with the manual's profile" on ks$n 'systemctl reload ksd'
 done
 example trust_anchors | grep -m 1 'crl_file.*;$' > "$dir/ks1/root/anchors.conf"

@@ -19,7 +19,7 @@ from table import FAULTS, HARMLESS, NOT_RUNNING, NOTE, PAIRS, ROUTER, SINGLE, WO
 
 QUIET_S = 40  # This is longer than the key servers take to report a stopped agent or a second failed registration.
 AGREEMENT_S = 30  # An agent needs 30 s to try three servers.
-RECOVERY_S = 65  # The delay in docs/reference/health.md for evidence from continuous traffic.
+RECOVERY_S = 65  # The delay in docs/monitor/health.md for evidence from continuous traffic.
 ALWAYS_EXCLUDED = "certificate"  # Every member has a pre-shared key.
 REFERRALS = {"ksctl status": "ksctl explain gm|gm-agent (status|explain)", "ksctl explain": "gm-agent (status|explain)",
              "gm-agent status": "ksctl explain gm|gm-agent explain", "gm-agent explain": "ksctl explain gm"}

@@ -26,7 +26,7 @@ class Row:
     state: str = "failed"  # The state of the subject according to the key servers.
     agent_cause: str = ""  # These two are needed only if the agent has other evidence than the key servers.
     agent_state: str = ""
-    within_s: int = 45  # The deadline for the diagnosis; see docs/reference/health.md.
+    within_s: int = 45  # The deadline for the diagnosis; see docs/monitor/health.md.
     traffic_flows: bool = False  # Whether traffic flows despite the mistake.
     needs_rekey: bool = False  # Whether only a rekey can show that the remedy has worked.
     suggestions: int = 1  # How many remedies the operator tries, if the evidence fits several causes.

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from network import CRASH, Failure, create_cluster, create_wan, eventually, require, shell
 from ring import Ring
 
-LOSS_S, SIZE_S = 180, 600  # the deadlines of docs/reference/health.md
+LOSS_S, SIZE_S = 180, 600  # the deadlines of docs/monitor/health.md
 QUICK_ROWS = 4  # run with short timers unless others are named
 
 

@@ -1,4 +1,4 @@
-/* The table of docs/reference/announcements.md#election, row by row. We are priority 50; peer 0 has 100, peer 1 has 10. */
+/* The table of docs/protocols/announcements.md#election, row by row. We are priority 50; peer 0 has 100, peer 1 has 10. */
 #include "tests/lib/test.h"
 
 #include <string.h>

@@ -1,4 +1,4 @@
-/* example.h - the worked example of docs/reference/announcements.md. */
+/* example.h - the worked example of docs/protocols/announcements.md. */
 #ifndef TESTS_UNIT_PROTO_COOP_EXAMPLE_H
 #define TESTS_UNIT_PROTO_COOP_EXAMPLE_H
 

@@ -1,4 +1,4 @@
-/* SAK (RFC 6407 5.3) and the traps of docs/reference/gdoi.md#sa-payload. */
+/* SAK (RFC 6407 5.3) and the traps of docs/protocols/gdoi.md#sa-payload. */
 #include "tests/lib/test.h"
 
 #include <string.h>

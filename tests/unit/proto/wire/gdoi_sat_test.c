@@ -1,4 +1,4 @@
-/* SAT (RFC 6407 5.5) and the traps of docs/reference/gdoi.md#sa-payload. */
+/* SAT (RFC 6407 5.5) and the traps of docs/protocols/gdoi.md#sa-payload. */
 #include "tests/lib/test.h"
 
 #include "tests/unit/proto/wire/gdoi_parts_in_sa.h"

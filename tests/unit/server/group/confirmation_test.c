@@ -335,7 +335,7 @@ static void a_member_that_is_ahead_causes_one_reset_after_a_suspected_rollback(v
     network_close(n);
 }
 
-/* The slowest eviction in docs/design/security.md: it waits for a pending TEK, and then for a temporary AES-CBC
+/* The slowest eviction in docs/security/model.md: it waits for a pending TEK, and then for a temporary AES-CBC
  * key. The router's acknowledgements shorten nothing, because the removed member could forge them. */
 static void an_eviction_after_a_power_cut_meets_its_deadline_with_a_router(void **state)
 {

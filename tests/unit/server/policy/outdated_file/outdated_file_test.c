@@ -1,7 +1,7 @@
 /* outdated_file_test.c - an outdated ksd.conf never readmits a withdrawn peer. Start reading here.
  *
  * An edit of ksd.conf can wait on disk for a long time, so it may be older than a withdrawal that was made
- * through the API (docs/how-to/policy.md). These tests do not know how the server detects that. They run
+ * through the API (docs/policy/change.md). These tests do not know how the server detects that. They run
  * generated histories, which are sequences of edits, reloads and restarts, and observe after each step which
  * peers can register:
  *
