@@ -2,6 +2,7 @@
 # The member's units under a real systemd, in a virtual machine with Debian's kernel and packages: what "systemctl start, restart, stop" and
 # the removal of the package do to a branch. The scripts of tests/vm/services run inside, where systemd calls them.
 #   tests/e2e/packaging/services.sh [SCRIPT...]   one boot for each; the default is suite.sh enrol.sh reboot.sh
+# QUORATE_AGENT_DEB=FILE tests that package instead of the agent of the build.
 set -u
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 . "$root/tests/lib/check.sh"
@@ -62,7 +63,12 @@ if [[ ${*:-suite.sh} = *suite.sh* ]] && { released=$(tests/lib/released.sh f5960
         require "a package of release $release" package "$release" 1 "$released/../../.." "$released/gm-agent"
     done
 fi
-require "a package of this tree" package new 2 . "$programs/gm-agent"
+if [ -n "${QUORATE_AGENT_DEB:-}" ]; then
+    cp "$QUORATE_AGENT_DEB" "$tree/suite/new.deb"
+    require "the package's agent replaces that of the build" tar -x -C "$tree" -f <(dpkg-deb --fsys-tarfile "$tree/suite/new.deb") ./usr/sbin/gm-agent
+else
+    require "a package of this tree" package new 2 . "$programs/gm-agent"
+fi
 printf '%s\n' "QUORATE_LONG=${QUORATE_LONG:-0}" "RELEASES='$releases'" > "$tree/suite/environment"
 cat > "$tree/lib/systemd/system/suite.service" << 'UNIT'
 [Unit]
