@@ -3,13 +3,14 @@
 #
 #   reference/log-messages.md                        from base/event.def
 #   reference/api.md                                 from api/routes.def and api/http/problem.def
-#   reference/rfc-map.md                             from the RFC sections named in comments
-#   openapi.json                                     from the same two tables, api/shapes.json and storage/group_settings.def
+#   monitor/causes.md                                from api/health/cause.def and gm-agent/member/agent_condition.def
+#   openapi.json                                     from the two API tables, api/shapes.json and storage/group_settings.def
 #   the group settings in man/ksd.conf.5             from storage/group_settings.def
 #   reference/{settings.md,commands.md,man/*.md}     from the man pages
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 python3 "$here/generate.py" "${1:-$here}" "${2:-$here/..}"
+python3 "$here/causes.py" "${1:-$here}" "${2:-$here/..}"
 python3 "$here/openapi.py" "${1:-$here}" "${2:-$here/..}"
 python3 "$here/settings.py" "${1:-$here}" "${2:-$here/..}"
 python3 "$here/manpages.py" "${1:-$here}" "${2:-$here/..}"

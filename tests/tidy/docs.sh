@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
-# docs.sh [ROOT] - are the generated pages in docs/ what docs/generate.sh makes of the source? First proves on a
-# small tree of its own that an event and an RFC section reach the pages, and that a change is noticed.
+# docs.sh [ROOT] - checks that the generated pages in docs/ are up to date. It first tests the generators on a small source tree.
 set -euo pipefail
 export LC_ALL=C
 here=$(cd "$(dirname "$0")" && pwd)
 root=${1:-$(cd "$here/../.." && pwd)}
-pages='reference/log-messages.md reference/api.md reference/rfc-map.md openapi.json man/ksd.conf.5 reference/settings.md reference/commands.md reference/man'
+pages='reference/log-messages.md reference/api.md monitor/causes.md openapi.json man/ksd.conf.5 reference/settings.md reference/commands.md reference/man'
 
 # differ DOCS MADE: names each page that is not as made; true if there is one.
 differ() {
@@ -24,16 +23,28 @@ expect() {
     grep -qF -- "$2" "$1" || { echo "self-test: $(basename "$1") lacks: $2"; exit 1; }
 }
 
+# rejects FILE LINE ERROR: generation fails with ERROR while FILE ends with LINE.
+rejects() {
+    echo "$2" >>"$scratch/tree/$1"
+    if "$root/docs/generate.sh" "$scratch/two" "$scratch/tree" 2>"$scratch/out"; then
+        echo "self-test: accepted in $1: $2"
+        exit 1
+    fi
+    expect "$scratch/out" "$3"
+    sed -i '$d' "$scratch/tree/$1"
+}
+
 self_test() {
-    local tree=$scratch/tree
+    local tree=$scratch/tree section
     mkdir -p "$tree/api/http" "$tree/base" "$tree/proto/wire" "$tree/tests/unit" "$scratch/one" "$scratch/two"
     cat >"$tree/base/event.def" <<'DEF'
 /* The head: EVENT(X, Y, 1, "no row") */
 /* first things */
-EVENT(ONE, GDOI, 5, "Text with \"quotes\" and %s", "It happened.", "None.")
-EVENT(TWO, QUORATE, 3, "In two "
-      "parts", "It | broke.",
-      "Mend it.")
+EVENT(ONE, GDOI, 5, "Text with %s", "It happened \"once\".", "None.")
+EVENT(NOTE, GDOI, 6, "Text", "It was noted.", "None if expected.")
+EVENT(TWO, QUORATE, 3, "Text", "In two "
+      "parts.",
+      "Fix it.")
 DEF
     cat >"$tree/proto/wire/x.c" <<'C'
 /* Lists (RFC 6407 5.2, 5.3 and 5.4.1), RFC 2409 appendix B; RFC 4303 32 bits (RFC 8263
@@ -47,7 +58,16 @@ ROUTE(thing, GET, "/v1/things/{t}", "show thing", "One thing, "
       "or | none", VIEWER, 0)
 DEF
     echo 'PROBLEM(LOST, 404, "lost", "It is gone")' >"$tree/api/http/problem.def"
-    mkdir -p "$tree/docs/man"
+    mkdir -p "$tree/docs/man" "$tree/api/health" "$tree/gm-agent/member"
+    cat >"$tree/api/health/cause.def" <<'DEF'
+/* CAUSE(X, "no row", SERVER, FAILED, NONE, "x", "x") */
+CAUSE(SLOW, "slow", PATH, DEGRADED, NONE, "Slow path", "Set a | b to \"*\"; see docs/plan/limits.md.")
+DEF
+    cat >"$tree/gm-agent/member/agent_condition.def" <<'DEF'
+AGENT_CONDITION(KEY, "key", HEALTHY, NONE, PHASE1, ODD,
+                "if it is "
+                "rejected, {credential}")
+DEF
     printf '%s\n' '.Dt TOOL 1' '.Sh NAME' '.Nm tool' '.Nd do things' '.Sh COMMANDS' '.Bl -tag -width Ds' \
         '.It Cm add Ar file Oo Fl -role Ns = Ns Ar role Oc Op Fl y' 'Adds *.crl; see' '.Xr tool 1 .' '.El' > "$tree/docs/man/tool.1"
     "$root/docs/generate.sh" "$scratch/one" "$tree"
@@ -58,17 +78,18 @@ DEF
     expect "$scratch/one/reference/api.md" '| GET | `/v1/things/{t}` | One thing, or \| none | viewer | `show thing` |'
     expect "$scratch/one/reference/api.md" '| 404 | `urn:quorate:problem:lost` | It is gone |'
     expect "$scratch/one/reference/log-messages.md" '## First things'
-    expect "$scratch/one/reference/log-messages.md" '### %GDOI-5-ONE'
-    expect "$scratch/one/reference/log-messages.md" '    Text with "quotes" and %s'
-    expect "$scratch/one/reference/log-messages.md" '    In two parts'
-    expect "$scratch/one/reference/log-messages.md" '**What to do:** Mend it.'
-    local source='[proto/wire/x.c](../../proto/wire/x.c)'
-    expect "$scratch/one/reference/rfc-map.md" "| 5.2 | $source | [tests/unit/x_test.c](../../tests/unit/x_test.c) |"
-    expect "$scratch/one/reference/rfc-map.md" "| 5.3 | $source |  |"
-    expect "$scratch/one/reference/rfc-map.md" "| 5.4.1 | $source |  |"
-    expect "$scratch/one/reference/rfc-map.md" "| Appendix B | $source |  |"
-    expect "$scratch/one/reference/rfc-map.md" "| 4.2 | $source |  |"
-    if grep -qE '1111|\| 32 \||\| 500 \||no row' "$scratch/one"/reference/*.md; then
+    expect "$scratch/one/reference/log-messages.md" '- `%GDOI-5-ONE`: It happened "once".'
+    expect "$scratch/one/reference/log-messages.md" '- `%GDOI-6-NOTE`: It was noted. No action is needed if expected.'
+    expect "$scratch/one/reference/log-messages.md" '- **`%QUORATE-3-TWO`**: In two parts.'
+    expect "$scratch/one/reference/log-messages.md" '  *Action:* Fix it.'
+    expect "$scratch/one/monitor/causes.md" '### Paths'
+    expect "$scratch/one/monitor/causes.md" '| `slow` (degraded) | **Slow path.** Set a \| b to "\*"; see [plan/limits.md](../plan/limits.md). |'
+    expect "$scratch/one/monitor/causes.md" '### Notes'
+    expect "$scratch/one/monitor/causes.md" '| `key` | If it is rejected, correct the key or certificate'
+    "$root/docs/rfc_map.py" "$tree" >"$scratch/rfc-map"
+    expect "$scratch/rfc-map" '| 5.2 | proto/wire/x.c | tests/unit/x_test.c |'
+    for section in 5.3 5.4.1 'Appendix B' 4.2; do expect "$scratch/rfc-map" "| $section | proto/wire/x.c |  |"; done
+    if grep -qE '1111|\| 32 \||\| 500 \||no row' "$scratch/one"/*/*.md "$scratch/rfc-map"; then
         echo "self-test: text that is no event and no section became one"
         exit 1
     fi
@@ -83,17 +104,11 @@ DEF
         echo "self-test: a changed event is not noticed"
         exit 1
     fi
-    echo '.Lk https://example.net' >> "$tree/docs/man/tool.1"
-    if "$root/docs/generate.sh" "$scratch/two" "$tree" 2> "$scratch/out"; then
-        echo "self-test: an unsupported mdoc macro is ignored"
-        exit 1
-    fi
-    sed -i '$d' "$tree/docs/man/tool.1"
-    echo 'EVENT(BROKEN, GDOI, 5, "no more"' >>"$tree/base/event.def"
-    if "$root/docs/generate.sh" "$scratch/two" "$tree" 2>"$scratch/out"; then
-        echo "self-test: a broken row is passed over"
-        exit 1
-    fi
+    rejects docs/man/tool.1 '.Lk https://example.net' 'does not support the macro Lk'
+    rejects base/event.def 'EVENT(BROKEN, GDOI, 5, "no more"' 'not understood'
+    rejects api/health/cause.def 'CAUSE(BROKEN, "broken")' 'not understood'
+    rejects api/health/cause.def 'CAUSE(X, "x", REGION, FAILED, NONE, "X", "X.")' 'no heading for REGION'
+    rejects gm-agent/member/agent_condition.def 'AGENT_CONDITION(X, "x", FAILED, NONE, ESP, ODD, "{new}")' 'add the placeholder'
 }
 
 scratch=$(mktemp -d)
