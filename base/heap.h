@@ -1,5 +1,8 @@
 /* heap.h - returns freed memory to the kernel. On its own, glibc releases only the end of a heap, so one small
- * allocation can keep all the memory of a large request resident. */
+ * allocation can keep all the memory of a large request resident.
+ *
+ * A single arena is used only with locked memory, because it lets low-priority threads delay the event
+ * loop. */
 #ifndef BASE_HEAP_H
 #define BASE_HEAP_H
 

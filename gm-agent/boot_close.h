@@ -1,6 +1,9 @@
 /* boot_close.h - "gm-agent close": blocks the branch's traffic from early boot until the agent runs.
  *
- * It installs the guard that a starting agent would install, naming interfaces that need not exist yet. */
+ * It installs the guard that a starting agent would install, naming interfaces that need not exist yet.
+ *
+ * An existing table may come from a saved ruleset. Only the status socket, an open TUN device or the
+ * instance's IPsec policies show that an agent is or was just running. */
 #ifndef GM_AGENT_BOOT_CLOSE_H
 #define GM_AGENT_BOOT_CLOSE_H
 

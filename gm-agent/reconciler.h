@@ -1,10 +1,14 @@
-/* reconciler.h - makes the kernel match the member's desired state (decisions/0060).
+/* reconciler.h - makes the kernel match the member's desired state.
  *
  * A pass takes one snapshot of the host, selects the backend, builds the rule list, and applies the guard and
  * then the backend. Both compare what they own by content, so a pass that finds everything in place changes
  * nothing. The reconciler reports when the next pass is due, and the caller runs it.
  *
- * The reconciler owns the choice of backend and the phase of the data path (reconcile_phase.h). */
+ * The reconciler owns the choice of backend and the phase of the data path (reconcile_phase.h).
+ *
+ * Notifications are only hints, so a lost one does no harm. An object's existence proves nothing: a
+ * ruleset that was saved in receive-only mode has a guard that blocks no traffic. Reinstalling everything
+ * periodically would reset the state of the xfrm table and wake every other watcher. */
 #ifndef GM_AGENT_RECONCILER_H
 #define GM_AGENT_RECONCILER_H
 

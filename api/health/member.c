@@ -1,4 +1,8 @@
-/* member.c - judges a member by its registration, its acknowledgements and its own reports. */
+/* member.c - judges a member by its registration, its acknowledgements and its own reports.
+ *
+ * Healthy needs evidence: a recent report of a working data path, and a registration since the last reset
+ * that has taken effect. The server checks the latter itself, because a member without keys often cannot
+ * report. Verdicts are not stored, since ageing evidence would need commits, and so a quorum. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>

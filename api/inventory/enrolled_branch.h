@@ -1,5 +1,6 @@
 /* enrolled_branch.h - presents a router that has an enrolled key or an enrolment token, but no branch row, as a
- * branch. Nothing is stored for it: its groups are those whose member lists admit its address. */
+ * branch. Nothing is stored for it: its groups are those whose member lists admit its address.
+ * A row would fix its groups. */
 #ifndef API_INVENTORY_ENROLLED_BRANCH_H
 #define API_INVENTORY_ENROLLED_BRANCH_H
 

@@ -1,4 +1,9 @@
-/* survey_internal.h - what the files of the survey share. The parameter only is that of survey_init. */
+/* survey_internal.h - what the files of the survey share. The parameter only is that of survey_init.
+ *
+ * A quiet or absent entry is superseded if its branch is in the group under another identity. For a router
+ * that is not provisioned, it is also superseded if the router has joined another group, or if a new
+ * router has registered from its address. Under a shared key, a dead router cannot be told from one with a
+ * new name or address, so its absence is unknown instead of failed, and expires. */
 #ifndef API_INVENTORY_SURVEY_INTERNAL_H
 #define API_INVENTORY_SURVEY_INTERNAL_H
 

@@ -1,5 +1,7 @@
 /* conf_node.h - what conf.c and conf_file.c share: a conf_node is libconfig's setting under a name of ours.
- */
+ *
+ * libconfig was chosen because it keeps the line of each setting, which error messages need. libconfuse
+ * and libucl do not, and libyaml has no typed tree. */
 #ifndef BASE_CONF_CONF_NODE_H
 #define BASE_CONF_CONF_NODE_H
 

@@ -1,4 +1,7 @@
-/* saved_text.h - the text that was meant by a file, whatever editor, Windows or office program saved it. Pure. */
+/* saved_text.h - the text that was meant by a file, whatever editor, Windows or office program saved it. Pure.
+ *
+ * Pre-shared keys are not normalized, because doing so on only one side would lock out a working member.
+ * They lose only their trailing line endings, and suspicious bytes are reported as CONFIG_ODD. */
 #ifndef BASE_CONF_SAVED_TEXT_H
 #define BASE_CONF_SAVED_TEXT_H
 

@@ -1,5 +1,10 @@
 /* removals.h - removed branches, from REMOVALS_LEVEL on. A removal is a row of BAR_ALL_GROUPS whose identity
- * is in lower case. An operator can end it, or exempt single groups from it. */
+ * is in lower case. An operator can end it, or exempt single groups from it.
+ *
+ * Removals are outside the policy, because a credential outlives its router and a rollback could admit it
+ * again. One bar for each group would miss later groups. The address is covered too, or a router with a
+ * shared key could return under another branch's name. A row is reserved for every member and branch, so a
+ * full table refuses additions and never a removal. */
 #ifndef CLUSTER_ACCESS_REMOVALS_H
 #define CLUSTER_ACCESS_REMOVALS_H
 

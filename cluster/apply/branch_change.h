@@ -1,5 +1,9 @@
 /* branch_change.h - adds, replaces and removes branches. All edits of a command are checked before any is
- * applied, so that it takes effect completely or not at all. */
+ * applied, so that it takes effect completely or not at all.
+ *
+ * Branches are outside the policy, so that a rollback cannot readmit one. Admission falls back to the
+ * member lists, so removing a branch must also bar it. Groups are not stored by name, or a rename would
+ * evict them. */
 #ifndef CLUSTER_APPLY_BRANCH_CHANGE_H
 #define CLUSTER_APPLY_BRANCH_CHANGE_H
 

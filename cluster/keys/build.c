@@ -1,3 +1,11 @@
+/* build.c - builds the draft of a rekey.
+ *
+ * Its command carries the finished datagram, so that a new primary can continue with the same bytes. All
+ * members get the same datagram, because one for each would multiply the signing time and the log entry. A
+ * unicast SAK therefore has the destination 0.0.0.0, as an address, since a member may reject a subnet.
+ *
+ * A rekey uses the transport of the KEK that encrypts it, where members are still listening. A change of
+ * transport therefore needs a new KEK. */
 #include "cluster/keys/build.h"
 
 #include <stdlib.h>

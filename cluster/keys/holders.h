@@ -7,7 +7,11 @@
  *   - the former members: entries that were dropped, or overwritten with another credential or address.
  *
  * Where this record may be incomplete, the holders are unknown. The next withdrawal (any change that may end
- * a party's access) or the next KEK renewal then resets the group, which makes them known again. */
+ * a party's access) or the next KEK renewal then resets the group, which makes them known again.
+ *
+ * In a group that has never replaced its keys, a member that reports an unrecorded TEK also makes the holders
+ * unknown. A member may still accept a TEK that the group itself deleted, so with default timers its report
+ * has this effect only from 85 s after the last rekey and 70 s after its registration. */
 #ifndef CLUSTER_KEYS_HOLDERS_H
 #define CLUSTER_KEYS_HOLDERS_H
 

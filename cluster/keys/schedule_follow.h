@@ -2,7 +2,11 @@
  *
  * Each upstream TEK is distributed as soon as it is committed, and a policy change travels with the next one.
  * The KEK is local and is renewed as usual. A group reset replaces only the KEK. It waits for a live TEK, for
- * upstream TEKs that are due, and for the previous reset. */
+ * upstream TEKs that are due, and for the previous reset.
+ *
+ * There is no local runway, which a minority would activate while upstream is still running. A deleted key
+ * stays until local members have switched. During a reset, keys are distributed one at a time, because a
+ * member with two pending keys would send with the first before the others had it. */
 #ifndef CLUSTER_KEYS_SCHEDULE_FOLLOW_H
 #define CLUSTER_KEYS_SCHEDULE_FOLLOW_H
 

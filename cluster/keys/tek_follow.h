@@ -1,5 +1,5 @@
-/* tek_follow.h - the upstream TEKs of a group that follows key servers outside the cluster
- * (docs/design/decisions/0027-upstream-keys.md). The cluster registers with those upstream servers as a
+/* tek_follow.h - the upstream TEKs of a group that follows key servers outside the cluster.
+ * The cluster registers with those upstream servers as a
  * member, and passes their TEKs on to its own members. These invariants hold while a group follows:
  *
  *   U1  No locally generated TEK is committed.

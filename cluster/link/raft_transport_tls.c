@@ -1,3 +1,13 @@
+/* raft_transport_tls.c - the TLS contexts of the cluster port.
+ *
+ * Validity dates are not checked. Renewal needs a quorum, so a cluster that was switched off for too long
+ * could never start. Expiry would add nothing: whatever reveals an old private key also reveals the CA's
+ * key.
+ *
+ * A server that was removed while offline must be able to authenticate that news, because anybody can
+ * cause a failed handshake. It is therefore shown a certificate from a retired CA that it still trusts.
+ * Retired CAs enter no trust store. Cross-certification is not possible, because released versions accept
+ * no chains. */
 #include "cluster/link/raft_transport_tls.h"
 
 #include <openssl/err.h>
@@ -68,7 +78,7 @@ static err_t trust(SSL_CTX *context, const struct cert *const *cas, size_t ca_co
         if (X509_STORE_add_cert(store, cas[i]->x509) != 1)
             return E_NO_MEMORY;
     }
-    /* The node table decides which certificate is valid, so that a cluster can restart at any date (decision 0004). */
+    /* The node table decides which certificate is valid, so that a cluster can restart at any date. */
     X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_X509_STRICT | X509_V_FLAG_NO_CHECK_TIME);
     return E_OK;
 }

@@ -1,4 +1,8 @@
-/* path_plan.h - what a key server tells one member to probe, and what it stores of the member's observations. Pure. */
+/* path_plan.h - what a key server tells one member to probe, and what it stores of the member's observations. Pure.
+ *
+ * A site that is down keeps its place in the ring, because its neighbours hold the evidence. Once it is
+ * also overdue, stopped or failed, they probe each other too. A site between two faulty ones gets a third
+ * neighbour, which shows whether it is at fault itself. */
 #ifndef CLUSTER_PATHS_PATH_PLAN_H
 #define CLUSTER_PATHS_PATH_PLAN_H
 

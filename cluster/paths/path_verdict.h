@@ -1,4 +1,8 @@
-/* path_verdict.h - judges the paths and sites of a map while it is being built. */
+/* path_verdict.h - judges the paths and sites of a map while it is being built.
+ *
+ * Missing probes are only a suspicion, because the sender may have restarted. The servers first wake the
+ * sender, which sends a burst, and then the receiver, which reports whether the fault persists. They
+ * remember whether a path has worked, so an agent's restart changes no verdict. */
 #ifndef CLUSTER_PATHS_PATH_VERDICT_H
 #define CLUSTER_PATHS_PATH_VERDICT_H
 

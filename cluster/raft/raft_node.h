@@ -1,5 +1,5 @@
 /* raft_node.h - one Raft server without clock, disk or network: events in, updates out. The only module that
- * knows libraft (its raft_step core, 0.22.1; see docs/design/decisions/0008).
+ * knows libraft (its raft_step core, 0.22.1; see raft_node_version.h).
  *
  * The caller, after every event:
  *   1. term_changed: makes term and vote durable before anything else of this update and of later ones.

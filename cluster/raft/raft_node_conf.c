@@ -1,6 +1,6 @@
 /* raft_node_conf.c - which configuration counts, by the log alone. libraft notes the index of a change in its own way and errs (a change behind a
  * command in one message; two changes before the first is known to be committed; one that it found at its start): a follower could then keep a
- * server list that was never committed, or refuse every later change. docs/design/decisions/0008. */
+ * server list that was never committed, or refuse every later change. */
 #include <string.h>
 
 #include "cluster/raft/raft_node_internal.h"

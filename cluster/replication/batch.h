@@ -5,7 +5,10 @@
  *   padding        zeros, up to a multiple of BATCH_ALIGN
  *
  * The origin says which server proposed the command. It is the byte BATCH_ORIGIN_LEADER, or the byte
- * BATCH_ORIGIN_FORWARDED followed by the follower's node ID and its u64 request number (forwarding.h). */
+ * BATCH_ORIGIN_FORWARDED followed by the follower's node ID and its u64 request number (forwarding.h).
+ *
+ * There is no batching timer, which would only delay an idle cluster: entries that are created during one
+ * disk write share the next. */
 #ifndef CLUSTER_REPLICATION_BATCH_H
 #define CLUSTER_REPLICATION_BATCH_H
 

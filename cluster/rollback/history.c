@@ -1,3 +1,7 @@
+/* history.c - decides whether a new leader must suspect a rollback.
+ *
+ * A 0.4.0 server counts as intact if it already has a leader's time when it connects. A 0.4.0 leader makes
+ * no check, so an upgraded follower proposes the command. Sender IDs assigned before then are unprotected. */
 #include "cluster/rollback/history.h"
 
 #include "base/event.h"

@@ -1,3 +1,10 @@
+/* enrol_server.c - answers enrolment requests, so that a branch needs neither a PKI nor a pinned
+ * certificate.
+ *
+ * The new key is committed before it is sent, and retries of the first request get the same key. An
+ * existing key stays valid until the token is used. Main mode selects a pre-shared key by source address,
+ * so members behind NAT cannot enrol. Each server replicates its member-facing endpoint, so any can supply
+ * the whole list. */
 #include "cluster/services/enrol_server.h"
 
 #include <string.h>

@@ -1,3 +1,7 @@
+/* leadership.c - failover, handovers and step-downs.
+ *
+ * A closed connection to the leader starts a failover at once. Followers forget the leader, or they would
+ * reject each other's pre-votes for an election timeout, and then campaign in order of priority. */
 #include "cluster/services/leadership.h"
 
 #include <string.h>

@@ -1,3 +1,12 @@
+/* membership.c - keeps the node table and Raft's configuration consistent.
+ *
+ * The two cannot change in one log entry, and a voter without a row would be disconnected but still
+ * counted. A server is not demoted to standby before its removal: it could then hold the longest log,
+ * refuse its vote and never stand for election.
+ *
+ * The probe is also a commit in the leader's own term. Without one, this change and an earlier leader's
+ * uncommitted change could have disjoint majorities, which libraft does not check. A voter that fails
+ * after the probe counts as failing after the change. */
 #include "cluster/services/membership.h"
 
 #include <string.h>

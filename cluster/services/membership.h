@@ -1,4 +1,4 @@
-/* membership.h - changes to the set of servers (docs/design/decisions/0056-membership-changes.md).
+/* membership.h - changes to the set of servers.
  *
  * 1. Every voter has a row in the node table, and therefore stays connected. A server gets its row before it
  *    enters Raft's configuration, and loses its row only after a committed configuration has dropped it.

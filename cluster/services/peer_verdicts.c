@@ -1,3 +1,9 @@
+/* peer_verdicts.c - sends and stores verdicts, which affect neither elections nor the choice of the
+ * primary.
+ *
+ * Replicating them would need a quorum and let unauthenticated peers cause writes. Asking during a request
+ * would wait for a server that hangs. A verdict is dated by the clock reading that its heartbeat echoes,
+ * so one that waited in a socket during a pause proves nothing. */
 #include "cluster/services/peer_verdicts.h"
 
 #include <stdio.h>

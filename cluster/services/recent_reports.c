@@ -1,3 +1,8 @@
+/* recent_reports.c - shares report times in memory, and commits them in batches.
+ *
+ * A commit for each report would cost a sync and at least five LMDB pages. Memory alone would forget when
+ * a silent branch was last heard. If all servers crash together, up to a minute of times is lost. Each
+ * entry names the time that it replaces, so a delayed one cannot refresh a newer status. */
 #include "cluster/services/recent_reports.h"
 
 #include <stdlib.h>

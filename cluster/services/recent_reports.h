@@ -3,7 +3,7 @@
  * The server that receives such a report sends its time to the peers with the next heartbeat. Every server keeps
  * it in memory, where the API reads it. The leader commits all of them with each state mark, or sooner for
  * members that report often. A follower commits those that remain after twice that wait, which the leader must
- * have missed. See docs/design/decisions/0062-idle-writes.md. */
+ * have missed. */
 #ifndef CLUSTER_SERVICES_RECENT_REPORTS_H
 #define CLUSTER_SERVICES_RECENT_REPORTS_H
 

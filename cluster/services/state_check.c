@@ -1,3 +1,7 @@
+/* state_check.c - compares the servers' state hashes.
+ *
+ * Members, pre-shared keys and branches enter the hash as running sums, so its cost does not depend on
+ * their number. Memory corruption in such a row is therefore found only when the row is next written. */
 #include "cluster/services/state_check.h"
 
 #include <string.h>

@@ -1,6 +1,7 @@
 /* ks_absence.h - the routers that a group has dropped although they still belong in it, from ABSENCES_LEVEL on.
  * Health reports them however long ago they left. An entry ends when its router registers again, or when an
- * operator withdraws its access (cluster/access/revoke.c). */
+ * operator withdraws its access (cluster/access/revoke.c).
+ * Keeping silent routers in the group instead would delay every reset by its deadline. */
 #ifndef CLUSTER_STATE_KS_ABSENCE_H
 #define CLUSTER_STATE_KS_ABSENCE_H
 

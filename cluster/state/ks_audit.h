@@ -1,5 +1,10 @@
 /* ks_audit.h - appends to the audit log and enforces its retention. storage/audit_chain.h describes the
- * layout. Records exist only as rows, so nothing is archived when commands are applied without a store. */
+ * layout. Records exist only as rows, so nothing is archived when commands are applied without a store.
+ *
+ * Failed requests are cheap to send, so they must not displace real changes. They share the log because a
+ * request is recorded before its outcome is known. They leave no placeholder, since one could also hide a
+ * change. The limits are replicated, or a new server with default settings would truncate the log. A full
+ * log rejects no change, because that would block an emergency revocation. */
 #ifndef CLUSTER_STATE_KS_AUDIT_H
 #define CLUSTER_STATE_KS_AUDIT_H
 

@@ -1,5 +1,9 @@
 /* ks_ca.h - the cluster CA, which certifies the key servers. A rotation of its key has two phases, each of
- * which ends when all servers have confirmed it (docs/design/decisions/0004-peers-by-certificate.md). */
+ * which ends when all servers have confirmed it.
+ *
+ * Each server first trusts the next CA and then obtains a certificate from it, so any two can connect
+ * after a restart at any point. A scheduled renewal keeps the key and the start date, so it waits for no
+ * server and is harmless if a wrong clock triggers it. */
 #ifndef CLUSTER_STATE_KS_CA_H
 #define CLUSTER_STATE_KS_CA_H
 

@@ -1,3 +1,8 @@
+/* policy_build.c - builds the one list that the guard, both backends and "trace" translate.
+ *
+ * Each exemption names an endpoint. Exempting the IKE ports everywhere would let any host bypass the ACL
+ * by its source port, and exempting an uplink's address would leave tunnels between uplinks in cleartext.
+ * Fail-close also covers IPv6, which hosts prefer. */
 #include "gm-agent/datapath/policy_build.h"
 
 #include <netinet/icmp6.h>

@@ -2,7 +2,11 @@
  *
  * The event loop takes samples and carries out the effects. An inspection interprets the firewall and the router's
  * settings, and its findings suggest faults. The guard's meter then shows whether traffic passes nevertheless.
- * Pure: no clock, no I/O, no allocation. */
+ * Pure: no clock, no I/O, no allocation.
+ *
+ * "unprotected" is disproved by a decrypted packet that is forwarded into the site, or by a protected
+ * tunnel packet. "router-blocks" is disproved by protected traffic that is forwarded both ways. Evidence
+ * is needed again after a restart, and after a change of the firewall's rules, the ACL or the findings. */
 #ifndef GM_AGENT_HEALTH_HOST_HEALTH_H
 #define GM_AGENT_HEALTH_HOST_HEALTH_H
 

@@ -2,7 +2,11 @@
  *
  * Anybody can send packets that the member rejects, so they alone are no fault. Traffic without any replies may be
  * intended, so it leaves the state unknown. Packets that the router drops on their way out are a fault, and so is
- * the combination: the member sends ESP, and rejects everything that comes back. */
+ * the combination: the member sends ESP, and rejects everything that comes back.
+ *
+ * The counters are sampled 16 times per report interval. Unanswered or dropped packets affect the state if
+ * they appear in three consecutive samples, or in five with gaps of at most 1.5 intervals. The kernel's
+ * IPsec error counters raise no alarm, because they include other tunnels. */
 #ifndef GM_AGENT_HEALTH_TRAFFIC_H
 #define GM_AGENT_HEALTH_TRAFFIC_H
 

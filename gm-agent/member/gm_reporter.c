@@ -1,3 +1,7 @@
+/* gm_reporter.c - status reports, which tell a member whether it has missed a rekey.
+ *
+ * Neither RFC 6407 nor dead peer detection can ask that. Registering on suspicion would consume sender IDs
+ * and could be provoked by forged packets, so an unauthenticated hint causes only a report. */
 #include "gm-agent/member/gm_reporter.h"
 
 #include <stdio.h>

@@ -1,4 +1,7 @@
-/* router_site.h - describes the router's site for the key servers. Pure. */
+/* router_site.h - describes the router's site for the key servers. Pure.
+ *
+ * The probe address is the primary one on the largest protected LAN that is up, or the lowest of several,
+ * so that a site's routers choose the same LAN. Without one, it is a protected loopback or uplink address. */
 #ifndef GM_AGENT_ROUTER_ROUTER_SITE_H
 #define GM_AGENT_ROUTER_ROUTER_SITE_H
 

@@ -1,3 +1,8 @@
+/* election.c - elects the peer that generates a group's keys.
+ *
+ * An unreachable primary is followed through a peer, or one failed link among three sites would produce
+ * two primaries. A primary times out from its last claim to the role, because timing from any message
+ * would permit a ring of secondaries that follow each other. */
 #include "proto/coop/election.h"
 
 #include <string.h>

@@ -1,5 +1,8 @@
 /* parts.h - an announcement cut into parts, one a datagram, and put together again.
- * Whoever sends parts has proven itself by its phase-1 SA; that it cannot fill the memory all the same is what the bounds are for. */
+ * Whoever sends parts has proven itself by its phase-1 SA; that it cannot fill the memory all the same is what the bounds are for.
+ *
+ * A long announcement is retransmitted unchanged, because on a lossy path a new one would rarely arrive
+ * whole. */
 #ifndef PROTO_COOP_PARTS_H
 #define PROTO_COOP_PARTS_H
 

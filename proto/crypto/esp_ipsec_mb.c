@@ -1,5 +1,6 @@
 /* esp_ipsec_mb.c - the ESP engine that uses Intel's multi-buffer library. The library is large and exists only for
- * x86-64, so only its header is needed to build, and it is loaded at run time if it is installed. */
+ * x86-64, so only its header is needed to build, and it is loaded at run time if it is installed.
+ * AES-CBC encryption and HMAC are serial within a packet, so the library gains by interleaving a batch. */
 #include "proto/crypto/esp_engine.h"
 
 #ifdef QUORATE_IPSEC_MB

@@ -1,3 +1,7 @@
+/* esp_stamp.c - encrypts and decrypts the stamp, which unlike a timestamp in the padding costs no MTU.
+ *
+ * The block holds a random sender number (4 bytes), the ESP sequence number (4) and the pseudotime in
+ * microseconds (8), all big-endian. Its AES-256 key is HMAC-SHA-256(integrity key, "Quorate ESP stamp"). */
 #include "proto/crypto/esp_stamp.h"
 
 #include <stdlib.h>

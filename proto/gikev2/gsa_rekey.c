@@ -1,3 +1,7 @@
+/* gsa_rekey.c - encodes and decodes GSA_REKEY.
+ *
+ * The Rekey SA is derived from the GDOI KEK, so the key schedule needs no G-IKEv2 state. A GDOI member can
+ * compute its keys, but already has the TEKs that they protect, and cannot sign. */
 #include "proto/gikev2/gsa_rekey.h"
 
 #include <stdlib.h>

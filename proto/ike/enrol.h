@@ -10,7 +10,7 @@
  * The answer is sealed with AES-256-GCM under HMAC-SHA-256(token key, DH secret | request's HMAC): who reads
  * the token later and has recorded the exchange still learns nothing, and who has no token can neither ask
  * nor answer. The cluster keeps a derived key, wrapped, and cannot show the token again. See
- * docs/design/decisions/0010.
+ * cluster/services/enrol_server.c.
  *
  *   request:  "QRTE" | version u16 | 1 | token id 16 | nonce 16 | address u8-len | DH value 64 | HMAC 32
  *   answer:   "QRTE" | version u16 | 2 | DH value 64 | sealed: PSK u8-len | group's name u8-len |

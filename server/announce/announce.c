@@ -1,4 +1,9 @@
-/* announce.c - the elections of all groups that have peers outside the cluster, driven by the primary. */
+/* announce.c - the elections of all groups that have peers outside the cluster, driven by the primary.
+ *
+ * Peers share TEKs and the runway, so that separated clusters renew to the same keys. They share no KEK or
+ * signing key, so no private key is transmitted. Keys enter through the upstream commands, which gives one
+ * validation path. Only local bars are announced, so a merge is a union and needs no common clock. The
+ * peer list is replicated, because a new primary's file may have no groups. */
 #include <stdlib.h>
 #include <string.h>
 

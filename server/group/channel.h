@@ -2,7 +2,10 @@
  * multicast, that server sends them each committed key over it, and records their acknowledgements.
  *
  * A channel belongs to one registration. It carries keys only while that registration is the member's current
- * one in the replicated state, so an eviction at any server takes effect here at the same log index. */
+ * one in the replicated state, so an eviction at any server takes effect here at the same log index.
+ *
+ * IKE SAs are not replicated, because their counters would need a commit before every datagram. When a
+ * server crashes, its members must therefore register again. */
 #ifndef SERVER_GROUP_CHANNEL_H
 #define SERVER_GROUP_CHANNEL_H
 

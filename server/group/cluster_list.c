@@ -1,3 +1,7 @@
+/* cluster_list.c - distributes the list of servers.
+ *
+ * A rekey does not carry it, because that would also reach third-party routers and wait for a key
+ * replacement. The list of a server without quorum may be outdated, so agents only add its servers. */
 #include "server/group/cluster_list.h"
 
 #include <string.h>

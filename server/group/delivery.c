@@ -1,3 +1,9 @@
+/* delivery.c - the rounds and passes of one rekey.
+ *
+ * All multicast rounds are sent, because part of the distribution tree may be down. A missed multicast
+ * rekey never counts towards dropping a member, or the restart of one WAN router could drop many. The
+ * extra copy after a registration is also multicast, because third-party members might discard a unicast
+ * one. */
 #include "server/group/delivery.h"
 
 #include <stdlib.h>

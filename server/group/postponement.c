@@ -2,7 +2,9 @@
  * members that cannot register again (docs/design/decisions/0055-key-holders.md).
  *
  * The only evidence is what key servers report about themselves. Anybody can cause failed registrations or
- * make a server unreachable, so neither delays a reset that excludes a known credential. */
+ * make a server unreachable, so neither delays a reset that excludes a known credential.
+ * Nor does a member's own report, with which a stolen router could delay the reset that ends its access.
+ * An absent server's last report counts for ten minutes, which allows for a reboot. */
 #include <string.h>
 #include <strings.h>
 

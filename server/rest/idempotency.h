@@ -1,5 +1,9 @@
 /* idempotency.h - a request repeated with the same Idempotency-Key gets the first response, from any key
- * server. Responses are replicated encrypted, because they can contain tokens. */
+ * server. Responses are replicated encrypted, because they can contain tokens.
+ *
+ * The key is checked in apply, because only the log orders concurrent retries. Requests are stored as an
+ * HMAC under the data key, since a plain digest would allow guessing a pre-shared key in the body. Failed
+ * requests are forgotten, so that they can be retried. */
 #ifndef SERVER_REST_IDEMPOTENCY_H
 #define SERVER_REST_IDEMPOTENCY_H
 

@@ -1,3 +1,8 @@
+/* follow.c - follows external key servers by GDOI registration, because Cisco's COOP is undocumented.
+ *
+ * Periodic checks are full registrations, since a lost rekey leaves no trace. Following does not resume
+ * automatically once the cluster generates keys, or a link repair would change keys without an operator's
+ * decision. AES-GCM cannot be followed, because only upstream can allocate unique sender IDs (RFC 6054 4). */
 #include "server/upstream/follow.h"
 
 #include <stdio.h>

@@ -2,7 +2,11 @@
  *
  * A packet that the policy protects may leave only encrypted, towards a local network, or through one of the
  * agent's own devices. Otherwise it is dropped and counted. An interface that the guard does not know is
- * treated as an uplink, so the table stays safe without an agent. guard_rules.h describes the rules. */
+ * treated as an uplink, so the table stays safe without an agent. guard_rules.h describes the rules.
+ *
+ * The guard uses the postrouting hook, because netdev egress would miss an interface that appears while no
+ * agent runs. It does not require connection tracking, which slows down every packet. A route without a
+ * gateway is not necessarily local, since default routes over PPP and cellular links have none. */
 #ifndef GM_AGENT_DATAPATH_GUARD_GUARD_H
 #define GM_AGENT_DATAPATH_GUARD_GUARD_H
 

@@ -1,6 +1,7 @@
 /* guard_backup.h - a copy of the guard's rules that no other program can change.
  *
- * It decides only while a firewall reload has deleted the guard's table. The kernel deletes it when the agent exits. */
+ * It decides only while a firewall reload has deleted the guard's table. The kernel deletes it when the agent exits.
+ * It therefore cannot replace that table, which must outlive a killed agent. */
 #ifndef GM_AGENT_DATAPATH_GUARD_GUARD_BACKUP_H
 #define GM_AGENT_DATAPATH_GUARD_GUARD_BACKUP_H
 

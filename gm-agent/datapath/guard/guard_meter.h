@@ -1,7 +1,11 @@
 /* guard_meter.h - a table that counts the protected packets that have passed the router's firewall.
  *
  * The backends' counters include the router's own traffic, and packets that the firewall drops afterwards.
- * This table drops nothing. Its hooks cost time, so it exists only while the health check needs its evidence. */
+ * This table drops nothing. Its hooks cost time, so it exists only while the health check needs its evidence.
+ *
+ * Evidence applies to the whole router, so one working LAN overrules a finding about another. Any ESP
+ * counts on a host without a LAN, with an ACL of only tunnels, and on a kernel that cannot have the backup
+ * table. */
 #ifndef GM_AGENT_DATAPATH_GUARD_GUARD_METER_H
 #define GM_AGENT_DATAPATH_GUARD_GUARD_METER_H
 

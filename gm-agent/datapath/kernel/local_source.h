@@ -8,7 +8,12 @@
  * The rules move as a block to precede any *rival*: another program's rule that can send such a lookup to an uplink.
  * "ip rule delete" removes the first rule that has the given selectors, so no rule of the block names another
  * program's table. Routes in the block's own table leave that table's LAN networks to the later rules instead.
- * Any routing rule slows down forwarding, so own_source = "routes" installs none (decisions/0028). */
+ * Any routing rule slows down forwarding, so own_source = "routes" installs none.
+ *
+ * Rules are the default, because a route with a LAN source vanishes when a link flaps, and loses to a more
+ * specific one. Their cost is the kernel's source validation. accept_local would skip it, but admits
+ * packets that spoof the router's addresses. Routing through the agent's device would break firewalls that
+ * match on the uplink. */
 #ifndef GM_AGENT_DATAPATH_KERNEL_LOCAL_SOURCE_H
 #define GM_AGENT_DATAPATH_KERNEL_LOCAL_SOURCE_H
 

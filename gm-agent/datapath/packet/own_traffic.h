@@ -1,7 +1,7 @@
 /* own_traffic.h - how the rule list applies to the router's own traffic. Pure.
  *
  * A socket without an address is treated as if it had a LAN address. Routing should give it one. A packet that
- * has an uplink's address instead *escapes* the ACL, and the guard drops it (decision 0028). */
+ * has an uplink's address instead *escapes* the ACL, and the guard drops it (kernel/local_source.h). */
 #ifndef GM_AGENT_DATAPATH_PACKET_OWN_TRAFFIC_H
 #define GM_AGENT_DATAPATH_PACKET_OWN_TRAFFIC_H
 

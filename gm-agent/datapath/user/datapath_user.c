@@ -1,4 +1,12 @@
-/* datapath_user.c - the user back end: TUN on one side, raw ESP on the other, esp_path between them. */
+/* datapath_user.c - the user back end: TUN on one side, raw ESP on the other, esp_path between them.
+ *
+ * The kernel's cost per packet exceeds that of encryption, so the TUN device exchanges up to 64 kB at a
+ * time (segment.h, coalesce.h). These alternatives were rejected:
+ *   - io_uring is slower than sendmmsg (tests/bench/io_bench.c), and Docker's seccomp profile blocks it.
+ *   - Packet rings and AF_XDP bypass the host's firewall and routing.
+ *   - ESP in UDP could be segmented by the kernel, but routers and the xfrm backend would not understand
+ *     it.
+ *   - A separate sending thread gains little throughput, and nearly doubles the delay of other flows. */
 #include <errno.h>
 #include <netinet/in.h>
 #include <stdio.h>

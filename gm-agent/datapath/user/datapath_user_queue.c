@@ -1,4 +1,11 @@
-/* datapath_user_queue.c - handles the packets that the rules of queue_table.h pass to the agent. */
+/* datapath_user_queue.c - handles the packets that the rules of queue_table.h pass to the agent.
+ *
+ * Routing rules remain the common path: deciding everything after routing is not clearly faster, and would
+ * cut off a branch whose firewall allows only the TUN device or masquerades on the uplink.
+ *
+ * The kernel refuses a verdict that changes a tracked packet's protocol, so the packet is dropped and its
+ * ESP is sent through a raw socket. A dropped packet does not confirm its connection, so the agent creates
+ * that entry, with its NAT. Such TCP connections have no window checks and no helper. */
 #include <string.h>
 #include <sys/uio.h>
 

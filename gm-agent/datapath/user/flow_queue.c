@@ -1,6 +1,10 @@
 /* flow_queue.c - differs from RFC 8290 so that a call also goes first among hundreds of flows. Flow IDs are looked up
  * exactly. A flow that has run empty goes first whenever it has credit left, and not only when it is new; it still
- * gets more credit only once per round. */
+ * gets more credit only once per round.
+ *
+ * The agent reads ahead into this queue because the kernel's are first in, first out, and no backlog forms
+ * in a queueing discipline on a TUN device. CoDel's target and interval are three times its defaults, with
+ * which TCP used only three quarters of a processor's varying capacity. */
 #include "gm-agent/datapath/user/flow_queue.h"
 
 #include <assert.h>

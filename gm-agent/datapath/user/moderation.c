@@ -1,4 +1,8 @@
-/* moderation.c - an epoll instance that watches either the socket or a timer. */
+/* moderation.c - an epoll instance that watches either the socket or a timer.
+ *
+ * A receiver that keeps up finds few packets per wakeup, so it coalesces little and the host sends many
+ * ACKs. The price is a delay of MODERATION_US for other flows on the socket. A longer delay gains little
+ * more. */
 #include "gm-agent/datapath/user/moderation.h"
 
 #include <errno.h>

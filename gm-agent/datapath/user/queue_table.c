@@ -1,4 +1,7 @@
-/* queue_table.c - builds and installs the rules of queue_table.h. */
+/* queue_table.c - builds and installs the rules of queue_table.h.
+ *
+ * Its name ends in a space, which nft(8) ignores when it reads a saved ruleset. That ruleset would
+ * otherwise fail to load while the agent owns the table. */
 #include "gm-agent/datapath/user/queue_table.h"
 
 #include <arpa/inet.h>

@@ -33,7 +33,7 @@ static void rule_redirect(struct nft_batch *b, const struct xfrm_site *site, con
 }
 
 /* Only the first fragment has an SPI. This rule changes no packet, but its presence makes the kernel
- * reassemble fragments (docs/design/decisions/0013-fragments-without-tracking.md). */
+ * reassemble fragments. */
 static void rule_defrag(struct nft_batch *b, const struct xfrm_site *site)
 {
     const uint32_t invalid = STATE_INVALID, none = 0;

@@ -1,4 +1,7 @@
-/* nft_ruleset_in.h - the rules of nft_ruleset.h for inbound ESP and decrypted packets. Pure. */
+/* nft_ruleset_in.h - the rules of nft_ruleset.h for inbound ESP and decrypted packets. Pure.
+ *
+ * An unreached tproxy rule enables reassembly. A "ct state" rule is only the fallback, because it tracks
+ * every connection in the network namespace. */
 #ifndef GM_AGENT_DATAPATH_XFRM_NFT_RULESET_IN_H
 #define GM_AGENT_DATAPATH_XFRM_NFT_RULESET_IN_H
 

@@ -3,7 +3,10 @@
  * The priority and the mark survive encryption, so together they form a 64-bit key. There are two methods:
  *
  *   inline  The key is the address pair itself. This needs IPv4 unicast whose priority and mark are zero.
- *   mapped  The key is a hash. The map "pairs" holds a record with the addresses, priority and mark. */
+ *   mapped  The key is a hash. The map "pairs" holds a record with the addresses, priority and mark.
+ *
+ * Multicast is restored in postrouting. A netdev egress chain would slow down every packet, and would name
+ * an interface, so a saved ruleset would fail to load at boot while that interface is missing. */
 #include "gm-agent/datapath/xfrm/nft_ruleset_out.h"
 
 #include <arpa/inet.h>

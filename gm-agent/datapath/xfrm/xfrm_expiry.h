@@ -1,5 +1,6 @@
 /* xfrm_expiry.h - limits how long SAs outlive an agent that hands over, since the next one may never start.
- * The original lifetime is kept in the SA's soft limit, so no file is needed to restore it. */
+ * The original lifetime is kept in the SA's soft limit, so no file is needed to restore it.
+ * Every stop of the service is a handover, because systemd does not say whether it is part of a restart. */
 #ifndef GM_AGENT_DATAPATH_XFRM_XFRM_EXPIRY_H
 #define GM_AGENT_DATAPATH_XFRM_XFRM_EXPIRY_H
 

@@ -1,5 +1,5 @@
 /* xfrm_plan.h - the SAs and policies that the kernel must have for a rule list and its keys, and the changes
- * that install them. docs/design/data-path.md#the-xfrm-backend gives the reasons for this layout.
+ * that install them. docs/design/data-path.md#the-xfrm-backend and xfrm_policies.h give the reasons.
  *
  * For each address family that the ACL protects:
  *   inbound SA   one per key, to a local address to which nftables redirects ESP with a known SPI

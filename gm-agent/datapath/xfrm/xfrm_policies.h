@@ -1,4 +1,8 @@
-/* xfrm_policies.h - installs the plan's XFRM policies. Each function needs a current kernel snapshot. */
+/* xfrm_policies.h - installs the plan's XFRM policies. Each function needs a current kernel snapshot.
+ *
+ * Policies name the SPI, because the kernel would otherwise select an SA by the wall clock. OUT policies
+ * are bound to uplinks, since a global one would encrypt packets for the LAN again. IN and FWD policies
+ * also accept cleartext, or they would block traffic between LANs. */
 #ifndef GM_AGENT_DATAPATH_XFRM_XFRM_POLICIES_H
 #define GM_AGENT_DATAPATH_XFRM_XFRM_POLICIES_H
 

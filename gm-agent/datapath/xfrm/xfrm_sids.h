@@ -2,7 +2,8 @@
  *
  * The kernel chooses the IV, so the SA is added and probed repeatedly until it matches (xfrm_probe.h). The
  * probes arrive on a TUN interface that exists only while the agent runs. The search blocks the event loop for
- * about 0.1 s with 8-bit IDs and 1 s with 12-bit IDs, while the kernel still encrypts with the previous SA. */
+ * about 0.1 s with 8-bit IDs and 1 s with 12-bit IDs, while the kernel still encrypts with the previous SA.
+ * With 16-bit IDs it would take about 15 s, so they are rejected. */
 #ifndef GM_AGENT_DATAPATH_XFRM_XFRM_SIDS_H
 #define GM_AGENT_DATAPATH_XFRM_XFRM_SIDS_H
 

@@ -1,3 +1,4 @@
+/* secret_test.c - secrets are wiped after use. */
 #include "base/secret.h"
 
 #include <string.h>

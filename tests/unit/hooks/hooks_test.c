@@ -1,3 +1,4 @@
+/* hooks_test.c - hooks run for matching messages, and log text cannot inject commands. */
 #include "tools/hooks/hooks.h"
 
 #include <stdio.h>

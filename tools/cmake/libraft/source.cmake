@@ -1,4 +1,4 @@
-# The pinned libraft release and its download. The driver in cluster/raft works with one version only (docs/design/decisions/0008).
+# The pinned libraft release and its download. The driver in cluster/raft works with one version only (raft_node_version.h).
 set(QUORATE_RAFT_VERSION 0.22.1)
 set(raft_sha256 7e45b6f24f3671c9bfd5b146814493f87cb2e560712bd469c1f5969a4b94291a)
 set(raft_url https://github.com/cowsql/raft/archive/refs/tags/v${QUORATE_RAFT_VERSION}.tar.gz)

@@ -1,4 +1,7 @@
-/* run.c - one seed: the first cluster, its group and members, and one or two scenarios. */
+/* run.c - one seed: the first cluster, its group and members, and one or two scenarios.
+ *
+ * The simulator replaces TLS, the HTTP server and the packet path, so it cannot test a rotation of the
+ * cluster CA. All servers and members run the current code. */
 #include <string.h>
 
 #include "cluster/cluster_admin.h"

@@ -1,4 +1,5 @@
-/* run.c - one seed: a cluster, its group and members, and one or two outages. */
+/* run.c - one seed: a cluster, its group and members, and one or two outages.
+ * Simulated clocks do not drift, and an agent's restart takes no time. */
 #include <string.h>
 
 #include "server/rest/rest.h"

@@ -1,4 +1,4 @@
-/* The leader's membership decisions in random clusters of up to five servers, compared with decision 0056.
+/* The leader's membership decisions in random clusters of up to five servers, compared with membership.h.
  *
  * The Raft cores are real (raft/raft_trio.h), and server 0 leads. The test takes the place of the driver, so it
  * controls what happens between two steps. The linker redirects the leader's I/O to the __wrap_ functions. */

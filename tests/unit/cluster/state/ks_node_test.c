@@ -1,4 +1,5 @@
-/* The table of key servers, and join tokens. */
+/* The table of key servers, and join tokens.
+ * Revoked means out: removing a server also revokes the unused tokens. */
 #include "cluster/state/ks_node.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 

@@ -117,7 +117,7 @@ static void the_stored_acl_applies_unless_receive_only(void **state)
         decides(local_source_rules(&way, with_rules(&wanted), rules), "lo", "0.0.0.0", "10.9.0.1", true));
 }
 
-/* Each rule of it, whichever, would slow down all packets (docs/design/decisions/0028). */
+/* Each rule of it, whichever, would slow down all packets (local_source.h). */
 static void where_routes_name_the_source_there_is_no_rule(void **state)
 {
     (void)state;
