@@ -238,7 +238,7 @@ upgrade_to() { # VERSION
     check "the cluster is healthy" netlab_wait 20 is_healthy
 }
 scenario_upgrade() {
-    require "0.4.0 installs as its guide says" install_chart "$(git -C "$root" show $released:docs/install/kubernetes.md > "$dir/old/kubernetes.md" &&
+    require "0.4.0 installs as its guide says" install_chart "$(git -C "$root" show $released:docs/how-to/kubernetes.md > "$dir/old/kubernetes.md" &&
         guide_commands "$(realpath --relative-to "$root/docs" "$dir/old/kubernetes.md")" Install | sed "s| deploy/helm| $dir/old/deploy/helm|")"
     require "all pods become ready" pods_ready
     set_up_group /lifetime_s/d
