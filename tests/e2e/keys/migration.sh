@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Follows docs/cisco/import-ios.md and migrate-from-cisco.md under traffic: import, follow, move, lead, change algorithms.
+# Follows docs/cisco/import-ios.md and migrate.md under traffic: import, follow, move, lead, change algorithms.
 # ks1 is Quorate, and ksd also plays the old key server, ks2. Sites 1 and 2 run gm-agent; sites 3 and 4 are simulated routers
 # (tests/lib/ios_member.c). Sites 1 and 3 start on the old server. Only the TEK lifetime is shortened, so the script mostly waits.
 set -u
