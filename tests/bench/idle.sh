@@ -6,6 +6,10 @@
 #   tests/bench/idle.sh churn [MINUTES]            memory under accelerated churn; default: 60
 # QUORATE_BASELINE may name a directory with the ksd and ksctl of another optimized build (see compare.sh). That build then runs at the
 # same time, and ratios are printed. Asserts nothing about time. Needs root, loop devices, and 10 GB of memory per build for 100,000 agents.
+# Writes are the sectors written to a follower's own ext4 device, including the journal. Memory, CPU time and traffic are those of the first
+# server. Daily rates are extrapolated from one window without a snapshot; the manual's estimate adds hourly rekeys, and 12 bytes per report
+# for snapshots. A report_interval_s below 180 causes more commits. A server that locks its memory needs Linux 5.18 to return it. The
+# manual's figures for "writes" come from a busy machine.
 set -eu
 cd "$(dirname "$(readlink -f "$0")")/../.."
 part=${1:?writes, paths, refusal or churn}

@@ -12,6 +12,8 @@
 #   paced    one TCP stream at 300 Mbit/s
 #   wan      four TCP streams with a round trip of 50 ms, for three times the duration
 # All namespaces share this machine's cores. CPU time is that of both daemons, including the kernel's work in their system calls.
+# The WAN's MTU is 1,500 bytes. One stream is limited by the sending agent's thread, whereas wireguard-go uses all cores, so the ratios
+# depend on the processor. This wireguard-go needs about 10% more CPU time than version 0.0.20250522.
 set -u
 baseline=${QUORATE_BASELINE:+$(realpath "$QUORATE_BASELINE")}
 cd "$(dirname "$(readlink -f "$0")")/../.." || exit

@@ -3,6 +3,7 @@
 # beside etcd (three members, the same machine, the same run, its own timings and ours), killed, stopped and cut off alike.
 #   tests/torture/failover.sh [RUNS] [FAULTS] [SYSTEMS]     default: 20 "kill stop cut" "quorate etcd"
 # Needs root. etcd comes from Debian's package etcd-server. QUORATE_BIN: the programs (default: the bench preset).
+# Quorate's heartbeat and election timeout are 60 and 300 ms; etcd's defaults are 100 and 1,000 ms.
 set -eu
 cd "$(dirname "$(readlink -f "$0")")/../.."
 runs=${1:-20} faults=${2:-kill stop cut} systems=${3:-quorate etcd}

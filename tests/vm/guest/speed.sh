@@ -2,6 +2,8 @@
 # speed.sh - one TCP stream through the xfrm backend, relative to an ordinary tunnel and to QUORATE_BASELINE, for both address
 # families, with and without GRO. It prints the medians of ROUNDS runs and asserts nothing about time. bench_lab.sh explains the cases.
 # Not run by default: tests/vm/run.sh speed.sh
+# Both sites share one emulated CPU at 500 million instructions per second, and runs differ by up to 6%. An AES round counts as one
+# instruction, there are no SHA instructions, and cache misses and drivers cost nothing, so the rates do not predict real hardware.
 . /suite/sites.sh
 . /suite/bench_lab.sh
 WITH_IPV6=1
