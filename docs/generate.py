@@ -94,20 +94,25 @@ in readable form. `GET /v1/openapi.json` returns the [OpenAPI 3.1 description](.
 
 `{g}` is a group name and `{identity}` is a member identity as shown in the member list, both percent-encoded.
 In a query, `+` means a space, so write a plus sign as `%2B`. In a path, `+` is a plus sign.
-Every GET route also supports HEAD.
+Every GET route also supports HEAD. The OpenAPI description gives each route's parameters, ranges, defaults and side effects:
 
-| Method | Path | Description | Role | ksctl |
-|---|---|---|---|---|"""
+```sh
+curl -s http://127.0.0.1:8480/v1/openapi.json | jq '.paths["/v1/branches"].get'
+```
+
+| Route | Purpose | Role |
+|---|---|---|"""
 
 API_GUIDE = r"""
 ## Access control
 
 - The Role column gives the [role](../monitor/api-access.md) that a route requires. A missing or invalid token returns 401
   (`not-proven`). An insufficient role returns 403 (`role`), with the user's `role` and the required one in `needs`.
+  Setting or deleting a branch's own key, also by removing the branch, requires crypto-officer.
 - The Unix socket (`api.socket`) accepts changes from root and the group `quorate`:
   `curl --unix-socket /run/ksd/ksd.sock -X POST http://localhost/v1/...`.
-- Any local user can read on the loopback port. Changes there require a token, unless `api.loopback_root_writes` (root and
-  the service user) or `api.loopback_writes` (everyone) is true. Other requests return 403 (`socket-only`), with the socket path in `socket`.
+- Any local user can read on the loopback port. Changes there return 403 (`socket-only`) without a token, unless
+  [`api.loopback_root_writes`](man/ksd.conf.md#loopback_root_writes) or `api.loopback_writes` allows them.
 - On loopback, `Host` must be an IP address or `localhost`. `Origin`, if present, must match `Host`. This prevents other
   websites from using the API through a browser.
 
@@ -171,18 +176,9 @@ The header is ignored for `/v1/debug`, `/v1/reload`, `/v1/cluster/init`, `/v1/cl
 The response includes `Location: /v1/operations/{n}`. Any key server can report the progress at that path, even if the
 original server fails.
 
-| `state` | Meaning |
-|---|---|
-| `waiting` | The new keys have not been generated yet. |
-| `telling` | The rekey is being sent to members. |
-| `registering` | Members are re-registering (clear only). |
-| `changing` | Members have the new key and switch to it at `in_use`. |
-| `deleting` | The replaced keys are being deleted. |
-| `done` | The operation is complete. |
-| `gone` | The group was removed. |
-
-`now` describes the state in words. `answered` is how many of the `members` have responded; it is null while only the
-primary has that count.
+`state` is `waiting` (no new keys yet), `telling` (sending the rekey), `registering` (clear only), `changing` (members switch keys at `in_use`),
+`deleting` (the old keys), `done` or `gone` (the group was removed). `answered` is how many of the `members` have responded, or null while only the
+primary knows.
 
 With `If-Match: "57"`, a rekey or clear runs only if the group's `seq` is still 57, and otherwise returns 412 (`changed`).
 Routes other than rekey, clear, policy and branches are not versioned and return 412 for any `If-Match` except `*`.
@@ -198,7 +194,7 @@ These support GET, PUT and DELETE. Sending a GET response back with PUT changes 
 | [Branch](../branches/provisioning.md) | `/v1/branches/{identity}` | With its `ETag` in `If-Match`, or `If-None-Match: *` to create it, 412 |
 
 - A group is returned as a policy with `"partial": true`, which leaves unlisted groups unchanged, also in `PUT /v1/policy`.
-- A group always has an ACL. DELETE resets it to `permit ip any any`.
+- A group always has an ACL. DELETE resets it to `permit ip any any`, which also encrypts routing protocols.
 - Edits of different branches never conflict. `status` is read-only. `secret` is write-only; omit it to keep the key.
 - PUT readmits a removed branch. `POST /v1/branches` does so only with `"readmit": true`, and otherwise lists it in `skipped`. If the
   request has no `readmit` field and only that branch, it is rejected with 422.
@@ -237,10 +233,9 @@ curl --unix-socket /run/ksd/ksd.sock -X PATCH -H 'Content-Type: application/json
 
 | Response field | Meaning |
 |---|---|
-| `revision` | The resulting revision. |
 | `changed` | False for a dry run, or if the policy already matched. |
 | `count`, `changes` | The number of changes, and their descriptions. A long list is truncated. |
-| `findings` | Warnings, such as pre-shared keys under 20 characters, redundant ACL entries or member names that no credential authorizes. |
+| `findings` | Warnings about the input, such as pre-shared keys under 20 characters. |
 | `warnings` | Conditions of the groups that `ksctl status` keeps reporting, such as legacy algorithms, and `protection-lost` for each group in which this change reduces protection. |
 | `coverage` | The effect on traffic; see below. |
 | `members_shut_out` | Registered members that lose their group, member list entry or key. |
@@ -267,9 +262,7 @@ An invalid policy returns 422 (`bad-policy`) with the location in `place`, such 
 Errors are `application/problem+json` (RFC 9457) with `type`, `title`, `status`, `detail` and, where available, the internal
 error name in `error`. Match on `type`; the wording of `title` and `detail` can change.
 
-The HTTP library rejects some malformed requests itself, with a short HTML body and no `Content-Type`: 400 for an invalid
-request line, header or `Content-Length`; 413 for a length beyond 64 bits; 414 or 431 if the URI or headers exceed 16 kB
-(including about 50 bytes of overhead per header); 505 for a version other than HTTP/1. Input that is not HTTP closes the connection.
+Malformed HTTP can instead return 400, 413 or 505 with an HTML body. A URI or headers above 16 kB return 414 or 431 in the same way.
 
 | Status | Type | Title |
 |---|---|---|"""
@@ -277,8 +270,9 @@ request line, header or `Content-Length`; 413 for a length beyond 64 bits; 414 o
 
 def api(root):
     out = [MADE, "# REST API\n", API_INTRODUCTION]
-    for _, method, path, command, summary, role, _ in route_rows(root):
-        out.append("| %s | `%s` | %s | %s | `%s` |" % (method, path, cell(summary), role.lower().replace("_", "-"), command))
+    for _, method, path, _, summary, role, _ in route_rows(root):
+        purpose = re.split(r"[:;.] ", summary)[0]
+        out.append("| `%s %s` | %s | %s |" % (method, path, cell(purpose), role.lower().replace("_", "-")))
     out.append(API_GUIDE)
     for _, status, slug, title in table_rows(root, "api/http/problem.def", "PROBLEM", "wwtt"):
         out.append("| %s | `urn:quorate:problem:%s` | %s |" % (status, slug, cell(title)))

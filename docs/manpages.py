@@ -214,7 +214,7 @@ def main() -> None:
     sources.sort(key=lambda path: (not path.name.startswith("ks"), not path.name.startswith("gm"), path.name))
     pages = [convert(source, {path.stem for path in sources}) for source in sources]
     files = {f"man/{page.name}.md": page.markdown() for page in pages}
-    files["settings.md"] = index("Settings", "Each link gives the setting's type, default and meaning, and when a change takes effect.",
+    files["settings.md"] = index("Settings", "Each link gives the setting's type, default and meaning. Each page says when changes take effect.",
                                  [page for page in pages if page.name.endswith(".conf")], ",\n")
     files["commands.md"] = index("Commands", "These pages are also installed as man pages. Upper case marks a value that you supply.",
                                  [page for page in pages if not page.name.endswith(".conf")], "\\\n")

@@ -102,7 +102,7 @@ def mdoc(text: str) -> str:
 
 def items(root: str, section: str) -> str:
     return "".join(
-        f".It Cm {s.key}\n" + mdoc(f"{s.kind}. {'Required' if s.required else 'Default: ' + s.default}. Takes effect: policy.")
+        f".It Cm {s.key}\n" + mdoc(f"{s.kind}. {'Required' if s.required else 'Default: ' + s.default}.")
         + ".Pp\n" + mdoc(s.description) for s in settings(root) if s.section == section)
 
 

@@ -55,7 +55,7 @@ C
     cat >"$tree/api/routes.def" <<'DEF'
 /* ROUTE(x, GET, "/no row", "x", "x", NONE) */
 ROUTE(thing, GET, "/v1/things/{t}", "show thing", "One thing, "
-      "or | none", VIEWER, 0)
+      "or | none: details", VIEWER, 0)
 DEF
     echo 'PROBLEM(LOST, 404, "lost", "It is gone")' >"$tree/api/http/problem.def"
     mkdir -p "$tree/docs/man" "$tree/api/health" "$tree/gm-agent/member"
@@ -75,7 +75,7 @@ DEF
     expect "$scratch/one/reference/man/tool.md" 'Adds \*.crl; see'
     expect "$scratch/one/reference/man/tool.md" '[tool(1)](tool.md).'
     expect "$scratch/one/reference/commands.md" '(man/tool.md#add-file---rolerole--y)'
-    expect "$scratch/one/reference/api.md" '| GET | `/v1/things/{t}` | One thing, or \| none | viewer | `show thing` |'
+    expect "$scratch/one/reference/api.md" '| `GET /v1/things/{t}` | One thing, or \| none | viewer |'
     expect "$scratch/one/reference/api.md" '| 404 | `urn:quorate:problem:lost` | It is gone |'
     expect "$scratch/one/reference/log-messages.md" '## First things'
     expect "$scratch/one/reference/log-messages.md" '- `%GDOI-5-ONE`: It happened "once".'
