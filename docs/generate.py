@@ -129,7 +129,8 @@ API_GUIDE = r"""
 - **Compression.** With `Accept-Encoding: gzip`, lists of 8 kB or more are compressed and keep the same weak `ETag`. POST
   responses can contain tokens and are never compressed, so the compressed length cannot reveal a secret.
 - **Event stream.** `GET /v1/events` with `Accept: text/event-stream` streams server-sent events, starting from `after`,
-  `Last-Event-ID` or the current time. A client that stops reading is disconnected.
+  `Last-Event-ID` or the current time. A client that stops reading is disconnected. A server allows 32 streams, ends each after ten minutes,
+  and can resume within the last 512 events. IDs keep increasing across restarts. Only auditors and crypto officers receive audit and token messages.
 
 ## Router names
 
