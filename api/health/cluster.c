@@ -81,6 +81,7 @@ void health_add_group(struct health *health, const struct group_record *record,
     group->tek_remaining_s = seconds_between(health->now_ms, MAX(end_ms, ks_group_teks_end_ms(record)));
     group->stop_ms = end_ms;
     group->record = record;
+    group->rollout.mode = record->config.mode;
     group->reserve_s = terms->follows ? 0 : timing_reserve_s(record);
     group->kek_remaining_s =
         seconds_between(health->now_ms, record->kek.created_ms + 1000 * (uint64_t)record->kek.lifetime_s);
@@ -104,6 +105,7 @@ void health_finish_group(struct health *health, size_t group)
     struct health_group *g = &health->groups[1 + group];
     const struct unheard *end = g->unheard + ARRAY_LEN(g->unheard);
     uint32_t total = 0, unheard = 0, long_gone = 0, cut_off = 0;
+    rollout_add_notes(health, g);
     for (size_t state = 0; state < HEALTH_STATE_COUNT; state++)
         total += g->members[state];
     total -= g->problems[CAUSE_STOPPED].count + g->problems[CAUSE_SUPERSEDED].count;

@@ -52,7 +52,9 @@ struct health_verdict {
     enum health_detail detail;
     uint64_t since_ms; /* 0: not known. */
     uint64_t evidence_ms;
-    uint64_t contact_ms; /* a member's latest registration, report or acknowledgement */
+    uint64_t contact_ms;  /* a member's latest registration, report or acknowledgement */
+    bool lacks_mode;      /* It has an agent, which is not known to run in the group's mode. */
+    bool drops_cleartext; /* Its running agent last reported encrypt mode. */
     char reason[HEALTH_REASON_MAX];
 };
 
@@ -142,6 +144,9 @@ void health_add_member(struct health *health, size_t group, const struct health_
                        const struct health_verdict *verdict); /* present or absent */
 void health_add_unconnected(struct health *health, const struct health_subject *subject,
                             const struct health_verdict *verdict);
+/* Adds a branch that is recorded for the group but has never joined it. It delays a rollout. */
+void health_add_expected(struct health *health, size_t group, const struct identity *identity,
+                         bool must_enrol);
 /* Call after all of the group's routers have been added. Until then, its record must remain valid. */
 void health_finish_group(struct health *health, size_t group);
 /* Counts a router once, with the worst of its verdicts. */

@@ -53,6 +53,16 @@ struct health_problem {
     json_t *examples;
 };
 
+/* The branches that delay a change of the group's mode, towards encryption and away from it. */
+struct rollout {
+    enum group_mode mode;
+    uint32_t members; /* with a data path, present or absent */
+    struct rollout_waiting {
+        uint32_t count;
+        char first[80 + HEALTH_REASON_MAX]; /* its name and the reason */
+    } forward, back;
+};
+
 struct health_group {
     char name[GROUP_NAME_MAX];
     uint64_t tek_remaining_s, kek_remaining_s;
@@ -68,6 +78,7 @@ struct health_group {
     } unheard[GROUP_TEK_MAX + 1];
     uint32_t members[HEALTH_STATE_COUNT];
     struct health_problem problems[CAUSE_NONE];
+    struct rollout rollout;
 };
 
 /* An address that keeps failing to register. */
@@ -142,6 +153,12 @@ void paths_add_problems(struct health *health, struct health_group *group); /* t
 /* Adds a member's paths in both directions to counts, by their state. */
 void paths_count(const struct health *health, uint32_t group_id, const struct site *reported,
                  unsigned counts[PATH_BROKEN + 1]);
+
+/* rollout.c */
+void rollout_add_member(struct rollout *rollout, const struct identity *identity,
+                        const struct health_verdict *verdict);
+void rollout_add_notes(struct health *health, const struct health_group *group);
+json_t *rollout_json(const struct health_group *group);
 
 /* servers.c */
 void servers_judge(struct health *health);

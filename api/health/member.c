@@ -287,6 +287,9 @@ void health_judge_member(struct health *health, const struct health_terms *terms
     judge_expiry(health, terms, out);
     judge_server_list(health, member, told, out);
     out->contact_ms = MAX(MAX(heard_ms, member->last_ms), evidence->acked_ms);
+    const bool has_mode = told->mode_known && told->problem != REPORT_PROBLEM_STOPPED;
+    out->lacks_mode = !is_third_party(evidence) && (!has_mode || told->mode != terms->mode);
+    out->drops_cleartext = has_mode && told->mode == GROUP_MODE_ENCRYPT;
 }
 
 void health_judge_superseded(struct health_verdict *verdict)

@@ -142,12 +142,13 @@ json_t *health_problems_json(const struct health *health, enum health_state wors
 static json_t *group_json(const struct health *health, const struct health_group *group)
 {
     const json_int_t left_s = (json_int_t)seconds_between(health->now_ms, group->stop_ms);
-    return json_pack("{s:s, s:I, s:I, s:I, s:o, s:o, s:I, s:o}", "name", group->name, "tek_remaining_s",
+    return json_pack("{s:s, s:I, s:I, s:I, s:o, s:o, s:I, s:o, s:o}", "name", group->name, "tek_remaining_s",
                      (json_int_t)group->tek_remaining_s, "kek_remaining_s",
                      (json_int_t)group->kek_remaining_s, "reserve_s", (json_int_t)group->reserve_s,
                      "traffic_stops_at", view_time(group->stop_ms), "traffic_stops_in_s",
                      health->server.state_in_doubt ? json_null() : json_integer(left_s), "members_cut_off",
-                     (json_int_t)group->cut_off, "members", states_json(group->members));
+                     (json_int_t)group->cut_off, "members", states_json(group->members), "rollout",
+                     rollout_json(group));
 }
 
 static json_t *servers_json(const struct health *health)

@@ -114,6 +114,7 @@ static void note_unheard(struct health_group *group, const struct health_verdict
 void health_add_member(struct health *health, size_t group, const struct health_subject *subject,
                        const struct health_verdict *verdict)
 {
+    rollout_add_member(&health->groups[1 + group].rollout, subject->identity, verdict);
     if (!is_reported(health, &subject->address))
         return;
     health->groups[1 + group].members[verdict->state]++;

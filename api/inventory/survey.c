@@ -49,6 +49,26 @@ static err_t add_enrolled(struct survey *s, const struct identity *only)
     return err == E_OK ? router_set_sort(&s->routers) : err;
 }
 
+static void add_to_rollouts(struct survey *s, const struct router *router)
+{
+    struct router_settings settings;
+    if (router->source != SOURCE_NONE && router->branch.len == 0)
+        return; /* Only a provisioned branch is expected in further groups. */
+    for (size_t i = 0; i < s->group_count; i++) {
+        const struct group_record *group = &s->groups[i]->record;
+        if (group->config.mode == GROUP_MODE_ENCRYPT ||
+            ((router->registered | router->absent) & group_bit(i)) != 0)
+            continue;
+        survey_read_settings(s, router, &settings);
+        const struct branch_record *branch = &settings.branch;
+        const bool is_expected = settings.origin == ORIGIN_ENROLLED ? settings.enrolled_in == group->id
+                                                                    : branch_has_group(branch, group->id);
+        if (is_expected && !lookup_barred(s->txn, group->id, &branch->identity))
+            health_add_expected(s->health, i, &branch->identity,
+                                branch->credential == BRANCH_ENROLMENT && !settings.has_key);
+    }
+}
+
 static void add_router(struct survey *s, struct router *router)
 {
     if (router->source == SOURCE_NONE) {
@@ -63,6 +83,7 @@ static void add_router(struct survey *s, struct router *router)
             s->health, &(struct health_subject){&identity, router->address, router_site(router), NULL},
             &verdict);
     }
+    add_to_rollouts(s, router);
     health_count_branch(s->health, &router->address, router->state, router->cause);
 }
 

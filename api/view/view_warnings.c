@@ -52,8 +52,8 @@ json_t *view_warnings(json_t *list, const struct group_config *config)
     if (config->mode != GROUP_MODE_ENCRYPT)
         list = view_append(list, warning(config, "mode",
                                          config->mode == GROUP_MODE_PASSIVE
-                                             ? "mode is passive: members accept cleartext"
-                                             : "mode is receive-only: members send and accept cleartext"));
+                                             ? "mode is passive: cleartext is still accepted"
+                                             : "mode is receive-only: traffic is not encrypted yet"));
     policy_flatten(&flat, config->selectors, config->selector_count);
     if (flat.untold_count == 0)
         return list;

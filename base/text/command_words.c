@@ -192,7 +192,8 @@ static err_t narrow(struct live *live, size_t index, const char *typed, char sai
         if (!kept.is[i])
             continue;
         any = true;
-        clear = clear && (chosen[0] == '\0' || strcmp(chosen, word) == 0);
+        /* Forms with different arguments here are distinguished by the words that follow. */
+        clear = clear && (chosen[0] == '\0' || command_is_argument(word) || strcmp(chosen, word) == 0);
         memcpy(chosen, word, sizeof(chosen));
     }
     if (!any)

@@ -68,6 +68,9 @@ enum exit_code command_run(struct ksctl *k);
 /* Sends the request of k->command. Releases body, which may be NULL. */
 enum exit_code command_send(struct ksctl *k, json_t *body, json_t **out);
 
+/* Fetches the group that the argument GROUP or -g names, or else the only group. The caller releases *out. */
+enum exit_code command_fetch_group(struct ksctl *k, json_t **out);
+
 /* arguments.c */
 /* Returns the last value of an option, or NULL if it was not given. */
 char *option_of(const struct ksctl *k, const char *name);

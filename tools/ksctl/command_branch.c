@@ -212,7 +212,21 @@ static enum exit_code add(struct ksctl *k, json_t **out)
 
 static enum exit_code enrol_command(struct ksctl *k, json_t **out)
 {
-    return branch_enrol_request(k, argument_of(k, "GROUP"), last_argument(k), true, out);
+    json_t *group = NULL;
+    enum exit_code code = command_fetch_group(k, &group);
+    const char *name = text_at(group, "name");
+    if (code == EXIT_DONE)
+        code = branch_enrol_request(k, name, last_argument(k), true, out);
+    if (code == EXIT_DONE && number_at(group, "member_count") == 0 &&
+        strcmp(text_at(group, "config.mode"), "encrypt") == 0)
+        fprintf(stderr,
+                "ksctl: warning: group %s is in encrypt mode, so this site will be cut off from sites "
+                "without an agent.\n"
+                "If the WAN is in use, first run: ksctl policy mode %s receive-only\n"
+                "See docs/branches/enable-encryption.md.\n",
+                name, name);
+    json_decref(group);
+    return code;
 }
 
 /* ---- list, show, remove ---- */
@@ -400,10 +414,13 @@ const struct command branch_commands[] = {
      "CSV columns: identity, groups, site, credential, secret, label:KEY.",
      "branch add 10.1.13.2 --group G1 --site Leeds", .run = add, .print = print_result, .name = NAME_NEW,
      .flags = USES_GROUP},
-    {"enrol command GROUP ADDRESS",
+    {"enrol command ADDRESS",
      "Print the command that enrols and starts a branch\n"
      "ADDRESS is the branch's WAN address. Run the command there, as root. It\n"
      "contains a new one-time token, which is valid for 24 hours.",
+     "enrol command 10.1.13.2", .run = enrol_command, .message = "{command}", .name = NAME_ADDRESS,
+     .flags = USES_GROUP},
+    {"enrol command GROUP ADDRESS", "Print the enrolment command for a given group",
      "enrol command G1 10.1.13.2", .run = enrol_command, .message = "{command}", .name = NAME_ADDRESS},
     {"branch list [--state STATE] [--sort KEY] [--removed]",
      "List all routers and their health\n"

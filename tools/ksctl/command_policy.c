@@ -382,6 +382,47 @@ static enum exit_code set_reserve(struct ksctl *k, json_t **out)
     return code;
 }
 
+/* The server decides, so that a refusal agrees with the step that "status" names. */
+static enum exit_code check_mode(struct ksctl *k, const char *name, const char *mode)
+{
+    json_t *health = NULL;
+    enum exit_code code = client_get(k->client, PATH_health, "", "", "", false, &health);
+    const json_t *groups = value_at(health, "groups");
+    const char *required = "upgrade this key server, which cannot check the branches";
+    for (size_t i = 0; i < json_array_size(groups); i++) {
+        const json_t *group = json_array_get(groups, i);
+        if (strcmp(text_at(group, "name"), name) == 0 && is_there(group, "rollout"))
+            required = text_at(value_at(group, "rollout.required_before"), mode);
+    }
+    if (code == EXIT_DONE && required[0] != '\0')
+        code = refuse(
+            k, "conflict", 409,
+            json_sprintf(
+                "changing group %s to %s now could lose traffic; first %s. To change it anyway, add --yes",
+                name, mode, required));
+    json_decref(health);
+    return code;
+}
+
+static enum exit_code set_mode(struct ksctl *k, json_t **out)
+{
+    const char *mode = last_argument(k);
+    json_t *group = NULL;
+    if (strcmp(mode, "receive-only") != 0 && strcmp(mode, "passive") != 0 && strcmp(mode, "encrypt") != 0) {
+        fprintf(stderr, "ksctl: %s: expected receive-only, passive or encrypt\n", mode);
+        return EXIT_USAGE;
+    }
+    enum exit_code code = command_fetch_group(k, &group);
+    if (code == EXIT_DONE && option_of(k, "--yes") == NULL)
+        code = check_mode(k, text_at(group, "name"), mode);
+    json_t *body = json_pack("{s:{s:{s:s}}}", "groups", text_at(group, "name"), "mode", mode);
+    if (code == EXIT_DONE)
+        code = submit(k, &(struct change){.path = PATH_policy_patch, .body = body}, out);
+    json_decref(body);
+    json_decref(group);
+    return code;
+}
+
 static enum exit_code reverse(struct ksctl *k, json_t **out)
 {
     json_t *body = number_body("revision", last_argument(k));
@@ -488,6 +529,15 @@ const struct command policy_commands[] = {
      "Set how long traffic outlasts the key servers\n"
      "Also sets the TEK lifetime to twice and the KEK lifetime to four times DURATION.\n" APPROVAL_HELP,
      "policy reserve G1 12h --dry-run", .run = set_reserve, .print = render_outcome},
+    {"policy mode MODE [--dry-run] [--yes]",
+     "Turn encryption on or off, one step at a time\n"
+     "MODE is receive-only, passive or encrypt; 'ksctl status' names the next step.\n"
+     "A step that could lose traffic is refused.\n"
+     "  --dry-run   preview the change\n"
+     "  --yes       skip that check, and do not ask for confirmation",
+     "policy mode passive", .run = set_mode, .print = render_outcome, .flags = USES_GROUP},
+    {"policy mode GROUP MODE [--dry-run] [--yes]", "Set the rollout mode of a given group",
+     "policy mode G1 passive", .run = set_mode, .print = render_outcome},
     {"policy diff", "Show the changes in the latest revision", .route = PATH_policy_diff,
      .render = render_diff},
     {"policy diff N", "Show the changes since revision N", "policy diff 3", .run = diff,

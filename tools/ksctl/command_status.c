@@ -139,6 +139,18 @@ static void render_notes(FILE *out, const json_t *warnings, size_t spare)
         fprintf(out, "note     %zu groups have a short reserve; ksctl status --json lists all\n", reserves);
 }
 
+/* Continues the headline, because a healthy network may still be unprotected. */
+static void render_mode(FILE *out, const json_t *groups, const char *mode, const char *effect)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < json_array_size(groups); i++)
+        count += strcmp(text_at(json_array_get(groups, i), "rollout.mode"), mode) == 0;
+    if (count > 0)
+        fprintf(out, "; %s", effect);
+    if (count > 0 && count < json_array_size(groups))
+        fprintf(out, " in %zu of %zu groups", count, json_array_size(groups));
+}
+
 /* Every problem gets a line. The most serious also get their reason and remedy, as far as the screen allows. */
 static void render_status(FILE *out, const json_t *health)
 {
@@ -151,6 +163,8 @@ static void render_status(FILE *out, const json_t *health)
     fprintf(out, "Status: %s", text_at(health, "state"));
     if (is_there(health, "extent"))
         fprintf(out, " (%s affected)", text_at(health, "extent"));
+    render_mode(out, value_at(health, "groups"), "receive-only", "traffic is not encrypted yet");
+    render_mode(out, value_at(health, "groups"), "passive", "cleartext is still accepted");
     fprintf(out, "\nKey servers: %lld of %lld reachable, %s\n",
             (long long)number_at(health, "servers.reachable"), (long long)number_at(health, "servers.count"),
             true_at(health, "servers.quorum") ? "with quorum" : "no quorum");

@@ -1,0 +1,99 @@
+/* rollout.c - decides which changes of a group's mode would lose traffic. The note that names the next step and the
+ * refusals of "ksctl policy mode" both come from find_obstacle, so they agree. */
+#include "api/health/health_internal.h"
+#include "api/view/view.h"
+#include "storage/group_setting.h"
+
+enum { OBSTACLE_MAX = 400 };
+
+static void add_waiting(struct rollout_waiting *waiting, const struct identity *identity, const char *reason)
+{
+    char name[ID_TEXT_MAX];
+    if (waiting->count++ == 0)
+        snprintf(waiting->first, sizeof(waiting->first), "%.64s (%s)", identity_format(identity, name),
+                 reason);
+}
+
+void health_add_expected(struct health *health, size_t group, const struct identity *identity,
+                         bool must_enrol)
+{
+    add_waiting(&health->groups[1 + group].rollout.forward, identity,
+                must_enrol ? "it has not enrolled" : "it has not registered");
+}
+
+void rollout_add_member(struct rollout *rollout, const struct identity *identity,
+                        const struct health_verdict *verdict)
+{
+    const enum health_cause cause = verdict->cause;
+    if (cause == CAUSE_NO_DATAPATH)
+        return;
+    rollout->members++;
+    if (rollout->mode == GROUP_MODE_ENCRYPT)
+        return;
+    if (verdict->state == HEALTH_FAILED || cause == CAUSE_NO_REPORT || cause == CAUSE_DEPARTED ||
+        cause == CAUSE_OUTDATED_KEYS || cause == CAUSE_NO_REPLIES || cause == CAUSE_CLEARTEXT)
+        add_waiting(&rollout->forward, identity, verdict->reason);
+    else if (verdict->lacks_mode)
+        add_waiting(&rollout->forward, identity, "it has not confirmed the current mode");
+    /* Going back is the remedy for a failed rollout, so faults do not delay it. */
+    if (verdict->drops_cleartext)
+        add_waiting(&rollout->back, identity, "it is still in encrypt mode");
+}
+
+/* Returns what must happen before the group changes to that mode, or NULL. A lower mode protects more. */
+static const char *find_obstacle(const struct health_group *group, enum group_mode to, char out[OBSTACLE_MAX])
+{
+    const struct rollout *rollout = &group->rollout;
+    const bool is_forward = to < rollout->mode;
+    const struct rollout_waiting *waiting = is_forward ? &rollout->forward : &rollout->back;
+    if (to == rollout->mode || (!is_forward && rollout->members == 0))
+        return NULL;
+    if (waiting->count == 1)
+        snprintf(out, OBSTACLE_MAX, "wait for branch %s", waiting->first);
+    else if (waiting->count > 1)
+        snprintf(out, OBSTACLE_MAX, "wait for branch %s and %u more", waiting->first, waiting->count - 1);
+    else if (is_forward && rollout->members < 2)
+        snprintf(out, OBSTACLE_MAX, "enrol every site with ksctl enrol command %s ADDRESS", group->name);
+    else if (to != GROUP_MODE_PASSIVE && rollout->mode != GROUP_MODE_PASSIVE)
+        snprintf(out, OBSTACLE_MAX, "run ksctl policy mode %s passive", group->name);
+    else
+        return NULL;
+    return out;
+}
+
+void rollout_add_notes(struct health *health, const struct health_group *group)
+{
+    char text[OBSTACLE_MAX];
+    if (group->rollout.mode == GROUP_MODE_ENCRYPT)
+        return;
+    const enum group_mode next =
+        group->rollout.mode == GROUP_MODE_PASSIVE ? GROUP_MODE_ENCRYPT : GROUP_MODE_PASSIVE;
+    if (next == GROUP_MODE_PASSIVE)
+        health_add_warning(
+            health, group->name, "rollout-requirements",
+            json_string("before passive mode, every site needs an agent, and the WAN must carry "
+                        "ESP (IP protocol 50)"));
+    if (find_obstacle(group, next, text) == NULL)
+        snprintf(text, sizeof(text), "%s, run ksctl policy mode %s %s",
+                 next == GROUP_MODE_PASSIVE ? "if ksctl branch list shows every site"
+                                            : "if your applications work",
+                 group->name, setting_word("mode", next));
+    json_t *step = view_text(text);
+    health_add_warning(health, group->name, "rollout-step",
+                       step != NULL ? json_sprintf("next step: %s", json_string_value(step)) : NULL);
+    json_decref(step);
+}
+
+static json_t *obstacle_json(const struct health_group *group, enum group_mode to)
+{
+    char text[OBSTACLE_MAX];
+    return find_obstacle(group, to, text) != NULL ? view_text(text) : json_null();
+}
+
+json_t *rollout_json(const struct health_group *group)
+{
+    return json_pack("{s:s, s:{s:o, s:o, s:o}}", "mode", setting_word("mode", group->rollout.mode),
+                     "required_before", "receive-only", obstacle_json(group, GROUP_MODE_RECEIVE_ONLY),
+                     "passive", obstacle_json(group, GROUP_MODE_PASSIVE), "encrypt",
+                     obstacle_json(group, GROUP_MODE_ENCRYPT));
+}
