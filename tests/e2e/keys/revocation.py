@@ -4,6 +4,7 @@ Run by revocation.sh. Each row proves that its credential works, withdraws it, a
 open sessions and group traffic in each direction end. Sites 1 and 2 stay authorized and exchange traffic throughout.
 """
 import http.client
+import itertools
 import json
 import os
 import re
@@ -560,8 +561,10 @@ def site_count():
 def check_document():
     text = (Path(__file__).resolve().parents[3] / "docs/security/model.md").read_text()
     table = text[text.index("| Credential | Withdrawal |"):].split("\n\n")[0].splitlines()[2:]
-    for line in sorted(set(table) ^ {f"| {' | '.join(row.cells)} |" for row in MATRIX}):
-        report(False, f"only in the {'document' if line in table else 'test'}: {line}")
+    # A row stands for every combination of the alternatives in its cells.
+    cases = {case for line in table for case in itertools.product(*(cell.strip().split("; ") for cell in line.split("|")[1:-1]))}
+    for case in sorted(cases ^ {tuple(row.cells) for row in MATRIX}):
+        report(False, f"only in the {'document' if case in cases else 'test'}: {' | '.join(case)}")
 
 
 def set_up():

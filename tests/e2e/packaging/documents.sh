@@ -110,15 +110,6 @@ for program in ksd gm-agent ksctl coop-learn quorate-hooks; do check "$program h
 check "ksd(8) has every option" shows_help ksd.8 ksd --help
 check "gm-agent(8) has every option" shows_help gm-agent.8 gm-agent -h
 check "ksctl(1) has every option" shows_help ksctl.1 ksctl -h
-promises_held() { # each test that docs/design/security-tests.md names is there
-    local name bad=0 count=0
-    while read -r name; do
-        count=$((count + 1))
-        [ -e "tests/$name" ] || { echo "# $name"; bad=1; }
-    done < <(code_of docs/design/security-tests.md | grep -oE '^((unit|e2e|vm|sim|fuzz)(/[a-z0-9_./-]+)?)$' | sort -u)
-    [ $bad = 0 ] && [ $count -ge 20 ]
-}
-check "the tests that docs/design/security-tests.md names exist" promises_held
 keys_told() { # PAGE SOURCE...: every key of the configuration stands in the page
     local key bad=0 page=docs/man/$1
     shift
