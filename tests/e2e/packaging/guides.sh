@@ -80,6 +80,16 @@ follow() { # PAGE HEADING [SED_SCRIPT]
 conf() { echo "$dir/$1/etc/quorate/ksd.conf"; }
 connected() { netlab_wait 20 netlab_in h1 ping -c 1 -W 1 192.168.14.10; }
 wipe() { on "$1" 'systemctl stop ksd' && find "$dir/$1/var/lib/quorate" -mindepth 1 -delete; }
+put_away_router() { netlab_stop gm1 KILL && on gm1 'gm-agent open' && mv "$dir/gm1" "$dir/$1"; } # NAME
+connect_router() { mv "$dir/$1" "$dir/gm1" && on gm1 'systemctl start gm-agent'; }               # NAME
+is_isolated() { ! netlab_in h1 ping -c 1 -W 1 192.168.14.10; }
+authentication_failures() { grep -c 'IKMP_.* 10\.1\.13\.2.*authentication failed' "$dir/ks1.log"; }
+has_more_failures() { [ "$(authentication_failures)" -gt "$1" ]; }
+traffic_keys() { on "$1" 'gm-agent show crypto ipsec sa' | grep -oE 'spi: 0x[0-9A-Fa-f]+'; }
+has_only_new_keys() { # MACHINE OLD_KEYS
+    local keys
+    keys=$(traffic_keys "$1") && [ -n "$2" ] && ! grep -Fx "$2" <<< "$keys"
+}
 
 netlab_up 2 4
 for machine in ks1 ks2 ks3 witness gm1 gm2; do create_machine $machine; done
@@ -130,5 +140,36 @@ follow monitor/troubleshooting 'Debug logging'
 follow branches/add-remove 'Revoke a branch'
 follow branches/add-remove 'Readmit a branch'
 require "the readmitted branch reaches the other" connected
+
+# The spare takes over gm1's namespace, with none of the old router's files.
+old_keys=$(traffic_keys gm1)
+put_away_router old
+create_machine gm1
+follow branches/replace 'Replace a router'
+require "the spare reaches the other branch" connected
+check "which has none of the old router's traffic keys" has_only_new_keys gm2 "$old_keys"
+put_away_router spare
+failures=$(authentication_failures)
+connect_router old
+check "the old router fails to authenticate from the same address" netlab_wait 10 has_more_failures "$failures"
+check "and does not reach the other branch" is_isolated
+put_away_router old
+connect_router spare
+require "the spare still has access" connected
+
+follow branches/replace 'Change the WAN address' '/^gm1#/,$d'
+netlab_in wan sh -c 'ip address add 10.1.23.1/24 dev gm1 && ip route replace 192.168.13.0/24 via 10.1.23.2'
+netlab_in gm1 sh -c 'ip address flush dev wan0 && ip address add 10.1.23.2/24 dev wan0 && ip route replace default via 10.1.23.1'
+netlab_start outage h1 ping -q -i 0.1 -c 1200 192.168.14.10
+follow branches/replace 'Change the WAN address' '/^gm1#/,$!d'
+netlab_stop outage INT
+sed -n 's/.*transmitted/# During the enrolment and removal: &/p' "$dir/outage.log"
+require "the renumbered branch reaches the other" connected
+
+netlab_in wan ip route add 192.168.23.0/24 via 10.1.23.2
+follow branches/replace 'Change the LAN'
+netlab_in h1 ip address add 192.168.23.10/24 dev eth0
+check "the other branch reaches the new LAN" netlab_wait 20 netlab_in h2 ping -c 1 -W 1 192.168.23.10
+
 follow policy/change 'Rotate the signing key'
 e2e_end
