@@ -49,7 +49,7 @@ timer_settings() {
 find_compose() {
     [ -z "${COMPOSE:-}" ] || return 0
     if docker compose version > /dev/null 2>&1; then COMPOSE="docker compose"; else COMPOSE=docker-compose; fi
-    command -v "${COMPOSE%% *}" > /dev/null || die "Docker Compose is not installed"
+    command -v "${COMPOSE%% *}" > /dev/null || die "Docker Compose is not installed; on Debian, run: apt install docker-compose"
 }
 
 random_hex() { od -An -N32 -tx1 /dev/urandom | tr -d ' \n'; }

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # The ACL of "quorate up": checks the prefixes of --protect, turns them into entries, and reports what a cluster encrypts.
-# Source it after lib.sh. The host may have neither Python nor jq.
+# Source it after lib.sh and network.sh. The host may have neither Python nor jq.
 
 readonly DEFAULT_PREFIX=192.168.0.0/16 ACL_ENTRIES_MAX=256
 readonly CHANGE_ACL="To change the ACL, run \"ksctl policy export FILE\", edit the group's \"policy\" list, and run \"ksctl policy apply FILE\"."
@@ -101,19 +101,20 @@ cluster_acls() {
 
 # print_acl N CHOSEN: CHOSEN is empty unless the operator has asked for the initial ACL.
 print_acl() {
-    local acls name prefixes detailed=''
-    acls=$(cluster_acls "$1") || return 1
+    local acls name prefixes modes verb detailed=''
+    acls=$(cluster_acls "$1") && modes=$(group_modes "$1") || return 1
     echo
     [ -n "$acls" ] || { echo "The cluster has no groups, so it encrypts nothing." && return; }
     while read -r name prefixes; do
         [ -n "$prefixes" ] || { detailed=yes && continue; }
-        echo "Group $name encrypts traffic within and between: ${prefixes// /, }"
+        if grep -qxF "$name receive-only" <<< "$modes"; then verb="will encrypt"; else verb=encrypts; fi
+        echo "Group $name $verb traffic within and between: ${prefixes// /, }"
     done <<< "$acls"
     if [ -n "$detailed" ]; then
         echo "The cluster encrypts the traffic that these ACLs permit:"
         ksctl_at "$1" show crypto gdoi ks acl || return 1
     fi
-    [[ $(ksctl_at "$1" json show groups) != *'"mode": "receive-only"'* ]] || echo "A group in receive-only mode still sends cleartext."
+    [[ $modes != *" receive-only"* ]] || echo "A group in receive-only mode still sends cleartext."
     [[ $acls != "G1 $DEFAULT_PREFIX" || -n $2 ]] || echo "This is the default. A new cluster accepts other networks with --protect PREFIX."
     printf '%s\n' "All other traffic crosses the WAN in cleartext." "$CHANGE_ACL"
 }

@@ -36,6 +36,7 @@ services:
     volumes: ["ks1:/var/lib/quorate", "./ks1:/etc/quorate:ro", "./timers:/var/lib/quorate-timers:ro"]
     environment:
       <<: *environment
+      KSD_NODE_NAME: ks1
       KSD_NODE_ADVERTISE: ${KS1_ADVERTISE}
       KSD_NODE_PORT: ${KS1_PORT}
       KSD_CLUSTER_ADVERTISE: ${KS1_CLUSTER_HOST}
@@ -49,6 +50,7 @@ services:
     volumes: ["ks2:/var/lib/quorate", "./ks2:/etc/quorate:ro", "./timers:/var/lib/quorate-timers:ro"]
     environment:
       <<: *environment
+      KSD_NODE_NAME: ks2
       KSD_NODE_ADVERTISE: ${KS2_ADVERTISE}
       KSD_NODE_PORT: ${KS2_PORT}
       KSD_CLUSTER_ADVERTISE: ${KS2_CLUSTER_HOST}
@@ -62,6 +64,7 @@ services:
     volumes: ["ks3:/var/lib/quorate", "./ks3:/etc/quorate:ro", "./timers:/var/lib/quorate-timers:ro"]
     environment:
       <<: *environment
+      KSD_NODE_NAME: ks3
       KSD_NODE_ADVERTISE: ${KS3_ADVERTISE}
       KSD_NODE_PORT: ${KS3_PORT}
       KSD_CLUSTER_ADVERTISE: ${KS3_CLUSTER_HOST}

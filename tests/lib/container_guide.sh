@@ -11,7 +11,9 @@ rejects() { # N MESSAGE ARGUMENTS
 
 # api CURL_LINE JQ_CONDITION: runs the line on another machine.
 api() { netlab_in wan "${with_hosts[@]}" bash -c "$1 -fsS --noproxy '*' -m 20" | json_test "$2" > /dev/null; }
-is_whole() { api "$1" '.voters == 3 and [.nodes[] | .self or .connected] == [true, true, true]'; }
+is_whole() { api "${1/v1\/health/v1/cluster}" '.voters == 3 and [.nodes[] | .self or .connected] == [true, true, true]'; }
+has_names() { api "${1/v1\/health/v1/cluster}" '[.nodes[].name] | sort == ["ks1", "ks2", "ks3"]'; }
+has_mode() { ks "$1" "$1" json show groups | json_test ".groups[0].config.mode == \"$2\"" > /dev/null; } # HOST MODE
 
 # enrol_branch BRANCH HOST: runs the printed line with the agent of the build. Its last word, --start, needs systemd.
 enrol_branch() {
@@ -48,16 +50,18 @@ pings() { netlab_in h1 ping -q -c 1 -W 1 192.168.14.10; }
 is_blocked() { ! pings; }
 
 enrol_branches() { # HOST_THAT_PRINTED OTHER_HOST
-    # From here on a ping proves encryption.
-    require "the WAN drops cleartext between the LANs" netlab_in wan iptables -A FORWARD -s 192.168.0.0/16 ! -p 50 -j DROP
     require "the printed lines enrol a branch" enrol_first_branch "$1"
     require "guide: enrol branches" guide "$2" "Enrol branches"
     require "the second branch enrols" enrol_branch 2 "$2"
+    # From here on a ping proves encryption.
+    require "the WAN drops cleartext between the LANs" netlab_in wan iptables -A FORWARD -s 192.168.0.0/16 ! -p 50 -j DROP
     require "the LANs reach each other" netlab_wait 30 pings
     require "guide: check the cluster" guide "$2" "Check the cluster"
     check "the servers see the branch's own address" grep -q '^ *10\.1\.14\.2 ' "$dir/out$2.log"
     check "guide: back up" guide "$2" "Back up"
-    check "a backup outside the current directory fails" rejects "$2" "inside the current directory" "ksctl cluster backup /tmp/lost.backup"
+    check "ksctl and ksd accept files outside the current directory" run_on "$2" "mkdir '$dir/a, b:c'
+        ksctl cluster backup '$dir/a, b:c/backup'; test -s '$dir/a, b:c/backup'; ksd '--check=../a, b:c/backup'"
+    check "a backup in a missing directory fails" rejects "$2" "No such file" "ksctl cluster backup $dir/missing/backup"
 }
 
 rekeys_received() { e2e_log_count gm2 GM_RECV_REKEY; }

@@ -77,7 +77,12 @@ docker_prebuilt() {
     ln -sf /bin/true "$out/usr/local/bin/apt-get"
     sed -i -e '/ AS build$/,/^$/c FROM prebuilt-base AS build\nCOPY deploy/prebuilt /\nENV ASAN_OPTIONS=detect_leaks=0' \
         -e 's/^FROM ${BASE}/FROM build/' "$tree/deploy/container/Dockerfile"
+    [ ! -e "$tree/deploy/portable/Dockerfile" ] || docker_without_package "$tree"
 }
+
+# docker_without_package [TREE]: makes the build of the branch package fail at once, which "quorate up" must survive.
+# tests/long/first_branch.sh builds the package.
+docker_without_package() { : > "${1:-$clone}/deploy/portable/Dockerfile"; }
 
 # docker_quick_build: changes the Dockerfile to compile without optimization and in batches, which takes a tenth of the time.
 # The compiler, the libraries and the final images stay as they are.

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Tests the ACL functions of "quorate up --protect" against a real key server, without Docker. container.sh runs the command itself.
+# Tests the functions of "quorate up --protect" and "--network" against a real key server, without Docker. container.sh runs the command itself.
 set -u
 E2E=qpr
 . "$(dirname "$0")/../../lib/e2e.sh"
 . "$root/deploy/container/lib.sh"
+. "$root/deploy/container/network.sh"
 . "$root/deploy/container/protect.sh"
 cd "$NETLAB_DIR" || exit 1
 ksctl_at() { netlab_ksctl "$@"; }
@@ -81,4 +82,27 @@ done
 initial_policy 10.1.11.2 'mode = "receive-only"' > groups.conf
 require "the group is set to receive-only" apply
 check "that is reported" prints "still sends cleartext"
+check "and the group is not said to encrypt" omits "G1 encrypts"
+
+set_mode() { initial_policy 10.1.11.2 "mode = \"$1\"" > groups.conf && apply; }
+for next in passive encrypt; do
+    check "the next step is $next" grep -qx "  ksctl policy mode $next" <(print_next_steps 1)
+    check "--network live matches the rollout" succeeds check_network 1 live ''
+    check "--network new contradicts it" fails_with "--network new differs" check_network 1 new new
+    require "the group is set to $next" set_mode $next
+done
+check "no step remains" output_lacks "policy mode" eval 'print_next_steps 1 && echo end'
+check "--network new matches" succeeds check_network 1 new ''
+check "--network live can be repeated after its rollout" grep -q "stays in encrypt mode" <(check_network 1 live live)
+check "but contradicts any other encrypting cluster" fails_with "--network live differs" check_network 1 live new
+
+asks() { # SECONDS: the terminal's input is standard input.
+    SHELL=/bin/bash timeout 20 script -qec ". '$root/deploy/container/network.sh'; ask_network $1 > answer" /dev/null > said
+}
+chooses_live() { asks 10 <<< $'\nyes\nLive' && same_value "$(cat answer)" live; }
+warns() { "$@" && [ ! -s answer ] && grep -q "cuts it off" said; }
+mkfifo silence
+check "the question is repeated until it is answered" chooses_live
+check "an unanswered question ends with a warning" warns asks 1 <> silence
+check "a script's input is not an answer" warns eval 'ask_network 10 <<< live > answer 2> said'
 finish
