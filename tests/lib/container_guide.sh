@@ -50,9 +50,13 @@ pings() { netlab_in h1 ping -q -c 1 -W 1 192.168.14.10; }
 is_blocked() { ! pings; }
 
 enrol_branches() { # HOST_THAT_PRINTED OTHER_HOST
+    local mode
     require "the printed lines enrol a branch" enrol_first_branch "$1"
     require "guide: enrol branches" guide "$2" "Enrol branches"
     require "the second branch enrols" enrol_branch 2 "$2"
+    has_mode "$2" encrypt || for mode in passive encrypt; do
+        require "the group moves to $mode" netlab_wait 90 ks "$2" "$2" policy mode $mode
+    done
     # From here on a ping proves encryption.
     require "the WAN drops cleartext between the LANs" netlab_in wan iptables -A FORWARD -s 192.168.0.0/16 ! -p 50 -j DROP
     require "the LANs reach each other" netlab_wait 30 pings
@@ -110,6 +114,7 @@ has_short_keys() {
 }
 
 check_restored() { # HOST
+    check "the restored group still encrypts" has_mode "$1" encrypt
     check "the restored cluster has three voters" netlab_wait 20 is_whole "$(printed "$1" curl)"
     netlab_stop gm2
     netlab_start gm2 gm2 "${with_hosts[@]}" "$NETLAB_BIN/gm-agent" -c "$dir/gm2.conf"

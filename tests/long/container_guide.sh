@@ -19,6 +19,7 @@ guide 2 "Start on three hosts" &
 first=$!
 require "host 2 prints the command for the others" netlab_wait 120 printed 2 QUORATE_BOOTSTRAP_SECRET
 line=$(printed 2 QUORATE_BOOTSTRAP_SECRET)
+check "it passes on the kind of network" grep -q -e "--network live" <<< "$line"
 run_on 3 "$line" &
 second=$!
 run_on 1 "${line/=/=mistyped} --wait 8"
@@ -30,6 +31,7 @@ for n in 1 2 3; do
     check "the curl line of host $n works by name" netlab_wait 5 is_whole "$(printed $n "curl.*//ks$n.example.net:")"
     check "host $n uses the common compose file" cmp "$root/deploy/container/servers.yaml" "$dir/d$n/etc/compose.yaml"
 done
+check "the group starts in receive-only mode" has_mode 1 receive-only
 enrol_branches 2 3
 for n in 1 2 3; do check "the branch knows ks$n by name" grep -q "\"ks$n.example.net\"" "$dir/gm2.conf"; done
 
@@ -44,6 +46,7 @@ for n in 1 2 3; do
     require "the cluster has three connected voters" netlab_wait 20 is_whole "$(printed $n curl)"
     check "a rekey reaches the branch" receives_rekey $n $n
 done
+check "the new servers have the old names" netlab_wait 10 has_names "$(printed 3 curl)"
 check "no packet was lost" lost_nothing
 outage 3 1 2
 

@@ -16,6 +16,7 @@ if [ -n "${QUORATE_PREBUILT:-}" ]; then
     docker_prebuilt "$NETLAB_BIN"
 else
     require "a base image" docker_base 1
+    docker_without_package
     [ -n "${QUORATE_LONG:-}" ] || require "the Dockerfile compiles without optimization" docker_quick_build
 fi
 
@@ -23,9 +24,11 @@ check "an unresolvable name is rejected" rejects 1 "cannot resolve ks9.invalid" 
 check "a loopback address is rejected" rejects 1 "cannot reach 127.0.0.1" "up --address 127.0.0.1"
 check "a repeated peer is rejected" rejects 1 "three different" "up --peers 10.1.11.2,10.1.12.2,10.1.12.2"
 check "a peer list without this host is rejected" rejects 1 "must be this host" "up --peers 10.1.12.2,10.1.12.3,10.1.12.4"
-check "a mistyped branch address is rejected" rejects 1 "--branch requires" "up --branch 10.1.13"
+check "a mistyped branch address is rejected" rejects 1 "--branch requires" "up --branch 10.1.13 --branch 10.1.14.2"
 check "a mistyped prefix is rejected" rejects 1 "host bits" "up --branch 10.1.13.2 --protect=10.1.0.0/8"
 check "--protect excludes --policy" rejects 1 "cannot be combined" "up --policy deploy/container/group.conf --protect 10.0.0.0/8"
+check "an unknown kind of network is rejected" rejects 1 "either new or live" "up --no-package --network=old"
+check "--network excludes --policy" rejects 1 "their own mode" "up --policy deploy/container/group.conf --network live"
 check "an unknown option is rejected" rejects 1 "unknown option --protects" "up --wait 5 --protects 10.0.0.0/8"
 check "--help works after other options" run_on 1 "deploy/container/quorate up --wait 5 --help | grep -e --protect"
 check "rejected commands leave nothing behind" test ! -e "$dir/d1/etc"
@@ -35,9 +38,17 @@ if [ -z "${QUORATE_PREBUILT:-}" ]; then
     check "the build shows its steps" grep -q 'Installing the build tools' "$dir/out1.log"
     [ -z "${QUORATE_LONG:-}" ] || check "and the progress of the compilation" grep -q 'Compiling: 50%' "$dir/out1.log"
 fi
-check "it prints what is encrypted" grep -q 'G1 encrypts .*: 192.168.0.0/16, 172.16.0.0/12$' "$dir/out1.log"
+check "it prints what is encrypted" grep -q 'G1 will encrypt .*: 192.168.0.0/16, 172.16.0.0/12$' "$dir/out1.log"
+check "and the next step" printed 1 "ksctl policy mode passive"
+check "a failed package build is only a warning" grep -q 'package was NOT built' "$dir/out1.log"
+check "a live network starts in receive-only mode" has_mode 1 receive-only
+# The long tests take these steps after the enrolment, which is slower.
+for mode in passive encrypt; do require "the group moves to $mode" ks 1 1 policy mode $mode --yes; done
 curl=$(printed 1 curl)
-for port in 8443 8444 8445; do check "the printed curl line works on port $port" netlab_wait 5 is_whole "${curl/:8443/:$port}"; done
+check "the printed curl line reports the health" netlab_wait 20 api "$curl" '.state == "healthy"'
+check "the servers are named ks1 to ks3" netlab_wait 10 has_names "$curl"
+check "ksctl accepts these names" ks 1 1 cluster priority ks2 90
+for port in 8443 8444 8445; do check "its credentials work on port $port" netlab_wait 5 is_whole "${curl/:8443/:$port}"; done
 enrol_branches 1 1
 for port in 849 850; do check "the branch knows the server on port $port" grep -q "\"10.1.11.2:$port\"" "$dir/gm2.conf"; done
 check "ksd names the command that replaces -t" run_on 1 "! ksd -t 2> said && grep -F 'compose run' said"
