@@ -13,7 +13,7 @@ rejects() { # N MESSAGE ARGUMENTS
 api() { netlab_in wan "${with_hosts[@]}" bash -c "$1 -fsS --noproxy '*' -m 20" | json_test "$2" > /dev/null; }
 is_whole() { api "${1/v1\/health/v1/cluster}" '.voters == 3 and [.nodes[] | .self or .connected] == [true, true, true]'; }
 has_names() { api "${1/v1\/health/v1/cluster}" '[.nodes[].name] | sort == ["ks1", "ks2", "ks3"]'; }
-has_mode() { ks "$1" "$1" json show groups | json_test ".groups[0].config.mode == \"$2\"" > /dev/null; } # HOST MODE
+has_mode() { ks "$1" "$1" json show groups | json_test "first(.. | .config? | objects).mode == \"$2\"" > /dev/null; } # HOST MODE
 
 # enrol_branch BRANCH HOST: runs the printed line with the agent of the build. Its last word, --start, needs systemd.
 enrol_branch() {
