@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # A member that has no address in its configuration, as behind PPPoE or DHCP: it takes the one towards its key servers and follows it.
 # With a name that its pre-shared key may claim it is one member all the time.
+# Checks "Names of members with pre-shared keys" (docs/security/model.md): a key authenticates the names listed with it.
 set -u
 E2E=qac
 . "$(dirname "$0")/../../lib/e2e.sh"

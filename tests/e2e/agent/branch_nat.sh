@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The user backend with what router_setups.sh cannot generate: destination NAT, connections that were translated
 # before the agent started, and the hosts' own ESP.
+# Checks "The branch encrypts, and changes nothing else" (docs/security/model.md): NAT lets no protected cleartext in or out.
 set -u
 E2E=qbn
 # shellcheck source=tests/lib/e2e.sh

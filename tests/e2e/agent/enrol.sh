@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # A branch by one command: a token of the key server, gm-agent enrol, and the agent registers with a key that nobody typed.
+# Checks "Protection of secrets" (docs/security/model.md): the server's log does not contain the enrolled key.
 set -u
 E2E=qen
 . "$(dirname "$0")/../../lib/e2e.sh"

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # A key server, two members, a host behind each: registration, ping through the group, nothing but ESP on the wire; both transforms.
+# Checks "Protection of secrets" (docs/security/model.md): the API shows a group's policy without its keys.
 set -u
 E2E=qfl
 . "$(dirname "$0")/../../lib/e2e.sh"

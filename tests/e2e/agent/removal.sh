@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # A member with the user back end that ends: for the next one, for good, and with its package, whose own script runs here. A "systemctl" of
 # ours does what the unit says.
+# Checks "The branch encrypts, and changes nothing else" (docs/security/model.md): a stopped service lets no protected cleartext out.
 set -u
 E2E=qrm
 . "$(dirname "$0")/../../lib/e2e.sh"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The REST API and ksctl of a running key server with two members: what they show is what happened, and a rekey that is asked
 # for by either is committed, pushed and acknowledged.
+# Checks "Trust boundaries" (docs/security/model.md): an ordinary local user without a token can only read.
 set -u
 E2E=qap
 . "$(dirname "$0")/../../lib/e2e.sh"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # What 'explain' shows beyond the mistakes of mistakes.sh: symptoms that do not change a branch's health, and faults of the key servers.
 # Also covers event traces, debug logging and hooks.
+# Checks "Protection of secrets" (docs/security/model.md): logs and traces contain no pre-shared key.
 set -u
 E2E=qex
 NETLAB_QUICK=1 # a key that a rekey brings is in use after a second

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # One policy, in the cluster: files are offers that any of three servers takes, and no start, failover, cut file or lost quorum changes
 # what nobody touched. Then the same by ksctl: apply, diff, history, rollback, export.
+# Checks "Protection of secrets" (docs/security/model.md): logs and exported policies contain no pre-shared key.
 set -u
 E2E=qpo
 . "$(dirname "$0")/../../lib/e2e.sh"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Members with certificates beside one with a pre-shared key. The authority and its revocation list are given to one key server and
 # count at all three; whoever is of another authority, expired, revoked or somebody else is refused, with the reason in the log.
+# Checks "Revoked means out" (docs/security/model.md): a barred certificate is rejected under all its names.
 set -u
 E2E=qce
 . "$(dirname "$0")/../../lib/e2e.sh"

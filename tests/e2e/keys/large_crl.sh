@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # A CRL with 100,000 entries is parsed off the event loop, and survives a restart with a damaged file and a restore.
+# Checks "Revoked means out" (docs/security/model.md): a committed CRL stays in force.
 set -u
 E2E=qlc
 . "$(dirname "$0")/../../lib/e2e.sh"

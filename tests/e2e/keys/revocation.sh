@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The revocation matrix on a three-server cluster under traffic. This script builds the network;
 # revocation.py has the table. Arguments are passed on to it. For QUORATE_PROTOCOL, see tests/lib/protocol.sh.
+# Checks "Revoked means out" (docs/security/model.md): each withdrawal meets its deadlines.
 set -u
 . "$(dirname "$0")/../../lib/protocol.sh"
 E2E=qrv

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Sender ids get another length, run out, are not needed any more and come back, under ping in both directions; and the key server is killed
 # in the middle of such a change. No packet is lost, and whoever comes meanwhile is registered.
+# Checks "Denial of service" (docs/security/model.md): one member cannot exhaust the sender IDs.
 set -u
 E2E=qsi
 . "$(dirname "$0")/../../lib/e2e.sh"

@@ -4,6 +4,7 @@
 # a recovery and a restore. QUORATE_PREBUILT=1 takes the programs from QUORATE_BIN and runs them on this machine's Debian release.
 # It ends with "docker compose up" as an ordinary user, which reuses the cached build.
 # tests/long/container_guide.sh repeats this with a packaged branch, and on three hosts.
+# Checks "Protection of secrets" (docs/security/model.md): the containers expose no secrets.
 set -u
 E2E=qdk
 . "$(dirname "$0")/../../lib/e2e.sh"

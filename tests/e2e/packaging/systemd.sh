@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The units of deploy/systemd: what systemd makes of them, how exposed they leave the daemons, and that what they promise of the
 # binaries is true. Nothing is started by systemd here; the daemons run as themselves.
+# Checks "Protection of secrets" (docs/security/model.md): the daemons run with seccomp filters and few privileges.
 set -u
 E2E=qsd
 . "$(dirname "$0")/../../lib/e2e.sh"

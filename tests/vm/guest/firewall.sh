@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # firewall.sh - docs/network/firewall.md for the kernel's IPsec: a router's own firewall and NAT stop its member, "gm-agent -t" says so, and the
 # lines of the page mend it. Then the branch is shaken (shaken.sh), ROUNDS=N times. CIPHER=aes256-gcm16 does it all with AES-GCM.
+# Checks "The branch encrypts, and changes nothing else" (docs/security/model.md): firewall and link changes leak no cleartext.
 . /suite/sites.sh
 
 netlab_up 2 1

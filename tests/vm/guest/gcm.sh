@@ -1,5 +1,6 @@
 # gcm.sh - AES-GCM with sender ids of 8 bits, in the long form also of 12, that the kernel's own counters are led to. Sites 1 and 2 use
 # the kernel's IPsec, site 3 the user data path. What is on the WAN is kept, with the keys, for check_wire.sh.
+# Checks "One cluster" (docs/security/model.md): no nonce repeats under one key.
 . /suite/sites.sh
 
 netlab_up 3 1

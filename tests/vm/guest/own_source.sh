@@ -1,5 +1,6 @@
 # shellcheck shell=bash
 # own_source.sh - the source address of an xfrm router's own traffic, next to other programs' rules and interfaces.
+# Checks "The branch encrypts, and changes nothing else" (docs/security/model.md): the router's own traffic is protected too.
 . /suite/sites.sh
 
 send() { netlab_in gm1 bash -c "for i in 1 2; do echo syslog > /dev/udp/$1/514; done"; } # ADDRESS

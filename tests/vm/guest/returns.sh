@@ -1,5 +1,6 @@
 # shellcheck shell=bash
 # returns.sh - a member with the kernel's IPsec whose device, address, key server or successor comes late or never.
+# Checks "The branch encrypts, and changes nothing else" (docs/security/model.md): a stopped service lets no protected cleartext out.
 . /suite/sites.sh
 
 netlab_up 2 1

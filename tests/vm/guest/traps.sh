@@ -1,6 +1,7 @@
 # traps.sh - what other software of a router does to a group's packets, so that they leave in clear, get lost or go
 # astray (docs/design/data-path.md): first without the guard (the agent is held and its rule taken away), then with it. Two branches with
 # the kernel's IPsec. See policies.sh and paths.sh for other traps, uplinks.sh for several uplinks.
+# Checks "The branch encrypts, and changes nothing else" (docs/security/model.md): other programs' rules leak no cleartext.
 . /suite/sites.sh
 
 netlab_up 2 1
