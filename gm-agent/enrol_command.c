@@ -15,6 +15,7 @@
 #include "gm-agent/explain/summary.h"
 #include "gm-agent/handover_file.h"
 #include "gm-agent/host_check.h"
+#include "gm-agent/server_check.h"
 #include "gm-agent/show/status_socket.h"
 
 enum { UNIT_NAME_MAX = sizeof("gm-agent@") + INSTANCE_NAME_MAX, POLL_US = 200000, GRACE_S = 30 };
@@ -170,6 +171,10 @@ static bool judge(const struct enrol_job *job, const char *unit, const char *soc
         printf("The branch is registered and %s; see the findings above.\n", agent_state_name(state));
     else
         puts("The branch is registered, and no check failed.");
+    if (works && strstr(summary, " (rollout)\n") != NULL)
+        printf("%s. For the next step, run ksctl status on a key server.\n",
+               strstr(summary, "receive-only mode") != NULL ? "Traffic is not encrypted yet"
+                                                            : "Cleartext is still accepted");
     free(steps);
     free(summary);
     return works;
@@ -183,6 +188,13 @@ static bool start(const struct enrol_job *job, const char *unit, struct gm_confi
         printf("Starting in %d s. To edit %s first, press Ctrl-C and repeat this command afterwards.\n",
                GRACE_S, job->config_path);
         sleep(GRACE_S);
+    }
+    fflush(stdout);
+    if (!status_answered(config->status_socket) && !server_check_any_answers(config)) {
+        fputs("gm-agent: the agent was not started, because without a key server it would cut this site off. "
+              "Allow UDP between this router and the key servers, in both directions\n",
+              stderr);
+        return false;
     }
     if (!systemctl("enable", unit) || !systemctl("restart", unit)) {
         fprintf(stderr, "gm-agent: cannot start the service; see journalctl -u %s\n", unit);

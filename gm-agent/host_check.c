@@ -102,7 +102,7 @@ static void print_networks(const struct gm_config *config, const struct selector
                          &routes, &networks);
     for (enum protection p = PROTECTION_COUNT; p-- > 0;)
         if (router_networks_text(&networks, p, text)[0] != '\0')
-            printf("%s: %s\n", protection_label(p), text);
+            printf("%s: %s\n", protection_label(p, false), text);
     if (router_networks_unprotected(&networks))
         printf("%sno local network is protected, so LAN traffic leaves in cleartext: %s\n", prefix,
                agent_condition_table[networks.denied_locally ? COND_ALL_DENIED : COND_UNPROTECTED].remedy);

@@ -193,6 +193,10 @@ bool offline_restore(const char *file, const struct ksd_config *config, const st
           (unsigned long long)report.head.index, hex_text(new_id, report.cluster_id, SHOWN_LEN));
     show(file, &report.head, len);
     puts("  warning     access that was withdrawn after the backup is restored; repeat those revocations");
+    if (report.accepts_cleartext)
+        printf("  warning     the backup restores %s; ksctl status names the steps to full encryption\n",
+               report.sends_cleartext ? "receive-only mode, in which traffic is not encrypted"
+                                      : "passive mode, in which cleartext is accepted");
     if (!report.can_fence)
         puts(
             "  warning     this backup cannot fence the old servers; make sure that they do not start again");

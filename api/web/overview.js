@@ -35,6 +35,10 @@ export function headline(list) {
     const { health } = picture(), unknown = health?.groups.reduce((n, g) => n + g.members.unknown, 0);
     if (!health) return problemOf('/v1/health') ? 'Health is unknown' : 'Loading status';
     if (list.length) return list[0].summary + (list.length > 1 ? `, and ${many(list.length - 1, 'more problem')}` : '') + (health.extent ? ` (${health.extent} affected)` : '');
+    for (const [mode, effect] of [['receive-only', 'Traffic is not encrypted yet'], ['passive', 'Cleartext is still accepted']]) {
+        const groups = health.groups.filter((g) => g.rollout?.mode === mode);
+        if (groups.length) return `${effect} in ${groups.length === 1 ? groups[0].name : many(groups.length, 'group')}`;
+    }
     return unknown ? `No known problems; ${many(unknown, 'member sends', 'members send')} no status reports` : 'Cluster and members are healthy';
 }
 
@@ -99,7 +103,8 @@ function verdict(list) {
             h('td', affected(p)),
             h('td.num', p.since && `since ${clock(Date.parse(p.since), now)}`),
             h('td.num.quiet', `evidence ${span(p.evidence_age_s * 1000)} old`))))),
-        (health?.warnings ?? []).map((w) => h('p.quiet', { 'data-note': w.code }, `Note${w.group && ` for group ${w.group}`}: ${w.text}`)));
+        (health?.warnings ?? []).map((w) => h(w.code === 'mode' || w.code === 'rollout-step' ? 'p' : 'p.quiet',
+            { 'data-note': w.code }, `Note${w.group && ` for group ${w.group}`}: ${w.text}`)));
 }
 
 /** Counts the routers by state. Each count links to those routers. */

@@ -203,12 +203,16 @@ static err_t make_successor(struct restore *restore, const struct backup_head *h
     return source->permit.len != 0 ? fence_permit_seal(fence, &restore->new_key, rng, source->permit) : E_OK;
 }
 
-static void report_credentials(const struct ks_state *state, struct restore_report *out)
+static void report_contents(const struct ks_state *state, struct restore_report *out)
 {
     out->api_tokens = state->api_token_count;
     out->has_anchors = state->anchor_count > 0;
     for (size_t i = 0; i < state->anchor_count; i++)
         out->has_crls = out->has_crls || state->anchors[i]->record.crl.len > 0;
+    for (size_t i = 0; i < state->group_count; i++) {
+        out->sends_cleartext |= state->groups[i]->record.config.mode == GROUP_MODE_RECEIVE_ONLY;
+        out->accepts_cleartext |= state->groups[i]->record.config.mode != GROUP_MODE_ENCRYPT;
+    }
 }
 
 /* The meta file is written last. ksd rejects a log without it, so an interrupted restore never starts. */
@@ -224,7 +228,7 @@ static err_t write_all(struct restore *restore, struct restore_report *out)
     if (err == E_OK)
         err = load_state(restore);
     if (err == E_OK)
-        report_credentials(&restore->state, out);
+        report_contents(&restore->state, out);
     if (err == E_OK && restore->options->find_running != NULL &&
         restore->options->find_running(restore->state.nodes, restore->state.node_count, &out->running))
         err = E_STATE;

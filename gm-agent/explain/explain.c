@@ -167,12 +167,14 @@ static void show_esp(const struct step_context *c)
                  EXPLAIN_WATCH_MS / 1000);
         return;
     }
+    if (gm_keys_mode(&c->agent->keys) == GROUP_MODE_RECEIVE_ONLY) {
+        describe(c, EXPLAIN_OPEN, "not tested: in receive-only mode, all traffic leaves in cleartext");
+        return;
+    }
     describe(c, EXPLAIN_OPEN,
              "no encrypted traffic in %d s: run gm-agent explain during a ping to another branch",
              EXPLAIN_WATCH_MS / 1000);
-    if (gm_keys_mode(&c->agent->keys) == GROUP_MODE_RECEIVE_ONLY)
-        describe(c, EXPLAIN_OPEN, "; in receive-only mode, all traffic leaves in cleartext");
-    else if (router_networks_text(c->view->networks, PROTECTS_NO_HOST, clear)[0] != '\0')
+    if (router_networks_text(c->view->networks, PROTECTS_NO_HOST, clear)[0] != '\0')
         describe(c, EXPLAIN_OPEN, "; traffic from %s leaves in cleartext", clear);
 }
 

@@ -58,8 +58,9 @@ static void print_member(FILE *f, const struct explain_view *view)
                  agent->keys.teks.count, status_left_s(newest->expires_ms, status->now_ms));
     print_field(f, "Traffic keys", newest != NULL ? text : "none");
     print_traffic_stops(f, status);
+    const bool encrypts = gm_keys_mode(&agent->keys) != GROUP_MODE_RECEIVE_ONLY;
     for (enum protection p = PROTECTION_COUNT; p-- > 0;)
-        print_field(f, protection_label(p), router_networks_text(view->networks, p, text));
+        print_field(f, protection_label(p, encrypts), router_networks_text(view->networks, p, text));
 }
 
 size_t summary_text(const struct explain_view *view, char *out, size_t cap)

@@ -238,8 +238,9 @@ static void find_datapath(const struct agent *agent, struct condition_list *out)
                       gm_keys_lack_sid(keys) ? "sender ID" : "outbound key");
     if (gm_keys_mode(keys) != GROUP_MODE_ENCRYPT)
         condition_add(out, keys->group_mode != GROUP_MODE_ENCRYPT ? COND_ROLLOUT : COND_LOCAL_MODE,
-                      "%s mode: this member %s cleartext", gm_keys_mode_name(keys),
-                      gm_keys_mode(keys) == GROUP_MODE_PASSIVE ? "accepts" : "sends and accepts");
+                      "%s mode: %s", gm_keys_mode_name(keys),
+                      gm_keys_mode(keys) == GROUP_MODE_PASSIVE ? "cleartext is still accepted"
+                                                               : "traffic is not encrypted yet");
 }
 
 static void find_clocks(const struct agent *agent, struct condition_list *out)

@@ -310,8 +310,9 @@ const char *router_networks_text(const struct local_networks *networks, enum pro
     return out;
 }
 
-const char *protection_label(enum protection protection)
+const char *protection_label(enum protection protection, bool encrypts)
 {
     static const char *const labels[PROTECTION_COUNT] = {"Not encrypted", "Partly encrypted", "Encrypted"};
-    return labels[protection];
+    static const char *const planned[PROTECTION_COUNT] = {"Not encrypted", "Partly in ACL", "In the ACL"};
+    return encrypts ? labels[protection] : planned[protection];
 }

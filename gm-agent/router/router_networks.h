@@ -46,6 +46,7 @@ bool router_networks_unprotected(const struct local_networks *networks);
 /* Lists those with this protection, as many as fit. The text is empty if there are none. */
 const char *router_networks_text(const struct local_networks *networks, enum protection protection,
                                  char out[NETWORKS_TEXT_MAX]);
-const char *protection_label(enum protection protection); /* "Encrypted" ... */
+/* The label says "Encrypted" only if the member is known to encrypt, which depends on its mode. */
+const char *protection_label(enum protection protection, bool encrypts);
 
 #endif

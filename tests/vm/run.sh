@@ -97,6 +97,7 @@ boot() { # boot SUITE KERNEL: adds to the counts
     cp "tests/vm/guest/$1" "$work/suite/run.sh" || return 1
     case $1 in
     cores.sh) VM_CPUS=2 ;;
+    live_wan.sh) cp tests/lib/live_wan.sh "$work/suite/" ;;
     outage.sh) cp tests/lib/{check,outage}.sh deploy/config/ksd.conf "$work/suite/" ;;
     upgrade.sh)
         git cat-file -e $upgrade_from 2> /dev/null || { echo "SKIPPED: commit $upgrade_from is missing from this clone"; return 0; }

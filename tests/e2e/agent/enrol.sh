@@ -52,7 +52,7 @@ check "but not the session from the LAN" output_lacks 192.168.13.10 cat "$NETLAB
 for name in ssh_h1 ssh_h2 sshd; do netlab_stop $name; done
 check "it names the interfaces" grep -qx 'WAN: wan0; LAN: lan0' "$NETLAB_DIR/enrol.log"
 check "it lists the networks of all internal interfaces" \
-    grep -Pzq 'Encrypted: 192.168.13.0/24.*\nNot encrypted: .*172.20.0.0/24 on mgmt0\n' "$NETLAB_DIR/enrol.log"
+    grep -Pzq 'In the ACL: 192.168.13.0/24.*\nNot encrypted: .*172.20.0.0/24 on mgmt0\n' "$NETLAB_DIR/enrol.log"
 check "it names the network that forwarding makes reachable" grep -q 'can be routed to and from mgmt0: ' "$NETLAB_DIR/enrol.log"
 netlab_in gm1 ip link del mgmt0
 check "it lists the remaining step" grep -q -- "- Start the agent.*gm-agent -c $conf$" "$NETLAB_DIR/enrol.log"

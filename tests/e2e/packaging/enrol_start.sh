@@ -89,6 +89,9 @@ check "on a terminal, the command pauses if the ACL affects the router" ends_wit
     "script -qec 'timeout -s INT 8 $line' /dev/null < /dev/null"
 check "it names the name server" grep -q '^Warning: name resolution .*192.168.14.53' "$work/output"
 check "and an interruption leaves the agent stopped" [ "$(booted systemctl is-active gm-agent)" = inactive ]
+check "with UDP blocked, the command refuses to start it" ends_with 1 '10.1.11.2 does not answer on UDP port 848' "$line"
+check "the agent is neither running nor enabled" [ "$(booted systemctl is-active gm-agent) $(booted systemctl is-enabled gm-agent)" = 'inactive disabled' ]
+booted systemctl start gm-agent
 check "a blocked registration fails after the timeout" ends_with 1 'not registered after 1 s' "$line --timeout 1"
 check "with the diagnosis" grep -q '^Key server reachable' "$work/output"
 check "and the remedy for a lost key" grep -q 'new token with --force' "$work/output"
@@ -113,6 +116,7 @@ check "traffic passes again" netlab_wait 30 pings
 booted sh -c 'sed -i "s/enable_forwarding = true/enable_forwarding = false/" /etc/quorate/gm-agent.conf
     systemctl stop gm-agent; sysctl -qw net.ipv4.ip_forward=0'
 check "without forwarding, the command fails" ends_with 1 'FAILS .*ip_forward is 0' "$line"
+check "without claiming success" output_lacks 'healthy|no check failed' cat "$work/output"
 check "and the key server reports it" e2e_within 5 server_says 'ip_forward is 0'
 booted sh -c 'sed -i "s/enable_forwarding = false/enable_forwarding = true/" /etc/quorate/gm-agent.conf; systemctl restart gm-agent'
 check "the setting corrects it" netlab_wait 30 pings
@@ -127,4 +131,12 @@ check "the LAN is still cut off" is_cut_off
 check "no packet ever left in cleartext" no_cleartext
 booted sysctl -qw net.ipv4.ip_forward=1
 check "which the test would have noticed" netlab_wait 10 some_cleartext
+
+# The router now forwards in cleartext, like a site of a WAN in use.
+require "the group changes to receive-only" netlab_ksctl 1 policy mode receive-only --yes
+require "the package is installed from scratch" ends_with 0 'Setting up' 'dpkg -P quorate-gm-agent && dpkg -i /agent.deb'
+check "the LANs communicate in cleartext" netlab_wait 30 pings
+check "an enrolment says that nothing is encrypted" ends_with 0 '^Traffic is not encrypted yet' "$(netlab_ksctl 1 enrol command 10.1.13.2) --force"
+check "and reports neither a failure nor encryption" output_lacks 'FAILS|Encrypted:|healthy' cat "$work/output"
+check "the LANs still communicate" netlab_wait 10 pings
 finish

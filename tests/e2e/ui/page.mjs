@@ -133,6 +133,7 @@ await check('from elsewhere one signs in, and a viewer may look alone', async ()
     await there.clock.install();
     await there.goto('https://10.1.11.2:8443/');
     await there.getByLabel('Token').fill('wrong');
+    assert.equal(await there.locator('#sign-in input:visible').count(), 1);
     await there.getByRole('button', { name: 'Sign in' }).click();
     const refused = there.getByText('The token is invalid');
     await refused.waitFor();

@@ -161,6 +161,9 @@ await check('a mode change and the deletion of a group require confirmation', as
 });
 await check('a return to the encrypt mode warns that cleartext is dropped', async () => {
     assert.ok((await colleague('/v1/policy/groups/G1', 'PATCH', { mode: 'passive' })).ok);
+    await page.goto(`${url}/#/`);
+    await page.locator('[data-note=mode]', { hasText: 'cleartext is still accepted' }).waitFor();
+    await page.locator('[data-note=rollout-step]', { hasText: 'next step: wait for branch' }).waitFor();
     await editDraft(({ groups: [group] }) => { group.mode = 'encrypt'; });
     await difference('drops').getByText('G1').waitFor();
     await apply();
