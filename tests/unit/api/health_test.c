@@ -345,6 +345,48 @@ static void cleartext_is_intended_only_while_the_group_is_in_a_rollout(void **st
     }
 }
 
+static void a_fault_delays_a_rollout_but_not_the_way_back(void **state)
+{
+    (void)state;
+    static const struct {
+        enum group_mode member;
+        enum report_problem problem;
+        uint64_t age_ms;
+        bool may_continue, may_return;
+    } cases[] = {
+        {GROUP_MODE_PASSIVE, REPORT_PROBLEM_NONE, 0, true, true},
+        {GROUP_MODE_RECEIVE_ONLY, REPORT_PROBLEM_NONE, 0, false, true},
+        {GROUP_MODE_ENCRYPT, REPORT_PROBLEM_NONE, 0, false, false},
+        {GROUP_MODE_PASSIVE, REPORT_PROBLEM_NONE, 3600000, false, true},
+        {GROUP_MODE_PASSIVE, REPORT_PROBLEM_NO_REPLIES, 0, false, true},
+        {GROUP_MODE_PASSIVE, REPORT_PROBLEM_BLOCKED, 0, false, true},
+        {GROUP_MODE_ENCRYPT, REPORT_PROBLEM_STOPPED, 0, false, true},
+    };
+    const struct api_options options = {.health = read_own, .peers = read_cluster, .now_ms = now_ms};
+    const struct member_record member = {.identity = identity_from_addr(&cluster.nodes[0].node.address)};
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        const struct member_status status = {.interval_s = 240,
+                                             .heard_ms = now_ms(NULL) - cases[i].age_ms,
+                                             .datapath = REPORT_DATAPATH_WORKS,
+                                             .mode_known = true,
+                                             .mode = cases[i].member,
+                                             .problem = cases[i].problem,
+                                             .why = {cases[i].problem != REPORT_PROBLEM_NONE ? 'x' : 0}};
+        struct health_group group = {.rollout = {GROUP_MODE_PASSIVE, .members = 1}};
+        struct health_verdict verdict;
+        struct health *health = health_open(&options, NULL);
+        health_judge_member(health, &(struct health_terms){.mode = GROUP_MODE_PASSIVE},
+                            &(struct health_evidence){.member = &member, .report = &status}, &verdict);
+        health_free(health);
+        rollout_add_member(&group.rollout, &member.identity, &verdict);
+        json_t *rollout = rollout_json(&group);
+        const json_t *required = json_object_get(rollout, "required_before");
+        assert_int_equal(json_is_null(json_object_get(required, "encrypt")), cases[i].may_continue);
+        assert_int_equal(json_is_null(json_object_get(required, "receive-only")), cases[i].may_return);
+        json_decref(rollout);
+    }
+}
+
 static void only_reachable_voters_count_as_redundancy(void **state)
 {
     /* V is a voter, W a witness and S a standby. Lowercase servers are unreachable. */
@@ -431,6 +473,7 @@ int main(void)
         cmocka_unit_test_setup(a_named_branch_has_the_address_of_its_latest_failure, all_well),
         cmocka_unit_test_setup(an_address_that_fails_at_several_servers_counts_once, all_well),
         cmocka_unit_test_setup(a_working_member_does_not_hide_a_refused_agent_at_its_address, all_well),
+        cmocka_unit_test_setup(a_fault_delays_a_rollout_but_not_the_way_back, all_well),
         cmocka_unit_test_setup(cleartext_is_intended_only_while_the_group_is_in_a_rollout, all_well),
         cmocka_unit_test(only_reachable_voters_count_as_redundancy),
         cmocka_unit_test_setup(a_renewal_that_most_members_miss_does_not_postpone_the_stop, all_well),
