@@ -5,6 +5,7 @@
 set -u
 E2E=qes
 NETLAB_QUICK=1
+NETLAB_GROUP='protocol = "both";'
 . "$(dirname "$0")/../../lib/e2e.sh"
 . "$root/tests/lib/debian_base.sh"
 . "$root/tests/lib/debian_boot.sh"
@@ -136,7 +137,7 @@ check "which the test would have noticed" netlab_wait 10 some_cleartext
 require "the group changes to receive-only" netlab_ksctl 1 policy mode receive-only --yes
 require "the package is installed from scratch" ends_with 0 'Setting up' 'dpkg -P quorate-gm-agent && dpkg -i /agent.deb'
 check "the LANs communicate in cleartext" netlab_wait 30 pings
-check "an enrolment says that nothing is encrypted" ends_with 0 '^Traffic is not encrypted yet' "$(netlab_ksctl 1 enrol command 10.1.13.2) --force"
+check "an enrolment says that nothing is encrypted" ends_with 0 '^Traffic is not encrypted yet' "$(netlab_ksctl 1 enrol command 10.1.13.2) --force --protocol gikev2"
 check "and reports neither a failure nor encryption" output_lacks 'FAILS|Encrypted:|healthy' cat "$work/output"
 check "the LANs still communicate" netlab_wait 10 pings
 finish

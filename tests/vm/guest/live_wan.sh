@@ -6,6 +6,6 @@
 gap_limit_ms() { echo 2000; }
 
 netlab_up 2 1
-NETLAB_QUICK=1 ksd_conf aes256-gcm16
+NETLAB_QUICK=1 gcm_group
 live_wan xfrm
 suite_end
