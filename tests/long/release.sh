@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
-# tests/long/release.sh [build] [deploy] [upgrade] - follows the release guide and the README on fresh Debian 13 machines; default: all steps.
-#   build     runs deploy/release in a source archive of HEAD, and verifies the signatures and checksums
-#   deploy    starts the key servers from the image, adds two branches with two commands each, and pings
-#   upgrade   upgrades a running cluster and its branches from the packages of 0.4.0, through the repository
-# The later steps use the release that the last "build" left in $QUORATE_ROOTS. DEB_BUILD_OPTIONS=noopt compiles faster.
+# tests/long/release.sh [STEP...] - follows the release and upgrade guides on fresh Debian 13 machines; default: all steps.
+#   build       runs deploy/release in a source archive of HEAD, and verifies the signatures and checksums
+#   deploy      starts the key servers from the image, adds a branch from the repository, and moves one there from the copied package
+#   upgrade     upgrades a cluster and its branches from the packages of 0.5.0, through the repository and under traffic
+#   containers  upgrades the containers of 0.5.0 with "quorate up", and the branches with the copied package, under traffic
+# "deploy" and "upgrade" use the release that the last "build" left in $QUORATE_ROOTS, which also keeps the old packages and Docker's
+# build cache. DEB_BUILD_OPTIONS=noopt compiles faster.
 # shellcheck disable=SC2016,SC2317 # Scripts are expanded on the machines, and functions are called through "check".
 set -u
 E2E=qrel
@@ -12,47 +14,38 @@ E2E=qrel
 command -v debootstrap > /dev/null || skip "debootstrap is not installed"
 . "$root/tests/lib/machines.sh"
 . "$root/tests/lib/release.sh"
-readonly PREVIOUS=99b79a41 PREVIOUS_VERSION=0.4.0 PREVIOUS_LEVEL=4
+. "$root/tests/lib/deployment.sh"
+readonly PREVIOUS=80276ad2 PREVIOUS_VERSION=0.5.0 PREVIOUS_LEVEL=5 LEVEL=6
+readonly RESTART_MS=2000 # The user backend blocks traffic while the agent restarts.
 www=$roots/release-www
 old_packages=$roots/release-$PREVIOUS
-version=$(git -C "$root" show HEAD:base/version.h | sed -n 's/^#define QUORATE_VERSION "\(.*\)"$/\1/p')
-build_options="export DEB_BUILD_OPTIONS='${DEB_BUILD_OPTIONS:-}'
-    export QUORATE_BUILD_OPTIONS='--network host --build-arg http_proxy=http://127.0.0.1:3128'"
-[[ ${DEB_BUILD_OPTIONS:-} != *noopt* ]] || build_options+="; QUORATE_BUILD_OPTIONS+=' --build-arg OPTIMIZATION=-O0'"
 
-readme() { code_block README.md "$@"; }
 guide() { code_block docs/install/build-release.md "$@"; }
-unpack() { mkdir "$dir/$1/src" && git -C "$root" archive "$2" | tar -x -C "$dir/$1/src"; } # MACHINE COMMIT
-in_source() { run "$1" "cd /src; $2"; }                                                    # MACHINE SCRIPT
-install_docker() { run "$1" "apt-get install --no-install-recommends docker.io docker-cli $2; systemctl start docker"; }
-is_blocked() { ! pings; }
+upgrade_guide() { sh_lines < "$root/docs/maintain/upgrade.md" | starting_with "$1"; } # WORDS
 
 # ---- build ----
 
 is_refused() { # MESSAGE SCRIPT
-    ! on ks1 "cd /src; $2" > "$dir/ks1.out" 2>&1 && grep -q -- "$1" "$dir/ks1.out" && ! on ks1 'command -v gcc'
+    ! on ks1 "cd /quorate; $2" > "$dir/ks1.out" 2>&1 && grep -q -- "$1" "$dir/ks1.out" && ! on ks1 'command -v gcc'
 }
 
 step_build() {
     require "a build machine boots" machine_start ks1
-    require "it has a source archive" unpack ks1 HEAD
-    require "it has Docker and GnuPG" install_docker ks1 "docker-buildx gpg gpg-agent"
-    ln -f "$roots/trixie.tar" "$dir/ks1/base.tar" 2> /dev/null || cp "$roots/trixie.tar" "$dir/ks1/base.tar"
-    require "Docker has a base image" run ks1 "docker import /base.tar debian:trixie-slim"
+    require "it has a source archive" unpack ks1 "$commit"
+    require "it has Docker, a base image and GnuPG" install_builder release docker.io docker-cli gpg gpg-agent
     check "a missing key is reported before anything is installed" is_refused "no secret key" "$(guide "Build and publish")"
     require "the user creates a key" run ks1 "gpg --batch --passphrase '' --quick-generate-key 'Packages <you@example.net>' ed25519 sign never"
-    require "guide: build the release" in_source ks1 "$build_options; $(guide "Build and publish")"
-    sed 's/^/# /' "$dir/ks1.out"
+    require "guide: build the release" in_source ks1 "$(guide "Build and publish")"
+    show ks1
     check "guide: verify the files" run ks1 "cd /srv/www/quorate; export GNUPGHOME=\$(mktemp -d); $(guide "Verify downloaded files")"
     check "the checksums match and cover every file" run ks1 'cd /srv/www/quorate; sha256sum --strict -c SHA256SUMS
         diff <(cut -c 67- SHA256SUMS) <(find . -type f ! -name "SHA256SUMS*" -printf "%P\n" | sort)'
     check "the release has the keyring and the portable agent" run ks1 "cd /srv/www/quorate
         ls pool/quorate-archive-keyring_$version+*_all.deb portable/quorate-gm-agent{-$version.x86_64.rpm,_${version}_{amd64.deb,{amd64,source}.tar.gz}}"
     check "the portable agent runs and needs only glibc 2.34" run ks1 "cd /tmp; tar -xf /srv/www/quorate/portable/*_amd64.tar.gz
-        agent=quorate-gm-agent-$version/files/usr/sbin/gm-agent; \$agent --version; /src/deploy/portable/check-binary \$agent"
+        agent=quorate-gm-agent-$version/files/usr/sbin/gm-agent; \$agent --version; /quorate/deploy/portable/check-binary \$agent"
     rm -rf "$www"
     require "the release is kept" cp -a "$dir/ks1/srv/www" "$www"
-    machine_stop ks1
 }
 
 # ---- deploy ----
@@ -72,53 +65,49 @@ rejects_altered_repository() { # MACHINE
     return $status
 }
 
-without_values() { sed -E 's/( --server [^ ]+)+/ --server/; s/--token [^ ]+/--token/' <<< "$1"; }
-# The README's two commands, with the printed line in place of the abbreviated one.
-add_branch() { # N
-    local line commands
-    run ks1 "$(readme "Add a branch" | sed "s/10.1.13.2/10.1.$((12 + $1)).2/")" || return
-    line=$(grep '^ *gm-agent enrol' "$dir/ks1.out") || return
-    mapfile -t commands < <(readme "Add a branch" 2)
-    [[ ${#commands[@]} = 2 && $(without_values "$line") = "$(without_values "${commands[1]}")" ]] ||
-        { echo "# the printed line differs from the README: $line"; return 1; }
-    run "gm$1" "${commands[0]}" && run "gm$1" "$line" && sed 's/^/# /' "$dir/gm$1.out"
-}
-
-only_esp_crosses() {
-    local file=$dir/wire.pcap
-    netlab_capture wire wan gm1 && netlab_in h1 ping -q -c 5 -i 0.2 -w 20 192.168.14.10 > /dev/null || return
-    netlab_stop wire INT
-    [[ $(netlab_count "$file" 'esp and src 192.168.13.10') -ge 5 && $(netlab_count "$file" 'esp and src 192.168.14.10') -ge 5 &&
-        $(netlab_count "$file" 'net 192.168.0.0/16 and not esp') = 0 ]]
-}
+agent_package() { on "$1" "dpkg-query -W -f '\${Version}' quorate-gm-agent"; }               # MACHINE
+agent_is_current() { on "$1" 'cmp /usr/sbin/gm-agent /proc/$(systemctl show -P MainPID gm-agent)/exe'; } # MACHINE
+upgrade() { add_repository "$1" && run "$1" "$(upgrade_guide "apt install $2"); dpkg -s quorate-archive-keyring"; } # MACHINE PACKAGE
 
 step_deploy() {
-    local n
+    local n curl
     require "the release is served" serve_release
     require "a Docker host boots" machine_start ks1
-    require "it has a source archive" unpack ks1 HEAD
-    require "it has Docker and Compose, but no base image" install_docker ks1 "docker-compose curl"
-    cp "$www"/quorate/quorate-ksd_*.tar.gz "$dir/ks1/src/"
+    require "it has a source archive" unpack ks1 "$commit"
+    require "it has Docker and Compose, but no base image" install_docker docker.io docker-cli docker-compose curl
+    cp "$www"/quorate/quorate-ksd_*.tar.gz "$dir/ks1/quorate/"
     require "guide: start the key servers" in_source ks1 "$(guide "Use the image")"
-    check "the printed curl line shows three servers of version $version" json_test "[.nodes[].version] == [range(3) | \"$version\"]" \
-        < <(on ks1 "$(grep '^ *curl ' "$dir/ks1.out") -sS")
-    for n in 1 2; do
-        require "branch $n boots" machine_start gm$n
-        [ $n != 1 ] || check "apt rejects an altered repository" rejects_altered_repository gm1
-        require "branch $n has the repository" add_repository gm$n
-        require "README: add branch $n" add_branch $n
-    done
+    curl=$(printed ks1 "curl ")
+    check "the printed curl line shows a healthy cluster" netlab_wait 30 curl_shows "$curl" '.state == "healthy"'
+    check "it has three servers of version $version" curl_shows "${curl/health/cluster}" "[.nodes[].version] == [range(3) | \"$version\"]"
+    for n in 1 2; do require "branch $n boots" machine_start gm$n; done
+    check "apt rejects an altered repository" rejects_altered_repository gm1
+    require "branch 1 has the repository" add_repository gm1
+    require "branch 1 installs the agent from it" run gm1 "apt install quorate-gm-agent"
+    cp "$www"/quorate/portable/*.deb "$dir/gm2/root/quorate-gm-agent.deb"
+    require "README: branch 2 installs the copied package" install_copied_package 2
+    for n in 1 2; do require "README: enrol branch $n" enrol $n; done
     check "the sites reach each other at once" pings
-    check "the WAN carries only ESP between them" only_esp_crosses
+    check "the WAN carries only ESP between them" wan_carries esp
     check "the agent reports its version and commit" same_value "$(on gm1 'gm-agent --version')" \
         "$(on ks1 'docker exec quorate-ks1 ksd --version' | sed 's/^ksd/gm-agent/' | grep -E " $version \(commit [0-9a-f]{12}\)$")"
+
+    require "a continuous ping runs" traffic_start
+    require "the WAN is recorded" netlab_capture wire2 wan gm2
+    require "branch 2 moves to the repository" upgrade gm2 quorate-gm-agent
+    check "it has the same package as branch 1" same_value "$(agent_package gm1)" "$(agent_package gm2)"
+    check "it runs that package's agent" netlab_wait 10 agent_is_current gm2
+    check "the move interrupts the ping only for a restart" interrupted_at_most $RESTART_MS
+    check "it sent no cleartext" encrypts_without_leak 2
+    check "both branches are healthy" becomes_healthy 2
+    netlab_stop traffic
 
     on gm2 "systemctl stop gm-agent"
     machine_halt gm2
     require "branch 2 boots again" machine_boot gm2
     check "traffic resumes without a command" netlab_wait 30 pings
 
-    check "README: list and revoke branches" run ks1 "$(readme "List and revoke branches")"
+    check "README: list and revoke branches" run ks1 "$(readme "ksctl branch list"); $(readme "ksctl branch remove")"
     check "the revoked branch is cut off" is_blocked
 }
 
@@ -127,8 +116,8 @@ step_deploy() {
 build_old_packages() {
     [ ! -d "$old_packages" ] || return 0
     machine_start ks3 && unpack ks3 $PREVIOUS &&
-        in_source ks3 "$build_options; deploy/install-deps --package; deploy/debian/build" &&
-        mv "$dir/ks3/src/build/deb" "$old_packages"
+        in_source ks3 "deploy/install-deps --package; deploy/debian/build" &&
+        mv "$dir/ks3/quorate/build/deb" "$old_packages"
 }
 install_old() { # MACHINE PACKAGE...
     local name
@@ -161,7 +150,6 @@ versions_are() { echo "sort == [(range($1) | \"$PREVIOUS_VERSION\"), (range($2) 
 servers_are() { cluster_is "$1" ".voters == 3 and all(.nodes[]; .self or .connected) and ([.nodes[].version] | $(versions_are "$2" "$3"))"; }
 members_are() { on "$1" "ksctl json show crypto gdoi ks members" | json_test "[.. | objects | select(has(\"identity\") and has(\"datapath\")) | .version] | $(versions_are "$2" "$3")"; }
 has_version_metric() { netlab_api "$1" /metrics | grep -q "^quorate_build_info{version=\"$2\""; }
-upgrade() { add_repository "$1" && run "$1" "apt install ${*:2}; dpkg -s quorate-archive-keyring"; } # MACHINE PACKAGE...
 
 rekey_count() { on "$1" "journalctl -u gm-agent" | grep -c GM_RECV_REKEY; }
 has_more_rekeys() { [ "$(rekey_count "$1")" -gt "$2" ]; }
@@ -171,24 +159,59 @@ rekey_arrives() {
     netlab_wait 60 on ks1 "ksctl rekey G1" && netlab_wait 60 has_more_rekeys gm1 "$first" && netlab_wait 60 has_more_rekeys gm2 "$second"
 }
 
+# Adds two old branches to the old cluster and starts the traffic. Sets $cluster_id.
+before_upgrade() {
+    local n
+    require "three old servers form a cluster" netlab_wait 30 servers_are ks1 3 0
+    require "it is at level $PREVIOUS_LEVEL" netlab_wait 30 cluster_is ks1 ".level == $PREVIOUS_LEVEL"
+    cluster_id=$(on ks1 "ksctl json cluster status" | jq .cluster_id)
+    for n in 1 2; do require "old branch $n runs" start_old_branch $n; done
+    require "both are healthy" becomes_healthy 2
+    require "the sites reach each other" netlab_wait 30 pings
+    for n in 1 2; do require "the WAN of branch $n is recorded" netlab_capture wire$n wan gm$n; done
+    require "a continuous ping runs" traffic_start
+}
+
+has_reserve() { on ks1 "ksctl json show groups" | json_test 'first(.. | .config? | objects) | .tek.reserve_s == 43200'; }
+
+after_servers() {
+    check "the same cluster is at level $LEVEL" netlab_wait 30 cluster_is ks1 ".cluster_id == $cluster_id and .cluster_id != null and .level == $LEVEL"
+    check "upgrading the servers lost no packet" lost_nothing
+    check "guide: add a reserve of keys" run ks1 "$(upgrade_guide "ksctl policy reserve")"
+    check "the group has the reserve" netlab_wait 10 has_reserve
+    check "a rekey reaches both branches" rekey_arrives
+    check "that lost no packet" lost_nothing
+}
+
+after_branch() { # N: the branches are upgraded in order
+    check "ks1 lists each branch's version" netlab_wait 30 members_are ks1 $((2 - $1)) "$1"
+    check "upgrading branch $1 interrupts the ping only for a restart" interrupted_at_most $RESTART_MS
+}
+
+after_upgrade() {
+    local n
+    check "a rekey reaches both new agents" rekey_arrives
+    check "the cluster and both branches are healthy" becomes_healthy 2
+    check "README: ksctl path" netlab_wait 30 on ks1 "$(readme "ksctl path")"
+    check "no further packet was lost" lost_nothing
+    check "the WAN carries only ESP between the sites" wan_carries esp
+    for n in 1 2; do check "branch $n sent no cleartext during the upgrade" encrypts_without_leak $n; done
+}
+
 step_upgrade() {
     local n upgraded=0 cluster_id
     require "the release is served" serve_release
     require "the packages of $PREVIOUS build" build_old_packages
     for n in 1 2 3; do require "old key server $n runs" start_old_server $n; done
-    require "they form a cluster" netlab_wait 30 servers_are ks1 3 0
-    for n in 1 2; do require "old branch $n runs" start_old_branch $n; done
-    require "the sites reach each other" netlab_wait 30 pings
-    cluster_id=$(on ks1 "ksctl json cluster status" | jq .cluster_id)
+    before_upgrade
 
+    # The guide upgrades the servers first. One branch goes ahead, so that a new agent also meets old servers.
     require "branch 1 is upgraded from the repository" upgrade gm1 quorate-gm-agent
-    check "an old server lists both member versions" netlab_wait 30 members_are ks1 1 1
-    require "traffic passes between an old and a new agent" netlab_wait 30 pings
+    after_branch 1
 
-    netlab_start ping h1 ping -i 0.2 192.168.14.10
     for n in 3 2 1; do
         ! cluster_is ks$n '.nodes[] | select(.self) | .primary' > /dev/null || check "ks$n steps down" run ks$n "ksctl cluster step-down"
-        require "ks$n is upgraded from the repository" upgrade ks$n quorate-server quorate-cli
+        require "ks$n is upgraded from the repository" upgrade ks$n quorate-server
         upgraded=$((upgraded + 1))
         require "ks$n counts towards a quorum" netlab_wait 30 on ks$n "ksctl show voting"
         check "ks$n lists each server's version" netlab_wait 30 servers_are ks$n $((3 - upgraded)) $upgraded
@@ -196,27 +219,40 @@ step_upgrade() {
         check "ks$n lists both member versions" netlab_wait 30 members_are ks$n 1 1
         check "its metrics have the version" has_version_metric $n "$version"
     done
-    netlab_stop ping INT
-    check "upgrading the servers lost no packet" each_answered "$dir/ping.log" 20
-    check "the same cluster is at a higher level" netlab_wait 30 cluster_is ks1 ".cluster_id == $cluster_id and .cluster_id != null and .level > $PREVIOUS_LEVEL"
+    after_servers
 
     require "branch 2 is upgraded from the repository" upgrade gm2 quorate-gm-agent
-    check "both members report version $version" netlab_wait 30 members_are ks1 0 2
-    check "a rekey reaches both" rekey_arrives
-    check "the sites reach each other" netlab_wait 30 pings
-    check "the WAN carries only ESP between them" only_esp_crosses
+    after_branch 2
+    after_upgrade
 }
 
-[ $# -gt 0 ] || set -- build deploy upgrade
-for step; do
-    declare -F "step_$step" > /dev/null || { echo "usage: $0 [build] [deploy] [upgrade]" >&2; exit 2; }
-done
-require "a minimal Debian 13" machine_template
-for step; do
-    netlab_up 2 3
-    "step_$step"
-    # Each step gets a new network, because Docker and the agents leave firewall rules behind.
-    machines_stop
-    netlab_down
-done
-finish
+# ---- containers ----
+
+step_containers() {
+    local n cluster_id curl
+    require "the packages of $PREVIOUS build" build_old_packages
+    require "a Docker host boots" machine_start ks1
+    require "it has Docker, Compose and a base image" install_builder release docker.io docker-cli docker-compose curl
+    require "it has the source of $PREVIOUS_VERSION" unpack ks1 $PREVIOUS
+    require "the old key servers start" in_source ks1 "deploy/container/quorate up --protect 192.168.0.0/16"
+    curl=$(printed ks1 "curl ")
+    on ks1 "mkdir /root/client; cp /etc/quorate-docker/{ca.pem,viewer.token} /root/client"
+    before_upgrade
+
+    require "the host has the new source" unpack ks1 "$commit"
+    require "guide: upgrade the containers" in_source ks1 "$(upgrade_guide "deploy/container/quorate up")"
+    show ks1
+    check "three servers of version $version are connected" netlab_wait 30 servers_are ks1 0 3
+    check "they are named ks1 to ks3" netlab_wait 30 cluster_is ks1 '[.nodes[].name] | sort == ["ks1", "ks2", "ks3"]'
+    check "an API client keeps its access" curl_shows "${curl//\/etc\/quorate-docker//root/client}" ".cluster_id == $cluster_id"
+    after_servers
+
+    for n in 1 2; do
+        cp "$dir/ks1/quorate/build/quorate-gm-agent.deb" "$dir/gm$n/root/"
+        require "guide: branch $n is upgraded with the copied package" run gm$n "cd; $(upgrade_guide "apt install ./")"
+        after_branch $n
+    done
+    after_upgrade
+}
+
+run_steps "build deploy upgrade containers" "$@"
