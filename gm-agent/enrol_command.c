@@ -180,6 +180,23 @@ static bool judge(const struct enrol_job *job, const char *unit, const char *soc
     return works;
 }
 
+/* A new agent blocks the site's traffic until it has registered, so its first server must be one that answers. */
+static bool select_server(const struct enrol_job *job, const struct gm_config *config)
+{
+    fflush(stdout);
+    const size_t at = server_check_find(config);
+    if (at == config->server_count)
+        fputs("gm-agent: the agent was not started, because without a key server it would cut this site off. "
+              "Allow UDP between this router and the key servers, in both directions\n",
+              stderr);
+    else if (at > 0 && enrol_move_server_first(job->config_path, at))
+        printf("A key server that answers is now listed first in %s.\n", job->config_path);
+    else if (at > 0)
+        printf("Warning: cannot reorder the servers in %s, so traffic pauses for about %zu s.\n",
+               job->config_path, at * config->request_timeout_s);
+    return at < config->server_count;
+}
+
 /* "restart" also starts a stopped agent, and makes a running one read its new key without losing traffic. */
 static bool start(const struct enrol_job *job, const char *unit, struct gm_config *config)
 {
@@ -189,13 +206,8 @@ static bool start(const struct enrol_job *job, const char *unit, struct gm_confi
                GRACE_S, job->config_path);
         sleep(GRACE_S);
     }
-    fflush(stdout);
-    if (!status_answered(config->status_socket) && !server_check_any_answers(config)) {
-        fputs("gm-agent: the agent was not started, because without a key server it would cut this site off. "
-              "Allow UDP between this router and the key servers, in both directions\n",
-              stderr);
+    if (!status_answered(config->status_socket) && !select_server(job, config))
         return false;
-    }
     if (!systemctl("enable", unit) || !systemctl("restart", unit)) {
         fprintf(stderr, "gm-agent: cannot start the service; see journalctl -u %s\n", unit);
         return false;

@@ -10,56 +10,64 @@
 #include "base/clock.h"
 #include "base/host.h"
 #include "base/ignore.h"
-#include "proto/gdoi/member_registration.h"
+#include "gm-agent/member/agent.h"
 
 enum { POLL_MS = 100 };
 
-static void send_to(int fd, const struct endpoint *server, struct bytes datagram)
+/* A failure to send counts as loss. */
+static void send_all(int fd, struct agent_effects *effects)
 {
-    struct sockaddr_storage to;
-    const socklen_t len = endpoint_to_sockaddr(server, &to);
-    IGNORE(sendto(fd, datagram.data, datagram.len, 0, (struct sockaddr *)&to,
-                  len)); /* A failure counts as loss. */
+    for (const struct agent_send *send = effects->sends; send < effects->sends + effects->send_count;
+         send++) {
+        struct sockaddr_storage to;
+        const socklen_t len = endpoint_to_sockaddr(&send->to, &to);
+        IGNORE(sendto(fd, send->data, send->len, 0, (struct sockaddr *)&to, len));
+    }
+    effects->send_count = 0;
 }
 
-/* Any reply proves the path, also for G-IKEv2, which uses the same port. Main mode is completed and its SA deleted,
- * because the server would report an abandoned exchange as a failure. */
+static struct gm_outcome step(int fd, struct agent *agent)
+{
+    static uint8_t buffer[ISAKMP_MESSAGE_MAX];
+    struct agent_effects *effects = agent->env.out;
+    send_all(fd, effects);
+    if (effects->compute) {
+        struct mm_job job = effects->job;
+        effects->compute = false;
+        mm_job_run(&job);
+        return gm_ike_gdoi.on_job_done(&agent->ike, &job, effects->job_id);
+    }
+    poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, POLL_MS);
+    agent->env.now_ms = clock_mono_ms(&clock_system);
+    const ssize_t len = recv(fd, buffer, sizeof(buffer), MSG_DONTWAIT);
+    const struct agent_event event = {.now_s = clock_wall_ms(&clock_system) / 1000};
+    struct gm_outcome outcome = {0};
+    if (len > 0)
+        outcome = gm_ike_gdoi.on_datagram(&agent->ike, &event, (struct bytes){buffer, (size_t)len});
+    return outcome.kind != GM_OUTCOME_NONE ? outcome : gm_ike_gdoi.on_attempt_timer(&agent->ike);
+}
+
+/* Even a refusal proves the path, also for G-IKEv2, which uses the same port. Main mode is completed and its SA
+ * deleted, because the server would report an abandoned exchange as a failure. */
 static bool answers(int fd, const struct gm_config *config, const struct endpoint *server)
 {
-    static struct registration attempt;
-    static uint8_t buffer[ISAKMP_MESSAGE_MAX], scratch[ISAKMP_MESSAGE_MAX];
-    const struct member_terms terms = gm_config_terms(config, server);
-    struct registration_effects effects;
-    bool answered = false;
-    registration_connect(&attempt, &terms, &rng_system, server, clock_mono_ms(&clock_system), &effects);
-    while (registration_active(&attempt)) {
-        struct isakmp_header header;
-        struct bytes body;
-        if (effects.send)
-            send_to(fd, server, effects.datagram);
-        if (effects.compute) {
-            struct mm_job job = effects.job;
-            mm_job_run(&job);
-            registration_job_done(&attempt, &job, clock_mono_ms(&clock_system), &effects);
-            continue;
-        }
-        poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, POLL_MS);
-        const ssize_t len = recv(fd, buffer, sizeof(buffer), MSG_DONTWAIT);
-        const struct bytes datagram = {buffer, len > 0 ? (size_t)len : 0};
-        const uint64_t now_ms = clock_mono_ms(&clock_system);
-        if (isakmp_header_decode(&header, &body, datagram) == E_OK && registration_owns(&attempt, &header)) {
-            answered = true;
-            registration_receive(&attempt, datagram, scratch, clock_wall_ms(&clock_system) / 1000, now_ms,
-                                 &effects);
-        } else {
-            registration_timer(&attempt, now_ms, &effects);
-        }
+    static struct agent agent;
+    static struct agent_effects effects;
+    agent_init(&agent, config, &rng_system, NULL);
+    agent.phase = GM_CONNECTING;
+    agent.env.out = &effects;
+    agent.env.now_ms = clock_mono_ms(&clock_system);
+    struct gm_outcome outcome = gm_ike_gdoi.start(&agent.ike, server);
+    while (outcome.kind != GM_OUTCOME_CONNECTED && outcome.kind != GM_OUTCOME_FAILED)
+        outcome = step(fd, &agent);
+    if (outcome.kind == GM_OUTCOME_CONNECTED) {
+        gm_ike_gdoi.adopt_sa(&agent.ike);
+        gm_ike_gdoi.delete_sa(&agent.ike);
+        send_all(fd, &effects);
     }
-    struct writer w = writer_over(buffer, sizeof(buffer));
-    if (attempt.sa.established && informational_delete_sa(&attempt.sa, 1, &w) == E_OK)
-        send_to(fd, server, writer_bytes(&w));
-    registration_close(&attempt);
-    return answered;
+    agent_close(&agent);
+    secret_wipe(&effects, sizeof(effects));
+    return !outcome.server_down;
 }
 
 static bool check_server(int fd, const struct gm_config *config, size_t at)
@@ -82,7 +90,7 @@ static bool check_server(int fd, const struct gm_config *config, size_t at)
     return false;
 }
 
-bool server_check_any_answers(const struct gm_config *config)
+size_t server_check_find(const struct gm_config *config)
 {
     char text[ADDR_TEXT_MAX];
     struct sockaddr_storage local;
@@ -92,13 +100,13 @@ bool server_check_any_answers(const struct gm_config *config)
         fd >= 0 &&
         setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, config->vrf, (socklen_t)strlen(config->vrf)) == 0 &&
         bind(fd, (struct sockaddr *)&local, len) == 0;
-    bool answered = false;
+    size_t at = is_bound ? 0 : config->server_count;
     if (!is_bound)
         fprintf(stderr, "gm-agent: cannot use UDP port %u of %s: %s\n", config->local.port,
                 addr_format(&config->local.addr, text), strerror(errno));
-    for (size_t i = 0; i < config->server_count && is_bound && !answered; i++)
-        answered = check_server(fd, config, i);
+    while (at < config->server_count && !check_server(fd, config, at))
+        at++;
     if (fd >= 0)
         close(fd);
-    return answered;
+    return at;
 }

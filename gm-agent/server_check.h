@@ -6,7 +6,8 @@
 #include "gm-agent/config/config.h"
 
 /* Tries the servers in turn, each for up to request_timeout_s, and prints each failure. It binds the agent's own port
- * so that the same filters apply; no agent may be running. */
-bool server_check_any_answers(const struct gm_config *config);
+ * so that the same filters apply; no agent may be running. Returns the position of the first that answers,
+ * or server_count. */
+size_t server_check_find(const struct gm_config *config);
 
 #endif

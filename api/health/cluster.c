@@ -82,6 +82,7 @@ void health_add_group(struct health *health, const struct group_record *record,
     group->stop_ms = end_ms;
     group->record = record;
     group->rollout.mode = record->config.mode;
+    group->rollout.sends_cleartext = record->config.mode == GROUP_MODE_RECEIVE_ONLY;
     group->reserve_s = terms->follows ? 0 : timing_reserve_s(record);
     group->kek_remaining_s =
         seconds_between(health->now_ms, record->kek.created_ms + 1000 * (uint64_t)record->kek.lifetime_s);

@@ -56,7 +56,8 @@ struct health_problem {
 /* The branches that delay a change of the group's mode, towards encryption and away from it. */
 struct rollout {
     enum group_mode mode;
-    uint32_t members; /* with a data path, present or absent */
+    bool sends_cleartext; /* The group, or one of its members, has yet to start encrypting. */
+    uint32_t members;     /* with a data path, present or absent */
     struct rollout_waiting {
         uint32_t count;
         char first[80 + HEALTH_REASON_MAX]; /* its name and the reason */

@@ -18,7 +18,8 @@ void health_add_expected(struct health *health, size_t group, const struct ident
                          bool must_enrol)
 {
     add_waiting(&health->groups[1 + group].rollout.forward, identity,
-                must_enrol ? "it has not enrolled" : "it has not registered");
+                must_enrol ? "it has not enrolled; if it never will, use ksctl branch remove"
+                           : "it has not registered");
 }
 
 void rollout_add_member(struct rollout *rollout, const struct identity *identity,
@@ -30,7 +31,9 @@ void rollout_add_member(struct rollout *rollout, const struct identity *identity
     rollout->members++;
     if (rollout->mode == GROUP_MODE_ENCRYPT)
         return;
-    if (verdict->state == HEALTH_FAILED || cause == CAUSE_NO_REPORT || cause == CAUSE_DEPARTED ||
+    const bool is_behind = cause == CAUSE_ROLLOUT && verdict->lacks_mode;
+    rollout->sends_cleartext |= is_behind || cause == CAUSE_CLEARTEXT;
+    if (is_behind || verdict->state == HEALTH_FAILED || cause == CAUSE_NO_REPORT || cause == CAUSE_DEPARTED ||
         cause == CAUSE_OUTDATED_KEYS || cause == CAUSE_NO_REPLIES || cause == CAUSE_CLEARTEXT)
         add_waiting(&rollout->forward, identity, verdict->reason);
     else if (verdict->lacks_mode)
@@ -68,11 +71,14 @@ void rollout_add_notes(struct health *health, const struct health_group *group)
         return;
     const enum group_mode next =
         group->rollout.mode == GROUP_MODE_PASSIVE ? GROUP_MODE_ENCRYPT : GROUP_MODE_PASSIVE;
-    if (next == GROUP_MODE_PASSIVE)
-        health_add_warning(
-            health, group->name, "rollout-requirements",
-            json_string("before passive mode, every site needs an agent, and the WAN must carry "
-                        "ESP (IP protocol 50)"));
+    health_add_warning(
+        health, group->name, "rollout-requirements",
+        next == GROUP_MODE_PASSIVE
+            ? json_string("before passive mode, every site needs an agent, as do key server and management "
+                          "hosts inside the ACL, and the WAN must carry ESP (IP protocol 50)")
+            : json_sprintf("test with ksctl path FROM TO; if traffic is lost, go back with ksctl policy mode "
+                           "%s receive-only",
+                           group->name));
     if (find_obstacle(group, next, text) == NULL)
         snprintf(text, sizeof(text), "%s, run ksctl policy mode %s %s",
                  next == GROUP_MODE_PASSIVE ? "if ksctl branch list shows every site"
@@ -92,8 +98,9 @@ static json_t *obstacle_json(const struct health_group *group, enum group_mode t
 
 json_t *rollout_json(const struct health_group *group)
 {
-    return json_pack("{s:s, s:{s:o, s:o, s:o}}", "mode", setting_word("mode", group->rollout.mode),
-                     "required_before", "receive-only", obstacle_json(group, GROUP_MODE_RECEIVE_ONLY),
-                     "passive", obstacle_json(group, GROUP_MODE_PASSIVE), "encrypt",
+    return json_pack("{s:s, s:b, s:{s:o, s:o, s:o}}", "mode", setting_word("mode", group->rollout.mode),
+                     "sends_cleartext", group->rollout.sends_cleartext, "required_before", "receive-only",
+                     obstacle_json(group, GROUP_MODE_RECEIVE_ONLY), "passive",
+                     obstacle_json(group, GROUP_MODE_PASSIVE), "encrypt",
                      obstacle_json(group, GROUP_MODE_ENCRYPT));
 }

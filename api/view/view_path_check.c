@@ -145,7 +145,7 @@ static struct direction judge(const struct path_check *check, size_t side, bool 
     }
     if (check->mode == GROUP_MODE_RECEIVE_ONLY)
         conclude(&d, CLEARTEXT, json_string("the group is in receive-only mode, so agents send cleartext"),
-                 json_string("continue the rollout with mode = \"passive\""));
+                 json_string("run ksctl status for the next step of the rollout"));
     else if (d.from->acl == CHECK_ACL_NONE)
         conclude(&d, CLEARTEXT, json_string("the ACL does not encrypt this traffic"),
                  json_string("permit it in the group's ACL; see 'ksctl show crypto gdoi ks acl'"));

@@ -36,7 +36,7 @@ export function headline(list) {
     if (!health) return problemOf('/v1/health') ? 'Health is unknown' : 'Loading status';
     if (list.length) return list[0].summary + (list.length > 1 ? `, and ${many(list.length - 1, 'more problem')}` : '') + (health.extent ? ` (${health.extent} affected)` : '');
     for (const [mode, effect] of [['receive-only', 'Traffic is not encrypted yet'], ['passive', 'Cleartext is still accepted']]) {
-        const groups = health.groups.filter((g) => g.rollout?.mode === mode);
+        const groups = health.groups.filter((g) => (g.rollout?.sends_cleartext ? 'receive-only' : g.rollout?.mode) === mode);
         if (groups.length) return `${effect} in ${groups.length === 1 ? groups[0].name : many(groups.length, 'group')}`;
     }
     return unknown ? `No known problems; ${many(unknown, 'member sends', 'members send')} no status reports` : 'Cluster and members are healthy';

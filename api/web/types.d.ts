@@ -7,7 +7,7 @@ export interface HealthProblem {
 export interface Health {
     state: string; extent?: string | null; servers: { quorum: boolean; failures_tolerated: number; list: { node_id: string; name: string; state: string }[] };
     groups: { name: string; traffic_stops_at: string | null; traffic_stops_in_s: number | null; members_cut_off: number; members: Record<string, number>;
-        rollout?: { mode: string } }[]; problems: HealthProblem[];
+        rollout?: { mode: string; sends_cleartext: boolean } }[]; problems: HealthProblem[];
     inactive: HealthProblem[]; branches?: Record<string, number>; warnings: { group: string; code: string; text: string }[];
 }
 export interface Server {

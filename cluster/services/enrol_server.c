@@ -139,8 +139,12 @@ static err_t fill_grant(const struct cluster *c, const struct psk_record *row, b
     struct writer acl = writer_over(grant->acl, sizeof(grant->acl));
     selector_list_write(&acl, group->record.config.selectors, group->record.config.selector_count);
     grant->acl_len = writer_end(&acl) == E_OK ? acl.len : 0;
+    /* The list starts with this server, which is known to run. Others may share its address. */
+    size_t self = 0;
+    while (self < c->state.node_count && !node_is_self(c, c->state.nodes[self].id))
+        self++;
     for (size_t i = 0; i < c->state.node_count && grant->server_count < ENROL_SERVER_MAX; i++) {
-        const struct node_record *node = &c->state.nodes[i];
+        const struct node_record *node = &c->state.nodes[(self + i) % c->state.node_count];
         if (node->role != NODE_WITNESS && node->address.family == row->peer.addr.family)
             add_server(grant, node, with_endpoints);
     }

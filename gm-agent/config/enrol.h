@@ -64,6 +64,8 @@ err_t enrol_install(const struct enrol_site *site, const struct enrol_grant *gra
  * succeed. On success the caller closes *out. */
 err_t enrol_rehearse(const struct enrol_site *site, const char *config_path, struct gm_config *out,
                      struct conf_error *error) MUST_USE;
+/* Moves the server at a position above 0 to the front. Fails unless the list has the form that enrolment writes. */
+bool enrol_move_server_first(const char *config_path, size_t at);
 /* True if the file was written with the site's token. */
 bool enrol_is_installed(const struct enrol_site *site, const char *config_path);
 

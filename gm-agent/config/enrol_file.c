@@ -166,6 +166,41 @@ err_t enrol_rehearse(const struct enrol_site *site, const char *config_path, str
     return err;
 }
 
+/* Returns the end of the quoted word that follows the separator, or NULL. */
+static const char *skip_entry(const char *text, const char *separator)
+{
+    const size_t len = strlen(separator);
+    if (text == NULL || strncmp(text, separator, len) != 0 || text[len] != '"')
+        return NULL;
+    const char *quote = strchr(text + len + 1, '"');
+    return quote != NULL ? quote + 1 : NULL;
+}
+
+bool enrol_move_server_first(const char *config_path, size_t at)
+{
+    static const char opening[] = "\nservers = ( ", comma[] = ", ";
+    char text[ENROL_CONFIG_MAX], moved[ENROL_CONFIG_MAX] = "";
+    gid_t id;
+    FILE *file = fopen(config_path, "re");
+    if (file == NULL)
+        return false;
+    text[fread(text, 1, sizeof(text) - 1, file)] = '\0';
+    const char *line = feof(file) ? strstr(text, opening) : NULL, *before = skip_entry(line, opening);
+    fclose(file);
+    for (size_t i = 1; i < at; i++)
+        before = skip_entry(before, comma);
+    const char *rest = skip_entry(before, comma);
+    if (rest != NULL) {
+        const char *list = line + strlen(opening), *entry = before + strlen(comma);
+        put(moved, "%.*s%.*s, %.*s%s", (int)(list - text), text, (int)(rest - entry), entry,
+            (int)(before - list), list, rest);
+    }
+    const bool saved = rest != NULL && file_save(config_path, bytes_of_text(moved), readers(&id)) == E_OK;
+    secret_wipe(text, sizeof(text)); /* A configuration can contain a key. */
+    secret_wipe(moved, sizeof(moved));
+    return saved;
+}
+
 bool enrol_is_installed(const struct enrol_site *site, const char *config_path)
 {
     char text[ENROL_CONFIG_MAX];

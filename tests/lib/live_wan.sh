@@ -60,8 +60,8 @@ live_wan() { # BACKEND
     check "and is healthy" netlab_wait 60 ctl status
     check "the first token warns about a live WAN" prints 'cut off.*policy mode G1 receive-only.*enable-encryption.md' ctl enrol command 10.1.13.2
     check "the command in the warning works" prints 'mode receive-only, was' ctl policy mode G1 receive-only
-    check "status says what that means" prints '^Status: healthy; traffic is not encrypted yet.*every site needs an agent.*carry ESP' ctl status
-    check "passive mode waits for the enrolment" waits_for passive 'wait for branch 10.1.13.2 .it has not enrolled'
+    check "status says what that means" prints '^Status: healthy; traffic is not encrypted yet.*every site needs an agent.*management hosts.*carry ESP' ctl status
+    check "passive mode waits for the enrolment" waits_for passive 'wait for branch 10.1.13.2 .it has not enrolled.*branch remove'
 
     add_site 1 "$1"
     check "one site is not enough" waits_for passive 'enrol every site'
@@ -82,8 +82,10 @@ live_wan() { # BACKEND
     netlab_in wan nft 'table ip block { chain in { type filter hook forward priority 0; ip daddr 10.1.14.2 udp dport 848 drop; }; }'
     check "status leads to passive mode" follow_status passive
     check "encrypt mode waits for a site that missed the change" waits_for encrypt 'wait for branch 10.1.14.2'
+    check "status does not claim encryption meanwhile" prints '^Status: [^;]*; traffic is not encrypted yet.*it is in receive-only mode' ctl status
     netlab_in wan nft delete table ip block
-    check "status says that cleartext is accepted" prints '^Status: [^;]*; cleartext is still accepted' ctl status
+    check "status says that cleartext is accepted, and names the way back" \
+        netlab_wait 60 prints '^Status: [^;]*; cleartext is still accepted.*go back with ksctl policy mode G1 receive-only' ctl status
     check "status leads to encrypt mode" follow_status encrypt
     check "both sites follow" netlab_wait 60 both_in encrypt
     check "the WAN carries ESP" wan_carries_only esp

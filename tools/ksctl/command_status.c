@@ -139,12 +139,17 @@ static void render_notes(FILE *out, const json_t *warnings, size_t spare)
         fprintf(out, "note     %zu groups have a short reserve; ksctl status --json lists all\n", reserves);
 }
 
+static const char *mode_in_effect(const json_t *group)
+{
+    return true_at(group, "rollout.sends_cleartext") ? "receive-only" : text_at(group, "rollout.mode");
+}
+
 /* Continues the headline, because a healthy network may still be unprotected. */
 static void render_mode(FILE *out, const json_t *groups, const char *mode, const char *effect)
 {
     size_t count = 0;
     for (size_t i = 0; i < json_array_size(groups); i++)
-        count += strcmp(text_at(json_array_get(groups, i), "rollout.mode"), mode) == 0;
+        count += strcmp(mode_in_effect(json_array_get(groups, i)), mode) == 0;
     if (count > 0)
         fprintf(out, "; %s", effect);
     if (count > 0 && count < json_array_size(groups))

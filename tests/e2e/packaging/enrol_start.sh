@@ -137,7 +137,12 @@ check "which the test would have noticed" netlab_wait 10 some_cleartext
 require "the group changes to receive-only" netlab_ksctl 1 policy mode receive-only --yes
 require "the package is installed from scratch" ends_with 0 'Setting up' 'dpkg -P quorate-gm-agent && dpkg -i /agent.deb'
 check "the LANs communicate in cleartext" netlab_wait 30 pings
-check "an enrolment says that nothing is encrypted" ends_with 0 '^Traffic is not encrypted yet' "$(netlab_ksctl 1 enrol command 10.1.13.2) --force --protocol gikev2"
-check "and reports neither a failure nor encryption" output_lacks 'FAILS|Encrypted:|healthy' cat "$work/output"
+line="$(netlab_ksctl 1 enrol command 10.1.13.2) --force --protocol gikev2"
+require "the branch enrols again" ends_with 0 '^Enrolled' "${line/ --start/}"
+sed -i 's/^servers = .*/servers = ( "10.1.11.2:849", "10.1.11.2:850", "10.1.11.2", "10.1.11.2:851" ); request_timeout_s = 3;/' "$tree/etc/quorate/gm-agent.conf"
+check "the start says that nothing is encrypted" ends_with 0 '^Traffic is not encrypted yet' "$line"
+check "it puts the server that answers first" \
+    grep -qF 'servers = ( "10.1.11.2", "10.1.11.2:849", "10.1.11.2:850", "10.1.11.2:851" );' "$tree/etc/quorate/gm-agent.conf"
+check "and reports neither a failure nor encryption" output_lacks 'FAILS|Encrypted:|healthy|%CRYPTO' cat "$work/output"
 check "the LANs still communicate" netlab_wait 10 pings
 finish

@@ -341,6 +341,8 @@ static void cleartext_is_intended_only_while_the_group_is_in_a_rollout(void **st
         health_free(health);
         assert_int_equal(working.cause, cases[i].cause);
         assert_int_equal(working.state, cases[i].state);
+        if (working.state == HEALTH_DEGRADED) /* The new mode may still be on its way. */
+            assert_non_null(strstr(health_causes[working.cause].remedy, "wait 30 seconds"));
         assert_int_equal(failing_open.cause, CAUSE_CLEARTEXT);
     }
 }

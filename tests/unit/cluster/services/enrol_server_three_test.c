@@ -101,6 +101,9 @@ static void a_member_enrols_once_through_any_server(void **state)
     assert_int_equal(first.psk.len, ENROL_PSK_LEN);
     assert_ok(enrol_with_retry(&member, &lab->ks[0], &again)); /* as if the first reply had been lost */
     assert_true(secret_equal(secret_view(&first.psk), secret_view(&again.psk)));
+    /* Each server lists itself first. */
+    assert_true(addr_equal(&first.servers[0], &row_of(&lab->ks[1], &lab->ks[1])->address));
+    assert_true(addr_equal(&again.servers[0], &row_of(&lab->ks[0], &lab->ks[0])->address));
 
     const struct ks_state *replicated = cluster_state(lab->ks[1].cluster);
     wait_until(lab, ks_psk_for_peer(replicated, &address) != NULL);
