@@ -54,7 +54,7 @@ take_step() { # MODE
     local named
     netlab_wait 30 status_says "run ksctl policy mode .*$1"
     show status
-    named=$(grep -o 'ksctl policy mode [A-Za-z0-9 -]*' "$dir/status.out")
+    named=$(grep -oP 'next step: .*\Kksctl policy mode [A-Za-z0-9 -]*' "$dir/status.out")
     same_value "${named/ G1/}" "$(readme "ksctl policy mode $1")" && run ks1 "${named/ G1/}" && show ks1
 }
 
