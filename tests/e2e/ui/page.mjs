@@ -1,4 +1,5 @@
 // page.mjs URL MEMBERS - somebody looks at the page of a key server, and acts. Prints "ok - ..." or "NOT OK - ..." a line.
+import assert from 'node:assert/strict';
 import { browser, check, faults, page, sees, shots } from './browser.mjs';
 
 const [, , url, members] = process.argv;
