@@ -15,7 +15,7 @@ function(script_tests directory programs)
     file(GLOB scripts CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} ${directory}/*.sh)
     foreach(script IN LISTS scripts)
         set(options "")
-        if(script MATCHES "/(revocation|reference_network|health|large_crl|request_limits|mistakes|path_check)\\.sh$") # They check documented deadlines.
+        if(script MATCHES "/(revocation|reference_network|health|large_crl|request_limits|mistakes|path_check|live_wan)\\.sh$") # They check documented deadlines.
             set(options NICE -10)
         elseif(script MATCHES "/(package|container)\\.sh$") # They mostly compile.
             set(options NICE 3)
