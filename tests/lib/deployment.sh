@@ -63,7 +63,8 @@ enrol() {
 
 # ---- traffic ----
 
-is_blocked() { ! pings; }
+is_blocked() { ! pings > /dev/null; }
+path_works() { run ks1 "$(readme "ksctl path")" && show ks1 && [ "$(grep -c -- ' -> .*: works$' "$dir/ks1.out")" = 2 ]; }
 
 # wan_carries FILTER: the sites exchange packets in both directions, and all of them match.
 wan_carries() {

@@ -58,7 +58,6 @@ take_step() { # MODE
     same_value "${named/ G1/}" "$(readme "ksctl policy mode $1")" && run ks1 "${named/ G1/}" && show ks1
 }
 
-path_works() { run ks1 "$(readme "ksctl path")" && show ks1 && [ "$(grep -c -- ' -> .*: works$' "$dir/ks1.out")" = 2 ]; }
 serves_web_ui() { run ks1 "curl -fsS --cacert /etc/quorate-docker/ca.pem $(grep -oP 'web UI.* \Khttps://\S+/' "$dir/up.out")" && grep -qi '<html' "$dir/ks1.out"; }
 
 check_network() {

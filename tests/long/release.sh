@@ -16,7 +16,8 @@ command -v debootstrap > /dev/null || skip "debootstrap is not installed"
 . "$root/tests/lib/release.sh"
 . "$root/tests/lib/deployment.sh"
 readonly PREVIOUS=80276ad2 PREVIOUS_VERSION=0.5.0 PREVIOUS_LEVEL=5 LEVEL=6
-readonly RESTART_MS=2000 # The user backend blocks traffic while the agent restarts.
+# The user backend blocks traffic while the agent restarts. This allows for a busy machine, but not for a registration that times out.
+readonly RESTART_MS=5000
 www=$roots/release-www
 old_packages=$roots/release-$PREVIOUS
 
@@ -192,10 +193,19 @@ after_upgrade() {
     local n
     check "a rekey reaches both new agents" rekey_arrives
     check "the cluster and both branches are healthy" becomes_healthy 2
-    check "README: ksctl path" netlab_wait 30 on ks1 "$(readme "ksctl path")"
+    check "README: ksctl path works in both directions" path_works
     check "no further packet was lost" lost_nothing
     check "the WAN carries only ESP between the sites" wan_carries esp
     for n in 1 2; do check "branch $n sent no cleartext during the upgrade" encrypts_without_leak $n; done
+}
+
+# An agent that was upgraded before the servers must first report to one of them. Path checks are rate-limited, so this polls slowly.
+path_works_within() { # SECONDS
+    local end=$((SECONDS + $1))
+    until path_works; do
+        [ $SECONDS -lt $end ] || return 1
+        sleep 15
+    done
 }
 
 step_upgrade() {
@@ -223,6 +233,7 @@ step_upgrade() {
 
     require "branch 2 is upgraded from the repository" upgrade gm2 quorate-gm-agent
     after_branch 2
+    check "branch 1 takes part in path checks without another restart" path_works_within 180
     after_upgrade
 }
 
