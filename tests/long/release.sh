@@ -199,7 +199,7 @@ after_upgrade() {
     for n in 1 2; do check "branch $n sent no cleartext during the upgrade" encrypts_without_leak $n; done
 }
 
-# An agent that was upgraded before the servers must first report to one of them. Path checks are rate-limited, so this polls slowly.
+# An agent that was upgraded before the servers must first send its next report, about every 240 s. Path checks are rate-limited.
 path_works_within() { # SECONDS
     local end=$((SECONDS + $1))
     until path_works; do
@@ -233,7 +233,7 @@ step_upgrade() {
 
     require "branch 2 is upgraded from the repository" upgrade gm2 quorate-gm-agent
     after_branch 2
-    check "branch 1 takes part in path checks without another restart" path_works_within 180
+    check "branch 1 takes part in path checks without another restart" path_works_within 400
     after_upgrade
 }
 
