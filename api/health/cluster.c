@@ -6,6 +6,7 @@
 #include "api/health/health_internal.h"
 #include "api/view/view_warnings.h"
 #include "base/text/duration_text.h"
+#include "cluster/keys/first_keys.h"
 #include "cluster/keys/outage.h"
 #include "cluster/keys/timing.h"
 #include "cluster/state/ks_group.h"
@@ -86,7 +87,8 @@ void health_add_group(struct health *health, const struct group_record *record,
     group->reserve_s = terms->follows ? 0 : timing_reserve_s(record);
     group->kek_remaining_s =
         seconds_between(health->now_ms, record->kek.created_ms + 1000 * (uint64_t)record->kek.lifetime_s);
-    if (end_ms <= health->now_ms && !health->server.state_in_doubt) {
+    if (end_ms <= health->now_ms && !health->server.state_in_doubt &&
+        !first_keys_pending(record, health->now_ms)) {
         struct health_verdict verdict = {.since_ms = end_ms, .evidence_ms = health->now_ms};
         verdict_set(&verdict, CAUSE_NO_KEY, "%s",
                     end_ms != 0 ? "the last key has expired" : "no key has been generated");

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "cluster/access/second_credential.h"
+#include "cluster/keys/first_keys.h"
 #include "server/core/acl_log.h"
 #include "server/group/group_internal.h"
 #include "server/succession/succession.h"
@@ -272,6 +273,18 @@ bool group_is_serving(const struct core *core)
     return readiness_of(limiting_conditions(core)).accepts_registrations;
 }
 
+/* Adding a group must not make every server of a working cluster unready. The initial groups are awaited. */
+static bool is_being_added(const struct core *core, const struct group_record *group)
+{
+    const struct ks_state *state = core_state(core);
+    for (size_t i = 0; i < state->group_count; i++) {
+        const struct group_record *other = &state->groups[i]->record;
+        if (other->has_kek && other->pseudotime_base_ms < group->pseudotime_base_ms)
+            return first_keys_pending(group, core_cluster_now(core));
+    }
+    return false;
+}
+
 condition_set core_conditions(const struct core *core)
 {
     const struct ks_state *state = core_state(core);
@@ -287,7 +300,7 @@ condition_set core_conditions(const struct core *core)
     if (state->signing.version == 0)
         conditions |= CONDITION_BIT(NO_SIGNING_KEY);
     for (size_t i = 0; i < state->group_count; i++)
-        if (!state->groups[i]->record.has_kek)
+        if (!state->groups[i]->record.has_kek && !is_being_added(core, &state->groups[i]->record))
             conditions |= CONDITION_BIT(NO_GROUP_KEYS);
     return conditions | settings_conflict(core) | succession_conditions(core) |
            certificate_conditions(core, NULL);

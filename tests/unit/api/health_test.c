@@ -461,6 +461,24 @@ static void a_renewal_that_most_members_miss_does_not_postpone_the_stop(void **s
     }
 }
 
+static void a_new_group_fails_only_if_its_keys_are_late(void **state)
+{
+    const struct api_options options = {.health = read_own, .peers = read_cluster, .now_ms = now_ms};
+    static struct group_record group = {.config = {.tek_lifetime_s = 86400}};
+    (void)state;
+    for (int late = 0; late <= 1; late++) {
+        group.pseudotime_base_ms = now_ms(NULL) - (late ? 6000 : 100);
+        struct health *health = health_open(&options, NULL);
+        const struct health_terms terms = health_terms_of(health, &(struct health_keys){.group = &group});
+        health_add_group(health, &group, &terms);
+        health_finish_group(health, 0);
+        json_decref(report);
+        report = health_report_json(health);
+        health_free(health);
+        assert_string_equal(text_of(first_of(report, "problems"), "cause"), late ? "no-key" : "");
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -479,6 +497,7 @@ int main(void)
         cmocka_unit_test_setup(cleartext_is_intended_only_while_the_group_is_in_a_rollout, all_well),
         cmocka_unit_test(only_reachable_voters_count_as_redundancy),
         cmocka_unit_test_setup(a_renewal_that_most_members_miss_does_not_postpone_the_stop, all_well),
+        cmocka_unit_test_setup(a_new_group_fails_only_if_its_keys_are_late, all_well),
     };
     return cmocka_run_group_tests(tests, NULL, free_report);
 }

@@ -189,6 +189,28 @@ static void without_a_quorum_nothing_is_stuck(void **state)
     fleet_close(&f);
 }
 
+static void an_added_group_affects_readiness_only_if_its_keys_are_late(void **state)
+{
+    (void)state;
+    struct fleet f;
+    fleet_open(&f);
+    rig_pass(f.rig, BETWEEN_MS);
+    f.rig->commit = RIG_HOLD;
+    f.rig->groups[1] = rig_group("G2", 5555);
+    f.rig->config.group_count = 2;
+    rig_reload(f.rig);
+    for (int i = 0; i < 10 && f.rig->state.group_count < 2; i++) {
+        rig_commit_all(f.rig, false); /* the policy, but not the keys that follow it */
+        rig_settle(f.rig);
+    }
+    assert_int_equal(f.rig->state.group_count, 2);
+    assert_false(ks_state_group_by_name(&f.rig->state, "G2")->record.has_kek);
+    assert_true(readiness_of(core_conditions(f.rig->core)).ready);
+    rig_pass(f.rig, 6 * BETWEEN_MS);
+    assert_int_equal(readiness_of(core_conditions(f.rig->core)).cause, CONDITION_NO_GROUP_KEYS);
+    fleet_close(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -201,6 +223,7 @@ int main(void)
         cmocka_unit_test(a_signing_key_may_take_its_time_but_not_for_ever),
         cmocka_unit_test(a_server_that_lost_the_role_for_it_rests),
         cmocka_unit_test(without_a_quorum_nothing_is_stuck),
+        cmocka_unit_test(an_added_group_affects_readiness_only_if_its_keys_are_late),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
