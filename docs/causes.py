@@ -37,7 +37,9 @@ def remedy_text(remedy: str) -> str:
         remedy = remedy.replace(phrase, replacement)
     if "{" in remedy:
         sys.exit(f"docs/causes.py: add the placeholder to CONTEXT: {remedy}")
-    return markdown(remedy[0].upper() + remedy[1:].removesuffix(".") + ".")
+    if not remedy.startswith(("ksctl ", "gm-agent ")):
+        remedy = remedy[0].upper() + remedy[1:]
+    return markdown(remedy.removesuffix(".") + ".")
 
 
 def tables(titles: dict[str, str], columns: list[str], rows: list[tuple[str, list[str]]]) -> list[str]:
@@ -48,7 +50,8 @@ def tables(titles: dict[str, str], columns: list[str], rows: list[tuple[str, lis
     for key, title in titles.items():
         if body := [cells for row_key, cells in rows if row_key == key]:
             out += ["", f"### {title}", ""]
-            out += ["| " + " | ".join(map(cell, cells)) + " |" for cells in (columns, ["---"] * len(columns), *body)]
+            header, *lines = ("| " + " | ".join(map(cell, cells)) + " |" for cells in (columns, *body))
+            out += [header, "|---" * len(columns) + "|", *lines]
     return out
 
 

@@ -6,6 +6,22 @@ import sys
 SEVERITIES = ("emergency", "alert", "critical", "error", "warning", "notice", "informational", "debug")
 MADE = "<!-- Written by docs/generate.sh. Change the source, not this file. -->\n"
 STRING = r'"(?:\\.|[^"\\])*"'
+# Log messages whose meaning would only repeat their name and text.
+SELF_EXPLANATORY = set("""
+    KS_SEND_UNICAST_REKEY KS_SEND_MCAST_REKEY COOP_KS_TRANS_TO_PRI COOP_KS_REACH COOP_KS_ADD COOP_KS_REMOVE
+    UNAUTHORIZED_IDENTITY UNAUTHORIZED_IPADDR KS_GM_NAME_NOT_GIVEN KS_GM_READMITTED KS_RESET_RESUMED
+    KS_GM_REGISTERED KS_GM_MOVED KS_GM_DATAPATH_WORKS KS_UNKNOWN_GROUP GM_REGS_COMPL GM_INSTALL_POLICIES_SUCCESS
+    GM_RECV_REKEY GM_WAITS_NO_MORE GM_CLEAR_REGISTER GM_MODE_CHANGED GM_REKEY_TRANS_2_UNI GM_REKEY_TRANS_2_MULTI
+    SA_KEK_UPDATED SA_TEK_UPDATED GM_KS_DEAD GM_REGISTRATION_FAILED IKMP_MODE_FAILURE IKMP_INVAL_CERT
+    IKMP_BAD_MESSAGE IKMP_SA_UP IKEV2_SA_UP IKEV2_SA_FAILED IKMP_HALF_OPEN_LIMIT IKMP_RATE_LIMIT STARTED STOPPED
+    MEMORY_NOT_LOCKED SIGNING_KEY_CREATED POLICY_CHANGED POLICY_SAME GROUP_CHANGED ANCHOR_CHANGED ANCHOR_REMOVED
+    OWN_CERT_INVALID GROUP_REMOVED REKEY_DONE RAFT_ROLE ADDRESS_AWAITED ADDRESS_THERE DATAPATH_STATE API_LISTENING
+    API_TLS API_TOKEN_MADE API_TOKEN_REVOKED API_AUDIT_FULL API_AUDIT_LOST SOCKET_ERROR PEER_CONNECTED
+    PEER_REFUSED_US KS_MOVED CLOCK_RIGHT CERT_RENEWED CLUSTER_FOUNDED BOOTSTRAP_COMPLETE JOIN_TOKEN_MADE
+    JOIN_GRANTED JOIN_FAILED JOIN_REFUSED DISK_RECOVERED DISK_LATENCY_NORMAL CERT_ISSUED BACKUP_TAKEN BACKUP_FAILED
+    RESTORED RECOVERED OLD_SERVER_FENCED ENGINE_RECOVERED KS_MINORITY_OVER KS_MINORITY_SERVED KS_MINORITY_REFUSED
+    PATH_BLACK_HOLE PATH_BLACK_HOLE_GONE IKE_LISTENING WITNESS_ONLY ENROL_TOKEN_MADE ENROL_GRANTED ENROL_REFUSED
+    KS_UPSTREAM_FOLLOW KS_UPSTREAM_REACH KS_UPSTREAM_KEYS KS_UPSTREAM_UNREACH KS_GM_PROTOCOL""".split())
 
 
 def read(root, path):
@@ -52,18 +68,23 @@ def event_rows(root):
 def events(root: str) -> str:
     out = [MADE, "# Log messages\n",
            "Messages have the form `%FACILITY-severity-NAME: text`. Look up the part before the colon, and match it in alerts and hooks.",
-           "Severities follow syslog: " + ", ".join("%d %s" % pair for pair in enumerate(SEVERITIES)) + ". Warnings and worse are in bold."]
+           "Severities follow syslog: " + ", ".join("%d %s" % pair for pair in enumerate(SEVERITIES)) + ". Warnings and worse are in bold.",
+           "An entry omits the meaning if the message states it, and the action if none is needed."]
     for row in event_rows(root):
         if isinstance(row, str):
             out += ["", "## " + row[0].upper() + row[1:], ""]
             continue
         name, facility, severity, _, meaning, remedy = row
         mnemonic = f"`%{facility}-{severity}-{name}`"
-        if int(severity) <= SEVERITIES.index("warning"):
-            out += [f"- **{mnemonic}**: {markdown(meaning)}\\", f"  *Action:* {markdown(remedy)}"]
+        meaning = "" if name in SELF_EXPLANATORY else markdown(meaning)
+        advice = markdown(re.sub(r"^None\b,?", "No action is needed", remedy.removeprefix("None.").strip()))
+        is_warning = int(severity) <= SEVERITIES.index("warning")
+        entry = f"- **{mnemonic}**" if is_warning else f"- {mnemonic}"
+        if is_warning and meaning and advice:
+            out += [f"{entry}: {meaning}\\", f"  *Action:* {markdown(remedy)}"]
         else:
-            advice = re.sub(r"^None\b", "No action is needed", remedy.removeprefix("None.").strip())
-            out.append(f"- {mnemonic}: {markdown(meaning)} {markdown(advice)}".rstrip())
+            text = f"{meaning} {advice}".strip()
+            out.append(f"{entry}: {text}" if text else entry)
     return "\n".join(out) + "\n"
 
 
@@ -108,11 +129,7 @@ API_GUIDE = r"""
 
 - The Role column gives the [role](../monitor/api-access.md) that a route requires. A missing or invalid token returns 401
   (`not-proven`). An insufficient role returns 403 (`role`), with the user's `role` and the required one in `needs`.
-  Setting or deleting a branch's own key, also by removing the branch, requires crypto-officer.
-- The Unix socket (`api.socket`) accepts changes from root and the group `quorate`:
-  `curl --unix-socket /run/ksd/ksd.sock -X POST http://localhost/v1/...`.
-- Any local user can read on the loopback port. Changes there return 403 (`socket-only`) without a token, unless
-  [`api.loopback_root_writes`](man/ksd.conf.md#loopback_root_writes) or `api.loopback_writes` allows them.
+- A change on the loopback port returns 403 (`socket-only`) unless it has a token or [local access](../monitor/api-access.md#local-access) allows it.
 - On loopback, `Host` must be an IP address or `localhost`. `Origin`, if present, must match `Host`. This prevents other
   websites from using the API through a browser.
 
@@ -149,10 +166,8 @@ Scripts should use identities. Any other name requires a search of all routers, 
 
 ## Limits
 
-- A request body must be `application/json`, or `application/merge-patch+json` for PATCH, and may be chunked. The limit is
-  65536 bytes, or 24 MiB for a policy or a list of branches; see [all limits](../plan/limits.md#api-requests).
-- A client has 15 seconds from connecting, or from the previous response, to send a request, and 15 seconds to read the response.
-  Reading 16 KiB of the response, or sending 16 KiB of an authorized request's body, extends the deadline by another 15 seconds.
+- A request body must be `application/json`, or `application/merge-patch+json` for PATCH, and may be chunked. See the
+  [limits on size and time](../plan/limits.md#api-requests).
 - With 192 or more connections open, a new connection closes the one that has been slowest to send its request.
 
 ## Retrying requests
@@ -195,14 +210,13 @@ These support GET, PUT and DELETE. Sending a GET response back with PUT changes 
 | [Branch](../branches/provisioning.md) | `/v1/branches/{identity}` | With its `ETag` in `If-Match`, or `If-None-Match: *` to create it, 412 |
 
 - A group is returned as a policy with `"partial": true`, which leaves unlisted groups unchanged, also in `PUT /v1/policy`.
-- A group always has an ACL. DELETE resets it to `permit ip any any`, which also encrypts routing protocols.
+- Deleting an ACL resets it to `permit ip any any`, which also encrypts routing protocols.
 - Edits of different branches never conflict. `status` is read-only. `secret` is write-only; omit it to keep the key.
 - PUT readmits a removed branch. `POST /v1/branches` does so only with `"readmit": true`, and otherwise lists it in `skipped`. If the
   request has no `readmit` field and only that branch, it is rejected with 422.
 - DELETE lists the groups that are replacing keys in `evictions`. Access has ended when `GET /v1/evictions` shows each of them with the
   state `done` and at least the same `request` number. Deleting a removed branch again returns 404, also with `evictions`.
-  Deleted and renumbered groups are included. If such a group followed external key servers, or its third-party routers cannot verify its reset, it
-  is listed as `expiring` until its traffic keys expire at `ends`. An entry's `cut_off` names the branches that the
+  A [deleted group](../design/decisions/0055-key-holders.md#deleted-groups) can be `expiring` until its traffic keys expire at `ends`. An entry's `cut_off` names the branches that the
   replacement does not reach; they may accept the removed router until `keys_expire`.
 - Access has not ended while the router has a [second credential](../policy/certificates.md#second-credentials).
 - An invalid branch returns 422 (`bad-branch`). `errors` lists up to 100 causes, each with the branch's `index` in the request.
@@ -238,7 +252,6 @@ curl --unix-socket /run/ksd/ksd.sock -X PATCH -H 'Content-Type: application/json
 | `count`, `changes` | The number of changes, and their descriptions. A long list is truncated. |
 | `findings` | Warnings about the input, such as pre-shared keys under 20 characters. |
 | `warnings` | Conditions of the groups that `ksctl status` keeps reporting, such as legacy algorithms, and `protection-lost` for each group in which this change reduces protection. |
-| `coverage` | The effect on traffic; see below. |
 | `members_shut_out` | Registered members that lose their group, member list entry or key. |
 | `arrives` | For each affected group, when the change is sent (`told`, after pending retransmissions) and when a new lifetime applies. |
 
@@ -272,7 +285,7 @@ Malformed HTTP can instead return 400, 413 or 505 with an HTML body. A URI or he
 def api(root):
     out = [MADE, "# REST API\n", API_INTRODUCTION]
     for _, method, path, _, summary, role, _ in route_rows(root):
-        purpose = re.split(r"[:;.] ", summary)[0]
+        purpose = re.split(r"[:;.] |, (?:with|without|also|in|worst|newest) ", summary)[0]
         out.append("| `%s %s` | %s | %s |" % (method, path, cell(purpose), role.lower().replace("_", "-")))
     out.append(API_GUIDE)
     for _, status, slug, title in table_rows(root, "api/http/problem.def", "PROBLEM", "wwtt"):
