@@ -6,22 +6,6 @@ import sys
 SEVERITIES = ("emergency", "alert", "critical", "error", "warning", "notice", "informational", "debug")
 MADE = "<!-- Written by docs/generate.sh. Change the source, not this file. -->\n"
 STRING = r'"(?:\\.|[^"\\])*"'
-# Log messages whose meaning would only repeat their name and text.
-SELF_EXPLANATORY = set("""
-    KS_SEND_UNICAST_REKEY KS_SEND_MCAST_REKEY COOP_KS_TRANS_TO_PRI COOP_KS_REACH COOP_KS_ADD COOP_KS_REMOVE
-    UNAUTHORIZED_IDENTITY UNAUTHORIZED_IPADDR KS_GM_NAME_NOT_GIVEN KS_GM_READMITTED KS_RESET_RESUMED
-    KS_GM_REGISTERED KS_GM_MOVED KS_GM_DATAPATH_WORKS KS_UNKNOWN_GROUP GM_REGS_COMPL GM_INSTALL_POLICIES_SUCCESS
-    GM_RECV_REKEY GM_WAITS_NO_MORE GM_CLEAR_REGISTER GM_MODE_CHANGED GM_REKEY_TRANS_2_UNI GM_REKEY_TRANS_2_MULTI
-    SA_KEK_UPDATED SA_TEK_UPDATED GM_KS_DEAD GM_REGISTRATION_FAILED IKMP_MODE_FAILURE IKMP_INVAL_CERT
-    IKMP_BAD_MESSAGE IKMP_SA_UP IKEV2_SA_UP IKEV2_SA_FAILED IKMP_HALF_OPEN_LIMIT IKMP_RATE_LIMIT STARTED STOPPED
-    MEMORY_NOT_LOCKED SIGNING_KEY_CREATED POLICY_CHANGED POLICY_SAME GROUP_CHANGED ANCHOR_CHANGED ANCHOR_REMOVED
-    OWN_CERT_INVALID GROUP_REMOVED REKEY_DONE RAFT_ROLE ADDRESS_AWAITED ADDRESS_THERE DATAPATH_STATE API_LISTENING
-    API_TLS API_TOKEN_MADE API_TOKEN_REVOKED API_AUDIT_FULL API_AUDIT_LOST SOCKET_ERROR PEER_CONNECTED
-    PEER_REFUSED_US KS_MOVED CLOCK_RIGHT CERT_RENEWED CLUSTER_FOUNDED BOOTSTRAP_COMPLETE JOIN_TOKEN_MADE
-    JOIN_GRANTED JOIN_FAILED JOIN_REFUSED DISK_RECOVERED DISK_LATENCY_NORMAL CERT_ISSUED BACKUP_TAKEN BACKUP_FAILED
-    RESTORED RECOVERED OLD_SERVER_FENCED ENGINE_RECOVERED KS_MINORITY_OVER KS_MINORITY_SERVED KS_MINORITY_REFUSED
-    PATH_BLACK_HOLE PATH_BLACK_HOLE_GONE IKE_LISTENING WITNESS_ONLY ENROL_TOKEN_MADE ENROL_GRANTED ENROL_REFUSED
-    KS_UPSTREAM_FOLLOW KS_UPSTREAM_REACH KS_UPSTREAM_KEYS KS_UPSTREAM_UNREACH KS_GM_PROTOCOL""".split())
 
 
 def read(root, path):
@@ -68,23 +52,18 @@ def event_rows(root):
 def events(root: str) -> str:
     out = [MADE, "# Log messages\n",
            "Messages have the form `%FACILITY-severity-NAME: text`. Look up the part before the colon, and match it in alerts and hooks.",
-           "Severities follow syslog: " + ", ".join("%d %s" % pair for pair in enumerate(SEVERITIES)) + ". Warnings and worse are in bold.",
-           "An entry omits the meaning if the message states it, and the action if none is needed."]
+           "Severities follow syslog: " + ", ".join("%d %s" % pair for pair in enumerate(SEVERITIES)) + ". Warnings and worse are in bold."]
     for row in event_rows(root):
         if isinstance(row, str):
             out += ["", "## " + row[0].upper() + row[1:], ""]
             continue
         name, facility, severity, _, meaning, remedy = row
         mnemonic = f"`%{facility}-{severity}-{name}`"
-        meaning = "" if name in SELF_EXPLANATORY else markdown(meaning)
-        advice = markdown(re.sub(r"^None\b,?", "No action is needed", remedy.removeprefix("None.").strip()))
-        is_warning = int(severity) <= SEVERITIES.index("warning")
-        entry = f"- **{mnemonic}**" if is_warning else f"- {mnemonic}"
-        if is_warning and meaning and advice:
-            out += [f"{entry}: {meaning}\\", f"  *Action:* {markdown(remedy)}"]
+        if int(severity) <= SEVERITIES.index("warning"):
+            out += [f"- **{mnemonic}**: {markdown(meaning)}\\", f"  *Action:* {markdown(remedy)}"]
         else:
-            text = f"{meaning} {advice}".strip()
-            out.append(f"{entry}: {text}" if text else entry)
+            advice = re.sub(r"^None\b", "No action is needed", remedy.removeprefix("None.").strip())
+            out.append(f"- {mnemonic}: {markdown(meaning)} {markdown(advice)}".rstrip())
     return "\n".join(out) + "\n"
 
 
@@ -285,7 +264,7 @@ Malformed HTTP can instead return 400, 413 or 505 with an HTML body. A URI or he
 def api(root):
     out = [MADE, "# REST API\n", API_INTRODUCTION]
     for _, method, path, _, summary, role, _ in route_rows(root):
-        purpose = re.split(r"[:;.] |, (?:with|without|also|in|worst|newest) ", summary)[0]
+        purpose = re.split(r"[:;.] ", summary)[0]
         out.append("| `%s %s` | %s | %s |" % (method, path, cell(purpose), role.lower().replace("_", "-")))
     out.append(API_GUIDE)
     for _, status, slug, title in table_rows(root, "api/http/problem.def", "PROBLEM", "wwtt"):
