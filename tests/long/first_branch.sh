@@ -74,7 +74,7 @@ stays_healthy() { # BRANCHES SECONDS
     local end=$((SECONDS + $2))
     while is_healthy "$1"; do
         [ $SECONDS -lt $end ] || { show ks1; return 0; }
-        sleep 3
+        sleep 1
     done
     show ks1
     return 1

@@ -199,12 +199,12 @@ after_upgrade() {
     for n in 1 2; do check "branch $n sent no cleartext during the upgrade" encrypts_without_leak $n; done
 }
 
-# An agent that was upgraded before the servers must first send its next report, about every 240 s. Path checks are rate-limited.
+# An agent that was upgraded before the servers must first send its next report, about every 240 s.
 path_works_within() { # SECONDS
     local end=$((SECONDS + $1))
     until path_works; do
         [ $SECONDS -lt $end ] || return 1
-        sleep 15
+        sleep 1
     done
 }
 
