@@ -23,7 +23,7 @@ enum { UNIT_NAME_MAX = sizeof("gm-agent@") + INSTANCE_NAME_MAX, POLL_US = 200000
 /* Returns true if the command succeeds. Its errors go to the terminal. */
 static bool systemctl(const char *verb, const char *unit)
 {
-    char program[] = "systemctl", quiet[] = "--quiet", action[sizeof("is-active")], name[UNIT_NAME_MAX];
+    char program[] = "systemctl", quiet[] = "--quiet", action[sizeof("restart")], name[UNIT_NAME_MAX];
     char *const arguments[] = {program, quiet, action, name, NULL};
     posix_spawn_file_actions_t files;
     pid_t child = 0;
@@ -206,9 +206,7 @@ static bool start(const struct enrol_job *job, const char *unit, struct gm_confi
                GRACE_S, job->config_path);
         sleep(GRACE_S);
     }
-    /* A running agent holds the UDP port. Its previous configuration may have named another status socket. */
-    const bool runs = status_answered(config->status_socket) || systemctl("is-active", unit);
-    if (!runs && !select_server(job, config))
+    if (!status_answered(config->status_socket) && !select_server(job, config))
         return false;
     if (!systemctl("enable", unit) || !systemctl("restart", unit)) {
         fprintf(stderr, "gm-agent: cannot start the service; see journalctl -u %s\n", unit);

@@ -145,8 +145,4 @@ check "it puts the server that answers first" \
     grep -qF 'servers = ( "10.1.11.2", "10.1.11.2:849", "10.1.11.2:850", "10.1.11.2:851" );' "$tree/etc/quorate/gm-agent.conf"
 check "and reports neither a failure nor encryption" output_lacks 'FAILS|Encrypted:|healthy|%CRYPTO' cat "$work/output"
 check "the LANs still communicate" netlab_wait 10 pings
-
-booted sh -c 'sed -i "s/gm-agent.sock/gm-G1.sock/" /etc/quorate/gm-agent.conf; systemctl restart gm-agent'
-check "the agent runs with the example's status socket" netlab_wait 10 booted test -S /run/quorate/gm-G1.sock
-check "an enrolment replaces that agent" ends_with 0 '^The branch is registered' "$(netlab_ksctl 1 enrol command 10.1.13.2) --force"
 finish

@@ -24,7 +24,6 @@ create_machine() {
 # "gm-agent enrol --start" runs "systemctl --quiet VERB UNIT" inside the machine. enrol_start.sh tests it with the real systemd.
 install -D /dev/stdin "$dir/bin/systemctl" <<EOF
 #!/bin/bash
-[ "\$2" != is-active ] || exec kill -0 "\$(cat "\$PWD.pid" 2> /dev/null)" 2> /dev/null
 [ "\$2" = restart ] || exit 0
 . "$root/deploy/netlab.sh"
 NETLAB_DIR=$dir netlab_stop "\${PWD##*/}" $AGENT_STOP_SIGNAL
