@@ -155,9 +155,11 @@ void paths_add_problems(struct health *health, struct health_group *group); /* t
 void paths_count(const struct health *health, uint32_t group_id, const struct site *reported,
                  unsigned counts[PATH_BROKEN + 1]);
 
-/* rollout.c */
+/* rollout_waiting.c */
 void rollout_add_member(struct rollout *rollout, const struct identity *identity,
                         const struct health_verdict *verdict);
+
+/* rollout.c */
 void rollout_add_notes(struct health *health, const struct health_group *group);
 json_t *rollout_json(const struct health_group *group);
 
