@@ -66,7 +66,13 @@ replace_under_traffic() { # PACKAGE
     check "$label: and no cleartext" not grep -qaF 'SECRET!!' "$NETLAB_DIR/wire.pcap"
 }
 
+has_placeholder_source() { gm1 ip xfrm policy list | grep -q 'tmpl src 0\.127\.0\.1 '; }
 compare_with_clean_start() {
+    if [ "$backend" = xfrm ]; then # The release's outbound SA keeps its source address until the key changes.
+        check "$label: the group is rekeyed" netlab_ksctl 1 rekey G1
+        check "$label: the new key has the placeholder source" netlab_wait 60 has_placeholder_source
+        check "$label: and carries traffic" netlab_wait 10 both_ping
+    fi
     kernel_state > /tmp/upgraded
     systemctl stop gm-agent
     gm1 gm-agent open > /dev/null
