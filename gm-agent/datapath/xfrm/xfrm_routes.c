@@ -138,13 +138,13 @@ err_t xfrm_routes_apply(struct xfrm_routes *routes, struct xfrm_route_options op
     if (err != E_OK)
         return err;
     /* The previous agent may have left routes with this metric, which older releases gave to the dummy. */
-    const bool may_inherit = !routes->installed && unlisted->index == 0;
+    const bool may_inherit = !routes->applied && unlisted->index == 0;
     if (may_inherit || (routes->unlisted_index != 0 && routes->unlisted_index != unlisted->index))
         remove_uplink(host, routes->unlisted_index, METRIC_UNLISTED);
     IGNORE(add_uplink(routes, unlisted, METRIC_UNLISTED)); /* It may just have vanished. */
     routes->unlisted_index = unlisted->index;
     routes->installed_mtu6 = options.mtu6;
-    routes->installed = true;
+    routes->installed = routes->applied = true;
     return E_OK;
 }
 

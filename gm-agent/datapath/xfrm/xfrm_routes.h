@@ -17,6 +17,7 @@ struct xfrm_routes {
     const struct xfrm_host *host;
     struct xfrm_route_options options;
     bool installed; /* by this run or by the one that it took over from */
+    bool applied;   /* by this agent, at least once */
     uint32_t installed_mtu6;
     uint32_t unlisted_index; /* the unlisted uplink that has routes, or 0 */
 };
