@@ -59,6 +59,11 @@ is_cut_off() { ! netlab_in h1 ping -q -c 5 -i 0.1 -W 1 192.168.14.10 > /dev/null
 no_cleartext() { netlab_in wan nft list counter ip watch cleartext | grep -q 'packets 0 '; }
 some_cleartext() { netlab_in wan nft list counter ip watch cleartext | grep -q 'packets [1-9]'; }
 server_says() { netlab_ksctl 1 status | grep -E "$1"; }
+disable_ikev1() {
+    netlab_ksctl 1 policy export | sed 's/protocol = "both"/protocol = "gikev2"/' > "$work/groups.conf"
+    sed -i 's/^ike = {/& ikev1 = false;/; s/protocol = "both"/protocol = "gikev2"/' "$work/ksd1.conf"
+    netlab_ksctl 1 policy apply "$work/groups.conf" --yes && netlab_ksctl 1 reload
+}
 
 require "a Debian with systemd" debian_machine
 require "a package" make_package
@@ -69,6 +74,7 @@ netlab_up 2 1
 netlab_psk > /dev/null
 require "a key server" netlab_cluster 1
 netlab_gm_conf 2 10.1.11.2
+echo 'protocol = "gikev2";' >> "$work/gm2.conf"
 netlab_start_gm 2
 netlab_in wan nft 'table ip watch { counter cleartext { }; chain in { type filter hook prerouting priority 0
     ip saddr 192.168.13.10 ip protocol icmp counter name cleartext; }; }'
@@ -137,6 +143,7 @@ check "which the test would have noticed" netlab_wait 10 some_cleartext
 require "the group changes to receive-only" netlab_ksctl 1 policy mode receive-only --yes
 require "the package is installed from scratch" ends_with 0 'Setting up' 'dpkg -P quorate-gm-agent && dpkg -i /agent.deb'
 check "the LANs communicate in cleartext" netlab_wait 30 pings
+require "the key server disables IKEv1" disable_ikev1
 line="$(netlab_ksctl 1 enrol command 10.1.13.2) --force --protocol gikev2"
 require "the branch enrols again" ends_with 0 '^Enrolled' "${line/ --start/}"
 sed -i 's/^servers = .*/servers = ( "10.1.11.2:849", "10.1.11.2:850", "10.1.11.2", "10.1.11.2:851" ); request_timeout_s = 3;/' "$tree/etc/quorate/gm-agent.conf"
@@ -145,4 +152,6 @@ check "it puts the server that answers first" \
     grep -qF 'servers = ( "10.1.11.2", "10.1.11.2:849", "10.1.11.2:850", "10.1.11.2:851" );' "$tree/etc/quorate/gm-agent.conf"
 check "and reports neither a failure nor encryption" output_lacks 'FAILS|Encrypted:|healthy|%CRYPTO' cat "$work/output"
 check "the LANs still communicate" netlab_wait 10 pings
+check "the server refused the UDP test, which uses IKEv1" e2e_log_at_least ksd1 'IKEv1 is disabled' 1
+check "but its status does not report that" output_lacks 'IKEv1' netlab_ksctl 1 json status
 finish
