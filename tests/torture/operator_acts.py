@@ -172,8 +172,8 @@ def edit_start(world: World, role: str, part: str, value: str) -> str:
 
 
 def regret(world: World, role: str, seconds: str) -> str:
-    """The group is taken away, and brought back soon: its members and their keys go on as if nothing had been."""
-    n = world.named(role)
+    """Delete the group and restore it. No traffic is lost, unless the answer warns that the members lose their keys."""
+    n, start = world.named(role), time.monotonic()
     before = world.revision(n)
     status, text = lab.call(n, "PUT", "/v1/policy", 10, {"groups": []}, before)
     if status != 200:
@@ -183,6 +183,13 @@ def regret(world: World, role: str, seconds: str) -> str:
     code, said = world.servers[n].ksctl("policy", "rollback", str(before))
     if code != 0:
         raise Finding(f"ks{n} does not bring revision {before} with the group back: {said}")
+    if "lose their keys at once" in json.dumps(text):
+        present = [site for site in SITES if site not in world.out and site not in world.unplugged]
+        world.agreed()
+        world.until(REGISTER_S, "the members have no keys after the group was restored",
+                    lambda: all(world.has_keys(site) and world.members[site].sends() for site in present))
+        for site in present:
+            world.excuse(site, "the group was deleted during a key replacement", start).end = time.monotonic()
     return f"ks{n}: {said}"
 
 
