@@ -16,7 +16,7 @@ vm_boot() {
     local icount=${QUORATE_VM_ICOUNT--icount shift=1,sleep=off} cpus=${VM_CPUS:-1}
     [ "$cpus" = 1 ] || icount='' # With it, the CPUs would take turns on one thread.
     # shellcheck disable=SC2086
-    prlimit --cpu="$1" nice -n $(($(nice) > 0 ? 0 : 10)) qemu-system-x86_64 -accel tcg $icount -rtc clock=vm -cpu $cpu -smp "$cpus" \
+    prlimit --cpu="$1" nice -n $(($(nice) > 0 || cpus > 1 ? 0 : 10)) qemu-system-x86_64 -accel tcg $icount -rtc clock=vm -cpu $cpu -smp "$cpus" \
         -nodefaults -no-user-config -display none -serial stdio -no-reboot \
         -kernel "$2"/boot/vmlinuz-* -initrd "$3" -append "$parameters $4" "${@:5}" < /dev/null 2>&1 | stdbuf -oL tr -d '\r'
 }
