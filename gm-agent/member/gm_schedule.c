@@ -175,6 +175,11 @@ void gm_schedule_plan_refresh(struct gm_schedule *schedule)
         refresh_before(schedule, listen->expires_ms, listen->expires_ms - listen->installed_ms);
 }
 
+bool gm_schedule_keys_are_expiring(const struct gm_schedule *schedule)
+{
+    return schedule->refresh_ms == TIME_NEVER && schedule->keys->teks.has_out;
+}
+
 void gm_schedule_clear(struct gm_schedule *schedule)
 {
     schedule->next_round_ms = schedule->refresh_ms = TIME_NEVER;

@@ -74,6 +74,8 @@ void gm_schedule_await_rekey(struct gm_schedule *schedule, uint32_t seq, const c
 void gm_schedule_check_awaited_rekey(struct gm_schedule *schedule);
 /* Sets refresh_ms from the lifetimes of the installed keys. */
 void gm_schedule_plan_refresh(struct gm_schedule *schedule);
+/* True from GM_REASON_KEYS_EXPIRING until the member has new keys or cannot send. */
+bool gm_schedule_keys_are_expiring(const struct gm_schedule *schedule);
 /* Cancels all registrations and the back-off after failed rounds. */
 void gm_schedule_clear(struct gm_schedule *schedule);
 uint64_t gm_schedule_due_ms(const struct gm_schedule *schedule); /* or TIME_NEVER */

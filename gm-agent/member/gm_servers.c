@@ -47,6 +47,9 @@ static enum rank rank_of(const struct gm_servers *servers, size_t server, uint32
     if (retrying && is_recent(servers, stats->last_rekey_ms) &&
         servers->silent_ms[server] < stats->last_rekey_ms && endpoint_equal(address, &stats->last_rekey_from))
         return SENT_REKEY;
+    /* The others are about to switch keys, so there is no time to find out whether a dead server is back. */
+    if (servers->silent_ms[server] != 0 && gm_schedule_keys_are_expiring(servers->schedule))
+        return SILENT;
     return silent ? SILENT : ORDINARY;
 }
 

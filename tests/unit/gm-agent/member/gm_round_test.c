@@ -223,6 +223,20 @@ static void the_member_registers_again_before_its_tek_expires(void **state)
     world_close(w);
 }
 
+static void expiring_keys_are_fetched_without_retrying_dead_servers(void **state)
+{
+    (void)state;
+    struct world *w = world_open(9, 3);
+    w->ks[0].dead = w->ks[1].dead = true;
+    world_start(w);
+    world_run(w, 21000);
+    const uint32_t attempts = w->agent.stats.attempts;
+    world_run(w, 3600000 - 59000);
+    assert_int_equal(w->ks[2].registered, 2);
+    assert_int_equal(w->agent.stats.attempts, attempts + 1);
+    world_close(w);
+}
+
 static void a_short_lived_tek_is_refreshed_a_third_of_its_lifetime_early(void **state)
 {
     (void)state;
@@ -417,6 +431,7 @@ int main(void)
         cmocka_unit_test(retransmissions_of_a_request_are_limited),
         cmocka_unit_test(a_server_that_recovers_is_found),
         cmocka_unit_test(the_member_registers_again_before_its_tek_expires),
+        cmocka_unit_test(expiring_keys_are_fetched_without_retrying_dead_servers),
         cmocka_unit_test(a_short_lived_tek_is_refreshed_a_third_of_its_lifetime_early),
         cmocka_unit_test(without_servers_the_member_fails_closed_when_its_keys_expire),
         cmocka_unit_test(an_expiring_kek_causes_a_registration),
