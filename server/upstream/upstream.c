@@ -428,7 +428,8 @@ static void tick_one(struct core *core, const struct ks_group *group, uint64_t *
 static void on_begun(void *context, const struct apply_result *result)
 {
     struct core *core = context;
-    (void)result; /* the next tick sees what came of it */
+    if (result->err == E_OK) /* The next group need not wait. */
+        core->upstream->retry_ms = 0;
     core->upstream->starting = false;
     core_wake(core);
 }

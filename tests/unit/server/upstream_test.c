@@ -154,6 +154,24 @@ static void a_new_group_begins_with_theirs(void **state)
     pair_close(&p);
 }
 
+static void new_groups_start_following_together(void **state)
+{
+    (void)state;
+    struct upstream_source sources[] = {
+        {.servers = {THERE}, .server_count = 1, .identity = identity_from_number(3333)},
+        {.servers = {THERE}, .server_count = 1, .identity = identity_from_number(4444)}};
+    struct rig *rig = rig_new();
+    rig->groups[1] = rig_group("G2", 4444);
+    rig->config.group_count = 2;
+    rig->config.upstreams = sources;
+    core_ready(rig->core, true);
+    rig_pass(rig, 500);
+    assert_int_equal(core_state(rig->core)->group_count, 2);
+    for (size_t i = 0; i < 2; i++)
+        assert_true(tek_follow_is_on(core_state(rig->core)->groups[i]));
+    rig_free(rig);
+}
+
 static void another_primary_goes_on_with_the_same_keys(void **state)
 {
     (void)state;
@@ -504,6 +522,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(its_keys_are_those_of_the_others),
         cmocka_unit_test(a_new_group_begins_with_theirs),
+        cmocka_unit_test(new_groups_start_following_together),
         cmocka_unit_test(another_primary_goes_on_with_the_same_keys),
         cmocka_unit_test(what_is_forged_is_refused_and_the_next_key_is_asked_for),
         cmocka_unit_test(when_they_are_gone_ours_takes_over),
