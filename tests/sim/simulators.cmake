@@ -206,6 +206,12 @@ sim_test(sim_product_outage sim_fast --outage --seeds 4..27)
 sim_test(sim_product_outage_probes sim_fast --outage --probes --seeds 28..35)
 sim_test(sim_product_outage_shipped sim_fast --outage --only shipped,renewal,servers,restarts,late --seed 1)
 sim_test(sim_product_outage_hub sim_fast --outage --only short,renewal,path,late --seeds 1..8)
+# A member must fetch the next key from the only surviving server, which is the last in its list.
+sim_test(sim_product_outage_last_server sim_fast --outage --seed 10102)
+# The servers fail with a request waiting, a key undelivered, a commit unannounced, and a first report outstanding.
+foreach(seed 3391896566 666835701 763790661 2473677776)
+    sim_test(sim_product_outage_seed_${seed} sim_fast --outage --probes --seed ${seed})
+endforeach()
 foreach(plant short-key early-switch no-handover)
     sim_test(sim_product_finds_${plant} sim_fast --outage --plant ${plant} --only short,cbc,renewal,path,restarts,late)
 endforeach()
@@ -223,6 +229,7 @@ sim_test(sim_product_outage_long_three_days sim_fast --outage --only three_days,
 # Alarms for the paths between sites. Twenty consecutive seeds have every scenario except lossy_day. A seed takes about 1 s.
 sim_test(sim_product_paths sim_fast --paths --seeds 1..20)
 sim_test(sim_product_sanitized_paths sim --paths --only one_fault,outbound,join --seed 1)
+sim_test(sim_product_paths_two_routers_hour sim_fast --paths --seed 4104303532)
 sim_test(sim_product_paths_changing_witness sim_fast --paths --only liar,false_lan --seed 4)
 foreach(choices new_neighbours,two_way,lan_flap backup_router,faulty_backup,inbound backup_router,metered_backup faulty_neighbours,two_way,ipv4)
     string(REPLACE "," "_" name ${choices})

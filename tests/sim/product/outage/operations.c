@@ -11,7 +11,7 @@ enum {
     REPLAY_WINDOW_MS = 5000,
     FIRST_KEYS_MS = 5000,
     RETRANSMISSIONS_MS = 31000, /* A rekey without acknowledgements has ended. */
-    COMMIT_MS = 1000,
+    COMMIT_MS = 2000,           /* Followers have learned of a commit from the next heartbeat. */
 };
 
 /* The outage may begin before the answer arrives, so the call is never freed. */
@@ -105,6 +105,8 @@ void operations_proposed(struct sim_server *server, const struct command *comman
     if (!made->rekey.has_tek)
         return;
     t->tek_proposed_ms = t->sim->now_ms;
+    if (follows_request(t))
+        t->requested_spi = made->rekey.tek.spi;
     t->confirmed_ms = t->sim->now_ms + RETRANSMISSIONS_MS;
     /* A unicast G-IKEv2 group evicts a member by an in-band replacement instead of a reset. */
     t->reset_spi = made->is_reset || (made->replaces && chosen(t, WITH_EVICTION)) ? made->rekey.tek.spi : 0;

@@ -113,6 +113,8 @@ static void check_agent(struct trial_site *site)
     const struct agent *agent = &site->host.agent;
     uint32_t deliveries = agent->stats.registrations + agent->stats.rekeys;
     uint64_t now_ms = t->sim->now_ms, stated_ms = agent_traffic_stops_ms(agent, now_ms);
+    if (site->host.wake_ms == now_ms) /* Its timer has yet to run in this millisecond. */
+        return;
     /* A member that has lost its AES-GCM counter states a time again when it switches to the next key. */
     if (site->stops_ms == 0 || deliveries != site->deliveries || now_ms <= t->outage.began_ms + 2 * SECOND_MS)
         site->stops_ms = stated_ms;

@@ -6,9 +6,9 @@
 #include "tests/sim/product/outage/trial.h"
 
 enum {
-    REQUEST_MS = 60000,        /* A key that appears this soon after an operator's request is its result. */
     DELIVERY_MS = 2000,        /* A change reaches all connected members this soon after the first. */
     OVERDUE_RESET_MS = 120000, /* Every member has retried its registration. */
+    RECONNECT_MS = 15000,      /* Members have followed the first one back to the servers. */
     DROPS_LOOK_S = 5,          /* gm-agent asks its data path for dropped packets this often. */
 };
 
@@ -68,6 +68,19 @@ static bool has_missed_change(const struct trial_site *site, const struct trial_
     return missed;
 }
 
+/* The servers failed between the commit of a requested key and its first delivery. Its activation is overdue when
+ * they return, so the first member that gets it changes keys while the others have yet to reconnect. */
+static bool sends_overdue_change(const struct trial_site *site)
+{
+    const struct trial *t = site->trial;
+    const uint64_t ended_ms = t->outage.ended_ms;
+    for (const struct seen_key *key = t->keys; key < t->keys + t->key_count; key++)
+        if (key->spi == t->requested_spi && key->spi == site->host.keys.out)
+            return ended_ms != 0 && key->first_ms >= ended_ms &&
+                   t->sim->now_ms < key->first_ms + RECONNECT_MS;
+    return false;
+}
+
 /* Servers that return finish an overdue group reset at once, because revocation takes precedence. */
 static bool is_excused(struct trial *t, const struct trial_site *from, const struct trial_site *to)
 {
@@ -79,6 +92,8 @@ static bool is_excused(struct trial *t, const struct trial_site *from, const str
     if ((o->excused & pair) != 0 && !o->during_reset)
         return true;
     if (o->hub_only && o->excused != 0 && !in_outage(t)) /* The members catch up one by one. */
+        return true;
+    if (!overdue_reset && sends_overdue_change(from))
         return true;
     if (!overdue_reset && !has_missed_change(from, to) && !has_missed_change(to, from))
         return false;
@@ -130,8 +145,7 @@ static struct seen_key *note_key(struct trial *t, uint32_t spi)
         if (t->keys[i].spi == spi)
             return &t->keys[i];
     EXPECT(t, "bounded keys", t->key_count < TRIAL_KEYS_MAX, "there are %zu TEKs", t->key_count);
-    bool is_change =
-        spi == t->reset_spi || (t->requested_ms != 0 && t->sim->now_ms < t->requested_ms + REQUEST_MS);
+    bool is_change = spi == t->reset_spi || follows_request(t);
     t->keys[t->key_count] = (struct seen_key){.spi = spi, .first_ms = t->sim->now_ms, .is_change = is_change};
     return &t->keys[t->key_count++];
 }

@@ -73,8 +73,9 @@ struct trial {
 
     uint32_t reserve_s, tek_s, kek_s; /* as last requested */
     bool gcm, replay, xfrm;
-    uint32_t reset_spi;    /* of the latest TEK, if a group reset has created it; otherwise 0 */
-    uint64_t requested_ms; /* of the operator's latest request */
+    uint32_t reset_spi;     /* of the latest TEK, if a group reset has created it; otherwise 0 */
+    uint32_t requested_spi; /* of the latest TEK that resulted from a request */
+    uint64_t requested_ms;  /* of the operator's latest request */
     uint64_t tek_proposed_ms, kek_proposed_ms; /* the latest of each */
     uint64_t confirmed_ms; /* when all servers know that members have received the latest TEK */
 
@@ -109,6 +110,13 @@ static inline unsigned all_servers(const struct trial *t)
 static inline bool in_outage(const struct trial *t)
 {
     return t->outage.began_ms != 0 && t->outage.ended_ms == 0;
+}
+
+/* True if a key that appears now is the result of an operator's request. */
+static inline bool follows_request(const struct trial *t)
+{
+    enum { REQUEST_MS = 60000 };
+    return t->requested_ms != 0 && t->sim->now_ms < t->requested_ms + REQUEST_MS;
 }
 
 static inline double seconds_between(uint64_t from_ms, uint64_t to_ms)

@@ -55,11 +55,13 @@ static void check_traffic(struct network *n)
 {
     if (n->sim->now_ms < n->metered_ms + HOUR_MS)
         return;
+    /* Both routers of a site send probes. */
+    const unsigned limit_mb = n->router_count > n->site_count ? 2 * MONTH_MB_MAX : MONTH_MB_MAX;
     EACH (site, all_sites(n)) {
         const struct edge_router *router = &n->routers[site];
         bool is_own_choice = router == n->liar || router->host.config.report_interval_s < REPORT_INTERVAL_S;
         unsigned month_mb = (unsigned)(n->bytes[site] * MONTH_HOURS / 1000000);
-        EXPECT(n, "probe traffic", month_mb <= MONTH_MB_MAX || is_own_choice,
+        EXPECT(n, "probe traffic", month_mb <= limit_mb || is_own_choice,
                "the last hour of site %u amounts to %u MB a month", site, month_mb);
         n->bytes[site] = 0;
     }

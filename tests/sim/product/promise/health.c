@@ -39,6 +39,7 @@ static struct router_watch {
     bool blamed;                      /* Its fault is CANNOT_TALK. */
     bool troubled;                    /* It has had something to recover from. */
     bool rejected;                    /* It has failed to register since it last was healthy. */
+    bool was_answered;                /* One of its reports has reached a server. */
 
     /* What the API must show: */
     enum fault due;
@@ -78,9 +79,14 @@ bool health_wants_scenario(const struct sim *sim)
     return sim->seed % 12 == 0;
 }
 
+static uint64_t silence_ms(uint32_t interval_s)
+{
+    return UINT64_C(1000) * SILENT_INTERVALS * interval_s + HEALTH_NOTICE_MS;
+}
+
 uint64_t health_silence_ms(const struct sim *sim)
 {
-    return UINT64_C(1000) * SILENT_INTERVALS * health_interval_s(sim) + HEALTH_NOTICE_MS;
+    return silence_ms(health_interval_s(sim));
 }
 
 uint64_t health_recovery_ms(const struct sim *sim)
@@ -286,8 +292,11 @@ static void watch_router(const struct look *l, int router)
     track(l, &w->working_ms, works && w->setbacks == r->host->setbacks);
     track(l, &w->off_ms, r->role == ROUTER_RETIRED && !has_run);
     w->setbacks = r->host->setbacks;
+    /* The servers learn a shorter interval only from the first report. */
+    w->was_answered |= r->host->agent.reports.clock_known;
+    const uint32_t interval_s = w->was_answered ? health_interval_s(l->sim) : REPORT_INTERVAL_S;
 
-    if (r->known && has_lasted(l, w->faulty_ms, health_silence_ms(l->sim)))
+    if (r->known && has_lasted(l, w->faulty_ms, silence_ms(interval_s)))
         w->due = fault;
     else if (r->known && has_lasted(l, w->missed_ms, HEALTH_NOTICE_MS))
         w->due = MISSED_RESET;

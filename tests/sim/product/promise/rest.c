@@ -47,6 +47,10 @@ static void answer(struct rest_call *call, const struct reply *reply)
 
 err_t op_finish(struct op *op, err_t err)
 {
+    if (op_is_abandoned(op)) {
+        op_free(op);
+        return E_OK;
+    }
     op_render(op, err, op->cluster->applied_index);
     answer(call_of(op), &op->reply);
     for (size_t i = 0; i < ROW_COUNT && !op->reply.is_problem; i++)
@@ -104,8 +108,7 @@ err_t op_propose(struct op *op, struct command *command)
 
 bool op_is_abandoned(const struct op *op)
 {
-    (void)op;
-    return false;
+    return call_of(op)->server->cluster == NULL;
 }
 
 const struct ksd_config *op_config(const struct op *op)
