@@ -47,7 +47,7 @@ more_member_failures='
 23 traffic          did.not.arrive       without_multicast_route
 25 traffic          did.not.arrive       modify ip daddr 10.1.64.25 udp dport 848 @th,208,8 33 @th,1600,32 set 1
 36 phase1           ike.certificate      with_rsa_certificate
-37 unauthorized     member.list          with_foreign_certificate
+37 unauthorized     source.address       with_foreign_certificate
 3  traffic-blocked  unknown.SPI          change_spi
 4  traffic-blocked  drop                 close_firewall
 5  traffic-blocked  no.ESP.is.received   block_probes
@@ -140,7 +140,7 @@ expire_certificate() {
 skew_clock() { use_certificate valid.pem && set_clock ks3 3600; }
 deny_access() { cp -a ks3.data denied && chown nobody denied/* && misconfigure FILE_DENIED s/ks3.data/denied/ setpriv --bounding-set=-dac_override,-dac_read_search; }
 start_other_cluster() {
-    drop ip daddr 10.1.21.2 && mkdir other.data && sed 's/ks3\./other./; s/join = [^;]*;//' ksd3.conf > other.conf && start_ks3 other.conf
+    drop ip daddr 10.1.21.2 && mkdir other.data && sed '/^ike/! s/ks3\./other./; s/join = [^;]*;//' ksd3.conf > other.conf && start_ks3 other.conf
     netlab_wait 20 netlab_api 3 /livez
     check "ks3 bootstraps another cluster" netlab_ksctl 3 cluster init
     repair_wan
@@ -269,12 +269,14 @@ stop_members
 if [ "${QUORATE_LONG:-0}" = 1 ]; then
     cp -a ks3.data old.data
     cp correct/* . && repair_wan
+    # It never reported its short interval to G2, so its failure there would last for three default intervals.
+    require "member 7 leaves the group that it refused" netlab_ksctl 1 members remove G2 "$(address_of 7)"
     for n in {1..7} 21 22 25; do rejoin '' && netlab_wait 30 is_healthy; done
     each_row "$more_member_failures" inject
     check "rekeys are sent" rekey_twice G1 25
     each_row "$more_member_failures" verify
     stop_members
-    each_row '10.1.11.2 diverged state.hash flip_bit' inject_and_verify
+    each_row '10.1.11.2 diverged has.diverged flip_bit' inject_and_verify
     flip_bit
     check "the repaired server is ready again" netlab_wait 90 netlab_api 1 /readyz
     server_failures=${server_failures//+/}
