@@ -69,7 +69,7 @@ server_failures='
 +10.1.21.2 server-unreachable no.connection  start_other_cluster
 10.1.11.2 no-quorum           minority       drop ip saddr 10.1.12.2
 +10.1.21.2 rolled-back        rolled.back    roll_back
-+10.1.11.2 not-ready          recover|replac recover_elsewhere
++10.1.11.2 server-removed     recover|replac recover_elsewhere
 10.1.11.2 not-ready           cluster        lose_disk
 '
 
