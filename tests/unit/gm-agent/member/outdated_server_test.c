@@ -124,7 +124,9 @@ static void a_later_registration_does_not_return_to_old_keys(void **state)
     world_run(w, 2 * (uint64_t)GM_SERVER_RECENT_MS);
     assert_false(world_accepts_spi(w, OLD_SPI));
     w->ks[0].dead = false;
-    register_again(w);
+    w->agent.schedule.next_round_ms = w->now_ms; /* For expiring keys, it would ask that server last. */
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_TIMER});
+    world_run(w, 2000);
     assert_int_equal(w->ks[0].registered, 2);
     assert_true(has_kek(w, &w->policy));
     assert_false(world_accepts_spi(w, OLD_SPI));
