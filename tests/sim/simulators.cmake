@@ -230,6 +230,7 @@ sim_test(sim_product_outage_long_three_days sim_fast --outage --only three_days,
 sim_test(sim_product_paths sim_fast --paths --seeds 1..20)
 sim_test(sim_product_sanitized_paths sim --paths --only one_fault,outbound,join --seed 1)
 sim_test(sim_product_paths_two_routers_hour sim_fast --paths --seed 4104303532)
+sim_test(sim_product_paths_absorbed_alarm sim_fast --paths --seed 10145)
 sim_test(sim_product_paths_changing_witness sim_fast --paths --only liar,false_lan --seed 4)
 foreach(choices new_neighbours,two_way,lan_flap backup_router,faulty_backup,inbound backup_router,metered_backup faulty_neighbours,two_way,ipv4)
     string(REPLACE "," "_" name ${choices})

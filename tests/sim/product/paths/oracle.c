@@ -192,9 +192,10 @@ static const char *list_problems(const struct alarms *alarms)
 static void check_fault(struct network *n, struct wan_fault *f, const struct alarms *alarms)
 {
     uint64_t now_ms = n->sim->now_ms;
-    bool has_row = false, names_site = false, names_path = false, is_own = false;
+    bool has_row = false, names_site = false, names_path = false, is_own = false, is_absorbed = false;
     const struct wan_fault *other = &n->faults[f == n->faults];
     for (const struct alarm *a = alarms->list; a < alarms->list + alarms->count; a++) {
+        is_absorbed |= is_being_cleared(n, a); /* That site's alarm replaces those of its paths. */
         if (!describes(a, f) &&
             !(f->is_dead && a->kind == ALARM_OTHER && a->router != NULL && a->router->site == f->site))
             continue;
@@ -208,7 +209,7 @@ static void check_fault(struct network *n, struct wan_fault *f, const struct ala
     bool is_shown = names_site || names_path;
     bool is_due = now_ms >= MAX(f->began_ms, n->disturbed_ms) + deadline_ms(f);
     const char *lack = NULL;
-    if (!is_shown && f->shown_ms != 0 && !f->may_be_bypassed)
+    if (!is_shown && f->shown_ms != 0 && !f->may_be_bypassed && !is_absorbed)
         lack = "has lost its alarm";
     else if (is_due && !is_shown && (witnesses > 0 || f->is_dead || (f->shown_ms != 0 && !is_of_pair(f))))
         lack = "has no alarm";
