@@ -111,8 +111,8 @@ def observation(result: Any, subject: str) -> str:
     return {each["subject"]: each["value"] for each in result["observations"]}[subject]
 
 
-def check_probe(lab: Lab, dialect: Dialect) -> str:
-    """Returns the group settings that the probe printed, or an empty string if it failed."""
+def check_probe(lab: Lab, dialect: Dialect) -> tuple[Dialect, str]:
+    """Returns the variants that ksd can imitate, and the group settings that the probe printed, or an empty string if it failed."""
     server, settings = lab.key_server(dialect), ""
     expected: dict[str, bool | None] = {name: name in dialect for name in SETTINGS}
     with check(f"{label(dialect)}: the probe reports a registration, and the rekey format as unknown"):
@@ -140,7 +140,7 @@ def check_probe(lab: Lab, dialect: Dialect) -> str:
         retransmission = observation(result, "Retransmission")
         require(retransmission != "unknown" and ("higher" in retransmission) == (RAISED_SEQUENCE in dialect), f"Retransmission: {retransmission}")
         same("the probe names accept_dialect", "accept_dialect" in output, "bare_signature" in dialect)
-    return settings
+    return dialect.difference(NEVER_PRINTED, (name for name in SETTINGS if expected[name] is None)), settings
 
 
 def probe_fault(lab: Lab, fault: Fault) -> tuple[KeyServer, str, str]:
@@ -430,7 +430,7 @@ def run(lab: Lab, rng: random.Random, dialects: list[Dialect], with_faults: bool
     for fault, follower in zip(unusable, failing):
         check_agent_fails_closed(lab, fault)
         follower.check_fails_closed()
-    printed = [(label(dialect), dialect.difference(NEVER_PRINTED), check_probe(lab, dialect)) for dialect in dialects]
+    printed = [(label(dialect), *check_probe(lab, dialect)) for dialect in dialects]
     if with_faults:
         check_undecodable(lab)
         check_unsupported(lab, rng)
