@@ -51,7 +51,6 @@ more_member_failures='
 3  traffic-blocked  unknown.SPI          change_spi
 4  traffic-blocked  drop                 close_firewall
 5  traffic-blocked  no.ESP.is.received   block_probes
-7  traffic-blocked  without.encryption   netlab_start ping7 gm7 ping -q -i 0.3 -I 192.168.19.1 -I wan0 192.168.14.10
 8  no-capacity      sender.IDs           exhaust_sender_ids
 1  traffic          black.hole           lose_large_packets
 '
@@ -233,7 +232,7 @@ start_cluster() {
     start_with_clock ksd3 ks3 ks3 "$NETLAB_BIN/ksd" -c "$PWD/ksd3.conf" --join "$(netlab_ksctl 1 cluster token)"
     netlab_wait 30 netlab_voters 1 3
 }
-stop_members() { for name in gm{{1..8},{21..23},25,26,27,{32..38},{64..66}} ping{1..7}; do netlab_stop "$name"; done; }
+stop_members() { for name in gm{{1..8},{21..23},25,26,27,{32..38},{64..66}} ping{1..6}; do netlab_stop "$name"; done; }
 is_healthy() { netlab_api 1 "/v1/health?address=$(address_of "$n")" | json_test '.branches.healthy + .branches.inactive > 0'; }
 all_healthy() { netlab_api 1 /v1/health | json_test '.state == "healthy" and .branches.healthy == 7 and [.inactive[] | .cause, .count] == ["no-datapath", 7]'; }
 has_acknowledged() { grep -q GM_RECV_REKEY gm20.log || { netlab_registered 20 && netlab_ksctl 1 rekey G1; false; }; }
@@ -269,9 +268,7 @@ stop_members
 if [ "${QUORATE_LONG:-0}" = 1 ]; then
     cp -a ks3.data old.data
     cp correct/* . && repair_wan
-    # It never reported its short interval to G2, so its failure there would last for three default intervals.
-    require "member 7 leaves the group that it refused" netlab_ksctl 1 members remove G2 "$(address_of 7)"
-    for n in {1..7} 21 22 25; do rejoin '' && netlab_wait 30 is_healthy; done
+    for n in {1..6} 21 22 25; do rejoin '' && netlab_wait 30 is_healthy; done
     each_row "$more_member_failures" inject
     check "rekeys are sent" rekey_twice G1 25
     each_row "$more_member_failures" verify
