@@ -70,4 +70,6 @@ check "the RPM is installed again, and uses that configuration" run gm2 'rpm -i 
 check "the router forwards" forwarding_is 1
 on gm2 'systemctl poweroff'
 check "a power-off disables forwarding" netlab_wait 30 forwarding_is 0
+# A shutdown stops all processes with SIGSTOP, so a command that enters the machine meanwhile could hang.
+check "and completes" timeout 120 tail --pid "${machine_pid[gm2]}" -f /dev/null
 finish
