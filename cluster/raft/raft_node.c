@@ -286,7 +286,7 @@ err_t raft_node_step(struct raft_node *node, uint64_t now_ms, struct raft_event 
         err = raft_flow_send(node);
     if (err == E_OK)
         err = raft_node_keep_alive(node, now_ms);
-    if (event->type == RAFT_TIMEOUT || raft_node_leader(node) != 0)
+    if (event->type == RAFT_TIMEOUT || raft_node_term_has_leader(node))
         node->awaits_election = false;
     if (node->silent)
         raft_node_drop_messages(node);

@@ -73,6 +73,7 @@ struct raft_node {
     size_t message_count;
     uint64_t acked_term, acked; /* the last entry that the leader of that term was told to be on our disk */
     uint64_t led_ms;            /* a leader was heard then */
+    uint64_t led_term;          /* the term of that leader */
     int refused;                /* type of the message of an older term that is being answered; 0: none */
     struct flow flows[RAFT_SERVER_MAX];
     size_t flow_count; /* 0 unless it is the leader */
@@ -102,6 +103,9 @@ err_t raft_conf_encode(const struct raft_configuration *conf, struct snapshot_me
 err_t raft_node_emit(struct raft_node *node, const struct raft_message *message) MUST_USE;
 /* A follower that hears its leader replies once per heartbeat interval, even if it has nothing to acknowledge yet. */
 err_t raft_node_keep_alive(struct raft_node *node, uint64_t now_ms) MUST_USE;
+/* True if the leader of the current term is known. After a follower has voted in a leadership transfer, libraft
+ * still names the previous leader. */
+bool raft_node_term_has_leader(const struct raft_node *node);
 
 /* Keeps one flow per follower. A new one assumes that its follower has the entries up to last. */
 void raft_flow_track(struct raft_node *node, uint64_t last);

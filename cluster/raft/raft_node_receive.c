@@ -151,8 +151,10 @@ err_t raft_node_receive(struct raft_node *node, uint64_t now_ms, uint64_t from, 
     if (message.type == RAFT_APPEND_ENTRIES_RESULT)
         raft_flow_result(node, now_ms, from, &message.append_entries_result);
     node->refused = refused_by_term(node, &message);
-    if (node->refused == 0 && (append || message.type == RAFT_INSTALL_SNAPSHOT))
+    if (node->refused == 0 && (append || message.type == RAFT_INSTALL_SNAPSHOT)) {
         node->led_ms = now_ms;
+        node->led_term = append ? message.append_entries.term : message.install_snapshot.term;
+    }
     err = message.type == RAFT_REQUEST_VOTE && is_standby(node)
               ? answer_as_voter(node, now_ms, &event, update)
               : raft_node_step(node, now_ms, &event, update);

@@ -14,10 +14,16 @@ void raft_node_set_timing(struct raft_node *node, const struct raft_node_timing 
     raft->election_timeout = timing->election_ms;
 }
 
+bool raft_node_term_has_leader(const struct raft_node *node)
+{
+    return raft_node_is_leader(node) ||
+           (raft_node_leader(node) != 0 && node->led_term == raft_current_term(&node->raft));
+}
+
 void raft_node_saving_term(struct raft_node *node, uint64_t now_ms, bool saving)
 {
     node->saving_term = saving;
-    node->awaits_election = !saving && raft_voted_for(&node->raft) != 0 && raft_node_leader(node) == 0;
+    node->awaits_election = !saving && raft_voted_for(&node->raft) != 0 && !raft_node_term_has_leader(node);
     if (node->awaits_election)
         node->raft.election_timer_start = now_ms;
 }

@@ -79,7 +79,7 @@ foreach(first RANGE 1 2000 50)
 endforeach()
 sim_test(sim_product_power_cuts sim_fast --power-cuts --seeds 1..30)
 sim_test(sim_product_power_cuts_gikev2 sim_fast --power-cuts --gikev2 --seeds 1..30)
-sim_test(sim_product_wan sim_fast --wan --seeds 1..24)
+sim_test(sim_product_wan sim_fast --wan --seeds 1..25)
 sim_test(sim_product_edits_1 sim_fast --edits --seeds 1..20)
 sim_test(sim_product_edits_21 sim_fast --edits --seeds 21..100)
 # Seeds that found something once: 60111, a server that came back trusted the commit index of a leader that did not

@@ -99,7 +99,10 @@ static void fail_over(struct sim *sim, struct sim_server *old)
               2 * latency_ms);
     SIM_CHECK(sim, "election", primary_of(sim) != NULL && highest_term(sim) <= term + FAILOVER_TERMS,
               "%u terms in %u ms", highest_term(sim) - term, took_ms);
+    term = highest_term(sim);
     run_under_load(sim, SETTLE_MS);
+    SIM_CHECK(sim, "election", highest_term(sim) <= term + 1,
+              "the leadership transfer to the new primary took %u terms", highest_term(sim) - term);
     check_stable(sim);
 }
 
