@@ -12,19 +12,19 @@
 #include "gm-agent/router/router_checks.h"
 
 /* The user backend needs less room for its rules than xfrm does. */
-static void check_source(const struct router_check *check, struct netlink_socket *netlink)
+static void check_source(const struct router_check *check, struct netlink_socket *netlink, uint8_t family)
 {
     struct local_source_position position;
     const struct datapath_state state = {
         .topology = check->topology, .selectors = check->acl, .selector_count = check->acl_count};
     if (!check->config->own_by_routes && check->topology->vrf[0] == '\0' &&
-        local_source_find_position(netlink, &state, &position) == E_OK && position.rival != 0 &&
-        (check->backend != GM_BACKEND_USER || position.rival <= STEERING_STEPS))
-        router_find(
-            check->out, FINDING_SOURCE,
-            "routing rule %u precedes the agent's, so the router's own traffic that it routes to other sites "
-            "is dropped: use a priority of %u or more, or set a LAN address as src on its routes",
-            position.rival, position.needed);
+        local_source_find_position(netlink, &state, family, &position) == E_OK &&
+        position.rival < (check->backend == GM_BACKEND_USER ? STEERING_STEPS + 1 : position.needed))
+        router_find(check->out, FINDING_SOURCE,
+                    "%srouting rule %u precedes the agent's, so the router's own traffic that it routes to "
+                    "other sites is dropped: use a priority of %u or more, or set a LAN address as src on "
+                    "its routes",
+                    family == AF_INET6 ? "IPv6 " : "", position.rival, position.needed);
 }
 
 static void check_xfrm(const struct router_check *check, struct netlink_socket *netlink)
@@ -121,10 +121,12 @@ void router_look_rules(const struct router_check *check)
     struct netlink_socket *netlink = NULL;
     if (netlink_socket_open(&netlink, NETLINK_ROUTE, 0) != E_OK)
         return;
-    check_source(check, netlink);
-    if (check->backend == GM_BACKEND_USER)
+    check_source(check, netlink, AF_INET);
+    if (check->backend == GM_BACKEND_USER) {
+        check_source(check, netlink, AF_INET6); /* xfrm selects no IPv6 source address. */
         check_user(check, netlink);
-    else
+    } else {
         check_xfrm(check, netlink);
+    }
     netlink_socket_close(netlink);
 }

@@ -210,8 +210,9 @@ size_t local_source_routes(const struct local_source *way, const struct datapath
 
 static bool may_decide_first(const struct route_rule *rule)
 {
+    const bool unbound = rule->src.bits == 0 || prefix_covers(&rule->src, &no_source_yet);
     const bool matches = (rule->iif[0] == '\0' || strcmp(rule->iif, self) == 0) && rule->oif[0] == '\0' &&
-                         rule->mark == 0 && prefix_covers(&rule->src, &no_source_yet);
+                         rule->mark == 0 && unbound;
     return rule->foreign && rule->priority <= LOCAL_SOURCE_PRIORITY_END && (matches || rule->invert);
 }
 
@@ -223,9 +224,9 @@ static bool is_rival(const struct route_rule *rule, const struct topology *topol
 
 static bool meets_acl(const struct prefix *dst, const struct datapath_state *state)
 {
+    const struct selector traffic = {.src.addr.family = dst->addr.family, .dst = *dst};
     for (size_t i = 0; i < state->selector_count; i++)
-        if (permit_at(state, i) != NULL &&
-            selector_meets(&state->selectors[i], &(struct selector){.src = any, .dst = *dst}))
+        if (permit_at(state, i) != NULL && selector_meets(&state->selectors[i], &traffic))
             return true;
     return false;
 }
@@ -246,9 +247,9 @@ static bool needs_preserving(const struct route_rule *rule)
 static void pass_rule(struct local_source_position *position, const struct route_rule *rule,
                       const struct datapath_state *state)
 {
-    const struct prefix *dst = rule->invert ? &any : &rule->dst;
+    const struct prefix all = {.addr.family = rule->dst.addr.family}, *dst = rule->invert ? &all : &rule->dst;
     if (rule->priority < position->needed) {
-        if (position->rival == 0 && is_rival(rule, state->topology) && meets_acl(dst, state))
+        if (rule->priority < position->rival && is_rival(rule, state->topology) && meets_acl(dst, state))
             position->rival = rule->priority;
         return;
     }
@@ -262,13 +263,13 @@ static void pass_rule(struct local_source_position *position, const struct route
 }
 
 err_t local_source_find_position(struct netlink_socket *netlink, const struct datapath_state *state,
-                                 struct local_source_position *out)
+                                 uint8_t family, struct local_source_position *out)
 {
     struct route_rule *rules = malloc(ALL_RULES_MAX * sizeof(*rules));
     size_t count = 0;
-    const err_t err = rules != NULL ? netlink_rules_find(netlink, AF_INET, NULL, rules, ALL_RULES_MAX, &count)
-                                    : E_NO_MEMORY;
-    *out = (struct local_source_position){.needed = PRIORITY_MIN + PRIORITY_SPAN};
+    const err_t err =
+        rules != NULL ? netlink_rules_find(netlink, family, NULL, rules, ALL_RULES_MAX, &count) : E_NO_MEMORY;
+    *out = (struct local_source_position){.rival = UINT32_MAX, .needed = PRIORITY_MIN + PRIORITY_SPAN};
     /* Before the l3mdev rule, the block would also capture the lookups of other VRFs. */
     for (size_t i = 0; i < count; i++)
         if (rules[i].foreign && rules[i].l3mdev && rules[i].action == ROUTE_RULE_LOOKUP)
@@ -436,7 +437,7 @@ err_t local_source_apply(struct local_source *way, const struct datapath_state *
     c->route_count = local_source_routes(way, state, c->routes);
     c->rule_count = local_source_rules(way, state, c->rules);
     struct local_source_position position;
-    err_t err = local_source_find_position(way->netlink, state, &position);
+    err_t err = local_source_find_position(way->netlink, state, AF_INET, &position);
     move_block(way, state, &position, c);
     if (err == E_OK)
         err = local_source_group_lans(way->netlink, way->config, true);

@@ -55,7 +55,7 @@ void local_source_close(struct local_source *way);
 
 struct local_source_position {
     uint32_t shift;  /* Subtracted from each priority. */
-    uint32_t rival;  /* The priority of a rival that the rules cannot precede, or 0. */
+    uint32_t rival;  /* The priority of a rival that the rules cannot precede, or UINT32_MAX. */
     uint32_t needed; /* The lowest priority that they can precede. */
     /* The rules that they have moved ahead of, and whose effect they must preserve. */
     struct route_rule passed[LOCAL_SOURCE_PASSED_MAX];
@@ -64,7 +64,7 @@ struct local_source_position {
 
 /* Reads the rules of other programs. Uses only the topology and the selectors of the state. */
 err_t local_source_find_position(struct netlink_socket *netlink, const struct datapath_state *state,
-                                 struct local_source_position *out) MUST_USE;
+                                 uint8_t family, struct local_source_position *out) MUST_USE;
 
 /* Pure. The rules have their default priorities. */
 size_t local_source_rules(const struct local_source *way, const struct datapath_state *state,
