@@ -13,7 +13,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-enum { FLOW_MAX = 24, ROUND_MAX = 1 << 16, BASE_PORT = 7100, DRAIN_MS = 1000 };
+enum { FLOW_MAX = 24, ROUND_MAX = 1 << 19, BASE_PORT = 7100, DRAIN_MS = 1000 };
 
 static struct stream {
     struct site_flow flow;

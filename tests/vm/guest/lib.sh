@@ -194,10 +194,11 @@ wire_start() {
     netlab_start keys gm1 bash -c "while sleep 0.7; do ip xfrm state >> $NETLAB_DIR/out/keys; done"
     netlab_wait 10 grep -q 'listening on' "$NETLAB_DIR/wire.log"
 }
+wire_has_ended() { tail -c 1000000 "$NETLAB_DIR/wire.pcap" | has_word endofwire; }
 # wire_stop PACKETS KEYS SID_BITS [RESTARTS]: what check_wire.sh shall find.
 wire_stop() {
     netlab_in ks1 ping -q -c 1 -p 656e646f6677697265 10.1.11.1 > /dev/null # a last packet, with these words
-    netlab_wait 10 has_word endofwire "$NETLAB_DIR/wire.pcap"
+    netlab_wait 10 wire_has_ended
     netlab_stop wire
     netlab_stop keys
     ln "$NETLAB_DIR/wire.pcap" "$NETLAB_DIR/out/wire.pcap"

@@ -1,4 +1,4 @@
-# rollover.sh - twenty rollovers under 500 pings a second each way, with the clock set forward and back by an hour between, the
+# rollover.sh - twenty rollovers with a packet about every 2 ms each way, with the clock set forward and back by an hour between, the
 # agent of site 1 killed and that of site 2 replaced in order, all without a lost packet. Sites 1 and 2 use the kernel's
 # IPsec, site 3 the user data path. What is on the WAN is kept, with the kernel's keys, for check_wire.sh.
 . /suite/sites.sh
@@ -16,10 +16,8 @@ start_all 1 2 3
 check "every site reaches every other" bash -c '. /suite/sites.sh; for p in "1 2" "2 1" "1 3" "3 1" "2 3" "3 2"; do pings $p || exit 1; done'
 
 wire_start
-for n in {1..10}; do # With a shorter interval, ping spins and the emulation takes much longer.
-    ping_start "from1to2-$n" 1 2 $pings 0.02
-    ping_start "from2to1-$n" 2 1 $pings 0.02
-done
+netlab_start stream wan chrt 1 stream 2 1to2v4 2to1v4 # One process, because context switches are expensive to emulate.
+check "the stream starts" netlab_wait 5 grep started "$NETLAB_DIR/stream.log"
 for n in 1 2; do ping_start "from3to1-$n" 3 1 $pings 0.02; done
 check "five rollovers" rolls 5
 date -s "@$(($(date +%s) + 3600))" > /dev/null
@@ -38,13 +36,16 @@ check "site 2's agent is replaced, and registers again" netlab_wait 20 log_at_le
 check "it took over what was there as well" log_at_least gm2 'taken over' 1
 check "$rollovers rollovers in all" rolls $((rollovers - 14))
 echo "rolled at $(cut -d' ' -f1 /proc/uptime) s; pings sent till then are those that count"
-check "pings went on all the while" not ping_ended from1to2-1
+check "pings went on all the while" not ping_ended from3to1-1
 echo "$(log_count gm1 SA_TEK_UPDATED) rollovers at site 1"
-for name in from{1to2,2to1}-{1..10} from3to1-{1,2}; do
+for name in from3to1-{1,2}; do
     check "$name ends" netlab_wait $((pings / 50)) ping_ended "$name"
     check "$name loses no packet" ping_lost_none "$name"
 done
+netlab_stop stream
+cat "$NETLAB_DIR/stream.log"
+check "the stream loses and duplicates no packet" log_at_least stream ' lost 0 duplicated 0 ' 2
 check "nobody took its own changes for somebody else's" not grep -q 'changed externally' "$NETLAB_DIR/gm1.log" "$NETLAB_DIR/gm2.log"
-wire_stop $((pings * 40)) $rollovers 0 4
+wire_stop $((pings * 20)) $rollovers 0 4
 check "nothing protected was seen in clear on the WAN" [ "$(clear_packets wire)" = 0 ]
 suite_end
