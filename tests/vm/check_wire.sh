@@ -44,6 +44,7 @@ read_esp() {
         options+=(-o "uat:esp_sa:\"IPv4\",\"*\",\"*\",\"$spi\",$names")
     done < "$1"
     [ "$2" = 0 ] || options+=(-c "$2")
+    options+=(--disable-protocol udp) # tshark omits the ICV result if it mistakes a payload for a malformed packet of some protocol.
     tshark -n -r "$dir/wire.pcap" -o ip.check_checksum:TRUE "${options[@]}" -Y 'esp' -T fields -E separator='|' \
         -E occurrence=a -E aggregator=, "${fields[@]}"
 }
