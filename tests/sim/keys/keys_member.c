@@ -281,6 +281,16 @@ static bool is_overtaken(const struct sim *s, const struct member *from, const s
            timeline_spi_is_listed(draft->made.deletes, draft->made.delete_count, spi);
 }
 
+/* A router leaves an expiring TEK even if a group reset has yet to deliver the next one to every member ("Timing" in
+ * docs/protocols/gdoi.md). */
+static bool outruns_reset(const struct sim *s, const struct member *from, const struct member *to)
+{
+    const struct tek_entry *active = tek_table_out(&from->teks);
+    return from->router && active != NULL && active->expires_ms <= s->now_ms + 1000 * ROUTER_CHANGE_S &&
+           s->now_ms < timeline_at(group_of(s), s->now_ms).reset_activate_ms &&
+           memcmp(to->kek_spi, from->kek_spi, KEK_SPI_LEN) != 0;
+}
+
 static bool is_settled(const struct sim *s, const struct member *m)
 {
     return m->up && m->settled_ms != UINT64_MAX && s->now_ms >= s->gap_until_ms;
@@ -304,7 +314,9 @@ void check(struct sim *s)
             if (!is_settled(s, &s->members[b]) || s->now_ms < s->members[b].unread_until_ms)
                 continue;
             s->pairs++;
-            if (!reads(&s->members[b], out->tek.spi) && !is_overtaken(s, from, &s->members[b], out->tek.spi))
+            if (!reads(&s->members[b], out->tek.spi) &&
+                !is_overtaken(s, from, &s->members[b], out->tek.spi) &&
+                !outruns_reset(s, from, &s->members[b]))
                 FAIL(s, "read", "member %u%s sends on %08x, which member %u%s has not", a,
                      from->router ? " (router)" : "", out->tek.spi, b, s->members[b].old ? " (old)" : "");
         }
