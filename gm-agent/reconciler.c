@@ -14,7 +14,6 @@
 #include "gm-agent/datapath/guard/guard.h"
 #include "gm-agent/datapath/guard/guard_rules.h"
 #include "gm-agent/datapath/policy_build.h"
-#include "gm-agent/datapath/xfrm/xfrm_plan.h"
 #include "gm-agent/forwarding.h"
 #include "gm-agent/reconcile_pace.h"
 #include "gm-agent/router/router.h"
@@ -398,7 +397,7 @@ bool reconciler_meter(struct reconciler *r, bool wanted, unsigned *out)
 {
     if (r->guard != NULL && !wanted)
         guard_stop_meter(r->guard);
-    return r->guard != NULL && wanted && guard_poll_meter(r->guard, xfrm_plan_reqid_in(), out);
+    return r->guard != NULL && wanted && guard_poll_meter(r->guard, out);
 }
 
 static err_t open_parts(struct reconciler *r, enum gm_history history, const char **why)

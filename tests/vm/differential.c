@@ -1214,14 +1214,15 @@ static bool is_awaited(const struct flow *flow, const char *kind)
            flow->seen[AGENT].delivered == 0;
 }
 
-/* own none|essential|unbound LIMIT_MS: sends the essential and the protected unbound flows, and requires the named kind
- * to be delivered. The router differs from its twin at this time, so any uplink will do. "leaks" checks the encryption. */
+/* own none|essential|unbound LIMIT_MS: sends the essential and the protected unbound flows and the answers, and requires
+ * the named kind to be delivered. The router differs from its twin at this time, so any uplink will do. "leaks" checks
+ * the encryption. */
 static void judge_own(char **word)
 {
     observe_for(OWN_ROUND_MS);
     EACH_FLOW(flow)
     {
-        if (!flow->essential && !is_unbound_secret(flow))
+        if (!flow->essential && !is_unbound_secret(flow) && flow->request == NULL)
             continue;
         flow->seen[AGENT].delivered = 0;
         send_flow(flow, AGENT);

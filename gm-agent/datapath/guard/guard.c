@@ -295,13 +295,13 @@ const struct guard_drops *guard_drops(struct guard *guard)
     return &guard->drops;
 }
 
-bool guard_poll_meter(struct guard *guard, uint32_t reqid, unsigned *out)
+bool guard_poll_meter(struct guard *guard, unsigned *out)
 {
     if (guard->nft == NULL)
         return false;
     *out = guard_meter_read(&guard->meter);
     if (is_current(guard))
-        guard_meter_update(&guard->meter, &guard->input, reqid);
+        guard_meter_update(&guard->meter, &guard->input);
     return !guard->meter.is_rejected;
 }
 

@@ -46,7 +46,7 @@ err_t guard_read_peers(struct guard *guard, struct topology_peers *peers, bool *
 const struct guard_drops *guard_drops(struct guard *guard);
 /* Installs the table of guard_meter.h if necessary, and sets a PASSAGE_BIT in *out for each kind of traffic since the
  * previous call. Returns false if the kernel rejects the table. */
-bool guard_poll_meter(struct guard *guard, uint32_t reqid, unsigned *out) MUST_USE;
+bool guard_poll_meter(struct guard *guard, unsigned *out) MUST_USE;
 void guard_stop_meter(struct guard *guard);
 /* Deletes the table, if there is one. */
 err_t guard_remove(const struct gm_datapath_config *config) MUST_USE;

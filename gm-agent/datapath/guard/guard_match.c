@@ -7,6 +7,7 @@
 
 #include "gm-agent/datapath/guard/guard_parts.h"
 #include "gm-agent/datapath/kernel/nft_match.h"
+#include "gm-agent/datapath/kernel/xfrm_message.h"
 
 enum {
     COMPARED_LANS_MAX = 4, /* For more names, a set lookup is cheaper. */
@@ -142,6 +143,24 @@ void guard_accept_ipsec(struct nft_batch *b, const struct guard_input *in, const
     nft_rule_begin(b, chain);
     nft_match_flag(b, outbound, 1);
     nft_rule_finish(b, NF_ACCEPT, NULL);
+}
+
+void guard_begin_decrypted(struct nft_batch *b, const struct guard_input *in, const char *chain)
+{
+    nft_rule_begin(b, chain);
+    if (in->policy->kernel_encrypts)
+        nft_match_reqid(b, false, XFRM_REQID_IN);
+    else
+        nft_match_device(b, guard_ingress_key(in), in->config->tun, true);
+}
+
+void guard_match_translated(struct nft_batch *b, uint32_t status, uint8_t direction)
+{
+    nft_load_ct(b, NFT_CT_STATUS, NFT_REG_1);
+    nft_mask(b, NFT_REG_1, &status, sizeof(status));
+    nft_compare(b, NFT_REG_1, false, &(uint32_t){0}, sizeof(status));
+    nft_load_ct(b, NFT_CT_DIRECTION, NFT_REG_1);
+    nft_compare(b, NFT_REG_1, true, &direction, sizeof(direction));
 }
 
 void guard_accept_via(struct nft_batch *b, const char *chain, const struct prefix *network,

@@ -27,16 +27,6 @@ static const char *const passage_names[PASSAGE_COUNT] = {
     [PASSAGE_ARRIVED] = "arrived",
 };
 
-static void begin_decrypted(struct nft_batch *b, const struct guard_input *in, const char *chain,
-                            uint32_t reqid)
-{
-    nft_rule_begin(b, chain);
-    if (in->policy->kernel_encrypts)
-        nft_match_reqid(b, false, reqid);
-    else
-        nft_match_device(b, guard_ingress_key(in), in->config->tun, true);
-}
-
 /* Counts packets that the ACL protects if their input or output interface, as key selects, is an uplink. */
 static void count_on_uplink(struct nft_batch *b, const struct guard_input *in, const char *hook, uint32_t key,
                             enum passage passage)
@@ -54,12 +44,12 @@ static void count_on_uplink(struct nft_batch *b, const struct guard_input *in, c
     nft_rule_finish(b, NFT_GOTO, chain);
 }
 
-static void count_inbound(struct nft_batch *b, const struct guard_input *in, const char *hook, uint32_t reqid,
+static void count_inbound(struct nft_batch *b, const struct guard_input *in, const char *hook,
                           enum passage passage)
 {
     guard_add_hook(b, in, hook, NF_INET_FORWARD, passage == PASSAGE_ARRIVED ? PRIORITY_FIRST : PRIORITY_LAST);
     guard_accept_unrelated(b, in, hook);
-    begin_decrypted(b, in, hook, reqid);
+    guard_begin_decrypted(b, in, hook);
     nft_match_device_not_in(b, NFT_META_OIFNAME, "wan");
     nft_rule_finish(b, NFT_GOTO, passage_names[passage]);
     /* Multicast is decrypted in place, and the guard has dropped any that arrived in cleartext. */
@@ -67,10 +57,10 @@ static void count_inbound(struct nft_batch *b, const struct guard_input *in, con
         count_on_uplink(b, in, hook, guard_ingress_key(in), passage);
 }
 
-static void count_forwarded(struct nft_batch *b, const struct guard_input *in, uint32_t reqid)
+static void count_forwarded(struct nft_batch *b, const struct guard_input *in)
 {
-    count_inbound(b, in, "arriving", reqid, PASSAGE_ARRIVED);
-    count_inbound(b, in, "through", reqid, PASSAGE_FORWARDED_IN);
+    count_inbound(b, in, "arriving", PASSAGE_ARRIVED);
+    count_inbound(b, in, "through", PASSAGE_FORWARDED_IN);
     if (!in->policy->kernel_encrypts) {
         nft_rule_begin(b, "through");
         nft_match_device(b, NFT_META_OIFNAME, in->config->tun, true);
@@ -79,20 +69,20 @@ static void count_forwarded(struct nft_batch *b, const struct guard_input *in, u
     count_on_uplink(b, in, "through", NFT_META_OIFNAME, PASSAGE_FORWARDED_OUT);
 }
 
-static void count_tunnels(struct nft_batch *b, const struct guard_input *in, uint32_t reqid)
+static void count_tunnels(struct nft_batch *b, const struct guard_input *in)
 {
     static const uint8_t protocols[] = {IPPROTO_GRE, IPPROTO_IPIP, IPPROTO_IPV6, IPPROTO_UDP};
     guard_add_hook(b, in, "to_router", NF_INET_LOCAL_IN, PRIORITY_LAST);
     guard_accept_unrelated(b, in, "to_router");
     for (size_t i = 0; i < ARRAY_LEN(protocols); i++) {
-        begin_decrypted(b, in, "to_router", reqid);
+        guard_begin_decrypted(b, in, "to_router");
         nft_match_transport(b, protocols[i]);
         nft_match_port(b, sizeof(uint16_t), protocols[i] == IPPROTO_UDP ? VXLAN_PORT : 0);
         nft_rule_finish(b, NFT_GOTO, passage_names[PASSAGE_TUNNEL_IN]);
     }
 }
 
-static void add_rules(struct nft_batch *b, const struct guard_input *in, uint32_t reqid)
+static void add_rules(struct nft_batch *b, const struct guard_input *in)
 {
     nft_table_own(b);
     nft_rules_flush(b);
@@ -107,8 +97,8 @@ static void add_rules(struct nft_batch *b, const struct guard_input *in, uint32_
     }
     guard_add_interface_sets(b, in);
     guard_acl_create(b, in);
-    count_forwarded(b, in, reqid);
-    count_tunnels(b, in, reqid);
+    count_forwarded(b, in);
+    count_tunnels(b, in);
     guard_add_hook(b, in, "sent", NF_INET_POST_ROUTING, PRIORITY_LAST);
     nft_rule_begin(b, "sent");
     guard_match_esp(b, true);
@@ -116,18 +106,13 @@ static void add_rules(struct nft_batch *b, const struct guard_input *in, uint32_
     nft_rule_finish(b, NFT_GOTO, passage_names[PASSAGE_ESP_OUT]);
 }
 
-struct meter_rules {
-    const struct guard_input *in;
-    uint32_t reqid;
-};
-
 /* The layout is constant, because a chain that is no longer needed is merely left empty. */
 static err_t build(struct nft_batch *b, bool recreate, void *context, struct managed_batch *out)
 {
-    const struct meter_rules *rules = context;
-    for (int ipv6 = 0; ipv6 <= rules->in->has_ipv6; ipv6++) {
+    const struct guard_input *in = context;
+    for (int ipv6 = 0; ipv6 <= in->has_ipv6; ipv6++) {
         guard_table_begin(b, ipv6, recreate);
-        add_rules(b, rules->in, rules->reqid);
+        add_rules(b, in);
     }
     return managed_batch_finish(b, 0, out);
 }
@@ -149,11 +134,12 @@ void guard_meter_init(struct guard_meter *meter, const struct gm_datapath_config
     managed_table_init(&meter->table, &type, nft, name);
 }
 
-void guard_meter_update(struct guard_meter *meter, const struct guard_input *in, uint32_t reqid)
+void guard_meter_update(struct guard_meter *meter, const struct guard_input *in)
 {
     if (meter->revision == in->revision)
         return;
-    const bool is_rejected = managed_table_commit(&meter->table, &(struct meter_rules){in, reqid}) != E_OK;
+    struct guard_input input = *in;
+    const bool is_rejected = managed_table_commit(&meter->table, &input) != E_OK;
     if (is_rejected && !meter->is_rejected)
         event(DATAPATH_STATE, "guard",
               "cannot install the meter table (needs Linux 5.13): the status takes the router's own "

@@ -20,8 +20,8 @@ struct guard_meter {
 
 void guard_meter_init(struct guard_meter *meter, const struct gm_datapath_config *config,
                       struct netlink_socket *nft);
-/* Installs the table unless it is current. reqid is that of the group's inbound SAs in the kernel. */
-void guard_meter_update(struct guard_meter *meter, const struct guard_input *in, uint32_t reqid);
+/* Installs the table unless it is current. */
+void guard_meter_update(struct guard_meter *meter, const struct guard_input *in);
 /* Returns a PASSAGE_BIT for each counter that has grown since the previous call. */
 unsigned guard_meter_read(struct guard_meter *meter);
 /* Deletes the table. */

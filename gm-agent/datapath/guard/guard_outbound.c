@@ -40,15 +40,10 @@ static void accept_harmless(struct nft_batch *b, const struct guard_input *in, c
 
 void guard_rules_defer_dnat(struct nft_batch *b, const struct guard_input *input, const char *chain)
 {
-    static const uint32_t translated = IPS_DST_NAT, none = 0;
     if (!input->tracks || !guard_encrypts_late(input))
         return;
     nft_rule_begin(b, chain);
-    nft_load_ct(b, NFT_CT_STATUS, NFT_REG_1);
-    nft_mask(b, NFT_REG_1, &translated, sizeof(translated));
-    nft_compare(b, NFT_REG_1, false, &none, sizeof(none));
-    nft_load_ct(b, NFT_CT_DIRECTION, NFT_REG_1);
-    nft_compare(b, NFT_REG_1, true, &(uint8_t){IP_CT_DIR_REPLY}, 1);
+    guard_match_translated(b, IPS_DST_NAT, IP_CT_DIR_REPLY);
     nft_rule_finish(b, NF_ACCEPT, NULL);
 }
 

@@ -48,6 +48,10 @@ void guard_begin_unless_esp(struct nft_batch *b, const char *chain);
 void guard_match_unless_lan(struct nft_batch *b, const struct guard_input *in, uint32_t key, bool or_tun);
 /* Accepts what the kernel will encrypt (outbound) or has decrypted. */
 void guard_accept_ipsec(struct nft_batch *b, const struct guard_input *in, const char *chain, bool outbound);
+/* Begins a rule for packets that the group's keys have decrypted. With xfrm, it needs the module nft_xfrm. */
+void guard_begin_decrypted(struct nft_batch *b, const struct guard_input *in, const char *chain);
+/* Matches one direction of the connections with the status IPS_SRC_NAT or IPS_DST_NAT. */
+void guard_match_translated(struct nft_batch *b, uint32_t status, uint8_t direction);
 void guard_accept_via(struct nft_batch *b, const char *chain, const struct prefix *network,
                       const char *device);
 /* nft(8) cannot read rules with tags, so they must follow nft_comment_begin. */
@@ -87,6 +91,11 @@ struct nft_action guard_drop(struct nft_batch *b, const struct guard_input *in, 
 bool guard_source_create(struct nft_batch *b, const struct guard_input *in);
 /* Appends the check to a postrouting chain that no source NAT precedes. */
 void guard_source_check(struct nft_batch *b, const struct guard_input *in, const char *chain);
+
+/* guard_unrouted.c */
+
+/* Appends the check to a chain of the forward hook, if the router can need it. */
+void guard_unrouted_check(struct nft_batch *b, const struct guard_input *in, const char *chain);
 
 /* guard_outbound.c */
 

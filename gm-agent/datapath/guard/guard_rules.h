@@ -8,6 +8,7 @@
  *   unbound, escaping      Before that, drop the router's own packets that only a LAN address would protect.
  *   transit, to_router     Forward and input hooks. Through "forwarded" and "received", they apply the list to
  *                          cleartext from outside.
+ *   returning, private     Forward hook. Drop decrypted packets that NAT and a missing route send to a provider.
  *   multicast_in           Prerouting hook. The same for multicast, before the user back end decrypts any.
  *   hairpin                Postrouting hook. The same for packets that are routed back into their bridge.
  *   steer_in, steer_own    For the user back end in a VRF, where routing rules cannot tell the interfaces

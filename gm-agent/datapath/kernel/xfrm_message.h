@@ -16,6 +16,7 @@
 enum {
     XFRM_MESSAGE_MAX = NETLINK_REQUEST_MAX, /* octets of any message built here */
     XFRM_ALGORITHM_NAME_MAX = 64,
+    XFRM_REQID_IN = 0x73ce4042, /* of the inbound SAs of every agent, including those of earlier releases */
 };
 
 /* One tunnel SA. The kernel finds an inbound one by (dst, spi), an outbound one by the policy's template. */
@@ -32,7 +33,8 @@ struct xfrm_sa {
     struct secret key;      /* with salt for GCM */
     struct secret integrity;
     uint64_t lifetime_s; /* from its making on, by the wall clock: then the kernel ends it; 0: never */
-    uint64_t later_s;    /* the same as it was before an agent left; 0: it did not. The kernel keeps it as a soft limit behind the end */
+    uint64_t
+        later_s; /* the same as it was before an agent left; 0: it did not. The kernel keeps it as a soft limit behind the end */
     uint32_t first_sequence; /* The first packet of a new SA has the number after it. Not parsed. */
 };
 
@@ -43,7 +45,7 @@ struct xfrm_sa_usage {
     uint32_t replay; /* dropped by the window */
     uint32_t integrity_failed;
     uint32_t sequence; /* of the last packet sent */
-    uint64_t made_s; /* wall clock */
+    uint64_t made_s;   /* wall clock */
 };
 
 enum xfrm_action { XFRM_PASS, XFRM_DROP, XFRM_PROTECT };
@@ -56,7 +58,7 @@ struct xfrm_policy {
     uint32_t ifindex;            /* egress device, also of FWD; 0: any */
     uint32_t mark;               /* of the packet; 0: any */
     uint32_t priority;           /* smaller comes first */
-    bool second; /* tells two policies apart that match alike: the kernel has room for both then */
+    bool second;    /* tells two policies apart that match alike: the kernel has room for both then */
     uint32_t owner; /* 31 bits; likewise keeps the policies of different agents apart */
     enum xfrm_action action;
     /* with XFRM_PROTECT: the template */
@@ -72,8 +74,10 @@ struct nlmsghdr *xfrm_build_sa(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xf
 struct nlmsghdr *xfrm_build_sa_lifetime(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_sa *sa);
 struct nlmsghdr *xfrm_build_sa_delete(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_sa *sa);
 /* Read and set the number of the last packet that an outbound SA has sent. */
-struct nlmsghdr *xfrm_build_sequence_query(uint8_t buffer[XFRM_MESSAGE_MAX], const struct addr *dst, uint32_t spi);
-struct nlmsghdr *xfrm_build_sequence(uint8_t buffer[XFRM_MESSAGE_MAX], const struct addr *dst, uint32_t spi, uint32_t seq);
+struct nlmsghdr *xfrm_build_sequence_query(uint8_t buffer[XFRM_MESSAGE_MAX], const struct addr *dst,
+                                           uint32_t spi);
+struct nlmsghdr *xfrm_build_sequence(uint8_t buffer[XFRM_MESSAGE_MAX], const struct addr *dst, uint32_t spi,
+                                     uint32_t seq);
 /* XFRM_MSG_UPDPOLICY: put in, or put in place of the one with the same direction, selector and device, with
  * no moment between. */
 struct nlmsghdr *xfrm_build_policy(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_policy *policy);

@@ -36,11 +36,6 @@ static uint32_t reqid_of(const char *instance)
     return 0x40000000u | (instance_hash(instance) & 0x3ffffffeu);
 }
 
-uint32_t xfrm_plan_reqid_in(void)
-{
-    return reqid_of(default_instance);
-}
-
 uint32_t xfrm_plan_reqid_out(const struct xfrm_site *site)
 {
     return reqid_of(site->instance) | 1u;
@@ -114,7 +109,7 @@ uint32_t xfrm_plan_priority_first(const struct xfrm_site *site)
 
 bool xfrm_plan_owns_sa(const struct xfrm_site *site, const struct xfrm_sa *sa)
 {
-    if (sa->reqid == xfrm_plan_reqid_in())
+    if (sa->reqid == XFRM_REQID_IN)
         return sa->owner == xfrm_plan_owner(site);
     return (sa->reqid | 1u) == xfrm_plan_reqid_out(site);
 }
@@ -147,7 +142,7 @@ static void add_sa(struct xfrm_plan *plan, const struct xfrm_site *site, const s
         sa->src.family = family;
         sa->dst = xfrm_plan_address(site, family, XFRM_LOCAL);
         sa->owner = xfrm_plan_owner(site);
-        sa->reqid = xfrm_plan_reqid_in();
+        sa->reqid = XFRM_REQID_IN;
         sa->mark = tek->replay.format == REPLAY_IN_SEQUENCE ? XFRM_PLAN_CHECKED_MARK : 0;
     }
 }
@@ -235,7 +230,7 @@ static void add_family(struct xfrm_plan *plan, const struct xfrm_site *site,
     policy.action = XFRM_PROTECT;
     policy.optional = true;
     policy.tmpl_src.family = policy.tmpl_dst.family = family;
-    policy.reqid = xfrm_plan_reqid_in();
+    policy.reqid = XFRM_REQID_IN;
     policy.dir = XFRM_POLICY_IN;
     add_policy(plan, &policy);
     policy.dir = XFRM_POLICY_FWD;

@@ -95,7 +95,6 @@ bool xfrm_plan_protects_multicast(const struct policy_list *rules);
 
 /* Returns the tag that distinguishes this instance's policies and inbound SAs from those of other agents. */
 uint32_t xfrm_plan_owner(const struct xfrm_site *site);
-uint32_t xfrm_plan_reqid_in(void);
 uint32_t xfrm_plan_reqid_out(const struct xfrm_site *site);
 /* Returns the priority that precedes all other policies of this instance. */
 uint32_t xfrm_plan_priority_first(const struct xfrm_site *site);

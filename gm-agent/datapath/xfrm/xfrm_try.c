@@ -55,7 +55,7 @@ err_t xfrm_try_sa(const struct xfrm_site *site, uint8_t family, const struct esp
     out->owner = xfrm_plan_owner(site);
     out->spi = XFRM_TRY_SPI;
     out->lifetime_s = 1; /* in case the process is killed */
-    out->reqid = xfrm_plan_reqid_in();
+    out->reqid = XFRM_REQID_IN;
     out->suite = *suite;
     err_t err = secret_set(&out->key, (struct bytes){key, esp_key_len(suite)});
     return err == E_OK ? secret_set(&out->integrity, (struct bytes){key, esp_integrity_len(suite)}) : err;

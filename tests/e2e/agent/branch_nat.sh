@@ -33,8 +33,9 @@ explains() { gm1 "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" explain | grep
 netlab_up 2 1
 netlab_psk > /dev/null
 netlab_ksd_conf 1
-all='"0.0.0.0/0"' uplinks='"10.1.0.0/16"'
+all='"0.0.0.0/0"' uplinks='"10.1.0.0/16"' internet='"203.0.113.0/24"'
 sed -i "s|policy = (.*|policy = ( { action = \"deny\"; protocol = \"esp\"; src = $all; dst = $all; }, \
+{ action = \"deny\"; src = $internet; dst = $all; }, { action = \"deny\"; src = $all; dst = $internet; }, \
 { action = \"deny\"; src = $uplinks; dst = $all; }, { action = \"deny\"; src = $all; dst = $uplinks; }, { src = $all; dst = $all; } );|" \
     "$NETLAB_DIR/ksd1.conf"
 for n in 1 2; do netlab_gm_conf $n 10.1.11.2; done
@@ -129,6 +130,17 @@ check "a running agent notices the first NAT rule" netlab_wait 3 checks_before_d
 check "and its port forward admits no cleartext" forwards_no_cleartext
 gm1 sysctl -qw net.ipv4.conf.wan1.rp_filter=0
 check "but encrypted traffic" netlab_wait 10 pings h1 192.168.14.1
+
+cleartext_after_dnat() { # DESTINATION: prints how many of two pings site 2 returns to its uplink.
+    netlab_in gm2 nft "flush chain ip nat pre; add rule ip nat pre ip daddr 192.168.14.1 dnat to $1"
+    netlab_in wan nft "add table ip seen; delete table ip seen
+        table ip seen { chain pre { type filter hook prerouting priority 0; iifname gm2 ip daddr $1 icmp type echo-request counter; }; }"
+    pings h1 192.168.14.1 > /dev/null
+    netlab_in wan nft list table ip seen | grep -oP 'packets \K\d+'
+}
+check "decrypted packets for a translated host without a route stay off the uplink" [ "$(cleartext_after_dnat 10.1.99.11)" = 0 ]
+check "but not those for the modem" [ "$(cleartext_after_dnat 10.1.14.1)" = 2 ]
+check "or for the Internet" [ "$(cleartext_after_dnat 203.0.113.5)" = 2 ]
 
 # Another device takes the TUN device's name, so site 1 has no backend. Its guard is then deleted before it can react.
 signal_gm1() { kill "-$1" "$(< "$NETLAB_DIR/gm1.pid")"; }

@@ -161,7 +161,7 @@ static void a_new_key_receives_first_and_sends_later(void **state)
     make();
     xfrm_plan_diff(&diff, &plan, &kernel);
     assert_int_equal(diff.add_sa_count, 1);
-    assert_int_equal(plan.sas[diff.add_sas[0]].reqid, xfrm_plan_reqid_in());
+    assert_int_equal(plan.sas[diff.add_sas[0]].reqid, XFRM_REQID_IN);
     assert_int_equal(diff.put_policy_count + diff.drop_policy_count + diff.drop_sa_count, 0);
 
     carry_out();
@@ -182,7 +182,7 @@ static void a_new_key_receives_first_and_sends_later(void **state)
     make();
     xfrm_plan_diff(&diff, &plan, &kernel);
     assert_int_equal(diff.drop_sa_count, 1);
-    assert_int_equal(kernel.sas[diff.drop_sas[0]].reqid, xfrm_plan_reqid_in());
+    assert_int_equal(kernel.sas[diff.drop_sas[0]].reqid, XFRM_REQID_IN);
     assert_int_equal(diff.add_sa_count + diff.put_policy_count, 0);
 }
 
