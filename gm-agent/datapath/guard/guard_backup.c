@@ -29,10 +29,11 @@ void guard_backup_init(struct guard_backup *backup, const struct gm_datapath_con
     managed_table_init(&backup->table, &type, nft, name);
 }
 
-/* With NAT, the backend may leave a translated packet to the guard. */
+/* With NAT, the backend may leave a translated packet to the guard. In a VRF, it also leaves the router's own
+ * packets, which can be recognized only before NAT. */
 static enum guard_checks checks_for(const struct guard_input *in, bool backend_guards)
 {
-    if (backend_guards && !in->policy->closed)
+    if (backend_guards && !in->policy->closed && in->topology->vrf[0] == '\0')
         return in->translates ? GUARD_CHECKS_AFTER_NAT : GUARD_CHECKS_NONE;
     return in->translates ? GUARD_CHECKS_AROUND_NAT : GUARD_CHECKS_AFTER_NAT;
 }
