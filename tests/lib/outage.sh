@@ -282,6 +282,6 @@ outage_case() {
         agent_json 2 | tr -d ' \n' && echo
     fi
     netlab_down
-    rm -r "$runtime"
+    rm -rf "$runtime" "$NETLAB_DIR"/ks?.data # Eight cases would fill the memory of the virtual machine.
     for log in "$NETLAB_DIR"/*.log; do mv "$log" "$NETLAB_DIR-${log##*/}"; done
 }
