@@ -29,9 +29,12 @@ static void encode_vote(struct writer *w, const struct raft_request_vote *m)
     bool_encode(w, m->pre_vote);
 }
 
-static void encode_vote_result(struct writer *w, const struct raft_request_vote_result *m)
+/* libraft answers a pre-vote with the request's term, even if it rejects that term as too low. The candidate must
+ * learn the current one: if its log is the newer, neither server could otherwise ever elect the other. */
+static void encode_vote_result(struct writer *w, const struct raft_request_vote_result *m,
+                               raft_term current_term)
 {
-    write_u64(w, m->term);
+    write_u64(w, m->term > current_term ? m->term : current_term);
     bool_encode(w, m->vote_granted);
     bool_encode(w, m->pre_vote);
     write_u16(w, m->features);
@@ -105,7 +108,7 @@ static void encode_fields(struct writer *w, const struct raft_node *node, const 
         encode_vote(w, &m->request_vote);
         return;
     case RAFT_REQUEST_VOTE_RESULT:
-        encode_vote_result(w, &m->request_vote_result);
+        encode_vote_result(w, &m->request_vote_result, raft_current_term(&node->raft));
         return;
     case RAFT_INSTALL_SNAPSHOT:
         encode_install(w, node, &m->install_snapshot);

@@ -236,6 +236,44 @@ static void a_new_leader_changes_no_membership_before_it_has_committed_in_its_te
     assert_true(raft_node_was_voter(t->nodes[1], before + 1, t->ids[2]));
 }
 
+enum { STORED_TERMS = 5, STORED_STATES = STORED_TERMS * STORED_TERMS * 2 };
+
+/* Restarts a server from one of STORED_STATES, which differ in the last entry's term, the current term and the vote. */
+static void restart_from(struct trio *t, unsigned i, unsigned stored)
+{
+    const uint64_t entry_term = 1 + stored % STORED_TERMS;
+    const uint64_t term = entry_term + stored / STORED_TERMS % STORED_TERMS;
+    const uint64_t vote = stored < STORED_STATES / 2 ? 0 : t->ids[2];
+    struct raft_node_options options = {
+        .id = t->ids[i], .seed = i + 1, .election_ms = 300, .heartbeat_ms = 60};
+    struct raft_node_entry log[] = {{1, ENTRY_CHANGE, {t->conf, t->conf_len}},
+                                    {entry_term, ENTRY_COMMAND, bytes_of_text("an entry")}};
+    struct raft_node_update u;
+    bool dropped;
+    raft_node_free(t->nodes[i]);
+    t->applied[i] = 0;
+    assert_ok(raft_node_open(&t->nodes[i], &options));
+    for (size_t n = 0; n < ARRAY_LEN(log); n++)
+        assert_ok(raft_node_load(t->nodes[i], n + 1, &log[n]));
+    assert_ok(raft_node_start(t->nodes[i], t->now_ms, term, vote, NULL, &dropped, &u));
+    carry_out(t, i, &u);
+}
+
+static void two_of_three_elect_a_leader_from_any_stored_state(void **state)
+{
+    struct trio *t = *state;
+    t->cut[2] = true;
+    for (unsigned pair = 0; pair < STORED_STATES * STORED_STATES; pair++) {
+        restart_from(t, 0, pair / STORED_STATES);
+        restart_from(t, 1, pair % STORED_STATES);
+        for (unsigned n = 0; !raft_node_is_leader(t->nodes[0]) && !raft_node_is_leader(t->nodes[1]); n++) {
+            if (n == 8)
+                fail_msg("no leader from states %u and %u", pair / STORED_STATES, pair % STORED_STATES);
+            wake(t, n % 2);
+        }
+    }
+}
+
 int main(void)
 {
 #define TRIO(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
@@ -251,6 +289,7 @@ int main(void)
         TRIO(a_request_that_came_too_early_is_answered),
         TRIO(one_that_has_not_heard_of_its_vote_gives_it),
         TRIO(a_new_leader_changes_no_membership_before_it_has_committed_in_its_term),
+        TRIO(two_of_three_elect_a_leader_from_any_stored_state),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
