@@ -24,12 +24,22 @@ static bool has_current_sender_ids(const struct ks_group *group, const struct te
     return group->has_keys || tek->sid_bits == 0 || tek->sid_epoch == group->record.sid_epoch;
 }
 
+/* True for an AES-GCM key that members no longer send with. Without a quorum it is omitted, because it would need
+ * sender IDs. Routers send with it until 30 s before it expires, and gm-agent accepts an omitted TEK for 25 s. */
+static bool is_retired_gcm(const struct timeline *t, const struct timeline_tek *tek)
+{
+    enum { ROUTERS_LEAVE_MS = 30000 + 25000 };
+    return tek->record->sid_bits != 0 && tek->state == TEK_RETIRING &&
+           (t->group->limited_members == 0 || tek->expire_ms <= t->now_ms + ROUTERS_LEAVE_MS);
+}
+
 static void select_teks(const struct timeline *t, enum ks_contact contact, struct selection *out)
 {
     out->count = 0;
     for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++)
         if (tek->state != TEK_EXPIRED && !tek->obsolete && !tek->rejected &&
-            has_current_sender_ids(t->group, tek->record))
+            has_current_sender_ids(t->group, tek->record) &&
+            !(contact == CONTACT_MINORITY && is_retired_gcm(t, tek)))
             out->teks[out->count++] = *tek->record;
     struct tek_record runway[RUNWAY_MAX];
     size_t count = tek_runway_list(&t->group->record, contact, t->now_ms, runway);
@@ -123,6 +133,9 @@ err_t key_download_build(const struct ks_state *state, const struct ks_group *gr
     struct selection selection;
     select_teks(&t, contact, &selection);
     fit_message(&t, peer_level, deferred, &selection);
+    for (size_t i = 0; i < selection.count && contact == CONTACT_MINORITY; i++)
+        if (selection.teks[i].sid_bits != 0)
+            return E_NO_QUORUM;
     if (group->has_keys)
         order_expiries(&selection);
     /* Without a quorum the KEK cannot be renewed, but the TEKs alone keep traffic flowing. */

@@ -213,9 +213,37 @@ static void a_long_activation_delay_does_not_postpone_a_deletion(void **state)
     assert_null(timeline_record(&group(ks)->record, exposed_spi));
 }
 
+/* Only a quorum assigns sender IDs, and no AES-GCM key may be delivered without them. */
+static void a_retired_gcm_key_needs_a_quorum_only_while_routers_send_with_it(void **state)
+{
+    static struct group_policy policy;
+    struct ks *ks = *state;
+    struct group_config config = group(ks)->record.config;
+    const uint64_t expire_ms = tek_end_ms(&group(ks)->record.teks[0]);
+    config.suite = (struct esp_suite){ESP_AES_CBC, 256, AUTH_HMAC_SHA256};
+    config.sid_bits = 0;
+    ks->now_ms += 60000;
+    assert_ok(set_group(ks, &config));
+    const uint64_t activate_ms = commit_due_rekey(ks).activate_ms;
+    finish_acked_push(ks);
+    for (unsigned routers = 0; routers <= 1; routers++) {
+        ks->state.groups[0]->limited_members = routers;
+        for (uint64_t at_ms = ks->now_ms; at_ms <= expire_ms; at_ms += 1000) {
+            const bool is_used = at_ms < (routers != 0 ? expire_ms - 55000 : activate_ms);
+            assert_err(key_download_build(&ks->state, group(ks), NULL, NULL, PEER_LEVEL, CONTACT_MINORITY,
+                                          at_ms, &policy),
+                       is_used ? E_NO_QUORUM : E_OK);
+            assert_false(group_policy_has_counter_mode(&policy));
+            group_policy_close(&policy);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_retired_gcm_key_needs_a_quorum_only_while_routers_send_with_it,
+                                        keys_setup_gcm, ks_teardown),
         cmocka_unit_test_setup_teardown(a_registration_omits_a_rejected_tek, keys_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(a_group_reset_does_not_bring_it_back, keys_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(a_router_with_room_for_one_tek_gets_the_new_one_once, keys_setup,
