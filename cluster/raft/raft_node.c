@@ -354,6 +354,10 @@ err_t raft_node_timeout(struct raft_node *node, uint64_t now_ms, struct raft_nod
     if (node->abstains &&
         raft->state == RAFT_FOLLOWER) /* it waits on for a leader, and stands soon once it may */
         raft->election_timer_start = now_ms - raft->follower_state.randomized_election_timeout * 3 / 4;
+    /* libraft counts every reply since its last check of the quorum, however long this process was suspended. */
+    const uint64_t reply_age_max_ms = 2 * (uint64_t)raft->election_timeout;
+    if (raft->state == RAFT_LEADER && now_ms > raft->election_timer_start + reply_age_max_ms)
+        raft->election_timer_start = now_ms - reply_age_max_ms;
     return raft_node_step(node, now_ms, &event, update);
 }
 
