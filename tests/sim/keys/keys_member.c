@@ -291,6 +291,16 @@ static bool outruns_reset(const struct sim *s, const struct member *from, const 
            memcmp(to->kek_spi, from->kek_spi, KEK_SPI_LEN) != 0;
 }
 
+/* No registration delivers a deleted TEK, although a member may still await the deletion ("Deleted keys" in
+ * docs/protocols/gdoi.md). */
+static bool started_during_deletion(const struct sim *s, const struct member *from, const struct member *to,
+                                    uint32_t spi)
+{
+    const struct rekey_draft *draft = s->push.draft;
+    return draft != NULL && !s->push.had[from->index] && to->settled_ms >= group_of(s)->rekey.created_ms &&
+           s->alike && timeline_spi_is_listed(draft->made.deletes, draft->made.delete_count, spi);
+}
+
 static bool is_settled(const struct sim *s, const struct member *m)
 {
     return m->up && m->settled_ms != UINT64_MAX && s->now_ms >= s->gap_until_ms;
@@ -316,6 +326,7 @@ void check(struct sim *s)
             s->pairs++;
             if (!reads(&s->members[b], out->tek.spi) &&
                 !is_overtaken(s, from, &s->members[b], out->tek.spi) &&
+                !started_during_deletion(s, from, &s->members[b], out->tek.spi) &&
                 !outruns_reset(s, from, &s->members[b]))
                 FAIL(s, "read", "member %u%s sends on %08x, which member %u%s has not", a,
                      from->router ? " (router)" : "", out->tek.spi, b, s->members[b].old ? " (old)" : "");

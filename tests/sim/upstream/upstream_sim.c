@@ -13,6 +13,7 @@ enum {
     APART_MS = 120000, /* until all know the first key of theirs, after whatever parted the two */
     UNTOLD_MS = 90000,
     LOST_REKEY_MS = 25000,
+    REPEATED_PUSH_MS = 32000, /* the earlier rekey, and one retransmission of the next */
     ROUNDS = 12,
 };
 
@@ -187,6 +188,9 @@ static void on_answer(void *context, err_t err, const char *why)
 static void fail_over(struct sim *s)
 {
     say(s, "the primary dies");
+    if (group_here(s)
+            ->pushing) /* The retransmissions start again ("Limitations" in docs/cisco/migrate.md). */
+        later(&s->apart_until_ms, s->now_ms + REPEATED_PUSH_MS);
     rig_kill_core(s->here);
     s->here->config.listen.addr = addr_v4(10, 1, MEMBER_NET, (uint8_t)(2 + below(s, 8)));
     rig_open_core(s->here);

@@ -189,6 +189,17 @@ static const char *list_problems(const struct alarms *alarms)
     return json_dumps(list, 0);
 }
 
+/* A restarted agent's state is "unknown" between its registration and its first report, and hides its alarms. */
+static bool awaits_first_report(const struct network *n, const struct alarms *alarms)
+{
+    enum { REPORTED_MS = 3000 };
+    const json_t *rows = json_object_get(alarms->branches.response, "branches");
+    for (size_t i = 0; i < json_array_size(rows) && n->sim->now_ms < n->disturbed_ms + REPORTED_MS; i++)
+        if (json_is_null(json_object_get(json_array_get(rows, i), "backend")))
+            return true;
+    return false;
+}
+
 static void check_fault(struct network *n, struct wan_fault *f, const struct alarms *alarms)
 {
     uint64_t now_ms = n->sim->now_ms;
@@ -209,7 +220,8 @@ static void check_fault(struct network *n, struct wan_fault *f, const struct ala
     bool is_shown = names_site || names_path;
     bool is_due = now_ms >= MAX(f->began_ms, n->disturbed_ms) + deadline_ms(f);
     const char *lack = NULL;
-    if (!is_shown && f->shown_ms != 0 && !f->may_be_bypassed && !is_absorbed)
+    if (!is_shown && f->shown_ms != 0 && !f->may_be_bypassed && !is_absorbed &&
+        !awaits_first_report(n, alarms))
         lack = "has lost its alarm";
     else if (is_due && !is_shown && (witnesses > 0 || f->is_dead || (f->shown_ms != 0 && !is_of_pair(f))))
         lack = "has no alarm";
