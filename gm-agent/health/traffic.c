@@ -62,10 +62,11 @@ static void find_guard_drops(const struct period *p, bool has_keys)
         const uint64_t count = now->packets[reason] - before->packets[reason];
         const char *interface = inbound ? now->inbound_interface : now->interface;
         outbound += inbound ? 0 : count;
-        condition_add(p->out, reasons[reason].id, "%s on %s (%" PRIu64 " packets dropped in %u s)%s%s",
-                      reasons[reason].cause, interface[0] != '\0' ? interface : "an uplink", count,
-                      p->seconds, both ? "; inbound cleartext is dropped on " : "",
-                      both ? now->inbound_interface : "");
+        /* The interfaces come first, because a status report truncates the text. */
+        condition_add(p->out, reasons[reason].id, "%s on %s%s%s (%" PRIu64 " packets dropped in %u s)",
+                      reasons[reason].cause, interface[0] != '\0' ? interface : "an uplink",
+                      both ? "; cleartext arrives on " : "", both ? now->inbound_interface : "", count,
+                      p->seconds);
     }
     if (moved(p, DP_NO_KEY) > outbound)
         condition_add(p->out, COND_DROPS_CLOSED,
