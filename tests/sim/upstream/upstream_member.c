@@ -105,7 +105,7 @@ static void note_revival(struct sim *s, const struct push_received *push)
  * a retransmission, it expires later ("Limitations" in docs/cisco/migrate.md). */
 static bool outlasts_revived_tek(const struct sim *s, const struct sim_member *from, uint32_t spi)
 {
-    return from->here && spi == s->revived_spi && s->now_ms >= s->revived_expires_ms &&
+    return from->here && spi == s->revived_spi && s->now_ms + LAST_MS >= s->revived_expires_ms &&
            s->now_ms < s->revived_expires_ms + RETRANSMISSIONS_MS;
 }
 

@@ -13,7 +13,7 @@ enum {
     APART_MS = 120000, /* until all know the first key of theirs, after whatever parted the two */
     UNTOLD_MS = 90000,
     LOST_REKEY_MS = 25000,
-    REPEATED_PUSH_MS = 32000, /* the earlier rekey, and one retransmission of the next */
+    RETRANSMITTED_MS = 11000,
     ROUNDS = 12,
 };
 
@@ -188,9 +188,6 @@ static void on_answer(void *context, err_t err, const char *why)
 static void fail_over(struct sim *s)
 {
     say(s, "the primary dies");
-    if (group_here(s)
-            ->pushing) /* The retransmissions start again ("Limitations" in docs/cisco/migrate.md). */
-        later(&s->apart_until_ms, s->now_ms + REPEATED_PUSH_MS);
     rig_kill_core(s->here);
     s->here->config.listen.addr = addr_v4(10, 1, MEMBER_NET, (uint8_t)(2 + below(s, 8)));
     rig_open_core(s->here);
@@ -355,6 +352,15 @@ static void plant_state(struct sim *s)
         group->record.runway_count = 1;
 }
 
+/* An upstream TEK waits while a key that members need is retransmitted ("Limitations" in docs/cisco/migrate.md). */
+static bool pushes_needed_key(const struct ks_group *group)
+{
+    if (!group->pushing || group->rekey.kind == REKEY_DELETE || group->keys.schedule_count == 0)
+        return false;
+    return group->rekey.kind == REKEY_KEK ||
+           !group->keys.schedules[group->keys.schedule_count - 1].delete_early;
+}
+
 static void check_rules(struct sim *s, uint32_t generation, uint64_t *untold_ms)
 {
     const struct ks_group *group = group_here(s);
@@ -368,6 +374,8 @@ static void check_rules(struct sim *s, uint32_t generation, uint64_t *untold_ms)
         FAIL(s, "U4", "keys of ours are made ahead while the group follows");
     if (timeline_at(group, now_ms).newest == NULL) /* on_loss = "hold", or no quorum for too long */
         later(&s->gap_until_ms, s->now_ms + APART_MS);
+    if (untold && pushes_needed_key(group))
+        later(&s->apart_until_ms, s->now_ms + RETRANSMITTED_MS);
     if (!untold)
         *untold_ms = s->now_ms;
     if (s->now_ms > *untold_ms + UNTOLD_MS)
