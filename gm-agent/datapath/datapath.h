@@ -126,6 +126,7 @@ struct guard_drops {
     uint64_t packets[GUARD_DROP_COUNT];
     /* Where outbound and inbound packets were dropped recently: the first few names, separated by commas. */
     char interface[GUARD_INTERFACES_MAX], inbound_interface[GUARD_INTERFACES_MAX];
+    unsigned repairs; /* of the guard's table, as after a firewall reload */
 };
 
 /* The result of testing one feature on this host. */

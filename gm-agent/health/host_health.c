@@ -30,6 +30,13 @@ static bool has_finding(const struct host_health *health, enum finding_effect ef
     return false;
 }
 
+/* A firewall reload drops a few packets, which have nothing to do with any finding. */
+static bool finding_explains_drops(const struct host_health *health, const struct host_sample *sample)
+{
+    return sample->traffic.drops.repairs == health->period_start.drops.repairs &&
+           (has_finding(health, FINDING_DROPS) || has_finding(health, FINDING_BLOCKS));
+}
+
 static void watch_traffic(struct host_health *health, const struct host_sample *sample)
 {
     struct traffic_watch *watch = &health->evidence.watch;
@@ -39,8 +46,7 @@ static void watch_traffic(struct host_health *health, const struct host_sample *
     const bool works = agent_datapath_report(sample->agent, &why) == REPORT_DATAPATH_WORKS;
     if (works && health->worked) {
         traffic_symptoms(&health->period_start, &sample->traffic, true, &symptoms);
-        traffic_watch_update(watch, &symptoms,
-                             has_finding(health, FINDING_DROPS) || has_finding(health, FINDING_BLOCKS));
+        traffic_watch_update(watch, &symptoms, finding_explains_drops(health, sample));
         traffic_watch_hold(watch, &symptoms, &health->period_start, &sample->traffic,
                            gm_reports_interval_ms(&sample->agent->reports));
     } else {

@@ -290,6 +290,7 @@ const struct guard_drops *guard_drops(struct guard *guard)
 {
     if (guard->nft != NULL && managed_table_read_counters(&guard->table)) {
         memcpy(guard->drops.packets, guard->table.packets, sizeof(guard->drops.packets));
+        guard->drops.repairs = guard->table.repairs;
         guard_table_read_interfaces(guard->nft, guard->table.kernel.name, &guard->drops);
     }
     return &guard->drops;

@@ -127,7 +127,9 @@ err_t managed_table_commit(struct managed_table *table, void *context)
     if (err != E_OK)
         err = try_commit(table, context, buffer, true);
     free(buffer);
-    if (err == E_OK && state == NFT_TABLE_CHANGED)
+    if (err == E_OK && state == NFT_TABLE_CHANGED) {
+        table->repairs++;
         event(DATAPATH_STATE, type->component, type->repaired);
+    }
     return err;
 }

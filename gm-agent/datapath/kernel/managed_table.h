@@ -36,6 +36,7 @@ struct managed_table {
     struct nft_table kernel;    /* The name, and the content to expect. */
     uint64_t layout;            /* Of the table in the kernel. The owner may set it for an inherited table. */
     bool was_recreated;         /* By the last successful commit. */
+    unsigned repairs;           /* How often it was restored after another program had changed it. */
     uint64_t packets[MANAGED_TABLE_COUNTER_MAX]; /* The total of each counter, as last read. */
     uint64_t carried[MANAGED_TABLE_COUNTER_MAX]; /* The part of it that replaced tables counted. */
 };

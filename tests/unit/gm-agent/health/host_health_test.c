@@ -264,6 +264,19 @@ static void an_alarm_follows_the_loss_to_another_interface_or_peer(void **state)
     }
 }
 
+static void a_finding_does_not_explain_the_drops_of_a_firewall_reload(void **state)
+{
+    (void)state;
+    struct world *w = open_host();
+    struct scenario s = {.has_finding = true, .finding = FINDING_DROPS};
+    assert_int_equal(run(w, &s, SETTLE_PERIODS), COND_ROUTER_ADVICE);
+    s.drops = DROP(ROUTE);
+    sample.traffic.drops.repairs++;
+    assert_int_equal(run(w, &s, 1), COND_ROUTER_ADVICE);
+    assert_int_equal(run(w, &s, 1), COND_DROPS_ROUTE);
+    world_close(w);
+}
+
 static void a_requested_inspection_follows_the_one_in_progress(void **state)
 {
     (void)state;
@@ -287,6 +300,7 @@ int main(void)
         cmocka_unit_test(a_member_without_a_key_fails_although_only_the_host_counts_its_drops),
         cmocka_unit_test(silence_is_left_to_the_key_servers_only_on_a_monitored_path),
         cmocka_unit_test(an_alarm_follows_the_loss_to_another_interface_or_peer),
+        cmocka_unit_test(a_finding_does_not_explain_the_drops_of_a_firewall_reload),
         cmocka_unit_test(a_requested_inspection_follows_the_one_in_progress),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
