@@ -66,6 +66,24 @@ static void defaults_stand_in_for_a_policy_without_delays(void **state)
     assert_int_equal(out_at(&t, 1000 + 1000 * TEK_ACTIVATION_DEFAULT_S), 2);
 }
 
+/* A rekey that an outage has delayed still carries its original activation delay. */
+static void the_successor_of_an_expired_key_sends_until_the_next_is_due(void **state)
+{
+    (void)state;
+    struct tek_table t = {0};
+    struct group_policy first = policy(0, 20), delayed = policy(300, 320), next = policy(20, 40);
+    add(&first, 1, 100);
+    add(&delayed, 2, 600);
+    add(&next, 3, 600);
+    tek_table_register(&t, &first, 0);
+    tek_table_rekey(&t, &delayed, 1000);
+    assert_int_equal(out_at(&t, 100000), 2);
+    tek_table_rekey(&t, &next, 110000);
+    assert_int_equal(out_at(&t, 129999), 2);
+    assert_int_equal(out_at(&t, 130000), 3);
+    assert_int_equal(out_at(&t, 301000), 3);
+}
+
 static void the_successor_of_a_deleted_key_sends_until_the_next_is_due(void **state)
 {
     (void)state;
@@ -335,6 +353,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_single_key_sends_at_once),
         cmocka_unit_test(defaults_stand_in_for_a_policy_without_delays),
+        cmocka_unit_test(the_successor_of_an_expired_key_sends_until_the_next_is_due),
         cmocka_unit_test(the_successor_of_a_deleted_key_sends_until_the_next_is_due),
         cmocka_unit_test(zero_delays_mean_at_once),
         cmocka_unit_test(a_rekey_with_a_shorter_life_still_takes_over),
