@@ -80,7 +80,9 @@ static void wait_for_ids(struct sim *s, struct member *m, const struct addr *add
     unsigned draws = known != NULL && timeline_holds_kek(group, &known->record) ? known->record.draws : 0;
     if (err != E_FULL && err != E_AGAIN)
         return;
-    if (!m->greedy && draws < 2)
+    /* No IDs are reserved for a member whose record a rollback has erased. */
+    const bool is_forgotten = known == NULL && m->registration != 0;
+    if (!m->greedy && draws < 2 && !is_forgotten)
         FAIL(s, "share", "member %u is refused: %s", m->index, err_text(err));
     if (m->waits_since_ms == 0)
         m->waits_since_ms = s->now_ms;
