@@ -14,7 +14,7 @@ cd "$(dirname "$(readlink -f "$0")")/../.."
 . tests/vm/qemu.sh
 suites=("$@")
 [ $# != 0 ] || mapfile -t suites < <(awk -v long="${QUORATE_LONG:-0}" '/^[^#]/ && (NF == 1 || long == 1) { print $1 }' tests/vm/suites.txt)
-# In CPU seconds, so that a busy host cannot fail a suite. Most need about 60, setups.sh over 400, and the long form of rollover.sh about 3000.
+# In CPU seconds, so that a busy host cannot fail a suite. Most need about 60, setups.sh over 400, and the long form of rollover.sh about 1300.
 limit_s=${QUORATE_VM_LIMIT_S:-$([ "${QUORATE_LONG:-0}" = 1 ] && echo 6000 || echo 1200)}
 cache=build/vm-kernel
 upgrade_from=80276ad2 # Release 0.5.0, for upgrade.sh.
