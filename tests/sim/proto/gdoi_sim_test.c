@@ -10,6 +10,8 @@
 enum {
     SEEDS = 150,
     END_MS = REKEY_EVERY_MS * (REKEYS + 20), /* by then all have the newest keys */
+    /* No deadline holds while datagrams are lost at random. This leaves time to abandon an exchange and repeat it. */
+    HEALED_MS = END_MS - 120000,
 };
 
 static void deliver(void)
@@ -49,6 +51,8 @@ static void earlier(uint64_t *next, uint64_t at)
 static void turn(void)
 {
     uint64_t next = END_MS;
+    if (net.now_ms >= HEALED_MS)
+        net.loss = net.damage = 0;
     deliver();
     if (group.rekey_at_ms <= net.now_ms)
         group_rekey();
@@ -143,10 +147,11 @@ static void members_follow_every_rekey_over_a_bad_network(void **state)
     (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++)
         run_seed(seed);
+    run_seed(1433770375); /* It lasts until the network heals. */
     printf("%u seeds: %u registrations (%u overtaken by a rekey), %u rekeys taken, %u acknowledged; %u "
            "datagrams sent, %u lost, %u "
            "damaged, %u replayed\n",
-           SEEDS, run.registrations, run.overtaken, run.pushes, run.acks, run.sent, run.lost, run.damaged,
+           SEEDS + 1, run.registrations, run.overtaken, run.pushes, run.acks, run.sent, run.lost, run.damaged,
            run.replayed);
     assert_true(run.registrations > SEEDS * MEMBERS && run.acks > SEEDS * MEMBERS);
     assert_true(run.lost > 0 && run.damaged > 0 && run.replayed > 0);
