@@ -49,6 +49,12 @@ static err_t pull(struct rig *rig, struct rig_member *m)
     return err;
 }
 
+static uint32_t waiting_spi(const struct sim *s, const struct sim_member *m)
+{
+    const struct tek_entry *newest = tek_table_longest(&m->teks, s->now_ms);
+    return newest != NULL && newest->send_from_ms > s->now_ms ? newest->tek.spi : 0;
+}
+
 static void enrol(struct sim *s, struct sim_member *m)
 {
     struct rig *rig = server_of(s, m->first_here);
@@ -67,6 +73,8 @@ static void enrol(struct sim *s, struct sim_member *m)
     }
     member_close(&m->m);
     m->m = fresh;
+    if (m->here != m->first_here)
+        m->moved_spi = waiting_spi(s, m);
     m->here = m->first_here;
     m->by_minority = m->here && s->now_ms < s->minority_until_ms;
     m->forgotten = false;
@@ -181,8 +189,9 @@ void check_members(struct sim *s)
             continue; /* without a successor all give it up, within a second or two */
         for (unsigned b = 0; b < MEMBERS; b++) {
             const struct sim_member *to = &s->members[b];
-            if (to->forgotten || to->settled_ms == 0 ||
-                (from->here != to->here && s->now_ms < s->apart_until_ms))
+            /* A registration does not postpone a waiting TEK, so a member that has moved still switches with its previous side. */
+            const bool crosses_sides = from->here != to->here || out->tek.spi == from->moved_spi;
+            if (to->forgotten || to->settled_ms == 0 || (crosses_sides && s->now_ms < s->apart_until_ms))
                 continue;
             s->pairs++;
             if (!reads(to, out->tek.spi) && !outlasts_revived_tek(s, from, out->tek.spi))
