@@ -162,6 +162,24 @@ static void hear(struct sim *s, struct sim_member *m)
         assert_ok(push_ack_key_derive(&m->m.ack_key, &m->m.push.kek));
 }
 
+/* A retransmission overstates a TEK's lifetime. A member that sends with the TEK in that extra time can lose traffic
+ * until every member has the next one ("Timing" in docs/protocols/gdoi.md). */
+static void note_overdue_tek(const struct sim *s, struct sim_member *m)
+{
+    struct rig *rig = server_of(s, m->here);
+    const struct tek_entry *out = tek_table_out(&m->teks);
+    const struct tek_record *tek =
+        out != NULL ? timeline_record(&rig->state.groups[0]->record, out->tek.spi) : NULL;
+    if (tek != NULL && rig_wall(rig) >= tek_end_ms(tek) &&
+        rig_wall(rig) < tek_end_ms(tek) + RETRANSMISSIONS_MS && out->expires_ms >= s->now_ms + LAST_MS)
+        m->overdue_ms = s->now_ms;
+}
+
+static bool was_overdue(const struct sim *s, const struct sim_member *m)
+{
+    return m->overdue_ms != 0 && s->now_ms < m->overdue_ms + RETRANSMISSIONS_MS;
+}
+
 void member_act(struct sim *s, struct sim_member *m)
 {
     while (m->m.registered && member_get(server_of(s, m->here), &m->m))
@@ -170,6 +188,7 @@ void member_act(struct sim *s, struct sim_member *m)
     if (m->register_ms <= s->now_ms)
         enrol(s, m);
     tek_table_advance(&m->teks, s->now_ms);
+    note_overdue_tek(s, m);
 }
 
 static bool reads(const struct sim_member *m, uint32_t spi)
@@ -194,7 +213,8 @@ void check_members(struct sim *s)
             if (to->forgotten || to->settled_ms == 0 || (crosses_sides && s->now_ms < s->apart_until_ms))
                 continue;
             s->pairs++;
-            if (!reads(to, out->tek.spi) && !outlasts_revived_tek(s, from, out->tek.spi))
+            if (!reads(to, out->tek.spi) && !outlasts_revived_tek(s, from, out->tek.spi) &&
+                !was_overdue(s, from))
                 FAIL(s, "read", "member %u %s sends on %08x, which member %u %s has not", a,
                      from->here ? "here" : "there", out->tek.spi, b, to->here ? "here" : "there");
         }

@@ -25,6 +25,7 @@ struct sim_member {
     uint64_t kek_expires_ms;
     uint64_t register_ms;
     uint64_t settled_ms; /* it has keys since; 0: none */
+    uint64_t overdue_ms; /* when it last sent with a TEK that its server considered expired, or 0 */
     uint32_t moved_spi;  /* the TEK that awaited activation when the member last changed sides, or 0 */
     struct sim_lost lost;
     bool by_minority; /* the server that it registered with had no quorum */
