@@ -5,11 +5,14 @@
 #   confined  root without CAP_NET_ADMIN and CAP_SYS_ADMIN, in a shallow clone
 #   user      an ordinary user in a source archive, after root has run the command that is printed
 # trixie-confined and bookworm-user cannot open /dev/net/tun, so their labs run on loopback.
+# Only the first setup of each suite shows the true duration of tests/run, because the others start with a copy of its compiler cache.
 set -u
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 . "$root/tests/lib/check.sh"
 . "$root/tests/lib/debian_root.sh"
 [ "$(id -u)" = 0 ] || skip "needs root"
+mkdir -p "$roots" && caches=$(mktemp -d "$roots/first-run-caches.XXXXXX") || exit
+trap 'rm -rf "$caches"' EXIT
 
 create_system() { # SUITE ACCOUNT
     rm -rf --one-file-system "$tree"
@@ -18,8 +21,10 @@ create_system() { # SUITE ACCOUNT
     case $2 in
     root) git clone -q "$root" "$tree/src" ;;
     confined) git clone -q --depth 1 "file://$root" "$tree/src" ;;
-    user) git -C "$root" archive HEAD | tar -x -C "$tree/src" && in_root "$tree" sh -c 'useradd -m user && chown -R user: /src' ;;
-    esac
+    user) git -C "$root" archive HEAD | tar -x -C "$tree/src" && in_root "$tree" useradd -m user ;;
+    esac || return
+    [ ! -d "$caches/$1" ] || cp -aT "$caches/$1" "$cache" || return
+    [ "$2" != user ] || in_root "$tree" chown -R user: /src /home/user
 }
 
 # This function and the next run in the fresh system.
@@ -55,11 +60,13 @@ follow_readme() { # SUITE-ACCOUNT
 [ $# -gt 0 ] || set -- {bookworm,trixie}-{root,confined,user}
 for setup; do
     [[ $setup = @(bookworm|trixie)-@(root|confined|user) ]] || { echo "unknown setup '$setup'; see the top of $0" >&2; exit 2; }
-    tree=$roots/first-run-$setup
-    check "$setup: the system is created" logged "$tree.log" create_system "${setup%-*}" "${setup#*-}"
+    suite=${setup%-*} account=${setup#*-} tree=$roots/first-run-$setup
+    cache=$tree/$([ "$account" = user ] && echo home/user || echo root)/.cache
+    check "$setup: the system is created" logged "$tree.log" create_system "$suite" "$account"
     check "$setup: both commands pass" logged "$tree.log" \
         in_root "$tree" bash -eo pipefail -c "$(declare -f measure follow_readme); follow_readme $setup"
     sed -nE '/packages installed$/p; s/^([1-9][0-9]* (passed|skipped)),.*/# \1/p' "$tree.log"
+    [[ -d $caches/$suite || ! -d $cache ]] || cp -aT "$cache" "$caches/$suite"
     [ "$failed" != 0 ] || rm -rf --one-file-system "$tree"
 done
 check_end
