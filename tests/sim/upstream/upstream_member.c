@@ -89,34 +89,6 @@ static void enrol(struct sim *s, struct sim_member *m)
     plan(s, m);
 }
 
-static bool was_deleted(const struct sim *s, uint32_t spi)
-{
-    for (size_t i = 0; i < ARRAY_LEN(s->deleted); i++)
-        if (s->deleted[i] == spi)
-            return true;
-    return false;
-}
-
-static void note_revival(struct sim *s, const struct push_received *push)
-{
-    const struct tek *tek = &push->policy.teks[0];
-    if (push->policy.tek_count != 0 && was_deleted(s, tek->spi) && tek->spi != s->revived_spi) {
-        s->revived_spi = tek->spi;
-        s->revived_expires_ms = s->now_ms + 1000 * (uint64_t)tek->lifetime_s;
-    }
-    for (const struct push_delete *del = push->deletes; del < push->deletes + push->delete_count; del++)
-        if (del->protocol == SAT_ESP && !del->all && !was_deleted(s, del->tek_spi))
-            s->deleted[s->deleted_count++ % ARRAY_LEN(s->deleted)] = del->tek_spi;
-}
-
-/* "follow" soon after "lead" can revive an older upstream TEK, which members then use until it expires. For a member that received only
- * a retransmission, it expires later ("Limitations" in docs/cisco/migrate.md). */
-static bool outlasts_revived_tek(const struct sim *s, const struct sim_member *from, uint32_t spi)
-{
-    return from->here && spi == s->revived_spi && s->now_ms + LAST_MS >= s->revived_expires_ms &&
-           s->now_ms < s->revived_expires_ms + RETRANSMISSIONS_MS;
-}
-
 static void take(struct sim *s, struct sim_member *m, const struct push_received *push)
 {
     say(s, "member %u hears rekey %u: %zu deleted, %zu new, in use in %u s", m->index, push->seq,
@@ -134,8 +106,6 @@ static void take(struct sim *s, struct sim_member *m, const struct push_received
         tek_table_rekey(&m->teks, &push->policy, s->now_ms);
     if (push->has_policy && push->policy.has_kek)
         m->kek_expires_ms = s->now_ms + 1000 * (uint64_t)push->policy.kek.lifetime_s;
-    if (m->here)
-        note_revival(s, push);
     plan(s, m);
     if (push_deletes_kek(push, m->m.push.kek.spi) || push_member_missed(&m->m.push, push->seq) ||
         m->settled_ms == 0)
@@ -163,14 +133,14 @@ static void hear(struct sim *s, struct sim_member *m)
 }
 
 /* A retransmission overstates a TEK's lifetime. A member that sends with the TEK in that extra time can lose traffic
- * until every member has the next one ("Timing" in docs/protocols/gdoi.md). */
+ * until every member has the next one ("Timing" in docs/protocols/gdoi.md, "Limitations" in docs/cisco/migrate.md). */
 static void note_overdue_tek(const struct sim *s, struct sim_member *m)
 {
     struct rig *rig = server_of(s, m->here);
     const struct tek_entry *out = tek_table_out(&m->teks);
     const struct tek_record *tek =
         out != NULL ? timeline_record(&rig->state.groups[0]->record, out->tek.spi) : NULL;
-    if (tek != NULL && rig_wall(rig) >= tek_end_ms(tek) &&
+    if (tek != NULL && rig_wall(rig) + LAST_MS >= tek_end_ms(tek) &&
         rig_wall(rig) < tek_end_ms(tek) + RETRANSMISSIONS_MS && out->expires_ms >= s->now_ms + LAST_MS)
         m->overdue_ms = s->now_ms;
 }
@@ -213,8 +183,7 @@ void check_members(struct sim *s)
             if (to->forgotten || to->settled_ms == 0 || (crosses_sides && s->now_ms < s->apart_until_ms))
                 continue;
             s->pairs++;
-            if (!reads(to, out->tek.spi) && !outlasts_revived_tek(s, from, out->tek.spi) &&
-                !was_overdue(s, from))
+            if (!reads(to, out->tek.spi) && !was_overdue(s, from))
                 FAIL(s, "read", "member %u %s sends on %08x, which member %u %s has not", a,
                      from->here ? "here" : "there", out->tek.spi, b, to->here ? "here" : "there");
         }

@@ -51,10 +51,6 @@ struct sim {
     bool asks;                  /* an operator waits: this server registers there, and keeps nothing */
     uint32_t known[64];         /* SPIs of theirs, the latest */
     size_t known_count;
-    uint32_t deleted[GROUP_TEK_MAX]; /* the latest TEKs that our rekeys have deleted */
-    size_t deleted_count;
-    uint32_t revived_spi; /* one of them that a later rekey has distributed again, or 0 */
-    uint64_t revived_expires_ms;
     unsigned pairs, taken, registrations;
     const char *why;
     char text[200];
