@@ -32,7 +32,8 @@ void loop_health_sample(struct gm_loop *loop, struct status_view *status, struct
         .topology = status->topology,
         .has_path =
             status->topology == NULL || router_has_a_way(check.config, check.backend, status->topology),
-        .acl_digest = policy_terms_digest(check.acl, check.acl_count, GROUP_MODE_ENCRYPT),
+        .acl_digest = policy_terms_digest(
+            check.acl, check.acl_count, check.sends_cleartext ? GROUP_MODE_RECEIVE_ONLY : GROUP_MODE_ENCRYPT),
         .probe = status->probe,
         .probe_answered = loop_probe_is_answered(loop),
         .sequence_lead_us = status->replay.lead_us,

@@ -27,6 +27,7 @@ struct router_check loop_router_check(const struct gm_loop *loop, struct router_
                                  .rekey_group = agent_rekey_group(agent).addr,
                                  .backend = loop_selected_backend(loop),
                                  .uses_cbc = !stored && agent->keys.sid_count == 0,
+                                 .sends_cleartext = gm_keys_mode(&agent->keys) == GROUP_MODE_RECEIVE_ONLY,
                                  .out = out};
 }
 

@@ -18,7 +18,7 @@ struct host_sample {
     const struct topology *topology; /* NULL without a backend */
     bool has_path;                   /* An uplink and a LAN exist. */
     struct local_networks networks;
-    uint64_t acl_digest;
+    uint64_t acl_digest;            /* It also changes when receive-only mode starts or ends. */
     const struct path_probe *probe; /* NULL if no host is probed */
     bool probe_answered;            /* A host has answered the latest round of encrypted probes. */
     uint64_t sequence_lead_us;      /* See struct datapath_replay. */

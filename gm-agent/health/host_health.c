@@ -136,6 +136,9 @@ static void weigh_evidence(struct host_health *health, const struct host_sample 
     facts.trigger = has_finding(health, FINDING_BLOCKS) ? 0 : PASSAGE_BIT(PASSAGE_ARRIVED);
     facts.first_wait_ms = facts.renewal_wait_ms;
     evidence->finding_confirmed = suspicion_holds(health, &health->blocked, &facts);
+    /* In receive-only mode, no traffic can disprove it, and the next step would cut the site off. */
+    if (gm_keys_mode(&sample->agent->keys) == GROUP_MODE_RECEIVE_ONLY && health->blocked.missing != 0)
+        evidence->finding_confirmed |= has_finding(health, FINDING_BLOCKS);
 }
 
 static bool start_inspection(struct host_health *health, const struct host_sample *sample)

@@ -53,6 +53,7 @@ struct router_check {
     struct addr rekey_group;   /* Family 0 unless rekeys are multicast. */
     enum gm_backend backend;   /* The selected one; config may say "auto". */
     bool uses_cbc;             /* The keys are known, and need no sender ID probes. */
+    bool sends_cleartext;      /* The member is in receive-only mode. */
     struct firewall *firewall; /* Set during router_inspect. */
     struct router_report *out;
 };

@@ -189,6 +189,11 @@ static void mark_blocking(struct router_report *out, size_t first, enum finding_
         out->kinds[i] = effect;
 }
 
+static bool may_forward(const struct router_check *check, const struct firewall_packet *packet)
+{
+    return !firewall_drops(check->firewall, NF_INET_FORWARD, packet, &(struct firewall_place){0});
+}
+
 /* With "user", the uplink sees only ESP, which is untracked and so exempt from NAT. */
 static void ask_lan(const struct router_check *check, const char *lan, const char *uplink)
 {
@@ -198,6 +203,7 @@ static void ask_lan(const struct router_check *check, const char *lan, const cha
     const struct selector received = selector_mirror(&sent);
     struct firewall_packet outbound = router_packet(lan, user ? tun : shown, &sent);
     struct firewall_packet inbound = router_packet(user ? tun : uplink, lan, &received);
+    const struct firewall_packet cleartext = router_packet(uplink, lan, &received);
     struct firewall_packet leaving = router_packet(NULL, shown, &sent);
     if (!user && check->topology->vrf[0] != '\0') /* The kernel passes decrypted packets to the VRF device. */
         inbound.in = check->topology->vrf;
@@ -212,8 +218,9 @@ static void ask_lan(const struct router_check *check, const char *lan, const cha
     if (router_protects_lan(check, lan)) {
         mark_blocking(check->out, first, FINDING_BLOCKS);
         inbound.is_reply = true;
-        if (first_inbound < check->out->count &&
-            !firewall_drops(check->firewall, NF_INET_FORWARD, &inbound, &(struct firewall_place){0}))
+        /* A site that accepts connections in cleartext would lose them at the next step of a rollout. */
+        if (first_inbound < check->out->count && may_forward(check, &inbound) &&
+            !(check->sends_cleartext && may_forward(check, &cleartext)))
             mark_blocking(check->out, first_inbound, FINDING_BLOCKS_NEW);
     }
     router_look_bypass(check, lan, uplink, outbound.out);

@@ -52,6 +52,27 @@ add_site() { # SITE BACKEND
     check "the ping was interrupted for $gap_ms ms" [ "$gap_ms" -le "$(gap_limit_ms)" ]
 }
 
+# No traffic can reveal these rules before passive mode. A new agent inspects the firewall at once.
+filter_site() { # SITE HOOK RULES
+    netlab_in "gm$1" nft "table inet site; delete table inet site; table inet site { chain $2 { type filter hook $2 priority 0; $3; }; }" &&
+        netlab_stop "gm$1" && start_agent "$1"
+}
+check_firewalls() { # BACKEND
+    local replies_only='policy drop; ct state established,related accept; iifname lan0 accept'
+    check "site 2 gets a firewall that drops ESP" filter_site 2 input 'meta l4proto esp drop'
+    check "which its agent reports at once" prints 'FAILS.*drops ESP' agent 2 explain
+    check "passive mode waits for it" waits_for passive 'wait for branch 10.1.14.2 .the firewall drops ESP'
+    if [ "$1" = user ]; then
+        check "it admits new connections only in cleartext" filter_site 2 forward "$replies_only; iifname wan0 ip saddr 192.168.0.0/16 accept"
+        check "passive mode waits for it" waits_for passive 'wait for branch 10.1.14.2 .the firewall drops protected traffic from gdoi0'
+    fi
+    check "it admits no new connections at all" filter_site 2 forward "$replies_only"
+    check "which encryption does not change" prints 'drops protected traffic' agent 2 explain
+    check "so nothing fails" output_omits FAILS
+    check "and status leads on" netlab_wait 30 prints 'next step: .* run ksctl policy mode G1 passive' ctl status
+    netlab_in gm2 nft delete table inet site
+}
+
 live_wan() { # BACKEND
     sed -i '/^psk = /d; /members = /d' "$NETLAB_DIR/ksd1.conf"
     echo 'cluster = { listen = "10.1.11.2"; };' >> "$NETLAB_DIR/ksd1.conf"
@@ -72,6 +93,7 @@ live_wan() { # BACKEND
     check "and claims no encryption" output_omits 'Encrypted:|protected'
     end_ping
     add_site 2 "$1"
+    check_firewalls "$1"
 
     netlab_stop gm2
     check "passive mode waits for a stopped agent" waits_for passive 'wait for branch 10.1.14.2'
