@@ -1,6 +1,7 @@
 /* upgrade_own.c - finds the router's own traffic that is in cleartext now, and that the ACL will protect. */
+#include "gm-agent/datapath/packet/own_traffic.h"
 #include "gm-agent/datapath/packet/selector_text.h"
-#include "gm-agent/router/router.h"
+#include "gm-agent/router/router_checks.h"
 #include "gm-agent/upgrade/own_flows.h"
 #include "gm-agent/upgrade/upgrade_parts.h"
 
@@ -54,6 +55,27 @@ static bool is_inside(const struct own_check *check, const struct selector *flow
     return link != NULL && link->role == LINK_LAN;
 }
 
+/* True if the router has opened the flow from an uplink's address, and the guard will drop it (own_traffic.h). */
+static bool escapes_acl(const struct upgrade *upgrade, const struct selector *out)
+{
+    const struct topology *topology = upgrade->topology;
+    struct policy_list escapes;
+    bool from_uplink = false;
+    for (size_t i = 0; i < topology->address_count; i++) {
+        const struct topology_address *address = &topology->addresses[i];
+        from_uplink |= topology_is_uplink(&topology->links[address->link]) &&
+                       addr_equal(&address->local, &out->src.addr);
+    }
+    if (!from_uplink || out->src_port != 0 || out->dst.bits == 0 || upgrade->config->datapath.own_by_routes ||
+        router_is_connected(topology, &out->dst.addr) ||
+        !own_traffic_escapes(&escapes, upgrade->state->rules, out->src.addr.family, topology, false))
+        return false;
+    for (size_t i = 0; i < escapes.count; i++)
+        if (selector_covers(&escapes.entries[i].match, out))
+            return !escapes.entries[i].match.deny;
+    return false;
+}
+
 static const char *prefix_of(const struct upgrade *upgrade, bool warning)
 {
     if (upgrade->first_start != NULL)
@@ -75,8 +97,11 @@ static void check_flow(struct own_check *check, const struct own_flow *flow, con
     for (size_t i = 0; i < check->count; i++)
         if (selector_equal(&check->printed[i], out))
             return;
-    if ((!upgrade_protects(upgrade, out, POLICY_SENT) && !upgrade_protects(upgrade, &in, POLICY_RECEIVED)) ||
-        is_inside(check, out))
+    const bool is_protected =
+        upgrade_protects(upgrade, out, POLICY_SENT) || upgrade_protects(upgrade, &in, POLICY_RECEIVED);
+    const bool escapes = !is_protected && upgrade->first_start != NULL && flow->kind != OWN_FLOW_RESOLVER &&
+                         escapes_acl(upgrade, out);
+    if ((!is_protected && !escapes) || is_inside(check, out))
         return;
     if (check->count == NOTICE_MAX) {
         check->omitted = true;
@@ -84,10 +109,15 @@ static void check_flow(struct own_check *check, const struct own_flow *flow, con
         return;
     }
     check->printed[check->count++] = *out;
-    printf("%s%s%s (%s): the ACL will protect it%s. To keep it in cleartext, add to datapath.deny:\n",
-           prefix_of(upgrade, warning), flow->name, finds_servers ? " for the key servers" : "",
-           selector_format(out, text),
-           upgrade->first_start != NULL ? ", which cuts it off unless its peer is behind a member" : "");
+    printf("%s%s%s (%s): ", prefix_of(upgrade, warning), flow->name,
+           finds_servers ? " for the key servers" : "", selector_format(out, text));
+    if (escapes)
+        printf("it uses an uplink's address, so it stalls when the branch starts to encrypt. Restart its "
+               "program then, or bind it to a LAN address");
+    else
+        printf("the ACL will protect it%s",
+               upgrade->first_start != NULL ? ", which cuts it off unless its peer is behind a member" : "");
+    puts(". To keep it in cleartext, add to datapath.deny:");
     upgrade_print_denies(out, &in, false);
 }
 
