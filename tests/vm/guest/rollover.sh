@@ -6,6 +6,14 @@ rollovers=20
 [ "$QUORATE_LONG" != 1 ] || rollovers=100
 pings=$((225 * rollovers + 750)) # A rollover takes 4 s, and the pings must outlast all of them.
 
+# On a slow machine, the previous agent may have registered more than once.
+new_agent_registers() { # SITE
+    local before
+    before=$(log_count "gm$1" GM_REGS_COMPL)
+    start_gm "$1"
+    netlab_wait 20 log_at_least "gm$1" GM_REGS_COMPL $((before + 1))
+}
+
 netlab_up 3 1
 netlab_psk > /dev/null
 ksd_conf "${TRANSFORM:-aes256-sha256}" 8 60
@@ -23,16 +31,14 @@ check "five rollovers" rolls 5
 date -s "@$(($(date +%s) + 3600))" > /dev/null
 check "two more, the clock an hour later" rolls 2
 netlab_stop gm1 KILL
-start_gm 1
-check "site 1's agent is killed, and registers again" netlab_wait 20 log_at_least gm1 GM_REGS_COMPL 2
+check "site 1's agent is killed, and registers again" new_agent_registers 1
 check "it took over what was there" log_at_least gm1 'taken over' 1
 check "five more rollovers" rolls 5
 date -s "@$(($(date +%s) - 7200))" > /dev/null
 check "two more, the clock two hours earlier" rolls 2
 netlab_stop gm2 USR2
 check "an agent that hands over leaves what is in force" bash -c "[ \$(ip netns exec q-gm2 ip xfrm policy | grep -c spi) -gt 0 ]"
-start_gm 2
-check "site 2's agent is replaced, and registers again" netlab_wait 20 log_at_least gm2 GM_REGS_COMPL 2
+check "site 2's agent is replaced, and registers again" new_agent_registers 2
 check "it took over what was there as well" log_at_least gm2 'taken over' 1
 check "$rollovers rollovers in all" rolls $((rollovers - 14))
 echo "rolled at $(cut -d' ' -f1 /proc/uptime) s; pings sent till then are those that count"
