@@ -24,7 +24,7 @@ create_system() { # SUITE ACCOUNT
     user) git -C "$root" archive HEAD | tar -x -C "$tree/src" && in_root "$tree" useradd -m user ;;
     esac || return
     [ ! -d "$caches/$1" ] || cp -aT "$caches/$1" "$cache" || return
-    [ "$2" != user ] || in_root "$tree" chown -R user: /src /home/user
+    [ "$2" != user ] || in_root "$tree" sh -c 'chown -R user: /src ~user'
 }
 
 # This function and the next run in the fresh system.
