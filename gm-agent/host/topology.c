@@ -487,6 +487,15 @@ bool topology_is_uplink_source(const struct topology *topology, const struct top
            topology->lacks_uplink_source[address->local.family == AF_INET6];
 }
 
+bool topology_has_uplink_source(const struct topology *topology, const struct addr *source)
+{
+    for (size_t i = 0; i < topology->address_count; i++)
+        if (addr_equal(&topology->addresses[i].local, source) &&
+            topology_is_uplink_source(topology, &topology->addresses[i]))
+            return true;
+    return false;
+}
+
 const struct addr *topology_lan_address(const struct topology *topology, const struct prefix *within)
 {
     return topology_lan_address_except(topology, within, NULL, 0);

@@ -126,6 +126,8 @@ bool topology_is_local(const struct topology_link *link);
 /* True if the kernel may give this address to packets for an uplink: it is the uplink's own, or a route's src that
  * is not on a listed LAN. An uplink without a source address borrows any address. */
 bool topology_is_uplink_source(const struct topology *topology, const struct topology_address *address);
+/* True if source is such an address. */
+bool topology_has_uplink_source(const struct topology *topology, const struct addr *source);
 /* An address within the prefix that the router can use as the source of protected traffic, or NULL. */
 const struct addr *topology_lan_address(const struct topology *topology, const struct prefix *within);
 /* The same, outside the excluded prefixes. */

@@ -247,12 +247,8 @@ static bool escapes_acl(const struct walk *w)
     const bool is_reply = packet->has_ports && packet->src_port < POLICY_EPHEMERAL_PORT_MIN &&
                           (packet->protocol == IPPROTO_TCP || packet->dst_port >= POLICY_EPHEMERAL_PORT_MIN);
     struct policy_list escapes;
-    bool from_uplink = false;
-    for (size_t i = 0; w->topology != NULL && i < w->topology->address_count; i++)
-        from_uplink |= addr_equal(&w->topology->addresses[i].local, &packet->src) &&
-                       topology_is_uplink_source(w->topology, &w->topology->addresses[i]);
-    return from_uplink && !is_reply && link_of(w, &packet->dst, true) == NULL &&
-           !w->agent->config->datapath.own_by_routes &&
+    return w->topology != NULL && topology_has_uplink_source(w->topology, &packet->src) && !is_reply &&
+           link_of(w, &packet->dst, true) == NULL && !w->agent->config->datapath.own_by_routes &&
            own_traffic_escapes(&escapes, &w->list, packet->src.family, w->topology, false) &&
            policy_interpret(&escapes, packet, POLICY_SENT).action == POLICY_PROTECT;
 }

@@ -60,14 +60,8 @@ static bool escapes_acl(const struct upgrade *upgrade, const struct selector *ou
 {
     const struct topology *topology = upgrade->topology;
     struct policy_list escapes;
-    bool from_uplink = false;
-    for (size_t i = 0; i < topology->address_count; i++) {
-        const struct topology_address *address = &topology->addresses[i];
-        from_uplink |= topology_is_uplink(&topology->links[address->link]) &&
-                       addr_equal(&address->local, &out->src.addr);
-    }
-    if (!from_uplink || out->src_port != 0 || out->dst.bits == 0 || upgrade->config->datapath.own_by_routes ||
-        router_is_connected(topology, &out->dst.addr) ||
+    if (!topology_has_uplink_source(topology, &out->src.addr) || out->src_port != 0 || out->dst.bits == 0 ||
+        upgrade->config->datapath.own_by_routes || router_is_connected(topology, &out->dst.addr) ||
         !own_traffic_escapes(&escapes, upgrade->state->rules, out->src.addr.family, topology, false))
         return false;
     for (size_t i = 0; i < escapes.count; i++)
