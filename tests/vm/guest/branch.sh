@@ -42,8 +42,7 @@ before=$(sends_on 1)
 prompt=1 check "the key that sends changes" netlab_wait 20 sends_on_another
 ping_start kill12 1 2 200 0.02
 netlab_stop gm1 KILL
-start_gm 1
-check "a killed agent registers again" netlab_wait 20 bash -c ". /suite/sites.sh; [ \$(grep -c GM_REGS_COMPL $NETLAB_DIR/gm1.log) -ge 2 ]"
+check "a killed agent registers again" new_agent_registers 1
 check "it took over what was there" log_at_least gm1 'taken over' 1
 netlab_wait 30 ping_ended kill12
 check "no packet lost while the agent was killed" ping_lost_none kill12
@@ -55,8 +54,7 @@ ping_start hand12 1 2 200 0.02
 netlab_stop gm1 USR2
 check "after SIGUSR2 the keys are still in the kernel" test -n "$(sends_on 1)"
 check "and that is said" log_at_least gm1 'kept for the next agent' 1
-start_gm 1
-check "the new agent registers" netlab_wait 20 bash -c ". /suite/sites.sh; [ \$(grep -c GM_REGS_COMPL $NETLAB_DIR/gm1.log) -ge 3 ]"
+check "the new agent registers" new_agent_registers 1
 check "it took over what was left" log_at_least gm1 'taken over' 2
 netlab_wait 30 ping_ended hand12
 check "no packet lost over the upgrade" ping_lost_none hand12

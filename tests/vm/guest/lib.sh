@@ -121,6 +121,13 @@ payload=5345435245542121 # SECRET!!, in each ping between hosts: check_wire.sh l
 pings() { netlab_in "h$1" ping -q -c "${3:-3}" -i 0.1 -W 2 -p $payload "${@:4}" "$(host "$2")" | grep -q ' 0% packet loss'; }
 log_count() { grep -Ec "$2" "$NETLAB_DIR/$1.log"; }
 log_at_least() { [ "$(log_count "$1" "$2")" -ge "$3" ]; }
+# On a slow machine, the previous agent may have registered more than once.
+new_agent_registers() { # SITE
+    local before
+    before=$(log_count "gm$1" GM_REGS_COMPL)
+    start_gm "$1"
+    netlab_wait 20 log_at_least "gm$1" GM_REGS_COMPL $((before + 1))
+}
 # ping_start NAME FROM TO COUNT INTERVAL; ping_lost_none NAME
 ping_start() { netlab_start "$1" "h$2" ping -q -p $payload -i "$5" -c "$4" -W 3 "$(host "$3")"; }
 ping_ended() {

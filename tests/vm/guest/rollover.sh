@@ -6,14 +6,6 @@ rollovers=20
 [ "$QUORATE_LONG" != 1 ] || rollovers=100
 pings=$((225 * rollovers + 750)) # A rollover takes 4 s, and the pings must outlast all of them.
 
-# On a slow machine, the previous agent may have registered more than once.
-new_agent_registers() { # SITE
-    local before
-    before=$(log_count "gm$1" GM_REGS_COMPL)
-    start_gm "$1"
-    netlab_wait 20 log_at_least "gm$1" GM_REGS_COMPL $((before + 1))
-}
-
 netlab_up 3 1
 netlab_psk > /dev/null
 ksd_conf "${TRANSFORM:-aes256-sha256}" 8 60
