@@ -49,14 +49,22 @@ netlab_start collector h2 python3 -c 'import signal, socket; s = socket.create_s
 has_collector() { netlab_in h2 ss -Hltn sport = 5140 | grep -q .; }
 require "a log collector listens at the other site" netlab_wait 10 has_collector
 netlab_start logger gm1 bash -c 'exec cat < /dev/tcp/192.168.14.10/5140'
-has_logger() { netlab_in gm1 ss -Htn state established src 10.1.13.2 dport = 5140 | grep -q .; }
-check "the router is connected to it from its WAN address" netlab_wait 10 has_logger
+has_logger() { netlab_in gm1 ss -Htn state established src "$1" dport = 5140 | grep -q .; }
+check "the router is connected to it from its WAN address" netlab_wait 10 has_logger 10.1.13.2
+netlab_in gm1 ip address add 10.1.99.1/32 dev lo
+netlab_in gm1 ip route add 192.168.14.0/24 via 10.1.13.1 src 10.1.99.1
+netlab_in wan ip route add 10.1.99.1 via 10.1.13.2
+netlab_start loopback_logger gm1 bash -c 'exec cat < /dev/tcp/192.168.14.10/5140'
+check "and from a loopback address that a route selects" netlab_wait 10 has_logger 10.1.99.1
 check "one command" enrol "$token" --wan wan0 --lan lan0
 check "it names the session that the ACL would cut off" grep 'established session .*192.168.14.10.*cuts it off' "$NETLAB_DIR/enrol.log"
 check "with the remedy" grep -F '{ src = "192.168.13.1/32"; dst = "192.168.14.10/32"; protocol = "tcp"; src_port = 22; }' "$NETLAB_DIR/enrol.log"
 check "but not the session from the LAN" output_lacks 192.168.13.10 cat "$NETLAB_DIR/enrol.log"
 check "it names the connection from the WAN address" grep "session .*10.1.13.2 .*192.168.14.10 port = 5140.*uplink's address" "$NETLAB_DIR/enrol.log"
-for name in ssh_h1 ssh_h2 sshd logger collector; do netlab_stop $name; done
+check "and the one from the loopback address" grep "session .*10.1.99.1 .*192.168.14.10 port = 5140.*stalls" "$NETLAB_DIR/enrol.log"
+for name in ssh_h1 ssh_h2 sshd logger loopback_logger collector; do netlab_stop $name; done
+netlab_in gm1 ip route delete 192.168.14.0/24
+netlab_in gm1 ip address delete 10.1.99.1/32 dev lo
 check "it names the interfaces" grep -qx 'WAN: wan0; LAN: lan0' "$NETLAB_DIR/enrol.log"
 check "it lists the networks of all internal interfaces" \
     grep -Pzq 'In the ACL: 192.168.13.0/24.*\nNot encrypted: .*172.20.0.0/24 on mgmt0\n' "$NETLAB_DIR/enrol.log"

@@ -154,4 +154,8 @@ check "and reports neither a failure nor encryption" output_lacks 'FAILS|Encrypt
 check "the LANs still communicate" netlab_wait 10 pings
 check "the server refused the UDP test, which uses IKEv1" e2e_log_at_least ksd1 'IKEv1 is disabled' 1
 check "but its status does not report that" output_lacks 'IKEv1' netlab_ksctl 1 json status
+booted systemctl stop gm-agent
+booted nft 'table inet site { chain input { type filter hook input priority 0; meta l4proto esp drop; }; }'
+check "a firewall that would drop ESP fails the start, although nothing is encrypted" ends_with 1 'FAILS.*drops ESP' "$line"
+check "and the LANs still communicate" netlab_wait 10 pings
 finish
