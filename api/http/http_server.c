@@ -205,23 +205,14 @@ void http_server_attach(struct http_server *server, struct store *store)
     server->options.store = store;
 }
 
-static void stop_listening(const struct http_door *door)
-{
-    int fd = door->daemon != NULL ? MHD_quiesce_daemon(door->daemon) : -1;
-    if (fd >= 0)
-        close(fd);
-    if (fd >= 0 && door->is_socket)
-        IGNORE(unlink(door->server->options.socket));
-}
-
+/* The sockets listen until the threads have ended. MHD_quiesce_daemon races with an epoll thread, and the
+ * library then aborts the process. */
 void http_server_free(struct http_server *server)
 {
     if (server == NULL)
         return;
-    stop_listening(&server->port);
-    stop_listening(&server->socket);
-    for (size_t i = 0; i < server->remote_count; i++)
-        stop_listening(&server->remote[i]);
+    if (http_server_has_socket(server))
+        IGNORE(unlink(server->options.socket));
     http_drain(server);
     pthread_join(server->watcher, NULL);
     stop_daemon(&server->port);

@@ -203,7 +203,7 @@ struct endpoint http_server_endpoint(const struct http_server *server);
 bool http_server_has_socket(const struct http_server *server);
 /* The store is there now. Any thread. */
 void http_server_attach(struct http_server *server, struct store *store);
-/* Stops taking requests, ends suspended ones with 503, joins the thread. */
+/* Answers requests that need the event loop with 503, then closes the sockets and joins the threads. */
 void http_server_free(struct http_server *server);
 
 #endif
