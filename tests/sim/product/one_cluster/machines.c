@@ -75,6 +75,7 @@ void machines_start(struct estate *e, unsigned set)
 /* Nothing reads a paused machine's clock, so it can be set back at once. */
 void machines_pause(struct estate *e, unsigned set, uint64_t duration_ms, bool clock_stops)
 {
+    harm_servers_pause(e, duration_ms);
     if (clock_stops) /* The servers' key lifetimes and pseudotime no longer agree with the members'. */
         e->steady = 0;
     if (clock_stops && machines_running(e, machines_of(e, e->current) & ~set) == 0)

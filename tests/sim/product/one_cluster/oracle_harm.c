@@ -25,6 +25,11 @@ static bool is_cbc_key_installed(const struct estate *e)
     return false;
 }
 
+static bool is_replacing_short_sids(const struct estate *e)
+{
+    return e->sid_bits == 8 && e->had_power_cut && is_cbc_key_installed(e);
+}
+
 void harm_history_lost(struct estate *e)
 {
     note_doubt(e, "the servers returned to an earlier state");
@@ -35,8 +40,15 @@ void harm_history_lost(struct estate *e)
  * traffic if servers fail again while that key is installed. */
 void harm_servers_fail(struct estate *e)
 {
-    if (e->sid_bits == 8 && e->had_power_cut && is_cbc_key_installed(e))
+    if (is_replacing_short_sids(e))
         e->loss_allowed_ms = SHORT_SID_LOSS_MS;
+}
+
+/* A pause is such a failure too, and a member that has missed the change cannot catch up before it ends. */
+void harm_servers_pause(struct estate *e, uint64_t duration_ms)
+{
+    if (is_replacing_short_sids(e))
+        e->loss_allowed_ms = duration_ms + SHORT_SID_LOSS_MS;
 }
 
 /* A server cannot tell a reboot from a start from a snapshot. Only a running server can vouch for it. */
