@@ -200,7 +200,7 @@ sim_test(sim_product_one_cluster_late_rehearsal sim_fast --one-cluster --only re
 sim_test(sim_product_one_cluster_backup_after_outage sim_fast --one-cluster --seed 4565)
 sim_test(sim_product_one_cluster_late_wan sim_fast --one-cluster --only late_wan --seeds 1..60)
 sim_test(sim_product_one_cluster_second_hint sim_fast --one-cluster --seed 2386)
-# These reach the oracle's allowances: 8-bit sender IDs (two seeds), rebooted voters, stopped clocks and a replaced server list.
+# These reach the oracle's allowances: 8-bit sender IDs (two seeds), rebooted voters, stopped clocks, a replaced server list and a pause.
 foreach(seed 3634 21944 700253 701340 820414 3360662427)
     sim_test(sim_product_one_cluster_allowance_${seed} sim_fast --one-cluster --seed ${seed})
 endforeach()
