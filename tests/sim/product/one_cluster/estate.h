@@ -229,7 +229,7 @@ void harm_history_lost(struct estate *estate);
 void harm_servers_stop(struct estate *estate, unsigned set, bool power); /* before they do */
 void harm_server_removed(struct estate *estate);                         /* while it may be unreachable */
 void harm_servers_fail(struct estate *estate); /* They stop, are cut off or are removed. */
-void harm_servers_pause(struct estate *e, uint64_t duration_ms);
+void harm_servers_pause(struct estate *estate, uint64_t duration_ms);
 void harm_server_stepped(struct estate *estate, unsigned machine);
 void harm_reset_committed(struct estate *estate, int cluster);
 void harm_check_reset(const struct branch *branch);

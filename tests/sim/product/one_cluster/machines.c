@@ -75,7 +75,6 @@ void machines_start(struct estate *e, unsigned set)
 /* Nothing reads a paused machine's clock, so it can be set back at once. */
 void machines_pause(struct estate *e, unsigned set, uint64_t duration_ms, bool clock_stops)
 {
-    harm_servers_pause(e, duration_ms);
     if (clock_stops) /* The servers' key lifetimes and pseudotime no longer agree with the members'. */
         e->steady = 0;
     if (clock_stops && machines_running(e, machines_of(e, e->current) & ~set) == 0)
@@ -84,6 +83,7 @@ void machines_pause(struct estate *e, unsigned set, uint64_t duration_ms, bool c
         struct sim_server *s = &e->sim->servers[i];
         sim_trace(e->sim, "server %u: pauses for %llu ms, and its monotonic clock %s", i,
                   (unsigned long long)duration_ms, clock_stops ? "stops" : "runs");
+        harm_servers_pause(e, duration_ms);
         s->paused_until_ms = e->sim->now_ms + duration_ms;
         s->mono_shift -= clock_stops ? (int64_t)duration_ms : 0;
     }
