@@ -39,7 +39,9 @@ static err_t port_propose(void *context, const struct command *command, cluster_
 
 static const struct ks_state *port_state(void *context)
 {
-    return cluster_state(((struct server *)context)->cluster);
+    static struct ks_state empty; /* A reload also reaches the core while the server waits for a cluster. */
+    const struct server *server = context;
+    return server->cluster != NULL ? cluster_state(server->cluster) : &empty;
 }
 
 static const struct wrap_key *port_wrap_key(void *context)

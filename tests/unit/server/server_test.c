@@ -345,6 +345,53 @@ static void a_socket_that_cannot_be_bound_is_reported(void **state)
     event_ring_free(ring);
 }
 
+/* A configuration file. Each edit raises its version, which a server that adopts it has as rate_burst. */
+struct edited_file {
+    unsigned version, valid_from;
+    uv_sem_t was_read;
+};
+
+static err_t read_edited_file(void *context, struct ksd_config **out, struct conf_error *error)
+{
+    struct edited_file *file = context;
+    err_t err = no_reload(NULL, out, error);
+    if (file->version >= file->valid_from) {
+        *out = make_config();
+        (*out)->rate_burst = file->version;
+        err = E_OK;
+    }
+    uv_sem_post(&file->was_read);
+    return err;
+}
+
+static void the_last_edit_is_loaded_although_a_reload_was_running(void **state)
+{
+    (void)state;
+    for (unsigned valid_from = 1; valid_from <= 2; valid_from++) { /* The first reload succeeds, or fails. */
+        struct edited_file file = {.version = 1, .valid_from = valid_from};
+        struct server_options options = {.config = make_config(), .reload = read_edited_file, .context = &file};
+        struct server *server = NULL;
+        assert_int_equal(uv_sem_init(&file.was_read, 0), 0);
+        assert_ok(event_ring_open(&options.ring, 64));
+        assert_ok(server_open(&server, &options));
+        server_reload(server);
+        uv_sem_wait(&file.was_read); /* That reload cannot finish yet, because this thread runs the loop. */
+        for (unsigned i = 0; i < 2; i++) {
+            file.version++;
+            server_reload(server);
+        }
+        const uint64_t deadline_ms = clock_mono_ms(&clock_system) + DEADLINE_MS;
+        while (server->reload.running && clock_mono_ms(&clock_system) < deadline_ms)
+            uv_run(&server->loop, UV_RUN_ONCE);
+        assert_false(server->reload.running);
+        assert_int_equal(server->config->rate_burst, file.version);
+        assert_string_equal(server->reload.rejection, "");
+        server_free(server);
+        event_ring_free(options.ring);
+        uv_sem_destroy(&file.was_read);
+    }
+}
+
 /* The words may be in a header or in the body. */
 static void rest_operations_run_through_the_dispatcher(void **state)
 {
@@ -450,6 +497,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_unknown_group_is_the_same_problem_on_every_route, setup, teardown),
         cmocka_unit_test_setup_teardown(a_stop_with_everything_under_way_is_clean, setup, teardown),
         cmocka_unit_test_setup_teardown(a_socket_that_cannot_be_bound_is_reported, setup, teardown),
+        cmocka_unit_test_setup_teardown(the_last_edit_is_loaded_although_a_reload_was_running, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
