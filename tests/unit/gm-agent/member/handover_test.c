@@ -60,19 +60,177 @@ static struct condition_list *conditions(const struct world *w)
     return &list;
 }
 
-static void the_neighbours_survive_a_restart_during_an_outage(void **state)
+/* The visit functions either give each field a random value, or draw that value again and compare. */
+static bool comparing;
+
+#define FIELD(field, value)                                                                                  \
+    do {                                                                                                     \
+        const __typeof__(field) drawn = (__typeof__(field))(value);                                          \
+        seeded_check(!comparing || (field) == drawn, "%s was not restored", #field);                         \
+        (field) = drawn;                                                                                     \
+    } while (0)
+#define ANY(field) FIELD(field, seeded_next())
+#define FLAG(field) FIELD(field, seeded_below(2))
+#define COUNT(field, max) FIELD(field, largest ? (max) : 1 + seeded_below(max))
+
+static void visit_bytes(uint8_t *bytes, size_t len)
+{
+    for (size_t i = 0; i < len; i++)
+        ANY(bytes[i]);
+}
+
+static void visit_address(struct addr *addr, bool six)
+{
+    FIELD(addr->family, six ? AF_INET6 : AF_INET);
+    FIELD(addr->bytes[0], 1 + seeded_below(223)); /* not multicast */
+    visit_bytes(addr->bytes + 1, addr_len(addr) - 1);
+}
+
+static void visit_secret(struct secret *secret, size_t len)
+{
+    FIELD(secret->len, len);
+    visit_bytes(secret->data, len);
+}
+
+static void visit_tek(struct tek_entry *entry, bool must_send)
+{
+    struct tek *tek = &entry->tek;
+    ANY(tek->spi);
+    FIELD(tek->suite.transform, ESP_AES_CBC);
+    FIELD(tek->suite.key_bits, seeded_below(2) ? 128 : 256);
+    FIELD(tek->suite.auth, seeded_below(2) ? AUTH_HMAC_SHA256 : AUTH_HMAC_SHA512);
+    ANY(tek->lifetime_s);
+    visit_secret(&tek->key, esp_key_len(&tek->suite));
+    visit_secret(&tek->integrity, esp_integrity_len(&tek->suite));
+    FIELD(tek->replay.format, REPLAY_IN_SEQUENCE);
+    FIELD(tek->replay.window_ms, 5000 + seeded_below(5000));
+    FIELD(tek->replay.origin_us, seeded_next() >> 2);
+    FIELD(tek->replay.slot_us, 500000 + seeded_below(500000));
+    FIELD(tek->replay.slot_bits, REPLAY_SLOT_BITS_MIN + seeded_below(16));
+    ANY(entry->installed_ms);
+    ANY(entry->send_from_ms);
+    ANY(entry->expires_ms);
+    ANY(entry->keep_until_ms);
+    ANY(entry->listed_seq);
+    FIELD(entry->receive_only, !must_send && seeded_below(2));
+    FLAG(entry->deleted);
+    const enum tek_counter counter = seeded_below(TEK_COUNTER_INHERITED + 1);
+    FIELD(entry->counter, comparing && counter == TEK_COUNTER_USED ? TEK_COUNTER_INHERITED : counter);
+}
+
+static void visit_rekey_sa(struct rekey_listen *listen, const struct kek *registered)
+{
+    struct kek *kek = &listen->member.kek;
+    for (size_t i = 0; i < REKEY_OVER_MAX; i++)
+        visit_bytes(listen->over[(listen->over_at + i) % REKEY_OVER_MAX], KEK_SPI_LEN);
+    FLAG(listen->active);
+    FIELD(listen->deleted, !listen->active);
+    ANY(listen->installed_ms);
+    ANY(listen->expires_ms);
+    ANY(listen->member.last_seq);
+    FLAG(listen->member.kek_is_new);
+    visit_bytes(kek->spi, KEK_SPI_LEN);
+    FIELD(kek->cipher, seeded_below(2) ? CIPHER_AES_CBC_128 : CIPHER_AES_CBC_256);
+    visit_secret(&kek->iv_key, cipher_block_len(kek->cipher) + cipher_key_len(kek->cipher));
+    ANY(kek->lifetime_s);
+    FIELD(kek->sig_hash, seeded_below(2) ? HASH_SHA256 : HASH_SHA512);
+    FLAG(kek->is_signer_dedicated);
+    FIELD(kek->ack, seeded_below(LKH_ACK_SHA512 + 1));
+    ANY(kek->gsa.key_len);
+    ANY(kek->gsa.integrity);
+    ANY(kek->gsa.wrap_len);
+    ANY(kek->gsa.next_message_id);
+    assert_int_equal(kek->sig_alg, registered->sig_alg);
+    assert_int_equal(kek->public_len, registered->public_len);
+    assert_memory_equal(kek->public_key, registered->public_key, kek->public_len);
+}
+
+static void visit_keys(struct gm_keys *keys, bool largest)
+{
+    visit_address(&keys->registered_with.addr, seeded_below(2));
+    ANY(keys->registered_with.port);
+    FLAG(keys->server_checks_policy);
+    FLAG(keys->server_lists_teks);
+    ANY(keys->seq);
+    FIELD(keys->sid_bits, seeded_below(33));
+    COUNT(keys->sid_count, POLICY_SID_MAX);
+    for (size_t i = 0; i < keys->sid_count; i++)
+        ANY(keys->sids[i]);
+    COUNT(keys->selector_count, POLICY_SELECTOR_MAX);
+    for (struct selector *entry = keys->selectors; entry < keys->selectors + keys->selector_count; entry++) {
+        const bool six = largest || seeded_below(2);
+        visit_address(&entry->src.addr, six);
+        visit_address(&entry->dst.addr, six);
+        FIELD(entry->src.bits, seeded_below(33));
+        FIELD(entry->dst.bits, seeded_below(33));
+        ANY(entry->protocol);
+        ANY(entry->src_port);
+        ANY(entry->dst_port);
+        FLAG(entry->deny);
+    }
+    FIELD(keys->group_mode, seeded_below(GROUP_MODE_RECEIVE_ONLY + 1));
+    FLAG(keys->ipv6_refused);
+    ANY(keys->ignored_attribute);
+    FIELD(keys->deleted_keep_ms, (uint32_t)seeded_next());
+    FIELD(keys->transport, seeded_below(REKEY_TRANSPORT_MULTICAST + 1));
+    visit_address(&keys->rekey_source, seeded_below(2));
+    visit_address(&keys->rekey_group.addr, seeded_below(2));
+    ANY(keys->rekey_group.port);
+    COUNT(keys->teks.count, TEK_TABLE_MAX);
+    for (size_t i = 0; i < keys->teks.count; i++)
+        visit_tek(&keys->teks.entries[i], i == 0);
+}
+
+static void visit_agent(struct agent *agent, const struct kek *registered, bool largest)
+{
+    struct lineage *lineage = &agent->succession.current;
+    struct key_times *times = &agent->time.key_times;
+    visit_keys(&agent->keys, largest);
+    visit_rekey_sa(&agent->keys.listen, registered);
+    visit_bytes(lineage->id, LINEAGE_ID_LEN);
+    ANY(lineage->since_ms);
+    COUNT(lineage->predecessor_count, LINEAGE_DEPTH);
+    for (size_t i = 0; i < lineage->predecessor_count; i++)
+        visit_bytes(lineage->predecessors[i], LINEAGE_ID_LEN);
+    COUNT(agent->paths.count, PATH_PEER_MAX);
+    for (size_t i = 0; i < agent->paths.count; i++) {
+        struct path_peer *peer = &agent->paths.neighbours[i].plan;
+        visit_address(&peer->address.addr, largest || seeded_below(2));
+        FIELD(peer->address.bits, seeded_below(33));
+        ANY(peer->tick_s);
+        FLAG(peer->short_only);
+        FLAG(peer->is_limited);
+        FLAG(peer->is_monitored);
+        FLAG(peer->burst_has_sizes);
+    }
+    ANY(agent->time.clock.base_us);
+    ANY(agent->time.clock.base_ms);
+    ANY(agent->time.clock.ahead_us);
+    FLAG(times->rebooted);
+    COUNT(times->count, KEY_TIMES_MAX);
+    for (size_t i = 0; i < times->count; i++) {
+        ANY(times->keys[i].spi);
+        ANY(times->keys[i].lead_us);
+    }
+}
+
+static void every_field_survives_a_handover(void **state)
 {
     (void)state;
-    struct world *w = outage(false);
-    const struct path_peer peer = {{addr_v4(10, 0, 2, 1), 24}, .tick_s = PATH_TICK_S_MAX};
-    gm_paths_on_answer(&w->agent.paths,
-                       &(struct report_answer){.has_plan = true, .plan = {.count = 1, .peers = {peer}}});
-    restart(w, 1000);
-    world_run(w, SWITCH_MS);
-    const struct path_plan plan = gm_paths_routine_plan(&w->agent.paths);
-    assert_int_equal(plan.count, 1);
-    assert_true(addr_equal(&plan.peers[0].address.addr, &peer.address.addr));
-    world_close(w);
+    for (unsigned round = 0; round < 50; round++) {
+        struct world *w = outage(false);
+        w->agent.keys.listen.over_at = seeded_below(REKEY_OVER_MAX);
+        const struct rng_seeded start = seeded_state;
+        comparing = false;
+        visit_agent(&w->agent, &w->policy.kek, round == 0);
+        const struct bytes data = crash(w);
+        w->agent.learned.acl_count = 1; /* With a state file, the server need not be a configured one. */
+        assert_ok(handover_restore(&w->agent, data, w->now_ms));
+        seeded_state = start;
+        comparing = true;
+        visit_agent(&w->agent, &w->policy.kek, round == 0);
+        world_close(w);
+    }
 }
 
 static void restarts_change_neither_keys_nor_times(void **state)
@@ -356,7 +514,7 @@ static void a_waiting_key_does_not_take_over_from_a_newer_one(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_neighbours_survive_a_restart_during_an_outage),
+        cmocka_unit_test_setup(every_field_survives_a_handover, seeded_setup),
         cmocka_unit_test_setup(restarts_change_neither_keys_nor_times, seeded_setup),
         cmocka_unit_test_setup(no_two_agents_get_the_same_key_and_sender_id, seeded_setup),
         cmocka_unit_test(a_lost_counter_blocks_only_the_used_key),
