@@ -1,6 +1,8 @@
 # The pinned libraft release and its download. The driver in cluster/raft works with one version only (raft_node_version.h).
 set(QUORATE_RAFT_VERSION 0.22.1)
-set(raft_sha256 7e45b6f24f3671c9bfd5b146814493f87cb2e560712bd469c1f5969a4b94291a)
+# Debian's archive and the one at raft_url contain the same files, but have different digests.
+set(raft_debian_sha256 7e45b6f24f3671c9bfd5b146814493f87cb2e560712bd469c1f5969a4b94291a)
+set(raft_upstream_sha256 385f91a0b542ebe8b81c8f8500310dcd575fd028ea0cd2ede8807fa920dcf604)
 set(raft_url https://github.com/cowsql/raft/archive/refs/tags/v${QUORATE_RAFT_VERSION}.tar.gz)
 set(raft_archive_name raft_${QUORATE_RAFT_VERSION}.orig.tar.gz)
 set(raft_download_timeout_s 60)
@@ -11,8 +13,11 @@ function(raft_verify archive out)
     if(EXISTS "${archive}")
         file(SHA256 "${archive}" sha256)
     endif()
-    string(COMPARE EQUAL ${sha256} ${raft_sha256} valid)
-    set(${out} ${valid} PARENT_SCOPE)
+    if(sha256 STREQUAL raft_debian_sha256 OR sha256 STREQUAL raft_upstream_sha256)
+        set(${out} TRUE PARENT_SCOPE)
+    else()
+        set(${out} FALSE PARENT_SCOPE)
+    endif()
 endfunction()
 
 # Lists the package pools of apt's Debian and Ubuntu mirrors. All releases of a distribution share one pool.
@@ -32,7 +37,7 @@ endfunction()
 function(raft_download archive)
     raft_apt_pools(pools)
     foreach(pool IN LISTS pools)
-        execute_process(COMMAND /usr/lib/apt/apt-helper download-file ${pool}/r/raft/${raft_archive_name} ${archive} SHA256:${raft_sha256}
+        execute_process(COMMAND /usr/lib/apt/apt-helper download-file ${pool}/r/raft/${raft_archive_name} ${archive} SHA256:${raft_debian_sha256}
                         TIMEOUT ${raft_download_timeout_s} RESULT_VARIABLE status OUTPUT_QUIET ERROR_QUIET)
         if(status EQUAL 0)
             return()
@@ -68,6 +73,7 @@ function(raft_fetch archive)
     endif()
     raft_verify(${archive} valid)
     if(NOT valid)
-        message(FATAL_ERROR "${origin} is not ${raft_archive_name}; its SHA-256 must be ${raft_sha256}.")
+        message(FATAL_ERROR "${origin} is not the source of libraft ${QUORATE_RAFT_VERSION}; its SHA-256 must be "
+                            "${raft_debian_sha256} (Debian) or ${raft_upstream_sha256} (upstream).")
     endif()
 endfunction()
