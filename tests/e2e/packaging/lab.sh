@@ -61,7 +61,7 @@ lists_branches() { lab ksctl branch list && [ "$(grep -cE '^[0-9.]+ +(healthy|in
 backs_up() (cd "$HOME" && rm -f backup && lab ksctl cluster backup backup && { quietly "$bin/ksd" --check backup || show; })
 refuses_write() { [[ $("$@" curl -s -m 30 -o /dev/null -w '%{http_code}' --json '{}' "${url}v1/groups/G1/rekey") = 40[13] ]]; }
 read_only() { refuses_write && refuses_write "${as[@]}"; }
-explains() { grep -A 2 'No traffic is encrypted' screen | grep -qiE "$1"; }
+explains() { grep -A 2 'No traffic is encrypted' screen | grep -qiE "$1" && [ "$(grep -c 'sudo deploy/lab up' screen)" = "$2" ]; } # REASON SUDO_HINTS
 encrypts() { # The first four packets between the hosts on a router's WAN interface are ESP.
     ! grep -A 2 'No traffic is encrypted' screen && : > capture || return
     nsenter -t "$(pgrep -ox gm-agent)" -n timeout 90 tcpdump -nl --immediate-mode -c 4 -i wan0 ip and host 192.168.13.10 2>&1 | cat > capture &
@@ -126,9 +126,11 @@ check "root without capabilities, but with user namespaces: up works" start_lab
 check "root without capabilities, but with user namespaces: down leaves nothing" stops
 # The kernel refuses to create a user namespace inside a chroot, as a container's seccomp filter does.
 confined=(unshare --mount sh -c 'mount --rbind / "$0" && exec chroot "$0" env -C "$PWD" "$@"' "$work/chroot")
-as=("${confined[@]}" "${as[@]}") && exercise "root without capabilities" explains 'CAP_|namespace'
+as=("${confined[@]}" "${as[@]}") && exercise "root without capabilities" explains 'CAP_|namespace' 0
 as=("${nobody[@]}") && exercise "user with namespaces" encrypts
-as=("${confined[@]}" "${nobody[@]}") && exercise "user without namespaces" explains namespace
+as=("${confined[@]}" "${nobody[@]}") && exercise "user without namespaces" explains namespace 1
+as=("${confined[@]}" "${nobody[@]}" --bounding-set '-net_admin,-sys_admin')
+check "sudo is not suggested if root would lack the capabilities too" eval 'start_lab && explains namespace 0 && stops'
 as=()
 
 mkdir -p "$dir/ks1.data" && bystander
