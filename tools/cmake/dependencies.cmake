@@ -2,7 +2,7 @@
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 pkg_check_modules(LIBCONFIG REQUIRED IMPORTED_TARGET libconfig)
-pkg_check_modules(CRYPTO REQUIRED IMPORTED_TARGET libcrypto)
+pkg_check_modules(CRYPTO REQUIRED IMPORTED_TARGET libcrypto>=3.0)
 pkg_check_modules(UV REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
 pkg_check_modules(MNL REQUIRED IMPORTED_TARGET libmnl)
@@ -29,6 +29,6 @@ if(NOT QUORATE_AGENT_ONLY)
     pkg_check_modules(GNUTLS REQUIRED IMPORTED_TARGET gnutls) # under libmicrohttpd
     pkg_check_modules(ZLIB REQUIRED IMPORTED_TARGET zlib)
     find_library(CSV_LIBRARY csv REQUIRED)
-    pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl>=7.84)
+    pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl>=7.85) # for CURLOPT_PROTOCOLS_STR
     include(${CMAKE_CURRENT_LIST_DIR}/libraft.cmake)
 endif()

@@ -128,4 +128,13 @@ check "the refusal changes no package" diff packages.before <(packages)
 fresh && rm "$tree/etc/os-release"
 printf '%s\n' ID=example 'ID_LIKE="ubuntu debian"' VERSION_CODENAME=example > "$tree/etc/os-release"
 check "a Debian derivative is supported" installs --build
+
+too_old() { fails "$@" && grep -q 'CMake 3.25 .* 3.22.1' "$out" && grep -q Docker "$out" && diff packages.before <(packages); }
+fresh && remember
+sed -i 's/^Version:.*/Version: 3.22.1-1/' source/cmake/DEBIAN/control
+(cd "$tree/repo" && rm cmake_* && dpkg-deb -Znone -b /run/source/cmake . > /dev/null && dpkg-scanpackages . > Packages 2> /dev/null)
+check "if apt offers too old a CMake, nothing is installed" too_old --lab
+user=65534 check "a user without root is not told to install it" too_old --build
+install /dev/stdin "$tree/usr/sbin/cmake" <<< $'#!/bin/sh\necho cmake version 3.25.0'
+check "a newer CMake on PATH is accepted" installs --lab
 finish

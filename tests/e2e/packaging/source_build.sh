@@ -67,6 +67,14 @@ builds_offline() {
         cmake --build plain --target raft > /dev/null && nm plain/libraft/libraft.a | grep -q ' T raft_step$'
 }
 check "libraft builds from a local copy without a network" builds_offline
+downloads_upstream() { # A local file stands for the upstream archive, whose digest differs from Debian's.
+    echo "include($root/tools/cmake/libraft/source.cmake)
+          set(raft_url file://$root/LICENSE)
+          file(SHA256 $root/LICENSE raft_upstream_sha256)
+          raft_fetch($dir/upstream.tar.gz)" > fetch.cmake
+    QUORATE_LIBRAFT_SOURCE='' unshare --net env PATH=/nonexistent "$(command -v cmake)" -P fetch.cmake && cmp upstream.tar.gz "$root/LICENSE"
+}
+check "without an apt mirror, the upstream archive is accepted" downloads_upstream
 
 rejects_header() {
     mkdir include && sed 's/RAFT_VERSION_RELEASE 1$/RAFT_VERSION_RELEASE 2/' "$(pkg-config --variable includedir raft)/raft.h" > include/raft.h
@@ -89,13 +97,22 @@ rejects_source() {
 }
 check "install-libraft rejects a source archive with another checksum" rejects_source
 
-lists_only() { # without package tools in PATH, any attempt to install would fail
-    mkdir tools && ln -s "$(command -v fold)" "$(command -v sed)" tools/
-    printf 'ID=fedora\nPRETTY_NAME="Fedora Linux"\n' > os-release
-    unshare -m -n sh -c 'mount --bind os-release /etc/os-release && PATH=$PWD/tools /bin/bash "$0" --lab' \
-        "$root/deploy/install-deps" > listed && grep -q 'Fedora Linux is not Debian' listed && grep -q liblmdb-dev listed
+mkdir tools && ln -s "$(command -v fold)" "$(command -v sed)" "$(command -v sort)" "$(command -v pkg-config)" tools/
+printf 'ID=fedora\nPRETTY_NAME="Fedora Linux"\n' > os-release
+on_fedora() { # without package tools in PATH, any attempt to install would fail
+    PKG_CONFIG_PATH=$dir/pc unshare -m -n sh -c 'mount --bind os-release /etc/os-release && PATH=$PWD/tools /bin/bash "$0" --lab' \
+        "$root/deploy/install-deps" > listed 2>&1
 }
+lists_only() { on_fedora && grep -q 'Fedora Linux is not Debian' listed && grep -q liblmdb-dev listed; }
 check "on another distribution install-deps only lists the dependencies" lists_only
+minimum() { grep -ohP "$1\K[0-9.]+" "$root"/{CMakeLists.txt,tools/cmake/dependencies.cmake}; } # PRECEDING_TEXT
+install /dev/stdin tools/cmake <<< $'#!/bin/sh\necho cmake version 3.9.1'
+sed -i 's/^Version:.*/Version: 1.1.1/' pc/lib{crypto,curl}.pc
+on_fedora
+check "it fails there if versions are too old" [ $? = 1 ]
+for required in "CMake $(minimum 'required\(VERSION ')" "OpenSSL $(minimum 'libcrypto>=')" "libcurl $(minimum 'libcurl>=')"; do
+    check "it requires $required, as the build does" grep -qF "$required or later is required" listed
+done
 "$root/deploy/install-deps" --typo 2> /dev/null
 check "install-deps rejects an unknown option" [ $? = 2 ]
 
