@@ -12,11 +12,12 @@
 #include "gm-agent/datapath/packet/tek_table.h"
 #include "proto/wire/vendor_id.h"
 #include "tests/sim/fail.h"
-#include "tests/sim/reserve.h"
+#include "tests/sim/settings.h"
 
 enum {
     MEMBERS = 8,
     STEP_MS = 250,
+    SHORT_TEK_S = 2700,
     JITTER_MS = 5000,   /* of registrations after a deletion */
     REGISTER_MS = 1500, /* one takes at most so long */
     ROUTER_CHANGE_S = 30,

@@ -36,7 +36,7 @@ static void check_servers(struct sim *sim)
 /* The key that everybody must send on by now: the newest whose push and activation are over. */
 static size_t current_push(const struct sim *sim)
 {
-    uint64_t sent_ms = (SIM_RETRANSMIT_S * (SIM_RETRANSMITS + 1) + 1) * 1000u;
+    uint64_t sent_ms = (sim->group.retransmit_s * (sim->group.retransmit_count + 1) + 1) * 1000u;
     for (size_t i = sim->push_count; i-- > 0;) {
         uint64_t taken_ms = sim->pushes[i].at_ms + sent_ms + sim->pushes[i].activation_s * 1000u;
         if (sim->pushes[i].tek_spi != 0 && taken_ms <= sim->now_ms)
@@ -55,7 +55,8 @@ static bool is_rekeyed(const struct sim *sim)
     for (size_t i = 0; i < sim->spi_count; i++)
         if (!sim->spis[i].kek && sim->spis[i].spi == newest->tek_spi)
             return newest->at_ms >= sim->healed_ms ||
-                   cluster_now_ms(sim->servers[0].cluster) < sim->spis[i].start_ms + SIM_PERIOD_MS + 1000;
+                   cluster_now_ms(sim->servers[0].cluster) <
+                       sim->spis[i].start_ms + 500 * (uint64_t)sim->group.tek_lifetime_s + 1000;
     return false;
 }
 

@@ -79,6 +79,7 @@ static void make_set(struct sim *sim, struct command *command, unsigned object, 
     config->identity = identity_from_number(OPERATOR_GROUP + object);
     config->short_lifetimes = false;
     config->kek_lifetime_s = 86400;
+    config->reserve_s = 0;
     config->retransmit_s = 10;
     config->tek_lifetime_s = VALUE_BASE_S + value;
 }

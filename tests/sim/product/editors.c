@@ -100,6 +100,7 @@ static size_t edited(const struct sim_editor *e, const struct ks_state *state, s
     out[count].identity = identity;
     out[count].tek_lifetime_s = 7200 + e->value;
     out[count].kek_lifetime_s = 86400;
+    out[count].reserve_s = 0;
     snprintf(out[count].name, sizeof(out[count].name), "op%u%s", e->object, e->value % 2 == 0 ? "" : "-odd");
     return count + 1;
 }

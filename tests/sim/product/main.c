@@ -11,7 +11,7 @@
  *   sim --outage ...                runs that test the promise "The network outlives its key servers" (outage/outage.h)
  *   sim --paths ...                 runs that test the alarms for paths between sites (paths/paths.h)
  *       --only ACTION               with just this action or scenario
- *       --probes                    with path probes, which --paths always has
+ *   sim --settings KIND ...         every seed has shipped, shortened or varied settings (../settings.h)
  *   sim --operator ...              the same with an operator at work (operator.c)
  *       --without ACTS              who leaves out some acts, by bit; --shorter finds out which can be */
 #define OPENSSL_SUPPRESS_DEPRECATED
@@ -202,8 +202,8 @@ static int run_shorter(const struct sim_how *how, uint64_t seed)
 static int usage(void)
 {
     fprintf(stderr, "usage: sim --seed N | --seeds A..B [--plant NAME] [--trace] [--edits] [--power-cuts] "
-                    "[--wan] [--gikev2] [--revocation | --one-cluster | --outage | --paths [--only ACTION] "
-                    "[--probes]] [--operator [--without ACTS] [--shorter]]\n");
+                    "[--wan] [--gikev2] [--revocation | --one-cluster | --outage | --paths [--only ACTION]] "
+                    "[--settings shipped|shortened|varied] [--operator [--without ACTS] [--shorter]]\n");
     return 2;
 }
 
@@ -211,7 +211,7 @@ int main(int argc, char **argv)
 {
     uint64_t first = 0, last = 0;
     struct sim_how how = {0};
-    bool shorter = false, probes = false;
+    bool shorter = false;
     int (*promise)(const struct promise_options *options) = NULL;
     const char *only = NULL;
     for (int i = 1; i < argc; i++) {
@@ -236,8 +236,9 @@ int main(int argc, char **argv)
             promise = outage_seeds;
         } else if (strcmp(argv[i], "--paths") == 0) {
             promise = paths_seeds;
-        } else if (strcmp(argv[i], "--probes") == 0) {
-            probes = true;
+        } else if (strcmp(argv[i], "--settings") == 0 && i + 1 < argc) {
+            if (!settings_force(argv[++i]))
+                return usage();
         } else if (strcmp(argv[i], "--only") == 0 && i + 1 < argc) {
             only = argv[++i];
         } else if (strcmp(argv[i], "--shorter") == 0) {
@@ -259,10 +260,10 @@ int main(int argc, char **argv)
         if ((end != NULL && *end != '\0') || how.plant == PLANT_COUNT || last < first)
             return usage();
     }
-    uint64_t finds = plant_how(&how);
+    plant_how(&how);
     if (first == 0) {
-        first = finds;
-        last = finds + PLANT_SEEDS - 1;
+        first = 1;
+        last = PLANT_SEEDS;
     }
     reseed(first);
     watch();
@@ -270,7 +271,7 @@ int main(int argc, char **argv)
     if (how.trace && event_add_sink(event_sink_stderr, NULL) != E_OK)
         return 1;
     if (promise != NULL)
-        return promise(&(struct promise_options){first, last, how.trace, only, reseed, how.plant, probes});
+        return promise(&(struct promise_options){first, last, how.trace, only, reseed, how.plant});
     if (shorter)
         return run_shorter(&how, first);
     return how.plant == PLANT_NONE ? run_range(&how, first, last) : run_plant(&how, first, last);

@@ -146,26 +146,22 @@ void member_init(struct sim *sim, int index)
     *m = (struct sim_member){.sim = sim, .index = index, .lifetime = 1};
     m->addr = addr_v4(10, 1, 20, (uint8_t)(2 + index));
     struct gm_config *c = &m->config;
+    *c = *settings_agent();
     memcpy(c->group_name, SIM_GROUP, sizeof(SIM_GROUP));
     c->group = identity_from_number(sim_group_number);
     c->local = (struct endpoint){m->addr, GDOI_PORT};
     secret_copy(&c->psk, &sim->psk.secret);
-    if (ike_policy_add(&c->ike, "aes128-sha256-ecp256") != E_OK)
-        abort();
-    c->ike.lifetime_s = 600;
     c->datapath.backend = GM_BACKEND_NONE;
-    c->datapath.time_attribute = sim->group.replay_attribute;
-    c->reregister_before_s = 5;
-    c->retry_first_s = 1;
-    c->retry_max_s = 4;
-    c->request_timeout_s = 4;
-    c->retransmit_ms = 300;
-    if (sim->op != NULL) { /* as without a word in the file */
-        c->reregister_before_s = 60;
-        c->retry_first_s = 2;
-        c->retry_max_s = 60;
-        c->request_timeout_s = 10;
-        c->retransmit_ms = 500;
+    if (settings_are(SETTINGS_VARIED)) {
+        c->ike.lifetime_s = 600;
+        c->datapath.time_attribute = sim->group.replay_attribute;
+    }
+    if (sim_has_lab_timers(sim)) {
+        c->reregister_before_s = 5;
+        c->retry_first_s = 1;
+        c->retry_max_s = 4;
+        c->request_timeout_s = 4;
+        c->retransmit_ms = 300;
     }
     c->server_count = sim->server_count;
     unsigned first = sim_below(sim, sim->server_count);
@@ -175,13 +171,14 @@ void member_init(struct sim *sim, int index)
         near_first(m, first);
 }
 
-/* A third each: gm-agent, a router, and one that chooses its key as gm-agents of before did. */
+/* A new installation has only gm-agents. Otherwise, a third each are gm-agents, routers and older agents. */
 static bool is_router(struct sim_member *m)
 {
     uint64_t faces[] = {m->sim->seed, (uint64_t)m->index};
     unsigned kind = (unsigned)(sim_hash(faces, sizeof(faces), 848) >> 8) % 3;
     m->by_delay = kind == 2;
-    return m->sim->op != NULL && kind != 0 && !m->config.gikev2 && !m->lacks_ppk;
+    return m->sim->op != NULL && !settings_are(SETTINGS_SHIPPED) && kind != 0 && !m->config.gikev2 &&
+           !m->lacks_ppk;
 }
 
 const char *member_kind(const struct sim_member *m)

@@ -9,6 +9,7 @@
 #include "tests/sim/product/sim.h"
 
 enum { OPERATOR_ACT_MAX = 40 }; /* of one run */
+enum { OPERATOR_TEK_S = 300 };  /* the shortest lifetime that a file may have */
 
 struct operator_act {
     const char *name;
@@ -49,7 +50,6 @@ bool operator_whole(struct sim *sim); /* all servers are up, ready, and reach ea
 void operator_repair(struct sim *sim); /* a new server for one that is gone */
 
 /* operator_edit.c: something of the group's policy is another. */
-void operator_policy(struct group_config *config); /* what a run begins with */
 void operator_edit(struct sim *sim, struct group_config *config);
 /* What a server shows is written into its file, edited, and reloaded there. The file stays, for all its later starts. */
 void operator_reload(struct sim *sim);

@@ -19,7 +19,6 @@ static const struct {
     const char *name;
     const char *breaks; /* NULL: the invariant of that name */
     enum by by;
-    uint64_t first; /* the first seed that is tried; 0: 1 */
 } rows[PLANT_COUNT] = {
     [PLANT_NONE] = {.name = "none"},
     [PLANT_I1] = {.name = "I1"},
@@ -39,55 +38,55 @@ static const struct {
     [PLANT_LEVEL] = {.name = "level"},
     [PLANT_SAME_FILE] = {.name = "same-file", .breaks = "durability"},
     /* Who registers is told every key that somebody may send on. */
-    [PLANT_NEWEST] = {"newest", "traffic", BY_OPERATOR, 0},
+    [PLANT_NEWEST] = {"newest", "traffic", BY_OPERATOR},
     /* A key is sent on when its push was repeated, and an older one stays until nobody sends on it. */
-    [PLANT_EARLY] = {"early", "traffic", BY_OPERATOR, 0},
-    [PLANT_GONE] = {"gone", "traffic", BY_OPERATOR, 0},
+    [PLANT_EARLY] = {"early", "traffic", BY_OPERATOR},
+    [PLANT_GONE] = {"gone", "traffic", BY_OPERATOR},
     /* A sender id is given again when no key lives on which a former holder may send. */
-    [PLANT_IDS] = {"ids", "SID", BY_OPERATOR, 0},
+    [PLANT_IDS] = {"ids", "SID", BY_OPERATOR},
     /* Who was put out does not register; the others leave its KEK, each is called until it came, and the old keys are deleted. */
-    [PLANT_RETURNS] = {"returns", "out", BY_OPERATOR, 0},
-    [PLANT_SAME_KEK] = {"same-kek", "out", BY_OPERATOR, 0},
-    [PLANT_ONCE] = {"once", "out", BY_OPERATOR, 364},
-    [PLANT_KEPT] = {"kept", "out", BY_OPERATOR, 0},
+    [PLANT_RETURNS] = {"returns", "out", BY_OPERATOR},
+    [PLANT_SAME_KEK] = {"same-kek", "out", BY_OPERATOR},
+    [PLANT_ONCE] = {"once", "out", BY_OPERATOR},
+    [PLANT_KEPT] = {"kept", "out", BY_OPERATOR},
     /* No start changes policy. An act is one revision, however often it is sent, and all of it comes true. */
-    [PLANT_RESTART] = {"restart", "policy", BY_OPERATOR, 0},
-    [PLANT_TWICE] = {"twice", "acts", BY_EDITORS, 0},
-    [PLANT_PART] = {"part", "acts", BY_EDITORS, 0},
+    [PLANT_RESTART] = {"restart", "policy", BY_OPERATOR},
+    [PLANT_TWICE] = {"twice", "acts", BY_EDITORS},
+    [PLANT_PART] = {"part", "acts", BY_EDITORS},
     /* Elections wait for slow disks, data is sent once, and no vote is sent before it is durable. */
-    [PLANT_FIXED_TIMEOUT] = {"fixed-timeout", "election", BY_WAN, 0},
-    [PLANT_RESEND] = {"resend", "catch-up", BY_WAN, 0},
-    [PLANT_EARLY_VOTE] = {"early-vote", "durable vote", BY_WAN, 0},
+    [PLANT_FIXED_TIMEOUT] = {"fixed-timeout", "election", BY_WAN},
+    [PLANT_RESEND] = {"resend", "catch-up", BY_WAN},
+    [PLANT_EARLY_VOTE] = {"early-vote", "durable vote", BY_WAN},
     /* See plant_gikev2.c. hasty-auth is I1 in a group without GDOI members. */
-    [PLANT_HASTY_AUTH] = {"hasty-auth", "I1", BY_GIKEV2, 0},
-    [PLANT_HASTY_REKEY] = {"hasty-rekey", "I1", BY_GIKEV2, 0},
-    [PLANT_OPEN_CHANNEL] = {"open-channel", "evicted", BY_GIKEV2, 0},
-    [PLANT_NO_PPK] = {"no-ppk", "PPK", BY_GIKEV2, 0},
-    [PLANT_SAME_MESSAGE_ID] = {"same-message-id", "message ID", BY_GIKEV2, 0},
-    [PLANT_RESEALED] = {"resealed", "message ID", BY_GIKEV2, 0},
-    [PLANT_NO_LIVENESS] = {"no-liveness", "failover", BY_GIKEV2, 0},
+    [PLANT_HASTY_AUTH] = {"hasty-auth", "I1", BY_GIKEV2},
+    [PLANT_HASTY_REKEY] = {"hasty-rekey", "I1", BY_GIKEV2},
+    [PLANT_OPEN_CHANNEL] = {"open-channel", "evicted", BY_GIKEV2},
+    [PLANT_NO_PPK] = {"no-ppk", "PPK", BY_GIKEV2},
+    [PLANT_SAME_MESSAGE_ID] = {"same-message-id", "message ID", BY_GIKEV2},
+    [PLANT_RESEALED] = {"resealed", "message ID", BY_GIKEV2},
+    [PLANT_NO_LIVENESS] = {"no-liveness", "failover", BY_GIKEV2},
     /* These need --outage; see outage/bugs.c. */
-    [PLANT_SHORT_KEY] = {"short-key", "reserve", BY_OUTAGE, 0},
-    [PLANT_EARLY_SWITCH] = {"early-switch", "reserve", BY_OUTAGE, 0},
-    [PLANT_NO_HANDOVER] = {"no-handover", "reserve", BY_OUTAGE, 0},
-    [PLANT_OVERSTATED] = {"overstated", "stated time", BY_OUTAGE, 0},
-    [PLANT_UNDERSTATED] = {"understated", "stated time", BY_OUTAGE, 0},
-    [PLANT_FALSE_NO_KEY] = {"false-no-key", "no false alarm", BY_OUTAGE, 0},
-    [PLANT_STILL_HEALTHY] = {"still-healthy", "no missed failure", BY_OUTAGE, 0},
-    [PLANT_LOSSY_RETURN] = {"lossy-return", "no lost traffic", BY_OUTAGE, 0},
+    [PLANT_SHORT_KEY] = {"short-key", "reserve", BY_OUTAGE},
+    [PLANT_EARLY_SWITCH] = {"early-switch", "reserve", BY_OUTAGE},
+    [PLANT_NO_HANDOVER] = {"no-handover", "reserve", BY_OUTAGE},
+    [PLANT_OVERSTATED] = {"overstated", "stated time", BY_OUTAGE},
+    [PLANT_UNDERSTATED] = {"understated", "stated time", BY_OUTAGE},
+    [PLANT_FALSE_NO_KEY] = {"false-no-key", "no false alarm", BY_OUTAGE},
+    [PLANT_STILL_HEALTHY] = {"still-healthy", "no missed failure", BY_OUTAGE},
+    [PLANT_LOSSY_RETURN] = {"lossy-return", "no lost traffic", BY_OUTAGE},
     /* These need --revocation; see conf_file.c, credentials.c and status.c in revocation/. */
-    [PLANT_NEW_FILE] = {"new-file", "stays out", BY_REVOCATION, 0},
-    [PLANT_KEPT_KEY] = {"kept-key", "stays out", BY_REVOCATION, 0},
-    [PLANT_HIDDEN_CAUSE] = {"hidden-cause", "no missed failure", BY_REVOCATION, 0},
-    [PLANT_FALSE_CAUSE] = {"false-cause", "no false alarm", BY_REVOCATION, 0},
+    [PLANT_NEW_FILE] = {"new-file", "stays out", BY_REVOCATION},
+    [PLANT_KEPT_KEY] = {"kept-key", "stays out", BY_REVOCATION},
+    [PLANT_HIDDEN_CAUSE] = {"hidden-cause", "no missed failure", BY_REVOCATION},
+    [PLANT_FALSE_CAUSE] = {"false-cause", "no false alarm", BY_REVOCATION},
     /* These need --paths; see alarms.c and oracle.c in paths/. */
-    [PLANT_HIDDEN_PATH] = {"hidden-path", "no missed failure", BY_PATHS, 0},
-    [PLANT_FLAPPING_PATH] = {"flapping-path", "no missed failure", BY_PATHS, 0},
-    [PLANT_FALSE_PATH] = {"false-path", "no false alarm", BY_PATHS, 0},
-    [PLANT_REVERSED_PATH] = {"reversed-path", "no false alarm", BY_PATHS, 0},
-    [PLANT_WRONG_SITE] = {"wrong-site", "no false alarm", BY_PATHS, 0},
-    [PLANT_WRONG_SIZE] = {"wrong-size", "no false alarm", BY_PATHS, 0},
-    [PLANT_PROBE_FLOOD] = {"probe-flood", "probe traffic", BY_PATHS, 0},
+    [PLANT_HIDDEN_PATH] = {"hidden-path", "no missed failure", BY_PATHS},
+    [PLANT_FLAPPING_PATH] = {"flapping-path", "no missed failure", BY_PATHS},
+    [PLANT_FALSE_PATH] = {"false-path", "no false alarm", BY_PATHS},
+    [PLANT_REVERSED_PATH] = {"reversed-path", "no false alarm", BY_PATHS},
+    [PLANT_WRONG_SITE] = {"wrong-site", "no false alarm", BY_PATHS},
+    [PLANT_WRONG_SIZE] = {"wrong-size", "no false alarm", BY_PATHS},
+    [PLANT_PROBE_FLOOD] = {"probe-flood", "probe traffic", BY_PATHS},
 };
 
 const char *plant_name(enum sim_plant plant)
@@ -100,13 +99,12 @@ bool plant_breaks(enum sim_plant plant, const char *invariant)
     return strcmp(rows[plant].breaks != NULL ? rows[plant].breaks : rows[plant].name, invariant) == 0;
 }
 
-uint64_t plant_how(struct sim_how *how)
+void plant_how(struct sim_how *how)
 {
     how->by_operator |= rows[how->plant].by == BY_OPERATOR;
     how->edits |= rows[how->plant].by == BY_EDITORS;
     how->wan |= rows[how->plant].by == BY_WAN;
     how->gikev2 |= rows[how->plant].by == BY_GIKEV2;
-    return rows[how->plant].first != 0 ? rows[how->plant].first : 1;
 }
 
 enum sim_plant plant_by_name(const char *name)

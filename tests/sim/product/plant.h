@@ -12,8 +12,8 @@ struct sim_how;
 const char *plant_name(enum sim_plant plant);
 enum sim_plant plant_by_name(const char *name); /* PLANT_COUNT: none of that name */
 bool plant_breaks(enum sim_plant plant, const char *invariant);
-/* The kind of run that finds it. Returns the first seed that is tried. */
-uint64_t plant_how(struct sim_how *how);
+/* Selects the kind of run that finds it. */
+void plant_how(struct sim_how *how);
 err_t plant_propose(struct sim_server *server, const struct command *command, cluster_done_fn done,
                     void *context);
 void plant_job(struct sim_server *server, struct job *job, bool before);

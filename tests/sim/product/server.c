@@ -62,6 +62,9 @@ static void judge(void *context, struct verdict *verdict, struct observations *o
 static void on_applied(void *context, const struct command *command, const struct apply_result *result)
 {
     struct sim_server *s = context;
+    if (command->type == CMD_KEYS_MADE && result->err == E_OK &&
+        (s->sim->promise != NULL || strcmp(result->group->record.config.name, SIM_GROUP) == 0))
+        settings_note_group(&result->group->record.config);
     if (s->sim->promise != NULL) {
         s->sim->promise->applied(s, command, result);
     } else if (!s->looked) {
@@ -84,6 +87,7 @@ static void on_ready(void *context, bool ready, const char *reason)
 {
     struct sim_server *s = context;
     sim_trace(s->sim, "server %d: %sready, %s", s->index, ready ? "" : "not ", reason);
+    s->sim->readiness_changes += s->ready != ready;
     s->ready = ready;
     if (ready)
         plant_started(s);
@@ -154,9 +158,9 @@ void server_init(struct sim *sim, int index)
                                     .rate_burst = 200,
                                     .minority_serve_s = plant_serve_s(sim, sim->serve_s),
                                     .sign_alg = SIGN_ECDSA_256};
-    if (ike_policy_add(&s->config.ike, "aes128-sha256-ecp256") != E_OK)
-        abort();
-    s->config.ike.lifetime_s = 60 + sim_below(sim, 600);
+    ike_policy_default(&s->config.ike);
+    s->config.ike.lifetime_s =
+        settings_are(SETTINGS_VARIED) && sim->promise == NULL ? 60 + sim_below(sim, 600) : IKE_LIFETIME_CONFIG_S;
     if (index == 0 && sim->by_file) {
         s->config.groups = &sim->group;
         s->config.psks = &sim->psk;

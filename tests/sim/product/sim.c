@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/map.h"
@@ -11,7 +12,6 @@
 #include "tests/sim/product/operator.h"
 #include "tests/sim/product/promise/promise.h"
 #include "tests/sim/product/thief.h"
-#include "tests/sim/reserve.h"
 
 enum { PAUSE_LOOK_MS = 100 };
 
@@ -36,6 +36,7 @@ void sim_violation(struct sim *sim, const char *invariant, const char *format, .
                 (unsigned long long)sim->seed, sim->plant != PLANT_NONE ? " --plant " : "",
                 sim->plant != PLANT_NONE ? plant_name(sim->plant) : "");
     va_end(args);
+    settings_print();
     sim_remove_tree(sim->dir);
     fflush(stdout);
     /* A planted bug is to be found by what it breaks. */
@@ -207,57 +208,54 @@ struct endpoint sim_cast_group(void)
     return (struct endpoint){addr_v4(239, 1, 1, 1), GDOI_PORT};
 }
 
-/* Short lives, so that a run sees many keys; a counter mode or not. */
+static void vary_group(struct sim *sim)
+{
+    struct group_config *group = &sim->group;
+    if (sim_chance(sim, 500) && !sim->quiet) {
+        group->suite = (struct esp_suite){ESP_AES_GCM_16, 128, AUTH_NONE};
+        group->sid_bits = 8;
+    }
+    group->runway = (uint8_t)(group->sid_bits != 0 ? 0 : sim_below(sim, RUNWAY_MAX + 1));
+    group->replay_window_ms = sim_chance(sim, 500) ? 5000 : 0;
+    group->replay_attribute = group->replay_window_ms != 0 ? SAT_ATTR_PRIVATE_MIN : 0;
+    if (sim->seed % 2 == 0) /* Half of the multicast rekeys are acknowledged. */
+        group->rekey_group = sim_cast_group();
+    if (sim->seed % 4 == 2)
+        group->ack = KEK_ACK_NONE;
+}
+
+/* A run without an operator lasts about a minute, so it sees renewals only with the timers of a lab. */
+static void use_lab_timers(struct sim *sim)
+{
+    struct group_config *group = &sim->group;
+    group->short_lifetimes = true;
+    group->kek_lifetime_s = sim->quiet ? 3600 : SIM_KEK_S; /* A split meets no KEK renewal. */
+    group->retransmit_s = SIM_RETRANSMIT_S;
+    group->retransmit_count = SIM_RETRANSMITS;
+    group->activation_s = SIM_ACTIVATION_S;
+    group->deactivation_s = SIM_ACTIVATION_S + 2;
+    if (!sim->quiet)
+        return;
+    group->runway = MAX(group->runway, 3); /* It outlasts the split. */
+    /* A member that has missed one TEK and receives the next registers within 5 s. With a longer reserve, these
+     * lifetimes would leave it less than that. */
+    group->reserve_s = MIN(group->reserve_s, SIM_TEK_S / 3);
+}
+
 static void make_group(struct sim *sim)
 {
     uint8_t raw[24];
-    bool counter = sim_chance(sim, 500) && !sim->quiet;
-    sim->group = (struct group_config){.name = SIM_GROUP,
-                                       .identity = identity_from_number(sim_group_number),
-                                       .server_addr = addr_v4(10, 1, 11, 2),
-                                       .kek_lifetime_s = SIM_KEK_S,
-                                       .tek_lifetime_s = SIM_TEK_S,
-                                       .retransmit_s = SIM_RETRANSMIT_S,
-                                       .retransmit_count = SIM_RETRANSMITS,
-                                       .kek_cipher = CIPHER_AES_CBC_128,
-                                       .sig_hash = HASH_SHA256,
-                                       .ack = KEK_ACK_SHA256,
-                                       .suite = {ESP_AES_CBC, 128, AUTH_HMAC_SHA256},
-                                       .activation_s = SIM_ACTIVATION_S,
-                                       .deactivation_s = SIM_ACTIVATION_S + 2,
-                                       .short_lifetimes = true,
-                                       .selector_count = 1};
-    if (sim->quiet)
-        sim->group.kek_lifetime_s = 3600; /* no rekey ahead of its time */
-    if (counter) {
-        sim->group.suite = (struct esp_suite){ESP_AES_GCM_16, 128, AUTH_NONE};
-        sim->group.sid_bits = 8;
-    } else {
-        sim->group.runway = (uint8_t)sim_below(sim, RUNWAY_MAX + 1);
-        if (sim->quiet && sim->group.runway < 3)
-            sim->group.runway = 3; /* for as long as the split */
-    }
-    if (sim_chance(sim, 500)) { /* time-based anti-replay */
-        sim->group.replay_window_ms = 5000;
-        sim->group.replay_attribute = SAT_ATTR_PRIVATE_MIN;
-    }
-    if (sim->seed % 4 == 2) /* rekeys by multicast, half of them acknowledged */
-        sim->group.rekey_group = sim_cast_group();
-    if (sim->seed % 8 == 2)
-        sim->group.ack = KEK_ACK_NONE;
-    if (sim->op != NULL)
-        operator_policy(&sim->group);
-    reserve_draw(sim->seed, &sim->group);
-    /* A member that has missed one TEK and receives the next registers within 5 s. With a longer reserve, these
-     * lifetimes would leave it less than that. */
-    if (sim->quiet)
-        sim->group.reserve_s = MIN(sim->group.reserve_s, SIM_TEK_S / 3);
+    sim->group = settings_group(sim->op != NULL ? OPERATOR_TEK_S : SIM_TEK_S);
+    strcpy(sim->group.name, SIM_GROUP);
+    sim->group.identity = identity_from_number(sim_group_number);
+    sim->group.server_addr = addr_v4(10, 1, 11, 2);
+    if (settings_are(SETTINGS_VARIED))
+        vary_group(sim);
+    if (sim_has_lab_timers(sim))
+        use_lab_timers(sim);
     for (size_t i = 0; i < sizeof(raw); i++)
         raw[i] = (uint8_t)sim_random(sim);
-    err_t err = prefix_parse(&sim->group.selectors[0].src, "192.168.0.0/16");
-    sim->group.selectors[0].dst = sim->group.selectors[0].src;
-    if (err == E_OK)
-        err = prefix_parse(&sim->psk.peer, "10.1.20.0/24");
+    err_t err = prefix_parse(&sim->psk.peer, "10.1.20.0/24");
     if (err == E_OK)
         err = secret_set(&sim->psk.secret, BYTES_OF(raw));
     if (err != E_OK)
@@ -284,16 +282,18 @@ static void make_world(struct sim *sim)
     sim->now_ms = 1000;
     sim->delay_ms = 5;
     sim->calm = true; /* until it is formed */
-    sim->quiet = sim_chance(sim, 250) && sim->op == NULL && !sim->edits && !sim->wan;
+    sim->quiet = sim_chance(sim, 250) && sim_has_lab_timers(sim) && !sim->edits && !sim->wan;
     sim->by_file = sim->by_file && !sim->edits && !sim->wan;
-    if (sim->op != NULL) {
+    if (sim->op != NULL)
         sim->by_file = false;
-        sim->serve_s = MINORITY_SERVE_DEFAULT;
-    }
     if (sim->quiet) {
         sim->serve_s = sim_chance(sim, 650) ? MINORITY_SERVE_DEFAULT : 6;
         split_draw_sides(sim);
     }
+    if (sim->op != NULL || !settings_are(SETTINGS_VARIED))
+        sim->serve_s = MINORITY_SERVE_DEFAULT;
+    if (sim->serve_s != MINORITY_SERVE_DEFAULT)
+        settings_note("cluster.minority_serve_s", "seconds");
     make_group(sim);
     for (unsigned i = 0; i < sim->server_count; i++)
         server_init(sim, (int)i);
@@ -425,7 +425,7 @@ static void storm(struct sim *sim)
     upgrade_begin(sim);
     sim_run(sim, sim->now_ms + SIM_STORM_MS);
     chaos_heal(sim);
-    sim_run(sim, sim->now_ms + SIM_CALM_MS);
+    sim_run(sim, sim->now_ms + (sim_has_lab_timers(sim) ? SIM_CALM_MS : SIM_SHIPPED_CALM_MS));
 }
 
 static void disturb_and_heal(struct sim *sim)
@@ -456,6 +456,7 @@ void sim_seed(const struct sim_how *how, struct sim_counts *total, uint64_t *dig
     sim->gikev2.enabled = how->gikev2;
     bool by_seed = how->gikev2 && !how->edits && !how->wan;
     sim->op = how->by_operator || (by_seed && gikev2_has_operator(how->seed)) ? &op : NULL;
+    settings_begin(sim->seed, sim->op == NULL);
     make_world(sim);
     form(sim);
     if (sim->wan)

@@ -39,6 +39,7 @@
 #include "tests/sim/product/plant.h"
 #include "tests/sim/product/seen.h"
 #include "tests/sim/product/server.h"
+#include "tests/sim/settings.h"
 
 enum {
     SIM_ERA_MAX = 64,
@@ -51,6 +52,7 @@ enum {
     SIM_ACTIVATION_S = 2,
     SIM_STORM_MS = 30000,
     SIM_CALM_MS = 2 * SIM_PERIOD_MS + 10000,
+    SIM_SHIPPED_CALM_MS = 120000, /* Agents with their default timers have found a server again. */
     SIM_LINK_SILENT_MS = 3000,
     SIM_STALE_PRIMARY_MS =
         5000, /* until a primary without contact has noticed it: what was under way may be old */
@@ -120,6 +122,7 @@ struct sim {
     unsigned loss, dup, mangle; /* per mille, of datagrams */
     unsigned delay_ms;
     uint64_t healed_ms;
+    unsigned readiness_changes; /* of all servers */
     struct group_config group;
     struct config_psk psk;
     struct sim_gikev2 gikev2;
@@ -185,7 +188,6 @@ struct sim {
 
     /* a run that tests a promise */
     const struct sim_promise *promise; /* NULL: it is none */
-    bool probes;                       /* Its agents report sites and send path probes. */
     struct world *revocation;
     struct estate *one_cluster;
     struct trial *outage;
@@ -196,6 +198,11 @@ struct sim {
 static inline bool sim_is_long(const struct sim *sim)
 {
     return sim->op != NULL || sim->promise != NULL;
+}
+
+static inline bool sim_has_lab_timers(const struct sim *sim)
+{
+    return sim->op == NULL && !settings_are(SETTINGS_SHIPPED);
 }
 
 /* ---- sim.c ---- */

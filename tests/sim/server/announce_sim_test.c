@@ -7,7 +7,7 @@
 #include "cluster/keys/key_material.h"
 #include "cluster/keys/tek_follow.h"
 #include "server/announce/announce_parts.h"
-#include "tests/sim/reserve.h"
+#include "tests/sim/settings.h"
 #include "tests/unit/server/announce_pair.h"
 
 enum {
@@ -391,7 +391,10 @@ static const char *simulate(uint64_t seed, enum plant plant, bool trace)
     w.p = calloc(1, sizeof(*w.p));
     w.p->rng = rng_seeded_init(&w.p->seeded, seed);
     life_s = seed % 2 != 0 ? 3600 : LIFE_S;
-    reserve_s = reserve_draw_s(seed, life_s);
+    settings_begin(seed, true);
+    const struct group_config config = settings_group(life_s);
+    life_s = config.tek_lifetime_s;
+    reserve_s = config.reserve_s;
     w.p->hurries = dice(&w, 2) == 0;
     w.p->coop_here = coop_of((uint8_t)(1 + dice(&w, 3)), THERE);
     w.p->coop_there = coop_of((uint8_t)(1 + dice(&w, 3)), HERE);

@@ -169,6 +169,24 @@ static bool reads(const struct sim_member *m, uint32_t spi)
     return false;
 }
 
+static const char *side_name(const struct sim *s, const struct sim_member *m)
+{
+    return !m->here ? "upstream" : s->follows ? "following" : "leading";
+}
+
+/* Describes a TEK as the member's server sees it. */
+static const char *tek_state(const struct sim *s, const struct sim_member *m, uint32_t spi)
+{
+    struct rig *rig = server_of(s, m->here);
+    const struct ks_group *group = rig->state.groups[0];
+    const struct tek_record *tek = timeline_record(&group->record, spi);
+    if (tek == NULL)
+        return "deleted";
+    if (group->keys.schedules[tek - group->record.teks].delete_early)
+        return "withdrawn";
+    return group->keys.schedules[tek - group->record.teks].activate_ms > rig_wall(rig) ? "waiting" : "active";
+}
+
 void check_members(struct sim *s)
 {
     for (unsigned a = 0; a < MEMBERS && s->now_ms >= s->gap_until_ms; a++) {
@@ -184,8 +202,8 @@ void check_members(struct sim *s)
                 continue;
             s->pairs++;
             if (!reads(to, out->tek.spi) && !was_overdue(s, from))
-                FAIL(s, "read", "member %u %s sends on %08x, which member %u %s has not", a,
-                     from->here ? "here" : "there", out->tek.spi, b, to->here ? "here" : "there");
+                FAIL(s, "read", "member %u (%s) sends with %s TEK %08x, which member %u (%s) lacks", a,
+                     side_name(s, from), tek_state(s, from, out->tek.spi), out->tek.spi, b, side_name(s, to));
         }
     }
 }

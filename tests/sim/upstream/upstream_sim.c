@@ -1,7 +1,8 @@
 /* upstream_sim.c - a cluster beside another key server (docs/cisco/migrate.md), whatever operators, networks and crashes do. The other one is the product as well;
  * nothing in the messages tells it apart from another make. Its primary, whose place another one takes when it dies, is the core with its replicated state.
  * Checked after each step: the rules U1 to U5 of tek_follow.h, and that members of both sides read each other.
- *   upstream_sim --seeds A..B | --seed N [--trace] | --plant U1..U5|read (found within these seeds, or it fails) */
+ *   upstream_sim --seeds A..B | --seed N [--trace] | --plant U1..U5|read (found within these seeds, or it fails)
+ *                [--settings shipped|shortened|varied] */
 #include "tests/sim/upstream/upstream_sim.h"
 
 #include <stdarg.h>
@@ -57,10 +58,12 @@ static struct rig *open_at(struct addr at, uint64_t seed, struct upstream_source
 {
     struct rig *rig = rig_new();
     rig->rng = rng_seeded_init(&rig->seeded, seed);
-    rig->groups[0].tek_lifetime_s = LIFE_S;
-    rig->groups[0].kek_lifetime_s = 3 * LIFE_S;
-    rig->groups[0].runway = 2;
-    reserve_draw(seed, &rig->groups[0]);
+    struct group_config *group = &rig->groups[0];
+    *group = settings_group(LIFE_S);
+    group->replay_window_ms = group->replay_attribute = 0; /* A group that shares its keys cannot have it. */
+    if (settings_are(SETTINGS_VARIED))
+        group->kek_lifetime_s = 3 * LIFE_S;
+    settings_note_group(group);
     rig->config.listen.addr = at;
     rig->config.upstreams = source;
     core_ready(rig->core, true);
@@ -389,6 +392,8 @@ static void check_rules(struct sim *s, uint32_t generation, uint64_t *untold_ms)
 static void open_sim(struct sim *s, uint64_t seed, const char *plant, bool trace)
 {
     *s = (struct sim){.seed = seed, .plant = plant, .trace = trace, .now_ms = RIG_START_MS};
+    settings_begin(seed, true);
+    settings_note("upstream", "configured");
     s->rng = rng_seeded_init(&s->seeded, seed * 3 + 1);
     s->source = (struct upstream_source){
         .servers = {addr_v4(10, 2, 0, 9)}, .server_count = 1, .identity = identity_from_number(3333)};
@@ -466,6 +471,8 @@ int main(int argc, char **argv)
             trace = true;
         else if (i + 1 < argc && strcmp(argv[i], "--plant") == 0)
             plant = argv[++i];
+        else if (i + 1 < argc && strcmp(argv[i], "--settings") == 0 && settings_force(argv[i + 1]))
+            i++;
         else if (i + 1 < argc && strcmp(argv[i], "--seeds") == 0 &&
                  sscanf(argv[++i], "%llu..%llu", &first, &last) == 2)
             continue;
@@ -480,6 +487,7 @@ int main(int argc, char **argv)
         if (!run(seed, plant, trace, &s)) {
             printf("seed %llu, %.2f s: %s: %s\n", seed, (double)(s.now_ms - RIG_START_MS) / 1000, s.why,
                    s.text);
+            settings_print();
             return 1;
         }
         pairs += s.pairs;

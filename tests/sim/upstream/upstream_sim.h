@@ -5,7 +5,7 @@
 #define RIG_PLAIN
 #include "gm-agent/datapath/packet/tek_table.h"
 #include "tests/sim/fail.h"
-#include "tests/sim/reserve.h"
+#include "tests/sim/settings.h"
 #include "tests/unit/server/member.h"
 
 enum { MEMBERS = 6, STEP_MS = 250, LIFE_S = 600, MEMBER_NET = 14, MEMBER_FIRST = 20 };

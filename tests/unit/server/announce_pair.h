@@ -55,6 +55,8 @@ static inline struct rig *open_with(struct addr at, uint64_t seed, struct coop_c
     rig->mono_ms += ahead_ms;
     rig->groups[0].short_lifetimes = true;
     rig->groups[0].tek_lifetime_s = life_s;
+    if (rig->groups[0].kek_lifetime_s < 2 * life_s)
+        rig->groups[0].kek_lifetime_s = 2 * life_s;
     rig->groups[0].reserve_s = reserve_s;
     rig->groups[0].retransmit_s = 1;
     rig->groups[0].runway = 2;

@@ -45,9 +45,6 @@ static void configure(struct host *host, uint8_t number, bool gikev2)
     struct gm_config *c = &host->config;
     host_configure(host, (struct endpoint){addr_v4(10, 1, 30, number), GDOI_PORT}, SIM_GROUP, gikev2);
     c->group = identity_from_number(sim_group_number);
-    c->learn_servers = true;
-    strcpy(c->state_file, "simulated"); /* Without one, the agent does not report learned servers. */
-    c->datapath.time_attribute = SAT_ATTR_REPLAY_DEFAULT;
     if (secret_set(&c->psk, bytes_of_text(branch_secret)) != E_OK)
         abort();
 }
@@ -62,8 +59,7 @@ void branches_open(struct estate *e, const char *protocol)
         b->index = (int)i;
         b->cluster = NONE;
         b->host = (struct host){.sim = e->sim, .ops = &ops, .context = b};
-        if (e->sim->probes)
-            probes_attach(&b->host, PROBES_IPV4, i, 0);
+        probes_attach(&b->host, PROBES_IPV4, i, 0);
         b->host.config.gikev2 = strcmp(protocol, "both") == 0 ? draw(e, 2) == 0 : !e->gdoi_only;
     }
     branches_list_servers(e, (1U << e->listed) - 1);

@@ -7,9 +7,9 @@
 #include "cluster/cluster_admin.h"
 #include "server/rest/rest.h"
 #include "tests/sim/product/one_cluster/estate.h"
-#include "tests/sim/product/promise/reserve_json.h"
 
 enum { SHORT_TEK_S = 300, SHORT_KEK_S = 420, REPLAY_WINDOW_MS = 5000, KEYS_MS = 5000, SPARE_MACHINES = 2 };
+enum { HOUR_S = 3600, DAY_S = 86400 };
 
 static const struct scenario {
     const char *name;
@@ -68,31 +68,32 @@ void run_settle(struct estate *e)
     expect_healthy(e);
 }
 
-/* All timers but the lifetimes have their defaults. */
 static json_t *group_settings(struct estate *e, const char *protocol, unsigned needs)
 {
-    bool replay = (needs & NEEDS_REPLAY) != 0 || draw(e, 3) == 0;
-    bool gcm = draw(e, 2) == 0 || (needs & NEEDS_GCM) != 0;
-    json_t *tek = json_pack("{s:s}", "transform", gcm ? "aes128-gcm16" : "aes128-sha256");
-    json_t *kek = json_pack("{s:s}", "ack", "sha256");
-    json_t *group = json_pack("{s:i, s:s, s:s, s:[{s:s, s:s}], s:o, s:o}", "identity", (int)sim_group_number,
-                              "server_address", "10.1.11.2", "protocol", protocol, "policy", "src",
-                              "192.168.0.0/16", "dst", "192.168.0.0/16", "tek", tek, "kek", kek);
-    if (gcm) {
-        e->sid_bits = draw(e, 2) == 0 ? 8 : 16;
-        json_object_set_new(tek, "sid_bits", json_integer(e->sid_bits));
+    const bool varied = settings_are(SETTINGS_VARIED);
+    struct group_config config = settings_group(SHORT_TEK_S);
+    if (varied && draw(e, 3) != 0) {
+        config.tek_lifetime_s = HOUR_S;
+        config.kek_lifetime_s = DAY_S;
+    } else if (varied) {
+        config.kek_lifetime_s = SHORT_KEK_S;
     }
-    if (draw(e, 3) == 0) {
-        json_object_set_new(tek, "lifetime_s", json_integer(SHORT_TEK_S));
-        json_object_set_new(kek, "lifetime_s", json_integer(SHORT_KEK_S));
+    settings_fit_reserve(&config);
+    if ((needs & NEEDS_GCM) != 0 || (varied && draw(e, 2) == 0)) {
+        config.suite = (struct esp_suite){ESP_AES_GCM_16, 128, AUTH_NONE};
+        config.sid_bits = draw(e, 2) == 0 ? 8 : 16;
     }
-    if (draw(e, 4) == 0)
-        json_object_set_new(group, "rekey",
-                            json_pack("{s:s, s:s}", "transport", "multicast", "address", "239.1.1.1"));
-    if (replay)
-        json_object_set_new(group, "replay", json_pack("{s:i}", "window_ms", REPLAY_WINDOW_MS));
-    reserve_json_draw(e->sim->seed, group);
-    tally(gcm ? "counter-mode group with" : "CBC group with", protocol);
+    if (varied && draw(e, 4) == 0)
+        config.rekey_group = sim_cast_group();
+    if (((needs & NEEDS_REPLAY) != 0 && config.replay_window_ms == 0) || (varied && draw(e, 3) == 0)) {
+        config.replay_window_ms = REPLAY_WINDOW_MS;
+        config.replay_attribute = SAT_ATTR_REPLAY_DEFAULT;
+    }
+    e->sid_bits = config.sid_bits;
+    tally(config.sid_bits != 0 ? "counter-mode group with" : "CBC group with", protocol);
+    json_t *group = settings_json(&config);
+    json_object_set_new(group, "identity", json_integer(sim_group_number));
+    json_object_set_new(group, "protocol", json_string(protocol));
     return group;
 }
 
@@ -101,7 +102,7 @@ static void deploy(struct estate *e, unsigned needs)
     static const char *const protocols[] = {"gdoi", "gikev2", "both", "both"};
     static const int sizes[] = {3, 3, 3, 4, 5}, small_sizes[] = {1, 1, 3};
     struct sim *sim = e->sim;
-    const char *protocol = protocols[draw(e, ARRAY_LEN(protocols))];
+    const char *protocol = protocols[settings_are(SETTINGS_VARIED) ? draw(e, ARRAY_LEN(protocols)) : 0];
     int size = (needs & NEEDS_PEERS) != 0 ? sizes[draw(e, ARRAY_LEN(sizes))]
                                           : small_sizes[draw(e, ARRAY_LEN(small_sizes))];
     e->gdoi_only = strcmp(protocol, "gdoi") == 0;

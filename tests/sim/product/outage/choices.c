@@ -36,8 +36,10 @@ void choices_draw(struct trial *t, enum dimension first)
     unsigned totals[DIMENSION_COUNT] = {0};
     for (enum choice c = 0; c < CHOICE_COUNT; c++) {
         enum dimension d = rows[c].dimension;
+        const bool is_drawn = d >= OPERATION || settings_are(SETTINGS_VARIED);
+        const bool is_first = c == 0 || rows[c - 1].dimension != d;
         totals[d] += rows[c].weight;
-        if (d >= first && draw(t, totals[d]) < rows[c].weight)
+        if (d >= first && (is_drawn ? draw(t, totals[d]) < rows[c].weight : is_first))
             t->choices[d] = c;
     }
     for (const char *list = t->only; list != NULL && *list != '\0';) {

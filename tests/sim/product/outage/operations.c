@@ -6,7 +6,6 @@
 enum {
     SHORT_RESERVE_S = 300, /* to twice as much */
     SHORT_TEK_S = 600,     /* without a reserve; to three times as much */
-    SHIPPED_RESERVE_S = 43200,
     THREE_DAYS_S = 259200,
     REPLAY_WINDOW_MS = 5000,
     FIRST_KEYS_MS = 5000,
@@ -38,10 +37,10 @@ static void patch_group(struct trial *t, json_t *group)
     request(t, "PATCH", "/v1/policy", json_pack("{s:{s:o}}", "groups", SIM_GROUP, group));
 }
 
-/* Most groups get the shortest lifetimes that their reserve allows, as new installations do. */
+/* Most groups get the shortest lifetimes that their reserve allows. */
 static json_t *timers(struct trial *t, uint32_t reserve_s)
 {
-    bool slack = reserve_s < SHIPPED_RESERVE_S && draw(t, 3) == 0;
+    bool slack = settings_are(SETTINGS_VARIED) && reserve_s < THREE_DAYS_S && draw(t, 3) == 0;
     t->reserve_s = reserve_s;
     t->tek_s =
         reserve_s != 0 ? 2 * reserve_s + draw(t, slack ? reserve_s : 0) : SHORT_TEK_S * (1 + draw(t, 3));
@@ -68,23 +67,35 @@ static json_t *acl(struct trial *t)
 
 void operations_create_group(struct trial *t)
 {
-    t->replay = chosen(t, WITH_CBC_REPLAY) || chosen(t, WITH_GCM_REPLAY);
+    const struct group_config usual = settings_group(2 * (SHORT_RESERVE_S + draw(t, SHORT_RESERVE_S)));
+    json_t *group = settings_json(&usual);
+    const bool adds_replay = chosen(t, WITH_CBC_REPLAY) || chosen(t, WITH_GCM_REPLAY);
+    t->replay = chosen(t, WITH_USUAL_CIPHER) ? usual.replay_window_ms != 0 : adds_replay;
+    t->gcm = usual.sid_bits != 0;
+    t->reserve_s = usual.reserve_s;
+    t->tek_s = usual.tek_lifetime_s;
+    t->kek_s = usual.kek_lifetime_s;
     bool needs_user = t->replay && (chosen(t, WITH_GCM_REPLAY) || chosen(t, WITH_THREE_DAYS));
-    t->xfrm = draw(t, 3) != 0 && !needs_user;
-    json_t *group = timers(t, chosen(t, WITH_SHORT)        ? SHORT_RESERVE_S + draw(t, SHORT_RESERVE_S)
-                              : chosen(t, WITH_SHIPPED)    ? SHIPPED_RESERVE_S
-                              : chosen(t, WITH_THREE_DAYS) ? THREE_DAYS_S
-                                                           : 0);
-    json_object_update_new(group, json_pack("{s:i, s:s, s:s, s:o}", "identity", (int)sim_group_number,
-                                            "server_address", "10.1.11.2", "protocol",
-                                            choices_name(t, PROTOCOL), "policy", acl(t)));
-    json_object_update_new(json_object_get(group, "tek"),
-                           transform(t, chosen(t, WITH_GCM) || chosen(t, WITH_GCM_REPLAY)));
+    t->xfrm = !needs_user && (!settings_are(SETTINGS_VARIED) || draw(t, 3) != 0);
+    json_t *changes = chosen(t, WITH_USUAL)
+                          ? json_pack("{s:{}}", "tek")
+                          : timers(t, chosen(t, WITH_SHORT) ? SHORT_RESERVE_S + draw(t, SHORT_RESERVE_S)
+                                      : chosen(t, WITH_THREE_DAYS) ? THREE_DAYS_S
+                                                                   : 0);
+    json_object_update_new(changes, json_pack("{s:i, s:s, s:o}", "identity", (int)sim_group_number,
+                                              "protocol", choices_name(t, PROTOCOL), "policy", acl(t)));
+    if (!chosen(t, WITH_USUAL_CIPHER)) {
+        json_object_update_new(json_object_get(changes, "tek"),
+                               transform(t, chosen(t, WITH_GCM) || chosen(t, WITH_GCM_REPLAY)));
+        json_object_del(group, "replay");
+    }
+    if (adds_replay)
+        json_object_set_new(changes, "replay", json_pack("{s:i}", "window_ms", REPLAY_WINDOW_MS));
     if (chosen(t, WITH_MULTICAST))
-        json_object_set_new(group, "rekey",
-                            json_pack("{s:s, s:s}", "transport", "multicast", "address", "239.1.1.1"));
-    if (t->replay)
-        json_object_set_new(group, "replay", json_pack("{s:i}", "window_ms", REPLAY_WINDOW_MS));
+        json_object_update_recursive(changes,
+                                     json_pack("{s:{s:s, s:s}, s:{s:s}}", "rekey", "transport", "multicast",
+                                               "address", "239.1.1.1", "kek", "ack", "none"));
+    json_object_update_recursive(group, changes);
     request(t, "PATCH", "/v1/policy",
             json_pack("{s:{s:{s:s}}, s:{s:o}}", "psk", "10.1.30.0/24", "secret", SITE_SECRET, "groups",
                       SIM_GROUP, group));
@@ -145,7 +156,7 @@ void operations_begin(struct trial *t, enum choice operation)
         request(t, "POST", "/v1/groups/" SIM_GROUP "/rekey", json_pack("{s:b}", "replace", draw(t, 2)));
         break;
     case WITH_POLICY:
-        patch_group(t, draw(t, 2) == 0 || (t->xfrm && t->replay)
+        patch_group(t, draw(t, 2) == 0 || (t->xfrm && t->replay) || !settings_are(SETTINGS_VARIED)
                            ? json_pack("{s:o}", "policy", acl(t))
                            : json_pack("{s:o}", "tek", transform(t, !t->gcm)));
         break;

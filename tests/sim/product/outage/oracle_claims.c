@@ -85,7 +85,9 @@ static void check_claims(const struct trial *t)
     const struct blackout *o = &t->outage;
     uint64_t flowed_ms = o->stopped_ms != 0 ? o->stopped_ms : t->sim->now_ms;
     bool is_early = flowed_ms > o->earliest.stops_ms + TOLERANCE_MS;
-    if (o->earliest.made_ms == 0 || o->excused != 0)
+    /* The servers state the time for the members that they cannot reach. The promise has ended for those if the hub
+     * has changed keys without them. compare_branches still requires that they are named. */
+    if (o->earliest.made_ms == 0 || (o->hub_only && o->excused != 0))
         return;
     EXPECT(t, "stated time", !is_early || o->unconfirmed,
            "traffic still flows, but %.0f s into the outage server %d said that it stops after %.0f s",
@@ -149,7 +151,7 @@ static void ask_survivor(struct trial *t, unsigned server)
     /* Once the figure is 0, check_claims applies its tolerance. */
     if (t->all_flow && (!knows || group_figure(t, health, "traffic_stops_in_s") > 0))
         EXPECT(t, "no false alarm", !has_problem(health, "no-key"), "server %u reports no-key", server);
-    if (o->dead_ms != 0 && t->sim->now_ms > o->dead_ms + TOLERANCE_MS && o->excused == 0) {
+    if (o->dead_ms != 0 && t->sim->now_ms > o->dead_ms + TOLERANCE_MS) {
         json_int_t healthy =
             json_integer_value(json_object_get(json_object_get(health, "branches"), "healthy"));
         /* Members need not have asked the one server that has committed a further key. */
@@ -171,16 +173,6 @@ static void ask_isolated(struct trial *t)
     json_decref(health);
 }
 
-/* An election makes servers unready, but can begin and end between two looks. */
-static bool had_election(struct trial *t)
-{
-    struct cluster_status status;
-    const uint64_t previous = t->term;
-    cluster_status(t->sim->servers[0].cluster, &status);
-    t->term = status.term;
-    return t->term != previous;
-}
-
 /* While there is a quorum, promise/health.c requires that a member that is cut off is named. */
 static void compare_branches(struct trial *t)
 {
@@ -188,7 +180,7 @@ static void compare_branches(struct trial *t)
     if (!in_outage(t) || chosen(t, WITH_PATH))
         EACH (i, all_servers(t))
             facts.serving |= t->sim->servers[i].ready ? 1U << i : 0;
-    facts.sound = facts.serving == all_servers(t) && !had_election(t);
+    facts.sound = facts.serving == all_servers(t);
     for (unsigned i = 0; i < t->site_count; i++)
         facts.routers[i] =
             (struct router_facts){.host = &t->sites[i].host,

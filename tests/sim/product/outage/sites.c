@@ -34,14 +34,12 @@ void sites_add(struct trial *t)
                    SIM_GROUP, chosen(t, WITH_BOTH) ? draw(t, 2) == 0 : chosen(t, WITH_GIKEV2));
     c->group = identity_from_number(sim_group_number);
     c->datapath.backend = t->xfrm ? GM_BACKEND_XFRM : GM_BACKEND_USER;
-    c->datapath.time_attribute = SAT_ATTR_REPLAY_DEFAULT;
     if (secret_set(&c->psk, bytes_of_text(SITE_SECRET)) != E_OK)
         abort();
     c->server_count = t->sim->server_count;
     for (size_t i = 0, first = draw(t, c->server_count); i < c->server_count; i++)
         c->servers[i] = (struct endpoint){t->sim->servers[(first + i) % c->server_count].addr, GDOI_PORT};
-    if (t->sim->probes)
-        probes_attach(&site->host, PROBES_IPV4, site->index, 0);
+    probes_attach(&site->host, PROBES_IPV4, site->index, 0);
     host_start(&site->host, (struct bytes){0});
 }
 

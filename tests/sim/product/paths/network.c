@@ -1,4 +1,4 @@
-/* network.c - the routers, the WAN between them, and the operator's requests. All timers have their defaults. */
+/* network.c - the routers, the WAN between them, and the operator's requests. */
 #include "tests/sim/product/paths/network.h"
 
 #include <stdlib.h>
@@ -9,6 +9,7 @@
 #define SECRET "the pre-shared key of all simulated branches"
 
 enum { FIRST_ADDRESS = 101 }; /* No router's identity is a prefix of another's. */
+enum { SHORT_TEK_S = 3600 };
 
 /* ---- key servers ---- */
 
@@ -49,10 +50,13 @@ void network_deploy(struct network *n)
     EACH (family, n->families)
         json_array_append_new(acl, json_pack("{s:s, s:s}", "src", all_lans[family], "dst", all_lans[family]));
     servers_deploy(n->sim, SERVERS);
+    const struct group_config config = settings_group(SHORT_TEK_S);
+    json_t *group = settings_json(&config);
+    json_object_update_new(group, json_pack("{s:i, s:s, s:o}", "identity", (int)sim_group_number, "protocol",
+                                            n->protocol, "policy", acl));
     network_request(n, "PATCH", "/v1/policy",
-                    json_pack("{s:{s:{s:s}}, s:{s:{s:i, s:s, s:s, s:o}}}", "psk", "10.1.30.0/24", "secret",
-                              SECRET, "groups", SIM_GROUP, "identity", (int)sim_group_number,
-                              "server_address", "10.1.11.2", "protocol", n->protocol, "policy", acl));
+                    json_pack("{s:{s:{s:s}}, s:{s:o}}", "psk", "10.1.30.0/24", "secret", SECRET, "groups",
+                              SIM_GROUP, group));
     advance(n, 5 * SECOND_MS);
 }
 

@@ -387,7 +387,7 @@ static void mixed_intervals(struct network *n)
     routine(n, HOUR_MS);
 }
 
-/* The keys outlast a short outage, but not a long one. */
+/* Keys with a shortened lifetime outlast a short outage, but not a long one. */
 static void server_outage(struct network *n)
 {
     bool crashes = CHOOSE(n, "servers_cut_off", "servers_down") == 1;
@@ -505,7 +505,7 @@ static void run_seed(struct sim *sim, const char *only)
     n->only = only;
     const struct scenario *scenario = choose_scenario(n);
     n->families = 1 + CHOOSE(n, "ipv4", "ipv6", "dual_stack");
-    n->protocol = protocols[choose(n, protocols, ARRAY_LEN(protocols))];
+    n->protocol = protocols[choose(n, protocols, settings_are(SETTINGS_VARIED) ? ARRAY_LEN(protocols) : 1)];
     network_deploy(n);
     paths_oracle_start(n);
     scenario->play(n);

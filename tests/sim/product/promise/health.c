@@ -52,7 +52,7 @@ static struct group_reset {
 } resets[RESET_GROUPS_MAX];
 
 static uint64_t serving_ms[SIM_SERVER_MAX], sound_ms, looked_ms, asked_ms, asked_digest;
-static unsigned asked_server;
+static unsigned asked_server, readiness_changes;
 static bool short_interval, cluster_troubled;
 
 struct look {
@@ -66,7 +66,8 @@ struct look {
 
 uint32_t health_interval_s(const struct sim *sim)
 {
-    return short_interval || sim->seed % 4 == 0 ? HEALTH_SHORT_INTERVAL_S : REPORT_INTERVAL_S;
+    const bool is_drawn = !settings_are(SETTINGS_SHIPPED) && sim->seed % 2 == 0;
+    return short_interval || is_drawn ? HEALTH_SHORT_INTERVAL_S : REPORT_INTERVAL_S;
 }
 
 void health_use_short_interval(void)
@@ -76,7 +77,7 @@ void health_use_short_interval(void)
 
 bool health_wants_scenario(const struct sim *sim)
 {
-    return sim->seed % 12 == 0;
+    return !settings_are(SETTINGS_SHIPPED) && sim->seed % 6 == 0;
 }
 
 static uint64_t silence_ms(uint32_t interval_s)
@@ -562,8 +563,11 @@ void health_look(struct sim *sim, const struct health_facts *facts)
     struct look l = {.sim = sim, .facts = facts};
     for (unsigned i = 0; i < SIM_SERVER_MAX; i++)
         track(&l, &serving_ms[i], (facts->serving >> i & 1) != 0);
-    cluster_troubled |= sound_ms != 0 && !facts->sound;
-    track(&l, &sound_ms, facts->sound);
+    /* An election or a join can begin and end between two looks. */
+    const bool sound = facts->sound && readiness_changes == sim->readiness_changes;
+    readiness_changes = sim->readiness_changes;
+    cluster_troubled |= sound_ms != 0 && !sound;
+    track(&l, &sound_ms, sound);
     l.server = facts->serving != 0 ? &sim->servers[__builtin_ctz(facts->serving)] : NULL;
     for (int i = 0; i < facts->router_count; i++)
         watch_contacts(&l, i);

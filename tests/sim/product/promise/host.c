@@ -185,19 +185,13 @@ void host_step(struct host *h, struct agent_event event)
 void host_configure(struct host *h, struct endpoint local, const char *group, bool gikev2)
 {
     struct gm_config *c = &h->config;
-    *c = (struct gm_config){.local = local,
-                            .datapath.backend = GM_BACKEND_USER,
-                            .report_interval_s = health_interval_s(h->sim),
-                            .gikev2 = gikev2,
-                            .reregister_before_s = 60,
-                            .retry_first_s = 2,
-                            .retry_max_s = 60,
-                            .request_timeout_s = 10,
-                            .retransmit_ms = 500};
+    *c = *settings_agent();
+    c->local = local;
+    c->report_interval_s = health_interval_s(h->sim);
+    c->gikev2 = gikev2;
     snprintf(c->group_name, sizeof(c->group_name), "%s", group);
-    if (ike_policy_add(&c->ike, "aes128-sha256-ecp256") != E_OK)
-        abort();
-    c->ike.lifetime_s = IKE_LIFETIME_CONFIG_S;
+    if (c->report_interval_s != REPORT_INTERVAL_S)
+        settings_note("report_interval_s", "short");
 }
 
 void host_start(struct host *h, struct bytes state_file)

@@ -38,7 +38,6 @@ struct promise_options {
     const char *only;              /* the action or scenario of every run; NULL: random ones */
     void (*reseed)(uint64_t seed); /* seeds OpenSSL's random numbers */
     enum sim_plant plant;
-    bool probes;
 };
 
 struct rest_call {
@@ -58,6 +57,7 @@ struct rest_call {
 struct sim_promise {
     const char *option;                     /* of the command line */
     const struct op_def *const *operations; /* by enum rest_row */
+    bool needs_renewals;                    /* See settings_begin. */
     void (*run)(struct sim *sim, const char *only);
     void (*applied)(struct sim_server *server, const struct command *command,
                     const struct apply_result *result);
@@ -128,7 +128,7 @@ const char *rest_route_name(enum rest_row row);
 bool rest_route_writes(enum rest_row row);
 
 /* ---- host.c ---- */
-/* Sets the timers to the defaults of gm-agent.conf. */
+/* Gives the host the settings of an enrolled agent. */
 void host_configure(struct host *host, struct endpoint local, const char *group, bool gikev2);
 void host_start(struct host *host, struct bytes state_file); /* which may be empty */
 void host_stop(struct host *host);

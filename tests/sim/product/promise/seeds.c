@@ -53,7 +53,6 @@ static void run(const struct sim_promise *promise, const struct promise_options 
     sim->random = seed * 0x2545f4914f6cdd1dU + 1;
     sim->trace = options->trace;
     sim->plant = options->plant;
-    sim->probes = options->probes;
     sim->promise = promise;
     sim->serve_s = MINORITY_SERVE_DEFAULT;
     sim->now_ms = 1000;
@@ -70,6 +69,7 @@ static int run_in_child(const struct sim_promise *promise, const struct promise_
                         uint64_t seed)
 {
     int status = 0;
+    settings_begin(seed, promise->needs_renewals);
     options->reseed(seed);
     fflush(stdout);
     pid_t pid = fork();
@@ -132,8 +132,7 @@ bool promise_seeds(const struct sim_promise *promise, const struct promise_optio
         failures += run_in_child(promise, options, seed) != 0;
     print_summary(seeds, failures);
     if (failures > 0 && seeds > 1)
-        printf("To repeat a seed: tests/sim/run %s%s%s%s --seed N --trace\n", promise->option,
-               options->probes ? " --probes" : "", options->only != NULL ? " --only " : "",
-               options->only != NULL ? options->only : "");
+        printf("To repeat a seed: tests/sim/run %s%s%s --seed N --trace\n", promise->option,
+               options->only != NULL ? " --only " : "", options->only != NULL ? options->only : "");
     return failures == 0;
 }

@@ -10,7 +10,6 @@ void servers_deploy(struct sim *sim, unsigned count)
     for (unsigned i = 0; i < count; i++) {
         server_init(sim, (int)i);
         sim->servers[i].wall_shift = 0;
-        sim->servers[i].config.ike.lifetime_s = IKE_LIFETIME_CONFIG_S;
     }
     link_init(sim);
     SIM_CHECK(sim, "formation", server_boot(first), "the first server does not start");

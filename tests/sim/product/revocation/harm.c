@@ -102,7 +102,7 @@ static bool can_be_steady(const struct party *p)
     const struct world *w = p->world;
     /* In-band rekeys need an IKE SA, which ends with the server's certificate. */
     if (w->servers_expired && p->credential.secret == 0 && p->host.config.gikev2 &&
-        json_object_get(w->group_settings[p->group], "rekey") == NULL)
+        !w->is_multicast[p->group])
         return false;
     return p->host.running && p->standing == AUTHORIZED && party_is_online(p) && !p->isolated &&
            !p->straddles && party_has_group_number(p) &&

@@ -147,8 +147,7 @@ static void configure(struct party *p)
     struct endpoint local = {addr_v4(10, 1, 30, (uint8_t)(1 + p->index)), (uint16_t)(FIRST_PORT + p->index)};
     err_t err = E_OK;
     p->host = (struct host){.sim = p->world->sim, .ops = &party_ops, .context = p};
-    if (p->world->sim->probes)
-        probes_attach(&p->host, PROBES_IPV4, (unsigned)p->index, 0);
+    probes_attach(&p->host, PROBES_IPV4, (unsigned)p->index, 0);
     host_configure(&p->host, local, group_name(p->group),
                    strcmp(protocol, "both") == 0 ? draw(p->world, 2) == 0 : strcmp(protocol, "gikev2") == 0);
     /* A certificate that has only a name works from any address. */

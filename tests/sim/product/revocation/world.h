@@ -121,6 +121,7 @@ struct world {
 
     /* What the operators know: */
     json_t *group_settings[GROUPS]; /* those that do not affect access */
+    bool is_multicast[GROUPS];
     struct secret secrets[KNOWN_SECRET_MAX];
     unsigned secret_count;
     struct model_policy revisions[KNOWN_REVISION_MAX];
