@@ -101,10 +101,11 @@ foreach(first 3001 3011)
 endforeach()
 sim_test(sim_product_sanitized_operator sim --operator --seeds 3001..3015)
 sim_test(sim_product_sanitized_operator_3016 sim --operator --seeds 3016..3030)
-foreach(plant I1 I2 I3 I4 I5 I6 I7 linearizability minority bound schedule primary pseudotime shared-key level
+foreach(plant I1 I2 I3 I4 I5 I6 I7 linearizability minority schedule primary pseudotime shared-key level
         newest early gone ids returns same-kek once kept restart twice part fixed-timeout resend early-vote same-file)
     sim_test(sim_product_finds_${plant} sim_fast --plant ${plant})
 endforeach()
+sim_test(sim_product_finds_bound sim_fast --plant bound --settings varied)
 
 # The promise "Revoked means out". It also fails if a write operation of the REST API is not covered.
 sim_test(sim_product_revocation sim_fast --revocation --seeds 1..50)

@@ -47,7 +47,7 @@ static const struct {
     /* Who was put out does not register; the others leave its KEK, each is called until it came, and the old keys are deleted. */
     [PLANT_RETURNS] = {"returns", "out", BY_OPERATOR},
     [PLANT_SAME_KEK] = {"same-kek", "out", BY_OPERATOR},
-    [PLANT_ONCE] = {"once", "out", BY_OPERATOR},
+    [PLANT_ONCE] = {"once", "traffic", BY_OPERATOR},
     [PLANT_KEPT] = {"kept", "out", BY_OPERATOR},
     /* No start changes policy. An act is one revision, however often it is sent, and all of it comes true. */
     [PLANT_RESTART] = {"restart", "policy", BY_OPERATOR},

@@ -86,7 +86,7 @@ void plant_state(struct sim_server *s, const struct command *command)
         state->groups[state->group_count - 1]->record.config.tek_lifetime_s++;
 }
 
-/* once: a new beginning calls each member once. */
+/* once: a group reset notifies each member only once, and every other member loses that datagram. */
 bool plant_drops(const struct sim_server *s, int to, struct bytes datagram)
 {
     const struct sim *sim = s->sim;
@@ -95,7 +95,7 @@ bool plant_drops(const struct sim_server *s, int to, struct bytes datagram)
     uint64_t hash = sim_hash(datagram.data, datagram.len, 1);
     for (size_t i = 0; i < sim->push_count; i++)
         if (sim->pushes[i].hash == hash && sim->pushes[i].calls)
-            return sim->pushes[i].sent[to - SIM_SERVER_MAX] > 0;
+            return to % 2 == 0 || sim->pushes[i].sent[to - SIM_SERVER_MAX] > 0;
     return false;
 }
 
