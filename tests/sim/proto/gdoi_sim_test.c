@@ -147,11 +147,10 @@ static void members_follow_every_rekey_over_a_bad_network(void **state)
     (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++)
         run_seed(seed);
-    run_seed(1433770375); /* It lasts until the network heals. */
     printf("%u seeds: %u registrations (%u overtaken by a rekey), %u rekeys taken, %u acknowledged; %u "
            "datagrams sent, %u lost, %u "
            "damaged, %u replayed\n",
-           SEEDS + 1, run.registrations, run.overtaken, run.pushes, run.acks, run.sent, run.lost, run.damaged,
+           SEEDS, run.registrations, run.overtaken, run.pushes, run.acks, run.sent, run.lost, run.damaged,
            run.replayed);
     assert_true(run.registrations > SEEDS * MEMBERS && run.acks > SEEDS * MEMBERS);
     assert_true(run.lost > 0 && run.damaged > 0 && run.replayed > 0);

@@ -100,6 +100,7 @@ static void put_registration(struct store_txn *txn, struct member_record member,
                                                       .left_ms = FIXTURE_NOW_MS - 1000,
                                                       .path = member.path,
                                                       .proof = member.proof,
+                                                      .key = member.key,
                                                       .addr = member.endpoint.addr,
                                                       .identity = member.identity}};
     snprintf(absence.backend, sizeof(absence.backend), "%s", fate->reports ? "xfrm" : "");
@@ -449,18 +450,21 @@ static void pages_follow_the_requested_order(void **state)
 /* This test and the next two run last, because they add routers. */
 static void only_a_new_router_supersedes_an_absent_one_at_its_address(void **state)
 {
-    for (unsigned has_returned = 0; has_returned <= 1; has_returned++) {
+    enum { NEW, RETURNED, IN_ADDRESS_POOL };
+    for (unsigned successor = NEW; successor <= IN_ADDRESS_POOL; successor++) {
         struct member_record member = fixture_member(G1, "10.1.13.200", 0x0a);
+        member.proof = PROOF_PSK;
+        member.key = (struct key_ref){.known = true, .bits = successor == IN_ADDRESS_POOL ? 24 : 32};
         struct store_txn *txn;
         assert_ok(store_begin_write(((struct fixture *)*state)->store, &txn));
         member.identity = subject_of(998);
         put_registration(txn, member, &(struct fate){.is_absent = true, .silent_s = 2 * 86400}, 0);
         member.identity = subject_of(999);
-        member.has_returned = has_returned;
+        member.has_returned = successor == RETURNED;
         put_registration(txn, member, &fates[0], 0);
         assert_ok(store_commit(txn));
         struct answer a = get(*state, "/v1/branches/CN=r998");
-        assert_int_equal(a.status, has_returned ? 200 : 404);
+        assert_int_equal(a.status, successor == NEW ? 404 : 200);
         answer_close(&a);
     }
 }
@@ -556,6 +560,43 @@ static void a_bad_parameter_is_named(void **state)
     }
 }
 
+/* This test adds routers, so it runs last. */
+static void an_enrolled_router_is_not_expected_in_a_group_that_it_has_lost(void **state)
+{
+    uint8_t row[BRANCH_ROW_MAX];
+    struct store_txn *txn;
+    const struct member_record member = fixture_member(G1, "10.1.15.1", 0x0a);
+    struct model model = {&fates[0], ENROLLED, .address = "10.1.15.1"};
+    assert_ok(store_begin_write(((struct fixture *)*state)->store, &txn));
+
+    /* This one was evicted from G2, and is still a member of G1. */
+    put_inventory(txn, &model, &member.identity);
+    put_registration(txn, member, &fates[0], 0);
+    struct writer w = writer_over(row, sizeof(row));
+    level_record_encode(&w, CLUSTER_LEVEL);
+    fixture_put(txn, TABLE_META, level_row_key(), &w);
+    w = writer_over(row, sizeof(row));
+    departure_record_encode(&w, &(struct departure_record){G2, "G2", member.identity, member.endpoint.addr,
+                                                           member.first_ms, member.last_ms,
+                                                           .left_ms = FIXTURE_NOW_MS});
+    fixture_put(txn, TABLE_DEPARTURE, audit_row_key(1), &w);
+
+    /* This one enrolled for G1, and was then provisioned for G2 alone. */
+    const struct identity moved = fixture_member(G2, "10.1.15.2", 0x0a).identity;
+    snprintf(model.address, sizeof(model.address), "10.1.15.2");
+    put_inventory(txn, &model, &moved);
+    w = writer_over(row, sizeof(row));
+    branch_record_encode(&w, &(struct branch_record){moved, BRANCH_ENROLMENT, .modified_ms = 1,
+                                                     .group_count = 1, .groups = {G2}});
+    fixture_put(txn, TABLE_BRANCH, branch_row_key(&moved), &w);
+    assert_ok(store_commit(txn));
+
+    struct answer a = get(*state, "/v1/branches?q=10.1.15.&sort=identity");
+    assert_at_text(&a, "branches.0.health.state", "healthy");
+    assert_at_text(&a, "branches.1.health.cause", "never-connected");
+    answer_close(&a);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -568,6 +609,7 @@ int main(void)
         cmocka_unit_test(only_a_new_router_supersedes_an_absent_one_at_its_address),
         cmocka_unit_test(a_provisioned_branch_names_its_successor),
         cmocka_unit_test(later_pages_share_a_survey_until_it_is_outdated),
+        cmocka_unit_test(an_enrolled_router_is_not_expected_in_a_group_that_it_has_lost),
     };
     return cmocka_run_group_tests(tests, setup_routers, teardown_routers);
 }

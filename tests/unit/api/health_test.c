@@ -479,6 +479,41 @@ static void a_new_group_fails_only_if_its_keys_are_late(void **state)
     }
 }
 
+/* After a reboot without a quorum, the server cannot tell how old the report is. */
+static void a_server_with_doubtful_state_calls_no_member_healthy(void **state)
+{
+    (void)state;
+    const struct api_options options = {.health = read_own, .peers = read_cluster, .now_ms = now_ms};
+    static const struct member_record member;
+    const struct member_status told = {
+        .interval_s = 240, .heard_ms = now_ms(NULL), .datapath = REPORT_DATAPATH_WORKS};
+    struct health_verdict verdict;
+    own.state_in_doubt = true;
+    struct health *health = health_open(&options, NULL);
+    health_judge_member(health, &(struct health_terms){0},
+                        &(struct health_evidence){.member = &member, .report = &told}, &verdict);
+    health_free(health);
+    assert_int_equal(verdict.state, HEALTH_UNKNOWN);
+}
+
+/* A G-IKEv2 registration is committed even if it brings no sender ID. */
+static void a_registration_does_not_end_a_lack_of_sender_ids(void **state)
+{
+    (void)state;
+    const struct api_options options = {
+        .health = read_own, .peers = read_cluster, .observations = read_observations, .now_ms = now_ms};
+    const struct member_record member = {.endpoint.addr = addr_v4(10, 1, 13, 2), .last_ms = now_ms(NULL)};
+    const struct member_status told = {.interval_s = 240, .heard_ms = now_ms(NULL) - 9000};
+    struct health_verdict verdict;
+    observed.count = 1;
+    observed.list[0] = (struct observation){.kind = OBSERVED_NO_CAPACITY, .address = member.endpoint.addr};
+    struct health *health = health_open(&options, NULL);
+    health_judge_member(health, &(struct health_terms){0},
+                        &(struct health_evidence){.member = &member, .report = &told}, &verdict);
+    health_free(health);
+    assert_int_equal(verdict.cause, CAUSE_NO_CAPACITY);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -498,6 +533,8 @@ int main(void)
         cmocka_unit_test(only_reachable_voters_count_as_redundancy),
         cmocka_unit_test_setup(a_renewal_that_most_members_miss_does_not_postpone_the_stop, all_well),
         cmocka_unit_test_setup(a_new_group_fails_only_if_its_keys_are_late, all_well),
+        cmocka_unit_test_setup(a_server_with_doubtful_state_calls_no_member_healthy, all_well),
+        cmocka_unit_test_setup(a_registration_does_not_end_a_lack_of_sender_ids, all_well),
     };
     return cmocka_run_group_tests(tests, NULL, free_report);
 }

@@ -144,6 +144,11 @@ static void a_key_that_was_deleted_there_rests(void **state)
     assert_ok(take(ks, NULL, &push, &taken));
     assert_int_equal(taken.command.u.keys_taken.gone[0], SPI);
     assert_in_range(tek_follow_expire_ms(group_of(ks, 1)) - ks->now_ms, 89000, 151000);
+    struct group_policy *next = told(ks, 1); /* A later rekey must not revive it. */
+    next->teks[0] = told_tek(SPI + 1, 1);
+    assert_ok(take(ks, next, &(struct push_received){0}, &taken));
+    const struct timeline timeline = timeline_at(group_of(ks, 1), ks->now_ms);
+    assert_true(timeline_find(&timeline, SPI)->delete_early);
 }
 
 static void there_is_room_for_the_latest(void **state)

@@ -130,6 +130,24 @@ static void the_paths_in_the_options_need_not_outlive_the_call(void **state)
     assert_ok(cluster_web_certificate(ks->cluster, "DNS:localhost", &web));
 }
 
+/* A server that hears a leader ends its minority service, and is ready once it reaches that leader's commit index. */
+static void a_claim_to_lead_needs_a_current_commit_index_and_ends_with_its_connection(void **state)
+{
+    struct lab *lab = *state;
+    lab_form_cluster(lab);
+    wait_for_priorities(lab);
+    wait_until(lab, leader_of(lab) == &lab->ks[0] && has_heard_a_leader(&lab->ks[1]));
+    struct cluster *leader = lab->ks[0].cluster;
+    const struct peer *peer = peers_find(lab->ks[1].cluster, cluster_node_id(leader));
+    const uint64_t term_start_index = leader->term_start_index;
+    leader->term_start_index = raft_node_commit(leader->raft) + 1;
+    assert_false(node_is_established_leader(leader));
+    leader->term_start_index = term_start_index;
+    ks_isolate(&lab->ks[0]);
+    wait_until(lab, !peer->connected);
+    assert_false(peer->leads);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -139,6 +157,7 @@ int main(int argc, char **argv)
         LAB_TEST(with_a_rebuilt_store_there_is_no_minority_service),
         LAB_TEST(a_server_that_has_just_joined_has_no_state_to_serve),
         LAB_TEST(the_paths_in_the_options_need_not_outlive_the_call),
+        LAB_TEST(a_claim_to_lead_needs_a_current_commit_index_and_ends_with_its_connection),
     };
     return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }

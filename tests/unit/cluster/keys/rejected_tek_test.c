@@ -2,8 +2,10 @@
  * rekey that deletes it comes later, and no registration in between may deliver it. */
 #include "cluster/keys/inband.h"
 #include "cluster/keys/key_download.h"
+#include "cluster/keys/outage.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/tek_limit.h"
+#include "cluster/keys/tek_runway.h"
 #include "cluster/state/ks_claim.h"
 #include "proto/wire/vendor_id.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
@@ -168,9 +170,11 @@ static void a_deleted_tek_is_not_inherited_after_another_registration(void **sta
         assert_in_range(report_ms, 60000, 90000);
         assert_true(replacement_finds_inherited_tek(group(ks), member, &status, ks->now_ms + report_ms));
 
-        const struct member_record newcomer = {
+        struct member_record newcomer = {
             .first_ms = ks->now_ms, .last_ms = ks->now_ms, .seq_base = member->seq_base};
         assert_true(replacement_finds_inherited_tek(group(ks), &newcomer, &status, ks->now_ms));
+        newcomer.has_returned = true; /* It had been dropped for its silence. */
+        assert_false(replacement_finds_inherited_tek(group(ks), &newcomer, &status, ks->now_ms + 60000));
     }
 }
 
@@ -208,7 +212,11 @@ static void a_long_activation_delay_does_not_postpone_a_deletion(void **state)
     finish_acked_push(ks);
     assert_non_null(timeline_record(&group(ks)->record, exposed_spi));
     assert_ok(request_keys(ks, REQUEST_REPLACE));
-    ks->now_ms += 21000;
+    struct rekey_due due;
+    const uint64_t request_ms = ks->now_ms;
+    ks->now_ms = request_ms + 55000; /* An imminent replacement carries the deletion instead. */
+    assert_false(is_rekey_due(ks, &due));
+    ks->now_ms = request_ms + 21000;
     assert_int_equal(commit_due_rekey(ks).rekey.kind, REKEY_DELETE);
     assert_null(timeline_record(&group(ks)->record, exposed_spi));
 }
@@ -222,6 +230,7 @@ static void a_retired_gcm_key_needs_a_quorum_only_while_routers_send_with_it(voi
     const uint64_t expire_ms = tek_end_ms(&group(ks)->record.teks[0]);
     config.suite = (struct esp_suite){ESP_AES_CBC, 256, AUTH_HMAC_SHA256};
     config.sid_bits = 0;
+    config.runway = 1;
     ks->now_ms += 60000;
     assert_ok(set_group(ks, &config));
     const uint64_t activate_ms = commit_due_rekey(ks).activate_ms;
@@ -237,6 +246,16 @@ static void a_retired_gcm_key_needs_a_quorum_only_while_routers_send_with_it(voi
             group_policy_close(&policy);
         }
     }
+
+    /* Members still send with the AES-GCM key, but no longer will when they fetch the runway. */
+    struct command runway;
+    assert_ok(tek_runway_refill(&ks->state, 1, &ks->wrap, &ks->rng, ks->now_ms, &runway));
+    ks->state.groups[0]->limited_members = 0;
+    assert_ok(apply(ks, &runway));
+    const struct timeline timeline = timeline_at(group(ks), ks->now_ms);
+    assert_true(key_download_needs_quorum(&config, &timeline));
+    const struct outage_facts facts = {&group(ks)->record, &group(ks)->keys, .serve_until_ms = NEVER};
+    assert_int_equal(outage_traffic_stop_ms(&facts, ks->now_ms), tek_runway_end_ms(facts.record, 1));
 }
 
 int main(void)

@@ -77,12 +77,34 @@ static void a_rekey_with_a_kek_is_retransmitted(void **state)
     assert_false(is_urgent(ks));
 }
 
+/* A member that registered would receive both waiting TEKs, and send with the first before the others have it. */
+static void during_a_reset_a_second_waiting_tek_is_held_back_unless_upstream_needs_it(void **state)
+{
+    struct ks *ks = *state;
+    struct tek_record teks[3];
+    struct rekey_due due;
+    share_first_tek(ks, teks);
+    assert_ok(import_teks(ks, teks, 2));
+    commit_due_rekey(ks);
+    finish_acked_push(ks);
+    assert_ok(request_keys(ks, REQUEST_RESET));
+    assert_true(commit_due_rekey(ks).is_reset);
+    assert_ok(import_teks(ks, teks, 3));
+    upstream_of(ks)->taken_use_ms[2] = ks->now_ms + 3600000;
+    assert_false(is_rekey_due(ks, &due));
+    upstream_of(ks)->taken_use_ms[2] = ks->now_ms + 30000;
+    assert_int_equal(commit_due_rekey(ks).rekey.tek.spi, FIRST_SPI + 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_withdrawn_tek_is_not_retransmitted, follow_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(a_live_upstream_tek_is_retransmitted, follow_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(a_rekey_with_a_kek_is_retransmitted, follow_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(
+            during_a_reset_a_second_waiting_tek_is_held_back_unless_upstream_needs_it, follow_setup,
+            ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

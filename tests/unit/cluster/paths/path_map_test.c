@@ -166,6 +166,25 @@ static void a_restart_keeps_the_site_and_a_downgrade_clears_it(void **state)
     }
 }
 
+/* A member that cannot probe is no witness, so the silent site was not woken during that time. */
+static void the_time_to_answer_restarts_when_the_witness_changes(void **state)
+{
+    (void)state;
+    const struct path_plan plan = {.count = 1, .peers[0].address = site_on(2, 0).addresses[0]};
+    struct member_report report = {.has_site = true, .site = site_on(1, 0), .paths.count = 1};
+    struct path_observation *seen = &report.paths.observations[0];
+    struct member_status stored = {.site = report.site};
+    *seen =
+        (struct path_observation){site_address_lan(&plan.peers[0].address), .reception = RECEPTION_SILENT};
+    for (uint32_t step = 0; step < 3; step++) {
+        struct member_status status = {.heard_ms = 1000ULL * (START_S + step)};
+        seen->sending = step != 0;
+        path_plan_record(&plan, &report, &stored, &status);
+        assert_int_equal(status.paths.history[0].fault_s, START_S + (step != 0));
+        stored = status;
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -173,6 +192,7 @@ int main(void)
         cmocka_unit_test_setup(one_member_cannot_fail_another_site, seeded_setup),
         cmocka_unit_test_setup(shared_lans_are_recognized, seeded_setup),
         cmocka_unit_test_setup(a_restart_keeps_the_site_and_a_downgrade_clears_it, seeded_setup),
+        cmocka_unit_test_setup(the_time_to_answer_restarts_when_the_witness_changes, seeded_setup),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

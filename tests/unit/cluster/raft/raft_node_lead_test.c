@@ -274,6 +274,17 @@ static void two_of_three_elect_a_leader_from_any_stored_state(void **state)
     }
 }
 
+static void a_resumed_leader_does_not_count_replies_from_before_its_suspension(void **state)
+{
+    struct trio *t = *state;
+    make_leader(t, 0);
+    wake(t, 0);
+    t->cut[0] = true;
+    t->now_ms += 10000;
+    wake(t, 0);
+    assert_false(raft_node_is_leader(t->nodes[0]));
+}
+
 int main(void)
 {
 #define TRIO(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
@@ -290,6 +301,7 @@ int main(void)
         TRIO(one_that_has_not_heard_of_its_vote_gives_it),
         TRIO(a_new_leader_changes_no_membership_before_it_has_committed_in_its_term),
         TRIO(two_of_three_elect_a_leader_from_any_stored_state),
+        TRIO(a_resumed_leader_does_not_count_replies_from_before_its_suspension),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -250,6 +250,25 @@ static void only_an_agent_that_has_moved_leaves_no_absence(void **state)
     }
 }
 
+/* In an address pool, a new name may be another router that has taken over the lease of a dead one. */
+static void a_named_router_whose_pool_address_is_taken_leaves_an_absence(void **state)
+{
+    ks = *state;
+    assert_ok(ks_raise_level(ks, ABSENCES_LEVEL));
+    struct command key = {.type = CMD_PSK_SET};
+    assert_ok(ks_psk_seal(&ks->state, &ks->wrap, &ks->rng, &(struct prefix){addr_v4(10, 2, 0, 0), 16},
+                          bytes_of_text("all"), &key.u.psk_set.psk));
+    snprintf(key.u.psk_set.psk.names, sizeof(key.u.psk_set.psk.names), "*.net");
+    assert_ok(apply(ks, &key));
+    struct cmd_member_admitted c = admission_of(1, 0, 848, PEER_LEVEL);
+    for (int name = 'a'; name <= 'b'; name++) {
+        c.registered.identity = (struct identity){ID_FQDN, 5, {(uint8_t)name, '.', 'n', 'e', 't'}};
+        assert_ok(apply(ks, &(struct command){.type = CMD_MEMBER_ADMITTED, .u.member_admitted = c}));
+    }
+    assert_int_equal(group_of(ks, 1)->members.count, 1);
+    assert_int_equal(group_of(ks, 1)->absent.count, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -257,6 +276,8 @@ int main(void)
                                         ks_teardown),
         cmocka_unit_test_setup_teardown(only_an_agent_that_has_moved_leaves_no_absence, keys_setup,
                                         ks_teardown),
+        cmocka_unit_test_setup_teardown(a_named_router_whose_pool_address_is_taken_leaves_an_absence,
+                                        keys_setup, ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

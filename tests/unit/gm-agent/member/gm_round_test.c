@@ -72,6 +72,7 @@ static void a_server_that_sends_a_liveness_hint_is_retried_in_the_same_round(voi
     (void)state;
     struct world *w = world_trying_second_server(2);
     w->ks[0].dead = false;
+    gm_servers_note_hint(&w->agent.servers, 2); /* Another server's hint does not use up the retry. */
     hint_from_first_server(w);
     world_run(w, 10000);
     assert_int_equal(w->ks[0].registered, 2);

@@ -305,6 +305,24 @@ static void an_unknown_key_adds_to_the_back_off_only_if_it_advances_a_query(UNUS
     }
 }
 
+/* Its server has recorded the registration, and would otherwise count it as a success. */
+static void a_member_reports_to_a_superseded_restore_that_it_rejects_it(void **state)
+{
+    (void)state;
+    static struct group_policy earlier;
+    struct world *w = world_open(23, 2);
+    earlier = w->policy;
+    earlier.lineage =
+        (struct lineage){.id = {2}, .since_ms = 1, .predecessors = {{1}}, .predecessor_count = 1};
+    w->policy.lineage =
+        (struct lineage){.id = {3}, .since_ms = 2, .predecessors = {{1}}, .predecessor_count = 1};
+    restart(w);
+    w->ks[0].old_policy = &earlier;
+    restart(w);
+    assert_non_null(strstr(w->ks[0].report.why, "superseded"));
+    world_close(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -318,6 +336,7 @@ int main(void)
         cmocka_unit_test(each_newer_successor_is_logged_once),
         cmocka_unit_test(queries_are_hourly_and_unknown_keys_advance_them_with_a_back_off),
         cmocka_unit_test(an_unknown_key_adds_to_the_back_off_only_if_it_advances_a_query),
+        cmocka_unit_test(a_member_reports_to_a_superseded_restore_that_it_rejects_it),
     };
     world_trace();
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -2,6 +2,7 @@
  * each reachable agent must accept the TEK that each other one sends with. */
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/schedule.h"
+#include "proto/group/rekey_bundle.h"
 #include "proto/ike/informational.h"
 #include "tests/unit/server/group/network.h"
 
@@ -386,6 +387,72 @@ static void an_eviction_after_a_power_cut_meets_its_deadline_with_a_router(void 
     }
 }
 
+static struct network *gikev2_network_new(struct endpoint rekey_group)
+{
+    struct network *n = network_new(CLUSTER_LEVEL);
+    n->rig->groups[0].protocol = GROUP_PROTOCOL_BOTH;
+    n->rig->groups[0].rekey_group = rekey_group;
+    rig_reload(n->rig);
+    rig_pass(n->rig, DEADLINE_MS);
+    for (size_t i = 0; i < AGENTS; i++)
+        n->sites[i].config.gikev2 = true;
+    return n;
+}
+
+/* A member whose server is dead must fail over within the activation delay, even if a hint is lost. */
+static void the_rekey_that_ends_multicast_brings_repeated_liveness_hints(void **state)
+{
+    (void)state;
+    static uint8_t buffer[ISAKMP_MESSAGE_MAX];
+    struct bytes datagram;
+    struct network *n =
+        network_start(gikev2_network_new((struct endpoint){addr_v4(239, 1, 1, 1), GDOI_PORT}));
+    struct group_config config = rig_g1(n->rig)->record.config;
+    config.rekey_group = (struct endpoint){0};
+    rig_set_g1(n->rig, &config);
+    rig_pass(n->rig, 12000);
+    unsigned hints = 0;
+    while (rig_out(n->rig, &n->sites[0].config.local, buffer, &datagram))
+        hints += bytes_equal(datagram, rekey_liveness_hint());
+    assert_in_range(hints, 3, 5);
+    network_close(n);
+}
+
+static void a_liveness_hint_shortens_the_timeout_of_a_silent_server(void **state)
+{
+    (void)state;
+    struct network *n = network_start(gikev2_network_new((struct endpoint){0}));
+    struct test_site *site = &n->sites[0];
+    run(n, FAST_MS);
+    const uint32_t attempts = site->agent.stats.attempts;
+    site->offline = true;
+    step(
+        n->rig, site,
+        (struct agent_event){AGENT_EVENT_DATAGRAM, n->rig->config.listen, .datagram = rekey_liveness_hint()});
+    run(n, FAST_MS);
+    assert_int_equal(site->agent.stats.attempts, attempts + 1);
+    network_close(n);
+}
+
+/* The server has recorded the registration, and would otherwise count it as a success. */
+static void a_gikev2_member_reports_an_offer_that_it_rejects(void **state)
+{
+    (void)state;
+    struct network *n = gikev2_network_new((struct endpoint){0});
+    struct test_site *site = &n->sites[0];
+    const struct identity id = identity_from_addr(&site->config.local.addr);
+    /* A member accepts an outdated offer if it has no other server to try. */
+    site->config.servers[site->config.server_count++] = (struct endpoint){addr_v4(10, 1, 12, 2), GDOI_PORT};
+    run(network_start(n), FAST_MS);
+    site->agent.keys.seq += 3;
+    site->wake_ms = site->agent.schedule.next_round_ms = n->rig->mono_ms;
+    for (int i = 0; strstr(ks_group_member(rig_g1(n->rig), &id)->report->why, "latest rekey") == NULL; i++) {
+        assert_true(i < FAST_MS / TICK_MS);
+        tick(n);
+    }
+    network_close(n);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -407,6 +474,9 @@ int main(void)
         cmocka_unit_test(a_member_that_is_ahead_causes_one_reset_after_a_suspected_rollback),
         cmocka_unit_test(a_reset_reaches_members_after_an_undetected_rollback),
         cmocka_unit_test(an_eviction_after_a_power_cut_meets_its_deadline_with_a_router),
+        cmocka_unit_test(the_rekey_that_ends_multicast_brings_repeated_liveness_hints),
+        cmocka_unit_test(a_liveness_hint_shortens_the_timeout_of_a_silent_server),
+        cmocka_unit_test(a_gikev2_member_reports_an_offer_that_it_rejects),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -131,6 +131,12 @@ static void who_lacks_a_key_that_is_in_use_is_told_to_register(void **state)
     assert_true(ask(rig, &m, &report).register_again);
     report.lacks_spi ^= 0x10000; /* nobody's */
     assert_false(ask(rig, &m, &report).register_again);
+    report.lacks_spi ^= 0x10000; /* A registration would omit the key once it is withdrawn. */
+    rig->state.groups[0]->keys.replacement = (struct key_replacement){.step = REPLACEMENT_DELETING,
+                                                                      .expedited = true,
+                                                                      .withdrawn = {report.lacks_spi},
+                                                                      .withdrawn_count = 1};
+    assert_false(ask(rig, &m, &report).register_again);
     member_close(&m);
     rig_free(rig);
 }
