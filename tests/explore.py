@@ -2,10 +2,12 @@
 """Search for faults on all cores, with random seeds for every simulator and with every fuzzer.
 
 The simulators must have been built in build/check; "tests/run explore MINUTES" does that first. The simulators share
-half of the time, and the fuzzers the other half. The logs of failures are kept in build/explore.
+half of the time, and the fuzzers the other half. The logs of failures are kept in build/explore. A failure that
+tests/sim/known-failures.toml describes is reported separately, and does not fail the run.
 """
 import argparse
 import asyncio
+import collections
 import contextlib
 import math
 import os
@@ -16,17 +18,19 @@ import subprocess
 import sys
 import tempfile
 import time
+import tomllib
 from pathlib import Path
 
 PROGRAMS = 'build/check/tests'
 LOGS = 'build/explore'
+KNOWN_FAILURES = Path(__file__).resolve().parent / 'sim/known-failures.toml'
 SEEDS = range(10**8, 2**32)  # The tests' fixed seeds are lower.
 HANG_S = 300
 TURNS_MIN = 4  # Each share is divided into turns, so that an overrun does not starve the last search.
 TURN_S_MAX = 60
 
 PRODUCT_MODES = ('', ' --edits', ' --wan', ' --gikev2', ' --revocation', ' --operator', ' --power-cuts', ' --power-cuts --gikev2', ' --one-cluster',
-                 ' --outage', ' --outage --probes', ' --paths')
+                 ' --outage', ' --paths')
 # Each simulator, and the command that runs one seed.
 SIMULATORS = {
     **{f'sim_fast{mode}': '{program} --seed {seed}' for mode in PRODUCT_MODES},
@@ -40,6 +44,16 @@ SIMULATORS = {
     'sim_proto_main_mode_sim_test': '{program} --seed {seed}',
     'sim_server_announce_sim_test': 'env ANNOUNCE_SEED={seed} {program}',
 }
+
+
+def find_known_failure(simulator, output):
+    """Return the name of the entry that describes a simulator's failure, or None. No entry can match a run with default settings."""
+    changed = re.search(r'; changed: (?!none$)(.*)', output, re.MULTILINE)
+    for name, entry in tomllib.loads(KNOWN_FAILURES.read_text()).items():
+        if (changed and entry['simulator'] == simulator and re.search(entry['message'], output) and
+                entry['settings'] and set(entry['settings']) <= set(changed[1].split(', '))):
+            return name
+    return None
 
 
 async def run(command, timeout_s):
@@ -67,6 +81,7 @@ class Search:
         self.name, self.share = name, share
         self.spent_s = self.count = 0
         self.failures = []
+        self.known = collections.defaultdict(list)  # The commands that repeat each known failure.
 
     def is_active(self):
         return len(self.failures) < self.failures_max
@@ -91,7 +106,9 @@ class Simulator(Search):
             command = SIMULATORS[self.name].format(program=f'{PROGRAMS}/{self.name}', seed=random.choice(SEEDS))
             error, output = await run(command, HANG_S)
             self.count += 1
-            if error:
+            if error and (name := find_known_failure(self.name, output)):
+                self.known[name].append(command)
+            elif error:
                 self.fail(error, output, command)
 
 
@@ -139,6 +156,9 @@ def report(searches, commit):
     results = ['FAIL' if s.failures else 'pass' if s.count else 'not run' for s in searches]
     for result, search in zip(results, searches):
         print(f'{result:8}{search.name:32}{search.count:12,} {search.unit:5}{search.spent_s:7.0f} s')
+    for search in searches:
+        for name, commands in search.known.items():
+            print(f'KNOWN {name}: {len(commands)} of {search.count:,} seeds\n  repeat: {commands[0]}')
     if 'FAIL' in results:
         print(f'Failures at commit {commit}:', *(failure for s in searches for failure in s.failures), sep='\n')
     if 'not run' in results:

@@ -59,6 +59,10 @@ endforeach()
 script_tests(interop ${PROJECT_BINARY_DIR}/bin)
 script_tests(long ${PROJECT_BINARY_DIR}/bin RUN_SERIAL ON COST -1)
 script_test(tsan tests/tsan.sh "" COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tsan.sh)
+if(NOT QUORATE_SANITIZE)
+    script_test(parsers tests/parsers.sh "" BACKGROUND COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/parsers.sh)
+    set_tests_properties(tests/parsers.sh PROPERTIES COST 3000)
+endif()
 
 # The longest scripts start first, so that a run does not end with one of them alone.
 set_tests_properties(tests/tsan.sh tests/e2e/cluster/reference_network.sh tests/e2e/keys/operator.sh tests/e2e/keys/revocation.sh

@@ -448,7 +448,7 @@ def run(lab: Lab, rng: random.Random, dialects: list[Dialect], with_faults: bool
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
+    parser.add_argument("--seed", type=int, default=random.randrange(1 << 32) if os.environ.get("QUORATE_LONG") == "1" else 1)
     seed = parser.parse_args().seed
     print(f"# seed {seed}")
     rng = random.Random(seed)

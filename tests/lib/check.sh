@@ -7,7 +7,13 @@ check() { # check TEXT COMMAND...
     local text=$1
     shift
     if "$@"; then passed=$((passed + 1)); echo "ok - $text [$SECONDS s]"
-    else failed=$((failed + 1)); echo "NOT OK - $text [$SECONDS s]"; fi
+    else failed=$((failed + 1)); echo "NOT OK - $text [$SECONDS s]"; quote_check; fi
+}
+# Prints the source of the check that failed. tests/run reads it, because it must not repeat a check for cleartext.
+quote_check() {
+    local frame=1
+    [ "${FUNCNAME[2]:-}" != require ] || frame=2
+    awk -v line="${BASH_LINENO[frame]}" 'NR >= line { print "# failed: " $0; if (!/\\$/) exit }' "${BASH_SOURCE[frame + 1]:-/dev/null}" 2> /dev/null || true
 }
 # require TEXT COMMAND...: as check, but after a failure, of this one or one before, the script ends.
 require() { check "$@"; [ "$failed" = 0 ] || finish; }

@@ -30,6 +30,7 @@ trap 'kill $!; wait; exit 1' HUP INT TERM
 wait $!
 code=$?
 [ $code != 124 ] || echo "NOT OK - timed out after $limit_s s" >> "$out.log"
+[[ $code -le 128 || $code -gt 159 ]] || echo "NOT OK - killed by SIG$(kill -l $code)" >> "$out.log"
 
 export LC_ALL=C
 times > "$out.result"

@@ -93,12 +93,12 @@ boot() { # boot SUITE KERNEL: adds to the counts
     cpu_began=$(cpu_s)
     prepare "$2" || return 1
     rm -rf "$work/suite" && mkdir "$work/suite"
-    cp deploy/netlab.sh tests/lib/{router_setups,vxlan}.sh tests/vm/guest/{lib,shaken,bench_lab}.sh docs/network/{firewall,vxlan}.md "$work/suite/"
+    cp deploy/netlab.sh tests/lib/{check,router_setups,vxlan}.sh tests/vm/guest/{lib,shaken,bench_lab}.sh docs/network/{firewall,vxlan}.md "$work/suite/"
     cp "tests/vm/guest/$1" "$work/suite/run.sh" || return 1
     case $1 in
     cores.sh) VM_CPUS=2 ;;
     live_wan.sh) cp tests/lib/live_wan.sh "$work/suite/" ;;
-    outage.sh) cp tests/lib/{check,outage}.sh deploy/config/ksd.conf "$work/suite/" ;;
+    outage.sh) cp tests/lib/outage.sh deploy/config/ksd.conf "$work/suite/" ;;
     upgrade.sh)
         git cat-file -e $upgrade_from 2> /dev/null || { echo "SKIPPED: commit $upgrade_from is missing from this clone"; return 0; }
         enroller=$(tests/lib/released.sh $upgrade_from) && install -s "$enroller/gm-agent" "$work/suite/gm-agent-released" || return 1

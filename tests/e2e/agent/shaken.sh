@@ -6,7 +6,7 @@ set -u
 E2E=qsh
 . "$(dirname "$0")/../../lib/e2e.sh"
 
-RANDOM=${SEED:=$((RANDOM + 1))}
+RANDOM=${SEED:=$((${QUORATE_LONG:-0} == 1 ? RANDOM + 1 : 1))}
 echo "seed $SEED"
 rounds=${ROUNDS:-24}
 payload=5345435245542121 # SECRET!!

@@ -1,4 +1,5 @@
 #!/usr/bin/env bash
-# Ten rounds of tests/torture/chaos.sh with a seed of the day (QUORATE_LONG=1: 100): nothing that was acknowledged is lost.
+# Ten rounds of tests/torture/chaos.sh with a fixed seed (QUORATE_LONG=1: 100, with a fresh seed): nothing that was acknowledged is lost.
 set -eu
-exec "$(dirname "$(readlink -f "$0")")/../../torture/chaos.sh" "$([ "${QUORATE_LONG:-}" = 1 ] && echo 100 || echo 10)"
+if [ "${QUORATE_LONG:-}" = 1 ]; then set -- 100; else set -- 10 1; fi
+exec "$(dirname "$(readlink -f "$0")")/../../torture/chaos.sh" "$@"

@@ -77,7 +77,7 @@ install_product() {
 
 install_scenario() {
     mkdir -p "$tree"/{suite,lib/modules}
-    cp -r docs deploy/netlab.sh tests/lib/{debian_boot,manual}.sh tests/vm/guest/lib.sh tests/vm/lifecycle/scenario.sh "$tree/suite/"
+    cp -r docs deploy/netlab.sh tests/lib/{check,debian_boot,manual}.sh tests/vm/guest/lib.sh tests/vm/lifecycle/scenario.sh "$tree/suite/"
     echo "QUORATE_LONG=${QUORATE_LONG:-0}" > "$tree/suite/environment"
     install "$(command -v busybox)" "$tree/usr/bin/"
     gcc -O1 -static tests/vm/netns_exec.c -o "$tree/usr/bin/netns_exec"

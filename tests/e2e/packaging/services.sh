@@ -42,7 +42,7 @@ cp -r "$kernel/lib/modules/$version" "$tree/lib/modules/"
 rm -rf "$tree/lib/modules/$version/kernel"/{sound,drivers/{gpu,media,infiniband,scsi,ata,nvme,hv},fs}
 depmod -b "$tree" "$version" 2> /dev/null
 gcc -O1 -static tests/vm/netns_exec.c -o "$tree/usr/bin/netns_exec"
-cp deploy/netlab.sh tests/vm/guest/lib.sh tests/vm/services/*.sh docs/network/firewall.md "$tree/suite/"
+cp deploy/netlab.sh tests/lib/check.sh tests/vm/guest/lib.sh tests/vm/services/*.sh docs/network/firewall.md "$tree/suite/"
 require "enrolment's settings are known" tests/vm/sites_files.sh "$programs" "$tree/suite"
 
 # package NAME VERSION SOURCE PROGRAM: the agent with the units and maintainer scripts of a source tree.

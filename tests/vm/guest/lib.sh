@@ -4,14 +4,13 @@ NETLAB_DIR=/tmp/lab
 NETLAB_BIN=/usr/bin
 . /suite/netlab.sh
 . /suite/environment
-passed=0
-failed=0
+. /suite/check.sh
 
 check() { # check TEXT COMMAND...
     local text=$1
     shift
     if "$@" > /tmp/check.log 2>&1; then passed=$((passed + 1)); echo "ok - $text"
-    else failed=$((failed + 1)); echo "NOT OK - $text"; head -c "${CHECK_LOG_BYTES:-600}" /tmp/check.log; fi
+    else failed=$((failed + 1)); echo "NOT OK - $text"; quote_check; head -c "${CHECK_LOG_BYTES:-600}" /tmp/check.log; fi
 }
 not() { ! "$@"; }
 

@@ -1,7 +1,6 @@
 # shellcheck shell=bash
 # Sites with the xfrm backend outlive their key servers (tests/lib/outage.sh). QUORATE_CASES selects other cases.
 # A skip sets the kernel's wall clock, which SA lifetimes and anti-replay use, and moves the programs' other clocks by the same amount.
-. /suite/check.sh
 . /suite/sites.sh
 . /suite/outage.sh
 SHIPPED_CONF=/suite/ksd.conf SITES=(1 2) RENEWALS=1 MARGIN_S=10 HEALTHY_S=90 ELECTION_MS=2000
