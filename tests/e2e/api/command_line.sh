@@ -71,6 +71,7 @@ check "but names that router" refuses 'warning.*10.1.20.2, site leeds.example' b
 check "which can still be shown by that name" gives '.identity == "10.1.20.2"' branch show leeds.example
 check "a removal says what the name stands for" says '"Leeds" is router 10.1.19.2.*branch 10.1.19.2 removed' branch remove Leeds
 
+with_one_group=$(netlab_api 1 /v1/policy | jq .revision)
 ksctl policy export | sed 's|^groups = (|& { name = "G2"; identity = 2; server_address = "10.1.11.2"; members = [ "10.1.30.0/24" ]; \
     policy = ( { src = "172.16.0.0/12"; dst = "172.16.0.0/12"; } ); },|' > "$dir/two.conf"
 check "a second group is added" says G2 policy apply "$dir/two.conf"
@@ -132,7 +133,11 @@ done
 # The agent comes first, because the commands of ksctl reset the group.
 check "gm-agent accepts every released form" generated released gm-agent "$dir/gm1.sock"
 check "gm-agent accepts its options in any order" generated orders gm-agent "$dir/gm1.sock"
+# The forms were recorded with one group, and some omit its name.
+ksctl branch remove 10.1.30.2 > /dev/null
+check "the second group is removed" says 'G2 removed' policy rollback "$with_one_group" --yes
 check "ksctl accepts every released form" generated released ksctl "$socket"
+check "the second group is added again" says 'G2 added' policy rollback $((with_one_group + 1)) --yes
 check "ksctl accepts its options in any order" generated orders ksctl "$socket"
 
 netlab_start removal ks1 "$NETLAB_BIN/ksctl" branch remove 'New York' --wait
