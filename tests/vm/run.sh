@@ -17,7 +17,7 @@ suites=("$@")
 # In CPU seconds, so that a busy host cannot fail a suite. Most need about 60, setups.sh over 400, and the long form of rollover.sh about 1300.
 limit_s=${QUORATE_VM_LIMIT_S:-$([ "${QUORATE_LONG:-0}" = 1 ] && echo 6000 || echo 1200)}
 cache=build/vm-kernel
-upgrade_from=80276ad2 # Release 0.5.0, for upgrade.sh.
+releases=(e5e6998d 80276ad2) # upgrade.sh starts from each: 0.6.0 leaves a handover, and 0.5.0 does not.
 out_mb=256 # of the disk; sparse
 
 fail() { echo "tests/vm: $*"; echo "0 passed, 1 failed"; exit 1; }
@@ -87,7 +87,7 @@ count() { # FILE: adds what its last line says
 }
 
 cpu_s() { awk '{ print int(($16 + $17) / 100) }' "/proc/$$/stat"; } # of what has ended: about what a quiet machine needs
-boot() { # boot SUITE KERNEL: adds to the counts
+boot() { # boot SUITE KERNEL [RELEASE]: adds to the counts
     local console=${QUORATE_VM_LOG:-$work/console} out=${QUORATE_VM_OUT:-$work/out} began=$SECONDS cpu_began
     local enroller=$programs VM_CPUS=1
     cpu_began=$(cpu_s)
@@ -100,8 +100,8 @@ boot() { # boot SUITE KERNEL: adds to the counts
     live_wan.sh) cp tests/lib/live_wan.sh "$work/suite/" ;;
     outage.sh) cp tests/lib/outage.sh deploy/config/ksd.conf "$work/suite/" ;;
     upgrade.sh)
-        git cat-file -e $upgrade_from 2> /dev/null || { echo "SKIPPED: commit $upgrade_from is missing from this clone"; return 0; }
-        enroller=$(tests/lib/released.sh $upgrade_from) && install -s "$enroller/gm-agent" "$work/suite/gm-agent-released" || return 1
+        git cat-file -e "$3" 2> /dev/null || { echo "SKIPPED: commit $3 is missing from this clone"; return 0; }
+        enroller=$(tests/lib/released.sh "$3") && install -s "$enroller/gm-agent" "$work/suite/gm-agent-released" || return 1
         ;;
     esac
     ! grep -q /suite/sites.sh "$work/suite/run.sh" || tests/vm/sites_files.sh "$enroller" "$work/suite" || return 1
@@ -129,8 +129,12 @@ main() {
     for suite in "${suites[@]}"; do
         kernel=6.1
         [ "${suite%@*}" = "$suite" ] || kernel=${suite#*@}
-        echo "== ${suite%@*} on $kernel"
-        boot "${suite%@*}" "$kernel" || failed=$((failed + 1))
+        starts=('')
+        [ "${suite%@*}" != upgrade.sh ] || starts=("${releases[@]}")
+        for release in "${starts[@]}"; do
+            echo "== ${suite%@*} on $kernel${release:+ from $release}"
+            boot "${suite%@*}" "$kernel" "$release" || failed=$((failed + 1))
+        done
     done
     echo "$passed passed, $failed failed"
     [ "$failed" = 0 ]

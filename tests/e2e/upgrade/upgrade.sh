@@ -5,6 +5,7 @@
 # From level 3, a second old and new member use G-IKEv2 with multicast rekeys and AES-GCM.
 # From level 4, each build rolls back the other's revisions, and members and servers are added and removed.
 # From level 5, a reserve of keys is refused until the last server is upgraded, and the old member then works with it.
+# From level 6, each build checks paths, the old one sets the reserve, and an upgraded agent uses the keys of the old one.
 set -u
 E2E=qup NETLAB_CROWD=10.1.17.0/24 # G1 also admits gm5.
 . "$(dirname "$0")/../../lib/e2e.sh"
@@ -12,6 +13,10 @@ E2E=qup NETLAB_CROWD=10.1.17.0/24 # G1 also admits gm5.
 [ -x "$QUORATE_OLD/ksd" ] || [ -n "${CI:-}" ] || skip "the older release could not be built"
 require "the older release is built" test -x "$QUORATE_OLD/ksd"
 NEW_BIN=$NETLAB_BIN ENROLLED_BY=$QUORATE_OLD
+runtime=$(mktemp -d -p /dev/shm) # Agents hand over keys only on a file system in memory.
+trap 'netlab_down; rm -rf "$runtime"' EXIT
+ln -s "$runtime/gm2.sock" "$NETLAB_DIR"
+configure_gm2() { netlab_gm_conf 2 "$@" && sed -i "/^status_socket/ s|$NETLAB_DIR|$runtime|" "$NETLAB_DIR/gm2.conf"; } # SERVER...
 
 cluster_says() { netlab_api "$1" /v1/cluster | json_test "$2"; }
 level_of() { netlab_api "$1" /v1/cluster | jq .level; }
@@ -105,9 +110,11 @@ join_and_remove_ks4() { # BUILD
     netlab_stop ksd4
     rm -rf "$NETLAB_DIR/ks4.data" "$NETLAB_DIR/ks4.key"* "/dev/shm/quorate-$id.mark"
 }
+path_works() { ksctl_of "$1" path 10.1.13.2 10.1.14.2 --json | json_test '.ok and .shared_key'; } # BUILD
 # administer_under LEADER FOLLOWER: these are the two builds. The follower forwards its commands to the leader.
 administer_under() {
     check "the $1 build leads" netlab_wait 20 leader_is "$1"
+    [ "$old" -lt 6 ] || check "the $2 build finds a working path between the old and the new member" netlab_wait 30 path_works "$2"
     register_gm5 "$2" "$1"
     register_gm5 "$1" "$2"
     remove_gm5 "$2"
@@ -122,7 +129,7 @@ restart_gm2() {
     local before
     netlab_stop gm2
     before=$(e2e_log_count gm2 GM_REGS_COMPL)
-    netlab_gm_conf 2 10.1.11.2
+    configure_gm2 10.1.11.2
     netlab_start gm2 gm2 "$1/gm-agent" -c "$NETLAB_DIR/gm2.conf"
     netlab_wait 30 e2e_log_at_least gm2 GM_REGS_COMPL $((before + 1))
 }
@@ -162,7 +169,7 @@ NETLAB_BIN=$QUORATE_OLD
 check "three key servers of the older build form one cluster" netlab_cluster 3
 NETLAB_BIN=$NEW_BIN
 netlab_gm_conf 1 10.1.11.2 10.1.12.2 10.1.21.2
-netlab_gm_conf 2 10.1.11.2 10.1.12.2 10.1.21.2
+configure_gm2 10.1.11.2 10.1.12.2 10.1.21.2
 netlab_start gm1 gm1 "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf"
 netlab_start gm2 gm2 "$QUORATE_OLD/gm-agent" -c "$NETLAB_DIR/gm2.conf"
 check "a member of this build registers" netlab_wait 30 netlab_registered 1
@@ -218,6 +225,10 @@ fi
 if [ "$old" = 5 ]; then
     check "a reserve is refused until the upgrade is complete" netlab_wait 10 reserve_is_refused
     echo "# $(< "$NETLAB_DIR/refusal")"
+elif [ "$old" -ge 6 ]; then
+    check "the old build sets a reserve" netlab_wait 10 ksctl_of old policy reserve G1 12h --yes
+    check "the old and the new member send with a key that outlasts it" netlab_wait 60 members_send_with_long_key
+    check "old and new servers have the same state hash" netlab_wait 15 netlab_same 1 2 3
 fi
 upgrade 1
 for n in 1 2 3; do check "with the last one server $n is at the newer level" netlab_wait 10 cluster_says "$n" ".level == $new"; done
@@ -260,6 +271,7 @@ check "no packet between the members was lost in all this" e2e_each_answered pin
 if [ "$old" -ge 3 ]; then # Earlier agents have no state file.
     netlab_stop ksd1
     check "an upgraded agent uses the servers that the old one learned" restart_gm2 "$NEW_BIN"
+    [ "$old" -lt 6 ] || check "it has used the keys of the old one" e2e_log_at_least gm2 'GM_HANDOVER.*are in use' 1
     check "the agents read and wrote their state files" bash -c "! grep GM_STATE_FILE $NETLAB_DIR/gm*.log"
     start 1 "$NEW_BIN"
     check "server 1 is ready again" netlab_wait 20 netlab_api 1 /readyz
