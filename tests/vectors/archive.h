@@ -11,17 +11,22 @@
 
 static char archive_dir[64];
 
-/* Unpacks tests/vectors/NAME.tar.gz into a temporary directory, and enters it. Returns 0 on success. */
-static inline int archive_enter(const char *name)
+/* Unpacks tests/vectors/NAME.tar.gz into a new directory in parent, and enters it. Returns 0 on success. */
+static inline int archive_enter_in(const char *parent, const char *name)
 {
     char command[1024];
-    snprintf(archive_dir, sizeof(archive_dir), "/tmp/released-data-XXXXXX");
+    snprintf(archive_dir, sizeof(archive_dir), "%s/released-data-XXXXXX", parent);
     if (mkdtemp(archive_dir) == NULL || chdir(archive_dir) != 0)
         return -1;
     snprintf(command, sizeof(command),
              "tar --no-same-owner --warning=no-timestamp -xzf '%s/tests/vectors/%s.tar.gz'",
              QUORATE_SOURCE_DIR, name);
     return system(command); /* NOLINT(cert-env33-c) */
+}
+
+static inline int archive_enter(const char *name)
+{
+    return archive_enter_in("/tmp", name);
 }
 
 static const struct files_release {
@@ -38,7 +43,8 @@ static inline int archive_enter_files(void **state)
 /* Advances files_release to the next release that has a COMMIT-files archive. Returns false after the last. */
 static inline bool archive_next_files(void)
 {
-    static const struct files_release releases[] = {{"99b79a41-files", 4}, {"80276ad2-files", 5}};
+    static const struct files_release releases[] = {
+        {"99b79a41-files", 4}, {"80276ad2-files", 5}, {"e5e6998d-files", 6}};
     files_release = files_release == NULL ? releases : files_release + 1;
     if (files_release == releases + ARRAY_LEN(releases))
         return false;

@@ -56,6 +56,8 @@ copy_server_3() {
     require "server 3 is ready again" has_quorum 3
 }
 
+paths_work() { netlab_ksctl 1 path list | grep -q '^Paths: 2 working'; }
+
 run_agents() {
     netlab_ksctl 1 enrol token G1 10.1.13.2 > $out/enrolment.token
     require "gm1 enrols" netlab_in gm1 "$NETLAB_BIN/gm-agent" -c "$PWD/gm1.conf" enrol --server 10.1.11.2 \
@@ -65,6 +67,7 @@ run_agents() {
     start_agent 2
     require "the sites reach each other" sites_talk
     require "gm2 learns the other servers" netlab_wait 30 grep -q ks3.test gm2.conf.state
+    require "the agents probe each other" netlab_wait 60 paths_work
     netlab_api 1 /v1/groups/G1/policy | jq -r '.teks[0].spi' | expect spi
     "$NETLAB_BIN/gm-agent" -c gm2.conf show crypto gdoi gm replay json | jq .pseudotime_us |
         expect pseudotime_us
@@ -113,7 +116,7 @@ issue_certificate() { # NAME [OPENSSL_OPTION...]
 
 # An agent stores the server's time only if it has a certificate, and send counters only in a counter mode.
 use_certificates_and_gcm() {
-    local trust="trust_anchors = ( \"$PWD/ca.pem\" );"
+    local suffix trust="trust_anchors = ( \"$PWD/ca.pem\" );"
     netlab_stop ksd1
     rm -r ks1.data gm2.conf*
     issue_certificate ca -addext basicConstraints=critical,CA:TRUE -addext keyUsage=keyCertSign
@@ -123,16 +126,21 @@ use_certificates_and_gcm() {
         netlab_ksd_conf 1 aes256-gcm16
     echo "$trust" >> ksd1.conf
     AGENT_SETTINGS=handwritten netlab_gm_conf 2 ks1.test # The archive has both kinds of file.
-    sed -i "s|^psk_file.*|certificate = \"$PWD/gm2.pem\"; private_key = \"$PWD/gm2.pkcs8\"; $trust|
-            s|tun = \"gdoi0\";|& counter_file = \"$out/gcm.counters\";|" gm2.conf
     start_server 1
     require "a new single server is ready" has_quorum 1
+    start_agent 2
+    require "gm2 registers with its key" netlab_wait 10 netlab_registered 2
+    stop_agent 2
+    for suffix in keys traces; do cp -a gm2.sock.$suffix $out/gcm.sock.$suffix; done # This handover has sender IDs.
+    sed -i "s|^psk_file.*|certificate = \"$PWD/gm2.pem\"; private_key = \"$PWD/gm2.pkcs8\"; $trust|
+            s|tun = \"gdoi0\";|& counter_file = \"$out/gcm.counters\";|" gm2.conf
     start_agent 2
     require "gm2 registers with its certificate" netlab_wait 10 netlab_registered 2
     netlab_in h2 ping -q -c 3 -W 1 192.168.13.10 > /dev/null # It needs no reply.
     netlab_api 1 /v1/groups/G1/policy | jq -r '.teks[0].spi' | expect gcm_spi
     stop_agent 2
     cp -a gm2.conf.state $out/certificate.state
+    cp -a ks1.data/certificate.met $out
 }
 
 write_archive() {

@@ -67,10 +67,12 @@ check "the event traces of an agent are readable" prints 'REG_DONE: 1 keys, 2 en
     "$NETLAB_BIN/gm-agent" -c gm2.conf show monitor event-trace gdoi registration all
 netlab_in gm2 ip route add unreachable 10.1.11.2 # This is its only configured server.
 echo 'request_timeout_s = 2;' >> gm2.conf
+released_handover=$(find . -name gm2.sock.keys) # Releases before 0.6.0 leave none.
 start_agent 1
 start_agent 2
 check "gm1 registers with its enrolled configuration and key" netlab_wait 30 netlab_registered 1
 check "gm2 registers with a server from its state file" logs gm2 'GM_REGS_COMPL.*10.1.12.2'
+[ -z "$released_handover" ] || check "gm2 recognizes the handover from an earlier boot as outdated" logs gm2 'GM_HANDOVER.*have expired'
 check "the sites reach each other" sites_talk
 check "no agent complained about its state file" output_lacks GM_STATE_FILE cat gm1.log gm2.log
 check "policy.refused: the refused edit was not applied" \

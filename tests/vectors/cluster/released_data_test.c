@@ -219,6 +219,7 @@ static void every_log_entry_has_the_released_effect(void **state)
 
     assert_int_equal(replay.checked, checkpoint_count);
     assert_int_equal(replay.state.level, release->level);
+    assert_true(release->level < 6 || replay.state.policy.expired_withdrawal != 0);
     assert_covered(release->level);
     wal_close(wal);
     store_close(replay.store);
@@ -377,6 +378,7 @@ static void the_backup_restores(void **state)
     memset(&coverage, 0, sizeof(coverage));
     assert_dump(dump.stream, last);
     assert_true(release->level < 5 || (coverage.tables[TABLE_REPORT_TIME] && coverage.tables[TABLE_ABSENCE]));
+    assert_true(release->level < 6 || coverage.tables[TABLE_PATH_CHECK]);
 
     assert_ok(cluster_restore(&options, (struct bytes){file, file_len}, &key, &report));
     old.state = open_directory("data", &old_directory);
@@ -392,8 +394,8 @@ static void the_backup_restores(void **state)
 
 int main(void)
 {
-    static struct release releases[] = {
-        {"0a90337", 1}, {"c34edbad", 2}, {"f5960a88", 3}, {"99b79a41", 4}, {"80276ad2", 5}};
+    static struct release releases[] = {{"0a90337", 1},  {"c34edbad", 2}, {"f5960a88", 3},
+                                        {"99b79a41", 4}, {"80276ad2", 5}, {"e5e6998d", 6}};
     int failed = 0;
     for (struct release *r = releases; r < releases + ARRAY_LEN(releases); r++) {
         const struct CMUnitTest tests[] = {

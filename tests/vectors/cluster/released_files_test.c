@@ -4,6 +4,7 @@
 #include "cluster/log/disk.h"
 #include "cluster/node/clock_mark.h"
 #include "cluster/services/bootstrap_disk.h"
+#include "server/group/certificate_check.h"
 #include "tests/vectors/archive.h"
 
 static void the_last_address_is_known(void **state)
@@ -52,6 +53,14 @@ static void a_server_keeps_its_pledge_to_the_initiator(void **state)
     archive_assert_id("ks3.data/node.id", bootstrap.id);
 }
 
+static void the_requirements_that_the_certificate_met_are_known(void **state)
+{
+    uint8_t met;
+    (void)state;
+    struct reader file = disk_read_small(".", CERTIFICATE_MET_FILE, &met, 1);
+    assert_int_equal(read_u8(&file), files_release->level >= 6 ? CERTIFICATE_ALL : 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -59,6 +68,7 @@ int main(void)
         cmocka_unit_test(the_clock_mark_has_the_time_of_the_shutdown),
         cmocka_unit_test(the_initiator_knows_the_servers_that_it_reserved),
         cmocka_unit_test(a_server_keeps_its_pledge_to_the_initiator),
+        cmocka_unit_test(the_requirements_that_the_certificate_met_are_known),
     };
     int failed = 0;
     while (archive_next_files())

@@ -68,6 +68,7 @@ static inline void cover_config(const struct group_config *c)
     COVER(4, dialect->long_sat_id_length && dialect->zero_tek_key_length && !dialect->zero_kek_key_length);
     COVER(4, dialect->zero_kek_key_length && dialect->der_sig_key_length && !dialect->omit_gap);
     COVER(4, dialect->omit_gap);
+    COVER(6, c->reserve_s == 1500 && c->path_probes == GROUP_PROBES_OFF);
 }
 
 static inline void cover_group_record(const struct group_record *r)
@@ -116,6 +117,9 @@ static inline void cover_keys_record(const struct keys_record *r)
     COVER(5, (r->reset_causes & 1U << RESET_STALE_CREDENTIAL) != 0);
     COVER(5, (r->reset_causes & 1U << RESET_UNKNOWN_HOLDERS) != 0);
     COVER(5, (r->reset_causes & 1U << RESET_SETTINGS) != 0);
+    COVER(6, r->previous_end_ms != 0 && r->withdrawn_end_ms == 0);
+    COVER(6, r->withdrawn_end_ms != 0 && r->unverified_seq == 0 && r->reset_causes != 0);
+    COVER(6, r->unverified_seq == r->reset_seq && r->unverified_end_ms > r->withdrawn_end_ms);
 }
 
 static inline void cover_member(const struct member_record *r)
@@ -138,6 +142,38 @@ static inline void cover_member(const struct member_record *r)
     COVER(5, r->former_server != 0 && r->key_server[0] == 2 && r->retries == 3);
     COVER(5, r->former_server == 0 && r->retries == 2);
     COVER(5, r->has_returned);
+    COVER(6, r->path != NULL && r->path->own_expiry.warn_s == 1828944000 && r->path->expiring_ca == 1 &&
+                 r->path->ca_expiry.until_s == 1863072000 && r->path->ca_expiry.warn_s == 1860480000);
+}
+
+static inline bool is_recorded_result(const struct path_check_result *r)
+{
+    return r->sending == SENDING_UNPROTECTED && r->sent == 1400 && r->spi == 0x6001 && r->is_answered &&
+           !r->has_peer_key && r->longest == 1200;
+}
+
+static inline void cover_paths(const struct site *site, const struct member_paths *p)
+{
+    const struct path_observation *seen = p->report.observations;
+    struct site_network network;
+    COVER(6, is_text(site->host_name, "east") && site->is_probing && site->omitted == 3 &&
+                 site->addresses[0].bits == 24 && site->addresses[1].bits == 64);
+    COVER(6, site_find_network(site, &site->addresses[0].addr, &network) && network.prefix.bits == 23 &&
+                 network.protection == SITE_PARTLY_ENCRYPTED);
+    COVER(6, seen[0].reception == RECEPTION_SHORT_ONLY && seen[0].longest == 1300 && seen[0].burst_id == 71);
+    COVER(6, seen[1].reception == RECEPTION_SILENT && seen[1].sending == SENDING_NO_UPLINK);
+    COVER(6, p->history[0].fault_s == 72 && p->history[0].has_worked && !p->history[0].is_accepted);
+    COVER(6, p->history[0].is_accepted && !p->is_cut_off[0] && p->is_cut_off[1]);
+    COVER(6, is_recorded_result(&p->report.check));
+}
+
+static inline void cover_path_check(const struct path_check *r)
+{
+    const struct check_end *from = &r->ends[0], *to = &r->ends[1];
+    COVER(6, r->id > r->started_ms && r->probe_id == (uint16_t)r->id && r->mode == GROUP_MODE_PASSIVE);
+    COVER(6, from->hosts.bits == 32 && from->probe.bits == 24 && from->acl == CHECK_ACL_ALL);
+    COVER(6, to->hosts.addr.family == 0 && to->obstacle == CHECK_NO_REPORT && to->acl == CHECK_ACL_PART);
+    COVER(6, from->router_count == 2 && is_recorded_result(&from->routers[1].result));
 }
 
 static inline void cover_status_record(const struct status_record *r)
@@ -149,6 +185,7 @@ static inline void cover_status_record(const struct status_record *r)
     COVER(5, t->servers.count == 2 && t->servers.tags[1] == 0x5e02 && t->time_slot != 0);
     COVER(5,
           t->problem == REPORT_PROBLEM_STOPPED && t->replay_formats == REPLAY_FORMAT_BIT(REPLAY_IN_SEQUENCE));
+    cover_paths(&t->site, &t->paths);
 }
 
 static inline void cover_rekey_record(const struct rekey_record *r)
@@ -167,6 +204,8 @@ static inline void cover_psk_record(const struct psk_record *r)
     COVER(1, r->enrolment.is_set && r->psk.len == 0);
     COVER(2, is_text(r->names, "named.example.net"));
     COVER(3, r->of_branch);
+    COVER(6, r->is_second && r->enrolment.is_set);
+    COVER(6, r->is_second && r->of_branch);
 }
 
 static inline void cover_node_record(const struct node_record *r)
@@ -216,6 +255,7 @@ RECODE(psk_record, psk_record, cover_psk_record(r))
 RECODE(node_record, node_record, cover_node_record(r))
 RECODE(upstream_record, upstream_record, cover_upstream_record(r))
 RECODE(audit_record, audit_record, cover_audit_record(r))
+RECODE(path_check, path_check, cover_path_check(r))
 RECODE(cluster_record, cluster_record, COVER(1, r->coop_epoch == 1 && r->next_group_id == 5),
        COVER(3, r->calendar_offset_ms == (uint64_t)-1500))
 RECODE(signing_record, signing_record, COVER(1, r->version == 2 && r->alg == SIGN_RSA && r->bits == 2048))
@@ -230,7 +270,8 @@ RECODE(anchor_record, anchor_record, COVER(1, r->crl.len == 0),
        COVER(5, r->chain.len != 0 && r->relations.pki != 0),
        COVER(5, r->chain.len == 0 && r->relations.is_revoked))
 RECODE(revision_record, revision_record,
-       COVER(2, r->origin == POLICY_BY_REST && r->evictions.by_group == 1 && r->undo.len != 0))
+       COVER(2, r->origin == POLICY_BY_REST && r->evictions.by_group == 1 && r->undo.len != 0),
+       COVER(6, r->keeps_access))
 RECODE(policy_file_record, policy_file, COVER(2, r->refused && r->revision == 3 && r->fingerprints.len != 0),
        COVER(5, policy_file_read_at(r) + 1 == r->revision))
 RECODE(barred_record, barred_record, COVER(2, r->proof_mark == 0xc3 && is_text(r->by, "admin")),
@@ -256,6 +297,7 @@ static inline void recode_holder_record(struct writer *w, struct bytes row)
     COVER(4, r.proof == PROOF_CERT && r.path != NULL && r.path->names.len != 0);
     COVER(4, r.first_ms < r.last_ms && r.last_ms < r.left_ms && r.left_ms < r.from_ms);
     COVER(4, r.protocol.gikev2);
+    COVER(6, r.path != NULL && r.path->own_expiry.until_s == 1831536000);
     holder_record_encode(w, &r);
 }
 
@@ -316,7 +358,7 @@ static const struct {
     [TABLE_HOLDERS] = {4, NULL, recode_holders_record},
     [TABLE_REPORT_TIME] = {5, NULL, NULL},
     [TABLE_ABSENCE] = {5, NULL, recode_absence_record},
-    [TABLE_PATH_CHECK] = {6, NULL, NULL},
+    [TABLE_PATH_CHECK] = {6, NULL, recode_path_check},
 };
 
 static inline void assert_written(const struct writer *w, struct bytes expected)
@@ -391,6 +433,8 @@ static inline void cover_command(const struct command *c)
     COVER(5, c->type == CMD_KEYS_ASKED && c->u.keys_asked.repairs_time);
     COVER(5, c->type == CMD_ANCHOR_SET && c->u.anchor_set.anchor.chain.len != 0);
     COVER(5, c->type == CMD_ANCHOR_FACTS && c->u.anchor_facts.relations.is_revoked);
+    COVER(6, c->type == CMD_PATH_ACCEPT && c->u.path_accept.from.addr.bytes[2] == 7);
+    COVER(6, c->type == CMD_PATH_ACCEPT && c->u.path_accept.to.addr.family == 0);
     if (c->type == CMD_PUSH_TALLY)
         cover_tally(c->u.push_tally.entries);
 }

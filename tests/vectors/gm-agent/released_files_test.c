@@ -3,8 +3,10 @@
 #include <string.h>
 
 #include "gm-agent/config/enrol.h"
+#include "gm-agent/datapath/datapath.h"
 #include "gm-agent/datapath/user/send_store.h"
 #include "gm-agent/datapath/xfrm/replay_plan_file.h"
+#include "gm-agent/handover_file.h"
 #include "gm-agent/state_file.h"
 #include "tests/vectors/archive.h"
 
@@ -160,6 +162,60 @@ static void an_enrolment_is_recognized_by_its_token(void **state)
     enrol_token_close(&token);
 }
 
+/* ---- Handovers, from level 6 ---- */
+
+static struct agent agent;
+
+/* Restores the handover of gm2 at the time when it was saved, and requires this build to write the same. */
+static void restore_handover(const char *socket)
+{
+    enum { SAVED_MS_OFFSET = 4 + HANDOVER_DIGEST_LEN };
+    static uint8_t written[HANDOVER_LEN_MAX];
+    struct writer w = writer_over(written, sizeof(written));
+    struct handover_file file = {0};
+    load("gm2.conf.state");
+    snprintf(config.status_socket, sizeof(config.status_socket), "%s", socket);
+    assert_ok(secret_set(&config.psk, bytes_of_text(archive_word("psk"))));
+    agent_init(&agent, &config, &rng_system, datapath_user_check);
+    agent.learned = learned;
+    const struct bytes recorded = handover_file_open(&file, &config, handover_file_run_id(&config));
+    struct reader r = reader_over(recorded);
+    read_bytes(&r, SAVED_MS_OFFSET);
+    const uint64_t saved_ms = read_u64(&r);
+    assert_ok(handover_restore(&agent, recorded, saved_ms));
+    handover_encode(&w, &agent, saved_ms);
+    assert_int_equal(w.len, recorded.len);
+    assert_memory_equal(written, recorded.data, recorded.len);
+    handover_file_close(&file);
+}
+
+static void the_keys_and_neighbours_are_handed_over(void **state)
+{
+    const struct tek_entry *entry = &agent.keys.teks.entries[0];
+    (void)state;
+    restore_handover("gm2.sock");
+    assert_true(entry->tek.spi == archive_number("expected/spi") && entry->tek.replay.window_ms == 8000);
+    assert_true(entry->installed_ms <= entry->send_from_ms && entry->send_from_ms < entry->expires_ms);
+    assert_true(agent.keys.listen.active && agent.keys.selector_count == 2 && agent.time.clock.set);
+    assert_address(&agent.keys.registered_with.addr, "10.1.11.2");
+    assert_address(&agent.paths.neighbours[0].plan.address.addr, "192.168.13.1");
+    archive_assert_id("expected/cluster_id", agent.succession.current.id);
+    agent_close(&agent);
+
+    restore_handover("gcm.sock");
+    assert_true(entry->tek.spi == archive_number("expected/gcm_spi") &&
+                entry->counter == TEK_COUNTER_INHERITED);
+    assert_true(agent.keys.sid_bits == 16 && agent.keys.sid_count != 0);
+    agent_close(&agent);
+}
+
+/* An agent accepts a handover only on a file system in memory. */
+static int enter_files_in_memory(void **state)
+{
+    (void)state;
+    return archive_enter_in("/dev/shm", files_release->archive);
+}
+
 /* ---- The files from recorder/agent_files.c ---- */
 
 static int enter_recorder_archive(void **state)
@@ -207,8 +263,12 @@ int main(void)
         cmocka_unit_test(sending_continues_after_the_reserved_numbers),
         cmocka_unit_test(an_enrolment_is_recognized_by_its_token),
     };
+    const struct CMUnitTest handover_tests[] = {cmocka_unit_test(the_keys_and_neighbours_are_handed_over)};
     int failed = cmocka_run_group_tests(recorder_tests, enter_recorder_archive, archive_leave);
-    while (archive_next_files())
+    while (archive_next_files()) {
         failed += cmocka_run_group_tests(tests, archive_enter_files, archive_leave);
+        if (files_release->level >= 6)
+            failed += cmocka_run_group_tests(handover_tests, enter_files_in_memory, archive_leave);
+    }
     return failed;
 }

@@ -850,6 +850,9 @@ void history_play(void)
 #if RELEASE_LEVEL >= 5
     level5_play();
 #endif
+#if RELEASE_LEVEL >= 6
+    level6_play();
+#endif
     level4_stress();
 #endif
     unfinished_work();

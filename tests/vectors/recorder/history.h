@@ -18,6 +18,7 @@ enum {
     LISTED,
     CROWDED,
     TIMED,
+    PROBED,
     CONFIG_MAX
 };
 enum { MINUTE_MS = 60000, HOUR_MS = 60 * MINUTE_MS, EXTRA_KEY_MAX = 3 };
@@ -80,5 +81,6 @@ void level4_repeat_withdrawals(void);
 /* Runs the random history and exhausts the sender IDs. Both are long, so they run only at the release's level. */
 void level4_stress(void);
 void level5_play(void);
+void level6_play(void);
 
 #endif
