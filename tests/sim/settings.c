@@ -8,6 +8,7 @@
 
 #include "api/view/view_doc.h"
 #include "gm-agent/config/enrol.h"
+#include "proto/group/member_report.h"
 #include "server/config/config.h"
 #include "storage/group_setting.h"
 
@@ -61,6 +62,8 @@ static void read_agent(void)
     require(err == E_OK, "agent settings", error.message);
     secret_close(&shipped_agent.psk);
     shipped_agent.server_count = 0;
+    if (shipped_agent.report_interval_s == 0) /* The oracles need its value. */
+        shipped_agent.report_interval_s = REPORT_INTERVAL_S;
     strcpy(shipped_agent.state_file, "simulated"); /* The default depends on the host. */
 }
 
@@ -72,7 +75,7 @@ bool settings_force(const char *name)
     return false;
 }
 
-void settings_begin(uint64_t seed, bool needs_renewals)
+void settings_begin(uint64_t seed)
 {
     const unsigned turn = seed % ROTATION;
     if (shipped_group.tek_lifetime_s == 0) {
@@ -82,9 +85,9 @@ void settings_begin(uint64_t seed, bool needs_renewals)
     run_seed = seed;
     changes[0] = '\0';
     if (!is_forced)
-        run_kind = turn == 2 || turn == 5          ? SETTINGS_VARIED
-                   : (turn == 3) == needs_renewals ? SETTINGS_SHIPPED
-                                                   : SETTINGS_SHORTENED;
+        run_kind = turn == 2 || turn == 5 ? SETTINGS_VARIED
+                   : turn == 3            ? SETTINGS_SHORTENED
+                                          : SETTINGS_SHIPPED;
 }
 
 bool settings_are(enum settings_kind kind)

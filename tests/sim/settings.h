@@ -17,9 +17,8 @@ enum settings_kind {
 
 /* Handles "--settings NAME", which gives every run that kind. Returns false if the name is unknown. */
 bool settings_force(const char *name);
-/* Draws the kind of a run. Of seven consecutive seeds, two are varied, and four are shipped and one shortened,
- * or the reverse if the simulator is mainly about scheduled renewals. */
-void settings_begin(uint64_t seed, bool needs_renewals);
+/* Selects the kind of a run. Of seven consecutive seeds, four are shipped, one is shortened and two are varied. */
+void settings_begin(uint64_t seed);
 bool settings_are(enum settings_kind kind);
 
 /* Returns the shipped group. Unless the run is SETTINGS_SHIPPED, its TEK lifetime is short_tek_s. */

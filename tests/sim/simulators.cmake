@@ -57,7 +57,7 @@ add_executable(upstream_sim ${optimized_only} ${upstream_sources})
 target_link_libraries(upstream_sim PRIVATE sim_settings)
 sim_test(sim_upstream upstream_sim --seeds 1..60)
 foreach(plant U1 U2 U3 U4 U5 read)
-    sim_test(sim_upstream_finds_${plant} upstream_sim --plant ${plant} --seeds 1..500)
+    sim_test(sim_upstream_finds_${plant} upstream_sim --plant ${plant} --settings varied --seeds 1..500)
 endforeach()
 
 # Disk rollback and clones: Raft's core, and the promises that peers record.
@@ -101,11 +101,10 @@ foreach(first 3001 3011)
 endforeach()
 sim_test(sim_product_sanitized_operator sim --operator --seeds 3001..3015)
 sim_test(sim_product_sanitized_operator_3016 sim --operator --seeds 3016..3030)
-foreach(plant I1 I2 I3 I4 I5 I6 I7 linearizability minority schedule primary pseudotime shared-key level
+foreach(plant I1 I2 I3 I4 I5 I6 I7 linearizability minority bound schedule primary pseudotime shared-key level
         newest early gone ids returns same-kek once kept restart twice part fixed-timeout resend early-vote same-file)
-    sim_test(sim_product_finds_${plant} sim_fast --plant ${plant})
+    sim_test(sim_product_finds_${plant} sim_fast --plant ${plant} --settings varied)
 endforeach()
-sim_test(sim_product_finds_bound sim_fast --plant bound --settings varied)
 
 # The promise "Revoked means out". It also fails if a write operation of the REST API is not covered.
 sim_test(sim_product_revocation sim_fast --revocation --seeds 1..50)
@@ -136,8 +135,11 @@ sim_scenarios(revocation 12 blocked_reset dead_router retired_router)
 sim_scenarios(one-cluster 7 drill)
 
 # The promise "The network outlives its key servers". A seed with the shipped timers takes twenty times as long as another.
-sim_test(sim_product_outage sim_fast --outage --seeds 4..38)
-sim_scenarios(outage 7 renewal,servers,restarts,late renewal,path,late)
+sim_test(sim_product_outage sim_fast --outage --seeds 4..17)
+sim_test(sim_product_outage_shortened sim_fast --outage --settings shortened --seeds 1..16)
+sim_test(sim_product_outage_varied sim_fast --outage --settings varied --seeds 1..16)
+sim_test(sim_product_outage_hub sim_fast --outage --settings shortened --only renewal,path,late --seeds 1..8)
+sim_scenarios(outage 1 renewal,servers,restarts,late)
 foreach(plant short-key early-switch no-handover)
     sim_test(sim_product_finds_${plant} sim_fast --outage --plant ${plant} --settings shortened --only renewal,path,restarts,late)
 endforeach()

@@ -157,6 +157,7 @@ void member_init(struct sim *sim, int index)
         c->datapath.time_attribute = sim->group.replay_attribute;
     }
     if (sim_has_lab_timers(sim)) {
+        settings_note("agent timers", "short");
         c->reregister_before_s = 5;
         c->retry_first_s = 1;
         c->retry_max_s = 4;
@@ -177,8 +178,10 @@ static bool is_router(struct sim_member *m)
     uint64_t faces[] = {m->sim->seed, (uint64_t)m->index};
     unsigned kind = (unsigned)(sim_hash(faces, sizeof(faces), 848) >> 8) % 3;
     m->by_delay = kind == 2;
-    return m->sim->op != NULL && !settings_are(SETTINGS_SHIPPED) && kind != 0 && !m->config.gikev2 &&
-           !m->lacks_ppk;
+    if (m->sim->op == NULL || settings_are(SETTINGS_SHIPPED))
+        return false;
+    settings_note("members", "routers and older agents");
+    return kind != 0 && !m->config.gikev2 && !m->lacks_ppk;
 }
 
 const char *member_kind(const struct sim_member *m)

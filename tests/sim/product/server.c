@@ -120,7 +120,7 @@ static void on_fatal(void *context, err_t err, const char *reason)
  * process. Its wall clock is what a battery kept, which now and then is far off. */
 static void new_boot(struct sim_server *s)
 {
-    enum { BOOTS_MAX = 1000, BOOT_MS = 10000000 };
+    enum { BOOTS_MAX = 1000, BOOT_MS = 20 * 86400 * 1000 }; /* longer than any run */
     snprintf(s->run_dir, sizeof(s->run_dir), "%.90s/ks%d.run", s->sim->dir, s->index);
     sim_remove_tree(s->run_dir);
     if (mkdir(s->run_dir, 0700) != 0)

@@ -456,7 +456,7 @@ void sim_seed(const struct sim_how *how, struct sim_counts *total, uint64_t *dig
     sim->gikev2.enabled = how->gikev2;
     bool by_seed = how->gikev2 && !how->edits && !how->wan;
     sim->op = how->by_operator || (by_seed && gikev2_has_operator(how->seed)) ? &op : NULL;
-    settings_begin(sim->seed, sim->op == NULL);
+    settings_begin(sim->seed);
     make_world(sim);
     form(sim);
     if (sim->wan)

@@ -31,6 +31,8 @@ static unsigned dice(const struct sim *sim, unsigned number)
 void upgrade_init(struct sim *sim)
 {
     sim->mixed = !sim->quiet && sim->op == NULL && dice(sim, 0) % 2 == 0;
+    if (sim->mixed)
+        settings_note("cluster level", "older");
     sim->stays = dice(sim, 1) % 4 == 0 ? (int)(dice(sim, 2) % sim->server_count) : -1;
     for (unsigned i = 0; i < sim->server_count && sim->mixed; i++) {
         bool newer = dice(sim, 10 + i) % 3 == 0 && (int)i != sim->stays && (i > 0 || dice(sim, 3) % 4 == 0);

@@ -391,10 +391,12 @@ static const char *simulate(uint64_t seed, enum plant plant, bool trace)
     w.p = calloc(1, sizeof(*w.p));
     w.p->rng = rng_seeded_init(&w.p->seeded, seed);
     life_s = seed % 2 != 0 ? 3600 : LIFE_S;
-    settings_begin(seed, true);
+    settings_begin(seed);
     const struct group_config config = settings_group(life_s);
     life_s = config.tek_lifetime_s;
     reserve_s = config.reserve_s;
+    settings_note("coop", "configured");
+    settings_note_group(&config);
     w.p->hurries = dice(&w, 2) == 0;
     w.p->coop_here = coop_of((uint8_t)(1 + dice(&w, 3)), THERE);
     w.p->coop_there = coop_of((uint8_t)(1 + dice(&w, 3)), HERE);
@@ -418,8 +420,10 @@ static void after_each_storm_the_two_are_one_group(void **state)
     uint64_t count = many != NULL ? strtoull(many, NULL, 10) : one != NULL ? 1 : SEEDS;
     for (uint64_t seed = first; seed < first + count; seed++) {
         const char *wrong = simulate(seed, NONE, count == 1);
-        if (wrong != NULL)
+        if (wrong != NULL) {
             printf("seed %llu: %s\n", (unsigned long long)seed, wrong);
+            settings_print();
+        }
         failed += wrong != NULL;
     }
     assert_int_equal(failed, 0);

@@ -187,6 +187,14 @@ static const char *tek_state(const struct sim *s, const struct sim_member *m, ui
     return group->keys.schedules[tek - group->record.teks].activate_ms > rig_wall(rig) ? "waiting" : "active";
 }
 
+/* True if the member's server has taken the TEK before one that expires earlier. */
+static bool is_out_of_order(const struct sim *s, const struct sim_member *m, uint32_t spi)
+{
+    const struct group_record *group = &server_of(s, m->here)->state.groups[0]->record;
+    const struct tek_record *tek = timeline_record(group, spi);
+    return tek != NULL && tek + 1 < group->teks + group->tek_count && tek_end_ms(tek + 1) < tek_end_ms(tek);
+}
+
 void check_members(struct sim *s)
 {
     for (unsigned a = 0; a < MEMBERS && s->now_ms >= s->gap_until_ms; a++) {
@@ -202,8 +210,9 @@ void check_members(struct sim *s)
                 continue;
             s->pairs++;
             if (!reads(to, out->tek.spi) && !was_overdue(s, from))
-                FAIL(s, "read", "member %u (%s) sends with %s TEK %08x, which member %u (%s) lacks", a,
-                     side_name(s, from), tek_state(s, from, out->tek.spi), out->tek.spi, b, side_name(s, to));
+                FAIL(s, "read", "member %u (%s) sends with %s TEK %08x, which member %u (%s) lacks%s", a,
+                     side_name(s, from), tek_state(s, from, out->tek.spi), out->tek.spi, b, side_name(s, to),
+                     is_out_of_order(s, to, out->tek.spi) ? "; its server has it out of order" : "");
         }
     }
 }

@@ -392,7 +392,7 @@ static void check_rules(struct sim *s, uint32_t generation, uint64_t *untold_ms)
 static void open_sim(struct sim *s, uint64_t seed, const char *plant, bool trace)
 {
     *s = (struct sim){.seed = seed, .plant = plant, .trace = trace, .now_ms = RIG_START_MS};
-    settings_begin(seed, true);
+    settings_begin(seed);
     settings_note("upstream", "configured");
     s->rng = rng_seeded_init(&s->seeded, seed * 3 + 1);
     s->source = (struct upstream_source){

@@ -191,7 +191,6 @@ int outage_seeds(const struct promise_options *options)
                                                                [ROW_member_remove] = &op_member_remove};
     static const struct sim_promise promise = {.option = "--outage",
                                                .operations = operations,
-                                               .needs_renewals = true,
                                                .run = run_seed,
                                                .applied = on_applied,
                                                .send = sites_hear,

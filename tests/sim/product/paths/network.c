@@ -156,7 +156,7 @@ struct edge_router *network_add_router(struct network *n, unsigned site)
     host_configure(&router->host, (struct endpoint){address, GDOI_PORT}, SIM_GROUP,
                    strcmp(n->protocol, "both") == 0 ? draw(n, 2) == 0 : strcmp(n->protocol, "gikev2") == 0);
     c->group = identity_from_number(sim_group_number);
-    c->report_interval_s = REPORT_INTERVAL_S;
+    c->report_interval_s = settings_agent()->report_interval_s;
     if (secret_set(&c->psk, bytes_of_text(SECRET)) != E_OK)
         abort();
     c->server_count = SERVERS;

@@ -67,7 +67,7 @@ struct look {
 uint32_t health_interval_s(const struct sim *sim)
 {
     const bool is_drawn = !settings_are(SETTINGS_SHIPPED) && sim->seed % 2 == 0;
-    return short_interval || is_drawn ? HEALTH_SHORT_INTERVAL_S : REPORT_INTERVAL_S;
+    return short_interval || is_drawn ? HEALTH_SHORT_INTERVAL_S : settings_agent()->report_interval_s;
 }
 
 void health_use_short_interval(void)

@@ -190,13 +190,13 @@ void host_configure(struct host *h, struct endpoint local, const char *group, bo
     c->report_interval_s = health_interval_s(h->sim);
     c->gikev2 = gikev2;
     snprintf(c->group_name, sizeof(c->group_name), "%s", group);
-    if (c->report_interval_s != REPORT_INTERVAL_S)
-        settings_note("report_interval_s", "short");
 }
 
 void host_start(struct host *h, struct bytes state_file)
 {
     const uint8_t boot_id[CLOCK_BOOT_LEN] = {1, h->reboots};
+    if (h->config.report_interval_s != settings_agent()->report_interval_s)
+        settings_note("report_interval_s", "other");
     h->rng = rng_seeded_init(&h->seeded, sim_random(h->sim));
     h->running = true;
     h->boots++;

@@ -57,7 +57,6 @@ struct rest_call {
 struct sim_promise {
     const char *option;                     /* of the command line */
     const struct op_def *const *operations; /* by enum rest_row */
-    bool needs_renewals;                    /* See settings_begin. */
     void (*run)(struct sim *sim, const char *only);
     void (*applied)(struct sim_server *server, const struct command *command,
                     const struct apply_result *result);

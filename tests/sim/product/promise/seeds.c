@@ -69,7 +69,7 @@ static int run_in_child(const struct sim_promise *promise, const struct promise_
                         uint64_t seed)
 {
     int status = 0;
-    settings_begin(seed, promise->needs_renewals);
+    settings_begin(seed);
     options->reseed(seed);
     fflush(stdout);
     pid_t pid = fork();
