@@ -8,5 +8,5 @@ finish() { check_end; }
 
 export QUORATE_BIN=$PWD/build/dev/bin QUORATE_BUILD=$PWD/build/dev
 require "the tests build" build_preset dev parser_tests
-check "they pass with sanitizers" ctest --test-dir build/dev -L '^parser$' -j "$(nproc)" --output-on-failure --no-tests=error
+check "they pass" ctest --test-dir build/dev -L '^parser$' -j "$(nproc)" --output-on-failure --no-tests=error
 finish

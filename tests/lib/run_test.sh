@@ -5,7 +5,7 @@
 #   NAME.result   name, cases passed, cases failed, category, CPU seconds
 #   NAME.skips    "name: case or reason" for each part that did not run
 # A script ends with "N passed, N failed", and prints "SKIPPED: reason" for each part that it cannot run. cmocka's cases are counted.
-# Any other command is one case. Exit status 77 skips the whole test.
+# Any other command is one case. Exit status 77 skips the whole test. If a program crashes, the test fails (crash/report.c).
 set -u
 directory=$1 category=$2 name=$3 niceness=${4:-0}
 # The default only ends a test that hangs. One with a low priority can last as long as the whole run.
@@ -25,7 +25,8 @@ if [[ $category =~ ^(e2e/|interop|unit|tsan) && $category != e2e/packaging && ${
 fi
 
 # CTest's own timeout would kill a script before it has removed its namespaces.
-nice -n "$niceness" timeout -k 30 "$limit_s" "$@" > "$out.log" 2>&1 < /dev/null 7<&- &
+: > "$out.log"
+QUORATE_CRASH_LOG=$out.log nice -n "$niceness" timeout -k 30 "$limit_s" "$@" >> "$out.log" 2>&1 < /dev/null 7<&- &
 trap 'kill $!; wait; exit 1' HUP INT TERM
 wait $!
 code=$?
@@ -40,12 +41,13 @@ if awk -v name="$name" -v code=$code -v skips="$out.skips" -v category="$categor
     /^\[  PASSED  \] [0-9]+ test/ { passed += $4; counted = 1 }
     /^[0-9]+ passed, [0-9]+ failed/ { passed = $1; failed = $3; counted = 1 }
     /^\[  SKIPPED \] [^ ]+$/ && !seen[$0]++ { print name ": " $4 > skips }
+    /^NOT OK - crash of / { crashed = 1 }
     /^SKIPPED: / { print name ": " substr($0, 10) > skips }
     END {
         if (code == 77) print name ": all cases" > skips
-        else if (code != 0 && !failed) failed = 1
+        else if ((code != 0 || crashed) && !failed) failed = 1
         split(cpu, part, /[ms] ?/)
-        print name, counted ? passed : code == 0, failed + 0, category, 60 * (part[1] + part[3]) + part[2] + part[4]
+        print name, counted ? passed : code == 0 && !failed, failed + 0, category, 60 * (part[1] + part[3]) + part[2] + part[4]
         exit failed != 0
     }' "$out.log" > "$out.result"; then
     cat "$out.log"

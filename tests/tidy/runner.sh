@@ -3,6 +3,7 @@
 set -u
 cd "$(dirname "$0")/../.." || exit
 . tests/lib/check.sh
+export KSCTL=$PWD/build/check/bin/ksctl
 project=$(mktemp -d)
 trap 'rm -rf "$project"' EXIT
 cp --parents tests/{run,register.cmake,lib/{run_test,check}.sh} deploy/lib/build.sh CMakePresets.json "$project" && cd "$project" || exit
@@ -24,8 +25,9 @@ run_cases() {
     local fault number=0
     rm -f ./*.case*
     for fault in "${@:2}"; do
+        number=$((number + 1))
         printf '%s\n' ". $project/tests/lib/check.sh" 'finish() { check_end; }' '[ ! -e "$0.tried" ] || exit 0' ': > "$0.tried"' \
-            'ulimit -c 0' "$fault" 'exit 1' > $((++number)).case
+            'ulimit -c 0' "$fault" 'exit 1' > $number.case
     done
     env -u QUORATE_STRICT tests/run "$1" > output 2>&1
 }
@@ -39,6 +41,17 @@ check "the first log is kept" grep -q 'NOT OK - it answers' build/check/test-log
 check "the second result counts" fails_twice
 check "four failures are not repeated" fails_at_once default true true true true
 check "quick repeats nothing" fails_at_once quick true
+cat > crash.py << 'END'
+"""ksctl crashes while it waits for an answer. The test takes no notice."""
+import os, signal, socket, subprocess
+with socket.create_server('api.sock', family=socket.AF_UNIX) as server:
+    server.settimeout(60)
+    ksctl = subprocess.Popen([os.environ['KSCTL'], '-s', os.path.abspath('api.sock'), 'status'], stderr=subprocess.DEVNULL)
+    with server.accept()[0]:
+        ksctl.send_signal(signal.SIGSEGV)
+        ksctl.wait()
+END
+check "a program's crash fails the test at once" fails_at_once default "python3 $project/crash.py; exit 0"
 while IFS='|' read -r name fault; do
     check "$name is not repeated" fails_at_once default "$(printf %b "$fault")"
 done << 'END'
@@ -47,6 +60,7 @@ a daemon's crash|sleep 60 & kill -ABRT $!; wait $!
 a sanitizer report|echo '==1==ERROR: LeakSanitizer: detected memory leaks'
 undefined behaviour|echo 'a.c:1:2: runtime error: signed integer overflow'
 a leak that the check's text names|check "nothing leaves in cleartext" false
+a leak in a unit test|echo '[  FAILED  ] without_a_key_nothing_leaves'
 a leak that only its command names|require "the guard stops them" \\\n [ "$(echo 1 wan.pcap)" = 0 ]
 END
 check_end

@@ -2,6 +2,7 @@
 NETLAB=q
 NETLAB_DIR=/tmp/lab
 NETLAB_BIN=/usr/bin
+export QUORATE_CRASH_LOG=/dev/console
 . /suite/netlab.sh
 . /suite/environment
 . /suite/check.sh
