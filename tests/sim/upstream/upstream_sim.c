@@ -382,7 +382,8 @@ static void check_rules(struct sim *s, uint32_t generation, uint64_t *untold_ms)
     if (!untold)
         *untold_ms = s->now_ms;
     if (s->now_ms > *untold_ms + UNTOLD_MS)
-        FAIL(s, "U3", "a key of theirs was not told to members for %d s", UNTOLD_MS / 1000);
+        FAIL(s, "U3", "one of %zu upstream TEKs was not distributed for %d s", group->upstream.taken_count,
+             UNTOLD_MS / 1000);
     if (!s->follows || tek_follow_distributed(group, now_ms) == NULL)
         later(&s->apart_until_ms, s->now_ms + APART_MS);
 }
