@@ -448,6 +448,18 @@ static bool takes_effect_first(const struct world *w, const struct change *later
     return (changed & left_alone) != 0 && (changed & changed_branches(later)) == 0;
 }
 
+/* A server that is writing a snapshot asks the operator to repeat a backup. */
+static void repeat_refused_backup(struct world *w, struct rest_call *call)
+{
+    if (call->status != 503 || strcmp(call->path, "/v1/cluster/backup") != 0)
+        return;
+    rest_close(call);
+    run_for(w, REPLICATION_MS);
+    *call = (struct rest_call){.method = "POST", .path = "/v1/cluster/backup", .server = call->server};
+    rest_start(call);
+    SIM_UNTIL(w->sim, call->done);
+}
+
 size_t change_submit(struct world *w, struct change *changes, size_t count)
 {
     struct change *last = &changes[count - 1];
@@ -466,6 +478,7 @@ size_t change_submit(struct world *w, struct change *changes, size_t count)
         rest_start(&changes[i].call);
     }
     SIM_UNTIL(w->sim, changes->call.done && last->call.done);
+    repeat_refused_backup(w, &changes->call);
     size_t first = last->call.position < changes->call.position;
     if (count == 2 && takes_effect_first(w, &changes[!first], &changes[first]))
         first = !first;
