@@ -78,7 +78,7 @@ static void judge_reset(struct sim *sim, void *arg, bool live)
         sim_trace(sim, "oracle: party %d sees a reset because %s", member->index, cause);
         tally("reset because", cause);
         if (!run_is_in_band(w, member->group)) {
-            w->groups[member->group].reset_seen_ms = sim->now_ms;
+            w->groups[member->group].reset_seen_ms = w->groups[member->group].reset_ms;
             if (party_has_group_number(member))
                 resets_expect_logged(&member->host);
         }

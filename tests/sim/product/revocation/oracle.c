@@ -70,6 +70,7 @@ static void follow_group_deletion(struct party *p)
 void oracle_admit(struct party *p)
 {
     p->standing = standing_of(p);
+    p->authorized_ms = p->standing >= UNSPECIFIED ? p->world->sim->now_ms : p->authorized_ms;
     p->cause = "never being authorized";
     p->majority_deadline_ms = TIME_NEVER;
     p->reachable_ms = p->world->sim->now_ms;

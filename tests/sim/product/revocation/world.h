@@ -96,7 +96,8 @@ struct group_watch {
     uint8_t kek_spi[KEK_SPI_LEN]; /* of the newest KEK, which no member may have yet */
     uint64_t kek_created_ms;
     unsigned resets;
-    uint64_t reset_seen_ms;        /* when members last saw a reset begin */
+    uint64_t reset_ms;             /* when the latest reset was committed */
+    uint64_t reset_seen_ms;        /* the same for the latest one that a member has seen */
     uint64_t requested_until_ms;   /* Until then, a reset may be one that the operator asked for. */
     uint64_t unknown_ms;           /* when the cluster last may have missed a registration or a withdrawal */
     uint64_t interrupted_until_ms; /* Traffic may be lost until then. */
