@@ -1,5 +1,6 @@
 #include "tests/sim/settings.h"
 
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,6 +8,7 @@
 #include <unistd.h>
 
 #include "api/view/view_doc.h"
+#include "base/file_read.h"
 #include "gm-agent/config/enrol.h"
 #include "proto/group/member_report.h"
 #include "server/config/config.h"
@@ -36,10 +38,11 @@ static void read_group(void)
     struct conf_error error = {0};
     struct ksd_config *config = NULL;
     struct config_text policy = {.name = QUORATE_SOURCE_DIR "/deploy/container/group.conf", .text = text};
-    FILE *file = fopen(policy.name, "re");
-    require(file != NULL, "policy", policy.name);
-    policy.len = fread(text, 1, sizeof(text), file);
-    fclose(file);
+    const int fd = open(policy.name, O_RDONLY | O_CLOEXEC);
+    require(fd >= 0 && file_read(fd, (uint8_t *)text, sizeof(text), &policy.len) == E_OK &&
+                policy.len < sizeof(text),
+            "policy", policy.name);
+    close(fd);
     require(config_policy_read(&config, &policy, &error) == E_OK, "policy", error.message);
     shipped_group = config->groups[0];
     config_free(config);

@@ -25,8 +25,8 @@ bool settings_are(enum settings_kind kind);
 struct group_config settings_group(uint32_t short_tek_s);
 /* Call it after changing a lifetime. A varied run draws its reserve, and the others keep the shipped proportion. */
 void settings_fit_reserve(struct group_config *config);
-json_t *
-settings_json(const struct group_config *config); /* for PATCH /v1/policy, without name and identity */
+/* Returns the group for PATCH /v1/policy, without its name and identity. */
+json_t *settings_json(const struct group_config *config);
 /* Returns an enrolled agent's configuration, without its site: group, address, key servers and credential. */
 const struct gm_config *settings_agent(void);
 

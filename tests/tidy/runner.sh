@@ -56,7 +56,7 @@ while IFS='|' read -r name fault; do
     check "$name is not repeated" fails_at_once default "$(printf %b "$fault")"
 done << 'END'
 a crash|kill -SEGV $$
-a daemon's crash|sleep 60 & kill -ABRT $!; wait $!
+a daemon's crash|sh -c 'kill -ABRT $$' & wait $!
 a sanitizer report|echo '==1==ERROR: LeakSanitizer: detected memory leaks'
 undefined behaviour|echo 'a.c:1:2: runtime error: signed integer overflow'
 a leak that the check's text names|check "nothing leaves in cleartext" false
