@@ -67,11 +67,17 @@ const char *host_check_obstacle(const struct gm_config *config)
 }
 
 static void print_findings(const struct gm_config *config, enum gm_backend backend,
-                           const struct learned *learned, const struct topology *topology, const char *prefix)
+                           const struct learned *learned, const struct topology *topology,
+                           bool sends_cleartext, const char *prefix)
 {
     struct router_report report = {0};
-    const struct router_check check = {&config->datapath,  topology,           learned->acl,
-                                       learned->acl_count, config->servers[0], .backend = backend,
+    const struct router_check check = {&config->datapath,
+                                       topology,
+                                       learned->acl,
+                                       learned->acl_count,
+                                       config->servers[0],
+                                       .backend = backend,
+                                       .sends_cleartext = sends_cleartext,
                                        .out = &report};
     const char *obstacle = backend_obstacle(&config->datapath, backend);
     char text[ADDR_TEXT_MAX];
@@ -128,7 +134,7 @@ bool host_check_enrolled(struct gm_config *config, const struct selector *acl, s
         backend_predict(&config->datapath, state_file_history(config), &topology).backend;
     memcpy(learned.acl, acl, count * sizeof(*acl));
     learned.acl_count = count != 0 ? count : learned.acl_count;
-    print_findings(config, backend, &learned, &topology, prefix);
+    print_findings(config, backend, &learned, &topology, false, prefix);
     if (config->datapath.backend == GM_BACKEND_NONE || status_answered(config->status_socket))
         return false;
     if (learned.acl_count == 0)
@@ -146,9 +152,10 @@ void host_check_report(struct gm_config *config)
     const struct backend_choice choice =
         backend_predict(&config->datapath, state_file_history(config), &topology);
     enum gm_backend backend = choice.backend;
-    const enum running_agent running = running_agent_read(config, &backend, &learned);
+    bool sends_cleartext = false;
+    const enum running_agent running = running_agent_read(config, &backend, &learned, &sends_cleartext);
     print_networks(config, learned.acl, learned.acl_count, "this router: ");
-    print_findings(config, backend, &learned, &topology, "this router: ");
+    print_findings(config, backend, &learned, &topology, sends_cleartext, "this router: ");
     if (backend_is_kept(choice) && config->state_file[0] != '\0')
         printf("backend: this site keeps the user backend from before the upgrade. To switch to xfrm, add "
                "its firewall rules (network/firewall in the manual), run this command and restart the "

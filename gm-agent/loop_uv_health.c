@@ -120,8 +120,9 @@ void loop_health_check(struct gm_loop *loop)
     if (loop_site_update(loop, &check, &sample.networks))
         loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_SITE, .site = &loop->site});
     if (effects.report)
-        loop_step(loop,
-                  &(struct agent_event){.kind = AGENT_EVENT_HOST_CONDITION, .condition = &effects.worst});
+        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_HOST_CONDITION,
+                                              .condition = &effects.worst,
+                                              .covered = effects.covered});
 }
 
 void loop_health_check_soon(struct gm_loop *loop)

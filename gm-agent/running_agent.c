@@ -40,13 +40,20 @@ static void read_acl(const json_t *entries, struct learned *out)
             out->acl_count++;
 }
 
+static bool is_receive_only(json_t *status)
+{
+    const char *mode = "";
+    json_unpack(status, "{s:{s:{s:s}}}", "member", "datapath", "mode", &mode);
+    return strcmp(mode, "receive-only") == 0;
+}
+
 static void read_member(json_t *status, struct gm_datapath_config *out, enum gm_backend *selected)
 {
-    const char *backend = "", *mode = "";
-    json_unpack(status, "{s:{s?s, s?{s?s}}}", "member", "backend", &backend, "datapath", "mode", &mode);
+    const char *backend = "";
+    json_unpack(status, "{s:{s:s}}", "member", "backend", &backend);
     if (out->backend == GM_BACKEND_AUTO && backend[0] != '\0')
         *selected = strcmp(backend, "xfrm") == 0 ? GM_BACKEND_XFRM : GM_BACKEND_USER;
-    if (strcmp(mode, "receive-only") == 0)
+    if (is_receive_only(status))
         out->direction = DATAPATH_RECEIVE_ONLY;
 }
 
@@ -58,7 +65,7 @@ static bool has_group(json_t *status, const struct identity *group)
 }
 
 enum running_agent running_agent_read(struct gm_config *config, enum gm_backend *backend,
-                                      struct learned *learned)
+                                      struct learned *learned, bool *sends_cleartext)
 {
     json_t *status = ask(config->status_socket, "show crypto gdoi json");
     if (status == NULL)
@@ -71,6 +78,7 @@ enum running_agent running_agent_read(struct gm_config *config, enum gm_backend 
     const bool older = json_object_get(json_array_get(json_object_get(acl, "exempt"), 0), "reason") == NULL;
     if (older)
         read_member(status, &config->datapath, backend);
+    *sends_cleartext = is_receive_only(status);
     json_decref(acl);
     json_decref(status);
     return older ? RUNNING_AGENT_OLDER : RUNNING_AGENT_RECENT;

@@ -13,8 +13,8 @@ enum running_agent {
 };
 
 /* If the agent has an ACL for the configured group, it replaces that in *learned. An older agent's mode also
- * replaces that in *config, and with "auto" its backend replaces *backend. */
+ * replaces that in *config, and with "auto" its backend replaces *backend. A running agent sets *sends_cleartext. */
 enum running_agent running_agent_read(struct gm_config *config, enum gm_backend *backend,
-                                      struct learned *learned);
+                                      struct learned *learned, bool *sends_cleartext);
 
 #endif

@@ -4,7 +4,7 @@
 #define STORAGE_LEVELS_H
 
 enum {
-    CLUSTER_LEVEL = 6, /* the highest level of this build */
+    CLUSTER_LEVEL = 7, /* the highest level of this build */
 #define LEVEL(name, level) name = (level),
 #include "storage/levels.def"
 #undef LEVEL

@@ -378,6 +378,7 @@ struct member_status {
     uint32_t time_slot;   /* locates the time of its last repetition (ks_report_time.h); only in rows */
     struct site site;     /* without a host name if it is not recorded; then there are no paths either */
     struct member_paths paths;
+    struct covered_session covered;
 };
 struct status_record {
     uint32_t group_id;

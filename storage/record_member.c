@@ -18,6 +18,7 @@ enum {
     STATUS_HAS_PROBLEM = 16,
     STATUS_HAS_REPLAY_FORMATS = 32,
     STATUS_HAS_SITE = 64,
+    STATUS_HAS_COVERED_SESSION = 128,
 };
 enum { MEMBER_HAS_KEY = 1, MEMBER_HAS_FORMER_SERVER = 2, MEMBER_HAS_RETRIES = 4, MEMBER_HAS_RETURNED = 8 };
 enum { PATH_ROUTER_ONLY = 1, PATH_HAS_EXPIRY = 2 };
@@ -238,13 +239,15 @@ void codec_member_status(struct codec *c, struct member_status *status)
         flags |= STATUS_HAS_REPLAY_FORMATS;
     if (codec_omit_below(c, PATHS_LEVEL, status->site.host_name[0] != '\0'))
         flags |= STATUS_HAS_SITE;
+    if (codec_omit_below(c, COVERED_SESSION_LEVEL, status->covered.protocol != ROUTING_NONE))
+        flags |= STATUS_HAS_COVERED_SESSION;
     codec_u8(c, &status->build.level);
     codec_bytes(c, status->build.version, sizeof(status->build.version));
     codec_enum(c, &status->datapath, REPORT_DATAPATH_NONE);
     codec_printable(c, status->backend, sizeof(status->backend));
     codec_printable(c, status->why, sizeof(status->why));
     codec_printable(c, status->failure, sizeof(status->failure));
-    codec_u8_max(c, &flags, 2 * STATUS_HAS_SITE - 1);
+    codec_u8(c, &flags);
     codec_implied(c, &status->clock_known, flags & STATUS_HAS_CLOCK);
     codec_u32(c, (uint32_t *)&status->clock_ahead_s);
     if (codec_implied(c, &status->mode_known, flags & STATUS_HAS_MODE))
@@ -271,6 +274,11 @@ void codec_member_status(struct codec *c, struct member_status *status)
         codec_site(c, &status->site);
         codec_member_paths(c, &status->paths);
         codec_require(c, status->site.host_name[0] != '\0');
+    }
+    if (flags & STATUS_HAS_COVERED_SESSION) {
+        codec_u8(c, &status->covered.protocol);
+        codec_addr(c, &status->covered.addr);
+        codec_require(c, status->covered.protocol != ROUTING_NONE);
     }
 }
 

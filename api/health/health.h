@@ -52,9 +52,10 @@ struct health_verdict {
     enum health_detail detail;
     uint64_t since_ms; /* 0: not known. */
     uint64_t evidence_ms;
-    uint64_t contact_ms;  /* a member's latest registration, report or acknowledgement */
-    bool lacks_mode;      /* It has an agent, which is not known to run in the group's mode. */
-    bool drops_cleartext; /* Its running agent last reported encrypt mode. */
+    uint64_t contact_ms;            /* a member's latest registration, report or acknowledgement */
+    bool lacks_mode;                /* It has an agent, which is not known to run in the group's mode. */
+    bool drops_cleartext;           /* Its running agent last reported encrypt mode. */
+    struct covered_session covered; /* from the last report of its running agent */
     char reason[HEALTH_REASON_MAX];
 };
 

@@ -61,7 +61,7 @@ struct rollout {
     struct rollout_waiting {
         uint32_t count;
         char first[80 + HEALTH_REASON_MAX]; /* its name and the reason */
-    } forward, back;
+    } forward, back, covered;               /* The last have a routing session that the ACL covers. */
 };
 
 struct health_group {

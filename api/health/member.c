@@ -290,6 +290,7 @@ void health_judge_member(struct health *health, const struct health_terms *terms
     const bool has_mode = told->mode_known && told->problem != REPORT_PROBLEM_STOPPED;
     out->lacks_mode = !is_third_party(evidence) && (!has_mode || told->mode != terms->mode);
     out->drops_cleartext = has_mode && told->mode == GROUP_MODE_ENCRYPT;
+    out->covered = has_mode ? told->covered : (struct covered_session){0};
 }
 
 void health_judge_superseded(struct health_verdict *verdict)

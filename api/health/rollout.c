@@ -18,6 +18,9 @@ static const char *find_obstacle(const struct health_group *group, enum group_mo
         snprintf(out, OBSTACLE_MAX, "wait for branch %s", waiting->first);
     else if (waiting->count > 1)
         snprintf(out, OBSTACLE_MAX, "wait for branch %s and %u more", waiting->first, waiting->count - 1);
+    else if (rollout->mode == GROUP_MODE_RECEIVE_ONLY && rollout->covered.count != 0)
+        snprintf(out, OBSTACLE_MAX, "exempt the routing session of branch %s, as gm-agent -t there explains",
+                 rollout->covered.first);
     else if (is_forward && rollout->members < 2)
         snprintf(out, OBSTACLE_MAX, "enrol every site with ksctl enrol command %s ADDRESS", group->name);
     else if (to != GROUP_MODE_PASSIVE && rollout->mode != GROUP_MODE_PASSIVE)
@@ -27,9 +30,22 @@ static const char *find_obstacle(const struct health_group *group, enum group_mo
     return out;
 }
 
+static void note_covered_sessions(struct health *health, const struct health_group *group)
+{
+    const struct rollout_waiting *covered = &group->rollout.covered;
+    char more[32] = "", text[OBSTACLE_MAX];
+    if (covered->count > 1)
+        snprintf(more, sizeof(more), " and %u more", covered->count - 1);
+    snprintf(text, sizeof(text), "encryption can cut routing at branch %s%s; run gm-agent -t there",
+             covered->first, more);
+    health_add_warning(health, group->name, "routing-in-acl", view_text(text));
+}
+
 void rollout_add_notes(struct health *health, const struct health_group *group)
 {
     char text[OBSTACLE_MAX];
+    if (group->rollout.covered.count != 0)
+        note_covered_sessions(health, group);
     if (group->rollout.mode == GROUP_MODE_ENCRYPT)
         return;
     const enum group_mode next =

@@ -26,6 +26,12 @@ void rollout_add_member(struct rollout *rollout, const struct identity *identity
     if (cause == CAUSE_NO_DATAPATH)
         return;
     rollout->members++;
+    char session[COVERED_SESSION_TEXT_MAX], covered[HEALTH_REASON_MAX];
+    if (verdict->covered.protocol != ROUTING_NONE) {
+        snprintf(covered, sizeof(covered), "the ACL covers %s",
+                 covered_session_format(&verdict->covered, session));
+        add_waiting(&rollout->covered, identity, covered);
+    }
     if (rollout->mode == GROUP_MODE_ENCRYPT)
         return;
     const bool is_behind = cause == CAUSE_ROLLOUT && verdict->lacks_mode;

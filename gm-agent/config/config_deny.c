@@ -90,6 +90,7 @@ err_t config_read_traffic(const struct conf_node *datapath, struct gm_datapath_c
     if ((err = conf_bool(datapath, "fail_close", false, &fail_close, error)) != E_OK ||
         (err = conf_bool(datapath, "enable_forwarding", false, &out->enable_forwarding, error)) != E_OK ||
         (err = conf_bool(datapath, "close_on_exit", false, &out->close_on_exit, error)) != E_OK ||
+        (err = conf_bool(datapath, "exempt_routing", false, &out->exempt_routing, error)) != E_OK ||
         (err = conf_bool(datapath, "offload", false, &out->offload, error)) != E_OK ||
         (err = conf_word(datapath, "engine", false, engines, &engine, error)) != E_OK ||
         (err = conf_u32(datapath, "threads", false, 1, GM_THREAD_MAX, &out->threads, error)) != E_OK ||

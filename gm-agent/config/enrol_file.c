@@ -88,7 +88,7 @@ err_t enrol_config_text(const struct enrol_site *site, const struct enrol_grant 
         put(out, "wan = \"%s\"; lan = [ ", site->wan);
         for (size_t i = 0; i < site->lan_count; i++)
             put(out, "%s\"%s\"", i > 0 ? ", " : "", site->lan[i]);
-        put(out, " ]; enable_forwarding = true; close_on_exit = true; ");
+        put(out, " ]; enable_forwarding = true; close_on_exit = true; exempt_routing = true; ");
     }
     if (site->tun[0] != '\0')
         put(out, "tun = \"%s\"; ", site->tun);

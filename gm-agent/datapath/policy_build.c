@@ -15,7 +15,7 @@ enum {
     DHCP_CLIENT_PORT = 68,
     NTP_PORT = 123,
     FIXED_ENTRY_MAX = 24,
-    ADDRESS_ENTRY_MAX = 18,
+    ADDRESS_ENTRY_MAX = 29,
 };
 
 _Static_assert(FIXED_ENTRY_MAX + POLICY_BUILD_ADDRESS_MAX * ADDRESS_ENTRY_MAX <= POLICY_ROUTER_MAX &&
@@ -134,6 +134,32 @@ static void add_uplink_address(struct policy_list *out, const struct datapath_st
     }
 }
 
+static void add_routing(struct policy_list *out, const struct topology_address *address)
+{
+    const struct prefix own = {address->local, (uint8_t)(8 * addr_len(&address->local))};
+    const struct prefix neighbours = address->network;
+    const struct selector symmetric[] = {
+        {.protocol = IP_PROTOCOL_OSPF},
+        {.protocol = IPPROTO_UDP, .dst_port = BFD_PORT},
+        {.protocol = IPPROTO_UDP, .dst_port = BFD_MULTIHOP_PORT},
+    };
+    if (prefix_equal(&own, &neighbours))
+        return;
+    exempt_exchange(out, POLICY_OF_ROUTING, POLICY_SENT,
+                    (struct selector){own, neighbours, IPPROTO_TCP, .dst_port = BGP_PORT});
+    exempt_exchange(out, POLICY_OF_ROUTING, POLICY_SENT,
+                    (struct selector){own, neighbours, IPPROTO_TCP, .src_port = BGP_PORT});
+    for (const struct selector *s = symmetric; s < symmetric + ARRAY_LEN(symmetric); s++) {
+        exempt_match(out, POLICY_OF_ROUTING, POLICY_SENT,
+                     (struct selector){own, neighbours, s->protocol, .dst_port = s->dst_port});
+        exempt_match(out, POLICY_OF_ROUTING, POLICY_RECEIVED,
+                     (struct selector){neighbours, own, s->protocol, .dst_port = s->dst_port});
+    }
+    /* A neighbour addresses its echo packets to itself, and this router forwards them back (RFC 5881 4). */
+    exempt_match(out, POLICY_OF_ROUTING, POLICY_SENT | POLICY_INBOUND,
+                 (struct selector){neighbours, neighbours, IPPROTO_UDP, .dst_port = BFD_ECHO_PORT});
+}
+
 static void add_uplinks(struct policy_list *out, const struct datapath_state *state,
                         const struct gm_datapath_config *config)
 {
@@ -147,6 +173,8 @@ static void add_uplinks(struct policy_list *out, const struct datapath_state *st
             if (listed != 0 ? !wan : wan || !topology_is_uplink(link))
                 continue;
             add_uplink_address(out, state, &address->local, !wan || state->backend == GM_BACKEND_USER);
+            if (config->exempt_routing && topology_is_uplink(link))
+                add_routing(out, address);
             count++;
         }
 }

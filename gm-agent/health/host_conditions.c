@@ -84,6 +84,8 @@ static void find_conflicts(const struct host_evidence *evidence, struct conditio
             id = COND_DROPS_SOURCE;
         if (findings->kinds[i] == FINDING_MODEM)
             id = COND_MODEM_IN_ACL;
+        if (findings->kinds[i] == FINDING_ROUTING)
+            id = COND_ROUTING_IN_ACL;
         condition_add(out, id, "%s", findings->lines[i]);
     }
 }

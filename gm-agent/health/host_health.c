@@ -168,7 +168,9 @@ void host_health_step(struct host_health *health, const struct host_sample *samp
     const struct held_condition *worst = condition_to_report(&conditions),
                                 *known = &sample->agent->health.host;
     out->worst = worst != NULL ? *worst : (struct held_condition){.id = AGENT_CONDITION_COUNT};
-    out->report = out->worst.id != known->id || strcmp(out->worst.reason, known->reason) != 0;
+    out->covered = health->evidence.findings.covered;
+    out->report = out->worst.id != known->id || strcmp(out->worst.reason, known->reason) != 0 ||
+                  !covered_session_equal(&out->covered, &sample->agent->health.covered);
     out->inspect = start_inspection(health, sample);
     out->meter =
         !sample->networks.router_is_host && (health->unprotected.missing | health->blocked.missing) != 0;

@@ -34,9 +34,10 @@ struct host_health {
 struct host_health_effects {
     bool inspect;                /* Start an inspection, and pass its result to host_health_on_inspected. */
     bool meter;                  /* The meter must run. */
-    bool report;                 /* The member must be given worst, because it has changed. */
+    bool report;                 /* The member must be given the next two, because one has changed. */
     struct held_condition worst; /* Its ID is AGENT_CONDITION_COUNT if there is nothing to report. */
-    uint64_t wake_at_ms;         /* The next step is due then. Earlier steps are allowed. */
+    struct covered_session covered;
+    uint64_t wake_at_ms; /* The next step is due then. Earlier steps are allowed. */
 };
 
 /* passages has a PASSAGE_BIT for each path that the meter has seen since the previous step. It is NULL if the

@@ -52,9 +52,10 @@ struct agent_datapath {
 
 /* AGENT_CONDITION_COUNT stands for no condition. */
 struct agent_health {
-    struct held_condition host;    /* the worst that the event loop has found */
-    enum agent_condition reported; /* in the latest report */
-    uint64_t report_ms;            /* when a change is reported if it lasts, or TIME_NEVER */
+    struct held_condition host;     /* the worst that the event loop has found */
+    struct covered_session covered; /* likewise */
+    enum agent_condition reported;  /* in the latest report */
+    uint64_t report_ms;             /* when a change is reported if it lasts, or TIME_NEVER */
 };
 
 struct agent {

@@ -34,7 +34,7 @@ enum agent_event_kind {
     AGENT_EVENT_REPORT,        /* A status report is wanted now (why: a fault of this host, or NULL). */
     AGENT_EVENT_CLEAR,         /* The operator wants the member to drop its keys and register again. */
     AGENT_EVENT_STOP,
-    AGENT_EVENT_HOST_CONDITION, /* The worst condition of the host has changed (condition, or NULL). */
+    AGENT_EVENT_HOST_CONDITION, /* The worst condition of the host has changed (condition or NULL, covered). */
     AGENT_EVENT_SITE,           /* The router was examined, and its site may have changed (site). */
     AGENT_EVENT_PROBED,         /* The caller has completed effects.probes. */
 };
@@ -56,6 +56,7 @@ struct agent_event {
     bool moved;      /* config->local has changed. */
     bool hands_over; /* The data path outlasts the stop, for the next agent. */
     const struct held_condition *condition;
+    struct covered_session covered;
     const struct site *site;
 };
 

@@ -67,6 +67,7 @@ static struct member_report make_report(struct agent *agent)
                                    .time = gm_time_for_report(&agent->time),
                                    .replay_formats = gm_keys_replay_formats(&agent->keys),
                                    .servers = learned_server_tags(&agent->learned, agent->config),
+                                   .covered = agent->health.covered,
                                    .wall_s = agent->env.wall_s};
     describe_keys(agent, &report);
     describe_problem(agent, &report);

@@ -5,6 +5,7 @@
 #include "base/compiler.h"
 #include "gm-agent/config/config.h"
 #include "gm-agent/host/topology.h"
+#include "proto/group/covered_session.h"
 
 enum { ROUTER_TEXT_MAX = 256 }; /* bytes with NUL */
 
@@ -27,6 +28,7 @@ enum finding_effect {
     FINDING_BLOCKS_NEW, /* The same, but replies pass, so it matters only once other sites send to this one. */
     FINDING_LOSES,      /* Some protected traffic does not flow, even if other traffic does. */
     FINDING_MODEM,      /* Protected traffic flows, but the ACL cuts off a modem. */
+    FINDING_ROUTING,    /* The ACL covers a routing session. */
 };
 
 static inline bool finding_blocks(enum finding_effect effect)
@@ -39,8 +41,9 @@ struct router_report {
     size_t count;
     char lines[ROUTER_LINE_MAX][ROUTER_TEXT_MAX];
     enum finding_effect kinds[ROUTER_LINE_MAX];
-    uint64_t firewall_digest; /* See firewall_forwarding_digest. */
-    bool legacy_unread;       /* The rules of iptables-legacy, if any, could not be read. */
+    uint64_t firewall_digest;       /* See firewall_forwarding_digest. */
+    bool legacy_unread;             /* The rules of iptables-legacy, if any, could not be read. */
+    struct covered_session covered; /* The subject of the first FINDING_ROUTING. */
 };
 
 /* The inputs of the checks, which are borrowed, and their result. */
@@ -65,7 +68,7 @@ void router_find(struct router_report *out, enum finding_effect kind, const char
 bool router_has_line(const struct router_report *report, const char *line);
 /* Adds the conflicts with kernel settings, routes and the configuration. Fast enough for the event loop. */
 void router_look(const struct router_check *check);
-/* The same, plus the conflicts with the firewall and with modems. Takes too long for the event loop. */
+/* The same, plus the conflicts with the firewall, modems and routing sessions. Takes too long for the event loop. */
 void router_inspect(struct router_check check);
 /* Adds the interfaces that are missing, and unlisted ones that deserve a warning but may be intended. */
 void router_look_interfaces(const struct router_check *check);

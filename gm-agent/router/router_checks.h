@@ -24,6 +24,7 @@ bool router_is_connected(const struct topology *topology, const struct addr *add
 void router_look_groups(const struct router_check *check);
 void router_look_modem(const struct router_check *check);
 void router_look_offload(struct router_report *out);
+void router_look_routing(const struct router_check *check);
 void router_look_rules(const struct router_check *check);
 void router_look_nat(const struct router_check *check);
 /* shown is the output interface that the firewall sees for protected traffic to the uplink. */

@@ -296,6 +296,7 @@ void router_inspect(struct router_check check)
         ask_firewall(&check);
     router_look(&check);
     router_look_modem(&check);
+    router_look_routing(&check);
     if (err == E_LIMIT || (err == E_OK && check.firewall->steps > FIREWALL_STEP_MAX))
         router_say(check.out, "cannot read the firewall rules; there are too many, so check them by hand");
     else if (err != E_OK && err != E_UNSUPPORTED)

@@ -22,6 +22,7 @@ static const struct {
     [POLICY_OF_SSH] = {"ssh", "management access to an uplink's address"},
     [POLICY_OF_DNS] = {"dns", "resolving key server names, while closed"},
     [POLICY_OF_NTP] = {"ntp", "setting the clock for certificates, while closed"},
+    [POLICY_OF_ROUTING] = {"routing", "BGP, OSPF and BFD with the neighbours on an uplink"},
     [POLICY_OF_FAIL_CLOSE_ALLOW] = {"fail_close_allow", "datapath.fail_close_allow, while closed"},
 };
 

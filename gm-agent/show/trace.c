@@ -246,11 +246,8 @@ static bool escapes_acl(const struct walk *w)
     const struct ip_packet *packet = &w->request->packet;
     const bool is_reply = packet->has_ports && packet->src_port < POLICY_EPHEMERAL_PORT_MIN &&
                           (packet->protocol == IPPROTO_TCP || packet->dst_port >= POLICY_EPHEMERAL_PORT_MIN);
-    struct policy_list escapes;
-    return w->topology != NULL && topology_has_uplink_source(w->topology, &packet->src) && !is_reply &&
-           link_of(w, &packet->dst, true) == NULL && !w->agent->config->datapath.own_by_routes &&
-           own_traffic_escapes(&escapes, &w->list, packet->src.family, w->topology, false) &&
-           policy_interpret(&escapes, packet, POLICY_SENT).action == POLICY_PROTECT;
+    return w->topology != NULL && !is_reply && link_of(w, &packet->dst, true) == NULL &&
+           !w->agent->config->datapath.own_by_routes && own_traffic_is_escaping(&w->list, w->topology, packet);
 }
 
 /* A closed member also blocks what the stored ACL does not mention, on the listed WANs. uplink may be NULL. */

@@ -10,15 +10,17 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "gm-agent/datapath/packet/policy.h"
 #include "gm-agent/host/netlink_socket.h"
+#include "gm-agent/host/socket_table.h"
 
 enum {
     TEXT_LINE_MAX = 256,
     DNS_PORT = 53,
-    BGP_PORT = 179,
     EPHEMERAL_PORT_MIN = 32768,
-    PROTOCOL_OSPF = 89,
 };
+
+static const char bgp_name[] = "BGP session", bfd_name[] = "BFD session", ospf_name[] = "routing protocol";
 
 struct flow_reader {
     own_flow_fn visit;
@@ -26,16 +28,6 @@ struct flow_reader {
     bool has_wireguard;
     bool listens[UINT16_MAX + 1]; /* By TCP port. */
 };
-
-/* The unspecified address becomes "any", and an IPv4-mapped address becomes IPv4. */
-static struct prefix prefix_of(struct addr addr)
-{
-    static const struct prefix mapped = {{AF_INET6, {[10] = 0xff, 0xff}}, 96};
-    if (prefix_has(&mapped, &addr))
-        addr = addr_v4(addr.bytes[12], addr.bytes[13], addr.bytes[14], addr.bytes[15]);
-    const bool any = addr_equal(&addr, &(struct addr){.family = addr.family});
-    return (struct prefix){addr, any ? 0 : (uint8_t)(8 * addr_len(&addr))};
-}
 
 /* Connecting a datagram socket makes the kernel choose the source address, and sends nothing. */
 static void choose_source(struct selector *flow)
@@ -47,7 +39,7 @@ static void choose_source(struct selector *flow)
         return;
     if (connect(fd, (struct sockaddr *)&name, len) == 0 &&
         getsockname(fd, (struct sockaddr *)&name, &len) == 0)
-        flow->src = prefix_of(endpoint_from_sockaddr((struct sockaddr *)&name).addr);
+        flow->src = socket_table_prefix(endpoint_from_sockaddr((struct sockaddr *)&name).addr);
     close(fd);
 }
 
@@ -56,7 +48,8 @@ static void report(struct flow_reader *reader, enum own_flow_kind kind, const ch
 {
     if (out.src.bits == 0 && out.dst.bits != 0)
         choose_source(&out);
-    reader->visit(&(struct own_flow){kind, name, out, same_port}, reader->context);
+    const bool is_routing = name == bgp_name || name == bfd_name || name == ospf_name;
+    reader->visit(&(struct own_flow){kind, name, out, same_port, is_routing}, reader->context);
 }
 
 /* The kernel lists listening sockets first. */
@@ -70,7 +63,7 @@ static void on_tcp(struct flow_reader *reader, struct selector socket, unsigned 
         const bool accepted = reader->listens[socket.src_port];
         socket.src_port = accepted && !bgp ? socket.src_port : 0; /* Either BGP speaker may reconnect. */
         socket.dst_port = !accepted && !bgp ? socket.dst_port : 0;
-        report(reader, OWN_FLOW_SESSION, bgp ? "BGP session" : "established session", socket, false);
+        report(reader, OWN_FLOW_SESSION, bgp ? bgp_name : "established session", socket, false);
     }
 }
 
@@ -81,8 +74,8 @@ static void on_udp(struct flow_reader *reader, struct selector socket, unsigned 
         uint16_t port;
         bool same_port;
     } peerings[] = {
-        {"OpenVPN tunnel", 1194, false}, {"L2TP tunnel", 1701, false},  {"BFD session", 3784, true},
-        {"BFD session", 4784, true},     {"Geneve tunnel", 6081, true},
+        {"OpenVPN tunnel", 1194, false},     {"L2TP tunnel", 1701, false},  {bfd_name, BFD_PORT, true},
+        {bfd_name, BFD_MULTIHOP_PORT, true}, {"Geneve tunnel", 6081, true},
     };
     const bool client = socket.src_port >= EPHEMERAL_PORT_MIN;
     for (size_t i = 0; i < ARRAY_LEN(peerings); i++) {
@@ -104,62 +97,28 @@ static void on_udp(struct flow_reader *reader, struct selector socket, unsigned 
 }
 
 /* A raw socket shows its protocol as the local port. OSPF exchanges its database by unicast. */
-static void on_raw(struct flow_reader *reader, struct selector socket, unsigned long state)
+static void on_raw(struct flow_reader *reader, struct selector socket)
 {
-    (void)state;
-    if (socket.src_port == PROTOCOL_OSPF)
-        report(reader, OWN_FLOW_PEERING, "routing protocol",
-               (struct selector){socket.src, socket.dst, .protocol = PROTOCOL_OSPF}, false);
+    if (socket.src_port == IP_PROTOCOL_OSPF)
+        report(reader, OWN_FLOW_PEERING, ospf_name,
+               (struct selector){socket.src, socket.dst, .protocol = IP_PROTOCOL_OSPF}, false);
 }
 
-/* The address is printed as 32-bit words in host byte order, followed by a colon and the port. */
-static bool parse_endpoint(const char *text, struct prefix *address, uint16_t *port)
+static void on_socket(const struct socket_entry *socket, void *context)
 {
-    const size_t digits = strcspn(text, ":");
-    struct addr addr = {.family = digits == 8 ? AF_INET : AF_INET6};
-    if (digits != 2 * addr_len(&addr) || text[digits] != ':')
-        return false;
-    for (size_t at = 0; at < digits; at += 8) {
-        char hex[9] = "";
-        memcpy(hex, text + at, 8);
-        const uint32_t word = (uint32_t)strtoul(hex, NULL, 16);
-        memcpy(addr.bytes + at / 2, &word, sizeof(word));
-    }
-    *address = prefix_of(addr);
-    *port = (uint16_t)strtoul(text + digits + 1, NULL, 16);
-    return true;
-}
-
-static bool read_sockets(struct flow_reader *reader, const char *suffix)
-{
-    static const struct {
-        const char *name;
-        void (*handle)(struct flow_reader *reader, struct selector socket, unsigned long state);
-        uint8_t protocol;
-    } tables[] = {{"tcp", on_tcp, IPPROTO_TCP}, {"udp", on_udp, IPPROTO_UDP}, {"raw", on_raw, 0}};
-    for (size_t i = 0; i < ARRAY_LEN(tables); i++) {
-        char line[TEXT_LINE_MAX], local[48], remote[48], state[4];
-        snprintf(line, sizeof(line), "/proc/net/%s%s", tables[i].name, suffix);
-        FILE *file = fopen(line, "re");
-        if (file == NULL)
-            return false;
-        while (fgets(line, sizeof(line), file) != NULL) {
-            struct selector socket = {.protocol = tables[i].protocol};
-            if (sscanf(line, "%*s %47s %47s %3s", local, remote, state) == 3 &&
-                parse_endpoint(local, &socket.src, &socket.src_port) &&
-                parse_endpoint(remote, &socket.dst, &socket.dst_port))
-                tables[i].handle(reader, socket, strtoul(state, NULL, 16));
-        }
-        fclose(file);
-    }
-    return true;
+    if (socket->out.protocol == IPPROTO_TCP)
+        on_tcp(context, socket->out, socket->state);
+    else if (socket->out.protocol == IPPROTO_UDP)
+        on_udp(context, socket->out, socket->state);
+    else
+        on_raw(context, socket->out);
 }
 
 /* A missing address is "any" of the given family. */
 static struct prefix read_address(const struct nlattr *attribute, uint8_t family)
 {
     const struct addr addr = netlink_address(attribute);
-    return prefix_of(addr.family == family ? addr : (struct addr){.family = family});
+    return socket_table_prefix(addr.family == family ? addr : (struct addr){.family = family});
 }
 
 static void report_tunnel(struct flow_reader *reader, const char *name, const char *kind,
@@ -257,15 +216,14 @@ static void read_resolvers(struct flow_reader *reader, const char *path)
         return;
     while (fgets(line, sizeof(line), file) != NULL)
         if (sscanf(line, "nameserver %63s", text) == 1 && addr_parse(&server, text) == E_OK)
-            on_name_server(reader, prefix_of(server));
+            on_name_server(reader, socket_table_prefix(server));
     fclose(file);
 }
 
 bool own_flows_read(own_flow_fn visit, void *context)
 {
     struct flow_reader reader = {.visit = visit, .context = context};
-    const bool complete = read_tunnels(&reader) && read_sockets(&reader, "");
-    read_sockets(&reader, "6"); /* The kernel may lack IPv6. */
+    const bool complete = read_tunnels(&reader) && socket_table_read(on_socket, &reader);
     read_resolvers(&reader, "/etc/resolv.conf");
     read_resolvers(&reader, "/run/systemd/resolve/resolv.conf"); /* The servers of its local stub. */
     return complete;

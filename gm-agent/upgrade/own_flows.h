@@ -17,6 +17,7 @@ struct own_flow {
     const char *name;    /* For example "BGP session". */
     struct selector out; /* The packets that the router sends. A prefix of length 0 is any address. */
     bool same_port;      /* Both ends send to out.dst_port, instead of replying from it. */
+    bool is_routing;     /* BGP, OSPF or BFD. */
 };
 
 typedef void (*own_flow_fn)(const struct own_flow *flow, void *context);

@@ -70,6 +70,18 @@ static bool escapes_acl(const struct upgrade *upgrade, const struct selector *ou
     return false;
 }
 
+/* The sockets of OSPF and BFD name no neighbour, which is usually on a connected network. */
+static bool is_exempt_routing(const struct upgrade *upgrade, const struct own_flow *flow)
+{
+    const struct policy_list *rules = upgrade->state->rules;
+    for (const struct policy_entry *e = rules->entries; e < rules->entries + rules->count; e++)
+        if (flow->is_routing && e->origin == POLICY_OF_ROUTING &&
+            (flow->out.dst.bits == 0 ||
+             (prefix_covers(&e->match.src, &flow->out.src) && prefix_covers(&e->match.dst, &flow->out.dst))))
+            return true;
+    return false;
+}
+
 static const char *prefix_of(const struct upgrade *upgrade, bool warning)
 {
     if (upgrade->first_start != NULL)
@@ -145,6 +157,8 @@ static void on_flow(const struct own_flow *flow, void *context)
     struct own_check *check = context;
     const struct topology *topology = check->upgrade->topology;
     if (check->upgrade->first_start != NULL && flow->kind == OWN_FLOW_SERVICE && flow->out.dst.bits == 0)
+        return;
+    if (is_exempt_routing(check->upgrade, flow))
         return;
     if (check->upgrade->first_start != NULL && flow->kind == OWN_FLOW_RESOLVER)
         check_lan_source(check, flow);

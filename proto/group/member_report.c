@@ -89,6 +89,8 @@ void member_report_encode(struct writer *w, const struct member_report *report)
     if (report->has_site) {
         site_write(w, &report->site);
         path_report_write(w, &report->paths);
+        if (report->covered.protocol != ROUTING_NONE)
+            covered_session_write(w, &report->covered);
     }
 }
 
@@ -110,6 +112,8 @@ static void read_optional_fields(struct reader *r, struct member_report *out)
     if (out->has_site) {
         site_read(r, &out->site);
         path_report_read(r, &out->paths);
+        if (reader_left(r) > 0)
+            covered_session_read(r, &out->covered);
     }
 }
 

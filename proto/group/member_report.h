@@ -11,7 +11,8 @@
  *           | optionally the key servers that it knows: count (1), tags (4 each). The pseudotime before them may be 0.
  *           | optionally the kind of its problem (1). The count before it may be 0.
  *           | optionally the anti-replay formats that its data path supports, as bits (1)
- *           | optionally its site (site.h) and its paths (path_report.h)
+ *           | optionally its site (site.h) and its paths (path_report.h), and then optionally a routing
+ *             session that the ACL covers (covered_session.h)
  *   answer: "quorate3" | number (4) | KEK SPI (16) | newest push (4) | register again (1) | its wall clock, as above (8)
  *           | optionally the cluster's servers (server_list.h), and then optionally 1 to request an early report, else 0 (1)
  *           | optionally a directive for its keys (key_status.h), and then optionally 1 if the server has no quorum, else 0 (1)
@@ -20,6 +21,7 @@
 #ifndef PROTO_GROUP_MEMBER_REPORT_H
 #define PROTO_GROUP_MEMBER_REPORT_H
 
+#include "proto/group/covered_session.h"
 #include "proto/group/key_status.h"
 #include "proto/group/path_report.h"
 #include "proto/group/policy.h"
@@ -32,7 +34,7 @@ enum {
     REPORT_TEXT_MAX = 96,    /* the same */
     REPORT_LEN_MAX = 8 + 4 + 2 + ID_DATA_MAX + 4 + 1 + KEK_SPI_LEN + 4 + 4 + REPORT_BACKEND_MAX +
                      2 * REPORT_TEXT_MAX + 8 + 9 + 2 + KEY_STATUS_LEN_MAX + 9 + 1 + 4 * SERVER_LIST_MAX + 2 +
-                     SITE_LEN_MAX + PATH_REPORT_LEN_MAX,
+                     SITE_LEN_MAX + PATH_REPORT_LEN_MAX + COVERED_SESSION_LEN_MAX,
     REPORT_INTERVAL_S = 240,                             /* of an agent that sends none */
     REPORT_ANSWER_LEN = 8 + 4 + KEK_SPI_LEN + 4 + 1 + 8, /* without servers */
     REPORT_ANSWER_LEN_MAX =
@@ -93,6 +95,7 @@ struct member_report {
     bool has_site;               /* The next two are sent, but only with keys. */
     struct site site;            /* without a host name if the member has yet to examine its router */
     struct path_report paths;
+    struct covered_session covered; /* sent only with them */
 };
 
 struct report_answer {

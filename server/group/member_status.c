@@ -135,7 +135,7 @@ static bool same(const struct member_status *a, const struct member_status *b)
            a->problem == b->problem && strcmp(a->backend, b->backend) == 0 && strcmp(a->why, b->why) == 0 &&
            strcmp(a->failure, b->failure) == 0 && server_tags_equal(&a->servers, &b->servers) &&
            a->replay_formats == b->replay_formats && site_equal(&a->site, &b->site) &&
-           member_paths_equal(&a->paths, &b->paths);
+           member_paths_equal(&a->paths, &b->paths) && covered_session_equal(&a->covered, &b->covered);
 }
 
 void core_count_members(const struct core *core, struct api_members *out)
@@ -202,6 +202,7 @@ static bool replicate(struct core *core, const struct ks_group *group, const str
     told->datapath = report->datapath;
     told->problem = report->problem;
     told->replay_formats = report->replay_formats;
+    told->covered = report->covered;
     memcpy(told->backend, report->backend, sizeof(told->backend));
     memcpy(told->why, report->why, sizeof(told->why));
     memcpy(told->failure, report->failure, sizeof(told->failure));

@@ -4,6 +4,7 @@
 #include <linux/netfilter/nf_tables.h>
 #include <netinet/icmp6.h>
 #include <netinet/ip_icmp.h>
+#include <netinet/tcp.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -169,10 +170,42 @@ static void accept_qualified(struct nft_batch *b, const char *chain, const struc
     nft_rule_finish(b, NF_ACCEPT, NULL);
 }
 
-static void accept_exempt(struct nft_batch *b, const char *chain, const struct guard_policy *policy,
+/* Postrouting sees forwarded packets too, and NAT or a forged source can give them the router's address. This chain
+ * accepts the router's own packets, and those that return to an uplink. In a VRF, every packet has the same input
+ * interface. There the chain accepts packets of a socket, TCP segments that outlive one, and BFD echo packets. */
+static void add_unless_from_host(struct nft_batch *b, const char *chain, const struct guard_input *in,
+                                 struct nft_action otherwise)
+{
+    nft_chain_new(b, chain, NULL);
+    nft_rule_begin(b, chain);
+    guard_match_input(b, false);
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+    guard_accept_devices(b, chain, NFT_META_IIFNAME, "uplinks");
+    if (guard_in_vrf(in) || guard_awaits_vrf(in)) {
+        nft_rule_begin(b, chain);
+        guard_match_socket(b);
+        nft_rule_finish(b, NF_ACCEPT, NULL);
+        nft_rule_begin(b, chain);
+        nft_match_transport(b, IPPROTO_TCP);
+        nft_match_transport_byte(b, TCP_FLAGS_AT, TH_SYN | TH_PUSH, 0);
+        nft_rule_finish(b, NF_ACCEPT, NULL);
+        nft_rule_begin(b, chain);
+        nft_match_address_in(b, false, "own");
+        nft_rule_finish(b, otherwise.verdict, otherwise.target);
+        nft_rule_begin(b, chain);
+        nft_match_transport(b, IPPROTO_UDP);
+        nft_match_port(b, DST_PORT_AT, BFD_ECHO_PORT);
+        nft_rule_finish(b, NF_ACCEPT, NULL);
+    }
+    nft_rule_always(b, chain, otherwise.verdict, otherwise.target);
+}
+
+static void accept_exempt(struct nft_batch *b, const char *chain, const struct guard_input *in,
                           enum policy_path path, struct nft_action otherwise)
 {
-    struct nft_acl acl = {chain, .deny = accept_it};
+    const struct guard_policy *policy = in->policy;
+    char routing[NFT_NAME_MAX] = "";
+    struct nft_acl acl = {chain, {NFT_GOTO, routing}, .deny = accept_it};
     bool fragments_left = false;
     for (enum stage stage = STAGE_ADDRESSES; stage < STAGE_NONE; stage++) {
         for (size_t i = 0; i < policy->rules.count; i++) {
@@ -185,10 +218,16 @@ static void accept_exempt(struct nft_batch *b, const char *chain, const struct g
                 nft_rule_finish(b, otherwise.verdict, otherwise.target);
                 fragments_left = true;
             }
+            struct selector match = entry->match;
+            match.deny = path != POLICY_SENT || entry->origin != POLICY_OF_ROUTING;
+            if (!match.deny && routing[0] == '\0') {
+                snprintf(routing, sizeof(routing), "%s_routing", chain);
+                add_unless_from_host(b, routing, in, otherwise);
+            }
             if (stage == STAGE_PORTS && has_qualifiers(entry))
                 accept_qualified(b, chain, entry);
             else
-                nft_acl_add(b, &acl, &entry->match);
+                nft_acl_add(b, &acl, &match);
         }
         acl.qualify = stage == STAGE_TCP_REPLIES ? guard_match_not_syn : NULL;
         nft_acl_write(b, &acl);
@@ -215,7 +254,7 @@ void guard_acl_check(struct nft_batch *b, const char *chain, const struct guard_
         }
         nft_rule_finish(b, protects ? NFT_JUMP : NF_ACCEPT, protects ? "acl" : NULL);
     }
-    accept_exempt(b, chain, in->policy, path, action);
+    accept_exempt(b, chain, in, path, action);
     nft_rule_always(b, chain, action.verdict, action.target);
 }
 

@@ -68,6 +68,12 @@ void guard_match_input(struct nft_batch *b, bool present)
     nft_compare(b, NFT_REG_1, !present, &(uint32_t){0}, sizeof(uint32_t));
 }
 
+void guard_match_socket(struct nft_batch *b)
+{
+    nft_load_meta(b, NFT_META_SKUID, NFT_REG_1);
+    nft_compare(b, NFT_REG_1, false, &(uint32_t){UINT32_MAX}, sizeof(uint32_t));
+}
+
 void guard_add_hook(struct nft_batch *b, const struct guard_input *in, const char *chain, uint32_t hook,
                     int32_t priority)
 {

@@ -96,6 +96,7 @@ static void add_rules(struct nft_batch *b, const struct guard_input *in)
         nft_rule_finish(b, NF_ACCEPT, NULL);
     }
     guard_add_interface_sets(b, in);
+    guard_add_address_sets(b, in);
     guard_acl_create(b, in);
     count_forwarded(b, in);
     count_tunnels(b, in);

@@ -127,6 +127,7 @@ void guard_add_postrouting(struct nft_batch *b, const struct guard_input *input,
 void guard_rules_begin_divert(struct nft_batch *b, const struct guard_input *input)
 {
     guard_add_interface_sets(b, input);
+    guard_add_address_sets(b, input);
     guard_add_staying(b, input);
     guard_acl_create(b, input);
 }

@@ -42,6 +42,8 @@ void guard_match_not_icmp(struct nft_batch *b);
 void guard_match_not_syn(struct nft_batch *b);
 /* In postrouting, only a routed packet has an input interface. */
 void guard_match_input(struct nft_batch *b, bool present);
+/* Matches a packet whose socket a local program has open. */
+void guard_match_socket(struct nft_batch *b);
 /* Most packets are ESP or use one of the first LANs. A base chain accepts those by its policy, because a rule that
  * fails is the cheapest to evaluate. These two functions build the rule that passes on all other packets. */
 void guard_begin_unless_esp(struct nft_batch *b, const char *chain);

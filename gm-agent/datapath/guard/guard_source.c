@@ -107,8 +107,7 @@ void guard_source_check(struct nft_batch *b, const struct guard_input *in, const
     nft_match_address_in(b, false, "own_uplink");
     nft_rule_finish(b, NFT_JUMP, unbound);
     nft_rule_begin(b, chain); /* An address may be newer than the sets. */
-    nft_load_meta(b, NFT_META_SKUID, NFT_REG_1);
-    nft_compare(b, NFT_REG_1, false, &(uint32_t){UINT32_MAX}, sizeof(uint32_t));
+    guard_match_socket(b);
     nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, nft_address_at(b, false),
                      guard_family(b) == AF_INET6 ? 16 : 4, NFT_REG_1);
     nft_lookup_by_id(b, NFT_REG_1, "own", 0, false);

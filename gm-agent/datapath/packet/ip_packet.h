@@ -22,6 +22,7 @@ enum {
     IP_PROTOCOL_ESP = 50,
     IP_PROTOCOL_ICMPV6 = 58,
     IP_PROTOCOL_NONE = 59, /* RFC 4303 2.6: a dummy packet */
+    IP_PROTOCOL_OSPF = 89,
     IP_PROTOCOL_SCTP = 132,
     IP_OUTER_TTL = 64,
 };

@@ -105,3 +105,12 @@ bool own_traffic_escapes(struct policy_list *out, const struct policy_list *list
     }
     return can_escape;
 }
+
+bool own_traffic_is_escaping(const struct policy_list *list, const struct topology *topology,
+                             const struct ip_packet *packet)
+{
+    struct policy_list escapes;
+    return topology_has_uplink_source(topology, &packet->src) &&
+           own_traffic_escapes(&escapes, list, packet->src.family, topology, false) &&
+           policy_interpret(&escapes, packet, POLICY_SENT).action == POLICY_PROTECT;
+}

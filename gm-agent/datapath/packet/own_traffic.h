@@ -19,5 +19,8 @@ bool own_traffic_matches(const struct policy_list *list, size_t at, const struct
  * packet of the family can. With at_boot, the router's addresses are not known yet. */
 bool own_traffic_escapes(struct policy_list *out, const struct policy_list *list, uint8_t family,
                          const struct topology *topology, bool at_boot);
+/* True if this packet has an uplink's source address, and escapes unless it is a reply or for a connected network. */
+bool own_traffic_is_escaping(const struct policy_list *list, const struct topology *topology,
+                             const struct ip_packet *packet);
 
 #endif

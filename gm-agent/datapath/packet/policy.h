@@ -13,7 +13,8 @@
 
 enum {
     POLICY_CONTROL_MAX = 448, /* Exemptions for the agent, the key servers and fail_close_allow. */
-    POLICY_ROUTER_MAX = 312,  /* Exemptions for the link and the uplinks' addresses. */
+    POLICY_ROUTING_MAX = 176, /* Exemptions for routing sessions. */
+    POLICY_ROUTER_MAX = 312 + POLICY_ROUTING_MAX, /* With those for the link and the uplinks' addresses. */
     POLICY_LOCAL_MAX = 32,    /* Local deny entries. */
     POLICY_EVERYTHING = 2,    /* One entry for each address family. */
     POLICY_ENTRY_MAX =
@@ -22,6 +23,8 @@ enum {
     POLICY_EPHEMERAL_PORT_MIN = 32768,
 };
 
+enum { BGP_PORT = 179, BFD_PORT = 3784, BFD_ECHO_PORT = 3785, BFD_MULTIHOP_PORT = 4784 };
+
 enum policy_action {
     POLICY_NONE,
     POLICY_PROTECT, /* Outbound packets are encrypted. Inbound cleartext is dropped. */
@@ -29,8 +32,9 @@ enum policy_action {
     POLICY_BLOCK, /* Dropped, because the member has no policy for it. */
 };
 
-/* How a packet crosses an uplink. While the member is open, the two outbound paths differ only in POLICY_OF_ESP
- * and POLICY_OF_CLOSED, so a back end that cannot tell them apart translates POLICY_FORWARD_OUT. */
+/* How a packet crosses an uplink. While the member is open, the two outbound paths differ only in POLICY_OF_ESP,
+ * POLICY_OF_ROUTING and POLICY_OF_CLOSED. A back end that cannot tell them apart translates POLICY_FORWARD_OUT and
+ * the routing exemptions, and the guard drops the hosts' packets that match those. */
 enum policy_path {
     POLICY_FORWARD_OUT = 1,
     POLICY_SENT = 2, /* By the router itself. */
@@ -58,6 +62,7 @@ enum policy_origin {
     POLICY_OF_SSH,
     POLICY_OF_DNS,
     POLICY_OF_NTP,
+    POLICY_OF_ROUTING,
     POLICY_OF_FAIL_CLOSE_ALLOW,
     POLICY_OF_LOCAL,
     POLICY_OF_GROUP,

@@ -282,13 +282,14 @@ static void add_forwarded_multicast(struct xfrm_plan *plan, const struct xfrm_si
 }
 
 /* Blocking is left to the guard. Selectors cannot match TCP flags, so an exemption for replies passes more
- * than replies here, and the guard drops the excess. */
+ * than replies here, and the guard drops the excess. Nor can they tell the router's packets from the hosts'. */
 static void add_entry(struct xfrm_plan *plan, const struct xfrm_site *site,
                       const struct datapath_state *state, size_t at, uint32_t order)
 {
     const struct policy_entry *entry = &state->rules->entries[at];
     struct xfrm_policy policy = from_selector(site, &entry->match, order);
-    if ((entry->paths & POLICY_FORWARD_OUT) == 0 || (!site->ipv6 && entry->match.src.addr.family != AF_INET))
+    const unsigned path = entry->origin == POLICY_OF_ROUTING ? POLICY_SENT : POLICY_FORWARD_OUT;
+    if ((entry->paths & path) == 0 || (!site->ipv6 && entry->match.src.addr.family != AF_INET))
         return;
     if (entry->icmp_type != 0) /* The kernel matches it as the source port. */
         policy.src_port = entry->icmp_type;
@@ -323,7 +324,7 @@ static bool applies_on_takeover(const struct policy_entry *entry)
 {
     return (entry->paths & POLICY_SENT) != 0 &&
            (entry->origin == POLICY_OF_SSH || entry->origin == POLICY_OF_DNS ||
-            entry->origin == POLICY_OF_NTP);
+            entry->origin == POLICY_OF_NTP || entry->origin == POLICY_OF_ROUTING);
 }
 
 static bool overrides_inherited(const struct xfrm_kernel *kernel, const struct selector *match)

@@ -27,8 +27,9 @@ enum {
     XFRM_PLAN_ESP_MARK = 0x08000000,             /* marks IPv4 ESP, unless it keeps the inner packet's mark */
     XFRM_PLAN_CHECKED_MARK = XFRM_PLAN_ESP_MARK, /* marks inbound ESP that has passed replay_rules.h */
     XFRM_PLAN_FIXED_MAX = 4, /* For each uplink: IN, FWD and the policies that prevent loops. */
-    /* Control entries name ports or apply only while closed, so they have no second policy for multicast. */
-    XFRM_PLAN_ENTRY_MAX = 2 * POLICY_ENTRY_MAX - POLICY_CONTROL_MAX,
+    /* Control entries name ports or apply only while closed, and routing entries match no forwarded traffic. They
+     * therefore have no second policy for multicast. */
+    XFRM_PLAN_ENTRY_MAX = 2 * POLICY_ENTRY_MAX - POLICY_CONTROL_MAX - POLICY_ROUTING_MAX,
     XFRM_PLAN_POLICY_MAX = (XFRM_PLAN_ENTRY_MAX + XFRM_PLAN_FIXED_MAX) * (XFRM_UPLINK_MAX + 1),
     XFRM_KERNEL_SA_MAX = 4 * XFRM_PLAN_SA_MAX,
     XFRM_KERNEL_POLICY_MAX = 2 * XFRM_PLAN_POLICY_MAX,

@@ -73,7 +73,7 @@ remove_router
 
 if released=$("$root/tests/lib/released.sh" c34edbad); then
     new_router dual
-    sed -i 's/state_file.*//; s/ enable_forwarding = true; close_on_exit = true;//' "$NETLAB_DIR/router.conf" # The release rejects them.
+    sed -i 's/state_file.*//; s/ enable_forwarding = true; close_on_exit = true; exempt_routing = true;//' "$NETLAB_DIR/router.conf" # The release rejects them.
     NETLAB_BIN=$released boot_router
     NETLAB_BIN=$released require "the released agent registers" register
     netlab_start traffic core "$FLOWS" for 120000 "${host4/203/202}" "${host6/203/202}" "unbound4,$NETLAB-router,-,-,192.168.202.10,7000,100"

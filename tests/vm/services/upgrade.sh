@@ -15,7 +15,7 @@ state_is() { kernel_state | diff "$1" -; }
 
 start_release() { # COMMIT BACKEND
     sed -i "s/backend = \"[a-z]*\"/backend = \"$2\"/" /etc/quorate/gm-agent.conf
-    sed -i 's/ enable_forwarding = true; close_on_exit = true;//' /etc/quorate/gm-agent.conf # These releases do not know both settings.
+    sed -i 's/ enable_forwarding = true; close_on_exit = true; exempt_routing = true;//' /etc/quorate/gm-agent.conf # These releases reject them.
     rm -rf /run/quorate/* /var/lib/quorate-gm/*
     check "$label: the release is installed" dpkg_in_site -i "/suite/$1.deb"
     systemctl daemon-reload
