@@ -56,12 +56,14 @@ static void watch_traffic(struct host_health *health, const struct host_sample *
     health->worked = works;
 }
 
-/* While a finding raises an alarm, it is checked in every period, so that its repair is noticed soon. */
+/* While a finding raises an alarm, it is checked in every period, so that its repair is noticed soon. In
+ * receive-only mode, the findings decide whether the rollout may continue. */
 static void schedule_inspection(struct host_health *health, const struct host_sample *sample)
 {
     const enum agent_condition worst = sample->agent->health.host.id;
     const bool is_due = ++health->periods_since_inspection >= PERIODS_PER_INSPECTION ||
-                        worst == COND_ROUTER_BLOCKS || worst == COND_ROUTER_RISK;
+                        worst == COND_ROUTER_BLOCKS || worst == COND_ROUTER_RISK ||
+                        gm_keys_mode(&sample->agent->keys) == GROUP_MODE_RECEIVE_ONLY;
     if (is_due && !health->inspecting && sample->traffic.at_ms >= health->rest_until_ms)
         health->inspection_wanted = true;
 }

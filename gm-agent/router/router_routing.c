@@ -15,10 +15,10 @@
 #include "gm-agent/router/router_checks.h"
 
 enum {
-    SESSION_MAX = 256,           /* Further BGP sessions are not checked. */
-    FINDING_MAX = 4,             /* Many neighbours must not crowd out the other checks. */
-    STALLED_RETRANSMISSIONS = 3, /* A working line rarely loses more in a row. */
-    BFD_SOURCE_PORT_MIN = 49152, /* RFC 5881 4 */
+    SESSION_MAX = 256,             /* Further BGP sessions are not checked. */
+    FINDING_MAX = 4,               /* Many neighbours must not crowd out the other checks. */
+    RETRANSMISSIONS_TOLERATED = 2, /* A working line rarely loses more segments in a row. */
+    BFD_SOURCE_PORT_MIN = 49152,   /* RFC 5881 4 */
     TEXT_LINE_MAX = 128,
 };
 
@@ -48,8 +48,9 @@ static void on_socket(const struct socket_entry *socket, void *context)
     } else if (out->protocol == IPPROTO_TCP && (out->src_port == BGP_PORT || out->dst_port == BGP_PORT) &&
                (socket->state == TCP_ESTABLISHED || socket->state == TCP_SYN_SENT) &&
                survey->session_count < SESSION_MAX) {
-        survey->sessions[survey->session_count++] = (struct bgp_session){
-            out->src.addr, out->dst.addr, socket->retransmissions >= STALLED_RETRANSMISSIONS};
+        const unsigned long tolerated = socket->state == TCP_ESTABLISHED ? RETRANSMISSIONS_TOLERATED : 0;
+        survey->sessions[survey->session_count++] =
+            (struct bgp_session){out->src.addr, out->dst.addr, socket->retransmissions > tolerated};
     }
 }
 

@@ -78,6 +78,13 @@ prepare() { # SERIES: its kernel and its initramfs, once
 
 ipsec_mb_archive() { (cd / && find usr/lib{,/x86_64-linux-gnu{,/libIPSec_MB.so.*}} -prune | cpio -o -H newc --quiet); }
 
+bird_archive() {
+    local root=$work/bird bird
+    bird=$(command -v bird) && rm -rf "$root" && install -D "$bird" "$root/usr/bin/bird" || return
+    ldd "$bird" | awk '$2 == "=>" { print $3 }' | xargs cp -L --parents -t "$root"
+    (cd "$root" && find . | cpio -o -H newc --quiet)
+}
+
 count() { # FILE: adds what its last line says
     local result
     result=$(grep -aE '^[0-9]+ passed, [0-9]+ failed$' "$1" | tail -n 1)
@@ -103,6 +110,11 @@ boot() { # boot SUITE KERNEL [RELEASE]: adds to the counts
         git cat-file -e "$3" 2> /dev/null || { echo "SKIPPED: commit $3 is missing from this clone"; return 0; }
         enroller=$(tests/lib/released.sh "$3") && install -s "$enroller/gm-agent" "$work/suite/gm-agent-released" || return 1
         ;;
+    routing.sh)
+        git cat-file -e e5e6998d 2> /dev/null || { echo "SKIPPED: commit e5e6998d is missing from this clone"; return 0; }
+        cp docs/network/dynamic-routing.md "$work/suite/"
+        install -s "$(tests/lib/released.sh e5e6998d)/gm-agent" "$work/suite/gm-agent-released" || return 1
+        ;;
     esac
     ! grep -q /suite/sites.sh "$work/suite/run.sh" || tests/vm/sites_files.sh "$enroller" "$work/suite" || return 1
     printf "%s\n" "QUORATE_LONG=${QUORATE_LONG:-0}" "SEED=${SEED:-}" "ROUNDS=${ROUNDS:-}" "CIPHER=${CIPHER:-}" > "$work/suite/environment" # the last three: firewall.sh
@@ -111,6 +123,7 @@ boot() { # boot SUITE KERNEL [RELEASE]: adds to the counts
     (cd "$work" && find suite | cpio -o -H newc --quiet >> init.cpio)
     [ "$1" != two_routers.sh ] || tests/vm/two_routers_files.sh >> "$work/init.cpio" || return 1
     [ "$1" != recipes.sh ] || tests/vm/recipes_files.sh >> "$work/init.cpio" || return 1
+    [ "$1" != routing.sh ] || bird_archive >> "$work/init.cpio" || return 1
     [ "$1" != engines.sh ] || ipsec_mb_archive >> "$work/init.cpio" || return 1
     rm -f "$work/disk" && truncate -s ${out_mb}M "$work/disk"
     vm_boot "$limit_s" "$cache/$2/root" "$work/init.cpio" '' -m 1024 -drive "file=$work/disk,format=raw,if=virtio" |

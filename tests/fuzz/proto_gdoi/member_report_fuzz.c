@@ -28,12 +28,14 @@ static void require_fallback(struct writer *w, struct bytes input, size_t at, ui
 
 static size_t len_after_problem(const struct member_report *report)
 {
-    uint8_t tail[SITE_LEN_MAX + PATH_REPORT_LEN_MAX];
+    uint8_t tail[SITE_LEN_MAX + PATH_REPORT_LEN_MAX + COVERED_SESSION_LEN_MAX];
     struct writer w = writer_over(tail, sizeof(tail));
     if (!report->has_site)
         return report->replay_formats != 0;
     site_write(&w, &report->site);
     path_report_write(&w, &report->paths);
+    if (report->covered.protocol != ROUTING_NONE)
+        covered_session_write(&w, &report->covered);
     return 1 + w.len;
 }
 
