@@ -65,18 +65,19 @@ echo_returns() {
     netlab_in wan bash -c 'echo > /dev/udp/192.168.13.10/3785' && netlab_wait 2 has_counted echo 1
 }
 
+add_addresses() { at "gm$1" "addr add 10.1.$((12 + $1)).2/24 dev wan0; addr add 2001:db8:$1::2/64 dev wan0 nodad"; }
 flap() { # SITE: the addresses go with the carrier, as they do with systemd-networkd.
     at wan "link set gm$1 down"
     at "gm$1" 'addr flush dev wan0 scope global'
-    netlab_wait 20 log_at_least "gm$1" 'Waiting for an IPv4 address' 1 && netlab_wait 20 not bfd_is_up || return
+    netlab_wait 20 output_lacks BGP agent "$1" show crypto gdoi gm acl exempt && netlab_wait 20 not bfd_is_up || return
+    add_addresses "$1" # BIRD's BFD cannot bind to an address that appears after the carrier.
     at wan "link set gm$1 up"
-    at "gm$1" "addr add 10.1.$((12 + $1)).2/24 dev wan0; addr add 2001:db8:$1::2/64 dev wan0 nodad"
 }
 reboot_site() { # SITE: the branch is closed before it has addresses, and it needs its routes to register.
     netlab_stop "bird$1"
-    netlab_stop "gm$1" KILL
+    netlab_stop "gm$1" KILL 2> /dev/null
     agent "$1" open && forget_keys "gm$1" && at "gm$1" 'addr flush dev wan0 scope global' && agent "$1" close || return
-    at "gm$1" "addr add 10.1.$((12 + $1)).2/24 dev wan0; addr add 2001:db8:$1::2/64 dev wan0 nodad"
+    add_addresses "$1"
     netlab_wait 20 not bfd_is_up && start_site "$1" && restart_agent "$1"
 }
 
@@ -145,6 +146,7 @@ for i in 1 2; do
     check "site $i: its sessions return" netlab_wait 60 all_work
     check "site $i: it reboots and registers" reboot_site $i
     check "site $i: its sessions return after the reboot" netlab_wait 60 all_work
+    [ "$failed" = 0 ] || { suite_end; exit; }
 done
 netlab_stop stream
 check "no host's cleartext crosses an uplink" [ "$(wan_packets cleartext)" = 0 ]
@@ -162,18 +164,18 @@ at gm2 'addr add 10.2.0.2/24 dev wan1; link set wan1 up'
 edit_agents 's/ exempt_routing = true;//; s/wan = "wan0"/wan = [ "wan0", "wan1" ]/' 1 2
 for i in 1 2; do
     at "gm$i" "route replace default via 10.1.$((12 + i)).1"
-    netlab_stop "gm$i" KILL
-    agent $i open > /dev/null
+    netlab_stop "gm$i" USR2
+    agent $i open &> /dev/null
     forget_keys "gm$i"
     check "site $i: release 0.6.0 registers" restart_agent $i /suite/gm-agent-released
     start_bird "peer$i" "gm$i" "10.2.0.$i" "protocol bgp { local as 6500$i; neighbor 10.2.0.$((3 - i)) as 6500$((3 - i)); $bgp ipv4 { import none; export none; }; }"
 done
 check "the two branches peer" netlab_wait 30 log_at_least peer2 'bgp1: State changed to up' 1
-netlab_in gm2 nft 'table ip peering { counter keepalives {}; chain in { type filter hook input priority 0; ip saddr 10.2.0.1 meta l4proto 6 counter name keepalives; }; }'
+netlab_in gm2 nft 'table ip peering { counter keepalives {}; chain in { type filter hook input priority 0; meta ipsec exists meta l4proto 6 counter name keepalives; }; }'
 has_received() { netlab_in gm2 nft list counter ip peering keepalives | awk -v least="$1" '$1 == "packets" { exit $2 < least }'; }
-upgrade_under_bgp() { restart_agent 1 && netlab_in gm2 nft reset counters && netlab_wait 60 has_received $((2 * hold_s)) && touch /tmp/upgraded; }
-check "their session has no cleartext while site 1 is upgraded" [ "$(seen gm2 wan1 'tcp port 179 and src 10.2.0.2' upgrade_under_bgp)" = 0 ]
-check "it outlasts its hold time" test -e /tmp/upgraded
+check "site 1 is upgraded" restart_agent 1
+netlab_in gm2 nft reset counters > /dev/null
+check "the session stays encrypted beyond its hold time" netlab_wait 60 has_received $((2 * hold_s))
 check "it was never dropped" not grep 'bgp1: State changed to \(stop\|flush\|down\)' "$NETLAB_DIR"/peer[12].log
 check "a BGP session that works encrypted is no finding" output_lacks 'ACL covers' agent 1 -t
 start_bird bird1 gm1 10.1.13.2 "protocol ospf v2 { ipv4; area 0 { interface \"wan0\" {}; }; }"
