@@ -306,7 +306,7 @@ static err_t read_datapath(const struct conf_node *root, struct gm_datapath_conf
         "deny",    "fail_close", "revert",  "replay_window", "direction",  "time_attribute",   "counter_file",
         "df",      "probe",      "offload", "threads",       "own_source", "fail_close_allow", "engine",
         "exempt_routing",
-        "enable_forwarding", "close_on_exit", "path_probes", NULL};
+        "enable_forwarding", "close_on_exit", "path_probes", "forward_dual_stack", NULL};
     static const char *const backends[] = {"user", "none", "xfrm", "auto", NULL};
     const struct conf_node *datapath = NULL;
     err_t err = conf_group(root, "datapath", &datapath, error);

@@ -81,6 +81,8 @@ struct gm_datapath_config {
     bool fail_open;   /* before the first registration everything passes in clear; default: nothing does */
     bool revert; /* when all keys have ended, go back to that state; default: the policy stays, all it names
                     is dropped */
+    bool forward_dual_stack;   /* enable_forwarding also covers an address family that the ACL omits. */
+    bool is_dual_stack_chosen; /* The file has that setting, whether true or false. */
     enum datapath_direction direction;
     uint32_t replay_window;  /* user: packets per sender, 0: not checked */
     uint16_t time_attribute; /* SAT attribute class of time-based anti-replay, 0: not understood */

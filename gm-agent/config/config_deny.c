@@ -84,6 +84,7 @@ err_t config_read_traffic(const struct conf_node *datapath, struct gm_datapath_c
     bool fail_close = true;
     out->offload = true;
     out->threads = 1;
+    out->is_dual_stack_chosen = conf_has(datapath, "forward_dual_stack");
     unsigned direction = DATAPATH_BOTH, df = 0, source = 0, probes = 0, engine = 0;
     uint32_t attribute = SAT_ATTR_REPLAY_DEFAULT;
     err_t err;
@@ -91,6 +92,7 @@ err_t config_read_traffic(const struct conf_node *datapath, struct gm_datapath_c
         (err = conf_bool(datapath, "enable_forwarding", false, &out->enable_forwarding, error)) != E_OK ||
         (err = conf_bool(datapath, "close_on_exit", false, &out->close_on_exit, error)) != E_OK ||
         (err = conf_bool(datapath, "exempt_routing", false, &out->exempt_routing, error)) != E_OK ||
+        (err = conf_bool(datapath, "forward_dual_stack", false, &out->forward_dual_stack, error)) != E_OK ||
         (err = conf_bool(datapath, "offload", false, &out->offload, error)) != E_OK ||
         (err = conf_word(datapath, "engine", false, engines, &engine, error)) != E_OK ||
         (err = conf_u32(datapath, "threads", false, 1, GM_THREAD_MAX, &out->threads, error)) != E_OK ||
