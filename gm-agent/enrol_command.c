@@ -61,7 +61,7 @@ static const char *service_obstacle(const struct enrol_job *job, const char *uni
 }
 
 /* A token works only once, so whatever can be known in advance is checked first. */
-static bool check_host(const struct enrol_job *job, const char *unit)
+static bool check_host(struct enrol_job *job, const char *unit)
 {
     static struct gm_config config;
     struct conf_error error = {0};
@@ -73,6 +73,7 @@ static bool check_host(const struct enrol_job *job, const char *unit)
             return false;
         }
         why = job->start ? host_check_obstacle(&config) : NULL;
+        job->site.is_dual_stack = router_forwards_dual_stack(&config.datapath);
         gm_config_close(&config);
     }
     if (why != NULL)

@@ -234,13 +234,14 @@ static bool strands_lans(const struct topology *topology, const struct family *f
     return used;
 }
 
-/* A family that the ACL does not mention would be forwarded entirely in cleartext. The last known ACL counts
- * too, because a key server behind this member needs forwarding before anyone can register, and so do
- * the entries that must pass before the first registration. */
+/* A family that the ACL does not mention would be forwarded entirely in cleartext, so that requires a setting. The
+ * last known ACL counts too, because a key server behind this member needs forwarding before anyone can
+ * register, and so do the entries that must pass before the first registration. */
 static bool needs_forwarding(const struct datapath_state *state, const struct gm_datapath_config *config,
                              const struct family *family)
 {
-    return policy_acl_has_family(state->selectors, state->selector_count, family->number) ||
+    return config->forward_dual_stack ||
+           policy_acl_has_family(state->selectors, state->selector_count, family->number) ||
            policy_acl_has_family(config->fail_close_allow, config->fail_close_allow_count, family->number) ||
            (config->fail_open && state->selector_count == 0 && family == ipv4);
 }

@@ -89,6 +89,7 @@ static void print_findings(const struct gm_config *config, enum gm_backend backe
         printf("%s%s\n", prefix, obstacle);
     if (config->datapath.backend != GM_BACKEND_NONE)
         router_look_interfaces(&check);
+    router_look_next_boot(&check);
     router_inspect(check);
     for (size_t i = 0; i < report.count; i++)
         printf("%s%s\n", prefix, report.lines[i]);

@@ -90,6 +90,8 @@ err_t enrol_config_text(const struct enrol_site *site, const struct enrol_grant 
             put(out, "%s\"%s\"", i > 0 ? ", " : "", site->lan[i]);
         put(out, " ]; enable_forwarding = true; close_on_exit = true; exempt_routing = true; ");
     }
+    if (site->is_dual_stack)
+        put(out, "forward_dual_stack = true; ");
     if (site->tun[0] != '\0')
         put(out, "tun = \"%s\"; ", site->tun);
     put(out, "};\nstatus_socket = \"/run/quorate/gm-agent");

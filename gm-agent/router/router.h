@@ -72,6 +72,10 @@ void router_look(const struct router_check *check);
 void router_inspect(struct router_check check);
 /* Adds the interfaces that are missing, and unlisted ones that deserve a warning but may be intended. */
 void router_look_interfaces(const struct router_check *check);
+/* Warns if the next boot may end the forwarding of an address family that the ACL omits. */
+void router_look_next_boot(const struct router_check *check);
+/* True if the router now forwards both IPv4 and IPv6 between its LANs and an uplink. */
+bool router_forwards_dual_stack(const struct gm_datapath_config *config);
 /* True if the ACL and the local deny entries protect some packet of the flow, and sets *part to such packets. */
 bool router_protects(const struct router_check *check, const struct selector *flow, struct selector *part);
 /* The interface through which the router sends from src, which may be NULL, to dst. NULL if it is not known. */

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "gm-agent/datapath/packet/policy.h"
 #include "gm-agent/datapath/packet/selector_text.h"
 #include "gm-agent/datapath/xfrm/xfrm_try.h"
 #include "gm-agent/host/sysctl.h"
@@ -59,6 +60,66 @@ static void look_at_forwarding(const struct router_check *check)
                         "net.ipv4.conf.%s.forwarding is 0, so traffic from that interface is not forwarded: "
                         "sysctl -w net/ipv4/conf/%s/forwarding=1",
                         config->lan[i], config->lan[i]);
+}
+
+/* A LAN with a default route has another gateway, for which this router is only a host. */
+static bool is_gateway(const struct topology *topology, bool ipv6)
+{
+    bool has_lan = false, has_uplink = false;
+    for (size_t i = 0; i < topology->address_count; i++)
+        has_lan |= topology->links[topology->addresses[i].link].role == LINK_LAN &&
+                   (topology->addresses[i].local.family == AF_INET6) == ipv6;
+    for (size_t i = 0; i < topology->link_count; i++)
+        has_uplink |= !topology_is_local(&topology->links[i]) && topology_is_uplink(&topology->links[i]) &&
+                      topology->links[i].has_route[ipv6];
+    return has_lan && has_uplink && !topology->lan_has_default[ipv6];
+}
+
+static bool forwards(const struct gm_datapath_config *config, bool ipv6)
+{
+    return ipv6 ? sysctl_is_on("/proc/sys/net/ipv6/conf/all/forwarding") : a_lan_forwards(config);
+}
+
+bool router_forwards_dual_stack(const struct gm_datapath_config *config)
+{
+    static struct topology topology;
+    router_read_topology(&topology, config);
+    return topology.vrf_index == 0 && is_gateway(&topology, false) && is_gateway(&topology, true) &&
+           forwards(config, false) && forwards(config, true);
+}
+
+/* True if the site routes a family for which the agent does not enable forwarding, and nobody has chosen that. */
+static bool is_family_left_out(const struct router_check *check, bool ipv6)
+{
+    const struct gm_datapath_config *config = check->config;
+    const uint8_t family = ipv6 ? AF_INET6 : AF_INET;
+    return config->enable_forwarding && !config->is_dual_stack_chosen && check->acl_count != 0 &&
+           !policy_acl_has_family(check->acl, check->acl_count, family) &&
+           !policy_acl_has_family(config->fail_close_allow, config->fail_close_allow_count, family) &&
+           is_gateway(check->topology, ipv6);
+}
+
+static void look_at_omitted_family(const struct router_check *check, bool ipv6)
+{
+    if (is_family_left_out(check, ipv6) && !forwards(check->config, ipv6))
+        router_find(check->out, FINDING_RISK,
+                    "IPv%d is not forwarded, because the ACL has no entry for it: %s to forward it in "
+                    "cleartext, or set datapath.forward_dual_stack = false, and restart the agent",
+                    ipv6 ? 6 : 4,
+                    ipv6 && check->topology->vrf_index != 0
+                        ? "set net.ipv6.conf.all.forwarding = 1 in sysctl.d"
+                        : "set datapath.forward_dual_stack = true");
+}
+
+void router_look_next_boot(const struct router_check *check)
+{
+    for (int ipv6 = 0; ipv6 <= (check->topology->vrf_index == 0); ipv6++)
+        if (is_family_left_out(check, ipv6) && forwards(check->config, ipv6))
+            router_say(
+                check->out,
+                "IPv%d forwarding ends at the next boot unless another program enables it, because the "
+                "ACL has no entry for it: set datapath.forward_dual_stack = true",
+                ipv6 ? 6 : 4);
 }
 
 static void look_at_uplinks(const struct router_check *check)
@@ -140,6 +201,8 @@ void router_look(const struct router_check *check)
         return;
     if (!config->enable_forwarding)
         look_at_forwarding(check);
+    look_at_omitted_family(check, false);
+    look_at_omitted_family(check, true);
     if (check->backend == GM_BACKEND_XFRM && xfrm_try_has_offload(AF_INET))
         router_find(check->out, check->uses_cbc ? FINDING_ADVICE : FINDING_BLOCKS,
                     "the kernel module esp4_offload is loaded and would reuse nonces, so AES-GCM traffic "
