@@ -45,7 +45,8 @@ write_router_confs() { # N PEER
     fi
     mkdir -p "$dir"
     write_member_conf "$n" "$own"
-    manual_block vrrp_instance | sed "s/priority 200/priority $((400 - 100 * n))/" > "$dir/keepalived.conf"
+    manual_block vrrp_script | sed "s/priority 200/priority $((220 - 10 * n))/
+        s|/usr/sbin/gm-agent|$NETLAB_BIN/gm-agent -c $NETLAB_DIR/gm$n.conf|" > "$dir/keepalived.conf"
     : > "$dir/zebra.conf"
     cat > "$dir/ospfd.conf" <<CONF
 interface lo
@@ -174,6 +175,7 @@ protocol_changes() { grep -E 'AdjChg|ADJCHANGE|Entering' "$NETLAB_DIR"/{ospfd,bg
 no_change_since() { diff - <(protocol_changes) <<< "$1"; }
 has_virtual_address() { [[ $(ip -n "$NETLAB-gm$1" -br addr 2> /dev/null) == *' 192.168.14.1/'* ]]; }
 only_master_is() { has_virtual_address "$1" && ! has_virtual_address $((5 - $1)); }
+has_priority() { [[ $(grep 'effective priority' "$NETLAB_DIR/vrrp$1.log" | tail -n 1) == *" to $2" ]]; } # N PRIORITY
 answers() { netlab_in "$1" ping -q -c 1 -W 1 -s 1000 -p $marker "$2" > /dev/null; }
 
 # The large pings here are the only packets that the provider records.
@@ -226,13 +228,42 @@ check_start() {
     for n in 0 1; do netlab_start "ping2-$n" h2 ping -q -i 0.5 -w 900 -p $marker "${remote_addresses[n]}"; done
     must "the closed site forwards nothing" eval '! answers h2 192.168.13.10'
     changes=$(protocol_changes)
-    netlab_start_gm 2
-    netlab_start_gm 3
-    for n in 2 3; do must "gm$n registers" netlab_wait 60 logged 1 "gm$n" INSTALL_POLICIES_SUCCESS; done
+    for n in 2 3; do
+        netlab_start_gm $n
+        must "gm$n registers" netlab_wait 60 logged 1 "gm$n" INSTALL_POLICIES_SUCCESS
+        must "keepalived raises its priority" netlab_wait 30 has_priority $n $((220 - 10 * n))
+    done
     expect "after registration" 2 2 2
     check "a rekey reaches all routers" rekey_reaches_all
     must "no adjacency or VRRP state changed during registration and the rekey" no_change_since "$changes"
     expect "after the rekey" 2 2 2
+}
+
+# The provider keeps sending the site's traffic to gm2, so only the choice of the gateway is checked.
+check_agents() {
+    local n changes
+    changes=$(protocol_changes)
+    netlab_stop ksd1
+    netlab_stop gm2
+    netlab_start_gm 2
+    must "gm2 restarts without a key server" netlab_wait 30 answers h2 "${remote_addresses[0]}"
+    check "that does not move the gateway" eval '! NETLAB_PATIENCE=1 netlab_wait 12 has_virtual_address 3'
+    check "no adjacency or VRRP state changed" no_change_since "$changes"
+
+    netlab_stop gm2
+    must "the master's agent stops, and gm3 takes over" netlab_wait 30 only_master_is 3
+    forget_keys gm2
+    netlab_start_gm 2
+    must "an agent without keys has a lower priority" netlab_wait 30 has_priority 2 180
+    check "and does not take the gateway back" only_master_is 3
+    netlab_stop gm3
+    must "with one agent failed and one stopped, the site still has a gateway" netlab_wait 30 only_master_is 2
+    netlab_start ksd1 ks1 "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd1.conf"
+    netlab_wait 30 netlab_ksctl 1 show readyz
+    netlab_stop gm2 # This ends its back-off.
+    for n in 2 3; do netlab_start_gm $n; done
+    for n in 2 3; do must "gm$n regains its priority" netlab_wait 60 has_priority $n $((220 - 10 * n)); done
+    expect "the agents work again" 2 2 2
 }
 
 check_failures() {
@@ -286,6 +317,7 @@ two_routers_run() { # MASTER_BACKEND BACKUP_BACKEND REMOTE_BACKEND
     netlab_wait 10 logged 1 wire 'listening on'
     start_group
     check_start
+    check_agents
     check_failures
     check_wire
 }
