@@ -23,6 +23,7 @@ struct check_request {
     struct reply *reply;
     struct survey survey;
     size_t group; /* its position in the survey */
+    size_t turn;  /* selects the router of each site whose probes count */
     struct named_end ends[2];
 };
 
@@ -238,6 +239,11 @@ static void add_routers(struct check_request *r, size_t family, struct path_chec
                 end->routers[end->router_count++].identity = report.identity;
         }
     }
+    for (struct check_end *end = check->ends; end < check->ends + 2; end++) {
+        const struct check_router named = end->routers[0];
+        end->routers[0] = end->routers[r->turn % end->router_count];
+        end->routers[r->turn % end->router_count] = named;
+    }
     was_read(r, err);
 }
 
@@ -271,7 +277,9 @@ void path_check_call_parse(struct path_check *out, struct call *call, struct rep
 {
     struct check_request r = {.call = call, .reply = reply};
     uint32_t group_id;
-    if (open_request(&r, &group_id) && resolve(&r, &r.ends[0], group_id) &&
+    if (json_object_get(call->json, "turn") != NULL)
+        r.turn = (size_t)handler_number(call, reply, "turn", 0, SITE_ROUTER_MAX - 1);
+    if (!reply->is_problem && open_request(&r, &group_id) && resolve(&r, &r.ends[0], group_id) &&
         resolve(&r, &r.ends[1], group_id) && select_group(&r, group_id) && locate(&r, &r.ends[0]) &&
         locate(&r, &r.ends[1]) && is_valid_pair(&r))
         build(&r, out);

@@ -130,9 +130,12 @@ static void judge_limit(struct direction *d)
 
 static struct direction judge(const struct path_check *check, size_t side, bool is_running)
 {
+    const struct check_router *sender = path_check_sender(&check->ends[side]);
     struct direction d = {&check->ends[side], &check->ends[1 - side],
-                          .sender = path_check_sender(&check->ends[side])};
-    identity_format(&d.from->branch, d.from_name);
+                          .sender = sender != NULL ? &sender->result : NULL};
+    const bool is_one_of_several =
+        d.from->router_count > 1 && sender != NULL && d.sender->sending == SENDING_YES;
+    identity_format(is_one_of_several ? &sender->identity : &d.from->branch, d.from_name);
     identity_format(&d.to->branch, d.to_name);
     for (size_t i = 0; d.sender != NULL && i < d.to->router_count; i++) {
         const struct path_check_result *result = &d.to->routers[i].result;
@@ -233,11 +236,12 @@ json_t *view_path_check(const struct path_check *check, const char *group, uint6
     const struct direction *worst = back.outcome > out.outcome ? &back : &out;
     const bool lacks_key = (out.is_key_known && !out.has_key) || (back.is_key_known && !back.has_key);
     json_t *summary = summary_json(check, worst);
-    return json_pack("{s:I, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:[o, o]}", "id", (json_int_t)check->id,
+    return json_pack("{s:I, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:[o, o], s:i}", "id", (json_int_t)check->id,
                      "state", is_running ? "running" : "done", "group", view_text(group), "from",
                      end_json(out.from), "to", end_json(out.to), "ok",
                      answer_json(worst->outcome == WORKS, !is_running && worst->outcome > UNVERIFIED),
                      "summary", summary, "shared_key",
                      answer_json(out.is_key_known && back.is_key_known, lacks_key), "directions",
-                     direction_json(&out), direction_json(&back));
+                     direction_json(&out), direction_json(&back), "turns",
+                     (int)MAX(1, MAX(out.from->router_count, out.to->router_count)));
 }

@@ -67,17 +67,27 @@ export function branchPathsView(branch) {
         problem || !list ? h('p', problem?.detail ?? '…') : list.total > 0 ? pathsTable(list) : h('p', 'No path of this branch is probed routinely.'));
 }
 
-/** @param {FormData} form @param {(text: string) => void} progress */
-async function runCheck(form, progress) {
+/** @param {FormData} form @param {number} [turn] */
+async function runTurn(form, turn) {
     const [from, to, group] = ['from', 'to', 'group'].map((name) => String(form.get(name) ?? '').trim() || undefined);
-    progress('Sending probes in both directions…');
-    let reply = await send('POST', '/v1/paths/checks', { from, to, group });
+    let reply = await send('POST', '/v1/paths/checks', { from, to, group, turn });
     for (let polls = 0; reply.ok && reply.body.state !== 'done'; polls++) {
         if (polls === POLL_MAX) return { ok: false, body: { title: 'The check did not finish', detail: 'Check the state of the key servers, and try again' } };
         await new Promise((resolve) => { setTimeout(resolve, POLL_MS); });
         reply = await send('GET', `/v1/paths/checks/${reply.body.id}`);
     }
     return reply;
+}
+
+/** The routers of a site take turns to send, and the first failure is the result. @param {FormData} form @param {(text: string) => void} progress */
+async function runCheck(form, progress) {
+    progress('Sending probes in both directions…');
+    const first = await runTurn(form);
+    for (let turn = 1; first.ok && first.body.ok && turn < first.body.turns; turn++) {
+        const next = await runTurn(form, turn);
+        if (!next.ok || !next.body.ok) return next;
+    }
+    return first;
 }
 
 /** @param {boolean | null} value */

@@ -56,7 +56,7 @@ export interface PathSite { branch: string; site: string; network: string }
 export interface Path { group: string; from: PathSite; to: PathSite; state: string; largest_packet: number | null; since: string | null; site_fault: boolean }
 export interface PathList { total: number; counts: Record<string, number>; paths: Path[] }
 export interface PathCheck {
-    group: string; ok: boolean | null; summary: string; shared_key: boolean | null;
+    group: string; ok: boolean | null; summary: string; shared_key: boolean | null; turns: number;
     directions: { from: string; to: string; acl: string; protected: boolean | null; state: string; largest_packet: number | null; detail: string; remedy: string | null }[];
 }
 export interface Traffic { text: string }

@@ -49,13 +49,13 @@ const struct path_check *path_check_find(const struct ks_state *state, uint64_t 
     return NULL;
 }
 
-const struct path_check_result *path_check_sender(const struct check_end *end)
+const struct check_router *path_check_sender(const struct check_end *end)
 {
-    const struct path_check_result *best = NULL;
+    const struct check_router *best = NULL;
     for (size_t i = 0; i < end->router_count; i++) {
         const struct path_check_result *result = &end->routers[i].result;
-        if (result->id != 0 && (best == NULL || result->sending < best->sending))
-            best = result;
+        if (result->id != 0 && (best == NULL || result->sending < best->result.sending))
+            best = &end->routers[i];
     }
     return best;
 }
@@ -65,10 +65,10 @@ const struct path_check_result *path_check_sender(const struct check_end *end)
 static bool has_sent(const struct path_check *check, size_t side, uint64_t now_ms)
 {
     const struct check_end *end = &check->ends[side];
-    const struct path_check_result *sender = path_check_sender(end);
+    const struct check_router *sender = path_check_sender(end);
     for (size_t i = 0; sender != NULL && i < end->router_count; i++)
         if (end->routers[i].result.id == 0)
-            return sender->sending == SENDING_YES &&
+            return sender->result.sending == SENDING_YES &&
                    now_ms >= check->started_ms + PATH_CHECK_SECOND_ROUTER_MS;
     return sender != NULL;
 }
@@ -122,9 +122,18 @@ struct path_check_order path_check_order_for(const struct ks_state *state, const
     if (p.check == NULL)
         return (struct path_check_order){0};
     const struct check_end *peer = &p.check->ends[1 - p.side];
-    const bool is_query = has_sent(p.check, 1 - p.side, now_ms);
-    return (struct path_check_order){p.check->probe_id, peer->probe, is_query,
-                                     is_query ? path_check_sender(peer)->spi : 0};
+    if (!has_sent(p.check, 1 - p.side, now_ms))
+        return (struct path_check_order){p.check->probe_id, .peer = peer->probe};
+    const struct check_router *sender = path_check_sender(peer);
+    const struct ks_member *router =
+        ks_group_member(ks_state_group(state, p.check->group_id), &sender->identity);
+    struct site_address source = peer->probe;
+    if (peer->router_count > 1 && router != NULL && router->report != NULL) {
+        const struct addr *own = &router->report->site.addresses[site_family_index(&source.addr)].addr;
+        if (own->family != 0)
+            source = (struct site_address){*own, (uint8_t)(8 * addr_len(own))};
+    }
+    return (struct path_check_order){p.check->probe_id, source, true, sender->result.spi};
 }
 
 void path_check_record_report(const struct ks_apply *a, const struct ks_member *member)

@@ -19,8 +19,9 @@ enum check_acl path_check_acl(const struct group_config *config, const struct pr
                               const struct prefix *to);
 
 const struct path_check *path_check_find(const struct ks_state *state, uint64_t id);
-/* Returns the result of the router that sent probes, or else of any that has reported, or else NULL. */
-const struct path_check_result *path_check_sender(const struct check_end *end);
+/* Returns the first router that sent probes, or else any that has reported, or else NULL. The check counts only that
+ * router's probes, because those of a standby would hide its loss. */
+const struct check_router *path_check_sender(const struct check_end *end);
 /* True if a router at that end (0 or 1) has a step to take now. */
 bool path_check_awaits(const struct path_check *check, size_t side, const struct check_router *router,
                        uint64_t now_ms);

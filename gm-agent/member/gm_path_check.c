@@ -2,17 +2,29 @@
 
 #include <sys/param.h>
 
+static bool is_from_peer(const struct gm_path_check *check, const struct probe *probe)
+{
+    const struct prefix peer = site_address_lan(&check->order.peer);
+    return probe->check_id != 0 && probe->check_id == check->order.id && prefix_has(&peer, &probe->peer);
+}
+
+/* A new sender replaces the oldest entry, except those of the current check. */
 static void note_arrival(struct gm_path_check *check, const struct probe *probe)
 {
-    struct probe *early = &check->early[probe->check_id % GM_PATH_EARLY_MAX];
     if (probe->check_id == 0)
         return;
-    if (probe->check_id == check->order.id) {
-        const struct prefix lan = site_address_lan(&check->order.peer);
-        if (prefix_has(&lan, &probe->peer))
-            check->longest = MAX(check->longest, probe->len);
-    } else if (probe->check_id != early->check_id || probe->len > early->len) {
-        *early = *probe;
+    for (struct probe *known = check->arrivals; known < check->arrivals + GM_PATH_ARRIVAL_MAX; known++) {
+        if (known->check_id == probe->check_id && addr_equal(&known->peer, &probe->peer)) {
+            known->len = MAX(known->len, probe->len);
+            return;
+        }
+    }
+    for (size_t i = 0; i < GM_PATH_ARRIVAL_MAX; i++) {
+        struct probe *oldest = &check->arrivals[check->next_arrival++ % GM_PATH_ARRIVAL_MAX];
+        if (!is_from_peer(check, oldest)) {
+            *oldest = *probe;
+            return;
+        }
     }
 }
 
@@ -22,13 +34,13 @@ void gm_path_check_on_order(struct gm_path_check *check, const struct path_check
     if (order->id == 0)
         return;
     if (order->id != check->order.id) {
-        struct probe *early = &check->early[order->id % GM_PATH_EARLY_MAX];
+        for (size_t i = 0; i < GM_PATH_ARRIVAL_MAX; i++) /* IDs are reused. */
+            if (check->arrivals[i].check_id == check->order.id)
+                check->arrivals[i].check_id = 0;
         check->order = (struct path_check_order){.id = order->id, .peer = order->peer};
         check->burst = (struct probe_burst){
             .is_active = true, .is_ladder = true, .peer = order->peer.addr, .check_id = order->id};
-        check->answer_ms = check->longest = 0;
-        note_arrival(check, early);
-        *early = (struct probe){0};
+        check->answer_ms = 0;
     }
     if (order->is_query && !check->order.is_query) {
         check->order = *order;
@@ -52,7 +64,9 @@ bool gm_path_check_on_round(struct gm_path_check *check, const struct probe_roun
         return has_sent;
     check->answer_ms = 0;
     result->is_answered = true;
-    result->longest = check->longest;
+    for (size_t i = 0; i < GM_PATH_ARRIVAL_MAX; i++)
+        if (is_from_peer(check, &check->arrivals[i]))
+            result->longest = MAX(result->longest, check->arrivals[i].len);
     if (!round->is_listening && result->sending == SENDING_YES)
         result->sending = SENDING_UNABLE;
     for (size_t i = 0; i < teks->count; i++)

@@ -8,7 +8,7 @@
 
 enum {
     GM_PATH_QUERY_WAIT_MS = 500, /* before any query is answered, because it may have overtaken the probes */
-    GM_PATH_EARLY_MAX = 8,
+    GM_PATH_ARRIVAL_MAX = 16,
 };
 
 /* Starts zeroed. */
@@ -17,9 +17,10 @@ struct gm_path_check {
     struct path_check_result result; /* It outlasts the order, because removing it would cost a commit. */
     struct probe_burst burst;
     uint64_t answer_ms; /* when the query is answered; 0 if none is open */
-    uint16_t longest;
-    /* The peer may receive its order first. These are the longest probes of other checks, by ID. */
-    struct probe early[GM_PATH_EARLY_MAX];
+    /* The longest probe of each check and sender. The peer may receive its order first, and only the query names
+     * the router whose probes count. */
+    struct probe arrivals[GM_PATH_ARRIVAL_MAX];
+    unsigned next_arrival;
 };
 
 void gm_path_check_on_order(struct gm_path_check *check, const struct path_check_order *order,

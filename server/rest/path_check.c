@@ -59,7 +59,7 @@ const struct op_def op_path_check = {
     .subject = "Path check",
     .flags = OP_QUORUM | OP_RETRYABLE | OP_DEDUPLICATES | OP_NO_CHANGE,
     .size = sizeof(struct path_check),
-    .fields = "from to group",
+    .fields = "from to group turn",
     .parse = parse_start,
     .run = run_start,
 };

@@ -63,20 +63,21 @@ static enum exit_code send_request(struct ksctl *k, struct client_request reques
     return code;
 }
 
-static enum exit_code send_ends(struct ksctl *k, enum path route, json_t **out)
+static enum exit_code send_ends(struct ksctl *k, enum path route, int turn, json_t **out)
 {
     char **from = argument_find(k, "FROM"), **to = argument_find(k, "TO");
-    json_t *body = json_pack("{s:s, s:s, s:s*}", "from", from != NULL ? *from : "any", "to",
-                             to != NULL ? *to : "any", "group", k->group);
+    json_t *body =
+        json_pack("{s:s, s:s, s:s*, s:o*}", "from", from != NULL ? *from : "any", "to",
+                  to != NULL ? *to : "any", "group", k->group, "turn", turn != 0 ? json_integer(turn) : NULL);
     const enum exit_code code = send_request(k, (struct client_request){route, "", "", .body = body}, out);
     json_decref(body);
     return code;
 }
 
-static enum exit_code run_check(struct ksctl *k, json_t **out)
+static enum exit_code run_turn(struct ksctl *k, int turn, json_t **out)
 {
     char id[24];
-    enum exit_code code = send_ends(k, PATH_path_check, out);
+    enum exit_code code = send_ends(k, PATH_path_check, turn, out);
     snprintf(id, sizeof(id), "%lld", (long long)number_at(*out, "id"));
     for (int i = 0; i < POLL_MAX && code == EXIT_DONE && has_text(*out, "state", "running"); i++) {
         nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
@@ -86,6 +87,19 @@ static enum exit_code run_check(struct ksctl *k, json_t **out)
     return code == EXIT_DONE && !true_at(*out, "ok") ? EXIT_REFUSED : code;
 }
 
+/* Any router of a site may carry its traffic, so they take turns to send. The first failure is the result. */
+static enum exit_code run_check(struct ksctl *k, json_t **out)
+{
+    enum exit_code code = run_turn(k, 0, out);
+    for (int turn = 1; code == EXIT_DONE && turn < number_at(*out, "turns"); turn++) {
+        json_t *next = NULL;
+        code = run_turn(k, turn, &next);
+        json_decref(code == EXIT_DONE ? next : *out);
+        *out = code == EXIT_DONE ? *out : next;
+    }
+    return code;
+}
+
 static enum exit_code run_accept(struct ksctl *k, json_t **out)
 {
     /* In "path A B", A is a site. As an abbreviation, it would clear the alarms of B. */
@@ -93,7 +107,7 @@ static enum exit_code run_accept(struct ksctl *k, json_t **out)
         k->command = &path_commands[0];
         return run_check(k, out);
     }
-    return send_ends(k, PATH_path_accept, out);
+    return send_ends(k, PATH_path_accept, 0, out);
 }
 
 static enum exit_code run_list(struct ksctl *k, json_t **out)

@@ -95,6 +95,8 @@ static void a_site_is_queried_after_all_routers_of_the_other_have_sent(void **st
     assert_false(order_of(ks, 1).is_query);
     respond(ks, 3, SENDING_YES, 0);
     assert_int_equal(order_of(ks, 1).peer_spi, SPI + 3);
+    assert_int_equal(order_of(ks, 1).peer.bits, 32);
+    assert_int_equal(order_of(ks, 1).peer.addr.bytes[2], 3);
     assert_shows(latest(ks), ks->now_ms, "\"state\":\"running\"");
     respond(ks, 1, SENDING_YES, FULL);
     assert_int_equal(order_of(ks, 1).id, 0);
