@@ -42,6 +42,8 @@ struct path {
     bool is_attributed; /* The fault of one of the two sites covers it. */
     /* The evidence of both sites' routers: */
     enum path_reception reception;
+    uint16_t senders;  /* as in path_observation; 0 unless it tells several routers of the sender apart */
+    bool lacks_sender; /* One of those routers sends probes that do not arrive. */
     bool has_worked, is_accepted;
     bool is_probed; /* Both sites are active, and the sender sends probes. */
     bool is_burst_sent, is_confirmed;
@@ -53,6 +55,7 @@ struct path_router {
     const struct member_status *status; /* only while the map is being built */
     struct addr address;                /* from which it has registered */
     uint32_t heard_s;                   /* calendar time of its latest report */
+    uint16_t sender_bit;                /* in path.senders */
     bool is_active;                     /* Its report is recent, and says that its data path works. */
     bool is_outdated;                   /* Its report does not reflect its plan. */
     bool is_awaited;                    /* A burst or a query is waiting for it. */

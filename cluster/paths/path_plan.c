@@ -2,14 +2,14 @@
 
 #include <sys/param.h>
 
-static bool has_router(const struct path_site *site, const struct ks_member *member)
+static const struct path_router *find_router(const struct path_site *site, const struct ks_member *member)
 {
-    for (size_t i = 0; i < site->router_count; i++) {
+    for (size_t i = 0; site != NULL && i < site->router_count; i++) {
         const struct identity identity = path_router_identity(&site->routers[i]);
         if (identity_equal(&identity, &member->record.identity))
-            return true;
+            return &site->routers[i];
     }
-    return false;
+    return NULL;
 }
 
 /* If this holds, missing replies to the hosts' traffic say nothing new about the site's own paths. */
@@ -19,22 +19,24 @@ static bool is_monitored(const struct path *in, const struct path *out)
            (out->has_worked || !in->from->is_active);
 }
 
-static struct path_peer describe_peer(const struct path_site *site, const struct path *in,
-                                      const struct path_report *stored)
+static struct path_peer describe_peer(const struct path_site *site, const struct path_router *router,
+                                      const struct path *in, const struct path_report *stored)
 {
     const struct path *out = path_reverse(site, in);
     const size_t at = path_report_find(stored, &in->from->lan);
     const enum path_reception own =
         at < stored->count ? stored->observations[at].reception : RECEPTION_PENDING;
-    /* The probes of a standby router would hide the outbound loss of the one that carries the site's traffic. */
+    /* A standby's probes would hide this router's outbound loss, unless the peer tells the senders apart. Each change
+     * of the senders requests a short burst, whose report shows that the router has this plan. */
     const bool has_standby = site->router_count > 1 && site->routers[1].is_active && own != RECEPTION_SILENT;
+    const bool is_heard = out->senders != 0 ? (out->senders & router->sender_bit) != 0 : !has_standby;
     return (struct path_peer){.address = {in->from->target, in->from->lan.bits},
                               .tick_s = MAX(site->tick_s, in->from->tick_s),
                               .short_only = !in->from->is_active && in->reception == RECEPTION_SILENT,
                               .is_limited = own == RECEPTION_SHORT_ONLY,
-                              .is_monitored = is_monitored(in, out) && !has_standby,
+                              .is_monitored = is_monitored(in, out) && is_heard,
                               .burst_has_sizes = out->is_suspected && out->reception == RECEPTION_SHORT_ONLY,
-                              .burst_id = out->is_suspected ? out->fault_s : 0,
+                              .burst_id = out->is_suspected ? out->fault_s : out->senders,
                               .query_id = in->is_suspected && in->is_burst_sent ? in->fault_s : 0};
 }
 
@@ -45,10 +47,11 @@ void path_plan_make(const struct path_map *map, const struct ks_member *member, 
     for (size_t family = 0; family < SITE_FAMILIES && stored != NULL; family++) {
         const struct path_site *site =
             path_map_find(map, member->record.group_id, &stored->site.addresses[family]);
-        if (site == NULL || !has_router(site, member))
+        const struct path_router *router = find_router(site, member);
+        if (router == NULL)
             continue;
         for (size_t i = 0; i < site->path_count; i++)
-            out->peers[out->count++] = describe_peer(site, &site->paths[i], &stored->paths.report);
+            out->peers[out->count++] = describe_peer(site, router, &site->paths[i], &stored->paths.report);
     }
 }
 
@@ -60,7 +63,7 @@ static void update(struct path_observation *kept, struct path_history *history,
         history->fault_s = seen->reception != RECEPTION_GOOD ? now_s : 0;
         history->is_accepted = false;
         kept->reception = seen->reception;
-        kept->longest = 0;
+        kept->longest = kept->senders = 0;
     }
     /* A member that cannot probe is no witness, so the sender's time to answer starts again. */
     if (seen->sending != kept->sending && history->fault_s != 0 && kept->query_id != history->fault_s)
@@ -68,6 +71,10 @@ static void update(struct path_observation *kept, struct path_history *history,
     kept->sending = seen->sending;
     if (seen->reception == RECEPTION_SHORT_ONLY)
         kept->longest = MAX(kept->longest, seen->longest);
+    if (seen->reception == RECEPTION_GOOD)
+        kept->senders = (seen->senders & PATH_SENDERS_PARTIAL) != 0
+                            ? kept->senders | (seen->senders & ~PATH_SENDERS_PARTIAL)
+                            : seen->senders;
     if (seen->burst_id != 0)
         kept->burst_id = seen->burst_id;
     if (seen->query_id != 0 && seen->reception != RECEPTION_PENDING)

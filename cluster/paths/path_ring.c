@@ -117,6 +117,8 @@ static void add_sites(struct path_map *map, const struct candidates *all)
                                                                  .address = c->member->record.endpoint.addr,
                                                                  .heard_s = c->heard_s,
                                                                  .is_active = c->is_active};
+        map->routers[map->router_count - 1].sender_bit =
+            (uint16_t)(1U << path_sender_index(&c->address->addr));
         memcpy(identity, &c->member->record.identity, identity_size(c->member));
         identity += identity_size(c->member);
         site->tick_s = MAX(site->tick_s, path_tick_s(c->member->report->interval_s));

@@ -52,6 +52,16 @@ static void add_reception(struct path *path, const struct path_router *router)
     }
     if (listens)
         path->longest = MAX(path->longest, seen->longest);
+    if (reception == RECEPTION_GOOD)
+        path->senders |= seen->senders;
+}
+
+static bool has_distinct_senders(const struct path_site *site)
+{
+    unsigned bits = 0;
+    for (size_t i = 0; i < site->router_count; i++)
+        bits |= site->routers[i].sender_bit;
+    return site->router_count > 1 && __builtin_popcount(bits) == site->router_count;
 }
 
 void path_gather_evidence(const struct path_site *to, struct path *path)
@@ -63,11 +73,14 @@ void path_gather_evidence(const struct path_site *to, struct path *path)
         add_reception(path, &to->routers[i]);
     if (path->reception == RECEPTION_SILENT && (to->has_unprobed_router || to->is_ambiguous))
         *path = (struct path){.from = path->from};
+    if (!has_distinct_senders(path->from))
+        path->senders = 0;
     for (size_t i = 0; i < path->from->router_count; i++) {
         const struct path_router *sender = &path->from->routers[i];
         const struct path_observation *seen = observation_of(sender, to);
         if (sender->is_active && seen != NULL && seen->sending == SENDING_YES) {
             path->is_probed = true;
+            path->lacks_sender |= path->senders != 0 && (path->senders & sender->sender_bit) == 0;
             path->is_burst_sent |= seen->burst_id == path->fault_s;
         }
     }
@@ -129,7 +142,7 @@ static void judge_path(const struct path_site *to, struct path *path)
 {
     if (to->fault != SITE_FAULT_NONE || path->from->fault != SITE_FAULT_NONE)
         return;
-    if (path->reception == RECEPTION_GOOD && path->has_worked)
+    if (path->reception == RECEPTION_GOOD && path->has_worked && !path->lacks_sender)
         path->state = PATH_WORKS;
     if (!path->is_probed || path->from->is_ambiguous || path->fault_s == 0 || !should_work(to, path))
         return;
@@ -187,7 +200,7 @@ static void find_pending_steps(const struct path_site *site, struct path_router 
     for (size_t i = 0; i < site->path_count; i++) {
         const struct path *in = &site->paths[i], *out = path_reverse(site, in);
         const struct path_observation *seen = observation_of(router, in->from);
-        router->is_outdated |= seen == NULL;
+        router->is_outdated |= seen == NULL || (out->senders != 0 && seen->burst_id != out->senders);
         router->is_awaited |=
             (out->is_suspected && !out->is_burst_sent) ||
             (in->is_suspected && in->is_burst_sent && seen != NULL && seen->query_id != in->fault_s);

@@ -1,7 +1,8 @@
 /* host_conditions.h - the conditions that follow from the router's interfaces, settings and probes. Pure.
  *
  * "no-replies" is omitted while path probes monitor the site: they have worked both ways with a neighbour,
- * and the key servers know of no loss there, except that the neighbour may be down. */
+ * and the key servers know of no loss there, except that the neighbour may be down. At a site with several
+ * routers, this router's own probes must arrive. */
 #ifndef GM_AGENT_HEALTH_HOST_CONDITIONS_H
 #define GM_AGENT_HEALTH_HOST_CONDITIONS_H
 

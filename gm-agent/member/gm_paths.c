@@ -6,7 +6,8 @@
 _Static_assert((2 * PATH_PEER_MAX) + (2 * PROBE_BURST_REQUEST_MAX) <= PROBE_REQUEST_MAX,
                "a round holds every routine probe and short burst, one ladder and a check");
 
-enum { TICK = 1000, TICK_JITTER = 100 }; /* in the unit of gm_neighbour.without_any */
+/* These are in the unit of gm_neighbour.without_any. */
+enum { TICK = 1000, TICK_JITTER = 100, SILENCE = (GM_PATHS_SILENT_TICKS * TICK) - TICK_JITTER };
 
 static uint64_t own_tick_ms(const struct gm_paths *paths)
 {
@@ -223,6 +224,7 @@ static void count_listening_time(const struct gm_paths *paths, struct gm_neighbo
     if (is_listening && neighbour->listen_ms != 0) {
         /* A longer gap means that the host was suspended. */
         const uint64_t elapsed = MIN(now_ms - neighbour->listen_ms, 2 * tick) * TICK / tick;
+        neighbour->listened += elapsed;
         neighbour->without_any += elapsed;
         neighbour->without_full += neighbour->plan.short_only ? 0 : elapsed;
     }
@@ -242,6 +244,7 @@ static void update_reception(const struct probe_round *round, struct gm_neighbou
         if (!prefix_has(&seen->lan, &probe->peer))
             continue;
         neighbour->without_any = 0;
+        neighbour->sender_ends[path_sender_index(&probe->peer)] = neighbour->listened + SILENCE;
         if (seen->reception == RECEPTION_PENDING &&
             neighbour->plan.is_limited) /* A restart cures no limit. */
             neighbour->without_full = (uint64_t)GM_PATHS_SHORT_ONLY_TICKS * TICK;
@@ -251,10 +254,13 @@ static void update_reception(const struct probe_round *round, struct gm_neighbou
                                                                                       : RECEPTION_GOOD;
         seen->longest = MAX(seen->longest, probe->len);
     }
-    if ((neighbour->without_any + TICK_JITTER) / TICK >= GM_PATHS_SILENT_TICKS)
+    if (neighbour->without_any >= SILENCE)
         seen->reception = RECEPTION_SILENT;
     if (seen->reception != RECEPTION_SHORT_ONLY)
         seen->longest = 0;
+    seen->senders = neighbour->listened < SILENCE ? PATH_SENDERS_PARTIAL : 0;
+    for (unsigned i = 0; i < PATH_SENDER_BITS; i++)
+        seen->senders |= (uint16_t)((neighbour->listened < neighbour->sender_ends[i]) << i);
 }
 
 void gm_paths_on_probed(struct gm_paths *paths)
@@ -273,7 +279,8 @@ void gm_paths_on_probed(struct gm_paths *paths)
             seen->query_id = neighbour->plan.query_id;
         if (seen->query_id != before.query_id)
             gm_reports_on_urgent_change(paths->reports);
-        else if (seen->reception != before.reception || seen->longest != before.longest)
+        else if (seen->reception != before.reception || seen->longest != before.longest ||
+                 (seen->senders | PATH_SENDERS_PARTIAL) != (before.senders | PATH_SENDERS_PARTIAL))
             gm_reports_on_status_change(paths->reports);
     }
     start_bursts(paths);

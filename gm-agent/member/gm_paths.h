@@ -34,6 +34,8 @@ struct gm_neighbour {
     uint64_t listen_ms;  /* of the previous round, or 0 if the member was not listening then */
     /* The listening time without any probe and without a full-size one, in thousandths of a tick. */
     uint64_t without_any, without_full;
+    /* In the same unit, all listening time, and its value at which each of the peer's routers counts as silent. */
+    uint64_t listened, sender_ends[PATH_SENDER_BITS];
     const enum path_sending *result; /* of the routine probe in the current round, or NULL */
     unsigned sending_ticks;          /* in a row whose result differed from seen.sending */
 };

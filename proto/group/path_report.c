@@ -9,6 +9,14 @@ uint8_t path_tick_s(unsigned report_interval_s)
     return (uint8_t)MIN(tick_s, PATH_TICK_S_MAX);
 }
 
+unsigned path_sender_index(const struct addr *addr)
+{
+    unsigned remainder = 0;
+    for (size_t i = 0; i < addr_len(addr); i++)
+        remainder = ((256 * remainder) + addr->bytes[i]) % PATH_SENDER_BITS;
+    return remainder;
+}
+
 static uint8_t read_at_most(struct reader *r, uint8_t max)
 {
     const uint8_t value = read_u8(r);
@@ -74,7 +82,7 @@ void path_report_write(struct writer *w, const struct path_report *report)
         site_address_write(w, &(struct site_address){seen->lan.addr, seen->lan.bits});
         write_u8(w, seen->reception);
         write_u8(w, seen->sending);
-        write_u16(w, seen->longest);
+        write_u16(w, seen->reception == RECEPTION_GOOD ? seen->senders : seen->longest);
         write_u32(w, seen->burst_id);
         write_u32(w, seen->query_id);
     }
@@ -100,7 +108,7 @@ void path_report_read(struct reader *r, struct path_report *out)
         seen->lan = (struct prefix){lan.addr, lan.bits};
         seen->reception = read_at_most(r, RECEPTION_SILENT);
         seen->sending = read_at_most(r, SENDING_UNABLE);
-        seen->longest = read_u16(r);
+        *(seen->reception == RECEPTION_GOOD ? &seen->senders : &seen->longest) = read_u16(r);
         seen->burst_id = read_u32(r);
         seen->query_id = read_u32(r);
     }

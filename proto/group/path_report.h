@@ -12,6 +12,9 @@ enum {
     PATH_NEIGHBOUR_MAX = 4, /* in one address family: two, and a substitute for each one that is down */
     PATH_PEER_MAX = SITE_FAMILIES * PATH_NEIGHBOUR_MAX,
     PATH_TICK_S_MAX = 15,
+    PATH_SENDER_BITS = 13, /* a prime, so that the usual addresses of a pair of routers do not collide */
+    PATH_SENDERS_PARTIAL =
+        0x8000, /* The member has not listened for long enough to rule out other senders. */
     PATH_REPORT_LEN_MAX = 1 + (PATH_PEER_MAX * (SITE_ADDRESS_LEN_MAX + 12)) + 14,
     PATH_PLAN_LEN_MAX = 1 + (PATH_PEER_MAX * (SITE_ADDRESS_LEN_MAX + 13)) + SITE_ADDRESS_LEN_MAX + 7,
 };
@@ -52,14 +55,17 @@ struct path_observation {
     uint16_t longest;  /* With RECEPTION_SHORT_ONLY, the longest probe since that began; otherwise 0. */
     uint32_t burst_id; /* of the latest burst that it has completed, or found that it cannot send */
     uint32_t query_id; /* of the latest query. The reception was determined after the query arrived. */
+    /* With RECEPTION_GOOD, the peer's routers whose probes arrive, as bits (path_sender_index). It is encoded in
+     * the place of longest, where 0.6.0 writes 0 and ignores other values. 0: unknown. */
+    uint16_t senders;
 };
 
 /* An operator's check has the same two steps, in both directions at once. Its probes carry its ID. */
 struct path_check_order {
-    uint16_t id; /* 0: none */
-    struct site_address peer;
-    bool is_query;     /* The peer has sent its burst. */
-    uint32_t peer_spi; /* with is_query: the TEK that the peer sends with */
+    uint16_t id;              /* 0: none */
+    struct site_address peer; /* Probes from this network count. A query narrows it to one router. */
+    bool is_query;            /* The peer has sent its burst. */
+    uint32_t peer_spi;        /* with is_query: the TEK that the peer sends with */
 };
 
 struct path_check_result {
@@ -92,6 +98,9 @@ static inline unsigned path_curable_len_min(const struct addr *addr)
 
 /* Returns the shortest tick that a member with this report interval uses. */
 uint8_t path_tick_s(unsigned report_interval_s);
+
+/* Returns the bit of path_observation.senders for a router's address. */
+unsigned path_sender_index(const struct addr *addr);
 
 void path_plan_write(struct writer *w, const struct path_plan *plan);
 void path_plan_read(struct reader *r, struct path_plan *out);

@@ -13,6 +13,7 @@ static struct ks_state cluster = {.groups = {&group}, .group_count = 1};
 static struct ks_member *members[FLEET_MAX];
 static struct site sites[FLEET_MAX];
 static size_t member_count;
+static uint16_t heard_senders; /* in every observation; 0 as with 0.6.0 */
 
 static struct site site_on(size_t lan, size_t host)
 {
@@ -56,7 +57,7 @@ static void send_report(const struct path_map *map, size_t i, bool is_honest, ui
         report.paths.observations[k] = (struct path_observation){
             site_address_lan(&plan.peers[k].address),
             is_honest ? RECEPTION_GOOD : (uint8_t)seeded_below(RECEPTION_SILENT + 1),
-            .burst_id = plan.peers[k].burst_id, .query_id = plan.peers[k].query_id};
+            .burst_id = plan.peers[k].burst_id, .query_id = plan.peers[k].query_id, .senders = heard_senders};
     path_plan_record(&plan, &report, members[i]->report, &status);
     assert_ok(ks_member_set_report(members[i], &status));
 }
@@ -153,6 +154,56 @@ static void shared_lans_are_recognized(void **state)
     }
 }
 
+/* Members 0 and 1 are one site. Returns the state of its path to member 2, after each has reported several times. */
+static enum path_state settle_pair(uint16_t senders, bool is_monitored[2], unsigned *wakes)
+{
+    enum path_state result = PATH_UNVERIFIED;
+    struct path_plan plan;
+    heard_senders = senders;
+    *wakes = 0;
+    for (int round = 0; round < 4; round++) {
+        struct path_map *map = path_map_new(&cluster, START_S);
+        const struct path_site *pair = path_map_find(map, 1, &sites[0].addresses[0]);
+        for (size_t i = 0; i < 3; i++)
+            send_report(map, i, true, START_S);
+        for (size_t i = 0; i < 2 && pair != NULL; i++) {
+            path_plan_make(map, members[i], &plan);
+            is_monitored[i] = plan.peers[0].is_monitored;
+            *wakes += pair->routers[i].is_outdated;
+            result = path_reverse(pair, &pair->paths[0])->state;
+        }
+        path_map_release(map);
+    }
+    heard_senders = 0;
+    return result;
+}
+
+static void a_router_is_monitored_only_while_its_own_probes_arrive(void **state)
+{
+    (void)state;
+    bool is_monitored[2] = {0};
+    unsigned wakes = 0;
+    for (create_fleet(); member_count < 3; create_fleet())
+        destroy_fleet();
+    for (size_t i = 0; i < 3; i++)
+        sites[i] = (struct site){"router", {site_on(i / 2, i).addresses[0]}, .is_probing = true};
+    const uint16_t first = (uint16_t)(1U << path_sender_index(&sites[0].addresses[0].addr)),
+                   second = (uint16_t)(1U << path_sender_index(&sites[1].addresses[0].addr));
+    assert_int_equal(settle_pair(first | second, is_monitored, &wakes), PATH_WORKS);
+    assert_true(is_monitored[0] && is_monitored[1]);
+    assert_int_equal(settle_pair(second | PATH_SENDERS_PARTIAL, is_monitored, &wakes), PATH_WORKS);
+    assert_true(is_monitored[0] && wakes == 0);
+    assert_int_equal(settle_pair(second, is_monitored, &wakes), PATH_UNVERIFIED);
+    assert_true(!is_monitored[0] && is_monitored[1]);
+    assert_int_equal(wakes, 2); /* Each router is woken once. */
+    assert_int_equal(settle_pair(0, is_monitored, &wakes), PATH_WORKS);
+    assert_true(!is_monitored[0] && !is_monitored[1]);
+    sites[1].addresses[0].addr.bytes[3] = 1 + PATH_SENDER_BITS; /* Both now have the same bit. */
+    assert_int_equal(settle_pair(first, is_monitored, &wakes), PATH_WORKS);
+    assert_true(!is_monitored[0] && !is_monitored[1]);
+    destroy_fleet();
+}
+
 static void a_restart_keeps_the_site_and_a_downgrade_clears_it(void **state)
 {
     (void)state;
@@ -191,6 +242,7 @@ int main(void)
         cmocka_unit_test_setup(rings_are_mutual_and_bounded, seeded_setup),
         cmocka_unit_test_setup(one_member_cannot_fail_another_site, seeded_setup),
         cmocka_unit_test_setup(shared_lans_are_recognized, seeded_setup),
+        cmocka_unit_test_setup(a_router_is_monitored_only_while_its_own_probes_arrive, seeded_setup),
         cmocka_unit_test_setup(a_restart_keeps_the_site_and_a_downgrade_clears_it, seeded_setup),
         cmocka_unit_test_setup(the_time_to_answer_restarts_when_the_witness_changes, seeded_setup),
     };

@@ -281,6 +281,50 @@ static void a_check_counts_probes_that_precede_its_order_even_with_probing_off(v
     assert_true(a.sent_bytes / 2 <= PROBE_LADDER_BYTES);
 }
 
+static void receive_from_partner(uint16_t check_id)
+{
+    b.recorded.arrivals[b.recorded.arrival_count++] =
+        (struct probe){addr_v4(10, 0, a.site.addresses[0].addr.bytes[2], 2), true, FULL_LEN, check_id};
+}
+
+static void a_check_counts_only_the_router_that_the_query_names(void **state)
+{
+    (void)state;
+    a.limit = LIMIT;
+    a.plan.check = (struct path_check_order){1, .peer = b.site.addresses[0]};
+    send_plan(&a);
+    receive_from_partner(1);
+    run(TICK_S + 2);
+    b.plan.check = (struct path_check_order){1, .peer = a.site.addresses[0]};
+    send_plan(&b);
+    receive_from_partner(1);
+    run(3);
+    b.plan.check = (struct path_check_order){1, {a.site.addresses[0].addr, 32}, true, SPI};
+    send_plan(&b);
+    run(1);
+    assert_int_equal(report(&b).paths.check.longest, BELOW_LIMIT);
+}
+
+static void the_routers_of_a_site_are_heard_separately(void **state)
+{
+    (void)state;
+    const unsigned own = 1U << path_sender_index(&a.site.addresses[0].addr);
+    run(2 * TICK_S);
+    assert_int_equal(seen(&b).senders, own | PATH_SENDERS_PARTIAL);
+    wants_report(&b);
+    run(GM_PATHS_SILENT_TICKS * TICK_S);
+    assert_int_equal(seen(&b).senders, own);
+    assert_false(wants_report(&b));
+    a.limit = 0;
+    for (int tick = 0; tick <= GM_PATHS_SILENT_TICKS + 1; tick++) {
+        receive_from_partner(0);
+        run(TICK_S);
+        assert_int_equal(wants_report(&b) && tick < GM_PATHS_SILENT_TICKS - 1, tick == 0);
+    }
+    assert_int_equal(seen(&b).reception, RECEPTION_GOOD);
+    assert_true(seen(&b).senders != 0 && (seen(&b).senders & own) == 0);
+}
+
 static void a_flapping_site_is_reported_once_a_minute(void **state)
 {
     (void)state;
@@ -349,6 +393,8 @@ int main(void)
         cmocka_unit_test_setup(time_without_listening_or_keys_is_not_silence, setup),
         cmocka_unit_test_setup(a_failure_to_send_is_reported_if_it_lasts_or_spoils_a_burst, setup),
         cmocka_unit_test_setup(a_check_counts_probes_that_precede_its_order_even_with_probing_off, setup),
+        cmocka_unit_test_setup(a_check_counts_only_the_router_that_the_query_names, setup),
+        cmocka_unit_test_setup(the_routers_of_a_site_are_heard_separately, setup),
         cmocka_unit_test_setup(a_flapping_site_is_reported_once_a_minute, setup),
         cmocka_unit_test_setup(a_plan_outlasts_a_lost_quorum_but_not_an_older_cluster, setup),
         cmocka_unit_test_setup(a_site_spends_at_most_500_mb_a_month, setup),
