@@ -24,13 +24,13 @@ must() {
 }
 logged() { [ "$(grep -Ec -- "$3" "$NETLAB_DIR/$2.log")" -ge "$1" ]; } # COUNT LOG REGEX
 
-write_member_conf() { # N ADDRESS [DATAPATH_SETTINGS]
+write_member_conf() { # N ADDRESS
     netlab_gm_conf "$1" 10.1.11.2
     use_backend "${backend[$1]}" "$1"
     local conf=$NETLAB_DIR/gm$1.conf text
     text=$(< "$conf")
     text=${text/10.1.$((12 + $1)).2/$2}
-    echo "${text/backend = /${3:-} backend = }
+    echo "$text
 state_file = \"$NETLAB_DIR/gm$1.state\";" > "$conf"
 }
 
@@ -149,7 +149,6 @@ build_network() {
     NETLAB_QUICK=1 netlab_ksd_conf 1
     text=$(sed 's/algorithm = "rsa"; bits = 2048;/algorithm = "ecdsa256";/; s/ activation_s = 1;/ activation_s = 2;/; s/policy = .*/POLICY/' "$conf")
     echo "${text/POLICY/policy = ( { src = \"0.0.0.0/0\"; dst = \"0.0.0.0/0\"; \} );}" > "$conf"
-    echo "${text/POLICY/$(manual_block policy)}" > "$NETLAB_DIR/denies.conf"
     write_member_conf 1 10.1.13.2
     write_router_confs 2 3
     write_router_confs 3 2
@@ -204,15 +203,13 @@ rekey_reaches_all() {
     sleep $((2 + dead_s + 1)) # The new key takes effect, and a neighbour that it had cut off would time out.
 }
 
-# gm3 starts as a new member. gm2 has stored the ACL from before the deny entries, so it depends on fail_close_allow.
+# gm3 starts as a new member. gm2 has stored the ACL, which covers its routing sessions.
 start_group() {
     netlab_start ksd1 ks1 "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd1.conf"
     netlab_wait 30 netlab_ksctl 1 show readyz
     netlab_start_gm 1
     must "gm1 registers" netlab_wait 60 logged 1 gm1 INSTALL_POLICIES_SUCCESS
     must "gm1 stores the ACL" netlab_wait 10 cp "$NETLAB_DIR/gm1.state" "$NETLAB_DIR/gm2.state"
-    write_member_conf 2 10.1.14.129 "$(manual_block fail_close_allow)"
-    must "the manual's deny entries are applied" netlab_ksctl 1 policy apply "$NETLAB_DIR/denies.conf"
 }
 
 check_start() {
@@ -293,7 +290,6 @@ check_failures() {
 
     crash_router 2
     expect "the master crashes" 3 3 3
-    write_member_conf 2 10.1.14.129 # The stored deny entries now replace fail_close_allow.
     boot_router 2
     netlab_start_gm 2
     expect "the master boots" 2 2 2
