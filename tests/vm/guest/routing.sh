@@ -180,5 +180,6 @@ check "it was never dropped" not grep 'bgp1: State changed to \(stop\|flush\|dow
 check "a BGP session that works encrypted is no finding" output_lacks 'ACL covers' agent 1 -t
 start_bird bird1 gm1 10.1.13.2 "protocol ospf v2 { ipv4; area 0 { interface \"wan0\" {}; }; }"
 check "covered OSPF is a finding" netlab_wait 20 prints 'ACL covers OSPF on 10.1.13.2.*exempt_routing' agent 1 -t
-check "status notes it" netlab_wait 90 prints 'branch 10.1.13.2 .*OSPF on 10.1.13.2' ks status
+restart_agent 1 # A running agent would take two minutes to notice.
+check "status notes it" netlab_wait 30 prints 'branch 10.1.13.2 .*OSPF on 10.1.13.2' ks status
 suite_end
