@@ -305,7 +305,7 @@ static err_t read_datapath(const struct conf_node *root, struct gm_datapath_conf
         "backend", "wan",        "lan",     "tun",           "mtu",        "anchor",           "address",
         "deny",    "fail_close", "revert",  "replay_window", "direction",  "time_attribute",   "counter_file",
         "df",      "probe",      "offload", "threads",       "own_source", "fail_close_allow", "engine",
-        "exempt_routing",
+        "exempt_routing", "transit",
         "enable_forwarding", "close_on_exit", "path_probes", "forward_dual_stack", NULL};
     static const char *const backends[] = {"user", "none", "xfrm", "auto", NULL};
     const struct conf_node *datapath = NULL;

@@ -50,6 +50,8 @@ enum datapath_direction {
     DATAPATH_RECEIVE_ONLY,     /* send in clear, take both */
 };
 
+enum gm_transit { GM_TRANSIT_AUTO, GM_TRANSIT_ON, GM_TRANSIT_OFF };
+
 struct gm_datapath_config {
     enum gm_backend backend;    /* as configured; the reconciler knows which one is in use */
     const char *backend_reason; /* static text if another setting has narrowed "auto" to backend, or NULL */
@@ -69,6 +71,7 @@ struct gm_datapath_config {
     struct addr probe[GM_PROBE_MAX]; /* hosts behind other members, IPv4 (path_probe.h) */
     size_t probe_count;
     bool path_probes_off;
+    enum gm_transit transit;
     bool copy_df; /* xfrm: ESP has DF as the packet in it; default: never, so that routers may fragment it */
     bool own_by_routes; /* xfrm: routes, not our policy rules, give this machine's own packets a LAN's address */
     bool offload; /* user: the kernel hands us long packets to cut, and takes joined ones */
