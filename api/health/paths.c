@@ -4,7 +4,7 @@
 #include "api/health/health_internal.h"
 #include "api/http/api_calendar.h"
 
-enum { NAME_SHOWN_MAX = 48, CURE_MAX = 80 };
+enum { NAME_SHOWN_MAX = 48, CURE_MAX = 100 };
 
 const struct path_map *health_path_map(const struct health *health)
 {
@@ -28,7 +28,8 @@ static const char *cure(const struct path_site *site, unsigned longest, const ch
 {
     if (longest < path_curable_len_min(&site->lan.addr))
         return "that is below the minimum MTU, so repair the line";
-    snprintf(out, CURE_MAX, "set datapath.mtu = %u on %s", longest, where);
+    snprintf(out, CURE_MAX, "lower the uplink MTU to %u (xfrm) or set datapath.mtu = %u (user) on %s",
+             path_uplink_mtu(&site->lan.addr, longest), longest, where);
     return out;
 }
 

@@ -123,8 +123,11 @@ static void judge_limit(struct direction *d)
         json_sprintf("packets of %u bytes from %s arrive at %s, but full-size packets of %u bytes are lost",
                      d->longest, d->from_name, d->to_name, d->sender->sent),
         d->longest >= mtu_min
-            ? json_sprintf("set datapath.mtu = %u on %s and restart its agent, or raise the MTU of the WAN",
-                           d->longest, d->from_name)
+            ? json_sprintf(
+                  "lower the uplink MTU to %u on %s and %s, or raise the MTU of the WAN; if both use "
+                  "the user backend, set datapath.mtu = %u on %s and restart its agent instead",
+                  path_uplink_mtu(&d->to->probe.addr, d->longest), d->from_name, d->to_name, d->longest,
+                  d->from_name)
             : json_sprintf("raise the MTU of the WAN, because datapath.mtu cannot be less than %u", mtu_min));
 }
 

@@ -96,6 +96,13 @@ static inline unsigned path_curable_len_min(const struct addr *addr)
     return addr->family == AF_INET6 ? 1280 : 576;
 }
 
+/* Returns an uplink MTU that fits a path on which probes of this length arrive, by adding the least overhead of any
+ * cipher. The xfrm backend needs it instead of datapath.mtu, because it fragments large datagrams after encryption. */
+static inline unsigned path_uplink_mtu(const struct addr *addr, unsigned longest)
+{
+    return longest + (addr->family == AF_INET6 ? 66 : 46);
+}
+
 /* Returns the shortest tick that a member with this report interval uses. */
 uint8_t path_tick_s(unsigned report_interval_s);
 

@@ -181,6 +181,7 @@ static void the_verdict_follows_the_evidence(void **state)
         {.expected = "\"ok\":false,\"summary\":\"Broken: no probe"},
         {.lacks_key = true, .expected = "(SPI 0x00001234).\",\"shared_key\":false"},
         {.longest = 1300, .expected = "set datapath.mtu = 1300"},
+        {.longest = 1300, .expected = "lower the uplink MTU to 1346"},
         {.longest = 100, .expected = "cannot be less than 576"},
         {.receiver_sending = SENDING_UNABLE, .expected = "\"ok\":null"},
         {.sending = SENDING_UNPROTECTED, .expected = "would not encrypt"},

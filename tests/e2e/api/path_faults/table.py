@@ -47,7 +47,7 @@ def inbound_loss(ring):
 def size_limit(ring):
     start_working(ring)
     ring.drop(f"ip saddr {ring.first.network} ip length > 1400")
-    found = ring.await_status(SIZE_S, ring.outbound, "limited", "site-mtu", r"from it to .* set (datapath.mtu = (\d+)) on it")
+    found = ring.await_status(SIZE_S, ring.outbound, "limited", "site-mtu", r"from it to .* set (datapath.mtu = (\d+)) \(user\) on it")
     size = int(found[2])
     for length, arrives in (size, True), (size + 33, False):
         ping = ring.first.host.run(f"ping -nq -c 1 -W 5 -M do -s {length - 28} {ring.opposite.host.address}", check=False)
