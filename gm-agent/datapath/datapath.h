@@ -16,6 +16,7 @@
  *   packet/          packet parsing, the rule list, keys and counters
  *   kernel/          access to the kernel, shared by the guard and the backends
  *   policy_build     derives the rule list from the desired state
+ *   transit          decides whether the router forwards the ESP of other sites
  *   guard/           the guard
  *   user/, xfrm/     the backends
  *   backend_choice   selects a backend if the configuration says "auto" */
@@ -96,6 +97,7 @@ struct datapath_state {
     bool steers_own;     /* The backend gives the router's own packets a LAN source address. */
     bool awaits_backend; /* The backend could not be opened yet. */
     bool unguarded;      /* The kernel has no nftables. */
+    bool transit;        /* ESP that is routed back to an uplink passes unchanged. */
 };
 
 /* Why the egress guard dropped a packet. Inbound drops also count as DP_NOT_IPSEC, the others as DP_NO_KEY. */

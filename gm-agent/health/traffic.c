@@ -90,6 +90,11 @@ static void find_rejected(const struct period *p, bool has_keys)
         condition_add(p->out, COND_FORGED,
                       "packets from %s fail the integrity check: they were modified in transit or forged",
                       sender(p, DP_VERIFY_ERROR, src));
+    /* Only the kernel counts these drops, together with policy mismatches of other IPsec software. */
+    if (has_keys && moved(p, DP_DECRYPT) != 0 &&
+        p->now->counters[DP_NO_POLICY].display_only > p->before->counters[DP_NO_POLICY].display_only)
+        condition_add(p->out, COND_DROPS_TRANSIT,
+                      "decrypted packets are dropped because they are routed back to an uplink");
     if (moved(p, DP_NOT_IPSEC) != 0)
         condition_add(p->out, COND_CLEARTEXT,
                       "packets from %s to %s arrive in cleartext and are dropped because the policy requires "

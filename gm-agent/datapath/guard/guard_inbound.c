@@ -160,6 +160,30 @@ static void add_transit(struct nft_batch *b, const struct guard_input *in)
     nft_rule_finish(b, NFT_GOTO, "forwarded");
 }
 
+/* ESP between uplinks neither enters nor leaves the site, so it also passes while the member is closed. The kernel
+ * would encrypt it again if the firewall has replaced the mark that exempts it. */
+static void accept_transit_esp(struct nft_batch *b, const struct guard_input *in)
+{
+    const struct nft_action drop = guard_drop(b, in, GUARD_DROP_ROUTE);
+    nft_chain_new(b, "transit_esp", NULL);
+    if (in->policy->kernel_encrypts && (in->fallbacks & GUARD_FALLBACK_NO_IPSEC) == 0 &&
+        guard_acl_protects(b, in->policy, POLICY_FORWARD_OUT)) {
+        nft_rule_begin(b,
+                       "transit_esp"); /* Other IPsec software may encrypt what the ACL does not protect. */
+        nft_match_flag(b, true, 1);
+        nft_rule_finish(b, NFT_JUMP, "acl");
+        nft_rule_begin(b, "transit_esp");
+        nft_match_flag(b, true, 1);
+        nft_rule_finish(b, drop.verdict, drop.target);
+    }
+    nft_rule_always(b, "transit_esp", NF_ACCEPT, NULL);
+    nft_rule_begin(b, "from_outside");
+    guard_match_esp(b, true);
+    nft_match_device_in(b, guard_ingress_key(in), "uplinks");
+    nft_match_device_in(b, NFT_META_OIFNAME, "uplinks");
+    nft_rule_finish(b, NFT_GOTO, "transit_esp");
+}
+
 static void add_forward(struct nft_batch *b, const struct guard_input *in)
 {
     char filter[GM_DEVICE_MAX + 1];
@@ -167,6 +191,8 @@ static void add_forward(struct nft_batch *b, const struct guard_input *in)
     nft_chain_new(b, "from_outside", NULL);
     add_local_sources(b, in, "from_outside", false, "from_inside");
     guard_accept_unrelated(b, in, "from_outside");
+    if (in->config->transit != GM_TRANSIT_OFF)
+        accept_transit_esp(b, in);
     guard_acl_check(b, "from_outside", in, POLICY_FORWARD_IN, guard_drop(b, in, GUARD_DROP_INBOUND));
     nft_chain_new(b, "forwarded", NULL);
     add_transit(b, in);

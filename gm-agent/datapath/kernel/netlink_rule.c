@@ -2,6 +2,7 @@
 #include <linux/fib_rules.h>
 #include <string.h>
 
+#include "gm-agent/datapath/kernel/local_source.h"
 #include "gm-agent/datapath/kernel/netlink_parts.h"
 
 enum { RULE_BATCH = 64 }; /* rules that one pass of a flush deletes */
@@ -9,7 +10,7 @@ enum { RULE_BATCH = 64 }; /* rules that one pass of a flush deletes */
 static const uint8_t actions[] = {
     [ROUTE_RULE_LOOKUP] = FR_ACT_TO_TBL,   [ROUTE_RULE_INSIDE] = FR_ACT_TO_TBL,
     [ROUTE_RULE_JUMP] = FR_ACT_GOTO,       [ROUTE_RULE_NOTHING] = FR_ACT_NOP,
-    [ROUTE_RULE_REJECT] = FR_ACT_PROHIBIT,
+    [ROUTE_RULE_REJECT] = FR_ACT_PROHIBIT, [ROUTE_RULE_OUTSIDE] = FR_ACT_TO_TBL,
 };
 
 static void put_ports(struct nlmsghdr *message, uint16_t type, struct port_range ports)
@@ -53,6 +54,8 @@ static void put_rule(struct nlmsghdr *message, const struct route_rule *rule)
         mnl_attr_put_u32(message, FRA_GOTO, rule->to);
     if (rule->action == ROUTE_RULE_LOOKUP && rule->shortest_prefix != 0)
         mnl_attr_put_u32(message, FRA_SUPPRESS_PREFIXLEN, rule->shortest_prefix - 1);
+    if (rule->action == ROUTE_RULE_OUTSIDE)
+        mnl_attr_put_u32(message, FRA_SUPPRESS_IFGROUP, LOCAL_SOURCE_GROUP);
     if (rule->action != ROUTE_RULE_INSIDE)
         return;
     if (!rule->follows_default)
@@ -125,7 +128,8 @@ static void read_rule(const struct nlmsghdr *message, struct route_rule *out, ui
         else if (type == FRA_GOTO && len == 4)
             out->to = mnl_attr_get_u32(attribute);
         else if (type == FRA_SUPPRESS_IFGROUP && len == 4)
-            out->action = ROUTE_RULE_INSIDE;
+            out->action =
+                mnl_attr_get_u32(attribute) == LOCAL_SOURCE_GROUP ? ROUTE_RULE_OUTSIDE : ROUTE_RULE_INSIDE;
         else if (type == FRA_IP_PROTO && len == 1)
             out->ip_protocol = mnl_attr_get_u8(attribute);
         else if (type == FRA_SRC && len == addr_len(&out->src.addr))

@@ -125,6 +125,14 @@ void nft_load_rt(struct nft_batch *b, uint32_t key, uint32_t reg)
     set_u32(e, NFTNL_EXPR_RT_DREG, reg);
 }
 
+void nft_load_route(struct nft_batch *b, bool through_input, uint32_t reg)
+{
+    struct nftnl_expr *e = add(b, "fib");
+    set_u32(e, NFTNL_EXPR_FIB_FLAGS, NFTA_FIB_F_DADDR | (through_input ? NFTA_FIB_F_IIF : 0));
+    set_u32(e, NFTNL_EXPR_FIB_RESULT, NFT_FIB_RESULT_OIF);
+    set_u32(e, NFTNL_EXPR_FIB_DREG, reg);
+}
+
 static void load_xfrm(struct nft_batch *b, uint32_t key, bool outbound, uint32_t reg)
 {
     struct nftnl_expr *e = add(b, "xfrm");
@@ -197,6 +205,17 @@ void nft_immediate(struct nft_batch *b, uint32_t reg, const void *value, uint32_
     struct nftnl_expr *e = add(b, "immediate");
     set_u32(e, NFTNL_EXPR_IMM_DREG, reg);
     set_data(b, e, NFTNL_EXPR_IMM_DATA, value, len);
+}
+
+void nft_match_tcp_option(struct nft_batch *b, uint8_t kind)
+{
+    struct nftnl_expr *e = add(b, "exthdr");
+    set_u32(e, NFTNL_EXPR_EXTHDR_OP, NFT_EXTHDR_OP_TCPOPT);
+    set_data(b, e, NFTNL_EXPR_EXTHDR_TYPE, &kind, sizeof(kind));
+    set_u32(e, NFTNL_EXPR_EXTHDR_OFFSET, 0);
+    set_u32(e, NFTNL_EXPR_EXTHDR_LEN, sizeof(kind));
+    set_u32(e, NFTNL_EXPR_EXTHDR_DREG, NFT_REG_1);
+    nft_compare(b, NFT_REG_1, true, &kind, sizeof(kind));
 }
 
 void nft_store_mss(struct nft_batch *b, uint32_t reg)

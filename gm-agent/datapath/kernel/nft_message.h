@@ -111,6 +111,9 @@ void nft_load_ct(struct nft_batch *b, uint32_t key, uint32_t reg);
 void nft_load_ct_of(struct nft_batch *b, uint32_t key, uint8_t direction, uint32_t reg);
 void nft_flow_add(struct nft_batch *b, const char *flowtable);
 void nft_load_rt(struct nft_batch *b, uint32_t key, uint32_t reg);
+/* Loads the index of the interface through which the router would send to the packet's destination, or 0. With
+ * through_input, only the input interface counts, and the lookup uses its VRF. */
+void nft_load_route(struct nft_batch *b, bool through_input, uint32_t reg);
 void nft_load_xfrm_reqid(struct nft_batch *b, bool outbound, uint32_t reg);
 void nft_mask(struct nft_batch *b, uint32_t reg, const void *mask, uint32_t len);
 void nft_mask_flip(struct nft_batch *b, uint32_t reg, const void *mask, const void *flip, uint32_t len);
@@ -120,6 +123,7 @@ void nft_lookup(struct nft_batch *b, uint32_t reg, const char *set);
 /* id names a set of this batch, or is 0. The rule continues if the result equals found. */
 void nft_lookup_by_id(struct nft_batch *b, uint32_t reg, const char *set, uint32_t id, bool found);
 void nft_immediate(struct nft_batch *b, uint32_t reg, const void *value, uint32_t len);
+void nft_match_tcp_option(struct nft_batch *b, uint8_t kind);
 void nft_store_mss(struct nft_batch *b, uint32_t reg);
 /* Sends a copy of an IPv4 packet through the next hop and interface in the registers. */
 void nft_duplicate(struct nft_batch *b, uint32_t address_reg, uint32_t index_reg);

@@ -144,7 +144,8 @@ err_t user_steer(struct user_datapath *dp)
                                                    .rules = &dp->rules,
                                                    .limits = &limits,
                                                    .devices = {dp->tun_index, dp->filter_index, dp->ipv6},
-                                                   .catches = dp->catches});
+                                                   .catches = dp->catches,
+                                                   .transit = dp->transit});
 }
 
 /* The queues come first, because the routing rules may leave traffic to them. */
@@ -153,6 +154,7 @@ static err_t divert(struct user_datapath *dp, const struct datapath_state *state
     const err_t queues =
         dp->table != NULL ? queue_table_apply(dp->table, state, dp->ipv6, &dp->catches) : E_OK;
     dp->base.guards_outbound = dp->catches;
+    dp->transit = state->transit;
     dp->rules.count = 0;
     for (size_t i = 0; i < state->rules->count; i++)
         policy_list_add(&dp->rules, &state->rules->entries[i]);

@@ -78,6 +78,7 @@ static bool deliver(struct user_datapath *dp, size_t count)
     for (const struct esp_packet *packet = dp->batch; packet < dp->batch + count; packet++) {
         user_note_inbound(dp, packet);
         if (packet->verdict == ESP_TO_LAN) {
+            user_mtu_clamp(dp, packet->out, packet->len, true);
             coalesce_add(&dp->to_lan, packet->out, packet->len);
         } else if (packet->verdict == ESP_PASS && !addr_is_multicast(&packet->note.dst)) {
             /* Multicast routes forward the groups' ESP. Coalescing needs a writable copy. */

@@ -3,6 +3,7 @@
 
 #include "base/event.h"
 #include "gm-agent/datapath/kernel/packet_tap.h"
+#include "gm-agent/datapath/packet/tcp_mss.h"
 #include "gm-agent/datapath/user/datapath_user_parts.h"
 
 /* Is it about ESP that we may have sent? Then the quoted addresses are of the policy, and the key is known.
@@ -111,6 +112,14 @@ uint32_t user_mtu_plaintext(const struct datapath *datapath, uint8_t family)
 {
     const struct user_datapath *dp = (const struct user_datapath *)datapath;
     return dp->path.has_out ? lower(inner_mtu(dp, family, dp->uplinks.mtu), dp->tun_mtu) : 0;
+}
+
+void user_mtu_clamp(struct user_datapath *dp, uint8_t *raw, size_t len, bool decrypted)
+{
+    struct ip_packet packet;
+    if (ip_packet_decode(&packet, (struct bytes){raw, len}) == E_OK && tcp_mss_is_syn(&packet) &&
+        (decrypted || esp_path_protects(&dp->path, &packet)))
+        tcp_mss_clamp(&packet, raw, tcp_mss_limit(packet.src.family, dp->uplinks.mtu, dp->config->mtu));
 }
 
 /* The TUN is as long as a clear packet may be, so that the kernel tells hosts in time (fragmentation needed,

@@ -71,8 +71,10 @@ void user_send_batch(struct user_datapath *dp)
     while (count < BATCH &&
            (queued[count] = flow_queue_pop(dp->backlog.outbound, dp->in[count], dp->path.mono_ms)).len != 0)
         count++;
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
+        user_mtu_clamp(dp, queued[i].data, queued[i].len, false);
         dp->batch[i] = in_place(dp, &queued[i]);
+    }
     esp_path_encapsulate_batch(&dp->path, dp->batch, count);
     for (size_t i = 0; i < count; i++) {
         const struct esp_packet *packet = &dp->batch[i];

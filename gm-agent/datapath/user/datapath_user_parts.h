@@ -71,6 +71,7 @@ struct user_datapath {
     bool applied;
     uint32_t tun_index;
     uint32_t filter_index; /* of the device behind guard */
+    bool transit;          /* See datapath_state. */
     uint32_t tun_mtu;
     int tun;
     int guard;
@@ -184,6 +185,8 @@ struct raw_route user_wan_route(const struct user_datapath *dp, struct bytes pac
 
 /* datapath_user_mtu.c: reads a batch of routers' ICMP errors. From then on, the kernel answers the hosts. */
 void user_mtu_learn(struct user_datapath *dp, int fd);
+/* Clamps the MSS of a SYN that was decrypted or is about to be encrypted. Other packets stay unchanged. */
+void user_mtu_clamp(struct user_datapath *dp, uint8_t *raw, size_t len, bool decrypted);
 uint32_t user_mtu_fits(const struct datapath *datapath, const struct addr *dst);
 uint32_t user_mtu_plaintext(const struct datapath *datapath, uint8_t family);
 /* The longest cleartext packet whose ESP fits through this uplink to the destination. */

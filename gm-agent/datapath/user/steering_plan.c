@@ -111,12 +111,11 @@ static void lookup_inside(struct plan *p, const char *iif, struct route_rule rul
 }
 
 /* Permit entries say which ESP is accepted even if they protect nothing yet. */
-static void add_inbound_esp(struct plan *p, const char *iif, uint32_t mark)
+static void add_inbound_esp(struct plan *p, const char *iif, struct route_rule esp)
 {
     for (size_t i = 0; i < p->count; i++) {
-        const struct selector *match = &p->entries[i].match;
-        const struct route_rule esp = {
-            .src = match->src, .dst = match->dst, .ip_protocol = IPPROTO_ESP, .mark = mark};
+        esp.src = p->entries[i].match.src;
+        esp.dst = p->entries[i].match.dst;
         if (p->entries[i].action != POLICY_CLEAR && is_unicast(&p->entries[i], p->family))
             lookup(p, iif, esp, STEER_TABLE_IN);
     }
@@ -197,6 +196,55 @@ static size_t effective_count(const struct plan *p)
             return i;
     }
     return p->later->count;
+}
+
+/* Repeats a rule of the router for transit ESP. If the rule rejects packets, they are decrypted first. */
+static void add_transit_copy(struct plan *p, const char *iif, struct route_rule esp,
+                             const struct route_rule *rule)
+{
+    if (!affects_protected(p->in, rule) || rule->invert || rule->mark_mask != 0 || !rule->follows_default ||
+        rule->src_ports.first != 0 || rule->dst_ports.first != 0 ||
+        (rule->ip_protocol != 0 && rule->ip_protocol != IPPROTO_ESP) ||
+        (rule->iif[0] != '\0' && strcmp(rule->iif, iif) != 0))
+        return;
+    esp.src = rule->src.bits > esp.src.bits ? rule->src : esp.src;
+    esp.dst = rule->dst.bits > esp.dst.bits ? rule->dst : esp.dst;
+    esp.tos = rule->tos;
+    if (rule->action == ROUTE_RULE_REJECT) {
+        lookup(p, iif, esp, STEER_TABLE_IN);
+    } else if (rule->action == ROUTE_RULE_LOOKUP) {
+        esp.action = ROUTE_RULE_OUTSIDE;
+        esp.table = rule->table;
+        add(p, iif, esp);
+    }
+}
+
+/* ESP from an uplink follows any route that leads to no LAN. The rest is delivered to the agent. */
+static void add_uplink_esp(struct plan *p, const char *iif, uint32_t mark)
+{
+    const struct topology *topology = p->in->topology;
+    const struct route_rule esp = {.ip_protocol = IPPROTO_ESP, .mark = mark};
+    struct route_rule transit = esp, connected = esp;
+    struct selector cover = {0};
+    bool has_hidden_lan = false;
+    for (size_t i = 0; i < topology->address_count; i++)
+        has_hidden_lan |= topology->addresses[i].local.family == p->family &&
+                          steering_plan_is_hidden_lan(topology, &topology->addresses[i]);
+    for (size_t i = 0; i < p->count; i++)
+        if (p->entries[i].action != POLICY_CLEAR && is_unicast(&p->entries[i], p->family))
+            policy_cover(&cover, &p->entries[i].match);
+    connected.shortest_prefix = 1;
+    transit.src = cover.src;
+    transit.dst = cover.dst;
+    if (p->in->transit && has_hidden_lan)
+        add_inbound_esp(p, iif, connected);
+    for (size_t i = 0, count = effective_count(p); i < count && p->in->transit; i++)
+        add_transit_copy(p, iif, transit, &p->later->rules[i]);
+    transit.action = ROUTE_RULE_OUTSIDE;
+    transit.table = topology->table;
+    if (p->in->transit)
+        add(p, iif, transit);
+    add_inbound_esp(p, iif, esp);
 }
 
 static bool is_left_to_queue(const struct plan *p, const struct route_rule *rule)
@@ -376,10 +424,10 @@ static void plan_default_vrf(struct plan *p)
         if (link->vrf_table != 0)
             skip(p, any_interface, (struct route_rule){.l3mdev = true});
     for (size_t i = 0; i <= config->more_wan_count; i++)
-        add_inbound_esp(p, gm_config_wan(config, i), 0);
+        add_uplink_esp(p, gm_config_wan(config, i), 0);
     for (const struct topology_link *link = links; link < end; link++)
         if (topology_is_uplink(link))
-            add_inbound_esp(p, link->name, 0);
+            add_uplink_esp(p, link->name, 0);
     for (size_t i = 0; i < config->lan_count; i++)
         jump(p, config->lan[i], everything, STEERING_OUTBOUND);
     for (size_t i = 0; i <= config->more_wan_count; i++)
@@ -403,7 +451,7 @@ static void plan_vrf(struct plan *p)
 {
     const struct topology *topology = p->in->topology;
     const struct route_rule own = {.mark = guard_mark(p->in->config, GUARD_MARK_OWN)};
-    add_inbound_esp(p, any_interface, guard_mark(p->in->config, GUARD_MARK_ESP));
+    add_uplink_esp(p, any_interface, guard_mark(p->in->config, GUARD_MARK_ESP));
     lookup(p, any_interface, own, STEER_TABLE_OUT);
     add_gateways(p);
     skip(p, own_packets, everything);

@@ -183,6 +183,7 @@ static err_t read_site(const struct xfrm_datapath *dp, const struct datapath_sta
     out->track = dp->features.track;
     out->labels = dp->features.labels;
     out->duplicates = dp->features.duplicates;
+    out->has_fib = dp->features.has_fib;
     out->path_mtu6 = dp->mtu6.learned;
     *why = "cannot read the routing policy rules";
     return esp_routing_read(&out->routing, dp->host.route);

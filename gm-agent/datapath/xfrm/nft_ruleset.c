@@ -5,16 +5,16 @@
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "gm-agent/datapath/kernel/nft_match.h"
+#include "gm-agent/datapath/packet/tcp_mss.h"
 #include "gm-agent/datapath/xfrm/nft_rules.h"
 #include "gm-agent/datapath/xfrm/nft_ruleset_in.h"
 #include "gm-agent/datapath/xfrm/nft_ruleset_out.h"
 #include "gm-agent/datapath/xfrm/nft_tally.h"
 
 enum {
-    TCP_IP_HEADERS = 40,
-    TCP_IP6_HEADERS = 60,
     SPI_SET_ID = 1,
     SPI_TYPE = 7, /* nft(8) displays the SPIs as IPv4 addresses, which also have four bytes. */
 };
@@ -27,9 +27,15 @@ void nft_ruleset_table(const struct xfrm_site *site, char out[NFT_NAME_MAX])
 /* The kernel only lowers the MSS, so the rule needs no comparison. */
 static void rule_mss(struct nft_batch *b, const struct xfrm_site *site, const struct datapath_state *state)
 {
-    uint32_t headers = b->family == NFPROTO_IPV6 ? TCP_IP6_HEADERS : TCP_IP_HEADERS;
-    const uint16_t mss = htons((uint16_t)(xfrm_plan_inner_mtu(site, state, nft_rules_family(b)) - headers));
+    const uint8_t family = nft_rules_family(b);
+    const uint16_t fits = tcp_mss_of_mtu(family, xfrm_plan_inner_mtu(site, state, family));
+    const uint16_t limit = tcp_mss_limit(family, site->wan_mtu, site->inner_mtu);
+    const uint16_t mss = htons(MIN(fits, limit));
     nft_chain_new(b, "mss", NULL);
+    nft_rule_begin(b, "mss");
+    nft_comment_begin(b, NFT_META_OIFNAME);
+    nft_match_tcp_option(b, TCP_OPTION_AUTHENTICATION);
+    nft_rule_finish(b, NFT_RETURN, NULL);
     nft_rule_begin(b, "mss");
     nft_match_transport(b, IPPROTO_TCP);
     nft_immediate(b, NFT_REG_1, &mss, sizeof(mss));
@@ -47,6 +53,8 @@ static void add_hooks(struct nft_batch *b, const struct xfrm_site *site)
     const struct nft_hook defrag = {"filter", NF_INET_PRE_ROUTING, -150, NULL};
     nft_chain_new(b, "inward", &(struct nft_hook){"filter", NF_INET_PRE_ROUTING, -350, NULL});
     nft_chain_new(b, "defrag", site->track ? &defrag : NULL);
+    if (site->marks_late)
+        nft_chain_new(b, "remark", &(struct nft_hook){"filter", NF_INET_PRE_ROUTING, 350, NULL});
     if (nft_rules_need_arrivals(site))
         nft_chain_new(b, "arrival", &(struct nft_hook){"filter", NF_INET_FORWARD, 350, NULL});
     nft_chain_new(b, "stash", &(struct nft_hook){"filter", NF_INET_POST_ROUTING, 350, NULL});

@@ -13,6 +13,101 @@
 #include "gm-agent/datapath/xfrm/nft_tally.h"
 
 enum { STATE_INVALID = 1 << 0 }; /* NF_CT_STATE_INVALID_BIT */
+enum { COMPARED_NETWORKS_MAX = 8, SITE_SET_SIZE = 16384, SITE_TIMEOUT_MS = 1000 };
+
+static const char site_set[] = "site_hosts";
+
+static void match_other_destination(struct nft_batch *b, const struct prefix *network)
+{
+    uint8_t mask[16];
+    const uint32_t len = (network->bits + 31U) / 32 * 4;
+    prefix_mask(network, mask);
+    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, nft_address_at(b, true), len, NFT_REG_1);
+    if (network->bits % 32 != 0)
+        nft_mask(b, NFT_REG_1, mask, len);
+    nft_compare(b, NFT_REG_1, false, network->addr.bytes, len);
+}
+
+static void check_transit_if_known_spi(struct nft_batch *b)
+{
+    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, nft_address_at(b, true),
+                     b->family == NFPROTO_IPV6 ? 16 : 4, NFT_REG_1);
+    nft_lookup_by_id(b, NFT_REG_1, site_set, 0, false);
+    nft_comment_begin(b, NFT_META_IIFNAME);
+    nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, 0, 4, NFT_REG_1);
+    nft_lookup(b, NFT_REG_1, nft_spi_set);
+    nft_rule_finish(b, NFT_JUMP, "transit");
+}
+
+/* ESP for a connected LAN needs no route lookup, and is not sent back while that LAN is down. */
+static void rule_select_transit(struct nft_batch *b, const struct topology *topology)
+{
+    size_t count = 0;
+    nft_rule_begin(b, "inward");
+    nft_rules_match_protocol(b, IPPROTO_ESP, true);
+    for (size_t i = 0; topology != NULL && i < topology->address_count && count < COMPARED_NETWORKS_MAX;
+         i++) {
+        const struct topology_address *address = &topology->addresses[i];
+        const struct topology_link *link = &topology->links[address->link];
+        if (address->local.family == nft_rules_family(b) && topology_is_local(link) && !link->loopback &&
+            !address->spans_sites) {
+            match_other_destination(b, &address->network);
+            count++;
+        }
+    }
+    check_transit_if_known_spi(b);
+}
+
+/* A route lookup for every packet would cost over 3%, so the site's other destinations are cached briefly. In a
+ * VRF, the kernel can only report a route through the input interface, so ESP for another uplink is decrypted. */
+static void rules_look_up_route(struct nft_batch *b, const struct xfrm_site *site)
+{
+    const uint32_t len = b->family == NFPROTO_IPV6 ? 16 : 4;
+    nft_set_new(b, &(struct nft_set){site_set, b->seq, nft_address_type(b), len, .size = SITE_SET_SIZE,
+                                     .timeout_ms = SITE_TIMEOUT_MS});
+    nft_chain_new(b, "to_site", NULL);
+    nft_rule_begin(b, "to_site");
+    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, nft_address_at(b, true), len, NFT_REG_1);
+    nft_set_update(b, NFT_REG_1, site_set);
+    nft_rule_end(b);
+    nft_rule_begin(b, "to_uplink");
+    nft_comment_begin(b, NFT_META_IIFNAME);
+    nft_load_route(b, site->vrf_index != 0, NFT_REG_1);
+    for (size_t i = 0; i < site->wan_count; i++)
+        if (site->wan[i].index != 0)
+            nft_compare(b, NFT_REG_1, false, &site->wan[i].index, sizeof(uint32_t));
+    nft_rule_finish(b, NFT_GOTO, "to_site");
+}
+
+/* The mark exempts the packet from the outbound policies. */
+static void rules_transit(struct nft_batch *b, const struct xfrm_site *site, const struct topology *topology)
+{
+    static const struct prefix groups[] = {{{AF_INET, {224}}, 4}, {{AF_INET6, {0xff}}, 8}};
+    static const uint32_t mark = XFRM_PLAN_ESP_MARK;
+    nft_chain_new(b, "transit", NULL);
+    nft_chain_new(b, "to_uplink", NULL);
+    rules_look_up_route(b, site);
+    rule_select_transit(b, topology);
+    for (size_t i = 0; i < site->wan_count; i++) {
+        nft_rule_begin(b, "transit");
+        match_other_destination(b, &groups[b->family == NFPROTO_IPV6]);
+        nft_match_flag(b, false, 0);
+        nft_match_device(b, NFT_META_IIFNAME, site->wan[i].name, true);
+        nft_rule_finish(b, NFT_GOTO, "to_uplink");
+    }
+    nft_rule_begin(b, "to_uplink");
+    nft_immediate(b, NFT_REG_1, &mark, sizeof(mark));
+    nft_store_meta(b, NFT_META_MARK, NFT_REG_1);
+    nft_notrack(b);
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+    if (!site->marks_late)
+        return;
+    const struct addr local = xfrm_plan_address(site, nft_rules_family(b), XFRM_LOCAL);
+    nft_rule_begin(b, "remark");
+    nft_rules_match_protocol(b, IPPROTO_ESP, true);
+    match_other_destination(b, &(struct prefix){local, (uint8_t)(8 * addr_len(&local))});
+    check_transit_if_known_spi(b);
+}
 
 static void rule_redirect(struct nft_batch *b, const struct xfrm_site *site, const char *wan)
 {
@@ -66,11 +161,13 @@ static void add_addresses(struct nft_batch *b, struct nft_acl *acl, const struct
 /* ESP between protected hosts with an unknown SPI indicates a missed rekey, unless the ACL denies ESP. If
  * only some protocols are protected between them, it may be the hosts' own ESP, so it is counted but not
  * dropped. */
-static void rules_unknown_spi(struct nft_batch *b, const struct policy_list *rules)
+static void rules_unknown_spi(struct nft_batch *b, const struct policy_list *rules, bool transit)
 {
     struct nft_acl acl = {"unknown_spi", {NFT_GOTO, "invalid_spi"}, .deny = {NF_ACCEPT, NULL}};
     const struct policy_entry *first = rules->entries, *end = first + rules->count;
     nft_chain_new(b, "invalid_spi", NULL);
+    if (transit)
+        nft_rule_always(b, "invalid_spi", NFT_JUMP, "transit");
     nft_senders_record(b, "invalid_spi", NFT_SENDERS_SPI);
     nft_rule_begin(b, "invalid_spi");
     nft_rules_drop(b, NFT_COUNTER_INVALID_SPI);
@@ -202,7 +299,10 @@ static void rule_too_big(struct nft_batch *b, const struct xfrm_site *site)
 void nft_ruleset_in_write(struct nft_batch *b, const struct xfrm_site *site,
                           const struct datapath_state *state)
 {
+    const bool transit = state->transit && site->has_fib;
     rules_decrypted(b, site, state);
+    if (transit)
+        rules_transit(b, site, state->topology);
     for (size_t i = 0; i < site->wan_count; i++)
         rule_redirect(b, site, site->wan[i].name);
     for (size_t i = 0; i < state->in_count; i++) { /* Other agents use the same reqid, so match the SPI. */
@@ -213,7 +313,7 @@ void nft_ruleset_in_write(struct nft_batch *b, const struct xfrm_site *site,
         nft_rule_finish(b, NFT_GOTO, "decrypted");
     }
     rules_other_esp(b, site);
-    rules_unknown_spi(b, state->rules);
+    rules_unknown_spi(b, state->rules, transit);
     if (b->family == NFPROTO_IPV6)
         rule_too_big(b, site);
     rule_defrag(b, site);

@@ -10,7 +10,7 @@ struct xfrm_features xfrm_abilities_features(const struct xfrm_host *host)
 {
     struct xfrm_site trial = xfrm_try_site(host->config);
     const bool works = xfrm_try_rules(host->nft, &trial, AF_INET) == E_OK; /* Apply reports a failure. */
-    return (struct xfrm_features){works && trial.track, trial.labels, trial.duplicates};
+    return (struct xfrm_features){works && trial.track, trial.labels, trial.duplicates, trial.has_fib};
 }
 
 static err_t try_tun(const struct xfrm_host *host)

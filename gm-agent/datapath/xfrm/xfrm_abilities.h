@@ -6,7 +6,7 @@
 
 /* The fields of struct xfrm_site that select a variant of the nftables rules. */
 struct xfrm_features {
-    bool track, labels, duplicates;
+    bool track, labels, duplicates, has_fib;
 };
 
 struct xfrm_features xfrm_abilities_features(const struct xfrm_host *host);

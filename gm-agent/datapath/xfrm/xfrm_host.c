@@ -167,6 +167,7 @@ err_t xfrm_host_read_site(const struct xfrm_host *host, const struct topology *t
     memcpy(out->anchor, config->anchor.bytes, sizeof(out->anchor));
     out->copy_df = config->copy_df;
     out->wan_is_source = config->own_by_routes; /* A local route slows down forwarding as rules do. */
+    out->marks_late = config->transit == GM_TRANSIT_ON;
     out->inner_mtu = config->mtu;
     out->number = gm_config_instance(config);
     memcpy(out->own.name, config->tun, sizeof(out->own.name));

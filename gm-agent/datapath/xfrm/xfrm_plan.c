@@ -211,9 +211,9 @@ static void add_family(struct xfrm_plan *plan, const struct xfrm_site *site,
     if (state->out != NULL)
         add_sa(plan, site, state->out, family, state->out_until_ms, true);
     struct xfrm_policy policy = from_selector(site, &cover, ORDER_LOOP);
-    if (family == AF_INET) {
-        /* If any routing rule of the router matches on protocols or ports, the kernel applies IPsec policies
-         * when it reroutes our ESP, and would encrypt it again. */
+    if (family == AF_INET || state->transit) {
+        /* The kernel would encrypt transit ESP again. It would do the same when it reroutes our IPv4 ESP, if any
+         * routing rule of the router matches on protocols or ports. */
         struct xfrm_policy esp = policy;
         esp.protocol = IPPROTO_ESP;
         esp.mark = XFRM_PLAN_ESP_MARK;

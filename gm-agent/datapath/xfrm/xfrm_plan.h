@@ -24,7 +24,7 @@
 
 enum {
     XFRM_PLAN_SA_MAX = 2 * (TEK_TABLE_MAX + 1),
-    XFRM_PLAN_ESP_MARK = 0x08000000,             /* marks IPv4 ESP, unless it keeps the inner packet's mark */
+    XFRM_PLAN_ESP_MARK = 0x08000000,             /* marks transit ESP, and ours if IPv4 and unmarked */
     XFRM_PLAN_CHECKED_MARK = XFRM_PLAN_ESP_MARK, /* marks inbound ESP that has passed replay_rules.h */
     XFRM_PLAN_FIXED_MAX = 4, /* For each uplink: IN, FWD and the policies that prevent loops. */
     /* Control entries name ports or apply only while closed, and routing entries match no forwarded traffic. They

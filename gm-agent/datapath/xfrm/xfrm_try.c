@@ -86,7 +86,7 @@ struct xfrm_site xfrm_try_site(const struct gm_datapath_config *config)
 static err_t try_batch(struct netlink_socket *nft, const struct xfrm_site *site, uint8_t *buffer)
 {
     static struct policy_list rules; /* An initializer would put the whole list into the program file. */
-    const struct datapath_state state = {.rules = &rules};
+    const struct datapath_state state = {.rules = &rules, .transit = true};
     rules.count = 2;
     for (size_t i = 0; i < rules.count; i++) { /* No packet matches them, but they need every kind of rule. */
         const struct prefix unused =
@@ -111,11 +111,12 @@ err_t xfrm_try_rules(struct netlink_socket *nft, struct xfrm_site *site, uint8_t
     uint8_t *buffer = malloc(NFT_RULESET_MAX);
     err_t err = E_NO_MEMORY;
     site->ipv6 = family == AF_INET6;
-    /* Each bit stands for an optional kernel feature. The first attempt uses all three. */
-    for (int missing = 0; missing < 8 && buffer != NULL && err != E_OK; missing++) {
+    /* Each bit stands for an optional kernel feature. The first attempt uses all four. */
+    for (int missing = 0; missing < 16 && buffer != NULL && err != E_OK; missing++) {
         site->duplicates = (missing & 1) == 0;
         site->track = (missing & 2) != 0;
         site->labels = (missing & 4) == 0;
+        site->has_fib = (missing & 8) == 0;
         err = try_batch(nft, site, buffer);
     }
     free(buffer);

@@ -28,8 +28,8 @@ err_t xfrm_try(struct netlink_socket *xfrm, const struct xfrm_site *site, uint8_
                const struct esp_suite *suite) MUST_USE;
 /* An instance whose trial SAs and rules neither affect traffic nor belong to a running agent. */
 struct xfrm_site xfrm_try_site(const struct gm_datapath_config *config);
-/* Installs and removes the rules of that instance, and sets site->track, labels and duplicates to what
- * worked. */
+/* Installs and removes the rules of that instance, and sets the fields of struct xfrm_features in site to
+ * what worked. */
 err_t xfrm_try_rules(struct netlink_socket *nft, struct xfrm_site *site, uint8_t family) MUST_USE;
 
 /* True if the family's module esp4_offload or esp6_offload is loaded, which makes AES-GCM unsafe.

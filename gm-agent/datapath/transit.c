@@ -1,0 +1,80 @@
+#include "gm-agent/datapath/transit.h"
+
+#include <libmnl/libmnl.h>
+#include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nf_tables_compat.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "gm-agent/datapath/guard/guard_table.h"
+#include "gm-agent/host/nft_table.h"
+
+/* Masquerading is harmless, because its replies are addressed to the router. */
+static bool on_rule(const struct nlmsghdr *message, void *context)
+{
+    static const char *const names[] = {"nat", "redir", "SNAT", "DNAT", "NETMAP", "REDIRECT"};
+    const struct nlattr *list = nft_attribute(message, NFTA_RULE_EXPRESSIONS), *expression;
+    if (list == NULL)
+        return true;
+    mnl_attr_for_each_nested(expression, list)
+    {
+        const char *name = netlink_text(netlink_nested(expression, NFTA_EXPR_NAME));
+        if (strcmp(name, "target") == 0)
+            name = netlink_text(netlink_nested(netlink_nested(expression, NFTA_EXPR_DATA), NFTA_TARGET_NAME));
+        for (size_t i = 0; i < ARRAY_LEN(names); i++)
+            *(bool *)context |= strcmp(name, names[i]) == 0;
+    }
+    return true;
+}
+
+/* The rules of iptables-legacy are not read, so its NAT table counts as NAT. */
+static bool lists_nat_table(const char *path)
+{
+    char line[NFT_NAME_MAX];
+    bool found = false;
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return false;
+    while (!found && fgets(line, sizeof(line), file) != NULL)
+        found = strcmp(line, "nat\n") == 0;
+    (void)fclose(file);
+    return found;
+}
+
+/* After an error, the next call searches again. */
+static void find_nat(struct transit *transit)
+{
+    struct netlink_socket *nft = NULL;
+    uint32_t generation = 0;
+    transit->has_nat =
+        lists_nat_table("/proc/net/ip_tables_names") || lists_nat_table("/proc/net/ip6_tables_names");
+    err_t err = netlink_socket_open(&nft, NETLINK_NETFILTER, 0);
+    if (err == E_OK)
+        err = nft_generation(nft, &generation);
+    if (err == E_OK && generation != transit->generation && guard_table_finds_nat(nft))
+        err = nft_dump(nft, (struct nft_query){.type = NFT_MSG_GETRULE}, on_rule, NULL, &transit->has_nat);
+    if (err == E_OK)
+        transit->generation = generation;
+    netlink_socket_close(nft);
+}
+
+static bool has_policy_routing(const struct topology *topology, const struct lan_routes *lan_routes)
+{
+    for (size_t i = 0; i < topology->uplink_table_count; i++)
+        if (topology->uplink_tables[i] != topology->table)
+            return true;
+    for (size_t i = 0; lan_routes != NULL && i < lan_routes->count; i++)
+        if (lan_routes->tables[i] != topology->table)
+            return true;
+    return false;
+}
+
+bool transit_is_enabled(struct transit *transit, const struct gm_datapath_config *config,
+                        const struct datapath_state *state)
+{
+    if (config->transit != GM_TRANSIT_AUTO || config->backend == GM_BACKEND_NONE)
+        return config->transit == GM_TRANSIT_ON;
+    if (!transit->has_nat)
+        find_nat(transit);
+    return !transit->has_nat && !has_policy_routing(state->topology, state->lan_routes);
+}
