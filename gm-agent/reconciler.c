@@ -312,6 +312,7 @@ struct reconcile_outcome reconciler_apply(struct reconciler *r, const struct dat
     state.rules = &r->rules;
     state.unguarded = reconciler_is_unguarded(r);
     state.transit = transit_is_enabled(&r->transit, r->config, &state);
+    transit_find_lost_lans(&r->transit, state.topology, &state.lost_lans);
     /* The previous run's rules still steer the router's own flows, so the guard must not block them. */
     if (r->phase == RECONCILE_INHERITED && state.resumed && r->backend != NULL && traits(r)->outlives_agent)
         r->steers_own = datapath_xfrm_has_policy(r->config);

@@ -46,6 +46,14 @@ enum {
  * rest lasts 107 seconds. */
 #define DATAPATH_SEQUENCE_WORN UINT32_C(0xc0000000)
 
+enum { LOST_LAN_MAX = 8 };
+
+/* Networks that were connected earlier in this run. Their ESP would follow the default route and loop. */
+struct lost_lans {
+    struct prefix networks[LOST_LAN_MAX];
+    size_t count;
+};
+
 /* The desired state of the data path. Its pointers are valid only during the call that receives it. */
 struct datapath_state {
     const char *group; /* the group's name for the log, or NULL */
@@ -98,6 +106,7 @@ struct datapath_state {
     bool awaits_backend; /* The backend could not be opened yet. */
     bool unguarded;      /* The kernel has no nftables. */
     bool transit;        /* ESP that is routed back to an uplink passes unchanged. */
+    struct lost_lans lost_lans; /* These are never transit destinations. */
 };
 
 /* Why the egress guard dropped a packet. Inbound drops also count as DP_NOT_IPSEC, the others as DP_NO_KEY. */

@@ -78,3 +78,28 @@ bool transit_is_enabled(struct transit *transit, const struct gm_datapath_config
         find_nat(transit);
     return !transit->has_nat && !has_policy_routing(state->topology, state->lan_routes);
 }
+
+static void remember_lan(struct transit *transit, const struct prefix *network)
+{
+    for (size_t i = 0; i < transit->lan_count; i++)
+        if (prefix_equal(&transit->lans[i], network))
+            return;
+    if (transit->lan_count < TRANSIT_LAN_MAX)
+        transit->lans[transit->lan_count++] = *network;
+}
+
+void transit_find_lost_lans(struct transit *transit, const struct topology *topology, struct lost_lans *out)
+{
+    const struct topology_address *first = topology->addresses, *end = first + topology->address_count;
+    for (const struct topology_address *address = first; address < end; address++)
+        if (topology_is_local(&topology->links[address->link]) && !topology->links[address->link].loopback)
+            remember_lan(transit, &address->network);
+    out->count = 0;
+    for (size_t i = 0; i < transit->lan_count && out->count < LOST_LAN_MAX; i++) {
+        const struct topology_address *address = first;
+        while (address < end && !prefix_equal(&address->network, &transit->lans[i]))
+            address++;
+        if (address == end)
+            out->networks[out->count++] = transit->lans[i];
+    }
+}

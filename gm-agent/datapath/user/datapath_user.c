@@ -145,7 +145,8 @@ err_t user_steer(struct user_datapath *dp)
                                                    .limits = &limits,
                                                    .devices = {dp->tun_index, dp->filter_index, dp->ipv6},
                                                    .catches = dp->catches,
-                                                   .transit = dp->transit});
+                                                   .transit = dp->transit,
+                                                   .lost_lans = dp->lost_lans});
 }
 
 /* The queues come first, because the routing rules may leave traffic to them. */
@@ -155,6 +156,7 @@ static err_t divert(struct user_datapath *dp, const struct datapath_state *state
         dp->table != NULL ? queue_table_apply(dp->table, state, dp->ipv6, &dp->catches) : E_OK;
     dp->base.guards_outbound = dp->catches;
     dp->transit = state->transit;
+    dp->lost_lans = state->lost_lans;
     dp->rules.count = 0;
     for (size_t i = 0; i < state->rules->count; i++)
         policy_list_add(&dp->rules, &state->rules->entries[i]);

@@ -72,6 +72,7 @@ struct user_datapath {
     uint32_t tun_index;
     uint32_t filter_index; /* of the device behind guard */
     bool transit;          /* See datapath_state. */
+    struct lost_lans lost_lans;
     uint32_t tun_mtu;
     int tun;
     int guard;

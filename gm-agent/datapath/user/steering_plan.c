@@ -226,7 +226,7 @@ static void add_uplink_esp(struct plan *p, const char *iif, uint32_t mark)
     const struct route_rule esp = {.ip_protocol = IPPROTO_ESP, .mark = mark};
     struct route_rule transit = esp, connected = esp;
     struct selector cover = {0};
-    bool has_hidden_lan = false;
+    bool has_hidden_lan = p->in->lost_lans.count != 0;
     for (size_t i = 0; i < topology->address_count; i++)
         has_hidden_lan |= topology->addresses[i].local.family == p->family &&
                           steering_plan_is_hidden_lan(topology, &topology->addresses[i]);

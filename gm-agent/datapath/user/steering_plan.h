@@ -51,6 +51,7 @@ struct steering_input {
     struct steering_devices devices;
     bool catches; /* Forwarded traffic is also encrypted if it is routed past the TUN device. */
     bool transit; /* See datapath_state. */
+    struct lost_lans lost_lans;
 };
 
 /* True if ESP for this connected network must be decrypted although no route through a listed LAN shows that. */

@@ -67,6 +67,8 @@ static void add_inbound(struct table *t, uint32_t index)
 {
     const struct topology *topology = t->in->topology;
     add_default(t, RTN_LOCAL, index);
+    for (size_t i = 0; i < t->in->lost_lans.count && t->in->transit; i++)
+        add(t, (struct table_route){.dst = t->in->lost_lans.networks[i], .type = RTN_LOCAL, .index = index});
     for (size_t i = 0; i < topology->address_count && t->in->transit; i++)
         if (steering_plan_is_hidden_lan(topology, &topology->addresses[i]))
             add(t, (struct table_route){

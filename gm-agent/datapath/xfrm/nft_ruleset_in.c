@@ -40,8 +40,9 @@ static void check_transit_if_known_spi(struct nft_batch *b)
 }
 
 /* ESP for a connected LAN needs no route lookup, and is not sent back while that LAN is down. */
-static void rule_select_transit(struct nft_batch *b, const struct topology *topology)
+static void rule_select_transit(struct nft_batch *b, const struct datapath_state *state)
 {
+    const struct topology *topology = state->topology;
     size_t count = 0;
     nft_rule_begin(b, "inward");
     nft_rules_match_protocol(b, IPPROTO_ESP, true);
@@ -55,6 +56,9 @@ static void rule_select_transit(struct nft_batch *b, const struct topology *topo
             count++;
         }
     }
+    for (size_t i = 0; i < state->lost_lans.count; i++)
+        if (state->lost_lans.networks[i].addr.family == nft_rules_family(b))
+            match_other_destination(b, &state->lost_lans.networks[i]);
     check_transit_if_known_spi(b);
 }
 
@@ -80,14 +84,15 @@ static void rules_look_up_route(struct nft_batch *b, const struct xfrm_site *sit
 }
 
 /* The mark exempts the packet from the outbound policies. */
-static void rules_transit(struct nft_batch *b, const struct xfrm_site *site, const struct topology *topology)
+static void rules_transit(struct nft_batch *b, const struct xfrm_site *site,
+                          const struct datapath_state *state)
 {
     static const struct prefix groups[] = {{{AF_INET, {224}}, 4}, {{AF_INET6, {0xff}}, 8}};
     static const uint32_t mark = XFRM_PLAN_ESP_MARK;
     nft_chain_new(b, "transit", NULL);
     nft_chain_new(b, "to_uplink", NULL);
     rules_look_up_route(b, site);
-    rule_select_transit(b, topology);
+    rule_select_transit(b, state);
     for (size_t i = 0; i < site->wan_count; i++) {
         nft_rule_begin(b, "transit");
         match_other_destination(b, &groups[b->family == NFPROTO_IPV6]);
@@ -302,7 +307,7 @@ void nft_ruleset_in_write(struct nft_batch *b, const struct xfrm_site *site,
     const bool transit = state->transit && site->has_fib;
     rules_decrypted(b, site, state);
     if (transit)
-        rules_transit(b, site, state->topology);
+        rules_transit(b, site, state);
     for (size_t i = 0; i < site->wan_count; i++)
         rule_redirect(b, site, site->wan[i].name);
     for (size_t i = 0; i < state->in_count; i++) { /* Other agents use the same reqid, so match the SPI. */

@@ -59,7 +59,9 @@ for backend in xfrm user; do
     at gm1 'link set lan0 down'
     stays_at_hub() { [ "$(seen wan gm1 "ip proto 50 and dst $(host 1)" reach h2 "$(host 1)")" = 2 ]; }
     check "$backend: ESP for a LAN that is down does not loop" netlab_wait 10 stays_at_hub
-    at gm1 'link set lan0 up; route add 192.168.23.0/24 via 192.168.13.10'
+    at gm1 'addr del 192.168.13.1/24 dev lan0'
+    check "$backend: nor after the LAN has lost its address" stays_at_hub
+    at gm1 'addr add 192.168.13.1/24 dev lan0; link set lan0 up; route add 192.168.23.0/24 via 192.168.13.10'
 
     netlab_in gm1 nft 'table ip nat { chain out { type nat hook postrouting priority 100; oifname "wan*" ip protocol esp masquerade; }; }'
     start_hub
