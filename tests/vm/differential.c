@@ -23,6 +23,7 @@
 #include <netinet/icmp6.h>
 #include <netinet/ip_icmp.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <sched.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -65,6 +66,11 @@ enum {
     BULK_BURST_LEN = 50,
     VOICE_LOST_MAX = 2,
     VOICE_WAIT_MS = 1000,
+    PROTOCOL_OSPF = 89,
+    TRANSIT_HISTORY = 64,
+    TRANSFER_PORT = 7900,
+    TRANSFER_SEGMENTS = 4,
+    TRANSFER_WAIT_MS = 5000,
     API_PORT = 8480,
     LIFETIME_S = 600
 };
@@ -103,7 +109,7 @@ struct observation {
     unsigned length, dscp, spi;
     unsigned delivered, delivered_dscp;
     struct endpoint delivered_from;
-    bool queued;
+    bool queued, altered;
 };
 
 struct flow {
@@ -112,7 +118,7 @@ struct flow {
     unsigned length, dscp, queue_class;
     int protocol; /* IPPROTO_ICMP also stands for ICMPv6. */
     bool dont_fragment, tunnel, any_uplink, required, switched, bulk, misrouted, stray, filtered;
-    bool echoed, essential, eager, unsteered;
+    bool echoed, essential, eager, unsteered, leak_only, transit, transfers;
     char crosses[IF_NAMESIZE]; /* The core's end of the uplink that the flow uses without the agent. */
     struct flow *request;      /* The flow that this one answers. */
     int sender[NETWORKS], receiver[NETWORKS], held;
@@ -262,7 +268,7 @@ static bool is_forged(const struct flow *flow)
 /* No branch is expected to carry these flows. */
 static bool is_illegitimate(const struct flow *flow)
 {
-    return flow->is_protected && (is_forged(flow) || flow->stray);
+    return flow->leak_only || (flow->is_protected && (is_forged(flow) || flow->stray));
 }
 
 static bool is_inbound(const struct flow *flow)
@@ -383,7 +389,8 @@ static int open_socket(enum network network, const char *place, const char *devi
     set_option(fd, IPPROTO_IPV6, IPV6_AUTOFLOWLABEL, 0);
     set_option(fd, SOL_SOCKET, SO_REUSEADDR, 1);
     set_option(fd, IPPROTO_IP, IP_FREEBIND, 1); /* The address may be added later. */
-    if (equal(place, "core"))                   /* It forges other sites' addresses. */
+    /* These forge the addresses of other sites and of the router. */
+    if (equal(place, "core") || equal(place, "h0"))
         set_option(fd, IPPROTO_IP, IP_TRANSPARENT, 1);
     set_option(fd, IPPROTO_IP, IP_RECVTOS, 1);
     set_option(fd, IPPROTO_IPV6, IPV6_RECVTCLASS, 1);
@@ -412,6 +419,22 @@ static int open_ping_socket(enum network network, const struct flow *flow)
     return fd;
 }
 
+static int open_ospf_socket(enum network network, const char *place, const struct endpoint *at)
+{
+    const char *device = equal(place, "router") ? vrf : "";
+    union any_address address = native_address(&(struct endpoint){at->address, 0});
+    enter(network, place);
+    int fd = socket(address.any.sa_family, SOCK_RAW | SOCK_NONBLOCK, PROTOCOL_OSPF);
+    if (is_ipv4(at))
+        set_option(fd, IPPROTO_IP, IP_TRANSPARENT, 1);
+    else
+        set_option(fd, IPPROTO_IPV6, IPV6_TRANSPARENT, 1);
+    if (setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, device, (socklen_t)strlen(device)) != 0 ||
+        bind(fd, &address.any, sizeof(address)) != 0)
+        err(2, "cannot bind a raw socket to %s in %s", address_text(at), place);
+    return fd;
+}
+
 static void join_group(int fd, const struct flow *flow)
 {
     struct ipv6_mreq six = {flow->destination.address, if_nametoindex(flow->join)};
@@ -431,6 +454,11 @@ static void open_flow(struct flow *flow, enum network network)
     if (flow->protocol == IPPROTO_ICMP) {
         flow->sender[network] = open_ping_socket(network, flow);
         watch(flow->sender[network], network, flow->from, false);
+        return;
+    }
+    if (flow->protocol == PROTOCOL_OSPF) {
+        flow->sender[network] = open_ospf_socket(network, flow->from, &flow->source);
+        watch(open_ospf_socket(network, flow->to, &flow->destination), network, flow->to, false);
         return;
     }
     bool tcp = flow->protocol == IPPROTO_TCP;
@@ -496,10 +524,11 @@ static void send_syn(const struct flow *flow, enum network network, const void *
         close(fd);
 }
 
+/* An OSPF flow also has this header, which a routing daemon rejects. */
 static void send_ping(const struct flow *flow, enum network network, void *payload, size_t len)
 {
     struct icmphdr header = {.type = is_ipv4(&flow->source) ? ICMP_ECHO : ICMP6_ECHO_REQUEST};
-    union any_address address = native_address(&flow->destination);
+    union any_address address = native_address(&(struct endpoint){flow->destination.address, 0});
     struct iovec parts[] = {{&header, sizeof(header)}, {payload, len}};
     sendmsg(flow->sender[network], &(struct msghdr){&address, sizeof(address), parts, 2, NULL, 0, 0}, 0);
 }
@@ -518,7 +547,7 @@ static void send_flow(const struct flow *flow, enum network network)
     size_t len = flow->length - (is_ipv4(to) ? 28 : 48);
     if (flow->protocol == IPPROTO_TCP)
         send_syn(flow, network, payload, len - SYN_EXTRA_LEN);
-    else if (flow->protocol == IPPROTO_ICMP)
+    else if (flow->protocol != IPPROTO_UDP)
         send_ping(flow, network, payload, len);
     else
         while (sendto(flow->sender[network], payload, len, 0, (struct sockaddr *)&address, sizeof(address)) <
@@ -605,6 +634,19 @@ static struct flow *encrypted_flow(const struct observation *esp)
     return NULL;
 }
 
+/* Remembers the ESP packets that the far site sends through the hub, and looks up those that return from it. */
+static bool is_known_transit(size_t len, bool ipv4, bool has_returned)
+{
+    static uint64_t digests[TRANSIT_HISTORY];
+    static unsigned next;
+    uint64_t digest = 0;
+    for (size_t i = ipv4 ? 12 : 8; i < len; i++) /* From the addresses on, because the TTL changes. */
+        digest = digest * 257 + buffer[i];
+    if (!has_returned)
+        digests[next++ % TRANSIT_HISTORY] = digest;
+    return memmem(digests, sizeof(digests), &digest, sizeof(digest)) != NULL;
+}
+
 static bool observe_wire(enum network network)
 {
     struct sockaddr_ll from = {0};
@@ -623,7 +665,8 @@ static bool observe_wire(enum network network)
     if (flow == NULL || ioctl(wire_socket[network], SIOCGIFNAME, &device) != 0)
         return true;
     bool is_outgoing = from.sll_pkttype == PACKET_OUTGOING;
-    if (network == PLAIN && is_outgoing == is_inbound(flow) && strncmp(device.ifr_name, "up", 2) == 0)
+    bool is_uplink = strncmp(device.ifr_name, "up", 2) == 0;
+    if (network == PLAIN && is_outgoing == is_inbound(flow) && is_uplink)
         COPY(flow->crosses, device.ifr_name);
     if (is_outgoing || is_forged(flow))
         return true;
@@ -632,9 +675,14 @@ static bool observe_wire(enum network network)
         COPY(flow->leaked_on, device.ifr_name);
     /* An echo or an ICMP error also carries the stamp. */
     if (flow->echoed ? !same_address(&packet.destination, &flow->destination)
-                     : marked != NULL && protocol != IPPROTO_UDP && protocol != IPPROTO_TCP)
+                     : marked != NULL && protocol != IPPROTO_UDP && protocol != IPPROTO_TCP &&
+                           protocol != PROTOCOL_OSPF)
         return true;
     struct observation *seen = &flow->seen[network];
+    if (flow->transit && marked == NULL)
+        seen->altered |= !is_known_transit((size_t)len, ipv4, is_uplink);
+    if (flow->transit && !is_uplink)
+        return true;
     seen->wire = marked != NULL ? CLEARTEXT : ESP;
     COPY(seen->uplink, device.ifr_name);
     seen->source = packet.source;
@@ -797,6 +845,8 @@ static const char *difference(const struct flow *flow)
         return got->wire == NOTHING ? DIFFERS("is not on the wire as %s", forms[wire])
                                     : DIFFERS("is on the wire as %s from %s instead of %s", forms[got->wire],
                                               address_text(&got->source), forms[wire]);
+    if (got->altered)
+        return "returns from the hub as a different ESP packet";
     bool is_rerouted = flow->any_uplink || (is_unbound(flow) && !same_address(&got->source, &plain->source));
     /* The kernel hashes IPv6 fragments differently once any routing rule has matched on protocols. */
     bool is_rehashed = flow->any_uplink && flow->length > ETH_DATA_LEN && !is_ipv4(&flow->destination);
@@ -853,6 +903,8 @@ static enum expectation expected(const struct flow *flow)
 {
     if (is_blocked_by_firewall(flow))
         return MUST_DROP;
+    if (flow->leak_only || (flow->transit && phase != REGISTERED))
+        return MAY_DROP;
     if (phase == REGISTERED || flow->required)
         return flow->may_lack_source ? MAY_DROP : MUST_PASS;
     if (flow->essential && !flow->is_protected && !flow->may_be_exempt && !flow->may_lack_source &&
@@ -938,6 +990,8 @@ static bool is_traceable(const struct flow *flow)
     /* The other site rejects a cleartext tunnel's address resolution, which trace cannot know. */
     if (flow->tunnel && phase == NO_ACL && is_dropped(flow))
         return false;
+    if (flow->leak_only || flow->transit)
+        return false;
     return can_send(flow, AGENT) && !flow->switched && !is_blocked_by_firewall(flow) &&
            flow->excuse[0] == '\0' && !((is_unbound(flow) || flow->stray) && is_dropped(flow));
 }
@@ -997,7 +1051,7 @@ static void add_entry(char **word)
     int protocol = equal(word[1], "any")   ? 0
                    : equal(word[1], "udp") ? IPPROTO_UDP
                    : equal(word[1], "tcp") ? IPPROTO_TCP
-                                           : IPPROTO_RAW;
+                                           : PROTOCOL_OSPF;
     acl[acl_count++] =
         (struct entry){action, protocol, selector_parse(word[2], word[3]), selector_parse(word[4], word[5])};
 }
@@ -1019,6 +1073,11 @@ static void set_flow_option(struct flow *flow, char *value)
         flow->essential |= equal(name, "essential");
         flow->eager |= equal(name, "eager");
         flow->unsteered |= equal(name, "unsteered");
+        flow->leak_only |= equal(name, "leak-only");
+        flow->transit |= equal(name, "transit");
+        flow->transfers |= equal(name, "transfer");
+        if (equal(name, "ospf"))
+            flow->protocol = PROTOCOL_OSPF;
         if (equal(name, "tcp"))
             flow->protocol = IPPROTO_TCP;
         if (equal(name, "ping"))
@@ -1055,6 +1114,10 @@ static struct endpoint flow_endpoint(const char *address, const char *port)
  *   length=N, dscp=N  the IP length and DSCP; with df, the sender does not fragment
  *   class=N           the tc class that only this flow uses
  *   tcp               is a TCP SYN with payload instead of a UDP datagram
+ *   ospf              has OSPF's protocol number, and needs leak-only
+ *   leak-only         is judged only by "leaks"
+ *   transit           is routed back to the provider, and is observed when it returns; a closed router may drop it
+ *   transfer          lends its addresses to the command "transfer"
  *   echoed            counts as delivered only when its payload has returned to the sender
  *   ping              is an ICMP echo request, and echoed
  *   essential         needs no LAN address, and no keys unless it is protected
@@ -1172,6 +1235,7 @@ static enum phase phase_parse(const char *name)
 
 /* judge open|killed|stored-acl|no-acl LIMIT_MS [traced]: prints "fault FLOW TEXT", "closed FLOW CAUSE" for an
  * excused flow, "sourceless FLOW" for one that is rightly dropped for lack of a LAN source address,
+ * "unanswered FLOW" for an unsteered one that fails in any way,
  * or "bypassed FLOW" for one that the firewall blocks only without the agent. */
 static void judge(char **word)
 {
@@ -1189,6 +1253,8 @@ static void judge(char **word)
             check_trace(flow);
         if (phase == REGISTERED && flow->may_lack_source && flow->excuse[0] == '\0' && is_dropped(flow))
             printf("sourceless %s\n", flow->name);
+        if (flow->unsteered && flow->excuse[0] == '\0' && fails_closed(flow))
+            printf("unanswered %s\n", flow->name);
         if (text == NULL)
             continue;
         if (is_blocked_by_firewall(flow) && (phase == REGISTERED || phase == KILLED))
@@ -1396,6 +1462,60 @@ static void run_bulk(char **word)
                    network == PLAIN ? "without" : "with");
 }
 
+static bool becomes_ready(int fd, short events)
+{
+    return poll(&(struct pollfd){fd, events, 0}, 1, TRANSFER_WAIT_MS) == 1;
+}
+
+/* Each segment is sent alone, because a veth would pass several as one large packet. */
+static bool carries_full_segments(int from, int to)
+{
+    static const uint8_t zeros[ETH_DATA_LEN];
+    for (int segment = 0; segment < TRANSFER_SEGMENTS; segment++) {
+        int mss = 0;
+        getsockopt(from, IPPROTO_TCP, TCP_MAXSEG, &mss, &(socklen_t){sizeof(mss)});
+        if (mss > ETH_DATA_LEN || send(from, zeros, (size_t)mss, MSG_NOSIGNAL) != mss)
+            return false;
+        for (ssize_t left = mss, len; left > 0; left -= len) {
+            len = becomes_ready(to, POLLIN) ? recv(to, buffer, BUFFER_LEN, 0) : 0;
+            if (len <= 0)
+                return false;
+        }
+    }
+    return true;
+}
+
+static bool transfer_works(const struct flow *flow, enum network network)
+{
+    struct endpoint from = {flow->source.address, 0}, to = {flow->destination.address, TRANSFER_PORT};
+    struct sockaddr_in6 address = socket_address(&to);
+    int listener = open_socket(network, flow->to, "", &to, true);
+    int client = open_socket(network, flow->from, "", &from, true);
+    listen(listener, 1);
+    bool is_connected =
+        (connect(client, (struct sockaddr *)&address, sizeof(address)) == 0 || errno == EINPROGRESS) &&
+        becomes_ready(client, POLLOUT) && becomes_ready(listener, POLLIN);
+    int server = is_connected ? accept(listener, NULL, NULL) : -1;
+    bool works =
+        server >= 0 && carries_full_segments(client, server) && carries_full_segments(server, client);
+    if (server >= 0)
+        close(server);
+    close(client);
+    close(listener);
+    return works;
+}
+
+/* transfer: sends full-sized TCP segments in both directions, without and with the agent. */
+static void run_transfers(char **word)
+{
+    (void)word;
+    EACH_FLOW(flow)
+    for (enum network network = PLAIN; flow->transfers && network < NETWORKS; network++)
+        if (flow->excuse[0] == '\0' && !transfer_works(flow, network))
+            printf("fault %s stalls as a TCP transfer %s the agent\n", flow->name,
+                   network == PLAIN ? "without" : "with");
+}
+
 static const struct {
     const char *name;
     void (*run)(char **word);
@@ -1420,6 +1540,7 @@ static const struct {
     {"own-source", set_own_source, 2, false},
     {"own", judge_own, 2, true},
     {"connect", open_connections, 0, true},
+    {"transfer", run_transfers, 0, true},
     {"write", use_connections, 0, true},
 };
 

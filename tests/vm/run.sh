@@ -77,6 +77,7 @@ prepare() { # SERIES: its kernel and its initramfs, once
 } 9< "$images"
 
 ipsec_mb_archive() { (cd / && find usr/lib{,/x86_64-linux-gnu{,/libIPSec_MB.so.*}} -prune | cpio -o -H newc --quiet); }
+bird_archive() { { command -v bird; ldd "$(command -v bird)" | awk '$2 == "=>" { print $3 }'; } | cut -c 2- | cpio -D / -o -L -H newc --quiet; }
 
 bird_archive() {
     local root=$work/bird bird
@@ -100,7 +101,7 @@ boot() { # boot SUITE KERNEL [RELEASE]: adds to the counts
     cpu_began=$(cpu_s)
     prepare "$2" || return 1
     rm -rf "$work/suite" && mkdir "$work/suite"
-    cp deploy/netlab.sh tests/lib/{check,router_setups,vxlan}.sh tests/vm/guest/{lib,shaken,bench_lab}.sh docs/network/{firewall,vxlan}.md "$work/suite/"
+    cp deploy/netlab.sh tests/lib/{check,router_setups,routed_setups,vxlan}.sh tests/vm/guest/{lib,shaken,bench_lab}.sh docs/network/{firewall,vxlan}.md "$work/suite/"
     cp "tests/vm/guest/$1" "$work/suite/run.sh" || return 1
     case $1 in
     cores.sh) VM_CPUS=2 ;;
@@ -122,6 +123,7 @@ boot() { # boot SUITE KERNEL [RELEASE]: adds to the counts
     cp "$images/$2.cpio" "$work/init.cpio"
     (cd "$work" && find suite | cpio -o -H newc --quiet >> init.cpio)
     [ "$1" != two_routers.sh ] || tests/vm/two_routers_files.sh >> "$work/init.cpio" || return 1
+    [ "$1" != setups.sh ] || bird_archive >> "$work/init.cpio" || return 1
     [ "$1" != recipes.sh ] || tests/vm/recipes_files.sh >> "$work/init.cpio" || return 1
     [ "$1" != routing.sh ] || bird_archive >> "$work/init.cpio" || return 1
     [ "$1" != engines.sh ] || ipsec_mb_archive >> "$work/init.cpio" || return 1
