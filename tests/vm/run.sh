@@ -79,13 +79,6 @@ prepare() { # SERIES: its kernel and its initramfs, once
 ipsec_mb_archive() { (cd / && find usr/lib{,/x86_64-linux-gnu{,/libIPSec_MB.so.*}} -prune | cpio -o -H newc --quiet); }
 bird_archive() { { command -v bird; ldd "$(command -v bird)" | awk '$2 == "=>" { print $3 }'; } | cut -c 2- | cpio -D / -o -L -H newc --quiet; }
 
-bird_archive() {
-    local root=$work/bird bird
-    bird=$(command -v bird) && rm -rf "$root" && install -D "$bird" "$root/usr/bin/bird" || return
-    ldd "$bird" | awk '$2 == "=>" { print $3 }' | xargs cp -L --parents -t "$root"
-    (cd "$root" && find . | cpio -o -H newc --quiet)
-}
-
 count() { # FILE: adds what its last line says
     local result
     result=$(grep -aE '^[0-9]+ passed, [0-9]+ failed$' "$1" | tail -n 1)
@@ -123,9 +116,8 @@ boot() { # boot SUITE KERNEL [RELEASE]: adds to the counts
     cp "$images/$2.cpio" "$work/init.cpio"
     (cd "$work" && find suite | cpio -o -H newc --quiet >> init.cpio)
     [ "$1" != two_routers.sh ] || tests/vm/two_routers_files.sh >> "$work/init.cpio" || return 1
-    [ "$1" != setups.sh ] || bird_archive >> "$work/init.cpio" || return 1
+    [[ $1 != setups.sh && $1 != routing.sh ]] || bird_archive >> "$work/init.cpio" || return 1
     [ "$1" != recipes.sh ] || tests/vm/recipes_files.sh >> "$work/init.cpio" || return 1
-    [ "$1" != routing.sh ] || bird_archive >> "$work/init.cpio" || return 1
     [ "$1" != engines.sh ] || ipsec_mb_archive >> "$work/init.cpio" || return 1
     rm -f "$work/disk" && truncate -s ${out_mb}M "$work/disk"
     vm_boot "$limit_s" "$cache/$2/root" "$work/init.cpio" '' -m 1024 -drive "file=$work/disk,format=raw,if=virtio" |

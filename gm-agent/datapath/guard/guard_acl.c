@@ -201,7 +201,7 @@ static void add_unless_from_host(struct nft_batch *b, const char *chain, const s
 }
 
 static void accept_exempt(struct nft_batch *b, const char *chain, const struct guard_input *in,
-                          enum policy_path path, struct nft_action otherwise)
+                          enum policy_path path, struct nft_action otherwise, struct nft_action from_host)
 {
     const struct guard_policy *policy = in->policy;
     char routing[NFT_NAME_MAX] = "";
@@ -222,7 +222,7 @@ static void accept_exempt(struct nft_batch *b, const char *chain, const struct g
             match.deny = path != POLICY_SENT || entry->origin != POLICY_OF_ROUTING;
             if (!match.deny && routing[0] == '\0') {
                 snprintf(routing, sizeof(routing), "%s_routing", chain);
-                add_unless_from_host(b, routing, in, otherwise);
+                add_unless_from_host(b, routing, in, from_host);
             }
             if (stage == STAGE_PORTS && has_qualifiers(entry))
                 accept_qualified(b, chain, entry);
@@ -234,8 +234,8 @@ static void accept_exempt(struct nft_batch *b, const char *chain, const struct g
     }
 }
 
-void guard_acl_check(struct nft_batch *b, const char *chain, const struct guard_input *in,
-                     enum policy_path path, struct nft_action action)
+static void check(struct nft_batch *b, const char *chain, const struct guard_input *in, enum policy_path path,
+                  struct nft_action action, struct nft_action from_host)
 {
     const bool closed = closes(b, in->policy, path), protects = guard_acl_protects(b, in->policy, path);
     if (closed) {
@@ -254,8 +254,19 @@ void guard_acl_check(struct nft_batch *b, const char *chain, const struct guard_
         }
         nft_rule_finish(b, protects ? NFT_JUMP : NF_ACCEPT, protects ? "acl" : NULL);
     }
-    accept_exempt(b, chain, in, path, action);
+    accept_exempt(b, chain, in, path, action, from_host);
     nft_rule_always(b, chain, action.verdict, action.target);
+}
+
+void guard_acl_check(struct nft_batch *b, const char *chain, const struct guard_input *in,
+                     enum policy_path path, struct nft_action action)
+{
+    check(b, chain, in, path, action, action);
+}
+
+void guard_acl_check_egress(struct nft_batch *b, const char *chain, const struct guard_input *in)
+{
+    check(b, chain, in, POLICY_SENT, guard_drop(b, in, GUARD_DROP_ROUTE), (struct nft_action){NF_DROP, NULL});
 }
 
 static void load_quoted(struct nft_batch *b, enum nft_field field, uint32_t len, uint32_t reg,
