@@ -306,7 +306,7 @@ static err_t read_datapath(const struct conf_node *root, struct gm_datapath_conf
         "deny",    "fail_close", "revert",  "replay_window", "direction",  "time_attribute",   "counter_file",
         "df",      "probe",      "offload", "threads",       "own_source", "fail_close_allow", "engine",
         "exempt_routing", "transit",
-        "enable_forwarding", "close_on_exit", "path_probes", "forward_dual_stack", NULL};
+        "enable_forwarding", "close_on_exit", "path_probes", "forward_dual_stack", "site_address", NULL};
     static const char *const backends[] = {"user", "none", "xfrm", "auto", NULL};
     const struct conf_node *datapath = NULL;
     err_t err = conf_group(root, "datapath", &datapath, error);
@@ -379,6 +379,7 @@ static err_t read_all(const struct conf_node *root, struct gm_config *out, struc
         return err;
     config_check_mirrors(root, out);
     memcpy(out->datapath.vrf, out->vrf, sizeof(out->vrf));
+    out->datapath.agent_address = out->follows ? (struct addr){0} : out->local.addr;
     err = conf_text(root, "status_socket", false, out->status_socket, sizeof(out->status_socket), error);
     if (err == E_OK && out->status_socket[0] != '\0')
         snprintf(out->datapath.rules_file, sizeof(out->datapath.rules_file), "%s.rules", out->status_socket);

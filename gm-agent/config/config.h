@@ -12,6 +12,7 @@
 #include "gm-agent/config/backend.h"
 #include "proto/crypto/x509.h"
 #include "proto/gdoi/member_registration.h"
+#include "proto/group/site.h"
 #include "proto/ike/ike_policy.h"
 #include "proto/ikev2/ike2_session.h"
 #include "proto/wire/id_payload.h"
@@ -70,6 +71,9 @@ struct gm_datapath_config {
     size_t fail_close_allow_count;
     struct addr probe[GM_PROBE_MAX]; /* hosts behind other members, IPv4 (path_probe.h) */
     size_t probe_count;
+    struct site_address site_address[SITE_FAMILIES]; /* by site_family_index; bits is 0 unless it is given */
+    struct addr agent_address; /* local.address; family 0 if it follows the routes */
+    bool was_upgraded;         /* The branch first ran 0.6.0 or older. state_file_load sets it. */
     bool path_probes_off;
     enum gm_transit transit;
     bool copy_df; /* xfrm: ESP has DF as the packet in it; default: never, so that routers may fragment it */
