@@ -180,7 +180,7 @@ static void check_network(const struct router_check *check, const char *lan, con
         /* Decrypted packets show only the VRF device. */
         check_path(check, (struct path){NF_INET_LOCAL_IN, true, NULL, uplink, vrf, selector_mirror(&sent)});
         check_path(check, (struct path){NF_INET_FORWARD, true, lan, uplink, vrf, selector_mirror(&sent)});
-    } else if (network.addr.family == AF_INET && !config->own_by_routes) {
+    } else if (!config->own_by_routes) {
         /* Unbound sockets are routed to the agent's device at first. */
         check_path(check, (struct path){NF_INET_LOCAL_OUT, false, NULL, uplink, config->tun, sent});
     }

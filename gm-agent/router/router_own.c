@@ -50,7 +50,7 @@ void router_look_own(const struct router_check *check)
         netlink_socket_open(&netlink, NETLINK_ROUTE, 0) != E_OK)
         return;
     for (const struct selector *entry = check->acl; entry < check->acl + check->acl_count; entry++)
-        if (!entry->deny && entry->dst.addr.family == AF_INET && !addr_is_multicast(&entry->dst.addr))
+        if (!entry->deny && !addr_is_multicast(&entry->dst.addr))
             ask_source(netlink, check->topology, entry, check->out);
     netlink_socket_close(netlink);
 }

@@ -122,11 +122,10 @@ void router_look_rules(const struct router_check *check)
     if (netlink_socket_open(&netlink, NETLINK_ROUTE, 0) != E_OK)
         return;
     check_source(check, netlink, AF_INET);
-    if (check->backend == GM_BACKEND_USER) {
-        check_source(check, netlink, AF_INET6); /* xfrm selects no IPv6 source address. */
+    check_source(check, netlink, AF_INET6);
+    if (check->backend == GM_BACKEND_USER)
         check_user(check, netlink);
-    } else {
+    else
         check_xfrm(check, netlink);
-    }
     netlink_socket_close(netlink);
 }

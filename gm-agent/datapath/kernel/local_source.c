@@ -15,22 +15,31 @@ enum {
     PRIORITY_MIN = 10, /* Leaves room for rules that are added without a priority. */
     PRIORITY_SPAN = LOCAL_SOURCE_PRIORITY_END + 1 - LOCAL_SOURCE_PRIORITY_EXEMPT,
     ALL_RULES_MAX = 8192, /* Later rivals are left to the guard. */
+    IPV6_METRIC = 100,    /* IPv6 would report a metric of 0 as 1024. */
 };
 
-static const struct prefix no_source_yet = {.addr = {.family = AF_INET}, .bits = 32},
-                           any = {.addr.family = AF_INET};
 static const char self[] = "lo";
+
+static struct prefix any_of(uint8_t family)
+{
+    return (struct prefix){.addr.family = family};
+}
+
+/* A lookup without a source matches 0.0.0.0/32 in IPv4, and in IPv6 only rules without a source. */
+static struct prefix no_source_yet(uint8_t family)
+{
+    return (struct prefix){.addr.family = family, .bits = family == AF_INET ? 32 : 0};
+}
 
 static uint32_t priority_inside(const struct local_source *way)
 {
     return LOCAL_SOURCE_PRIORITY_INSIDE + (way->table >> 2 & 15);
 }
 
-static struct route_rule rule_of(const char *iif, const struct prefix *src, const struct prefix *dst,
-                                 uint32_t priority, uint32_t table)
+static struct route_rule rule_of(struct prefix src, struct prefix dst, uint32_t priority, uint32_t table)
 {
-    struct route_rule rule = {.src = *src, .dst = *dst, .priority = priority, .table = table};
-    snprintf(rule.iif, sizeof(rule.iif), "%s", iif);
+    struct route_rule rule = {.src = src, .dst = dst, .priority = priority, .table = table};
+    snprintf(rule.iif, sizeof(rule.iif), "%s", self);
     return rule;
 }
 
@@ -43,19 +52,20 @@ static const struct selector *permit_at(const struct datapath_state *state, size
 
 static bool leads_own(const struct local_source *way, const struct datapath_state *state)
 {
-    return state->direction != DATAPATH_RECEIVE_ONLY && !way->config->own_by_routes;
+    return state->direction != DATAPATH_RECEIVE_ONLY && !way->config->own_by_routes && way->device != 0;
 }
 
 /* Does the kernel choose an address of a LAN for what has none, as the entry's source? */
-static bool gives_source(const struct topology *topology, const struct selector *entry)
+static bool gives_source(const struct local_source *way, const struct topology *topology,
+                         const struct selector *entry)
 {
-    return entry->src.addr.family == AF_INET && topology_lan_address(topology, &entry->src) != NULL;
+    return entry->src.addr.family == way->family && topology_lan_address(topology, &entry->src) != NULL;
 }
 
 static void add_lookup(struct rule_list *list, const struct local_source *way, const struct selector *entry,
                        uint32_t priority)
 {
-    struct route_rule rule = rule_of(self, &no_source_yet, &entry->dst, priority, way->table);
+    struct route_rule rule = rule_of(no_source_yet(way->family), entry->dst, priority, way->table);
     rule.ip_protocol = entry->protocol;
     rule_list_add_halves(list, rule);
 }
@@ -64,13 +74,23 @@ static void add_lookup(struct rule_list *list, const struct local_source *way, c
 static struct route_rule jump_to(struct rule_list *list, const struct local_source *way, uint32_t from,
                                  uint32_t to)
 {
-    struct route_rule target = rule_of(self, &any, &any, to, way->table);
-    struct route_rule jump = rule_of(self, &no_source_yet, &any, from, way->table);
+    struct route_rule target = rule_of(any_of(way->family), any_of(way->family), to, way->table);
+    struct route_rule jump = rule_of(no_source_yet(way->family), any_of(way->family), from, way->table);
     target.action = ROUTE_RULE_NOTHING;
     rule_list_add(list, &target);
     jump.action = ROUTE_RULE_JUMP;
     jump.to = to;
     return jump;
+}
+
+/* The other IPv6 rules match any source, so lookups that have one must skip them. */
+static void skip_bound_sockets(struct rule_list *list, const struct local_source *way)
+{
+    struct route_rule jump = jump_to(list, way, LOCAL_SOURCE_PRIORITY_EXEMPT, LOCAL_SOURCE_PRIORITY_END);
+    jump.src.bits = 1;
+    rule_list_add(list, &jump);
+    jump.src.addr.bytes[0] = 0x80;
+    rule_list_add(list, &jump);
 }
 
 /* These exemptions name an uplink's address, which the resolver and the NTP client get only from the normal routes. */
@@ -87,8 +107,8 @@ static void add_exemption(struct rule_list *list, const struct local_source *way
     if (is_for_registration(exemption))
         entry.src = (struct prefix){.addr.family = entry.src.addr.family};
     if (!policy_is_exemption(exemption) || (exemption->paths & POLICY_OUTBOUND) != POLICY_OUTBOUND ||
-        entry.src.bits != 0 || entry.src_port != 0 || addr_is_multicast(&entry.dst.addr) ||
-        !selector_meets(&entry, permit))
+        entry.src.bits != 0 || entry.src_port != 0 || exemption->icmp_type != 0 ||
+        addr_is_multicast(&entry.dst.addr) || !selector_meets(&entry, permit))
         return;
     struct route_rule jump = jump_to(list, way, LOCAL_SOURCE_PRIORITY_EXEMPT, LOCAL_SOURCE_PRIORITY_END);
     jump.dst = entry.dst;
@@ -114,8 +134,10 @@ size_t local_source_rules(const struct local_source *way, const struct datapath_
     struct selector cover = {0};
     for (size_t i = 0; i < state->selector_count && leads_own(way, state); i++) {
         const struct selector *entry = permit_at(state, i);
-        if (entry == NULL || !gives_source(state->topology, entry))
+        if (entry == NULL || !gives_source(way, state->topology, entry))
             continue;
+        if (way->family == AF_INET6)
+            skip_bound_sockets(&list, way);
         for (size_t k = 0; k < state->rules->count; k++)
             add_exemption(&list, way, &state->rules->entries[k], entry);
         if (per_entry)
@@ -124,7 +146,8 @@ size_t local_source_rules(const struct local_source *way, const struct datapath_
     }
     if (cover.dst.addr.family == 0)
         return list.count;
-    struct route_rule rule = rule_of(self, &no_source_yet, &cover.dst, priority_inside(way), RT_TABLE_MAIN);
+    struct route_rule rule =
+        rule_of(no_source_yet(way->family), cover.dst, priority_inside(way), RT_TABLE_MAIN);
     rule.action = ROUTE_RULE_INSIDE;
     rule_list_add_halves(&list, rule);
     if (per_entry) { /* Every other lookup skips those rules. */
@@ -140,16 +163,22 @@ size_t local_source_rules(const struct local_source *way, const struct datapath_
 struct route_list {
     struct table_route *routes;
     size_t count;
-    uint32_t device;
+    const struct local_source *way;
 };
 
 /* Without a source, the prefix is left to the router's own tables. */
 static struct table_route route_of(const struct route_list *list, const struct prefix *dst,
                                    const struct addr *source)
 {
+    const uint32_t metric = dst->addr.family == AF_INET6 ? IPV6_METRIC : 0;
     if (source == NULL)
-        return (struct table_route){*dst, .type = RTN_THROW, .protocol = NETLINK_ROUTE_PROTOCOL};
-    return (struct table_route){*dst, .source = *source, .index = list->device, .type = RTN_UNICAST,
+        return (struct table_route){*dst, .metric = metric, .type = RTN_THROW,
+                                    .protocol = NETLINK_ROUTE_PROTOCOL};
+    return (struct table_route){*dst,
+                                .source = *source,
+                                .index = list->way->device,
+                                .metric = metric,
+                                .type = RTN_UNICAST,
                                 .protocol = NETLINK_ROUTE_PROTOCOL};
 }
 
@@ -182,7 +211,7 @@ static bool is_decided(const struct policy_list *rules, size_t at)
 static void add_entry(struct route_list *list, const struct datapath_state *state, size_t at)
 {
     const struct selector *entry = &state->rules->entries[at].match;
-    if (policy_is_exemption(&state->rules->entries[at]) || entry->src.addr.family != AF_INET ||
+    if (policy_is_exemption(&state->rules->entries[at]) || entry->src.addr.family != list->way->family ||
         addr_is_multicast(&entry->dst.addr) || is_decided(state->rules, at) ||
         !own_traffic_matches(state->rules, at, state->topology))
         return;
@@ -195,12 +224,12 @@ static void add_entry(struct route_list *list, const struct datapath_state *stat
 size_t local_source_routes(const struct local_source *way, const struct datapath_state *state,
                            struct table_route out[LOCAL_SOURCE_ROUTE_MAX])
 {
-    struct route_list list = {.routes = out, .device = way->device};
+    struct route_list list = {.routes = out, .way = way};
     if (!leads_own(way, state))
         return 0;
     for (size_t i = 0; i < state->topology->address_count; i++) {
         const struct topology_address *address = &state->topology->addresses[i];
-        if (address->local.family == AF_INET && state->topology->links[address->link].up)
+        if (address->local.family == way->family && state->topology->links[address->link].up)
             add_route(&list, &address->network, NULL);
     }
     for (size_t i = 0; i < state->rules->count; i++)
@@ -210,7 +239,8 @@ size_t local_source_routes(const struct local_source *way, const struct datapath
 
 static bool may_decide_first(const struct route_rule *rule)
 {
-    const bool unbound = rule->src.bits == 0 || prefix_covers(&rule->src, &no_source_yet);
+    const struct prefix none = no_source_yet(rule->src.addr.family);
+    const bool unbound = rule->src.bits == 0 || prefix_covers(&rule->src, &none);
     const bool matches = (rule->iif[0] == '\0' || strcmp(rule->iif, self) == 0) && rule->oif[0] == '\0' &&
                          rule->mark == 0 && unbound;
     return rule->foreign && rule->priority <= LOCAL_SOURCE_PRIORITY_END && (matches || rule->invert);
@@ -377,7 +407,7 @@ static struct rule_owner owner_of(const struct local_source *way, uint32_t shift
 static err_t find_rules(const struct local_source *way, struct comparison *c)
 {
     const struct rule_owner owner = owner_of(way, c->found_shift);
-    return netlink_rules_find(way->netlink, AF_INET, &owner, c->found_rules, ARRAY_LEN(c->found_rules),
+    return netlink_rules_find(way->netlink, way->family, &owner, c->found_rules, ARRAY_LEN(c->found_rules),
                               &c->found_rule_count);
 }
 
@@ -395,7 +425,7 @@ static void move_block(const struct local_source *way, const struct datapath_sta
                        const struct local_source_position *position, struct comparison *c)
 {
     struct rule_list rules = {c->rules, LOCAL_SOURCE_RULE_MAX, c->rule_count};
-    struct route_list routes = {c->routes, c->route_count, way->device};
+    struct route_list routes = {c->routes, c->route_count, way};
     if (position->shift == 0 || rules.count == 0)
         return;
     distinguish_inside(&rules);
@@ -437,12 +467,16 @@ err_t local_source_apply(struct local_source *way, const struct datapath_state *
     c->route_count = local_source_routes(way, state, c->routes);
     c->rule_count = local_source_rules(way, state, c->rules);
     struct local_source_position position;
-    err_t err = local_source_find_position(way->netlink, state, AF_INET, &position);
+    err_t err = local_source_find_position(way->netlink, state, way->family, &position);
+    if (err != E_OK && way->family == AF_INET6 && c->rule_count == 0) { /* The kernel may lack IPv6. */
+        free(c);
+        return E_OK;
+    }
     move_block(way, state, &position, c);
     if (err == E_OK)
         err = local_source_group_lans(way->netlink, way->config, true);
     if (err == E_OK)
-        err = netlink_table_sync(way->netlink, AF_INET, way->table, c->routes, c->route_count);
+        err = netlink_table_sync(way->netlink, way->family, way->table, c->routes, c->route_count);
     if (err == E_OK)
         err = apply_rules(way, position.shift, c, repaired);
     free(c);
@@ -461,13 +495,14 @@ static err_t add_service_rules(struct local_source *way, const struct policy_lis
                                struct comparison *c)
 {
     struct rule_list list = {.rules = c->rules, .max = LOCAL_SOURCE_RULE_MAX};
-    err_t err = netlink_table_dump(way->netlink, AF_INET, way->table, c->routes, ARRAY_LEN(c->routes),
+    err_t err = netlink_table_dump(way->netlink, way->family, way->table, c->routes, ARRAY_LEN(c->routes),
                                    &c->route_count);
     if (err != E_OK || !leads_everywhere(c))
         return err;
     for (size_t i = 0; i < rules->count; i++)
         if (is_for_registration(&rules->entries[i]))
-            add_exemption(&list, way, &rules->entries[i], &(struct selector){.src = any, .dst = any});
+            add_exemption(&list, way, &rules->entries[i],
+                          &(struct selector){any_of(way->family), .dst = any_of(way->family)});
     err = find_installed(way, c);
     shift_rules(list.rules, list.count, c->found_shift);
     return err == E_OK ? rule_list_swap(way->netlink, NULL, 0, list.rules, list.count) : err;
@@ -495,8 +530,11 @@ err_t local_source_take_over(struct local_source *way, const struct datapath_sta
     struct comparison *c = malloc(sizeof(*c));
     if (c == NULL)
         return E_NO_MEMORY;
-    const err_t err = state->selector_count != 0 ? apply_stored_acl(way, state, c)
-                                                 : add_service_rules(way, state->rules, c);
+    /* If the previous run had no IPv6 rules, its nftables rules do not route such packets away from the device. */
+    err_t err = E_OK;
+    if (way->family == AF_INET || (find_installed(way, c) == E_OK && c->found_rule_count != 0))
+        err = state->selector_count != 0 ? apply_stored_acl(way, state, c)
+                                         : add_service_rules(way, state->rules, c);
     free(c);
     return err;
 }
@@ -509,6 +547,7 @@ void local_source_close(struct local_source *way)
     free(c);
     /* The next start takes over whatever cannot be removed now. */
     IGNORE(local_source_group_lans(way->netlink, way->config, false));
-    IGNORE(netlink_rules_flush(way->netlink, AF_INET, &owner));
-    IGNORE(netlink_table_flush(way->netlink, AF_INET, way->table));
+    /* A kernel without IPv6 would answer a request for its routes with those of IPv4. */
+    if (netlink_rules_flush(way->netlink, way->family, &owner) == E_OK || way->family == AF_INET)
+        IGNORE(netlink_table_flush(way->netlink, way->family, way->table));
 }

@@ -1,4 +1,4 @@
-/* local_source.h - gives the router's unbound IPv4 sockets and ICMP errors a LAN source address, so that the kernel's
+/* local_source.h - gives the router's unbound sockets and ICMP errors the site address, so that the kernel's
  * IPsec policies match. Routing rules for lookups without a source, in this order:
  *
  *   exempt   control traffic keeps its normal route and source
@@ -26,7 +26,7 @@ enum {
     LOCAL_SOURCE_PRIORITY_OWN = 8490,    /* Rules for single entries also use the next two. */
     LOCAL_SOURCE_PRIORITY_END = 8499,    /* where "exempt" jumps to */
     LOCAL_SOURCE_PASSED_MAX = 32,
-    LOCAL_SOURCE_RULE_MAX = 4 * POLICY_SELECTOR_MAX + 2 * (POLICY_CONTROL_MAX + LOCAL_SOURCE_PASSED_MAX) + 3,
+    LOCAL_SOURCE_RULE_MAX = 4 * POLICY_SELECTOR_MAX + 2 * (POLICY_CONTROL_MAX + LOCAL_SOURCE_PASSED_MAX) + 5,
     LOCAL_SOURCE_ROUTE_MAX =
         TOPOLOGY_ADDRESS_MAX + TOPOLOGY_LAN_ROUTE_MAX + POLICY_SELECTOR_MAX + GM_DENY_MAX,
     LOCAL_SOURCE_GROUP = 8484, /* of inside devices */
@@ -35,8 +35,9 @@ enum {
 struct local_source {
     struct netlink_socket *netlink;
     const struct gm_datapath_config *config;
+    uint8_t family;
     uint32_t table;
-    uint32_t device;  /* that it leads to */
+    uint32_t device;  /* that it leads to; 0: install nothing */
     uint64_t applied; /* A digest of the rules that were last installed. */
 };
 

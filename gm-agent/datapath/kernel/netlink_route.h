@@ -118,7 +118,7 @@ struct rule_list {
     size_t count;
 };
 void rule_list_add(struct rule_list *list, const struct route_rule *rule);
-/* "Any address" as two halves: to the kernel a rule that lacks an address is "any rule of this priority". */
+/* "Any destination" as two halves: to the kernel a rule that lacks an address is "any rule of this priority". */
 void rule_list_add_halves(struct rule_list *list, struct route_rule rule);
 /* Puts back those that somebody deleted; returns how many. */
 size_t rule_list_repair(struct netlink_socket *netlink, const struct route_rule *rules, size_t count);

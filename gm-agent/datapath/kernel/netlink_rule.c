@@ -259,14 +259,12 @@ static size_t halves_of(const struct prefix *prefix, struct prefix out[2])
 
 void rule_list_add_halves(struct rule_list *list, struct route_rule rule)
 {
-    struct prefix src[2], dst[2];
-    size_t srcs = halves_of(&rule.src, src), dsts = halves_of(&rule.dst, dst);
-    for (size_t i = 0; i < srcs; i++)
-        for (size_t k = 0; k < dsts; k++) {
-            rule.src = src[i];
-            rule.dst = dst[k];
-            rule_list_add(list, &rule);
-        }
+    struct prefix dst[2];
+    const size_t count = halves_of(&rule.dst, dst);
+    for (size_t i = 0; i < count; i++) {
+        rule.dst = dst[i];
+        rule_list_add(list, &rule);
+    }
 }
 
 err_t rule_list_swap(struct netlink_socket *netlink, const struct route_rule *old, size_t old_count,

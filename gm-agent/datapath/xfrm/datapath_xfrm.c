@@ -240,7 +240,7 @@ static err_t install_plan(struct xfrm_datapath *dp, const struct datapath_state 
     }
     xfrm_rules_save(&dp->rules);
 
-    err = xfrm_source_apply(&dp->source, state, why);
+    err = xfrm_source_apply(&dp->source, state, ipv6, why);
     if (err != E_OK)
         return err;
     *why = "the kernel rejected the routing policy rules for ESP";

@@ -537,8 +537,8 @@ static void rules_own_ipv4(struct nft_batch *b, const struct xfrm_site *site,
 }
 
 /* IPv6 sockets look up IPsec policies without the output interface, so ours do not match. Changing a bit of
- * the flow label makes the kernel repeat the lookup with the interface. Neighbor discovery (types 132 to 139)
- * must keep its route. */
+ * the flow label makes the kernel repeat the lookup with the interface. It also leads a packet away from
+ * the dummy interface (local_source.h). Neighbor discovery (types 132 to 139) must keep its route. */
 static void rules_own_ipv6(struct nft_batch *b, const struct xfrm_site *site,
                            const struct datapath_state *state)
 {
@@ -553,10 +553,11 @@ static void rules_own_ipv6(struct nft_batch *b, const struct xfrm_site *site,
         nft_compare(b, NFT_REG_1, true, &link_types[i], 1);
         nft_rule_finish(b, NF_ACCEPT, NULL);
     }
-    for (size_t i = 0; i < site->wan_count; i++) {
+    for (size_t i = 0; i <= site->wan_count; i++) {
         nft_rule_begin(b, "own");
-        nft_match_prefixes(b, &cover);
-        nft_match_device(b, NFT_META_OIFNAME, site->wan[i].name, true);
+        if (i < site->wan_count)
+            nft_match_prefixes(b, &cover);
+        nft_match_device(b, NFT_META_OIFNAME, i < site->wan_count ? site->wan[i].name : site->own.name, true);
         nft_comment_begin_loaded(b);
         nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, FLOW_LABEL_END_AT, 1, NFT_REG_1);
         nft_mask_flip(b, NFT_REG_1, &all, &bit, 1);

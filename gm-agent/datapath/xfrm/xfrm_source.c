@@ -5,6 +5,7 @@
 #include "base/event.h"
 #include "base/ignore.h"
 #include "gm-agent/datapath/kernel/steer.h"
+#include "gm-agent/datapath/kernel/tun.h"
 
 static const char no_dummy[] =
     "cannot create a dummy interface (modprobe dummy): local packets without an explicit source "
@@ -14,7 +15,10 @@ void xfrm_source_init(struct xfrm_source *source, const struct xfrm_host *host)
 {
     const uint32_t table = steer_first_table(host->config->tun) + STEER_TABLE_OWN;
     *source = (struct xfrm_source){
-        .host = host, .routing = {.netlink = host->route, .config = host->config, .table = table}};
+        .host = host,
+        .routing = {.netlink = host->route, .config = host->config, .family = AF_INET, .table = table}};
+    source->routing6 = source->routing;
+    source->routing6.family = AF_INET6;
 }
 
 /* Changes only what differs, because each change causes a notification and another apply. */
@@ -51,22 +55,40 @@ void xfrm_source_prepare(struct xfrm_source *source)
     source->limitation = err == E_OK ? NULL : no_dummy;
 }
 
-err_t xfrm_source_apply(struct xfrm_source *source, const struct datapath_state *state, const char **why)
+/* New interfaces may have IPv6 disabled, although the uplink and the LANs use it. */
+static bool enable_ipv6(const char *device, const struct topology *topology)
 {
-    bool repaired;
+    if (!tun_ipv6_is_on(device) && topology_lan_address(topology, &policy_everything[1].src) != NULL)
+        tun_relax(device);
+    return tun_ipv6_is_on(device);
+}
+
+err_t xfrm_source_apply(struct xfrm_source *source, const struct datapath_state *state, bool ipv6,
+                        const char **why)
+{
+    bool repaired, repaired6 = false;
     if (source->routing.device == 0)
         return E_OK;
     *why = "the kernel rejected the policy rules for locally originated packets";
+    source->routing6.device =
+        ipv6 && enable_ipv6(source->host->config->tun, state->topology) ? source->routing.device : 0;
     err_t err = local_source_apply(&source->routing, state, &repaired);
-    if (repaired)
+    if (err == E_OK)
+        err = local_source_apply(&source->routing6, state, &repaired6);
+    if (repaired || repaired6)
         event(DATAPATH_STATE, "xfrm", "routing policy rules were deleted externally; restored");
     return err;
 }
 
 err_t xfrm_source_take_over(struct xfrm_source *source, const struct datapath_state *state)
 {
-    source->routing.device = source->host->site.own.index;
-    return source->routing.device != 0 ? local_source_take_over(&source->routing, state) : E_OK;
+    const struct xfrm_uplink *own = &source->host->site.own;
+    source->routing.device = own->index;
+    source->routing6.device = own->ipv6 ? own->index : 0;
+    if (own->index == 0)
+        return E_OK;
+    const err_t err = local_source_take_over(&source->routing, state);
+    return err == E_OK ? local_source_take_over(&source->routing6, state) : err;
 }
 
 void xfrm_source_remove(struct xfrm_source *source)
@@ -76,6 +98,7 @@ void xfrm_source_remove(struct xfrm_source *source)
     if (host == NULL)
         return;
     local_source_close(&source->routing);
+    local_source_close(&source->routing6);
     if (netlink_link_info(host->route, host->config->tun, &link) == E_OK && link.dummy)
         IGNORE(netlink_link_delete(host->route, link.index)); /* If it remains, the next start reuses it. */
 }

@@ -9,15 +9,16 @@
 
 struct xfrm_source {
     const struct xfrm_host *host;
-    struct local_source routing;
+    struct local_source routing, routing6;
     const char *limitation; /* static text while the dummy interface cannot be created, else NULL */
 };
 
 void xfrm_source_init(struct xfrm_source *source, const struct xfrm_host *host);
 /* Creates or repairs the dummy interface, and logs a new limitation. Call it before the site is read. */
 void xfrm_source_prepare(struct xfrm_source *source);
-/* Routes traffic to the dummy interface. Its XFRM policies must already be installed. */
-err_t xfrm_source_apply(struct xfrm_source *source, const struct datapath_state *state,
+/* Routes traffic to the dummy interface. Its XFRM policies must already be installed, and with ipv6, the
+ * nftables rules that route IPv6 packets again. */
+err_t xfrm_source_apply(struct xfrm_source *source, const struct datapath_state *state, bool ipv6,
                         const char **why) MUST_USE;
 /* Maintains the previous run's routing rules and adds the exemptions that registration needs. */
 err_t xfrm_source_take_over(struct xfrm_source *source, const struct datapath_state *state) MUST_USE;

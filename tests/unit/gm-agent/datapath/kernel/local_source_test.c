@@ -39,7 +39,7 @@ static const struct gm_datapath_config config = {
 
 static struct local_source branch(void)
 {
-    struct local_source way = {.config = &config, .table = 100, .device = 7};
+    struct local_source way = {.config = &config, .family = AF_INET, .table = 100, .device = 7};
     topology.link_count = topology.address_count = 0;
     add_link("10.1.13.0/24", "10.1.13.2", LINK_WAN);
     add_link("10.2.13.0/24", "10.2.13.1", LINK_LAN);
