@@ -54,8 +54,9 @@ static void judge_obstacle(struct direction *d, const struct check_end *end, con
     else
         conclude(
             d, UNVERIFIED,
-            json_sprintf("%s has no address of this family on an encrypted LAN, so it cannot probe", name),
-            json_sprintf("see its networks with 'ksctl branch show %s'", name));
+            json_sprintf("%s has no address of this family inside the ACL, so it cannot probe", name),
+            json_sprintf("see its networks with 'ksctl branch show %s', and set datapath.site_address there",
+                         name));
 }
 
 /* Returns true after naming a router that has not reported its burst, or has not answered the query. */
@@ -109,10 +110,12 @@ static void judge_loss(struct direction *d)
         conclude(d, UNVERIFIED, json_sprintf("%s cannot record probes", d->to_name),
                  explain_remedy(d->to_name));
     else
-        conclude(d, BROKEN, json_sprintf("no probe from %s arrives at %s", d->from_name, d->to_name),
-                 json_sprintf("check the routes to %s, and that the WAN and both firewalls pass ESP (IP "
-                              "protocol 50) in this direction",
-                              addr_format(&d->to->probe.addr, address)));
+        conclude(
+            d, BROKEN, json_sprintf("no probe from %s arrives at %s", d->from_name, d->to_name),
+            json_sprintf("check the routes to %s, and that the WAN and both firewalls pass ESP (IP "
+                         "protocol 50) in this direction; if that address is not meant to be routed, set "
+                         "datapath.site_address there",
+                         addr_format(&d->to->probe.addr, address)));
 }
 
 static void judge_limit(struct direction *d)
