@@ -11,7 +11,7 @@
 #include "gm-agent/datapath/backend_choice.h"
 #include "gm-agent/host/nft_table.h"
 #include "gm-agent/member/agent_condition.h"
-#include "gm-agent/router/router_networks.h"
+#include "gm-agent/router/router_site.h"
 #include "gm-agent/running_agent.h"
 #include "gm-agent/show/status_socket.h"
 #include "gm-agent/state_file.h"
@@ -95,6 +95,24 @@ static void print_findings(const struct gm_config *config, enum gm_backend backe
         printf("%s%s\n", prefix, report.lines[i]);
 }
 
+static void print_site_addresses(const struct router_check *check, const struct local_networks *networks,
+                                 const char *prefix)
+{
+    char text[ROUTER_TEXT_MAX];
+    for (size_t family = 0; family < SITE_FAMILIES; family++) {
+        const struct topology_address *address =
+            router_site_address(check, networks, family != 0 ? AF_INET6 : AF_INET);
+        if (address != NULL)
+            printf(
+                "Site address: %s on %s, for path probes and this router's own traffic. Other sites need a "
+                "route to it%s.\n",
+                addr_format(&address->local, text), check->topology->links[address->link].name,
+                address->is_configured ? "" : "; to use another, set datapath.site_address");
+        if (router_site_problem(check, networks, family, text))
+            printf("%s%s: %s\n", prefix, text, agent_condition_table[COND_SITE_ADDRESS].remedy);
+    }
+}
+
 static void print_networks(const struct gm_config *config, const struct selector *acl, size_t count,
                            const char *prefix)
 {
@@ -102,24 +120,25 @@ static void print_networks(const struct gm_config *config, const struct selector
     static struct lan_routes routes;
     static struct local_networks networks;
     char text[NETWORKS_TEXT_MAX];
-    if (count == 0 || config->datapath.backend == GM_BACKEND_NONE)
+    const struct router_check check = {&config->datapath, &topology, acl, .acl_count = count};
+    if (config->datapath.backend == GM_BACKEND_NONE)
         return;
     router_read_routes(&topology, &routes, &config->datapath);
-    router_networks_find(&(struct router_check){&config->datapath, &topology, acl, .acl_count = count},
-                         &routes, &networks);
+    if (count != 0)
+        router_networks_find(&check, &routes, &networks);
     for (enum protection p = PROTECTION_COUNT; p-- > 0;)
         if (router_networks_text(&networks, p, text)[0] != '\0')
             printf("%s: %s\n", protection_label(p, false), text);
     if (router_networks_unprotected(&networks))
         printf("%sno local network is protected, so LAN traffic leaves in cleartext: %s\n", prefix,
                agent_condition_table[networks.denied_locally ? COND_ALL_DENIED : COND_UNPROTECTED].remedy);
+    print_site_addresses(&check, &networks, prefix);
 }
 
 void host_check_print_networks(struct gm_config *config, const struct selector *acl, size_t count)
 {
     static struct learned learned;
-    if (count == 0)
-        state_file_load(&learned, config);
+    state_file_load(&learned, config);
     print_networks(config, count != 0 ? acl : learned.acl, count != 0 ? count : learned.acl_count,
                    "Warning: ");
 }

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/text/ip_traffic.h"
 #include "gm-agent/loop_uv_parts.h"
+#include "gm-agent/router/router_site.h"
 
 /* The firewall is interpreted in the thread pool, on the constant configuration and copies of the loop's state. */
 struct inspection {
@@ -50,6 +51,9 @@ void loop_health_sample(struct gm_loop *loop, struct status_view *status, struct
         out->traffic.fragments_lost = ip.reassembly_failures;
     if (check.acl_count != 0 && status->topology != NULL)
         router_networks_find(&check, reconciler_lan_routes(reconciler), &out->networks);
+    for (size_t family = 0; family < SITE_FAMILIES && status->topology != NULL; family++)
+        if (router_site_problem(&check, &out->networks, family, out->site_problem))
+            break;
 }
 
 static uint64_t thread_cpu_ms(void)

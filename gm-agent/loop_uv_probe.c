@@ -1,5 +1,5 @@
-/* loop_uv_probe.c - sends echo requests to the configured hosts from one of the router's LAN addresses, so that
- * they take the path of that LAN's packets. */
+/* loop_uv_probe.c - sends echo requests to the configured hosts from the site address, so that they take the path of
+ * protected packets. */
 #include <errno.h>
 #include <net/if.h>
 #include <netinet/in.h>
@@ -13,31 +13,40 @@
 #include "base/ignore.h"
 #include "base/loop_uv_poll.h"
 #include "gm-agent/datapath/packet/ip_packet.h"
+#include "gm-agent/host/site_choice.h"
 #include "gm-agent/loop_uv_parts.h"
 
 enum { ECHO_REPLY = 0, ECHO_REQUEST = 8, ICMP_HEADER = 8, ANSWERS_MAX = 16 };
 enum { RAW_ICMP_FILTER = 1 }; /* ICMP_FILTER of linux/icmp.h, which conflicts with net/if.h */
 
-/* Prefers a LAN address that the ACL protects towards the target. Returns NULL if no LAN has an IPv4 address. */
-static const struct addr *choose_source(const struct gm_loop *loop, const struct addr *target, bool *is_protected)
+struct echo_target {
+    struct router_check check;
+    const struct addr *addr; /* NULL: The echo request need not be protected. */
+};
+
+static bool can_send_echo(const struct topology_address *address, enum site_rank rank, const void *context)
 {
-    const struct router_check check = loop_router_check(loop, NULL);
-    const struct addr *first = NULL;
-    *is_protected = false;
-    for (size_t i = 0; i < check.config->lan_count; i++) {
-        const struct topology_link *lan = topology_find(check.topology, check.config->lan[i]);
-        for (size_t k = 0; k < check.topology->address_count; k++) {
-            const struct topology_address *address = &check.topology->addresses[k];
-            const struct selector echo = {{address->local, 32}, {*target, 32}, .protocol = IPPROTO_ICMP};
-            if (&check.topology->links[address->link] != lan || address->local.family != AF_INET)
-                continue;
-            *is_protected = router_protects(&check, &echo, &(struct selector){0});
-            if (*is_protected)
-                return &address->local;
-            first = first != NULL ? first : &address->local;
-        }
-    }
-    return first;
+    const struct echo_target *target = context;
+    if (target->addr == NULL)
+        return target->check.topology->links[address->link].role == LINK_LAN;
+    const struct selector echo = {{address->local, 32}, {*target->addr, 32}, .protocol = IPPROTO_ICMP};
+    return rank != SITE_RANK_UPLINK && rank != SITE_RANK_UNLISTED &&
+           router_protects(&target->check, &echo, &(struct selector){0});
+}
+
+/* Prefers an address that the ACL protects towards the target, and otherwise uses a LAN's. Returns NULL if there
+ * is neither. */
+static const struct addr *choose_source(const struct gm_loop *loop, const struct addr *addr,
+                                        bool *is_protected)
+{
+    struct echo_target target = {loop_router_check(loop, NULL), addr};
+    const struct topology_address *best =
+        site_choice_find(target.check.topology, AF_INET, can_send_echo, &target);
+    *is_protected = best != NULL;
+    target.addr = NULL;
+    if (best == NULL)
+        best = site_choice_find(target.check.topology, AF_INET, can_send_echo, &target);
+    return best != NULL ? &best->local : NULL;
 }
 
 static struct sockaddr_in socket_address(const struct addr *addr)

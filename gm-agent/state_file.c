@@ -14,6 +14,10 @@
  * fields. The mark holds the state file's modification time, so it becomes invalid when an older agent rewrites
  * that file after a rollback. */
 #define MARK_SUFFIX ".upgraded"
+/* A state file without this one was created by 0.6.0 or older, whose choice of a site address is kept. */
+#define SITE_SUFFIX ".site"
+
+static const char site_text[] = "loopback\n";
 
 enum { STAMP_MAX = 48, PATH_LEN_MAX = CONF_TEXT_MAX + 16 };
 
@@ -58,6 +62,7 @@ const char *state_file_load(struct learned *out, struct gm_config *config)
     size_t len = 0;
     memset(out, 0, sizeof(*out));
     const int error = read_file(config, "", data, &len);
+    config->datapath.was_upgraded = error == 0 && !has_text(config, SITE_SUFFIX, site_text);
     if (error == 0 && learned_decode(out, config, (struct bytes){data, len}) == E_CORRUPT)
         return "damaged or in an unknown format";
     return error == 0 || error == ENOENT ? NULL : strerror(error);
@@ -99,6 +104,8 @@ err_t state_file_save(const struct gm_config *config, struct bytes content, enum
         history == GM_HISTORY_KEEP_USER && has_text(config, STATE_FILE_HISTORY_SUFFIX, "auto\n");
     const char *text = is_released ? NULL : history_texts[history];
     err_t err = text != NULL ? save_text(config, STATE_FILE_HISTORY_SUFFIX, text) : E_OK;
+    if (err == E_OK && !config->datapath.was_upgraded)
+        err = save_text(config, SITE_SUFFIX, site_text);
     if (err == E_OK)
         err = file_save(config->state_file, content, NULL);
     if (err != E_OK)

@@ -7,7 +7,7 @@
 #define STATE_FILE_HISTORY_SUFFIX ".backend"
 
 /* See learned_decode. A missing file, or one for another configuration, gives empty state. Returns NULL, or
- * the reason why the file cannot be used; the state is then empty too. */
+ * the reason why the file cannot be used; the state is then empty too. Sets datapath.was_upgraded. */
 const char *state_file_load(struct learned *out, struct gm_config *config);
 /* Returns what the stored files show about the backend of earlier runs. */
 enum gm_history state_file_history(const struct gm_config *config);

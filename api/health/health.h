@@ -166,6 +166,8 @@ void health_add_attempts(struct health *health);
 struct addr health_attempt_address(const struct health *health, const struct identity *branch);
 /* Adds notes about the server lists of the members that were judged since the last call. */
 void health_add_server_list_warnings(struct health *health, const char *group);
+/* The same for the members that lack a site address. */
+void health_add_site_address_warnings(struct health *health, const char *group);
 /* Adds a note that does not affect the state. group is empty if it concerns the cluster. Takes the reference to text. */
 void health_add_warning(struct health *health, const char *group, const char *code, json_t *text);
 

@@ -125,6 +125,10 @@ struct health {
     size_t group_count;
     struct current_servers current;                        /* empty without a quorum */
     struct known_servers_tally known[KNOWN_SERVERS_COUNT]; /* since health_add_server_list_warnings */
+    struct unaddressed { /* Members without a site address, since health_add_site_address_warnings. */
+        uint32_t count;
+        char first[ID_TEXT_MAX];
+    } unaddressed[SITE_FAMILIES];
     struct report_time_rows report_times;
     struct health_counts branches;
     json_t *warnings;
@@ -151,6 +155,8 @@ json_t *health_problems_json(const struct health *health, enum health_state wors
 void paths_judge_member(const struct health *health, const struct health_evidence *evidence,
                         struct health_verdict *out); /* Replaces the verdict if its site has a worse one. */
 void paths_add_problems(struct health *health, struct health_group *group); /* those that no site covers */
+void paths_check_address(struct health *health, const struct member_record *member,
+                         const struct member_status *status);
 /* Adds a member's paths in both directions to counts, by their state. */
 void paths_count(const struct health *health, uint32_t group_id, const struct site *reported,
                  unsigned counts[PATH_BROKEN + 1]);

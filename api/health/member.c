@@ -283,6 +283,7 @@ void health_judge_member(struct health *health, const struct health_terms *terms
     else
         judge_stopped(health, told, out);
     paths_judge_member(health, evidence, out);
+    paths_check_address(health, member, told);
     judge_attempt(health, evidence, heard_ms, out);
     judge_expiry(health, terms, out);
     judge_server_list(health, member, told, out);

@@ -112,9 +112,40 @@ static void note_shared_address(struct health *health, const struct health_group
 {
     char address[ADDR_TEXT_MAX], lan[PREFIX_TEXT_MAX];
     health_add_warning(health, group->name, "shared-probe-address",
-                       json_sprintf("several routers have the LAN address %s, so their paths are not "
-                                    "checked; if %s is local to each site, deny it in the ACL",
+                       json_sprintf("several routers have the site address %s, so their paths are not "
+                                    "checked; give each its own routed address in datapath.site_address, or "
+                                    "deny %s in the ACL if it is local to each site",
                                     addr_format(&site->target, address), prefix_format(&site->lan, lan)));
+}
+
+/* Third-party routers and agents without a data path report no networks. A LAN that is down has its own cause. */
+void paths_check_address(struct health *health, const struct member_record *member,
+                         const struct member_status *status)
+{
+    if (status->problem == REPORT_PROBLEM_BLOCKED || status->problem == REPORT_PROBLEM_STOPPED ||
+        (health->only.family != 0 && !addr_equal(&health->only, &member->endpoint.addr)))
+        return;
+    for (size_t family = 0; family < SITE_FAMILIES; family++)
+        if (site_lacks_address(&status->site, family) && health->unaddressed[family].count++ == 0)
+            identity_format(&member->identity, health->unaddressed[family].first);
+}
+
+void health_add_site_address_warnings(struct health *health, const char *group)
+{
+    for (size_t family = 0; family < SITE_FAMILIES; family++) {
+        const struct unaddressed *sites = &health->unaddressed[family];
+        char others[sizeof(" and 4294967295 more")] = "";
+        if (sites->count > 1)
+            snprintf(others, sizeof(others), " and %u more", sites->count - 1);
+        if (sites->count != 0)
+            health_add_warning(
+                health, group, "no-site-address",
+                json_sprintf(
+                    "the %s paths of %.*s%s are not checked, because no LAN or loopback there has an "
+                    "address inside the ACL; add a routed one, or set datapath.site_address",
+                    family != 0 ? "IPv6" : "IPv4", NAME_SHOWN_MAX, sites->first, others));
+    }
+    memset(health->unaddressed, 0, sizeof(health->unaddressed));
 }
 
 void paths_add_problems(struct health *health, struct health_group *group)

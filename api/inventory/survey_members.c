@@ -158,6 +158,7 @@ err_t survey_add_group(struct survey *s, size_t at, const struct identity *only)
     if (err == E_OK)
         err = add_members(s, at, stale, NULL);
     health_add_server_list_warnings(s->health, group->record.config.name);
+    health_add_site_address_warnings(s->health, group->record.config.name);
     if (err == E_OK)
         err = stale_holders_report(stale, s->health);
     free(stale);

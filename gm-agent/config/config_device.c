@@ -1,5 +1,6 @@
 /* config_device.c - devices: wan = "eth0" or wan = [ "eth0", "eth1" ], lan, tun. */
 #include <ctype.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "gm-agent/config/config_parts.h"
@@ -68,6 +69,46 @@ err_t config_read_wan(const struct conf_node *datapath, struct gm_datapath_confi
     return E_OK;
 }
 
+/* Parses ADDRESS or ADDRESS/LENGTH. Unlike a prefix, it may have host bits. */
+static bool parse_site_address(char *text, struct site_address *out)
+{
+    char *slash = strchr(text, '/'), *end = NULL;
+    if (slash != NULL)
+        *slash = '\0';
+    if (addr_parse(&out->addr, text) != E_OK || addr_is_multicast(&out->addr) ||
+        addr_equal(&out->addr, &(struct addr){.family = out->addr.family}))
+        return false;
+    const unsigned long bits = slash != NULL ? strtoul(slash + 1, &end, 10) : 0;
+    out->bits = (uint8_t)bits;
+    return slash == NULL || (*end == '\0' && bits != 0 && bits <= 8 * addr_len(&out->addr));
+}
+
+static err_t read_site_address(const struct conf_node *datapath, struct gm_datapath_config *out,
+                               struct conf_error *error)
+{
+    const struct conf_node *node = conf_at(datapath, "site_address");
+    const bool is_list = conf_is_list(datapath, "site_address");
+    const size_t count = is_list ? conf_count(node) : conf_has(datapath, "site_address");
+    for (size_t i = 0; i < count; i++) {
+        char text[PREFIX_TEXT_MAX];
+        struct site_address address;
+        const err_t err = is_list ? conf_item_text(conf_item(node, i), text, sizeof(text), error)
+                                  : conf_text(datapath, "site_address", true, text, sizeof(text), error);
+        if (err != E_OK)
+            return err;
+        if (!parse_site_address(text, &address))
+            return conf_fail(
+                node, error,
+                "site_address: expected a unicast address of this router, optionally with a prefix "
+                "length, such as \"10.255.0.1\" or \"10.255.0.1/30\"");
+        struct site_address *slot = &out->site_address[site_family_index(&address.addr)];
+        if (slot->addr.family != 0)
+            return conf_fail(node, error, "site_address: expected at most one IPv4 and one IPv6 address");
+        *slot = address;
+    }
+    return E_OK;
+}
+
 static err_t read_probe(const struct conf_node *datapath, struct gm_datapath_config *out,
                         struct conf_error *error)
 {
@@ -91,6 +132,8 @@ err_t config_read_lan(const struct conf_node *datapath, struct gm_datapath_confi
     err_t err = conf_list(datapath, "lan", &list, error);
     if (err == E_OK)
         err = read_probe(datapath, out, error);
+    if (err == E_OK)
+        err = read_site_address(datapath, out, error);
     if (err != E_OK)
         return err;
     if (!config_device_name_ok(out->tun) || strchr(out->tun, '%') != NULL ||

@@ -215,6 +215,8 @@ void host_conditions(const struct host_sample *sample, const struct host_evidenc
     if (sample->agent->config->datapath.backend == GM_BACKEND_NONE)
         return;
     find_coverage(sample, evidence, out);
+    if (sample->site_problem[0] != '\0')
+        condition_add(out, COND_SITE_ADDRESS, "%s", sample->site_problem);
     find_conflicts(evidence, out);
     find_paths(sample, evidence, out);
     find_sequence_lead(sample, out);

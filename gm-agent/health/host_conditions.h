@@ -19,10 +19,11 @@ struct host_sample {
     const struct topology *topology; /* NULL without a backend */
     bool has_path;                   /* An uplink and a LAN exist. */
     struct local_networks networks;
-    uint64_t acl_digest;            /* It also changes when receive-only mode starts or ends. */
-    const struct path_probe *probe; /* NULL if no host is probed */
-    bool probe_answered;            /* A host has answered the latest round of encrypted probes. */
-    uint64_t sequence_lead_us;      /* See struct datapath_replay. */
+    char site_problem[ROUTER_TEXT_MAX]; /* See router_site_problem; empty if there is none. */
+    uint64_t acl_digest;                /* It also changes when receive-only mode starts or ends. */
+    const struct path_probe *probe;     /* NULL if no host is probed */
+    bool probe_answered;                /* A host has answered the latest round of encrypted probes. */
+    uint64_t sequence_lead_us;          /* See struct datapath_replay. */
 
     const char *missing; /* a configured interface, address or name */
     const char *backend_fault, *state_file_error, *handover_problem, *limitation;

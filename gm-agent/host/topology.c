@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "gm-agent/host/route_lookup.h"
+#include "gm-agent/host/site_choice.h"
 
 enum { DEFAULT_ROUTE_BITS_MAX = 3 }; /* 0.0.0.0/1 and 2000::/3 serve as default routes too. */
 
@@ -419,6 +420,21 @@ static void find_missing_addresses(struct topology *t, const struct gm_datapath_
                 !topology_is_local(link) && link->has_route[family] && !link->has_source[family];
 }
 
+static void note_site_facts(struct topology *t, const struct gm_datapath_config *config, bool has_macvlan)
+{
+    t->may_share_site = has_macvlan;
+    t->shares_host = strcmp(config->tun, "gdoi0") != 0;
+    t->was_upgraded = config->was_upgraded;
+    for (struct topology_address *a = t->addresses; a < t->addresses + t->address_count; a++) {
+        const bool is_agents = config->agent_address.family != 0
+                                   ? addr_equal(&a->local, &config->agent_address)
+                                   : a->is_route_source;
+        a->is_configured = addr_equal(&a->local, &config->site_address[site_family_index(&a->local)].addr);
+        a->is_agents_loopback = is_agents && t->links[a->link].loopback;
+        t->may_share_site |= a->is_agents_loopback;
+    }
+}
+
 /* Under continuous change, no dump may complete undisturbed. Several are then merged, so an entry is missing
  * only if all of them skipped it. The change also causes a notification, and thus another read. */
 static err_t dump(struct netlink_socket *route, uint16_t type, size_t header, netlink_dump_fn take,
@@ -466,6 +482,7 @@ err_t topology_read_with_routes(struct topology *out, struct lan_routes *lan_rou
             reading->lan_routes.has_macvlan |= reading->topology.links[i].on_lan;
         drop_unused_links(&reading->topology);
         find_missing_addresses(&reading->topology, config);
+        note_site_facts(&reading->topology, config, reading->lan_routes.has_macvlan);
         memcpy(out, &reading->topology, sizeof(*out));
         if (lan_routes != NULL)
             *lan_routes = reading->lan_routes;
@@ -496,29 +513,15 @@ bool topology_has_uplink_source(const struct topology *topology, const struct ad
     return false;
 }
 
-const struct addr *topology_lan_address(const struct topology *topology, const struct prefix *within)
+static bool is_within(const struct topology_address *address, enum site_rank rank, const void *prefix)
 {
-    return topology_lan_address_except(topology, within, NULL, 0);
+    return rank != SITE_RANK_UPLINK && prefix_has(prefix, &address->local);
 }
 
-const struct addr *topology_lan_address_except(const struct topology *topology, const struct prefix *within,
-                                               const struct prefix *excluded, size_t count)
+const struct addr *topology_lan_address(const struct topology *topology, const struct prefix *within)
 {
-    const struct addr *unlisted = NULL;
-    for (size_t i = 0; i < topology->address_count; i++) {
-        const struct topology_address *address = &topology->addresses[i];
-        const struct topology_link *link = &topology->links[address->link];
-        bool is_usable = !address->tentative && prefix_has(within, &address->local);
-        for (size_t k = 0; k < count && is_usable; k++)
-            is_usable = !prefix_has(&excluded[k], &address->local);
-        if (!is_usable)
-            continue;
-        if (link->role == LINK_LAN)
-            return &address->local;
-        if (link->role == LINK_STUB && link->running && unlisted == NULL)
-            unlisted = &address->local;
-    }
-    return unlisted;
+    const struct topology_address *best = site_choice_find(topology, within->addr.family, is_within, within);
+    return best != NULL ? &best->local : NULL;
 }
 
 const struct addr *topology_ipv4_of(const struct topology *topology, const struct topology_link *link)

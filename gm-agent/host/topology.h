@@ -51,11 +51,13 @@ struct topology_address {
     struct addr local;
     struct prefix network;
     bool tentative;
-    bool secondary;       /* It is a further IPv4 address in its network, or is temporary or deprecated. */
-    bool skips_dad;       /* It has no duplicate address detection, like the virtual addresses of VRRP. */
-    bool is_route_source; /* A route through an uplink names it as src. */
-    bool spans_sites;     /* A part of this LAN network is routed through an uplink, as with proxy ARP. */
-    uint32_t link;        /* Position in links. */
+    bool secondary;          /* It is a further IPv4 address in its network, or is temporary or deprecated. */
+    bool skips_dad;          /* It has no duplicate address detection, like the virtual addresses of VRRP. */
+    bool is_route_source;    /* A route through an uplink names it as src. */
+    bool spans_sites;        /* A part of this LAN network is routed through an uplink, as with proxy ARP. */
+    bool is_configured;      /* datapath.site_address names it. */
+    bool is_agents_loopback; /* It is on a loopback interface, and the agent registers from it. */
+    uint32_t link;           /* Position in links. */
 };
 
 /* A unicast route through an uplink that has an MTU metric. A multipath route has one entry per next hop. */
@@ -84,6 +86,10 @@ struct topology {
     bool lan_has_default[2]; /* That table has a default route through a listed LAN. */
     bool lan_lacks_address[2];   /* A listed LAN is missing, or has no usable address of that family. */
     bool lacks_uplink_source[2]; /* An uplink has routes of that family, but no source address. */
+    /* For site_choice.h: */
+    bool may_share_site; /* A LAN has a VRRP virtual MAC, or the agent registers from a loopback address. */
+    bool shares_host;    /* This is not the default instance, which has the first claim to lo. */
+    bool was_upgraded;   /* As in the configuration. */
     size_t link_count, address_count, uplink_table_count, mtu_route_count;
     struct topology_link links[TOPOLOGY_LINK_MAX];
     struct topology_address addresses[TOPOLOGY_ADDRESS_MAX];
@@ -128,11 +134,9 @@ bool topology_is_local(const struct topology_link *link);
 bool topology_is_uplink_source(const struct topology *topology, const struct topology_address *address);
 /* True if source is such an address. */
 bool topology_has_uplink_source(const struct topology *topology, const struct addr *source);
-/* An address within the prefix that the router can use as the source of protected traffic, or NULL. */
+/* The best address within the prefix (site_choice.h) that the router can use as the source of protected traffic,
+ * or NULL. */
 const struct addr *topology_lan_address(const struct topology *topology, const struct prefix *within);
-/* The same, outside the excluded prefixes. */
-const struct addr *topology_lan_address_except(const struct topology *topology, const struct prefix *within,
-                                               const struct prefix *excluded, size_t count);
 
 /* The first IPv4 address of an interface, or NULL. */
 const struct addr *topology_ipv4_of(const struct topology *topology, const struct topology_link *link);

@@ -1,14 +1,14 @@
 #include "gm-agent/router/router_site.h"
 
+#include <stdio.h>
 #include <stdlib.h>
+
+#include "gm-agent/host/site_choice.h"
 
 struct ranked_network {
     struct site_network network;
     int rank; /* The highest are omitted first. */
 };
-
-/* The kinds of probe address, best first. */
-enum source_kind { SOURCE_LAN, SOURCE_LOOPBACK, SOURCE_UPLINK, SOURCE_NONE };
 
 static int compare_networks(const void *left, const void *right)
 {
@@ -37,56 +37,99 @@ static void add_networks(const struct local_networks *networks, struct site *out
         site_add_network(out, &list[i].network);
 }
 
-/* The route to a LAN that is down may have been withdrawn. */
-static enum source_kind kind_of(const struct topology *topology, const struct topology_address *address)
+struct search {
+    const struct router_check *check;
+    enum site_rank last_rank;
+    const struct topology_address *lan; /* the best LAN address, once it is known */
+};
+
+/* An ACL may protect loopback addresses only towards a management network, where no other site would hear them. */
+static bool reaches_as_far(const struct router_check *check, const struct addr *source,
+                           const struct addr *lan)
 {
-    const struct topology_link *link = &topology->links[address->link];
-    if (address->tentative || address->secondary || !link->running || link->on_lan || link->role == LINK_PEER)
-        return SOURCE_NONE;
-    if (link->role == LINK_LAN)
-        return SOURCE_LAN;
-    if (link->loopback)
-        return SOURCE_LOOPBACK;
-    return link->role == LINK_WAN ? SOURCE_UPLINK : SOURCE_NONE;
+    const struct prefix host = {*source, (uint8_t)(8 * addr_len(source))};
+    for (const struct selector *entry = check->acl; entry < check->acl + check->acl_count; entry++)
+        if (!entry->deny && prefix_has(&entry->src, lan) && !addr_is_multicast(&entry->dst.addr) &&
+            !router_protects(check, &(struct selector){host, .dst = entry->dst}, &(struct selector){0}))
+            return false;
+    return true;
 }
 
-/* Prefers the largest network, and then the lowest. */
-static bool is_better(const struct topology *topology, const struct topology_address *a,
-                      const struct topology_address *b)
+static bool can_probe(const struct topology_address *address, enum site_rank rank, const void *context)
 {
-    const int order[] = {(int)kind_of(topology, a) - (int)kind_of(topology, b),
-                         a->network.bits - b->network.bits, addr_compare(&a->network.addr, &b->network.addr),
-                         a->skips_dad - b->skips_dad, addr_compare(&a->local, &b->local)};
-    for (size_t i = 0; i < ARRAY_LEN(order); i++)
-        if (order[i] != 0)
-            return order[i] < 0;
-    return false;
+    const struct search *search = context;
+    const bool is_loopback = rank == SITE_RANK_LOOPBACK || rank == SITE_RANK_OTHER_LOOPBACK;
+    if (is_loopback && search->lan != NULL &&
+        !reaches_as_far(search->check, &address->local, &search->lan->local))
+        return false;
+    return rank <= search->last_rank && router_networks_protect(search->check, &address->local);
 }
 
-static struct site_address choose_address(const struct router_check *check, bool router_is_host,
-                                          uint8_t family)
+static bool is_protected_lan(const struct topology_address *address, enum site_rank rank, const void *check)
 {
-    const struct topology *topology = check->topology;
-    const struct topology_address *best = NULL;
-    for (size_t i = 0; i < topology->address_count; i++) {
-        const struct topology_address *address = &topology->addresses[i];
-        if (address->local.family == family &&
-            kind_of(topology, address) <= (router_is_host ? SOURCE_UPLINK : SOURCE_LOOPBACK) &&
-            (best == NULL || is_better(topology, address, best)) &&
-            router_networks_protect(check, &address->local))
-            best = address;
-    }
-    if (best == NULL)
+    return (rank == SITE_RANK_LAN || rank == SITE_RANK_TRANSIT) &&
+           router_networks_protect(check, &address->local);
+}
+
+const struct topology_address *router_site_address(const struct router_check *check,
+                                                   const struct local_networks *networks, uint8_t family)
+{
+    const struct search search = {check, networks->router_is_host ? SITE_RANK_UPLINK : SITE_RANK_TRANSIT,
+                                  site_choice_find(check->topology, family, is_protected_lan, check)};
+    return site_choice_find(check->topology, family, can_probe, &search);
+}
+
+/* The prefix length tells the key servers which routers form one site. */
+static struct site_address describe_address(const struct router_check *check,
+                                            const struct topology_address *address)
+{
+    if (address == NULL)
         return (struct site_address){0};
-    const bool is_lan = kind_of(topology, best) == SOURCE_LAN && !best->spans_sites;
-    return (struct site_address){best->local,
-                                 is_lan ? best->network.bits : (uint8_t)(8 * addr_len(&best->local))};
+    const struct site_address *configured = &check->config->site_address[site_family_index(&address->local)];
+    if (address->is_configured && configured->bits != 0)
+        return *configured;
+    const bool is_lan = check->topology->links[address->link].role == LINK_LAN && !address->spans_sites;
+    return (struct site_address){address->local,
+                                 is_lan ? address->network.bits : (uint8_t)(8 * addr_len(&address->local))};
 }
 
 void router_site_describe(const struct router_check *check, const struct local_networks *networks,
                           struct site *out)
 {
     add_networks(networks, out);
-    out->addresses[0] = choose_address(check, networks->router_is_host, AF_INET);
-    out->addresses[1] = choose_address(check, networks->router_is_host, AF_INET6);
+    out->addresses[0] = describe_address(check, router_site_address(check, networks, AF_INET));
+    out->addresses[1] = describe_address(check, router_site_address(check, networks, AF_INET6));
+}
+
+static bool is_configured(const struct topology_address *address, enum site_rank rank, const void *context)
+{
+    (void)rank;
+    (void)context;
+    return address->is_configured;
+}
+
+bool router_site_problem(const struct router_check *check, const struct local_networks *networks,
+                         size_t family, char out[ROUTER_TEXT_MAX])
+{
+    const struct addr *configured = &check->config->site_address[family].addr;
+    const char *fault = NULL;
+    char text[ADDR_TEXT_MAX];
+    struct site site = {0};
+    if (configured->family != 0 &&
+        site_choice_find(check->topology, configured->family, is_configured, NULL) == NULL)
+        fault = "is not assigned to any of this agent's interfaces";
+    else if (configured->family != 0 && check->acl_count != 0 && !router_networks_protect(check, configured))
+        fault = "is not inside the ACL";
+    if (fault != NULL) {
+        snprintf(out, ROUTER_TEXT_MAX, "datapath.site_address %s %s, so it is not used",
+                 addr_format(configured, text), fault);
+        return true;
+    }
+    router_site_describe(check, networks, &site);
+    if (!site_lacks_address(&site, family) || networks->down_lan[0] != '\0')
+        return false;
+    snprintf(out, ROUTER_TEXT_MAX,
+             "no LAN or loopback has an %s address inside the ACL, so this site's paths are not checked",
+             family != 0 ? "IPv6" : "IPv4");
+    return true;
 }

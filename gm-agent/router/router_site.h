@@ -1,16 +1,19 @@
-/* router_site.h - describes the router's site for the key servers. Pure.
- *
- * The probe address is the primary one on the largest protected LAN that is up, or the lowest of several,
- * so that a site's routers choose the same LAN. Without one, it is a protected loopback or uplink address. */
+/* router_site.h - describes the router's site for the key servers. Pure. */
 #ifndef GM_AGENT_ROUTER_ROUTER_SITE_H
 #define GM_AGENT_ROUTER_ROUTER_SITE_H
 
 #include "gm-agent/router/router_networks.h"
 #include "proto/group/site.h"
 
-/* Sets the networks and probe addresses of *out, which starts without any. The result does not depend on the order
- * of addresses and routes, and routers with the same LANs choose the same one. */
+/* Returns the best address (site_choice.h) that the ACL protects and that can send path probes, or NULL. */
+const struct topology_address *router_site_address(const struct router_check *check,
+                                                   const struct local_networks *networks, uint8_t family);
+/* Sets the networks and site addresses of *out, which starts without any. */
 void router_site_describe(const struct router_check *check, const struct local_networks *networks,
                           struct site *out);
+/* True if datapath.site_address cannot be used, or if the site needs an address and has none. Then sets out to the
+ * reason. family is a site_family_index. */
+bool router_site_problem(const struct router_check *check, const struct local_networks *networks,
+                         size_t family, char out[ROUTER_TEXT_MAX]);
 
 #endif

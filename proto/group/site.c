@@ -96,6 +96,17 @@ bool site_find_network(const struct site *site, const struct addr *host, struct 
     return found;
 }
 
+bool site_lacks_address(const struct site *site, size_t family)
+{
+    struct site_network network;
+    if (site->addresses[family].addr.family != 0)
+        return false;
+    for (size_t cursor = 0; site_next_network(site, &cursor, &network);)
+        if (site_family_index(&network.prefix.addr) == family && network.protection != SITE_CLEARTEXT)
+            return true;
+    return false;
+}
+
 bool site_equal(const struct site *a, const struct site *b)
 {
     return strcmp(a->host_name, b->host_name) == 0 &&

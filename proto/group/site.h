@@ -22,7 +22,7 @@ struct site_network {
     enum site_protection protection;
 };
 
-/* A router's address on a LAN, and the length of that LAN's prefix. Routers on the same LAN form one site. */
+/* A router's site address, and usually the length of its LAN's prefix. Routers with the same prefix form one site. */
 struct site_address {
     struct addr addr; /* family 0: none */
     uint8_t bits;
@@ -55,6 +55,8 @@ void site_add_network(struct site *site, const struct site_network *network);
 bool site_next_network(const struct site *site, size_t *cursor, struct site_network *out);
 /* Finds the longest prefix that contains the host. */
 bool site_find_network(const struct site *site, const struct addr *host, struct site_network *out);
+/* True if the site has a network of that family in the ACL, but no address. */
+bool site_lacks_address(const struct site *site, size_t family);
 
 bool site_equal(const struct site *a, const struct site *b);
 void site_write(struct writer *w, const struct site *site);

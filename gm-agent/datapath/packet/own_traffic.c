@@ -1,53 +1,53 @@
 #include "gm-agent/datapath/packet/own_traffic.h"
 
+#include "gm-agent/host/site_choice.h"
+
 static bool protects_sent(const struct policy_entry *entry)
 {
     return entry->action != POLICY_CLEAR && (entry->paths & POLICY_SENT) != 0;
 }
 
-static const struct addr *address_within(const struct policy_list *list, size_t at,
-                                         const struct topology *topology)
+struct permit {
+    const struct policy_list *list;
+    const struct policy_entry *entry;
+};
+
+/* A deny entry for the address may override the whole permit entry. */
+static bool is_permitted(const struct topology_address *address, enum site_rank rank, const void *context)
 {
-    struct prefix denied[POLICY_ENTRY_MAX];
-    struct selector traffic = list->entries[at].match;
-    size_t count = 0;
-    for (const struct policy_entry *entry = list->entries; entry < list->entries + at; entry++) {
-        traffic.src = entry->match.src;
+    const struct permit *permit = context;
+    struct selector traffic = permit->entry->match;
+    if (rank == SITE_RANK_UPLINK || !prefix_has(&traffic.src, &address->local))
+        return false;
+    traffic.src = (struct prefix){address->local, (uint8_t)(8 * addr_len(&address->local))};
+    for (const struct policy_entry *entry = permit->list->entries; entry < permit->entry; entry++)
         if (entry->action == POLICY_CLEAR && !policy_is_exemption(entry) &&
             selector_covers(&entry->match, &traffic))
-            denied[count++] = entry->match.src;
-    }
-    return topology_lan_address_except(topology, &list->entries[at].match.src, count != 0 ? denied : NULL,
-                                       count);
+            return false;
+    return true;
 }
 
-/* Other sites often have no route to such a network, which may be a container bridge. */
-static bool is_on_unlisted_network(const struct topology *topology, const struct addr *source)
+static const struct topology_address *address_within(const struct policy_list *list, size_t at,
+                                                     const struct topology *topology)
 {
-    for (size_t i = 0; i < topology->address_count; i++) {
-        const struct topology_link *link = &topology->links[topology->addresses[i].link];
-        if (&topology->addresses[i].local == source)
-            return link->role != LINK_LAN && !link->loopback;
-    }
-    return false;
+    const struct permit permit = {list, &list->entries[at]};
+    return site_choice_find(topology, permit.entry->match.src.addr.family, is_permitted, &permit);
 }
 
 const struct addr *own_traffic_source(const struct policy_list *list, size_t at,
                                       const struct topology *topology)
 {
-    const struct addr *source = address_within(list, at, topology);
+    const struct topology_address *best = address_within(list, at, topology);
     struct selector traffic = list->entries[at].match;
-    if (source == NULL || !is_on_unlisted_network(topology, source))
-        return source;
-    for (size_t later = at + 1; later < list->count; later++) {
+    for (size_t later = at + 1; best != NULL && later < list->count; later++) {
         traffic.src = list->entries[later].match.src;
         if (!protects_sent(&list->entries[later]) || !selector_covers(&list->entries[later].match, &traffic))
             continue;
-        const struct addr *better = address_within(list, later, topology);
-        if (better != NULL && !is_on_unlisted_network(topology, better))
-            return better;
+        const struct topology_address *other = address_within(list, later, topology);
+        if (other != NULL && site_choice_is_better(topology, other, best))
+            best = other;
     }
-    return source;
+    return best != NULL ? &best->local : NULL;
 }
 
 bool own_traffic_matches(const struct policy_list *list, size_t at, const struct topology *topology)

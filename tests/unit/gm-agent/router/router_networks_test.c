@@ -3,8 +3,10 @@
 #include "gm-agent/router/router_networks.h"
 
 #include <netinet/in.h>
+#include <stdio.h>
 
 #include "base/rng.h"
+#include "gm-agent/datapath/packet/own_traffic.h"
 #include "gm-agent/router/router_site.h"
 #include "tests/lib/test.h"
 
@@ -165,6 +167,7 @@ static int clear_router(void **state)
     (void)state;
     check.acl_count = config.deny_count = routes.count = topology.link_count = topology.address_count = 0;
     config.lan_count = 1;
+    topology.was_upgraded = false;
     return 0;
 }
 
@@ -299,6 +302,72 @@ static void probes_use_a_stable_address_on_the_largest_protected_lan(void **stat
     assert_probes_from("192.168.15.0", 24);
 }
 
+static struct topology_address *attach_loopback(const char *name, const char *address)
+{
+    attach(LINK_STUB, net(address));
+    struct topology_link *link = &topology.links[topology.link_count - 1];
+    link->loopback = true;
+    snprintf(link->name, sizeof(link->name), "%s", name);
+    return &topology.addresses[topology.address_count - 1];
+}
+
+/* Checks the source of the router's own traffic for the first entry of the ACL too. */
+static void assert_site_address(const char *address, unsigned bits)
+{
+    char text[ADDR_TEXT_MAX];
+    static struct policy_list rules;
+    rules.count = 0;
+    for (size_t i = 0; i < check.acl_count; i++)
+        policy_list_add(&rules, &(struct policy_entry){acl[i], POLICY_PROTECT, POLICY_OF_GROUP,
+                                                       .paths = POLICY_ANY_PATH});
+    assert_probes_from(address, bits);
+    assert_string_equal(addr_format(own_traffic_source(&rules, 0, &topology), text), address);
+}
+
+static void a_loopback_is_preferred_unless_it_may_be_shared_or_split_a_site(void **state)
+{
+    (void)state;
+    permit("10.0.0.0/8", "10.0.0.0/8");
+    attach(LINK_LAN, net("10.9.0.0/30"));
+    assert_site_address("10.9.0.0", 30);
+    attach_loopback("dummy0", "10.53.0.53/32");
+    assert_site_address("10.53.0.53", 32);
+    struct topology_address *agents = attach_loopback("dummy1", "10.254.0.1/32");
+    agents->is_agents_loopback = true;
+    assert_site_address("10.254.0.1", 32);
+    attach(LINK_LAN, net("10.1.0.0/24"));
+    assert_site_address("10.1.0.0", 24);
+    attach_loopback("lo", "10.255.0.1/32");
+    assert_site_address("10.255.0.1", 32);
+    topology.shares_host = true;
+    assert_site_address("10.1.0.0", 24);
+    topology.shares_host = false;
+    topology.may_share_site = true;
+    assert_site_address("10.1.0.0", 24);
+    topology.was_upgraded = true;
+    assert_site_address("10.1.0.0", 24);
+    topology.may_share_site = false;
+    assert_site_address("10.9.0.0", 30);
+
+    agents->is_configured = true;
+    assert_site_address("10.254.0.1", 32);
+    config.site_address[0] = (struct site_address){agents->local, 30};
+    assert_site_address("10.254.0.1", 30);
+}
+
+static void a_loopback_is_used_only_if_the_acl_lets_it_reach_the_other_sites(void **state)
+{
+    (void)state;
+    attach(LINK_LAN, net("192.168.1.0/24"));
+    attach_loopback("lo", "10.255.0.1/32");
+    acl[0] = (struct selector){net("192.168.0.0/16"), .dst = net("192.168.0.0/16")};
+    acl[1] = (struct selector){net("10.255.0.0/16"), .dst = net("10.99.0.0/24")};
+    check.acl_count = 2;
+    assert_site_address("192.168.1.0", 24);
+    acl[1].dst = acl[0].dst;
+    assert_site_address("10.255.0.1", 32);
+}
+
 static void a_full_report_keeps_connected_and_cleartext_networks_in_any_order(void **state)
 {
     (void)state;
@@ -335,6 +404,9 @@ int main(void)
         cmocka_unit_test_setup(a_lan_is_down_if_no_protected_network_is_reachable, clear_router),
         cmocka_unit_test_setup(a_lan_without_an_address_needs_another_way_to_its_hosts, clear_router),
         cmocka_unit_test_setup(probes_use_a_stable_address_on_the_largest_protected_lan, clear_router),
+        cmocka_unit_test_setup(a_loopback_is_preferred_unless_it_may_be_shared_or_split_a_site, clear_router),
+        cmocka_unit_test_setup(a_loopback_is_used_only_if_the_acl_lets_it_reach_the_other_sites,
+                               clear_router),
         cmocka_unit_test_setup(a_full_report_keeps_connected_and_cleartext_networks_in_any_order,
                                clear_router),
     };
