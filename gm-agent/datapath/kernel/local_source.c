@@ -525,14 +525,22 @@ static err_t apply_stored_acl(struct local_source *way, const struct datapath_st
     return local_source_apply(way, &inherited, &repaired);
 }
 
+/* A run that left no IPv6 routes has no nftables rules that lead such packets away from the device. */
+static bool has_routes(const struct local_source *way, struct comparison *c)
+{
+    return way->device != 0 &&
+           netlink_table_dump(way->netlink, way->family, way->table, c->routes, ARRAY_LEN(c->routes),
+                              &c->route_count) == E_OK &&
+           c->route_count != 0;
+}
+
 err_t local_source_take_over(struct local_source *way, const struct datapath_state *state)
 {
     struct comparison *c = malloc(sizeof(*c));
     if (c == NULL)
         return E_NO_MEMORY;
-    /* If the previous run had no IPv6 rules, its nftables rules do not route such packets away from the device. */
     err_t err = E_OK;
-    if (way->family == AF_INET || (find_installed(way, c) == E_OK && c->found_rule_count != 0))
+    if (way->family == AF_INET || has_routes(way, c))
         err = state->selector_count != 0 ? apply_stored_acl(way, state, c)
                                          : add_service_rules(way, state->rules, c);
     free(c);

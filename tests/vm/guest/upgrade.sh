@@ -53,7 +53,7 @@ acl "$permit6"
 netlab_start ksd1 ks1 ksd -c "$NETLAB_DIR/ksd1.conf"
 for i in 1 2; do
     ln -s q-gm$i /run/netns/q-h$((i + 2))
-    at gm$i "route add fd00::/16 via 2001:db8:$i::1 src fd00:$i::1" # The agent selects a source address only for IPv4.
+    at gm$i "route add fd00::/16 via 2001:db8:$i::1 src fd00:$i::1" # The releases select a source address only for IPv4.
     # The guard has more rules on a router with NAT.
     check "site $i masquerades other traffic" netlab_in gm$i nft 'table ip nat {
         chain postrouting { type nat hook postrouting priority 100; oifname wan0 ip daddr != 192.168.0.0/16 masquerade; }
