@@ -68,7 +68,7 @@ const char *host_check_obstacle(const struct gm_config *config)
 
 static void print_findings(const struct gm_config *config, enum gm_backend backend,
                            const struct learned *learned, const struct topology *topology,
-                           bool sends_cleartext, const char *prefix)
+                           const struct lan_routes *routes, bool sends_cleartext, const char *prefix)
 {
     struct router_report report = {0};
     const struct router_check check = {&config->datapath,
@@ -78,7 +78,8 @@ static void print_findings(const struct gm_config *config, enum gm_backend backe
                                        config->servers[0],
                                        .backend = backend,
                                        .sends_cleartext = sends_cleartext,
-                                       .out = &report};
+                                       .out = &report,
+                                       .lan_routes = routes};
     const char *obstacle = backend_obstacle(&config->datapath, backend);
     char text[ADDR_TEXT_MAX];
     if (!config->follows && config->vrf[0] == '\0' && !local_address_exists(&config->local.addr, ""))
@@ -147,14 +148,15 @@ bool host_check_enrolled(struct gm_config *config, const struct selector *acl, s
                          const char *prefix)
 {
     static struct topology topology;
+    static struct lan_routes routes;
     static struct learned learned;
     state_file_load(&learned, config);
-    router_read_topology(&topology, &config->datapath);
+    router_read_routes(&topology, &routes, &config->datapath);
     const enum gm_backend backend =
         backend_predict(&config->datapath, state_file_history(config), &topology).backend;
     memcpy(learned.acl, acl, count * sizeof(*acl));
     learned.acl_count = count != 0 ? count : learned.acl_count;
-    print_findings(config, backend, &learned, &topology, false, prefix);
+    print_findings(config, backend, &learned, &topology, &routes, false, prefix);
     if (config->datapath.backend == GM_BACKEND_NONE || status_answered(config->status_socket))
         return false;
     if (learned.acl_count == 0)
@@ -166,16 +168,17 @@ bool host_check_enrolled(struct gm_config *config, const struct selector *acl, s
 void host_check_report(struct gm_config *config)
 {
     static struct topology topology;
+    static struct lan_routes routes;
     static struct learned learned;
     state_file_load(&learned, config);
-    router_read_topology(&topology, &config->datapath);
+    router_read_routes(&topology, &routes, &config->datapath);
     const struct backend_choice choice =
         backend_predict(&config->datapath, state_file_history(config), &topology);
     enum gm_backend backend = choice.backend;
     bool sends_cleartext = false;
     const enum running_agent running = running_agent_read(config, &backend, &learned, &sends_cleartext);
     print_networks(config, learned.acl, learned.acl_count, "this router: ");
-    print_findings(config, backend, &learned, &topology, sends_cleartext, "this router: ");
+    print_findings(config, backend, &learned, &topology, &routes, sends_cleartext, "this router: ");
     if (backend_is_kept(choice) && config->state_file[0] != '\0')
         printf("backend: this site keeps the user backend from before the upgrade. To switch to xfrm, add "
                "its firewall rules (network/firewall in the manual), run this command and restart the "

@@ -13,6 +13,7 @@ struct inspection {
     uv_work_t work;
     struct router_check check;
     struct topology topology;
+    struct lan_routes lan_routes;
     struct selector acl[POLICY_SELECTOR_MAX];
     struct router_report report;
     uint64_t cpu_ms;
@@ -91,6 +92,8 @@ static void start_inspection(struct gm_loop *loop)
     job->work.data = loop;
     job->check = loop_router_check(loop, &job->report);
     job->check.topology = memcpy(&job->topology, job->check.topology, sizeof(job->topology));
+    const struct lan_routes *routes = reconciler_lan_routes(loop->datapath.reconciler);
+    job->check.lan_routes = routes != NULL ? memcpy(&job->lan_routes, routes, sizeof(*routes)) : NULL;
     job->check.acl = memcpy(job->acl, job->check.acl, job->check.acl_count * sizeof(job->acl[0]));
     uv_queue_work(&loop->uv, &job->work, inspect, on_inspected); /* It fails only without a callback. */
 }

@@ -254,8 +254,11 @@ static void note_next_hop(struct topology *t, const struct table_route *route, u
         return;
     link->has_route[route->dst.addr.family == AF_INET6] = true;
     link->has_default[route->dst.addr.family == AF_INET6] |= route->dst.bits == 0;
-    if (link->role == LINK_TRANSIT && !link->upstream)
+    if (link->role == LINK_TRANSIT && !link->upstream) {
         link->upstream = is_summary(t, route);
+        link->learns_routes = link->upstream && route->protocol > RTPROT_STATIC &&
+                              route->protocol != RTPROT_RA && route->protocol != RTPROT_DHCP;
+    }
     if (!topology_is_uplink_table(t, table) && t->uplink_table_count < TOPOLOGY_TABLE_MAX)
         t->uplink_tables[t->uplink_table_count++] = table;
 }
@@ -495,6 +498,18 @@ err_t topology_read(struct topology *out, const struct gm_datapath_config *confi
                     struct netlink_socket *route, const struct topology_peers *peers)
 {
     return topology_read_with_routes(out, NULL, config, route, peers);
+}
+
+void topology_keep_uplinks(struct topology *topology, const struct topology *previous)
+{
+    for (size_t i = 0; i < previous->link_count; i++) {
+        struct topology_link *link =
+            previous->links[i].learns_routes ? link_at(topology, previous->links[i].index) : NULL;
+        if (link != NULL && (link->role == LINK_STUB || link->role == LINK_TRANSIT)) {
+            link->role = LINK_TRANSIT;
+            link->upstream = link->learns_routes = true;
+        }
+    }
 }
 
 bool topology_is_uplink_source(const struct topology *topology, const struct topology_address *address)

@@ -43,6 +43,7 @@ struct topology_link {
     bool has_address;
     bool has_default[2]; /* In any table: IPv4, IPv6. */
     bool upstream;      /* Unlisted, but evidently attached to a provider's network: see topology_is_local. */
+    bool learns_routes; /* It is upstream because of a routing daemon's route, which may be withdrawn. */
     bool has_route[2];  /* To another router: IPv4, IPv6. */
     bool has_source[2]; /* An address that the kernel prefers for packets that leave through it. */
 };
@@ -119,6 +120,8 @@ err_t topology_read(struct topology *out, const struct gm_datapath_config *confi
 err_t topology_read_with_routes(struct topology *out, struct lan_routes *lan_routes,
                                 const struct gm_datapath_config *config, struct netlink_socket *route,
                                 const struct topology_peers *peers) MUST_USE;
+/* Keeps an unlisted uplink from turning into a local network while its routing session is down. */
+void topology_keep_uplinks(struct topology *topology, const struct topology *previous);
 const struct topology_link *topology_find(const struct topology *topology, const char *name);
 const struct topology_link *topology_find_index(const struct topology *topology, uint32_t index);
 /* True for LINK_WAN and LINK_TRANSIT. */

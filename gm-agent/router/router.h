@@ -59,6 +59,7 @@ struct router_check {
     bool sends_cleartext;      /* The member is in receive-only mode. */
     struct firewall *firewall; /* Set during router_inspect. */
     struct router_report *out;
+    const struct lan_routes *lan_routes; /* may be NULL */
 };
 
 /* Adds a line, unless the report already has it. */

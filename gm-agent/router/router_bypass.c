@@ -10,6 +10,7 @@
 #include "gm-agent/router/router_checks.h"
 
 enum { ORDINARY_PORT = 49731, WITNESS_MAX = 256 /* For each path. */ };
+enum { ROUTED_NETWORK_MAX = 8 }; /* Behind each LAN. Further ones are not checked. */
 
 struct path {
     unsigned hook;
@@ -193,4 +194,10 @@ void router_look_bypass(const struct router_check *check, const char *lan, const
     for (size_t i = 0; i < topology->address_count; i++)
         if (strcmp(topology->links[topology->addresses[i].link].name, lan) == 0)
             check_network(check, lan, uplink, shown, topology->addresses[i].network);
+    const struct lan_routes *routes = check->lan_routes;
+    const struct topology_link *link = topology_find(topology, lan);
+    for (size_t i = 0, count = 0; routes != NULL && link != NULL && i < routes->count; i++)
+        if (routes->indexes[i] == link->index && routes->networks[i].bits != 0 &&
+            count++ < ROUTED_NETWORK_MAX)
+            check_network(check, lan, uplink, shown, routes->networks[i]);
 }

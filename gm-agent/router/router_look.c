@@ -246,6 +246,12 @@ void router_look_interfaces(const struct router_check *check)
                 "protected traffic to %s leaves in cleartext through %s, which leads to other routers: "
                 "add it to datapath.wan if it is an uplink, otherwise to datapath.lan",
                 prefix_format(network, text), link->name);
+        if (link->learns_routes && router_protects(check, &flow, &(struct selector){0}))
+            router_say(
+                check->out,
+                "after a boot, protected traffic to %s leaves in cleartext through %s until its routes "
+                "are learned: add it to datapath.wan",
+                prefix_format(network, text), link->name);
         if (config->enable_forwarding && (link->role == LINK_STUB || link->role == LINK_TRANSIT) &&
             !(link->has_default[0] || link->has_default[1]) && !link->loopback && !link->on_lan &&
             setting_of(link->name, "forwarding") == '0')
