@@ -160,6 +160,28 @@ static void add_transit(struct nft_batch *b, const struct guard_input *in)
     nft_rule_finish(b, NFT_GOTO, "forwarded");
 }
 
+/* An unlisted interface that leads to other routers may be a forgotten LAN, whose hosts cannot decrypt. */
+static void drop_transit_to_unlisted(struct nft_batch *b, const struct guard_input *in,
+                                     struct nft_action drop)
+{
+    struct nft_acl acl = {"transit_unlisted", drop, .deny = {NFT_RETURN, NULL}};
+    const struct policy_entry *first = in->policy->rules.entries, *end = first + in->policy->rules.count;
+    nft_chain_new(b, acl.chain, NULL);
+    for (const struct policy_entry *e = first; e < end; e++)
+        if ((e->paths & POLICY_FORWARD_OUT) != 0 &&
+            (e->action == POLICY_PROTECT || (e->action == POLICY_CLEAR && e->match.protocol == 0)))
+            nft_acl_add(b, &acl, &(struct selector){e->match.src, e->match.dst, .deny = e->match.deny});
+    nft_acl_write(b, &acl);
+    for (size_t i = 0; i < in->topology->link_count; i++) {
+        const struct topology_link *link = &in->topology->links[i];
+        if (!topology_is_uplink(link) || !topology_is_local(link))
+            continue;
+        nft_rule_begin(b, "transit_esp");
+        nft_match_device(b, NFT_META_OIFNAME, link->name, true);
+        nft_rule_finish(b, NFT_JUMP, acl.chain);
+    }
+}
+
 /* ESP between uplinks neither enters nor leaves the site, so it also passes while the member is closed. The kernel
  * would encrypt it again if the firewall has replaced the mark that exempts it. */
 static void accept_transit_esp(struct nft_batch *b, const struct guard_input *in)
@@ -168,14 +190,15 @@ static void accept_transit_esp(struct nft_batch *b, const struct guard_input *in
     nft_chain_new(b, "transit_esp", NULL);
     if (in->policy->kernel_encrypts && (in->fallbacks & GUARD_FALLBACK_NO_IPSEC) == 0 &&
         guard_acl_protects(b, in->policy, POLICY_FORWARD_OUT)) {
-        nft_rule_begin(b,
-                       "transit_esp"); /* Other IPsec software may encrypt what the ACL does not protect. */
+        /* Other IPsec software may encrypt what the ACL does not protect. */
+        nft_rule_begin(b, "transit_esp");
         nft_match_flag(b, true, 1);
         nft_rule_finish(b, NFT_JUMP, "acl");
         nft_rule_begin(b, "transit_esp");
         nft_match_flag(b, true, 1);
         nft_rule_finish(b, drop.verdict, drop.target);
     }
+    drop_transit_to_unlisted(b, in, drop);
     nft_rule_always(b, "transit_esp", NF_ACCEPT, NULL);
     nft_rule_begin(b, "from_outside");
     guard_match_esp(b, true);
