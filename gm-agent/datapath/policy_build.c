@@ -147,8 +147,10 @@ static void add_routing(struct policy_list *out, const struct topology_address *
         return;
     exempt_exchange(out, POLICY_OF_ROUTING, POLICY_SENT,
                     (struct selector){own, neighbours, IPPROTO_TCP, .dst_port = BGP_PORT});
-    exempt_exchange(out, POLICY_OF_ROUTING, POLICY_SENT,
-                    (struct selector){own, neighbours, IPPROTO_TCP, .src_port = BGP_PORT});
+    exempt_match(out, POLICY_OF_ROUTING, POLICY_SENT,
+                 (struct selector){own, neighbours, IPPROTO_TCP, .src_port = BGP_PORT});
+    exempt_match(out, POLICY_OF_ROUTING, POLICY_RECEIVED,
+                 (struct selector){neighbours, own, IPPROTO_TCP, .dst_port = BGP_PORT});
     for (const struct selector *s = symmetric; s < symmetric + ARRAY_LEN(symmetric); s++) {
         exempt_match(out, POLICY_OF_ROUTING, POLICY_SENT,
                      (struct selector){own, neighbours, s->protocol, .dst_port = s->dst_port});

@@ -120,13 +120,13 @@ static bool is_direct(const struct topology *topology, const struct bgp_session 
 }
 
 /* Sockets of other VRFs have no address in the topology. The route to a neighbour may be lost already, or lead to
- * the agent's device. */
+ * the agent's device, which the topology omits. */
 static bool crosses_uplink(const struct topology *topology, const struct bgp_session *session)
 {
     if (!has_address(topology, &session->own) || has_address(topology, &session->neighbour))
         return false;
     const struct topology_link *link = router_link_to(topology, &session->own, &session->neighbour);
-    return link == NULL || topology_is_uplink(link) || link->role == LINK_AGENT;
+    return link == NULL || topology_is_uplink(link);
 }
 
 static void check_bgp(struct survey *survey, const struct bgp_session *session)

@@ -125,6 +125,13 @@ bool router_site_problem(const struct router_check *check, const struct local_ne
                  addr_format(configured, text), fault);
         return true;
     }
+    const struct topology_address *chosen =
+        router_site_address(check, networks, family != 0 ? AF_INET6 : AF_INET);
+    if (chosen != NULL && site_choice_rank(check->topology, chosen) == SITE_RANK_TRANSIT) {
+        snprintf(out, ROUTER_TEXT_MAX, "the site address %s is on a transit link, which is often not routed",
+                 addr_format(&chosen->local, text));
+        return true;
+    }
     router_site_describe(check, networks, &site);
     if (!site_lacks_address(&site, family) || networks->down_lan[0] != '\0')
         return false;

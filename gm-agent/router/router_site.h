@@ -11,8 +11,8 @@ const struct topology_address *router_site_address(const struct router_check *ch
 /* Sets the networks and site addresses of *out, which starts without any. */
 void router_site_describe(const struct router_check *check, const struct local_networks *networks,
                           struct site *out);
-/* True if datapath.site_address cannot be used, or if the site needs an address and has none. Then sets out to the
- * reason. family is a site_family_index. */
+/* True if datapath.site_address cannot be used, or if the site needs an address and has none, or only a
+ * doubtful one. Then sets out to the reason. family is a site_family_index. */
 bool router_site_problem(const struct router_check *check, const struct local_networks *networks,
                          size_t family, char out[ROUTER_TEXT_MAX]);
 

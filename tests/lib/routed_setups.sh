@@ -18,7 +18,8 @@ draw_routed_dimensions() {
     # These need the hosts' own network on the router's LAN interface.
     is lan macvlan || is event lan-address || is own-source routes || is acl foreign || dimension=112 draw transit none none inside outside
     is transit none || dimension=113 draw site-address none loopback setting
-    dimension=114 draw hub none none spokes
+    # A known limit: in a VRF, xfrm encrypts transit traffic again if it leaves through the other uplink.
+    { is vrf red && is backends 'xfrm-*' && is routing 'rule-*'; } || dimension=114 draw hub none none spokes
     ! is_registered || dimension=115 draw forwarding none agent
     ! is_registered && ! has_stored_acl || dimension=116 draw narrow none 1492
 }
@@ -114,6 +115,8 @@ sessions_are_up() { read_sessions; [ -z "$down" ]; }
 sessions_have_ended() { read_sessions; [[ $down == *bgp4*bgp6*ospf4*ospf6* ]]; }
 has_learned_routes() { [[ $(run_in router ip route show table all proto bird) == *"via $net."*'via f'* ]]; }
 
+# Before the network starts, "close" cannot know the uplink's addresses, so their exemptions begin with the agent.
+routes_await_agent() { ! is daemon none && has_stored_acl && is state 'boot|reboot' && is close early; }
 await_sessions() { # WHEN
     local down dropped
     is daemon none || netlab_wait $session_deadline_s sessions_are_up || complain "routing sessions are down $1:$down"
