@@ -41,11 +41,11 @@ static const struct addr *choose_source(const struct gm_loop *loop, const struct
 {
     struct echo_target target = {loop_router_check(loop, NULL), addr};
     const struct topology_address *best =
-        site_choice_find(target.check.topology, AF_INET, can_send_echo, &target);
+        site_choice_find(target.check.topology, AF_INET, SITE_USE_OWN_TRAFFIC, can_send_echo, &target);
     *is_protected = best != NULL;
     target.addr = NULL;
     if (best == NULL)
-        best = site_choice_find(target.check.topology, AF_INET, can_send_echo, &target);
+        best = site_choice_find(target.check.topology, AF_INET, SITE_USE_OWN_TRAFFIC, can_send_echo, &target);
     return best != NULL ? &best->local : NULL;
 }
 

@@ -21,6 +21,7 @@ struct enrol_site {
     struct addr member;
     const char *backend;
     bool gikev2;
+    bool encrypts_routing;   /* The file that is replaced lacks exempt_routing, and peers may depend on that. */
     bool is_dual_stack;      /* The router forwards IPv4 and IPv6 for its LANs. */
     const char *instance;    /* NULL: the default agent */
     char tun[GM_DEVICE_MAX]; /* empty: the default */

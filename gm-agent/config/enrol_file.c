@@ -88,7 +88,9 @@ err_t enrol_config_text(const struct enrol_site *site, const struct enrol_grant 
         put(out, "wan = \"%s\"; lan = [ ", site->wan);
         for (size_t i = 0; i < site->lan_count; i++)
             put(out, "%s\"%s\"", i > 0 ? ", " : "", site->lan[i]);
-        put(out, " ]; enable_forwarding = true; close_on_exit = true; exempt_routing = true; ");
+        put(out, " ]; enable_forwarding = true; close_on_exit = true; ");
+        if (!site->encrypts_routing)
+            put(out, "exempt_routing = true; ");
     }
     if (site->is_dual_stack)
         put(out, "forward_dual_stack = true; ");

@@ -1,13 +1,17 @@
 #include "gm-agent/datapath/transit.h"
 
+#include <errno.h>
 #include <libmnl/libmnl.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nf_tables_compat.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "gm-agent/datapath/guard/guard_table.h"
 #include "gm-agent/host/nft_table.h"
+
+enum { PATH_LEN_MAX = 64 };
 
 /* Masquerading is harmless, because its replies are addressed to the router. */
 static bool on_rule(const struct nlmsghdr *message, void *context)
@@ -27,14 +31,24 @@ static bool on_rule(const struct nlmsghdr *message, void *context)
     return true;
 }
 
-/* The rules of iptables-legacy are not read, so its NAT table counts as NAT. */
-static bool lists_nat_table(const char *path)
+static bool is_module_loaded(const char *prefix, const char *name)
 {
-    char line[NFT_NAME_MAX];
+    char path[PATH_LEN_MAX];
+    (void)snprintf(path, sizeof(path), "/sys/module/%s%s/initstate", prefix, name);
+    return access(path, F_OK) == 0;
+}
+
+/* The rules of iptables-legacy are not read, so its NAT table counts as NAT. Only root can list the tables. The
+ * service therefore assumes one, unless the kernel's modules show that there is none. prefix is "ip" or "ip6". */
+static bool has_legacy_nat(const char *prefix)
+{
+    char path[PATH_LEN_MAX], line[NFT_NAME_MAX];
     bool found = false;
+    (void)snprintf(path, sizeof(path), "/proc/net/%s_tables_names", prefix);
     FILE *file = fopen(path, "re");
     if (file == NULL)
-        return false;
+        return errno == EACCES &&
+               (!is_module_loaded(prefix, "_tables") || is_module_loaded(prefix, "table_nat"));
     while (!found && fgets(line, sizeof(line), file) != NULL)
         found = strcmp(line, "nat\n") == 0;
     (void)fclose(file);
@@ -46,8 +60,7 @@ static void find_nat(struct transit *transit)
 {
     struct netlink_socket *nft = NULL;
     uint32_t generation = 0;
-    transit->has_nat =
-        lists_nat_table("/proc/net/ip_tables_names") || lists_nat_table("/proc/net/ip6_tables_names");
+    transit->has_nat = has_legacy_nat("ip") || has_legacy_nat("ip6");
     err_t err = netlink_socket_open(&nft, NETLINK_NETFILTER, 0);
     if (err == E_OK)
         err = nft_generation(nft, &generation);

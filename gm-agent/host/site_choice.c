@@ -32,12 +32,12 @@ enum site_rank site_choice_rank(const struct topology *topology, const struct to
 
 /* The agent's own address is known to be routed and unique. Among LANs, the largest and then the lowest wins, so that
  * a site's routers choose the same one. Up to 0.6.0, a router's own IPv4 traffic used the first, which an upgraded
- * single router keeps. */
-bool site_choice_is_better(const struct topology *topology, const struct topology_address *a,
-                           const struct topology_address *b)
+ * router keeps. */
+bool site_choice_is_better(const struct topology *topology, enum site_use use,
+                           const struct topology_address *a, const struct topology_address *b)
 {
     const bool keeps_first =
-        topology->was_upgraded && !topology->may_share_site && a->local.family == AF_INET;
+        topology->was_upgraded && use == SITE_USE_OWN_TRAFFIC && a->local.family == AF_INET;
     const int order[] = {(int)site_choice_rank(topology, a) - (int)site_choice_rank(topology, b),
                          keeps_first ? (int)(a - b) : b->is_agents_loopback - a->is_agents_loopback,
                          a->network.bits - b->network.bits,
@@ -51,14 +51,14 @@ bool site_choice_is_better(const struct topology *topology, const struct topolog
 }
 
 const struct topology_address *site_choice_find(const struct topology *topology, uint8_t family,
-                                                site_filter *accepts, const void *context)
+                                                enum site_use use, site_filter *accepts, const void *context)
 {
     const struct topology_address *best = NULL;
     for (size_t i = 0; i < topology->address_count; i++) {
         const struct topology_address *address = &topology->addresses[i];
         const enum site_rank rank = site_choice_rank(topology, address);
         if (address->local.family == family && rank != SITE_RANK_NONE &&
-            (best == NULL || site_choice_is_better(topology, address, best)) &&
+            (best == NULL || site_choice_is_better(topology, use, address, best)) &&
             accepts(address, rank, context))
             best = address;
     }

@@ -23,14 +23,17 @@ enum site_rank {
     SITE_RANK_NONE,
 };
 
+/* The choice is the same for both, except on an upgraded router, which keeps the addresses that it had. */
+enum site_use { SITE_USE_PATHS, SITE_USE_OWN_TRAFFIC };
+
 typedef bool site_filter(const struct topology_address *address, enum site_rank rank, const void *context);
 
 enum site_rank site_choice_rank(const struct topology *topology, const struct topology_address *address);
 /* Returns the best address of the family that the filter accepts, or NULL. */
 const struct topology_address *site_choice_find(const struct topology *topology, uint8_t family,
-                                                site_filter *accepts, const void *context);
+                                                enum site_use use, site_filter *accepts, const void *context);
 /* Compares two addresses of one family. */
-bool site_choice_is_better(const struct topology *topology, const struct topology_address *a,
-                           const struct topology_address *b);
+bool site_choice_is_better(const struct topology *topology, enum site_use use,
+                           const struct topology_address *a, const struct topology_address *b);
 
 #endif

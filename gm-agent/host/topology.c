@@ -535,7 +535,8 @@ static bool is_within(const struct topology_address *address, enum site_rank ran
 
 const struct addr *topology_lan_address(const struct topology *topology, const struct prefix *within)
 {
-    const struct topology_address *best = site_choice_find(topology, within->addr.family, is_within, within);
+    const struct topology_address *best =
+        site_choice_find(topology, within->addr.family, SITE_USE_OWN_TRAFFIC, is_within, within);
     return best != NULL ? &best->local : NULL;
 }
 

@@ -18,7 +18,7 @@ enum {
     SESSION_MAX = 256,             /* Further BGP sessions are not checked. */
     FINDING_MAX = 4,               /* Many neighbours must not crowd out the other checks. */
     RETRANSMISSIONS_TOLERATED = 2, /* A working line rarely loses more segments in a row. */
-    BFD_SOURCE_PORT_MIN = 49152,   /* RFC 5881 4 */
+    SOURCE_PORT = 49152,           /* of the test packets */
     TEXT_LINE_MAX = 128,
 };
 
@@ -27,6 +27,7 @@ static const uint32_t all_ospf_routers = 0xe0000005;
 struct bgp_session {
     struct addr own, neighbour;
     bool is_stalled;
+    bool may_send_bfd; /* A UDP socket is bound to the own address, as the sender of a BFD session is. */
 };
 
 struct survey {
@@ -34,7 +35,7 @@ struct survey {
     struct policy_list rules; /* as they are once the member encrypts */
     struct bgp_session sessions[SESSION_MAX];
     size_t session_count, finding_count;
-    bool receives_bfd, receives_multihop_bfd, may_send_bfd;
+    bool receives_bfd, receives_multihop_bfd;
 };
 
 static void on_socket(const struct socket_entry *socket, void *context)
@@ -44,13 +45,15 @@ static void on_socket(const struct socket_entry *socket, void *context)
     if (out->protocol == IPPROTO_UDP) {
         survey->receives_bfd |= out->src_port == BFD_PORT;
         survey->receives_multihop_bfd |= out->src_port == BFD_MULTIHOP_PORT;
-        survey->may_send_bfd |= out->src_port >= BFD_SOURCE_PORT_MIN && out->dst.bits == 0;
+        for (struct bgp_session *s = survey->sessions; s < survey->sessions + survey->session_count; s++)
+            s->may_send_bfd |= out->src_port >= POLICY_EPHEMERAL_PORT_MIN && out->dst.bits == 0 &&
+                               addr_equal(&out->src.addr, &s->own);
     } else if (out->protocol == IPPROTO_TCP && (out->src_port == BGP_PORT || out->dst_port == BGP_PORT) &&
                (socket->state == TCP_ESTABLISHED || socket->state == TCP_SYN_SENT) &&
                survey->session_count < SESSION_MAX) {
         const unsigned long tolerated = socket->state == TCP_ESTABLISHED ? RETRANSMISSIONS_TOLERATED : 0;
-        survey->sessions[survey->session_count++] =
-            (struct bgp_session){out->src.addr, out->dst.addr, socket->retransmissions > tolerated};
+        survey->sessions[survey->session_count++] = (struct bgp_session){
+            out->src.addr, out->dst.addr, .is_stalled = socket->retransmissions > tolerated};
     }
 }
 
@@ -70,8 +73,8 @@ static bool is_covered(const struct survey *survey, const struct addr *own, cons
                                        .src = *own,
                                        .dst = *neighbour,
                                        .has_ports = port != 0,
-                                       .src_port = is_reply ? port : BFD_SOURCE_PORT_MIN,
-                                       .dst_port = is_reply ? BFD_SOURCE_PORT_MIN : port};
+                                       .src_port = is_reply ? port : SOURCE_PORT,
+                                       .dst_port = is_reply ? SOURCE_PORT : port};
         struct ip_packet received = sent;
         received.src = *neighbour;
         received.dst = *own;
@@ -129,6 +132,7 @@ static bool crosses_uplink(const struct topology *topology, const struct bgp_ses
     return link == NULL || topology_is_uplink(link);
 }
 
+/* A socket on an uplink's address may belong to single-hop BFD, so it is no evidence of a multihop session. */
 static void check_bgp(struct survey *survey, const struct bgp_session *session)
 {
     const struct router_check *check = survey->check;
@@ -137,7 +141,8 @@ static void check_bgp(struct survey *survey, const struct bgp_session *session)
         return;
     if (is_covered(survey, &session->own, &session->neighbour, IPPROTO_TCP, BGP_PORT))
         report(survey, (struct covered_session){ROUTING_BGP, session->neighbour}, direct);
-    else if (!direct && check->sends_cleartext && survey->receives_multihop_bfd && survey->may_send_bfd &&
+    else if (!direct && check->sends_cleartext && survey->receives_multihop_bfd && session->may_send_bfd &&
+             !topology_has_uplink_source(check->topology, &session->own) &&
              is_covered(survey, &session->own, &session->neighbour, IPPROTO_UDP, BFD_MULTIHOP_PORT))
         report(survey, (struct covered_session){ROUTING_BFD, session->own}, false);
 }
@@ -177,7 +182,7 @@ static void check_uplink(struct survey *survey, const struct topology_address *a
     if (address->local.family == AF_INET &&
         is_covered(survey, &address->local, &neighbour, IP_PROTOCOL_OSPF, 0) && runs_ospf(link))
         report(survey, (struct covered_session){ROUTING_OSPF, address->local}, true);
-    if (survey->check->sends_cleartext && survey->receives_bfd && survey->may_send_bfd &&
+    if (survey->check->sends_cleartext && survey->receives_bfd &&
         is_covered(survey, &address->local, &neighbour, IPPROTO_UDP, BFD_PORT))
         report(survey, (struct covered_session){ROUTING_BFD, address->local}, true);
 }

@@ -160,5 +160,11 @@ netlab_in gm2 ip address add 10.2.0.1/32 dev wan0
 first_token=$(grep -om 1 'qe1[0-9a-f.]*' commands.csv)
 check "a token from before the interruption works" \
     netlab_in gm2 "$NETLAB_BIN/gm-agent" -c "$PWD/imported.conf" enrol --server 10.1.11.2 --token "$first_token"
+check "a new branch exempts its routing sessions" grep -q 'exempt_routing = true' imported.conf
+sed -i 's/exempt_routing = true; //' imported.conf
+netlab_in gm2 ip address add 10.2.0.2/32 dev wan0
+check "a branch without that setting enrols again" netlab_in gm2 "$NETLAB_BIN/gm-agent" -c "$PWD/imported.conf" \
+    enrol --server 10.1.11.2 --token "$(grep -o 'qe1[0-9a-f.]*' commands.csv | sed -n 2p)" --force
+check "and does not gain it, because its peers may encrypt the session" output_lacks exempt_routing cat imported.conf
 cd "$root" || exit 1
 e2e_end

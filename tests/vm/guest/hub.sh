@@ -70,6 +70,8 @@ for backend in xfrm user; do
     check "$backend: an address that only NAT leads to the LAN is reachable" netlab_wait 10 reach h2 192.168.77.10
     netlab_start spokes h2 ping -q -i 0.3 -w 60 "$(host 3)"
     check "$backend: transit then stops, and the agent names the setting" netlab_wait 40 explains
+    # A leaf drops such packets too, if they are for an unused part of its network.
+    [ $backend = user ] || check "$backend: that is only a note" netlab_in gm1 gm-agent -c "$NETLAB_DIR/gm1.conf" status
     netlab_stop spokes
     netlab_in gm1 nft 'table ip nat { chain mangle { type filter hook prerouting priority -150; meta mark set 5; }; }'
     at gm1 'route add 192.168.77.0/24 dev lan0; route add 192.168.14.0/24 via 10.1.16.1 table 7; rule add iif wan0 lookup 7'

@@ -345,9 +345,9 @@ static void a_loopback_is_preferred_unless_it_may_be_shared_or_split_a_site(void
     topology.may_share_site = true;
     assert_site_address("10.1.0.0", 24);
     topology.was_upgraded = true;
-    assert_site_address("10.1.0.0", 24);
     topology.may_share_site = false;
-    assert_site_address("10.9.0.0", 30);
+    assert_probes_from("10.1.0.0", 24);
+    assert_true(addr_equal(topology_lan_address(&topology, &acl[0].src), &topology.addresses[0].local));
 
     agents->is_configured = true;
     assert_site_address("10.254.0.1", 32);
@@ -366,6 +366,10 @@ static void a_loopback_is_used_only_if_the_acl_lets_it_reach_the_other_sites(voi
     assert_site_address("192.168.1.0", 24);
     acl[1].dst = acl[0].dst;
     assert_site_address("10.255.0.1", 32);
+    config.deny[0] = (struct selector){net("10.255.0.1/32"), net("10.255.0.2/32"), .deny = true};
+    config.deny_count = 1;
+    assert_probes_from("192.168.1.0", 24);
+    config.deny_count = 0;
 }
 
 static void a_full_report_keeps_connected_and_cleartext_networks_in_any_order(void **state)
