@@ -107,9 +107,8 @@ static void print_site_addresses(const struct router_check *check, const struct 
             printf("Site address: %s on %s, for path probes%s. Other sites need a "
                    "route to it%s.\n",
                    addr_format(&address->local, text), check->topology->links[address->link].name,
-                   check->topology->was_upgraded && !address->is_configured
-                       ? ""
-                       : " and this router's own traffic",
+                   check->topology->was_upgraded && !address->is_configured ? ""
+                                                                            : " and the router's own traffic",
                    address->is_configured ? "" : "; to use another, set datapath.site_address");
         if (router_site_problem(check, networks, family, text))
             printf("%s%s: %s\n", prefix, text, agent_condition_table[COND_SITE_ADDRESS].remedy);

@@ -79,7 +79,8 @@ async function runTurn(form, turn) {
     return reply;
 }
 
-/** The routers of a site take turns to send, and the first failure is the result. @param {FormData} form @param {(text: string) => void} progress */
+// The routers of a site take turns to send, and the first failure is the result.
+/** @param {FormData} form @param {(text: string) => void} progress */
 async function runCheck(form, progress) {
     progress('Sending probes in both directions…');
     const first = await runTurn(form);

@@ -34,7 +34,7 @@ static bool on_rule(const struct nlmsghdr *message, void *context)
 static bool is_module_loaded(const char *prefix, const char *name)
 {
     char path[PATH_LEN_MAX];
-    (void)snprintf(path, sizeof(path), "/sys/module/%s%s/initstate", prefix, name);
+    snprintf(path, sizeof(path), "/sys/module/%s%s/initstate", prefix, name);
     return access(path, F_OK) == 0;
 }
 
@@ -44,14 +44,14 @@ static bool has_legacy_nat(const char *prefix)
 {
     char path[PATH_LEN_MAX], line[NFT_NAME_MAX];
     bool found = false;
-    (void)snprintf(path, sizeof(path), "/proc/net/%s_tables_names", prefix);
+    snprintf(path, sizeof(path), "/proc/net/%s_tables_names", prefix);
     FILE *file = fopen(path, "re");
     if (file == NULL)
         return errno == EACCES &&
                (!is_module_loaded(prefix, "_tables") || is_module_loaded(prefix, "table_nat"));
     while (!found && fgets(line, sizeof(line), file) != NULL)
         found = strcmp(line, "nat\n") == 0;
-    (void)fclose(file);
+    fclose(file);
     return found;
 }
 

@@ -304,8 +304,7 @@ static void dispatch(struct agent *agent, const struct agent_event *event)
         gm_reports_on_status_change(&agent->reports);
         break;
     case AGENT_EVENT_HOST_CONDITION:
-        agent->health.covered = event->covered;
-        gm_reporter_on_host_condition(agent, event->condition);
+        gm_reporter_on_host_condition(agent, event->condition, &event->covered);
         break;
     case AGENT_EVENT_SITE:
         gm_paths_on_site(&agent->paths, event->site);

@@ -172,8 +172,10 @@ void gm_reporter_watch_conditions(struct agent *agent)
     }
 }
 
-void gm_reporter_on_host_condition(struct agent *agent, const struct held_condition *condition)
+void gm_reporter_on_host_condition(struct agent *agent, const struct held_condition *condition,
+                                   const struct covered_session *covered)
 {
+    agent->health.covered = *covered;
     agent->health.host =
         condition != NULL ? *condition : (struct held_condition){.id = AGENT_CONDITION_COUNT};
     if (can_report(agent))

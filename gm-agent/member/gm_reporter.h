@@ -16,7 +16,8 @@ enum {
 void gm_reporter_on_timer(struct agent *agent);
 /* Requests a report if the worst condition has differed from the reported one for AGENT_SETTLE_MS. */
 void gm_reporter_watch_conditions(struct agent *agent);
-void gm_reporter_on_host_condition(struct agent *agent, const struct held_condition *condition);
+void gm_reporter_on_host_condition(struct agent *agent, const struct held_condition *condition,
+                                   const struct covered_session *covered);
 /* The server has recorded a registration that the member cannot use. Reports that under the attempt's IKE SA,
  * which is about to be closed, so no answer is awaited. */
 void gm_reporter_on_unusable_offer(struct agent *agent, const char *why);

@@ -264,9 +264,10 @@ void guard_acl_check(struct nft_batch *b, const char *chain, const struct guard_
     check(b, chain, in, path, action, action);
 }
 
-void guard_acl_check_egress(struct nft_batch *b, const char *chain, const struct guard_input *in)
+void guard_acl_check_egress(struct nft_batch *b, const char *chain, const struct guard_input *in,
+                            struct nft_action drop)
 {
-    check(b, chain, in, POLICY_SENT, guard_drop(b, in, GUARD_DROP_ROUTE), (struct nft_action){NF_DROP, NULL});
+    check(b, chain, in, POLICY_SENT, drop, (struct nft_action){NF_DROP, NULL});
 }
 
 static void load_quoted(struct nft_batch *b, enum nft_field field, uint32_t len, uint32_t reg,

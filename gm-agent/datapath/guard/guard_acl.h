@@ -30,9 +30,10 @@ void guard_acl_accept_early(struct nft_batch *b, const struct guard_input *in, c
  * POLICY_FORWARD_OUT checks only ESP correctly; postrouting checks the rest. */
 void guard_acl_check(struct nft_batch *b, const char *chain, const struct guard_input *in,
                      enum policy_path path, struct nft_action action);
-/* The same for postrouting, with a counted drop. A host's imitation of a routing session is dropped without being
+/* The same for postrouting, where drop counts the packet. A host's imitation of a routing session is dropped without being
  * counted, because any host could otherwise fail the branch. */
-void guard_acl_check_egress(struct nft_batch *b, const char *chain, const struct guard_input *in);
+void guard_acl_check_egress(struct nft_batch *b, const char *chain, const struct guard_input *in,
+                            struct nft_action drop);
 /* Appends a rule that gives ICMP errors the action if they quote a protected packet. Once per table. */
 void guard_acl_quoted(struct nft_batch *b, const char *chain, const struct guard_policy *policy,
                       struct nft_action action);

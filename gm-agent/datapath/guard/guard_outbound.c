@@ -117,7 +117,7 @@ void guard_add_postrouting(struct nft_batch *b, const struct guard_input *input,
     guard_begin_egress_chain(b, "egress");
     if (guard_acl_protects(b, input->policy, POLICY_SENT))
         guard_acl_quoted(b, "egress", input->policy, guard_drop(b, input, GUARD_DROP_QUOTED));
-    guard_acl_check_egress(b, "egress", input);
+    guard_acl_check_egress(b, "egress", input, guard_drop(b, input, GUARD_DROP_ROUTE));
     if (before_nat)
         add_before_nat(b, input);
     /* After NAT, the hosts' packets may have an uplink's address too. */

@@ -10,7 +10,7 @@ E2E=qbs
 
 new_router() { # ACL
     SETUPS_FORCE="acl=$1 lan=plain uplink=plain lan1=unlisted routing=single wan1=unlisted identity=wan state=running
-        $(printf ' %s=none' queues churn container line tunnel mtu switch firewall nat snat history)" setup_draw 1
+        $(printf ' %s=none' queues churn container line tunnel mtu switch firewall nat snat history links daemon hub)" setup_draw 1
     setup_prepare
 }
 router() { netlab_in router "$@"; }

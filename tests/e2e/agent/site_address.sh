@@ -65,5 +65,5 @@ check "so is an address outside the ACL" says 'site_address 172.31.0.1 is not in
 require "router 2 has recorded that it may choose a loopback address" rm "$NETLAB_DIR/gm2.sock.state.site"
 require "it restarts without the setting" restart_with 2 ''
 check "an upgraded router keeps its first LAN address" netlab_wait 10 sends_from 2 192.168.14.1 192.168.13.10
-check "also for probes" says 'Site address: 192.168.14.1 on lan0' agent 2 -t
+check "and its largest LAN for probes" says 'Site address: 192.168.200.1 on lan0' agent 2 -t
 e2e_end

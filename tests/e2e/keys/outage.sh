@@ -14,7 +14,7 @@ backend_keeps_keys() { true; } # This backend has no timers in the kernel.
 clock_run() { clock_skip "$1"; }
 netlab_start_gm() {
     local program=gm-agent
-    [ "$1" != 3 ] || program=gm-agent-released
+    [ "$1" != 3 ] || { program=gm-agent-released && edit_agents 's/ exempt_routing = true;//' 3; }
     netlab_start "gm$1" "gm$1" "$NETLAB_BIN/$program" -c "$NETLAB_DIR/gm$1.conf"
 }
 
