@@ -27,7 +27,7 @@ static struct path_peer describe_peer(const struct path_site *site, const struct
     const enum path_reception own =
         at < stored->count ? stored->observations[at].reception : RECEPTION_PENDING;
     /* A standby's probes would hide this router's outbound loss, unless the peer tells the senders apart. Each change
-     * of the senders requests a short burst, whose report shows that the router has this plan. */
+     * of the senders requests an empty burst, whose report shows that the router has this plan. */
     const bool has_standby = site->router_count > 1 && site->routers[1].is_active && own != RECEPTION_SILENT;
     const bool is_heard = out->senders != 0 ? (out->senders & router->sender_bit) != 0 : !has_standby;
     return (struct path_peer){.address = {in->from->target, in->from->lan.bits},

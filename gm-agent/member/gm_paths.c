@@ -82,6 +82,10 @@ static void start_bursts(struct gm_paths *paths)
         const bool is_ladder = neighbour->plan.burst_has_sizes;
         if (owes_burst(neighbour) && !paths->site.is_probing)
             report_burst(paths, neighbour, SENDING_UNABLE);
+        if (owes_burst(neighbour) && neighbour->plan.burst_id < PATH_BURST_ID_MIN) {
+            neighbour->seen.burst_id = neighbour->plan.burst_id;
+            gm_reports_on_status_change(paths->reports);
+        }
         if (!owes_burst(neighbour) || neighbour->burst.is_active || (is_ladder && has_ladder) ||
             !spend(paths, is_ladder ? PROBE_LADDER_BYTES : PROBE_BURST_BYTES,
                    now_ms < neighbour->reserve_ms ? GM_PATHS_RESERVE : 0))

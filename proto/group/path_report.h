@@ -35,6 +35,8 @@ enum path_sending {
     SENDING_UNABLE,      /* It has no key, data path or source address, or cannot record probes. */
 };
 
+enum { PATH_BURST_ID_MIN = 1 << 16 }; /* The ID of a real burst is a time in seconds. */
+
 /* A neighbour in the plan. A suspected fault has an ID, and is confirmed in two steps. First the sender is asked for
  * a burst of probes. Once it has reported that, the receiver is asked whether the fault persists. */
 struct path_peer {
@@ -44,7 +46,7 @@ struct path_peer {
     bool is_limited;      /* Its stored reception is RECEPTION_SHORT_ONLY, which a restarted agent resumes. */
     bool is_monitored;    /* Both directions have worked, and still do unless that site is down. */
     bool burst_has_sizes; /* The burst has probes of many lengths, instead of short ones. */
-    uint32_t burst_id;    /* 0: none */
+    uint32_t burst_id;    /* 0: none. One below PATH_BURST_ID_MIN only asks for a report that repeats it. */
     uint32_t query_id;    /* 0: none */
 };
 

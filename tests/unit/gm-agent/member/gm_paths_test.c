@@ -122,7 +122,7 @@ static int setup(void **state)
 
 static void request_burst(size_t peer, bool has_sizes)
 {
-    a.plan.peers[peer].burst_id++;
+    a.plan.peers[peer].burst_id = (a.plan.peers[peer].burst_id + 1) | PATH_BURST_ID_MIN;
     a.plan.peers[peer].burst_has_sizes = has_sizes;
     send_plan(&a);
 }
