@@ -215,10 +215,15 @@ start_group() {
 check_start() {
     local n changes
     start_provider
-    boot_router 2
-    boot_router 3
+    # The agents cannot register, so the routers stay closed.
+    for n in 2 3; do
+        netlab_in wan nft add rule ip provider broken iifname "gm$n" udp dport 848 drop
+        boot_router $n
+        netlab_start_gm $n
+    done
     must "OSPF, eBGP and iBGP come up while the routers are closed" netlab_wait 60 adjacencies_are_up
     must "the routes to and from the key server are learned, with nexthop objects" netlab_wait 30 routes_are_learned
+    for n in 2 3; do must "keepalived sees the agent of gm$n" netlab_wait 30 has_priority $n $((200 - 10 * n)); done
     must "gm2 is the only VRRP master" netlab_wait 20 only_master_is 2
     # These pings continue through every transition, so that a brief leak is captured.
     netlab_start ping1 h1 ping -q -i 0.5 -w 900 -p $marker 192.168.14.10
@@ -226,6 +231,9 @@ check_start() {
     must "the closed site forwards nothing" eval '! answers h2 192.168.13.10'
     changes=$(protocol_changes)
     for n in 2 3; do
+        netlab_in wan nft flush chain ip provider broken
+        [ $n = 3 ] || netlab_in wan nft add rule ip provider broken ip saddr 10.1.15.129 udp dport 848 drop
+        netlab_stop "gm$n" # This ends its back-off.
         netlab_start_gm $n
         must "gm$n registers" netlab_wait 60 logged 1 "gm$n" INSTALL_POLICIES_SUCCESS
         must "keepalived raises its priority" netlab_wait 30 has_priority $n $((220 - 10 * n))
