@@ -85,6 +85,8 @@ for change in 'change 2001:db8:1::2/64 dev wan0 preferred_lft 0' 'delete 2001:db
     check "none of it leaks" sent 0 'udp port 514' send fd00:2::10
     at gm1 'address add fd00:1::1/64 dev lan0 nodad'
 done
+netlab_wait 10 sent 2 'esp and src fd00:1::1' send fd00:2::10 # The agent has seen the address return.
+check "the LAN's address still works" sent 2 'esp and src fd00:1::1' reach gm1 -I fd00:1::1 fd00:2::10
 check "the agent has IPv6 rules" netlab_wait 10 not no_rules6
 netlab_stop gm1 TERM
 check "and removes them when it exits" no_rules6
