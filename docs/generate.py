@@ -81,6 +81,10 @@ def table_rows(root, path, macro, columns):
     return rows
 
 
+def warning_rows(root):
+    return table_rows(root, "api/view/warning.def", "WARNING", "wtt")
+
+
 def route_rows(root):
     return table_rows(root, "api/routes.def", "(?:ROUTE|OPERATION)", "wwtttww")
 

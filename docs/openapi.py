@@ -4,7 +4,7 @@ import os
 import re
 import sys
 
-from generate import read, route_rows, table_rows
+from generate import read, route_rows, table_rows, warning_rows
 from settings import add_settings
 
 BASIC = {"int": {"type": "integer"}, "text": {"type": "string"}, "bool": {"type": "boolean"}, "time": {"type": "string", "format": "date-time"},
@@ -30,6 +30,8 @@ def schema_of(shape):
     if isinstance(shape, str):
         if shape.endswith("?"):
             return nullable(schema_of(shape[:-1]))
+        if shape == "@warning":
+            return {"type": "string", "enum": [code for _, code, _ in warning_rows(sys.argv[2])]}
         if shape.startswith("="):
             return {"type": "string", "enum": shape[1:].split(",")}
         if "|" in shape:

@@ -173,7 +173,7 @@ static void add_removal_note(struct health *health, const struct health_attempt 
     char address[ADDR_TEXT_MAX];
     addr_format(&first->address, address);
     health_add_warning(
-        health, "", "removed-router",
+        health, "", WARNING_REMOVED_ROUTER,
         count == 1 ? json_sprintf(
                          "A removed router at %s keeps trying to register; switch it off, or stop its agent",
                          address)

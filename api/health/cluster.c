@@ -66,7 +66,7 @@ static void note_short_reserve(struct health *health, const struct group_config 
     if (config->reserve_s != 0 || config->short_lifetimes || reserve_s >= 3600 * ADVISED_RESERVE_HOURS)
         return;
     health_add_warning(
-        health, config->name, "short-reserve",
+        health, config->name, WARNING_SHORT_RESERVE,
         json_sprintf("traffic can stop %s after the key servers fail; to raise this reserve, run "
                      "ksctl policy reserve %s %dh",
                      duration_text(reserve_s, reserve), config->name, ADVISED_RESERVE_HOURS));

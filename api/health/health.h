@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "api/http/http_server.h"
+#include "api/view/warning.h"
 #include "storage/record_absence.h"
 #include "storage/record_upstream.h"
 
@@ -169,7 +170,7 @@ void health_add_server_list_warnings(struct health *health, const char *group);
 /* The same for the members that lack a site address. */
 void health_add_site_address_warnings(struct health *health, const char *group);
 /* Adds a note that does not affect the state. group is empty if it concerns the cluster. Takes the reference to text. */
-void health_add_warning(struct health *health, const char *group, const char *code, json_t *text);
+void health_add_warning(struct health *health, const char *group, enum warning code, json_t *text);
 
 /* These return NULL if there is no memory. */
 json_t *health_report_json(const struct health *health);

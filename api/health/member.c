@@ -211,10 +211,10 @@ static void judge_server_list(struct health *health, const struct member_record 
 
 void health_add_server_list_warnings(struct health *health, const char *group)
 {
-    static const char *const codes[KNOWN_SERVERS_COUNT] = {
-        [KNOWN_SERVERS_SINGLE] = "single-known-server",
-        [KNOWN_SERVERS_NONE] = "stranded-members", /* Another problem may hide their cause. */
-        [KNOWN_SERVERS_UNVERIFIED] = "unverified-members",
+    static const enum warning codes[KNOWN_SERVERS_COUNT] = {
+        [KNOWN_SERVERS_SINGLE] = WARNING_SINGLE_KNOWN_SERVER,
+        [KNOWN_SERVERS_NONE] = WARNING_STRANDED_MEMBERS, /* Another problem may hide their cause. */
+        [KNOWN_SERVERS_UNVERIFIED] = WARNING_UNVERIFIED_MEMBERS,
     };
     char text[KNOWN_SERVERS_TEXT_MAX];
     for (enum known_servers known = KNOWN_SERVERS_SINGLE; known < KNOWN_SERVERS_COUNT; known++)

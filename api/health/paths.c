@@ -111,7 +111,7 @@ static void note_shared_address(struct health *health, const struct health_group
                                 const struct path_site *site)
 {
     char address[ADDR_TEXT_MAX], lan[PREFIX_TEXT_MAX];
-    health_add_warning(health, group->name, "shared-probe-address",
+    health_add_warning(health, group->name, WARNING_SHARED_PROBE_ADDRESS,
                        json_sprintf("several routers have the site address %s, so their paths are not "
                                     "checked; give each its own routed address in datapath.site_address, or "
                                     "deny %s in the ACL if it is local to each site",
@@ -139,7 +139,7 @@ void health_add_site_address_warnings(struct health *health, const char *group)
             snprintf(others, sizeof(others), " and %u more", sites->count - 1);
         if (sites->count != 0)
             health_add_warning(
-                health, group, "no-site-address",
+                health, group, WARNING_NO_SITE_ADDRESS,
                 json_sprintf(
                     "the %s paths of %.*s%s are not checked, because no LAN or loopback there has an "
                     "address inside the ACL; add a routed one, or set datapath.site_address",

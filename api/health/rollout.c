@@ -38,7 +38,7 @@ static void note_covered_sessions(struct health *health, const struct health_gro
         snprintf(more, sizeof(more), " and %u more", covered->count - 1);
     snprintf(text, sizeof(text), "encryption can cut routing at branch %s%s; run gm-agent -t there",
              covered->first, more);
-    health_add_warning(health, group->name, "routing-in-acl", view_text(text));
+    health_add_warning(health, group->name, WARNING_ROUTING_IN_ACL, view_text(text));
 }
 
 void rollout_add_notes(struct health *health, const struct health_group *group)
@@ -51,7 +51,7 @@ void rollout_add_notes(struct health *health, const struct health_group *group)
     const enum group_mode next =
         group->rollout.mode == GROUP_MODE_PASSIVE ? GROUP_MODE_ENCRYPT : GROUP_MODE_PASSIVE;
     health_add_warning(
-        health, group->name, "rollout-requirements",
+        health, group->name, WARNING_ROLLOUT_REQUIREMENTS,
         next == GROUP_MODE_PASSIVE
             ? json_string("before passive mode, every site needs an agent, as do key server and management "
                           "hosts inside the ACL, and the WAN must carry ESP (IP protocol 50)")
@@ -64,7 +64,7 @@ void rollout_add_notes(struct health *health, const struct health_group *group)
                                             : "if your applications work",
                  group->name, setting_word("mode", next));
     json_t *step = view_text(text);
-    health_add_warning(health, group->name, "rollout-step",
+    health_add_warning(health, group->name, WARNING_ROLLOUT_STEP,
                        step != NULL ? json_sprintf("next step: %s", json_string_value(step)) : NULL);
     json_decref(step);
 }

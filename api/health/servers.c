@@ -26,10 +26,11 @@ static const enum health_cause causes[FINDING_KIND_COUNT] = {
 };
 
 static const struct {
-    const char *code, *text;
+    enum warning code;
+    const char *text;
 } notes[VERDICT_NOTE_COUNT] = {
-    [NOTE_RESTART] = {"restart-pending", "needs a restart to apply"},
-    [NOTE_CERTIFICATE] = {"unusual-certificate", "has a certificate that agents may reject:"},
+    [NOTE_RESTART] = {WARNING_RESTART_PENDING, "needs a restart to apply"},
+    [NOTE_CERTIFICATE] = {WARNING_UNUSUAL_CERTIFICATE, "has a certificate that agents may reject:"},
 };
 
 /* Counts each cause once per server. */
@@ -210,7 +211,7 @@ static void judge_redundancy(struct health *h)
         h->failures_tolerated = MIN(voting - majority, serving - 1);
     if (h->server.voters == 2 && h->cluster.node_count == 2 && !h->server.removed)
         health_add_warning(
-            h, "", "no-redundancy",
+            h, "", WARNING_NO_REDUNDANCY,
             json_string("Two key servers tolerate no failure, because a quorum needs both. Add a "
                         "third server or a witness; see docs/install/witness.md."));
 }

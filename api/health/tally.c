@@ -172,8 +172,7 @@ bool health_wants_reason(const struct health *health, size_t group, enum health_
            HEALTH_EXAMPLE_MAX;
 }
 
-void health_add_warning(struct health *health, const char *group, const char *code, json_t *text)
+void health_add_warning(struct health *health, const char *group, enum warning code, json_t *text)
 {
-    json_t *warning = json_pack("{s:o, s:s, s:o}", "group", view_text(group), "code", code, "text", text);
-    health->out_of_memory |= json_array_append_new(health->warnings, warning) != 0;
+    health->out_of_memory |= json_array_append_new(health->warnings, warning_json(group, code, text)) != 0;
 }

@@ -144,7 +144,7 @@ static bool check_crl(struct known_cas *cas, size_t group, const struct health_s
     if (coverage == CRL_OF_NEWER_KEY && !ca->is_noted) {
         ca->is_noted = true;
         health_add_warning(
-            cas->health, "", "crl-of-newer-key",
+            cas->health, "", WARNING_CRL_OF_NEWER_KEY,
             json_sprintf("Members use an old key of %s, but only a newer key has a CRL. If that CA "
                          "publishes one CRL for each key, add the old key's CRL",
                          ca->name));

@@ -88,13 +88,13 @@ err_t stale_holders_report(struct stale_holders *s, struct health *health)
                  json_is_string(renewal) ? json_string_value(renewal) : "unknown");
     if (s->count > 0)
         health_add_warning(
-            health, name, "stale-credentials",
+            health, name, WARNING_STALE_CREDENTIALS,
             json_sprintf("%zu member%s not renewed a replaced or expired credential, and will lose "
                          "access at %s: %s%s",
                          s->count, s->count == 1 ? " has" : "s have", until, s->names,
                          s->count > STALE_NAMED_MAX ? ", ..." : ""));
     if (s->renewed > 0)
-        health_add_warning(health, name, "superseded-credentials",
+        health_add_warning(health, name, WARNING_SUPERSEDED_CREDENTIALS,
                            json_sprintf("%zu replaced or expired credential%s the keys until %s. "
                                         "If a router was lost, run ksctl clear members %s",
                                         s->renewed, s->renewed == 1 ? " holds" : "s hold", until, name));

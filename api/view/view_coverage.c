@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "api/view/view_doc.h"
+#include "api/view/warning.h"
 #include "base/text/ip_protocol.h"
 #include "proto/group/coverage.h"
 
@@ -262,8 +263,8 @@ json_t *view_coverage_warnings(json_t *list, const json_t *coverage)
     json_array_foreach(json_object_get(coverage, "groups"), i, group)
     {
         if (json_is_true(json_object_get(group, "loses_protection")))
-            list = view_append(list, json_pack("{s:O, s:s, s:o}", "group", json_object_get(group, "group"),
-                                               "code", "protection-lost", "text", loss_text(group)));
+            list = view_append(list, warning_json(json_string_value(json_object_get(group, "group")),
+                                                  WARNING_PROTECTION_LOST, loss_text(group)));
     }
     return list;
 }

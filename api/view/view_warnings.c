@@ -1,12 +1,13 @@
 #include "api/view/view_warnings.h"
 
 #include "api/view/view_doc.h"
+#include "api/view/warning.h"
 #include "proto/group/acl_text.h"
 #include "proto/group/policy_flat.h"
 
-static json_t *warning(const struct group_config *config, const char *code, const char *text)
+static json_t *warning(const struct group_config *config, enum warning code, const char *text)
 {
-    return json_pack("{s:s, s:s, s:s}", "group", config->name, "code", code, "text", text);
+    return warning_json(config->name, code, json_string(text));
 }
 
 /* A router matches its local ACL first, so there the entry would also exempt traffic that the group protects. */
@@ -44,13 +45,13 @@ json_t *view_warnings(json_t *list, const struct group_config *config)
     struct policy_flat flat;
     char entries[POLICY_UNTOLD_TEXT_MAX];
     if (config->suite.auth == AUTH_HMAC_SHA1)
-        list = view_append(list,
-                           warning(config, "legacy", "tek.transform uses the legacy algorithm HMAC-SHA-1"));
+        list = view_append(
+            list, warning(config, WARNING_LEGACY, "tek.transform uses the legacy algorithm HMAC-SHA-1"));
     if (config->sig_hash == HASH_SHA1)
         list = view_append(
-            list, warning(config, "legacy", "kek.hash signs rekeys with the legacy algorithm SHA-1"));
+            list, warning(config, WARNING_LEGACY, "kek.hash signs rekeys with the legacy algorithm SHA-1"));
     if (config->mode != GROUP_MODE_ENCRYPT)
-        list = view_append(list, warning(config, "mode",
+        list = view_append(list, warning(config, WARNING_MODE,
                                          config->mode == GROUP_MODE_PASSIVE
                                              ? "mode is passive: cleartext is still accepted"
                                              : "mode is receive-only: traffic is not encrypted yet"));
@@ -61,6 +62,9 @@ json_t *view_warnings(json_t *list, const struct group_config *config)
                                 "their crypto map has this ACL as its match address",
                                 policy_untold_format(&flat, entries));
     json_t *acl = add_acl(add_acl(json_array(), config, &flat, AF_INET), config, &flat, AF_INET6);
-    return view_append(list, json_pack("{s:s, s:s, s:o, s:o}", "group", config->name, "code", "local-acl",
-                                       "text", text, "local_acl", acl));
+    json_t *note = warning_json(config->name, WARNING_LOCAL_ACL, text);
+    if (json_object_set_new(note, "local_acl", acl) == 0)
+        return view_append(list, note);
+    json_decref(note);
+    return view_append(list, NULL);
 }
