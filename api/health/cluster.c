@@ -140,10 +140,17 @@ void health_add_postponed_reset(struct health *health, enum obstacle obstacle)
 
 struct health *health_open(const struct api_options *server, const struct addr *only)
 {
+    return health_open_logged(server, only, NULL);
+}
+
+struct health *health_open_logged(const struct api_options *server, const struct addr *only,
+                                  struct problem_log *log)
+{
     struct health *health = calloc(1, sizeof(*health));
     if (health == NULL)
         return NULL;
     health->options = server;
+    health->log = log;
     health->now_ms = server->now_ms(server->context);
     health->only = only != NULL ? *only : (struct addr){0};
     health->warnings = json_array();

@@ -65,7 +65,9 @@ struct health_subject {
     const struct identity *identity; /* NULL: known only by its address. */
     struct addr address;
     struct bytes site;
-    const char *server; /* the name of a key server, or NULL */
+    const char *server;                /* the name of a key server, or NULL */
+    bool is_self;                      /* It is this key server. */
+    const struct path_site *from, *to; /* the ends of a path, or NULL */
 };
 
 /* What a group requires of its members now. */
@@ -109,10 +111,14 @@ struct health_counts {
 };
 
 struct health;
+struct problem_log;
 
 /* Judges the key servers and reads recent registration attempts. only: limits members and attempts to one
  * address; may be NULL. Returns NULL if there is no memory. */
 struct health *health_open(const struct api_options *server, const struct addr *only);
+/* The same, and passes every verdict to the log. */
+struct health *health_open_logged(const struct api_options *server, const struct addr *only,
+                                  struct problem_log *log);
 void health_free(struct health *health);
 uint64_t health_now_ms(const struct health *health);
 const struct path_map *health_path_map(const struct health *health); /* may be NULL */

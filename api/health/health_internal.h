@@ -104,7 +104,8 @@ struct health_server {
 
 struct health {
     const struct api_options *options;
-    struct store_txn *txn; /* NULL on a server without a cluster */
+    struct problem_log *log; /* may be NULL */
+    struct store_txn *txn;   /* NULL on a server without a cluster */
     uint64_t now_ms;
     struct addr only;
     struct api_health server;
@@ -152,6 +153,7 @@ const char *remedy_for_problem(const struct health *health, enum health_cause ca
 json_t *health_problems_json(const struct health *health, enum health_state worst, enum health_state best);
 
 /* paths.c */
+const char *paths_site_name(const struct path_site *site, char out[ID_TEXT_MAX]); /* Returns out. */
 void paths_judge_member(const struct health *health, const struct health_evidence *evidence,
                         struct health_verdict *out); /* Replaces the verdict if its site has a worse one. */
 void paths_add_problems(struct health *health, struct health_group *group); /* those that no site covers */

@@ -11,7 +11,7 @@ const struct path_map *health_path_map(const struct health *health)
     return health->paths;
 }
 
-static const char *site_name(const struct path_site *site, char out[ID_TEXT_MAX])
+const char *paths_site_name(const struct path_site *site, char out[ID_TEXT_MAX])
 {
     const struct identity identity = path_router_identity(&site->routers[0]);
     identity_format(&identity, out);
@@ -87,8 +87,8 @@ static void add_path(struct health *health, struct health_group *group, const st
     const struct identity identity = path_router_identity(router);
     struct health_verdict verdict = {.since_ms = api_key_time_ms(1000 * (uint64_t)path->fault_s),
                                      .evidence_ms = api_key_time_ms(1000 * (uint64_t)to->heard_s)};
-    site_name(path->from, sender);
-    site_name(to, receiver);
+    paths_site_name(path->from, sender);
+    paths_site_name(to, receiver);
     if (path->state == PATH_BROKEN)
         verdict_set(&verdict, CAUSE_PATH_BROKEN, "protected %spackets from %s to %s are lost",
                     family_name(to), sender, receiver);
@@ -96,7 +96,9 @@ static void add_path(struct health *health, struct health_group *group, const st
         verdict_set(&verdict, CAUSE_PATH_MTU, "%spackets from %s to %s arrive only up to %u bytes; %s",
                     family_name(to), sender, receiver, path->longest,
                     cure(to, path->longest, "the sender", text));
-    health_tally(health, group, &(struct health_subject){&identity, .address = router->address}, &verdict);
+    const struct health_subject subject = {&identity, .address = router->address, .from = path->from,
+                                           .to = to};
+    health_tally(health, group, &subject, &verdict);
 }
 
 static bool is_selected(const struct health *health, const struct path_site *site)

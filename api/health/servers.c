@@ -41,8 +41,9 @@ static void add(struct health *h, struct health_server *server, const struct hea
     server->has_cause[verdict->cause] = true;
     if (verdict->state > server->worst.state)
         server->worst = *verdict;
-    health_tally(h, h->groups, &(struct health_subject){.address = server->address, .server = server->name},
-                 verdict);
+    const struct health_subject subject = {
+        .address = server->address, .server = server->name, .is_self = server->self};
+    health_tally(h, h->groups, &subject, verdict);
 }
 
 #define REPORT(h, server, ...)                                                                               \

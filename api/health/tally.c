@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "api/health/health_internal.h"
+#include "api/health/problem_log.h"
 #include "api/view/view.h"
 
 const struct cause_info health_causes[CAUSE_NONE + 1] = {
@@ -73,6 +74,8 @@ void health_tally(struct health *health, struct health_group *group, const struc
 {
     struct health_problem *problem = &group->problems[verdict->cause];
     const struct addr *address = &subject->address;
+    if (health->log != NULL)
+        problem_log_add(health->log, health, group->name, subject, verdict);
     if (problem->count++ == 0) {
         problem->network = (struct prefix){*address, (uint8_t)(8 * addr_len(address))};
         problem->examples = json_array();
@@ -121,6 +124,8 @@ void health_add_member(struct health *health, size_t group, const struct health_
     note_unheard(&health->groups[1 + group], verdict, health->now_ms);
     if (verdict->cause != CAUSE_NONE)
         health_tally(health, &health->groups[1 + group], subject, verdict);
+    else if (health->log != NULL)
+        problem_log_add(health->log, health, health->groups[1 + group].name, subject, verdict);
 }
 
 void health_add_unconnected(struct health *health, const struct health_subject *subject,
@@ -168,8 +173,9 @@ void health_add_credential(struct health *health, size_t group, const struct hea
 
 bool health_wants_reason(const struct health *health, size_t group, enum health_cause cause)
 {
-    return health->groups[group == HEALTH_NO_GROUP ? 0 : 1 + group].problems[cause].count <
-           HEALTH_EXAMPLE_MAX;
+    return health->log != NULL ||
+           health->groups[group == HEALTH_NO_GROUP ? 0 : 1 + group].problems[cause].count <
+               HEALTH_EXAMPLE_MAX;
 }
 
 void health_add_warning(struct health *health, const char *group, enum warning code, json_t *text)

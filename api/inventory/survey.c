@@ -80,7 +80,7 @@ static void add_router(struct survey *s, struct router *router)
         router->state = (uint8_t)verdict.state;
         router->cause = (uint8_t)verdict.cause;
         health_add_unconnected(
-            s->health, &(struct health_subject){&identity, router->address, router_site(router), NULL},
+            s->health, &(struct health_subject){&identity, router->address, .site = router_site(router)},
             &verdict);
     }
     add_to_rollouts(s, router);

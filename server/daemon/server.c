@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "api/health/problem_log.h"
 #include "base/heap.h"
 #include "base/sandbox.h"
 #include "base/service_manager.h"
@@ -98,6 +99,7 @@ static void tick_running(struct server *server)
         server->heap_due_ms = UINT64_MAX;
     server_health_update(server);
     server_peers_update(server);
+    server_health_watch_tick(server);
     server_dispatch_resume(server);
     server_web_look(server);
     server_audit_tick(server);
@@ -256,6 +258,7 @@ void server_free(struct server *server)
         uv_run(&server->loop, UV_RUN_DEFAULT);
     }
     server_audit_close(server);
+    problem_log_free(server->watch.log);
     cluster_free(server->cluster);
     secret_close(&server->bootstrap_secret);
     core_free(server->core);

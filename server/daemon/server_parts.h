@@ -86,6 +86,15 @@ struct disk_space {
     char warning[64]; /* empty if there is enough space */
 };
 
+/* The periodic evaluation of health: health_watch.c. */
+struct health_watch {
+    bool running; /* While it is set, the next three belong to the worker thread. */
+    struct problem_log *log;
+    struct api_options options;
+    uint32_t interval_ms;
+    uint64_t started_ms;
+};
+
 /* Commits the audit records that no request waits for. */
 struct audit_writer {
     struct audit_queue *queue;
@@ -180,6 +189,7 @@ struct server {
     struct api_members members;
     struct disk_space space;
     struct timers timers;
+    struct health_watch watch;
     bool address_lost; /* node.listen has left its interface since the socket was bound */
     bool alone_told;
     atomic_uint_least64_t peers_read_ms; /* when a client last read the peers */
@@ -232,6 +242,9 @@ bool server_offload_is_busy(const struct server *server); /* OP_BACKGROUND opera
 
 /* disk_space.c */
 void server_disk_space_tick(struct server *server); /* each second */
+
+/* health_watch.c */
+void server_health_watch_tick(struct server *server); /* each second */
 
 /* timer_status.c */
 void server_timer_status_tick(struct server *server); /* each second */
@@ -291,6 +304,7 @@ void server_judge(void *server, struct verdict *verdict, struct observations *ob
 void server_health_waiting(struct server *server, const char *reason);
 void server_health_update(struct server *server);
 void server_peers_update(struct server *server);
+struct api_options server_api_options(struct server *server); /* Its callbacks work on any thread. */
 
 /* web.c: each second, opens the HTTPS listeners that are still missing. */
 void server_web_look(struct server *server);
