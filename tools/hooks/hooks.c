@@ -36,7 +36,7 @@ static err_t read_hook(const struct conf_node *node, struct hook *hook, struct c
     if (err == E_OK)
         err = conf_text(node, "pattern", true, pattern, sizeof(hook->pattern_text), error);
     if (err == E_OK)
-        err = conf_u32(node, "every_s", false, 1, 86400, &hook->every_s, error);
+        err = conf_u32(node, "every_s", false, 0, 86400, &hook->every_s, error);
     if (err == E_OK)
         err = conf_u32(node, "timeout_s", false, 1, 3600, &hook->timeout_s, error);
     if (err == E_OK)

@@ -20,6 +20,7 @@ enum {
     HOOK_PATH_MAX = 108, /* bytes with NUL (sun_path) */
     HOOK_NAME_MAX = 64,
     HOOK_FIELD_MAX = 80,
+    HOOK_MESSAGE_MAX = 1024,
 };
 
 struct hook {

@@ -16,9 +16,10 @@
 #include "base/service_manager.h"
 #include "base/version.h"
 #include "tools/hooks/pattern.h"
+#include "tools/hooks/queue.h"
 #include "tools/hooks/run.h"
 
-enum { EXIT_FINE = 0, EXIT_RUNTIME = 1, EXIT_CONFIG = 2, MESSAGE_MAX = 1024 };
+enum { EXIT_FINE = 0, EXIT_RUNTIME = 1, EXIT_CONFIG = 2, MESSAGE_MAX = HOOK_MESSAGE_MAX };
 
 static const char usage[] = "usage: quorate-hooks [-c FILE] [-t]\n"
                             "\n"
@@ -101,21 +102,28 @@ static bool receive(int fd, const struct hooks *hooks, char message[MESSAGE_MAX]
     return true;
 }
 
-static void take_lines(int fd, struct hooks *hooks, struct runs *runs)
+static void take_lines(int fd, struct hooks *hooks, struct runs *runs, struct queue *queue)
 {
     char message[MESSAGE_MAX];
     struct hook_line line;
     while (receive(fd, hooks, message)) {
         uint64_t now_ms = clock_mono_ms(&clock_system);
-        for (size_t i = 0; i < hooks->count && hook_line_read(&line, message) == E_OK; i++)
-            if (hook_wants(&hooks->list[i], &line, now_ms))
-                run_start(runs, &hooks->list[i], &line, now_ms);
+        for (size_t i = 0; i < hooks->count && hook_line_read(&line, message) == E_OK; i++) {
+            struct hook *hook = &hooks->list[i];
+            if (!hook_wants(hook, &line, now_ms))
+                continue;
+            if (hook->every_s == 0)
+                queue_add(queue, hook, message);
+            else
+                run_start(runs, hook, &line, now_ms);
+        }
     }
 }
 
 /* Until it is told to end. */
 static void serve(int fd, int signals, struct hooks *hooks)
 {
+    static struct queue queue;
     struct runs runs = {0};
     struct signalfd_siginfo signal = {0};
     service_notify_ready();
@@ -127,7 +135,8 @@ static void serve(int fd, int signals, struct hooks *hooks)
             signal.ssi_signo != SIGCHLD)
             return;
         runs_look(&runs, clock_mono_ms(&clock_system));
-        take_lines(fd, hooks, &runs);
+        take_lines(fd, hooks, &runs, &queue);
+        queue_run(&queue, &runs, clock_mono_ms(&clock_system));
     }
 }
 

@@ -76,6 +76,6 @@ done
 hook_warnings() { quorate-hooks -t -c hooks.conf 2> hooks.log && [ "$(grep -c 'warning: hook' hooks.log)" = "$1" ]; }
 install -m 600 "$root/deploy/config/hooks.conf" hooks.conf
 check "the example hook causes no warning" hook_warnings 0
-sed -i 's/%GDOI-4-KS_GM_REVOKED/is put out/' hooks.conf
+sed -i 's/HEALTH_CLEARED/is put out/' hooks.conf
 check "a pattern that depends on wording is accepted with a warning" hook_warnings 1
 e2e_end

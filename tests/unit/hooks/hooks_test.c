@@ -9,7 +9,7 @@
 
 #include "base/trail/log_send.h"
 #include "tests/lib/test.h"
-#include "tools/hooks/run.h"
+#include "tools/hooks/queue.h"
 
 static struct hooks hooks;
 
@@ -127,6 +127,42 @@ static void a_command_that_takes_too_long_is_killed(void **state)
     hooks_close(&hooks);
 }
 
+static void a_hook_without_an_interval_gets_a_burst_in_order(void **state)
+{
+    static struct queue queue;
+    char message[LOG_MESSAGE_MAX], text[300], path[64];
+    struct conf_error error;
+    struct runs runs = {0};
+    (void)state;
+    snprintf(path, sizeof(path), "/tmp/hooks-test-%d.out", (int)getpid());
+    snprintf(text, sizeof(text),
+             "hooks = ( { name = \"x\"; pattern = \".\"; every_s = 0; "
+             "command = [ \"/bin/sh\", \"-c\", \"echo $QUORATE_TEXT $QUORATE_HELD_BACK >> %s\" ]; } );",
+             path);
+    assert_ok(read_text(text, &error));
+    for (int i = 0; i < QUEUE_MAX + 3; i++) {
+        snprintf(text, sizeof(text), "%d", i);
+        message_of(text, message);
+        queue_add(&queue, &hooks.list[0], message);
+    }
+    for (queue_run(&queue, &runs, 0); runs.list[0].pid != 0; queue_run(&queue, &runs, 0)) {
+        siginfo_t ended;
+        assert_int_equal(runs.list[1].pid, 0);
+        assert_int_equal(waitid(P_PID, (id_t)runs.list[0].pid, &ended, WEXITED | WNOWAIT), 0);
+        runs_look(&runs, 0);
+    }
+    FILE *file = fopen(path, "r");
+    assert_non_null(file);
+    unlink(path);
+    for (int i = 0; i < QUEUE_MAX; i++) {
+        snprintf(text, sizeof(text), "%d %d\n", i, i == 0 ? 3 : 0);
+        assert_non_null(fgets(message, sizeof(message), file));
+        assert_string_equal(message, text);
+    }
+    fclose(file);
+    hooks_close(&hooks);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -134,6 +170,7 @@ int main(void)
         cmocka_unit_test(a_line_is_taken_apart_and_others_are_not_lines),
         cmocka_unit_test(a_hook_runs_once_in_its_time),
         cmocka_unit_test(a_command_that_takes_too_long_is_killed),
+        cmocka_unit_test(a_hook_without_an_interval_gets_a_burst_in_order),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
