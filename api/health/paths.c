@@ -53,6 +53,7 @@ static void describe_site(const struct path_site *site, struct health_verdict *o
                     family_name(site), direction, site->longest,
                     cure(site, site->longest, site->is_inbound ? "every branch" : "it", text));
     out->since_ms = api_key_time_ms(1000 * (uint64_t)site->fault_s);
+    out->site = site;
 }
 
 /* Missing contact outweighs anything that the member reported earlier, unless the member has reported since the map

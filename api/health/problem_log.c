@@ -41,7 +41,7 @@ struct problem {
     unsigned relapses;
     bool has_improved; /* by its last message */
     bool is_named;     /* It had a message of its own, so its end gets one too. */
-    uint32_t group_id; /* This and the two sites describe a path. */
+    uint32_t group_id; /* With the next two, the path that has failed; without from, the site. */
     struct site_address from, to;
     char name[PROBLEM_NAME_MAX];
 };
@@ -247,6 +247,14 @@ static void track(const struct problem_log *log, struct problem *problem,
     problem->seen_ms = log->now_ms;
 }
 
+static void remember_path(struct problem *problem, const struct path_site *from, const struct path_site *to)
+{
+    problem->group_id = to->group_id;
+    problem->to = (struct site_address){to->target, to->lan.bits};
+    if (from != NULL)
+        problem->from = (struct site_address){from->target, from->lan.bits};
+}
+
 static void log_change(struct problem_log *log, const struct health *health, struct problem *problem,
                        const char *group, const struct health_subject *subject,
                        const struct health_verdict *verdict)
@@ -265,11 +273,10 @@ static void log_change(struct problem_log *log, const struct health *health, str
     problem->logged = verdict->cause;
     problem->trend = STEADY;
     problem->evidence_ms = MAX(verdict->evidence_ms, verdict->contact_ms);
-    if (subject->to != NULL) {
-        problem->group_id = subject->to->group_id;
-        problem->from = (struct site_address){subject->from->target, subject->from->lan.bits};
-        problem->to = (struct site_address){subject->to->target, subject->to->lan.bits};
-    }
+    if (subject->to != NULL)
+        remember_path(problem, subject->from, subject->to);
+    else if (verdict->cause == CAUSE_SITE_PATHS || verdict->cause == CAUSE_SITE_MTU)
+        remember_path(problem, NULL, verdict->site);
 }
 
 static struct problem *find(const struct problem_log *log, const char *group,
@@ -321,17 +328,31 @@ void problem_log_add(struct problem_log *log, const struct health *health, const
 
 /* Each of these returns a remark for the message, or NULL if the problem may only be hidden. */
 
-static const char *path_ending(const struct health *health, const struct problem *problem)
+static bool is_evidence_old(const struct problem_log *log, const struct problem *problem)
+{
+    return has_lasted(log, problem->evidence_ms + log->offset_ms, EVIDENCE_MS);
+}
+
+/* A single path must work again. A site needs a working path in each direction. */
+static const char *path_ending(const struct problem_log *log, const struct health *health,
+                               const struct problem *problem)
 {
     const struct path_site *from = path_map_find(health->paths, problem->group_id, &problem->from),
                            *to = path_map_find(health->paths, problem->group_id, &problem->to);
+    const bool is_site = problem->from.addr.family == 0;
+    unsigned inbound = 0, outbound = 0; /* one bit for each state */
     for (size_t i = 0; to != NULL && i < to->path_count; i++) {
-        if (to->paths[i].from == from && to->paths[i].state == PATH_ACCEPTED)
-            return ": an operator has accepted it";
-        if (to->paths[i].from == from)
-            return to->paths[i].state == PATH_WORKS ? "" : NULL;
+        if (!is_site && to->paths[i].from != from)
+            continue;
+        inbound |= 1U << to->paths[i].state;
+        outbound |= 1U << (is_site ? path_reverse(to, &to->paths[i]) : &to->paths[i])->state;
     }
-    return ": the path is no longer probed, so test it with ksctl path";
+    const unsigned works = 1U << PATH_WORKS, settled = works | 1U << PATH_ACCEPTED;
+    if (inbound == 0)
+        return is_evidence_old(log, problem) ? ": it is no longer probed, so test it with ksctl path" : NULL;
+    if ((inbound & settled) == 0 || (outbound & settled) == 0)
+        return NULL;
+    return (inbound & outbound & works) != 0 ? "" : ": an operator has accepted it";
 }
 
 static const char *server_ending(const struct problem_log *log, const struct health *health,
@@ -348,21 +369,15 @@ static const char *server_ending(const struct problem_log *log, const struct hea
 static const char *ending(const struct problem_log *log, const struct health *health,
                           const struct problem *problem)
 {
-    switch (health_causes[problem->logged].scope) {
-    case SCOPE_SERVER:
+    const enum health_scope scope = health_causes[problem->logged].scope;
+    if (scope == SCOPE_SERVER)
         return server_ending(log, health, problem);
-    case SCOPE_GROUP:
-        return has_lasted(log, log->epoch_ms, EVIDENCE_MS) ? "" : NULL;
-    case SCOPE_PATH:
-        return path_ending(health, problem);
-    case SCOPE_REGISTRATION:
-        return problem->contact_ms > problem->evidence_ms ||
-                       has_lasted(log, problem->evidence_ms + log->offset_ms, EVIDENCE_MS)
-                   ? ""
-                   : NULL;
-    default:
-        return problem->listed_ms == log->now_ms && is_still_silent(problem) ? NULL : "";
-    }
+    if ((scope == SCOPE_GROUP && !has_lasted(log, log->epoch_ms, EVIDENCE_MS)) ||
+        (scope == SCOPE_REGISTRATION && problem->contact_ms <= problem->evidence_ms &&
+         !is_evidence_old(log, problem)) ||
+        (problem->listed_ms == log->now_ms && is_still_silent(problem)))
+        return NULL;
+    return problem->to.addr.family != 0 ? path_ending(log, health, problem) : "";
 }
 
 static void clear_if_due(struct problem_log *log, const struct health *health, struct problem *problem)
@@ -381,6 +396,7 @@ static void clear_if_due(struct problem_log *log, const struct health *health, s
     if (report(log, problem, CLEARED, problem->logged, details)) {
         problem->logged = CAUSE_NONE;
         problem->has_improved = true;
+        problem->to.addr.family = 0;
     }
 }
 

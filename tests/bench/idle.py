@@ -136,6 +136,11 @@ def cost(phase):
         figure(f"{phase}: {name}", now - then)
 
 
+def worker_cpu_s(pid):
+    """All threads but the event loop. While nobody polls, that is the periodic evaluation of health."""
+    return cpu_s(pid) - int(pathlib.Path(f"/proc/{pid}/schedstat").read_text().split()[0]) / 1e9
+
+
 def paths(size, seconds):
     living = {address(i) for i in range(size // 2)}
     # A finished rekey would reveal the failed sites by itself, so its retransmissions must outlast the measurement.
@@ -147,7 +152,9 @@ def paths(size, seconds):
     good_paths = crowd_status()["good_paths"]
     figure("working paths", good_paths)
     with cost("steady state"):
+        before = worker_cpu_s(pids[0])
         lab.let_pass(seconds)
+        figure("steady state: workers of the primary, % of a core", (worker_cpu_s(pids[0]) - before) / seconds * 100)
     figure("steady state: resident MB of the first server", memory_kb(pids[0])[0] / 1e3)
     crowd.send_signal(signal.SIGUSR1)
     failed = time.monotonic()
@@ -159,6 +166,7 @@ def paths(size, seconds):
     figure("after 3 minutes: failed sites shown as unreachable", len(unreachable - living))
     figure("after 3 minutes: failed sites shown as no-report", len(listed("cause=no-report") - living))
     figure("after 3 minutes: surviving sites not shown as healthy", len(living - listed("state=healthy")))
+    figure("after 3 minutes: problems logged, in lines", (DIR / "ksd1.log").read_text().count("HEALTH_PROBLEM"))
 
 
 def refuse_policy():
