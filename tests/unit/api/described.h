@@ -77,6 +77,10 @@ static inline bool described_is(const char *name, const json_t *value, char wher
     }
     if (name[0] == '=')
         return json_is_string(value) && strstr(name, json_string_value(value)) != NULL;
+    if (strcmp(name, "@warning") == 0)
+        return described_by_schema(
+            json_object_get(json_object_get(described_schema("warning"), "properties"), "code"), value,
+            where);
     if (strcmp(name, "group_config") == 0 || strncmp(name, "policy_group", strlen("policy_group")) == 0)
         return described_by_schema(described_schema(name), value, where); /* completed by docs/settings.py */
     if (strcmp(name, "object") == 0)

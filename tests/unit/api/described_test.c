@@ -28,6 +28,8 @@ static void what_does_not_fit_is_noticed(void **state)
     assert_false(fits("\"policy|event\"", "{\"seq\": 1}"));
     assert_true(fits("{\"?\": {\"*\": \"int\"}}", "{\"any\": 1}"));
     assert_false(fits("{\"?\": {\"*\": \"int\"}}", "{\"any\": \"1\"}"));
+    assert_true(fits("\"@warning\"", "\"rollout-step\""));
+    assert_false(fits("\"@warning\"", "\"rollout\""));
 }
 
 /* 304 or 404, say: as a number, by its class, or as one of the problems. */
