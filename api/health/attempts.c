@@ -6,35 +6,13 @@
 #include "cluster/state/ks_rows.h"
 #include "storage/record_branch.h"
 
-static const enum health_cause causes[OBSERVATION_KIND_COUNT] = {
-    [OBSERVED_WRONG_KEY] = CAUSE_WRONG_KEY,
-    [OBSERVED_PHASE1] = CAUSE_PHASE1,
-    [OBSERVED_SERVER_REJECTED] = CAUSE_SERVER_REJECTED,
-    [OBSERVED_REPLY_LOST] = CAUSE_REPLY_LOST,
-    [OBSERVED_UNKNOWN_GROUP] = CAUSE_UNKNOWN_GROUP,
-    [OBSERVED_UNAUTHORIZED] = CAUSE_UNAUTHORIZED,
-    [OBSERVED_PROTOCOL] = CAUSE_PROTOCOL,
-    [OBSERVED_NO_CAPACITY] = CAUSE_NO_CAPACITY,
-    [OBSERVED_TOO_OLD] = CAUSE_AGENT_TOO_OLD,
-    [OBSERVED_UNKNOWN_PEER] = CAUSE_UNKNOWN_PEER,
-    [OBSERVED_BARRED] = CAUSE_BARRED,
-    [OBSERVED_UPSTREAM] = CAUSE_UPSTREAM,
-    [OBSERVED_PEER_CLUSTER] = CAUSE_PEER_CLUSTER,
-    [OBSERVED_REPLACED] = CAUSE_REPLACED,
-    [OBSERVED_HALF_OPEN] = CAUSE_PHASE1,
-    [OBSERVED_NO_PPK] = CAUSE_PROTOCOL,
-    [OBSERVED_REVOKED] = CAUSE_PHASE1,
-    [OBSERVED_CERTIFICATE] = CAUSE_PHASE1,
-    [OBSERVED_ANTI_REPLAY] = CAUSE_ANTI_REPLAY,
-    [OBSERVED_POLICY_UNANSWERED] = CAUSE_POLICY_UNANSWERED,
-    [OBSERVED_REKEYS_UNUSED] = CAUSE_REKEYS_UNUSED,
-};
-
-static const enum health_detail details[OBSERVATION_KIND_COUNT] = {
-    [OBSERVED_HALF_OPEN] = DETAIL_HALF_OPEN,
-    [OBSERVED_NO_PPK] = DETAIL_NO_PPK,
-    [OBSERVED_REVOKED] = DETAIL_REVOKED,
-    [OBSERVED_CERTIFICATE] = DETAIL_CERTIFICATE,
+static const struct {
+    enum health_cause cause;
+    enum health_detail detail;
+} kinds[OBSERVATION_KIND_COUNT] = {
+#define OBSERVATION(number, id, cause, detail) {CAUSE_##cause, DETAIL_##detail},
+#include "cluster/status/observation.def"
+#undef OBSERVATION
 };
 
 static uint64_t observed_at(const struct health *health, uint64_t age_ms)
@@ -46,9 +24,9 @@ void observation_judge(const struct health *health, const struct observation *ob
                        struct health_verdict *out)
 {
     const uint64_t delay_ms = observation->kind == OBSERVED_HALF_OPEN ? OBSERVATION_HALF_OPEN_MS : 0;
-    *out = (struct health_verdict){.detail = details[observation->kind],
+    *out = (struct health_verdict){.detail = kinds[observation->kind].detail,
                                    .evidence_ms = observed_at(health, delay_ms + observation->age_ms)};
-    verdict_set(out, causes[observation->kind], "%s", observation->text);
+    verdict_set(out, kinds[observation->kind].cause, "%s", observation->text);
     if (health_causes[out->cause].scope == SCOPE_REGISTRATION)
         out->since_ms = observed_at(health, delay_ms + (1000 * (uint64_t)observation->first_s));
 }
@@ -103,7 +81,7 @@ void attempts_read(struct health *health)
     size_t count = 0, kept = 0;
     for (size_t i = 0; i < health->observations.count; i++) {
         const struct observation *o = &health->observations.list[i];
-        if (health_causes[causes[o->kind]].scope != SCOPE_REGISTRATION ||
+        if (health_causes[kinds[o->kind].cause].scope != SCOPE_REGISTRATION ||
             (health->only.family != 0 && !addr_equal(&health->only, &o->address)))
             continue;
         attempts[count].address = o->address;

@@ -10,28 +10,19 @@
 enum { CLOCK_OFF_MS = 1000, SLOW_SYNC_MS = 200 };
 
 static const enum health_cause causes[FINDING_KIND_COUNT] = {
-    [FINDING_NOT_READY] = CAUSE_NOT_READY,
-    [FINDING_IMPAIRED] = CAUSE_IMPAIRED,
-    [FINDING_RESTARTING] = CAUSE_CATCHING_UP,
-    [FINDING_DIVERGED] = CAUSE_DIVERGED,
-    [FINDING_CERTIFICATE] = CAUSE_SERVER_CERTIFICATE,
-    [FINDING_CERTIFICATE_EXPIRES] = CAUSE_CERTIFICATE_EXPIRES,
-    [FINDING_DISK_SPACE] = CAUSE_DISK_SPACE,
-    [FINDING_CRL_REJECTED] = CAUSE_CRL_REJECTED,
-    [FINDING_CRL_OVERDUE] = CAUSE_CRL_OVERDUE,
-    [FINDING_CRL_TIMER] = CAUSE_CRL_TIMER,
-    [FINDING_BACKUP_TIMER] = CAUSE_BACKUP_TIMER,
-    [FINDING_CONFIG_REJECTED] = CAUSE_CONFIG_REJECTED,
-    [FINDING_CERTIFICATE_REJECTED] = CAUSE_CERTIFICATE_REJECTED,
+#define FINDING(number, id, cause) CAUSE_##cause,
+#include "cluster/status/finding.def"
+#undef FINDING
 };
 
 static const struct {
     enum warning code;
     const char *text;
-} notes[VERDICT_NOTE_COUNT] = {
+} notes[] = {
     [NOTE_RESTART] = {WARNING_RESTART_PENDING, "needs a restart to apply"},
     [NOTE_CERTIFICATE] = {WARNING_UNUSUAL_CERTIFICATE, "has a certificate that agents may reject:"},
 };
+_Static_assert(ARRAY_LEN(notes) == VERDICT_NOTE_COUNT, "each note of a verdict has a code");
 
 /* Counts each cause once per server. */
 static void add(struct health *h, struct health_server *server, const struct health_verdict *verdict)

@@ -8,7 +8,7 @@ static const struct {
     bool ready;
     const char *text;
 } rows[] = {
-#define CONDITION(name, service, status, text) {service, (status) == 200, text},
+#define CONDITION(name, service, status, finding, text) {service, (status) == 200, text},
 #include "cluster/status/condition.def"
 #undef CONDITION
     [CONDITION_NONE] = {SERVE_ALL, true, ""},

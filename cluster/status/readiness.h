@@ -18,7 +18,7 @@
 #include <stdint.h>
 
 enum condition {
-#define CONDITION(name, service, status, text) CONDITION_##name,
+#define CONDITION(name, service, status, finding, text) CONDITION_##name,
 #include "cluster/status/condition.def"
 #undef CONDITION
     CONDITION_NONE,

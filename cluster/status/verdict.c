@@ -8,43 +8,20 @@ enum { FLAG_READY = 1, FLAG_QUORUM = 2, FLAG_DISK_STALLED = 4, FLAG_OBSERVATIONS
 enum { OBSTACLES_SHIFT = 4 }; /* They occupy the remaining flags. */
 _Static_assert(OBSTACLES_SHIFT + OBSTACLE_COUNT - 1 <= 8, "the obstacles fit");
 
-static enum finding_kind kind_of(enum condition condition)
-{
-    switch (condition) {
-    case CONDITION_STOPPING:
-    case CONDITION_SEEKING_OLD_CLUSTER:
-    case CONDITION_STARTING:
-    case CONDITION_NO_STATE:
-    case CONDITION_STORE_REBUILT:
-    case CONDITION_REBOOTED:
-    case CONDITION_INSTALLING:
-    case CONDITION_NO_QUORUM_YET:
-        return FINDING_RESTARTING;
-    case CONDITION_DIVERGED:
-        return FINDING_DIVERGED;
-    case CONDITION_CERTIFICATE_UNUSABLE:
-    case CONDITION_CERTIFICATE_INVALID:
-        return FINDING_CERTIFICATE;
-    case CONDITION_CERTIFICATE_EXPIRES:
-        return FINDING_CERTIFICATE_EXPIRES;
-    case CONDITION_DISK_SPACE:
-        return FINDING_DISK_SPACE;
-    case CONDITION_CRL_REJECTED:
-        return FINDING_CRL_REJECTED;
-    case CONDITION_CRL_OVERDUE:
-        return FINDING_CRL_OVERDUE;
-    case CONDITION_CRL_TIMER:
-        return FINDING_CRL_TIMER;
-    case CONDITION_BACKUP_TIMER:
-        return FINDING_BACKUP_TIMER;
-    case CONDITION_CONFIG_REJECTED:
-        return FINDING_CONFIG_REJECTED;
-    case CONDITION_CERTIFICATE_REJECTED:
-        return FINDING_CERTIFICATE_REJECTED;
-    default:
-        return readiness_of((condition_set)1 << condition).ready ? FINDING_IMPAIRED : FINDING_NOT_READY;
-    }
-}
+/* A row that is inserted, moved or deleted would change the numbers that peers receive. */
+#define FINDING(number, id, cause) _Static_assert(FINDING_##id == (number), "finding numbers are fixed");
+#include "cluster/status/finding.def"
+#undef FINDING
+#define OBSERVATION(number, id, ...)                                                                         \
+    _Static_assert(OBSERVED_##id == (number), "observation numbers are fixed");
+#include "cluster/status/observation.def"
+#undef OBSERVATION
+
+static const enum finding_kind kinds[CONDITION_NONE] = {
+#define CONDITION(name, service, status, finding, text) FINDING_##finding,
+#include "cluster/status/condition.def"
+#undef CONDITION
+};
 
 /* The first condition decides readiness. Later ones with status 503 are mostly its consequences, and are
  * omitted unless they concern the certificate. Each one with status 200 is reported. */
@@ -57,10 +34,10 @@ void verdict_set_findings(struct verdict *verdict, condition_set conditions,
     for (condition_set rest = conditions & ~CONDITION_BIT(WITNESS);
          rest != 0 && verdict->finding_count < VERDICT_FINDING_MAX; rest &= rest - 1) {
         struct readiness row = readiness_of(rest);
-        if (row.cause != readiness.cause && !row.ready && kind_of(row.cause) != FINDING_CERTIFICATE)
+        if (row.cause != readiness.cause && !row.ready && kinds[row.cause] != FINDING_CERTIFICATE)
             continue;
         struct finding *finding = &verdict->findings[verdict->finding_count++];
-        finding->kind = kind_of(row.cause);
+        finding->kind = kinds[row.cause];
         condition_format(row.cause, details[row.cause] != NULL ? details[row.cause] : "", finding->text);
     }
 }

@@ -24,46 +24,17 @@ enum {
                       OBSERVATION_SHARED_MAX * (34 + GROUP_NAME_MAX + OBSERVATION_TEXT_MAX),
 };
 
-/* The values of both enums are sent to peers, so add new ones at the end. */
 enum finding_kind {
-    FINDING_NOT_READY, /* any condition with status 503 that has no kind of its own */
-    FINDING_IMPAIRED,  /* the same for status 200 */
-    FINDING_RESTARTING,
-    FINDING_DIVERGED,
-    FINDING_CERTIFICATE,
-    FINDING_CERTIFICATE_EXPIRES,
-    FINDING_DISK_SPACE,
-    FINDING_CRL_REJECTED,
-    FINDING_CRL_OVERDUE,
-    FINDING_CRL_TIMER,
-    FINDING_BACKUP_TIMER,
-    FINDING_CONFIG_REJECTED,
-    FINDING_CERTIFICATE_REJECTED,
+#define FINDING(number, id, cause) FINDING_##id,
+#include "cluster/status/finding.def"
+#undef FINDING
     FINDING_KIND_COUNT
 };
 
 enum observation_kind {
-    OBSERVED_WRONG_KEY,
-    OBSERVED_PHASE1,          /* a failed IKE exchange that has no kind of its own */
-    OBSERVED_SERVER_REJECTED, /* The member rejected this server. */
-    OBSERVED_REPLY_LOST,
-    OBSERVED_UNKNOWN_GROUP,
-    OBSERVED_UNAUTHORIZED,
-    OBSERVED_PROTOCOL,
-    OBSERVED_NO_CAPACITY,
-    OBSERVED_UNKNOWN_PEER, /* No pre-shared key covers the address. */
-    OBSERVED_BARRED,
-    OBSERVED_UPSTREAM, /* A group is out of sync with the external key server that it follows. */
-    OBSERVED_PEER_CLUSTER,
-    OBSERVED_REPLACED,  /* The member refuses this cluster, because it has used a restored copy. */
-    OBSERVED_TOO_OLD,   /* The agent lacks the anti-replay format that the group needs. */
-    OBSERVED_HALF_OPEN, /* An IKE exchange timed out before the peer authenticated. */
-    OBSERVED_NO_PPK,
-    OBSERVED_REVOKED,
-    OBSERVED_CERTIFICATE, /* Its certificate is rejected for another reason. */
-    OBSERVED_ANTI_REPLAY, /* This and the next two concern third-party routers. */
-    OBSERVED_POLICY_UNANSWERED,
-    OBSERVED_REKEYS_UNUSED,
+#define OBSERVATION(number, id, cause, detail) OBSERVED_##id,
+#include "cluster/status/observation.def"
+#undef OBSERVATION
     OBSERVATION_KIND_COUNT
 };
 
