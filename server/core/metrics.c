@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/http/http_server.h"
+#include "api/server_status.h"
 #include "base/text/hex.h"
 #include "base/version.h"
 

@@ -2,7 +2,7 @@
 #ifndef SERVER_DAEMON_LOOP_METER_H
 #define SERVER_DAEMON_LOOP_METER_H
 
-#include "api/http/http_server.h"
+#include "api/server_status.h"
 
 struct loop_meter {
     uint64_t busy_ns, cpu_ns; /* at the end of the previous iteration */

@@ -5,7 +5,7 @@
 #ifndef SERVER_GROUP_GROUP_H
 #define SERVER_GROUP_GROUP_H
 
-#include "api/http/http_server.h"
+#include "api/server_status.h"
 #include "cluster/keys/cut_off.h"
 #include "cluster/keys/rekey_due.h"
 #include "server/core/context.h"

@@ -93,7 +93,7 @@ class ModulesTest(unittest.TestCase):
             "cluster/log": "cluster/raft/x.h",
             "cluster": "api/mailbox.h",
             "api": "server/core/core.h",
-            "server/group": "proto/ike/x.h proto/gdoi/x.h server/gdoi/x.h server/core/core.h",
+            "server/group": "proto/ike/x.h proto/gdoi/x.h server/gdoi/x.h server/core/core.h api/http/x.h api/route.h",
             "server": "gm-agent/member/x.h tests/lib/test.h",
             "gm-agent/datapath/user": "gm-agent/datapath/xfrm/x.h",
             "gm-agent": "server/core/core.h cluster/command/x.h",

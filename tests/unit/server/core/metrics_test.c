@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/http/http_server.h"
+#include "api/server_status.h"
 #include "base/version.h"
 #include "server/core/metrics.h"
 #include "server/daemon/loop_meter.h"
