@@ -1,11 +1,11 @@
-"""Writes monitor/causes.md from the health causes of ksd and the conditions of gm-agent.
+"""Writes monitor/causes.md from the health causes and notes of ksd, and the conditions of gm-agent.
 
 Usage: causes.py OUT ROOT (see generate.sh).
 """
 import sys
 from pathlib import Path
 
-from generate import MADE, cell, markdown, table_rows
+from generate import MADE, cell, markdown, table_rows, warning_rows
 
 SCOPES = {"SERVER": "Key servers", "GROUP": "Groups", "CREDENTIAL": "Credentials", "REGISTRATION": "Registration",
           "MEMBER": "Branches", "PATH": "Paths"}
@@ -24,6 +24,14 @@ To start from a symptom, see [Troubleshooting](troubleshooting.md).
 ## Reported by the key servers
 
 These causes appear in `ksctl status`, `GET /v1/health`, the metrics and the web UI. A *member* is a branch's router, and `ADDRESS` is its address."""
+
+WARNING_INTRODUCTION = """
+## Notes from the key servers
+
+A note does not affect the health state. The API lists notes in `warnings`, each with one of these codes and a text that gives the details.
+
+| Code | Meaning |
+|---|---|"""
 
 AGENT_INTRODUCTION = """
 ## Reported by a branch
@@ -60,7 +68,8 @@ def page(root: str) -> str:
               for _, name, scope, state, _, summary, remedy in table_rows(root, "api/health/cause.def", "CAUSE", "wtwwwtt")]
     conditions = [(state, [f"`{name}`", remedy_text(remedy)])
                   for _, name, state, *_, remedy in table_rows(root, "gm-agent/member/agent_condition.def", "AGENT_CONDITION", "wtwwwwt")]
-    return "\n".join([MADE, INTRODUCTION, *tables(SCOPES, ["Cause", "Meaning and remedy"], causes),
+    warnings = [f"| `{code}` | {cell(markdown(meaning))} |" for _, code, meaning in warning_rows(root)]
+    return "\n".join([MADE, INTRODUCTION, *tables(SCOPES, ["Cause", "Meaning and remedy"], causes), WARNING_INTRODUCTION, *warnings,
                       AGENT_INTRODUCTION, *tables(AGENT_STATES, ["Cause", "Remedy"], conditions)]) + "\n"
 
 

@@ -3,7 +3,7 @@
 #
 #   reference/log-messages.md                        from base/event.def
 #   reference/api.md                                 from api/routes.def and api/http/problem.def
-#   monitor/causes.md                                from api/health/cause.def and gm-agent/member/agent_condition.def
+#   monitor/causes.md                                from api/health/cause.def, api/view/warning.def and gm-agent/member/agent_condition.def
 #   openapi.json                                     from the two API tables, api/shapes.json, api/view/warning.def and storage/group_settings.def
 #   the group settings in man/ksd.conf.5             from storage/group_settings.def
 #   reference/{settings.md,commands.md,man/*.md}     from the man pages

@@ -58,7 +58,8 @@ ROUTE(thing, GET, "/v1/things/{t}", "show thing", "One thing, "
       "or | none: details", VIEWER, 0)
 DEF
     echo 'PROBLEM(LOST, 404, "lost", "It is gone")' >"$tree/api/http/problem.def"
-    mkdir -p "$tree/docs/man" "$tree/api/health" "$tree/gm-agent/member"
+    mkdir -p "$tree/docs/man" "$tree/api/health" "$tree/api/view" "$tree/gm-agent/member"
+    echo 'WARNING(OLD, "old", "It uses a | b.")' >"$tree/api/view/warning.def"
     cat >"$tree/api/health/cause.def" <<'DEF'
 /* CAUSE(X, "no row", SERVER, FAILED, NONE, "x", "x") */
 CAUSE(SLOW, "slow", PATH, DEGRADED, NONE, "Slow path", "Set a | b to \"*\"; see docs/plan/limits.md.")
@@ -84,6 +85,7 @@ DEF
     expect "$scratch/one/reference/log-messages.md" '  *Action:* Fix it.'
     expect "$scratch/one/monitor/causes.md" '### Paths'
     expect "$scratch/one/monitor/causes.md" '| `slow` (degraded) | **Slow path.** Set a \| b to "\*"; see [plan/limits.md](../plan/limits.md). |'
+    expect "$scratch/one/monitor/causes.md" '| `old` | It uses a \| b. |'
     expect "$scratch/one/monitor/causes.md" '### Notes'
     expect "$scratch/one/monitor/causes.md" '| `key` | If it is rejected, correct the key or certificate'
     "$root/docs/rfc_map.py" "$tree" >"$scratch/rfc-map"
