@@ -17,11 +17,14 @@ enrolled_template() {
 }
 . "$root/tests/lib/enrolled.sh"
 trap netlab_down EXIT
+# run_test.sh provides this file and validates it. A script that is run directly does both itself.
+[ -n "${QUORATE_HEALTH_LOG:-}" ] || { export QUORATE_HEALTH_LOG=$NETLAB_DIR/health.jsonl; install -m 666 /dev/null "$QUORATE_HEALTH_LOG"; }
 [ -z "${QUORATE_DESCRIBED:-}" ] || . "$root/tests/lib/described.sh"
 
 e2e_end() {
     netlab_down
     [ -z "${QUORATE_DESCRIBED:-}" ] || check "requests and answers are as described" described_found
+    [ ! -s "$NETLAB_DIR/health.jsonl" ] || check "health responses match the OpenAPI document" "$root/tests/lib/health/validate.sh" "$QUORATE_HEALTH_LOG"
     for log in "$NETLAB_DIR"/*.log; do
         check "no sanitizer finding or sandbox denial in $(basename "$log")" bash -c "! grep -Eq 'AddressSanitizer|runtime error:|LeakSanitizer|sandbox denied' $log"
     done

@@ -6,6 +6,7 @@
 #   NAME.skips    "name: case or reason" for each part that did not run
 # A script ends with "N passed, N failed", and prints "SKIPPED: reason" for each part that it cannot run. cmocka's cases are counted.
 # Any other command is one case. Exit status 77 skips the whole test. If a program crashes, the test fails (crash/report.c).
+# So it does if a key server returns a health response that violates docs/openapi.json (health/validate.sh).
 set -u
 directory=$1 category=$2 name=$3 niceness=${4:-0}
 # The default only ends a test that hangs. One with a low priority can last as long as the whole run.
@@ -26,12 +27,15 @@ fi
 
 # CTest's own timeout would kill a script before it has removed its namespaces.
 : > "$out.log"
-QUORATE_CRASH_LOG=$out.log nice -n "$niceness" timeout -k 30 "$limit_s" "$@" >> "$out.log" 2>&1 < /dev/null 7<&- &
+install -m 666 /dev/null "$out.health"
+QUORATE_CRASH_LOG=$out.log QUORATE_HEALTH_LOG=$out.health nice -n "$niceness" timeout -k 30 "$limit_s" "$@" >> "$out.log" 2>&1 < /dev/null 7<&- &
 trap 'kill $!; wait; exit 1' HUP INT TERM
 wait $!
 code=$?
 [ $code != 124 ] || echo "NOT OK - timed out after $limit_s s" >> "$out.log"
 [[ $code -le 128 || $code -gt 159 ]] || echo "NOT OK - killed by SIG$(kill -l $code)" >> "$out.log"
+"$(dirname "$0")/health/validate.sh" "$out.health" >> "$out.log" 2>&1 || code=1
+rm "$out.health"
 
 export LC_ALL=C
 times > "$out.result"

@@ -6,7 +6,7 @@ cd "$(dirname "$0")/../.." || exit
 export KSCTL=$PWD/build/check/bin/ksctl
 project=$(mktemp -d)
 trap 'rm -rf "$project"' EXIT
-cp --parents tests/{run,register.cmake,lib/{run_test,check}.sh} deploy/lib/build.sh CMakePresets.json "$project" && cd "$project" || exit
+cp --parents tests/{run,register.cmake,lib/{run_test,check,health/validate}.sh} deploy/lib/build.sh CMakePresets.json "$project" && cd "$project" || exit
 ln -s /bin/true deploy/install-deps
 cat > CMakeLists.txt << 'END'
 cmake_minimum_required(VERSION 3.25)

@@ -32,4 +32,11 @@ while read -r line; do
     *) check "${line#NOT OK - }" false ;;
     esac
 done < "$NETLAB_DIR/walk.log"
+rejects_health() { # EDIT FAULT: the validator that follows every script finds the fault in the edited responses.
+    jq -c "$1" "$QUORATE_HEALTH_LOG" > "$NETLAB_DIR/planted.jsonl"
+    ! "$root/tests/lib/health/validate.sh" "$NETLAB_DIR/planted.jsonl" > "$NETLAB_DIR/planted.out" && grep -q "$2" "$NETLAB_DIR/planted.out"
+}
+check "an undeclared note in a recorded response is found" rejects_health '.warnings = [{group: "", code: "new", text: ""}]' 'undeclared value new'
+check "so is an undeclared field" rejects_health '.servers.new = 1' 'servers.new is undeclared'
+check "and a missing one" rejects_health 'del(.state)' 'state is missing'
 e2e_end
