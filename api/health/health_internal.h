@@ -136,9 +136,11 @@ struct health {
     bool out_of_memory;
 };
 
-/* tally.c */
+/* cause.c */
 void verdict_set(struct health_verdict *verdict, enum health_cause cause, const char *format, ...)
     PRINTF_LIKE(3, 4);
+
+/* tally.c */
 void health_tally(struct health *health, struct health_group *group, const struct health_subject *subject,
                   const struct health_verdict *verdict);
 
@@ -153,7 +155,6 @@ const char *remedy_for_problem(const struct health *health, enum health_cause ca
 json_t *health_problems_json(const struct health *health, enum health_state worst, enum health_state best);
 
 /* paths.c */
-const char *paths_site_name(const struct path_site *site, char out[ID_TEXT_MAX]); /* Returns out. */
 void paths_judge_member(const struct health *health, const struct health_evidence *evidence,
                         struct health_verdict *out); /* Replaces the verdict if its site has a worse one. */
 void paths_add_problems(struct health *health, struct health_group *group); /* those that no site covers */

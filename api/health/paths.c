@@ -2,21 +2,14 @@
 #include <string.h>
 
 #include "api/health/health_internal.h"
+#include "api/health/problem_subject.h"
 #include "api/http/api_calendar.h"
 
-enum { NAME_SHOWN_MAX = 48, CURE_MAX = 100 };
+enum { CURE_MAX = 100 };
 
 const struct path_map *health_path_map(const struct health *health)
 {
     return health->paths;
-}
-
-const char *paths_site_name(const struct path_site *site, char out[ID_TEXT_MAX])
-{
-    const struct identity identity = path_router_identity(&site->routers[0]);
-    identity_format(&identity, out);
-    out[NAME_SHOWN_MAX] = '\0';
-    return out;
 }
 
 static const char *family_name(const struct path_site *site)
@@ -83,13 +76,13 @@ void paths_judge_member(const struct health *health, const struct health_evidenc
 static void add_path(struct health *health, struct health_group *group, const struct path_site *to,
                      const struct path *path)
 {
-    char sender[ID_TEXT_MAX], receiver[ID_TEXT_MAX], text[CURE_MAX];
+    char sender[PROBLEM_SITE_MAX], receiver[PROBLEM_SITE_MAX], text[CURE_MAX];
     const struct path_router *router = &path->from->routers[0];
     const struct identity identity = path_router_identity(router);
     struct health_verdict verdict = {.since_ms = api_key_time_ms(1000 * (uint64_t)path->fault_s),
                                      .evidence_ms = api_key_time_ms(1000 * (uint64_t)to->heard_s)};
-    paths_site_name(path->from, sender);
-    paths_site_name(to, receiver);
+    problem_subject_site(path->from, sender);
+    problem_subject_site(to, receiver);
     if (path->state == PATH_BROKEN)
         verdict_set(&verdict, CAUSE_PATH_BROKEN, "protected %spackets from %s to %s are lost",
                     family_name(to), sender, receiver);
@@ -146,7 +139,7 @@ void health_add_site_address_warnings(struct health *health, const char *group)
                 json_sprintf(
                     "the %s paths of %.*s%s are not checked, because no LAN or loopback there has an "
                     "address inside the ACL; add a routed one, or set datapath.site_address",
-                    family != 0 ? "IPv6" : "IPv4", NAME_SHOWN_MAX, sites->first, others));
+                    family != 0 ? "IPv6" : "IPv4", PROBLEM_SITE_MAX - 1, sites->first, others));
     }
     memset(health->unaddressed, 0, sizeof(health->unaddressed));
 }

@@ -33,6 +33,14 @@ uint64_t problem_subject_key(const uint64_t seed[2], const char *group, const st
     return key[0];
 }
 
+const char *problem_subject_site(const struct path_site *site, char out[PROBLEM_SITE_MAX])
+{
+    const struct identity identity = path_router_identity(&site->routers[0]);
+    char name[ID_TEXT_MAX];
+    snprintf(out, PROBLEM_SITE_MAX, "%.*s", PROBLEM_SITE_MAX - 1, identity_format(&identity, name));
+    return out;
+}
+
 static void name_router(const struct health_subject *subject, const char *kind, const char *in_group,
                         char out[PROBLEM_NAME_MAX])
 {
@@ -51,18 +59,19 @@ void problem_subject_name(const char *group, const struct health_subject *subjec
                           char out[PROBLEM_NAME_MAX])
 {
     const enum health_scope scope = health_causes[cause].scope;
-    char first[ID_TEXT_MAX], second[ID_TEXT_MAX], in_group[sizeof(" in group ") + GROUP_NAME_MAX] = "";
+    char peer[ADDR_TEXT_MAX], from[PROBLEM_SITE_MAX], to[PROBLEM_SITE_MAX],
+        in_group[sizeof(" in group ") + GROUP_NAME_MAX] = "";
     if (group[0] != '\0')
         snprintf(in_group, sizeof(in_group), " in group %s", group);
     if (scope == SCOPE_SERVER)
         snprintf(out, PROBLEM_NAME_MAX, "Key server %s", subject->server);
     else if (scope == SCOPE_GROUP && subject->address.family != 0)
-        snprintf(out, PROBLEM_NAME_MAX, "Group %s, peer %s", group, addr_format(&subject->address, first));
+        snprintf(out, PROBLEM_NAME_MAX, "Group %s, peer %s", group, addr_format(&subject->address, peer));
     else if (scope == SCOPE_GROUP)
         snprintf(out, PROBLEM_NAME_MAX, "Group %s", group);
     else if (scope == SCOPE_PATH)
-        snprintf(out, PROBLEM_NAME_MAX, "Path from %s to %s%s%s", paths_site_name(subject->from, first),
-                 paths_site_name(subject->to, second),
+        snprintf(out, PROBLEM_NAME_MAX, "Path from %s to %s%s%s", problem_subject_site(subject->from, from),
+                 problem_subject_site(subject->to, to),
                  subject->to->lan.addr.family == AF_INET6 ? " over IPv6" : "", in_group);
     else if (scope == SCOPE_CREDENTIAL)
         name_router(subject, "Credential of", in_group, out);

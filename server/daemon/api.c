@@ -254,8 +254,16 @@ static uint32_t report_time_s(void *context, uint32_t slot, uint32_t stored_s)
 
 /* ---- the server ---- */
 
-struct api_options server_api_options(struct server *server)
+err_t server_api_open(struct server *server)
 {
+    char text[ADDR_TEXT_MAX];
+    if (server->http != NULL) { /* It was opened during a wait. */
+        if (server->cluster != NULL)
+            http_server_attach(server->http, cluster_store(server->cluster));
+        return E_OK;
+    }
+    if (server->listings == NULL)
+        server->listings = branch_listings_open();
     struct api_options options = {.listen = server->config->api.listen,
                                   .socket = server->config->api.socket,
                                   .port_writes = server->config->api.loopback_writes,
@@ -278,20 +286,7 @@ struct api_options server_api_options(struct server *server)
                                   .now_ms = cluster_time};
     _Static_assert(sizeof(options.proxies) == sizeof(server->config->api.proxies), "the limits are equal");
     memcpy(options.proxies, server->config->api.proxies, sizeof(options.proxies));
-    return options;
-}
-
-err_t server_api_open(struct server *server)
-{
-    char text[ADDR_TEXT_MAX];
-    if (server->http != NULL) { /* It was opened during a wait. */
-        if (server->cluster != NULL)
-            http_server_attach(server->http, cluster_store(server->cluster));
-        return E_OK;
-    }
-    if (server->listings == NULL)
-        server->listings = branch_listings_open();
-    const struct api_options options = server_api_options(server);
+    server->watch.options = options;
     server_own_show(server, server->config->own);
     IGNORE(disk_make_dir(server->config->data_dir)); /* for the socket; cluster_open reports a failure */
     err_t err = http_server_open(&server->http, &options);

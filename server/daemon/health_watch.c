@@ -24,7 +24,7 @@ void server_health_watch_tick(struct server *server)
         return;
     if (watch->log == NULL)
         watch->log = problem_log_open();
-    watch->options = server_api_options(server);
+    watch->options.store = cluster_store(server->cluster); /* The API may have opened before the cluster. */
     watch->started_ms = now_ms;
     watch->running = watch->log != NULL && server_offload(server, evaluate, on_evaluated, watch) == E_OK;
 }

@@ -90,7 +90,7 @@ struct disk_space {
 struct health_watch {
     bool running; /* While it is set, the next three belong to the worker thread. */
     struct problem_log *log;
-    struct api_options options;
+    struct api_options options; /* those of the REST API, whose callbacks work on any thread */
     uint32_t interval_ms;
     uint64_t started_ms;
 };
@@ -304,7 +304,6 @@ void server_judge(void *server, struct verdict *verdict, struct observations *ob
 void server_health_waiting(struct server *server, const char *reason);
 void server_health_update(struct server *server);
 void server_peers_update(struct server *server);
-struct api_options server_api_options(struct server *server); /* Its callbacks work on any thread. */
 
 /* web.c: each second, opens the HTTPS listeners that are still missing. */
 void server_web_look(struct server *server);
