@@ -107,10 +107,11 @@ static err_t format_scope(const struct survey *survey, const struct branch_query
     uint64_t audit_number = 0;
     err_t err =
         store_each_before(survey->txn, TABLE_AUDIT, row_key_bytes(&end), read_audit_number, &audit_number);
-    snprintf(out, SCOPE_MAX, "%" PRIu64 " %zu %u %" PRIu64 " %u %u %d %d %s\n%s\n%s", audit_number, groups,
+    snprintf(out, SCOPE_MAX, "%" PRIu64 " %zu %u %" PRIu64 " %u %u %d %d %d %s\n%s\n%s", audit_number, groups,
              groups > 0 ? survey->groups[groups - 1]->record.id : 0, query->limit, query->group_id,
-             query->states, (int)query->cause, query->descending, query->text != NULL ? query->text : "",
-             query->label != NULL ? query->label : "", query->name != NULL ? query->name : "\n");
+             query->states, (int)query->cause, query->is_unverified, query->descending,
+             query->text != NULL ? query->text : "", query->label != NULL ? query->label : "",
+             query->name != NULL ? query->name : "\n");
     return err;
 }
 

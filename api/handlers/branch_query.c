@@ -11,6 +11,7 @@
 #include "api/inventory/router_labels.h"
 #include "api/inventory/router_name.h"
 #include "api/inventory/router_sites.h"
+#include "api/inventory/verified_sites.h"
 #include "api/view/view.h"
 #include "base/text/hex.h"
 
@@ -96,13 +97,14 @@ json_t *branch_query_cursor(const struct branch_query *query, const struct branc
 
 bool branch_query_read(struct branch_query *out, struct call *call, struct reply *reply)
 {
-    static const char *const names[] = {"limit", "cursor", "group", "q",     "name",
-                                        "state", "cause",  "sort",  "label", NULL};
-    const char *cause = parameter(call, "cause");
+    static const char *const names[] = {"limit", "cursor", "group", "q",     "name", "state",
+                                        "cause", "sort",   "label", "paths", NULL};
+    const char *cause = parameter(call, "cause"), *paths = parameter(call, "paths");
     *out = (struct branch_query){.text = parameter(call, "q"),
                                  .name = request_parameter(call->request, "name"),
                                  .label = parameter(call, "label"),
                                  .cause = cause != NULL ? health_cause_find(cause) : CAUSE_NONE,
+                                 .is_unverified = paths != NULL,
                                  .limit = PAGE_DEFAULT};
     if (handler_refuses_query(call, reply, names) || !paging_read_limit(call, reply, PAGE_MAX, &out->limit))
         return false;
@@ -113,6 +115,8 @@ bool branch_query_read(struct branch_query *out, struct call *call, struct reply
     else if (cause != NULL && out->cause == CAUSE_NONE)
         reply_problem(reply, PROBLEM_BAD_REQUEST,
                       "cause: expected the name of a health cause, such as absent");
+    else if (paths != NULL && strcmp(paths, "unverified") != 0)
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "paths: expected unverified");
     else if (out->label != NULL && strchr(out->label, '=') == NULL)
         reply_problem(reply, PROBLEM_BAD_REQUEST,
                       "label: expected key=value, or key= for the routers without that label");
@@ -175,7 +179,8 @@ static bool has_wanted_verdict(const struct branch_query *query, const struct ro
     if (health_needs_attention(router->state, router->cause))
         states |= ATTENTION_BIT;
     return (query->states == 0 || (query->states & states) != 0) &&
-           (query->cause == CAUSE_NONE || query->cause == router->cause);
+           (query->cause == CAUSE_NONE || query->cause == router->cause) &&
+           (!query->is_unverified || verified_sites_reason(router) != NULL);
 }
 
 /* ---- Order ---- */

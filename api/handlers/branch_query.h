@@ -31,6 +31,7 @@ struct branch_query {
     uint32_t group_id;       /* 0: any */
     unsigned states;         /* a set of enum health_state, and of the attention bit; 0: any */
     enum health_cause cause; /* CAUSE_NONE: any */
+    bool is_unverified;      /* only the routers of sites whose paths are not verified */
     enum branch_sort sort;
     bool descending;
     uint64_t limit;
@@ -39,7 +40,7 @@ struct branch_query {
 };
 
 struct branch_page {
-    struct health_counts counts; /* before the filters by state and cause */
+    struct health_counts counts; /* before the filters by state, cause and paths */
     size_t total;
     struct branch_place *places; /* from the cursor on, in order; on the heap */
     size_t count;

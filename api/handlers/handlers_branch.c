@@ -5,6 +5,7 @@
 #include "api/handlers/handlers.h"
 #include "api/handlers/router_call.h"
 #include "api/inventory/router_sites.h"
+#include "api/inventory/verified_sites.h"
 #include "api/view/view.h"
 #include "api/view/view_doc.h"
 
@@ -112,8 +113,13 @@ static json_t *page_json(struct survey *survey, const struct branch_query *query
     struct router_settings settings;
     json_t *rows = json_array();
     for (size_t i = 0; i < page->count && i < query->limit; i++) {
-        survey_read_settings(survey, page->places[i].router, &settings);
-        rows = view_append(rows, branch_json(survey, page->places[i].router, &settings));
+        const struct router *router = page->places[i].router;
+        survey_read_settings(survey, router, &settings);
+        json_t *row = branch_json(survey, router, &settings);
+        if (query->is_unverified)
+            json_object_set_new(json_object_get(row, "status"), "unverified_reason",
+                                json_string(verified_sites_reason(router)));
+        rows = view_append(rows, row);
     }
     return json_pack("{s:I, s:o, s:o, s:o}", "total", (json_int_t)page->total, "counts",
                      health_counts_json(&page->counts), "branches", rows, "next",

@@ -178,6 +178,11 @@ uint64_t health_now_ms(const struct health *health)
     return health->now_ms;
 }
 
+bool health_has_quorum(const struct health *health)
+{
+    return health->server.has_quorum;
+}
+
 void health_free(struct health *health)
 {
     if (health == NULL)

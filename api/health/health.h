@@ -122,6 +122,7 @@ struct health *health_open_logged(const struct api_options *server, const struct
                                   struct problem_log *log);
 void health_free(struct health *health);
 uint64_t health_now_ms(const struct health *health);
+bool health_has_quorum(const struct health *health);
 const struct path_map *health_path_map(const struct health *health); /* may be NULL */
 
 /* Call before any router is judged. The transaction must stay open until the results are rendered. */
@@ -161,6 +162,8 @@ void health_finish_group(struct health *health, size_t group);
 /* Counts a router once, with the worst of its verdicts. */
 void health_count_branch(struct health *health, const struct addr *address, enum health_state state,
                          enum health_cause cause);
+/* Counts the site of the router at this address. Returns false if the report leaves that router out. */
+bool health_count_site(struct health *health, const struct addr *address, bool is_verified);
 /* Adds a holder of the group's keys whose certificate is on a CRL of that trust anchor. */
 void health_add_listed(struct health *health, const struct health_subject *subject, const char *anchor);
 /* Adds a problem with a router's credential, which leaves the router's own verdict unchanged. */

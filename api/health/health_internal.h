@@ -132,6 +132,7 @@ struct health {
     } unaddressed[SITE_FAMILIES];
     struct report_time_rows report_times;
     struct health_counts branches;
+    uint32_t sites, verified_sites;
     json_t *warnings;
     bool out_of_memory;
 };

@@ -174,12 +174,14 @@ json_t *health_report_json(const struct health *health)
     json_int_t servers = health->cluster.node_count > 0 ? (json_int_t)health->cluster.node_count : 1;
     json_int_t reachable =
         health->server.removed ? 1 : servers - health->groups[0].problems[CAUSE_PEER_UNREACHABLE].count;
-    return json_pack("{s:s, s:o, s:o, s:{s:I, s:I, s:b, s:I, s:o}, s:o, s:o, s:o, s:o, s:O, s:I}", "state",
-                     health_state_name(worst_state(health)), "extent", extent_json(health), "now",
+    json_t *paths = json_pack("{s:I, s:I}", "sites", (json_int_t)health->sites, "verified",
+                              (json_int_t)health->verified_sites);
+    return json_pack("{s:s, s:o, s:o, s:{s:I, s:I, s:b, s:I, s:o}, s:o, s:o, s:o, s:o, s:o, s:O, s:I}",
+                     "state", health_state_name(worst_state(health)), "extent", extent_json(health), "now",
                      view_time(health->now_ms), "servers", "count", servers, "reachable", reachable, "quorum",
                      health->server.has_quorum, "failures_tolerated", (json_int_t)health->failures_tolerated,
                      "list", servers_json(health), "groups", groups, "branches",
-                     health_counts_json(&health->branches), "problems",
+                     health_counts_json(&health->branches), "paths", paths, "problems",
                      health_problems_json(health, HEALTH_FAILED, HEALTH_UNKNOWN), "inactive",
                      health_problems_json(health, HEALTH_INACTIVE, HEALTH_INACTIVE), "warnings",
                      health->warnings, "omitted", (json_int_t)health->observations.omitted);
@@ -263,6 +265,10 @@ bool health_put_metrics(const struct health *health, FILE *out)
     for (size_t state = 0; state < HEALTH_STATE_COUNT; state++)
         fprintf(out, "quorate_branches{state=\"%s\"} %u\n", health_state_name(state),
                 health->branches.states[state]);
+    put_header(out, "quorate_sites", "Sites that are expected to protect traffic.");
+    fprintf(out, "quorate_sites %u\n", health->sites);
+    put_header(out, "quorate_sites_verified", "Sites that path probes currently leave and reach.");
+    fprintf(out, "quorate_sites_verified %u\n", health->verified_sites);
     put_header(out, "quorate_key_remaining_seconds", "Time until a group's last TEK or its KEK expires.");
     for (g = first; g < end; g++)
         fprintf(out,

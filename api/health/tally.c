@@ -92,6 +92,15 @@ void health_count_branch(struct health *health, const struct addr *address, enum
         health_counts_add(&health->branches, state, cause);
 }
 
+bool health_count_site(struct health *health, const struct addr *address, bool is_verified)
+{
+    if (!is_reported(health, address))
+        return false;
+    health->sites++;
+    health->verified_sites += is_verified;
+    return true;
+}
+
 void health_add_listed(struct health *health, const struct health_subject *subject, const char *anchor)
 {
     char name[ID_TEXT_MAX];

@@ -29,6 +29,10 @@ struct router {
     char backend[REPORT_BACKEND_MAX]; /* empty if it has sent no report */
     uint8_t name_kind;                /* enum name_kind; see router_name_mark */
     bool is_site_match;               /* see router_sites_mark */
+    /* See verified_sites.h. */
+    uint8_t verification;
+    bool is_counted;
+    struct router *partner; /* another router of its site; NULL in the one that represents the site */
     uint16_t key_len;
     uint8_t key[]; /* its branch_row_key */
 };

@@ -3,6 +3,7 @@
 
 #include "api/inventory/lookup.h"
 #include "api/inventory/survey_internal.h"
+#include "api/inventory/verified_sites.h"
 #include "cluster/access/second_credential.h"
 
 static err_t add_provisioned(struct survey *s, const struct identity *only)
@@ -133,6 +134,8 @@ err_t survey_init(struct survey *s, struct store_txn *txn, struct health *health
         add_router(s, s->routers.all[i]);
     for (size_t i = 0; i < s->group_count && err == E_OK; i++)
         health_finish_group(health, i);
+    if (err == E_OK && only == NULL)
+        err = verified_sites_finish(s);
     if (only == NULL)
         health_add_attempts(health);
     return err != E_OK ? err : s->routers.index_err;
@@ -144,5 +147,6 @@ void survey_close(struct survey *s)
         free(s->groups[--s->group_count]);
     router_set_close(&s->routers);
     free(s->quiet);
+    free(s->lans);
     free(s->cas);
 }

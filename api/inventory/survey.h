@@ -19,6 +19,8 @@ struct survey {
     struct router_set routers;
     struct member_rows *quiet; /* members that have gone quiet, in key order; judged after all others */
     size_t quiet_count, quiet_capacity;
+    struct site_lan *lans; /* see verified_sites.h */
+    size_t lan_count, lan_capacity;
     struct known_cas *cas; /* NULL until a member has a certificate */
 };
 

@@ -7,6 +7,7 @@
 #include "api/inventory/member_certificates.h"
 #include "api/inventory/stale_holders.h"
 #include "api/inventory/survey_internal.h"
+#include "api/inventory/verified_sites.h"
 #include "cluster/state/ks_absence.h"
 
 struct member_rows {
@@ -76,9 +77,11 @@ static err_t add_member(struct survey *s, struct member_rows *rows, const struct
     if (!member->has_returned)
         router->joined_ms = MAX(router->joined_ms, member->first_ms);
     standing_record(s, router, &standing);
-    if (member->path == NULL || only != NULL)
-        return E_OK;
-    err_t err = s->cas == NULL ? member_certificates_read_cas(&s->cas, s->txn, s->health) : E_OK;
+    const struct member_status *status = standing.build != NULL ? &report.status : NULL;
+    err_t err = verified_sites_add(s, router, rows->group, status, &verdict);
+    if (err != E_OK || member->path == NULL || only != NULL)
+        return err;
+    err = s->cas == NULL ? member_certificates_read_cas(&s->cas, s->txn, s->health) : E_OK;
     if (err == E_OK)
         member_certificates_check(s->cas, rows->group, member);
     return err;

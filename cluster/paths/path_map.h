@@ -75,9 +75,11 @@ struct path_site {
     uint32_t heard_s;   /* calendar time of the latest report of any of them */
     uint32_t overdue_s; /* when all their reports are overdue */
     enum site_fault fault;
-    uint32_t fault_s;             /* when a neighbour first reported it */
-    uint16_t longest;             /* with SITE_FAULT_LIMITED */
-    bool is_inbound, is_outbound; /* the directions of SITE_FAULT_LIMITED and SITE_FAULT_BROKEN */
+    uint32_t fault_s;                         /* when a neighbour first reported it */
+    uint16_t longest;                         /* with SITE_FAULT_LIMITED */
+    bool is_inbound, is_outbound;             /* the directions of SITE_FAULT_LIMITED and SITE_FAULT_BROKEN */
+    bool has_inbound_path, has_outbound_path; /* that works */
+    bool has_faulty_path; /* in either direction, with an alarm that is attributed to neither site */
     struct path paths[PATH_NEIGHBOUR_MAX];
 };
 

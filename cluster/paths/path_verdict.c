@@ -207,6 +207,14 @@ static void find_pending_steps(const struct path_site *site, struct path_router 
     }
 }
 
+static void summarize_path(struct path_site *to, const struct path *path)
+{
+    if (path->state == PATH_WORKS)
+        to->has_inbound_path = path->from->has_outbound_path = true;
+    if (path->state >= PATH_LIMITED && !path->is_attributed)
+        to->has_faulty_path = path->from->has_faulty_path = true;
+}
+
 void path_judge_map(struct path_map *map, uint32_t now_s)
 {
     struct path_site *const end = map->sites + map->site_count;
@@ -225,4 +233,7 @@ void path_judge_map(struct path_map *map, uint32_t now_s)
         for (size_t i = 0; i < site->router_count; i++)
             find_pending_steps(site, &site->routers[i]);
     }
+    for (struct path_site *site = map->sites; site < end; site++)
+        for (size_t i = 0; i < site->path_count; i++)
+            summarize_path(site, &site->paths[i]);
 }

@@ -246,6 +246,8 @@ static void print_list(struct ksctl *k, const json_t *response)
 {
     if (option_of(k, "--removed") != NULL)
         print_removed(k, response);
+    else if (option_of(k, "--unverified") != NULL)
+        render_unverified_branches(k->out, response);
     else
         render_branches(k->out, response, option_of(k, "--state") == NULL);
 }
@@ -267,16 +269,18 @@ static enum exit_code list(struct ksctl *k, json_t **out)
 {
     const struct client_request removed = {PATH_removed_branches, .query = "?limit=1000"};
     const char *state = option_of(k, "--state"), *sort = option_of(k, "--sort");
+    const char *paths = option_of(k, "--unverified") != NULL ? "unverified" : NULL;
     if (option_of(k, "--removed") != NULL) {
-        if (state == NULL && sort == NULL)
+        if (state == NULL && sort == NULL && paths == NULL)
             return fetch_pages(k, removed, "branches", out);
-        fputs("ksctl: --removed cannot be combined with --state or --sort\n", stderr);
+        fputs("ksctl: --removed cannot be combined with --state, --unverified or --sort\n", stderr);
         return EXIT_USAGE;
     }
     json_t *query = json_string("?limit=1000");
     add_parameter(k, &query, "q", last_argument(k));
     add_parameter(k, &query, "group", k->group);
     add_parameter(k, &query, "state", state);
+    add_parameter(k, &query, "paths", paths);
     add_parameter(k, &query, "sort", sort);
     const struct client_request request = {PATH_branches, .query = json_string_value(query)};
     const enum exit_code code = query != NULL ? fetch_pages(k, request, "branches", out) : EXIT_USAGE;
@@ -422,16 +426,18 @@ const struct command branch_commands[] = {
      .flags = USES_GROUP},
     {"enrol command GROUP ADDRESS", "Print the enrolment command for a given group",
      "enrol command G1 10.1.13.2", .run = enrol_command, .message = "{command}", .name = NAME_ADDRESS},
-    {"branch list [--state STATE] [--sort KEY] [--removed]",
+    {"branch list [--state STATE] [--unverified] [--sort KEY] [--removed]",
      "List all routers and their health\n"
      "  --state STATE  attention, or a list of healthy, inactive, unknown, degraded\n"
      "                 and failed, separated by commas\n"
+     "  --unverified   list only the sites whose paths are not verified, and why\n"
      "  --sort KEY     identity, site, state, backend, version or last_contact;\n"
      "                 -KEY reverses the order\n"
      "  --removed      list the removed routers instead",
      "branch list --state attention --sort site", .run = list, .print = print_list, .flags = USES_GROUP},
-    {"branch list TEXT [--state STATE] [--sort KEY]", "Find routers by name, label or a host's address",
-     "branch list region=north", .run = list, .print = print_list, .flags = USES_GROUP},
+    {"branch list TEXT [--state STATE] [--unverified] [--sort KEY]",
+     "Find routers by name, label or a host's address", "branch list region=north", .run = list,
+     .print = print_list, .flags = USES_GROUP},
     {"branch show ROUTER", "Show a router's health, networks and paths\n" ROUTER_HELP,
      "branch show 10.1.13.2", .route = PATH_branch, .run = show, .render = render_branch,
      .name = NAME_ROUTER},

@@ -82,6 +82,16 @@ static void render_branch_summary(FILE *out, const json_t *counts)
     render_branch_counts(out, counts);
 }
 
+/* An older server sends no counts. */
+static void render_verified_sites(FILE *out, const json_t *paths)
+{
+    const long long sites = (long long)number_at(paths, "sites");
+    const long long verified = (long long)number_at(paths, "verified");
+    if (sites > 0)
+        fprintf(out, "Paths verified at %lld of %lld site%s%s\n", verified, sites, sites == 1 ? "" : "s",
+                verified < sites ? "; see ksctl branch list --unverified" : "");
+}
+
 static void render_redundancy(FILE *out, const json_t *servers)
 {
     const long long failures = (long long)number_at(servers, "failures_tolerated");
@@ -175,6 +185,7 @@ static void render_status(FILE *out, const json_t *health)
             true_at(health, "servers.quorum") ? "with quorum" : "no quorum");
     render_servers(out, value_at(health, "servers.list"));
     render_branch_summary(out, value_at(health, "branches"));
+    render_verified_sites(out, value_at(health, "paths"));
     if (count <= LINES_SHOWN)
         render_redundancy(out, value_at(health, "servers"));
     render_traffic_stop(out, health);

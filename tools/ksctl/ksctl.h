@@ -163,7 +163,8 @@ void render_pki_certificates(FILE *out, const json_t *trust);
 /* render_branch.c */
 void render_branches(FILE *out, const json_t *response, bool with_counts);
 void render_branch(FILE *out, const json_t *branch);
-void render_verdict(FILE *out, const json_t *branch);       /* nothing if the branch has no health */
+void render_verdict(FILE *out, const json_t *branch); /* nothing if the branch has no health */
+void render_unverified_branches(FILE *out, const json_t *response);
 void render_branch_counts(FILE *out, const json_t *counts); /* ends a line: ", 2 healthy, 1 failed" */
 
 /* render_server.c: reads the nodes of /v1/cluster. */

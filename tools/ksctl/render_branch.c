@@ -136,6 +136,18 @@ void render_branches(FILE *out, const json_t *response, bool with_counts)
     render_branch_counts(out, with_counts ? counts : NULL);
 }
 
+void render_unverified_branches(FILE *out, const json_t *response)
+{
+    static const struct column table[] = {{"Identity", "identity"},
+                                          {"Health", "health.state"},
+                                          {"Site", "site"},
+                                          {"Host name", "status.host_name"},
+                                          {"Not verified because", "status.unverified_reason"}};
+    const json_t *branches = value_at(response, "branches");
+    print_table(out, branches, table, ARRAY_LEN(table));
+    fprintf(out, "%zu in total\n", json_array_size(branches));
+}
+
 void render_verdict(FILE *out, const json_t *branch)
 {
     const json_t *health = value_at(branch, "health");

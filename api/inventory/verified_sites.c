@@ -1,0 +1,199 @@
+#include "api/inventory/verified_sites.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "cluster/paths/path_map.h"
+
+/* A site has the highest value that applies to it, so more fundamental reasons come later. */
+enum verification {
+    NO_SITE,
+    VERIFIED,
+    FAULTY_PATH,
+    NONE_LEAVE,
+    NONE_ARRIVE,
+    NO_NEIGHBOUR,
+    NO_QUORUM,
+    SHARED_ADDRESS,
+    NO_ADDRESS,
+    PROBES_OFF,
+    NO_SITE_REPORT,
+    NOT_WORKING,
+    RECEIVE_ONLY,
+    VERIFICATION_COUNT
+};
+
+/* A router's site address in one group. */
+struct site_lan {
+    struct lan_key {
+        uint64_t group_id, position;
+    } key;
+    struct router *router;
+    struct addr address;
+    uint8_t obstacle; /* enum verification: VERIFIED if the probes of its site count for it */
+    uint8_t measured; /* enum verification: the path map's result */
+    bool is_first;    /* of the entries with this key */
+};
+
+const char *verified_sites_reason(const struct router *router)
+{
+    static const char *const reasons[VERIFICATION_COUNT] = {
+        [FAULTY_PATH] = "one of its paths is faulty",
+        [NONE_LEAVE] = "no working path from it",
+        [NONE_ARRIVE] = "no working path to it",
+        [NO_NEIGHBOUR] = "no other site to probe",
+        [NO_QUORUM] = "this server has no quorum",
+        [SHARED_ADDRESS] = "its site address is not unique",
+        [NO_ADDRESS] = "it has no site address",
+        [PROBES_OFF] = "probes are switched off",
+        [NO_SITE_REPORT] = "third-party router or older agent",
+        [NOT_WORKING] = "it has failed or is not reporting",
+        [RECEIVE_ONLY] = "it is in receive-only mode",
+    };
+    return reasons[router->verification];
+}
+
+/* Follows the partners to the router that represents the site, and shortens the chain. */
+static struct router *site_of(struct router *router)
+{
+    for (; router->partner != NULL; router = router->partner)
+        if (router->partner->partner != NULL)
+            router->partner = router->partner->partner;
+    return router;
+}
+
+static void limit_site(struct router *router, enum verification verification)
+{
+    struct router *site = site_of(router);
+    site->verification = (uint8_t)MAX(site->verification, verification);
+}
+
+static enum verification find_obstacle(const struct group_config *config, const struct member_status *status,
+                                       const struct health_verdict *verdict)
+{
+    if (config->mode == GROUP_MODE_RECEIVE_ONLY ||
+        (status != NULL && status->mode == GROUP_MODE_RECEIVE_ONLY))
+        return RECEIVE_ONLY;
+    if (health_is_quiet(verdict) || (verdict->state == HEALTH_FAILED && verdict->cause != CAUSE_SITE_PATHS))
+        return NOT_WORKING;
+    if (status == NULL)
+        return verdict->detail == DETAIL_THIRD_PARTY ? NO_SITE_REPORT : NOT_WORKING;
+    if (status->site.host_name[0] == '\0')
+        return NO_SITE_REPORT;
+    return config->path_probes == GROUP_PROBES_OFF || !status->site.is_probing ? PROBES_OFF : VERIFIED;
+}
+
+static err_t add_lan(struct survey *s, const struct site_lan *lan)
+{
+    if (s->lan_count == s->lan_capacity) {
+        const size_t capacity = (2 * s->lan_capacity) + 1;
+        struct site_lan *lans = realloc(s->lans, capacity * sizeof(*lans));
+        if (lans == NULL)
+            return E_NO_MEMORY;
+        s->lans = lans;
+        s->lan_capacity = capacity;
+    }
+    s->lans[s->lan_count++] = *lan;
+    return E_OK;
+}
+
+err_t verified_sites_add(struct survey *s, struct router *router, size_t group,
+                         const struct member_status *status, const struct health_verdict *verdict)
+{
+    if (status != NULL && status->datapath == REPORT_DATAPATH_NONE)
+        return E_OK;
+    const struct group_record *record = &s->groups[group]->record;
+    const enum verification obstacle = find_obstacle(&record->config, status, verdict);
+    const size_t before = s->lan_count;
+    bool lacks_address = false;
+    err_t err = E_OK;
+    for (size_t family = 0; family < SITE_FAMILIES && status != NULL && err == E_OK; family++) {
+        const struct site_address *address = &status->site.addresses[family];
+        lacks_address |= site_lacks_address(&status->site, family);
+        if (address->addr.family != 0)
+            err = add_lan(s, &(struct site_lan){{record->id, path_position(address)},
+                                                router,
+                                                address->addr,
+                                                (uint8_t)obstacle,
+                                                NONE_ARRIVE});
+    }
+    if (lacks_address || s->lan_count == before)
+        limit_site(router, MAX(obstacle, NO_ADDRESS));
+    return err;
+}
+
+static struct bytes key_bytes(const struct lan_key *key)
+{
+    return (struct bytes){(const uint8_t *)key, sizeof(*key)};
+}
+
+static enum verification measure(const struct path_site *site)
+{
+    if (site->is_ambiguous)
+        return SHARED_ADDRESS;
+    if (site->path_count == 0)
+        return NO_NEIGHBOUR;
+    if (!site->has_inbound_path || !site->has_outbound_path)
+        return site->has_inbound_path ? NONE_LEAVE : NONE_ARRIVE;
+    return site->has_faulty_path ? FAULTY_PATH : VERIFIED;
+}
+
+/* Indexes the first entry of each LAN, and gives it the result of the probes. */
+static err_t index_lans(struct survey *s, struct map *index)
+{
+    const struct path_map *paths = health_path_map(s->health);
+    for (struct site_lan *lan = s->lans; lan < s->lans + s->lan_count; lan++) {
+        const err_t err = map_insert(index, key_bytes(&lan->key), lan);
+        if (err != E_OK && err != E_EXISTS)
+            return err;
+        lan->is_first = err == E_OK;
+    }
+    for (size_t i = 0; paths != NULL && i < paths->site_count; i++) {
+        const struct path_site *site = &paths->sites[i];
+        struct site_lan *lan = map_find(index, key_bytes(&(struct lan_key){site->group_id, site->position}));
+        if (lan != NULL)
+            lan->measured = (uint8_t)measure(site);
+    }
+    return E_OK;
+}
+
+/* One working router is enough for a LAN. Routers with the same address must be at different sites. */
+static void join_lan(struct site_lan *first, struct site_lan *lan)
+{
+    lan->measured = first->measured;
+    if (first->measured == SHARED_ADDRESS || addr_equal(&first->address, &lan->address))
+        return;
+    struct router *site = site_of(first->router), *other = site_of(lan->router);
+    first->obstacle = MIN(first->obstacle, lan->obstacle);
+    lan->obstacle = VERIFIED;
+    limit_site(site, other->verification);
+    if (other != site)
+        other->partner = site;
+}
+
+err_t verified_sites_finish(struct survey *s)
+{
+    /* Without a quorum no report is recorded, so a path could fail unnoticed. */
+    const enum verification best = health_has_quorum(s->health) ? VERIFIED : NO_QUORUM;
+    struct map index;
+    map_init(&index, s->lan_count + 1, s->routers.by_address.seed);
+    const err_t err = index_lans(s, &index);
+    for (size_t i = 0; i < s->lan_count && err == E_OK; i++)
+        if (!s->lans[i].is_first)
+            join_lan(map_find(&index, key_bytes(&s->lans[i].key)), &s->lans[i]);
+    map_close(&index);
+    for (size_t i = 0; i < s->lan_count; i++)
+        limit_site(s->lans[i].router, MAX(best, MAX(s->lans[i].obstacle, s->lans[i].measured)));
+    for (size_t i = 0; i < s->routers.count; i++) {
+        struct router *router = s->routers.all[i];
+        if (router->absent != 0 || (router->registered == 0 && router->state != HEALTH_INACTIVE))
+            limit_site(router, NOT_WORKING);
+    }
+    for (size_t i = 0; i < s->routers.count; i++) {
+        struct router *router = s->routers.all[i], *site = site_of(router);
+        router->verification = site->verification;
+        if (site->verification != NO_SITE && !site->is_counted)
+            site->is_counted = health_count_site(s->health, &router->address, site->verification == VERIFIED);
+    }
+    return err;
+}
