@@ -109,6 +109,7 @@ void health_finish_group(struct health *health, size_t group)
     const struct unheard *end = g->unheard + ARRAY_LEN(g->unheard);
     uint32_t total = 0, unheard = 0, long_gone = 0, cut_off = 0;
     rollout_add_notes(health, g);
+    silenced_add_notes(health, g);
     for (size_t state = 0; state < HEALTH_STATE_COUNT; state++)
         total += g->members[state];
     total -= g->problems[CAUSE_STOPPED].count + g->problems[CAUSE_SUPERSEDED].count;

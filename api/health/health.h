@@ -157,6 +157,9 @@ void health_add_unconnected(struct health *health, const struct health_subject *
 /* Adds a branch that is recorded for the group but has never joined it. It delays a rollout. */
 void health_add_expected(struct health *health, size_t group, const struct identity *identity,
                          bool must_enrol);
+/* Counts the checks that are switched off for a present member. status is NULL if it has no report. */
+void health_count_silenced(struct health *health, size_t group, const struct member_record *member,
+                           const struct member_status *status);
 /* Call after all of the group's routers have been added. Until then, its record must remain valid. */
 void health_finish_group(struct health *health, size_t group);
 /* Counts a router once, with the worst of its verdicts. */

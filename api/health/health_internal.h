@@ -80,6 +80,10 @@ struct health_group {
     uint32_t members[HEALTH_STATE_COUNT];
     struct health_problem problems[CAUSE_NONE];
     struct rollout rollout;
+    struct silenced { /* Accepted paths, and the members for which each check is switched off. */
+        uint32_t paths, group_probes, branch_probes, acks;
+        char first_branch[ID_TEXT_MAX]; /* of branch_probes */
+    } silenced;
 };
 
 /* An address that keeps failing to register. */
@@ -172,6 +176,9 @@ void rollout_add_member(struct rollout *rollout, const struct identity *identity
 /* rollout.c */
 void rollout_add_notes(struct health *health, const struct health_group *group);
 json_t *rollout_json(const struct health_group *group);
+
+/* silenced.c */
+void silenced_add_notes(struct health *health, const struct health_group *group);
 
 /* servers.c */
 void servers_judge(struct health *health);

@@ -148,15 +148,18 @@ void paths_add_problems(struct health *health, struct health_group *group)
 {
     const struct path_map *map = health->paths;
     size_t notes = 0;
-    if (map == NULL || map->faulty_paths + map->ambiguous_sites == 0)
+    if (map == NULL || map->faulty_paths + map->accepted_paths + map->ambiguous_sites == 0)
         return;
     for (const struct path_site *to = map->sites; to < map->sites + map->site_count; to++) {
         if (to->is_ambiguous && to->group_id == group->record->id && notes++ < HEALTH_EXAMPLE_MAX)
             note_shared_address(health, group, to);
         for (size_t i = 0; i < to->path_count && to->group_id == group->record->id; i++) {
             const struct path *path = &to->paths[i];
-            if (path->state >= PATH_LIMITED && !path->is_attributed &&
-                (is_selected(health, to) || is_selected(health, path->from)))
+            if (path->state < PATH_ACCEPTED || !(is_selected(health, to) || is_selected(health, path->from)))
+                continue;
+            if (path->state == PATH_ACCEPTED)
+                group->silenced.paths++;
+            else if (!path->is_attributed)
                 add_path(health, group, to, path);
         }
     }

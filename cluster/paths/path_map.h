@@ -89,7 +89,7 @@ struct path_map {
     struct path_router *routers;
     uint8_t *identities;
     size_t site_count, router_count;
-    size_t faulty_sites, faulty_paths, ambiguous_sites;
+    size_t faulty_sites, faulty_paths, accepted_paths, ambiguous_sites;
     uint32_t expires_s; /* calendar time at which a verdict changes even if no report does */
 };
 

@@ -207,8 +207,10 @@ static void find_pending_steps(const struct path_site *site, struct path_router 
     }
 }
 
-static void summarize_path(struct path_site *to, const struct path *path)
+static void summarize_path(struct path_map *map, struct path_site *to, const struct path *path)
 {
+    map->faulty_paths += path->state >= PATH_LIMITED;
+    map->accepted_paths += path->state == PATH_ACCEPTED;
     if (path->state == PATH_WORKS)
         to->has_inbound_path = path->from->has_outbound_path = true;
     if (path->state >= PATH_LIMITED && !path->is_attributed)
@@ -228,12 +230,10 @@ void path_judge_map(struct path_map *map, uint32_t now_s)
         judge_site(site, PATH_LIMITED, SITE_FAULT_LIMITED);
         map->ambiguous_sites += site->is_ambiguous;
         map->faulty_sites += site->fault != SITE_FAULT_NONE;
-        for (size_t i = 0; i < site->path_count; i++)
-            map->faulty_paths += site->paths[i].state >= PATH_LIMITED;
         for (size_t i = 0; i < site->router_count; i++)
             find_pending_steps(site, &site->routers[i]);
     }
     for (struct path_site *site = map->sites; site < end; site++)
         for (size_t i = 0; i < site->path_count; i++)
-            summarize_path(site, &site->paths[i]);
+            summarize_path(map, site, &site->paths[i]);
 }

@@ -185,9 +185,10 @@ static void render_status(FILE *out, const json_t *health)
             true_at(health, "servers.quorum") ? "with quorum" : "no quorum");
     render_servers(out, value_at(health, "servers.list"));
     render_branch_summary(out, value_at(health, "branches"));
-    render_verified_sites(out, value_at(health, "paths"));
-    if (count <= LINES_SHOWN)
+    if (count <= LINES_SHOWN) {
+        render_verified_sites(out, value_at(health, "paths"));
         render_redundancy(out, value_at(health, "servers"));
+    }
     render_traffic_stop(out, health);
     if (count <= LINES_SHOWN)
         render_group_table(out, value_at(health, "groups"));

@@ -29,7 +29,7 @@ static void add_network(struct site *site, const char *prefix, enum site_protect
 
 static struct site site_of(uint8_t n, uint32_t group_id)
 {
-    struct site site = {.addresses = {lan_address(n)}};
+    struct site site = {.addresses = {lan_address(n)}, .is_probing = true};
     snprintf(site.host_name, sizeof(site.host_name), n == IMPOSTOR ? "Site1" : "gw%u.example", n);
     site_add_network(&site, &(struct site_network){site_address_lan(site.addresses),
                                                    group_id == G1 ? SITE_ENCRYPTED : SITE_CLEARTEXT});
@@ -98,6 +98,8 @@ static void build_map(void)
                                       .lan = site_address_lan(&address),
                                       .router_count = 1,
                                       .path_count = 1,
+                                      .has_inbound_path = true,
+                                      .has_outbound_path = true,
                                       .routers = &routers[n]};
     }
     qsort(sites, COUNT, sizeof(*sites), compare_positions);
@@ -280,6 +282,16 @@ static void the_summary_names_only_the_faulty_part_of_a_large_network(void **sta
     expect(state, "/v1/network?label=asset", "areas.11.counts.total", NULL, "89");
 }
 
+/* Site1 has no paths in its second group, and Site99 is not covered by the working router that shares its address. */
+static void a_site_needs_evidence_in_each_of_its_groups(void **state)
+{
+    expect(state, "/v1/health", "paths", NULL, "{'sites':100,'verified':97}");
+    expect(state, "/v1/branches?paths=unverified", "branches", "site", "['Site1','Site7','Site99']");
+    expect(state, "/v1/branches?paths=unverified", "branches.1.status.unverified_reason", NULL,
+           "'third-party router or older agent'");
+    expect_problem(state, "/v1/branches?paths=broken", 400, "bad-request");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -291,6 +303,7 @@ int main(void)
         cmocka_unit_test(paths_are_listed_worst_first),
         cmocka_unit_test(ksctl_shows_networks_and_paths),
         cmocka_unit_test(the_summary_names_only_the_faulty_part_of_a_large_network),
+        cmocka_unit_test(a_site_needs_evidence_in_each_of_its_groups),
     };
     return cmocka_run_group_tests(tests, setup, teardown);
 }

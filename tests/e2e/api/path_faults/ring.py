@@ -56,6 +56,21 @@ class Ring:
     def problems(self, server=0):
         return [problem for problem in self.servers[server].api("/v1/health")["problems"] if problem["group"] == self.group]
 
+    def await_unverified(self, reasons, note=None):
+        """Exactly these sites are unverified, with these reasons, and the group has only this note about silenced alarms."""
+        def check():
+            server = self.servers[0]
+            rows = server.json(f"ksctl -g {self.group} branch list --unverified")["branches"]
+            found = {row["address"]: row["status"]["unverified_reason"] for row in rows}
+            require(found == {site.address: reason for site, reason in reasons.items()}, f"unverified: {found}")
+            counts = server.api(f"/v1/health?address={self.first.address}")["paths"]
+            require(counts == {"sites": 1, "verified": int(self.first not in reasons)}, f"counts: {counts}")
+            status = server.run("ksctl status", check=False).stdout
+            notes = re.findall(f"^note +Group {self.group}: (.*(?:accepted|switched off).*)", status, re.M)
+            require([note in text for text in notes] == [True] if note else not notes, status)
+            require(re.search(r"^Paths verified at \d+ of \d+ sites" + ("; see ksctl" if reasons else ""), status, re.M), status)
+        eventually(60, check, 1)
+
     def require_status(self, pairs=(), state=None, cause=None, detail=""):
         """On every server, exactly these paths are in that state, all others work, and the only problem is at the first site."""
         for server in range(len(self.servers)):

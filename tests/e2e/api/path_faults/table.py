@@ -25,8 +25,12 @@ def outbound_loss(ring):
     ring.await_status(LOSS_S, *status)
     ring.neighbours[0].run("systemctl restart gm-agent")
     ring.await_status(60, *status)
+    ring.await_unverified({ring.first: "no working path from it"})
     ring.repair()
     ring.await_status(60)
+    ring.await_unverified({})
+    ring.first.edit(r"^datapath = \{", 'datapath = { path_probes = "off";')
+    ring.await_unverified({ring.first: "probes are switched off"}, f"on 1 branch ({ring.first.address})")
 
 
 def inbound_loss(ring):
@@ -37,6 +41,7 @@ def inbound_loss(ring):
     ring.set_group(path_probes="off")
     ring.await_status(60)
     require(not ring.paths(), "the group still has paths")
+    ring.await_unverified(dict.fromkeys(ring.sites, "probes are switched off"), "for its 4 branches")
     for site in ring.sites:  # Their next reports have no neighbours.
         site.run("systemctl restart gm-agent")
     ring.await_status(60)
@@ -54,6 +59,8 @@ def size_limit(ring):
         require((ping.returncode == 0) == arrives, f"the limit is not {size}")
     ring.first.edit(r"^datapath = \{", f"datapath = {{ mtu = {size};")
     ring.await_status(LOSS_S)
+    ring.set_group(kek={"ack": "none"})
+    ring.await_unverified({}, "acknowledgements are switched off for 4 branches")
 
 
 def route_to_neighbour(ring):
@@ -61,8 +68,10 @@ def route_to_neighbour(ring):
     a, b = ring.first, ring.neighbours[0]
     ring.drop(f"ip saddr {a.network} ip daddr {b.network}")
     ring.await_status(LOSS_S, {(a, b)}, "broken", "path-broken", f"from {a.address} to {b.address}")
+    ring.await_unverified(dict.fromkeys((a, b), "one of its paths is faulty"))
     ring.servers[1].run(f"ksctl path accept {a.address} {b.address}")
     ring.await_status(30, {(a, b)}, "accepted")
+    ring.await_unverified({}, "the faults of 1 path are accepted")
     b.run("systemctl restart gm-agent")
     ring.await_status(60, {(a, b)}, "accepted")
     ring.hold_status(LOSS_S * scale, {(a, b)}, "accepted")

@@ -144,6 +144,26 @@ static const json_t *fetch(struct rest_call *call, struct sim_server *server, co
     return rows;
 }
 
+static unsigned read_routers(const struct network *n, const json_t *rows)
+{
+    unsigned set = 0;
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        set |= 1U << (router_named(n, text_at(json_array_get(rows, i), "identity")) - n->routers);
+    return set;
+}
+
+static unsigned read_verified_sites(const struct network *n, struct sim_server *server,
+                                    const json_t *branches)
+{
+    struct rest_call call;
+    const json_t *unverified = fetch(&call, server, "/v1/branches?paths=unverified", "branches");
+    unsigned sites = 0;
+    EACH (router, read_routers(n, branches) & ~read_routers(n, unverified))
+        sites |= 1U << n->routers[router].site;
+    rest_close(&call);
+    return sites;
+}
+
 void alarms_read(struct alarms *out, struct network *n, struct sim_server *server)
 {
     const json_t *problems = fetch(&out->health, server, "/v1/health", "problems");
@@ -153,6 +173,7 @@ void alarms_read(struct alarms *out, struct network *n, struct sim_server *serve
                                                                   : "/v1/paths?state=broken,limited",
                                 "paths");
     out->count = 0;
+    out->verified_sites = read_verified_sites(n, server, branches);
     for (size_t i = 0; i < json_array_size(problems); i++)
         read_problem(out, n, json_array_get(problems, i));
     for (size_t i = 0; i < json_array_size(branches); i++)

@@ -71,6 +71,7 @@ struct alarms {
     struct rest_call health, branches, paths; /* They own the texts. */
     struct alarm list[ALARMS_MAX];
     size_t count;
+    unsigned verified_sites; /* those with a router that is listed, but not as unverified */
 };
 
 struct network {
@@ -93,6 +94,7 @@ struct network {
     uint64_t disturbed_ms;     /* of the latest failover, restart or new site */
 
     struct wan_path paths[SITE_FAMILIES][SITES_MAX][SITES_MAX];
+    uint64_t arrived_ms[SITE_FAMILIES][SITES_MAX][SITES_MAX]; /* of the latest probe on each path */
     uint64_t bytes[SITES_MAX], metered_ms; /* probe traffic in both directions, and since when */
     uint64_t ready_ms[SERVERS];
     unsigned looks;
@@ -144,6 +146,9 @@ void network_send(struct sim_server *server, const struct endpoint *to, struct b
 /* ---- alarms.c ---- */
 void alarms_read(struct alarms *out, struct network *n, struct sim_server *server);
 void alarms_close(struct alarms *alarms);
+
+/* ---- verified.c ---- */
+void verified_check(struct network *n, const struct alarms *alarms);
 
 /* ---- oracle.c ---- */
 void paths_oracle_start(struct network *n);

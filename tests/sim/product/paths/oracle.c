@@ -39,8 +39,10 @@ void paths_oracle_see_probe(struct network *n, unsigned from, unsigned to, const
         *path = (struct wan_path){.first_ms = n->sim->now_ms};
     path->last_ms = n->sim->now_ms;
     path->has_worked |= arrives;
-    if (arrives)
-        paths_oracle_meter(n, to, probe);
+    if (!arrives)
+        return;
+    n->arrived_ms[family][from][to] = n->sim->now_ms;
+    paths_oracle_meter(n, to, probe);
 }
 
 unsigned paths_oracle_neighbours(const struct network *n, unsigned family, unsigned site)
@@ -253,6 +255,7 @@ static void compare(struct network *n, struct sim_server *server)
     for (struct wan_fault *f = n->faults; f < n->faults + n->fault_count; f++)
         if (f->repaired_ms == 0)
             check_fault(n, f, &alarms);
+    verified_check(n, &alarms);
     alarms_close(&alarms);
 }
 
