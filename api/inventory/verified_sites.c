@@ -5,6 +5,8 @@
 
 #include "cluster/paths/path_map.h"
 
+enum { SLOTS_PER_LAN = 4 };
+
 /* A site has the highest value that applies to it, so more fundamental reasons come later. */
 enum verification {
     NO_SITE,
@@ -25,14 +27,13 @@ enum verification {
 
 /* A router's site address in one group. */
 struct site_lan {
-    struct lan_key {
-        uint64_t group_id, position;
-    } key;
+    uint64_t position; /* see path_position */
     struct router *router;
+    uint32_t group_id;
+    uint32_t first; /* the index of the first entry with this group and position */
     struct addr address;
     uint8_t obstacle; /* enum verification: VERIFIED if the probes of its site count for it */
     uint8_t measured; /* enum verification: the path map's result */
-    bool is_first;    /* of the entries with this key */
 };
 
 const char *verified_sites_reason(const struct router *router)
@@ -111,20 +112,32 @@ err_t verified_sites_add(struct survey *s, struct router *router, size_t group,
         const struct site_address *address = &status->site.addresses[family];
         lacks_address |= site_lacks_address(&status->site, family);
         if (address->addr.family != 0)
-            err = add_lan(s, &(struct site_lan){{record->id, path_position(address)},
-                                                router,
-                                                address->addr,
-                                                (uint8_t)obstacle,
-                                                NONE_ARRIVE});
+            err = add_lan(s, &(struct site_lan){path_position(address), router, record->id, 0, address->addr,
+                                                (uint8_t)obstacle, NONE_ARRIVE});
     }
     if (lacks_address || s->lan_count == before)
         limit_site(router, MAX(obstacle, NO_ADDRESS));
     return err;
 }
 
-static struct bytes key_bytes(const struct lan_key *key)
+/* Positions are hashes already, so this table is several times faster than a struct map. */
+struct lan_index {
+    const struct site_lan *lans;
+    uint32_t *slots; /* an index of lans plus one; 0: free */
+    size_t count;
+    uint64_t factor; /* odd, and different in each survey, so that members cannot provoke collisions */
+};
+
+/* Returns the slot of that LAN, or a free one. */
+static uint32_t *find_slot(const struct lan_index *index, uint32_t group_id, uint64_t position)
 {
-    return (struct bytes){(const uint8_t *)key, sizeof(*key)};
+    for (size_t at = ((((position + group_id) * index->factor) >> 32) * index->count) >> 32;; at++) {
+        at = at < index->count ? at : 0;
+        const uint32_t slot = index->slots[at];
+        if (slot == 0 ||
+            (index->lans[slot - 1].position == position && index->lans[slot - 1].group_id == group_id))
+            return &index->slots[at];
+    }
 }
 
 static enum verification measure(const struct path_site *site)
@@ -138,22 +151,27 @@ static enum verification measure(const struct path_site *site)
     return site->has_faulty_path ? FAULTY_PATH : VERIFIED;
 }
 
-/* Indexes the first entry of each LAN, and gives it the result of the probes. */
-static err_t index_lans(struct survey *s, struct map *index)
+/* Finds the first entry of each LAN, and gives it the result of the probes. */
+static err_t match_lans(struct survey *s)
 {
     const struct path_map *paths = health_path_map(s->health);
-    for (struct site_lan *lan = s->lans; lan < s->lans + s->lan_count; lan++) {
-        const err_t err = map_insert(index, key_bytes(&lan->key), lan);
-        if (err != E_OK && err != E_EXISTS)
-            return err;
-        lan->is_first = err == E_OK;
+    struct lan_index index = {s->lans, .count = (SLOTS_PER_LAN * s->lan_count) + 1,
+                              .factor = map_hash(s->routers.by_address.seed, bytes_of_text("lan")) | 1};
+    index.slots = calloc(index.count, sizeof(*index.slots));
+    if (index.slots == NULL)
+        return E_NO_MEMORY;
+    for (uint32_t i = 0; i < s->lan_count; i++) {
+        uint32_t *slot = find_slot(&index, s->lans[i].group_id, s->lans[i].position);
+        if (*slot == 0)
+            *slot = i + 1;
+        s->lans[i].first = *slot - 1;
     }
     for (size_t i = 0; paths != NULL && i < paths->site_count; i++) {
-        const struct path_site *site = &paths->sites[i];
-        struct site_lan *lan = map_find(index, key_bytes(&(struct lan_key){site->group_id, site->position}));
-        if (lan != NULL)
-            lan->measured = (uint8_t)measure(site);
+        const uint32_t slot = *find_slot(&index, paths->sites[i].group_id, paths->sites[i].position);
+        if (slot != 0)
+            s->lans[slot - 1].measured = (uint8_t)measure(&paths->sites[i]);
     }
+    free(index.slots);
     return E_OK;
 }
 
@@ -175,13 +193,10 @@ err_t verified_sites_finish(struct survey *s)
 {
     /* Without a quorum no report is recorded, so a path could fail unnoticed. */
     const enum verification best = health_has_quorum(s->health) ? VERIFIED : NO_QUORUM;
-    struct map index;
-    map_init(&index, s->lan_count + 1, s->routers.by_address.seed);
-    const err_t err = index_lans(s, &index);
+    const err_t err = match_lans(s);
     for (size_t i = 0; i < s->lan_count && err == E_OK; i++)
-        if (!s->lans[i].is_first)
-            join_lan(map_find(&index, key_bytes(&s->lans[i].key)), &s->lans[i]);
-    map_close(&index);
+        if (s->lans[i].first != i)
+            join_lan(&s->lans[s->lans[i].first], &s->lans[i]);
     for (size_t i = 0; i < s->lan_count; i++)
         limit_site(s->lans[i].router, MAX(best, MAX(s->lans[i].obstacle, s->lans[i].measured)));
     for (size_t i = 0; i < s->routers.count; i++) {

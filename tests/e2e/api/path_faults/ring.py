@@ -68,6 +68,7 @@ class Ring:
             status = server.run("ksctl status", check=False).stdout
             notes = re.findall(f"^note +Group {self.group}: (.*(?:accepted|switched off).*)", status, re.M)
             require([note in text for text in notes] == [True] if note else not notes, status)
+            require(all(reason in server.run("ksctl branch list --unverified").stdout for reason in set(reasons.values())), "no reason is shown")
             require(re.search(r"^Paths verified at \d+ of \d+ sites" + ("; see ksctl" if reasons else ""), status, re.M), status)
         eventually(60, check, 1)
 
