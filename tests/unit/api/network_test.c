@@ -285,6 +285,9 @@ static void the_summary_names_only_the_faulty_part_of_a_large_network(void **sta
 /* Site1 has no paths in its second group, and Site99 is not covered by the working router that shares its address. */
 static void a_site_needs_evidence_in_each_of_its_groups(void **state)
 {
+    struct fixture *f = *state;
+    expect(state, "/v1/health", "paths", NULL, "{'sites':100,'verified':0}");
+    f->health.has_quorum = true;
     expect(state, "/v1/health", "paths", NULL, "{'sites':100,'verified':97}");
     expect(state, "/v1/branches?paths=unverified", "branches", "site", "['Site1','Site7','Site99']");
     expect(state, "/v1/branches?paths=unverified", "branches.1.status.unverified_reason", NULL,
