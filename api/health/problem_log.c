@@ -273,10 +273,6 @@ static void log_change(struct problem_log *log, const struct health *health, str
     problem->logged = verdict->cause;
     problem->trend = STEADY;
     problem->evidence_ms = MAX(verdict->evidence_ms, verdict->contact_ms);
-    if (subject->to != NULL)
-        remember_path(problem, subject->from, subject->to);
-    else if (verdict->cause == CAUSE_SITE_PATHS || verdict->cause == CAUSE_SITE_MTU)
-        remember_path(problem, NULL, verdict->site);
 }
 
 static struct problem *find(const struct problem_log *log, const char *group,
@@ -320,6 +316,10 @@ void problem_log_add(struct problem_log *log, const struct health *health, const
     if (problem == NULL || problem->seen_ms == log->now_ms)
         return;
     track(log, problem, verdict);
+    if (subject->to != NULL)
+        remember_path(problem, subject->from, subject->to);
+    else if (verdict->cause == CAUSE_SITE_PATHS || verdict->cause == CAUSE_SITE_MTU)
+        remember_path(problem, NULL, verdict->site);
     if ((log->is_primary || is_own) && is_due(log, problem, verdict))
         log_change(log, health, problem, group, subject, verdict);
 }

@@ -13,6 +13,12 @@ static void mix(uint64_t key[2], const void *data, size_t len)
     key[0] = map_hash(key, (struct bytes){data, len});
 }
 
+static void mix_identity(uint64_t key[2], const struct identity *identity)
+{
+    key[0] += identity->type;
+    mix(key, identity->data, identity->len);
+}
+
 uint64_t problem_subject_key(const uint64_t seed[2], const char *group, const struct health_subject *subject,
                              enum health_cause cause)
 {
@@ -22,11 +28,13 @@ uint64_t problem_subject_key(const uint64_t seed[2], const char *group, const st
     if (subject->server != NULL) {
         mix(key, subject->server, strlen(subject->server));
     } else if (subject->to != NULL) {
-        mix(key, &subject->from->position, sizeof(subject->from->position));
-        mix(key, &subject->to->position, sizeof(subject->to->position));
+        key[0] += subject->to->lan.addr.family;
+        const struct identity from = path_router_identity(&subject->from->routers[0]);
+        const struct identity to = path_router_identity(&subject->to->routers[0]);
+        mix_identity(key, &from);
+        mix_identity(key, &to);
     } else if (subject->identity != NULL && (group[0] != '\0' || subject->address.family == 0)) {
-        key[0] += subject->identity->type;
-        mix(key, subject->identity->data, subject->identity->len);
+        mix_identity(key, subject->identity);
     } else if (subject->address.family != 0) {
         mix(key, subject->address.bytes, addr_len(&subject->address));
     }
