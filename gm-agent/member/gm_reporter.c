@@ -220,7 +220,8 @@ static void request_registration(struct agent *agent, const struct report_answer
     if (agent->schedule.required_ms != 0)
         return;
     bool missed = !agent_is_in_band(agent) && answer->seq > agent_last_seq(agent);
-    if (missed) {
+    /* Servers skip sequence numbers after an outage or a restore, without sending a rekey. */
+    if (missed && answer->seq - agent_last_seq(agent) < LINEAGE_SEQ_SKIP_MIN) {
         if (answer->seq != agent->stats.missed_seq)
             agent->stats.missed_again = agent->stats.missed_ms != 0;
         agent->stats.missed_seq = answer->seq;

@@ -11,6 +11,8 @@
 enum {
     LINEAGE_ID_LEN = 16,
     LINEAGE_DEPTH = 4,
+    /* A cluster that may have been rolled back skips at least this many sequence numbers. */
+    LINEAGE_SEQ_SKIP_MIN = 4096,
     LINEAGE_SEQ_GAP = 1 << 23, /* A successor's first rekey skips more sequence numbers than this. */
     LINEAGE_LEN_MAX = LINEAGE_ID_LEN + 8 + 1 + LINEAGE_DEPTH * LINEAGE_ID_LEN,
 };

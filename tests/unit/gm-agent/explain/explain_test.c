@@ -323,6 +323,20 @@ static void only_repeated_loss_is_a_lasting_fault(void **state)
     world_close(w);
 }
 
+static void skipped_sequence_numbers_are_not_lost_rekeys(void **state)
+{
+    (void)state;
+    struct world *w = world_registered(1);
+    for (unsigned outages = 1; outages <= 2; outages++) {
+        w->seq += outages == 1 ? 1U << 20 : LINEAGE_SEQ_SKIP_MIN;
+        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
+        world_run(w, 30000);
+        assert_int_equal(w->ks[0].registered, 1 + outages);
+        has_no_condition(w);
+    }
+    world_close(w);
+}
+
 static void fragments_that_are_dropped(void **state)
 {
     (void)state;
@@ -667,6 +681,7 @@ int main(void)
         CASE(no_key_server_can_be_reached),
         CASE(rekeys_that_are_blocked),
         CASE(acknowledgements_that_are_blocked),
+        CASE(skipped_sequence_numbers_are_not_lost_rekeys),
         CASE(fragments_that_are_dropped),
         CASE(only_repeated_loss_is_a_lasting_fault),
         CASE(a_policy_that_this_machine_cannot_do),
