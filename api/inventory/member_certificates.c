@@ -17,7 +17,7 @@ struct known_ca {
     uint64_t id, pki;
     struct x509_expiry expiry; /* of its configured certificate that lasts longest */
     enum coverage coverage;
-    bool is_anchor, is_noted;
+    bool is_anchor, is_noted, has_deltas;
     char name[X509_TEXT_MAX];
 };
 
@@ -77,6 +77,17 @@ static bool has_stopped(const struct crl_index *index, size_t n, uint64_t now_s)
            (crl->issuer_until_s < now_s || (crl->marks.len == 0 && crl_is_superseded(index, n)));
 }
 
+static void note_deltas(const struct known_cas *cas, struct known_ca *ca)
+{
+    if (ca->has_deltas)
+        return;
+    ca->has_deltas = true;
+    health_add_warning(cas->health, "", WARNING_DELTA_CRL,
+                       json_sprintf("The CRL of %s points to delta CRLs, which are not supported. After "
+                                    "revoking a certificate, publish a new base CRL",
+                                    ca->name));
+}
+
 static void add_crls(struct known_cas *cas, const struct anchor_record *anchor)
 {
     struct crl_index index;
@@ -86,7 +97,9 @@ static void add_crls(struct known_cas *cas, const struct anchor_record *anchor)
     for (size_t i = 0; i < index.count; i++) {
         const struct crl_summary *crl = &index.crls[i];
         const enum coverage coverage = has_stopped(&index, i, cas->now_s) ? CRL_STOPPED : CRL_PRESENT;
-        const struct known_ca *signer = add_ca(cas, anchor, index.issuers[i], crl->issuer);
+        struct known_ca *signer = add_ca(cas, anchor, index.issuers[i], crl->issuer);
+        if (crl->has_deltas && coverage == CRL_PRESENT)
+            note_deltas(cas, signer);
         for (struct known_ca *ca = cas->list; ca < cas->list + cas->count; ca++) {
             if (ca == signer)
                 ca->coverage = MAX(ca->coverage, coverage);

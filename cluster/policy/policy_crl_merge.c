@@ -18,12 +18,15 @@ static err_t open_set(struct crl_set *set)
     return err == E_NO_MEMORY || err == E_CRYPTO ? E_NO_MEMORY : E_OK; /* An unusable set counts as empty. */
 }
 
-/* A renewal of the issuer's certificate updates the stored expiry, even without a new CRL. */
+/* A renewal of the issuer's certificate updates the stored expiry, even without a new CRL. A CRL that an
+ * older release has indexed gains its pointer to delta CRLs in the same way. */
 static bool improves(const struct crl_index *index, const struct crl_summary *crl)
 {
     const struct crl_summary *held = crl_index_find(index, crl);
-    return held == NULL || (!crl_is_older(crl, held) &&
-                            (crl_is_older(held, crl) || crl->issuer_until_s > held->issuer_until_s));
+    return held == NULL ||
+           (!crl_is_older(crl, held) &&
+            (crl_is_older(held, crl) || crl->issuer_until_s > held->issuer_until_s ||
+             (crl->has_deltas && !held->has_deltas && crl->issuer_until_s == held->issuer_until_s)));
 }
 
 /* Returns whether the offer lacks any of the held CRLs, or has an older one. */

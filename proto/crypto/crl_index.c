@@ -4,13 +4,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Releases up to 0.6.0 read any nonzero byte as NUMBERED, and write it back as such. */
+enum { UNNUMBERED, NUMBERED, NUMBERED_WITH_DELTAS };
+
 static void summary_encode(struct writer *w, const struct crl_summary *crl)
 {
     write_bytes(w, BYTES_OF(crl->series));
     write_u8(w, (uint8_t)strlen(crl->issuer));
     write_bytes(w, bytes_of_text(crl->issuer));
     write_u64(w, crl->issuer_until_s);
-    write_u8(w, crl->has_number);
+    write_u8(w, crl->has_deltas ? NUMBERED_WITH_DELTAS : crl->has_number);
     write_bytes(w, BYTES_OF(crl->number));
     write_u64(w, crl->this_update_s);
     write_u64(w, crl->next_update_s);
@@ -33,7 +36,9 @@ static void summary_decode(struct reader *r, struct crl_summary *out)
     read_into(r, out->series, sizeof(out->series));
     read_into(r, (uint8_t *)out->issuer, read_u8(r));
     out->issuer_until_s = read_u64(r);
-    out->has_number = read_u8(r) != 0;
+    const uint8_t numbering = read_u8(r);
+    out->has_number = numbering != UNNUMBERED;
+    out->has_deltas = numbering == NUMBERED_WITH_DELTAS;
     read_into(r, out->number, sizeof(out->number));
     out->this_update_s = read_u64(r);
     out->next_update_s = read_u64(r);

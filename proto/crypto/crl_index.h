@@ -23,6 +23,7 @@ struct crl_summary {
     char issuer[X509_TEXT_MAX];
     uint64_t issuer_until_s; /* when the issuer's certificate expires */
     bool has_number;
+    bool has_deltas; /* It points to delta CRLs, which need has_number (RFC 5280 5.2.4, 5.2.6). */
     uint8_t number[CRL_NUMBER_LEN]; /* big-endian */
     uint64_t this_update_s;
     uint64_t next_update_s; /* 0 if absent */

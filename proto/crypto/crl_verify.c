@@ -65,6 +65,7 @@ static err_t read_header(const X509_CRL *crl, const X509 *signer, struct crl_sum
     out->this_update_s = x509_time_s(X509_CRL_get0_lastUpdate(crl));
     out->next_update_s = x509_time_s(X509_CRL_get0_nextUpdate(crl));
     read_number(crl, out);
+    out->has_deltas = out->has_number && X509_CRL_get_ext_by_NID(crl, NID_freshest_crl, -1) >= 0;
     return crl_series(x509_ca_id(signer), scope_of(crl), out->series);
 }
 

@@ -166,6 +166,7 @@ struct pki_crl_plan {
     long number, from_s, others;
     const struct pki_cert *revoked;
     bool delta;
+    bool has_deltas; /* It has a Freshest CRL extension. */
 };
 static inline struct bytes pki_issue_crl(const struct pki_cert *issuer, struct pki_crl_plan plan,
                                          uint8_t **der)
@@ -179,6 +180,9 @@ static inline struct bytes pki_issue_crl(const struct pki_cert *issuer, struct p
              X509_CRL_set_issuer_name(crl, X509_get_subject_name(issuer->x509)));
     pki_need(plan.number == 0 || X509_CRL_add1_ext_i2d(crl, NID_crl_number, number, 0, 0));
     pki_need(!plan.delta || X509_CRL_add1_ext_i2d(crl, NID_delta_crl, number, 1, 0));
+    X509_EXTENSION *freshest = X509V3_EXT_nconf_nid(NULL, NULL, NID_freshest_crl, "URI:http://ca.example/+.crl");
+    pki_need(freshest != NULL && (!plan.has_deltas || X509_CRL_add_ext(crl, freshest, -1)));
+    X509_EXTENSION_free(freshest);
     for (long i = plan.revoked != NULL ? 0 : 1; i <= plan.others; i++) {
         X509_REVOKED *entry = X509_REVOKED_new();
         pki_need(ASN1_INTEGER_set(number, 0x1000000 + i) &&

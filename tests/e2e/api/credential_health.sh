@@ -46,12 +46,13 @@ reports() { netlab_wait 10 has_only "$@" || { problems && false; }; } # CAUSE TE
 is_quiet() { same_value "$(problems)" '[]'; }
 says() { "${@:2}" | grep -- "$1"; }
 lacks_cause() { health | json_test "all(.problems[]; .cause != \"$1\")"; }
+lacks_note() { health | json_test "all(.warnings[]; .code != \"$1\")"; }
 is_settled() { netlab_api 1 /v1/evictions | json_test '.evictions[0].state == "done"'; }
 warning="$address can still register with the pre-shared key"
 
 # shellcheck disable=SC2016 # OpenSSL expands the variable.
 printf '%s\n' '[ca]' default_ca=c '[c]' 'database=$ENV::CA.index' rand_serial=yes crlnumber=number new_certs_dir=. default_md=sha256 \
-    default_crl_days=7 unique_subject=no policy=p '[p]' commonName=supplied > ca.cnf
+    default_crl_days=7 unique_subject=no policy=p '[p]' commonName=supplied '[deltas]' freshestCRL=URI:http://ca.example/+.crl > ca.cnf
 echo 01 > number
 issue root root Root $is_ca
 issue server root ks1 subjectAltName=IP:10.1.11.2
@@ -131,9 +132,11 @@ check "which is a note" says crl-of-newer-key health
 publish old -crl_lastupdate "$(stamp '-9 days')" -crl_nextupdate "$(stamp '-2 days')"
 require "the old key has an empty CRL" trust "$chain" 'root.crl old.crl new.crl'
 check "whose updates have stopped" reports revocation-unknown expired
-publish old
+check "no CRL points to delta CRLs" lacks_note delta-crl
+publish old -crlexts deltas
 require "they resume" trust "$chain" 'root.crl old.crl new.crl'
 check "which ends the alarm" is_quiet
+check "its pointer to delta CRLs is a note" says 'CN=Issuing points to delta CRLs' ctl status
 issue root root Root $is_ca '-900 days' '20 days'
 require "the trust anchor has 20 days left" trust "$chain" 'root.crl old.crl new.crl'
 check "status names it" reports ca-expires 'CN=Root expires at'

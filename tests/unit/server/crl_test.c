@@ -634,6 +634,32 @@ static void the_expiry_of_intermediate_cas_members_and_crls_is_reported(void **s
     assert_non_null(core_crl_overdue(rig->core));
 }
 
+static bool committed_crl_has_deltas(void)
+{
+    struct crl_index index;
+    const struct anchor_record *anchor = &rig->state.anchors[0]->record;
+    bool has_deltas = false;
+    assert_ok(crl_index_init(&index, anchor->cert, anchor->crl));
+    for (size_t i = 0; i < index.count; i++)
+        has_deltas |= index.crls[i].has_deltas;
+    crl_index_close(&index);
+    return has_deltas;
+}
+
+/* Without the pointer, a CRL has the index that an older release makes of it. */
+static void a_stored_crl_gains_its_pointer_to_deltas_and_keeps_it(void **state)
+{
+    (void)state;
+    for (int step = 0; step < 3; step++) {
+        publish(&issuing, (struct pki_crl_plan){.number = 1, .has_deltas = step == 1});
+        assert_ok(load(COMPANY(BOTH_CRLS)));
+        assert_int_equal(committed_crl_has_deltas(), step > 0);
+    }
+    publish(&issuing, (struct pki_crl_plan){.number = 2});
+    assert_ok(load(COMPANY(BOTH_CRLS)));
+    assert_false(committed_crl_has_deltas());
+}
+
 static void the_expiry_of_a_ca_in_the_server_chain_is_reported(void **state)
 {
     (void)state;
@@ -670,6 +696,7 @@ int main(void)
         TEST(an_unusable_crl_is_rejected_with_the_reason),
         TEST(a_server_starts_with_the_committed_crl_if_its_file_is_unusable),
         TEST(the_expiry_of_intermediate_cas_members_and_crls_is_reported),
+        TEST(a_stored_crl_gains_its_pointer_to_deltas_and_keeps_it),
         TEST(the_expiry_of_a_ca_in_the_server_chain_is_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
