@@ -379,7 +379,11 @@ struct member_status {
     struct site site;     /* without a host name if it is not recorded; then there are no paths either */
     struct member_paths paths;
     struct covered_session covered;
+    uint32_t lacked_seq; /* the first rekey that the member lacks; 0: none, or not recorded */
 };
+/* Returns the status's lacked_seq, or 0 if the member has registered or acknowledged a rekey since. The status
+ * may be NULL. */
+uint32_t member_lacked_seq(const struct member_record *member, const struct member_status *status);
 struct status_record {
     uint32_t group_id;
     struct identity identity;

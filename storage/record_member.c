@@ -18,8 +18,9 @@ enum {
     STATUS_HAS_PROBLEM = 16,
     STATUS_HAS_REPLAY_FORMATS = 32,
     STATUS_HAS_SITE = 64,
-    STATUS_HAS_COVERED_SESSION = 128,
+    STATUS_HAS_MORE = 128, /* A second byte of flags follows the other fields. */
 };
+enum { MORE_HAS_COVERED_SESSION = 1, MORE_HAS_LACKED_SEQ = 2 };
 enum { MEMBER_HAS_KEY = 1, MEMBER_HAS_FORMER_SERVER = 2, MEMBER_HAS_RETRIES = 4, MEMBER_HAS_RETURNED = 8 };
 enum { PATH_ROUTER_ONLY = 1, PATH_HAS_EXPIRY = 2 };
 
@@ -224,8 +225,32 @@ void codec_printable(struct codec *c, char *text, size_t size)
         codec_require(c, text[i] >= 0x20 && text[i] < 0x7f);
 }
 
+uint32_t member_lacked_seq(const struct member_record *member, const struct member_status *status)
+{
+    const uint32_t seq = status != NULL ? status->lacked_seq : 0;
+    return seq > member->seq_base && seq > member->acked_seq[0] ? seq : 0;
+}
+
+static void codec_more_status(struct codec *c, struct member_status *status, uint8_t more)
+{
+    codec_u8_max(c, &more, (2 * MORE_HAS_LACKED_SEQ) - 1);
+    codec_require(c, more != 0);
+    if (more & MORE_HAS_COVERED_SESSION) {
+        codec_u8(c, &status->covered.protocol);
+        codec_addr(c, &status->covered.addr);
+        codec_require(c, status->covered.protocol != ROUTING_NONE);
+    }
+    if (more & MORE_HAS_LACKED_SEQ) {
+        codec_u32(c, &status->lacked_seq);
+        codec_require(c, status->lacked_seq != 0);
+    }
+}
+
 void codec_member_status(struct codec *c, struct member_status *status)
 {
+    uint8_t more = codec_omit_below(c, LACKED_REKEY_LEVEL, status->lacked_seq != 0) ? MORE_HAS_LACKED_SEQ : 0;
+    if (codec_omit_below(c, COVERED_SESSION_LEVEL, status->covered.protocol != ROUTING_NONE))
+        more |= MORE_HAS_COVERED_SESSION;
     uint8_t flags = status->clock_known ? STATUS_HAS_CLOCK : 0;
     if (codec_omit_below(c, SETTING_TAGGED_LEVEL, status->mode_known))
         flags |= STATUS_HAS_MODE;
@@ -239,8 +264,8 @@ void codec_member_status(struct codec *c, struct member_status *status)
         flags |= STATUS_HAS_REPLAY_FORMATS;
     if (codec_omit_below(c, PATHS_LEVEL, status->site.host_name[0] != '\0'))
         flags |= STATUS_HAS_SITE;
-    if (codec_omit_below(c, COVERED_SESSION_LEVEL, status->covered.protocol != ROUTING_NONE))
-        flags |= STATUS_HAS_COVERED_SESSION;
+    if (more != 0)
+        flags |= STATUS_HAS_MORE;
     codec_u8(c, &status->build.level);
     codec_bytes(c, status->build.version, sizeof(status->build.version));
     codec_enum(c, &status->datapath, REPORT_DATAPATH_NONE);
@@ -275,11 +300,8 @@ void codec_member_status(struct codec *c, struct member_status *status)
         codec_member_paths(c, &status->paths);
         codec_require(c, status->site.host_name[0] != '\0');
     }
-    if (flags & STATUS_HAS_COVERED_SESSION) {
-        codec_u8(c, &status->covered.protocol);
-        codec_addr(c, &status->covered.addr);
-        codec_require(c, status->covered.protocol != ROUTING_NONE);
-    }
+    if (flags & STATUS_HAS_MORE)
+        codec_more_status(c, status, more);
 }
 
 void member_status_encode(struct writer *w, const struct member_status *status)

@@ -53,9 +53,10 @@ struct health_verdict {
     enum health_detail detail;
     uint64_t since_ms; /* 0: not known. */
     uint64_t evidence_ms;
-    uint64_t contact_ms;            /* a member's latest registration, report or acknowledgement */
-    bool lacks_mode;                /* It has an agent, which is not known to run in the group's mode. */
-    bool drops_cleartext;           /* Its running agent last reported encrypt mode. */
+    uint64_t contact_ms;  /* a member's latest registration, report or acknowledgement */
+    uint64_t keys_ms;     /* If it lacks a rekey despite contact_ms, when it last got keys; else 0. */
+    bool lacks_mode;      /* It has an agent, which is not known to run in the group's mode. */
+    bool drops_cleartext; /* Its running agent last reported encrypt mode. */
     struct covered_session covered; /* from the last report of its running agent */
     const struct path_site *site;   /* only with CAUSE_SITE_PATHS and CAUSE_SITE_MTU */
     char reason[HEALTH_REASON_MAX];
@@ -96,6 +97,7 @@ struct health_evidence {
     const struct member_status *report; /* NULL: none. Its heard_ms is from health_last_report_ms. */
     uint64_t acked_ms;                  /* the last rekey that it acknowledged; 0: none, or not known */
     uint64_t missed_ms, missed_done_ms; /* the start and end of the first rekey of missed_in_row; likewise */
+    uint64_t lacked_ms, held_ms; /* the start of the rekey of member_lacked_seq, and of the one before */
 };
 
 /* Why an expected router is neither a member nor absent. */

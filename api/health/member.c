@@ -12,6 +12,7 @@
 #include "api/view/view.h"
 
 enum { OBSERVATION_SKEW_MS = 1000 }; /* between a registration and the observation that it causes */
+enum { CATCH_UP_S = 90 };            /* A member that lacks a rekey has registered, or has reported again. */
 
 static const enum health_cause problem_causes[REPORT_PROBLEM_COUNT] = {
     [REPORT_PROBLEM_NONE] = CAUSE_TRAFFIC, /* An older agent sends only a text. */
@@ -47,17 +48,26 @@ static bool is_third_party(const struct health_evidence *evidence)
            evidence->member->peer_level == PEER_FOREIGN;
 }
 
-/* A report after a single missed rekey is newer evidence: if the member lacks the keys, the answer makes it
- * register, and it reports any failure to do so. */
-static bool find_missing_keys(const struct health_terms *terms, const struct health_evidence *evidence,
-                              uint64_t heard_ms, struct health_verdict *out)
+/* A later report of the current keys replaces one missing acknowledgement. A report that lacks a rekey also
+ * reveals a loss for which no acknowledgement is counted, as with multicast. */
+static bool find_missing_keys(const struct health *health, const struct health_terms *terms,
+                              const struct health_evidence *evidence, uint64_t heard_ms,
+                              struct health_verdict *out)
 {
     const struct member_record *member = evidence->member;
+    const uint32_t lacked_seq = member_lacked_seq(member, evidence->report);
     bool has_reported_since =
         member->missed_in_row == 1 && evidence->missed_done_ms != 0 && heard_ms > evidence->missed_done_ms;
     if (member->seq_base < terms->seq) {
         verdict_set(out, CAUSE_MISSED_RESET, "it did not fetch the new keys when the group was reset");
         out->since_ms = terms->since_ms;
+        return true;
+    }
+    const bool is_recent = seconds_between(heard_ms, health->now_ms) < CATCH_UP_S;
+    if (lacked_seq != 0 && (member->missed_in_row > 0 || !is_recent)) {
+        verdict_set(out, CAUSE_SILENT, "its last report shows that it lacks rekey %u", lacked_seq);
+        out->detail = is_recent ? DETAIL_REPORTING : DETAIL_NONE;
+        out->since_ms = evidence->lacked_ms;
         return true;
     }
     if (member->missed_in_row == 0 || has_reported_since || (terms->omits_acks && !member->protocol.gikev2))
@@ -237,10 +247,10 @@ static void judge_running(const struct health *health, const struct health_terms
 {
     const struct member_status *told = report_of(evidence);
     const unsigned overdue_s = overdue_interval_s(health, evidence, out->evidence_ms);
-    if (overdue_s != 0 && !find_missing_keys(terms, evidence, heard_ms, out))
+    if (overdue_s != 0 && !find_missing_keys(health, terms, evidence, heard_ms, out))
         judge_overdue(health, overdue_s, out);
     else if (overdue_s == 0 && !find_reported_failure(evidence->member, told, out) &&
-             !find_missing_keys(terms, evidence, heard_ms, out))
+             !find_missing_keys(health, terms, evidence, heard_ms, out))
         judge_report(terms, told, out);
     if (out->cause == CAUSE_NONE && evidence->report == NULL && evidence->member->peer_level >= PEER_REPORTS)
         snprintf(out->reason, sizeof(out->reason), "registered; its first report is due");
@@ -288,6 +298,7 @@ void health_judge_member(struct health *health, const struct health_terms *terms
     judge_expiry(health, terms, out);
     judge_server_list(health, member, told, out);
     out->contact_ms = MAX(MAX(heard_ms, member->last_ms), evidence->acked_ms);
+    out->keys_ms = member_lacked_seq(member, told) != 0 ? MAX(member->last_ms, evidence->held_ms) : 0;
     const bool has_mode = told->mode_known && told->problem != REPORT_PROBLEM_STOPPED;
     out->lacks_mode = !is_third_party(evidence) && (!has_mode || told->mode != terms->mode);
     out->drops_cleartext = has_mode && told->mode == GROUP_MODE_ENCRYPT;

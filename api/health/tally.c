@@ -1,4 +1,6 @@
 /* tally.c - groups verdicts by cause, because an operator repairs a cause rather than a list of members. */
+#include <sys/param.h>
+
 #include "api/health/health_internal.h"
 #include "api/health/problem_log.h"
 #include "api/view/view.h"
@@ -47,14 +49,14 @@ static void note_unheard(struct health_group *group, const struct health_verdict
         cause != CAUSE_UNREACHABLE && cause != CAUSE_ABSENT && cause != CAUSE_DEPARTED)
         return;
     const struct group_record *record = group->record;
+    const uint64_t contact_ms = verdict->keys_ms != 0 ? verdict->keys_ms : verdict->contact_ms;
     struct unheard *unheard = group->unheard;
     for (size_t i = 0; i < record->tek_count; i++)
-        unheard += record->teks[i].created_ms <= verdict->contact_ms;
+        unheard += record->teks[i].created_ms <= contact_ms;
     unheard->count++;
     unheard->long_gone += cause == CAUSE_DEPARTED &&
                           seconds_between(verdict->contact_ms, now_ms) > record->config.tek_lifetime_s;
-    if (verdict->contact_ms > unheard->contact_ms)
-        unheard->contact_ms = verdict->contact_ms;
+    unheard->contact_ms = MAX(unheard->contact_ms, contact_ms);
 }
 
 void health_add_member(struct health *health, size_t group, const struct health_subject *subject,

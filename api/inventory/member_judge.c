@@ -66,6 +66,11 @@ bool member_judge_row(struct member_judge *judge, const struct member_record *me
         evidence.missed_ms = missed->created_ms;
         evidence.missed_done_ms = missed->done_ms;
     }
+    const uint32_t lacked_seq = member_lacked_seq(member, evidence.report);
+    if (lacked_seq != 0) {
+        evidence.held_ms = find_rekey(judge, member->group_id, lacked_seq - 1)->created_ms;
+        evidence.lacked_ms = find_rekey(judge, member->group_id, lacked_seq)->created_ms;
+    }
     health_judge_member(judge->health, &judge->terms, &evidence, out);
     return evidence.report != NULL;
 }

@@ -69,7 +69,10 @@ static void find(struct cut_off_facts facts, const struct ks_group *group, uint6
         return;
     for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
         const struct member_record *m = &member->record;
-        const uint64_t contact_ms = ks_report_time_contact_ms(facts.state, member, facts.now_ms);
+        const uint64_t contact_ms =
+            member_lacked_seq(m, member->report) != 0 /* Its report brought no keys. */
+                ? m->last_ms
+                : ks_report_time_contact_ms(facts.state, member, facts.now_ms);
         if ((reset_is_over && !timeline_holds_kek(group, m)) ||
             (is_silent(group, member, contact_ms, facts.now_ms) &&
              !(has_ended && knows_of_deletion(group, m, contact_ms))))

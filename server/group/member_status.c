@@ -134,8 +134,9 @@ static bool same(const struct member_status *a, const struct member_status *b)
            a->mode_known == b->mode_known && a->mode == b->mode && a->datapath == b->datapath &&
            a->problem == b->problem && strcmp(a->backend, b->backend) == 0 && strcmp(a->why, b->why) == 0 &&
            strcmp(a->failure, b->failure) == 0 && server_tags_equal(&a->servers, &b->servers) &&
-           a->replay_formats == b->replay_formats && site_equal(&a->site, &b->site) &&
-           member_paths_equal(&a->paths, &b->paths) && covered_session_equal(&a->covered, &b->covered);
+           a->replay_formats == b->replay_formats && a->lacked_seq == b->lacked_seq &&
+           site_equal(&a->site, &b->site) && member_paths_equal(&a->paths, &b->paths) &&
+           covered_session_equal(&a->covered, &b->covered);
 }
 
 void core_count_members(const struct core *core, struct api_members *out)
@@ -175,6 +176,29 @@ static void log_datapath(struct core *core, const struct ks_group *group, const 
         limited_event(core, KS_GM_DATAPATH_WORKS, identity, group->record.config.name);
 }
 
+/* Returns the first rekey that was sent to the member and that its report lacks, or 0. A rekey counts as sent
+ * after its last retransmission, so reports that overtake it cause no commit. */
+static uint32_t first_lacked_seq(const struct member_record *member, const struct member_report *report)
+{
+    const uint32_t held_seq = MAX(report->seq, MAX(member->seq_base, member->acked_seq[0]));
+    uint32_t seq = 0;
+    for (size_t i = 0; i < MEMBER_SEQ_SHOWN && member->sent_seq[i] > held_seq; i++)
+        seq = member->sent_seq[i];
+    return seq;
+}
+
+/* Older servers accept any report as a substitute for a missing acknowledgement, unless it names a problem. */
+static void record_lacked_rekey(const struct core *core, const struct member_record *member,
+                                const struct member_report *report, struct member_status *out)
+{
+    out->lacked_seq = first_lacked_seq(member, report);
+    if (out->lacked_seq == 0 || core_state(core)->level >= LACKED_REKEY_LEVEL || member->missed_in_row == 0 ||
+        out->why[0] != '\0')
+        return;
+    out->problem = REPORT_PROBLEM_KEYS;
+    snprintf(out->why, sizeof(out->why), "its last report shows that it lacks rekey %u", out->lacked_seq);
+}
+
 /* Returns the time since the member last sent this status according to the committed state, or UINT64_MAX. */
 static uint64_t committed_age_ms(const struct core *core, const struct member_status *stored,
                                  const struct member_status *status)
@@ -210,6 +234,7 @@ static bool replicate(struct core *core, const struct ks_group *group, const str
     told->mode_known = report->terms_digest != 0;
     told->mode = told->mode_known ? report->mode : GROUP_MODE_ENCRYPT;
     measure_clock(core, report, told);
+    record_lacked_rekey(core, &member->record, report, told);
     told->interval_s = report->interval_s != 0 ? report->interval_s : REPORT_INTERVAL_S;
     /* Calendar time, because key time stands still while the whole cluster is down. */
     told->heard_ms = ks_state_calendar_ms(core_state(core), command.time_ms);
@@ -292,8 +317,8 @@ bool member_status_report(struct core *core, const struct identity *sender, cons
     answer.has_plan = member != NULL && report.has_site && core_is_ready(core);
     if (answer.has_plan)
         answer.plan.check = path_check_order_for(core_state(core), member, core_cluster_now(core));
-    if (member != NULL &&
-        (!replicate(core, group, member, sender, &report, &answer.plan) || calendar_lags(core)))
+    if (member != NULL && (!replicate(core, group, member, sender, &report, &answer.plan) ||
+                           calendar_lags(core) || first_lacked_seq(&member->record, &report) != 0))
         answer.report_soon = true;
     if (member != NULL && report.keys.in_count != 0 && core_state(core)->level >= CONFIRMED_RESET_LEVEL) {
         bool current = is_current(core, group, &report);

@@ -18,12 +18,17 @@ static const struct fate {
     bool is_member, is_absent, reports, is_anonymous;
     enum report_problem problem;
     enum report_datapath datapath;
-    unsigned silent_s, missed_in_row, seq_base;
+    unsigned silent_s, missed_in_row, seq_base, lacked_seq;
 } fates[] =
     {
         {"healthy", NULL, true, .reports = true},
         /* It missed a rekey long ago, but has reported since. */
         {"healthy", NULL, true, .reports = true, .missed_in_row = 1},
+        /* Its report lacks a rekey. Without a missing acknowledgement, it has time to register. */
+        {"failed", "silent", true, .reports = true, .missed_in_row = 1, .lacked_seq = RESET_SEQ + 1},
+        {"failed", "silent", true, .reports = true, .silent_s = 90, .lacked_seq = RESET_SEQ + 1},
+        {"healthy", NULL, true, .reports = true, .lacked_seq = RESET_SEQ + 1},
+        {"healthy", NULL, true, .reports = true, .silent_s = 90, .lacked_seq = RESET_SEQ},
         {"unknown", NULL, .is_member = true},
         {"inactive", "no-datapath", true, .reports = true, .datapath = REPORT_DATAPATH_NONE},
         {"degraded", "traffic", true, .reports = true, .problem = REPORT_PROBLEM_TRAFFIC},
@@ -66,6 +71,7 @@ static void put_report(struct store_txn *txn, const struct member_record *member
         .status = {.build = {PEER_LEVEL, {0, (uint8_t)(n % 12), 0}},
                    .datapath = fate->datapath != 0 ? fate->datapath : REPORT_DATAPATH_WORKS,
                    .problem = fate->problem,
+                   .lacked_seq = fate->lacked_seq,
                    .interval_s = 240,
                    .heard_ms = FIXTURE_NOW_MS - 1000 * (uint64_t)(fate->silent_s + n % 50)}};
     snprintf(report.status.backend, sizeof(report.status.backend), "%s", n % 3 == 0 ? "user" : "xfrm");

@@ -107,6 +107,7 @@ static void extend_status(struct draw *d, struct member_status *status)
     status->replay_formats = coin(d) ? (uint8_t)draw_u32(d) : 0;
     if (draw_below(d, 4) == 0)
         status->covered = (struct covered_session){(uint8_t)(1 + draw_below(d, 4)), addr_v4(10, 0, 0, 9)};
+    status->lacked_seq = draw_below(d, 4) == 0 ? draw_u32(d) : 0;
     if (!coin(d))
         return;
     status->site = (struct site){"branch", {{addr_v4(10, 0, 0, 1), 24}}, .is_probing = coin(d)};
@@ -121,7 +122,7 @@ static void status_levels(struct levels *l, const struct member_status *status)
     optional(l, 5, status->servers.count != 0 || status->problem != REPORT_PROBLEM_NONE);
     optional(l, 5, status->replay_formats != 0);
     optional(l, 6, status->site.host_name[0] != '\0');
-    optional(l, 7, status->covered.protocol != ROUTING_NONE);
+    optional(l, 7, status->covered.protocol != ROUTING_NONE || status->lacked_seq != 0);
 }
 
 static void extend_anchor(struct draw *d, struct anchor_record *anchor)
