@@ -12,6 +12,7 @@
 #include "cluster/state/ks_group.h"
 
 enum { ADVISED_RESERVE_HOURS = 12 };
+enum { CUT_OFF_PER_WORKING = 3 }; /* From this ratio on, unheard members do not count as closed sites. */
 
 /* The primary observes the key servers outside the cluster. */
 static void judge_key_sharing(struct health *h, struct health_group *group)
@@ -101,30 +102,45 @@ void health_add_group(struct health *health, const struct group_record *record,
         note_short_reserve(health, &record->config, group->reserve_s);
 }
 
+/* Returns how many of these unheard members count towards the group's deadline, if several others work. A departed
+ * router may only have changed its address. Members whose traffic has already stopped are probably closed sites,
+ * unless so few work that the servers may be the ones that are cut off. */
+static uint32_t count_among_working(const struct health *health, const struct health_group *g,
+                                    const struct unheard *u, bool few_work)
+{
+    const bool has_stopped = outage_isolated_stop_ms(g->record, u->contact_ms, true) <= health->now_ms;
+    return has_stopped && !few_work ? 0 : u->count - u->long_gone;
+}
+
 /* Servers that lose their WAN link can keep their quorum, and renew keys that reach only the routers next to them.
- * The group's traffic then stops when half of its members have run out of keys. */
+ * The group's traffic then stops when most of its members have run out of keys. */
 void health_finish_group(struct health *health, size_t group)
 {
     struct health_group *g = &health->groups[1 + group];
-    const struct unheard *end = g->unheard + ARRAY_LEN(g->unheard);
-    uint32_t total = 0, unheard = 0, long_gone = 0, cut_off = 0;
+    uint32_t working = 0, remote = 0, cut_off = 0, counts[ARRAY_LEN(g->unheard)];
     rollout_add_notes(health, g);
     silenced_add_notes(health, g);
     for (size_t state = 0; state < HEALTH_STATE_COUNT; state++)
-        total += g->members[state];
-    total -= g->problems[CAUSE_STOPPED].count + g->problems[CAUSE_SUPERSEDED].count;
-    for (const struct unheard *u = g->unheard; u < end; u++) {
-        unheard += u->count;
-        long_gone += u->long_gone;
+        working += g->members[state];
+    working -= g->problems[CAUSE_STOPPED].count + g->problems[CAUSE_SUPERSEDED].count;
+    for (size_t i = 0; i < ARRAY_LEN(counts); i++) {
+        working -= g->unheard[i].count;
+        remote += g->unheard[i].count - g->unheard[i].long_gone;
     }
-    /* A departed router may only have changed its address, so it does not outvote working sites for long. */
-    const bool omits_gone = total - unheard > 1;
-    total -= omits_gone ? long_gone : 0;
-    for (const struct unheard *u = g->unheard; u < end && health->server.has_quorum && total > 1; u++) {
-        cut_off += u->count - (omits_gone ? u->long_gone : 0);
-        if (2 * cut_off >= total) {
+    const bool few_work = remote >= CUT_OFF_PER_WORKING * working;
+    uint32_t total = working;
+    for (size_t i = 0; i < ARRAY_LEN(counts); i++) {
+        counts[i] =
+            working > 1 ? count_among_working(health, g, &g->unheard[i], few_work) : g->unheard[i].count;
+        total += counts[i];
+    }
+    for (size_t i = 0; i < ARRAY_LEN(counts) && health->server.has_quorum && total > 1; i++) {
+        cut_off += counts[i];
+        /* A single working member has no peer, so a tie suffices. */
+        if (2 * cut_off >= total + (working > 1)) {
             g->cut_off = cut_off;
-            g->stop_ms = MIN(g->stop_ms, outage_isolated_stop_ms(g->record, u->contact_ms, cut_off < total));
+            g->stop_ms = MIN(g->stop_ms,
+                             outage_isolated_stop_ms(g->record, g->unheard[i].contact_ms, cut_off < total));
             return;
         }
     }

@@ -461,6 +461,46 @@ static void a_renewal_that_most_members_miss_does_not_postpone_the_stop(void **s
     }
 }
 
+static void closed_sites_do_not_replace_the_deadline_of_working_ones(void **state)
+{
+    (void)state;
+    const uint64_t hour_ms = 3600000, now = now_ms(NULL);
+    const struct api_options options = {.health = read_own, .peers = read_cluster, .now_ms = now_ms};
+    static struct group_record group = {.tek_count = 2,
+                                        .config = {.tek_lifetime_s = 86400, .ack = KEK_ACK_SHA256}};
+    group.teks[0] = (struct tek_record){.created_ms = now - (13 * hour_ms), .lifetime_s = 86400};
+    group.teks[1] = (struct tek_record){.created_ms = now - hour_ms, .lifetime_s = 86400};
+    static const struct {
+        int working, silent, silent_h, left_s;
+        bool reports; /* The silent members still report, but lack the latest rekey. */
+    } cases[] = {{2, 2, 2, 82800, false},     {2, 2, 48, 82800, false}, {2, 3, 2, 39600 - 23, false},
+                 {2, 3, 2, 39600 - 23, true}, {2, 5, 48, 82800, false}, {2, 6, 48, 0, false},
+                 {1, 1, 48, 0, false}};
+    for (size_t c = 0; c < ARRAY_LEN(cases); c++) {
+        struct health_verdict verdict;
+        struct health *health = health_open(&options, NULL);
+        const struct health_terms terms = health_terms_of(health, &(struct health_keys){.group = &group});
+        const struct member_status status = {.interval_s = 240, .heard_ms = now, .lacked_seq = 1};
+        health_add_group(health, &group, &terms);
+        for (int i = 0; i < cases[c].working + cases[c].silent; i++) {
+            const bool is_silent = i < cases[c].silent;
+            const struct member_record member = {
+                .missed_in_row = is_silent, .last_ms = now - (is_silent ? cases[c].silent_h * hour_ms : 0)};
+            const struct health_evidence evidence = {
+                &member, .report = is_silent && cases[c].reports ? &status : NULL};
+            health_judge_member(health, &terms, &evidence, &verdict);
+            health_add_member(health, 0, &(struct health_subject){0}, &verdict);
+        }
+        health_finish_group(health, 0);
+        json_decref(report);
+        report = health_report_json(health);
+        health_free(health);
+        assert_int_equal(
+            json_integer_value(json_object_get(first_of(report, "groups"), "traffic_stops_in_s")),
+            cases[c].left_s);
+    }
+}
+
 static void a_new_group_fails_only_if_its_keys_are_late(void **state)
 {
     const struct api_options options = {.health = read_own, .peers = read_cluster, .now_ms = now_ms};
@@ -532,6 +572,7 @@ int main(void)
         cmocka_unit_test_setup(cleartext_is_intended_only_while_the_group_is_in_a_rollout, all_well),
         cmocka_unit_test(only_reachable_voters_count_as_redundancy),
         cmocka_unit_test_setup(a_renewal_that_most_members_miss_does_not_postpone_the_stop, all_well),
+        cmocka_unit_test_setup(closed_sites_do_not_replace_the_deadline_of_working_ones, all_well),
         cmocka_unit_test_setup(a_new_group_fails_only_if_its_keys_are_late, all_well),
         cmocka_unit_test_setup(a_server_with_doubtful_state_calls_no_member_healthy, all_well),
         cmocka_unit_test_setup(a_registration_does_not_end_a_lack_of_sender_ids, all_well),
