@@ -103,6 +103,9 @@ static void fail_attempt(struct agent *agent, const struct gm_outcome *failure)
     gm_ike_close_attempt(&agent->ike);
     if (gm_servers_advance(&agent->servers, agent->phase))
         return;
+    /* An outage explains the next missed rekey, so that one does not repeat an earlier loss. */
+    if (failure->server_down && !agent->stats.missed_again)
+        agent->stats.missed_ms = 0;
     if (agent->phase == GM_CONNECTING)
         agent->reports.due_ms = gm_env_back_off(&agent->env, &agent->reports.failed_rounds, 0);
     else

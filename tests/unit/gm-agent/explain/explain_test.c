@@ -337,6 +337,23 @@ static void skipped_sequence_numbers_are_not_lost_rekeys(void **state)
     world_close(w);
 }
 
+static void rekeys_that_were_missed_during_outages_are_no_lasting_fault(void **state)
+{
+    (void)state;
+    struct world *w = world_registered(1);
+    for (uint32_t outages = 1; outages <= 2; outages++) {
+        w->ks[0].dead = true;
+        world_run(w, 600000);
+        w->policy.teks[w->policy.tek_count++] = world_tek(w, 0x1001 + outages, 7200);
+        w->seq++;
+        w->ks[0].dead = false;
+        world_run(w, 600000);
+        assert_int_equal(w->ks[0].registered, 1 + outages);
+        has_no_condition(w);
+    }
+    world_close(w);
+}
+
 static void fragments_that_are_dropped(void **state)
 {
     (void)state;
@@ -682,6 +699,7 @@ int main(void)
         CASE(rekeys_that_are_blocked),
         CASE(acknowledgements_that_are_blocked),
         CASE(skipped_sequence_numbers_are_not_lost_rekeys),
+        CASE(rekeys_that_were_missed_during_outages_are_no_lasting_fault),
         CASE(fragments_that_are_dropped),
         CASE(only_repeated_loss_is_a_lasting_fault),
         CASE(a_policy_that_this_machine_cannot_do),
