@@ -153,7 +153,7 @@ foreach(first RANGE 1 300 100)
 endforeach()
 sim_test(sim_product_outage_long_three_days sim_fast --outage --only three_days,servers,idle,restarts,late --seeds 1..2)
 
-# Alarms for the paths between sites. Twenty consecutive seeds have every scenario except lossy_day.
+# Alarms for the paths between sites. Twenty consecutive seeds have every scenario that has a share.
 sim_test(sim_product_paths sim_fast --paths --seeds 1..20)
 sim_test(sim_product_sanitized_paths sim --paths --only one_fault,outbound,join --seed 1)
 sim_scenarios(paths 1 new_neighbours,two_way,lan_flap backup_router,faulty_backup,inbound backup_router,metered_backup faulty_neighbours,two_way,ipv4)
@@ -164,6 +164,14 @@ foreach(plant hidden-path flapping-path false-path reversed-path wrong-site)
 endforeach()
 sim_test(sim_product_finds_wrong-size sim_fast --paths --plant wrong-size --only one_fault,size,undisturbed --seeds 1..5)
 sim_test(sim_product_finds_probe-flood sim_fast --paths --plant probe-flood --only lossy_hour --seeds 1..5)
+# The log of problems is checked in every run that tests a promise. These scenarios reach the remaining cases.
+sim_scenarios(paths 2 isolated_primary,dead isolated_primary,pair)
+sim_test(sim_product_paths_flapping_site sim_fast --paths --settings shipped --only flapping_site,dead,ipv4 --seed 1)
+sim_test(sim_product_paths_quiet_day sim_fast --paths --settings shipped --only quiet_day,ipv4 --seed 1)
+foreach(plant unlogged-clearing false-clearing)
+    sim_test(sim_product_finds_${plant} sim_fast --paths --plant ${plant} --only isolated_primary,dead --seeds 1..5)
+endforeach()
+sim_test(sim_product_finds_undamped-log sim_fast --paths --plant undamped-log --only flapping_site,dead,ipv4 --seeds 1..2)
 sim_test(sim_product_paths_long_seeds sim_fast --paths --seeds 21..120)
 sim_test(sim_product_paths_long_day sim_fast --paths --only lossy_day --seeds 1..2)
 

@@ -87,6 +87,10 @@ static const struct {
     [PLANT_WRONG_SITE] = {"wrong-site", "no false alarm", BY_PATHS},
     [PLANT_WRONG_SIZE] = {"wrong-size", "no false alarm", BY_PATHS},
     [PLANT_PROBE_FLOOD] = {"probe-flood", "probe traffic", BY_PATHS},
+    /* See promise/health_log.c. */
+    [PLANT_UNLOGGED_CLEARING] = {"unlogged-clearing", "problems clear", BY_PATHS},
+    [PLANT_FALSE_CLEARING] = {"false-clearing", "no false clearing", BY_PATHS},
+    [PLANT_UNDAMPED_LOG] = {"undamped-log", "bounded log", BY_PATHS},
 };
 
 const char *plant_name(enum sim_plant plant)

@@ -10,7 +10,7 @@
 #include "cluster/log/wal.h"
 #include "server/status/status.h"
 #include "tests/lib/join.h"
-#include "tests/sim/product/promise/promise.h"
+#include "tests/sim/product/promise/health.h"
 
 /* Lazy: where minutes go by, most events would be signs of life. */
 enum { SIM_ELECTION_MS = 500, SIM_LAZY_MS = 3000, SIM_SEGMENT = 64 << 10, SIM_MARKER_MAX = 64 };
@@ -243,6 +243,8 @@ bool server_boot(struct sim_server *s)
     sim_trace(sim, "server %d: boots: %s", s->index, err_text(err));
     if (err == E_OK) {
         shell_turn_soon(s);
+        if (sim->promise != NULL)
+            health_log_start(s);
         return true;
     }
     SIM_CHECK(sim, "level", err != E_OLD_BUILD, "server %d does not start", s->index);

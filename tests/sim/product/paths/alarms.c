@@ -50,7 +50,7 @@ static unsigned directions_in(const struct network *n, const char *detail)
     return BOTH_WAYS;
 }
 
-static struct alarm parse(const struct network *n, const char *identity, const char *cause,
+struct alarm alarms_parse(const struct network *n, const char *identity, const char *cause,
                           const char *detail)
 {
     struct alarm alarm = {.kind = ALARM_OTHER, .cause = cause, .detail = detail};
@@ -107,7 +107,7 @@ static void read_problem(struct alarms *out, const struct network *n, const json
            "the state is healthy despite %s", cause);
     for (size_t i = 0; i < json_array_size(examples); i++) {
         const json_t *example = json_array_get(examples, i);
-        struct alarm alarm = parse(n, text_at(example, "identity"), cause, text_at(example, "detail"));
+        struct alarm alarm = alarms_parse(n, text_at(example, "identity"), cause, text_at(example, "detail"));
         alarm.is_problem = true;
         add(out, n, alarm);
     }
@@ -118,7 +118,7 @@ static void read_branch(struct alarms *out, const struct network *n, const json_
     const json_t *health = json_object_get(row, "health");
     const char *cause = text_at(health, "cause");
     if (!is_either(text_at(health, "state"), "healthy", "inactive") && cause[0] != '\0')
-        add(out, n, parse(n, text_at(row, "identity"), cause, text_at(health, "reason")));
+        add(out, n, alarms_parse(n, text_at(row, "identity"), cause, text_at(health, "reason")));
 }
 
 static void read_path(struct alarms *out, const struct network *n, const json_t *row)

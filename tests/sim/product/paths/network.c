@@ -66,6 +66,17 @@ void network_fail_over(struct network *n)
     n->disturbed_ms = n->sim->now_ms;
 }
 
+void network_isolate_primary(struct network *n, uint64_t duration_ms)
+{
+    const int primary = await_primary(n)->index;
+    sim_trace(n->sim, "server %d is isolated for %u ms", primary, (unsigned)duration_ms);
+    for (int i = 0; i < SERVERS; i++)
+        n->sim->cut[primary][i] = n->sim->cut[i][primary] = i != primary;
+    n->disturbed_ms = n->sim->now_ms;
+    advance(n, duration_ms);
+    memset(n->sim->cut, 0, sizeof(n->sim->cut));
+}
+
 void network_send(struct sim_server *server, const struct endpoint *to, struct bytes datagram)
 {
     struct network *n = server->sim->paths;

@@ -139,11 +139,15 @@ struct edge_router *network_add_router(struct network *n, unsigned site); /* It 
 void network_start_routers(struct network *n);                            /* those that do not run */
 void network_restart_agent(struct edge_router *router, uint64_t down_ms);
 void network_fail_over(struct network *n);
+void network_isolate_primary(struct network *n, uint64_t duration_ms); /* from the other servers */
 /* Returns the length of the longest packet that the WAN carries now. */
 unsigned network_limit(const struct network *n, unsigned family, unsigned from, unsigned to);
 void network_send(struct sim_server *server, const struct endpoint *to, struct bytes datagram);
 
 /* ---- alarms.c ---- */
+/* The result borrows the texts. */
+struct alarm alarms_parse(const struct network *n, const char *identity, const char *cause,
+                          const char *detail);
 void alarms_read(struct alarms *out, struct network *n, struct sim_server *server);
 void alarms_close(struct alarms *alarms);
 

@@ -8,6 +8,7 @@ enum {
     LOOK_MS = 5000,
     FIRST_REPORT_MS = 15000,
     NEIGHBOUR_MS = 65000, /* A site that sends another no probe for this long is not its neighbour. */
+    UNPROBED_MS = 600000, /* The log gives up a problem that is not probed for this long. */
     SIZE_STEP = 32,       /* The stated size may be this much below the limit. */
     IPV4_OVERHEAD = 72,   /* of ESP in tunnel mode with AES-CBC, SHA-256 and average padding */
     IPV6_OVERHEAD = 92,
@@ -130,6 +131,43 @@ static bool is_justified(const struct network *n, const struct alarm *alarm)
             return true;
     }
     return is_being_cleared(n, alarm);
+}
+
+/* Returns the time of the latest probe on an alarm's path, or to its site. */
+static uint64_t last_probe_ms(const struct network *n, const struct alarm *alarm)
+{
+    uint64_t last_ms = 0;
+    EACH (family, n->families) {
+        EACH (from, alarm->router != NULL ? all_sites(n) : 1U << alarm->from->site)
+            last_ms = MAX(
+                last_ms,
+                n->paths[family][from][(alarm->router != NULL ? alarm->router : alarm->to)->site].last_ms);
+    }
+    return last_ms;
+}
+
+static enum fault_truth logged_truth(const struct sim_server *server, const struct logged_problem *problem)
+{
+    const struct network *n = server->sim->paths;
+    struct alarm alarm = alarms_parse(n, strchr(problem->subject, ' ') + 1, problem->cause, problem->reason);
+    const uint64_t unprobed_ms = n->sim->now_ms - last_probe_ms(n, &alarm);
+    bool is_hidden = unprobed_ms > NEIGHBOUR_MS && unprobed_ms < UNPROBED_MS + CLEARED_MS;
+    alarm.is_problem = true;
+    if (problem->is_unprobed) {
+        EXPECT(n, "no false clearing", unprobed_ms + NEIGHBOUR_MS >= UNPROBED_MS || n->liar != NULL,
+               "%s was probed %u ms ago", problem->subject, (unsigned)unprobed_ms);
+        tally("case", "a problem was cleared because it is no longer probed");
+        return FAULT_UNCERTAIN;
+    }
+    for (const struct wan_fault *f = n->faults; f < n->faults + n->fault_count; f++) {
+        const bool hides =
+            f->is_dead && (alarm.router != NULL ? alarm.router->site == f->site
+                                                : affects(f, alarm.from->site, alarm.to->site));
+        if (f->repaired_ms == 0 && f->began_ms <= problem->at_ms && (hides || describes(&alarm, f)))
+            return FAULT_PERSISTS;
+        is_hidden |= hides && f->repaired_ms == 0;
+    }
+    return is_hidden || is_justified(n, &alarm) ? FAULT_UNCERTAIN : FAULT_ABSENT;
 }
 
 /* ---- every fault has an alarm ---- */
@@ -277,5 +315,6 @@ static void on_look(struct sim *sim, void *arg, bool live)
 void paths_oracle_start(struct network *n)
 {
     n->metered_ms = n->sim->now_ms;
+    health_log_truth = logged_truth;
     on_look(n->sim, n, true);
 }

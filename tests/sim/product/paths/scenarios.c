@@ -3,6 +3,7 @@
 
 #include "server/rest/rest.h"
 #include "tests/sim/product/paths/network.h"
+#include "tests/sim/product/promise/health.h"
 
 enum { SETTLE_MS = 360000, RESTART_MS_MAX = 10000, LOSS_PER_MILLE = 50 };
 
@@ -260,6 +261,41 @@ static void backup_router(struct network *n)
     repair(n);
 }
 
+/* Unlike a crashed primary, one that was isolated remembers what it has logged. */
+static void isolated_primary(struct network *n)
+{
+    enum fault_kind kind = choose_fault(n);
+    add_sites(n, 2);
+    settle(n);
+    plant_fault(n, kind, draw(n, n->site_count));
+    await_alarms(n);
+    network_isolate_primary(n, (10 * SECOND_MS) + draw(n, 10 * MINUTE_MS));
+    advance(n, 12 * MINUTE_MS);
+    repair(n);
+    advance(n, SETTLE_MS);
+}
+
+/* Each outage lasts long enough to be logged, and each recovery long enough to clear a first problem. */
+static void flapping_site(struct network *n)
+{
+    enum { FLAPS = 20, MESSAGES_MAX = 16 };
+    enum fault_kind kind = CHOOSE(n, "dead", "outbound", "inbound", "two_way");
+    while (n->site_count < 4)
+        network_add_router(n, n->site_count);
+    settle(n);
+    plant_fault(n, kind, 0);
+    const struct wan_fault fault = n->faults[0];
+    for (unsigned i = 0; i < FLAPS; i++) {
+        n->faults[0] = fault;
+        n->faults[0].began_ms = n->sim->now_ms;
+        await_alarms(n);
+        repair(n);
+    }
+    advance(n, HOUR_MS);
+    EXPECT(n, "bounded log", health_log_count() >= 2 && health_log_count() <= MESSAGES_MAX,
+           "%d outages cause %u messages", FLAPS, health_log_count());
+}
+
 /* ---- scenarios that must raise no path alarm ---- */
 
 static void routine_event(struct network *n)
@@ -456,6 +492,18 @@ static void lossy_day(struct network *n)
     expect_neighbours(n, all_sites(n));
 }
 
+static void quiet_day(struct network *n)
+{
+    while (n->site_count < 3)
+        network_add_router(n, n->site_count);
+    settle(n);
+    advance(n, 24 * HOUR_MS);
+    expect_neighbours(n, all_sites(n));
+    EXPECT(n, "no false message", health_log_count() == 0 && n->routers[0].host.agent.stats.rekeys > 0,
+           "a day with %u rekeys has %u messages", (unsigned)n->routers[0].host.agent.stats.rekeys,
+           health_log_count());
+}
+
 /* ---- one seed ---- */
 
 /* Of every ROTATION consecutive seeds, a scenario gets its share. */
@@ -484,6 +532,9 @@ static const struct scenario {
     SCENARIO(liar, 2),
     SCENARIO(lossy_hour, 1),
     SCENARIO(lossy_day, 0),
+    SCENARIO(quiet_day, 0),
+    SCENARIO(isolated_primary, 0),
+    SCENARIO(flapping_site, 0),
 };
 
 static const struct scenario *choose_scenario(struct network *n)

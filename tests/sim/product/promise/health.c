@@ -54,6 +54,7 @@ static struct group_reset {
 static uint64_t serving_ms[SIM_SERVER_MAX], sound_ms, looked_ms, asked_ms, asked_digest;
 static unsigned asked_server, readiness_changes;
 static bool short_interval, cluster_troubled;
+static struct health_facts latest_facts;
 
 struct look {
     struct sim *sim;
@@ -345,6 +346,29 @@ static bool has_double(const struct look *l, int router)
     return false;
 }
 
+/* The log is checked between looks, so the facts must be recent and a fault well established. */
+static enum fault_truth branch_truth(const struct sim_server *server, const struct logged_problem *problem)
+{
+    const struct look l = {.sim = server->sim, .facts = &latest_facts};
+    enum fault_truth truth = FAULT_UNCERTAIN;
+    if (has_lasted(&l, looked_ms, IN_TRANSIT_MS) ||
+        !has_lasted(&l, serving_ms[server->index], HEALTH_NOTICE_MS))
+        return truth;
+    for (int i = 0; i < latest_facts.router_count; i++) {
+        char identity[ID_TEXT_MAX], subject[EVENT_TEXT_MAX];
+        const struct router_facts *r = &latest_facts.routers[i];
+        const struct identity own = gm_config_identity(&r->host->config);
+        snprintf(subject, sizeof(subject), "Branch %s in group %s", identity_format(&own, identity),
+                 r->host->config.group_name);
+        if (strcmp(subject, problem->subject) != 0)
+            continue;
+        if (watches[i].faulty_ms != 0 && watches[i].faulty_ms <= problem->at_ms && !has_double(&l, i))
+            return FAULT_PERSISTS;
+        truth = is_site_quiet(&l, r->site) ? FAULT_ABSENT : truth;
+    }
+    return is_site_quiet(&l, ALL_SITES) ? FAULT_ABSENT : truth;
+}
+
 /* ---- what the API shows ---- */
 
 static bool has_text(const json_t *object, const char *key, const char *text)
@@ -577,6 +601,8 @@ void health_look(struct sim *sim, const struct health_facts *facts)
         digest = digest << 4 | (watches[i].due + 8U * (watches[i].healthy || watches[i].forgotten));
     }
     looked_ms = sim->now_ms;
+    latest_facts = *facts;
+    health_log_truth = branch_truth;
     l.server = next_server(&l);
     if (l.server == NULL || (digest == asked_digest && sim->now_ms < asked_ms + ASK_EVERY_MS))
         return;

@@ -59,4 +59,29 @@ void health_applied(const struct sim_server *server, const struct command *comma
 void health_begin_again(void); /* The cluster was replaced, or has lost history. */
 void health_look(struct sim *sim, const struct health_facts *facts);
 
+/* ---- health_log.c ---- */
+
+enum { LOG_WORD_MAX = 40 };
+
+struct logged_problem {
+    char subject[EVENT_TEXT_MAX]; /* without the name of its site */
+    char cause[LOG_WORD_MAX], reason[EVENT_TEXT_MAX];
+    uint64_t at_ms;
+    bool is_unprobed; /* It is being cleared because its path or site has left the probe ring. */
+};
+
+enum fault_truth {
+    FAULT_UNCERTAIN,
+    FAULT_PERSISTS, /* without interruption since the problem was logged */
+    FAULT_ABSENT,   /* for so long that status must not show it */
+};
+
+/* The oracle of the run sets it. It is called only for branches and paths. */
+typedef enum fault_truth (*fault_truth_fn)(const struct sim_server *server,
+                                           const struct logged_problem *problem);
+extern fault_truth_fn health_log_truth;
+
+void health_log_start(struct sim_server *server); /* at each start of its process */
+unsigned health_log_count(void);                  /* the messages of all servers */
+
 #endif

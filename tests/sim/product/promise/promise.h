@@ -8,6 +8,7 @@
  *   resets.c  notices group resets at the members, and finds them in the servers' log
  *   backup.c  the backup key, and restoring a backup
  *   health.c  the oracle for "Healthy means protected", which paths/ extends; see health.h
+ *   health_log.c  its check of the problems that the servers log
  *
  * Such a run brings its own members and checks, in place of member.c and check.c. */
 #ifndef TESTS_SIM_PRODUCT_PROMISE_PROMISE_H
@@ -121,6 +122,7 @@ void tally(const char *what, const char *detail); /* counts an action or a case 
 bool tally_has(const char *what, const char *detail);
 
 /* ---- rest.c ---- */
+struct api_options rest_options(struct sim_server *server); /* valid until the next event */
 void rest_start(struct rest_call *call);
 void rest_close(struct rest_call *call);
 const char *rest_route_name(enum rest_row row);

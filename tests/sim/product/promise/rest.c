@@ -154,20 +154,26 @@ static void observations(void *server, struct api_observations *out)
     status_observations(&source, out);
 }
 
+struct api_options rest_options(struct sim_server *s)
+{
+    api_calendar_set_offset(cluster_state(s->cluster)->cluster.calendar_offset_ms);
+    return (struct api_options){.store = cluster_store(s->cluster),
+                                .operations = s->sim->promise->operations,
+                                .context = s,
+                                .peers = peers,
+                                .report_time_s = report_time_s,
+                                .path_map = current_paths,
+                                .observations = observations,
+                                .health = health,
+                                .now_ms = cluster_time_ms};
+}
+
 void rest_start(struct rest_call *call)
 {
     static const struct api_user officer = {.name = "officer", .role = ROLE_CRYPTO_OFFICER, .by_token = true};
     static const struct operation_mark no_mark;
     struct sim_server *s = call->server;
-    struct api_options options = {.store = cluster_store(s->cluster),
-                                  .operations = s->sim->promise->operations,
-                                  .context = s,
-                                  .peers = peers,
-                                  .report_time_s = report_time_s,
-                                  .path_map = current_paths,
-                                  .observations = observations,
-                                  .health = health,
-                                  .now_ms = cluster_time_ms};
+    struct api_options options = rest_options(s);
     struct request request;
     struct reply reply = {0};
     char *body = call->request != NULL ? json_dumps(call->request, JSON_COMPACT) : NULL;
@@ -178,7 +184,6 @@ void rest_start(struct rest_call *call)
         .if_match = strcmp(call->path, "/v1/policy") == 0 && strcmp(call->method, "PUT") == 0 ? "*" : NULL,
         .body = bytes_of_text(body != NULL ? body : ""),
         .mark = &no_mark};
-    api_calendar_set_offset(cluster_state(s->cluster)->cluster.calendar_offset_ms);
     while (strcmp(method_name(routed.method), call->method) != 0)
         routed.method++;
     if (request_parse(&request, call->path) != E_OK)
