@@ -91,6 +91,7 @@ struct path_map {
     size_t site_count, router_count;
     size_t faulty_sites, faulty_paths, accepted_paths, ambiguous_sites;
     uint32_t expires_s; /* calendar time at which a verdict changes even if no report does */
+    uint32_t overdue_s; /* the latest calendar time at which a member's report became overdue, or 0 */
 };
 
 /* now_s is calendar time. Returns NULL if there is no memory. */

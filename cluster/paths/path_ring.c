@@ -12,7 +12,7 @@ struct candidate {
     const struct ks_member *member;
     const struct site_address *address;
     uint32_t group_id, heard_s, overdue_s;
-    bool is_probing, is_active;
+    bool is_probing, is_active, is_overdue;
 };
 
 struct candidates {
@@ -39,7 +39,8 @@ static void add_candidates(struct candidates *all, const struct ks_state *state,
     candidate.overdue_s = candidate.heard_s + (status->problem == REPORT_PROBLEM_STOPPED
                                                    ? REPORT_RESTART_S
                                                    : REPORT_OVERDUE_INTERVALS * (uint32_t)status->interval_s);
-    candidate.is_active = now_s < candidate.overdue_s && path_expects_traffic(status);
+    candidate.is_overdue = now_s >= candidate.overdue_s;
+    candidate.is_active = !candidate.is_overdue && path_expects_traffic(status);
     for (size_t family = 0; family < SITE_FAMILIES; family++) {
         candidate.address = &status->site.addresses[family];
         if (candidate.address->addr.family == 0)
@@ -94,6 +95,8 @@ static void add_sites(struct path_map *map, const struct candidates *all)
         const bool is_new = site == NULL || site->group_id != c->group_id || site->position != c->position;
         if (c->is_active)
             map->expires_s = MIN(map->expires_s, c->overdue_s);
+        if (c->is_overdue)
+            map->overdue_s = MAX(map->overdue_s, c->overdue_s);
         if (!is_new && c->is_active) {
             site->has_unprobed_router |= !c->is_probing;
             site->is_ambiguous |= addr_equal(&site->target, &c->address->addr);

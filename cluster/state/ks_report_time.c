@@ -66,6 +66,7 @@ static void set_slot(const struct ks_apply *a, uint32_t slot, uint32_t time_s)
 {
     struct writer w = writer_over(a->state->report_times.rows + offset_of(slot), SLOT_LEN);
     write_u32(&w, time_s);
+    a->state->report_times.latest_s = MAX(a->state->report_times.latest_s, time_s);
     write_row_at(a, offset_of(slot));
 }
 

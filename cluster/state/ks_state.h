@@ -197,6 +197,7 @@ struct ks_state {
         uint8_t *rows; /* the table's rows, concatenated, on the heap */
         size_t len;
         uint32_t used_through; /* No slot up to this one is free. It only shortens the search. */
+        uint32_t latest_s;     /* the latest time that was written since the state was loaded */
     } report_times;
     uint64_t map_seed[2];
 };

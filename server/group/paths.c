@@ -15,6 +15,13 @@ enum {
     PASS_GAP_MS = 4000,
 };
 
+/* Repeated reports do not change the fingerprint. But a member that was overdue in the map may only have seemed
+ * so, because this server had not received the log up to that time. */
+static bool may_have_caught_up(const struct paths *paths, const struct ks_state *state)
+{
+    return paths->reported_s < paths->map->overdue_s && state->report_times.latest_s != paths->reported_s;
+}
+
 const struct path_map *paths_current_map(const struct core *core, struct paths *paths)
 {
     if (core->now_ms < paths->rebuild_ms)
@@ -31,7 +38,8 @@ const struct path_map *paths_current_map(const struct core *core, struct paths *
                                (struct bytes){(const uint8_t *)inputs, sizeof(inputs)});
         members += group->members.count;
     }
-    if (paths->map != NULL && fingerprint == paths->fingerprint && now_s < paths->map->expires_s)
+    if (paths->map != NULL && fingerprint == paths->fingerprint && now_s < paths->map->expires_s &&
+        !may_have_caught_up(paths, state))
         return paths->map;
     paths->rebuild_ms =
         core->now_ms + MIN(REBUILD_MS_MIN + (members / MEMBERS_PER_REBUILD_MS), REBUILD_MS_MAX);
@@ -41,6 +49,7 @@ const struct path_map *paths_current_map(const struct core *core, struct paths *
     path_map_release(paths->map);
     paths->map = map;
     paths->fingerprint = fingerprint;
+    paths->reported_s = state->report_times.latest_s;
     paths->awaited.repeats = paths->outdated.repeats = true;
     return map;
 }

@@ -16,6 +16,7 @@ struct wake_sweep {
 struct paths {
     struct path_map *map;
     uint64_t fingerprint; /* of the state from which it was built */
+    uint32_t reported_s;  /* the latest report time in that state */
     uint64_t rebuild_ms;  /* the earliest time for the next map */
     struct wake_sweep awaited, outdated;
 };

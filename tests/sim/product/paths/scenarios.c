@@ -269,8 +269,10 @@ static void isolated_primary(struct network *n)
     settle(n);
     plant_fault(n, kind, draw(n, n->site_count));
     await_alarms(n);
-    network_isolate_primary(n, (10 * SECOND_MS) + draw(n, 10 * MINUTE_MS));
-    advance(n, 12 * MINUTE_MS);
+    /* After a long isolation, all the reports that it has are overdue. */
+    network_isolate_primary(n, CHOOSE(n, "brief", "long") == 0 ? (10 * SECOND_MS) + draw(n, 10 * MINUTE_MS)
+                                                               : 15 * MINUTE_MS);
+    advance(n, 17 * MINUTE_MS);
     repair(n);
     advance(n, SETTLE_MS);
 }
