@@ -127,12 +127,18 @@ static bool is_in_contact(const struct health_verdict *verdict)
     return !health_is_quiet(verdict) || verdict->detail == DETAIL_REPORTING;
 }
 
+/* A past registration confirms nothing about a router that has fallen silent. */
+static enum mark mark_registration(const struct explanation *e)
+{
+    return is_in_contact(&e->verdict) ? MARK_GOOD : MARK_OPEN;
+}
+
 /* A report does not say at which step its problem lies, so it then confirms none. */
 static enum mark mark_for(const struct explanation *e, bool has_evidence)
 {
     const bool has_problem =
         e->report != NULL && e->report->why[0] != '\0' && e->report->problem != REPORT_PROBLEM_NO_REPLIES;
-    return has_evidence && !has_problem ? MARK_GOOD : MARK_OPEN;
+    return has_evidence && !has_problem ? mark_registration(e) : MARK_OPEN;
 }
 
 static void check_reachable(struct explanation *e)
@@ -164,7 +170,7 @@ static void check_phase1(struct explanation *e)
     if (!is_proven)
         add_step(e, MARK_OPEN, "", "not confirmed");
     else
-        add_step(e, MARK_GOOD, "", "%s",
+        add_step(e, mark_registration(e), "", "%s",
                  e->authenticated.seq != 0 ? e->authenticated.text : "it has authenticated");
 }
 
@@ -173,7 +179,7 @@ static void check_registered(struct explanation *e)
     char time[TIME_TEXT_MAX];
     const struct explain_subject *s = e->subject;
     if (s->member != NULL)
-        add_step(e, MARK_GOOD, "", "in group %s, at %s", s->group->name,
+        add_step(e, mark_registration(e), "", "in group %s, at %s", s->group->name,
                  time_text(api_calendar_ms(s->member->last_ms), time));
     else if (s->group != NULL)
         add_step(e, MARK_ODD, "omit the group to check all groups", "not in group %s", s->group->name);

@@ -72,6 +72,9 @@ static void check_cause(struct fixture *f, enum health_cause cause)
         assert_int_equal(json_is_true(json_object_get(json, "fails")), failed != NULL);
         assert_true(named == NULL || strchr(text_of(named, "remedy"), '\0')[-1] == '.');
         assert_null(strstr(text_of(named, "remedy"), "ADDRESS"));
+        const json_t *steps = json_object_get(json, "steps"); /* The first is about the server. */
+        for (size_t i = 1; health_is_quiet(&verdict) && i < json_array_size(steps); i++)
+            assert_string_not_equal(text_of(json_array_get(steps, i), "verdict"), "good");
         if (round == 0)
             snprintf(first, sizeof(first), "%s", text_of(named, "step"));
         assert_string_equal(text_of(named, "step"), first);
