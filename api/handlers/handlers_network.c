@@ -111,10 +111,11 @@ static json_t *branch_json(struct network *network, const struct router *router)
     struct router_networks reported;
     router_sites_read_networks(&network->survey, router, &reported);
     survey_read_settings(&network->survey, router, &settings);
-    return json_pack("{s:i, s:i, s:o, s:o, s:s, s:s}", "node", (int)node_of(network, router), "area",
+    return json_pack("{s:i, s:i, s:o, s:o, s:s, s:s, s:i}", "node", (int)node_of(network, router), "area",
                      (int)router_labels_find_area(&network->areas, router), "identity",
                      view_identity(&settings.branch.identity), "site", text_json(router_site(router)),
-                     "host_name", reported.host_name, "state", health_state_name(router->state));
+                     "host_name", reported.host_name, "state", health_state_name(router->state),
+                     "faulty_paths", (int)reported.faulty_paths);
 }
 
 static json_t *links_json(const struct network *network)

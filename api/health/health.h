@@ -187,6 +187,9 @@ void health_add_site_address_warnings(struct health *health, const char *group);
 /* Adds a note that does not affect the state. group is empty if it concerns the cluster. Takes the reference to text. */
 void health_add_warning(struct health *health, const char *group, enum warning code, json_t *text);
 
+/* Counts the broken and limited paths to and from a member's site. They need not affect its verdict. */
+unsigned health_faulty_paths(const struct health *health, uint32_t group_id, const struct site *reported);
+
 /* These return NULL if there is no memory. */
 json_t *health_report_json(const struct health *health);
 json_t *health_troubles_json(const struct health *health, size_t group); /* the problems of its routers */

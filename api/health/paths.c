@@ -176,3 +176,10 @@ void paths_count(const struct health *health, uint32_t group_id, const struct si
         }
     }
 }
+
+unsigned health_faulty_paths(const struct health *health, uint32_t group_id, const struct site *reported)
+{
+    unsigned counts[PATH_BROKEN + 1] = {0};
+    paths_count(health, group_id, reported, counts);
+    return counts[PATH_BROKEN] + counts[PATH_LIMITED];
+}

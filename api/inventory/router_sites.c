@@ -92,9 +92,13 @@ void router_sites_read_networks(struct survey *survey, const struct router *rout
     struct status_record report;
     out->host_name[0] = '\0';
     out->count = out->omitted = 0;
-    for (size_t group = 0; group < survey->group_count; group++)
-        if (router_sites_read(survey, router, group, &report))
-            add_networks(out, &report.status);
+    out->faulty_paths = 0;
+    for (size_t group = 0; group < survey->group_count; group++) {
+        if (!router_sites_read(survey, router, group, &report))
+            continue;
+        add_networks(out, &report.status);
+        out->faulty_paths += health_faulty_paths(survey->health, report.group_id, &report.status.site);
+    }
 }
 
 static unsigned rank_of(const struct host_router *entry)

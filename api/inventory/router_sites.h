@@ -15,6 +15,7 @@ struct router_networks {
     char host_name[SITE_HOST_NAME_MAX]; /* empty if it reports no site */
     struct site_network all[SHOWN_NETWORK_MAX];
     size_t count, omitted;
+    unsigned faulty_paths; /* to and from those networks */
 };
 
 /* A router has one entry for each group in which it reports the network. */

@@ -97,7 +97,7 @@ static void build_map(void)
                                       .position = path_position(&address),
                                       .lan = site_address_lan(&address),
                                       .router_count = 1,
-                                      .path_count = 1,
+                                      .path_count = 2,
                                       .has_inbound_path = true,
                                       .has_outbound_path = true,
                                       .routers = &routers[n]};
@@ -105,8 +105,10 @@ static void build_map(void)
     qsort(sites, COUNT, sizeof(*sites), compare_positions);
     for (size_t i = 0; i < COUNT; i++)
         by_number[sites[i].routers - routers] = &sites[i];
-    for (size_t n = 0; n < COUNT; n++)
+    for (size_t n = 0; n < COUNT; n++) {
         by_number[n]->paths[0] = (struct path){by_number[(n + COUNT - 1) % COUNT], .state = PATH_WORKS};
+        by_number[n]->paths[1] = (struct path){by_number[(n + 1) % COUNT], .state = PATH_WORKS};
+    }
     by_number[0]->paths[0] = (struct path){by_number[FAILED], PATH_BROKEN, .is_attributed = true};
     by_number[1]->paths[0].state = PATH_UNVERIFIED;
     by_number[2]->paths[0] = (struct path){by_number[1], PATH_LIMITED, .longest = 1318, .fault_s = 86400};
@@ -242,9 +244,10 @@ static void paths_are_listed_worst_first(void **state)
     expect(state, "/v1/paths?state=broken", "paths", "site_fault", "[false,true]");
     expect(state, "/v1/paths?state=broken,limited&limit=1", "total", NULL, "3");
     expect(state, "/v1/paths?state=broken", "counts", NULL,
-           "{'broken':2,'limited':1,'accepted':0,'unverified':1,'works':96}");
+           "{'broken':2,'limited':1,'accepted':0,'unverified':1,'works':196}");
     expect(state, "/v1/paths?group=vpn%202%2F%C3%A9", "total", NULL, "0");
-    expect(state, "/v1/paths?branch=Site1", "paths", "state", "['limited','unverified']");
+    expect(state, "/v1/paths?branch=Site1", "paths", "state", "['limited','unverified','works','works']");
+    expect(state, "/v1/branches/Site1", "status.faulty_paths", NULL, "1");
     expect_problem(state, "/v1/paths?state=broken,", 400, "bad-request");
     expect_problem(state, "/v1/paths?branch=Atlantis", 404, "no-such-branch");
 }
