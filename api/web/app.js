@@ -13,7 +13,7 @@ import { operationsPage } from './operations.js';
 import { headline, overviewPage, problems } from './overview.js';
 import { pathsPage } from './paths.js';
 import { policyPage } from './policy.js';
-import { ksctlHint, mark, second } from './words.js';
+import { ksctlHint, mark, second, serverText } from './words.js';
 
 /** @typedef {import('./types.js').Place} Place */
 
@@ -83,7 +83,7 @@ function drawFrame(place) {
     if (document.activeElement !== find) find.value = place.query.q ?? '';
     for (const a of /** @type {NodeListOf<HTMLAnchorElement>} */ (document.querySelectorAll('nav a')))
         a.ariaCurrent = a.hash.slice(2) === (place.path[0] === 'branch' ? 'branches' : place.path[0]) ? 'page' : null;
-    document.title = `${link.wantsToken ? 'Sign in' : isLost() ? `✕ ${self} is not responding` : `${list.length ? '▲ ' : ''}${headline(list)}`} - Quorate`;
+    document.title = `${link.wantsToken ? 'Sign in' : isLost() ? `✕ ${self} is not responding` : list.length ? `▲ ${list[0].summary}${list.length > 1 ? ` (+${list.length - 1})` : ''}` : headline(list)} - Quorate`;
     /** @type {import('./types.js').User | null} */
     const user = link.wantsToken ? null : look('/v1/user', 30);
     leave.hidden = !user?.by_token;
@@ -94,7 +94,7 @@ function drawFrame(place) {
         button.disabled = true;
         button.title = `Requires the ${may[0]} role; ${user.name} has the ${user.role} role`;
     }
-    const others = servers.filter((s) => !s.self && s.connected).map((s) => (s.name === s.address ? s.name : `${s.address} (${s.name})`));
+    const others = servers.filter((s) => !s.self && s.connected).map(serverText);
     const warning = `${self} has not responded since ${second(link.answered)}; the data shown is from that time. `
         + (others.length ? `Open this page at ${others.join(' or ')}.` : 'No other key server was reachable.');
     lost.hidden = !isLost();

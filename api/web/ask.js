@@ -5,7 +5,7 @@ import { h } from './dom.js';
 import { draftOf } from './draft.js';
 import { confirmationText, outcomeView } from './outcome.js';
 import { PATH_ACTS } from './paths.js';
-import { clock, many, mark, shortList } from './words.js';
+import { branchCount, clock, mark, shortList } from './words.js';
 
 /** @typedef {import('./dom.js').Child} Child */
 /** @typedef {{ title?: string, detail?: string, lines?: string[] }} Refusal */
@@ -16,7 +16,7 @@ import { clock, many, mark, shortList } from './words.js';
  * @property {(string | false)[]} [says]
  * @property {Child} [details]
  * @property {Element[]} [fields]
- * @property {string} [type] The text that the user must type to confirm.
+ * @property {string} [type] The text that the user must type to confirm a destructive action, whose button is red.
  * @property {string} [button]
  * @property {(form: FormData, progress: (text: string) => void) => Promise<{ ok: boolean, body: any, next?: Question }>} [run] With next, the dialog continues.
  * @property {(body: any) => Child} [told] What to show after success. Without it, the dialog closes.
@@ -36,18 +36,18 @@ const ACTS = {
     ...BRANCH_ACTS,
     ...PATH_ACTS,
     rekey(name) {
-        const g = group(name), hit = many(g?.members ?? 0, 'member'), used = g?.keys.find((k) => k.use === 'in-use');
+        const g = group(name), hit = branchCount(g?.members ?? 0), used = g?.keys.find((k) => k.use === 'in-use');
         const sick = g?.troubles.filter((t) => !['absent', 'departed'].includes(t.trouble)).reduce((n, t) => n + t.members, 0) ?? 0;
         return { title: `Rekey ${name}`, button: `Rekey ${hit}`, run: () => act('POST', `${at(name)}/rekey`), says: [
             `Sends a new traffic key to ${hit}.`,
-            used !== undefined && `Members that support only RFC 6407 keep using the current key until it expires at ${clock(Date.parse(used.until), Date.now())}.`,
-            sick > 0 && `${many(sick, 'member')} with problems may miss the rekey and keep the old key until it expires.`] };
+            used !== undefined && `Branches that support only RFC 6407 keep using the current key until it expires at ${clock(Date.parse(used.until), Date.now())}.`,
+            sick > 0 && `${branchCount(sick)} with problems may miss the rekey and keep the old key until it expires.`] };
     },
     admit(on) {
         const [name, identity] = JSON.parse(on);
         return { title: `Admit ${identity} to ${name}`, button: 'Admit', says: [
-            `The member may register in ${name} again. It does so when it next receives a packet from another site.`,
-            'To register immediately, run "gm-agent clear crypto gdoi" on a Linux member.', 'Other members are not affected.'],
+            `The branch may register in ${name} again. It does so when it next receives a packet from another branch.`,
+            'To register immediately, run "gm-agent clear crypto gdoi" on a Linux branch.', 'Other branches are not affected.'],
         run: () => act('POST', `${at(name)}/members/${encodeURIComponent(identity)}/admit`) };
     },
     apply(path) {
@@ -108,7 +108,7 @@ function display(form) {
 function show({ title, problem, says = [], details, fields, type, button, run, told }, done) {
     if (!run) return showResult(title, whyNot(problem ?? {}));
     const pattern = type?.replace(/[\\^$.*+?()[\]{}|/]/g, '\\$&'), why = h('div', { role: 'alert' });
-    const yes = h('button.act', { value: 'yes' }, button), no = h('button', { value: 'no', formnovalidate: true, autofocus: true }, 'Cancel');
+    const yes = h(type === undefined ? 'button' : 'button.destructive', { value: 'yes' }, button), no = h('button', { value: 'no', formnovalidate: true, autofocus: true }, 'Cancel');
     const form = h('form', { method: 'dialog' },
         h('h2', { id: 'ask-title' }, title),
         says.some(Boolean) && h('ul', says.filter(Boolean).map((line) => h('li', line))),

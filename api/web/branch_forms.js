@@ -107,5 +107,5 @@ export async function editBranch(identity) {
     }
 
     return { title, button, run, told, fields: settingsFields(branch),
-        says: [!branch.status.provisioned && 'This router has its groups from the member lists. After you save, it can join only the groups selected here.'] };
+        says: [!branch.status.provisioned && 'This branch has its groups from the policy. After you save, it can join only the groups selected here.'] };
 }

@@ -5,15 +5,12 @@ import { CsvError } from './csv.js';
 import { act, look } from './data.js';
 import { h, table } from './dom.js';
 import { batchView, issueCommands } from './enrolment.js';
-import { CREDENTIALS, count, findingsView, labelsText, many, mark, shortList } from './words.js';
+import { CREDENTIALS, branchCount, count, findingsView, labelsText, many, mark, shortList } from './words.js';
 
 /** @typedef {import('./ask.js').Question} Question */
 /** @typedef {import('./branch_csv.js').BranchTable & { file: string, replace: boolean, readmit: boolean, enrol: boolean }} Import */
 
 const FILE_MAX_MIB = 24, ROWS_SHOWN = 5;
-
-/** @param {number} n */
-const branchCount = (n) => many(n, 'branch', 'branches');
 
 /** @param {Import} job @param {boolean} dryRun */
 async function send({ branches, rows, replace, readmit }, dryRun) {

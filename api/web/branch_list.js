@@ -3,7 +3,7 @@ import { branchButtons, evictionsView } from './branches.js';
 import { clusterNow, look, problemOf } from './data.js';
 import { h, table } from './dom.js';
 import { branchLink, listLink, queryOf } from './links.js';
-import { STATES, clock, count, labelsText, many, networksView, span, stateMark, timesIn } from './words.js';
+import { STATES, branchCount, branchState, clock, count, labelsText, mark, networksView, span, timesIn } from './words.js';
 
 /** @typedef {import('./types.js').Branch} Branch */
 /** @typedef {import('./types.js').BranchList} BranchList */
@@ -30,7 +30,7 @@ function row(b, filter, now) {
     return h('tr',
         h('th', { scope: 'row' }, branchLink(b.identity), b.address && b.address !== b.identity && h('div.quiet', b.address)),
         h('td.site', b.site || null, labels !== '' && h('div.quiet', labels)),
-        h('td.state', stateMark(state)),
+        h('td.state', mark(...branchState(state, b.status.faulty_paths))),
         h('td.why', cause && listLink({ ...filter, state: '', cause }, summary), state !== 'healthy' && h('div.quiet', timesIn(reason))),
         h('td.networks', b.status.host_name, b.status.networks && networksView(b.status.networks, 1)),
         h('td', b.groups.join(', ') || null),
@@ -46,7 +46,8 @@ function stateTabs(filter, counts) {
     return h('p.tabs', { role: 'group', 'aria-label': 'State' }, Object.entries({ '': 'All', attention: 'Needs attention', ...STATES }).map(([state, label]) =>
         listLink({ ...filter, state, cause: '' }, `${label} ${count(state ? counts[state] : all)}`, state === chosen && !filter.cause)),
     filter.cause && listLink({ ...filter, cause: '' }, `Cause: ${filter.cause} ✕`, true),
-    filter.label && listLink({ ...filter, label: '' }, `Label: ${filter.label} ✕`, true));
+    filter.label && listLink({ ...filter, label: '' }, `Label: ${filter.label} ✕`, true),
+    filter.paths && listLink({ ...filter, paths: '' }, `Paths: ${filter.paths} ✕`, true));
 }
 
 /** @param {Filter} filter @param {import('./types.js').Group[]} groups */
@@ -55,7 +56,7 @@ const groupTabs = (filter, groups) => (groups.length > 1 || Boolean(filter.group
 
 /** @param {Filter} filter */
 const emptyView = ({ q, ...rest }) => h('p', 'No branches found.',
-    q && !rest.state && !rest.cause && [' If a router cannot register, ', h('a', { href: `#/events?${queryOf({ q })}` }, 'search the events for it'), '.']);
+    q && !rest.state && !rest.cause && [' If a branch cannot register, ', h('a', { href: `#/events?${queryOf({ q })}` }, 'search the events for it'), '.']);
 
 /** @param {string | undefined} cursor */
 function removedPage(cursor) {
@@ -72,9 +73,9 @@ function removedPage(cursor) {
 }
 
 /** @param {import('./types.js').Place} place */
-export function branchesPage({ path: [, which], query: { q, group, state, cause, label, sort, cursor } }) {
+export function branchesPage({ path: [, which], query: { q, group, state, cause, label, paths, sort, cursor } }) {
     if (which === 'removed') return removedPage(cursor);
-    const filter = { q, group, state, cause, label, sort }, path = `/v1/branches?${queryOf({ ...filter, cursor })}`, now = clusterNow();
+    const filter = { q, group, state, cause, label, paths, sort }, path = `/v1/branches?${queryOf({ ...filter, cursor })}`, now = clusterNow();
     /** @type {BranchList | null} */
     const answer = look(path), problem = problemOf(path), list = problem ? null : answer ?? previous;
     /** @type {import('./types.js').Group[]} */
@@ -82,7 +83,7 @@ export function branchesPage({ path: [, which], query: { q, group, state, cause,
     previous = list;
     return [
         h('div.title',
-            h('h1', list && answer ? many(list.total, 'branch', 'branches') : 'Branches', q && ` matching "${q}"`, !answer && !problem && '…'),
+            h('h1', list && answer ? branchCount(list.total) : 'Branches', q && ` matching "${q}"`, !answer && !problem && '…'),
             h('p.buttons', Object.entries({ addBranch: 'Add branch…', importBranches: 'Import CSV…' }).map(([name, text]) =>
                 h('button', { 'data-ask': name, disabled: groups.length === 0 }, text)), h('a', { href: '#/branches/removed' }, 'Removed'))),
         h('div', evictionsView()),

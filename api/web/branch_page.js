@@ -1,10 +1,10 @@
 // branch_page.js - the page of one router: its verdict, the step at which it is stuck in each group, and what to do.
 import { branchButtons, evictionsView } from './branches.js';
-import { clusterNow, look, lookEvents, problemOf } from './data.js';
+import { branchPath, clusterNow, look, lookEvents, problemOf } from './data.js';
 import { h } from './dom.js';
 import { branchLink, listLink, queryOf } from './links.js';
 import { branchPathsView } from './paths.js';
-import { CREDENTIALS, STATES, clock, count, labelsText, many, mark, networksView, span, stateMark, timesIn } from './words.js';
+import { CREDENTIALS, branchState, clock, count, labelsText, mark, networksView, span, timesIn } from './words.js';
 
 /** @typedef {import('./types.js').Branch} Branch */
 /** @typedef {import('./types.js').Member} Member */
@@ -12,6 +12,8 @@ import { CREDENTIALS, STATES, clock, count, labelsText, many, mark, networksView
 const EVENTS_SHOWN = 12;
 /** @type {Record<string, string>} */
 const ORIGINS = { provisioned: 'Provisioned', enrolled: 'Enrolled with a token', policy: 'Admitted by the policy' };
+/** @type {Record<string, import('./words.js').State>} */
+const STEP_SIGNS = { good: 'good', open: 'none', odd: 'warn', fails: 'bad' };
 
 /** @param {string} group */
 const groupPath = (group) => `/v1/groups/${encodeURIComponent(group)}`;
@@ -36,23 +38,15 @@ function barsView(identity) {
 }
 
 /**
- * The first step that fails is the place to look.
- * @param {Member} m @param {Branch['health']} health
+ * The steps of ksctl explain gm, without those about the key servers. They end at the first that fails.
+ * @param {string} identity @param {string} group
  */
-function stepsView(m, health) {
-    const missed = m.missed_in_row > 0, sent = m.rekeys_sent > 0, isFaulty = ['degraded', 'failed'].includes(health.state);
-    /** @type {[string, import('./words.js').State, string][]} */
-    const steps = [
-        ['Registered', 'good', `${timeOf(m.last_registered)}, ${many(m.registrations, 'registration')} in total`],
-        ['Policy', m.quarantine ? 'bad' : 'good', m.quarantine?.reason ?? 'no rejection reported'],
-        ['Data path', health.state === 'healthy' ? 'good' : isFaulty && m.datapath?.why ? 'bad' : 'none',
-            m.datapath ? m.datapath.why || m.datapath.state : 'not reported'],
-        ['Rekeyed', sent ? 'good' : 'none', sent ? `last seq ${m.sent_seq[0]}, ${count(m.rekeys_sent)} in total` : 'none sent yet'],
-        ['Acknowledged', missed ? 'bad' : m.acks > 0 ? 'good' : 'none', missed ? `missed the last ${m.missed_in_row}` : m.acks > 0 ? `last seq ${m.acked_seq[0]}` : 'none yet'],
-    ];
-    const broken = steps.findIndex(([, state]) => state === 'bad');
-    return h('ol.path', steps.map(([step, is, says], i) =>
-        h(`li.${is}`, { 'aria-current': i === broken && 'step' }, mark(is, step), h('span.quiet', says))));
+function stepsView(identity, group) {
+    const path = `${branchPath(identity)}/explain?${queryOf({ group })}`, answer = look(path), problem = problemOf(path);
+    /** @type {{ step: string, verdict: string, found: string }[]} */
+    const steps = answer?.steps ?? [];
+    return problem ? h('p', problem.detail) : h('ol.path', steps.slice(steps.findIndex((s) => s.step === 'Reachable')).map(({ step, verdict, found }) =>
+        h(`li.${STEP_SIGNS[verdict]}`, { 'aria-current': verdict === 'fails' && 'step' }, mark(STEP_SIGNS[verdict], step), h('span.quiet', timesIn(found)))));
 }
 
 /** @param {Branch} b @param {string} group */
@@ -62,14 +56,13 @@ function registrationView(b, group) {
     const m = look(path, 2), problem = problemOf(path);
     /** @type {import('./types.js').Health['servers']['list']} */
     const servers = look('/v1/health')?.servers.list ?? [];
-    return h('section', h('h2', `Registration in ${group}`), !m || problem ? h('p', problem?.detail ?? '…') : [stepsView(m, b.health), facts({
+    return h('section', h('h2', `Registration in ${group}`), !m || problem ? h('p', problem?.detail ?? '…') : [stepsView(b.identity, group), facts({
         Endpoint: h('code', m.endpoint),
         'Key server': h('code', servers.find((s) => s.node_id === m.key_server)?.name ?? m.key_server.slice(0, 8)),
         Protocol: m.protocol === 'gikev2' ? `G-IKEv2 (experimental)${m.ppk ? ' with PPK' : ''}` : 'GDOI',
-        'First registered': timeOf(m.first_registered),
-        Rekeys: `${count(m.rekeys_sent)} sent, ${count(m.acks)} acknowledged, ${count(m.missed)} missed`,
+        Registrations: `${count(m.registrations)} since ${timeOf(m.first_registered)}`,
+        Rekeys: `${count(m.rekeys_sent)} sent, ${count(m.acks)} acknowledged, ${count(m.missed)} missed${m.acks > 0 ? `; last acknowledged seq ${m.acked_seq[0]}` : ''}`,
         Mode: m.datapath?.mode ?? 'not reported',
-        Clock: m.clock_ahead_s === null ? 'not reported' : m.clock_ahead_s === 0 ? 'within a minute' : `${Math.abs(m.clock_ahead_s)} s ${m.clock_ahead_s < 0 ? 'slow' : 'fast'}`,
         'Last failure': m.last_failure ?? 'none',
     })]);
 }
@@ -86,9 +79,11 @@ function eventsView(names) {
 /** @param {Branch} b */
 function branchView(b) {
     const { state, summary, reason, remedy, since, evidence_age_s: age } = b.health, member = b.status.member ?? b.identity;
+    const [sign, heading] = branchState(state, b.status.faulty_paths);
     return [h('div.title', h('h1', b.identity, b.site && ` (${b.site})`), h('p.buttons', branchButtons(b))),
         h('div', evictionsView()),
-        h('p.lead', stateMark(state, h('b', summary ? `${STATES[state]}: ${summary}` : STATES[state])), since && `, since ${timeOf(since)}`, `: ${timesIn(reason)}. `,
+        h('p.lead', mark(sign, h('b', summary ? `${heading}: ${summary}` : heading)), since && `, since ${timeOf(since)}`,
+            sign === 'warn' && state === 'healthy' ? '; see Paths below. ' : `: ${timesIn(reason)}. `,
             b.last_contact && age !== null && h('span.quiet', `The evidence is ${span(age * 1000)} old.`)),
         h('p.lead', remedy),
         h('div', [...new Set([b.identity, member])].map(barsView)),
@@ -100,7 +95,7 @@ function branchView(b) {
                 Address: b.address && h('code', b.address),
                 'Host name': b.status.host_name,
                 Networks: b.status.networks && networksView(b.status.networks, Infinity),
-                'Member identity': member !== b.identity && member,
+                'Registered as': member !== b.identity && member,
                 Origin: ORIGINS[b.status.origin],
                 Credential: CREDENTIALS[b.credential],
                 Labels: labelsText(b.labels),

@@ -36,8 +36,8 @@ export const BRANCH_ACTS = {
     removeBranch: (identity) => ({ title: `Remove branch ${identity}`, button: 'Remove branch', type: identity, told: removalOutcome,
         run: () => act('DELETE', branchPath(identity)),
         says: ['Revokes its access to all of its groups, and deletes its own key if it has one.',
-            'The other members receive new keys. Until then, the branch can still decrypt their traffic.',
-            'If the router was stolen, also revoke its certificate or replace any shared key.'] }),
+            'The other branches receive new keys. Until then, the branch can still decrypt their traffic.',
+            'If its hardware was stolen, also revoke its certificate or replace any shared key.'] }),
 };
 
 /**
@@ -56,6 +56,6 @@ export function evictionsView() {
     /** @type {import('./types.js').Eviction[]} */
     const groups = look('/v1/evictions', 2)?.evictions ?? [];
     return [...groups.filter((e) => e.state !== 'done').map((e) => h('p', { role: 'status' },
-        mark('wait', `Group ${e.group}: ${e.summary}.`, e.ends ? ` Removed routers are expected to lose access by ${timeOf(e.ends)}.` : ''))),
+        mark('wait', `Group ${e.group}: ${e.summary}.`, e.ends ? ` Removed branches are expected to lose access by ${timeOf(e.ends)}.` : ''))),
     findingsView(cutOffTexts(groups))];
 }

@@ -1,4 +1,5 @@
 // data.js - what the API says. A view looks at paths; whatever is looked at is asked for again as long as somebody looks.
+import { needsToken } from './access.js';
 
 /** @typedef {import('./types.js').Problem} Problem */
 /** @typedef {{ value: any, tag: string, problem: ?Problem, every: number, asked: number, looked: number, turn: number, busy: boolean }} Answer */
@@ -11,7 +12,7 @@ const STALL_MS = 10e3, SLOW_LINK_BYTES_PER_MS = 1;
 const answers = new Map();
 let turn = 0; // of asking: what nobody has looked at since the last one is not asked for
 /** What holds for the whole page: when this server answered last, and whether it wants a token. */
-export const link = { answered: Date.now(), wantsToken: false, refused: '', ahead: 0 };
+export const link = { answered: Date.now(), wantsToken: needsToken && !sessionStorage.getItem(TOKEN), refused: '', ahead: 0 };
 /** The roles that may change something; the audit alone, or a look, takes less. */
 export const OPERATORS = ['operator', 'crypto-officer'];
 const LOST_MS = 5e3, HIDDEN_MS = 60e3; // browsers let a tab behind others ask once a minute
@@ -59,10 +60,12 @@ export const problemOf = (path) => answers.get(path)?.problem ?? null;
 
 /** @type {import('./types.js').LogEvent[]} */
 let events = [];
-const EVENTS = 512; // that a key server keeps
+const EVENTS = 512, EVENTS_KEPT = 2500; // in one response; in this page
+/** @param {import('./types.js').LogEvent} e */
+export const isProblemEvent = (e) => e.name === 'HEALTH_PROBLEM' || e.name === 'HEALTH_CLEARED';
 
 /**
- * The last events of this key server, the oldest first; null: not known yet. Only those behind the newest known one are asked for.
+ * This key server's latest events, and its older ones about problems, oldest first; null: not known yet. Each request continues after the newest.
  * @param {number} every
  */
 export function lookEvents(every) {
@@ -70,7 +73,8 @@ export function lookEvents(every) {
     const found = look(asked, every), answer = answers.get(asked), last = events.at(-1)?.seq ?? 0;
     const more = (found?.events ?? []).filter((/** @type {import('./types.js').LogEvent} */ e) => e.seq > last);
     if (answer && more.length) { // the next question is about what comes behind them, when its time has come
-        events = [...events, ...more].slice(-EVENTS);
+        events = [...events, ...more].filter((e, i, all) => i >= all.length - EVENTS || isProblemEvent(e)).slice(-EVENTS_KEPT);
+        if (more.length === EVENTS) answer.asked = 0; // The server's buffer is larger than one response.
         answer.value = { events: [] };
         answers.delete(asked);
         answers.set(path(), answer);

@@ -145,6 +145,6 @@ export function reviewView(draft, revision, format) {
     const edited = draft.text !== draft.original;
     if (edited && revision > draft.base) return h('section', h('h2', 'Concurrent change'), conflictView(draft, revision, format));
     return h('section', edited && [h('h2', 'Dry run'), dryRun(draft)],
-        h('p.buttons', h('button.act', { 'data-ask': 'apply', 'data-on': draft.path, disabled: !draft.outcome?.count }, 'Apply…'),
+        h('p.buttons', h('button', { 'data-ask': 'apply', 'data-on': draft.path, disabled: !draft.outcome?.count }, 'Apply…'),
             edited && resolveButton(draft, 'discard', 'Discard draft')));
 }

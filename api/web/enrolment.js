@@ -2,7 +2,7 @@
 import { writeRows } from './csv.js';
 import { branchPath, send } from './data.js';
 import { h } from './dom.js';
-import { count, many, mark, shortList } from './words.js';
+import { branchCount, count, many, mark, shortList } from './words.js';
 
 /** @typedef {{ rows: string[][], failures: string[], unissued: number }} Batch */
 
@@ -76,6 +76,6 @@ export function batchView({ rows, failures, unissued }) {
         rows.length > 0 && h('p', save),
         rows.length > 0 && h('p.quiet', `Download the file now, and keep it private: each command contains a secret token, which ${SECRET_NOTE}.`),
         rows.length + failures.length === 0 && h('p', 'No branch in the file awaits enrolment.'),
-        failures.length > 0 && h('div', h('p', mark('bad', `No command was issued for ${many(failures.length + unissued, 'branch', 'branches')}. `,
+        failures.length > 0 && h('div', h('p', mark('bad', `No command was issued for ${branchCount(failures.length + unissued)}. `,
             'Select Enrol in their rows, or import the file again, which replaces the unused commands.')), shortList(failures))];
 }

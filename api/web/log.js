@@ -1,7 +1,8 @@
 // log.js - events as they come, and the audit trail.
-import { look, lookEvents, problemOf } from './data.js';
+import { isProblemEvent, look, lookEvents, problemOf } from './data.js';
 import { h, select } from './dom.js';
-import { clock, count, many, mark, second } from './words.js';
+import { queryOf } from './links.js';
+import { clock, count, many, mark, second, serverText } from './words.js';
 
 const SEVERITY = ['Emergency', 'Alert', 'Critical', 'Error', 'Warning', 'Notice', 'Info', 'Debug'];
 /** @param {number} n */
@@ -9,25 +10,34 @@ const severity = (n) => (n > 4 ? h('span.quiet', SEVERITY[n]) : mark(n < 4 ? 'ba
 /** @param {number} t @param {number} now */
 const when = (t, now) => (now - t < 12 * 3600e3 ? second(t) : clock(t, now));
 
+function primaryHint() {
+    /** @type {import('./types.js').Server[]} */
+    const servers = look('/v1/cluster')?.nodes ?? [], primary = servers.find((s) => s.primary);
+    const where = primary ? `Open this page at ${serverText(primary)}.` : 'There is none at present; see the overview.';
+    return servers.length > 0 && !primary?.self && h('p', { role: 'status' }, mark('warn', `Only the primary key server logs new problems. ${where}`));
+}
+
 /**
  * "Pause" puts the newest number into the address: the list stands still, and a colleague who is sent it sees the same.
  * @param {import('./types.js').Place} place
  */
-export function eventsPage({ query: { q = '', level = '7', held = '' } }) {
-    const { events, problem } = lookEvents(1), word = q.toLowerCase(), now = Date.now();
+export function eventsPage({ query: { q = '', level = '7', only = '', held = '' } }) {
+    const { events, problem } = lookEvents(1), word = q.toLowerCase(), isFiltered = only === 'problems', now = Date.now();
     if (!events) return [h('h1', 'Events'), h('p', problem?.detail ?? '…')];
-    const all = events.filter((e) => e.severity <= Number(level) && e.line.toLowerCase().includes(word)).reverse();
+    const all = events.filter((e) => e.severity <= Number(level) && (!isFiltered || isProblemEvent(e)) && e.line.toLowerCase().includes(word)).reverse();
     const list = all.filter((e) => !held || e.seq <= Number(held));
     const link = (/** @type {Record<string, string>} */ change, /** @type {string} */ text, /** @type {boolean} */ current = false) =>
-        h('a', { 'aria-current': current && 'true', href: `#/events?${new URLSearchParams({ q, level, held, ...change })}` }, text);
+        h('a', { 'aria-current': current && 'true', href: `#/events?${queryOf({ q, level, only, held, ...change })}` }, text);
     return [h('h1', held ? `Events, paused; ${many(all.length - list.length, 'newer event')}` : 'Events, live'),
         h('p.tabs',
-            link({ level: '7' }, 'All', level === '7'),
-            link({ level: '4' }, 'Warnings and errors', level === '4'),
+            link({ level: '', only: '' }, 'All', level === '7' && !isFiltered),
+            link({ level: '4', only: '' }, 'Warnings and errors', level === '4'),
+            link({ level: '', only: 'problems' }, 'Problems', isFiltered),
             held ? link({ held: '' }, 'Resume') : link({ held: String(events.at(-1)?.seq ?? 0) }, 'Pause'),
             q && link({ q: '' }, `Filter: "${q}" ✕`, true)),
+        isFiltered && primaryHint(),
         list.length === 0 && h('p', 'No matching events. Only recent events are shown; older ones are in the system journal.'),
-        h('table.events', h('tbody', list.slice(0, 200).map((e) => h('tr',
+        h('table.events', h('tbody', list.slice(0, isFiltered ? Infinity : 200).map((e) => h('tr',
             h('td.num', when(Date.parse(e.time), now)),
             h('td', severity(e.severity)),
             h('td', h('code', e.line))))))];

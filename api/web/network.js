@@ -3,8 +3,8 @@
 import { look, problemOf } from './data.js';
 import { h, select } from './dom.js';
 import { branchLink, listLink } from './links.js';
-import { checkButton, pathCounts, pathsTable } from './paths.js';
-import { STATES, count, many, stateMark } from './words.js';
+import { checkButton } from './paths.js';
+import { STATES, branchState, branchCount, count, many, mark, stateMark } from './words.js';
 
 /** @typedef {import('./types.js').Network} Network */
 /** @typedef {{ node?: number, name?: string, view: Element }} Row Arrows end at the rows that have a node. */
@@ -12,16 +12,16 @@ import { STATES, count, many, stateMark } from './words.js';
 
 const REM = 14, ROW = 2 * REM, GAP = REM; // in SVG units; style.css has the same sizes
 const WIDE = { width: 20 * REM, edges: [0, 20 * REM], arrows: 10 }, NARROW = { width: 6 * REM, edges: [0], arrows: 5 };
-const PATHS_SHOWN = 6, BEND = 9, LARGE_NETWORK = 1000;
+const BEND = 9, LARGE_NETWORK = 1000;
 
 /** @type {Network | null} It stays until the picture for another label arrives, so that the menu keeps its focus. */
 let previous = null;
 
 /** @param {Network['branches'][0]} b @returns {Row} */
-function siteRow({ node, identity, site, host_name: host, state }) {
-    const name = site || identity, detail = site ? identity : host;
+function siteRow({ node, identity, site, host_name: host, state, faulty_paths: faults }) {
+    const name = site || identity, detail = site ? identity : host, [sign, text] = branchState(state, faults);
     return { node, name, view: h('li', { title: `${name} ${detail}` },
-        h('span.name', stateMark(state, branchLink(identity, name)), ' ', h('span.quiet', detail)), h(state === 'healthy' ? 'span.quiet' : 'b', STATES[state])) };
+        h('span.name', mark(sign, branchLink(identity, name)), ' ', h('span.quiet', detail)), h(sign === 'good' ? 'span.quiet' : 'b', text)) };
 }
 
 /**
@@ -39,12 +39,13 @@ function shareBar(counts) {
 }
 
 /** @param {Network} network @param {Network['areas'][0]} area @returns {Row[][]} Without a label, each site has its own box. */
-function boxesOf({ label, branches }, { node, value, values, counts }) {
-    const sites = branches.filter((b) => b.area === node).map(siteRow), isComplete = sites.length === counts.total;
-    const name = values > 1 ? `${count(values)} other values` : value || (label ? `No ${label}` : 'All sites');
+function boxesOf({ label, branches, links }, { node, value, values, counts }) {
+    const named = branches.filter((b) => b.area === node), isComplete = named.length === counts.total;
+    const sites = named.filter((b) => isComplete || links.some((l) => l.from === b.node || l.to === b.node)).map(siteRow); // The problem list names the others.
+    const name = values > 1 ? `${count(values)} other values` : value || (label ? `No ${label}` : 'All branches');
     const link = (/** @type {string} */ state, /** @type {import('./dom.js').Child} */ text) =>
         (values > 1 ? text : listLink({ label: label && `${label}=${value}`, state }, text));
-    const title = { view: h('li.area', h('b.name', { title: name }, link('', name)), !isComplete && shareBar(counts), h('span.quiet', many(counts.total, 'site'))) };
+    const title = { view: h('li.area', h('b.name', { title: name }, link('', name)), !isComplete && shareBar(counts), h('span.quiet', branchCount(counts.total))) };
     const states = Object.keys(STATES).filter((state) => counts[state] > 0), word = states.length > 2 ? 'span.skip' : 'span'; // Screen readers always get it.
     const summary = { node, name, view: h('li.states', states.map((state) => stateMark(state, link(state, [count(counts[state]), h(word, ` ${state}`)])))) };
     if (label) return [[title, ...isComplete ? [] : [summary], ...sites]];
@@ -108,8 +109,6 @@ function picture(network) {
 /** @param {string | undefined} label Without one, the server chooses. @param {number} size The number of branches. */
 export function networkView(label, size) {
     const path = `/v1/network${label === undefined ? '' : `?${new URLSearchParams({ label })}`}`, every = size > LARGE_NETWORK ? 15 : 5;
-    /** @type {import('./types.js').PathList | null} */
-    const faults = look(`/v1/paths?state=broken,limited&limit=${PATHS_SHOWN}`, every);
     /** @type {Network | null} */
     const network = previous = look(path, every) ?? previous, problem = problemOf(path), chosen = label ?? network?.label ?? '';
     const keys = [...new Set(['', ...network?.labels ?? [], chosen])].sort();
@@ -117,6 +116,5 @@ export function networkView(label, size) {
         h('div.title', h('h2', 'Network'), h('p.buttons',
             keys.length > 1 && h('label', 'Group by ', select({ id: 'network-label' }, Object.fromEntries(keys.map((key) => [key, key || '(none)'])), chosen)),
             checkButton('Check path…', {}))),
-        problem || !network?.areas.length ? h('p', problem?.detail ?? '…') : picture(network),
-        faults && [pathCounts(faults.counts), faults.total > 0 && pathsTable(faults)]);
+        problem || !network?.areas.length ? h('p', problem?.detail ?? '…') : picture(network));
 }

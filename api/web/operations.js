@@ -7,7 +7,7 @@ import { clock, mark, second, span, timesIn } from './words.js';
 
 const ENDED_MS = 600e3; // so long it stands with its group
 /** @type {Record<string, string>} */
-const WHATS = { rekey: 'Rekey', replace: 'Rekey and delete old keys', clear: 'Clear all members', 'clear-now': 'Clear all members and delete keys immediately' };
+const WHATS = { rekey: 'Rekey', replace: 'Rekey and delete old keys', clear: 'Clear all branches', 'clear-now': 'Clear all branches and delete keys immediately' };
 
 /** @returns {Operation[] | null} the newest first; null: not known yet */
 const all = () => look('/v1/operations', 2)?.operations ?? null;

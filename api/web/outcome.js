@@ -1,15 +1,15 @@
 // outcome.js - presents the dry run of a policy change, and decides what the user must type to confirm it.
 import { h } from './dom.js';
-import { count, findingsView, many, mark, shortList } from './words.js';
+import { branchCount, count, findingsView, many, mark, shortList } from './words.js';
 
 /** @typedef {import('./types.js').Outcome} Outcome */
 /** @typedef {import('./types.js').Coverage} Coverage */
 
 /** @type {['stops' | 'one_way' | 'starts', import('./words.js').State, string, string][]} */
 const DIFFERENCES = [
-    ['stops', 'bad', 'Stops being encrypted', 'Members no longer protect this traffic.'],
+    ['stops', 'bad', 'Stops being encrypted', 'Branches no longer protect this traffic.'],
     ['one_way', 'warn', 'Encrypted in one direction only', 'Replies to this traffic are not encrypted.'],
-    ['starts', 'warn', 'Starts being encrypted', 'A destination that is not behind a member becomes unreachable.'],
+    ['starts', 'warn', 'Starts being encrypted', 'A destination that is not behind a branch becomes unreachable.'],
 ];
 
 /** @param {Outcome} outcome */
@@ -20,10 +20,10 @@ const coverageView = ({ groups, complete, loses_protection: losesProtection }) =
     ...groups.flatMap((g) => DIFFERENCES.filter(([key]) => g[key].length > 0).map(([key, state, title, meaning]) =>
         h('li', { 'data-coverage': key }, mark(state, h('b', `${title} in ${g.group}.`), ` ${meaning}`), shortList(g[key].map(({ text }) => h('code', text)))))),
     ...groups.filter((g) => g.accepts_cleartext).map((g) =>
-        h('li', { 'data-coverage': 'cleartext' }, mark('bad', h('b', `Members of ${g.group} start to accept unencrypted traffic.`)))),
+        h('li', { 'data-coverage': 'cleartext' }, mark('bad', h('b', `Branches in ${g.group} start to accept unencrypted traffic.`)))),
     ...groups.filter((g) => g.drops_cleartext).map((g) =>
-        h('li', { 'data-coverage': 'drops' }, mark('warn', h('b', `Members of ${g.group} start to drop unencrypted traffic that the ACL permits.`),
-            ' A site that does not encrypt yet is cut off.'))),
+        h('li', { 'data-coverage': 'drops' }, mark('warn', h('b', `Branches in ${g.group} start to drop unencrypted traffic that the ACL permits.`),
+            ' A branch that does not encrypt yet is cut off.'))),
     !complete && h('li', mark(losesProtection ? 'bad' : 'warn', 'The difference is too large to list completely.',
         losesProtection && ' Traffic that is not listed may stop being encrypted.')),
     complete && groups.length === 0 && h('li', mark('none', 'The policy selects the same traffic for encryption as before.'))];
@@ -37,14 +37,14 @@ export function outcomeView(outcome) {
     return h('div.outcome',
         h('ul.plain',
             coverageView(coverage),
-            h('li', out > 0 ? mark('bad', h('b', `${many(out, 'registered member')} would lose access.`)) : mark('none', 'No registered member loses access.'),
+            h('li', out > 0 ? mark('bad', h('b', `${branchCount(out)} would lose access.`)) : mark('none', 'No registered branch loses access.'),
                 evictions.length > 0 && shortList(evictions.map((e) =>
                     mark('bad', `${e.group} evicts ${e.member}`, !e.registered && ' (an earlier registration that still holds keys)', `: ${e.why}`)))),
             restores.map((line) => h('li', mark('warn', `Restores access: ${line}`))),
             findings.length > 0 && h('li', findingsView(findings)),
             warnings.filter((w) => w.code !== 'protection-lost').map((w) => h('li', mark('warn', `${w.group}: ${w.text}`))),
             rekeys.map((r) => h('li', mark(r.members_unable > 0 ? 'bad' : 'none', `${r.group}: one rekey of ${count(r.octets)} bytes`,
-                r.fragments > 1 && ` in ${r.fragments} fragments`, r.members_unable > 0 && `; not supported by ${many(r.members_unable, 'member')}`, '.')))),
+                r.fragments > 1 && ` in ${r.fragments} fragments`, r.members_unable > 0 && `; not supported by ${branchCount(r.members_unable)}`, '.')))),
         h('h3', many(outcome.count, 'change')),
         shortList(unlisted > 0 ? [...changes, `and ${count(unlisted)} more`] : changes));
 }

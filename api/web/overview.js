@@ -1,11 +1,10 @@
-// overview.js - the first page. In this order: is all well, and if not, what and since when; the branches by state; the network; the key servers;
-// what the keys of each group are doing; the branches that need attention, with the next step; the inactive ones.
+// overview.js - the first page: each problem once, with its remedy; then the branches by state, the network, the key servers and the keys.
 import { clusterNow, isLost, link, look, problemOf } from './data.js';
 import { h } from './dom.js';
 import { branchLink, listLink } from './links.js';
 import { networkView } from './network.js';
 import { lastOf, operationView } from './operations.js';
-import { SIGN_OF, STATES, clock, count, ksctlHint, madeBy, many, mark, milliseconds, moment, second, span, stateMark, timesIn } from './words.js';
+import { SIGN_OF, STATES, branchCount, clock, count, ksctlHint, madeBy, many, mark, milliseconds, moment, second, span, stateMark, timesIn } from './words.js';
 
 /** @typedef {import('./types.js').Group} Group */
 /** @typedef {import('./types.js').Server} Server */
@@ -32,14 +31,14 @@ export const problems = () => picture().health?.problems ?? [];
 
 /** @param {Problem[]} list */
 export function headline(list) {
-    const { health } = picture(), unknown = health?.groups.reduce((n, g) => n + g.members.unknown, 0);
+    const { health } = picture(), unknown = health?.branches?.unknown;
     if (!health) return problemOf('/v1/health') ? 'Health is unknown' : 'Loading status';
-    if (list.length) return list[0].summary + (list.length > 1 ? `, and ${many(list.length - 1, 'more problem')}` : '') + (health.extent ? ` (${health.extent} affected)` : '');
+    if (list.length) return many(list.length, 'problem') + (health.extent ? `, affecting ${health.extent.replace(/\d+/g, (n) => count(Number(n)))}` : '');
     for (const [mode, effect] of [['receive-only', 'Traffic is not encrypted yet'], ['passive', 'Cleartext is still accepted']]) {
         const groups = health.groups.filter((g) => (g.rollout?.sends_cleartext ? 'receive-only' : g.rollout?.mode) === mode);
         if (groups.length) return `${effect} in ${groups.length === 1 ? groups[0].name : many(groups.length, 'group')}`;
     }
-    return unknown ? `No known problems; ${many(unknown, 'member sends', 'members send')} no status reports` : 'Cluster and members are healthy';
+    return unknown ? `No known problems; ${many(unknown, 'branch sends', 'branches send')} no status reports` : 'Key servers and branches are healthy';
 }
 
 /** @param {Problem} p @param {import('./types.js').Example} example */
@@ -49,22 +48,22 @@ function subject(p, { identity, address, site, server }) {
 }
 
 /**
- * A peer that fails to register is in the branch list only if it is a known router.
- * @param {Problem} p @param {string} text
+ * The link to all that a problem affects. A peer that fails to register is in the branch list only if it is a known router.
+ * @param {Problem} p
  */
-function causeLink(p, text) {
-    if (p.scope === 'path') return h('a', { href: `#/paths?state=${p.cause === 'path-mtu' ? 'limited' : 'broken'}` }, text);
-    return p.group || p.scope === 'member' || p.examples.some((e) => e.site) ? listLink({ group: p.group ?? '', cause: p.cause }, text) : text;
+function restView({ scope, cause, group: name, count: all, examples, network }) {
+    const more = all - examples.length, isListed = scope === 'member' || scope === 'registration' && (name || examples.some((e) => e.site));
+    if (scope === 'path')
+        return h('li', h('a', { href: `#/paths?state=${cause === 'path-mtu' ? 'limited' : 'broken'}` }, `Check or accept ${all > 1 ? `${count(all)} paths` : 'this path'}`));
+    return more > 0 && h('li', isListed ? listLink({ group: name ?? '', cause }, `List all ${branchCount(all)}`) : `and ${count(more)} more`, network && ` in ${network}`);
 }
 
-/** @param {Problem} p */
-function affected(p) {
-    if (p.scope === 'server' || p.scope === 'group') return h('span', p.examples.map((e) => [...subject(p, e), `: ${timesIn(e.detail)}. `]), p.remedy);
-    if (p.scope === 'path') return h('span', causeLink(p, many(p.count, 'path')), ` in ${p.group}`);
-    const all = many(p.count, 'member');
-    return h('span', p.count === 1 ? subject(p, p.examples[0]) : causeLink(p, all),
-        p.group && ` of ${p.group}`, p.network && `, all in ${p.network}`);
-}
+/** @param {Problem} p @param {number} now */
+const problemView = (p, now) => h('div.cause', { 'data-cause': p.cause },
+    h('div', h('h3', mark(SIGN_OF[p.state], p.summary)), h('p.quiet',
+        [p.group, p.since && `since ${clock(Date.parse(p.since), now)}`, `evidence ${span(p.evidence_age_s * 1000)} old`].filter(Boolean).join(', '))),
+    h('ul.plain', p.examples.map((e) => h('li', subject(p, e), `: ${timesIn(e.detail)}`)),
+        restView(p), h('li', h('b', 'Remedy: '), p.remedy.replace('ADDRESS', p.examples[0]?.address ?? 'ADDRESS'))));
 
 /**
  * States when the first group's traffic stops, and how many key servers may fail.
@@ -78,7 +77,7 @@ function outlook({ groups, servers }, now) {
     const stop = Date.parse(first.traffic_stops_at), traffic = groups.length > 1 ? `Traffic in ${first.name}` : 'Traffic';
     const left = stop - now < HOUR ? span(stop - now) : `${Math.floor((stop - now) / HOUR)} h`; // Hours are never rounded up.
     const stops = `${traffic} stops at ${clock(stop, now)} (in ${left})`;
-    const scope = first.members_cut_off > 0 ? ` for ${many(first.members_cut_off, 'member')} that the key servers cannot reach` : '';
+    const scope = first.members_cut_off > 0 ? ` for ${branchCount(first.members_cut_off)} that the key servers cannot reach` : '';
     if (stop <= now) return h('p.outlook', mark('bad', `${traffic} stopped at ${clock(stop, now)}${scope}${isLost() ? ', unless a key server is running' : ''}.`));
     if (isLost()) return h('p.outlook', `At the last contact: ${stops} without a further rekey.`);
     if (scope) return h('p.outlook', mark('warn', h('b', `${stops}${scope}.`)));
@@ -88,35 +87,31 @@ function outlook({ groups, servers }, now) {
 
 /** @param {Problem[]} list */
 function verdict(list) {
-    const { health, groups, now, known } = picture(), [last] = look('/v1/policy/revisions?limit=1', 15)?.revisions ?? [];
-    const keyless = list.filter((p) => p.cause === 'no-key'), all = groups.reduce((n, g) => n + g.members, 0);
+    const { health, now } = picture(), paths = health?.paths, [last] = look('/v1/policy/revisions?limit=1', 15)?.revisions ?? [];
+    const verified = paths && `Paths verified at ${count(paths.verified)} of ${many(paths.sites, 'site')}`;
     return h('section',
-        h('h1', isLost() ? mark('none', `At ${second(link.answered)}: ${headline(list)}`) : mark(SIGN_OF[health?.state ?? 'unknown'], headline(list))),
-        known && h('p.quiet', `${many(all, 'member')} in ${many(groups.length, 'group')}; `,
-            keyless.length ? `no keys for ${keyless.map((p) => p.group).join(', ')}`
-                : health?.groups[0]?.traffic_stops_in_s === null ? 'their keys are unknown' : 'every group has an active key', '.',
-            last && [' Last change: ', h('a', { href: '#/policy' }, `policy revision ${last.revision}`),
-                `, ${madeBy(last)}, ${span(now - Date.parse(last.time))} ago.`]),
+        h('div.title', h('h1', isLost() ? mark('none', `At ${second(link.answered)}: ${headline(list)}`) : mark(SIGN_OF[health?.state ?? 'unknown'], headline(list))),
+            h('p.buttons', h('a', { href: '#/events?only=problems' }, 'Problem log'))),
         health && outlook(health, now),
-        list.length > 0 && h('table.problems', h('tbody', list.map((p) => h('tr', { 'data-cause': p.cause },
-            h('td', mark(SIGN_OF[p.state], h('b', p.summary))),
-            h('td', affected(p)),
-            h('td.num', p.since && `since ${clock(Date.parse(p.since), now)}`),
-            h('td.num.quiet', `evidence ${span(p.evidence_age_s * 1000)} old`))))),
+        h('div.causes', list.map((p) => problemView(p, now)),
+            list.some((p) => p.remedy.includes('ksctl')) && h('p.quiet', 'Run the ', h('code', 'ksctl'), ' commands on a key server or its Docker host.')),
+        paths && paths.sites > 0 && h('p', paths.verified < paths.sites ? mark('wait', listLink({ paths: 'unverified' }, verified)) : mark('good', verified)),
         (health?.warnings ?? []).map((w) => h(w.code === 'mode' || w.code === 'rollout-step' ? 'p' : 'p.quiet',
-            { 'data-note': w.code }, `Note${w.group && ` for group ${w.group}`}: ${w.text}`)));
+            { 'data-note': w.code }, `Note${w.group && ` for group ${w.group}`}: ${w.text}`)),
+        last && h('p.quiet', 'Last change: ', h('a', { href: '#/policy' }, `policy revision ${last.revision}`), `, ${madeBy(last)}, ${span(now - Date.parse(last.time))} ago.`));
 }
 
 /** Counts the routers by state. Each count links to those routers. */
 function branchesView() {
-    const counts = picture().health?.branches;
+    const { health, now } = picture(), counts = health?.branches;
     if (!counts) return null;
     const item = (/** @type {import('./links.js').Filter} */ filter, /** @type {number} */ n, /** @type {string} */ text) => listLink(filter, `${count(n)} ${text}`);
     return h('section', h('h2', 'Branches'), h('p.tabs.counts',
         item({}, counts.total, 'in total'),
         counts.attention > 0 && item({ state: 'attention', sort: 'state' }, counts.attention, counts.attention === 1 ? 'needs attention' : 'need attention'),
         Object.keys(STATES).map((state) => counts[state] > 0 && stateMark(state, item({ state }, counts[state], state))),
-        counts.never_connected > 0 && item({ cause: 'never-connected' }, counts.never_connected, 'never connected')));
+        counts.never_connected > 0 && item({ cause: 'never-connected' }, counts.never_connected, 'never connected')),
+    health.inactive.length > 0 && h('details', h('summary', 'Why branches are inactive'), health.inactive.map((p) => problemView(p, now))));
 }
 
 /** @param {Server} s @param {number} members @param {string} state the key server's verdict */
@@ -141,7 +136,7 @@ function serversView() {
     return all.length > 0 && h('section', // A server without a cluster section has no peers to compare.
         h('h2', 'Key servers'),
         h('div.scroll', { tabindex: 0, role: 'group', 'aria-label': 'Key servers' }, h('table',
-            h('thead', h('tr', h('th', 'Name'), h('th', 'Role'), h('th', 'Health'), h('th.num', 'Clock offset'), h('th.num', 'Members'),
+            h('thead', h('tr', h('th', 'Name'), h('th', 'Role'), h('th', 'Health'), h('th.num', 'Clock offset'), h('th.num', 'Registrations'),
                 h('th.num', 'Round trip'), h('th.num', 'Priority'))),
             h('tbody', all.map((s) => serverRow(s, members(s.node_id), state(s.node_id)))))));
 }
@@ -228,7 +223,7 @@ const USES = { next: 'next', 'in-use': 'in use', ending: 'expiring' };
 /** @param {Axis} axis @param {Group} g */
 const group = (axis, g) => h('tbody',
     h('tr.group', h('th', { colspan: 5, scope: 'rowgroup' }, listLink({ group: g.name }, g.name),
-        h('span.quiet', ` ${many(g.members, 'member')}, ${g.transform}, policy version ${g.policy_version} `),
+        h('span.quiet', ` ${branchCount(g.members)} registered, ${g.transform}, policy version ${g.policy_version} `),
         h('button', { 'data-ask': 'rekey', 'data-on': g.name }, `Rekey ${g.name}…`))),
     g.keys.map((k) => h('tr',
         h('td', USES[k.use]),
@@ -255,23 +250,8 @@ function groupsView() {
             all.map((g) => group(axis, g))));
 }
 
-/** @param {string} title @param {Problem[]} list @param {string} none */
-const attention = (title, list, none) => h('section',
-    h('h2', title),
-    list.length === 0 && h('p', none),
-    list.map((p) => h('div.cause',
-        h('div', h('h3', mark(SIGN_OF[p.state], p.summary)), h('p', p.remedy.replace('ADDRESS', p.examples[0]?.address ?? ''))),
-        h('ul.plain',
-            p.examples.map((e) => h('li', subject(p, e), h('span.quiet', ` ${e.detail}`))),
-            p.count > p.examples.length && h('li', causeLink(p, `${count(p.count - p.examples.length)} more`))))));
-
 /** @param {import('./types.js').Place} place */
 export function overviewPage({ query: { label } }) {
-    const list = problems(), inactive = picture().health?.inactive ?? [], size = picture().health?.branches?.total ?? 0;
-    return [verdict(list), h('div', branchesView(), size > 0 && networkView(label, size), serversView()), groupsView(),
-        attention('Branches that need attention', list.filter((p) => p.scope === 'member'), 'None. Branches with a problem are listed here with a suggested fix.'),
-        list.some((p) => p.scope === 'path') && attention('Paths that need attention', list.filter((p) => p.scope === 'path'), ''),
-        attention('Failed registrations', list.filter((p) => p.scope === 'registration'), 'None in the last ten minutes.'),
-        inactive.length > 0 && attention('Inactive branches', inactive, ''),
-        [...list, ...inactive].some((p) => p.remedy.includes('ksctl')) && h('p.quiet.more', 'Run the ', h('code', 'ksctl'), ' commands on a key server or its Docker host.')];
+    const size = picture().health?.branches?.total ?? 0;
+    return [verdict(problems()), h('div', branchesView(), size > 0 && networkView(label, size), serversView()), groupsView()];
 }

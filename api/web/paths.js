@@ -33,7 +33,7 @@ function row(path) {
     const { from, to, group, state, since } = path, name = `path from ${from.branch} to ${to.branch}`;
     return h('tr',
         [from, to].map((end) => h('td.end', branchLink(end.branch, end.site || end.branch), ' ', h('span.quiet', end.network))),
-        h('td', stateView(path), path.site_fault && h('span.quiet', ' (site fault)')),
+        h('td', stateView(path), path.site_fault && h('span.quiet', ' (branch fault)')),
         h('td', group),
         h('td', since && clock(Date.parse(since), clusterNow())),
         h('td.actions', checkButton('Check…', { from: from.branch, to: to.branch, group }, `Check ${name}`), ' ',
@@ -41,11 +41,11 @@ function row(path) {
 }
 
 /** @param {PathList} list */
-export const pathsTable = ({ paths, total }) => h('div.cards.paths', table('Paths', ['From', 'To', 'State', 'Group', 'Since', ''], paths.map(row)),
+const pathsTable = ({ paths, total }) => h('div.cards.paths', table('Paths', ['From', 'To', 'State', 'Group', 'Since', ''], paths.map(row)),
     total > paths.length && h('p.quiet', `${count(paths.length)} of ${count(total)} shown`));
 
 /** @param {Record<string, number>} counts @param {string} [chosen] */
-export const pathCounts = (counts, chosen) => h('p.tabs.path-counts', h('span.quiet', Object.values(counts).some(Boolean) ? 'Probed paths:' : 'No paths are probed.'),
+const pathCounts = (counts, chosen) => h('p.tabs.path-counts', h('span.quiet', Object.values(counts).some(Boolean) ? 'Probed paths:' : 'No paths are probed.'),
     Object.entries(PATH_STATES).map(([state, { sign, text }]) => counts[state] > 0
         && mark(sign, h('a', { href: `#/paths?state=${state}`, 'aria-current': state === chosen && 'true' }, `${count(counts[state])} ${text.toLowerCase()}`))));
 

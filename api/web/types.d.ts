@@ -8,7 +8,8 @@ export interface Health {
     state: string; extent?: string | null; servers: { quorum: boolean; failures_tolerated: number; list: { node_id: string; name: string; state: string }[] };
     groups: { name: string; traffic_stops_at: string | null; traffic_stops_in_s: number | null; members_cut_off: number; members: Record<string, number>;
         rollout?: { mode: string; sends_cleartext: boolean } }[]; problems: HealthProblem[];
-    inactive: HealthProblem[]; branches?: Record<string, number>; warnings: { group: string; code: string; text: string }[];
+    inactive: HealthProblem[]; branches?: Record<string, number>; paths?: { sites: number; verified: number };
+    warnings: { group: string; code: string; text: string }[];
 }
 export interface Server {
     node_id: string; name: string; role: string; priority: number; address: string; self: boolean; primary: boolean; leader: boolean; connected: boolean;
@@ -33,15 +34,15 @@ export interface Barred { identity: string; address: string | null; since: strin
 export interface Push { seq: number | null; members: number; answered: number; states: string }
 export interface Member {
     identity: string; identity_type: string; endpoint: string; key_server: string; first_registered: string; last_registered: string;
-    rekeys_sent: number; acks: number; missed: number; missed_in_row: number; sent_seq: number[]; acked_seq: number[]; registrations: number;
+    rekeys_sent: number; acks: number; missed: number; acked_seq: number[]; registrations: number;
     protocol: 'gdoi' | 'gikev2'; ppk: boolean;
-    quarantine: { since: string; reason: string } | null; version: string | null; last_failure: string | null; clock_ahead_s: number | null;
+    version: string | null; last_failure: string | null;
     datapath: { state: string; backend: string | null; mode: string | null; why: string | null; since: string } | null;
 }
 export interface Branch {
     identity: string; credential: 'enrolment' | 'psk' | 'certificate'; groups: string[]; site: string; labels: Record<string, string>;
     status: { state: string; registered_in: string[]; provisioned: boolean; origin: 'provisioned' | 'enrolled' | 'policy'; member: string | null;
-        host_name?: string; networks?: Networks };
+        host_name?: string; networks?: Networks; faulty_paths?: number };
     health: { state: string; cause: string | null; summary: string | null; remedy: string | null; reason: string; since: string | null; evidence_age_s: number | null };
     address: string | null; backend: string | null; version: string | null; last_contact: string | null;
 }
@@ -49,7 +50,7 @@ export interface BranchList { total: number; counts: Record<string, number>; bra
 export interface Networks { encrypted: string[]; partly_encrypted: string[]; cleartext: string[]; omitted: number }
 export interface Network {
     label: string; labels: string[]; areas: { node: number; value: string; values: number; counts: Record<string, number> }[];
-    branches: { node: number; area: number; identity: string; site: string; host_name: string; state: string }[];
+    branches: { node: number; area: number; identity: string; site: string; host_name: string; state: string; faulty_paths: number }[];
     links: { from: number; to: number; broken: number; limited: number; site_fault: boolean }[];
 }
 export interface PathSite { branch: string; site: string; network: string }

@@ -13,6 +13,8 @@ const SECOND = utc({ hour: '2-digit', minute: '2-digit', second: '2-digit' });
 export const count = (n) => n.toLocaleString('en');
 /** @param {number} n @param {string} one @param {string} [more] */
 export const many = (n, one, more = `${one}s`) => `${count(n)} ${n === 1 ? one : more}`;
+/** @param {number} n */
+export const branchCount = (n) => many(n, 'branch', 'branches');
 /** @param {number} t */
 export const second = (t) => SECOND.format(t);
 /** @param {number} t @param {number} now */
@@ -94,6 +96,14 @@ export const SIGN_OF = { healthy: 'good', inactive: 'none', unknown: 'wait', deg
 export const STATES = { failed: 'Failed', degraded: 'Degraded', unknown: 'Unknown', inactive: 'Inactive', healthy: 'Healthy' };
 /** @param {string} state @param {Child} [text] */
 export const stateMark = (state, text = STATES[state]) => mark(SIGN_OF[state], text);
+/**
+ * A path's fault can leave the verdicts of both its ends healthy, but neither is shown as such.
+ * @param {string} state @param {number} [faultyPaths] @returns {[State, string]}
+ */
+export const branchState = (state, faultyPaths) =>
+    (state === 'healthy' && faultyPaths ? ['warn', many(faultyPaths, 'faulty path')] : [SIGN_OF[state], STATES[state]]);
+/** @param {import('./types.js').Server} s */
+export const serverText = ({ name, address }) => (name === address ? name : `${address} (${name})`);
 
 /**
  * Who made a revision of the policy, and how: "ksctl at 10.1.11.2 by ada". Of a file that a key server read the author says both.

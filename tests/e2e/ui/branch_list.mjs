@@ -43,11 +43,21 @@ await check('the overview counts the branches by state, and shows the inactive o
     const counts = await page.locator('.counts a').allTextContents(), inState = (state) => `${routers.filter((r) => r.state === state).length} ${state}`;
     assert.deepEqual(counts, ['200 in total', `${needy.length} need attention`, ...['failed', 'degraded', 'unknown', 'inactive', 'healthy'].map(inState),
         `${ofKind('planned').length} never connected`]);
-    const inactive = page.locator('section', { has: page.getByRole('heading', { name: 'Inactive branches' }) });
+    const inactive = page.locator('details', { hasText: 'Why branches are inactive' });
+    await inactive.locator('summary').click();
     await inactive.getByRole('link', { name: ofKind('planned')[0].identity, exact: true }).waitFor();
     assert.equal(await inactive.locator('.bad, .warn').count(), 0);
     await shootBoth('overview');
     assert.deepEqual(verdicts(await rowsAfter(() => open('never connected'))), verdicts(ofKind('planned')));
+});
+await check('the overview links to the branches of a problem, and to those whose paths are not verified', async () => {
+    await open('Overview');
+    assert.deepEqual(verdicts(await rowsAfter(() => page.locator('[data-cause=no-report]').getByRole('link', { name: 'List all 6' }).click())), verdicts(ofKind('dead')));
+    await open('Overview');
+    const shown = await rowsAfter(() => open(/^Paths verified at \d+ of \d+ sites$/)), listed = await (await fetch(`${url}/v1/branches?paths=unverified`)).json();
+    assert.deepEqual(shown.map((r) => r.identity), listed.branches.map((b) => b.identity));
+    await heading(`${listed.total} branches`);
+    await rowsAfter(() => open('Paths: unverified'));
 });
 await check('the list has the routers that need attention, each with its reason', async () => {
     await open('Overview');
@@ -100,7 +110,7 @@ await check('every kind of router has a page with its verdict', async () => {
         await page.goto(`${url}/#/branch/${identity}`);
         await heading(site ? `${identity} (${site})` : identity);
         await page.locator('.lead b', { hasText: new RegExp(`^${state}`, 'i') }).waitFor();
-        if (kind === 'gm3') await page.locator('.path [aria-current]', { hasText: 'Data path' }).waitFor();
+        if (kind === 'gm3') await page.locator('.path [aria-current]', { hasText: 'Policy taken' }).waitFor();
         if (kind === 'barred') await sees('Barred from G3');
         if (['gm3', 'dropped', 'planned', 'barred'].includes(kind)) await shootBoth(`branch-${kind}`);
     }

@@ -10,7 +10,7 @@ await page.goto('http://127.0.0.1:8480/');
 await page.evaluate(() => {
     let last = '';
     setInterval(() => {
-        const line = [document.querySelector('h1').textContent, ...[...document.querySelectorAll('[data-cause]')].map((row) => row.dataset.cause),
+        const line = [document.querySelector('h1').textContent, ...[...document.querySelectorAll('.causes [data-cause]')].map((row) => row.dataset.cause),
             document.querySelector('.outlook')?.textContent].join(' ');
         if (line !== last) window.report(last = line);
     }, 500);

@@ -4,6 +4,7 @@ import { assertFitsWidth, browser, check, faults, page, sees } from './browser.m
 
 const site = process.argv[2], dialog = page.locator('dialog');
 const press = (name) => page.getByRole('button', { name, exact: true }).click();
+const open = (name) => page.getByRole('link', { name, exact: true }).click();
 
 /** Returns the sites whose rows touch the start and the end of the arrow on the screen. */
 const arrowEnds = () => page.locator('.wan .curve').evaluate((curve) => [0, curve.getTotalLength()].map((length) => {
@@ -47,20 +48,36 @@ await check("a check from the branch's page names the broken direction", async (
 await check('the arrow leads from the sender to the receiver, with and without a label', async () => {
     await page.goto('http://127.0.0.1:8480');
     await page.getByRole('img', { name: `From Leeds to ${site}: 1 broken path` }).waitFor();
-    await sees('Paths that need attention');
     assert.deepEqual(await page.locator('.area .name').allTextContents(), ['England', 'France']);
     await assertDrawn('network');
     await page.getByLabel('Group by').press('ArrowUp');
     await page.locator('.network ul').nth(3).waitFor();
     await assertDrawn('ungrouped');
 });
+await check('the overview has the problem once, with its remedy, and one word for a branch', async () => {
+    await page.locator('.cause', { hasText: /Path between two sites is broken.*Remedy: Check the route/ }).waitFor();
+    assert.equal(await page.getByText('Path between two sites is broken').count(), 1);
+    assert.equal(await page.locator('.paths').count(), 0);
+    assert.doesNotMatch((await page.locator('h1, main > :not(:first-child)').allTextContents()).join(' '), /member|router|site/i);
+});
+await check('neither end of the path is called healthy', async () => {
+    for (const name of ['Leeds', site]) await page.locator('.network li', { hasText: new RegExp(`${name}.*1 faulty path`) }).waitFor();
+    await open('Branches');
+    await page.locator('.branches tr', { hasText: /Leeds.*1 faulty path/ }).getByRole('link').first().click();
+    await page.locator('.lead b', { hasText: '1 faulty path' }).waitFor();
+    await open('Paths');
+    await page.locator('.paths tr', { hasText: /Leeds.*Broken/ }).waitFor();
+});
 await check('accepting the path ends the alarm', async () => {
+    await open('Overview');
+    await open('Check or accept this path');
     await press(/^Accept path from 10\.1\.13\.2/);
     await press('Accept');
-    await sees('Cluster and members are healthy');
-    await page.locator('.wan g').waitFor({ state: 'detached' });
     await page.getByRole('link', { name: '1 accepted' }).click();
     await page.locator('.paths tr', { hasText: new RegExp(`Leeds.*${site}.*Accepted`) }).waitFor();
+    await open('Overview');
+    await sees('Key servers and branches are healthy');
+    await page.locator('.wan g').waitFor({ state: 'detached' });
 });
 await check('no script failed', () => assert.deepEqual(faults, []));
 await browser.close();

@@ -3,27 +3,30 @@ import assert from 'node:assert/strict';
 import { browser, check, faults, page, sees, shots } from './browser.mjs';
 
 const [, , url, members] = process.argv;
+const redButtons = () => page.locator('button:enabled').evaluateAll((all) =>
+    all.filter((b) => getComputedStyle(b).color !== getComputedStyle(document.body).color).map((b) => b.textContent));
 
 await page.goto(url);
 await check('the page says how it is', () => sees(/No known problems; .* send no status reports/));
 await check('it has every key server', async () => {
     await page.locator('section', { hasText: 'Key servers' }).locator('tbody tr').nth(2).waitFor();
 });
-await check('and all members', () => sees(`${Number(members).toLocaleString('en')} members in 1 group`));
+await check('and all branches', () => sees(`${Number(members).toLocaleString('en')} branches registered`));
 await check('it shows the KEK', () => sees(/KEK: aes256, valid until/));
 await page.screenshot({ path: `${shots}/overview.png`, fullPage: true });
 
 let answered, again;
 await check('a rekey says first whom it hits, and is done only behind a yes', async () => {
     await page.getByRole('button', { name: 'Rekey G1…' }).click();
-    await page.getByText(`Sends a new traffic key to ${Number(members).toLocaleString('en')} members`).waitFor();
+    await page.getByText(`Sends a new traffic key to ${Number(members).toLocaleString('en')} branches`).waitFor();
+    assert.deepEqual(await redButtons(), []);
     await page.getByRole('button', { name: 'Cancel' }).click();
     await page.getByRole('button', { name: 'Rekey G1…' }).click();
     // Both are there while the rekey goes on, and a busy machine may come late: they are looked for from now on.
     answered = page.locator('td > svg.field path.answered').waitFor({ state: 'attached' });
     again = page.getByText('1 retransmitted').waitFor();
     for (const seen of [answered, again]) seen.catch(() => {});
-    await page.getByRole('button', { name: /^Rekey [\d,]+ members$/ }).click();
+    await page.getByRole('button', { name: /^Rekey [\d,]+ branches$/ }).click();
     await page.locator('dialog').waitFor({ state: 'hidden' });
     await page.locator('[data-operation]', { hasText: 'Rekey, requested' }).waitFor();
 });
@@ -34,10 +37,15 @@ await check('its members are seen as they answer', async () => {
 });
 await check('who does not answer is asked again, and then is what needs attention', async () => {
     await again;
-    await page.locator('h1', { hasText: 'Rekeys not acknowledged' }).waitFor();
     await page.locator('.cause', { hasText: 'Rekeys not acknowledged' }).locator('a', { hasText: '10.1.14.2' }).waitFor();
     await page.locator('[data-operation] .warn', { hasText: 'did not acknowledge the rekey' }).waitFor();
     await page.screenshot({ path: `${shots}/silent.png`, fullPage: true });
+});
+
+await check('the dead branch has no green tick', async () => {
+    await page.locator('.cause').getByRole('link', { name: '10.1.14.2' }).click();
+    await page.locator('ol.path li.bad').waitFor();
+    assert.equal(await page.locator('main .good').count(), 0);
 });
 
 await check('a member is found by a part of its address', async () => {
@@ -54,7 +62,7 @@ await check('a member is found by a part of its address', async () => {
     await page.locator('.branches:not([aria-busy])').waitFor(); // The links of the previous list are reused for other members.
     await page.locator('tbody th a', { hasText: /^10\.1\.64\.7$/ }).click();
     await page.getByRole('heading', { name: '10.1.64.7', exact: true }).waitFor();
-    await page.locator('ol.path li.good', { hasText: 'Acknowledged' }).waitFor();
+    await page.locator('ol.path li.good', { hasText: 'Rekeyed' }).waitFor();
     await page.screenshot({ path: `${shots}/member.png`, fullPage: true });
 });
 
@@ -73,7 +81,8 @@ await check('a draft of the policy is tried out while one types, and applied', a
     await draft.fill(text.replace('"dst": "192.168.0.0/16"', '"dst": "192.168.0.1/16"'));
     await page.locator('[role=status] .bad').waitFor();
     await draft.fill(text.replace(/"lifetime_s": 7200/, '"lifetime_s": 5400'));
-    await page.getByText('No registered member loses access').waitFor();
+    await page.getByText('No registered branch loses access').waitFor();
+    assert.deepEqual(await redButtons(), []);
     await page.locator('tr.new mark', { hasText: '5400' }).waitFor();
     await page.screenshot({ path: `${shots}/draft.png`, fullPage: true });
     const ask = () => page.getByRole('button', { name: 'Apply…' }).click();
@@ -106,16 +115,40 @@ await check('events come as they happen', async () => {
     await page.goto(`${url}/#/events`);
     await sees(/POLICY_CHANGED/);
 });
+await check('the sign-in page causes no warning, and a secondary says where problems are logged', async () => {
+    const there = await browser.newPage({ ignoreHTTPSErrors: true }), messages = [];
+    there.on('console', (line) => messages.push(line.text()));
+    await there.goto('https://10.1.12.2:8443/#/events?only=problems');
+    await there.getByLabel('Token').fill(process.env.OPERATOR_TOKEN);
+    await there.getByRole('button', { name: 'Sign in' }).click();
+    await there.getByText('Only the primary key server logs new problems. Open this page at 10.1.11.2').waitFor();
+    assert.deepEqual(messages, []);
+    await there.close();
+});
 await check('the audit tells who did it', async () => {
     await page.goto(`${url}/#/audit`);
     await sees(/hash chain intact/);
     await page.locator('tr', { hasText: 'PUT /v1/policy' }).first().waitFor();
     await page.screenshot({ path: `${shots}/audit.png`, fullPage: true });
 });
+await check('the problem log has only problems, from the whole buffer of the server', async () => {
+    const logged = () => page.locator('.events tr', { hasText: /HEALTH_PROBLEM.*10\.1\.14\.2/ }).first().waitFor();
+    await page.goto(url);
+    await page.getByRole('link', { name: 'Problem log' }).click();
+    await logged();
+    for (let i = 0; i < 550; i++) await fetch(`${url}/v1/tokens/absent/revoke`, { method: 'POST' }); // Each logs two messages.
+    await page.reload();
+    await page.getByRole('link', { name: 'All', exact: true }).click();
+    await sees('/v1/tokens/absent/revoke');
+    await page.getByRole('link', { name: 'Problems' }).click();
+    await logged();
+    assert.equal(await page.getByText(/API_AUDIT|Only the primary/).count(), 0);
+});
 await check('a member is removed, is found among the removed branches, and is admitted again', async () => {
     await page.goto(`${url}/#/branch/10.1.14.2`);
     await page.getByRole('button', { name: 'Remove 10.1.14.2' }).click();
     await page.locator('dialog input').fill('10.1.14.2');
+    assert.deepEqual(await redButtons(), ['Remove branch']);
     await page.getByRole('button', { name: 'Remove branch' }).click();
     await page.locator('dialog', { has: page.locator('.warn', { hasText: 'can use the shared key' }) }).getByRole('button', { name: 'Close' }).click();
     await sees('Barred from G1');
@@ -161,7 +194,7 @@ await check('an operator edits and applies the policy', async () => {
     await there.getByRole('button', { name: 'Sign in' }).click();
     const draft = there.locator('#draft');
     await draft.fill((await draft.inputValue()).replace('"lifetime_s": 5400', '"lifetime_s": 5000'));
-    await there.getByText('No registered member loses access').waitFor();
+    await there.getByText('No registered branch loses access').waitFor();
     await there.getByRole('button', { name: 'Apply…' }).click();
     await there.locator('dialog').getByRole('button', { name: 'Apply', exact: true }).click();
     await there.locator('dialog').waitFor({ state: 'hidden' });
@@ -174,6 +207,7 @@ await check('a refusal whose body arrives after signing in does not sign the use
     const there = await context.newPage();
     there.setDefaultTimeout(60e3);
     await there.addInitScript(() => {
+        globalThis.sessionStorage.setItem('quorate-token', 'expired');
         const { json } = Response.prototype;
         Response.prototype.json = async function () {
             const body = await json.call(this);
@@ -200,7 +234,7 @@ await check('it fits a narrow window at twice the size of letters', async () => 
     await page.setViewportSize({ width: 1280, height: 900 });
 });
 console.log('killing a key server');
-await check('a key server that is lost is the headline', () => page.locator('h1', { hasText: 'Key server is unreachable' }).waitFor());
+await check('a key server that is lost is a problem', () => page.locator('.cause', { hasText: 'Key server is unreachable' }).waitFor());
 await page.screenshot({ path: `${shots}/lost.png`, fullPage: true });
 await check('no script failed', () => { if (faults.length) throw new Error(faults.join('; ')); });
 await browser.close();
