@@ -52,7 +52,8 @@ bool page_give(struct call *call, struct reply *reply)
     reply->octets = (struct bytes){file->data, file->len};
     reply->media = media_of(file->name);
     /* The web UI would otherwise have to find this out from a refused request, which is logged. */
-    if (strcmp(file->name, "access.js") == 0 && call->user->role == ROLE_NOBODY) {
+    if (strcmp(file->name, "access.js") == 0 && call->user->role == ROLE_NOBODY &&
+        !call->user->is_unconfirmed) {
         reply->octets = bytes_of_text("export const needsToken = true;\n");
         return true;
     }

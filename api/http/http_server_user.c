@@ -162,7 +162,7 @@ void http_check_credential(struct exchange *x)
     if (err == E_OK)
         return;
     if (route_need(x->method, &x->request) == NEED_ANYONE) {
-        x->user = (struct api_user){.from = x->user.from};
+        x->user = (struct api_user){.is_unconfirmed = err == E_NO_QUORUM, .from = x->user.from};
     } else if (err == E_NOT_FOUND) {
         reject_credential(x);
     } else if (err == E_NO_QUORUM) {

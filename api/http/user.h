@@ -9,7 +9,8 @@ struct api_user {
     enum access_role role;
     bool by_token;
     bool by_certificate;
-    struct addr from; /* family 0: by the socket */
+    bool is_unconfirmed; /* It has no role, because its credential cannot be checked without a quorum. */
+    struct addr from;    /* family 0: by the socket */
 };
 
 /* What a route asks for: the role column of routes.def. */

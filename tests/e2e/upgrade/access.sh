@@ -151,6 +151,7 @@ check "a stream is open on the third server" stream partitioned -H "Authorizatio
 netlab_in wan ip route add blackhole "$(netlab_ks_net 3).2/32"
 check "cut off, it stops accepting tokens" netlab_wait 15 answers 503 api admin GET /v1/audit
 check "and ends the stream" e2e_within 2 ended partitioned
+check "its web UI does not ask a known user to sign in" prints 'needsToken = false' api admin GET /page/access.js
 check "it still serves metrics" answers 200 api viewer GET /metrics
 check "root can enable debugging there" netlab_ksctl 3 debug crypto gdoi ks rekey event
 restart 3
