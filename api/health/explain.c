@@ -210,7 +210,7 @@ static void check_policy(struct explanation *e)
     e->step = "Mode";
     if (e->report != NULL && e->report->mode_known && e->report->mode != group->mode)
         add_step(e, MARK_ODD, "check datapath.direction in gm-agent.conf, or wait for the rekey",
-                 "the member is in %s mode, but the group's mode is %s",
+                 "the branch is in %s mode, but the group's mode is %s",
                  setting_word("mode", e->report->mode), setting_word("mode", group->mode));
     /* An agent receives all deny entries, except an older one under the routers profile. */
     const bool has_whole_acl =
@@ -231,7 +231,7 @@ static void check_datapath(struct explanation *e)
     else
         add_step(e, MARK_OPEN, "", "%s",
                  e->subject->report != NULL ? "no current report"
-                                            : "not reported (third-party member or older agent)");
+                                            : "not reported (third-party router or older agent)");
 }
 
 static void check_rekeyed(struct explanation *e)
@@ -248,7 +248,7 @@ static void check_clock(struct explanation *e)
     if (e->report == NULL || !e->report->clock_known)
         add_step(e, MARK_OPEN, "", "not reported");
     else if (e->report->clock_ahead_s != 0)
-        add_step(e, MARK_ODD, health_causes[CAUSE_CLOCK].remedy, "the member's clock is off by %d s",
+        add_step(e, MARK_ODD, health_causes[CAUSE_CLOCK].remedy, "the branch's clock is off by %d s",
                  e->report->clock_ahead_s);
     else
         add_step(e, mark_for(e, true), "", "in sync with this server");
@@ -269,9 +269,9 @@ static void check_traffic(struct explanation *e)
     else
         add_step(e, MARK_OPEN,
                  e->subject->report != NULL
-                     ? "run gm-agent explain on the member during a ping to another branch"
+                     ? "run gm-agent explain on the branch during a ping to another branch"
                      : "check the router's IPsec counters during a ping to another branch",
-                 "MTU, fragments, SPIs and ESP can be checked only on the member");
+                 "MTU, fragments, SPIs and ESP can be checked only on the branch");
 }
 
 static const struct {

@@ -28,14 +28,14 @@ static const struct variant {
     {CAUSE_PROTOCOL, DETAIL_NO_PPK,
      "Give the router a key from the servers' ike.ppk (ppk in gm-agent.conf), and make it register again."},
     {CAUSE_SILENT, DETAIL_REPORTING,
-     "Its status reports arrive. Look for a filter on UDP 848 between the member and the primary key "
+     "Its status reports arrive. Look for a filter on UDP 848 between the branch and the primary key "
      "server."},
     {CAUSE_MISSED_RESET, DETAIL_THIRD_PARTY,
      "Make the router register again, as with clear crypto gdoi. Until then, it may still exchange traffic "
      "with removed routers."},
-    {CAUSE_CLEARTEXT, DETAIL_FAILS_OPEN, "Run gm-agent explain on the member."},
-    {CAUSE_STOPPED, DETAIL_NO_QUORUM, "Run gm-agent status on the member, and start its agent if necessary."},
-    {CAUSE_NO_REPORT, DETAIL_NO_QUORUM, "Restore the quorum. Until then, run gm-agent status on the member."},
+    {CAUSE_CLEARTEXT, DETAIL_FAILS_OPEN, "Run gm-agent explain on the branch."},
+    {CAUSE_STOPPED, DETAIL_NO_QUORUM, "Run gm-agent status on the branch, and start its agent if necessary."},
+    {CAUSE_NO_REPORT, DETAIL_NO_QUORUM, "Restore the quorum. Until then, run gm-agent status on the branch."},
     {CAUSE_NEVER_CONNECTED, DETAIL_ENROLLED,
      "Run its enrolment command on the router, or remove the branch. ksctl enrol command GROUP ADDRESS "
      "prints a new one."},

@@ -163,7 +163,7 @@ static void judge_self(struct health *h, struct health_server *self, bool has_pr
     if (!own->has_quorum && own->voters > 1)
         REPORT(h, self, CAUSE_NO_QUORUM, "%s", own->reason);
     else if (own->ready && !has_primary)
-        REPORT(h, self, CAUSE_NO_PRIMARY, "members keep their current keys");
+        REPORT(h, self, CAUSE_NO_PRIMARY, "branches keep their current keys");
     judge_verdict(h, self, verdict);
     if (h->cluster.status.diverged)
         REPORT(h, self, CAUSE_DIVERGED, "the other servers agree on another state hash");

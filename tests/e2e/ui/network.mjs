@@ -55,8 +55,8 @@ await check('the arrow leads from the sender to the receiver, with and without a
     await assertDrawn('ungrouped');
 });
 await check('the overview has the problem once, with its remedy, and one word for a branch', async () => {
-    await page.locator('.cause', { hasText: /Path between two sites is broken.*Remedy: Check the route/ }).waitFor();
-    assert.equal(await page.getByText('Path between two sites is broken').count(), 1);
+    await page.locator('.cause', { hasText: /Path between two branches is broken.*Remedy: Check the route/ }).waitFor();
+    assert.equal(await page.getByText('Path between two branches is broken').count(), 1);
     assert.equal(await page.locator('.paths').count(), 0);
     assert.doesNotMatch((await page.locator('h1, main > :not(:first-child)').allTextContents()).join(' '), /member|router|site/i);
 });
