@@ -5,6 +5,7 @@
 #include <pwd.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
@@ -42,6 +43,22 @@ static void warn_about_patterns(const struct hooks *hooks)
                     "mnemonic or an IOS message and may change between releases; unless it is a group or "
                     "member name, match the mnemonic instead\n",
                     event_priority(4), hooks->list[i].name, phrase);
+}
+
+/* The daemons do not wait for a full socket, so a burst needs room there. systemd raises the kernel's limit to 512. */
+static void warn_about_socket_queue(void)
+{
+    enum { DATAGRAMS_MIN = 128 };
+    char text[16] = "";
+    FILE *file = fopen("/proc/sys/net/unix/max_dgram_qlen", "re");
+    if (file == NULL)
+        return;
+    if (fgets(text, sizeof(text), file) != NULL && strtol(text, NULL, 10) < DATAGRAMS_MIN)
+        fprintf(stderr,
+                "%squorate-hooks: warning: bursts of messages will be lost; run sysctl "
+                "net.unix.max_dgram_qlen=512 and restart this service\n",
+                event_priority(4));
+    fclose(file);
 }
 
 static int complain(const struct conf_error *error)
@@ -151,6 +168,7 @@ static int run(struct hooks *hooks)
     int signals = signalfd(-1, &wanted, SFD_CLOEXEC), fd = open_socket(hooks->socket);
     if (fd < 0 || signals < 0)
         return EXIT_RUNTIME;
+    warn_about_socket_queue();
     serve(fd, signals, hooks);
     close(fd);
     close(signals);

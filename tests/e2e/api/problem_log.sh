@@ -39,8 +39,10 @@ netlab_psk > /dev/null
 (umask 077 && { echo "socket = \"$PWD/hooks.sock\";" && from_guide hooks | sed 's|https://chat.example.com|http://127.0.0.1:8080|'; } > hooks.conf)
 netlab_start webhook wan python3 "$PWD/receiver.py" webhook
 netlab_start syslog wan python3 "$PWD/receiver.py" syslog
+netlab_in wan sysctl -qw net.unix.max_dgram_qlen=10
 netlab_start hooks wan "$NETLAB_BIN/quorate-hooks" -c "$PWD/hooks.conf"
 require "the guide's hook is accepted" netlab_wait 10 test -S hooks.sock
+check "a short socket queue causes a warning" netlab_wait 5 grep -q 'bursts of messages will be lost' hooks.log
 eval "original_$(declare -f netlab_ksd_cluster_conf)"
 netlab_ksd_cluster_conf() {
     original_netlab_ksd_cluster_conf "$@"
