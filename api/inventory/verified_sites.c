@@ -6,6 +6,9 @@
 #include "cluster/paths/path_map.h"
 
 enum { SLOTS_PER_LAN = 4 };
+enum {
+    FRESH_INTERVALS = 2
+}; /* Reports come at most 1.5 intervals apart, and take half of one to reach every server. */
 
 /* A site has the highest value that applies to it, so more fundamental reasons come later. */
 enum verification {
@@ -70,7 +73,7 @@ static void limit_site(struct router *router, enum verification verification)
 }
 
 static enum verification find_obstacle(const struct group_config *config, const struct member_status *status,
-                                       const struct health_verdict *verdict)
+                                       const struct health_verdict *verdict, uint64_t now_ms)
 {
     if (config->mode == GROUP_MODE_RECEIVE_ONLY ||
         (status != NULL && status->mode == GROUP_MODE_RECEIVE_ONLY))
@@ -81,6 +84,8 @@ static enum verification find_obstacle(const struct group_config *config, const 
         return verdict->detail == DETAIL_THIRD_PARTY ? NO_SITE_REPORT : NOT_WORKING;
     if (status->site.host_name[0] == '\0')
         return NO_SITE_REPORT;
+    if (now_ms > verdict->evidence_ms + (1000UL * FRESH_INTERVALS * status->interval_s))
+        return NOT_WORKING;
     return config->path_probes == GROUP_PROBES_OFF || !status->site.is_probing ? PROBES_OFF : VERIFIED;
 }
 
@@ -104,7 +109,8 @@ err_t verified_sites_add(struct survey *s, struct router *router, size_t group,
     if (status != NULL && status->datapath == REPORT_DATAPATH_NONE)
         return E_OK;
     const struct group_record *record = &s->groups[group]->record;
-    const enum verification obstacle = find_obstacle(&record->config, status, verdict);
+    const enum verification obstacle =
+        find_obstacle(&record->config, status, verdict, health_now_ms(s->health));
     const size_t before = s->lan_count;
     bool lacks_address = false;
     err_t err = E_OK;

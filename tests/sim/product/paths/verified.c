@@ -1,5 +1,4 @@
 /* verified.c - compares the sites that the servers call verified with the probes that have crossed the WAN. */
-#include "cluster/state/ks_report_time.h"
 #include "tests/sim/product/paths/network.h"
 
 enum { CALM_MS = 360000 }; /* after a change, until every working path must be verified */
@@ -34,10 +33,10 @@ static bool has_long_worked(const struct network *n, unsigned family, unsigned f
 
 static void check_site(struct network *n, unsigned site, bool is_verified)
 {
-    /* Reports that cannot be delivered leave the earlier ones in force until they are overdue. */
+    /* Reports that cannot be delivered leave the earlier ones in force for two intervals. */
     const uint64_t now_ms = n->sim->now_ms;
     const bool may_lag = n->loss != 0 || now_ms < n->unheard_until_ms;
-    const uint64_t lag_ms = may_lag ? SECOND_MS * REPORT_OVERDUE_INTERVALS * REPORT_INTERVAL_S : 0;
+    const uint64_t lag_ms = may_lag ? 2 * SECOND_MS * REPORT_INTERVAL_S : 0;
     bool must_be_verified = is_calm(n);
     EACH (family, n->families) {
         uint64_t left_ms = 0, reached_ms = 0;
