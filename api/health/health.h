@@ -58,7 +58,7 @@ struct health_verdict {
     bool lacks_mode;      /* It has an agent, which is not known to run in the group's mode. */
     bool drops_cleartext; /* Its running agent last reported encrypt mode. */
     struct covered_session covered; /* from the last report of its running agent */
-    const struct path_site *site;   /* only with CAUSE_SITE_PATHS and CAUSE_SITE_MTU */
+    const struct path_site *site;   /* if the probes of that site have revealed the problem */
     char reason[HEALTH_REASON_MAX];
 };
 

@@ -284,6 +284,7 @@ void health_judge_member(struct health *health, const struct health_terms *terms
     out->cause = CAUSE_NONE;
     out->detail = is_third_party(evidence) ? DETAIL_THIRD_PARTY : DETAIL_NONE;
     out->since_ms = 0;
+    out->site = NULL;
     out->evidence_ms = heard_ms != 0 ? heard_ms : member->last_ms;
     if (terms->has_anti_replay && is_third_party(evidence))
         verdict_set(out, CAUSE_ANTI_REPLAY,

@@ -13,9 +13,11 @@
 
 enum {
     PROBLEM_MAX = 2 * BRANCH_MAX,
-    APPEAR_MS = 40000,    /* Longer than a restart, an election or a step of a rollout. */
-    RECOVER_MS = 45000,   /* It doubles with each relapse, */
-    RELAPSE_MAX = 6,      /* up to 48 minutes. */
+    APPEAR_MS = 40000,  /* Longer than a restart, an election or a step of a rollout. */
+    RECOVER_MS = 45000, /* It doubles with each relapse, */
+    RELAPSE_MAX = 6,    /* up to 48 minutes. */
+    SECONDARY_MS =
+        8000, /* A former primary waits longer, so that it clears nothing that the primary keeps open. */
     RELAPSE_MS = 3600000, /* A failure this soon after a recovery is a relapse. */
     EVIDENCE_MS = 600000, /* A server may not yet have seen again what another one had observed. */
     OUTAGE_MS = 30000,    /* A longer time without a quorum is not an election. */
@@ -38,6 +40,7 @@ struct problem {
     uint64_t evidence_ms; /* the latest evidence of the problem, or contact with its router until then */
     uint64_t contact_ms;  /* the latest contact with its router since */
     uint64_t listed_ms;   /* the latest evaluation in which its router was expected to work */
+    const char *remark;   /* of its pending HEALTH_CLEARED; NULL while it has not ended */
     unsigned relapses;
     bool has_improved; /* by its last message */
     bool is_named;     /* It had a message of its own, so its end gets one too. */
@@ -90,6 +93,16 @@ static bool has_lasted(const struct problem_log *log, uint64_t since_ms, uint64_
     return log->now_ms >= since_ms + duration_ms;
 }
 
+/* A new primary knows no relapses, and all servers that have logged a problem need the same delay. */
+static void note_failover(struct problem_log *log, uint32_t epoch)
+{
+    struct problem *problem;
+    log->epoch = epoch;
+    log->epoch_ms = log->now_ms;
+    for (size_t at = 0; (problem = map_next(&log->problems, &at)) != NULL;)
+        problem->relapses = 0;
+}
+
 bool problem_log_begin(struct problem_log *log, const struct api_health *server, uint64_t now_ms)
 {
     log->previous_ms = log->now_ms;
@@ -102,8 +115,7 @@ bool problem_log_begin(struct problem_log *log, const struct api_health *server,
     if (server->has_quorum)
         log->quorum_seen_ms = log->now_ms;
     if (server->coop_epoch != log->epoch)
-        log->epoch_ms = log->now_ms;
-    log->epoch = server->coop_epoch;
+        note_failover(log, server->coop_epoch);
     return log->is_primary || !log->has_quorum || log->problems.count > 0;
 }
 
@@ -229,6 +241,9 @@ static bool is_due(const struct problem_log *log, const struct problem *problem,
         return false;
     if (problem->trend == NOT_WORSE)
         return has_lasted(log, problem->trend_ms, recovery_ms(problem));
+    /* The paths of a site that is being repaired appear one by one, with the onset of the site's fault. */
+    if (health_causes[verdict->cause].scope == SCOPE_PATH)
+        return has_lasted(log, problem->trend_ms, APPEAR_MS);
     return has_lasted(log, MIN(onset_ms(log, verdict), problem->trend_ms), APPEAR_MS);
 }
 
@@ -244,6 +259,7 @@ static void track(const struct problem_log *log, struct problem *problem,
     if (trend == STEADY)
         problem->evidence_ms = MAX(verdict->evidence_ms, verdict->contact_ms);
     problem->trend = trend;
+    problem->remark = NULL;
     problem->seen_ms = log->now_ms;
 }
 
@@ -318,7 +334,7 @@ void problem_log_add(struct problem_log *log, const struct health *health, const
     track(log, problem, verdict);
     if (subject->to != NULL)
         remember_path(problem, subject->from, subject->to);
-    else if (verdict->cause == CAUSE_SITE_PATHS || verdict->cause == CAUSE_SITE_MTU)
+    else if (verdict->site != NULL)
         remember_path(problem, NULL, verdict->site);
     if ((log->is_primary || is_own) && is_due(log, problem, verdict))
         log_change(log, health, problem, group, subject, verdict);
@@ -372,6 +388,8 @@ static const char *ending(const struct problem_log *log, const struct health *he
     const enum health_scope scope = health_causes[problem->logged].scope;
     if (scope == SCOPE_SERVER)
         return server_ending(log, health, problem);
+    if (problem->listed_ms != 0 && problem->listed_ms != log->now_ms)
+        return ": it is no longer in the group";
     if ((scope == SCOPE_GROUP && !has_lasted(log, log->epoch_ms, EVIDENCE_MS)) ||
         (scope == SCOPE_REGISTRATION && problem->contact_ms <= problem->evidence_ms &&
          !is_evidence_old(log, problem)) ||
@@ -380,24 +398,37 @@ static const char *ending(const struct problem_log *log, const struct health *he
     return problem->to.addr.family != 0 ? path_ending(log, health, problem) : "";
 }
 
-static void clear_if_due(struct problem_log *log, const struct health *health, struct problem *problem)
+static void clear(struct problem_log *log, struct problem *problem)
 {
     char details[DETAILS_MAX], duration[DURATION_TEXT_MAX];
-    const char *remark = ending(log, health, problem);
-    if (remark == NULL) {
-        problem->seen_ms = log->now_ms;
-        problem->trend = STEADY;
-    }
-    if (!has_lasted(log, MAX(problem->seen_ms, log->quorum_since_ms), recovery_ms(problem)))
-        return;
     snprintf(details, sizeof(details), "cleared after %s (%s)%s",
              duration_text(seconds_between(problem->since_ms, problem->seen_ms), duration),
-             health_causes[problem->logged].name, remark);
+             health_causes[problem->logged].name, problem->remark);
     if (report(log, problem, CLEARED, problem->logged, details)) {
         problem->logged = CAUSE_NONE;
         problem->has_improved = true;
         problem->to.addr.family = 0;
     }
+}
+
+static void clear_if_due(struct problem_log *log, const struct health *health, struct problem *problem)
+{
+    problem->remark = ending(log, health, problem);
+    if (problem->remark == NULL) {
+        problem->seen_ms = log->now_ms;
+        problem->trend = STEADY;
+    } else if (has_lasted(log, MAX(problem->seen_ms, log->quorum_since_ms),
+                          recovery_ms(problem) + (log->is_primary ? 0 : SECONDARY_MS))) {
+        clear(log, problem);
+    }
+}
+
+static void write_summaries(struct problem_log *log)
+{
+    for (enum message message = APPEARED; message < MESSAGE_COUNT; message++)
+        for (size_t cause = 0; cause < CAUSE_NONE; cause++)
+            if (log->summaries[message][cause].count > 0)
+                write_summary(log, message, &log->summaries[message][cause]);
 }
 
 void problem_log_end(struct problem_log *log, const struct health *health, bool is_complete)
@@ -412,8 +443,18 @@ void problem_log_end(struct problem_log *log, const struct health *health, bool 
         else if (has_lasted(log, problem->message_ms, RELAPSE_MS))
             free(map_remove(&log->problems, key_bytes(&problem->key)));
     }
-    for (enum message message = APPEARED; message < MESSAGE_COUNT; message++)
-        for (size_t cause = 0; cause < CAUSE_NONE; cause++)
-            if (log->summaries[message][cause].count > 0)
-                write_summary(log, message, &log->summaries[message][cause]);
+    write_summaries(log);
+}
+
+void problem_log_finish(struct problem_log *log)
+{
+    struct problem *problem;
+    if (log == NULL)
+        return;
+    for (size_t cause = 0; cause < CAUSE_NONE; cause++)
+        log->summaries[CLEARED][cause].due_ms = 0;
+    for (size_t at = 0; (problem = map_next(&log->problems, &at)) != NULL;)
+        if (problem->logged != CAUSE_NONE && problem->remark != NULL)
+            clear(log, problem);
+    write_summaries(log);
 }

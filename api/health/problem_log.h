@@ -1,7 +1,7 @@
 /* problem_log.h - logs each problem of the health report when it appears and when it clears.
  *
  * The primary logs new problems, and the server that has logged one also logs its end. Nothing is replicated, so a new
- * primary logs the open problems again. The number of messages is bounded: a problem must last, a subject that fails
+ * primary logs the open problems too. The number of messages is bounded: a problem must last, a subject that fails
  * repeatedly must recover for longer each time, and subjects beyond a budget are only counted.
  *
  * One thread at a time may use a log. */
@@ -22,5 +22,7 @@ void problem_log_add(struct problem_log *log, const struct health *health, const
                      const struct health_subject *subject, const struct health_verdict *verdict);
 /* Ends the evaluation. An incomplete report clears no problem. */
 void problem_log_end(struct problem_log *log, const struct health *health, bool is_complete);
+/* Before a shutdown, logs the end of the problems that were only waiting for their delay. Accepts NULL. */
+void problem_log_finish(struct problem_log *log);
 
 #endif

@@ -258,6 +258,7 @@ void server_free(struct server *server)
         uv_run(&server->loop, UV_RUN_DEFAULT);
     }
     server_audit_close(server);
+    problem_log_finish(server->watch.log);
     problem_log_free(server->watch.log);
     cluster_free(server->cluster);
     secret_close(&server->bootstrap_secret);

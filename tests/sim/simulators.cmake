@@ -165,7 +165,7 @@ endforeach()
 sim_test(sim_product_finds_wrong-size sim_fast --paths --plant wrong-size --only one_fault,size,undisturbed --seeds 1..5)
 sim_test(sim_product_finds_probe-flood sim_fast --paths --plant probe-flood --only lossy_hour --seeds 1..5)
 # The log of problems is checked in every run that tests a promise. These scenarios reach the remaining cases.
-sim_scenarios(paths 2 isolated_primary,dead isolated_primary,pair,long)
+sim_scenarios(paths 2 isolated_primary,dead isolated_primary,pair,long broken_return)
 sim_test(sim_product_paths_flapping_site sim_fast --paths --settings shipped --only flapping_site,dead,ipv4 --seed 1)
 sim_test(sim_product_paths_quiet_day sim_fast --paths --settings shipped --only quiet_day,ipv4 --seed 1)
 foreach(plant unlogged-clearing false-clearing)

@@ -21,6 +21,7 @@ static struct {
     bool is_silent;
     uint64_t contact_ms;
 } sites[SITES];
+static bool has_broken_path;
 static char site_name[200], reason[HEALTH_REASON_MAX];
 
 /* What a reader of the log knows. */
@@ -70,10 +71,19 @@ static void add_site(struct health *health, size_t i)
     if (!sites[i].is_silent)
         sites[i].contact_ms = clock_ms;
     struct health_verdict verdict = {.evidence_ms = sites[i].contact_ms, .contact_ms = sites[i].contact_ms};
-    verdict.site = &(const struct path_site){0};
     verdict_set(&verdict, sites[i].cause, "%s", reason);
     health_add_member(
         health, 0, &(struct health_subject){&identity, address, .site = bytes_of_text(site_name)}, &verdict);
+}
+
+static void add_path(struct health *health)
+{
+    const struct addr address = addr_v4(10, 64, 0, 0);
+    const struct identity identity = identity_from_addr(&address);
+    const struct path_site end = {.routers = &(struct path_router){.identity = (const uint8_t *)&identity}};
+    struct health_verdict verdict = {.since_ms = clock_ms - (1000UL * HOUR_S)};
+    verdict_set(&verdict, CAUSE_PATH_BROKEN, "lost");
+    health_tally(health, &health->groups[1], &(struct health_subject){.from = &end, .to = &end}, &verdict);
 }
 
 static void run(unsigned seconds)
@@ -89,6 +99,8 @@ static void run(unsigned seconds)
         health_add_group(health, &group, &(struct health_terms){.stop_ms = UINT64_MAX});
         for (size_t i = 0; i < site_count; i++)
             add_site(health, i);
+        if (has_broken_path)
+            add_path(health);
         health_add_attempts(health);
         problem_log_end(subject_log, health, true);
         health_free(health);
@@ -119,6 +131,7 @@ static int all_well(void **state)
     for (size_t i = 0; i < SITES; i++)
         set_site(i, CAUSE_NONE);
     observed.count = 0;
+    has_broken_path = false;
     clock_ms = 1800000000000;
     site_count = 1;
     site_name[0] = reason[0] = '\0';
@@ -249,6 +262,56 @@ static void a_secondary_logs_only_its_loss_of_quorum_and_the_end_of_its_own_prob
     expect_counts(2, 2);
 }
 
+static void a_removed_branch_is_not_logged_as_recovered(void **state)
+{
+    (void)state;
+    set_site(0, CAUSE_UNREACHABLE);
+    run(MINUTE_S);
+    site_count = 0;
+    run(MINUTE_S);
+    assert_non_null(strstr(reader.last, "(unreachable): it is no longer in the group"));
+}
+
+/* The interim primary has logged the problem too, and clears it after the shortest delay. */
+static void a_failback_ends_the_longer_delay_of_a_flapping_site(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 5; i++) {
+        set_site(0, i % 2 == 0 ? CAUSE_DATAPATH : CAUSE_NONE);
+        run(5 * MINUTE_S);
+    }
+    own.coop_epoch += 2;
+    set_site(0, CAUSE_NONE);
+    run(50);
+    expect_counts(3, 3);
+}
+
+static void a_shutdown_clears_only_the_problems_that_have_ended(void **state)
+{
+    (void)state;
+    site_count = 3;
+    set_site(0, CAUSE_DATAPATH);
+    set_site(1, CAUSE_DATAPATH);
+    set_site(2, CAUSE_UNREACHABLE);
+    run(MINUTE_S);
+    sites[0].cause = sites[2].cause = CAUSE_NONE;
+    run(STEP_S);
+    problem_log_finish(subject_log);
+    expect_counts(3, 1);
+    assert_non_null(strstr(reader.last, "10.64.0.0 in group G1: cleared"));
+}
+
+/* While a site is being repaired, its paths recover one by one. */
+static void a_path_must_stay_in_the_report_however_old_its_fault_is(void **state)
+{
+    (void)state;
+    has_broken_path = true;
+    run(30);
+    expect_counts(0, 0);
+    run(30);
+    expect_counts(1, 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, all_well, close_log)
@@ -259,6 +322,10 @@ int main(void)
         TEST(a_dead_site_is_not_cleared_when_its_witnesses_fail),
         TEST(the_loss_of_a_server_clears_nothing_that_it_had_reported),
         TEST(a_secondary_logs_only_its_loss_of_quorum_and_the_end_of_its_own_problems),
+        TEST(a_removed_branch_is_not_logged_as_recovered),
+        TEST(a_failback_ends_the_longer_delay_of_a_flapping_site),
+        TEST(a_shutdown_clears_only_the_problems_that_have_ended),
+        TEST(a_path_must_stay_in_the_report_however_old_its_fault_is),
     };
     return cmocka_run_group_tests(tests, seeded_setup, NULL);
 }

@@ -163,7 +163,11 @@ static enum fault_truth logged_truth(const struct sim_server *server, const stru
         const bool hides =
             f->is_dead && (alarm.router != NULL ? alarm.router->site == f->site
                                                 : affects(f, alarm.from->site, alarm.to->site));
-        if (f->repaired_ms == 0 && f->began_ms <= problem->at_ms && (hides || describes(&alarm, f)))
+        /* A dead site that returns on a line without ESP has not recovered. */
+        const bool follows = alarm.kind == ALARM_DEAD && alarm.router->site == f->site && f->limit == 0 &&
+                             !is_of_pair(f) && f->began_ms == n->faults[0].repaired_ms;
+        if (f->repaired_ms == 0 &&
+            (follows || (f->began_ms <= problem->at_ms && (hides || describes(&alarm, f)))))
             return FAULT_PERSISTS;
         is_hidden |= hides && f->repaired_ms == 0;
     }

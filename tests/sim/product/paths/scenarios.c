@@ -277,6 +277,21 @@ static void isolated_primary(struct network *n)
     advance(n, SETTLE_MS);
 }
 
+static void broken_return(struct network *n)
+{
+    add_sites(n, 3);
+    settle(n);
+    plant_fault(n, DEAD, 0);
+    await_alarms(n);
+    n->faults[0].repaired_ms = n->sim->now_ms;
+    plant_fault(n, TWO_WAY, 0);
+    n->faults[1].families = n->families;
+    network_restart_agent(&n->routers[0], SECOND_MS);
+    advance(n, 2 * SETTLE_MS);
+    n->faults[1].repaired_ms = n->sim->now_ms;
+    advance(n, 2 * SETTLE_MS);
+}
+
 /* Each outage lasts long enough to be logged, and each recovery long enough to clear a first problem. */
 static void flapping_site(struct network *n)
 {
@@ -537,6 +552,7 @@ static const struct scenario {
     SCENARIO(quiet_day, 0),
     SCENARIO(isolated_primary, 0),
     SCENARIO(flapping_site, 0),
+    SCENARIO(broken_return, 0),
 };
 
 static const struct scenario *choose_scenario(struct network *n)

@@ -218,9 +218,10 @@ static void check_message(struct server_log *l, const struct event_record *messa
           group);
     struct subject *s = subject_of(l, p.subject, p.cause, "");
     s->logged.is_unprobed = starts(p.reason, "it is no longer probed");
+    const bool is_removed = starts(p.reason, "it is no longer in the group");
     /* No run accepts a path, which is the only other reason that a clearing may state. */
-    EXPECT_LOG(l, "log format", is_problem == (p.reason[0] != '\0' && !s->logged.is_unprobed), "%s",
-               message->text);
+    EXPECT_LOG(l, "log format", is_problem == (p.reason[0] != '\0' && !s->logged.is_unprobed && !is_removed),
+               "%s", message->text);
     if (is_problem)
         check_problem(l, s, &p, state);
     else if (l->server->sim->plant != PLANT_UNLOGGED_CLEARING)
