@@ -164,8 +164,9 @@ static enum fault_truth logged_truth(const struct sim_server *server, const stru
             f->is_dead && (alarm.router != NULL ? alarm.router->site == f->site
                                                 : affects(f, alarm.from->site, alarm.to->site));
         /* A dead site that returns on a line without ESP has not recovered. */
-        const bool follows = alarm.kind == ALARM_DEAD && alarm.router->site == f->site && f->limit == 0 &&
-                             !is_of_pair(f) && f->began_ms == n->faults[0].repaired_ms;
+        const bool follows = alarm.kind == ALARM_DEAD && alarm.router != NULL &&
+                             alarm.router->site == f->site && f->limit == 0 && !is_of_pair(f) &&
+                             f->began_ms == n->faults[0].repaired_ms;
         if (f->repaired_ms == 0 &&
             (follows || (f->began_ms <= problem->at_ms && (hides || describes(&alarm, f)))))
             return FAULT_PERSISTS;

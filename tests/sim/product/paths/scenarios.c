@@ -287,9 +287,9 @@ static void broken_return(struct network *n)
     plant_fault(n, TWO_WAY, 0);
     n->faults[1].families = n->families;
     network_restart_agent(&n->routers[0], SECOND_MS);
-    advance(n, 2 * SETTLE_MS);
+    advance(n, 12 * MINUTE_MS);
     n->faults[1].repaired_ms = n->sim->now_ms;
-    advance(n, 2 * SETTLE_MS);
+    advance(n, 12 * MINUTE_MS);
 }
 
 /* Each outage lasts long enough to be logged, and each recovery long enough to clear a first problem. */
