@@ -22,6 +22,7 @@ BUILD = pathlib.Path(os.environ["QUORATE_BIN"]).parent
 DATA = DIR / "ks3.data"
 WARM_UP_S = 360  # The agents start together, and their reports take this long to spread out.
 ROUND_S = 10
+TURN_S = 4
 REFUSED = compact(conf_list("(%s1)" % ("1," * 3998), 124))
 cluster = lab.Cluster()
 pids = [server.pid for server in cluster.servers.values()]
@@ -108,6 +109,8 @@ def crowd_status():
 
 def delivery_s(members):
     """The time from the request for a rekey until the last running agent has installed it."""
+    # The two builds share the CPUs, so they take turns.
+    lab.let_pass((TURN_S * figures.name.endswith("baseline") - time.time()) % (2 * TURN_S))
     before, start = crowd_status()["rekeys"], time.time()
     request(1, "POST", "/v1/groups/G1/rekey")
     lab.wait_until(40, lambda: crowd_status()["rekeys"] >= before + members, 0.5)
