@@ -70,7 +70,7 @@ encrypts() { # The first four packets between the hosts on a router's WAN interf
 renders() {
     TMPDIR=$HOME quietly chromium --headless --no-sandbox --disable-{gpu,quic,background-networking,component-update,sync} --no-first-run \
         --user-data-dir="$HOME/chromium" --virtual-time-budget=3000 --dump-dom "$url"
-    grep -q '2 members in 1 group' "$out" || show
+    grep -q '2 branches registered' "$out" || show
 }
 inside() { quietly ip netns exec "qlab-$1" "${@:2}" || show; }
 old_commands() {
