@@ -82,7 +82,7 @@ void attempts_read(struct health *health)
     for (size_t i = 0; i < health->observations.count; i++) {
         const struct observation *o = &health->observations.list[i];
         if (health_causes[kinds[o->kind].cause].scope != SCOPE_REGISTRATION ||
-            (health->only.family != 0 && !addr_equal(&health->only, &o->address)))
+            !is_reported(health, &o->address))
             continue;
         attempts[count].address = o->address;
         attempts[count].branch_tag = o->branch_tag;

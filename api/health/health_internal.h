@@ -197,6 +197,12 @@ void attempts_find_removals(struct health *health); /* Sets is_removed from the 
 void attempts_judge_unlisted(struct health *health, const struct addr *address, bool is_barred,
                              struct health_verdict *out);
 
+/* A report can be limited to one address. */
+static inline bool is_reported(const struct health *health, const struct addr *address)
+{
+    return health->only.family == 0 || addr_equal(&health->only, address);
+}
+
 static inline uint64_t time_before(const struct health *health, uint64_t age_ms)
 {
     return age_ms < health->now_ms ? health->now_ms - age_ms : 0;

@@ -209,7 +209,7 @@ static void judge_server_list(struct health *health, const struct member_record 
                               const struct member_status *told, struct health_verdict *out)
 {
     enum known_servers known = known_servers_judge(&health->current, member, told);
-    if (health->only.family == 0 || addr_equal(&health->only, &member->endpoint.addr))
+    if (is_reported(health, &member->endpoint.addr))
         known_servers_count(&health->known[known], member);
     if (known == KNOWN_SERVERS_NONE && out->state < HEALTH_DEGRADED)
         verdict_set(out, CAUSE_NO_KNOWN_SERVER,

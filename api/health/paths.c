@@ -119,7 +119,7 @@ void paths_check_address(struct health *health, const struct member_record *memb
                          const struct member_status *status)
 {
     if (status->problem == REPORT_PROBLEM_BLOCKED || status->problem == REPORT_PROBLEM_STOPPED ||
-        (health->only.family != 0 && !addr_equal(&health->only, &member->endpoint.addr)))
+        !is_reported(health, &member->endpoint.addr))
         return;
     for (size_t family = 0; family < SITE_FAMILIES; family++)
         if (site_lacks_address(&status->site, family) && health->unaddressed[family].count++ == 0)

@@ -6,7 +6,7 @@ void health_count_silenced(struct health *health, size_t group, const struct mem
 {
     struct health_group *g = &health->groups[1 + group];
     const struct group_config *config = &g->record->config;
-    if (health->only.family != 0 && !addr_equal(&health->only, &member->endpoint.addr))
+    if (!is_reported(health, &member->endpoint.addr))
         return;
     g->silenced.acks += config->ack == KEK_ACK_NONE && !member->protocol.gikev2;
     /* Other members would send no probes anyway. */

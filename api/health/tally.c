@@ -37,11 +37,6 @@ void health_tally(struct health *health, struct health_group *group, const struc
             json_array_append_new(problem->examples, example_json(subject, verdict)) != 0;
 }
 
-static bool is_reported(const struct health *health, const struct addr *address)
-{
-    return health->only.family == 0 || addr_equal(&health->only, address);
-}
-
 static void note_unheard(struct health_group *group, const struct health_verdict *verdict, uint64_t now_ms)
 {
     const enum health_cause cause = verdict->cause;
