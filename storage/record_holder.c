@@ -65,7 +65,10 @@ enum credential_age credential_age(struct key_ref key, uint64_t cert_until_s, ui
 
 void holders_record_fields(struct codec *c, struct holders_record *r)
 {
-    codec_first_version(c);
+    if (codec_version(c, codec_omit_below(c, JOINT_REBOOT_LEVEL, r->only_rebooted) ? 2 : 1, 2) == 2) {
+        codec_bool(c, &r->only_rebooted);
+        codec_require(c, r->only_rebooted);
+    }
     codec_u32(c, &r->group_id);
     codec_bool(c, &r->unknown);
     codec_bool(c, &r->overflowed);

@@ -70,6 +70,7 @@ bool revoke_report_key(struct ks_apply *a, struct ks_psk *psk, const struct psk_
         psk->changed_in = a->state->change_number;
         psk->was_added = old->psk.len == 0;
         a->changes->keys = true;
+        a->changes->replaces_secret |= !psk->was_added;
     }
     bool withdraws_names = a->state->level >= RESET_CAUSES_LEVEL ? !keeps_names(old->names, next->names)
                                                                  : new_names && old->names[0] != '\0';
@@ -229,6 +230,9 @@ static void enforce_group(struct ks_apply *a, struct ks_group *group, const stru
     group->pending.everyone = group->pending.withdrawal = false;
     if (withdrawal)
         holders_note_withdrawal(a, group);
+    /* An unrecorded holder may have used the old secret, so the next KEK renewal must reset the group. */
+    if (a->changes->replaces_secret && group->holders.only_rebooted)
+        holders_set_unknown(a, group);
     bool needs_reset = e.widened || ((withdrawal || e.exposed) && group->holders.unknown);
     if (needs_reset) /* An in-band eviction would send the new key to every member. */
         apply_request_reset(a, group,

@@ -20,7 +20,8 @@ struct revoke_scope {
 /* What the current command has reported. ks_apply_command() owns it. */
 struct access_changes {
     bool any;
-    bool keys; /* A pre-shared key has changed. */
+    bool keys;            /* A pre-shared key has changed. */
+    bool replaces_secret; /* That key had another secret before. */
     struct affected affected;
 };
 

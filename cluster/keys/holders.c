@@ -89,6 +89,16 @@ void holders_set_unknown(struct ks_apply *a, struct ks_group *group)
     if (!tracks_holders(a, group))
         return;
     group->holders.unknown = true;
+    group->holders.only_rebooted = false;
+    put_summary(a, group);
+}
+
+void holders_note_reboot(struct ks_apply *a, struct ks_group *group)
+{
+    if (!tracks_holders(a, group))
+        return;
+    group->holders.only_rebooted |= !group->holders.unknown && a->state->level >= JOINT_REBOOT_LEVEL;
+    group->holders.unknown = true;
     put_summary(a, group);
 }
 

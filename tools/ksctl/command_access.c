@@ -191,9 +191,7 @@ static void render_holders(FILE *out, const json_t *answer)
         fprintf(out, "! The list may be incomplete: there are no records of members that left before %s\n",
                 is_there(answer, "known_since") ? text_at(answer, "known_since") : "now");
     if (true_at(answer, "holders_unknown"))
-        fputs("! Other parties may hold the current keys. The next withdrawal or KEK renewal resets the "
-              "group\n",
-              out);
+        fputs("! Other parties may hold the current keys. The next withdrawal resets the group\n", out);
 }
 
 static enum exit_code get_holders(struct ksctl *k, json_t **out)

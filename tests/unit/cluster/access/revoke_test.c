@@ -521,6 +521,47 @@ static void after_an_upgrade_the_first_withdrawal_of_any_kind_resets(void **stat
     assert_false(barring_a_non_member_resets(8));
 }
 
+static bool kek_renewal_resets(void)
+{
+    make_keys(&(struct rekey_due){.group_id = 1, .kind = REKEY_KEK, .new_kek = true});
+    const bool resets = timeline_at(group(), model.ks->now_ms).requested.reset;
+    if (resets)
+        reset_group();
+    return resets;
+}
+
+static void a_joint_reboot_alone_causes_no_reset(void **state)
+{
+    struct ks *ks = *state;
+    struct command reboot = {.type = CMD_ROLLBACK_SUSPECTED, .u.rollback_suspected.unknown_s = 120},
+                   loss = {.type = CMD_HOLDERS_UNKNOWN};
+    reset_group();
+    assert_ok(apply(ks, &reboot));
+    assert_true(kek_renewal_resets()); /* Servers of the previous level do so. */
+    assert_ok(ks_raise_level(ks, JOINT_REBOOT_LEVEL));
+    for (int i = 0; i < 2; i++) {
+        assert_ok(apply(ks, &reboot));
+        assert_false(kek_renewal_resets());
+    }
+    assert_true(barring_a_non_member_resets(7));
+    for (int loss_is_first = 0; loss_is_first < 2; loss_is_first++) {
+        reset_group();
+        assert_ok(apply(ks, loss_is_first ? &loss : &reboot));
+        assert_ok(apply(ks, loss_is_first ? &reboot : &loss));
+        assert_true(kek_renewal_resets());
+    }
+    /* No recorded holder uses this key, but a forgotten one may have. */
+    struct command key = {.type = CMD_PSK_SET, .u.psk_set.psk = {.peer = {addr_v4(10, 9, 9, 9), 32}}};
+    key.u.psk_set.psk.psk.len = 40;
+    assert_ok(apply(ks, &reboot));
+    for (int is_replaced = 0; is_replaced < 2; is_replaced++) {
+        key.u.psk_set.psk.psk.data[0]++;
+        assert_ok(apply(ks, &key));
+        assert_false(reset_is_due());
+        assert_int_equal(kek_renewal_resets(), is_replaced);
+    }
+}
+
 static void a_full_table_makes_the_holders_unknown(void **state)
 {
     struct ks *ks = *state;
@@ -591,6 +632,7 @@ int main(void)
         cmocka_unit_test(a_dry_run_and_the_change_evict_the_same_holders),
         TEST(after_an_upgrade_the_first_withdrawal_of_any_kind_resets),
         TEST(an_upgrade_marks_the_own_key_of_a_certificate_until_it_is_replaced),
+        TEST(a_joint_reboot_alone_causes_no_reset),
         TEST(a_full_table_makes_the_holders_unknown),
         TEST(a_holder_with_a_pre_shared_key_costs_at_most_200_bytes),
     };
