@@ -172,6 +172,7 @@ struct tek_schedule {
     uint64_t adopted_ms;  /* when the last member does, having received it late; older TEKs are then unused */
     bool delete_early;    /* It is deleted once unused, instead of staying until it expires. */
     bool overflowed;      /* Some member's registration cannot carry it together with the older TEKs. */
+    uint64_t pause_ms;    /* It may expire this much earlier on members (cluster/keys/pause.h). */
 };
 
 /* Sender IDs are assigned cyclically. A position only grows, and its ID is the position modulo the number of

@@ -95,13 +95,23 @@ void group_record_fields(struct codec *c, struct group_record *r)
     }
 }
 
-static void codec_tek_schedule(struct codec *c, struct tek_schedule *schedule)
+static bool has_paused_tek(const struct keys_record *r)
+{
+    for (size_t i = 0; i < r->schedule_count; i++)
+        if (r->schedules[i].pause_ms != 0)
+            return true;
+    return false;
+}
+
+static void codec_tek_schedule(struct codec *c, struct tek_schedule *schedule, bool with_pause)
 {
     codec_u32(c, &schedule->spi);
     codec_u64(c, &schedule->activate_ms);
     codec_u64(c, &schedule->adopted_ms);
     codec_bool(c, &schedule->delete_early);
     codec_bool(c, &schedule->overflowed);
+    if (with_pause)
+        codec_u64(c, &schedule->pause_ms);
 }
 
 static void codec_sid_window(struct codec *c, struct sid_window *sids)
@@ -148,16 +158,17 @@ void keys_record_fields(struct codec *c, struct keys_record *r)
         codec_omit_below(c, RESET_CAUSES_LEVEL, r->reset_causes != 0 || r->reset_obstacle != OBSTACLE_NONE);
     bool has_ends = codec_omit_below(c, TEK_ENDS_LEVEL, r->previous_end_ms != 0 || r->withdrawn_end_ms != 0);
     bool has_unverified = codec_omit_below(c, TEK_ENDS_LEVEL, r->unverified_seq != 0);
-    unsigned version = codec_version(c, has_unverified ? 4 : has_ends ? 3 : has_next_reset ? 2 : 1, 4);
-    if (version == 4) {
+    unsigned version = has_unverified ? 4 : has_ends ? 3 : has_next_reset ? 2 : 1;
+    version = codec_version(c, codec_omit_below(c, PAUSE_LEVEL, has_paused_tek(r)) ? 5 : version, 5);
+    if (version >= 4) {
         codec_u32(c, &r->unverified_seq);
         codec_u64(c, &r->unverified_end_ms);
-        codec_require(c, r->unverified_seq != 0);
+        codec_require(c, version == 5 || r->unverified_seq != 0);
     }
     if (version >= 3) {
         codec_u64(c, &r->previous_end_ms);
         codec_u64(c, &r->withdrawn_end_ms);
-        codec_require(c, version == 4 || r->previous_end_ms != 0 || r->withdrawn_end_ms != 0);
+        codec_require(c, version >= 4 || r->previous_end_ms != 0 || r->withdrawn_end_ms != 0);
     }
     if (version >= 2) {
         codec_u32(c, &r->reset_causes);
@@ -166,7 +177,8 @@ void keys_record_fields(struct codec *c, struct keys_record *r)
     }
     codec_u32(c, &r->group_id);
     for (size_t i = 0, n = codec_count(c, &r->schedule_count, GROUP_TEK_MAX); i < n; i++)
-        codec_tek_schedule(c, &r->schedules[i]);
+        codec_tek_schedule(c, &r->schedules[i], version == 5);
+    codec_require(c, version < 5 || has_paused_tek(r));
     codec_u32(c, &r->asked);
     codec_u32(c, &r->made);
     for (size_t i = 0; i < REQUEST_KIND_COUNT; i++)

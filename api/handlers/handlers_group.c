@@ -4,6 +4,7 @@
 
 #include "api/handlers/handlers.h"
 #include "api/inventory/lookup.h"
+#include "cluster/keys/timeline.h"
 
 /* Null where keys need none. */
 static err_t sender_ids(struct call *call, const struct group_record *group, json_t **out)
@@ -85,6 +86,15 @@ void handle_groups(struct call *call, struct reply *reply)
     free(group);
 }
 
+static uint64_t newest_pause_ms(struct call *call, const struct group_record *group)
+{
+    struct keys_record keys;
+    if (group->tek_count == 0 ||
+        ks_rows_get_keys_record(call->txn, TABLE_KEYS, group_row_key(group->id), &keys) != E_OK)
+        return 0;
+    return timeline_from_records(group, &keys, 0).teks[group->tek_count - 1].pause_ms;
+}
+
 void handle_policy(struct call *call, struct reply *reply)
 {
     struct group_record *group;
@@ -97,7 +107,8 @@ void handle_policy(struct call *call, struct reply *reply)
                     : lookup_signing(call->txn, group->has_kek ? group->kek.signing_version : 0, signing);
     uint64_t now_ms = call->options->now_ms(call->options->context);
     if (err == E_OK || err == E_NOT_FOUND)
-        reply_json(reply, 200, view_policy(group, err == E_OK ? signing : NULL, now_ms));
+        reply_json(reply, 200,
+                   view_policy(group, err == E_OK ? signing : NULL, newest_pause_ms(call, group), now_ms));
     else
         reply_error(reply, err, "Reading the signing key");
     free(signing);

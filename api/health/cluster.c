@@ -50,7 +50,8 @@ struct health_terms health_terms_of(const struct health *health, const struct he
         .omits_acks = rows->group->config.ack == KEK_ACK_NONE,
         .has_anti_replay = rows->group->config.replay_window_ms != 0,
         .stop_ms = health->server.state_in_doubt ? 0 : outage_traffic_stop_ms(&facts, health->now_ms),
-        .follows = rows->upstream != NULL && rows->upstream->leader != LEADER_OWN};
+        .follows = rows->upstream != NULL && rows->upstream->leader != LEADER_OWN,
+        .timeline = timeline_from_records(rows->group, keys, health->now_ms)};
     if (keys != NULL && keys->reset_activate_ms <= health->now_ms) {
         terms.seq = keys->reset_seq;
         terms.since_ms = keys->reset_activate_ms;
@@ -83,6 +84,7 @@ void health_add_group(struct health *health, const struct group_record *record,
     group->tek_remaining_s = seconds_between(health->now_ms, MAX(end_ms, ks_group_teks_end_ms(record)));
     group->stop_ms = end_ms;
     group->record = record;
+    group->timeline = &terms->timeline;
     group->rollout.mode = record->config.mode;
     group->rollout.sends_cleartext = record->config.mode == GROUP_MODE_RECEIVE_ONLY;
     group->reserve_s = terms->follows ? 0 : timing_reserve_s(record);
@@ -108,7 +110,8 @@ void health_add_group(struct health *health, const struct group_record *record,
 static uint32_t count_among_working(const struct health *health, const struct health_group *g,
                                     const struct unheard *u, bool few_work)
 {
-    const bool has_stopped = outage_isolated_stop_ms(g->record, u->contact_ms, true) <= health->now_ms;
+    const bool has_stopped =
+        outage_isolated_stop_ms(g->record, g->timeline, u->contact_ms, true) <= health->now_ms;
     return has_stopped && !few_work ? 0 : u->count - u->long_gone;
 }
 
@@ -139,8 +142,9 @@ void health_finish_group(struct health *health, size_t group)
         /* A single working member has no peer, so a tie suffices. */
         if (2 * cut_off >= total + (working > 1)) {
             g->cut_off = cut_off;
-            g->stop_ms = MIN(g->stop_ms,
-                             outage_isolated_stop_ms(g->record, g->unheard[i].contact_ms, cut_off < total));
+            const uint64_t stop_ms =
+                outage_isolated_stop_ms(g->record, g->timeline, g->unheard[i].contact_ms, cut_off < total);
+            g->stop_ms = MIN(g->stop_ms, stop_ms);
             return;
         }
     }

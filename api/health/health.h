@@ -10,6 +10,7 @@
 
 #include "api/http/http_server.h"
 #include "api/view/warning.h"
+#include "cluster/keys/timeline.h"
 #include "storage/record_absence.h"
 #include "storage/record_upstream.h"
 
@@ -82,6 +83,7 @@ struct health_terms {
     uint64_t rekey_ms; /* when its latest rekey began; 0: not known */
     bool omits_acks;   /* GDOI members are not asked to acknowledge rekeys. */
     bool has_anti_replay;
+    struct timeline timeline; /* borrows from the group's record */
 };
 
 /* The rows that describe a group's keys. All but the first may be NULL. */

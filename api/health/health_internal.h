@@ -71,6 +71,7 @@ struct health_group {
     uint32_t reserve_s;
     uint32_t cut_off; /* the members whose keys determine stop_ms because they reach no server, or 0 */
     const struct group_record *record; /* borrowed until health_finish_group */
+    const struct timeline *timeline;   /* likewise */
     /* The members that the servers no longer hear, by how many of the record's TEKs existed at the last contact. */
     struct unheard {
         uint32_t count;

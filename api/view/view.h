@@ -45,8 +45,9 @@ json_t *view_group(const struct group_record *group, const struct member_count *
                    uint64_t now_ms);                      /* cluster time */
 json_t *view_config(const struct group_config *config);
 json_t *view_selector(const struct selector *selector); /* whom it matches, and not what becomes of that */
-/* signing: NULL before there is one. */
-json_t *view_policy(const struct group_record *group, const struct signing_record *signing, uint64_t now_ms);
+/* signing: NULL before there is one. pause_ms: of the newest TEK (cluster/keys/pause.h). */
+json_t *view_policy(const struct group_record *group, const struct signing_record *signing, uint64_t pause_ms,
+                    uint64_t now_ms);
 /* view_trust.c: certificates as DER. E_CERT; E_NO_MEMORY. */
 err_t view_cert(struct bytes cert, json_t **out) MUST_USE;
 err_t view_anchor(const struct anchor_record *anchor, json_t **out) MUST_USE;

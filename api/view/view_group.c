@@ -155,16 +155,17 @@ static json_t *view_tek(const struct group_record *group, const struct tek_recor
 }
 
 /* The newest is renewed; the others have successors. */
-static uint64_t tek_renewal_ms(const struct group_record *group, size_t i)
+static uint64_t tek_renewal_ms(const struct group_record *group, size_t i, uint64_t pause_ms)
 {
-    return i + 1 == group->tek_count ? timing_tek_renewal_ms(group, &group->teks[i]) : 0;
+    return i + 1 == group->tek_count ? timing_tek_renewal_ms(group, &group->teks[i]) - pause_ms : 0;
 }
 
-static json_t *view_teks(const struct group_record *group, uint64_t now_ms)
+static json_t *view_teks(const struct group_record *group, uint64_t pause_ms, uint64_t now_ms)
 {
     json_t *array = json_array();
     for (size_t i = 0; i < group->tek_count; i++)
-        array = view_append(array, view_tek(group, &group->teks[i], tek_renewal_ms(group, i), now_ms));
+        array =
+            view_append(array, view_tek(group, &group->teks[i], tek_renewal_ms(group, i, pause_ms), now_ms));
     return array;
 }
 
@@ -174,7 +175,8 @@ static json_t *view_signing(const struct signing_record *signing)
                      sign_word(signing->alg), "bits", signing->bits, "public_octets", signing->public_len);
 }
 
-json_t *view_policy(const struct group_record *group, const struct signing_record *signing, uint64_t now_ms)
+json_t *view_policy(const struct group_record *group, const struct signing_record *signing, uint64_t pause_ms,
+                    uint64_t now_ms)
 {
     const struct group_config *config = &group->config;
     return json_pack(
@@ -186,6 +188,6 @@ json_t *view_policy(const struct group_record *group, const struct signing_recor
         "seq", (json_int_t)group->seq, "now", view_time(now_ms), "kek",
         group->has_kek ? view_kek(&group->kek, timing_kek_renewal_ms(group), now_ms) : json_null(),
         "previous_kek", group->has_previous_kek ? view_kek(&group->previous_kek, 0, now_ms) : json_null(),
-        "teks", view_teks(group, now_ms), "signing", signing != NULL ? view_signing(signing) : json_null(),
-        "selectors", view_selectors(config));
+        "teks", view_teks(group, pause_ms, now_ms), "signing",
+        signing != NULL ? view_signing(signing) : json_null(), "selectors", view_selectors(config));
 }

@@ -15,6 +15,7 @@
 #include "cluster/keys/anti_replay.h"
 #include "cluster/keys/compat/level1.h"
 #include "cluster/keys/key_material.h"
+#include "cluster/keys/pause.h"
 #include "cluster/keys/rekey_terms.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/schedule.h"
@@ -81,7 +82,7 @@ static uint64_t activation_delay_s(const struct timeline *t, const struct rekey_
     }
     const struct tek_record *shared = follows ? tek_follow_distributed(group, t->now_ms) : NULL;
     uint64_t expire_ms = tek_end_ms(shared != NULL ? shared : t->newest);
-    uint64_t switch_ms = timing_switch_ms(&group->record.config, expire_ms);
+    uint64_t switch_ms = pause_switch_ms(t, timing_switch_ms(&group->record.config, expire_ms));
     delay_s = MIN(delay_s, (expire_ms - t->now_ms) / 1000);
     if (due->new_tek == NEW_TEK_RENEWAL && tek_limit_fits(group, 2) && switch_ms > t->now_ms)
         return MAX(delay_s, MIN((switch_ms - t->now_ms) / 1000, KEYS_DELAY_S_MAX));
@@ -122,6 +123,8 @@ static err_t add_tek(const struct draft_input *in, const struct timeline *t, con
     if (due->new_tek == NEW_TEK_RENEWAL && !due->bridge) {
         uint64_t start_ms;
         const struct tek_record *tek = tek_runway_next(&in->group->record, in->now_ms, true, &start_ms);
+        if (tek != NULL && start_ms > in->now_ms) /* Members may need it early after a pause. */
+            start_ms = MAX(in->now_ms, start_ms - t->teks[t->count - 1].pause_ms);
         if (tek != NULL && !anti_replay_is_outdated(in->state, in->group, tek))
             return rekey_draft_add_committed_tek(draft, in, tek, start_ms);
     }

@@ -6,6 +6,7 @@
 #include "cluster/keys/anti_replay.h"
 #include "cluster/keys/compat/level1.h"
 #include "cluster/keys/key_material.h"
+#include "cluster/keys/pause.h"
 #include "cluster/keys/rekey_terms.h"
 #include "cluster/keys/sender_ids.h"
 #include "cluster/keys/tek_limit.h"
@@ -89,7 +90,8 @@ static uint64_t activation_delay_s(const struct timeline *t, const struct select
         return level1_activation_s(config, previous_expire_ms, t->now_ms, contact != CONTACT_WHOLE);
     if (sender_ids_bridge_is_in_transit(t))
         return timing_activation_s(t->group);
-    uint64_t activate_ms = timeline_activate_ms(t, s->teks[s->count - 1].spi);
+    const struct timeline_tek *last = timeline_find(t, s->teks[s->count - 1].spi);
+    uint64_t activate_ms = last != NULL ? pause_activate_ms(t, last) : 0;
     if (activate_ms == 0 && s->count > 1) /* It comes from the runway. */
         activate_ms = timing_switch_ms(config, previous_expire_ms);
     return timing_until_s(activate_ms, t->now_ms);

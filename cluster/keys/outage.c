@@ -9,10 +9,10 @@
 /* TEKs that await their deletion extend nothing. */
 static uint64_t teks_end_ms(const struct timeline *t)
 {
-    uint64_t end_ms = t->teks[t->count - 1].expire_ms;
+    uint64_t end_ms = 0;
     for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++)
-        if (!tek->delete_early)
-            end_ms = MAX(end_ms, tek->expire_ms);
+        if (!tek->delete_early || tek == &t->teks[t->count - 1])
+            end_ms = MAX(end_ms, tek->expire_ms - tek->pause_ms);
     return end_ms;
 }
 
@@ -25,8 +25,9 @@ static uint64_t undelivered_end_ms(const struct outage_facts *f, const struct ti
     const bool is_pushed = f->is_pushing && generation == f->record->generation;
     const bool is_fetched =
         f->keys->replacement.step == REPLACEMENT_DISTRIBUTING && generation == f->keys->reset_generation;
-    const uint64_t end_ms =
-        timing_switch_ms(&f->record->config, MAX(f->keys->previous_end_ms, t->teks[t->count - 2].expire_ms));
+    const struct timeline_tek *previous = &t->teks[t->count - 2];
+    const uint64_t end_ms = timing_switch_ms(
+        &f->record->config, MAX(f->keys->previous_end_ms, previous->expire_ms) - previous->pause_ms);
     /* With a quorum, members that run out of keys register for the new one. */
     return (is_pushed || is_fetched) && !(f->has_quorum && end_ms <= t->now_ms) ? end_ms : NEVER;
 }
@@ -56,12 +57,13 @@ uint64_t outage_traffic_stop_ms(const struct outage_facts *facts, uint64_t now_m
     return end_ms;
 }
 
-uint64_t outage_isolated_stop_ms(const struct group_record *record, uint64_t contact_ms, bool others_renew)
+uint64_t outage_isolated_stop_ms(const struct group_record *record, const struct timeline *t,
+                                 uint64_t contact_ms, bool others_renew)
 {
     uint64_t end_ms = 0;
-    for (const struct tek_record *tek = record->teks; tek < record->teks + record->tek_count; tek++)
-        if (tek->created_ms <= contact_ms)
-            end_ms = MAX(end_ms, tek_end_ms(tek));
+    for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++)
+        if (tek->record->created_ms <= contact_ms)
+            end_ms = MAX(end_ms, tek->expire_ms - tek->pause_ms);
     if (end_ms == 0) /* The group has forgotten those TEKs, so only the reserve is certain. */
         return contact_ms + 1000 * (uint64_t)timing_reserve_s(record);
     if (!others_renew)

@@ -19,6 +19,7 @@ struct outage_facts {
 uint64_t outage_traffic_stop_ms(const struct outage_facts *facts, uint64_t now_ms);
 /* The same for members that have received nothing from the running servers since contact_ms. If other members
  * still receive renewals, the two sides lose each other when those switch to the next TEK. */
-uint64_t outage_isolated_stop_ms(const struct group_record *record, uint64_t contact_ms, bool others_renew);
+uint64_t outage_isolated_stop_ms(const struct group_record *record, const struct timeline *t,
+                                 uint64_t contact_ms, bool others_renew);
 
 #endif

@@ -31,6 +31,7 @@ static void read_records(struct timeline *t, const struct group_record *record,
             continue;
         t->teks[i].activate_ms = keys->schedules[i].activate_ms;
         t->teks[i].adopted_ms = i < keys->schedule_count ? keys->schedules[i].adopted_ms : NEVER;
+        t->teks[i].pause_ms = MIN(keys->schedules[i].pause_ms, 1000 * (uint64_t)tek->lifetime_s);
         t->teks[i].delete_early = keys->schedules[i].delete_early;
         t->teks[i].overflowed = keys->schedules[i].overflowed;
         t->teks[i].exposed = tek->generation < keys->reset_generation;

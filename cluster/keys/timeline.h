@@ -32,7 +32,7 @@
  * The module performs no I/O. Each file calls only those listed before it:
  *
  *   facts       timeline, timing, member_index, sender_ids, tek_limit, tek_follow, rekey_terms,
- *               anti_replay, first_keys
+ *               anti_replay, first_keys, pause
  *   keys        key_material, tek_runway
  *   decisions   tek_delete, replacement, schedule*: which rekey is due, and when
  *   messages    rekey_draft, build: rekeys; key_download: registrations; inband: G-IKEv2 updates
@@ -70,6 +70,7 @@ struct timeline_tek {
     uint64_t adopted_ms;    /* The last member has switched to it. */
     uint64_t superseded_ms; /* All members have switched to a newer TEK; NEVER for the newest. */
     uint64_t expire_ms;
+    uint64_t pause_ms; /* Members may expire it this much earlier (pause.h); at most its lifetime. */
     bool delete_early; /* A rekey deletes it once it is unused, instead of letting it expire. */
     bool overflowed;   /* A registration could not carry it together with the older TEKs (tek_limit.h). */
     bool exposed;      /* It predates the last group reset, so a removed member may hold it. */

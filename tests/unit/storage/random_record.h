@@ -374,8 +374,8 @@ static inline struct keys_record draw_keys(struct draw *d)
     r.sids.at_reset = r.sids.first + draw_u32(d);
     r.sids.next = r.sids.at_reset + draw_u32(d);
     for (size_t i = 0; i < r.schedule_count; i++)
-        r.schedules[i] = (struct tek_schedule){draw_u32(d), draw_u64(d), draw_u64(d), draw_below(d, 2) == 1,
-                                       draw_below(d, 2) == 1};
+        r.schedules[i] = (struct tek_schedule){draw_u32(d),           draw_u64(d),           draw_u64(d),
+                                               draw_below(d, 2) == 1, draw_below(d, 2) == 1, 0};
     for (size_t i = 0; i < r.notice_count; i++)
         r.notices[i] = draw_kek_notice(d);
     return r;

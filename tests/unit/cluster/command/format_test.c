@@ -265,6 +265,7 @@ static void draw_keys_record(struct draw *d, struct keys_record *r)
     r->withdrawn_end_ms = coin(d) ? draw_u32(d) : 0;
     r->unverified_seq = coin(d) ? draw_u32(d) : 0;
     r->unverified_end_ms = r->unverified_seq != 0 ? draw_u64(d) : 0;
+    r->schedules[0].pause_ms = r->schedule_count != 0 && coin(d) ? draw_u64(d) : 0;
     if (coin(d))
         return;
     r->replacement = (struct key_replacement){.step = 1 + draw_below(d, REPLACEMENT_DONE),
@@ -322,7 +323,7 @@ static void draw_absence_record(struct draw *d, struct absence_record *r)
 
 static void draw_holders_record(struct draw *d, struct holders_record *r)
 {
-    *r = (struct holders_record){draw_u32(d), coin(d), coin(d), draw_u64(d), coin(d)};
+    *r = (struct holders_record){draw_u32(d), coin(d), coin(d), draw_u64(d), coin(d), coin(d)};
 }
 
 static void draw_member_record(struct draw *d, struct member_record *r)
@@ -443,12 +444,14 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
         essential(l, 5, v->group_record.teks[0].replay.format != REPLAY_UNSPECIFIED);
         break;
     case ROW_keys_record:
+        optional(l, 7, v->keys_record.schedules[0].pause_ms != 0);
         optional(l, 6, v->keys_record.unverified_seq != 0);
         optional(l, 6, v->keys_record.previous_end_ms != 0 || v->keys_record.withdrawn_end_ms != 0);
         optional(l, 5, v->keys_record.reset_causes != 0 || v->keys_record.reset_obstacle != OBSTACLE_NONE);
         optional(l, 4, v->keys_record.replacement.step != REPLACEMENT_NONE);
         break;
     case ROW_holders_record:
+        optional(l, 7, v->holders_record.only_rebooted);
         optional(l, 5, v->holders_record.seqs_unknown);
         break;
     case ROW_departure_record:

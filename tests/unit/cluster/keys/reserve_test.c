@@ -3,7 +3,9 @@
 
 #include "cluster/keys/cut_off.h"
 #include "cluster/keys/key_download.h"
+#include "cluster/keys/outage.h"
 #include "cluster/keys/replacement.h"
+#include "cluster/keys/tek_limit.h"
 #include "cluster/keys/tek_runway.h"
 #include "cluster/state/ks_claim.h"
 #include "proto/wire/vendor_id.h"
@@ -109,6 +111,49 @@ static void the_reserve_is_kept_and_delays_no_request(void **state)
             assert_in_range(pass(ks, 1000 * wait_s) / 1000, reserve_s - shortfall_s, 2 * reserve_s);
             assert_request_is_prompt(ks, requests[draw_below(&d, ARRAY_LEN(requests))]);
             admit(ks, level);
+        }
+        close_group(ks);
+    }
+}
+
+/* The calendar moves in either direction, by seconds to years. That may be a pause, or a wrong wall clock. */
+static void calendar_corrections_keep_the_reserve_and_remove_no_needed_tek(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < SEEDS; seed++) {
+        struct draw d;
+        struct command refill;
+        draw_init(&d, seed);
+        const uint32_t reserve_s = (draw_below(&d, 3) == 0 ? 72 : 12) * HOUR_S;
+        struct ks *ks = open_group(reserve_s, 1, PEER_LEVEL);
+        const struct group_record *r = &group(ks)->record;
+        for (int i = 0; i < 8; i++) {
+            pass(ks, UINT64_C(1000) * draw_below(&d, reserve_s >> draw_below(&d, 8)));
+            if (tek_runway_refill(&ks->state, 1, &ks->wrap, &ks->rng, ks->now_ms, &refill) == E_OK)
+                assert_ok(apply(ks, &refill));
+            const struct group_record before = *r;
+            const struct timeline t = timeline_from_records(&before, &group(ks)->keys, ks->now_ms);
+            const int64_t step_ms =
+                (draw_below(&d, 4) == 0 ? -1000 : 1000) * (INT64_C(1) << draw_below(&d, 27));
+            struct command correction = {.type = CMD_CALENDAR_SET};
+            correction.u.calendar_set.offset_ms = ks->state.cluster.calendar_offset_ms + (uint64_t)step_ms;
+            assert_ok(apply(ks, &correction));
+            pass(ks, 1000);
+            size_t needed = 0;
+            for (const struct timeline_tek *tek = t.teks; tek < t.teks + t.count; tek++) {
+                if (tek->superseded_ms <= ks->now_ms)
+                    continue;
+                needed++;
+                assert_non_null(timeline_record(r, tek->record->spi));
+                assert_int_equal(tek_end_ms(timeline_record(r, tek->record->spi)), tek->expire_ms);
+            }
+            const struct outage_facts facts = {.record = r, .keys = &group(ks)->keys};
+            const uint64_t stop_ms = outage_traffic_stop_ms(&facts, ks->now_ms);
+            if (r->generation == before.generation && step_ms > 0)
+                assert_true(stop_ms <=
+                            ks_group_teks_end_ms(r) - MIN((uint64_t)step_ms, 2000 * (uint64_t)reserve_s));
+            assert_true(needed == TEK_SLOTS_MAX || stop_ms >= ks->now_ms + 1000 * (uint64_t)reserve_s);
+            assert_in_range(timeline_at(group(ks), ks->now_ms).live_count, 1, TEK_SLOTS_MAX);
         }
         close_group(ks);
     }
@@ -224,6 +269,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_reserve_is_kept_and_delays_no_request),
+        cmocka_unit_test(calendar_corrections_keep_the_reserve_and_remove_no_needed_tek),
         cmocka_unit_test(after_lowering_the_reserve_every_tek_outlasts_its_activation),
         cmocka_unit_test(a_tek_that_an_older_agent_still_accepts_is_not_inherited),
         cmocka_unit_test(without_a_quorum_no_member_sends_with_a_runway_key_early),
