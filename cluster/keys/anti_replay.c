@@ -1,5 +1,19 @@
 #include "cluster/keys/anti_replay.h"
 
+enum { LONG_LIFETIME_S = 86400 }; /* Below LONG_SEQUENCE_LEVEL, longer keys use the IV format. */
+
+/* Such a group keeps its format until its settings change. An upgrade would otherwise move its members to the
+ * kernel, for which their firewalls may have no rules. */
+static bool has_long_iv_key(const struct group_record *record, uint32_t window_ms)
+{
+    if (record->tek_count == 0)
+        return false;
+    const struct tek_record *newest = &record->teks[record->tek_count - 1];
+    const struct tek_replay terms = anti_replay_of(record, newest);
+    return terms.format == REPLAY_IN_IV && terms.window_ms == window_ms && newest->sid_bits == 0 &&
+           newest->lifetime_s > LONG_LIFETIME_S;
+}
+
 const char *anti_replay_iv_reason(const struct ks_state *state, const struct ks_group *group,
                                   const struct group_config *config)
 {
@@ -7,8 +21,15 @@ const char *anti_replay_iv_reason(const struct ks_state *state, const struct ks_
         return "the transform is AES-GCM";
     if (config->replay_window_ms < REPLAY_SEQUENCE_WINDOW_MS_MIN)
         return "replay.window_ms is below 2000";
-    if (config->tek_lifetime_s > REPLAY_SEQUENCE_LIFETIME_S_MAX)
-        return "tek.lifetime_s is above 86400";
+    const struct tek_replay terms =
+        tek_replay_plan(REPLAY_IN_SEQUENCE, config->replay_window_ms, config->tek_lifetime_s);
+    if (!tek_replay_is_valid(&terms))
+        return "replay.window_ms is too short for tek.lifetime_s";
+    const bool is_long = config->tek_lifetime_s > LONG_LIFETIME_S;
+    if (is_long && state->level < LONG_SEQUENCE_LEVEL)
+        return "tek.lifetime_s is above 86400 and some key servers run 0.6.0 or older";
+    if (is_long && group != NULL && has_long_iv_key(&group->record, config->replay_window_ms))
+        return "tek.lifetime_s is above 86400 and the current TEK has the IV format";
     if (state->level < TEK_REPLAY_LEVEL)
         return "some key servers are older than 0.5.0";
     return group != NULL && group->iv_only_members != 0 ? "some agents are older than 0.5.0" : NULL;

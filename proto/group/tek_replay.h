@@ -22,8 +22,7 @@ enum replay_format {
 
 enum {
     REPLAY_WINDOW_MS_MAX = 100000,
-    REPLAY_SEQUENCE_WINDOW_MS_MIN = 2000,   /* A shorter window leaves no room for slots and clock errors. */
-    REPLAY_SEQUENCE_LIFETIME_S_MAX = 86400, /* A longer life leaves too few numbers per second. */
+    REPLAY_SEQUENCE_WINDOW_MS_MIN = 2000, /* A shorter window leaves no room for slots and clock errors. */
     REPLAY_SLOT_BITS_MIN = 12,
     TEK_REPLAY_LEN = 1 + 4 + 8 + 4 + 1,
 };

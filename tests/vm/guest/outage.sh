@@ -6,8 +6,7 @@
 SHIPPED_CONF=/suite/ksd.conf SITES=(1 2) RENEWALS=1 MARGIN_S=10 HEALTHY_S=90 ELECTION_MS=2000
 SID_BITS=$((QUORATE_LONG ? 12 : 8)) # Each SA takes 16 times as long to install with 12 bits.
 cases=(gcm:quorum:12 replay:servers:12)
-# With 72 hours, anti-replay needs the IV format, which xfrm does not support.
-[ "$QUORATE_LONG" = 0 ] || cases=({cbc,gcm,replay}:{servers,power,quorum,branch}:12 {cbc,gcm}:servers:72)
+[ "$QUORATE_LONG" = 0 ] || cases=({cbc,gcm,replay}:{servers,power,quorum,branch}:12 {cbc,gcm,replay}:servers:72)
 
 netlab_api() { netlab_in "ks$1" wget -qO- "http://127.0.0.1:8480$2"; }
 

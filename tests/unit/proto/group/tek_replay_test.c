@@ -15,7 +15,7 @@ static void the_numbers_last_for_every_lifetime_and_window(void **state)
     uint64_t seed = 1;
     for (int i = 0; i < 20000; i++) {
         const uint32_t window_ms = draw(&seed, REPLAY_SEQUENCE_WINDOW_MS_MIN, REPLAY_WINDOW_MS_MAX);
-        const uint32_t lifetime_s = draw(&seed, 5, REPLAY_SEQUENCE_LIFETIME_S_MAX);
+        const uint32_t lifetime_s = draw(&seed, 5, window_ms < 60000 ? 86400 : 30 * 86400);
         struct tek_replay terms = tek_replay_plan(REPLAY_IN_SEQUENCE, window_ms, lifetime_s), decoded;
         terms.origin_us = seed >> 20;
         const uint64_t end_us = terms.origin_us + 1000000 * (uint64_t)lifetime_s;
