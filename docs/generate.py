@@ -236,6 +236,7 @@ curl --unix-socket /run/ksd/ksd.sock -X PATCH -H 'Content-Type: application/json
 | `findings` | Warnings about the input, such as pre-shared keys under 20 characters. |
 | `warnings` | Conditions of the groups that `ksctl status` keeps reporting, such as legacy algorithms, and `protection-lost` for each group in which this change reduces protection. |
 | `members_shut_out` | Registered members that lose their group, member list entry or key. |
+| `leaves_xfrm` | The groups whose new settings need the `user` backend, with the `count` of branches that use `xfrm`. |
 | `arrives` | For each affected group, when the change is sent (`told`, after pending retransmissions) and when a new lifetime applies. |
 
 `coverage` compares the packets that each group encrypts before and after the change. Its `groups` lists the groups with a difference.

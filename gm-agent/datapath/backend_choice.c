@@ -1,6 +1,5 @@
 #include "gm-agent/datapath/backend_choice.h"
 
-#include "gm-agent/datapath/xfrm/xfrm_probe.h"
 #include "gm-agent/datapath/xfrm/xfrm_try.h"
 #include "gm-agent/host/topology.h"
 

@@ -21,6 +21,7 @@ enum {
     POLICY_SELECTOR_FIRST =
         100, /* permits alone, that members of PEER_FIRST take, and a cluster of level 1 */
     POLICY_SID_MAX = 16,
+    XFRM_SID_BITS_MAX = 12, /* The xfrm backend would search about 15 seconds for a 16-bit sender ID. */
     POLICY_SELECTOR_WORDS = (POLICY_SELECTOR_MAX + 63) / 64,
     TEK_SPI_MIN = 256,              /* RFC 4303 2.1 keeps 0..255 */
     KEK_LIFETIME_DEFAULT_S = 86400, /* seconds, for the reference implementation, which sends none */

@@ -109,6 +109,54 @@ void policy_costs_of_timers(const struct policy_draft *draft)
     }
 }
 
+/* ---- branches that leave the kernel ---- */
+
+/* Returns why the xfrm backend does not support the configuration, or NULL. */
+static const char *xfrm_obstacle(const struct ks_state *state, const struct ks_group *group,
+                                 const struct group_config *config)
+{
+    if (config->sid_bits > XFRM_SID_BITS_MAX)
+        return "AES-GCM with more than 12 sender ID bits";
+    if (config->replay_window_ms != 0 && anti_replay_iv_reason(state, group, config) != NULL)
+        return "anti-replay in the IV format";
+    return NULL;
+}
+
+static size_t count_xfrm_members(const struct ks_group *group)
+{
+    const struct ks_member *member;
+    size_t count = 0;
+    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;)
+        count += member->report != NULL && strcmp(member->report->backend, "xfrm") == 0;
+    return count;
+}
+
+json_t *policy_costs_leaves_xfrm(const struct policy_draft *draft)
+{
+    const struct ks_state *state = draft->maker.state;
+    json_t *list = NULL;
+    for (size_t i = 0; draft->proposed->has_groups && i < draft->proposed->group_count; i++) {
+        const struct group_config *to = &draft->proposed->groups[i];
+        const struct group_config *from = policy_find_group(draft->current, &to->identity);
+        const struct ks_group *group = ks_state_group_by_identity(state, &to->identity);
+        if (from == NULL || group == NULL || xfrm_obstacle(state, group, from) != NULL)
+            continue;
+        const char *obstacle = xfrm_obstacle(state, group, to);
+        const size_t count = obstacle != NULL ? count_xfrm_members(group) : 0;
+        if (count == 0)
+            continue;
+        json_t *text = json_sprintf("group %s: %zu %s the xfrm backend, which does not support %s; traffic "
+                                    "stops at a branch that is set to xfrm, or whose firewall lacks the "
+                                    "rules for the user backend",
+                                    to->name, count, count == 1 ? "branch uses" : "branches use", obstacle);
+        json_array_append(draft->findings, text);
+        list = list != NULL ? list : json_array();
+        json_array_append_new(list, json_pack("{s:s, s:I, s:o}", "group", to->name, "count",
+                                              (json_int_t)count, "text", text));
+    }
+    return list;
+}
+
 /* ---- branches that are cut off ---- */
 
 /* With a NULL member, any eviction from the group matches. */

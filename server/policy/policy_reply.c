@@ -225,12 +225,13 @@ static void reply_accepted(struct reply *reply, const struct policy_draft *draft
         view_second_credentials(draft->findings, draft->maker.state);
     warn_of_deleted_groups(draft);
     policy_costs_of_timers(draft);
+    json_t *leaves_xfrm = policy_costs_leaves_xfrm(draft);
     json_t *cut_off = policy_costs_cut_off(draft, evictions);
-    json_t *fields =
-        json_pack("{s:I, s:b, s:b, s:o, s:O*, s:o*, s:o*, s:o*}", "revision", (json_int_t)result->revision,
-                  "changed", result->changed, "dry_run", draft->dry_run, "members_shut_out",
-                  policy_reply_eviction_counts(&counts), "rekeys", rekeys, "evictions", evictions, "arrives",
-                  result->changed ? list_delivery_times(draft) : NULL, "cut_off", cut_off);
+    json_t *fields = json_pack(
+        "{s:I, s:b, s:b, s:o, s:O*, s:o*, s:o*, s:o*, s:o*}", "revision", (json_int_t)result->revision,
+        "changed", result->changed, "dry_run", draft->dry_run, "members_shut_out",
+        policy_reply_eviction_counts(&counts), "rekeys", rekeys, "evictions", evictions, "arrives",
+        result->changed ? list_delivery_times(draft) : NULL, "cut_off", cut_off, "leaves_xfrm", leaves_xfrm);
     bool is_complete = json_object_update_new(draft->description, fields) == 0;
     reply_json(reply, 200, is_complete ? json_incref(draft->description) : NULL);
     policy_reply_set_etag(reply, result->revision);

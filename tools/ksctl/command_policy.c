@@ -240,25 +240,33 @@ static bool is_conflict(const json_t *answer)
     return strstr(text_at(answer, "type"), ":newer-revision") != NULL;
 }
 
+static void render_notes(const json_t *list)
+{
+    for (size_t i = 0; i < json_array_size(list); i++)
+        fprintf(stderr, "Note: %s\n", text_at(json_array_get(list, i), "text"));
+}
+
 static bool is_confirmed(const json_t *preview)
 {
     char line[16] = "";
     bool loses = true_at(preview, "coverage.loses_protection");
     bool restores = json_array_size(value_at(preview, "restores")) > 0;
     bool unchecked = value_at(preview, "coverage") == NULL && number_at(preview, "count") > 0;
-    const json_t *cut_off = value_at(preview, "cut_off");
-    if (!loses && !restores && !unchecked && cut_off == NULL)
+    const json_t *cut_off = value_at(preview, "cut_off"), *leaves_xfrm = value_at(preview, "leaves_xfrm");
+    if (!loses && !restores && !unchecked && cut_off == NULL && leaves_xfrm == NULL)
         return true;
     if (unchecked)
         render_strings(stderr, "  ", value_at(preview, "changes"));
     render_coverage(stderr, preview);
     render_strings(stderr, "Restores access: ", value_at(preview, "restores"));
-    for (size_t i = 0; i < json_array_size(cut_off); i++)
-        fprintf(stderr, "Note: %s\n", text_at(json_array_get(cut_off, i), "text"));
+    render_notes(cut_off);
+    render_notes(leaves_xfrm);
     if (unchecked)
         fputs("This key server is too old to report the effect of this change on traffic", stderr);
     else if (!loses && !restores)
-        fputs("This change disconnects the branches that it does not reach", stderr);
+        fputs(cut_off != NULL ? "This change disconnects the branches that it does not reach"
+                              : "This change moves branches to the user backend",
+              stderr);
     else
         fprintf(stderr, "This change %s%s%s", loses ? "reduces protection" : "",
                 loses && restores ? " and " : "", restores ? "restores access" : "");
@@ -512,8 +520,8 @@ static void render_history(FILE *out, const json_t *answer)
 #define APPROVAL_HELP                                                                                        \
     "  --dry-run   preview the change\n"                                                                     \
     "  --yes       do not ask for confirmation, which is required on a terminal if\n"                        \
-    "              the change reduces protection, restores access or disconnects\n"                          \
-    "              a branch"
+    "              the change reduces protection, restores access, disconnects\n"                            \
+    "              a branch or moves one to the user backend"
 
 const struct command policy_commands[] = {
     {"policy show", "Show the cluster policy in ksd.conf syntax", .run = show, .render = render_lines,

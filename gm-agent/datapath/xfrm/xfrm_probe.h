@@ -18,7 +18,6 @@
 #include "gm-agent/datapath/xfrm/xfrm_plan.h"
 
 enum {
-    XFRM_SID_BITS_MAX = 12,       /* A search for 16 bits would take about 15 seconds. */
     XFRM_PROBE_TRIES_FACTOR = 16, /* Times 2^sid_bits attempts; about one search in 8 million fails. */
     XFRM_LEDGER_MAX = 16 * TEK_TABLE_MAX,
     XFRM_PROBE_PORT = 9, /* discard */

@@ -25,6 +25,13 @@ changes_to() { # BACKEND REASON
     before=$(sender_id)
 }
 
+# asks SED_SCRIPT: ksctl asks before it applies the edited policy, because of sites 1 and 3.
+asks() {
+    netlab_in ks1 ksctl policy export | sed "$1" > "$NETLAB_DIR/edited.conf"
+    KSCTL_INTERACTIVE=1 netlab_in ks1 ksctl policy apply "$NETLAB_DIR/edited.conf" <<< n 2>&1 | tr '\n' ' ' |
+        grep '2 branches use the xfrm backend.*to the user backend. Apply it.*nothing was changed'
+}
+
 netlab_capture wire wan gm1
 ping_start flow 1 2 10000 0.05
 changes_to xfrm 'the kernel supports the policy'
@@ -33,6 +40,8 @@ netlab_link modem eth0 198.51.100.1/24 gm1 usb0 198.51.100.2/24
 at gm1 'route add default via 198.51.100.1 metric 700'
 check "an unlisted default route does not change the backend" not netlab_wait 6 log_at_least gm1 'user.*selected' 1
 check "and traffic passes" pings 1 2
+check "anti-replay with AES-GCM needs confirmation" netlab_wait 30 asks 's/ tek = /replay = { window_ms = 60000; }; &/'
+check "so do 16-bit sender IDs" asks 's/sid_bits = 8/sid_bits = 16/'
 edit 's/short_lifetimes/replay = { window_ms = 2000; }; &/'
 changes_to user 'the group.s anti-replay uses the IV format'
 check "no key is left in the kernel" [ -z "$(at gm1 'xfrm state'; at gm1 'xfrm policy')" ]
