@@ -2,7 +2,8 @@
  *
  * Use it with LD_PRELOAD and CLOCK_PAUSE=FILE. The first byte of the file is the total length of the pauses
  * in seconds. Decimal digits may follow, which move the clocks forward by that many seconds. The file is
- * mapped at the start, before a sandbox can hide it, so overwrite it in place. */
+ * mapped at the start, before a sandbox can hide it, so overwrite it in place.
+ * CLOCK_WALL_ERROR_S, if set, is added to the program's wall clock. */
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
 #endif
@@ -21,6 +22,7 @@
 enum { TIMER_FD_MAX = 1024 };
 
 static const volatile uint8_t *paused_s;
+static time_t wall_error_s;
 static bool timer_pauses[TIMER_FD_MAX];
 
 static bool pauses(clockid_t id)
@@ -39,13 +41,14 @@ static time_t offset_s(void)
 
 static void __attribute__((constructor)) map_pause_file(void)
 {
-    const char *path = getenv("CLOCK_PAUSE");
+    const char *path = getenv("CLOCK_PAUSE"), *error = getenv("CLOCK_WALL_ERROR_S");
     int fd = path != NULL ? open(path, O_RDONLY | O_CLOEXEC) : -1;
     void *map = fd < 0 ? MAP_FAILED : mmap(NULL, sizeof(*paused_s), PROT_READ, MAP_SHARED, fd, 0);
     if (map == MAP_FAILED)
         errx(1, "clock_pause: cannot map the file named by CLOCK_PAUSE");
     close(fd);
     paused_s = map;
+    wall_error_s = error != NULL ? strtol(error, NULL, 10) : 0;
 }
 
 int clock_gettime(clockid_t id, struct timespec *out)
@@ -56,6 +59,8 @@ int clock_gettime(clockid_t id, struct timespec *out)
     int result = real(id, out);
     if (result == 0 && paused_s != NULL && pauses(id))
         out->tv_sec += offset_s();
+    else if (result == 0 && id == CLOCK_REALTIME)
+        out->tv_sec += wall_error_s;
     return result;
 }
 

@@ -1,0 +1,180 @@
+# shellcheck shell=bash
+# clocks.sh - promise 5 when clocks drift, pause or return wrong, with enrolled xfrm agents and the policy of deploy/container/group.conf.
+#
+# A case is POLICY:EVENT:SECONDS:SITE_3, and starts a new cluster. QUORATE_CASES selects cases, and QUORATE_LONG=1 runs all.
+#   POLICY   "shipped", or "window" to add anti-replay with a 60-second window
+#   EVENT    a function below; SECONDS is its argument
+#   SITE_3   "connected", "cut" (off from the key server), or "rebooted" (during a pause)
+# The shipped policy must lose no packet. Nor may the window, except in the cases of "limits", which are why it is not the default
+# (docs/policy/anti-replay.md). Their loss is printed, and must end once every site reaches the key server.
+. /suite/sites.sh
+lab=$NETLAB_DIR
+flows=(1to2v4 2to1v4 1to3v4 3to1v4)
+watch_s=150
+lossless=({replay:120,reserve:259200}:connected drift:9:connected restarts:5:{connected,cut} server_reboot:0:cut)
+limits=(server_reboot:{3600,-3600}:{connected,cut} server_pause:{300,7200}:{connected,cut,rebooted} branch_pause:300:{connected,cut})
+cases=(window:{{reserve:259200,drift:9}:connected,restarts:5:cut} shipped:{server_reboot:3600,server_pause:7200,branch_pause:300}:cut)
+[ "$QUORATE_LONG" != 1 ] || cases=("${lossless[@]/#/shipped:}" "${limits[@]/#/shipped:}" "${lossless[@]/#/window:}" "${limits[@]/#/window:}")
+declare -A skipped_s
+
+# --- Machines. Each program has its own boot ID and monotonic clock.
+
+start() { # PROGRAM [WALL_CLOCK_ERROR_S]
+    local binary=gm-agent
+    [ "$1" != ksd1 ] || binary=ksd
+    # shellcheck disable=SC2016 # The inner shell expands these.
+    netlab_start "$1" "${1/ksd/ks}" sh -c 'mount --bind "$0.boot_id" /proc/sys/kernel/random/boot_id &&
+        CLOCK_PAUSE=$0.clock CLOCK_WALL_ERROR_S=$2 LD_PRELOAD=/usr/bin/clock_pause.so exec "$1" -c "$0.conf"' "$lab/$1" $binary "${2:-0}"
+}
+power_off() { # PROGRAM: only its disk remains.
+    netlab_stop "$1" KILL 2> /dev/null
+    cat /proc/sys/kernel/random/uuid > "$lab/$1.boot_id"
+    [ "$1" != ksd1 ] || { rm -f /dev/shm/quorate-*; return; }
+    rm -f "$lab/$1".sock*
+    at "$1" 'xfrm state flush; xfrm policy flush'
+    netlab_in "$1" nft flush ruleset
+}
+signal() { # SIGNAL PROGRAM...
+    local name
+    for name in "${@:2}"; do [ ! -e "$lab/$name.pid" ] || kill "-$1" "$(< "$lab/$name.pid")"; done
+}
+# skip SECONDS PROGRAM[:ERROR_S]...: time passes for the wall clock and for these programs. The kernel's timers do not move, so it drops
+# packets until the agents have reacted.
+skip() {
+    local program name error_s names=("${@:2}")
+    signal STOP "${names[@]%:*}"
+    for program in "${@:2}"; do
+        IFS=: read -r name error_s <<< "$program"
+        printf '\0%d' $((skipped_s[$name] += $1 + ${error_s:-0})) 1<> "$lab/$name.clock"
+    done
+    date -s "@$((EPOCHSECONDS + $1))" > /dev/null
+    signal CONT "${names[@]%:*}"
+    sleep 3
+}
+cut_off() { netlab_in wan nft 'table ip cut { chain c { type filter hook forward priority 0; ip saddr 10.1.15.2 drop; ip daddr 10.1.15.2 drop; }; }'; }
+reconnect() { netlab_in wan nft flush ruleset; }
+has_installed() { log_at_least "gm$1" INSTALL_POLICIES_SUCCESS "$2"; } # SITE TIMES
+all_reach() { pings 1 2 1 && pings 1 3 1; }
+
+new_installation() { # POLICY
+    local name site
+    reconnect
+    for name in ksd1 gm{1..3}; do
+        power_off "$name"
+        skipped_s[$name]=0
+        printf '\0' > "$lab/$name.clock"
+        : > "$lab/$name.log"
+    done
+    rm -rf "$lab"/ks1.* "$lab"/gm?.state
+    ksd_conf
+    sed -i '/^groups/,$d' "$lab/ksd1.conf"
+    sed 's/10\.48\.0\.11/10.1.11.2/' /suite/group.conf >> "$lab/ksd1.conf"
+    [ "$1" = shipped ] || sed -i 's/^ *tek = .*/& replay = { window_ms = 60000; };/' "$lab/ksd1.conf"
+    echo 'cluster = { listen = "10.1.11.2"; };' >> "$lab/ksd1.conf"
+    start ksd1
+    netlab_wait 30 netlab_in ks1 ksctl cluster init || return
+    for site in 1 2 3; do start gm$site; done
+    for site in 1 2 3; do netlab_wait 60 has_installed $site 1 || return; done
+    sleep 30 # The agents send their first reports.
+    all_reach
+}
+
+# --- Traffic: one packet per second on each flow. The sleeps of this suite are the spans that it judges.
+
+stream_start() {
+    : > "$lab/stream.out"
+    stream 1000 "${flows[@]}" >> "$lab/stream.out" 2>&1 &
+    stream_pid=$!
+    netlab_wait 5 test -s "$lab/stream.out"
+}
+stream_end() { kill "$stream_pid" && wait "$stream_pid" && sed -n 's/^.* sent /# &/p' "$lab/stream.out"; }
+lost_none() { [ "$(grep -c ' lost 0 duplicated 0 ' "$lab/stream.out")" = ${#flows[@]} ]; }
+
+# --- Events. Each starts the stream.
+
+replay() { stream_start && copies "$1"; }
+copies() { # AGE_S
+    mkdir -p "$lab/copies"
+    check "a packet is recorded" esp_copy record "$lab/copies" 1to2v4
+    sleep 45
+    check "control: its copy is delivered after 45 s" esp_copy delivered "$lab/copies" 1to2v4
+    sleep $(($1 - 45))
+    if [ "$policy" = window ]; then
+        check "its copy is dropped after $1 s" esp_copy dropped "$lab/copies" 0 1to2v4
+    else
+        check "control: its copy is delivered after $1 s" esp_copy delivered "$lab/copies" 1to2v4
+    fi
+}
+# Longer keys need no other backend, so ksctl asks no question.
+reserve() {
+    local before
+    before=$(sends_on 1)
+    stream_start
+    KSCTL_INTERACTIVE=1 check "the reserve is extended" netlab_in ks1 ksctl policy reserve G1 $(($1 / 3600))h <<< n
+    sleep 60
+    check "site 1 sends with a new key" [ "$(sends_on 1)" != "$before" ]
+    copies 120
+}
+# In 12 hours without the server, site 1 gains that time and site 3 loses it; 200 ppm are 8.64 s. Then the server returns.
+drift() {
+    netlab_stop ksd1
+    skip 43200 "gm1:$1" gm2 "gm3:-$1" ksd1
+    stream_start
+    sleep 60
+    start ksd1
+}
+# Site 3's agent is absent for that long after a handover, as in an upgrade. Later it is killed, and restarted as its unit would.
+restarts() {
+    stream_start
+    netlab_stop gm3
+    sleep "$1"
+    start gm3
+    sleep 20
+    netlab_stop gm3 KILL 2> /dev/null
+    sleep 0.2
+    start gm3
+}
+server_reboot() { # WALL_CLOCK_ERROR_S: after two minutes
+    power_off ksd1
+    sleep 120
+    stream_start
+    start ksd1 "$1"
+}
+server_pause() {
+    signal STOP ksd1
+    skip "$1" gm{1..3}
+    [ "$site_3" != rebooted ] || power_off gm3
+    signal CONT ksd1
+    [ "$site_3" != rebooted ] || { start gm3 && check "site 3 registers" netlab_wait 60 has_installed 3 2; }
+    stream_start
+}
+branch_pause() {
+    signal STOP gm3
+    skip "$1" gm{1,2} ksd1
+    signal CONT gm3
+    stream_start
+}
+
+modprobe -qa aesni_intel sha256-ssse3
+mkdir -p /dev/shm
+netlab_up 3 1
+netlab_psk > /dev/null
+for site in 1 2 3; do
+    netlab_gm_conf $site 10.1.11.2
+    echo "state_file = \"$lab/gm$site.state\";" >> "$lab/gm$site.conf"
+done
+for name in ${QUORATE_CASES:-${cases[*]}}; do
+    IFS=: read -r policy event seconds site_3 <<< "$name"
+    check "$name: a new installation carries traffic" new_installation "$policy"
+    [ "$site_3" != cut ] || cut_off
+    "$event" "$seconds"
+    sleep $watch_s
+    stream_end
+    if [[ $policy = window && " ${limits[*]} " = *" ${name#*:} "* ]]; then
+        reconnect
+        check "$name: traffic returns with the key server" netlab_wait 300 all_reach
+    else
+        check "$name: no packet is lost" lost_none
+    fi
+done
+suite_end
