@@ -468,15 +468,15 @@ set_counter() { # SITE NUMBER: in every SA on which the site sends
     done
     return $found
 }
-status_names_site_1() { local text; text=$(ksctl_at 1 status); echo "$text"; [[ $text == *10.1.13.2* ]]; }
+all_healthy() { local text; text=$(ksctl_at 1 status); echo "$text"; [[ $text == *'4 in total, 4 healthy'* ]]; }
 notes_lead() { gm-agent -c "$lab/gm1.conf" explain | grep 'packets per second'; }
 case_counter_ahead() {
     need_replay on
-    check "control: ksctl status does not name site 1" every 5 90 not status_names_site_1
+    check "control: all branches are healthy" every 5 90 all_healthy
     stream_start 2100
     check "site 1's counter is set far ahead" set_counter 1 0x60000000
     check "site 1 notes it" every 5 60 notes_lead
-    check "ksctl status raises no alarm" not every 10 60 status_names_site_1
+    check "they stay healthy" not every 10 60 not all_healthy
     check "no packet is lost" lost_none
     stream_start 700
     check "a counter close to its end causes a new TEK within a minute" new_tek 60 set_counter 1 0xe0000100
