@@ -151,8 +151,8 @@ json_t *policy_costs_leaves_xfrm(const struct policy_draft *draft)
                                     to->name, count, count == 1 ? "branch uses" : "branches use", obstacle);
         json_array_append(draft->findings, text);
         list = list != NULL ? list : json_array();
-        json_array_append_new(list, json_pack("{s:s, s:I, s:o}", "group", to->name, "count",
-                                              (json_int_t)count, "text", text));
+        json_array_append_new(
+            list, json_pack("{s:s, s:I, s:o}", "group", to->name, "count", (json_int_t)count, "text", text));
     }
     return list;
 }
