@@ -254,6 +254,7 @@ struct keys_record {
     /* The latest rekey that routers could not verify (cluster/keys/cut_off.h); 0 below TEK_ENDS_LEVEL. */
     uint32_t unverified_seq;
     uint64_t unverified_end_ms; /* when those routers drop their TEKs */
+    uint64_t corrected_ms;      /* when the calendar last moved forward; 0 below PAUSE_LEVEL */
 };
 
 /* The configuration, keys and counters of a group. Its members have rows of their own. */

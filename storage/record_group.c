@@ -95,14 +95,6 @@ void group_record_fields(struct codec *c, struct group_record *r)
     }
 }
 
-static bool has_paused_tek(const struct keys_record *r)
-{
-    for (size_t i = 0; i < r->schedule_count; i++)
-        if (r->schedules[i].pause_ms != 0)
-            return true;
-    return false;
-}
-
 static void codec_tek_schedule(struct codec *c, struct tek_schedule *schedule, bool with_pause)
 {
     codec_u32(c, &schedule->spi);
@@ -159,7 +151,11 @@ void keys_record_fields(struct codec *c, struct keys_record *r)
     bool has_ends = codec_omit_below(c, TEK_ENDS_LEVEL, r->previous_end_ms != 0 || r->withdrawn_end_ms != 0);
     bool has_unverified = codec_omit_below(c, TEK_ENDS_LEVEL, r->unverified_seq != 0);
     unsigned version = has_unverified ? 4 : has_ends ? 3 : has_next_reset ? 2 : 1;
-    version = codec_version(c, codec_omit_below(c, PAUSE_LEVEL, has_paused_tek(r)) ? 5 : version, 5);
+    version = codec_version(c, codec_omit_below(c, PAUSE_LEVEL, r->corrected_ms != 0) ? 5 : version, 5);
+    if (version == 5) {
+        codec_u64(c, &r->corrected_ms);
+        codec_require(c, r->corrected_ms != 0);
+    }
     if (version >= 4) {
         codec_u32(c, &r->unverified_seq);
         codec_u64(c, &r->unverified_end_ms);
@@ -178,7 +174,6 @@ void keys_record_fields(struct codec *c, struct keys_record *r)
     codec_u32(c, &r->group_id);
     for (size_t i = 0, n = codec_count(c, &r->schedule_count, GROUP_TEK_MAX); i < n; i++)
         codec_tek_schedule(c, &r->schedules[i], version == 5);
-    codec_require(c, version < 5 || has_paused_tek(r));
     codec_u32(c, &r->asked);
     codec_u32(c, &r->made);
     for (size_t i = 0; i < REQUEST_KIND_COUNT; i++)

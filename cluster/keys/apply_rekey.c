@@ -99,7 +99,9 @@ static void schedule_new_tek(struct ks_group *group, const struct cmd_keys_made 
         bool may_outlive = tek_end_ms(&r->teks[i]) >= tek_end_ms(&c->rekey.tek) || schedules[i].overflowed;
         /* A key with the previous anti-replay terms would admit old packets, or keep members in user space. */
         bool has_old_terms = anti_replay_differs(r, &r->teks[i], &c->rekey.tek);
-        schedules[i].delete_early |= delete_all || may_outlive || has_old_terms;
+        /* After a pause, members may be sending with an overtaken TEK, so the rekey has not deleted it. */
+        bool is_overtaken = group->keys.corrected_ms != 0 && schedules[i].activate_ms > c->activate_ms;
+        schedules[i].delete_early |= delete_all || may_outlive || has_old_terms || is_overtaken;
     }
 }
 

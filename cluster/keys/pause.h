@@ -17,7 +17,10 @@ void pause_record(struct ks_apply *a, int64_t step_ms);
 uint64_t pause_renewal_ms(const struct timeline *t, uint64_t due_ms);
 /* Returns when members must switch to that renewal, which they would do at switch_ms without a pause. */
 uint64_t pause_switch_ms(const struct timeline *t, uint64_t switch_ms);
-/* Returns when a member that registers now must switch to that TEK, to do so no later than the others. */
+/* Returns from when members may be sending with that TEK. A member that registers must switch by then too. */
 uint64_t pause_activate_ms(const struct timeline *t, const struct timeline_tek *tek);
+/* True if the member may have registered between a pause and its correction. It would switch keys too late, so it
+ * must register again. */
+bool pause_misled(const struct ks_group *group, const struct member_record *member);
 
 #endif

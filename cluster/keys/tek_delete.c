@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "cluster/keys/pause.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/keys/tek_limit.h"
 #include "cluster/keys/timing.h"
@@ -58,8 +59,10 @@ static bool is_overtaken(const struct timeline *t, const struct timeline_tek *te
 {
     if (due->new_tek == NEW_TEK_NONE)
         return false;
-    return tek_follow_is_on(t->group) ? tek_delete_yields_to_upstream(t, tek)
-                                      : tek->activate_ms > activate_ms;
+    if (tek_follow_is_on(t->group))
+        return tek_delete_yields_to_upstream(t, tek);
+    /* A TEK that may be in use after a pause stays for now, unless limited members may need its slot. */
+    return (t->group->limited_members == 0 ? pause_activate_ms(t, tek) : tek->activate_ms) > activate_ms;
 }
 
 size_t tek_delete_list(const struct timeline *t, const struct rekey_due *due, uint64_t activate_ms,

@@ -265,7 +265,9 @@ static void draw_keys_record(struct draw *d, struct keys_record *r)
     r->withdrawn_end_ms = coin(d) ? draw_u32(d) : 0;
     r->unverified_seq = coin(d) ? draw_u32(d) : 0;
     r->unverified_end_ms = r->unverified_seq != 0 ? draw_u64(d) : 0;
-    r->schedules[0].pause_ms = r->schedule_count != 0 && coin(d) ? draw_u64(d) : 0;
+    r->corrected_ms = coin(d) ? draw_u64(d) : 0;
+    for (size_t i = 0; i < r->schedule_count && r->corrected_ms != 0; i++)
+        r->schedules[i].pause_ms = draw_u64(d);
     if (coin(d))
         return;
     r->replacement = (struct key_replacement){.step = 1 + draw_below(d, REPLACEMENT_DONE),
@@ -444,7 +446,7 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
         essential(l, 5, v->group_record.teks[0].replay.format != REPLAY_UNSPECIFIED);
         break;
     case ROW_keys_record:
-        optional(l, 7, v->keys_record.schedules[0].pause_ms != 0);
+        optional(l, 7, v->keys_record.corrected_ms != 0);
         optional(l, 6, v->keys_record.unverified_seq != 0);
         optional(l, 6, v->keys_record.previous_end_ms != 0 || v->keys_record.withdrawn_end_ms != 0);
         optional(l, 5, v->keys_record.reset_causes != 0 || v->keys_record.reset_obstacle != OBSTACLE_NONE);
