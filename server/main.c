@@ -34,7 +34,7 @@ static const char usage[] =
     "usage: ksd [-c FILE] [-t] [--syslog] [--init | --join TOKEN]\n"
     "       ksd [-c FILE] --restore BACKUP\n"
     "       ksd [-c FILE] --recover [--yes]\n"
-    "       ksd --check BACKUP\n"
+    "       ksd [-c FILE] --check BACKUP\n"
     "       ksd --make-node-key FILE\n"
     "\n"
     "Run a Quorate key server (GDOI, RFC 6407) in the foreground.\n"
@@ -54,7 +54,7 @@ static const char usage[] =
     "                            unless FILE exists, then exit\n"
     "\n"
     "Backup and recovery:\n"
-    "      --check BACKUP        verify a backup and summarize its contents\n"
+    "      --check BACKUP        verify a backup with its key, and summarize it\n"
     "      --restore BACKUP      restore a backup as a new single-server cluster;\n"
     "                            the data directory must be empty\n"
     "      --recover             create a new single-server cluster from the data\n"
@@ -436,7 +436,7 @@ int main(int argc, char **argv)
     if (uses_service_user || arguments.check != NULL || arguments.node_key != NULL)
         signals_block(SIGNALS_NONE); /* These modes run no event loop. */
     if (arguments.check != NULL)
-        return offline_check(arguments.check) ? EXIT_GOOD : EXIT_RUNTIME;
+        return offline_check(arguments.check, arguments.config) ? EXIT_GOOD : EXIT_RUNTIME;
     if (arguments.node_key != NULL)
         return make_node_key(arguments.node_key);
     if (uses_service_user)

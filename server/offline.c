@@ -54,25 +54,6 @@ static void show(const char *file, const struct backup_head *head, size_t len)
                (unsigned long long)(head->age_ms + 999) / 1000);
 }
 
-bool offline_check(const char *file)
-{
-    struct backup_head head;
-    uint8_t *data = NULL;
-    size_t len = 0;
-    err_t err = disk_read(file, BACKUP_FILE_MAX, &data, &len);
-    if (err != E_OK) {
-        fprintf(stderr, "ksd: %s: %s\n", file, err_text(err));
-        return false;
-    }
-    err = backup_check((struct bytes){data, len}, &head);
-    free(data);
-    if (err == E_OK)
-        show(file, &head, len);
-    else
-        fprintf(stderr, "ksd: %s: %s\n", file, backup_reason(err));
-    return err == E_OK;
-}
-
 /* The service's, who takes the backups; else a copy of root's own. */
 static err_t read_key(const char *file, const struct service_user *user,
                       err_t (*open)(const char *file, struct secret *out), struct secret *key)
@@ -82,6 +63,77 @@ static err_t read_key(const char *file, const struct service_user *user,
         err = open(file, key);
     service_user_leave(user);
     return err != E_OK && user->is_other ? open(file, key) : err;
+}
+
+static err_t try_key(struct bytes backup, const struct secret *key)
+{
+    struct backup_head head;
+    struct backup_content content;
+    struct wrap_key data_key;
+    uint8_t *plain = NULL;
+    size_t len = 0;
+    err_t err = backup_open(backup, key, &head, &data_key, &plain, &len, &content);
+    if (err == E_OK)
+        secret_wipe(plain, len);
+    free(plain);
+    secret_close(&data_key.key);
+    return err;
+}
+
+/* Tries the key as a restore would. If it cannot, it returns E_OK and gives the reason in skipped. */
+static err_t verify(struct bytes backup, const char *config_path, char skipped[REASON_MAX])
+{
+    char key_file[CONFIG_PATH_MAX], key_why[KEY_FILE_WHY_MAX];
+    struct conf_error error = {0};
+    struct service_user user;
+    struct secret key = {0};
+    service_user_find(&user, config_path);
+    if (config_read_backup_key_file(key_file, config_path, &error) != E_OK) {
+        snprintf(skipped, REASON_MAX, "%.100s: %.130s", config_path, error.message);
+        return E_OK;
+    }
+    err_t err = key_file[0] != '\0' ? read_key(key_file, &user, backup_key_open, &key) : E_MISSING;
+    if (err != E_OK) {
+        snprintf(skipped, REASON_MAX, "node.backup_key_file: %.200s",
+                 key_file[0] != '\0' ? key_file_why(key_file, err, key_why) : "not set");
+        return E_OK;
+    }
+    err = try_key(backup, &key);
+    if (err == E_AUTH && read_key(key_file, &user, backup_key_open_first, &key) == E_OK)
+        err = try_key(backup, &key);
+    secret_close(&key);
+    if (err != E_UNSUPPORTED && err != E_NO_MEMORY) /* These two are not the backup's fault. */
+        return err;
+    snprintf(skipped, REASON_MAX, "cannot derive its key with this machine's OpenSSL: %s", err_text(err));
+    return E_OK;
+}
+
+bool offline_check(const char *file, const char *config_path)
+{
+    struct backup_head head;
+    char skipped[REASON_MAX] = "";
+    uint8_t *data = NULL;
+    size_t len = 0;
+    err_t err = disk_read(file, BACKUP_FILE_MAX, &data, &len);
+    if (err != E_OK) {
+        fprintf(stderr, "ksd: %s: %s\n", file, err_text(err));
+        return false;
+    }
+    err = backup_check((struct bytes){data, len}, &head);
+    if (err == E_OK)
+        err = verify((struct bytes){data, len}, config_path, skipped);
+    free(data);
+    if (err != E_OK) {
+        fprintf(stderr, "ksd: %s: %s%s\n", file, backup_reason(err),
+                err == E_AUTH ? "; use the backup key of the server that took it" : "");
+        return false;
+    }
+    show(file, &head, len);
+    if (skipped[0] != '\0')
+        printf("  warning     the backup was not verified with a backup key (%s)\n", skipped);
+    else
+        puts("  verified    the configured backup key decrypts it");
+    return true;
 }
 
 static err_t read_all(const char *file, const struct ksd_config *config, const struct service_user *user,
@@ -193,6 +245,8 @@ bool offline_restore(const char *file, const struct ksd_config *config, const st
           (unsigned long long)report.head.index, hex_text(new_id, report.cluster_id, SHOWN_LEN));
     show(file, &report.head, len);
     puts("  warning     access that was withdrawn after the backup is restored; repeat those revocations");
+    puts("  warning     later changes to ACLs and the rest of the policy are lost too, so traffic that was added to "
+         "an ACL since is no longer encrypted; repeat those changes");
     if (report.accepts_cleartext)
         printf("  warning     the backup restores %s; ksctl status names the steps to full encryption\n",
                report.sends_cleartext ? "receive-only mode, in which traffic is not encrypted"

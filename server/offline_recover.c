@@ -18,9 +18,9 @@ enum { SHOWN_LEN = 8, ANSWER_MAX = 16, REASON_MAX = 240 };
 
 static const char consequences[] =
     "\nRecovery creates a new cluster with this server as its only node.\n"
-    "  - Changes that did not reach this server are lost, including revocations and\n"
-    "    enrolments. If several servers survive, recover the one with the highest\n"
-    "    term, then the highest index. Never recover more than one.\n"
+    "  - Changes that did not reach this server are lost, including revocations, ACL\n"
+    "    changes and enrolments. If several servers survive, recover the one with the\n"
+    "    highest term, then the highest index. Never recover more than one.\n"
     "  - API tokens, unused enrolment tokens and earlier policy revisions are deleted,\n"
     "    and the cluster gets a new CA. The audit log is kept.\n"
     "  - Every group is reset. AES-GCM groups drop traffic until their members have\n"

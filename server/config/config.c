@@ -277,6 +277,20 @@ err_t config_open(struct conf_file **out, const char *path, struct conf_error *e
     return err;
 }
 
+err_t config_read_backup_key_file(char out[CONFIG_PATH_MAX], const char *path, struct conf_error *error)
+{
+    struct conf_file *file = NULL;
+    const struct conf_node *node = NULL;
+    set_credential(out, "backup.key", "");
+    err_t err = config_open(&file, path, error);
+    if (err == E_OK)
+        err = conf_group(conf_root(file), "node", &node, error);
+    if (err == E_OK)
+        err = conf_text(node, "backup_key_file", false, out, CONFIG_PATH_MAX, error);
+    conf_free(file);
+    return err;
+}
+
 static err_t read_path(struct ksd_config **out, const char *path, bool at_start, struct conf_error *error)
 {
     *out = NULL;
