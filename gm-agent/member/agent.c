@@ -47,7 +47,7 @@ static void on_session_end(struct agent *agent, const struct gm_outcome *outcome
         gm_servers_note_silent(&agent->servers, &agent->ike.server);
     if (gm_phase_is_in_round(agent->phase)) /* The round replaces the session anyway. */
         return;
-    snprintf(why, sizeof(why), "key server %s %s", addr_format(&agent->ike.server.addr, server),
+    snprintf(why, sizeof(why), "key server %s %s", gm_server_format(&agent->ike.server, server),
              outcome->why);
     gm_schedule_check_awaited_rekey(&agent->schedule);
     gm_schedule_request(&agent->schedule, reason, why);

@@ -24,7 +24,7 @@ const char *agent_servers_text(const struct agent *agent, char out[AGENT_SERVERS
     out[0] = '\0';
     for (size_t i = 0; i < agent->config->server_count && len < AGENT_SERVERS_TEXT_MAX; i++)
         len += (size_t)snprintf(out + len, AGENT_SERVERS_TEXT_MAX - len, "%s%s", i > 0 ? ", " : "",
-                                addr_format(&agent->config->servers[i].addr, text));
+                                gm_server_format(&agent->config->servers[i], text));
     return out;
 }
 
@@ -37,7 +37,7 @@ static bool find_replaced(const struct agent *agent, struct condition_list *out)
             continue;
         condition_add(out, COND_REPLACED,
                       "refuses key server %s: a restored or recovered copy has replaced its cluster",
-                      addr_format(&agent->config->servers[i].addr, server));
+                      gm_server_format(&agent->config->servers[i], server));
         return true;
     }
     return false;
@@ -112,7 +112,7 @@ static bool find_not_accepted(const struct agent *agent, struct condition_list *
             continue;
         condition_add(out, COND_NOT_ACCEPTED,
                       "key server %s responds, but %s. The group may no longer use this member's keys",
-                      addr_format(&agent->config->servers[i].addr, server),
+                      gm_server_format(&agent->config->servers[i], server),
                       stuck == STUCK_SECRET ? "authentication fails: the pre-shared keys differ"
                                             : "IKE negotiation or authentication fails");
         return true;
@@ -138,7 +138,7 @@ static void find_contact(const struct agent *agent, uint64_t now_ms, struct cond
     else if (reports->awaited != 0 && (reports->tries > 1 || now_ms - reports->sent_ms >= GM_REPORT_WAIT_MS))
         condition_add(out, COND_SERVER_SILENT,
                       "key server %s does not respond now. The current keys stay in use",
-                      addr_format(&agent->ike.server.addr, server));
+                      gm_server_format(&agent->ike.server, server));
 }
 
 static void find_registration(const struct agent *agent, uint64_t now_ms, struct condition_list *out)

@@ -43,7 +43,7 @@ static void record_failure(struct agent *agent, const struct gm_outcome *failure
     bool silent = failure->server_down;
     bool logged_before = (silent && servers->silent_ms[servers->current] != 0) ||
                          (agent->phase == GM_CONNECTING && agent->reports.failed_rounds != 0);
-    addr_format(&server->addr, name);
+    gm_server_format(server, name);
     trail(REGISTRATION, ERROR, silent ? "KS_SILENT" : "REG_FAILED", &server->addr, group, "%s", failure->why);
     agent->stats.failures++;
     servers->stuck[servers->current] = failure->stuck;
@@ -64,7 +64,7 @@ static void record_failure(struct agent *agent, const struct gm_outcome *failure
         size_t next = gm_servers_best(servers, servers->tried);
         next = next != GM_NO_SERVER ? next : gm_servers_best(servers, 0);
         const struct endpoint *next_server = next != GM_NO_SERVER ? &agent->config->servers[next] : server;
-        event(GM_KS_DEAD, name, group, addr_format(&next_server->addr, next_name));
+        event(GM_KS_DEAD, name, group, gm_server_format(next_server, next_name));
         return;
     }
     if (failure->in_main_mode)

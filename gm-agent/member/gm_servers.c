@@ -1,7 +1,7 @@
 #include "gm-agent/member/gm_servers.h"
 
 /* Servers are tried in this order, and within a rank in the order of the list. */
-enum rank { SENT_HINT, PREFERRED, SENT_REKEY, ORDINARY, SILENT, UNAVAILABLE };
+enum rank { SENT_HINT, PREFERRED, SENT_REKEY, ORDINARY, HOST_SILENT, SILENT, FORMER_PORT, UNAVAILABLE };
 
 static uint32_t bit(size_t server)
 {
@@ -29,6 +29,20 @@ size_t gm_servers_find_host(const struct gm_servers *servers, const struct addr 
     return GM_NO_SERVER;
 }
 
+const char *gm_server_format(const struct endpoint *server, char out[ADDR_TEXT_MAX])
+{
+    return server->port == GDOI_PORT ? addr_format(&server->addr, out) : endpoint_format(server, out);
+}
+
+static bool is_host_silent(const struct gm_servers *servers, const struct addr *host)
+{
+    for (size_t i = 0; i < servers->env->config->server_count; i++)
+        if (is_recent(servers, servers->silent_ms[i]) &&
+            addr_equal(&servers->env->config->servers[i].addr, host))
+            return true;
+    return false;
+}
+
 static enum rank rank_of(const struct gm_servers *servers, size_t server, uint32_t excluded)
 {
     const struct agent_stats *stats = servers->env->stats;
@@ -37,6 +51,10 @@ static enum rank rank_of(const struct gm_servers *servers, size_t server, uint32
         return UNAVAILABLE;
     const struct endpoint *address = &servers->env->config->servers[server];
     bool silent = is_recent(servers, servers->silent_ms[server]), retrying = excluded != 0;
+    /* A former port stays in the round, because a restored cluster may use it again. */
+    if (!(servers->preferred & bit(server)) &&
+        learned_is_former_port(servers->env->learned, servers->env->config, address))
+        return FORMER_PORT;
     /* A liveness hint can be forged, so it favours a silent server only after another failed attempt. */
     if (is_recent(servers, servers->hint_ms) && addr_equal(&address->addr, &servers->hint_from) &&
         (!silent || retrying || servers->schedule->failed_rounds != 0))
@@ -50,7 +68,9 @@ static enum rank rank_of(const struct gm_servers *servers, size_t server, uint32
     /* The others are about to switch keys, so there is no time to find out whether a dead server is back. */
     if (servers->silent_ms[server] != 0 && gm_schedule_keys_are_expiring(servers->schedule))
         return SILENT;
-    return silent ? SILENT : ORDINARY;
+    if (silent)
+        return SILENT;
+    return is_host_silent(servers, &address->addr) ? HOST_SILENT : ORDINARY;
 }
 
 size_t gm_servers_best(const struct gm_servers *servers, uint32_t excluded)

@@ -39,6 +39,9 @@ struct gm_servers {
     uint32_t fallback_seq;
 };
 
+/* Formats a server for messages: its address, and its port unless that is the standard one. Returns out. */
+const char *gm_server_format(const struct endpoint *server, char out[ADDR_TEXT_MAX]);
+
 /* These return a position, or GM_NO_SERVER. gm_servers_find_host ignores the port. */
 size_t gm_servers_find(const struct gm_servers *servers, const struct endpoint *server);
 size_t gm_servers_find_host(const struct gm_servers *servers, const struct addr *host);

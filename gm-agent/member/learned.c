@@ -150,6 +150,20 @@ void learned_extend_servers(const struct learned *learned, struct gm_config *con
             append_server(config, &learned->clusters[c].servers[i]);
 }
 
+bool learned_is_former_port(const struct learned *learned, const struct gm_config *config,
+                            const struct endpoint *server)
+{
+    bool has_host = false;
+    for (size_t c = 0; c < LEARNED_CLUSTER_MAX && config->learn_servers; c++) {
+        const struct server_list *list = &learned->clusters[c];
+        if (server_list_has(list, server))
+            return false;
+        for (size_t i = 0; i < list->count; i++)
+            has_host |= addr_equal(&list->servers[i].gdoi.addr, &server->addr);
+    }
+    return has_host;
+}
+
 uint64_t learned_time_s(const struct learned *learned, const struct gm_config *config, uint64_t now_s)
 {
     struct x509_facts own;

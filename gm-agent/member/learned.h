@@ -46,6 +46,9 @@ void learned_complete_list(const struct learned *learned, const struct gm_config
 struct server_tags learned_server_tags(const struct learned *learned, const struct gm_config *config);
 /* Replaces the learned servers that follow the configured ones in config->servers. */
 void learned_extend_servers(const struct learned *learned, struct gm_config *config);
+/* True if the cluster lists servers at this address, but none on this port, as after a server has moved away. */
+bool learned_is_former_port(const struct learned *learned, const struct gm_config *config,
+                            const struct endpoint *server);
 /* The time at which to validate certificates: now_s, unless the clock has evidently not been set. */
 uint64_t learned_time_s(const struct learned *learned, const struct gm_config *config, uint64_t now_s);
 

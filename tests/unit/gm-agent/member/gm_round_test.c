@@ -46,6 +46,51 @@ static void dead_servers_are_skipped(void **state)
     world_close(w);
 }
 
+/* The member was enrolled when one host ran all servers, on ports 849, 848 and 850. It has since learned the first
+ * count of the current servers. The first of those is on the same host, unless that host was given up. */
+static struct world *world_after_move(size_t count, bool keeps_host)
+{
+    struct world *w = world_open(2, 3);
+    struct server_list list = {.count = count};
+    const struct addr host = keeps_host ? w->ks[0].address.addr : addr_v4(10, 9, 9, 9);
+    for (size_t i = 0; i < 3; i++) {
+        list.servers[i].gdoi = w->ks[i].address;
+        w->config.servers[i] = (struct endpoint){host, (const uint16_t[]){849, 848, 850}[i]};
+    }
+    w->config.learn_servers = true;
+    learned_set_cluster(&w->agent.learned, &w->config, &list);
+    learned_extend_servers(&w->agent.learned, &w->config);
+    return w;
+}
+
+static void expect_registration(struct world *w, unsigned timeouts, size_t server)
+{
+    world_start(w);
+    world_run(w, timeouts * 10000 + 1000);
+    assert_true(w->agent.keys.registered);
+    assert_true(endpoint_equal(&w->agent.keys.registered_with, &w->ks[server].address));
+    assert_int_equal(w->agent.stats.attempts, timeouts + 1);
+    world_close(w);
+}
+
+static void former_ports_are_tried_last_and_a_dead_host_costs_one_timeout(void **state)
+{
+    (void)state;
+    char text[AGENT_SERVERS_TEXT_MAX];
+    expect_registration(world_after_move(3, true), 0, 0);
+    expect_registration(world_after_move(0, true), 1, 0); /* Other ports of a silent host are still tried. */
+    struct world *w = world_after_move(3, false);
+    assert_non_null(strstr(agent_servers_text(&w->agent, text), "10.9.9.9:849, 10.9.9.9, 10.9.9.9:850"));
+    expect_registration(w, 1, 0);
+    w = world_after_move(3, true);
+    w->ks[0].dead = true;
+    expect_registration(w, 1, 1);
+    w = world_after_move(3, true); /* The cluster was restored on a former port. */
+    w->ks[0].address.port = 849;
+    w->ks[1].dead = w->ks[2].dead = true;
+    expect_registration(w, 3, 0);
+}
+
 /* A registered member whose servers have all died. It has given up on the first and waits for the second. */
 static struct world *world_trying_second_server(uint64_t seed)
 {
@@ -422,6 +467,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_registration_installs_the_policy_and_keys),
         cmocka_unit_test(dead_servers_are_skipped),
+        cmocka_unit_test(former_ports_are_tried_last_and_a_dead_host_costs_one_timeout),
         cmocka_unit_test(a_server_that_sends_a_liveness_hint_is_retried_in_the_same_round),
         cmocka_unit_test(forged_liveness_hints_do_not_keep_a_round_from_reaching_a_live_server),
         cmocka_unit_test(a_wrong_pre_shared_key_is_logged_and_the_next_server_is_tried),
