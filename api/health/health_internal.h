@@ -120,6 +120,7 @@ struct health {
     struct health_server servers[KS_NODE_MAX + 1];
     size_t server_count;
     unsigned failures_tolerated; /* of key servers, beyond those that have failed already */
+    bool host_failure_tolerated; /* Any one host can fail, with all the key servers that run on it. */
     struct health_attempt attempts[API_OBSERVATION_MAX]; /* sorted by address */
     size_t attempt_count;
     const struct health_attempt *tagged[API_OBSERVATION_MAX]; /* the latest for each tag, sorted by tag */

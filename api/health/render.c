@@ -176,13 +176,13 @@ json_t *health_report_json(const struct health *health)
         health->server.removed ? 1 : servers - health->groups[0].problems[CAUSE_PEER_UNREACHABLE].count;
     json_t *paths = json_pack("{s:I, s:I}", "sites", (json_int_t)health->sites, "verified",
                               (json_int_t)health->verified_sites);
-    return json_pack("{s:s, s:o, s:o, s:{s:I, s:I, s:b, s:I, s:o}, s:o, s:o, s:o, s:o, s:o, s:O, s:I}",
+    return json_pack("{s:s, s:o, s:o, s:{s:I, s:I, s:b, s:I, s:b, s:o}, s:o, s:o, s:o, s:o, s:o, s:O, s:I}",
                      "state", health_state_name(worst_state(health)), "extent", extent_json(health), "now",
                      view_time(health->now_ms), "servers", "count", servers, "reachable", reachable, "quorum",
                      health->server.has_quorum, "failures_tolerated", (json_int_t)health->failures_tolerated,
-                     "list", servers_json(health), "groups", groups, "branches",
-                     health_counts_json(&health->branches), "paths", paths, "problems",
-                     health_problems_json(health, HEALTH_FAILED, HEALTH_UNKNOWN), "inactive",
+                     "host_failure_tolerated", health->host_failure_tolerated, "list", servers_json(health),
+                     "groups", groups, "branches", health_counts_json(&health->branches), "paths", paths,
+                     "problems", health_problems_json(health, HEALTH_FAILED, HEALTH_UNKNOWN), "inactive",
                      health_problems_json(health, HEALTH_INACTIVE, HEALTH_INACTIVE), "warnings",
                      health->warnings, "omitted", (json_int_t)health->observations.omitted);
 }

@@ -187,20 +187,36 @@ static struct health_server *add_server(struct health *h, const char *name, cons
     return server;
 }
 
-/* Rekeys need a majority of the voters, and one of them that is not a witness. */
-static void judge_redundancy(struct health *h)
+/* Cluster addresses decide, because servers on different hosts can advertise one load balancer to members. */
+static bool share_host(const struct node_record *a, const struct node_record *b)
+{
+    const struct addr *x = &a->cluster.addr, *y = &b->cluster.addr;
+    return a == b || (x->family != 0 && addr_equal(x, y)) || (addr_is_loopback(x) && addr_is_loopback(y));
+}
+
+/* Rekeys need a majority of the voters, and one of them that is not a witness. Returns how many more servers can
+ * fail after the host of lost has, or a negative number if rekeys stop. lost may be NULL. */
+static int count_spare_servers(const struct health *h, const struct node_record *lost)
 {
     const struct cluster_peer_status *end = h->cluster.nodes + h->cluster.node_count;
-    const unsigned majority = h->server.voters / 2 + 1;
-    unsigned voting = 0, serving = 0;
+    const int majority = (int)h->server.voters / 2 + 1;
+    int voting = 0, serving = 0;
     for (const struct cluster_peer_status *node = h->cluster.nodes; node < end; node++) {
-        bool votes =
-            node->voter && (node->self || node->connected) && !node->unverified && !node->rolled_back;
+        bool votes = node->voter && (node->self || node->connected) && !node->unverified &&
+                     !node->rolled_back && (lost == NULL || !share_host(lost, &node->node));
         voting += votes;
         serving += votes && node->node.role != NODE_WITNESS;
     }
-    if (h->server.has_quorum && voting > majority && serving > 1)
-        h->failures_tolerated = MIN(voting - majority, serving - 1);
+    return MIN(voting - majority, serving - 1);
+}
+
+static void judge_redundancy(struct health *h)
+{
+    const int spare = h->server.has_quorum ? count_spare_servers(h, NULL) : 0;
+    h->failures_tolerated = (unsigned)MAX(spare, 0);
+    h->host_failure_tolerated = spare > 0;
+    for (size_t i = 0; i < h->cluster.node_count; i++)
+        h->host_failure_tolerated &= count_spare_servers(h, &h->cluster.nodes[i].node) >= 0;
     if (h->server.voters == 2 && h->cluster.node_count == 2 && !h->server.removed)
         health_add_warning(
             h, "", WARNING_NO_REDUNDANCY,

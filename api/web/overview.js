@@ -81,7 +81,8 @@ function outlook({ groups, servers }, now) {
     if (stop <= now) return h('p.outlook', mark('bad', `${traffic} stopped at ${clock(stop, now)}${scope}${isLost() ? ', unless a key server is running' : ''}.`));
     if (isLost()) return h('p.outlook', `At the last contact: ${stops} without a further rekey.`);
     if (scope) return h('p.outlook', mark('warn', h('b', `${stops}${scope}.`)));
-    return servers.quorum ? h('p.outlook.quiet', `${stops} if all key servers fail now. The cluster tolerates ${many(servers.failures_tolerated, 'server failure')}.`)
+    const limit = servers.failures_tolerated > 0 && servers.host_failure_tolerated === false ? ', but not the failure of their shared host' : '';
+    return servers.quorum ? h('p.outlook.quiet', `${stops} if all key servers fail now. The cluster tolerates ${many(servers.failures_tolerated, 'server failure')}${limit}.`)
         : h('p.outlook', mark('warn', h('b', `${stops} unless the quorum returns.`)));
 }
 

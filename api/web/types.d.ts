@@ -5,7 +5,7 @@ export interface HealthProblem {
     evidence_age_s: number; network: string | null; examples: Example[];
 }
 export interface Health {
-    state: string; extent?: string | null; servers: { quorum: boolean; failures_tolerated: number; list: { node_id: string; name: string; state: string }[] };
+    state: string; extent?: string | null; servers: { quorum: boolean; failures_tolerated: number; host_failure_tolerated: boolean; list: { node_id: string; name: string; state: string }[] };
     groups: { name: string; traffic_stops_at: string | null; traffic_stops_in_s: number | null; members_cut_off: number; members: Record<string, number>;
         rollout?: { mode: string; sends_cleartext: boolean } }[]; problems: HealthProblem[];
     inactive: HealthProblem[]; branches?: Record<string, number>; paths?: { sites: number; verified: number };

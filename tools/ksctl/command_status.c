@@ -95,8 +95,10 @@ static void render_verified_sites(FILE *out, const json_t *paths)
 static void render_redundancy(FILE *out, const json_t *servers)
 {
     const long long failures = (long long)number_at(servers, "failures_tolerated");
+    const bool shares_host = failures > 0 && json_is_false(value_at(servers, "host_failure_tolerated"));
     if (is_there(servers, "failures_tolerated") && true_at(servers, "quorum"))
-        fprintf(out, "Redundancy: tolerates %lld key server failure%s\n", failures, failures == 1 ? "" : "s");
+        fprintf(out, "Redundancy: tolerates %lld key server failure%s%s\n", failures,
+                failures == 1 ? "" : "s", shares_host ? ", but not the failure of their shared host" : "");
 }
 
 /* Shows the group whose traffic stops first. */

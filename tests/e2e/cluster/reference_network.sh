@@ -143,7 +143,7 @@ step_power() {
         case $name in dns) start_dns ;; *) start_router_services "$name"; refnet_start "$name" ;; esac
     done
     check "the sites communicate after a cold start" sites_communicate 90
-    check "the cluster has recovered its quorum" becomes 30 '.servers | del(.list) == {count: 3, reachable: 3, quorum: true, failures_tolerated: 1}'
+    check "the cluster has recovered its quorum" becomes 30 '.servers | del(.list) == {count: 3, reachable: 3, quorum: true, failures_tolerated: 1, host_failure_tolerated: true}'
     check "and its calendar" becomes 30 '(.now[:19] + "Z" | fromdate) > now + 10000'
     check "health reports the branches as healthy" healthy 150 "$members"
     check "only once they have keys" netlab_wait 1 branches_say '.broken_pairs == 0'

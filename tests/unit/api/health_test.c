@@ -426,6 +426,30 @@ static void only_reachable_voters_count_as_redundancy(void **state)
     }
 }
 
+static void servers_that_share_a_host_fail_together(void **state)
+{
+    /* Each digit is the host of a server. */
+    static const struct {
+        const char *hosts;
+        bool tolerated;
+    } cases[] = {{"111", false}, {"122", false}, {"123", true}, {"11223", true}, {"12333", false}};
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        all_well(state);
+        own.voters = cluster.node_count = strlen(cases[i].hosts);
+        for (size_t k = 0; k < cluster.node_count; k++) {
+            cluster.nodes[k] = cluster.nodes[0];
+            cluster.nodes[k].self = k == 0;
+            cluster.nodes[k].voter = true;
+            cluster.nodes[k].node.cluster.addr = addr_v4(10, 1, (uint8_t)cases[i].hosts[k], 2);
+        }
+        expect("healthy", "", "");
+        const json_t *servers = json_object_get(report, "servers");
+        assert_int_equal(json_integer_value(json_object_get(servers, "failures_tolerated")), own.voters / 2);
+        assert_int_equal(json_is_true(json_object_get(servers, "host_failure_tolerated")),
+                         cases[i].tolerated);
+    }
+}
+
 static void a_renewal_that_most_members_miss_does_not_postpone_the_stop(void **state)
 {
     (void)state;
@@ -571,6 +595,7 @@ int main(void)
         cmocka_unit_test_setup(a_fault_delays_a_rollout_but_not_the_way_back, all_well),
         cmocka_unit_test_setup(cleartext_is_intended_only_while_the_group_is_in_a_rollout, all_well),
         cmocka_unit_test(only_reachable_voters_count_as_redundancy),
+        cmocka_unit_test(servers_that_share_a_host_fail_together),
         cmocka_unit_test_setup(a_renewal_that_most_members_miss_does_not_postpone_the_stop, all_well),
         cmocka_unit_test_setup(closed_sites_do_not_replace_the_deadline_of_working_ones, all_well),
         cmocka_unit_test_setup(a_new_group_fails_only_if_its_keys_are_late, all_well),

@@ -89,6 +89,28 @@ static void assert_golden(const struct fixture *f, const char *line, const char 
     run_close(&run);
 }
 
+static void report_one_host(void *context, struct api_cluster *out)
+{
+    (void)context;
+    *out = (struct api_cluster){.node_count = 3};
+    for (uint8_t i = 0; i < 3; i++)
+        out->nodes[i] = (struct cluster_peer_status){
+            .node.cluster.addr = addr_v4(127, 0, 0, i + 1), .self = i == 0, .voter = true, .connected = true};
+}
+
+static void status_says_that_one_host_is_not_redundant(void **state)
+{
+    struct fixture *f = *state = malloc(sizeof(*f));
+    fixture_open(f);
+    f->options.peers = report_one_host;
+    f->health.voters = 3;
+    f->health.has_quorum = true;
+    fixture_serve(f);
+    struct run run = ksctl(f, "status");
+    assert_non_null(strstr(run.out, "1 key server failure, but not the failure of their shared host\n"));
+    run_close(&run);
+}
+
 static void text_is_as_on_routers(void **state)
 {
     struct fixture *f = *state;
@@ -501,6 +523,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(text_is_as_on_routers, setup_two, teardown_server),
         cmocka_unit_test_setup_teardown(words_may_be_shortened_while_they_are_clear, setup_two,
                                         teardown_server),
+        cmocka_unit_test_teardown(status_says_that_one_host_is_not_redundant, teardown_server),
         TEST(a_lone_server_is_shown_as_one),
         TEST(a_key_that_waits_for_its_turn_has_its_whole_life),
         TEST(one_group_can_be_asked_for),
