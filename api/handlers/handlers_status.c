@@ -26,10 +26,12 @@ void handle_health(struct call *call, struct reply *reply)
         return;
     struct health *health = health_open(call->options, &only);
     err_t err = survey(call, reply, health);
-    if (err == E_OK)
+    if (err == E_OK) {
+        health_add_upkeep_notes(health);
         reply_json(reply, 200, health_report_json(health));
-    else
+    } else {
         reply_error(reply, err, "Reading the groups and their members");
+    }
     health_free(health);
 }
 

@@ -186,6 +186,8 @@ struct addr health_attempt_address(const struct health *health, const struct ide
 void health_add_server_list_warnings(struct health *health, const char *group);
 /* The same for the members that lack a site address. */
 void health_add_site_address_warnings(struct health *health, const char *group);
+/* Adds the notes about backups and API credentials. Call it after all routers have been counted. */
+void health_add_upkeep_notes(struct health *health);
 /* Adds a note that does not affect the state. group is empty if it concerns the cluster. Takes the reference to text. */
 void health_add_warning(struct health *health, const char *group, enum warning code, json_t *text);
 

@@ -6,6 +6,7 @@ E2E=qrs NETLAB_QUICK=1
 . "$(dirname "$0")/../../lib/e2e.sh"
 
 members_at() { netlab_api "$1" /v1/groups/G1/members | json_test ".members | length == $2"; }
+backup_notes_at() { netlab_api "$1" /v1/health | json_test "[.warnings[] | select(.code == \"no-backup\")] | length == $2"; }
 group_at() { netlab_api "$1" /v1/groups/G1; }
 seq_at() { group_at "$1" | jq '.seq'; }
 cluster_id_at() { netlab_api "$1" /v1/cluster | jq -r .cluster_id; }
@@ -25,6 +26,7 @@ refused() { # TEXT COMMAND...: fails, and says so
 restore_refused() { # TEXT FILE [CONF]
     refused "$1" netlab_in ks1 "$NETLAB_BIN/ksd" -c "${3:-$NETLAB_DIR/ksd1.conf}" --restore "$2" && is_empty "$NETLAB_DIR/ks1.data"
 }
+checks_as() { "$NETLAB_BIN/ksd" -c "$2" --check "$backup" > "$NETLAB_DIR/check.log" && grep "$1" "$NETLAB_DIR/check.log"; } # TEXT CONF
 ping_h1() { netlab_in h1 ping -q -c 3 -i 0.05 -W 1 192.168.14.10; }
 
 (umask 077; od -An -N32 -tx1 /dev/urandom | tr -d ' \n' > "$NETLAB_DIR/backup.key")
@@ -36,14 +38,19 @@ check "both members acknowledged it" netlab_wait 15 last_push_is_acked 1 2
 # the backup, of a secondary
 old_token=$(netlab_ksctl 1 cluster token)
 backup=$NETLAB_DIR/cluster.backup
+check "status notes that there is no backup" backup_notes_at 3 1
 check "a backup is taken at a secondary" e2e_direct 2 netlab_ksctl 2 cluster backup "$backup"
+for n in 1 2 3; do check "which ends the note at ks$n" netlab_wait 5 backup_notes_at $n 0; done
 check "nobody else may read it" [ "$(stat -c %a "$backup")" = 600 ]
 check "the server says so" e2e_log_at_least ksd2 BACKUP_TAKEN 1
 "$NETLAB_BIN/ksd" --check "$backup"
 check "ksd --check tells what is in it" bash -c "'$NETLAB_BIN/ksd' --check '$backup' | grep -q '1 groups, 2 members, 1 pre-shared keys, 3 key servers'"
+check "without a configuration it warns, and succeeds" checks_as 'not verified' "$NETLAB_DIR/none.conf"
+check "with one it tries the key" checks_as 'backup key decrypts it' "$NETLAB_DIR/ksd1.conf"
 check "no secret of a member stands in it" bash -c "! grep -aqF '$(cat "$NETLAB_DIR/psk")' '$backup'"
 mv "$NETLAB_DIR/backup.key" "$NETLAB_DIR/backup.key.away"
 check "without the backup key no backup is taken" refused 'backup key.*not found' netlab_ksctl 3 cluster backup "$NETLAB_DIR/none"
+check "and none is verified" checks_as 'not verified.*backup_key_file.*not found' "$NETLAB_DIR/ksd1.conf"
 check "and none is left behind" bash -c "! ls '$NETLAB_DIR'/none* 2>/dev/null"
 mv "$NETLAB_DIR/backup.key.away" "$NETLAB_DIR/backup.key"
 
@@ -90,6 +97,7 @@ check "another version is refused" restore_refused 'version' "$NETLAB_DIR/newer"
 (umask 077; echo 'not the key that it was made with' > "$NETLAB_DIR/wrong.key")
 (umask 027; sed "s|/backup\.key|/wrong.key|" "$NETLAB_DIR/ksd1.conf" > "$NETLAB_DIR/wrong.conf")
 check "another backup key is refused" restore_refused 'wrong backup key' "$backup" "$NETLAB_DIR/wrong.conf"
+check "and fails the check" refused 'wrong backup key' "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/wrong.conf" --check "$backup"
 touch "$NETLAB_DIR/ks1.data/something"
 check "a directory that is not empty is refused" refused 'not empty' netlab_in ks1 "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd1.conf" --restore "$backup"
 rm "$NETLAB_DIR/ks1.data/something"
@@ -99,6 +107,7 @@ start=$SECONDS
 is_far_beyond() { [ "$(seq_at 1)" -gt $((seq + 16000000)) ]; }
 check "the backup is restored on one server" restore_at 1 "$backup"
 grep RESTORED "$NETLAB_DIR/restore.log"
+check "it warns that later ACL changes are lost" grep -q 'warning .*ACLs .* lost' "$NETLAB_DIR/restore.log"
 netlab_start ksd1 ks1 "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd1.conf"
 check "it is ready" netlab_wait 30 netlab_api 1 /readyz
 check "it is primary" netlab_wait 10 netlab_is_primary 1
