@@ -235,6 +235,10 @@ static void on_look(struct sim *sim, void *arg, bool live)
     (void)arg;
     if (!live)
         return;
+    if (sim->now_ms < sim->frozen_until_ms) {
+        sim_at(sim, sim->frozen_until_ms, -1, on_look, NULL);
+        return;
+    }
     for (int a = 0; a < (int)sim->server_count; a++)
         for (int b = a + 1; b < (int)sim->server_count; b++)
             look_at(sim, a, b);

@@ -74,6 +74,7 @@ static const struct {
     [PLANT_FALSE_NO_KEY] = {"false-no-key", "no false alarm", BY_OUTAGE},
     [PLANT_STILL_HEALTHY] = {"still-healthy", "no missed failure", BY_OUTAGE},
     [PLANT_LOSSY_RETURN] = {"lossy-return", "no lost traffic", BY_OUTAGE},
+    [PLANT_UNNOTICED_PAUSE] = {"unnoticed-pause", "reserve", BY_OUTAGE},
     /* These need --revocation; see conf_file.c, credentials.c and status.c in revocation/. */
     [PLANT_NEW_FILE] = {"new-file", "stays out", BY_REVOCATION},
     [PLANT_KEPT_KEY] = {"kept-key", "stays out", BY_REVOCATION},

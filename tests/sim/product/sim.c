@@ -179,7 +179,7 @@ bool sim_step(struct sim *sim, uint64_t until_ms)
     if (paused_until_ms > sim->now_ms) {
         /* In steps, for a pause may end early; all in the same ones, so that their order stays. */
         event.at_ms = (sim->now_ms / PAUSE_LOOK_MS + 1) * PAUSE_LOOK_MS;
-        if (event.at_ms > paused_until_ms)
+        if (event.at_ms > paused_until_ms || sim->promise != NULL) /* Only chaos.c ends one early. */
             event.at_ms = paused_until_ms;
         push(sim, event);
         return true;

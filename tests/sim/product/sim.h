@@ -111,6 +111,8 @@ struct sim {
     bool cut[SIM_END_MAX][SIM_END_MAX];                    /* one way */
     unsigned split_side; /* ends by bit: a split that no healing ends before split_until_ms */
     uint64_t split_until_ms;
+    uint64_t
+        frozen_until_ms; /* The machine of all servers is paused until then, and keeps their connections. */
     uint32_t serve_s; /* cluster.minority_serve_s */
     bool calm;
     bool quiet;                 /* a run of split.c */

@@ -10,9 +10,11 @@ static void note_doubt(struct estate *e, const char *cause)
     e->clusters[e->current]->doubt = cause;
 }
 
-static void note_power_cut(struct estate *e, const char *cause)
+/* A power cut is no cause, unless the sender IDs are too few to skip those that may have been assigned. */
+static void note_power_cut(struct estate *e)
 {
-    note_doubt(e, cause);
+    if (e->sid_bits == 8)
+        note_doubt(e, "a power cut used up the 8-bit sender IDs");
     e->had_power_cut = true;
 }
 
@@ -55,12 +57,13 @@ void harm_servers_pause(struct estate *e, uint64_t duration_ms)
 void harm_servers_stop(struct estate *e, unsigned set, bool power)
 {
     unsigned voters = machines_voting(e);
-    if (power && 2 * count_of(machines_running(e, voters & ~set)) <= count_of(voters))
-        note_power_cut(e, "no majority kept running");
+    bool is_joint = power && 2 * count_of(machines_running(e, voters & ~set)) <= count_of(voters);
+    if (is_joint)
+        note_power_cut(e);
     EACH (i, machines_running(e, set & machines_of(e, e->current))) {
         harm_servers_fail(e);
         e->machines[i].rebooted |= power;
-        if (!e->sim->servers[i].ready) {
+        if (!is_joint && !e->sim->servers[i].ready) {
             note_doubt(e, "a server stopped without a quorum");
             e->machines[i].report_due_ms = UINT64_MAX;
         }
@@ -92,7 +95,7 @@ void harm_server_stepped(struct estate *e, unsigned machine)
         m->rebooted = false;
         m->report_due_ms = MIN(m->report_due_ms, e->sim->now_ms + REPORT_MS);
     } else if (m->cluster == e->current && node_is_leader(s->cluster) && relies_on_rebooted(e, machine)) {
-        note_power_cut(e, "a new leader relied on rebooted servers");
+        note_power_cut(e);
     }
 }
 

@@ -50,8 +50,7 @@ void play_power_cut(struct estate *e)
         reboot(e, machines_of(e, e->current));
     }
     branches_restart_during(e, 1U << draw_one(e, branches_all(e)), AFTERMATH_MS);
-    if (draw(e, 2) == 0)
-        renew_kek(e);
+    renew_kek(e);
 }
 
 /* After a power cut, the servers are ready before their link to the members. */

@@ -36,12 +36,18 @@ void choices_draw(struct trial *t, enum dimension first)
     unsigned totals[DIMENSION_COUNT] = {0};
     for (enum choice c = 0; c < CHOICE_COUNT; c++) {
         enum dimension d = rows[c].dimension;
-        const bool is_drawn = d >= OPERATION || settings_are(SETTINGS_VARIED);
+        const bool is_drawn = d >= CLOCKS || settings_are(SETTINGS_VARIED);
         const bool is_first = c == 0 || rows[c - 1].dimension != d;
         totals[d] += rows[c].weight;
         if (d >= first && (is_drawn ? draw(t, totals[d]) < rows[c].weight : is_first))
             t->choices[d] = c;
     }
+    if (chosen(t, WITH_REBOOT) && draw(t, 2) == 0)
+        t->choices[OPERATION] = WITH_KEK_RENEWAL;
+    /* Anti-replay loses traffic after a pause, so only --only combines them. */
+    if ((chosen(t, WITH_CBC_REPLAY) || chosen(t, WITH_GCM_REPLAY)) &&
+        (chosen(t, WITH_PAUSE) || chosen(t, WITH_LONG_PAUSE)))
+        t->choices[INCIDENT] = WITH_WRONG_CLOCK;
     for (const char *list = t->only; list != NULL && *list != '\0';) {
         enum choice c = next_name(&list);
         t->choices[rows[c].dimension] = c;

@@ -8,6 +8,7 @@ enum {
     SHORT_TEK_S = 600,     /* without a reserve; to three times as much */
     THREE_DAYS_S = 259200,
     REPLAY_WINDOW_MS = 5000,
+    USUAL_WINDOW_MS = 60000, /* Clocks drift for longer with the usual timers. */
     FIRST_KEYS_MS = 5000,
     RETRANSMISSIONS_MS = 31000, /* A rekey without acknowledgements has ended. */
     COMMIT_MS = 2000,           /* Followers have learned of a commit from the next heartbeat. */
@@ -52,6 +53,7 @@ static json_t *timers(struct trial *t, uint32_t reserve_s)
 static json_t *transform(struct trial *t, bool gcm)
 {
     t->gcm = gcm;
+    t->used_gcm |= gcm;
     return json_pack("{s:s, s:i}", "transform", gcm ? "aes128-gcm16" : "aes128-sha256", "sid_bits",
                      !gcm      ? 0
                      : t->xfrm ? 12
@@ -90,7 +92,9 @@ void operations_create_group(struct trial *t)
         json_object_del(group, "replay");
     }
     if (adds_replay)
-        json_object_set_new(changes, "replay", json_pack("{s:i}", "window_ms", REPLAY_WINDOW_MS));
+        json_object_set_new(
+            changes, "replay",
+            json_pack("{s:i}", "window_ms", chosen(t, WITH_USUAL) ? USUAL_WINDOW_MS : REPLAY_WINDOW_MS));
     if (chosen(t, WITH_MULTICAST))
         json_object_update_recursive(changes,
                                      json_pack("{s:{s:s, s:s}, s:{s:s}}", "rekey", "transport", "multicast",
@@ -111,6 +115,15 @@ void operations_proposed(struct sim_server *server, const struct command *comman
         t->confirmed_ms = MIN(t->confirmed_ms, t->sim->now_ms + COMMIT_MS);
     if (command->type != CMD_KEYS_MADE)
         return;
+    if (made->is_reset) {
+        char causes[RESET_CAUSES_TEXT_MAX];
+        const struct ks_group *group = ks_state_group_by_name(cluster_state(server->cluster), SIM_GROUP);
+        EXPECT(t, "no needless reset", t->evicted != 0 || t->needs_sender_ids || t->keys_expired,
+               "the group is reset: %s", reset_causes_format(group->keys.reset_causes, causes));
+        tally("reset because", t->evicted != 0       ? "a member was removed"
+                               : t->needs_sender_ids ? "members needed new sender IDs"
+                                                     : "the keys had expired");
+    }
     if (made->rekey.has_kek)
         t->kek_proposed_ms = t->sim->now_ms;
     if (!made->rekey.has_tek)
@@ -159,6 +172,7 @@ void operations_begin(struct trial *t, enum choice operation)
         patch_group(t, draw(t, 2) == 0 || (t->xfrm && t->replay) || !settings_are(SETTINGS_VARIED)
                            ? json_pack("{s:o}", "policy", acl(t))
                            : json_pack("{s:o}", "tek", transform(t, !t->gcm)));
+        t->needs_sender_ids |= t->gcm;
         break;
     case WITH_RAISE:
         patch_group(t, timers(t, t->reserve_s + SHORT_RESERVE_S + draw(t, SHORT_RESERVE_S)));

@@ -80,31 +80,42 @@ void claims_before_outage(struct trial *t)
     }
 }
 
+/* A member counts a key's lifetime with its own clock. */
+static uint64_t tolerance_ms(const struct trial *t)
+{
+    const uint64_t age_ms = t->sim->now_ms - t->keys[t->key_count - 1].first_ms;
+    return TOLERANCE_MS + (chosen(t, WITH_DRIFT) ? age_ms * DRIFT_PPM / MILLION : 0);
+}
+
 static void check_claims(const struct trial *t)
 {
     const struct blackout *o = &t->outage;
     uint64_t flowed_ms = o->stopped_ms != 0 ? o->stopped_ms : t->sim->now_ms;
-    bool is_early = flowed_ms > o->earliest.stops_ms + TOLERANCE_MS;
+    bool is_early = flowed_ms > o->earliest.stops_ms + tolerance_ms(t);
+    /* The servers cannot tell how old the keys from before a step of their wall clocks are. */
+    bool may_seem_older = t->keys[t->key_count - 1].first_ms < t->stepped_ms + NOTICE_MS &&
+                          flowed_ms <= o->earliest.stops_ms + tolerance_ms(t) + t->apparent_pause_ms;
     /* The servers state the time for the members that they cannot reach. The promise has ended for those if the hub
      * has changed keys without them. compare_branches still requires that they are named. */
     if (o->earliest.made_ms == 0 || (o->hub_only && o->excused != 0))
         return;
-    EXPECT(t, "stated time", !is_early || o->unconfirmed,
+    EXPECT(t, "stated time", !is_early || o->unconfirmed || may_seem_older,
            "traffic still flows, but %.0f s into the outage server %d said that it stops after %.0f s",
            seconds_between(o->began_ms, o->earliest.made_ms), o->earliest.server,
            seconds_between(o->began_ms, o->earliest.stops_ms));
     if (o->stopped_ms == 0)
         return;
-    bool is_late = o->latest.stops_ms > o->stopped_ms + TOLERANCE_MS;
+    bool is_late = o->latest.stops_ms > o->stopped_ms + tolerance_ms(t);
     EXPECT(t, "stated time",
            !is_late || (o->logs_differ && o->earliest.stops_ms <= o->stopped_ms + SWITCH_MS),
            "traffic stopped %.1f s earlier than server %d said %.0f s into the outage",
            seconds_between(o->stopped_ms, o->latest.stops_ms), o->latest.server,
            seconds_between(o->began_ms, o->latest.made_ms));
     if (t->sim->now_ms < o->stopped_ms + SECOND_MS)
-        tally(is_late    ? "stated times differed after the loss of"
-              : is_early ? "stated time omitted an unconfirmed key after the loss of"
-                         : "stated time was right after the loss of",
+        tally(is_late                      ? "stated times differed after the loss of"
+              : is_early && may_seem_older ? "stated time was early after a clock step and the loss of"
+              : is_early                   ? "stated time omitted an unconfirmed key after the loss of"
+                                           : "stated time was right after the loss of",
               choices_name(t, LOSS));
 }
 
@@ -114,7 +125,8 @@ static void check_agent(struct trial_site *site)
     const struct trial *t = site->trial;
     const struct agent *agent = &site->host.agent;
     uint32_t deliveries = agent->stats.registrations + agent->stats.rekeys;
-    uint64_t now_ms = t->sim->now_ms, stated_ms = agent_traffic_stops_ms(agent, now_ms);
+    uint64_t now_ms = t->sim->now_ms, stated_ms = agent_traffic_stops_ms(agent, host_mono_ms(&site->host));
+    stated_ms = host_sim_ms(&site->host, stated_ms);
     if (site->host.wake_ms == now_ms) /* Its timer has yet to run in this millisecond. */
         return;
     /* A member that has lost its AES-GCM counter states a time again when it switches to the next key. */
@@ -151,7 +163,7 @@ static void ask_survivor(struct trial *t, unsigned server)
     /* Once the figure is 0, check_claims applies its tolerance. */
     if (t->all_flow && (!knows || group_figure(t, health, "traffic_stops_in_s") > 0))
         EXPECT(t, "no false alarm", !has_problem(health, "no-key"), "server %u reports no-key", server);
-    if (o->dead_ms != 0 && t->sim->now_ms > o->dead_ms + TOLERANCE_MS) {
+    if (o->dead_ms != 0 && t->sim->now_ms > o->dead_ms + tolerance_ms(t)) {
         json_int_t healthy =
             json_integer_value(json_object_get(json_object_get(health, "branches"), "healthy"));
         /* Members need not have asked the one server that has committed a further key. */
@@ -177,7 +189,8 @@ static void ask_isolated(struct trial *t)
 static void compare_branches(struct trial *t)
 {
     struct health_facts facts = {.step = t->title, .router_count = (int)t->site_count};
-    if (!in_outage(t) || chosen(t, WITH_PATH))
+    facts.frozen = t->sim->now_ms < t->sim->frozen_until_ms;
+    if (!facts.frozen && (!in_outage(t) || t->outage.is_pause || chosen(t, WITH_PATH)))
         EACH (i, all_servers(t))
             facts.serving |= t->sim->servers[i].ready ? 1U << i : 0;
     facts.sound = facts.serving == all_servers(t);
@@ -187,6 +200,7 @@ static void compare_branches(struct trial *t)
                                   .site = (int)i,
                                   .role = (t->evicted >> i & 1) != 0 ? ROUTER_UNDECIDED : ROUTER_AUTHORIZED,
                                   .known = (t->in_service >> i & 1) != 0,
+                                  .misdated = t->wall_error_ms != 0,
                                   .peers = t->in_service};
     health_look(t->sim, &facts);
 }
@@ -196,9 +210,9 @@ void claims_look(struct trial *t)
     const struct blackout *o = &t->outage;
     uint64_t now_ms = t->sim->now_ms;
     compare_branches(t);
-    if (!in_outage(t))
+    if (!in_outage(t) || o->is_pause)
         return;
-    bool has_just_stopped = o->dead_ms != 0 && now_ms < o->dead_ms + TOLERANCE_MS + 2 * SECOND_MS;
+    bool has_just_stopped = o->dead_ms != 0 && now_ms < o->dead_ms + tolerance_ms(t) + 2 * SECOND_MS;
     if (chosen(t, WITH_QUORUM) && now_ms >= o->began_ms + NOTICE_MS &&
         (now_ms >= t->ask_ms || has_just_stopped)) {
         t->ask_ms = now_ms + draw(t, 2 * SECOND_MS * o->reserve_s / ASKS_PER_RESERVE);

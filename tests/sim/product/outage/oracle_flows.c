@@ -20,6 +20,13 @@ static uint64_t pseudotime_us(const struct trial_site *site, uint32_t spi)
     return us;
 }
 
+static bool is_untimely(const struct trial_site *from, const struct trial_site *to)
+{
+    const uint32_t spi = from->host.keys.out, window_ms = from->replay.window_ms;
+    return window_ms != 0 &&
+           llabs((long long)(pseudotime_us(from, spi) - pseudotime_us(to, spi))) / 1000 > window_ms;
+}
+
 /* Returns why a packet is lost, or NULL if it arrives. */
 static const char *find_obstacle(const struct trial_site *from, const struct trial_site *to)
 {
@@ -37,9 +44,7 @@ static const char *find_obstacle(const struct trial_site *from, const struct tri
     if (replay->format == REPLAY_IN_SEQUENCE &&
         sent_us >= replay->origin_us + ((uint64_t)replay->slot_us << (32 - replay->slot_bits)))
         return "the key has no sequence numbers left";
-    if (llabs((long long)(sent_us - pseudotime_us(to, spi))) / 1000 > replay->window_ms)
-        return "the packet is outside the replay window";
-    return NULL;
+    return is_untimely(from, to) ? "the packet is outside the replay window" : NULL;
 }
 
 /* True if the outage explains why only some members have the key. */
@@ -120,6 +125,7 @@ static void judge_loss(struct trial *t, unsigned from, unsigned to, const char *
     sim_trace(t->sim, "traffic stops after %.1f s, from member %u to %u: %s", lasted_s, from, to, why);
     tally("the reserve lasted after the loss of", choices_name(t, LOSS));
     o->stopped_ms = t->sim->now_ms;
+    t->keys_expired = true;
 }
 
 static void check_pairs(struct trial *t)
@@ -200,9 +206,14 @@ void flows_look(struct trial *t)
     if (t->all_flow || t->sim->now_ms / SECOND_MS % DROPS_LOOK_S != 0)
         return;
     EACH (to, t->in_service) {
-        const struct sim_keys *sent = &sites_draw(t, t->in_service)->host.keys;
+        const struct trial_site *from = sites_draw(t, t->in_service);
+        const struct sim_keys *sent = &from->host.keys;
         if (sent->has_out && !host_accepts(&t->sites[to].host, sent->out))
             host_step(&t->sites[to].host,
                       (struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI, .spi = sent->out});
+        else if (sent->has_out && is_untimely(from, &t->sites[to]))
+            host_step(&t->sites[to].host,
+                      (struct agent_event){.kind = AGENT_EVENT_TIME_IN_DOUBT,
+                                           .doubts = TIME_DOUBT_BIT(TIME_DOUBT_REJECTED)});
     }
 }

@@ -11,6 +11,7 @@
  *   run.c         one seed: the cluster and its outages
  *   choices.c     what a seed varies, and the names that --only accepts
  *   operations.c  the group's policy, and the key operation that precedes an outage
+ *   incidents.c   a reboot, a pause or a wrong wall clock of all servers
  *   sites.c       the members
  *   bugs.c        planted bugs */
 #ifndef TESTS_SIM_PRODUCT_OUTAGE_OUTAGE_H

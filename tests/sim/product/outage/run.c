@@ -1,5 +1,5 @@
 /* run.c - one seed: a cluster, its group and members, and one or two outages.
- * Simulated clocks do not drift, and an agent's restart takes no time. */
+ * An agent's restart takes no time. */
 #include <string.h>
 
 #include "server/rest/rest.h"
@@ -12,7 +12,6 @@ enum {
     WARM_UP_S_MAX = 1500,
     FAN_OUT_MS = 20,
     RAISE_MS = 30000,      /* A longer reserve is in effect. */
-    IN_TIME_MS = 120000,   /* Servers that return with this much of the reserve left cost no traffic. */
     AFTERMATH_MS = 100000, /* A late outage continues for this long after traffic has stopped. */
     RECOVERY_MS = 300000,  /* After an outage, all traffic flows and the reserve is restored. */
     LIFETIMES_MAX = 8,     /* No outage takes longer to stop the traffic. */
@@ -38,16 +37,16 @@ static void deploy(struct trial *t)
     sim_at(sim, sim->now_ms, -1, on_look, t);
 }
 
-static void crash(struct trial *t, unsigned servers)
+void run_crash(struct trial *t, unsigned servers, bool power)
 {
-    bool power = draw(t, 2) == 0;
+    t->needs_sender_ids |= power && t->used_gcm;
     EACH (i, servers) {
         server_crash(&t->sim->servers[i], power, TIME_NEVER / 2);
-        t->sim->servers[i].wall_shift = 0;
+        t->sim->servers[i].wall_shift = t->wall_error_ms;
     }
 }
 
-static void boot(struct trial *t, unsigned servers)
+void run_boot(struct trial *t, unsigned servers)
 {
     EACH (i, servers)
         EXPECT(t, "start", t->sim->servers[i].up || server_boot(&t->sim->servers[i]), "server %u fails", i);
@@ -64,9 +63,9 @@ static void lose_quorum(struct trial *t)
                 t->sim->cut[a][b] = a != b;
         return;
     }
-    crash(t, kind == 1 ? all_servers(t) : all_servers(t) & ~survivor);
+    run_crash(t, kind == 1 ? all_servers(t) : all_servers(t) & ~survivor, draw(t, 2) == 0);
     t->outage.rebooted = kind == 1 ? survivor : 0;
-    boot(t, survivor);
+    run_boot(t, survivor);
 }
 
 static void begin_outage(struct trial *t, uint32_t reserve_s)
@@ -88,7 +87,7 @@ static void begin_outage(struct trial *t, uint32_t reserve_s)
             advance(t, FAN_OUT_MS);
         }
         claims_before_outage(t);
-        crash(t, all_servers(t));
+        run_crash(t, all_servers(t), draw(t, 2) == 0);
     }
 }
 
@@ -128,6 +127,14 @@ static void endure_outage(struct trial *t)
     advance(t, AFTERMATH_MS);
 }
 
+void run_expect_recovery(struct trial *t)
+{
+    t->outage = (struct blackout){0};
+    t->keys_expired = false;
+    t->in_service = ((1U << t->site_count) - 1) & ~t->evicted;
+    flows_look(t);
+}
+
 static void end_outage(struct trial *t)
 {
     sim_trace(t->sim, "the outage ends");
@@ -136,21 +143,25 @@ static void end_outage(struct trial *t)
         t->reset_spi != 0 && !chosen(t, WITH_PATH) && !flows_all_received(t, t->reset_spi);
     t->cut_off = 0;
     memset(t->sim->cut, 0, sizeof(t->sim->cut));
-    boot(t, all_servers(t));
+    run_boot(t, all_servers(t));
     advance(t, RECOVERY_MS);
     if (t->outage.stopped_ms == 0 && t->outage.excused == 0)
         tally("no traffic was lost after the return of", choices_name(t, LOSS));
-    t->outage = (struct blackout){0};
-    t->in_service = ((1U << t->site_count) - 1) & ~t->evicted;
-    flows_look(t);
+    run_expect_recovery(t);
+}
+
+uint32_t run_draw_delay_ms(struct trial *t)
+{
+    /* The phases are the proposal, the commit, the delivery, the switch and the deletion of old keys. */
+    static const unsigned delays_ms[] = {0, 40, 2000, 30000, 150000};
+    return draw(t, delays_ms[draw(t, ARRAY_LEN(delays_ms))]);
 }
 
 static void play(struct trial *t)
 {
-    /* The outage meets the proposal, the commit, the delivery, the switch or the deletion of old keys. */
-    static const unsigned delays_ms[] = {0, 40, 2000, 30000, 150000};
     advance(t, draw(t, SECOND_MS * MIN(t->tek_s, WARM_UP_S_MAX)));
-    uint32_t reserve_s = claims_reserve_s(t), delay_ms = draw(t, delays_ms[draw(t, ARRAY_LEN(delays_ms))]);
+    incidents_play(t);
+    uint32_t reserve_s = claims_reserve_s(t), delay_ms = run_draw_delay_ms(t);
     EXPECT(t, "stated reserve", t->reserve_s == 0 || reserve_s == t->reserve_s, "it is %u s, not %u s",
            reserve_s, t->reserve_s);
     operations_begin(t, t->choices[OPERATION]);

@@ -8,8 +8,7 @@
 static bool reaches(const struct host *host, const struct sim_server *server)
 {
     const struct trial_site *site = host->context;
-    (void)server;
-    return (site->trial->cut_off >> site->index & 1) == 0;
+    return (site->trial->cut_off >> site->index & 1) == 0 && server->paused_until_ms <= host->sim->now_ms;
 }
 
 static void observe(struct host *host)
@@ -30,6 +29,8 @@ void sites_add(struct trial *t)
     site->trial = t;
     site->index = t->site_count++;
     site->host = (struct host){.sim = t->sim, .ops = &ops, .context = site};
+    if (chosen(t, WITH_DRIFT)) /* The members are slower than the servers, or faster, or some of each. */
+        site->host.drift_ppm = DRIFT_PPM * (int)draw(t, 2) - DRIFT_PPM / 2 * (int)(t->sim->seed % 3);
     host_configure(&site->host, (struct endpoint){addr_v4(10, 1, 30, (uint8_t)(1 + site->index)), GDOI_PORT},
                    SIM_GROUP, chosen(t, WITH_BOTH) ? draw(t, 2) == 0 : chosen(t, WITH_GIKEV2));
     c->group = identity_from_number(sim_group_number);
@@ -77,6 +78,16 @@ void sites_restart_agent(struct trial_site *site)
     host_stop(host);
     host_start(host, (struct bytes){0});
     tally("agent restarted after the loss of", choices_name(t, LOSS));
+}
+
+void sites_reboot(struct trial_site *site)
+{
+    sim_trace(site->host.sim, "member %u: reboots", site->index);
+    site->trial->in_service &= ~(1U << site->index);
+    site->host.reboots++;
+    site->host.kernel_spi = 0;
+    host_stop(&site->host);
+    host_start(&site->host, (struct bytes){0});
 }
 
 void sites_hear(struct sim_server *server, const struct endpoint *to, struct bytes datagram)

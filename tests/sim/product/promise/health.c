@@ -278,10 +278,10 @@ static void watch_router(const struct look *l, int router)
     bool authorized = r->role == ROUTER_AUTHORIZED, blamed = false;
     int lost_peers = count_lost_peers(l, router, &blamed);
     enum fault fault = fault_of(l, router, blamed);
-    bool works = authorized && fault == NO_FAULT && lost_peers == 0 && !r->elsewhere &&
+    bool works = authorized && fault == NO_FAULT && lost_peers == 0 && !r->elsewhere && !r->misdated &&
                  is_cluster_key(l, r->host, r->host->keys.out) && !host_fails_to_register(r->host);
 
-    w->troubled |= (w->working_ms != 0 && !works) || !authorized || r->host->setbacks > 0;
+    w->troubled |= (w->working_ms != 0 && !works) || !authorized || r->misdated || r->host->setbacks > 0;
     const bool has_run = r->host->running || w->setbacks != r->host->setbacks; /* since the last look */
     w->rejected |= host_fails_to_register(r->host) || (has_run && !authorized);
     if (l->facts->frozen && w->faulty_ms != 0) /* No server can measure this part of the router's silence. */

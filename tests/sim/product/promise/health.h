@@ -29,6 +29,7 @@ struct router_facts {
     bool known;        /* The cluster's history includes its registration. */
     bool refuses;      /* It has moved to a successor of the cluster. */
     bool elsewhere;    /* It may be reporting to another cluster, or to a server without a quorum. */
+    bool misdated;     /* Its wall clock differs from that of the servers, which is a cause for an alarm. */
     unsigned peers;    /* the routers, by bit, with which it shares a network */
     unsigned untimely; /* those whose packets are outside its replay window */
 };

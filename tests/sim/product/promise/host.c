@@ -171,8 +171,8 @@ void host_step(struct host *h, struct agent_event event)
         note_keys(h);
         h->ops->install(h);
         host_step(h, (struct agent_event){.kind = AGENT_EVENT_APPLIED});
-    } else if (effects->wake_at_ms != TIME_NEVER && effects->wake_at_ms + h->lost_ms < h->wake_ms) {
-        uint64_t at_ms = effects->wake_at_ms + h->lost_ms;
+    } else if (effects->wake_at_ms != TIME_NEVER && host_sim_ms(h, effects->wake_at_ms) < h->wake_ms) {
+        uint64_t at_ms = host_sim_ms(h, effects->wake_at_ms);
         h->wake_ms = at_ms > sim->now_ms ? at_ms : sim->now_ms + 1;
         sim_at(sim, h->wake_ms, -1, on_wake, h);
     }

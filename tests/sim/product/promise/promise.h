@@ -19,7 +19,7 @@
 #include "api/route.h"
 #include "tests/sim/product/sim.h"
 
-enum { PATH_TEXT_MAX = 128 };
+enum { PATH_TEXT_MAX = 128, MILLION = 1000000 };
 
 /* Loops over the numbers of the bits in a set. */
 #define EACH(i, set)                                                                                         \
@@ -89,6 +89,7 @@ struct host {
     uint8_t reboots; /* of the machine */
     uint64_t wake_ms, paused_until_ms;
     uint64_t lost_ms; /* by how much its monotonic clock is behind simulated time */
+    int drift_ppm;    /* of that clock */
     struct gm_config config;
     struct rng_seeded seeded;
     struct rng rng;
@@ -142,7 +143,13 @@ bool host_accepts(const struct host *host, uint32_t spi);
 bool host_fails_to_register(const struct host *host);
 static inline uint64_t host_mono_ms(const struct host *host)
 {
-    return host->sim->now_ms - host->lost_ms;
+    return (host->sim->now_ms - host->lost_ms) * (uint64_t)(MILLION + host->drift_ppm) / MILLION;
+}
+/* Returns the simulated time at which the host's monotonic clock reaches mono_ms. */
+static inline uint64_t host_sim_ms(const struct host *host, uint64_t mono_ms)
+{
+    const uint64_t rate = (uint64_t)(MILLION + host->drift_ppm);
+    return (mono_ms * MILLION + rate - 1) / rate + host->lost_ms;
 }
 
 /* ---- probes.c ---- */

@@ -364,9 +364,12 @@ static bool conclude(struct world *w, const struct change *change, unsigned stea
     for (int g = 0; g < GROUPS; g++)
         busy_until_ms[g] = w->groups[g].busy_until_ms;
     oracle_update(w, &before);
-    for (int g = 0; g < GROUPS; g++)
+    for (int g = 0; g < GROUPS; g++) {
+        if (change->resets[g])
+            harm_withdrawal(w, g);
         if (change->resets[g] && busy_until_ms[g] == w->groups[g].busy_until_ms)
             oracle_may_reset(w, g);
+    }
     return true;
 }
 

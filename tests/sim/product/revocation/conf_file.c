@@ -248,8 +248,10 @@ static void conclude(struct files *f, int server, struct version version)
     w->action = "load_file";
     model_set_policy(&w->model, &allowed);
     oracle_update(w, &before);
-    for (int group = 0; group < GROUPS && w->disturbed && after.grants != f->policy.grants; group++)
+    for (int group = 0; group < GROUPS && w->disturbed && after.grants != f->policy.grants; group++) {
+        harm_withdrawal(w, group);
         oracle_may_reset(w, group);
+    }
     w->pending--;
     run_for(w, LOAD_MS);
     EACH (i, forbidden & version.grants)

@@ -114,8 +114,10 @@ static void run_timer(struct world *w, const uint64_t crls[CAS])
     w->model.once_revoked |= w->downloaded;
     w->action = "crl_timer";
     oracle_update(w, &before);
-    for (int group = 0; group < GROUPS && w->disturbed; group++)
+    for (int group = 0; group < GROUPS && w->disturbed; group++) {
+        harm_withdrawal(w, group);
         oracle_may_reset(w, group);
+    }
     w->pending--;
 }
 

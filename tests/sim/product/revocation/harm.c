@@ -44,6 +44,13 @@ static bool is_unsettled(const struct group_watch *group, uint64_t at_ms)
     return at_ms != 0 && at_ms + REKEY_GAP_MS >= group->reset_seen_ms;
 }
 
+/* The servers cannot tell a joint reboot from a start from snapshots. That matters only at the next withdrawal. */
+void harm_withdrawal(struct world *w, int group)
+{
+    if (is_unsettled(&w->groups[group], w->groups[group].rebooted_ms))
+        w->groups[group].unknown_ms = w->sim->now_ms;
+}
+
 static const char *cause_of_reset(const struct party *member)
 {
     const struct world *w = member->world;

@@ -207,7 +207,8 @@ static void follow_outage(struct world *w)
             p->replaced_ms = now_ms;
     }
     for (int group = 0; group < GROUPS; group++) {
-        if (!w->outage)
+        if (!w->outage &&
+            (w->groups[group].busy_until_ms + LOOK_MS >= now_ms || w->groups[group].unknown_ms != 0))
             oracle_may_reset(w, group);
         else if (!has_primary && w->groups[group].busy_until_ms > now_ms)
             w->groups[group].busy_until_ms += LOOK_MS;

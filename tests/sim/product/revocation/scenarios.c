@@ -231,14 +231,21 @@ bool scenario_restart_member(struct world *w, struct target t)
     return true;
 }
 
+static void note_joint_reboot(struct world *w)
+{
+    w->disturbed = true;
+    for (int group = 0; group < GROUPS; group++)
+        w->groups[group].rebooted_ms = w->sim->now_ms;
+}
+
 void crash_server(struct world *w, struct sim_server *s)
 {
     enum { ACKNOWLEDGED_MS = 300, ABSENT_MS = 2800 }; /* two heartbeats; 3 s less the time to reconnect */
     unsigned down_ms = 500 + draw(w, 3000);
     bool power = draw(w, 2) == 0;
     w->disturbed = true;
-    if (power && w->sim->server_count == 1) /* It cannot tell this from a start from a snapshot. */
-        harm_holders_unknown(w);
+    if (power && w->sim->server_count == 1)
+        note_joint_reboot(w);
     /* The others cannot tell this from a server that missed the change and is serving keys on its own. */
     if (w->sim->server_count > 1 && w->sim->now_ms < w->changed_ms + ACKNOWLEDGED_MS && down_ms >= ABSENT_MS)
         harm_holders_unknown(w);
@@ -377,6 +384,32 @@ bool scenario_bar_stranger(struct world *w, struct target t)
     run_for(w, RESET_BEGINS_MS);
     SIM_CHECK(w->sim, "no needless reset", w->groups[t.group].resets == resets,
               "barring an identity that never held keys reset %s", group_name(t.group));
+    return true;
+}
+
+/* A KEK renewal after a joint reboot resets no group. The next withdrawal does, even that of a stranger. */
+bool scenario_joint_reboot(struct world *w, struct target t)
+{
+    const bool was_quiet = is_quiet(w, t.group) && party_is_in_service(t.party);
+    const unsigned resets = w->groups[t.group].resets;
+    note_joint_reboot(w);
+    for (unsigned i = 0; i < w->sim->server_count; i++) {
+        server_crash(&w->sim->servers[i], true, 500 + draw(w, 3000));
+        run_prepare_server(&w->sim->servers[i]);
+    }
+    run_for(w, MINORITY_MS);
+    run_until_ready(w);
+    ACT(w, rotate_signing_key, t);
+    run_for(w, 2 * (uint64_t)RESET_BEGINS_MS);
+    if (!was_quiet || draw(w, 2) == 0)
+        return true;
+    harm_withdrawal(w, t.group);
+    oracle_may_reset(w, t.group);
+    remove_stranger(w, t.group, "forgotten.example.net", true);
+    run_for(w, RESET_BEGINS_MS);
+    SIM_CHECK(w->sim, "unknown holders are excluded", w->groups[t.group].resets > resets,
+              "a removal after a joint reboot does not reset %s", group_name(t.group));
+    tally("case", "a removal after a joint reboot reset the group");
     return true;
 }
 

@@ -99,6 +99,7 @@ struct group_watch {
     uint64_t reset_ms;             /* when the latest reset was committed */
     uint64_t reset_seen_ms;        /* the same for the latest one that a member has seen */
     uint64_t requested_until_ms;   /* Until then, a reset may be one that the operator asked for. */
+    uint64_t rebooted_ms;          /* when all servers last lost power */
     uint64_t unknown_ms;           /* when the cluster last may have missed a registration or a withdrawal */
     uint64_t interrupted_until_ms; /* Traffic may be lost until then. */
     bool keeps_old_number;         /* The operator has not reconfigured its members yet. */
@@ -219,6 +220,7 @@ uint64_t oracle_settled_ms(const struct world *world); /* when everything that i
 /* ---- harm.c ---- */
 void harm_requested(struct world *world, int group, bool interrupts); /* The operator asks for new keys. */
 void harm_holders_unknown(struct world *world);
+void harm_withdrawal(struct world *world, int group); /* even if no party loses its access */
 void harm_update(struct world *world, const struct model *before);
 unsigned harm_steady_parties(const struct world *world); /* by bit */
 /* Call it when the model reflects a change and the standings do not yet. steady is from before the request. */
