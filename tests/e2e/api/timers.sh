@@ -14,7 +14,7 @@ publish() { # CA NUMBER [OPTION...]
     echo "$2" > number
     openssl ca -config ca.cnf -cert "$1.pem" -keyfile "$1.key" -gencrl -out www/ca.crl "${@:3}" 2> /dev/null
 }
-timer() { netlab_in ks1 "$root/deploy/quorate-timer" "$1" >> timer.log 2>&1; }
+timer() { netlab_in ks1 "$root/deploy/quorate-timer" "$@" >> timer.log 2>&1; }
 fails() { ! "$@"; }
 has_crl() { netlab_api $observer /v1/trust-anchors | json_test "any(.trust_anchors[0].crl.lists[]; .number == \"$1\")"; }
 problems() { netlab_in ks$observer curl -sS http://127.0.0.1:8480/v1/health | jq -c '[.problems[] | select(.cause | test("crl|backup"))]'; }
@@ -96,6 +96,8 @@ publish ca 05
 check "a newer CRL in a request with an outdated base is no conflict" send PUT www/ca.crl "{revision: $base, trust_anchors: [.name = \"ca\"]}"
 check "it is committed" netlab_wait 10 has_crl 05
 
+KSCTL_SERVER=$PWD/stopped.sock check "a server that was never in use is skipped" timer backup --if-in-use
+check "without a status to report" test ! -e timers/backup/status
 rm -f backup.key
 check "a backup without a key fails" fails timer backup
 check "a failed first run appears in health" reports backup-overdue 'backup key'
@@ -113,12 +115,27 @@ BACKUP_KEEP='2 # as systemd passes a comment' check "the timer takes another" ti
 new=$(find timers/backup -name '*.backup' -size +0 -printf '%f')
 expected=$(printf '%s\n' "${kept[@]}" "$new" | sort)
 check "retention deletes only its own oldest files" same_value "$(backups)" "$expected"
+
+BACKUP_KEEP=1 netlab_start watch ks1 "$root/deploy/quorate-timer" backup --watch 1
+refreshed() { [ "$(grep -c 'Backup saved' watch.log)" -gt "$count" ]; }
+for change in 'enrol command 10.1.15.2' 'branch remove 10.1.15.2' 'members remove G1 10.1.16.2' 'policy mode passive --yes'; do
+    count=$(grep -c 'Backup saved' watch.log)
+    read -ra words <<< "$change"
+    require "ksctl $change" netlab_ksctl 2 "${words[@]}"
+    check "refreshes the backup" netlab_wait 10 refreshed
+done
+netlab_stop watch
+flock timers/backup true # waits for a refresh in progress
+check "only one refresh is kept" [ "$(backups | grep -c refresh)" = 1 ]
+check "and it displaces no scheduled backup" same_value "$(backups | grep -v refresh)" "$expected"
+rm timers/backup/*-refresh.backup
 echo "$((EPOCHSECONDS - 43300)) $((EPOCHSECONDS - 100))" > timers/backup/status
 check "a stopped timer appears in health" reports backup-overdue 'has not run since'
 
 netlab_stop ksd2
 require "the quorum is lost" netlab_wait 20 grep -q MINORITY ksd1.log
 BACKUP_KEEP=1 check "a backup without a quorum fails" fails timer backup
+check "also for the systemd timer, once it has been in use" fails timer backup --if-in-use
 check "and deletes nothing" same_value "$(backups)" "$expected"
 publish ca 06
 check "a download needs no quorum" timer crl
