@@ -7,7 +7,7 @@ set(services gm-agent gm-agent-closed gm-agent@ gm-agent-closed@)
 if(NOT QUORATE_AGENT_ONLY)
     list(APPEND examples config/ksd.conf config/hooks.conf)
     list(APPEND completions completion/ksctl)
-    list(APPEND services ksd ksd-node-key quorate-hooks quorate-crl quorate-backup)
+    list(APPEND services ksd ksd-node-key quorate-hooks quorate-crl quorate-backup quorate-backup-refresh)
     set(timers quorate-crl.timer quorate-backup.timer)
     install(PROGRAMS quorate-timer DESTINATION ${CMAKE_INSTALL_SBINDIR})
     install(DIRECTORY ansible config monitoring DESTINATION ${CMAKE_INSTALL_DOCDIR}/deploy) # The manual links to these.

@@ -221,13 +221,19 @@ static void set_credential(char out[CONFIG_PATH_MAX], const char *name, const ch
     snprintf(out, CONFIG_PATH_MAX, "%s", other);
 }
 
+static void set_default_backup_key(char out[CONFIG_PATH_MAX])
+{
+    static const char packaged[] = "/etc/quorate/backup.key"; /* The Debian package creates it. */
+    set_credential(out, "backup.key", access(packaged, R_OK) == 0 ? packaged : "");
+}
+
 static void set_defaults(struct ksd_config *config, const char *path)
 {
     snprintf(config->path, sizeof(config->path), "%s", path);
     snprintf(config->data_dir, sizeof(config->data_dir), "/var/lib/quorate");
     snprintf(config->timer_dir, sizeof(config->timer_dir), "/var/lib/quorate-timers");
     set_credential(config->node_key_file, "node.key", "/etc/quorate/node.key"); /* which ksd makes itself */
-    set_credential(config->backup_key_file, "backup.key", "");
+    set_default_backup_key(config->backup_key_file);
     set_credential(config->ike_key_file, "ike.key", "");
     config->listen.port = GDOI_PORT;
     config->api.listen = (struct endpoint){addr_v4(127, 0, 0, 1), API_PORT_DEFAULT};

@@ -4,15 +4,14 @@
 
 service_conf() { # what it has configured, root's and readable for the service
     cat > "$tree/etc/quorate/ksd.conf" <<'CONF'
-node = { listen = "10.1.11.2"; backup_key_file = "/etc/quorate/backup.key"; };
+node = { listen = "10.1.11.2"; };
 psk = ( { peer = "10.1.0.0/16"; secret_file = "/etc/quorate/psk"; } );
 groups = ( { name = "G1"; identity = 3333; server_address = "10.1.11.2"; members = [ "10.1.13.0/24" ];
              policy = ( { src = "192.168.0.0/16"; dst = "192.168.0.0/16"; } ); } );
 CONF
     echo 'one long random secret' > "$tree/etc/quorate/psk"
-    echo 'another long random secret' > "$tree/etc/quorate/backup.key"
-    chmod 0640 "$tree"/etc/quorate/{ksd.conf,psk,backup.key}
-    inside sh -c 'chgrp quorate /etc/quorate/ksd.conf /etc/quorate/psk /etc/quorate/backup.key'
+    chmod 0640 "$tree"/etc/quorate/{ksd.conf,psk}
+    inside sh -c 'chgrp quorate /etc/quorate/ksd.conf /etc/quorate/psk'
 }
 service_until() { # SECONDS COMMAND...: polls, there; a busy machine may take four times as long
     local end=$((SECONDS + 4 * $1))
@@ -34,13 +33,34 @@ errors_are() { # COUNT: lines of the journal's priority error or worse that ksd 
 timer_checks() {
     cp "$tree/etc/default/quorate-timer" "$dir/timer.default"
     echo 'CRL_URLS=http://127.0.0.1:8480/' >> "$tree/etc/default/quorate-timer"
-    check "the timers are enabled" quiet booted systemctl enable --now quorate-crl.timer quorate-backup.timer
+    check "a backup is taken without any command" service_until 20 sh -c 'ls /var/lib/quorate-timers/backup/*.backup'
+    check "the CRL timer is enabled" quiet booted systemctl enable --now quorate-crl.timer
     check "the backup service runs" booted sh -c 'systemctl start quorate-backup || ! journalctl -q -u quorate-backup'
     check "ksd sees the backup" service_until 10 sh -c 'curl -s http://127.0.0.1:8480/metrics | grep "^quorate_backup_last.* [1-9]"'
     check "the CRL timer runs, and status has its result" service_until 10 sh -c 'ksctl status | grep "not a CRL"'
     quiet booted systemctl disable --now quorate-crl.timer quorate-backup.timer
     cp "$dir/timer.default" "$tree/etc/default/quorate-timer"
+    rm -r "$tree/var/lib/quorate-timers"/{crl,backup/*}
+    check "disabling the backup timer also stops the refreshes" booted sh -c '! systemctl -q is-active quorate-backup-refresh'
+}
+
+timer_after_upgrade() { # STATE: as "systemctl is-enabled" and "is-active" print it
+    quiet booted dpkg -i /next/quorate-server-next.deb &&
+        same_value "$(booted systemctl is-enabled quorate-backup.timer) $(booted systemctl is-active quorate-backup-refresh)" "$1"
+}
+
+# Releases up to 0.6.0 leave the timer disabled, and have no backup directory unless it has run.
+timer_upgrade_checks() {
+    local action
+    check "a backup timer that was disabled after use stays disabled" timer_after_upgrade "disabled inactive"
     rm -r "$tree/var/lib/quorate-timers"
+    quiet booted systemctl mask quorate-backup.timer
+    check "a masked one stays masked" timer_after_upgrade "masked inactive"
+    rm -r "$tree/var/lib/quorate-timers" "$tree/etc/quorate/backup.key"
+    quiet booted systemctl unmask quorate-backup.timer
+    for action in purge update-state; do booted env DPKG_MAINTSCRIPT_PACKAGE=quorate-server deb-systemd-helper $action quorate-backup.timer; done
+    check "one that was never used is started" timer_after_upgrade "enabled active"
+    check "and takes a backup with a new key" service_until 20 sh -c 'ls /var/lib/quorate-timers/backup/*.backup'
 }
 
 service_checks() {
@@ -51,6 +71,8 @@ service_checks() {
         debian_halt
         return
     fi
+    check "the backup service does not fail without a key server" booted systemctl start quorate-backup
+    check "and records no failure" absent /var/lib/quorate-timers/backup/status
     check "systemctl start ksd, before the network is there" service start
     check "it is taken for started" state_is ActiveState active
     check "and says that it waits for its address" service_until 5 sh -c 'systemctl status ksd | grep "Status:.*10.1.11.2"'
@@ -84,8 +106,9 @@ service_checks() {
     mkdir -p "$tree/next" && repack "$tree/next"
     check "apt installs a package that was built again" quiet booted sh -c 'apt-get install -y /next/quorate-server-next.deb'
     check "and the service runs on" is_ready
+    timer_upgrade_checks
     rm -r "$tree/next"
     quiet booted systemctl disable --now ksd
     debian_halt
-    rm -rf "$tree/var/lib/quorate" "$tree"/etc/quorate/{ksd.conf,node.key,psk,backup.key}
+    rm -rf "$tree"/var/lib/quorate{,-timers/backup/*} "$tree"/etc/quorate/{ksd.conf,node.key,psk}
 }

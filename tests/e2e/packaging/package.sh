@@ -83,7 +83,9 @@ has_notices() { # PACKAGE
 for name in quorate-server quorate-gm-agent quorate-cli; do check "the copyright file of $name lists its libraries" has_notices $name; done
 check "nothing was started" bash -c "! ls -l /proc/[0-9]*/root 2> /dev/null | grep -F ' $tree'"
 check "nftables.service has the drop-in" test -s "$tree/lib/systemd/system/nftables.service.d/quorate.conf"
-check "nothing is enabled" bash -c "! find $tree/etc/systemd -name 'ksd*' -o -name 'quorate*' -o -name 'gm-agent*' | grep ."
+check "only the backup timer is enabled" \
+    same_value "$(find "$tree/etc/systemd" \( -name 'ksd*' -o -name 'quorate*' -o -name 'gm-agent*' \) -printf '%f\n')" quorate-backup.timer
+check "the backup key is closed to other users" same_value "$(inside stat -c '%U %G %a' /etc/quorate/backup.key)" "quorate quorate 600"
 check "there is no configuration yet" absent /etc/quorate/ksd.conf
 for user in quorate quorate-gm quorate-crl; do check "user $user is there" grep -q "^$user:" "$tree/etc/passwd"; done
 no_login() { ! grep -E '^quorate' "$tree/etc/passwd" | grep -v ':/usr/sbin/nologin$'; }
@@ -150,7 +152,9 @@ check "the units, too" absent /lib/systemd/system/ksd.service
 check "configuration and state stay" test -s "$tree/etc/quorate/ksd.conf" -a -s "$tree/var/lib/quorate/mark"
 echo secret > "$tree/etc/quorate/gm-agent.conf.psk" # as enrol writes it
 check "purged" quiet inside apt-get purge -y quorate-doc quorate-server quorate-gm-agent quorate-cli
-for path in /etc/quorate /var/lib/quorate /etc/default/ksd /etc/default/gm-agent; do check "$path is gone" absent $path; done
+check "only the backup key remains, for backups kept elsewhere" same_value "$(ls -A "$tree/etc/quorate")" backup.key
+rm -r "$tree/etc/quorate"
+for path in /var/lib/quorate /etc/default/ksd /etc/default/gm-agent; do check "$path is gone" absent $path; done
 left() { ! find "$tree/etc" "$tree/usr" "$tree/lib" "$tree/var" -name '*quorate*' -not -path '*/dpkg/*' -not -path '*/log/*' -not -path '*/apt/*' | grep .; }
 check "nothing of ours is left" left
 finish

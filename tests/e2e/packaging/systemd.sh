@@ -44,7 +44,7 @@ check "systemd understands the units" verify
 check "the key server's exposure is at most 2.0" at_most ksd 20
 check "the member's exposure is at most 3.5" at_most gm-agent 35
 check "what makes the node key is at most 2.0" at_most ksd-node-key 20
-for unit in quorate-crl quorate-backup; do check "the exposure of $unit is at most 2.5" at_most $unit 25; done
+for unit in quorate-crl quorate-backup{,-refresh}; do check "the exposure of $unit is at most 2.5" at_most $unit 25; done
 check "what closes a branch at boot is at most 3.5" at_most gm-agent-closed 35
 check "which is before the network" has gm-agent-closed 'Before=network-pre.target.*'
 check "behind firewalls that flush" has gm-agent-closed 'After=.* nftables.service.*'
