@@ -46,11 +46,21 @@ timer_settings() {
     printf '%s\n' "${settings[@]}"
 }
 
+readonly INSTALL_COMPOSE="install docker-compose-v2 on Ubuntu, docker-compose on Debian, or docker-compose-plugin if Docker came from docker.com"
+
 find_compose() {
     [ -z "${COMPOSE:-}" ] || return 0
     if docker compose version > /dev/null 2>&1; then COMPOSE="docker compose"; else COMPOSE=docker-compose; fi
-    command -v "${COMPOSE%% *}" > /dev/null || die "Docker Compose is not installed; on Debian, run: apt install docker-compose"
+    command -v "${COMPOSE%% *}" > /dev/null || die "Docker Compose is not installed; $INSTALL_COMPOSE"
 }
+
+# check_compose COMPOSE_VERSION ENGINE_VERSION: to recreate a container, Compose 1 stops it and then reads a field that Engine 26 removed.
+check_compose() {
+    [[ $1 != 1.* || ${2%%.*} -lt 26 ]] ||
+        die "Compose $1 would stop the key servers and fail to restart them on Docker Engine $2, so nothing was changed;" \
+            "for Compose 2, $INSTALL_COMPOSE"
+}
+require_safe_compose() { check_compose "$($COMPOSE version --short)" "$(docker version -f '{{.Server.Version}}')"; }
 
 random_hex() { od -An -N32 -tx1 /dev/urandom | tr -d ' \n'; }
 
@@ -86,25 +96,32 @@ initial_policy() {
 }
 
 # write_api_access DIR N URL: saves the CA certificate and a read-only token in DIR, and prints a curl command that uses them.
-# Tokens last 90 days. The token is replaced after 60 days, or when the CA has changed, as it does in a new cluster.
+# The token has the longest lifetime that the API allows, and is renewed in its last year.
 write_api_access() {
-    local ca token
-    ca=$(ksctl_at "$2" cluster authority) || return 1
-    if [[ $ca != "$(cat "$1/ca.pem" 2> /dev/null)" || -z $(find "$1/" -name viewer.token -mtime -60) ]]; then
-        token=$(ksctl_at "$2" token create "viewer-ks$2-$(date +%s)" --role viewer 2> /dev/null) || return 1
+    local ca names name=viewer-ks$2 token old
+    ca=$(ksctl_at "$2" cluster authority) && names=$(ksctl_at "$2" token list | awk '{ print $1 }') || return 1
+    if ! grep -qx "$name" <<< "$names" || [ -z "$(find "$1/" -name viewer.token -mtime -3285)" ]; then
+        rm -f "$1/viewer.token"
+        ! grep -qx "$name" <<< "$names" || ksctl_at "$2" token revoke "$name" > /dev/null || return 1
+        token=$(ksctl_at "$2" token create "$name" --role viewer --expires 3650d 2> /dev/null) || return 1
         write_secret "$1/viewer.token" "$token"
-        echo "$ca" > "$1/ca.pem"
     fi
-    printf '\nThe cluster is ready. Query it with:\n\n'
+    echo "$ca" > "$1/ca.pem"
+    printf '\nQuery the cluster with:\n\n'
     echo "  curl --cacert $1/ca.pem -H \"Authorization: Bearer \$(cat $1/viewer.token)\" $3"
+    # Releases up to 0.6.0 created 90-day tokens with the time in their names. A client may still use a copy of the newest.
+    names=$(grep -xE "$name-[0-9]{10}" <<< "$names" | sort) || return 0
+    for old in $(head -n -1 <<< "$names"); do ksctl_at "$2" token revoke "$old" > /dev/null || return 1; done
+    printf '\n%s\n' "This token replaces one that lasts 90 days. Update any copies of it, and then run: ksctl token revoke ${names##*$'\n'}"
 }
 
-# nodes N: one line "ID HOST:PORT up|down" for each key server, as server N sees it.
+# nodes N: one line "ID HOST:PORT up|down NAME" for each key server, as server N sees it.
 nodes() {
     ksctl_at "$1" json cluster status | awk -F'"' '
         $2 == "nodes" { in_nodes = 1 }
         !in_nodes { next }
         $2 == "node_id" { id[++n] = $4 }
+        $2 == "name" { name[n] = $4 }
         $2 == "cluster_endpoint" { endpoint[n] = $4 }
         $2 == "host" { host[n] = $4 }
         ($2 == "self" || $2 == "connected") && /true/ { up[n] = 1 }
@@ -112,7 +129,7 @@ nodes() {
         END {
             for (i = 1; i <= n; i++) {
                 if (host[i] != "") sub(/.*:/, host[i] ":", endpoint[i])
-                print id[i], endpoint[i], (up[i] ? "up" : "down")
+                print id[i], endpoint[i], (up[i] ? "up" : "down"), name[i]
             }
         }'
 }

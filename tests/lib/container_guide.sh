@@ -113,6 +113,9 @@ has_short_keys() {
         awk '/remaining key lifetime/ { gsub(/[^0-9]/, "", $NF); n++; if ($NF + 0 > 60) long = 1 } END { exit long || !n }'
 }
 
+# Prints the guide's command for the backup that enrol_branches took, on a host that still has its key.
+restore_command() { commands Restore | sed -n 's/--restore .*/--restore quorate.backup/p'; }
+
 check_restored() { # HOST
     check "the restored group still encrypts" has_mode "$1" encrypt
     check "the restored cluster has three voters" netlab_wait 20 is_whole "$(printed "$1" curl)"

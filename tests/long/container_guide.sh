@@ -51,7 +51,7 @@ check "no packet was lost" lost_nothing
 outage 3 1 2
 
 for n in 1 2 3; do require "host $n is destroyed" run_on $n "deploy/container/quorate destroy --yes"; done
-run_on 3 "$(commands Restore) $(grep -o -- '--peers [^ ]*' <<< "$line")" &
+run_on 3 "$(restore_command) $(grep -o -- '--peers [^ ]*' <<< "$line")" &
 first=$!
 join_line() { printed 3 QUORATE_JOIN_TOKEN | sed -n "$1p" | grep .; }
 require "the restore prints two join commands" netlab_wait 40 join_line 2

@@ -137,7 +137,7 @@ if [ -n "${QUORATE_LONG:-}" ]; then
     for step in init-pki 'build-ca nopass' gen-crl; do run_on 1 "cd $dir && /usr/share/easy-rsa/easyrsa --batch $step"; done
     install -D "$dir/pki/crl.pem" "$dir/www/ca.crl"
     netlab_start www ks1 busybox httpd -f -p 127.0.0.1:8000 -h "$dir/www"
-    require "guide: restore" guide 1 Restore
+    require "guide: restore" run_on 1 "$(restore_command)"
     check "it has downloaded the CRL" cmp "$dir/www/ca.crl" "$dir"/d1/etc/timers/crl/*.crl
     check_restored 1
 fi

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests how deploy/container/quorate reads timers.env, without Docker. container.sh runs the timers themselves.
+# Tests how deploy/container/quorate reads timers.env and judges Compose, without Docker. container.sh runs the timers themselves.
 set -u
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 . "$root/tests/lib/check.sh"
@@ -26,4 +26,9 @@ for text in 'BACKUP_KEEP: 42' BACKUP_KEEP BACKUP_KEEP=0 'BACKUP_KEEP=42 days' ba
     'CRL_URLS="http://user:password@a.example' 'CRL_URLS=http://a.example, http://b.example' 'B\0A\0C\0K\0'; do
     check "names the line of $text" rejects_line "$text"
 done
+
+refuses_compose() { [[ $( (check_compose "$@") 2>&1) = *docker-compose-v2* ]]; }
+for engine in 26.0.0 28.2.2; do check "Compose 1.29 is refused on Engine $engine" refuses_compose 1.29.2 $engine; done
+check "it is accepted on Engine 25" check_compose 1.29.2 25.0.5
+check "Compose 2 is accepted on Engine 26" check_compose 2.26.1-4 26.1.5+dfsg1
 check_end
