@@ -1,6 +1,6 @@
 # Scrapes the key servers over HTTPS. Export the cluster CA certificate and create a viewer token:
 #   ksctl cluster authority > /etc/prometheus/quorate-ca.pem
-#   ksctl token create prometheus --role viewer --expires 365d > /etc/prometheus/quorate.token
+#   ksctl token create prometheus --role viewer --expires 3650d > /etc/prometheus/quorate.token
 # Prometheus must be able to read both files. Each key server issues its own API certificate (docs/monitor/api-access.md).
 rule_files: [quorate.rules.yml]
 scrape_configs:
