@@ -109,6 +109,7 @@ service_checks() {
     timer_upgrade_checks
     rm -r "$tree/next"
     quiet booted systemctl disable --now ksd
+    quiet booted systemctl stop quorate-backup.timer quorate-backup-refresh
     debian_halt
     rm -rf "$tree"/var/lib/quorate{,-timers/backup/*} "$tree"/etc/quorate/{ksd.conf,node.key,psk}
 }
