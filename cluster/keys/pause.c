@@ -24,12 +24,16 @@ void pause_record(struct ks_apply *a, int64_t step_ms)
     }
 }
 
-uint64_t pause_renewal_ms(const struct timeline *t, uint64_t due_ms)
+uint64_t pause_renewal_ms(const struct timeline *t, uint64_t due_ms, bool *is_prompt)
 {
-    /* Pending TEKs cannot be deleted, so an early renewal must wait until there is a slot for it. */
-    const size_t others = tek_limit_slots(t->group) - 1;
-    const uint64_t slot_ms = t->count > others ? t->teks[t->count - others].adopted_ms : 0;
-    return MIN(due_ms, MAX(due_ms - t->teks[t->count - 1].pause_ms, slot_ms));
+    const struct ks_group *group = t->group;
+    const size_t slots = tek_limit_slots(group);
+    const uint64_t pause_ms = t->teks[t->count - 1].pause_ms, early_ms = due_ms - pause_ms;
+    const uint64_t slot_ms = t->count >= slots ? t->teks[t->count - slots].superseded_ms : 0;
+    /* The renewal waits for a free slot only briefly, or if the reserve's margin covers the pause. */
+    *is_prompt = slot_ms > MAX(early_ms, t->now_ms) + timing_activation_ms(group) + KEYS_LATE_MS &&
+                 pause_ms > 1000 * (uint64_t)timing_tek_min_lead_s(&group->record.config);
+    return *is_prompt ? early_ms : MIN(due_ms, MAX(early_ms, slot_ms));
 }
 
 uint64_t pause_switch_ms(const struct timeline *t, uint64_t switch_ms)
@@ -42,6 +46,12 @@ uint64_t pause_switch_ms(const struct timeline *t, uint64_t switch_ms)
     return MIN(switch_ms, MAX(switch_ms - newest->pause_ms, earliest_ms));
 }
 
+/* Returns when every reachable member has that TEK. */
+static uint64_t delivered_ms(const struct timeline *t, const struct timeline_tek *tek)
+{
+    return tek->record->created_ms + timing_activation_ms(t->group);
+}
+
 uint64_t pause_activate_ms(const struct timeline *t, const struct timeline_tek *tek)
 {
     if (tek == t->teks || tek[-1].pause_ms == 0)
@@ -49,13 +59,27 @@ uint64_t pause_activate_ms(const struct timeline *t, const struct timeline_tek *
     const uint64_t previous_end_ms = tek[-1].expire_ms - tek[-1].pause_ms;
     const uint64_t switch_ms =
         MIN(tek->activate_ms - tek->pause_ms, timing_switch_ms(&t->group->record.config, previous_end_ms));
-    const uint64_t delivered_ms = tek->record->created_ms + timing_activation_ms(t->group);
-    return MIN(tek->activate_ms, MAX(switch_ms, delivered_ms));
+    return MIN(tek->activate_ms, MAX(switch_ms, delivered_ms(t, tek)));
 }
 
-bool pause_misled(const struct ks_group *group, const struct member_record *member)
+bool pause_may_be_in_use(const struct timeline *t, const struct timeline_tek *tek)
 {
-    const uint64_t corrected_ms = group->keys.corrected_ms;
-    return group->keys.schedules[0].pause_ms > KEYS_LATE_MS && member->last_ms < corrected_ms &&
-           member->last_ms + CORRECTION_DELAY_MS_MAX >= corrected_ms;
+    return tek != t->teks && tek[-1].record->created_ms <= t->group->keys.corrected_ms;
+}
+
+/* Registering again would not do, because it extends the member's keys beyond the forecast. */
+void pause_direct(const struct timeline *t, const struct member_record *member, struct key_directive *out)
+{
+    const uint64_t corrected_ms = t->group->keys.corrected_ms;
+    if (member->last_ms >= corrected_ms || member->last_ms + CORRECTION_DELAY_MS_MAX < corrected_ms)
+        return;
+    for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++) {
+        if (tek->state != TEK_PENDING || tek->delete_early ||
+            pause_activate_ms(t, tek) + PAUSE_MS_MIN >= tek->activate_ms)
+            continue;
+        if (delivered_ms(t, tek) <= t->now_ms)
+            out->send_spi = tek->record->spi;
+        else if (out->report_ms == 0)
+            out->report_ms = (uint32_t)(delivered_ms(t, tek) - t->now_ms);
+    }
 }

@@ -10,17 +10,23 @@
 #define CLUSTER_KEYS_PAUSE_H
 
 #include "cluster/keys/timeline.h"
+#include "proto/group/key_status.h"
+
+enum { PAUSE_MS_MIN = 10000 }; /* Members tolerate a shorter difference between their switch times. */
 
 /* For apply: records a correction of the calendar in every group. A backward one cancels a forward one. */
 void pause_record(struct ks_apply *a, int64_t step_ms);
-/* Returns when to renew the newest TEK, which is due at due_ms without a pause. The group must have a TEK. */
-uint64_t pause_renewal_ms(const struct timeline *t, uint64_t due_ms);
+/* Returns when to renew the newest TEK, which is due at due_ms without a pause. If pending TEKs fill the slots, it
+ * sets *is_prompt, and the new TEK must overtake them. The group must have a TEK. */
+uint64_t pause_renewal_ms(const struct timeline *t, uint64_t due_ms, bool *is_prompt);
 /* Returns when members must switch to that renewal, which they would do at switch_ms without a pause. */
 uint64_t pause_switch_ms(const struct timeline *t, uint64_t switch_ms);
-/* Returns from when members may be sending with that TEK. A member that registers must switch by then too. */
+/* Returns when a member that registers now must switch to that TEK, to do so no later than the others. */
 uint64_t pause_activate_ms(const struct timeline *t, const struct timeline_tek *tek);
-/* True if the member may have registered between a pause and its correction. It would switch keys too late, so it
- * must register again. */
-bool pause_misled(const struct ks_group *group, const struct member_record *member);
+/* True if members may be sending with that TEK although it is pending. */
+bool pause_may_be_in_use(const struct timeline *t, const struct timeline_tek *tek);
+/* A member that registered between a pause and its correction would switch too late. If this one may have, it is
+ * directed to switch now. */
+void pause_direct(const struct timeline *t, const struct member_record *member, struct key_directive *out);
 
 #endif

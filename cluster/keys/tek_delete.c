@@ -62,7 +62,7 @@ static bool is_overtaken(const struct timeline *t, const struct timeline_tek *te
     if (tek_follow_is_on(t->group))
         return tek_delete_yields_to_upstream(t, tek);
     /* A TEK that may be in use after a pause stays for now, unless limited members may need its slot. */
-    return (t->group->limited_members == 0 ? pause_activate_ms(t, tek) : tek->activate_ms) > activate_ms;
+    return tek->activate_ms > activate_ms && (t->group->limited_members != 0 || !pause_may_be_in_use(t, tek));
 }
 
 size_t tek_delete_list(const struct timeline *t, const struct rekey_due *due, uint64_t activate_ms,

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/keys/pause.h"
 #include "cluster/state/known_servers.h"
 #include "server/group/delivery.h"
 #include "server/group/member_wake.h"
@@ -109,11 +110,15 @@ static void restart_if_changed(const struct core *core, struct list_hints *hints
 {
     struct server_list list;
     list_nodes(core_state(core), &list);
-    if (!server_list_equal(&list, &hints->list))
+    /* After a pause, the stored reports look old, and some members need a directive (pause.h). */
+    const uint64_t offset_ms = core_state(core)->cluster.calendar_offset_ms;
+    if (!server_list_equal(&list, &hints->list) ||
+        (int64_t)(offset_ms - hints->calendar_offset_ms) > PAUSE_MS_MIN)
         *hints =
             (struct list_hints){.list = list,
                                 .is_change = hints->list.count != 0 || suspects_rollback(core_state(core)),
                                 .due_ms = core->now_ms + SETTLE_MS};
+    hints->calendar_offset_ms = offset_ms;
     hints->check_ms = core->now_ms + CHECK_MS;
 }
 

@@ -12,6 +12,7 @@
 struct list_hints {
     struct server_list list;
     bool is_change; /* false for the list that this server found at startup */
+    uint64_t calendar_offset_ms;
     unsigned round;
     size_t group, cursor;
     uint64_t due_ms, check_ms;

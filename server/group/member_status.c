@@ -5,7 +5,6 @@
 
 #include "base/ignore.h"
 #include "cluster/keys/anti_replay.h"
-#include "cluster/keys/pause.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/timing.h"
 #include "cluster/paths/path_check.h"
@@ -95,10 +94,8 @@ static struct report_answer answer_to(const struct core *core, const struct ks_g
     answer.seq = group->record.seq;
     if (group->record.has_kek)
         memcpy(answer.kek_spi, group->record.kek.spi, KEK_SPI_LEN);
-    answer.register_again =
-        is_ahead(group, report) || has_old_terms(&group->record, report) ||
-        lacks_key(group, report, core_cluster_now(core)) ||
-        (member != NULL && is_current(core, group, report) && pause_misled(group, &member->record));
+    answer.register_again = is_ahead(group, report) || has_old_terms(&group->record, report) ||
+                            lacks_key(group, report, core_cluster_now(core));
     return answer;
 }
 

@@ -139,11 +139,9 @@ static void calendar_corrections_keep_the_reserve_and_remove_no_needed_tek(void 
             correction.u.calendar_set.offset_ms = ks->state.cluster.calendar_offset_ms + (uint64_t)step_ms;
             assert_ok(apply(ks, &correction));
             pass(ks, 1000);
-            size_t needed = 0;
             for (const struct timeline_tek *tek = t.teks; tek < t.teks + t.count; tek++) {
                 if (tek->superseded_ms <= ks->now_ms)
                     continue;
-                needed++;
                 assert_non_null(timeline_record(r, tek->record->spi));
                 assert_int_equal(tek_end_ms(timeline_record(r, tek->record->spi)), tek->expire_ms);
             }
@@ -152,7 +150,8 @@ static void calendar_corrections_keep_the_reserve_and_remove_no_needed_tek(void 
             if (r->generation == before.generation && step_ms > 0)
                 assert_true(stop_ms <=
                             ks_group_teks_end_ms(r) - MIN((uint64_t)step_ms, 2000 * (uint64_t)reserve_s));
-            assert_true(needed == TEK_SLOTS_MAX || stop_ms >= ks->now_ms + 1000 * (uint64_t)reserve_s);
+            assert_true(stop_ms >= ks->now_ms + 1000 * (uint64_t)reserve_s);
+            pass(ks, PROMPT_MS);
             assert_in_range(timeline_at(group(ks), ks->now_ms).live_count, 1, TEK_SLOTS_MAX);
         }
         close_group(ks);
