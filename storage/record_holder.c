@@ -65,9 +65,9 @@ enum credential_age credential_age(struct key_ref key, uint64_t cert_until_s, ui
 
 void holders_record_fields(struct codec *c, struct holders_record *r)
 {
-    if (codec_version(c, codec_omit_below(c, JOINT_REBOOT_LEVEL, r->only_rebooted) ? 2 : 1, 2) == 2) {
-        codec_bool(c, &r->only_rebooted);
-        codec_require(c, r->only_rebooted);
+    if (codec_version(c, codec_omit_below(c, SUSPECTED_HOLDERS_LEVEL, r->only_suspected) ? 2 : 1, 2) == 2) {
+        codec_bool(c, &r->only_suspected);
+        codec_require(c, r->only_suspected);
     }
     codec_u32(c, &r->group_id);
     codec_bool(c, &r->unknown);

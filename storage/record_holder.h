@@ -43,7 +43,7 @@ struct holders_record {
     bool overflowed;       /* There were more than HOLDER_MAX former members, so none are recorded. */
     uint64_t withdrawn_ms; /* the latest withdrawal of any kind; 0: none */
     bool seqs_unknown;     /* They may also have seen sequence numbers that are not recorded. */
-    bool only_rebooted;    /* The only reason for 'unknown' is a reboot, which may have hidden a rollback. */
+    bool only_suspected;   /* They are unknown, but nothing shows that an unrecorded party has the KEK. */
 };
 void holders_record_encode(struct writer *w, const struct holders_record *r);
 err_t holders_record_decode(struct holders_record *out, struct bytes row) MUST_USE;

@@ -231,7 +231,7 @@ static void enforce_group(struct ks_apply *a, struct ks_group *group, const stru
     if (withdrawal)
         holders_note_withdrawal(a, group);
     /* An unrecorded holder may have used the old secret, so the next KEK renewal must reset the group. */
-    if (a->changes->replaces_secret && group->holders.only_rebooted)
+    if (a->changes->replaces_secret && group->holders.only_suspected)
         holders_set_unknown(a, group);
     bool needs_reset = e.widened || ((withdrawal || e.exposed) && group->holders.unknown);
     if (needs_reset) /* An in-band eviction would send the new key to every member. */
@@ -290,7 +290,11 @@ err_t ks_apply_holders_unknown(struct ks_apply *a, const struct cmd_holders_unkn
         bool can_reset = i < a->state->group_count || a->state->level >= DELETED_RESET_LEVEL;
         if (c->group_id != 0 && (c->group_id != group->record.id || !can_reset))
             continue;
-        holders_set_unknown(a, group);
+        /* A group is named if a member has an unrecorded TEK. A runway key from a long outage is one. */
+        if (c->group_id != 0)
+            holders_suspect(a, group);
+        else
+            holders_set_unknown(a, group);
         if (!can_reset || group->holders.withdrawn_ms == 0 || group->holders.withdrawn_ms < c->since_ms)
             continue;
         if (!timeline_has_request(group, REQUEST_RESET))

@@ -51,7 +51,7 @@ static void guard_group(struct ks_apply *a, struct ks_group *group, const struct
     if (c->rolled_back)
         holders_set_unknown(a, group);
     else
-        holders_note_reboot(a, group);
+        holders_suspect(a, group);
     if (c->rolled_back && group->pushing)
         apply_push_abandon(a, group); /* Its sequence number has been used. */
     /* Members reject a rekey whose number they have seen. They also register again when they notice a gap, so

@@ -274,7 +274,7 @@ err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
     if (pushes && rekey->has_kek && holders_are_stale(a->state, group, a->now_ms))
         apply_record_reset(a->state, group, REQUEST_RESET, RESET_STALE_CREDENTIAL);
     else if (pushes && rekey->has_kek && a->state->level >= HOLDERS_LEVEL && group->holders.unknown &&
-             !group->holders.only_rebooted)
+             !group->holders.only_suspected)
         apply_record_reset(a->state, group, REQUEST_RESET, RESET_UNKNOWN_HOLDERS);
     if (rekey->kind == REKEY_INITIAL && !first_keys)
         after_kek_expiry(a, group);

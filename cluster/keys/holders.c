@@ -89,15 +89,15 @@ void holders_set_unknown(struct ks_apply *a, struct ks_group *group)
     if (!tracks_holders(a, group))
         return;
     group->holders.unknown = true;
-    group->holders.only_rebooted = false;
+    group->holders.only_suspected = false;
     put_summary(a, group);
 }
 
-void holders_note_reboot(struct ks_apply *a, struct ks_group *group)
+void holders_suspect(struct ks_apply *a, struct ks_group *group)
 {
     if (!tracks_holders(a, group))
         return;
-    group->holders.only_rebooted |= !group->holders.unknown && a->state->level >= JOINT_REBOOT_LEVEL;
+    group->holders.only_suspected |= !group->holders.unknown && a->state->level >= SUSPECTED_HOLDERS_LEVEL;
     group->holders.unknown = true;
     put_summary(a, group);
 }

@@ -8,7 +8,7 @@
  *
  * Where this record may be incomplete, the holders are unknown. The next withdrawal (any change that may end
  * a party's access) then resets the group, which makes them known again. So does the next KEK renewal, unless
- * the only reason is that most servers have rebooted together.
+ * the only reasons are a joint reboot of the servers or an unrecorded TEK.
  *
  * In a group that has never replaced its keys, a member that reports an unrecorded TEK also makes the holders
  * unknown. A member may still accept a TEK that the group itself deleted, so with default timers its report
@@ -36,8 +36,8 @@ void holders_set_key(struct ks_apply *a, struct ks_group *group, struct ks_holde
 void holders_clear(struct ks_apply *a, struct ks_group *group);
 
 void holders_set_unknown(struct ks_apply *a, struct ks_group *group);
-/* The same after a reboot that may have hidden a rollback, if nothing indicates one. */
-void holders_note_reboot(struct ks_apply *a, struct ks_group *group);
+/* The same, except that from SUSPECTED_HOLDERS_LEVEL on it does not make a KEK renewal reset the group. */
+void holders_suspect(struct ks_apply *a, struct ks_group *group);
 void holders_note_withdrawal(struct ks_apply *a, struct ks_group *group);
 /* Whether a credential that was replaced or has expired may hold the KEK. Reads all holders. */
 bool holders_are_stale(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms);

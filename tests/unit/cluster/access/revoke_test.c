@@ -538,7 +538,7 @@ static void a_joint_reboot_alone_causes_no_reset(void **state)
     reset_group();
     assert_ok(apply(ks, &reboot));
     assert_true(kek_renewal_resets()); /* Servers of the previous level do so. */
-    assert_ok(ks_raise_level(ks, JOINT_REBOOT_LEVEL));
+    assert_ok(ks_raise_level(ks, SUSPECTED_HOLDERS_LEVEL));
     for (int i = 0; i < 2; i++) {
         assert_ok(apply(ks, &reboot));
         assert_false(kek_renewal_resets());

@@ -453,7 +453,7 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
         optional(l, 4, v->keys_record.replacement.step != REPLACEMENT_NONE);
         break;
     case ROW_holders_record:
-        optional(l, 7, v->holders_record.only_rebooted);
+        optional(l, 7, v->holders_record.only_suspected);
         optional(l, 5, v->holders_record.seqs_unknown);
         break;
     case ROW_departure_record:
