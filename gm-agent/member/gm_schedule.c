@@ -221,7 +221,8 @@ void gm_schedule_on_registered(struct gm_schedule *schedule, uint64_t started_ms
     schedule->next_round_ms = TIME_NEVER;
     schedule->failed_rounds = 0;
     schedule->moved = false;
-    if (schedule->required_ms != 0 && started_ms != 0) {
+    /* A registration that began before the need arose was not futile, so it does not delay the next one. */
+    if (schedule->required_ms != 0 && started_ms >= schedule->required_ms) {
         bool is_repeat = schedule->satisfied_ms != 0 && now_ms - schedule->satisfied_ms < GM_REPEAT_RESET_MS;
         schedule->repeats = is_repeat ? MIN(schedule->repeats + 1, GM_DOUBLINGS_MAX) : 0;
         schedule->satisfied_ms = now_ms;
