@@ -65,12 +65,13 @@ static void pause_servers(struct trial *t, uint32_t reserve_s, bool exceeds_rese
         sim->servers[i].mono_shift -= (int64_t)duration_ms;
     }
     set_wall_error(t, t->wall_error_ms - (int64_t)duration_ms);
-    const uint64_t corrected_ms = sim->frozen_until_ms + draw(t, draw(t, 2) * CORRECTION_MS + 1);
-    sim_at(sim, corrected_ms, -1, on_correction, t);
+    t->corrected_ms = sim->frozen_until_ms + draw(t, draw(t, 2) * CORRECTION_MS + 1);
+    t->misled = 0;
+    sim_at(sim, t->corrected_ms, -1, on_correction, t);
     advance(t, duration_ms);
     advance(t, draw(t, SETTLE_MS >> draw(t, 3) * 3));
     follow_pause(t);
-    sim_run(sim, MAX(sim->now_ms, corrected_ms) + SETTLE_MS);
+    sim_run(sim, MAX(sim->now_ms, t->corrected_ms) + SETTLE_MS);
     run_expect_recovery(t);
 }
 

@@ -181,7 +181,8 @@ void operations_begin(struct trial *t, enum choice operation)
         evict(t);
         break;
     case WITH_REGISTRATION:
-        sites_add(t);
+        if (t->site_count < SIM_MEMBER_MAX)
+            sites_add(t);
         break;
     default:
         break;

@@ -34,7 +34,9 @@ static struct server_log {
         bool is_shown;
         uint64_t since_ms, shown_ms; /* when status first and last showed that cause */
         uint64_t justified_ms;       /* when the server last had reason to keep the problem open */
-        unsigned relapses;
+        unsigned relapses;           /* that status has shown */
+        unsigned logged_relapses;    /* These include changes of state, and examples that status omitted. */
+        bool has_improved;           /* by the last message */
     } subjects[SUBJECTS_MAX];
     size_t subject_count;
 } logs[SIM_SERVER_MAX];
@@ -60,7 +62,8 @@ static int rank_of(const char *state)
 
 static uint64_t recovery_delay_ms(const struct subject *s)
 {
-    return MIN((uint64_t)CLEARED_AFTER_MS << MIN(s->relapses, 6), CLEARED_AFTER_MAX_MS);
+    return MIN((uint64_t)CLEARED_AFTER_MS << MIN(MAX(s->relapses, s->logged_relapses), 6),
+               CLEARED_AFTER_MAX_MS);
 }
 
 static bool is_open(const struct subject *s)
@@ -182,6 +185,8 @@ static void check_problem(struct server_log *l, struct subject *s, const struct 
     const bool agrees =
         s->is_shown ? rank_of(state) == s->rank && strcmp(s->cause, p->cause) == 0 : l->is_truncated;
     tally(is_open(s) ? "log reports again" : "log reports", p->cause);
+    s->logged_relapses += s->has_improved;
+    s->has_improved = is_open(s) && rank_of(state) <= s->logged_rank;
     s->logged = *p;
     s->logged_rank = rank_of(state);
     EXPECT_LOG(l, "no false message", may_log && agrees && truth_of(l, s) != FAULT_ABSENT,
@@ -202,6 +207,7 @@ static void check_clearing(struct server_log *l, struct subject *s, const char *
                flaw);
     tally(l->is_primary ? "log of the primary clears" : "log of another server clears", cause);
     s->logged.cause[0] = '\0';
+    s->has_improved = true;
 }
 
 static void check_message(struct server_log *l, const struct event_record *message)
@@ -268,8 +274,9 @@ static void expect_cleared(struct server_log *l, struct subject *s)
                         (other == s || is_same_peer(s, other) ||
                          (strcmp(other->logged.subject, name) == 0 && starts(other->cause, "server-")));
     s->justified_ms = is_justified ? l->looked_ms : MAX(s->justified_ms, l->quorum_since_ms);
-    const uint64_t delay_ms =
-        recovery_delay_ms(s) + (s->peer[0] != '\0' || starts(name, "Group ") ? EVIDENCE_KEPT_MS : 0);
+    /* A peer has no address here if status has always omitted it from the examples. */
+    const bool has_evidence = s->peer[0] != '\0' || starts(name, "Peer ") || starts(name, "Group ");
+    const uint64_t delay_ms = recovery_delay_ms(s) + (has_evidence ? EVIDENCE_KEPT_MS : 0);
     EXPECT_LOG(l, "problems clear",
                l->looked_ms < s->justified_ms + delay_ms + SLACK_MS ||
                    (is_branch_or_path(name) && truth != FAULT_ABSENT),
