@@ -191,7 +191,8 @@ static void list_missing(const struct ksd_config *config, const struct restore_r
                "start ksd, run the CRL timer or save the current CRLs as %s/crl/*.crl\n",
                config->timer_dir);
     if (backup.due_s == 0)
-        puts("  missing     scheduled backups: enable the backup timer after you start ksd");
+        puts("  missing     scheduled backups: none has run on this host; after you start ksd, check that "
+             "they begin");
     if (report->api_tokens > 0)
         printf("  missing     API tokens: the backup had %zu, and none is restored; create new ones\n",
                report->api_tokens);
@@ -245,7 +246,8 @@ bool offline_restore(const char *file, const struct ksd_config *config, const st
           (unsigned long long)report.head.index, hex_text(new_id, report.cluster_id, SHOWN_LEN));
     show(file, &report.head, len);
     puts("  warning     access that was withdrawn after the backup is restored; repeat those revocations");
-    puts("  warning     later changes to ACLs and the rest of the policy are lost too, so traffic that was added to "
+    puts("  warning     later changes to ACLs and the rest of the policy are lost too, so traffic that was "
+         "added to "
          "an ACL since is no longer encrypted; repeat those changes");
     if (report.accepts_cleartext)
         printf("  warning     the backup restores %s; ksctl status names the steps to full encryption\n",

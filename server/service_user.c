@@ -88,7 +88,8 @@ err_t service_user_enter(const struct service_user *user)
 void service_user_leave(const struct service_user *user)
 {
     gid_t own = getgid();
-    if (user->is_other && (seteuid(getuid()) != 0 || setegid(own) != 0 || setgroups(1, &own) != 0))
+    bool has_entered = user->is_other && (geteuid() != getuid() || getegid() != own);
+    if (has_entered && (seteuid(getuid()) != 0 || setegid(own) != 0 || setgroups(1, &own) != 0))
         abort(); /* root may always become root again */
 }
 

@@ -287,7 +287,7 @@ err_t config_read_backup_key_file(char out[CONFIG_PATH_MAX], const char *path, s
 {
     struct conf_file *file = NULL;
     const struct conf_node *node = NULL;
-    set_credential(out, "backup.key", "");
+    set_default_backup_key(out);
     err_t err = config_open(&file, path, error);
     if (err == E_OK)
         err = conf_group(conf_root(file), "node", &node, error);

@@ -146,7 +146,8 @@ struct ksd_config {
 /* Parses the file and applies the KSD_* environment variables. If any is set, the default file is optional. */
 err_t config_open(struct conf_file **out, const char *path, struct conf_error *error) MUST_USE;
 /* Reads only node.backup_key_file, so that the rest need not be valid or readable. out is empty if it is not set. */
-err_t config_read_backup_key_file(char out[CONFIG_PATH_MAX], const char *path, struct conf_error *error) MUST_USE;
+err_t config_read_backup_key_file(char out[CONFIG_PATH_MAX], const char *path,
+                                  struct conf_error *error) MUST_USE;
 /* E_CONFIG with error filled; E_NO_MEMORY. */
 err_t config_read(struct ksd_config **out, const char *path, struct conf_error *error) MUST_USE;
 /* The same, except that a server that has run before keeps the committed CRLs in place of any that it must reject. */
