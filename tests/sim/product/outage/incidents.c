@@ -5,7 +5,8 @@ enum {
     MINUTE_MS = 60000,
     CORRECTION_MS = 3 * MINUTE_MS, /* NTP has corrected the wall clocks of a resumed machine. */
     SETTLE_MS = 3 * MINUTE_MS,     /* The promise holds in full again. */
-    STEP_DOUBLINGS = 21,           /* from two minutes to four years */
+    /* From two minutes to a year. Simulated time starts in 2023, which from 2025 counts as an unset clock. */
+    STEP_DOUBLINGS = 19,
 };
 
 static void set_wall_error(struct trial *t, int64_t error_ms)
