@@ -71,8 +71,8 @@ bool pause_may_be_in_use(const struct timeline *t, const struct timeline_tek *te
 void pause_direct(const struct timeline *t, const struct member_record *member, struct key_directive *out)
 {
     const uint64_t corrected_ms = t->group->keys.corrected_ms;
-    if (member->last_ms >=
-            corrected_ms + KEYS_LATE_MS || /* Its server may have applied the correction late. */
+    /* The server that registered the member may have applied the correction late. */
+    if (member->last_ms >= corrected_ms + KEYS_LATE_MS ||
         member->last_ms + CORRECTION_DELAY_MS_MAX < corrected_ms)
         return;
     for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++) {

@@ -15,7 +15,9 @@ static void pause_branch(struct estate *e, struct branch *b, uint64_t duration_m
 static void pause_once(struct estate *e)
 {
     static const unsigned durations_ms[] = {3000, 8000, 15000, 15000, 60000, 200000, 3600000};
-    unsigned duration_ms = durations_ms[draw(e, ARRAY_LEN(durations_ms))], who = draw(e, 5);
+    /* Only the shipped keys outlast the longest pause. */
+    const unsigned choices = ARRAY_LEN(durations_ms) - !settings_are(SETTINGS_SHIPPED);
+    unsigned duration_ms = durations_ms[draw(e, choices)], who = draw(e, 5);
     unsigned servers = machines_of(e, e->current);
     bool clock_stops = draw(e, 4) != 0;
     if (who != 0)
