@@ -122,9 +122,8 @@ static err_t add_tek(const struct draft_input *in, const struct timeline *t, con
     }
     if (due->new_tek == NEW_TEK_RENEWAL && !due->bridge) {
         uint64_t start_ms;
-        const struct tek_record *tek = tek_runway_next(&in->group->record, in->now_ms, true, &start_ms);
-        if (tek != NULL && start_ms > in->now_ms) /* Members may need it early after a pause. */
-            start_ms = MAX(in->now_ms, start_ms - t->teks[t->count - 1].pause_ms);
+        const bool is_on_time = t->count == 0 || t->teks[t->count - 1].pause_ms <= PAUSE_MS_MIN;
+        const struct tek_record *tek = tek_runway_next(&in->group->record, in->now_ms, is_on_time, &start_ms);
         if (tek != NULL && !anti_replay_is_outdated(in->state, in->group, tek))
             return rekey_draft_add_committed_tek(draft, in, tek, start_ms);
     }

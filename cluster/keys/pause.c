@@ -5,6 +5,7 @@
 #include "cluster/keys/tek_follow.h"
 #include "cluster/keys/tek_limit.h"
 #include "cluster/keys/timing.h"
+#include "proto/group/member_report.h"
 
 enum { CORRECTION_DELAY_MS_MAX = 3600000 }; /* NTP can take several polls to step the clock after a pause. */
 
@@ -24,15 +25,34 @@ void pause_record(struct ks_apply *a, int64_t step_ms)
     }
 }
 
+/* True unless every member has acknowledged the latest rekey. */
+static bool may_lack_keys(const struct ks_group *group)
+{
+    return group->pushing || group->rekey.acked < group->rekey.members;
+}
+
+/* Returns from when members need fewer than that many TEKs. */
+static uint64_t fewer_needed_ms(const struct timeline *t, size_t count)
+{
+    return t->count >= count ? t->teks[t->count - count].superseded_ms : 0;
+}
+
 uint64_t pause_renewal_ms(const struct timeline *t, uint64_t due_ms, bool *is_prompt)
 {
     const struct ks_group *group = t->group;
+    const struct timeline_tek *newest = &t->teks[t->count - 1];
     const size_t slots = tek_limit_slots(group);
-    const uint64_t pause_ms = t->teks[t->count - 1].pause_ms, early_ms = due_ms - pause_ms;
-    const uint64_t slot_ms = t->count >= slots ? t->teks[t->count - slots].superseded_ms : 0;
+    const uint64_t early_ms = due_ms - newest->pause_ms, slot_ms = fewer_needed_ms(t, slots);
+    const bool exceeds_margin =
+        newest->pause_ms > 1000 * (uint64_t)timing_tek_min_lead_s(&group->record.config);
     /* The renewal waits for a free slot only briefly, or if the reserve's margin covers the pause. */
-    *is_prompt = slot_ms > MAX(early_ms, t->now_ms) + timing_activation_ms(group) + KEYS_LATE_MS &&
-                 pause_ms > 1000 * (uint64_t)timing_tek_min_lead_s(&group->record.config);
+    *is_prompt =
+        exceeds_margin && slot_ms > MAX(early_ms, t->now_ms) + timing_activation_ms(group) + KEYS_LATE_MS;
+    /* A TEK from just before the correction may not have been paused, so only a new one has a known expiry.
+     * A member that registers then sends with the former at once, so all must have it. */
+    if (exceeds_margin && newest->record->created_ms + CORRECTION_DELAY_MS_MAX >= group->keys.corrected_ms &&
+        fewer_needed_ms(t, slots - 1) <= t->now_ms && !may_lack_keys(group))
+        return t->now_ms;
     return *is_prompt ? early_ms : MIN(due_ms, MAX(early_ms, slot_ms));
 }
 
@@ -46,10 +66,13 @@ uint64_t pause_switch_ms(const struct timeline *t, uint64_t switch_ms)
     return MIN(switch_ms, MAX(switch_ms - newest->pause_ms, earliest_ms));
 }
 
-/* Returns when every reachable member has that TEK. */
-static uint64_t delivered_ms(const struct timeline *t, const struct timeline_tek *tek)
+/* Returns from when sending with that TEK harms no member: one that lacks it must keep its reserve. */
+static uint64_t harmless_ms(const struct timeline *t, const struct timeline_tek *tek)
 {
-    return tek->record->created_ms + timing_activation_ms(t->group);
+    const uint64_t delivered_ms = tek->record->created_ms + timing_activation_ms(t->group);
+    const uint64_t reserve_end_ms =
+        tek->record->created_ms + 1000 * (uint64_t)timing_reserve_s(&t->group->record);
+    return may_lack_keys(t->group) ? MAX(delivered_ms, reserve_end_ms - tek->pause_ms) : delivered_ms;
 }
 
 uint64_t pause_activate_ms(const struct timeline *t, const struct timeline_tek *tek)
@@ -59,7 +82,7 @@ uint64_t pause_activate_ms(const struct timeline *t, const struct timeline_tek *
     const uint64_t previous_end_ms = tek[-1].expire_ms - tek[-1].pause_ms;
     const uint64_t switch_ms =
         MIN(tek->activate_ms - tek->pause_ms, timing_switch_ms(&t->group->record.config, previous_end_ms));
-    return MIN(tek->activate_ms, MAX(switch_ms, delivered_ms(t, tek)));
+    return MIN(tek->activate_ms, MAX(switch_ms, harmless_ms(t, tek)));
 }
 
 bool pause_may_be_in_use(const struct timeline *t, const struct timeline_tek *tek)
@@ -75,13 +98,17 @@ void pause_direct(const struct timeline *t, const struct member_record *member, 
     if (member->last_ms >= corrected_ms + KEYS_LATE_MS ||
         member->last_ms + CORRECTION_DELAY_MS_MAX < corrected_ms)
         return;
+    if (t->group->pushing && t->teks[0].pause_ms > PAUSE_MS_MIN && out->report_ms == 0)
+        out->report_ms =
+            (uint32_t)timing_activation_ms(t->group); /* The early renewal's result is known by then. */
     for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++) {
         if (tek->state != TEK_PENDING || tek->delete_early ||
             pause_activate_ms(t, tek) + PAUSE_MS_MIN >= tek->activate_ms)
             continue;
-        if (delivered_ms(t, tek) <= t->now_ms)
+        const uint64_t at_ms = harmless_ms(t, tek);
+        if (at_ms <= t->now_ms)
             out->send_spi = tek->record->spi;
-        else if (out->report_ms == 0)
-            out->report_ms = (uint32_t)(delivered_ms(t, tek) - t->now_ms);
+        else if (out->report_ms == 0 && at_ms - t->now_ms < 1000 * (uint64_t)REPORT_INTERVAL_S)
+            out->report_ms = (uint32_t)(at_ms - t->now_ms);
     }
 }

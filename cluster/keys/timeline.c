@@ -31,7 +31,8 @@ static void read_records(struct timeline *t, const struct group_record *record,
             continue;
         t->teks[i].activate_ms = keys->schedules[i].activate_ms;
         t->teks[i].adopted_ms = i < keys->schedule_count ? keys->schedules[i].adopted_ms : NEVER;
-        t->teks[i].pause_ms = MIN(keys->schedules[i].pause_ms, 1000 * (uint64_t)tek->lifetime_s);
+        const uint64_t pause_ms_max = MIN(1000 * (uint64_t)tek->lifetime_s, tek->created_ms);
+        t->teks[i].pause_ms = MIN(keys->schedules[i].pause_ms, pause_ms_max);
         t->teks[i].delete_early = keys->schedules[i].delete_early;
         t->teks[i].overflowed = keys->schedules[i].overflowed;
         t->teks[i].exposed = tek->generation < keys->reset_generation;

@@ -70,7 +70,8 @@ struct timeline_tek {
     uint64_t adopted_ms;    /* The last member has switched to it. */
     uint64_t superseded_ms; /* All members have switched to a newer TEK; NEVER for the newest. */
     uint64_t expire_ms;
-    uint64_t pause_ms; /* Members may expire it this much earlier (pause.h); at most its lifetime. */
+    uint64_t
+        pause_ms; /* Members may expire it this much earlier (pause.h); at most its lifetime and created_ms. */
     bool delete_early; /* A rekey deletes it once it is unused, instead of letting it expire. */
     bool overflowed;   /* A registration could not carry it together with the older TEKs (tek_limit.h). */
     bool exposed;      /* It predates the last group reset, so a removed member may hold it. */

@@ -36,8 +36,9 @@ static void admit(struct ks *ks, uint8_t peer_level)
 }
 
 /* Acts as the primary, and returns the least time that the last TEK or the KEK had left. */
-static uint64_t pass(struct ks *ks, uint64_t ms)
+static uint64_t pass_with(struct ks *ks, uint64_t ms, bool is_silent)
 {
+    const struct identity member = member_id(1);
     const struct group_record *r = &group(ks)->record;
     uint64_t least_ms = NEVER, next_ms;
     struct rekey_due due;
@@ -46,9 +47,14 @@ static uint64_t pass(struct ks *ks, uint64_t ms)
         if (schedule_rekeys(&ks->state, ks->now_ms, &due, 1, &next_ms) == 0)
             ks->now_ms = MIN(next_ms, end_ms);
         else if (!commit_due_rekey(ks).is_reset)
-            finish_acked_push(ks);
+            assert_ok(push_done(ks, 1, r->seq, &member, is_silent));
     }
     return least_ms;
+}
+
+static uint64_t pass(struct ks *ks, uint64_t ms)
+{
+    return pass_with(ks, ms, false);
 }
 
 /* The group starts with the default timers, and then gets its reserve. */
@@ -116,6 +122,13 @@ static void the_reserve_is_kept_and_delays_no_request(void **state)
     }
 }
 
+static void step_calendar(struct ks *ks, int64_t step_ms)
+{
+    struct command correction = {.type = CMD_CALENDAR_SET};
+    correction.u.calendar_set.offset_ms = ks->state.cluster.calendar_offset_ms + (uint64_t)step_ms;
+    assert_ok(apply(ks, &correction));
+}
+
 /* The calendar moves in either direction, by seconds to years. That may be a pause, or a wrong wall clock. */
 static void calendar_corrections_keep_the_reserve_and_remove_no_needed_tek(void **state)
 {
@@ -135,9 +148,7 @@ static void calendar_corrections_keep_the_reserve_and_remove_no_needed_tek(void 
             const struct timeline t = timeline_from_records(&before, &group(ks)->keys, ks->now_ms);
             const int64_t step_ms =
                 (draw_below(&d, 4) == 0 ? -1000 : 1000) * (INT64_C(1) << draw_below(&d, 27));
-            struct command correction = {.type = CMD_CALENDAR_SET};
-            correction.u.calendar_set.offset_ms = ks->state.cluster.calendar_offset_ms + (uint64_t)step_ms;
-            assert_ok(apply(ks, &correction));
+            step_calendar(ks, step_ms);
             pass(ks, 1000);
             for (const struct timeline_tek *tek = t.teks; tek < t.teks + t.count; tek++) {
                 if (tek->superseded_ms <= ks->now_ms)
@@ -156,6 +167,46 @@ static void calendar_corrections_keep_the_reserve_and_remove_no_needed_tek(void 
         }
         close_group(ks);
     }
+}
+
+/* The fixture's member acknowledges no rekey, so it may be cut off. It also stands for one that has just registered. */
+static void
+after_a_correction_no_member_sends_with_a_tek_within_the_reserve_of_one_that_lacks_it(void **state)
+{
+    (void)state;
+    static struct group_policy policy;
+    const struct identity id = member_id(1);
+    for (uint64_t seed = 0; seed < SEEDS; seed++) {
+        struct draw d;
+        draw_init(&d, seed);
+        struct ks *ks = open_group(12 * HOUR_S, 1, PEER_LEVEL);
+        pass_with(ks, UINT64_C(1000) * (12 * HOUR_S + draw_below(&d, 11 * HOUR_S)), true);
+        admit(ks, PEER_LEVEL);
+        const uint64_t stepped_ms = ks->now_ms, step_ms = UINT64_C(1000) << draw_below(&d, 20);
+        step_calendar(ks, (int64_t)step_ms);
+        pass_with(ks, PROMPT_MS, true);
+        const struct tek_record *newest = timeline_at(group(ks), ks->now_ms).newest;
+        const uint64_t reserve_end_ms =
+            newest->created_ms + UINT64_C(12000) * HOUR_S - (newest->created_ms < stepped_ms ? step_ms : 0);
+        assert_ok(key_download_build(&ks->state, group(ks), NULL, NULL, PEER_LEVEL, CONTACT_WHOLE, ks->now_ms,
+                                     &policy));
+        assert_true(ks->now_ms + UINT64_C(1000) * (policy.activation_s + 1) >= reserve_end_ms);
+        group_policy_close(&policy);
+        const struct key_directive directive = replacement_directive(
+            group(ks), &ks_group_member(group(ks), &id)->record, &(struct key_status){0}, true, ks->now_ms);
+        assert_true(directive.send_spi != newest->spi || ks->now_ms >= reserve_end_ms);
+        close_group(ks);
+    }
+}
+
+static void setting_a_clock_that_started_in_1970_expires_no_tek(void **state)
+{
+    (void)state;
+    static const struct group_record record = {.teks = {{.created_ms = 30000, .lifetime_s = 24 * HOUR_S}},
+                                               .tek_count = 1};
+    static const struct keys_record keys = {.schedules = {{.pause_ms = 1800000000000}}, .schedule_count = 1};
+    const struct outage_facts facts = {.record = &record, .keys = &keys};
+    assert_int_equal(outage_traffic_stop_ms(&facts, 60000), UINT64_C(24000) * HOUR_S);
 }
 
 static void after_lowering_the_reserve_every_tek_outlasts_its_activation(void **state)
@@ -269,6 +320,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_reserve_is_kept_and_delays_no_request),
         cmocka_unit_test(calendar_corrections_keep_the_reserve_and_remove_no_needed_tek),
+        cmocka_unit_test(
+            after_a_correction_no_member_sends_with_a_tek_within_the_reserve_of_one_that_lacks_it),
+        cmocka_unit_test(setting_a_clock_that_started_in_1970_expires_no_tek),
         cmocka_unit_test(after_lowering_the_reserve_every_tek_outlasts_its_activation),
         cmocka_unit_test(a_tek_that_an_older_agent_still_accepts_is_not_inherited),
         cmocka_unit_test(without_a_quorum_no_member_sends_with_a_runway_key_early),
