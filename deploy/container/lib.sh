@@ -96,23 +96,23 @@ initial_policy() {
 }
 
 # write_api_access DIR N URL: saves the CA certificate and a read-only token in DIR, and prints a curl command that uses them.
-# The token has the longest lifetime that the API allows, and is renewed in its last year.
+# The token has the longest lifetime that the API allows, and is replaced in its last year. A client may use a copy of an earlier
+# one, so none is revoked. Releases up to 0.6.0 created 90-day tokens, and did not save their names.
 write_api_access() {
-    local ca names name=viewer-ks$2 token old
-    ca=$(ksctl_at "$2" cluster authority) && names=$(ksctl_at "$2" token list | awk '{ print $1 }') || return 1
-    if ! grep -qx "$name" <<< "$names" || [ -z "$(find "$1/" -name viewer.token -mtime -3285)" ]; then
-        rm -f "$1/viewer.token"
-        ! grep -qx "$name" <<< "$names" || ksctl_at "$2" token revoke "$name" > /dev/null || return 1
+    local ca tokens name token note=''
+    ca=$(ksctl_at "$2" cluster authority) && tokens=$(ksctl_at "$2" token list) || return 1
+    name=$(cat "$1/viewer.name" 2> /dev/null) || name=''
+    if [[ -z $name || $tokens != *"$name "* || -z $(find "$1/" -name viewer.token -mtime -3285) ]]; then
+        [[ $tokens != *"viewer-ks$2-"* ]] || note="This token is new. Update any copies of an earlier one, and then revoke it; see: ksctl token list"
+        name=viewer-ks$2-$(date +%s)
         token=$(ksctl_at "$2" token create "$name" --role viewer --expires 3650d 2> /dev/null) || return 1
         write_secret "$1/viewer.token" "$token"
+        echo "$name" > "$1/viewer.name"
     fi
     echo "$ca" > "$1/ca.pem"
     printf '\nQuery the cluster with:\n\n'
     echo "  curl --cacert $1/ca.pem -H \"Authorization: Bearer \$(cat $1/viewer.token)\" $3"
-    # Releases up to 0.6.0 created 90-day tokens with the time in their names. A client may still use a copy of the newest.
-    names=$(grep -xE "$name-[0-9]{10}" <<< "$names" | sort) || return 0
-    for old in $(head -n -1 <<< "$names"); do ksctl_at "$2" token revoke "$old" > /dev/null || return 1; done
-    printf '\n%s\n' "This token replaces one that lasts 90 days. Update any copies of it, and then run: ksctl token revoke ${names##*$'\n'}"
+    [ -z "$note" ] || printf '\n%s\n' "$note"
 }
 
 # nodes N: one line "ID HOST:PORT up|down NAME" for each key server, as server N sees it.

@@ -102,7 +102,13 @@ rm -f backup.key
 check "a backup without a key fails" fails timer backup
 check "a failed first run appears in health" reports backup-overdue 'backup key'
 (umask 077 && openssl rand -hex 32 > backup.key)
+on_full_disk() { (trap '' XFSZ && ulimit -f 0 && netlab_in ks1 "$root/deploy/quorate-timer" backup) 2>&1 | grep 'cannot write to'; }
+requests() { curl -fsS --unix-socket "$KSCTL_SERVER" 'http://localhost/v1/audit?limit=1000' | grep -o cluster/backup | wc -l; }
+before=$(requests)
+check "a full disk fails the job" on_full_disk
+check "before it requests a backup, which would end the note about missing ones" same_value "$(requests)" "$before"
 require "the timer takes a backup" timer backup
+check "which the audit log shows" different_value "$(requests)" "$before"
 check "which ends the alarm" is_quiet
 first=$(backups)
 check "the file is private" [ "$(stat -c %a "timers/backup/$first")" = 600 ]

@@ -44,16 +44,26 @@ check_restored 1
 check "it is healthy" netlab_wait 60 api "$curl" '.state == "healthy"'
 check "and takes backups" netlab_wait 20 backups 1 Z
 
-# The state that 0.6.0 leaves after two renewals of its token, and after BACKUP_KEEP was set and deleted again.
-for name in viewer-ks1-1700000000 viewer-ks1-1800000000; do ks 1 1 token create $name --role viewer > "$dir/d1/etc/viewer.token" 2> /dev/null; done
-ks 1 1 token revoke viewer-ks1 > /dev/null
+cp "$(backups 1 Z)" "$dir/backup/"
+check "a directory with two clusters' backups is refused" rejects 1 "several clusters" "up --restore $dir/backup"
+
+# The state that 0.6.0 leaves after BACKUP_KEEP was set and deleted again. One server is down as well.
+ks 1 1 token create viewer-ks1-1700000000 --role viewer > "$dir/d1/etc/viewer.token" 2> /dev/null
+on 1 docker stop quorate-backup quorate-ks3 > /dev/null
+rm "$dir/d1/etc/viewer.name" "$saved/.digest"
 sed -i /^QUORATE_BACKUP_KEEP/d "$dir/d1/etc/.env"
+printf 'services:\n' > "$dir/d1/etc/compose.override.yaml"
+printf '  ks%s: {environment: {UPDATED: "1"}}\n' 1 2 3 >> "$dir/d1/etc/compose.override.yaml"
+since=$(date +%s.%N)
 require "guide: upgrade" guide 1 "Restart or upgrade"
+restarts=$(on 1 docker events --since "$since" --until "$(date +%s.%N)" -f event=start -f event=die \
+    --format '{{.Action}} {{index .Actor.Attributes "com.docker.compose.service"}}' | grep ' ks' | paste -sd,)
+check "the stopped server is updated first, and the others in turn" same_value "$restarts" "start ks3,die ks2,start ks2,die ks1,start ks1"
 check "backups that were switched off stay off" not runs_timer 1
+check "the read-only token now lasts for years" api "${curl/v1\/health/v1/user}" ".name == \"$(cat "$dir/d1/etc/viewer.name")\""
 tokens() { ks 1 1 json token list | json_test "$1"; }
-check "the read-only token now lasts for years" tokens '.tokens[] | select(.name == "viewer-ks1") | .expires[:4] | tonumber > (now | gmtime[0]) + 8'
-check "only its last predecessor remains" tokens '[.tokens[].name] | sort == ["viewer-ks1", "viewer-ks1-1800000000"]'
-check "the curl line uses the new token" api "${curl/v1\/health/v1/user}" '.name == "viewer-ks1"'
+check "as its expiry shows" tokens '[.tokens[].expires[:4] | tonumber] | max > (now | gmtime[0]) + 8'
+check "its predecessor remains valid" tokens 'any(.tokens[]; .name == "viewer-ks1-1700000000")'
 sed -i /^QUORATE_BACKUP_KEEP/d "$dir/d1/etc/.env"
 rm -r "$saved"
 require "a deployment that never had backups is upgraded" guide 1 "Restart or upgrade"
