@@ -143,12 +143,12 @@ bool host_accepts(const struct host *host, uint32_t spi);
 bool host_fails_to_register(const struct host *host);
 static inline uint64_t host_mono_ms(const struct host *host)
 {
-    return (host->sim->now_ms - host->lost_ms) * (uint64_t)(MILLION + host->drift_ppm) / MILLION;
+    return (host->sim->now_ms - host->lost_ms) * (uint64_t)((int64_t)MILLION + host->drift_ppm) / MILLION;
 }
 /* Returns the simulated time at which the host's monotonic clock reaches mono_ms. */
 static inline uint64_t host_sim_ms(const struct host *host, uint64_t mono_ms)
 {
-    const uint64_t rate = (uint64_t)(MILLION + host->drift_ppm);
+    const uint64_t rate = (uint64_t)((int64_t)MILLION + host->drift_ppm);
     return (mono_ms * MILLION + rate - 1) / rate + host->lost_ms;
 }
 

@@ -422,6 +422,15 @@ enum row {
 #undef RECORD
 };
 
+static void keys_levels(struct levels *l, const struct keys_record *r)
+{
+    optional(l, 7, r->corrected_ms != 0);
+    optional(l, 6, r->unverified_seq != 0);
+    optional(l, 6, r->previous_end_ms != 0 || r->withdrawn_end_ms != 0);
+    optional(l, 5, r->reset_causes != 0 || r->reset_obstacle != OBSTACLE_NONE);
+    optional(l, 4, r->replacement.step != REPLACEMENT_NONE);
+}
+
 static void row_levels(struct levels *l, enum row row, const union value *v)
 {
     switch (row) {
@@ -446,11 +455,7 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
         essential(l, 5, v->group_record.teks[0].replay.format != REPLAY_UNSPECIFIED);
         break;
     case ROW_keys_record:
-        optional(l, 7, v->keys_record.corrected_ms != 0);
-        optional(l, 6, v->keys_record.unverified_seq != 0);
-        optional(l, 6, v->keys_record.previous_end_ms != 0 || v->keys_record.withdrawn_end_ms != 0);
-        optional(l, 5, v->keys_record.reset_causes != 0 || v->keys_record.reset_obstacle != OBSTACLE_NONE);
-        optional(l, 4, v->keys_record.replacement.step != REPLACEMENT_NONE);
+        keys_levels(l, &v->keys_record);
         break;
     case ROW_holders_record:
         optional(l, 7, v->holders_record.only_suspected);
