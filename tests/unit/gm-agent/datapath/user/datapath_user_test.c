@@ -69,12 +69,12 @@ static void hosts_are_told_of_a_narrow_way_that_a_router_complains_of(void **sta
     if (!can_do())
         skip();
     struct net *net = net_open();
-    static uint8_t data[1300], got[1300];
+    static uint8_t data[1380], got[1380];
     int want = IP_PMTUDISC_DO, mtu = 0;
     socklen_t len = sizeof(mtu);
     struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons(PORT)};
     enter(net, WAN);
-    run("ip link set gm2 mtu 1200");
+    run("ip link set gm2 mtu 1400"); /* Some kernels raise a learned path MTU to 1280. */
     assert_int_equal(inet_pton(AF_INET, "192.168.14.10", &to.sin_addr), 1);
     assert_int_equal(setsockopt(net->h1, IPPROTO_IP, IP_MTU_DISCOVER, &want, sizeof(want)), 0);
     assert_int_equal(connect(net->h1, (struct sockaddr *)&to, sizeof(to)), 0);
@@ -87,7 +87,7 @@ static void hosts_are_told_of_a_narrow_way_that_a_router_complains_of(void **sta
         serve_until(net, -1, 20);
         assert_int_equal(getsockopt(net->h1, IPPROTO_IP, IP_MTU, &mtu, &len), 0);
     } while (mtu == 1500 && clock_mono_ms(&clock_system) < end_ms);
-    assert_in_range(mtu, 1200 - 80, 1200 - 20 - 8);
+    assert_in_range(mtu, 1400 - 80, 1400 - 20 - 8);
     int told = 0; /* by the answer; else the next send would say so */
     len = sizeof(told);
     assert_int_equal(getsockopt(net->h1, SOL_SOCKET, SO_ERROR, &told, &len), 0);
@@ -95,7 +95,7 @@ static void hosts_are_told_of_a_narrow_way_that_a_router_complains_of(void **sta
     assert_true(serve_until(net, net->h2, DEADLINE_MS));
     assert_int_equal(recv(net->h2, got, sizeof(got), 0), mtu - 28);
     enter(net, GM1); /* to another host of that site the way is asked anew */
-    run("test \"$(ip route list table all proto 84 | grep 'mtu 1[01]' | cut -d ' ' -f 1 | uniq)\" = "
+    run("test \"$(ip route list table all proto 84 | grep 'mtu 13' | cut -d ' ' -f 1 | uniq)\" = "
         "192.168.14.10");
     net_close(net);
 }
