@@ -1,5 +1,6 @@
 /* Reports of members: the answer says whether they are up to date. */
 #include "proto/group/member_report.h"
+#include "proto/group/rekey_bundle.h"
 #include "proto/ike/informational.h"
 #include "server/group/group_internal.h"
 #include "tests/unit/server/member.h"
@@ -95,6 +96,10 @@ static void a_report_is_repeated_until_it_is_safely_recorded(void **state)
     assert_true(wants_report_soon(rig, &m, &report));
     assert_true(wants_report_soon(rig, &m, &report));
     rig->state.cluster.calendar_offset_ms = 0;
+    for (int i = 0; i < 2; i++)
+        rig_pass(rig, 1000);
+    assert_true(member_get(rig, &m)); /* The correction makes the primary ask for a report. */
+    assert_true(bytes_equal(m.got, rekey_report_hint()));
     assert_true(wants_report_soon(rig, &m, &report));
     assert_false(wants_report_soon(rig, &m, &report));
     member_close(&m);

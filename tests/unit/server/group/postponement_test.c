@@ -7,7 +7,7 @@
 
 enum { KEK_LIFETIME_S = 600, TEK_LIFETIME_S = 300, KEK_LIFETIME_MS = 1000 * KEK_LIFETIME_S };
 enum fault { EXPIRED, NOT_YET_VALID, MISSING, REVOKED, NO_IKEV1, FAULT_COUNT };
-enum precaution { REBOOT, REBOOT_WITH_GCM, CHANGE_TO_GCM, LONGER_SENDER_IDS, PRECAUTION_COUNT };
+enum precaution { LOST_REGISTRATIONS, REBOOT_WITH_GCM, CHANGE_TO_GCM, LONGER_SENDER_IDS, PRECAUTION_COUNT };
 
 static struct pki_cert ca, server_cert;
 
@@ -117,6 +117,13 @@ static void reboot(struct rig *rig)
     core_ready(rig->core, true);
 }
 
+static void lose_registrations(struct rig *rig)
+{
+    struct command command = {.type = CMD_HOLDERS_UNKNOWN, .time_ms = rig_wall(rig)};
+    command.u.holders_unknown.since_ms = command.time_ms + 1; /* No withdrawal was missed. */
+    rig_apply(rig, &command, NULL, NULL);
+}
+
 static void a_precaution_waits_for_the_repair_while_rekeys_continue(void **state)
 {
     (void)state;
@@ -125,7 +132,9 @@ static void a_precaution_waits_for_the_repair_while_rekeys_continue(void **state
         struct network *n = open_certified(precaution == REBOOT_WITH_GCM || precaution == LONGER_SENDER_IDS);
         struct rig *rig = n->rig;
         break_registration(rig, i / PRECAUTION_COUNT);
-        if (precaution == REBOOT || precaution == REBOOT_WITH_GCM)
+        if (precaution == LOST_REGISTRATIONS)
+            lose_registrations(rig);
+        else if (precaution == REBOOT_WITH_GCM)
             reboot(rig);
         else
             use_gcm(rig, 12);
@@ -250,7 +259,7 @@ static void only_the_reset_for_unknown_holders_waits_for_a_partition(void **stat
         struct network *n = open_certified(false);
         struct ks_member *member = map_next(&rig_g1(n->rig)->members, &(size_t){0});
         member->record.key.replaced = is_stale;
-        reboot(n->rig);
+        lose_registrations(n->rig);
         n->rig->contact = CONTACT_SPLIT;
         run(n, KEK_LIFETIME_MS);
         assert_int_equal(events_since(KS_GROUP_RESET), is_stale);
