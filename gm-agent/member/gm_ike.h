@@ -40,6 +40,7 @@ struct gm_outcome {
     bool in_main_mode, server_down;
     bool distrusted; /* The member rejected the server's certificate. */
     bool superseded; /* The offer was rejected because the member knows a later restore or recovery. */
+    bool deferred; /* A rekey or a change of primary overtook the exchange, so the server asks for another. */
     char why[160];
 };
 

@@ -16,6 +16,7 @@ static struct gm_outcome describe_failure(const struct registration *attempt,
     struct gm_outcome failure = {GM_OUTCOME_FAILED, .err = effects->reason, .stuck = STUCK_PHASE1};
     failure.in_main_mode = mm->state != MM_ESTABLISHED && !attempt->sa.established;
     failure.server_down = effects->dead;
+    failure.deferred = !failure.in_main_mode && attempt->refusal == NOTIFY_INVALID_SPI;
     failure.distrusted = err_is_certificate(attempt->last_error);
     if (effects->dead)
         failure.stuck = STUCK_SILENT;

@@ -101,6 +101,8 @@ static void fail_attempt(struct agent *agent, const struct gm_outcome *failure)
     if (failure->stuck == STUCK_REPLACED)
         agent->ike.protocol->notify(&agent->ike, GM_NOTICE_CLUSTER_REFUSED, (struct bytes){0});
     gm_ike_close_attempt(&agent->ike);
+    if (failure->deferred) /* This server is known to respond, whereas the next may cost a timeout. */
+        gm_servers_allow_retry(&agent->servers, agent->servers.current);
     if (gm_servers_advance(&agent->servers, agent->phase))
         return;
     /* An outage explains the next missed rekey, so that one does not repeat an earlier loss. */

@@ -158,13 +158,17 @@ void gm_servers_note_silent(struct gm_servers *servers, const struct endpoint *s
             servers->silent_ms[i] = servers->env->now_ms;
 }
 
-void gm_servers_note_hint(struct gm_servers *servers, size_t server)
+/* Each server gets only one more attempt, so that neither it nor forged hints can keep a round from ending. */
+void gm_servers_allow_retry(struct gm_servers *servers, size_t server)
 {
-    /* The server may have started since this round tried it. Each server gets only one more attempt, so that
-     * forged hints cannot keep a round from ending. */
     uint32_t again = bit(server) & servers->tried & ~servers->retried;
     servers->tried &= ~again;
     servers->retried |= again;
+}
+
+void gm_servers_note_hint(struct gm_servers *servers, size_t server)
+{
+    gm_servers_allow_retry(servers, server); /* The server may have started since this round tried it. */
     servers->hint_from = servers->env->config->servers[server].addr;
     servers->hint_ms = servers->env->now_ms;
 }

@@ -22,7 +22,7 @@ struct gm_servers {
     struct endpoint address; /* its address when that attempt started; DNS may change the list */
     uint64_t started_ms;
     uint32_t tried;      /* in this round */
-    uint32_t retried;    /* given another attempt in this round by a liveness hint */
+    uint32_t retried;    /* given another attempt in this round */
     uint32_t replaced;   /* refused at their latest attempt, as part of a replaced cluster */
     uint32_t distrusted; /* whose certificate the member rejected at their latest failed attempt */
     bool sa_replaced;    /* The server of the current IKE SA was refused since that began. */
@@ -51,6 +51,7 @@ bool gm_servers_any_stuck(const struct gm_servers *servers, enum agent_stuck stu
 
 /* Selects the first server of a round. There must be one that is not excluded. */
 void gm_servers_start_round(struct gm_servers *servers, uint32_t excluded);
+void gm_servers_allow_retry(struct gm_servers *servers, size_t server); /* in this round */
 /* Selects the next server after a failed attempt. Returns false if the round is over. */
 bool gm_servers_advance(struct gm_servers *servers, enum gm_phase phase);
 /* Records an outdated offer. Returns true if it should be accepted, as the round can find no newer one. */
