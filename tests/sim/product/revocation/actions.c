@@ -263,6 +263,9 @@ bool action_put_branch(struct world *w, struct target t, struct change *change)
 bool action_put_branch_key(struct world *w, struct target t, struct change *change)
 {
     unsigned groups = w->model.branches[t.site].groups | 1U << t.group;
+    for (int group = 0; group < GROUPS; group++)
+        if ((groups >> group & 1) == 0) /* The address loses its access to the other groups. */
+            harm_withdrawal(w, group);
     change->rows[change->row_count++] = (struct branch_row){t.site, {BY_PSK, groups}, action_new_secret(w)};
     change_branches(w, change, false);
     install_router(w, change, t, OWN_KEY, change->rows->secret);

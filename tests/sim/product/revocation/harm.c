@@ -20,8 +20,24 @@ void harm_holders_unknown(struct world *w)
         w->groups[group].unknown_ms = w->sim->now_ms;
 }
 
+static bool replaces_secret(const struct model *before, const struct model *after)
+{
+    bool replaces = false;
+    for (int site = 0; site < SITES; site++) {
+        const int items[] = {OWN_KEY, ITEM_HOST_KEY + site, ITEM_NARROW_KEY, ITEM_WIDE_KEY};
+        for (size_t i = 0; i < ARRAY_LEN(items); i++) {
+            const unsigned old = model_secret(before, items[i], site);
+            replaces |= old != 0 && old != model_secret(after, items[i], site);
+        }
+    }
+    return replaces;
+}
+
 void harm_update(struct world *w, const struct model *before)
 {
+    /* Whoever has the old secret loses access at the next KEK renewal, even if no server has recorded it. */
+    for (int group = 0; group < GROUPS && replaces_secret(before, &w->model); group++)
+        harm_withdrawal(w, group);
     for (int group = 0; group < GROUPS; group++)
         if (w->party_count > 0 &&
             before->policy.items[ITEM_NUMBER + group] != w->model.policy.items[ITEM_NUMBER + group])
