@@ -21,23 +21,6 @@ declare -A recorded_ms paused_s
 recent_drops=0 log_quiet_ms=0
 
 long() { [ "$QUORATE_LONG" = 1 ]; }
-clock() { # sets "now" to the milliseconds since power on
-    read -r now _ < /proc/uptime
-    now=$((10#${now/./} * 10))
-}
-sleep_until() { # MS
-    local now left
-    while clock && ((now < $1)); do
-        printf -v left %d.%03d $((($1 - now) / 1000)) $((($1 - now) % 1000))
-        sleep "$left"
-    done
-}
-# elapse MS: for a span that is part of the experiment, such as an outage or the time during which a stream is judged.
-elapse() {
-    local now
-    clock
-    sleep_until $((now + $1))
-}
 show() { gm-agent -c "$lab/gm$1.conf" show crypto gdoi "${@:2}"; }
 ksctl_at() { netlab_in "ks$1" ksctl "${@:2}"; }
 edit_group() { sed -i "$1" "$lab/ksd1.conf" && kill -HUP "$(< "$lab/ksd1.pid")"; }

@@ -49,7 +49,7 @@ skip() {
     done
     date -s "@$((EPOCHSECONDS + $1))" > /dev/null
     signal CONT "${names[@]%:*}"
-    sleep 3
+    elapse 3000
 }
 cut_off() { netlab_in wan nft 'table ip cut { chain c { type filter hook forward priority 0; ip saddr 10.1.15.2 drop; ip daddr 10.1.15.2 drop; }; }'; }
 reconnect() { netlab_in wan nft flush ruleset; }
@@ -75,11 +75,11 @@ new_installation() { # POLICY
     netlab_wait 30 netlab_in ks1 ksctl cluster init || return
     for site in 1 2 3; do start gm$site; done
     for site in 1 2 3; do netlab_wait 60 has_installed $site 1 || return; done
-    sleep 30 # The agents send their first reports.
+    elapse 30000 # The agents send their first reports.
     all_reach
 }
 
-# --- Traffic: one packet per second on each flow. The sleeps of this suite are the spans that it judges.
+# --- Traffic: one packet per second on each flow.
 
 stream_start() {
     : > "$lab/stream.out"
@@ -96,9 +96,9 @@ replay() { stream_start && copies "$1"; }
 copies() { # AGE_S
     mkdir -p "$lab/copies"
     check "a packet is recorded" esp_copy record "$lab/copies" 1to2v4
-    sleep 45
+    elapse 45000
     check "control: its copy is delivered after 45 s" esp_copy delivered "$lab/copies" 1to2v4
-    sleep $(($1 - 45))
+    elapse $((1000 * ($1 - 45)))
     if [ "$policy" = window ]; then
         check "its copy is dropped after $1 s" esp_copy dropped "$lab/copies" 0 1to2v4
     else
@@ -111,7 +111,7 @@ reserve() {
     before=$(sends_on 1)
     stream_start
     KSCTL_INTERACTIVE=1 check "the reserve is extended" netlab_in ks1 ksctl policy reserve G1 $(($1 / 3600))h <<< n
-    sleep 60
+    elapse 60000
     check "site 1 sends with a new key" [ "$(sends_on 1)" != "$before" ]
     copies 120
 }
@@ -120,23 +120,23 @@ drift() {
     netlab_stop ksd1
     skip 43200 "gm1:$1" gm2 "gm3:-$1" ksd1
     stream_start
-    sleep 60
+    elapse 60000
     start ksd1
 }
 # Site 3's agent is absent for that long after a handover, as in an upgrade. Later it is killed, and restarted as its unit would.
 restarts() {
     stream_start
     netlab_stop gm3
-    sleep "$1"
+    elapse $((1000 * $1))
     start gm3
-    sleep 20
+    elapse 20000
     netlab_stop gm3 KILL 2> /dev/null
-    sleep 0.2
+    elapse 200
     start gm3
 }
 server_reboot() { # WALL_CLOCK_ERROR_S: after two minutes
     power_off ksd1
-    sleep 120
+    elapse 120000
     stream_start
     start ksd1 "$1"
 }
@@ -168,7 +168,7 @@ for name in ${QUORATE_CASES:-${cases[*]}}; do
     check "$name: a new installation carries traffic" new_installation "$policy"
     [ "$site_3" != cut ] || cut_off
     "$event" "$seconds"
-    sleep $watch_s
+    elapse $((1000 * watch_s))
     stream_end
     if [[ $policy = window && " ${limits[*]} " = *" ${name#*:} "* ]]; then
         reconnect
