@@ -34,6 +34,7 @@ struct ks {
     struct endpoint address;
     bool dead;    /* It never responds. */
     bool refuses; /* It sends a protected notification instead of GROUPKEY-PULL message 2. */
+    unsigned deferrals; /* It asks that many times for another registration instead. */
     bool wrong_psk;
     bool unprotected_refusal;   /* It sends an unprotected notification instead of main mode message 2. */
     bool third_party;           /* It implements only RFC 6407, without Quorate's extensions. */

@@ -116,8 +116,10 @@ static inline void ks_pull(struct ks *ks, const struct endpoint *from, const str
     pull_server_close(&ks->pull); /* The member has started a new exchange. */
     if (pull_server_request(&ks->pull, &ks->sa, datagram, plain) != E_OK)
         return;
-    if (ks->refuses) {
-        const uint16_t type = ks->no_quorum ? NOTIFY_NO_PROPOSAL_CHOSEN : NOTIFY_INVALID_ID_INFORMATION;
+    if (ks->refuses || ks->deferrals != 0) {
+        const uint16_t refusal = ks->no_quorum ? NOTIFY_NO_PROPOSAL_CHOSEN : NOTIFY_INVALID_ID_INFORMATION;
+        const uint16_t type = ks->refuses ? refusal : NOTIFY_INVALID_SPI;
+        ks->deferrals -= !ks->refuses;
         assert_ok(informational_notify(&ks->sa, 77, type, (struct bytes){0}, &reply));
         world_send(w, &ks->address, from, writer_bytes(&reply));
         return;

@@ -91,6 +91,20 @@ static void former_ports_are_tried_last_and_a_dead_host_costs_one_timeout(void *
     expect_registration(w, 3, 0);
 }
 
+static void a_server_that_defers_a_registration_gets_one_more_attempt_at_once(void **state)
+{
+    (void)state;
+    for (unsigned deferrals = 1; deferrals <= 2; deferrals++) {
+        struct world *w = world_open(2, 3);
+        w->ks[0].deferrals = deferrals;
+        w->ks[1].dead = true;
+        world_start(w);
+        world_run(w, deferrals == 1 ? 1000 : 11000);
+        assert_int_equal(w->ks[deferrals == 1 ? 0 : 2].registered, 1);
+        world_close(w);
+    }
+}
+
 /* A registered member whose servers have all died. It has given up on the first and waits for the second. */
 static struct world *world_trying_second_server(uint64_t seed)
 {
@@ -468,6 +482,7 @@ int main(void)
         cmocka_unit_test(a_registration_installs_the_policy_and_keys),
         cmocka_unit_test(dead_servers_are_skipped),
         cmocka_unit_test(former_ports_are_tried_last_and_a_dead_host_costs_one_timeout),
+        cmocka_unit_test(a_server_that_defers_a_registration_gets_one_more_attempt_at_once),
         cmocka_unit_test(a_server_that_sends_a_liveness_hint_is_retried_in_the_same_round),
         cmocka_unit_test(forged_liveness_hints_do_not_keep_a_round_from_reaching_a_live_server),
         cmocka_unit_test(a_wrong_pre_shared_key_is_logged_and_the_next_server_is_tried),

@@ -154,6 +154,18 @@ static void no_reason_starts_a_round_right_after_another(void **state)
     }
 }
 
+static void a_registration_that_began_before_the_need_causes_no_back_off(void **state)
+{
+    (void)state;
+    struct world *w = idle_member();
+    struct gm_schedule *schedule = &w->agent.schedule;
+    const uint64_t now_ms = schedule->env->now_ms;
+    gm_schedule_request(schedule, GM_REASON_REKEY_GAP, "a rekey was missed");
+    gm_schedule_on_registered(schedule, now_ms - 1);
+    assert_in_range(schedule->next_round_ms - now_ms, 0, GM_SPREAD_MS);
+    world_close(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -161,6 +173,7 @@ int main(void)
         cmocka_unit_test(each_reason_has_its_back_off),
         cmocka_unit_test(a_rekey_cancels_only_the_expected_reasons),
         cmocka_unit_test(a_second_reason_may_renew_or_hasten_a_required_registration),
+        cmocka_unit_test(a_registration_that_began_before_the_need_causes_no_back_off),
         cmocka_unit_test(no_reason_starts_a_round_right_after_another),
     };
     world_trace();
