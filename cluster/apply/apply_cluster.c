@@ -6,7 +6,6 @@
 #include "cluster/apply/handlers.h"
 #include "cluster/keys/apply.h"
 #include "cluster/keys/holders.h"
-#include "cluster/keys/pause.h"
 #include "cluster/state/ks_departure.h"
 #include "cluster/state/ks_node.h"
 
@@ -21,7 +20,7 @@ err_t ks_apply_cluster_init(struct ks_apply *a, const struct cmd_cluster_init *c
 
 err_t ks_apply_calendar_set(struct ks_apply *a, const struct cmd_calendar_set *c)
 {
-    pause_record(a, (int64_t)(c->offset_ms - a->state->cluster.calendar_offset_ms));
+    apply_record_pause(a, (int64_t)(c->offset_ms - a->state->cluster.calendar_offset_ms));
     a->state->cluster.calendar_offset_ms = c->offset_ms;
     return E_OK;
 }

@@ -1,7 +1,9 @@
 #include "cluster/keys/apply.h"
 
 #include <string.h>
+#include <sys/param.h>
 
+#include "cluster/keys/tek_follow.h"
 #include "cluster/keys/timing.h"
 #include "cluster/state/ks_signing.h"
 
@@ -53,6 +55,22 @@ void apply_align_schedules(struct ks_group *group)
     }
     memcpy(keys->schedules, aligned, sizeof(aligned));
     keys->schedule_count = r->tek_count;
+}
+
+void apply_record_pause(struct ks_apply *a, int64_t step_ms)
+{
+    for (size_t i = 0; i < a->state->group_count && a->state->level >= PAUSE_LEVEL; i++) {
+        struct ks_group *group = a->state->groups[i];
+        if (!group->has_keys || tek_follow_is_on(group)) /* A following group cannot renew its TEKs. */
+            continue;
+        if (step_ms > 0)
+            group->keys.corrected_ms = a->now_ms;
+        for (size_t k = 0; k < group->keys.schedule_count; k++) {
+            uint64_t *pause_ms = &group->keys.schedules[k].pause_ms;
+            *pause_ms = (uint64_t)MAX((int64_t)(*pause_ms + (uint64_t)step_ms), 0);
+        }
+        ks_write_group(a, group);
+    }
 }
 
 bool apply_mark_overflow(struct ks_group *group)

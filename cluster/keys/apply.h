@@ -31,6 +31,8 @@ void apply_add_tek(struct group_record *record, const struct tek_record *tek, ui
 void apply_set_kek(struct ks_apply *a, struct group_record *record, const struct kek_record *kek);
 /* Makes keys.schedules[i] describe record.teks[i] again. A new TEK counts as active from its creation. */
 void apply_align_schedules(struct ks_group *group);
+/* Records a correction of the calendar in every group (pause.h). A backward one cancels a forward one. */
+void apply_record_pause(struct ks_apply *a, int64_t step_ms);
 /* Records that a registration could not carry the newest TEK (tek_limit_defers_to_push), and marks the older
  * TEKs for early deletion. Returns true if that changed anything. */
 bool apply_mark_overflow(struct ks_group *group);

@@ -2,28 +2,11 @@
 
 #include <sys/param.h>
 
-#include "cluster/keys/tek_follow.h"
 #include "cluster/keys/tek_limit.h"
 #include "cluster/keys/timing.h"
 #include "proto/group/member_report.h"
 
 enum { CORRECTION_DELAY_MS_MAX = 3600000 }; /* NTP can take several polls to step the clock after a pause. */
-
-void pause_record(struct ks_apply *a, int64_t step_ms)
-{
-    for (size_t i = 0; i < a->state->group_count && a->state->level >= PAUSE_LEVEL; i++) {
-        struct ks_group *group = a->state->groups[i];
-        if (!group->has_keys || tek_follow_is_on(group)) /* A following group cannot renew its TEKs. */
-            continue;
-        if (step_ms > 0)
-            group->keys.corrected_ms = a->now_ms;
-        for (size_t k = 0; k < group->keys.schedule_count; k++) {
-            uint64_t *pause_ms = &group->keys.schedules[k].pause_ms;
-            *pause_ms = (uint64_t)MAX((int64_t)(*pause_ms + (uint64_t)step_ms), 0);
-        }
-        ks_write_group(a, group);
-    }
-}
 
 /* True unless every member has acknowledged the latest rekey. */
 static bool may_lack_keys(const struct ks_group *group)

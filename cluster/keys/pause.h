@@ -14,8 +14,6 @@
 
 enum { PAUSE_MS_MIN = 10000 }; /* Members tolerate a shorter difference between their switch times. */
 
-/* For apply: records a correction of the calendar in every group. A backward one cancels a forward one. */
-void pause_record(struct ks_apply *a, int64_t step_ms);
 /* Returns when to renew the newest TEK, which is due at due_ms without a pause. If pending TEKs fill the slots, it
  * sets *is_prompt, and the new TEK must overtake them. The group must have a TEK. */
 uint64_t pause_renewal_ms(const struct timeline *t, uint64_t due_ms, bool *is_prompt);
