@@ -32,8 +32,8 @@ struct world;
 struct ks {
     struct world *world;
     struct endpoint address;
-    bool dead;    /* It never responds. */
-    bool refuses; /* It sends a protected notification instead of GROUPKEY-PULL message 2. */
+    bool dead;          /* It never responds. */
+    bool refuses;       /* It sends a protected notification instead of GROUPKEY-PULL message 2. */
     unsigned deferrals; /* It asks that many times for another registration instead. */
     bool wrong_psk;
     bool unprotected_refusal;   /* It sends an unprotected notification instead of main mode message 2. */
