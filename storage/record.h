@@ -376,7 +376,7 @@ struct member_status {
     bool mode_known;
     enum group_mode mode; /* in effect on the member */
     uint16_t interval_s;  /* between its reports; 0 below SETTING_TAGGED_LEVEL, which records only changes */
-    uint64_t heard_ms;    /* when it was last committed in full; stored only with interval_s */
+    uint64_t heard_ms;    /* report clock: when it was last committed in full; stored only with interval_s */
     uint32_t time_slot;   /* locates the time of its last repetition (ks_report_time.h); only in rows */
     struct site site;     /* without a host name if it is not recorded; then there are no paths either */
     struct member_paths paths;
@@ -501,6 +501,7 @@ struct cluster_record {
     uint64_t time_ms; /* the newest cluster time in any command */
     uint32_t next_group_id;
     uint64_t calendar_offset_ms; /* calendar time minus cluster time, modulo 2^64 */
+    uint64_t setback_ms;         /* the sum of the calendar's backward corrections */
 };
 
 /* An encode function writes one row. A decode function accepts exactly one, or fails with E_BAD_VERSION,

@@ -101,12 +101,18 @@ void cluster_record_fields(struct codec *c, struct cluster_record *r)
     codec_bytes(c, r->primary_id, sizeof(r->primary_id));
     codec_u64(c, &r->time_ms);
     codec_u32(c, &r->next_group_id);
-    if (codec_is_decoding(c) && reader_left(c->reader) != sizeof(r->calendar_offset_ms))
-        return; /* Any other remainder counts as trailing bytes. */
-    if (codec_tail(c, codec_refuse_below(c, CALENDAR_LEVEL, r->calendar_offset_ms != 0))) {
-        codec_u64(c, &r->calendar_offset_ms);
-        codec_require(c, r->calendar_offset_ms != 0);
+    if (codec_is_decoding(c) && reader_left(c->reader) % sizeof(uint64_t) != 0)
+        return; /* Such a remainder counts as trailing bytes. */
+    const bool has_setback = codec_refuse_below(c, REPORT_CLOCK_LEVEL, r->setback_ms != 0);
+    if (!codec_tail(c, codec_refuse_below(c, CALENDAR_LEVEL, r->calendar_offset_ms != 0) || has_setback))
+        return;
+    codec_u64(c, &r->calendar_offset_ms);
+    const uint64_t *last = &r->calendar_offset_ms;
+    if (codec_tail(c, has_setback)) {
+        codec_u64(c, &r->setback_ms);
+        last = &r->setback_ms;
     }
+    codec_require(c, *last != 0);
 }
 
 void level_record_encode(struct writer *w, uint32_t level)

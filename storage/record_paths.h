@@ -7,8 +7,7 @@
 
 /* What key servers remember about the path from one neighbour, because an agent forgets it when it restarts. */
 struct path_history {
-    uint32_t
-        fault_s; /* calendar time at which the current fault was reported, which is also its ID; 0: none */
+    uint32_t fault_s; /* report clock: when the current fault was reported, which is also its ID; 0: none */
     bool has_worked;
     bool is_accepted; /* An operator has accepted the current fault. */
 };

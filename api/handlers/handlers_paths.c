@@ -5,6 +5,7 @@
 #include "api/handlers/paging.h"
 #include "api/handlers/router_call.h"
 #include "api/handlers/survey_call.h"
+#include "api/http/api_calendar.h"
 #include "api/inventory/router_sites.h"
 #include "api/view/view.h"
 #include "api/view/view_doc.h"
@@ -114,11 +115,12 @@ static json_t *path_json(struct path_list *list, const struct path_site *to, con
     for (size_t i = 0; i < list->survey.group_count; i++)
         if (list->survey.groups[i]->record.id == to->group_id)
             group = list->survey.groups[i]->record.config.name;
-    return json_pack(
-        "{s:o, s:o, s:o, s:s, s:o, s:o, s:b}", "group", view_text(group), "from", end_json(list, path->from),
-        "to", end_json(list, to), "state", path_state_name(path->state), "largest_packet",
-        has_fault && path->longest != 0 ? json_integer(path->longest) : json_null(), "since",
-        view_date(has_fault ? path->fault_s * UINT64_C(1000) : 0), "site_fault", path->is_attributed);
+    return json_pack("{s:o, s:o, s:o, s:s, s:o, s:o, s:b}", "group", view_text(group), "from",
+                     end_json(list, path->from), "to", end_json(list, to), "state",
+                     path_state_name(path->state), "largest_packet",
+                     has_fault && path->longest != 0 ? json_integer(path->longest) : json_null(), "since",
+                     view_time(has_fault ? api_report_key_time_ms(path->fault_s * UINT64_C(1000)) : 0),
+                     "site_fault", path->is_attributed);
 }
 
 static bool is_wanted(const struct path_list *list, enum path_state state)

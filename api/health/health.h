@@ -131,7 +131,7 @@ const struct path_map *health_path_map(const struct health *health); /* may be N
 
 /* Call before any router is judged. The transaction must stay open until the results are rendered. */
 void health_use_store(struct health *health, struct store_txn *txn);
-/* Returns the calendar time at which a member last sent this stored status, to any server. */
+/* Returns when, on the report clock, a member last sent this stored status to any server. */
 uint64_t health_last_report_ms(struct health *health, const struct member_status *status);
 struct health_terms health_terms_of(const struct health *health, const struct health_keys *rows);
 

@@ -278,7 +278,7 @@ void health_judge_member(struct health *health, const struct health_terms *terms
 {
     const struct member_record *member = evidence->member;
     const struct member_status *told = report_of(evidence);
-    uint64_t heard_ms = told->interval_s != 0 ? api_key_time_ms(told->heard_ms) : 0;
+    uint64_t heard_ms = told->interval_s != 0 ? api_report_key_time_ms(told->heard_ms) : 0;
     /* Every path sets the reason. Clearing it first would be a noticeable part of the cost of a member. */
     out->state = HEALTH_HEALTHY;
     out->cause = CAUSE_NONE;

@@ -45,7 +45,7 @@ static void describe_site(const struct path_site *site, struct health_verdict *o
         verdict_set(out, CAUSE_SITE_MTU, "protected %spackets %s other sites arrive only up to %u bytes; %s",
                     family_name(site), direction, site->longest,
                     cure(site, site->longest, site->is_inbound ? "every branch" : "it", text));
-    out->since_ms = api_key_time_ms(1000 * (uint64_t)site->fault_s);
+    out->since_ms = api_report_key_time_ms(1000 * (uint64_t)site->fault_s);
     out->site = site;
 }
 
@@ -79,8 +79,8 @@ static void add_path(struct health *health, struct health_group *group, const st
     char sender[PROBLEM_SITE_MAX], receiver[PROBLEM_SITE_MAX], text[CURE_MAX];
     const struct path_router *router = &path->from->routers[0];
     const struct identity identity = path_router_identity(router);
-    struct health_verdict verdict = {.since_ms = api_key_time_ms(1000 * (uint64_t)path->fault_s),
-                                     .evidence_ms = api_key_time_ms(1000 * (uint64_t)to->heard_s)};
+    struct health_verdict verdict = {.since_ms = api_report_key_time_ms(1000 * (uint64_t)path->fault_s),
+                                     .evidence_ms = api_report_key_time_ms(1000 * (uint64_t)to->heard_s)};
     problem_subject_site(path->from, sender);
     problem_subject_site(to, receiver);
     if (path->state == PATH_BROKEN)

@@ -49,7 +49,7 @@ bool member_judge_owns_report(struct health *health, const struct member_record 
     report->heard_ms = health_last_report_ms(health, report);
     return (report->problem != REPORT_PROBLEM_STOPPED &&
             (member->proof == PROOF_UNKNOWN || member->peer_level != PEER_FOREIGN)) ||
-           api_key_time_ms(report->heard_ms) >= member->last_ms;
+           api_report_key_time_ms(report->heard_ms) >= member->last_ms;
 }
 
 bool member_judge_row(struct member_judge *judge, const struct member_record *member, struct bytes report_row,

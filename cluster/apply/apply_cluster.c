@@ -20,8 +20,12 @@ err_t ks_apply_cluster_init(struct ks_apply *a, const struct cmd_cluster_init *c
 
 err_t ks_apply_calendar_set(struct ks_apply *a, const struct cmd_calendar_set *c)
 {
-    apply_record_pause(a, (int64_t)(c->offset_ms - a->state->cluster.calendar_offset_ms));
-    a->state->cluster.calendar_offset_ms = c->offset_ms;
+    struct cluster_record *cluster = &a->state->cluster;
+    const int64_t step_ms = (int64_t)(c->offset_ms - cluster->calendar_offset_ms);
+    apply_record_pause(a, step_ms);
+    if (step_ms < 0 && a->state->level >= REPORT_CLOCK_LEVEL)
+        cluster->setback_ms -= (uint64_t)step_ms;
+    cluster->calendar_offset_ms = c->offset_ms;
     return E_OK;
 }
 

@@ -54,7 +54,7 @@ struct path_router {
     const uint8_t *identity;            /* borrowed from the map; see path_router_identity */
     const struct member_status *status; /* only while the map is being built */
     struct addr address;                /* from which it has registered */
-    uint32_t heard_s;                   /* calendar time of its latest report */
+    uint32_t heard_s;                   /* of its latest report */
     uint16_t sender_bit;                /* in path.senders */
     bool is_active;                     /* Its report is recent, and says that its data path works. */
     bool is_outdated;                   /* Its report does not reflect its plan. */
@@ -72,7 +72,7 @@ struct path_site {
     bool is_ambiguous; /* Two routers have the same address, so several sites must be using this LAN. */
     uint8_t router_count, path_count;
     struct path_router *routers;
-    uint32_t heard_s;   /* calendar time of the latest report of any of them */
+    uint32_t heard_s;   /* of the latest report of any of them */
     uint32_t overdue_s; /* when all their reports are overdue */
     enum site_fault fault;
     uint32_t fault_s;                         /* when a neighbour first reported it */
@@ -90,11 +90,11 @@ struct path_map {
     uint8_t *identities;
     size_t site_count, router_count;
     size_t faulty_sites, faulty_paths, accepted_paths, ambiguous_sites;
-    uint32_t expires_s; /* calendar time at which a verdict changes even if no report does */
-    uint32_t overdue_s; /* the latest calendar time at which a member's report became overdue, or 0 */
+    uint32_t expires_s; /* when a verdict changes even if no report does */
+    uint32_t overdue_s; /* the latest time at which a member's report became overdue, or 0 */
 };
 
-/* now_s is calendar time. Returns NULL if there is no memory. */
+/* now_s, like every time in the map, is on the report clock (ks_state.h). Returns NULL if there is no memory. */
 struct path_map *path_map_new(const struct ks_state *state, uint32_t now_s);
 /* These three accept NULL, which is an empty map. */
 struct path_map *path_map_retain(struct path_map *map);

@@ -69,7 +69,7 @@ bool cluster_repeat_report(struct cluster *c, const struct member_status *status
 {
     struct recent_reports *reports = &c->services->reports;
     struct slot_update time = {status->time_slot, ks_report_time_s(&c->state, status->time_slot),
-                               (uint32_t)(cluster_calendar_ms(c) / 1000)};
+                               (uint32_t)(ks_state_report_clock_ms(&c->state, cluster_now_ms(c)) / 1000)};
     uint16_t wait_ms = (uint16_t)MIN(status->interval_s * 1000 / WAITS_PER_INTERVAL, WAIT_MS_MAX);
     if (time.stored_s == 0 || time.heard_s < time.stored_s || !cluster_ready(c) ||
         cluster_state_age_ms(c) >= VERDICT_FRESH_MS)

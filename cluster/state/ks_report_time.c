@@ -38,8 +38,8 @@ uint64_t ks_report_time_contact_ms(const struct ks_state *state, const struct ks
     if (report == NULL)
         return member->record.last_ms;
     uint64_t heard_ms = MAX(report->heard_ms, 1000 * (uint64_t)ks_report_time_s(state, report->time_slot));
-    uint64_t calendar_ms = ks_state_calendar_ms(state, now_ms);
-    uint64_t age_ms = calendar_ms - MIN(heard_ms, calendar_ms);
+    uint64_t clock_ms = ks_state_report_clock_ms(state, now_ms);
+    uint64_t age_ms = clock_ms - MIN(heard_ms, clock_ms);
     return MAX(member->record.last_ms, now_ms - MIN(age_ms, now_ms));
 }
 

@@ -2,8 +2,8 @@
  *
  * These times change constantly. In the members' own rows they would make LMDB rewrite that whole table, so
  * from REPORT_TIMES_LEVEL on they are packed into an array of their own. member_status.time_slot is a member's
- * position in it, counted from 1. A slot holds calendar time in seconds, or 0 if it is free. A member without a
- * slot has only member_status.heard_ms. */
+ * position in it, counted from 1. A slot holds the report clock in seconds, or 0 if it is free. A member without
+ * a slot has only member_status.heard_ms. */
 #ifndef CLUSTER_STATE_KS_REPORT_TIME_H
 #define CLUSTER_STATE_KS_REPORT_TIME_H
 

@@ -86,6 +86,11 @@ uint64_t ks_state_calendar_ms(const struct ks_state *state, uint64_t cluster_ms)
     return cluster_ms + state->cluster.calendar_offset_ms;
 }
 
+uint64_t ks_state_report_clock_ms(const struct ks_state *state, uint64_t cluster_ms)
+{
+    return ks_state_calendar_ms(state, cluster_ms) + state->cluster.setback_ms;
+}
+
 const struct ks_group *ks_state_group(const struct ks_state *state, uint32_t group_id)
 {
     for (size_t i = 0; i < state->group_count; i++)

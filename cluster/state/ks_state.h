@@ -242,6 +242,9 @@ size_t ks_state_member_limit(const struct ks_state *state);
 /* Converts cluster time, which governs key lifetimes, to the calendar time that is used for certificates, API
  * tokens and the audit log. */
 uint64_t ks_state_calendar_ms(const struct ks_state *state, uint64_t cluster_ms);
+/* Converts it to the report clock, which dates members' reports and path faults. That clock follows only the
+ * calendar's forward corrections: reports age while all servers are down, and never become younger. */
+uint64_t ks_state_report_clock_ms(const struct ks_state *state, uint64_t cluster_ms);
 
 const struct ks_group *ks_state_group(const struct ks_state *state, uint32_t group_id);
 struct ks_group *ks_state_mutable_group(struct ks_state *state, uint32_t group_id);

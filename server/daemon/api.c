@@ -120,7 +120,7 @@ void server_health_update(struct server *server)
                                 .disk = server->space.disk};
     if (server->udp != NULL)
         health.listen = udp_endpoint(server->udp);
-    api_calendar_set_offset(cluster_state(server->cluster)->cluster.calendar_offset_ms);
+    api_calendar_follow(&cluster_state(server->cluster)->cluster);
     status_health(&source, &health);
     log_alone(server);
     uint64_t credentials_until_ms = credentials_deadline_ms(server, health.removed);

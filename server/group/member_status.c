@@ -236,8 +236,7 @@ static bool replicate(struct core *core, const struct ks_group *group, const str
     measure_clock(core, report, told);
     record_lacked_rekey(core, &member->record, report, told);
     told->interval_s = report->interval_s != 0 ? report->interval_s : REPORT_INTERVAL_S;
-    /* Calendar time, because key time stands still while the whole cluster is down. */
-    told->heard_ms = ks_state_calendar_ms(core_state(core), command.time_ms);
+    told->heard_ms = ks_state_report_clock_ms(core_state(core), command.time_ms);
     path_plan_record(plan, report, member->report, told);
     if (member_status_restrict(told, core_state(core)->level) != E_OK)
         return false;

@@ -27,7 +27,7 @@ const struct path_map *paths_current_map(const struct core *core, struct paths *
     if (core->now_ms < paths->rebuild_ms)
         return paths->map;
     const struct ks_state *state = core_state(core);
-    const uint32_t now_s = (uint32_t)(ks_state_calendar_ms(state, core_cluster_now(core)) / 1000);
+    const uint32_t now_s = (uint32_t)(ks_state_report_clock_ms(state, core_cluster_now(core)) / 1000);
     uint64_t fingerprint = 0;
     size_t members = 0;
     for (size_t i = 0; i < state->group_count; i++) {

@@ -156,7 +156,7 @@ static void observations(void *server, struct api_observations *out)
 
 struct api_options rest_options(struct sim_server *s)
 {
-    api_calendar_set_offset(cluster_state(s->cluster)->cluster.calendar_offset_ms);
+    api_calendar_follow(&cluster_state(s->cluster)->cluster);
     return (struct api_options){.store = cluster_store(s->cluster),
                                 .operations = s->sim->promise->operations,
                                 .context = s,

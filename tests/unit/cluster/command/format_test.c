@@ -234,6 +234,7 @@ static void draw_cluster_record(struct draw *d, struct cluster_record *r)
 {
     *r = draw_cluster(d);
     r->calendar_offset_ms = coin(d) ? draw_u64(d) : 0;
+    r->setback_ms = coin(d) ? draw_u64(d) : 0;
 }
 
 static void draw_group_record(struct draw *d, struct group_record *r)
@@ -448,6 +449,7 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
         break;
     case ROW_cluster_record:
         essential(l, 3, v->cluster_record.calendar_offset_ms != 0);
+        essential(l, 7, v->cluster_record.setback_ms != 0);
         break;
     case ROW_group_record:
         config_levels(l, &v->group_record.config);
@@ -781,6 +783,8 @@ static size_t shortest_len(const struct format *f, size_t len)
 {
     if (f->id == ROW_group_record && drawn.group_record.delivery_kbps != 0)
         return len - sizeof(uint32_t);
+    if (f->id == ROW_cluster_record && drawn.cluster_record.setback_ms != 0)
+        return len - 2 * sizeof(uint64_t);
     if (f->id == ROW_cluster_record && drawn.cluster_record.calendar_offset_ms != 0)
         return len - sizeof(uint64_t);
     if (f->id == ROW_status_record && drawn.status_record.status.time_slot != 0)
@@ -812,7 +816,10 @@ static void check_damage(const struct format *f, size_t len)
     size_t shortest = shortest_len(f, len);
     for (size_t cut = 0; cut < len; cut += 1 + len / CUTS_MAX) {
         uint8_t *exact = memcpy(malloc(cut + 1), full_buf, cut); /* so that ASan detects a read beyond it */
-        EXPECT((decode(f, (struct bytes){exact, cut}, &decoded) == E_OK) == (cut == shortest));
+        bool ends_with_offset = f->id == ROW_cluster_record && drawn.cluster_record.calendar_offset_ms != 0 &&
+                                cut == shortest + sizeof(uint64_t);
+        EXPECT((decode(f, (struct bytes){exact, cut}, &decoded) == E_OK) ==
+               (cut == shortest || ends_with_offset));
         free(exact);
     }
     full_buf[len] = 0;
