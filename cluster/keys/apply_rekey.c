@@ -223,12 +223,13 @@ static void request_reset_tek(struct ks_group *group)
         keys->sids.bits = group->record.config.sid_bits;
 }
 
-/* The holders of an expired KEK are forgotten, but their TEKs stay in use despite a pending eviction. */
+/* The holders of an expired KEK are forgotten, but their TEKs stay in use despite a pending eviction. None
+ * of them has the new KEK, so its renewal needs no reset. */
 static void after_kek_expiry(struct ks_apply *a, struct ks_group *group)
 {
     if (a->state->level < HOLDERS_LEVEL || timeline_exposed_spi(group, a->now_ms) == 0)
         return;
-    holders_set_unknown(a, group);
+    holders_suspect(a, group);
     if (timeline_has_request(group, REQUEST_RESET) || timeline_has_request(group, REQUEST_REPLACE))
         group->keys.requests[REQUEST_REPLACE] = ++group->keys.asked;
 }

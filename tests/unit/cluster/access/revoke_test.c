@@ -562,6 +562,20 @@ static void a_joint_reboot_alone_causes_no_reset(void **state)
     }
 }
 
+static void after_a_kek_has_expired_only_a_withdrawal_resets(void **state)
+{
+    struct ks *ks = *state;
+    assert_ok(ks_raise_level(ks, SUSPECTED_HOLDERS_LEVEL));
+    reset_group();
+    ks->now_ms = kek_end_ms(&group()->record.kek) - 1000;
+    make_keys(&(struct rekey_due){.group_id = 1, .kind = REKEY_TEK, .new_tek = NEW_TEK_RENEWAL});
+    ks->now_ms += 2000;
+    commit_due_rekey(ks);
+    assert_true(group()->holders.unknown); /* That TEK has outlived the KEK. */
+    assert_false(kek_renewal_resets());
+    assert_true(barring_a_non_member_resets(7));
+}
+
 static void a_full_table_makes_the_holders_unknown(void **state)
 {
     struct ks *ks = *state;
@@ -633,6 +647,7 @@ int main(void)
         TEST(after_an_upgrade_the_first_withdrawal_of_any_kind_resets),
         TEST(an_upgrade_marks_the_own_key_of_a_certificate_until_it_is_replaced),
         TEST(a_joint_reboot_alone_causes_no_reset),
+        TEST(after_a_kek_has_expired_only_a_withdrawal_resets),
         TEST(a_full_table_makes_the_holders_unknown),
         TEST(a_holder_with_a_pre_shared_key_costs_at_most_200_bytes),
     };
