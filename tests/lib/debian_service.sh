@@ -110,6 +110,7 @@ service_checks() {
     rm -r "$tree/next"
     quiet booted systemctl disable --now ksd
     quiet booted systemctl stop quorate-backup.timer quorate-backup-refresh
+    check "systemd deletes their temporary directories" service_until 10 sh -c '! ls -d /var/tmp/*quorate*'
     debian_halt
     rm -rf "$tree"/var/lib/quorate{,-timers/backup/*} "$tree"/etc/quorate/{ksd.conf,node.key,psk}
 }
