@@ -36,8 +36,9 @@ static bool replaces_secret(const struct model *before, const struct model *afte
 void harm_update(struct world *w, const struct model *before)
 {
     /* Whoever has the old secret loses access at the next KEK renewal, even if no server has recorded it. */
-    for (int group = 0; group < GROUPS && replaces_secret(before, &w->model); group++)
-        harm_withdrawal(w, group);
+    if (replaces_secret(before, &w->model))
+        for (int group = 0; group < GROUPS; group++)
+            harm_withdrawal(w, group);
     for (int group = 0; group < GROUPS; group++)
         if (w->party_count > 0 &&
             before->policy.items[ITEM_NUMBER + group] != w->model.policy.items[ITEM_NUMBER + group])
