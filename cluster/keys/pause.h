@@ -24,7 +24,8 @@ uint64_t pause_activate_ms(const struct timeline *t, const struct timeline_tek *
 /* True if members may be sending with that TEK although it is pending. */
 bool pause_may_be_in_use(const struct timeline *t, const struct timeline_tek *tek);
 /* A member that registered between a pause and its correction would switch too late. If this one may have, it is
- * directed to switch as soon as that is harmless. */
-void pause_direct(const struct timeline *t, const struct member_record *member, struct key_directive *out);
+ * directed to switch as soon as that is harmless. clock_ahead_s is as in member_status. */
+void pause_direct(const struct timeline *t, const struct member_record *member, int32_t clock_ahead_s,
+                  struct key_directive *out);
 
 #endif

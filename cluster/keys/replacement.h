@@ -56,8 +56,9 @@ enum replacement_step replacement_step_of(const struct ks_group *group, const st
 /* The shortest interval at which members report during a replacement. */
 uint32_t replacement_poll_ms(const struct ks_group *group);
 /* What a member whose keys are as in status must do, and when it reports again. is_current means that
- * this server knows every TEK that the cluster has given to the member. */
+ * this server knows every TEK that the cluster has given to the member. clock_ahead_s is as in member_status. */
 struct key_directive replacement_directive(const struct ks_group *group, const struct member_record *member,
-                                           const struct key_status *status, bool is_current, uint64_t now_ms);
+                                           const struct key_status *status, bool is_current,
+                                           int32_t clock_ahead_s, uint64_t now_ms);
 
 #endif

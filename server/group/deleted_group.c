@@ -32,7 +32,7 @@ struct key_directive deleted_group_directive(const struct core *core, const stru
     if (group == NULL || report->keys.in_count == 0)
         return (struct key_directive){0};
     struct key_directive directive = replacement_directive(
-        group, &any_member, &report->keys, report->seq <= group->record.seq, core_cluster_now(core));
+        group, &any_member, &report->keys, report->seq <= group->record.seq, 0, core_cluster_now(core));
     if (directive.report_ms == 0 || directive.report_ms > REPORT_MS)
         directive.report_ms = REPORT_MS;
     return directive;

@@ -106,16 +106,11 @@ enum {
 };
 
 /* Rounds to minutes, so that jitter does not cause a commit. */
-static void measure_clock(const struct core *core, const struct member_report *report,
-                          struct member_status *out)
+static int32_t clock_ahead_s(const struct core *core, const struct member_report *report)
 {
     int64_t ahead_s =
         (int64_t)(report->wall_s - clock_wall_ms(core->clock) / 1000) / CLOCK_STEP_S * CLOCK_STEP_S;
-    out->clock_known = report->wall_s != 0;
-    if (out->clock_known)
-        out->clock_ahead_s = (int32_t)(ahead_s > INT32_MAX   ? INT32_MAX
-                                       : ahead_s < INT32_MIN ? INT32_MIN
-                                                             : ahead_s);
+    return report->wall_s != 0 ? (int32_t)MAX(MIN(ahead_s, INT32_MAX), INT32_MIN) : 0;
 }
 
 /* A change of one step from the stored status a may be jitter, but a return to zero must clear the warning. */
@@ -233,7 +228,8 @@ static bool replicate(struct core *core, const struct ks_group *group, const str
     told->servers = cluster_list_known(core, member, report);
     told->mode_known = report->terms_digest != 0;
     told->mode = told->mode_known ? report->mode : GROUP_MODE_ENCRYPT;
-    measure_clock(core, report, told);
+    told->clock_known = report->wall_s != 0;
+    told->clock_ahead_s = clock_ahead_s(core, report);
     record_lacked_rekey(core, &member->record, report, told);
     told->interval_s = report->interval_s != 0 ? report->interval_s : REPORT_INTERVAL_S;
     told->heard_ms = ks_state_report_clock_ms(core_state(core), command.time_ms);
@@ -321,8 +317,8 @@ bool member_status_report(struct core *core, const struct identity *sender, cons
         answer.report_soon = true;
     if (member != NULL && report.keys.in_count != 0 && core_state(core)->level >= CONFIRMED_RESET_LEVEL) {
         bool current = is_current(core, group, &report);
-        answer.keys =
-            replacement_directive(group, &member->record, &report.keys, current, core_cluster_now(core));
+        answer.keys = replacement_directive(group, &member->record, &report.keys, current,
+                                            clock_ahead_s(core, &report), core_cluster_now(core));
         if (current && confirmation_check_inherited(core, group, member, &report.keys))
             answer.report_soon = true;
         confirmation_receive(core, group, member, sender, &report.keys);

@@ -1,4 +1,4 @@
-/* incidents.c - what happens to the servers' machine before an outage. None of it may shorten the reserve. */
+/* incidents.c - what happens to the servers' machine around an outage. None of it may shorten the reserve. */
 #include "tests/sim/product/outage/trial.h"
 
 enum {
@@ -67,7 +67,6 @@ static void pause_servers(struct trial *t, uint32_t reserve_s, bool exceeds_rese
     }
     set_wall_error(t, t->wall_error_ms - (int64_t)duration_ms);
     t->corrected_ms = sim->frozen_until_ms + draw(t, draw(t, 2) * CORRECTION_MS + 1);
-    t->misled = 0;
     sim_at(sim, t->corrected_ms, -1, on_correction, t);
     advance(t, duration_ms);
     advance(t, draw(t, SETTLE_MS >> draw(t, 3) * 3));
@@ -82,7 +81,25 @@ static void step_wall_clocks(struct trial *t, int64_t error_ms)
     t->apparent_pause_ms += (uint64_t)MAX(error_ms - t->wall_error_ms, 0);
     t->stepped_ms = t->sim->now_ms;
     set_wall_error(t, error_ms);
-    advance(t, SETTLE_MS);
+}
+
+static int64_t draw_error_ms(struct trial *t)
+{
+    return (int64_t)(MINUTE_MS + draw(t, MINUTE_MS)) << (1 + draw(t, STEP_DOUBLINGS - 1));
+}
+
+static void on_setback(struct sim *sim, void *arg, bool live)
+{
+    struct trial *t = arg;
+    (void)sim;
+    if (live && in_outage(t))
+        set_wall_error(t, t->wall_error_ms - draw_error_ms(t));
+}
+
+void incidents_during_outage(struct trial *t)
+{
+    if (chosen(t, WITH_WRONG_CLOCK) && chosen(t, WITH_PATH) && draw(t, 2) == 0)
+        sim_at(t->sim, t->sim->now_ms + draw(t, health_silence_ms(t->sim) * 2), -1, on_setback, t);
 }
 
 /* Moves to a random point of the key schedule, or into a renewal. */
@@ -108,11 +125,13 @@ void incidents_play(struct trial *t)
             pause_servers(t, reserve_s, chosen(t, WITH_LONG_PAUSE));
         }
     } else if (chosen(t, WITH_WRONG_CLOCK)) {
-        const int64_t error_ms = (int64_t)(MINUTE_MS + draw(t, MINUTE_MS))
-                                 << (1 + draw(t, STEP_DOUBLINGS - 1));
+        const int64_t error_ms = draw_error_ms(t);
         await_moment(t);
         step_wall_clocks(t, draw(t, 2) == 0 ? error_ms : -error_ms);
-        if (draw(t, 2) == 0)
+        advance(t, SETTLE_MS);
+        if (draw(t, 2) == 0) {
             step_wall_clocks(t, 0);
+            advance(t, SETTLE_MS);
+        }
     }
 }

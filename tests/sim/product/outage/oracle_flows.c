@@ -10,7 +10,7 @@ enum {
     OVERDUE_RESET_MS = 120000, /* Every member has retried its registration. */
     RECONNECT_MS = 15000,      /* Members have followed the first one back to the servers. */
     CORRECT_MS = 3000,         /* The servers have agreed on the time. */
-    REDIRECT_MS = 90000,       /* Every member has reported since, and has switched keys. */
+    ROUND_TRIP_MS = 500,       /* A member's first report has been answered. */
     DROPS_LOOK_S = 5,          /* gm-agent asks its data path for dropped packets this often. */
 };
 
@@ -118,8 +118,7 @@ static void judge_loss(struct trial *t, unsigned from, unsigned to, const char *
     bool affected = (o->affected & (1U << from | 1U << to)) != 0;
     if (affected && (o->stopped_ms != 0 || is_excused(t, &t->sites[from], &t->sites[to])))
         return;
-    /* Servers that cannot know of their pause yet give out an outdated schedule, and then correct it. */
-    if ((t->misled & (1U << from | 1U << to)) != 0 && t->sim->now_ms < t->corrected_ms + REDIRECT_MS)
+    if (t->sim->now_ms < t->sites[from].running_ms)
         return;
     EXPECT(t, "no lost traffic", affected && in_outage(t), "from member %u to %u %s: %s", from, to,
            o->ended_ms != 0 ? "after the servers returned" : "while both reach a quorum", why);
@@ -185,10 +184,9 @@ void flows_installed(struct trial_site *site)
                                 (unsigned long long)state.in_until_ms[i]);
     }
     sim_trace(t->sim, "member %u: sends with %08x%s", site->index, site->host.keys.out, text);
-    if (site->host.agent.stats.registrations > site->registrations &&
-        t->sim->now_ms < t->corrected_ms + CORRECT_MS)
-        t->misled |= 1U << site->index;
-    site->registrations = site->host.agent.stats.registrations;
+    /* Servers that cannot know of their pause yet need a starting member's report to choose its key. */
+    if ((t->in_service >> site->index & 1) == 0 && t->sim->now_ms < t->corrected_ms + CORRECT_MS)
+        site->running_ms = t->sim->now_ms + ROUND_TRIP_MS;
     site->clock = state.clock;
     memcpy(site->lead_us, state.in_lead_us, sizeof(site->lead_us));
     if (state.out != NULL)

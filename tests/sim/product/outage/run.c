@@ -76,7 +76,9 @@ static void begin_outage(struct trial *t, uint32_t reserve_s)
         /* If reports are frequent enough to reveal it within the reserve, the servers reach only a hub. */
         unsigned site = 1U << sites_draw(t, t->in_service)->index;
         t->outage.hub_only = health_interval_s(t->sim) == HEALTH_SHORT_INTERVAL_S;
-        t->outage.affected = t->cut_off = t->outage.hub_only ? t->in_service & ~site : site;
+        t->cut_off =
+            t->outage.hub_only ? ~site : site; /* That includes a member that is still registering. */
+        t->outage.affected = t->cut_off & t->in_service;
         claims_before_outage(t);
     } else if (chosen(t, WITH_QUORUM)) {
         claims_before_outage(t);
@@ -168,6 +170,7 @@ static void play(struct trial *t)
     if (delay_ms > 0)
         advance(t, delay_ms);
     begin_outage(t, chosen(t, WITH_RAISE) && delay_ms >= RAISE_MS ? t->reserve_s : reserve_s);
+    incidents_during_outage(t);
     endure_outage(t);
     end_outage(t);
     if (chosen(t, WITH_RAISE) && claims_reserve_s(t) == reserve_s)

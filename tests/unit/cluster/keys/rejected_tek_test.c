@@ -166,7 +166,7 @@ static void a_deleted_tek_is_not_inherited_after_another_registration(void **sta
         assert_false(replacement_finds_inherited_tek(group(ks), member, &status, ks->now_ms + 60000));
 
         /* A TEK that is still there at the requested report is inherited. */
-        uint32_t report_ms = replacement_directive(group(ks), member, &status, true, ks->now_ms).report_ms;
+        uint32_t report_ms = replacement_directive(group(ks), member, &status, true, 0, ks->now_ms).report_ms;
         assert_in_range(report_ms, 60000, 90000);
         assert_true(replacement_finds_inherited_tek(group(ks), member, &status, ks->now_ms + report_ms));
 

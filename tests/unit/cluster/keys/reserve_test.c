@@ -8,6 +8,7 @@
 #include "cluster/keys/tek_limit.h"
 #include "cluster/keys/tek_runway.h"
 #include "cluster/state/ks_claim.h"
+#include "proto/group/member_report.h"
 #include "proto/wire/vendor_id.h"
 #include "storage/group_setting.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
@@ -193,8 +194,33 @@ after_a_correction_no_member_sends_with_a_tek_within_the_reserve_of_one_that_lac
         assert_true(ks->now_ms + UINT64_C(1000) * (policy.activation_s + 1) >= reserve_end_ms);
         group_policy_close(&policy);
         const struct key_directive directive = replacement_directive(
-            group(ks), &ks_group_member(group(ks), &id)->record, &(struct key_status){0}, true, ks->now_ms);
+            group(ks), &ks_group_member(group(ks), &id)->record, &(struct key_status){0}, true,
+            (int32_t)draw_below(&d, 2) * (60 << draw_below(&d, 20)), ks->now_ms);
         assert_true(directive.send_spi != newest->spi || ks->now_ms >= reserve_end_ms);
+        close_group(ks);
+    }
+}
+
+/* The servers were paused, and their wall clocks still do not show it. The member's clock does. */
+static void a_member_that_registers_after_a_pause_sends_with_a_tek_that_the_others_still_have(void **state)
+{
+    (void)state;
+    const struct identity id = member_id(1);
+    for (uint64_t seed = 0; seed < SEEDS; seed++) {
+        struct draw d;
+        draw_init(&d, seed);
+        struct ks *ks = open_group(12 * HOUR_S, 1, PEER_LEVEL);
+        pass(ks, UINT64_C(1000) * (13 * HOUR_S + draw_below(&d, 10 * HOUR_S)));
+        admit(ks, PEER_LEVEL);
+        const int32_t pause_s = 60 * (int32_t)(draw_below(&d, 4) != 0 ? draw_below(&d, 12 * 60) : 0);
+        const struct timeline t = timeline_at(group(ks), ks->now_ms);
+        const struct key_directive directive =
+            replacement_directive(group(ks), &ks_group_member(group(ks), &id)->record,
+                                  &(struct key_status){0}, true, pause_s, ks->now_ms);
+        const struct tek_record *sent =
+            directive.send_spi != 0 ? timeline_record(&group(ks)->record, directive.send_spi) : t.sending;
+        assert_true(tek_end_ms(sent) > ks->now_ms + UINT64_C(1000) * (uint64_t)(pause_s + REPORT_INTERVAL_S));
+        assert_true(pause_s != 0 || directive.send_spi == 0);
         close_group(ks);
     }
 }
@@ -322,6 +348,7 @@ int main(void)
         cmocka_unit_test(calendar_corrections_keep_the_reserve_and_remove_no_needed_tek),
         cmocka_unit_test(
             after_a_correction_no_member_sends_with_a_tek_within_the_reserve_of_one_that_lacks_it),
+        cmocka_unit_test(a_member_that_registers_after_a_pause_sends_with_a_tek_that_the_others_still_have),
         cmocka_unit_test(setting_a_clock_that_started_in_1970_expires_no_tek),
         cmocka_unit_test(after_lowering_the_reserve_every_tek_outlasts_its_activation),
         cmocka_unit_test(a_tek_that_an_older_agent_still_accepts_is_not_inherited),
