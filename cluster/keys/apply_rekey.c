@@ -79,12 +79,12 @@ static err_t validate(const struct ks_apply *a, const struct ks_group *group, co
 /* ---- TEKs ---- */
 
 /* Sets the activation of the new TEK, and marks the older TEKs that must not wait to expire. */
-static void schedule_new_tek(struct ks_group *group, const struct cmd_keys_made *c, uint64_t now_ms)
+static void schedule_new_tek(const struct ks_apply *a, struct ks_group *group, const struct cmd_keys_made *c)
 {
     const struct group_record *r = &group->record;
     struct tek_schedule *schedules = group->keys.schedules;
     size_t newest = r->tek_count - 1;
-    bool overflows = !tek_limit_fits(group, timeline_at(group, now_ms).useful_count);
+    bool overflows = !tek_limit_fits(group, timeline_at(group, a->now_ms).useful_count);
     schedules[newest] = (struct tek_schedule){.spi = c->rekey.tek.spi,
                                               .activate_ms = c->activate_ms,
                                               .adopted_ms = c->activate_ms + KEYS_LATE_MS,
@@ -100,7 +100,7 @@ static void schedule_new_tek(struct ks_group *group, const struct cmd_keys_made 
         /* A key with the previous anti-replay terms would admit old packets, or keep members in user space. */
         bool has_old_terms = anti_replay_differs(r, &r->teks[i], &c->rekey.tek);
         /* After a pause, members may be sending with an overtaken TEK, so the rekey has not deleted it. */
-        bool is_overtaken = group->keys.corrected_ms != 0 && schedules[i].activate_ms > c->activate_ms;
+        bool is_overtaken = a->state->level >= PAUSE_LEVEL && schedules[i].activate_ms > c->activate_ms;
         schedules[i].delete_early |= delete_all || may_outlive || has_old_terms || is_overtaken;
     }
 }
@@ -121,7 +121,7 @@ static void record_tek_ends(const struct ks_apply *a, struct ks_group *group, co
     }
 }
 
-static void update_teks(struct ks_group *group, const struct cmd_keys_made *c, uint64_t now_ms)
+static void update_teks(const struct ks_apply *a, struct ks_group *group, const struct cmd_keys_made *c)
 {
     struct group_record *r = &group->record;
     const struct cmd_rekey *rekey = &c->rekey;
@@ -133,16 +133,16 @@ static void update_teks(struct ks_group *group, const struct cmd_keys_made *c, u
     }
     if (rekey->has_tek) {
         apply_runway_consume(r, &rekey->tek);
-        apply_add_tek(r, &rekey->tek, now_ms);
+        apply_add_tek(r, &rekey->tek, a->now_ms);
         /* A bridge key completes a policy change only if the reset that would follow it is postponed. */
         if (rekey->tek.sid_bits == r->config.sid_bits || group->keys.reset_obstacle != OBSTACLE_NONE)
             r->distributed_version = rekey->policy_version;
     }
     apply_align_schedules(group);
     if (rekey->has_tek)
-        schedule_new_tek(group, c, now_ms);
+        schedule_new_tek(a, group, c);
     apply_follow_retire_local(group);
-    sender_ids_reclaim(group, now_ms);
+    sender_ids_reclaim(group, a->now_ms);
 }
 
 /* ---- Group resets and their KEK deletion notices ---- */
@@ -267,7 +267,7 @@ err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
         start_reset(a, group, c);
     r->generation = rekey->generation;
     r->seq = rekey->seq;
-    update_teks(group, c, a->now_ms);
+    update_teks(a, group, c);
     apply_replacement_deleted(a, group, c);
     if (rekey->has_kek)
         apply_set_kek(a, r, &rekey->kek);

@@ -179,7 +179,8 @@ static err_t fill_draft(const struct draft_input *in, const struct rekey_due *du
         draft->command.seq += replacement_seq_skip(in->state, in->group);
     made->answers = serves_requests(&t, due) ? in->group->keys.asked : in->group->keys.made;
     made->activate_ms = in->now_ms + 1000 * delay_s;
-    made->delete_count = tek_delete_list(&t, due, made->activate_ms, made->deletes);
+    const bool keeps_overtaken = in->group->limited_members == 0 && pause_is_suspected(in->state, in->group);
+    made->delete_count = tek_delete_list(&t, due, keeps_overtaken ? NEVER : made->activate_ms, made->deletes);
     made->replaces = due->old_teks == OLD_TEKS_DELETE_LATER || due->kind == REKEY_RESET;
     err_t err = due->new_kek ? rekey_draft_add_kek(draft, in) : E_OK;
     if (err == E_OK && due->new_tek != NEW_TEK_NONE)

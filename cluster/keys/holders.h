@@ -8,7 +8,7 @@
  *
  * Where this record may be incomplete, the holders are unknown. The next withdrawal (any change that may end
  * a party's access) then resets the group, which makes them known again. So does the next KEK renewal, unless
- * the only reasons are a joint reboot of the servers or an unrecorded TEK.
+ * the only reasons are a joint reboot of the servers, an expired KEK or an unrecorded TEK.
  *
  * In a group that has never replaced its keys, a member that reports an unrecorded TEK also makes the holders
  * unknown. A member may still accept a TEK that the group itself deleted, so with default timers its report

@@ -69,6 +69,11 @@ uint64_t outage_isolated_stop_ms(const struct group_record *record, const struct
     if (!others_renew)
         return end_ms;
     const uint64_t lead_s = timing_tek_lead_s(record, record->config.tek_lifetime_s);
-    return lead_s > KEYS_DELAY_S_MAX ? end_ms - 1000 * (lead_s - KEYS_DELAY_S_MAX)
-                                     : timing_switch_ms(&record->config, end_ms);
+    end_ms = lead_s > KEYS_DELAY_S_MAX ? end_ms - 1000 * (lead_s - KEYS_DELAY_S_MAX)
+                                       : timing_switch_ms(&record->config, end_ms);
+    /* A renewal that a pause has brought forward can also be activated early. */
+    for (const struct timeline_tek *tek = t->teks + 1; tek < t->teks + t->count; tek++)
+        if (tek->record->created_ms > contact_ms && tek[-1].pause_ms != 0)
+            end_ms = MIN(end_ms, tek->activate_ms - tek->pause_ms);
+    return end_ms;
 }

@@ -9,14 +9,14 @@
 
 enum {
     CORRECTION_DELAY_MS_MAX = 3600000, /* NTP can take several polls to step the clock after a pause. */
-    REPORT_GAP_MS_MAX =
-        2000 * REPORT_INTERVAL_S, /* until the next report, and the rounding of clock_ahead_s */
+    REPORT_GAP_MS_MAX = 2 * REPORT_INTERVAL_S * 1000, /* This also covers the rounding of clock_ahead_s. */
 };
 
-/* True unless every member has acknowledged the latest rekey. */
+/* True unless every member is known to have acknowledged the latest rekey. A long outage erases its record. */
 static bool may_lack_keys(const struct ks_group *group)
 {
-    return group->pushing || group->rekey.acked < group->rekey.members;
+    return group->pushing || group->rekey.seq != group->record.seq ||
+           group->rekey.acked < group->rekey.members;
 }
 
 /* Returns from when members need fewer than that many TEKs. */
@@ -38,7 +38,7 @@ uint64_t pause_renewal_ms(const struct timeline *t, uint64_t due_ms, bool *is_pr
         exceeds_margin && slot_ms > MAX(early_ms, t->now_ms) + timing_activation_ms(group) + KEYS_LATE_MS;
     /* A TEK from just before the correction may not have been paused, so only a new one has a known expiry.
      * A member that registers then sends with the former at once, so all must have it. */
-    if (newest->pause_ms != 0 &&
+    if (newest->pause_ms > PAUSE_MS_MIN &&
         newest->record->created_ms + CORRECTION_DELAY_MS_MAX >= group->keys.corrected_ms &&
         fewer_needed_ms(t, slots - 1) <= t->now_ms && !may_lack_keys(group))
         return t->now_ms;
@@ -76,13 +76,18 @@ uint64_t pause_activate_ms(const struct timeline *t, const struct timeline_tek *
 
 bool pause_may_be_in_use(const struct timeline *t, const struct timeline_tek *tek)
 {
+    return tek != t->teks && tek[-1].record->created_ms <= t->group->keys.corrected_ms;
+}
+
+bool pause_is_suspected(const struct ks_state *state, const struct ks_group *group)
+{
     const struct ks_member *member;
-    if (tek == t->teks)
+    if (state->level < PAUSE_LEVEL)
         return false;
-    for (size_t at = 0; (member = map_next(&t->group->members, &at)) != NULL;)
+    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;)
         if (member->report != NULL && member->report->clock_ahead_s > 0)
             return true;
-    return tek[-1].record->created_ms <= t->group->keys.corrected_ms;
+    return false;
 }
 
 /* True if the member may have registered between a pause and its correction. */

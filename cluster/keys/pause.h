@@ -23,8 +23,11 @@ uint64_t pause_switch_ms(const struct timeline *t, uint64_t switch_ms);
 uint64_t pause_activate_ms(const struct timeline *t, const struct timeline_tek *tek);
 /* True if members may be sending with that TEK although it is pending. */
 bool pause_may_be_in_use(const struct timeline *t, const struct timeline_tek *tek);
+/* True if some member's clock is ahead, so that any pending TEK may be in use. Reads all members. */
+bool pause_is_suspected(const struct ks_state *state, const struct ks_group *group);
 /* A member that registered between a pause and its correction would switch too late. If this one may have, it is
- * directed to switch as soon as that is harmless. clock_ahead_s is as in member_status. */
+ * directed to switch as soon as that is harmless. Before the correction, the sign of that is clock_ahead_s (as in
+ * member_status), so a member whose clock is merely wrong switches early too. */
 void pause_direct(const struct timeline *t, const struct member_record *member, int32_t clock_ahead_s,
                   struct key_directive *out);
 

@@ -61,7 +61,7 @@ static bool is_overtaken(const struct timeline *t, const struct timeline_tek *te
         return false;
     if (tek_follow_is_on(t->group))
         return tek_delete_yields_to_upstream(t, tek);
-    /* One that may be in use after a pause is deleted once it is superseded, unless limited members need its slot. */
+    /* A TEK that may be in use is deleted only once it is superseded, unless limited members need its slot. */
     return tek->activate_ms > activate_ms && (t->group->limited_members != 0 || !pause_may_be_in_use(t, tek));
 }
 

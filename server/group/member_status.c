@@ -317,8 +317,9 @@ bool member_status_report(struct core *core, const struct identity *sender, cons
         answer.report_soon = true;
     if (member != NULL && report.keys.in_count != 0 && core_state(core)->level >= CONFIRMED_RESET_LEVEL) {
         bool current = is_current(core, group, &report);
-        answer.keys = replacement_directive(group, &member->record, &report.keys, current,
-                                            clock_ahead_s(core, &report), core_cluster_now(core));
+        const int32_t ahead_s = core_state(core)->level >= PAUSE_LEVEL ? clock_ahead_s(core, &report) : 0;
+        answer.keys = replacement_directive(group, &member->record, &report.keys, current, ahead_s,
+                                            core_cluster_now(core));
         if (current && confirmation_check_inherited(core, group, member, &report.keys))
             answer.report_soon = true;
         confirmation_receive(core, group, member, sender, &report.keys);

@@ -14,7 +14,7 @@
 #include "tests/unit/cluster/keys/keys_fixture.h"
 #include "tests/unit/storage/random_record.h"
 
-enum { SEEDS = 160, HOUR_S = 3600, PROMPT_MS = 120000 };
+enum { SEEDS = 160, HOUR_S = 3600, PROMPT_MS = 120000, PAUSE_S_IGNORED = 10 };
 
 static const struct ks_group *group(struct ks *ks)
 {
@@ -163,6 +163,8 @@ static void calendar_corrections_keep_the_reserve_and_remove_no_needed_tek(void 
                 assert_true(stop_ms <=
                             ks_group_teks_end_ms(r) - MIN((uint64_t)step_ms, 2000 * (uint64_t)reserve_s));
             assert_true(stop_ms >= ks->now_ms + 1000 * (uint64_t)reserve_s);
+            assert_true(r->teks[r->tek_count - 1].created_ms <=
+                        ks->now_ms + 1000 * (uint64_t)PAUSE_S_IGNORED);
             pass(ks, PROMPT_MS);
             assert_in_range(timeline_at(group(ks), ks->now_ms).live_count, 1, TEK_SLOTS_MAX);
         }
@@ -221,6 +223,27 @@ static void a_member_that_registers_after_a_pause_sends_with_a_tek_that_the_othe
             directive.send_spi != 0 ? timeline_record(&group(ks)->record, directive.send_spi) : t.sending;
         assert_true(tek_end_ms(sent) > ks->now_ms + UINT64_C(1000) * (uint64_t)(pause_s + REPORT_INTERVAL_S));
         assert_true(pause_s != 0 || directive.send_spi == 0);
+        close_group(ks);
+    }
+}
+
+static void an_isolated_member_is_not_promised_more_than_until_the_others_switch(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < SEEDS; seed++) {
+        struct draw d;
+        draw_init(&d, seed);
+        struct ks *ks = open_group(12 * HOUR_S, 1, PEER_LEVEL);
+        pass(ks, UINT64_C(1000) * (12 * HOUR_S + draw_below(&d, 11 * HOUR_S >> draw_below(&d, 5))));
+        const uint64_t contact_ms = ks->now_ms;
+        pass(ks, PROMPT_MS);
+        step_calendar(ks, INT64_C(1000) << draw_below(&d, 15));
+        pass_with(ks, PROMPT_MS, true);
+        const struct timeline t = timeline_at(group(ks), ks->now_ms);
+        const struct timeline_tek *newest = &t.teks[t.count - 1];
+        if (newest->record->created_ms > contact_ms)
+            assert_true(outage_isolated_stop_ms(&group(ks)->record, &t, contact_ms, true) <=
+                        newest->activate_ms);
         close_group(ks);
     }
 }
@@ -349,6 +372,7 @@ int main(void)
         cmocka_unit_test(
             after_a_correction_no_member_sends_with_a_tek_within_the_reserve_of_one_that_lacks_it),
         cmocka_unit_test(a_member_that_registers_after_a_pause_sends_with_a_tek_that_the_others_still_have),
+        cmocka_unit_test(an_isolated_member_is_not_promised_more_than_until_the_others_switch),
         cmocka_unit_test(setting_a_clock_that_started_in_1970_expires_no_tek),
         cmocka_unit_test(after_lowering_the_reserve_every_tek_outlasts_its_activation),
         cmocka_unit_test(a_tek_that_an_older_agent_still_accepts_is_not_inherited),
