@@ -12,7 +12,7 @@ struct listing {
     char scope[SCOPE_MAX]; /* the filters, and the state of the store that they were applied to */
     uint64_t created_ms;
     struct router_set routers;
-    uint8_t *row_keys;           /* holds the row_key of each selected router */
+    uint8_t *row_keys;           /* holds the keys of each selected router */
     struct branch_place *places; /* page.places points into this array */
     struct branch_page page;     /* the next one */
 };
@@ -115,19 +115,25 @@ static err_t format_scope(const struct survey *survey, const struct branch_query
     return err;
 }
 
+/* Returns the end of the copy. */
+static uint8_t *copy_key(struct bytes *key, uint8_t *to)
+{
+    if (key->len != 0)
+        key->data = memcpy(to, key->data, key->len);
+    return to + key->len;
+}
+
 /* The keys are borrowed from the transaction until they are copied. */
 static bool copy_row_keys(struct listing *listing)
 {
     const struct branch_page *page = &listing->page;
     size_t size = 1;
     for (size_t i = 0; i < page->count; i++)
-        size += page->places[i].router->row_key.len;
+        size += page->places[i].router->row_key.len + page->places[i].router->member_key.len;
     uint8_t *next = listing->row_keys = malloc(size);
     for (size_t i = 0; i < page->count && next != NULL; i++) {
-        struct bytes *key = &page->places[i].router->row_key;
-        if (key->len != 0)
-            key->data = memcpy(next, key->data, key->len);
-        next += key->len;
+        next = copy_key(&page->places[i].router->row_key, next);
+        next = copy_key(&page->places[i].router->member_key, next);
     }
     return next != NULL;
 }

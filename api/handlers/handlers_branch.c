@@ -35,7 +35,7 @@ static json_t *status_json(struct survey *survey, const struct router *router,
                            const struct router_settings *settings)
 {
     static const char *const origins[] = {"provisioned", "enrolled", "policy"};
-    struct router_registration registration;
+    const struct identity member = survey_member_identity(survey, router);
     struct router_networks networks;
     json_t *registered = json_array();
     for (size_t i = 0; i < survey->group_count; i++)
@@ -46,17 +46,15 @@ static json_t *status_json(struct survey *survey, const struct router *router,
                         : settings->is_barred   ? "barred"
                         : must_enrol            ? "not-enrolled"
                                                 : "not-registered";
-    survey_read_registration(router, &registration);
     router_sites_read_networks(survey, router, &networks);
     const bool has_site = networks.host_name[0] != '\0';
-    return json_pack("{s:s, s:o, s:b, s:b, s:s, s:o, s:o, s:s*, s:o*, s:o*}", "state", state, "registered_in",
-                     registered, "has_key", settings->has_key, "provisioned",
-                     settings->origin == ORIGIN_PROVISIONED, "origin", origins[settings->origin], "member",
-                     registration.identity.len != 0 ? view_identity(&registration.identity) : json_null(),
-                     "modified", view_time(settings->branch.modified_ms), "host_name",
-                     has_site ? networks.host_name : NULL, "networks",
-                     has_site ? networks_json(&networks) : NULL, "faulty_paths",
-                     has_site ? json_integer(networks.faulty_paths) : NULL);
+    return json_pack(
+        "{s:s, s:o, s:b, s:b, s:s, s:o, s:o, s:s*, s:o*, s:o*}", "state", state, "registered_in", registered,
+        "has_key", settings->has_key, "provisioned", settings->origin == ORIGIN_PROVISIONED, "origin",
+        origins[settings->origin], "member", member.len != 0 ? view_identity(&member) : json_null(),
+        "modified", view_time(settings->branch.modified_ms), "host_name",
+        has_site ? networks.host_name : NULL, "networks", has_site ? networks_json(&networks) : NULL,
+        "faulty_paths", has_site ? json_integer(networks.faulty_paths) : NULL);
 }
 
 static json_t *branch_json(struct survey *survey, const struct router *router,

@@ -19,6 +19,7 @@ struct router {
     uint64_t registered, absent; /* sets of groups, by their position in the survey */
     uint64_t joined_ms;          /* when it last joined a group that did not know it; 0 if it has not */
     uint64_t contact_ms;         /* 0: never */
+    struct bytes member_key;     /* in TABLE_MEMBER, for one of the groups in which it is registered */
     /* These describe the group in which its verdict is worst. */
     struct bytes row_key, row;
     struct addr address; /* family 0: unknown */

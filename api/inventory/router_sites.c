@@ -44,13 +44,12 @@ bool router_sites_read(struct survey *survey, const struct router *router, size_
                        struct status_record *out)
 {
     const uint32_t group_id = survey->groups[group]->record.id;
-    struct router_registration registration;
     struct member_record member;
     struct bytes row;
     if ((router->registered & group_bit(group)) == 0)
         return false;
-    survey_read_registration(router, &registration);
-    const struct row_key key = member_row_key(group_id, &registration.identity);
+    const struct identity identity = survey_member_identity(survey, router);
+    const struct row_key key = member_row_key(group_id, &identity);
     return ks_rows_get(survey->txn, TABLE_REPORT, key, &row) == E_OK &&
            status_record_decode(out, row) == E_OK && out->status.site.host_name[0] != '\0' &&
            ks_rows_get_member_record(survey->txn, TABLE_MEMBER, key, &member) == E_OK &&

@@ -56,6 +56,9 @@ struct router_registration {
     struct x509_path path; /* zeroed without a certificate */
 };
 void survey_read_registration(const struct router *router, struct router_registration *out);
+/* The identity of a current registration, if the router has one. An absence from another group may have an earlier
+ * name, such as that of a replaced certificate. Otherwise as in survey_read_registration. */
+struct identity survey_member_identity(const struct survey *survey, const struct router *router);
 
 /* The whole verdict, of which struct router keeps only the state and the cause. */
 void survey_judge(struct survey *survey, const struct router *router, struct health_verdict *out);

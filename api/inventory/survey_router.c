@@ -43,6 +43,19 @@ void survey_read_registration(const struct router *router, struct router_registr
     }
 }
 
+struct identity survey_member_identity(const struct survey *s, const struct router *router)
+{
+    struct router_registration registration;
+    struct member_record member;
+    struct bytes row;
+    if (router->source != SOURCE_MEMBER && router->registered != 0 &&
+        store_get(s->txn, TABLE_MEMBER, router->member_key, &row) == E_OK &&
+        member_record_decode(&member, row) == E_OK)
+        return member.identity;
+    survey_read_registration(router, &registration);
+    return registration.identity;
+}
+
 static void derive_from_registrations(const struct survey *s, const struct router *router,
                                       struct branch_record *out)
 {

@@ -21,6 +21,8 @@ void standing_record(struct survey *s, struct router *router, const struct stand
     health_add_member(s->health, standing->group, &subject, verdict);
     *(standing->source == SOURCE_MEMBER ? &router->registered : &router->absent) |=
         group_bit(standing->group);
+    if (standing->source == SOURCE_MEMBER)
+        router->member_key = standing->key;
     router->contact_ms = MAX(router->contact_ms, standing->contact_ms);
     if (router->source != SOURCE_NONE &&
         health_rank(verdict->state, verdict->cause) <= health_rank(router->state, router->cause))

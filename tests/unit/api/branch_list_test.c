@@ -603,6 +603,29 @@ static void an_enrolled_router_is_not_expected_in_a_group_that_it_has_lost(void 
     answer_close(&a);
 }
 
+/* The branch has changed from a name to its address, and has not returned to G1 since. */
+static void a_branch_is_not_shown_under_the_name_of_its_absence(void **state)
+{
+    struct member_record current = fixture_member(G2, "10.1.16.1", 0x0a), former = current;
+    struct store_txn *txn;
+    former.group_id = G1;
+    former.identity = subject_of(980);
+    former.proof = PROOF_PSK;
+    former.key = (struct key_ref){.known = true, .bits = 32};
+    assert_ok(store_begin_write(((struct fixture *)*state)->store, &txn));
+    put_inventory(txn, &(struct model){&fates[0], .origin = PROVISIONED, .in_g2 = true}, &current.identity);
+    put_registration(txn, former, &(struct fate){.is_absent = true, .silent_s = 9000}, 0);
+    put_registration(txn, current, &fates[0], 0);
+    assert_ok(store_commit(txn));
+
+    struct answer a = get(*state, "/v1/branches?q=10.1.16.1");
+    assert_int_equal(json_array_size(at(&a, "branches")), 1);
+    assert_at_text(&a, "branches.0.health.cause", "absent");
+    assert_at_text(&a, "branches.0.status.state", "registered");
+    assert_at_text(&a, "branches.0.status.member", "10.1.16.1");
+    answer_close(&a);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -616,6 +639,7 @@ int main(void)
         cmocka_unit_test(a_provisioned_branch_names_its_successor),
         cmocka_unit_test(later_pages_share_a_survey_until_it_is_outdated),
         cmocka_unit_test(an_enrolled_router_is_not_expected_in_a_group_that_it_has_lost),
+        cmocka_unit_test(a_branch_is_not_shown_under_the_name_of_its_absence),
     };
     return cmocka_run_group_tests(tests, setup_routers, teardown_routers);
 }
