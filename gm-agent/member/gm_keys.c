@@ -239,11 +239,17 @@ void gm_keys_install_registration(struct gm_keys *keys, const struct group_polic
                                   uint8_t server_level)
 {
     const uint64_t now_ms = keys->env->now_ms;
+    const uint32_t previous_spi = keys->server_checks_policy ? keys->teks.out_spi : 0;
     keys->seq = seq;
     keys->server_checks_policy = server_level >= PEER_REPORTS;
     keys->server_lists_teks = server_level >= PEER_ENTRIES;
     install_sids(keys, policy);
     tek_table_register(&keys->teks, policy, now_ms);
+    /* A server that was paused does not know that its members have switched, and may have discarded the old TEK. */
+    if (keys->server_checks_policy) {
+        tek_table_activate(&keys->teks, previous_spi, now_ms);
+        tek_table_advance(&keys->teks, now_ms);
+    }
     /* A key that was on hold may have been deleted long ago, so it gets no grace period. */
     for (size_t i = keys->teks.count; i-- > 0 && keys->handover == GM_HANDOVER_ON_HOLD;)
         if (keys->teks.entries[i].receive_only)

@@ -44,6 +44,8 @@ static void follow_pause(struct trial *t)
         sites_reboot(sites_draw(t, t->in_service));
     else if (event == 3 && t->site_count < SIM_MEMBER_MAX - 1)
         sites_add(t);
+    else if (event == 4)
+        sites_restart_agent(sites_draw(t, t->in_service));
 }
 
 /* The servers share one virtual machine. Both of its clocks stop, and it drops all datagrams. */

@@ -106,6 +106,26 @@ static void of_several_offered_teks_the_second_longest_lived_is_used_first(void 
     world_close(w);
 }
 
+/* The server still lists the new TEK as pending. The members of another vendor's server may really lack it. */
+static void registering_again_does_not_undo_a_switch(void **state)
+{
+    (void)state;
+    for (int third_party = 0; third_party < 2; third_party++) {
+        struct world *w = world_open(4, 1);
+        w->ks[0].third_party = third_party;
+        w->policy.teks[w->policy.tek_count++] = world_tek(w, 0x1002, 7200);
+        world_start(w);
+        world_run(w, 30000);
+        assert_int_equal(w->out_spi, 0x1002);
+        w->agent.schedule.next_round_ms = w->now_ms;
+        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_TIMER});
+        world_run(w, 1000);
+        assert_int_equal(w->ks[0].registered, 2);
+        assert_int_equal(w->out_spi, third_party ? 0x1001 : 0x1002);
+        world_close(w);
+    }
+}
+
 static void an_installed_rekey_is_acknowledged(void **state)
 {
     (void)state;
@@ -394,6 +414,7 @@ int main(void)
         cmocka_unit_test(the_data_path_receives_the_expiry_of_each_key),
         cmocka_unit_test(a_tek_that_expires_during_atd_is_replaced_early),
         cmocka_unit_test(of_several_offered_teks_the_second_longest_lived_is_used_first),
+        cmocka_unit_test(registering_again_does_not_undo_a_switch),
         cmocka_unit_test(an_installed_rekey_is_acknowledged),
         cmocka_unit_test(the_acknowledgement_waits_for_the_data_path),
         cmocka_unit_test(a_retransmission_is_acknowledged_and_changes_nothing),
