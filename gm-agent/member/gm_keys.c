@@ -245,7 +245,7 @@ void gm_keys_install_registration(struct gm_keys *keys, const struct group_polic
     keys->server_lists_teks = server_level >= PEER_ENTRIES;
     install_sids(keys, policy);
     tek_table_register(&keys->teks, policy, now_ms);
-    /* A server that was paused does not know that its members have switched, and may have discarded the old TEK. */
+    /* After a pause, a server may still name the old TEK, which the other members may already have discarded. */
     if (keys->server_checks_policy) {
         tek_table_activate(&keys->teks, previous_spi, now_ms);
         tek_table_advance(&keys->teks, now_ms);
