@@ -131,10 +131,17 @@ static void report_edit(struct ks_apply *a, const struct branch_record *old, con
     if (a->state->level >= RESET_CAUSES_LEVEL && old == NULL && !edit->remove &&
         !may_authenticate(a->state, &edit->branch))
         return;
+    /* A removed identity has access to lose only in the groups that readmitted it. */
+    struct barred_record removal;
+    const bool was_removed = a->state->level >= SUSPECTED_HOLDERS_LEVEL && old == NULL && !edit->remove &&
+                             removals_find_or_init(a->state, &edit->branch.identity, 0, &removal);
     struct ks_group *group;
-    for (size_t i = 0; (group = ks_state_nth_group(a->state, i)) != NULL; i++)
-        if (withdraws_group(i < a->state->group_count ? group : bars_heir(a->state, group), old, edit))
+    for (size_t i = 0; (group = ks_state_nth_group(a->state, i)) != NULL; i++) {
+        const struct ks_group *deciding = i < a->state->group_count ? group : bars_heir(a->state, group);
+        if (withdraws_group(deciding, old, edit) &&
+            !(was_removed && barred_record_applies(&removal, deciding->record.id)))
             revoke_report(a, group, &(struct revoke_scope){0}); /* Unknown holders may lose access. */
+    }
 }
 
 static err_t update_key(struct ks_apply *a, const struct branch_edit *edit)

@@ -562,6 +562,31 @@ static void a_joint_reboot_alone_causes_no_reset(void **state)
     }
 }
 
+/* Adds a branch that has no group, or removes it, while the holders are unknown. */
+static bool editing_a_branch_resets(const char *name, bool removes)
+{
+    struct branch_edit edit = {
+        .branch.credential = BRANCH_CERTIFICATE, .remove = removes, .readmit = !removes};
+    uint8_t buffer[BRANCH_EDIT_MAX];
+    struct writer w = writer_over(buffer, sizeof(buffer));
+    assert_true(branch_identity_parse(&edit.branch.identity, name));
+    branch_edit_encode(&w, &edit);
+    reset_group();
+    assert_ok(apply(model.ks, &(struct command){.type = CMD_HOLDERS_UNKNOWN}));
+    assert_ok(apply(model.ks,
+                    &(struct command){.type = CMD_BRANCH_CHANGE, .u.branch_change.edits = writer_bytes(&w)}));
+    return reset_is_due();
+}
+
+static void adding_a_removed_branch_withdraws_nothing(void **state)
+{
+    assert_ok(ks_raise_level(*state, SUSPECTED_HOLDERS_LEVEL));
+    assert_true(editing_a_branch_resets("new.example.net", false)); /* It could join the group before. */
+    assert_true(editing_a_branch_resets("old.example.net", true));
+    assert_true(editing_a_branch_resets("old.example.net", true));
+    assert_false(editing_a_branch_resets("old.example.net", false));
+}
+
 static void after_a_kek_has_expired_only_a_withdrawal_resets(void **state)
 {
     struct ks *ks = *state;
@@ -647,6 +672,7 @@ int main(void)
         TEST(after_an_upgrade_the_first_withdrawal_of_any_kind_resets),
         TEST(an_upgrade_marks_the_own_key_of_a_certificate_until_it_is_replaced),
         TEST(a_joint_reboot_alone_causes_no_reset),
+        TEST(adding_a_removed_branch_withdraws_nothing),
         TEST(after_a_kek_has_expired_only_a_withdrawal_resets),
         TEST(a_full_table_makes_the_holders_unknown),
         TEST(a_holder_with_a_pre_shared_key_costs_at_most_200_bytes),
