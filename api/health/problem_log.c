@@ -277,7 +277,8 @@ static void log_change(struct problem_log *log, const struct health *health, str
 {
     char details[DETAILS_MAX];
     const bool is_recent = !has_lasted(log, problem->message_ms, RELAPSE_MS);
-    problem_subject_name(group, subject, verdict->cause, problem->name);
+    if (problem->logged == CAUSE_NONE) /* Readers match the messages of one problem by its name. */
+        problem_subject_name(group, subject, verdict->cause, problem->name);
     describe(health, problem, subject, verdict, details);
     if (!report(log, problem, APPEARED, verdict->cause, details))
         return;

@@ -52,15 +52,17 @@ const char *problem_subject_site(const struct path_site *site, char out[PROBLEM_
 static void name_router(const struct health_subject *subject, const char *kind, const char *in_group,
                         char out[PROBLEM_NAME_MAX])
 {
-    char name[ID_TEXT_MAX], site[PART_MAX + sizeof(" ()")] = "";
-    if (subject->identity != NULL)
-        identity_format(subject->identity, name);
-    else
-        addr_format(&subject->address, name);
+    char identity[ID_TEXT_MAX], address[ADDR_TEXT_MAX] = "", site[PART_MAX + sizeof(" ()")] = "";
+    if (subject->address.family != 0)
+        addr_format(&subject->address, address);
+    const char *name = subject->identity != NULL ? identity_format(subject->identity, identity) : address;
+    /* Outside a group, the address identifies the problem, and several can use one branch's name. */
+    const bool shows_address = in_group[0] == '\0' && address[0] != '\0' && strcmp(name, address) != 0;
     if (subject->site.len > 0)
         snprintf(site, sizeof(site), " (%.*s)", (int)MIN(subject->site.len, PART_MAX),
                  (const char *)subject->site.data);
-    snprintf(out, PROBLEM_NAME_MAX, "%s %.*s%s%s", kind, PART_MAX, name, site, in_group);
+    snprintf(out, PROBLEM_NAME_MAX, "%s %.*s%s%s%s", kind, PART_MAX, name, site, shows_address ? " at " : "",
+             shows_address ? address : in_group);
 }
 
 void problem_subject_name(const char *group, const struct health_subject *subject, enum health_cause cause,

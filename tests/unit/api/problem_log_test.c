@@ -244,6 +244,20 @@ static void the_loss_of_a_server_clears_nothing_that_it_had_reported(void **stat
     expect_counts(3, 3);
 }
 
+static void a_problem_keeps_its_name_until_it_ends(void **state)
+{
+    (void)state;
+    set_site(0, CAUSE_NO_REPORT);
+    run(MINUTE_S);
+    snprintf(site_name, sizeof(site_name), "Leeds");
+    set_site(0, CAUSE_DATAPATH);
+    run(2 * MINUTE_S);
+    set_site(0, CAUSE_NONE);
+    run(5 * MINUTE_S);
+    expect_counts(2, 1);
+    assert_non_null(strstr(reader.last, "Branch 10.64.0.0 in group G1: cleared"));
+}
+
 static void a_secondary_logs_only_its_loss_of_quorum_and_the_end_of_its_own_problems(void **state)
 {
     (void)state;
@@ -322,6 +336,7 @@ int main(void)
         TEST(a_dead_site_is_not_cleared_when_its_witnesses_fail),
         TEST(the_loss_of_a_server_clears_nothing_that_it_had_reported),
         TEST(a_secondary_logs_only_its_loss_of_quorum_and_the_end_of_its_own_problems),
+        TEST(a_problem_keeps_its_name_until_it_ends),
         TEST(a_removed_branch_is_not_logged_as_recovered),
         TEST(a_failback_ends_the_longer_delay_of_a_flapping_site),
         TEST(a_shutdown_clears_only_the_problems_that_have_ended),

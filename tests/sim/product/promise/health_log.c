@@ -31,6 +31,7 @@ static struct server_log {
         char cause[LOG_WORD_MAX];     /* that status shows */
         int rank, logged_rank;        /* of the state that status shows, and of the logged one */
         char peer[ADDR_TEXT_MAX];     /* the address of its failed registrations, if any */
+        char outsider[ADDR_TEXT_MAX]; /* the address that identifies it, if it is in no group */
         bool is_shown;
         uint64_t since_ms, shown_ms; /* when status first and last showed that cause */
         uint64_t justified_ms;       /* when the server last had reason to keep the problem open */
@@ -88,25 +89,34 @@ static enum fault_truth truth_of(const struct server_log *l, const struct subjec
                : FAULT_UNCERTAIN;
 }
 
-/* Key servers, groups and credentials are separate subjects for each cause. So are a branch's addresses outside a
- * group, which a message identifies only by its cause. peer may be empty. */
-static struct subject *subject_of(struct server_log *l, const char *name, const char *cause, const char *peer)
+static bool is_outsider(const char *name)
 {
-    struct subject *found = NULL;
-    for (struct subject *s = l->subjects; s < l->subjects + l->subject_count; s++) {
-        if (strcmp(s->logged.subject, name) != 0 || (peer[0] != '\0' && strcmp(s->peer, peer) != 0))
-            continue;
-        if (strcmp(s->cause, cause) == 0 || strcmp(s->logged.cause, cause) == 0)
+    return (starts(name, "Branch ") || starts(name, "Peer ")) && strstr(name, " in group ") == NULL;
+}
+
+/* Returns the address that ends the logged name of a router outside any group, or "". */
+static const char *outsider_of(const char *name)
+{
+    struct addr address;
+    const char *last_word = strrchr(name, ' ') + 1;
+    return is_outsider(name) && addr_parse(&address, last_word) == E_OK ? last_word : "";
+}
+
+/* Key servers, groups and credentials are separate subjects for each cause. Outside a group, each address is one
+ * subject, although status renames it when the operator adds or removes its branch. */
+static struct subject *subject_of(struct server_log *l, const char *name, const char *cause,
+                                  const char *outsider)
+{
+    for (struct subject *s = l->subjects; s < l->subjects + l->subject_count; s++)
+        if (strcmp(s->outsider, outsider) == 0 &&
+            (outsider[0] != '\0' || (strcmp(s->logged.subject, name) == 0 &&
+                                     (is_branch_or_path(name) || strcmp(s->cause, cause) == 0))))
             return s;
-        if (is_branch_or_path(name) || starts(name, "Peer "))
-            found = s;
-    }
-    if (found != NULL)
-        return found;
     EXPECT_LOG(l, "bounded log", l->subject_count < SUBJECTS_MAX, "it has %d subjects", SUBJECTS_MAX);
     struct subject *s = memset(&l->subjects[l->subject_count++], 0, sizeof(*s));
     PRINT(s->logged.subject, "%s", name);
     PRINT(s->cause, "%s", cause);
+    PRINT(s->outsider, "%s", outsider);
     return s;
 }
 
@@ -139,8 +149,7 @@ static void read_example(struct server_log *l, const json_t *problem, const json
               : router == identity   ? "Branch"
                                      : "Peer",
               router, in, group);
-    struct subject *s =
-        subject_of(l, name, cause, group[0] == '\0' && starts(scope, "registration") ? address : "");
+    struct subject *s = subject_of(l, name, cause, is_outsider(name) ? address : "");
     s->since_ms = s->is_shown && strcmp(s->cause, cause) == 0 ? s->since_ms : l->looked_ms;
     s->relapses += !s->is_shown && s->shown_ms != 0;
     s->shown_ms = l->looked_ms;
@@ -222,7 +231,9 @@ static void check_message(struct server_log *l, const struct event_record *messa
     const char *site = strstr(message->text, " ("), *group = site < end ? strchr(site, ')') + 1 : end;
     PRINT(p.subject, "%.*s%.*s", (int)(MIN(site, end) - message->text), message->text, (int)(end - group),
           group);
-    struct subject *s = subject_of(l, p.subject, p.cause, "");
+    struct subject *s = subject_of(l, p.subject, p.cause, outsider_of(p.subject));
+    EXPECT_LOG(l, "log format", !is_open(s) || strcmp(s->logged.subject, p.subject) == 0,
+               "the open problem of %s continues under the name %s", s->logged.subject, p.subject);
     s->logged.is_unprobed = starts(p.reason, "it is no longer probed");
     const bool is_removed = starts(p.reason, "it is no longer in the group");
     /* No run accepts a path, which is the only other reason that a clearing may state. */
@@ -236,7 +247,7 @@ static void check_message(struct server_log *l, const struct event_record *messa
 
 /* ---- no message may be missing ---- */
 
-/* Status renames a peer when the operator adds or removes its branch. The log may keep the old name. */
+/* Status moves a peer's failed registrations when it joins or leaves a group. The log may keep the old subject. */
 static bool is_same_peer(const struct subject *a, const struct subject *b)
 {
     return a != b && a->peer[0] != '\0' && strcmp(a->peer, b->peer) == 0;
