@@ -4,7 +4,7 @@
 
 #include "api/health/health.h"
 
-enum { PROBLEM_NAME_MAX = 192, PROBLEM_SITE_MAX = 49 }; /* bytes with NUL */
+enum { PROBLEM_NAME_MAX = 224, PROBLEM_SITE_MAX = 49 }; /* bytes with NUL */
 
 /* Returns a hash that stays the same from one report to the next. A router or a path has one verdict, and keeps its
  * key when the cause changes. Any other subject has a key for each cause. */
