@@ -246,6 +246,8 @@ build_network
 mkdir correct && cp gm*.conf correct
 require "three key servers form one cluster" start_cluster
 require "a branch is provisioned" netlab_ksctl 1 branch add 10.1.64.20 --group G1 --credential psk --site Leeds
+od -An -N32 -tx1 /dev/urandom | tr -d ' \n' > backup.key
+require "a backup exists, as in a new installation" netlab_ksctl 1 cluster backup "$PWD/first.backup"
 NODE_PATH=$npm_home/node_modules HOME=$PWD netlab_start page ks1 node "$root/tests/e2e/ui/health_page.mjs"
 for n in {1..6} 8 {20..26}; do restart; done
 require "the branch acknowledges a rekey" netlab_wait 90 has_acknowledged
