@@ -75,17 +75,20 @@ static void remember_seq(uint32_t recent[MEMBER_SEQ_SHOWN], uint32_t seq)
 
 /* Returns true if the member is to be removed. One that has never acknowledged a rekey stays, because it
  * may not support that (RFC 8263 6). So does one that misses a multicast, which a whole region can lose. */
-static bool count_response(struct ks_group *group, struct ks_member *member, bool silent, uint64_t now_ms)
+static bool count_response(const struct ks_apply *a, struct ks_group *group, struct ks_member *member,
+                           bool silent)
 {
     const struct group_config *config = &group->record.config;
-    const struct kek_record *kek = ks_group_push_kek(group);
-    bool multicast = kek->group.addr.family != 0;
+    bool multicast = ks_group_push_kek(group)->group.addr.family != 0;
     struct member_record *r = &member->record;
     r->rekeys_sent++;
     remember_seq(r->sent_seq, group->rekey.seq);
     /* GSA_REKEY is never acknowledged. */
-    if (r->protocol.gikev2 ? multicast : kek->ack == KEK_ACK_NONE)
+    if (r->protocol.gikev2 ? multicast : ks_group_ack_method(group, a->state->level) == KEK_ACK_NONE) {
+        if (a->state->level >= NEW_KEK_ACK_LEVEL)
+            r->missed_in_row = 0;
         return false;
+    }
     if (!silent) {
         r->acks++;
         r->missed_in_row = 0;
@@ -98,7 +101,7 @@ static bool count_response(struct ks_group *group, struct ks_member *member, boo
     group->rekey.silent++;
     /* Silence proves nothing if the push ended before its last retransmission. */
     uint64_t retransmit_ms = 1000 * (uint64_t)config->retransmit_s * config->retransmit_count;
-    if (multicast || (group->has_keys && now_ms < group->rekey.created_ms + retransmit_ms))
+    if (multicast || (group->has_keys && a->now_ms < group->rekey.created_ms + retransmit_ms))
         return false;
     if (r->missed_in_row < UINT8_MAX)
         r->missed_in_row++;
@@ -123,7 +126,7 @@ static bool awaits_count(const struct ks_apply *a, const struct ks_group *group,
 static void count_member(struct ks_apply *a, struct ks_group *group, struct ks_member *member, bool silent)
 {
     bool holds_kek = timeline_holds_kek(group, &member->record);
-    if (holds_kek ? count_response(group, member, silent, a->now_ms) : is_unreachable(group, member)) {
+    if (holds_kek ? count_response(a, group, member, silent) : is_unreachable(group, member)) {
         ks_absence_add(a, group, member);
         holders_drop_member(a, group, &member->record.identity);
     } else if (holds_kek) {

@@ -129,6 +129,19 @@ const struct kek_record *ks_group_push_kek(const struct ks_group *group)
     return &r->kek;
 }
 
+bool ks_group_lists(const struct ks_group *group, const struct identity *identity)
+{
+    const struct row_key key = member_row_key(group->record.id, identity);
+    return ks_group_member(group, identity) != NULL || map_find(&group->absent, row_key_bytes(&key)) != NULL;
+}
+
+enum kek_ack ks_group_ack_method(const struct ks_group *group, uint32_t cluster_level)
+{
+    /* The message of a reset does not contain the new KEK. */
+    const bool knows_latest = group->rekey.kind != REKEY_RESET && cluster_level >= NEW_KEK_ACK_LEVEL;
+    return knows_latest ? group->record.kek.ack : ks_group_push_kek(group)->ack;
+}
+
 uint64_t ks_group_pseudotime_ms(const struct group_record *group, uint64_t cluster_now_ms)
 {
     return cluster_now_ms > group->pseudotime_base_ms ? cluster_now_ms - group->pseudotime_base_ms : 0;

@@ -42,6 +42,7 @@ struct ks_group {
     uint64_t member_sum, former_sum; /* of the rows' checksums */
     uint64_t absent_sum;             /* likewise */
     size_t rekey_len;                /* estimated size of a rekey with this policy */
+    size_t third_party_members;      /* see member_index_is_third_party */
     size_t limited_members;          /* third-party members and older agents (cluster/keys/tek_limit.h) */
     size_t limited_teks;             /* TEKs that one registration delivers to them with this ACL */
     size_t iv_only_members;          /* older agents, absent ones included (cluster/keys/anti_replay.h) */
@@ -77,6 +78,10 @@ bool ks_group_same_for_members(const struct group_config *a, const struct group_
 /* Returns the KEK that encrypts the latest rekey, and so sets its destination and whether it is acknowledged.
  * That is the previous KEK if the rekey carries a new one. */
 const struct kek_record *ks_group_push_kek(const struct ks_group *group);
+bool ks_group_lists(const struct ks_group *group,
+                    const struct identity *identity); /* as a member, or as absent */
+/* Returns how members acknowledge the latest rekey: by the method of the latest KEK that they know (RFC 8263 7.2). */
+enum kek_ack ks_group_ack_method(const struct ks_group *group, uint32_t cluster_level);
 /* Returns GETVPN's pseudotime, which RFC 6407 lacks: the cluster time since the group was created. */
 uint64_t ks_group_pseudotime_ms(const struct group_record *group, uint64_t cluster_now_ms);
 uint64_t ks_group_teks_end_ms(const struct group_record *group); /* when the last TEK expires, or 0 */

@@ -136,7 +136,8 @@ err_t gdoi_ack(struct delivery *run, struct push_ack_key *key, const struct endp
     struct delivery_target *target = delivery_sender(run, from, &ack->member);
     if (target == NULL || target->acked)
         return target == NULL ? E_NOT_FOUND : E_DUPLICATE;
-    err_t err = memcmp(key->spi, run->kek_spi, KEK_SPI_LEN) == 0 ? E_OK : push_ack_key_derive(key, &run->kek);
+    const bool has_key = memcmp(key->spi, run->kek_spi, KEK_SPI_LEN) == 0 && key->mode == run->kek.ack;
+    err_t err = has_key ? E_OK : push_ack_key_derive(key, &run->kek);
     if (err == E_OK)
         err = push_ack_verify(key, datagram);
     if (err == E_OK)

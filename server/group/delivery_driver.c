@@ -26,6 +26,7 @@ static err_t run_open(struct core *core, const struct ks_group *group, struct de
     struct kek under = {0};
     err_t err = key_material_open_kek(core_state(core), group, ks_group_push_kek(group), core_wrap_key(core),
                                       core_cluster_now(core), &under);
+    under.ack = ks_group_ack_method(group, core_state(core)->level);
     err = delivery_open(out, group, err == E_OK ? &under : NULL, core->seed, core->now_ms);
     secret_close(&under.iv_key);
     if (err == E_OK)

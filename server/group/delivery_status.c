@@ -42,7 +42,7 @@ bool core_push_silent(const struct core *core, const char *name, uint32_t *silen
 {
     const struct ks_group *group = ks_state_group_by_name(core_state(core), name);
     const struct delivery *run = group != NULL ? run_of(core, group) : NULL;
-    if (run == NULL)
+    if (run == NULL || (!run->wants_ack && run->in_band == 0))
         return false;
     *all = (uint32_t)run->count;
     uint32_t acked = run->acked + run->in_band_acked;
