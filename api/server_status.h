@@ -77,15 +77,25 @@ struct api_health {
     struct api_upstream upstreams[GROUP_MAX]; /* Only the primary has them. */
     size_t upstream_count;
     uint64_t minority_ms; /* when service without a quorum ends, in cluster time; 0 unless that has started */
-    struct api_minority_limit {
-        uint32_t group_id;
-        uint64_t until_ms; /* the same for one group */
-    } minority_limits[GROUP_MAX];
-    size_t minority_limit_count;
+    struct api_group {
+        uint32_t id;
+        bool has_third_party; /* A third-party router is a member. */
+        uint64_t minority_ms; /* as above */
+    } groups[GROUP_MAX];
+    size_t group_count;
     bool state_in_doubt;    /* It has no quorum, and its store may lack the latest keys, as after a reboot. */
     struct verdict verdict; /* as sent to its peers; without findings until there is a cluster */
     struct api_disk disk;
 };
+
+/* Returns zeros for a group that the event loop has yet to publish. */
+static inline struct api_group api_health_group(const struct api_health *server, uint32_t id)
+{
+    for (size_t i = 0; i < server->group_count; i++)
+        if (server->groups[i].id == id)
+            return server->groups[i];
+    return (struct api_group){0};
+}
 
 /* An external key server or cluster that announces its state for a group (docs/protocols/announcements.md).
  * Only the primary exchanges announcements with it. */

@@ -377,7 +377,7 @@ static int run(struct arguments *arguments, struct ksd_config *config, const str
     if (arguments->test && event_add_sink(event_sink_stderr, NULL) == E_OK) {
         conf_notes_tell(&config->notes);
         for (size_t i = 0; i < config->group_count; i++)
-            acl_log_findings(&config->groups[i]);
+            acl_log_findings(&config->groups[i], false);
         test_names(config);
     }
     if (arguments->test && !test_keys(config, user))

@@ -8,6 +8,46 @@
 
 #define REJECT(...) (snprintf(why, SETTING_ERROR_MAX, __VA_ARGS__), false)
 
+bool group_serves_routers(const struct group_config *c, bool has_third_party)
+{
+    return has_third_party || c->profile == GROUP_PROFILE_ROUTERS;
+}
+
+bool group_timers_suit_routers(const struct group_config *c)
+{
+    return c->reserve_s == 0 && c->tek_lifetime_s <= ROUTERS_TEK_LIFETIME_S &&
+           c->kek_lifetime_s <= ROUTERS_KEK_LIFETIME_S;
+}
+
+const char *group_edits_for_routers(const struct group_config *c, char out[ROUTER_EDITS_MAX])
+{
+    const struct {
+        bool is_needed;
+        const char *text;
+    } edits[] = {
+        {c->profile != GROUP_PROFILE_ROUTERS, "set profile = \"routers\""},
+        {c->tek_lifetime_s > ROUTERS_TEK_LIFETIME_S, "set tek.lifetime_s = 3600"},
+        {c->reserve_s != 0, "set tek.reserve_s = 0"},
+        {c->kek_lifetime_s > ROUTERS_KEK_LIFETIME_S, "set kek.lifetime_s = 86400"},
+        {c->ack != KEK_ACK_NONE, "set kek.ack = \"none\""},
+        {c->replay_window_ms != 0, "delete the replay section"},
+    };
+    size_t len = 0;
+    out[0] = '\0';
+    for (size_t i = 0; i < ARRAY_LEN(edits); i++)
+        if (edits[i].is_needed)
+            len += (size_t)snprintf(out + len, ROUTER_EDITS_MAX - len, "%s%s", len > 0 ? ", " : "",
+                                    edits[i].text);
+    return out;
+}
+
+/* Every error about the profile names all the edits, so that one correction suffices. */
+static bool reject_for_routers(const struct group_config *c, const char *fault, char why[SETTING_ERROR_MAX])
+{
+    char edits[ROUTER_EDITS_MAX];
+    return REJECT("%s; for third-party routers, %s", fault, group_edits_for_routers(c, edits));
+}
+
 static bool check_timers(const struct group_config *c, char why[SETTING_ERROR_MAX])
 {
     for (size_t i = 0; i < group_setting_count && !c->short_lifetimes; i++) {
@@ -31,6 +71,8 @@ static bool check_reserve(const struct group_config *c, char why[SETTING_ERROR_M
     const uint32_t kek_s = MAX(c->kek_lifetime_s, 2 * tek_s);
     if (c->reserve_s == 0 || (tek_s == c->tek_lifetime_s && kek_s == c->kek_lifetime_s))
         return true;
+    if (c->profile == GROUP_PROFILE_ROUTERS)
+        return reject_for_routers(c, "tek.reserve_s: does not fit the lifetimes", why);
     return REJECT("tek.reserve_s: %u does not fit the lifetimes; set tek.lifetime_s = %u and "
                   "kek.lifetime_s = %u, or tek.reserve_s = %u",
                   c->reserve_s, tek_s, kek_s,
@@ -66,7 +108,8 @@ static bool check_algorithms(const struct group_config *c, enum sign_alg signing
         return REJECT("%s: SHA-1 requires legacy = true in the group",
                       c->sig_hash == HASH_SHA1 ? "kek.hash" : "tek.transform");
     if (c->profile == GROUP_PROFILE_ROUTERS && c->replay_window_ms != 0)
-        return REJECT("replay.window_ms: needs a private attribute, which profile \"routers\" excludes");
+        return reject_for_routers(
+            c, "replay.window_ms: needs a private attribute, which profile \"routers\" excludes", why);
     if (c->require_ppk && c->protocol != GROUP_PROTOCOL_GIKEV2)
         return REJECT("require_ppk: requires protocol = \"gikev2\", because GDOI would carry the same keys "
                       "without a PPK");

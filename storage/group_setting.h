@@ -10,7 +10,8 @@ enum {
     SETTING_CHOICE_MAX = 32, /* values of one setting */
     SETTING_NAME_MAX = 32,   /* bytes with NUL of a section name */
     SETTING_TEXT_MAX = ID_TEXT_MAX,
-    SETTING_ERROR_MAX = 160,
+    SETTING_ERROR_MAX = 300,
+    ROUTER_EDITS_MAX = 160,
 };
 
 enum setting_type {
@@ -81,5 +82,14 @@ bool group_check(const struct group_config *c, enum sign_alg signing, char why[S
 const char *group_signing_conflict(const struct group_config *c, enum sign_alg signing); /* NULL: none */
 /* Why the group cannot share keys with upstream servers or peers, or NULL. */
 const char *group_sharing_conflict(const struct group_config *c);
+
+/* IOS scales its reaction to a removal with the TEK lifetime, and older releases accept no lifetime above a day. */
+enum { ROUTERS_TEK_LIFETIME_S = 3600, ROUTERS_KEK_LIFETIME_S = 86400 };
+
+/* Whether the group has a third-party member or the routers profile. */
+bool group_serves_routers(const struct group_config *c, bool has_third_party);
+bool group_timers_suit_routers(const struct group_config *c);
+/* Lists every edit that docs/cisco/routers.md requires of the group. Returns out. */
+const char *group_edits_for_routers(const struct group_config *c, char out[ROUTER_EDITS_MAX]);
 
 #endif

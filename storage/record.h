@@ -335,6 +335,8 @@ struct member_record {
     struct identity identity; /* as authenticated. With group_id, the row key. Last, for struct ks_member. */
 };
 const struct x509_path *member_cert_path(const struct member_record *member); /* all zero if it has none */
+/* False for a registration below cluster level 2, which does not record what the member is. */
+bool member_record_is_third_party(const struct member_record *member);
 
 /* A member that is denied access to a group, whatever the policy says, until an operator readmits it. */
 enum { BAR_ALL_GROUPS = 0 };

@@ -388,3 +388,8 @@ void former_group_fields(struct codec *c, struct former_group *r)
     if (codec_present(c, r->identity.len != 0))
         codec_identity(c, &r->identity);
 }
+
+bool member_record_is_third_party(const struct member_record *member)
+{
+    return member->proof != PROOF_UNKNOWN && member->peer_level == PEER_FOREIGN;
+}

@@ -37,30 +37,35 @@ static json_t *health_json(const struct api_health *health)
         "file_differs", (json_int_t)health->policy_differs, "resolves_names", true);
 }
 
+struct warnings {
+    const struct api_health *server;
+    json_t *list;
+};
+
 static bool add_warnings(void *context, struct bytes key, struct bytes value)
 {
-    json_t **list = context;
+    struct warnings *w = context;
     struct group_record *group = malloc(sizeof(*group));
     (void)key;
     if (group == NULL)
-        *list = view_append(*list, NULL);
+        w->list = view_append(w->list, NULL);
     else if (group_record_decode(group, value) == E_OK)
-        *list = view_warnings(*list, &group->config);
+        w->list = view_warnings(w->list, &group->config, view_serves_routers(w->server, group));
     free(group);
     return true;
 }
 
 /* Consumes body. A damaged store is reported elsewhere; here it only shortens the list. */
-static json_t *with_warnings(struct call *call, json_t *body)
+static json_t *with_warnings(struct call *call, const struct api_health *server, json_t *body)
 {
     struct store_txn *txn = NULL;
-    json_t *list = json_array();
+    struct warnings warnings = {server, json_array()};
     err_t err = call->options->store != NULL ? store_begin_read(call->options->store, &txn) : E_NO_CLUSTER;
     if (err == E_OK) {
-        err = store_each(txn, TABLE_GROUP, (struct bytes){0}, add_warnings, (void *)&list);
+        err = store_each(txn, TABLE_GROUP, (struct bytes){0}, add_warnings, &warnings);
         IGNORE(store_commit(txn));
     }
-    if (json_object_set_new(body, "warnings", list) == 0 && err != E_NO_MEMORY)
+    if (json_object_set_new(body, "warnings", warnings.list) == 0 && err != E_NO_MEMORY)
         return body;
     json_decref(body);
     return NULL;
@@ -76,7 +81,7 @@ static void reply_health(struct call *call, struct reply *reply, bool for_ready)
     json_t *body =
         known ? health_json(&health) : json_pack("{s:b, s:b}", "live", health.live, "ready", health.ready);
     if (known && for_ready && health.ready)
-        body = with_warnings(call, body);
+        body = with_warnings(call, &health, body);
     if (for_ready ? health.ready : health.live) {
         reply_json(reply, 200, body);
         return;

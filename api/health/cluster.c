@@ -10,6 +10,7 @@
 #include "cluster/keys/outage.h"
 #include "cluster/keys/timing.h"
 #include "cluster/state/ks_group.h"
+#include "storage/group_setting.h"
 
 enum { ADVISED_RESERVE_HOURS = 12 };
 enum { CUT_OFF_PER_WORKING = 3 }; /* From this ratio on, unheard members do not count as closed sites. */
@@ -27,23 +28,15 @@ static void judge_key_sharing(struct health *h, struct health_group *group)
     }
 }
 
-static uint64_t minority_limit_ms(const struct api_health *server, uint32_t group_id)
-{
-    for (size_t i = 0; i < server->minority_limit_count; i++)
-        if (server->minority_limits[i].group_id == group_id)
-            return server->minority_limits[i].until_ms;
-    return 0;
-}
-
 struct health_terms health_terms_of(const struct health *health, const struct health_keys *rows)
 {
     const struct keys_record *keys = rows->keys;
-    const struct outage_facts facts = {.record = rows->group,
-                                       .keys = keys,
-                                       .is_pushing =
-                                           rows->latest_rekey != NULL && rows->latest_rekey->done_ms == 0,
-                                       .has_quorum = health->server.has_quorum,
-                                       .serve_until_ms = minority_limit_ms(&health->server, rows->group->id)};
+    const struct outage_facts facts = {
+        .record = rows->group,
+        .keys = keys,
+        .is_pushing = rows->latest_rekey != NULL && rows->latest_rekey->done_ms == 0,
+        .has_quorum = health->server.has_quorum,
+        .serve_until_ms = api_health_group(&health->server, rows->group->id).minority_ms};
     struct health_terms terms = {
         .mode = rows->group->config.mode,
         .rekey_ms = rows->latest_rekey != NULL ? rows->latest_rekey->created_ms : 0,
@@ -74,6 +67,21 @@ static void note_short_reserve(struct health *health, const struct group_config 
                      duration_text(reserve_s, reserve), config->name, ADVISED_RESERVE_HOURS));
 }
 
+/* A shorter lifetime applies only after the current TEKs have expired, or after a reset. */
+static void note_long_tek(struct health *health, const struct group_record *record, const struct timeline *t)
+{
+    char remaining[DURATION_TEXT_MAX];
+    if (t->newest == NULL || t->requested.reset)
+        return;
+    const uint64_t remaining_s = seconds_between(health->now_ms, tek_end_ms(t->newest));
+    if (group_timers_suit_routers(&record->config) && remaining_s > 2 * (uint64_t)ROUTERS_TEK_LIFETIME_S)
+        health_add_warning(
+            health, record->config.name, WARNING_ROUTER_TIMERS,
+            json_sprintf("its current TEK lasts for another %s, which can cut third-party routers off; "
+                         "to replace it, run ksctl clear members %s",
+                         duration_text(remaining_s, remaining), record->config.name));
+}
+
 void health_add_group(struct health *health, const struct group_record *record,
                       const struct health_terms *terms)
 {
@@ -99,8 +107,11 @@ void health_add_group(struct health *health, const struct group_record *record,
     }
     judge_key_sharing(health, group);
     paths_add_problems(health, group);
-    health->warnings = view_warnings(health->warnings, &record->config);
-    if (!terms->follows)
+    const bool serves_routers = view_serves_routers(&health->server, record);
+    health->warnings = view_warnings(health->warnings, &record->config, serves_routers);
+    if (!terms->follows && serves_routers)
+        note_long_tek(health, record, &terms->timeline);
+    else if (!terms->follows)
         note_short_reserve(health, &record->config, group->reserve_s);
 }
 

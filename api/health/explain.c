@@ -188,13 +188,17 @@ static void check_registered(struct explanation *e)
 static void add_group_warning(struct explanation *e, const json_t *warning)
 {
     const json_t *acl = json_object_get(warning, "local_acl");
+    const bool names_remedy =
+        strcmp(json_string_value(json_object_get(warning, "code")), "router-timers") == 0;
     char *remedy = NULL;
     size_t len = 0;
     FILE *text = open_memstream(&remedy, &len);
     if (text == NULL)
         return;
-    fputs(acl != NULL ? "configure on the router:" : "change this setting when the migration is complete",
-          text);
+    if (acl != NULL)
+        fputs("configure on the router:", text);
+    else if (!names_remedy)
+        fputs("change this setting when the migration is complete", text);
     for (size_t i = 0; i < json_array_size(acl); i++)
         fprintf(text, "\n    %s", json_string_value(json_array_get(acl, i)));
     if (fclose(text) == 0)
@@ -213,13 +217,13 @@ static void check_policy(struct explanation *e)
                  "the branch is in %s mode, but the group's mode is %s",
                  setting_word("mode", e->report->mode), setting_word("mode", group->mode));
     /* An agent receives all deny entries, except an older one under the routers profile. */
-    const bool has_whole_acl =
-        report != NULL && (report->mode_known || group->profile != GROUP_PROFILE_ROUTERS);
-    json_t *warnings = view_warnings(json_array(), group);
+    const bool is_limited =
+        report != NULL ? !report->mode_known && group->profile == GROUP_PROFILE_ROUTERS
+                       : e->subject->member != NULL && e->subject->member->peer_level == PEER_FOREIGN;
+    json_t *warnings = view_warnings(json_array(), group, is_limited);
     e->step = "Group settings";
     for (size_t i = 0; i < json_array_size(warnings); i++)
-        if (!has_whole_acl || json_object_get(json_array_get(warnings, i), "local_acl") == NULL)
-            add_group_warning(e, json_array_get(warnings, i));
+        add_group_warning(e, json_array_get(warnings, i));
     json_decref(warnings);
 }
 

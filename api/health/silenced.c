@@ -47,8 +47,10 @@ void silenced_add_notes(struct health *health, const struct health_group *group)
     if (s->acks != 0)
         health_add_warning(
             health, group->name, WARNING_ACKS_OFF,
-            json_sprintf(
-                "acknowledgements are switched off for %u %s, so only an agent's later "
-                "report reveals a missed rekey; if all members support RFC 8263, set kek.ack = \"sha256\"",
-                s->acks, branches(s->acks)));
+            json_sprintf("acknowledgements are switched off for %u %s, so only an agent's later "
+                         "report reveals a missed rekey%s",
+                         s->acks, branches(s->acks),
+                         group->record->config.profile == GROUP_PROFILE_ROUTERS
+                             ? ""
+                             : "; if all members support RFC 8263, set kek.ack = \"sha256\""));
 }

@@ -68,6 +68,7 @@ err_t lookup_member_count(struct store_txn *txn, uint32_t group_id, const uint8_
     while (ks_rows_next_member_record(&rows, &member)) {
         out->all++;
         out->gikev2 += member.protocol.gikev2;
+        out->third_party += member_record_is_third_party(&member);
         out->here += memcmp(member.key_server, node_id, NODE_ID_LEN) == 0;
     }
     return err;

@@ -36,7 +36,7 @@ const char *suite_word(const struct esp_suite *suite, char out[SUITE_TEXT_MAX]);
 struct member_count {
     uint32_t all;
     uint32_t here; /* registered by this server */
-    uint32_t gikev2;
+    uint32_t gikev2, third_party;
 };
 
 /* view_group.c */

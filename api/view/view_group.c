@@ -106,7 +106,8 @@ json_t *view_group(const struct group_record *group, const struct member_count *
                      (json_int_t)group->sid_epoch, "next_sid", (json_int_t)group->next_sid, "last_rekey",
                      last_rekey != NULL ? view_rekey(last_rekey) : json_null(), "pseudotime_ms",
                      (json_int_t)ks_group_pseudotime_ms(group, now_ms), "keys_ahead", (int)group->runway_count,
-                     "config", view_config(config), "warnings", view_warnings(json_array(), config));
+                     "config", view_config(config), "warnings",
+                     view_warnings(json_array(), config, group_serves_routers(config, count->third_party != 0)));
 }
 
 /* Whole seconds from now; 0: it is so already. */

@@ -4,6 +4,7 @@
 #include "api/view/warning.h"
 #include "proto/group/acl_text.h"
 #include "proto/group/policy_flat.h"
+#include "storage/group_setting.h"
 
 static json_t *warning(const struct group_config *config, enum warning code, const char *text)
 {
@@ -40,10 +41,43 @@ static json_t *add_acl(json_t *lines, const struct group_config *config, const s
     return lines;
 }
 
-json_t *view_warnings(json_t *list, const struct group_config *config)
+static json_t *add_local_acl(json_t *list, const struct group_config *config)
 {
     struct policy_flat flat;
     char entries[POLICY_UNTOLD_TEXT_MAX];
+    policy_flatten(&flat, config->selectors, config->selector_count);
+    if (flat.untold_count == 0)
+        return list;
+    json_t *text =
+        json_sprintf("third-party routers cannot receive deny entries %s and encrypt that traffic, "
+                     "unless their crypto map has this ACL as its match address",
+                     policy_untold_format(&flat, entries));
+    json_t *acl = add_acl(add_acl(json_array(), config, &flat, AF_INET), config, &flat, AF_INET6);
+    json_t *note = warning_json(config->name, WARNING_LOCAL_ACL, text);
+    if (json_object_set_new(note, "local_acl", acl) == 0)
+        return view_append(list, note);
+    json_decref(note);
+    return view_append(list, NULL);
+}
+
+static json_t *add_router_timers(json_t *list, const struct group_config *config)
+{
+    char edits[ROUTER_EDITS_MAX];
+    if (group_timers_suit_routers(config))
+        return list;
+    json_t *text = json_sprintf(
+        "long key lifetimes or a reserve can cut third-party routers off; %s (docs/cisco/routers.md)",
+        group_edits_for_routers(config, edits));
+    return view_append(list, warning_json(config->name, WARNING_ROUTER_TIMERS, text));
+}
+
+bool view_serves_routers(const struct api_health *server, const struct group_record *group)
+{
+    return group_serves_routers(&group->config, api_health_group(server, group->id).has_third_party);
+}
+
+json_t *view_warnings(json_t *list, const struct group_config *config, bool serves_routers)
+{
     if (config->suite.auth == AUTH_HMAC_SHA1)
         list = view_append(
             list, warning(config, WARNING_LEGACY, "tek.transform uses the legacy algorithm HMAC-SHA-1"));
@@ -55,16 +89,5 @@ json_t *view_warnings(json_t *list, const struct group_config *config)
                                          config->mode == GROUP_MODE_PASSIVE
                                              ? "mode is passive: cleartext is still accepted"
                                              : "mode is receive-only: traffic is not encrypted yet"));
-    policy_flatten(&flat, config->selectors, config->selector_count);
-    if (flat.untold_count == 0)
-        return list;
-    json_t *text = json_sprintf("routers cannot receive deny entries %s and encrypt that traffic, unless "
-                                "their crypto map has this ACL as its match address",
-                                policy_untold_format(&flat, entries));
-    json_t *acl = add_acl(add_acl(json_array(), config, &flat, AF_INET), config, &flat, AF_INET6);
-    json_t *note = warning_json(config->name, WARNING_LOCAL_ACL, text);
-    if (json_object_set_new(note, "local_acl", acl) == 0)
-        return view_append(list, note);
-    json_decref(note);
-    return view_append(list, NULL);
+    return serves_routers ? add_local_acl(add_router_timers(list, config), config) : list;
 }

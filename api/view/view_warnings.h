@@ -1,13 +1,16 @@
 /* view_warnings.h - valid group settings that an operator should know about: legacy algorithms, a rollout mode,
- * and deny entries that routers cannot receive. Pure. */
+ * and those that do not suit third-party routers. Pure. */
 #ifndef API_VIEW_VIEW_WARNINGS_H
 #define API_VIEW_VIEW_WARNINGS_H
 
 #include <jansson.h>
 
+#include "api/server_status.h"
 #include "storage/record.h"
 
+/* group_serves_routers, with the members that the server has published. */
+bool view_serves_routers(const struct api_health *server, const struct group_record *group);
 /* Appends {group, code, text, local_acl?} objects to the array, which it consumes. NULL: out of memory. */
-json_t *view_warnings(json_t *list, const struct group_config *config);
+json_t *view_warnings(json_t *list, const struct group_config *config, bool serves_routers);
 
 #endif

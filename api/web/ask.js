@@ -5,7 +5,7 @@ import { h } from './dom.js';
 import { draftOf } from './draft.js';
 import { confirmationText, outcomeView } from './outcome.js';
 import { PATH_ACTS } from './paths.js';
-import { branchCount, clock, mark, shortList } from './words.js';
+import { branchCount, mark, shortList } from './words.js';
 
 /** @typedef {import('./dom.js').Child} Child */
 /** @typedef {{ title?: string, detail?: string, lines?: string[] }} Refusal */
@@ -36,11 +36,10 @@ const ACTS = {
     ...BRANCH_ACTS,
     ...PATH_ACTS,
     rekey(name) {
-        const g = group(name), hit = branchCount(g?.members ?? 0), used = g?.keys.find((k) => k.use === 'in-use');
+        const g = group(name), hit = branchCount(g?.members ?? 0);
         const sick = g?.troubles.filter((t) => !['absent', 'departed'].includes(t.trouble)).reduce((n, t) => n + t.members, 0) ?? 0;
         return { title: `Rekey ${name}`, button: `Rekey ${hit}`, run: () => act('POST', `${at(name)}/rekey`), says: [
             `Sends a new traffic key to ${hit}.`,
-            used !== undefined && `Branches that support only RFC 6407 keep using the current key until it expires at ${clock(Date.parse(used.until), Date.now())}.`,
             sick > 0 && `${branchCount(sick)} with problems may miss the rekey and keep the old key until it expires.`] };
     },
     admit(on) {

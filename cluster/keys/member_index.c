@@ -10,6 +10,11 @@ uint8_t member_index_level(const struct ks_member *member)
     return member->report != NULL ? member->report->build.level : PEER_FOREIGN; /* registered below level 2 */
 }
 
+bool member_index_is_third_party(const struct ks_member *member)
+{
+    return member->report == NULL && member_record_is_third_party(&member->record);
+}
+
 /* Below SERVED_PEER_LEVEL, an agent that first registered without quorum was recorded as a foreign member. */
 static bool is_iv_only(const struct ks_member *member)
 {
@@ -59,6 +64,8 @@ static void update_totals(struct ks_group *group, const struct ks_member *member
     const struct member_record *r = &member->record;
     if (member_index_level(member) < PEER_ENTRIES)
         group->limited_members += (size_t)sign;
+    if (member_index_is_third_party(member))
+        group->third_party_members += (size_t)sign;
     if (is_iv_only(member))
         group->iv_only_members += (size_t)sign;
     else if (member->report != NULL && strcmp(member->report->backend, "xfrm") == 0)

@@ -12,6 +12,7 @@ void member_index_add(struct ks_group *group, struct ks_member *member);
 void member_index_remove(struct ks_group *group, struct ks_member *member);
 /* Returns the member's enum peer_level, or a higher value for a newer build. */
 uint8_t member_index_level(const struct ks_member *member);
+bool member_index_is_third_party(const struct ks_member *member);
 /* With PROOF_CERT, returns the member whose certificate has that proof_mark; otherwise the member at that
  * address that has no certificate. If several match, the lowest row key wins. NULL if none does. */
 const struct ks_member *member_index_find(const struct ks_group *group, enum member_proof proof,

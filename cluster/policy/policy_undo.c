@@ -168,7 +168,8 @@ static err_t reverse_group(const struct undo *undo, const struct policy_edit *ed
         return POLICY_ERROR(E_CONFIG, undo->why, "group %s: %s", group->name, conflict);
     err_t err = member_lists_equal(from, to) ? E_OK : reverse_members(undo, from, to, group);
     if (err == E_OK && !group_check(group, SIGN_NONE, reason))
-        return POLICY_ERROR(E_CONFIG, undo->why, "group %s would become invalid: %s", group->name, reason);
+        return POLICY_ERROR(E_CONFIG, undo->why, "group %s would become invalid: %.160s", group->name,
+                            reason);
     return err;
 }
 

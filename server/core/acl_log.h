@@ -5,6 +5,7 @@
 
 #include "storage/record.h"
 
-void acl_log_findings(const struct group_config *config);
+/* has_limited_members: as limited_members in struct ks_group. */
+void acl_log_findings(const struct group_config *config, bool has_limited_members);
 
 #endif

@@ -75,7 +75,7 @@ static void request_acl_review(struct core *core, const struct ks_group *group)
     if (m->unreviewed_count < ARRAY_LEN(m->unreviewed))
         m->unreviewed[m->unreviewed_count++] = group->record.id;
     else
-        acl_log_findings(&group->record.config);
+        acl_log_findings(&group->record.config, group->limited_members != 0);
     core_wake(core);
 }
 
@@ -86,7 +86,7 @@ static void review_next_acl(struct core *core)
         return;
     const struct ks_group *group = ks_state_group(core_state(core), m->unreviewed[--m->unreviewed_count]);
     if (group != NULL)
-        acl_log_findings(&group->record.config);
+        acl_log_findings(&group->record.config, group->limited_members != 0);
     if (m->unreviewed_count > 0)
         core_wake(core);
 }

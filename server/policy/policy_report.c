@@ -10,6 +10,7 @@
 #include "cluster/keys/tek_follow.h"
 #include "cluster/policy/policy_names.h"
 #include "server/core/audit_text.h"
+#include "storage/group_setting.h"
 #include "storage/record_part.h"
 
 enum { UNRESOLVED_MAX = 16, LOGGED_NAMES_MAX = 8 };
@@ -82,8 +83,12 @@ err_t policy_report_describe(struct policy_draft *draft)
     if (err != E_OK || !is_request)
         return err;
     json_t *warnings = view_coverage_warnings(json_array(), draft->coverage);
-    for (size_t i = 0; i < draft->proposed->group_count; i++)
-        warnings = view_warnings(warnings, &draft->proposed->groups[i]);
+    for (size_t i = 0; i < draft->proposed->group_count; i++) {
+        const struct group_config *config = &draft->proposed->groups[i];
+        const struct ks_group *group = ks_state_group_by_identity(draft->maker.state, &config->identity);
+        warnings = view_warnings(
+            warnings, config, group_serves_routers(config, group != NULL && group->third_party_members != 0));
+    }
     draft->description = json_pack("{s:I, s:o, s:O, s:o, s:O}", "count", (json_int_t)draft->diff.change_count,
                                    "changes", view_doc_changes(draft->changes), "findings", draft->findings,
                                    "warnings", warnings, "coverage", draft->coverage);

@@ -203,11 +203,11 @@ void status_health(const struct status_source *source, struct api_health *out)
     out->state_in_doubt =
         !out->has_quorum &&
         readiness_of(status_conditions(source) & ~CONDITION_BIT(WITNESS)).service == SERVE_NONE;
-    out->minority_limit_count = core_state(core)->group_count;
-    for (size_t i = 0; i < out->minority_limit_count; i++) {
+    out->group_count = core_state(core)->group_count;
+    for (size_t i = 0; i < out->group_count; i++) {
         const struct ks_group *group = core_state(core)->groups[i];
-        out->minority_limits[i] =
-            (struct api_minority_limit){group->record.id, core_minority_limit_ms(core, group)};
+        out->groups[i] = (struct api_group){group->record.id, group->third_party_members != 0,
+                                            core_minority_limit_ms(core, group)};
     }
     out->trust_expires_s = core_trust_expires_s(core);
     out->crl_due_s = core_crl_due_s(core);

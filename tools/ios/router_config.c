@@ -78,7 +78,7 @@ void ios_put_isakmp_policy(FILE *out, const struct ike_suite *suite, bool pre_sh
 static const char *find_obstacle(const struct group_config *group, const struct ios_router *router)
 {
     if (group->replay_window_ms != 0)
-        return "routers do not support the group's time-based anti-replay; remove \"replay\"";
+        return "third-party routers do not support the group's time-based anti-replay; remove \"replay\"";
     if (group->identity.type == ID_FQDN)
         return "IOS identifies a group by a number or an IPv4 address, not by a name";
     for (size_t i = 1; i < group->selector_count; i++)

@@ -12,7 +12,7 @@ static void render_schedule(FILE *out, const json_t *answer)
     if (is_there(answer, "in_use") && is_there(answer, "old_end"))
         fprintf(out, "; the old keys expire at %s", text_at(answer, "old_end"));
     if (is_there(answer, "in_use"))
-        fprintf(out, ".\nRouters keep sending with the old key until it is deleted or about to expire.\n");
+        fputs(".\n", out);
     if (is_there(answer, "operation"))
         fprintf(out, "Run 'ksctl show operation %lld' to follow the progress.\n",
                 (long long)number_at(answer, "operation"));

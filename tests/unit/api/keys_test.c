@@ -65,15 +65,13 @@ static void ksctl_says_when(void **state)
          "Rekey of group G1 committed with seq # 12\nThe request is queued: a rekey is on its way, 3 of "
          "41 members have not answered.\n"
          "gm-agent members switch to the new key by 2026-12-23T13:00:00.000Z; the old keys expire at "
-         "2026-12-23T13:01:00.000Z.\nRouters keep sending with the old key until it is deleted or about to "
-         "expire.\n"},
+         "2026-12-23T13:01:00.000Z.\n"},
         {"clear members G1", &op_clear, false,
          "All 4 members of group G1 will re-register and change keys\nThe request is queued: a rekey "
          "is "
          "on its way, 3 of 41 members have not answered.\n"
          "gm-agent members switch to the new key by 2026-12-23T13:00:00.000Z; the old keys expire at "
-         "2026-12-23T13:01:00.000Z.\nRouters keep sending with the old key until it is deleted or about to "
-         "expire.\n"},
+         "2026-12-23T13:01:00.000Z.\n"},
         {"clear members G1 now", &op_clear, true,
          "All keys of group G1 deleted. Traffic is interrupted until its 4 members have "
          "re-registered\n"},
