@@ -9,5 +9,9 @@
 /* evicts is true if the change also locks out a router. Both return NULL if the list is empty. */
 json_t *view_cut_off_text(const struct ks_group *group, const struct cut_off *list, bool evicts);
 json_t *view_cut_off(const struct ks_group *group, const struct cut_off *list, bool evicts);
+/* Appends a text that names the routers that a reset leaves behind, unless the list is empty. */
+void view_add_third_party(json_t *findings, const struct ks_group *group, const struct cut_off *routers);
+/* Extends the summary of a reset that has started by the first of those routers. Consumes summary. */
+json_t *view_with_third_party(json_t *summary, const struct cut_off *routers);
 
 #endif

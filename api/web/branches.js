@@ -33,11 +33,15 @@ export const BRANCH_ACTS = {
         return { title: `Enrol ${identity}`, button: 'Create token', says: ['Creates a one-time token with which the branch fetches its own key.'],
             run: () => createEnrolment(group, identity), told: (result) => commandView(identity, result.command) };
     },
-    removeBranch: (identity) => ({ title: `Remove branch ${identity}`, button: 'Remove branch', type: identity, told: removalOutcome,
-        run: () => act('DELETE', branchPath(identity)),
-        says: ['Revokes its access to all of its groups, and deletes its own key if it has one.',
-            'The other branches receive new keys. Until then, the branch can still decrypt their traffic.',
-            'If its hardware was stolen, also revoke its certificate or replace any shared key.'] }),
+    async removeBranch(identity) {
+        const preview = await act('DELETE', `${branchPath(identity)}?dry_run=true`);
+        return { title: `Remove branch ${identity}`, button: 'Remove branch', type: identity, told: removalOutcome,
+            run: () => act('DELETE', branchPath(identity)),
+            says: ['Revokes its access to all of its groups, and deletes its own key if it has one.',
+                'The other branches receive new keys. Until then, the branch can still decrypt their traffic.',
+                'If its hardware was stolen, also revoke its certificate or replace any shared key.'],
+            details: preview.ok ? findingsView(preview.body.findings) : undefined };
+    },
 };
 
 /**

@@ -16,6 +16,12 @@ static void add(struct cut_off *list, const struct identity *identity)
         list->listed[list->listed_count++] = identity;
 }
 
+void cut_off_omit(struct cut_off *list, size_t index)
+{
+    list->listed[index] = list->listed[--list->listed_count];
+    list->count--;
+}
+
 /* True if the member has missed the latest rekey, or its next report is overdue. */
 static bool is_silent(const struct ks_group *group, const struct ks_member *member, uint64_t contact_ms,
                       uint64_t now_ms)
@@ -104,6 +110,26 @@ void cut_off_from_eviction(struct cut_off_facts facts, const struct ks_group *gr
     else if (end_ms == 0) /* An older cluster level did not record it. */
         end_ms = group->keys.replacement.step_ms + 1000 * (uint64_t)group->record.config.tek_lifetime_s;
     find(facts, group, end_ms, step == EVICTION_NONE, out);
+}
+
+static void find_third_party(const struct ks_group *group, bool only_behind, struct cut_off *out)
+{
+    const struct ks_member *member;
+    *out = (struct cut_off){0};
+    for (size_t at = 0; group->third_party_members != 0 && (member = map_next(&group->members, &at)) != NULL;)
+        if (member_index_is_third_party(member) &&
+            !(only_behind && timeline_holds_kek(group, &member->record)))
+            add(out, &member->record.identity);
+}
+
+void cut_off_find_third_party(const struct ks_group *group, struct cut_off *out)
+{
+    find_third_party(group, false, out);
+}
+
+void cut_off_find_third_party_behind(const struct ks_group *group, struct cut_off *out)
+{
+    find_third_party(group, true, out);
 }
 
 /* True if a member that registered in that range of sequence numbers depends on signed rekeys. */

@@ -17,6 +17,9 @@ struct cut_off {
     uint64_t until_ms; /* when their TEKs expire, at the latest */
 };
 
+/* Moves the last listed branch to that index. */
+void cut_off_omit(struct cut_off *list, size_t index);
+
 /* What one server knows at one moment. */
 struct cut_off_facts {
     const struct ks_state *state;
@@ -30,6 +33,11 @@ uint64_t cut_off_keys_end_ms(const struct ks_group *group, uint64_t now_ms);
 void cut_off_predict(struct cut_off_facts facts, const struct ks_group *group, struct cut_off *out);
 /* Finds the branches that have missed the latest eviction. While one is under way, this is a prediction. */
 void cut_off_from_eviction(struct cut_off_facts facts, const struct ks_group *group, struct cut_off *out);
+
+/* Finds the third-party routers, which may take an hour or more to notice a reset. Neither sets until_ms. */
+void cut_off_find_third_party(const struct ks_group *group, struct cut_off *out);
+void cut_off_find_third_party_behind(const struct ks_group *group,
+                                     struct cut_off *out); /* the latest reset */
 
 /* A deleted group does not renew its KEK, which can therefore expire or lose its signing key. Agents then learn
  * of a reset under their IKE SA, but third-party routers keep their TEKs. Returns when those TEKs end if such a

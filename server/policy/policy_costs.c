@@ -7,11 +7,11 @@
 #include "api/view/view_cut_off.h"
 #include "base/text/duration_text.h"
 #include "cluster/keys/anti_replay.h"
-#include "cluster/keys/member_index.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/keys/timing.h"
 #include "cluster/state/ks_group.h"
 #include "server/group/group.h"
+#include "storage/group_setting.h"
 
 #define NOTE(draft, config, format, ...)                                                                     \
     json_array_append_new((draft)->findings, json_sprintf("group %s: " format, (config)->name, __VA_ARGS__))
@@ -41,15 +41,13 @@ static void note_third_parties(const struct policy_draft *draft, const struct ks
                                const struct group_config *config)
 {
     char name[ID_TEXT_MAX];
-    const struct ks_member *member;
-    size_t count = 0;
-    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;)
-        if (member_index_level(member) == PEER_FOREIGN && count++ == 0)
-            identity_format(&member->record.identity, name);
-    if (count > 0)
+    struct cut_off routers;
+    cut_off_find_third_party(group, &routers);
+    if (routers.count > 0)
         NOTE(draft, config,
-             "anti-replay disconnects %zu third-party %s%s), because only gm-agent supports it", count,
-             count == 1 ? "router (" : "routers (such as ", name);
+             "anti-replay disconnects %zu third-party %s%s), because only gm-agent supports it",
+             routers.count, routers.count == 1 ? "router (" : "routers (such as ",
+             identity_format(routers.listed[0], name));
 }
 
 /* A requested TEK is in use for its whole lifetime. */
@@ -81,7 +79,7 @@ static void note_reserve(const struct policy_draft *draft, const struct ks_group
     else if (group != NULL && group->limited_members != 0 &&
              policy_teks_room(config->selectors, config->selector_count, PEER_FIRST) < 2)
         NOTE(draft, config,
-             "a cut-off branch has no reserve, because third-party members can register for only one TEK "
+             "a cut-off branch has no reserve, because third-party routers can register for only one TEK "
              "with these %zu entries",
              config->selector_count);
     else if (config->reserve_s > KEYS_DELAY_S_MAX)
@@ -100,6 +98,10 @@ void policy_costs_of_timers(const struct policy_draft *draft)
         const bool new_rate = new_timers || from->sid_bits != to->sid_bits;
         if (to->reserve_s != 0 && new_timers)
             note_reserve(draft, group, to);
+        if (to->profile == GROUP_PROFILE_ROUTERS && from != NULL && from->profile != to->profile &&
+            to->ack != KEK_ACK_NONE && group_timers_suit_routers(to))
+            NOTE(draft, to, "set %s, unless every third-party router supports RFC 8263",
+                 "kek.ack = \"none\"");
         if (to->sid_bits != 0 && new_rate)
             note_sender_ids(draft, to);
         if (to->replay_window_ms != 0 && (new_rate || from->replay_window_ms != to->replay_window_ms))
@@ -176,10 +178,8 @@ static void omit_evicted(const json_t *evictions, const struct ks_group *group, 
 {
     for (size_t i = list->listed_count; i-- > 0;) {
         json_t *member = view_identity(list->listed[i]);
-        if (member != NULL && is_evicted(evictions, group, member)) {
-            list->listed[i] = list->listed[--list->listed_count];
-            list->count--;
-        }
+        if (member != NULL && is_evicted(evictions, group, member))
+            cut_off_omit(list, i);
         json_decref(member);
     }
 }
@@ -202,6 +202,11 @@ json_t *policy_costs_cut_off(const struct policy_draft *draft, const json_t *evi
         const struct ks_group *group = state->groups[i];
         const bool evicts = draft->dry_run ? is_evicted(evictions, group, NULL)
                                            : timeline_eviction_step(group, now_ms).step == EVICTION_REQUESTED;
+        if (evicts && (draft->dry_run || timeline_must_reset(&group->keys))) {
+            cut_off_find_third_party(group, &cut_off);
+            omit_evicted(evictions, group, &cut_off);
+            view_add_third_party(draft->findings, group, &cut_off);
+        }
         if (tek_follow_is_on(group) || (!evicts && !sends_rekey(draft, group)))
             continue;
         cut_off_predict(core_cut_off_facts(draft->core), group, &cut_off);

@@ -15,6 +15,7 @@
 #include "server/rest/branch_input.h"
 #include "server/rest/branch_members.h"
 #include "server/rest/branch_removal.h"
+#include "server/rest/evictions.h"
 #include "server/rest/rest.h"
 
 enum { BULK_MAX = BODY_BRANCHES_MAX, ERRORS_MAX = 100, BRANCHES_PER_TURN = 1000 };
@@ -37,6 +38,7 @@ struct branch_request {
     size_t part_count;
     struct cmd_branch_change command; /* part_count is the number of parts proposed so far */
     json_t *uncertain;                /* the result of a proposal that a change of leader interrupted */
+    bool is_previewed[GROUP_MAX];     /* by the index of the group in the state */
 };
 
 /* The first error becomes the problem's detail, and all are listed in errors. Takes detail. */
@@ -295,10 +297,7 @@ static bool has_policy_groups(const struct ks_state *state, const struct branch_
 {
     for (size_t i = 0; i < state->group_count; i++) {
         const struct ks_group *group = state->groups[i];
-        const struct row_key key = member_row_key(group->record.id, &branch->identity);
-        bool is_listed = ks_group_member(group, &branch->identity) != NULL ||
-                         map_find(&group->absent, row_key_bytes(&key)) != NULL;
-        if (is_listed != branch_has_group(branch, group->record.id))
+        if (ks_group_lists(group, &branch->identity) != branch_has_group(branch, group->record.id))
             return false;
     }
     return true;
@@ -316,6 +315,23 @@ static bool meets_preconditions(struct op *op, const struct branch_record *curre
     return false;
 }
 
+/* A dry run names the third-party routers of each group that the edit withdraws from a holder of its keys. */
+static void preview_resets(struct op *op, const struct branch_edit *edit)
+{
+    struct branch_request *r = op->data;
+    const struct ks_state *state = cluster_state(op->cluster);
+    for (size_t i = 0; i < state->group_count && r->dry_run; i++) {
+        const struct ks_group *group = state->groups[i];
+        const bool loses_group = edit->remove ? branch_removal_resets(&r->removal, group)
+                                              : ks_group_lists(group, &edit->branch.identity) &&
+                                                    !branch_has_group(&edit->branch, group->record.id);
+        if (loses_group && !r->is_previewed[i]) {
+            r->is_previewed[i] = true;
+            evictions_preview_third_party(r->findings, group, &edit->branch.identity);
+        }
+    }
+}
+
 static err_t accept_edit(struct op *op, const struct branch_input *input, const struct branch_edit *edit)
 {
     const char *conflict = branch_change_conflict(cluster_state(op->cluster), edit);
@@ -324,6 +340,7 @@ static err_t accept_edit(struct op *op, const struct branch_input *input, const 
         return E_OK;
     }
     describe(op, input, edit);
+    preview_resets(op, edit);
     return append_edit(op->data, edit);
 }
 
@@ -418,6 +435,7 @@ static void discard_evaluation(struct branch_request *r)
     while (r->part_count > 0)
         free(r->parts[--r->part_count].buf);
     r->evaluated = r->changed = 0;
+    memset(r->is_previewed, 0, sizeof(r->is_previewed));
     r->command = (struct cmd_branch_change){0};
 }
 
@@ -446,6 +464,8 @@ static void on_committed(void *context, const struct apply_result *result)
     err_t err = result->err;
     if ((err == E_STALE || err == E_MISSING) && op_restart(op))
         return;
+    if (err == E_OK && result->replaces_keys)
+        evictions_name_third_party(r->findings, cluster_state(op->cluster));
     if (err == E_OK)
         reply_result(op, result_json(r));
     else if (err == E_NO_QUORUM && r->uncertain == NULL)

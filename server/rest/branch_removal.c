@@ -182,6 +182,12 @@ void branch_removal_prepare(struct branch_removal *removal, const struct ks_stat
     }
 }
 
+bool branch_removal_resets(const struct branch_removal *removal, const struct ks_group *group)
+{
+    return ks_group_lists(group, &removal->router.identity) ||
+           (removal->router.is_known && router_history_has_group(&removal->router, group->record.id));
+}
+
 void branch_readmission_findings(const struct ks_state *state, const struct identity *identity,
                                  bool by_certificate, bool by_policy_key, json_t *findings)
 {

@@ -7,6 +7,7 @@
 #include "cluster/cluster_admin.h"
 #include "server/rest/branch_removal.h"
 #include "server/rest/enrol_command.h"
+#include "server/rest/evictions.h"
 #include "server/rest/rest.h"
 
 struct enrol_input {
@@ -14,6 +15,7 @@ struct enrol_input {
     struct addr member;
     char token[ENROL_TOKEN_TEXT_MAX];
     bool may_readmit, readmits;
+    json_t *findings; /* of a revocation */
 };
 
 static void read_member(struct op *op, struct call *call, const char *text)
@@ -108,14 +110,31 @@ static void parse_revoke(struct op *op, struct call *call)
     read_member(op, call, call->params[0]);
 }
 
+static void on_revoked(void *context, const struct apply_result *result)
+{
+    struct op *op = context;
+    struct enrol_input *enrol = op->data;
+    if (result->err == E_OK) {
+        enrol->findings = json_array();
+        evictions_name_third_party(enrol->findings, cluster_state(op->cluster));
+    }
+    op_finish(op, result->err);
+}
+
 static err_t run_revoke(struct op *op)
 {
-    return cluster_enrol_revoke(op->cluster, &((struct enrol_input *)op->data)->member, op_committed, op);
+    return cluster_enrol_revoke(op->cluster, &((struct enrol_input *)op->data)->member, on_revoked, op);
 }
 
 static json_t *render_revoke(struct op *op)
 {
-    return json_pack("{s:o}", "revoked", view_addr(&((struct enrol_input *)op->data)->member));
+    const struct enrol_input *enrol = op->data;
+    return json_pack("{s:o, s:O*}", "revoked", view_addr(&enrol->member), "findings", enrol->findings);
+}
+
+static void close_revoke(struct op *op)
+{
+    json_decref(((struct enrol_input *)op->data)->findings);
 }
 
 static void explain_revoke(struct op *op, err_t err)
@@ -134,5 +153,6 @@ const struct op_def op_enrol_revoke = {
     .run = run_revoke,
     .render = render_revoke,
     .explain = explain_revoke,
+    .close = close_revoke,
     .not_found = PROBLEM_NO_SUCH_MEMBER,
 };

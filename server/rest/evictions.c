@@ -50,6 +50,11 @@ static json_t *progress_json(const struct ks_group *group, const struct eviction
     json_t *summary = progress->confirmed > 0 ? json_sprintf("%s (%u of %u confirmed)", text,
                                                              progress->confirmed, progress->members)
                                               : json_string(text);
+    if (progress->step != EVICTION_REQUESTED) {
+        struct cut_off routers;
+        cut_off_find_third_party_behind(group, &routers);
+        summary = view_with_third_party(summary, &routers);
+    }
     return entry_json(group, steps[progress->step].state, summary, progress);
 }
 
@@ -71,6 +76,28 @@ json_t *evictions_external_json(const struct ks_group *group)
     return entry_json(group, "external",
                       json_string("only the external key servers can replace its traffic keys"),
                       &(struct eviction_progress){0});
+}
+
+void evictions_name_third_party(json_t *findings, const struct ks_state *state)
+{
+    struct cut_off routers;
+    for (size_t i = 0; i < state->group_count; i++) {
+        if (!timeline_must_reset(&state->groups[i]->keys))
+            continue;
+        cut_off_find_third_party(state->groups[i], &routers);
+        view_add_third_party(findings, state->groups[i], &routers);
+    }
+}
+
+void evictions_preview_third_party(json_t *findings, const struct ks_group *group,
+                                   const struct identity *evicted)
+{
+    struct cut_off routers;
+    cut_off_find_third_party(group, &routers);
+    for (size_t i = routers.listed_count; i-- > 0;)
+        if (identity_alike(routers.listed[i], evicted))
+            cut_off_omit(&routers, i);
+    view_add_third_party(findings, group, &routers);
 }
 
 bool evictions_add_second_credential(json_t **list, const struct ks_state *state, const struct addr *router)

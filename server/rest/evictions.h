@@ -15,6 +15,11 @@ json_t *evictions_external_json(const struct ks_group *group);
 /* Appends the deleted groups whose exposed keys are still in use and, if with_done is set, those that have
  * completed a key replacement. Returns when the last exposed key is deleted or expires, or now_ms. */
 uint64_t evictions_add_deleted(json_t **list, const struct ks_state *state, uint64_t now_ms, bool with_done);
+/* Names the third-party routers of each group whose reset is requested. Call it when a change has been applied. */
+void evictions_name_third_party(json_t *findings, const struct ks_state *state);
+/* The same for a dry run that would evict one router from the group. */
+void evictions_preview_third_party(json_t *findings, const struct ks_group *group,
+                                   const struct identity *evicted);
 /* Adds an entry and returns true if a removed router can still register with the key of its address. */
 bool evictions_add_second_credential(json_t **list, const struct ks_state *state, const struct addr *router);
 

@@ -10,7 +10,8 @@ struct rekey {
     char group[GROUP_NAME_MAX];
     struct core_key_request request;
     struct core_keys result;
-    json_t *cut_off; /* NULL if the rekey is expected to reach every branch */
+    json_t *cut_off;  /* NULL if the rekey is expected to reach every branch */
+    json_t *findings; /* NULL unless it is a reset */
 };
 
 struct rotation {
@@ -75,6 +76,11 @@ static err_t run_rekey(struct op *op)
         cut_off_predict(core_cut_off_facts(op->core), group, &cut_off);
         rekey->cut_off = view_cut_off(group, &cut_off, false);
     }
+    if (group != NULL && rekey->findings == NULL && op->def == &op_clear) {
+        rekey->findings = json_array();
+        cut_off_find_third_party(group, &cut_off);
+        view_add_third_party(rekey->findings, group, &cut_off);
+    }
     rekey->request.operation = op->audit.number;
     err_t err = core_ask_keys(op->core, rekey->group, &rekey->request, on_keys, op);
     if (err != E_UNSUPPORTED || rekey->request.what != REQUEST_REKEY || rekey->request.seen_seq != 0)
@@ -96,6 +102,7 @@ static void recall_rekey(struct op *op, const struct operation *earlier)
 static void close_rekey(struct op *op)
 {
     json_decref(((struct rekey *)op->data)->cut_off);
+    json_decref(((struct rekey *)op->data)->findings);
 }
 
 static json_t *render_rekey(struct op *op)
@@ -103,13 +110,14 @@ static json_t *render_rekey(struct op *op)
     const struct rekey *rekey = op->data;
     const struct core_keys *keys = &rekey->result;
     op->reply.operation = rekey->request.operation;
-    return json_pack(
-        "{s:s, s:I, s:o, s:o, s:b, s:I, s:I, s:o, s:s*, s:O*}", "group", rekey->group, "seq",
-        (json_int_t)keys->seq, "in_use", view_time(keys->in_use_ms), "old_end", view_time(keys->old_end_ms),
-        "joined", keys->joined, "members", (json_int_t)keys->members, "applied_index",
-        (json_int_t)op->reply.applied_index, "operation",
-        op->reply.operation != 0 ? json_integer((json_int_t)op->reply.operation) : json_null(), "waits_for",
-        keys->joined && explain_wait(op) ? op->cause : NULL, "cut_off", rekey->cut_off);
+    return json_pack("{s:s, s:I, s:o, s:o, s:b, s:I, s:I, s:o, s:s*, s:O*, s:O*}", "group", rekey->group,
+                     "seq", (json_int_t)keys->seq, "in_use", view_time(keys->in_use_ms), "old_end",
+                     view_time(keys->old_end_ms), "joined", keys->joined, "members",
+                     (json_int_t)keys->members, "applied_index", (json_int_t)op->reply.applied_index,
+                     "operation",
+                     op->reply.operation != 0 ? json_integer((json_int_t)op->reply.operation) : json_null(),
+                     "waits_for", keys->joined && explain_wait(op) ? op->cause : NULL, "cut_off",
+                     rekey->cut_off, "findings", rekey->findings);
 }
 
 static void explain_rekey(struct op *op, err_t err)
@@ -121,7 +129,7 @@ static void explain_rekey(struct op *op, err_t err)
                       "Group %s has been rekeyed since sequence number %u; check its state and retry",
                       rekey->group, rekey->request.seen_seq);
     } else if (err == E_AGAIN && !explain_wait(op)) {
-        op_cause(op, "a rekey is being generated");
+        op_cause(op, "a rekey is being generated or sent");
     } else if (err == E_STATE) {
         op_cause(op, "group %s has no keys yet", rekey->group);
     } else if (err == E_FOLLOWS) {

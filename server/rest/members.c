@@ -11,6 +11,7 @@
 #include "cluster/keys/schedule_reset.h"
 #include "cluster/keys/timeline.h"
 #include "cluster/state/ks_psk.h"
+#include "server/rest/evictions.h"
 #include "server/rest/removal_effects.h"
 #include "server/rest/rest.h"
 
@@ -129,6 +130,7 @@ static void on_removed(void *context, const struct apply_result *result)
         request->evicted = removal_effects_report(state, result, &bar, request->findings);
         add_deleted_groups(request->findings, state);
         add_cut_off(request->findings, op->core, result->group);
+        evictions_name_third_party(request->findings, state);
     }
     op_finish(op, result->err);
 }
