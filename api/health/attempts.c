@@ -37,11 +37,18 @@ static int by_address(const void *a, const void *b)
                         &((const struct health_attempt *)b)->address);
 }
 
+/* Every server sees a member repeat its registration, but only the one that serves it sees why. */
+static bool hides_lost_reply(const struct health_attempt *repeats, const struct health_attempt *other)
+{
+    return attempt_concerns_member(repeats) && other->verdict.cause == CAUSE_REPLY_LOST;
+}
+
 /* Several servers may have seen one address fail. The latest failure counts, with the earliest onset. */
 static void merge(struct health_attempt *kept, const struct health_attempt *other)
 {
     const uint64_t since_ms = MIN(kept->verdict.since_ms, other->verdict.since_ms);
-    if (other->verdict.evidence_ms > kept->verdict.evidence_ms)
+    if (hides_lost_reply(kept, other) ||
+        (other->verdict.evidence_ms > kept->verdict.evidence_ms && !hides_lost_reply(other, kept)))
         *kept = *other;
     kept->verdict.since_ms = since_ms;
 }
@@ -121,6 +128,11 @@ struct health_attempt *attempts_find(struct health *health, const struct addr *a
                    compare_with_address);
 }
 
+bool attempt_concerns_member(const struct health_attempt *attempt)
+{
+    return attempt->verdict.cause == CAUSE_REKEYS_UNUSED || attempt->verdict.cause == CAUSE_REGISTRATION_LOOP;
+}
+
 bool attempt_fits_bar(const struct health_attempt *attempt)
 {
     const struct health_verdict *v = &attempt->verdict;
@@ -165,7 +177,7 @@ void health_add_attempts(struct health *health)
     const struct health_attempt *first_removed = NULL;
     size_t removed_count = 0;
     for (struct health_attempt *a = health->attempts; a < health->attempts + health->attempt_count; a++) {
-        if (a->attributed || a->verdict.cause == CAUSE_REKEYS_UNUSED)
+        if (a->attributed || attempt_concerns_member(a))
             continue;
         a->is_removed |= a->verdict.cause == CAUSE_BARRED || a->verdict.detail == DETAIL_REVOKED;
         if (!a->is_removed)
@@ -191,7 +203,7 @@ void attempts_judge_unlisted(struct health *health, const struct addr *address, 
     *out = (struct health_verdict){.detail = DETAIL_UNLISTED, .evidence_ms = health->now_ms};
     if (attempt != NULL && attempt->is_removed)
         verdict_set(out, CAUSE_ACCESS_WITHDRAWN, "its access was withdrawn: %s", attempt->verdict.reason);
-    else if (attempt != NULL && attempt->verdict.cause != CAUSE_REKEYS_UNUSED)
+    else if (attempt != NULL && !attempt_concerns_member(attempt))
         *out = attempt->verdict;
     else if (is_barred)
         verdict_set(out, CAUSE_ACCESS_WITHDRAWN, "an operator has removed it");

@@ -192,6 +192,8 @@ void attempts_read(struct health *health);
 /* Returns the failure of an address that keeps failing to register, or NULL. It is reported on its own unless the
  * caller attributes it to a member. */
 struct health_attempt *attempts_find(struct health *health, const struct addr *address);
+/* Whether it describes registrations that succeed, and so ends with the membership. */
+bool attempt_concerns_member(const struct health_attempt *attempt);
 /* Whether a bar in one group explains the failure. Any other shows that the router is meant to work elsewhere. */
 bool attempt_fits_bar(const struct health_attempt *attempt);
 void attempts_find_removals(struct health *health); /* Sets is_removed from the store, once. */

@@ -44,8 +44,7 @@ static bool find_reported_failure(const struct member_record *member, const stru
 
 static bool is_third_party(const struct health_evidence *evidence)
 {
-    return evidence->report == NULL && evidence->member->proof != PROOF_UNKNOWN &&
-           evidence->member->peer_level == PEER_FOREIGN;
+    return evidence->report == NULL && member_record_is_third_party(evidence->member);
 }
 
 /* A later report of the current keys replaces one missing acknowledgement. A report that lacks a rekey also
@@ -70,9 +69,13 @@ static bool find_missing_keys(const struct health *health, const struct health_t
         out->since_ms = evidence->lacked_ms;
         return true;
     }
-    if (member->missed_in_row == 0 || has_reported_since || (terms->omits_acks && !member->protocol.gikev2))
+    /* A registration ends a series of misses, but does not make a router acknowledge. */
+    const bool never_acks =
+        is_third_party(evidence) && member->missed > 0 && member->acks == 0 && !member->protocol.gikev2;
+    if ((member->missed_in_row == 0 && !never_acks) || has_reported_since ||
+        (terms->omits_acks && !member->protocol.gikev2))
         return false;
-    if (is_third_party(evidence) && member->acks == 0 && !member->protocol.gikev2)
+    if (never_acks)
         verdict_set(out, CAUSE_NO_ACKS,
                     "it probably lacks RFC 8263, because it has never acknowledged a rekey");
     else
@@ -150,8 +153,9 @@ static void judge_report(const struct health_terms *terms, const struct member_s
     } else if (told->interval_s != 0 && told->datapath == REPORT_DATAPATH_WORKS) {
         snprintf(out->reason, sizeof(out->reason), "it reports no problem");
     } else {
-        snprintf(out->reason, sizeof(out->reason),
-                 "registered; periodic reports require gm-agent and cluster level 3");
+        snprintf(out->reason, sizeof(out->reason), "registered; %s",
+                 out->detail == DETAIL_THIRD_PARTY ? "a third-party router sends no reports"
+                                                   : "periodic reports require gm-agent and cluster level 3");
         out->state = HEALTH_UNKNOWN;
     }
 }
@@ -182,7 +186,10 @@ static void judge_attempt(struct health *health, const struct health_evidence *e
     bool is_refusal = failure->cause == CAUSE_UNKNOWN_GROUP || failure->cause == CAUSE_UNAUTHORIZED;
     if (failure->cause == CAUSE_REKEYS_UNUSED) {
         is_own = is_third_party(evidence) && out->state < HEALTH_FAILED &&
-                 failure->evidence_ms + OBSERVATION_SKEW_MS > MAX(member->last_ms, evidence->acked_ms);
+                 failure->evidence_ms + OBSERVATION_SKEW_MS > MAX(member->first_ms, evidence->acked_ms);
+    } else if (failure->cause == CAUSE_REGISTRATION_LOOP) { /* Any other problem says more. */
+        is_own = out->state < HEALTH_DEGRADED && member->registrations > 1 &&
+                 member->last_ms + OBSERVATION_SKEW_MS > failure->since_ms;
     } else if (failure->detail == DETAIL_HALF_OPEN) { /* It proves nothing about its sender. */
         is_own &= !is_in_contact && failure->evidence_ms > evidence->acked_ms;
     } else if (failure->cause ==
@@ -324,7 +331,7 @@ void health_name_successor(struct health_verdict *verdict, const struct identity
 static bool find_attempt(struct health *health, const struct addr *address, struct health_verdict *out)
 {
     struct health_attempt *attempt = attempts_find(health, address);
-    if (attempt == NULL || attempt->verdict.cause == CAUSE_REKEYS_UNUSED)
+    if (attempt == NULL || attempt_concerns_member(attempt))
         return false;
     attempt->attributed = true;
     if (attempt->verdict.cause == CAUSE_BARRED) {

@@ -3,6 +3,7 @@
  * A server normally commits MEMBER_ADMITTED (at level 1, MEMBER_REGISTERED) before it releases the keys, so a
  * rejection keeps them from the member. A server without quorum releases them first, and commits
  * MEMBER_SERVED later. If that member has lost access meanwhile, the keys must be replaced. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "cluster/access/access.h"
@@ -15,6 +16,7 @@
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/tek_limit.h"
 #include "cluster/state/ks_absence.h"
+#include "cluster/state/ks_report_time.h"
 
 /* Checks that the policy offered in GROUPKEY-PULL message 2 is still usable. A rekey that was committed since
  * then reaches the member only if it is still being sent. */
@@ -40,7 +42,7 @@ static err_t add_member(struct ks_apply *a, struct ks_group *group, const struct
     return member_index_insert(group, &record, out);
 }
 
-/* The next two functions must be called between member_index_remove() and member_index_add(). */
+/* The next three functions must be called between member_index_remove() and member_index_add(). */
 static void set_registration(struct member_record *r, const struct endpoint *endpoint,
                              const uint8_t key_server[NODE_ID_LEN], uint64_t at_ms)
 {
@@ -52,6 +54,17 @@ static void set_registration(struct member_record *r, const struct endpoint *end
     r->confirmed_seq = 0;
     r->confirmed_step = REPLACEMENT_NONE;
     r->missed_in_row = 0;
+}
+
+/* The agent's report and acknowledgements say nothing about a third-party router that takes over its identity. */
+static void forget_agent(const struct ks_apply *a, struct ks_member *member)
+{
+    ks_report_time_release(a, member->report);
+    ks_write_delete(a, TABLE_REPORT, member_row_key(member->record.group_id, &member->record.identity));
+    free(member->report);
+    member->report = NULL;
+    member->report_checksum = 0;
+    member->record.acks = member->record.missed = 0;
 }
 
 static void set_credential(struct member_record *r, const struct ks_claim *claim)
@@ -103,7 +116,11 @@ static err_t store_member(struct ks_apply *a, struct ks_group *group,
     if (err != E_OK)
         return err;
     struct member_record *r = &member->record;
+    a->result->previous = (struct previous_registration){r->last_ms, r->seq_base};
     member_index_remove(group, member);
+    if (admitted->peer_level == PEER_FOREIGN && r->peer_level != PEER_FOREIGN &&
+        a->state->level >= REPLACED_AGENT_LEVEL)
+        forget_agent(a, member);
     set_registration(r, &c->endpoint, c->key_server, a->now_ms);
     set_credential(r, &claim);
     r->peer_level = admitted->peer_level;

@@ -229,6 +229,10 @@ struct apply_result {
      * command. */
     const struct evicted_holder *evicted;
     size_t evicted_count;
+    struct previous_registration { /* of a member that has registered again */
+        uint64_t at_ms;
+        uint32_t seq; /* its seq_base */
+    } previous;
 };
 /* Receives each member that a command drops, before it is freed. */
 typedef void (*ks_member_fn)(void *context, const struct ks_group *group, const struct ks_member *member);

@@ -7,13 +7,25 @@
 
 #include "base/event.h"
 #include "base/map.h"
+#include "base/text/duration_text.h"
 #include "proto/ike/informational.h"
 
 enum {
     WINDOW_MS = 10 * 60 * 1000, /* Long enough for several retries with the longest default backoff. */
     FAILURES_MIN = 2,           /* A single failure may be a lost packet or a restart. */
     POLICY_ANSWER_MS = 15000,   /* Routers retransmit after 10 s. */
+    PROMPT_MS = 30000,          /* A registration this soon after a rekey is a reaction to it. */
+    LOOP_HOLD_MS = 60000, /* A loop ends after this time and LOOP_HOLD_PERIODS without a registration. */
+    LOOP_HOLD_PERIODS = 3,
+    APPLY_DELAY_MS_MAX = 15000, /* An older registration is being replayed from the log. */
 };
+
+/* A router that reboots twice registers three times. An agent reports its own failures, and its operator may restart
+ * it often, so only a fast and long series counts. */
+static const struct loop_rule {
+    uint32_t count_min;
+    uint64_t gap_ms_max;
+} third_party_loop = {4, 300000}, agent_loop = {10, 12000};
 
 enum observation_kind attempts_kind_of(err_t err)
 {
@@ -22,9 +34,19 @@ enum observation_kind attempts_kind_of(err_t err)
     return err == E_AUTH ? OBSERVED_WRONG_KEY : OBSERVED_PHASE1;
 }
 
-static bool is_due(const struct mismatch *mismatch, uint64_t now_ms)
+static bool is_due(const struct symptom *symptom, uint64_t now_ms)
 {
-    return mismatch->from_ms <= now_ms && now_ms < mismatch->until_ms;
+    return symptom->from_ms <= now_ms && now_ms < symptom->until_ms;
+}
+
+/* Returns the first symptom that is due, or else the one that is suspected for longest. */
+static const struct symptom *foremost(const struct symptom list[SYMPTOM_GROUPS], uint64_t now_ms)
+{
+    const struct symptom *found = list;
+    for (size_t i = 1; i < SYMPTOM_GROUPS && !is_due(found, now_ms); i++)
+        if (is_due(&list[i], now_ms) || list[i].until_ms > found->until_ms)
+            found = &list[i];
+    return found;
 }
 
 static unsigned recent_failures(const struct attempt *attempt, uint64_t now_ms)
@@ -49,7 +71,8 @@ static unsigned worth(const struct attempt *attempt, uint64_t now_ms)
     if (now_ms < attempt->policy.until_ms)
         return 3 + is_due(&attempt->policy, now_ms);
     if (recent_failures(attempt, now_ms) == 0 || has_succeeded(attempt))
-        return now_ms < attempt->rekeys.until_ms;
+        return now_ms <
+               MAX(foremost(attempt->loops, now_ms)->until_ms, foremost(attempt->rekeys, now_ms)->until_ms);
     return (attempt->kind == OBSERVED_UNKNOWN_PEER ? 1 : 3) + keeps_failing(attempt, now_ms);
 }
 
@@ -169,47 +192,130 @@ void attempts_identify(struct attempts *attempts, const struct addr *peer, uint6
         attempt->branch_tag = branch_tag;
 }
 
-/* Returns true if the same mismatch was already suspected. */
-static bool suspect(struct attempts *attempts, struct mismatch *mismatch, const struct group_config *group,
-                    const char *advice, uint64_t now_ms, uint64_t duration_ms)
+static void renew(struct attempts *attempts, struct symptom *symptom, uint64_t now_ms, uint64_t duration_ms)
 {
-    const bool is_repeated = now_ms < mismatch->until_ms && mismatch->advice == advice &&
-                             strcmp(mismatch->group, group->name) == 0;
-    if (!is_repeated) {
-        *mismatch = (struct mismatch){.advice = advice, .first_ms = now_ms, .from_ms = UINT64_MAX};
-        memcpy(mismatch->group, group->name, sizeof(mismatch->group));
-    }
-    mismatch->last_ms = now_ms;
-    mismatch->until_ms = now_ms + duration_ms;
-    attempts->until_ms = MAX(attempts->until_ms, mismatch->until_ms);
-    return is_repeated;
+    symptom->last_ms = now_ms;
+    symptom->until_ms = now_ms + duration_ms;
+    attempts->until_ms = MAX(attempts->until_ms, symptom->until_ms);
 }
 
-void attempts_offer(struct attempts *attempts, const struct addr *peer, const struct group_config *group,
-                    const char *advice, uint64_t now_ms)
+void attempts_offer(struct attempts *attempts, const struct addr *peer, const char *group, uint64_t now_ms)
 {
     struct attempt *attempt = entry_for(attempts, peer, 3, now_ms);
     if (attempt == NULL)
         return;
-    const uint64_t from_ms =
-        now_ms < attempt->policy.until_ms ? attempt->policy.from_ms : now_ms + POLICY_ANSWER_MS;
-    suspect(attempts, &attempt->policy, group, advice, now_ms, WINDOW_MS);
-    attempt->policy.from_ms = from_ms;
+    if (now_ms >= attempt->policy.until_ms)
+        attempt->policy = (struct symptom){.first_ms = now_ms, .from_ms = now_ms + POLICY_ANSWER_MS};
+    snprintf(attempt->policy.group, sizeof(attempt->policy.group), "%s", group);
+    renew(attempts, &attempt->policy, now_ms, WINDOW_MS);
 }
 
-void attempts_refetch(struct attempts *attempts, const struct addr *peer, const struct group_config *group,
-                      uint32_t seq, const char *advice, uint64_t now_ms)
+struct repeat {
+    const struct ks_group *group;
+    const struct member_record *member;
+    uint32_t previous_seq;
+    uint64_t gap_ms; /* since its previous registration */
+    uint64_t now_ms;
+};
+
+/* Returns the member's symptom in the list. If it has none, starts one if may_start is true and there is room. */
+static struct symptom *claim(struct symptom list[SYMPTOM_GROUPS], const struct repeat *r, bool may_start)
 {
-    struct attempt *attempt = entry_for(attempts, peer, advice != NULL, now_ms);
-    if (attempt == NULL)
+    const char *group = r->group->record.config.name;
+    struct symptom *unused = NULL;
+    for (struct symptom *symptom = list; symptom < list + SYMPTOM_GROUPS; symptom++) {
+        if (r->now_ms >= symptom->until_ms)
+            unused = symptom;
+        else if (symptom->member_ms == r->member->first_ms && strcmp(symptom->group, group) == 0)
+            return symptom;
+    }
+    if (unused == NULL || !may_start)
+        return NULL;
+    *unused = (struct symptom){
+        .first_ms = r->now_ms, .from_ms = UINT64_MAX, .member_ms = r->member->first_ms, .is_prompt = true};
+    memcpy(unused->group, group, sizeof(unused->group));
+    return unused;
+}
+
+/* Returns true if the member is in a loop. */
+static bool watch_loop(struct attempts *attempts, struct attempt *attempt, const struct repeat *r)
+{
+    const struct loop_rule *rule = member_record_is_third_party(r->member) ? &third_party_loop : &agent_loop;
+    const bool follows_rekey = r->previous_seq < r->member->seq_base;
+    struct symptom *loop = claim(attempt->loops, r, r->gap_ms <= rule->gap_ms_max && !follows_rekey);
+    if (loop == NULL)
+        return false;
+    if (loop->count == 0) { /* It began with the previous registration. */
+        loop->first_ms -= MIN(r->gap_ms, r->now_ms);
+        loop->count = 1;
+    }
+    const uint64_t period_ms = MAX(r->gap_ms, (r->now_ms - loop->first_ms) / loop->count);
+    loop->count++;
+    loop->explained += follows_rekey;
+    if (loop->count - loop->explained >= rule->count_min)
+        loop->from_ms = r->now_ms;
+    renew(attempts, loop, r->now_ms,
+          is_due(loop, r->now_ms) ? LOOP_HOLD_MS + (LOOP_HOLD_PERIODS * period_ms) : rule->gap_ms_max);
+    return is_due(loop, r->now_ms);
+}
+
+/* A router that cannot use rekeys says nothing, but registers again: after each rekey, or when its TEKs are about to
+ * expire. One that stays away for longer than they last has used a rekey. */
+static bool shows_unused_rekey(const struct repeat *r, uint64_t lifetime_ms)
+{
+    const struct group_record *group = &r->group->record;
+    const struct member_record *member = r->member;
+    const uint64_t soon_ms = member->last_ms + (lifetime_ms / 10) + POLICY_ANSWER_MS;
+    bool had_lasting_tek = false;
+    for (const struct tek_record *tek = group->teks; tek < group->teks + group->tek_count; tek++)
+        had_lasting_tek |= tek->created_ms + r->gap_ms <= member->last_ms && tek_end_ms(tek) > soon_ms;
+    if (r->previous_seq >= member->seq_base || r->previous_seq < r->group->keys.reset_seq ||
+        r->previous_seq < member->acked_seq[0] || r->gap_ms > lifetime_ms)
+        return false;
+    return r->previous_seq + 1 == member->seq_base || !had_lasting_tek;
+}
+
+static void watch_rekeys(struct attempts *attempts, struct attempt *attempt, const struct repeat *r)
+{
+    const struct group_record *group = &r->group->record;
+    const uint64_t at_ms = r->member->last_ms;
+    uint64_t lifetime_s = group->config.tek_lifetime_s;
+    for (size_t i = 0; i < group->tek_count; i++)
+        lifetime_s = MAX(lifetime_s, group->teks[i].lifetime_s);
+    const uint64_t lifetime_ms = (1000 * lifetime_s) + POLICY_ANSWER_MS;
+    const bool is_unused = shows_unused_rekey(r, lifetime_ms);
+    struct symptom *rekeys = claim(attempt->rekeys, r, is_unused);
+    if (rekeys == NULL)
         return;
-    /* A router that stays away for longer than its key lasts has taken a rekey. */
-    const uint64_t duration_ms =
-        advice != NULL ? (1000 * (uint64_t)group->tek_lifetime_s) + POLICY_ANSWER_MS : 0;
-    if (suspect(attempts, &attempt->rekeys, group, advice, now_ms, duration_ms) &&
-        seq != attempt->refetched_seq)
-        attempt->rekeys.from_ms = now_ms;
-    attempt->refetched_seq = seq;
+    if (is_unused) {
+        rekeys->is_prompt &= at_ms <= r->group->rekey.created_ms + PROMPT_MS;
+        if (++rekeys->count >= FAILURES_MIN)
+            rekeys->from_ms = r->now_ms;
+    }
+    const uint64_t keys_ms = MAX(ks_group_teks_end_ms(group), at_ms) - at_ms;
+    renew(attempts, rekeys, r->now_ms, is_due(rekeys, r->now_ms) ? keys_ms + POLICY_ANSWER_MS : lifetime_ms);
+}
+
+void attempts_repeat(struct attempts *attempts, const struct ks_group *group,
+                     const struct member_record *member, struct previous_registration previous,
+                     uint64_t cluster_ms, uint64_t now_ms)
+{
+    if (previous.at_ms == 0 || cluster_ms > member->last_ms + APPLY_DELAY_MS_MAX)
+        return;
+    const uint64_t gap_ms = member->last_ms - MIN(previous.at_ms, member->last_ms);
+    const struct repeat r = {group, member, previous.seq, gap_ms, now_ms};
+    struct attempt *attempt = entry_for(attempts, &member->endpoint.addr, 1, now_ms);
+    if (attempt != NULL && !watch_loop(attempts, attempt, &r) && member_record_is_third_party(member))
+        watch_rekeys(attempts, attempt, &r);
+}
+
+void attempts_rekeyed(struct attempts *attempts, const char *group, uint64_t now_ms)
+{
+    for (size_t i = 0; i < (size_t)ATTEMPT_MAX * SYMPTOM_GROUPS && now_ms < attempts->until_ms; i++) {
+        struct symptom *rekeys = &attempts->list[i / SYMPTOM_GROUPS].rekeys[i % SYMPTOM_GROUPS];
+        if (rekeys->is_prompt && strcmp(rekeys->group, group) == 0)
+            rekeys->until_ms = MIN(rekeys->until_ms, now_ms + (2 * (uint64_t)PROMPT_MS));
+    }
 }
 
 static void observe(struct observation *out, enum observation_kind kind, uint64_t first_ms, uint64_t last_ms,
@@ -222,24 +328,32 @@ static void observe(struct observation *out, enum observation_kind kind, uint64_
 
 static bool describe(const struct attempt *attempt, uint64_t now_ms, struct observation *out)
 {
-    const struct mismatch *policy = &attempt->policy, *rekeys = &attempt->rekeys;
+    const struct symptom *policy = &attempt->policy, *loop = foremost(attempt->loops, now_ms),
+                         *rekeys = foremost(attempt->rekeys, now_ms);
+    char duration[DURATION_TEXT_MAX];
     if (is_due(policy, now_ms) && attempt->has_large_reply) {
         observe(out, OBSERVED_REPLY_LOST, policy->first_ms, policy->last_ms, now_ms);
-        snprintf(out->text, sizeof(out->text),
-                 "IP fragments of the policy may be dropped; if not, try %s in group %s", policy->advice,
-                 policy->group);
+        snprintf(
+            out->text, sizeof(out->text),
+            "IP fragments of the policy of group %s are dropped, or it rejects that policy without saying so",
+            policy->group);
     } else if (is_due(policy, now_ms)) {
         observe(out, OBSERVED_POLICY_UNANSWERED, policy->first_ms, policy->last_ms, now_ms);
-        snprintf(out->text, sizeof(out->text),
-                 "it does not answer the policy (message 2); try %s in group %s", policy->advice,
+        snprintf(out->text, sizeof(out->text), "it does not answer the policy (message 2) of group %s",
                  policy->group);
     } else if (keeps_failing(attempt, now_ms)) {
         observe(out, attempt->kind, attempt->first_ms, attempt->failed_ms, now_ms);
         memcpy(out->text, attempt->text, sizeof(out->text));
+    } else if (is_due(loop, now_ms)) {
+        observe(out, OBSERVED_REGISTRATION_LOOP, loop->first_ms, loop->last_ms, now_ms);
+        snprintf(out->text, sizeof(out->text), "it has registered %u times in %s, in group %s", loop->count,
+                 duration_text((loop->last_ms - loop->first_ms + 999) / 1000, duration), loop->group);
     } else if (is_due(rekeys, now_ms)) {
         observe(out, OBSERVED_REKEYS_UNUSED, rekeys->first_ms, rekeys->last_ms, now_ms);
-        snprintf(out->text, sizeof(out->text), "it probably cannot verify rekeys; try %s in group %s",
-                 rekeys->advice, rekeys->group);
+        snprintf(
+            out->text, sizeof(out->text),
+            "it registers again after each rekey of group %s, so it probably does not receive or accept them",
+            rekeys->group);
     } else {
         return false;
     }

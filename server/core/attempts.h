@@ -1,19 +1,24 @@
-/* attempts.h - finds peers that keep failing to register with this server. Such peers are not authenticated, so
- * they must not cause writes to the replicated state. The table has a fixed size, and each update takes constant
- * time. It performs no I/O. */
+/* attempts.h - finds peers that keep failing to register with this server. Most are not authenticated, so
+ * they must not cause writes to the replicated state. The table has a fixed size, and each step of a peer takes
+ * constant time. It performs no I/O. */
 #ifndef SERVER_CORE_ATTEMPTS_H
 #define SERVER_CORE_ATTEMPTS_H
 
 #include "base/compiler.h"
+#include "cluster/state/ks_state.h"
 #include "cluster/status/verdict.h"
 
 enum { ATTEMPT_SETS = 256, ATTEMPT_WAYS = 4, ATTEMPT_MAX = ATTEMPT_SETS * ATTEMPT_WAYS };
+enum { SYMPTOM_GROUPS = 2 }; /* per address; IOS needs separate groups for IPv4 and IPv6 */
 
-/* A third-party router seems to reject a kind of message. It is reported between from_ms and until_ms. */
-struct mismatch {
-    const char *advice; /* static text */
+/* A sign that an authenticated peer cannot use what it receives. It is suspected until until_ms, and reported from
+ * from_ms on. */
+struct symptom {
     char group[GROUP_NAME_MAX];
     uint64_t first_ms, last_ms, from_ms, until_ms;
+    uint64_t member_ms; /* the first_ms of the member's record, which tells members at one address apart */
+    uint32_t count, explained; /* its registrations; in a loop, those of them that followed a rekey */
+    bool is_prompt;            /* Each unused rekey was followed by a registration at once. */
 };
 
 struct attempt {
@@ -25,8 +30,7 @@ struct attempt {
     enum observation_kind kind;
     char text[OBSERVATION_TEXT_MAX];
     uint64_t branch_tag; /* of its latest exchange that reached a group request; see struct observation */
-    struct mismatch policy, rekeys;
-    uint32_t refetched_seq; /* so that a retried registration counts once */
+    struct symptom policy, loops[SYMPTOM_GROUPS], rekeys[SYMPTOM_GROUPS];
 };
 
 struct attempts {
@@ -53,13 +57,14 @@ void attempts_identify(struct attempts *attempts, const struct addr *peer, uint6
                        uint64_t now_ms);
 /* The kind of failure for an error in IKE phase 1. */
 enum observation_kind attempts_kind_of(err_t err);
-/* A third-party router was sent the policy. It is reported with this advice unless it answers. */
-void attempts_offer(struct attempts *attempts, const struct addr *peer, const struct group_config *group,
-                    const char *advice, uint64_t now_ms);
-/* A third-party router registers again, having last done so at rekey seq. advice is NULL unless a rekey should have made that unnecessary. The router is
- * reported if that happens twice in a row with the same advice. */
-void attempts_refetch(struct attempts *attempts, const struct addr *peer, const struct group_config *group,
-                      uint32_t seq, const char *advice, uint64_t now_ms);
+/* A third-party router was sent the policy. It is reported unless it answers. */
+void attempts_offer(struct attempts *attempts, const struct addr *peer, const char *group, uint64_t now_ms);
+/* A registration has been committed. Every server sees all of them, because a router may try each server in turn. */
+void attempts_repeat(struct attempts *attempts, const struct ks_group *group,
+                     const struct member_record *member, struct previous_registration previous,
+                     uint64_t cluster_ms, uint64_t now_ms);
+/* The group has sent a rekey, which shows whether a router still registers after each one. */
+void attempts_rekeyed(struct attempts *attempts, const char *group, uint64_t now_ms);
 /* Iterates over the peers that keep failing. Start with *at = 0. */
 bool attempts_next(const struct attempts *attempts, size_t *at, uint64_t now_ms, struct observation *out);
 

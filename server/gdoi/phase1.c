@@ -5,7 +5,6 @@
 #include "base/ignore.h"
 #include "cluster/state/ks_claim.h"
 #include "server/gdoi/gdoi_internal.h"
-#include "server/gdoi/router_mismatch.h"
 
 enum { SWEEP_GAP_MS = 250 };
 
@@ -35,7 +34,7 @@ static void report(struct core *core, struct ike_sa *sa, err_t err, const char *
     char text[ADDR_TEXT_MAX], why[IKE_REFUSAL_MAX];
     bool hint = (err == E_CERT_ID || err == E_CERT_USE) && !sa->half->mm.router_certificates;
     snprintf(why, sizeof(why), "%s%s", details[0] != '\0' ? details : err_text(sa->half->last_error),
-             hint ? "; for a router, see the group setting router_certificates" : "");
+             hint ? "; for a third-party router, see the group setting router_certificates" : "");
     enum observation_kind kind = attempts_kind_of(sa->half->last_error);
     if (kind == OBSERVED_WRONG_KEY && sa->half->mm.sa.suite.auth != IKE_AUTH_PSK)
         kind = OBSERVED_CERTIFICATE;
@@ -419,5 +418,4 @@ void gdoi_tick(struct core *core)
         return;
     core->gdoi->sweep_ms = core->now_ms + SWEEP_GAP_MS;
     ike_table_sweep(&core->gdoi->table, core->now_ms);
-    router_mismatch_sweep(core);
 }

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "server/gdoi/gdoi_internal.h"
-#include "server/gdoi/router_mismatch.h"
 #include "server/succession/succession.h"
 
 /* A request and the SA that protects it. */
@@ -62,7 +61,8 @@ static bool send_policy(const struct pull_call *call, struct ike_pull *pull, con
     if (!policy_fits(config->selectors, config->selector_count, call->peer.level))
         limited_event(core, KS_GM_POLICY_LONG, identity_format(&call->peer.identity, identity), config->name,
                       (unsigned)w.len);
-    router_mismatch_offered(core, &call->peer, config);
+    if (call->peer.level == PEER_FOREIGN)
+        attempts_offer(&core->attempts, &call->peer.endpoint.addr, config->name, core->now_ms);
     gdoi_reply(core, call->sa->work, call->path, call->datagram, writer_bytes(&w));
     return true;
 }
@@ -166,7 +166,7 @@ static void on_confirm(const struct pull_call *call, struct ike_pull *pull)
         malformed(call, err);
         return;
     }
-    router_mismatch_confirmed(core, &call->peer, pull->group_id);
+    registration_step(core, &call->peer.endpoint.addr, CONFIRMED);
     pull->last_ms = core->now_ms;
     pull->committing = true;
     struct commit *commit = malloc(sizeof(*commit));

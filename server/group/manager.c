@@ -183,6 +183,7 @@ void group_manager_applied(struct core *core, const struct command *command,
     case CMD_REKEY:
     case CMD_KEYS_MADE:
         keys_applied(core, result);
+        attempts_rekeyed(&core->attempts, result->group->record.config.name, core->now_ms);
         break;
     case CMD_RESET_POSTPONED:
         if (result->changed)
@@ -199,6 +200,9 @@ void group_manager_applied(struct core *core, const struct command *command,
     case CMD_MEMBER_REGISTERED:
     case CMD_MEMBER_ADMITTED:
         delivery_driver_member(core, result->group, result->member);
+        if (core_is_ready(core))
+            attempts_repeat(&core->attempts, result->group, &result->member->record, result->previous,
+                            core_cluster_now(core), core->now_ms);
         break;
     default:
         break;

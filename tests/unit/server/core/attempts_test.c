@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "proto/wire/vendor_id.h"
 #include "tests/lib/test.h"
 
 static const uint64_t minute_ms = 60000;
@@ -85,49 +86,108 @@ static void a_flood_of_unknown_peers_does_not_hide_a_later_failure(void **state)
     assert_true(is_reported(4, &o));
 }
 
-static const struct group_config group = {.name = "G1", .tek_lifetime_s = 3600};
-
 static void an_unanswered_policy_is_reported_until_it_is_answered(void **state)
 {
     (void)state;
     struct observation o;
-    attempts_offer(&table, &peer, &group, "this", minute_ms);
+    attempts_offer(&table, &peer, "G1", minute_ms);
     assert_false(is_reported(minute_ms + 11000, &o));
-    attempts_offer(&table, &peer, &group, "that", minute_ms + 12000);
+    attempts_offer(&table, &peer, "G1", minute_ms + 12000);
     assert_true(is_reported(minute_ms + 20000, &o));
     assert_int_equal(o.kind, OBSERVED_POLICY_UNANSWERED);
-    assert_true(strstr(o.text, "try that in group G1") != NULL && strstr(o.text, "fragments") == NULL);
+    assert_true(strstr(o.text, "group G1") != NULL && strstr(o.text, "fragments") == NULL);
     attempts_step(&table, &peer, ATTEMPT_LARGE_REPLY, 2 * minute_ms);
     assert_true(is_reported(2 * minute_ms, &o) && strstr(o.text, "fragments") != NULL);
     attempts_step(&table, &peer, ATTEMPT_CONFIRMED, 2 * minute_ms);
     assert_false(is_reported(2 * minute_ms, &o));
 }
 
-static void rekeys_are_unused_if_two_in_a_row_end_in_a_registration(void **state)
+/* Runs a member in a group with one-hour TEKs, and returns the report after each step. The steps are r (register),
+ * k (rekey), and waits: s for 5 s, m for 2 min and w for 26 min. The reports are L (loop), U (unused rekeys) and a dot
+ * (none). These timers are too long for router_symptoms.sh. */
+static const char *reports(enum peer_level level, const char *steps)
+{
+    static struct ks_group group;
+    static char out[64];
+    struct member_record member = {
+        .proof = PROOF_PSK, .peer_level = level, .endpoint.addr = peer, .first_ms = 1};
+    struct observation o;
+    uint64_t now_ms = minute_ms;
+    clear(NULL);
+    memset(out, 0, sizeof(out));
+    group.record =
+        (struct group_record){.config = {.name = "G1", .tek_lifetime_s = 3600}, .tek_count = GROUP_TEK_MAX};
+    struct tek_record *teks = group.record.teks;
+    teks[0] = (struct tek_record){.created_ms = now_ms, .lifetime_s = 3600};
+    for (size_t i = 0; steps[i] != '\0'; i++) {
+        now_ms += steps[i] == 's'   ? 5000
+                  : steps[i] == 'm' ? 2 * minute_ms
+                  : steps[i] == 'w' ? 26 * minute_ms
+                                    : 1;
+        if (steps[i] == 'k') {
+            group.record.seq++;
+            group.rekey.created_ms = now_ms;
+            memmove(teks + 1, teks, (GROUP_TEK_MAX - 1) * sizeof(*teks));
+            teks[0].created_ms = now_ms;
+            attempts_rekeyed(&table, "G1", now_ms);
+        }
+        if (steps[i] == 'r') {
+            const struct previous_registration previous = {member.last_ms, member.seq_base};
+            member.last_ms = now_ms;
+            member.seq_base = group.record.seq;
+            attempts_repeat(&table, &group, &member, previous, now_ms, now_ms);
+        }
+        out[i] = ".LU"[is_reported(now_ms, &o) ? 1 + (o.kind == OBSERVED_REKEYS_UNUSED) : 0];
+    }
+    return out;
+}
+
+static void a_loop_is_reported_until_it_stops(void **state)
 {
     (void)state;
-    static const char first[] = "first", second[] = "second";
-    static const struct {
-        uint64_t minute;
-        const char *advice;
-        bool is_reported;
-    } steps[] = {{1, first, false},   {100, first, false}, {155, first, true}, {156, second, false},
-                 {200, second, true}, {201, NULL, false},  {202, NULL, false}, {203, second, false}};
+    assert_string_equal(reports(PEER_FOREIGN, "rsrsrsrskrsmr"), "......LLLLL..");
+    assert_string_equal(reports(PEER_FOREIGN, "rmrmrmrmmmm"), "......LLLL.");
+    assert_string_equal(reports(PEER_FOREIGN, "rsrsrwrmrmr"), "..........."); /* two reboots, twice */
+    assert_string_equal(reports(PEER_LEVEL, "rrrrrrrrrmrrrrrrrrrrm"), "...................L.");
+}
+
+static void a_reboot_in_one_group_does_not_hide_a_loop_in_another(void **state)
+{
+    (void)state;
+    static struct ks_group groups[] = {{.record.config.name = "G1"}, {.record.config.name = "G2"}};
+    struct member_record member = {.proof = PROOF_PSK, .peer_level = PEER_FOREIGN, .endpoint.addr = peer};
     struct observation o;
-    for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
-        for (int retry = 0; retry < 2; retry++)
-            attempts_refetch(&table, &peer, &group, (uint32_t)i, steps[i].advice,
-                             steps[i].minute * minute_ms);
-        assert_int_equal(is_reported((steps[i].minute + 59) * minute_ms, &o), steps[i].is_reported);
-        assert_false(is_reported((steps[i].minute + 61) * minute_ms, &o));
+    for (size_t i = 0; i < 4; i++) {
+        member.last_ms = minute_ms + (5000 * i);
+        attempts_repeat(&table, &groups[i > 0], &member,
+                        (struct previous_registration){member.last_ms - 5000, 0}, member.last_ms,
+                        member.last_ms);
     }
+    assert_true(is_reported(member.last_ms, &o));
+    assert_string_equal(o.text, "it has registered 4 times in 15 s, in group G2");
+}
+
+static void unused_rekeys_are_reported_until_one_is_used(void **state)
+{
+    (void)state;
+    /* Neither another registration nor a rekey is a cure for a router that waits until its key expires. */
+    assert_string_equal(reports(PEER_FOREIGN, "rkwrkwrwrkmmw"), "......UUUUUU.");
+    /* A router that used to react at once shows its cure sooner. */
+    assert_string_equal(reports(PEER_FOREIGN, "rksrksrwrksrwkm"), "......UUUUUUUU.");
+    /* With two rekeys in between, only a registration near the expiry counts. */
+    assert_string_equal(reports(PEER_FOREIGN, "rkkmrkkmr"), ".........");
+    assert_string_equal(reports(PEER_FOREIGN, "rwwkkmmrwkkwmr"), ".............U");
+    /* A router that has run for hours reboots twice, with a rekey in between. */
+    assert_string_equal(reports(PEER_FOREIGN, "rwwkwwkrkmr"), "...........");
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(an_unanswered_policy_is_reported_until_it_is_answered, clear),
-        cmocka_unit_test_setup(rekeys_are_unused_if_two_in_a_row_end_in_a_registration, clear),
+        cmocka_unit_test(a_loop_is_reported_until_it_stops),
+        cmocka_unit_test_setup(a_reboot_in_one_group_does_not_hide_a_loop_in_another, clear),
+        cmocka_unit_test(unused_rekeys_are_reported_until_one_is_used),
         cmocka_unit_test_setup(two_failures_are_reported_for_ten_minutes, clear),
         cmocka_unit_test_setup(a_registration_ends_the_failure_unless_its_reply_is_lost, clear),
         cmocka_unit_test_setup(other_addresses_do_not_displace_a_peer_that_keeps_failing, clear),
