@@ -7,8 +7,9 @@ set -u
 cd "$(dirname "$(readlink -f "$0")")/.." || exit
 out=$PWD/build/dev/described
 # Without a key server: documents, install, install_deps, package. In a container, a virtual machine, a laboratory or on a port of their own, where no proxy comes:
-# container, services, lab, workflow, ksd_process, coverage, request_limits, curl_guide, mistakes, vxlan. Measures time: bench_path, failover.
-without=" documents install install_deps package container services lab workflow ksd_process coverage request_limits curl_guide mistakes vxlan bench_path failover "
+# container, services, lab, workflow, ksd_process, coverage, request_limits, curl_guide, mistakes, router_procedure,
+# router_symptoms, vxlan. Measures time: bench_path, failover.
+without=" documents install install_deps package container services lab workflow ksd_process coverage request_limits curl_guide mistakes router_procedure router_symptoms vxlan bench_path failover "
 
 scripts=()
 if [ $# = 0 ]; then

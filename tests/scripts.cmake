@@ -15,7 +15,7 @@ function(script_tests directory programs)
     file(GLOB scripts CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} ${directory}/*.sh)
     foreach(script IN LISTS scripts)
         set(options "")
-        if(script MATCHES "/(revocation|reference_network|health|large_crl|request_limits|mistakes|path_check|live_wan)\\.sh$") # They check documented deadlines.
+        if(script MATCHES "/(revocation|reference_network|health|large_crl|request_limits|mistakes|router_symptoms|path_check|live_wan)\\.sh$") # They check documented deadlines.
             set(options NICE -10)
         elseif(script MATCHES "/(package|container)\\.sh$") # They mostly compile.
             set(options NICE 3)
@@ -67,7 +67,8 @@ endif()
 # The longest scripts start first, so that a run does not end with one of them alone.
 set_tests_properties(tests/tsan.sh tests/e2e/cluster/reference_network.sh tests/e2e/keys/operator.sh tests/e2e/keys/revocation.sh
                      tests/e2e/packaging/container.sh tests/e2e/packaging/package.sh tests/e2e/packaging/services.sh tests/e2e/ui/health.sh
-                     tests/e2e/packaging/lifecycle.sh tests/e2e/api/mistakes.sh PROPERTIES COST 3000)
+                     tests/e2e/packaging/lifecycle.sh tests/e2e/api/mistakes.sh tests/e2e/api/router_symptoms.sh
+                     tests/e2e/api/router_procedure.sh PROPERTIES COST 3000)
 
 # The first suite that needs an initramfs builds it for the others. The fixture removes those of the previous run.
 set(images ${PROJECT_BINARY_DIR}/vm-images)

@@ -14,7 +14,7 @@ from coop_wire import require
 SETTINGS = ("bare_signature", "kek_under_old_spi", "lifetime_basic", "sign_padded_length", "long_sak_id_length", "long_sat_id_length",
             "long_sak_reserved", "zero_kek_key_length", "zero_tek_key_length", "der_sig_key_length", "omit_gap")
 RAISED_SEQUENCE, HOST_ORDER, NO_KEK_LIFETIME, IPSEC_DOI = "raised_sequence", "host_order", "no_kek_lifetime", "ipsec_doi"
-LONG_OFFER, REJECTS_ACK_REQUEST = "long_offer", "rejects_ack_request"  # of a member
+LONG_OFFER, REJECTS_ACK_REQUEST, AES128_KEK = "long_offer", "rejects_ack_request", "aes128_kek"  # of a member
 SA, ID, HASH, SIG, NONCE, NOTIFY, DELETE, VENDOR, SAK, SAT, KD, SEQ, GAP = 1, 5, 8, 9, 10, 11, 12, 13, 15, 16, 17, 18, 22
 EMPTY_KEY = "an empty cipher key"
 PULL, PUSH = 32, 33
@@ -193,6 +193,7 @@ class Policy:
     """The content of an SA payload. read_kd adds the keys."""
     kek_spi: bytes = b""
     signature_key_length: int = 0
+    longest_tek_lifetime: int = 0
     tek_spis: list[bytes] = field(default_factory=list)
     teks: list[Tek] = field(default_factory=list)
 
@@ -201,6 +202,10 @@ def _expect_attributes(name: str, found: dict[int, bytes], required: dict[int, i
     values = {kind & 0x7fff: number(value) for kind, value in found.items() if kind & 0x8000}
     require(len(values) == len(found), f"{name} has unexpected variable attributes: {list(found)}")
     require({**optional, **values} == {**optional, **required}, f"{name} attributes are {values}, expected {required}")
+
+
+def _kek_size(dialect: Dialect) -> int:
+    return 16 if AES128_KEK in dialect else 32
 
 
 def _read_sak(dialect: Dialect, body: bytes, policy: Policy, sources: list[str], destination: str) -> None:
@@ -212,11 +217,11 @@ def _read_sak(dialect: Dialect, body: bytes, policy: Policy, sources: list[str],
     policy.kek_spi = reader.read(16)
     reader.expect("reserved field", bytes(6 if "long_sak_reserved" in dialect else 4))
     found = reader.attributes()
-    kind, size = (0x8004, 2) if "lifetime_basic" in dialect else (4, 4)
+    kind, size = (0x8004, 2) if "lifetime_basic" in dialect and number(found.get(4, b"")) <= 0xffff else (4, 4)
     lifetime = found.pop(kind, b"")
     require(len(lifetime) == size and 3600 < number(lifetime) <= 86_400, f"SAK has no plausible KEK lifetime of {size} octets: {body.hex()}")
     policy.signature_key_length = number(found.pop(0x8007, b""))
-    _expect_attributes("SAK", found, {2: 3, 3: 0 if "zero_kek_key_length" in dialect else 256, 5: 3, 6: 1},
+    _expect_attributes("SAK", found, {2: 3, 3: 0 if "zero_kek_key_length" in dialect else 8 * _kek_size(dialect), 5: 3, 6: 1},
                        {} if REJECTS_ACK_REQUEST in dialect else {9: 1})
 
 
@@ -229,7 +234,9 @@ def _read_sat(dialect: Dialect, body: bytes, policy: Policy) -> None:
     reader.expect("transform", u8(12))
     policy.tek_spis.append(reader.read(4))
     found = reader.attributes()
-    require(0 < number(found.pop(2, b"") or found.pop(0x8002, b"")) <= TEK_LIFETIME, "TEK lifetime is missing or too long")
+    lifetime = number(found.pop(2, b"") or found.pop(0x8002, b""))
+    require(0 < lifetime <= TEK_LIFETIME, "TEK lifetime is missing or too long")
+    policy.longest_tek_lifetime = max(policy.longest_tek_lifetime, lifetime)
     found = {kind: value for kind, value in found.items() if not 32001 <= kind <= 32767}  # private use, RFC 2407 section 6.2
     _expect_attributes("SAT", found, {1: 1, 4: 1, 5: 5, 6: 0 if "zero_tek_key_length" in dialect else 256}, {14: 4, 15: 3})
 
@@ -274,7 +281,7 @@ def read_kd(dialect: Dialect, body: bytes, policy: Policy, old_spi: bytes = b"")
             continue
         expected = old_spi if old_spi and "kek_under_old_spi" in dialect else policy.kek_spi
         require(spi == expected, f"KEK packet has SPI {spi.hex()}, expected {expected.hex()}")
-        require(len(keys[1]) == BLOCK + 32, "KEK has the wrong size")
+        require(len(keys[1]) == BLOCK + _kek_size(dialect), "KEK has the wrong size")
         kek, public_key = Kek(policy.kek_spi, keys[1][:BLOCK], keys[1][BLOCK:]), keys[2]
         bits = 8 * len(public_key) if "der_sig_key_length" in dialect else 2048
         require(policy.signature_key_length == bits, f"SIG_KEY_LENGTH is {policy.signature_key_length}, expected {bits}")

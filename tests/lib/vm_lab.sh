@@ -11,11 +11,12 @@ trap 'rm -rf "$work"' EXIT
 
 tests/vm/run.sh --prepare
 bash tests/vm/initramfs.sh "$kernel" "$work/init.cpio" "${QUORATE_BUILD:-build/check}"/bin/{ksd,ksctl,gm-agent} \
-    /usr/bin/python3 sh env unshare nsenter mount openssl
+    /usr/bin/python3 sh env unshare nsenter mount openssl curl
 
 # A second archive adds the test, and the Python modules and libraries that it loads.
 mkdir -p "$work"/tree/{suite,etc/quorate,var/lib}
-cp -r --parents tests/e2e/api/{mistakes,path_faults}{,.sh} tests/interop deploy/systemd "$work/tree/suite"
+cp -r --parents tests/e2e/api/{mistakes,path_faults}{,.sh} tests/e2e/api/router_procedure.sh tests/interop deploy/{systemd,container/group.conf} \
+    docs/cisco/routers.md "$work/tree/suite"
 tar -chP "$(/usr/bin/python3 -c 'import os; print(os.path.dirname(os.__file__))')" \
     /usr/lib/python3/dist-packages/{cryptography,_cffi_backend*} /usr/lib/*/ossl-modules | tar -x -C "$work/tree"
 find "$work/tree" -name '*.so' -exec ldd {} + | awk '$2 == "=>" { print $3 }' | sort -u | xargs cp -L --parents -t "$work/tree"

@@ -137,15 +137,6 @@ class Trial:
         require(any(matches), f"no command prints a remedy that matches '{self.row.remedy.pattern}'")
         return next(filter(None, matches))
 
-    def next_remedy(self, previous: re.Match[str]) -> re.Match[str] | None:
-        """Returns None if the previous remedy has worked."""
-        if self.scene.subject.reaches(self.scene.peer):
-            return None
-        self.diagnoses, _ = ask_servers(self.servers, self.scene.address)
-        remedy = self.printed_remedy()
-        require(previous.string not in [diagnosis.text for diagnosis in self.diagnoses], f"this has not helped: {previous.string}")
-        return remedy
-
     def follow_remedy(self) -> None:
         row, scene = self.row, self.scene
         remedy = self.printed_remedy()
@@ -153,11 +144,6 @@ class Trial:
         row.remedy.apply(scene, remedy)
         if is_registered_router and "register again" in remedy.string:
             scene.register_router_again()
-        for _ in range(row.suggestions - 1):
-            scene.await_attempt()
-            if not (remedy := eventually(scaled(row.within_s), lambda: self.next_remedy(remedy), 4)):
-                break
-            row.remedy.apply(scene, remedy)
         scene.await_traffic()
         if row.needs_rekey:
             scene.require_rekey_without_registration()

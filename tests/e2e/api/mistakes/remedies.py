@@ -49,14 +49,17 @@ def _correct_group_number(scene: Scene, match: re.Match[str]) -> None:
         scene.subject.edit(r"identity = \d+", f"identity = {number}")
 
 
-def _set_in_group(scene: Scene, match: re.Match[str]) -> None:
-    """Applies every group setting in the first sentence that has one."""
-    sentence = re.split(r"\. |\n", match.string[match.start():])[0]
+def parse_group_settings(text: str) -> dict[str, Any]:
     patch: dict[str, Any] = {}
-    for name, value in re.findall(GROUP_SETTINGS.pattern, sentence):
+    for name, value in re.findall(GROUP_SETTINGS.pattern, text):
         *sections, key = name.split(".")
         (patch.setdefault(sections[0], {}) if sections else patch)[key] = json.loads(value)
-    scene.set_group(**patch)
+    return patch
+
+
+def _set_in_group(scene: Scene, match: re.Match[str]) -> None:
+    """Applies every group setting in the first sentence that has one."""
+    scene.set_group(**parse_group_settings(re.split(r"\. |\n", match.string[match.start():])[0]))
 
 
 def _set_on_servers(scene: Scene, match: re.Match[str]) -> None:

@@ -3,8 +3,10 @@ from __future__ import annotations
 
 import hmac
 import ipaddress
+import math
 import os
 import random
+import select
 import socket
 import struct
 import threading
@@ -18,7 +20,7 @@ from dialect_peers import Member
 from dialect_wire import BLOCK, DELETE, KD, PORT, PUSH, SA, SEQ, SIG, Policy, Tek, u16, u32
 from network import Site, shell
 
-RETRY_S, RESPONSE_S, TRANSMISSIONS = 5, 2, 4
+RETRY_S, RESPONSE_S, TRANSMISSIONS, RENEWAL_MARGIN_S = 5, 2, 4, 3
 ICV_SIZE, IP_HEADER_SIZE, EXCHANGE_OFFSET = 16, 20, 18
 
 
@@ -58,8 +60,12 @@ class Router(Member):
         self.socket.settimeout(RESPONSE_S)
         self.identity, self.key, self.dh_group = identity, os.urandom(16).hex(), 19
         self.policies: list[Policy] = []
-        self.registrations = self._packets = 0
-        self.must_register = False
+        self.attempts = self.registrations = self._packets = 0
+        self.must_register = self.rotates_servers = False
+        self.ignores_rekeys = False  # If set, it registers again shortly before its TEKs expire, as gdoid does.
+        self.retry_s, self.loop_period_s = RETRY_S, math.inf
+        self.registered_at = self.keys_expire_at = 0.0  # Both refer to the latest registration.
+        self.registration_lock = threading.Lock()
         self.errors: list[str] = []
         self._responses: set[bytes] = set()
 
@@ -96,26 +102,39 @@ class Router(Member):
             return response
         raise Refused("the key server does not respond")
 
+    def _is_registration_due(self) -> bool:
+        now = time.monotonic()
+        return (self.must_register or now > self.registered_at + self.loop_period_s
+                or (self.ignores_rekeys and now + RENEWAL_MARGIN_S > self.keys_expire_at))
+
     def _follow_rekeys(self) -> None:
-        while not self.must_register:
-            try:
-                datagram = self.socket.recv(65535, socket.MSG_PEEK)
-            except TimeoutError:
+        while not self._is_registration_due():
+            if not select.select([self.socket], [], [], 0.2)[0]:
                 continue
-            if datagram[EXCHANGE_OFFSET] != PUSH or datagram in self._rekeys or not datagram.startswith(self.kek.spi):
+            datagram = self.socket.recv(65535, socket.MSG_PEEK)
+            if self.ignores_rekeys or datagram[EXCHANGE_OFFSET] != PUSH or datagram in self._rekeys or not datagram.startswith(self.kek.spi):
                 self.socket.recv(65535)
                 continue
             self.receive_rekey()
 
+    def _attempt_registration(self) -> None:
+        with self.registration_lock:
+            self.attempts += 1
+            if self.rotates_servers:
+                self._server = self.rekey_sources[self.attempts % len(self.rekey_sources)]
+            self.register(self.identity)
+        self.registered_at = time.monotonic()
+        self.keys_expire_at = self.registered_at + self.policies[0].longest_tek_lifetime
+        self.registrations, self.must_register = self.registrations + 1, False
+
     def _run(self) -> None:
         while True:
             try:
-                self.register(self.identity)
-                self.registrations, self.must_register = self.registrations + 1, False
+                self._attempt_registration()
                 self._follow_rekeys()
             except (Refused, OSError) as error:
                 self.errors.append(str(error))
-                time.sleep(RETRY_S)
+                time.sleep(self.retry_s)
 
     def reaches(self, other: Site) -> bool:
         """Sends an echo request under the newest TEK, and expects an encrypted echo reply."""

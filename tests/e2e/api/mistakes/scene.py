@@ -20,8 +20,8 @@ class Scene:
         self.subject = Router(number, [server.address for server in servers], self.identity) if third_party else Site(number)
         self.address = self.subject.address
         self.set_group(identity=self.identity, server_address=self.server.address, policy=ACL, members=[self.address, self.peer.address],
-                       tek={"transform": "aes256-sha256"}, short_lifetimes=True,
-                       rekey={"retransmit_s": 2, "retransmit_count": 3, "activation_s": 1, "deactivation_s": 2}, **settings)
+                       short_lifetimes=True, rekey={"retransmit_s": 2, "retransmit_count": 3, "activation_s": 1, "deactivation_s": 2},
+                       **{"tek": {"transform": "aes256-sha256"}, **settings})
         shell(f"""nft 'add table ip {self.group}; add chain ip {self.group} filter {{ type filter hook forward priority 0; }}'""")
         self.enrol(self.peer)
         self.peer.run("systemctl start gm-agent")
@@ -61,28 +61,26 @@ class Scene:
         vars(self.subject).update(settings)
         self.subject.start()
 
-    def await_registration(self, count: int = 1) -> None:
-        eventually(60, lambda: require(self.subject.registrations >= count, "the router does not register"))
+    def await_registration(self) -> None:
+        eventually(60, lambda: require(self.subject.registrations, "the router does not register"))
 
     def register_router_again(self) -> None:
         self.subject.must_register = True
         eventually(60, lambda: require(not self.subject.must_register, "the router does not register"))
 
-    def await_attempt(self) -> None:
-        """Waits until the router has registered, or has failed in an attempt that started after this call."""
-        router, errors = self.subject, len(self.subject.errors)
-        eventually(60, lambda: require(router.registrations or len(router.errors) > errors + 1, "the router has stopped trying"))
-
     def await_traffic(self) -> None:
         """An agent waits for up to a minute between registration attempts."""
         eventually(90, lambda: require(self.subject.reaches(self.peer), "no protected traffic flows"))
 
-    def rekey(self) -> None:
-        """Returns after the last retransmission."""
+    def rekey(self, **settings: Any) -> None:
+        """Starts a rekey, by changing the settings if there are any. Returns after the last retransmission."""
         def completed() -> int:
             return sum(len(re.findall(rf"REKEY_DONE.*\b{self.group}\b", server.log())) for server in self.servers)
         before = completed()
-        self.server.run(f"ksctl rekey {self.group}")
+        if settings:
+            self.set_group(**settings)
+        else:
+            self.server.run(f"ksctl rekey {self.group}")
         eventually(SETUP_S, lambda: require(completed() > before, "the rekey does not end"))
 
     def registrations(self) -> int:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from typing import Any, Callable
 
 import remedies
-from dialect_wire import PUSH, REJECTS_ACK_REQUEST
+from dialect_wire import PUSH
 from network import require
 from remedies import Remedy, manual
 from scene import ACL, Scene
@@ -29,7 +29,6 @@ class Row:
     within_s: int = 45  # The deadline for the diagnosis; see docs/monitor/health.md.
     traffic_flows: bool = False  # Whether traffic flows despite the mistake.
     needs_rekey: bool = False  # Whether only a rekey can show that the remedy has worked.
-    suggestions: int = 1  # How many remedies the operator tries, if the evidence fits several causes.
     group: dict[str, Any] = field(default_factory=dict)
 
 
@@ -76,13 +75,10 @@ def enable_anti_replay(scene: Scene) -> None:
     require(any("third-party" in text and scene.address in text for text in findings), f"the change gives no warning: {findings}")
 
 
-def rekey_router(count: int, **settings: Any) -> Callable[[Scene], None]:
-    def make(scene: Scene) -> None:
-        scene.start_router(**settings)
-        for registrations in range(1, count + 1):
-            scene.await_registration(registrations)
-            scene.rekey()
-    return make
+def rekey_router(scene: Scene) -> None:
+    scene.start_router()
+    scene.await_registration()
+    scene.rekey()
 
 
 NOT_RUNNING = "not running"  # As agent_state: no agent answers.
@@ -143,15 +139,7 @@ FAULTS = [
         f"{PATH}|{CREDENTIALS}|add .* to the group's ACL"),
     Row("legacy-transform", ENROLLED, change_to_sha1, "SHA-1", remedies.AGENT_SETTING, f"{PATH}|{CREDENTIALS}|upgrade|backend"),
 
-    Row("router-dialect", ROUTER, lambda s: s.start_router(dialect={"long_sat_id_length"}),
-        "message 2|policy", remedies.GROUP_SETTINGS, f"{PATH}|{CREDENTIALS}|gm-agent|acknowledg", within_s=75, suggestions=3, group=ROUTERS_PROFILE),
-    Row("router-dialect-default-group", ROUTER, lambda s: s.start_router(dialect={"long_sak_id_length", "long_sat_id_length"}),  # As TrustCore.
-        "message 2|policy", remedies.GROUP_SETTINGS, f"{PATH}|{CREDENTIALS}|gm-agent", within_s=75, suggestions=2),
-    Row("router-rejects-ack-request", ROUTER, lambda s: s.start_router(dialect={REJECTS_ACK_REQUEST}),
-        "message 2|policy", remedies.GROUP_SETTINGS, f"{PATH}|{CREDENTIALS}|gm-agent", within_s=75),
-    Row("router-cannot-verify-rekeys", ROUTER, rekey_router(3, dialect={"bare_signature"}), "regist", remedies.GROUP_SETTINGS,
-        f"fragment|{CREDENTIALS}|gm-agent", state="degraded", traffic_flows=True, needs_rekey=True, group=ROUTERS_PROFILE),
-    Row("router-without-acks", ROUTER, rekey_router(1), "acknowledg", remedies.GROUP_SETTINGS,
+    Row("router-without-acks", ROUTER, rekey_router, "acknowledg", remedies.GROUP_SETTINGS,
         f"fragment|{CREDENTIALS}|gm-agent", state="degraded|unknown", traffic_flows=True, needs_rekey=True),
     Row("router-anti-replay", ROUTER, Scene.start_router, "anti-replay", remedies.DISABLE_ANTI_REPLAY,
         f"{PATH}|{CREDENTIALS}|members list", group={"replay": {"window_ms": 5000}, "kek": {"ack": "none"}}),
