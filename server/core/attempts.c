@@ -21,11 +21,12 @@ enum {
 };
 
 /* A router that reboots twice registers three times. An agent reports its own failures, and its operator may restart
- * it often, so only a fast and long series counts. */
+ * it often, so only a fast and long series counts, and only while it lasts. */
 static const struct loop_rule {
     uint32_t count_min;
     uint64_t gap_ms_max;
-} third_party_loop = {4, 300000}, agent_loop = {10, 12000};
+    bool is_held; /* for LOOP_HOLD_MS and LOOP_HOLD_PERIODS */
+} third_party_loop = {4, 300000, true}, agent_loop = {10, 12000, false};
 
 enum observation_kind attempts_kind_of(err_t err)
 {
@@ -255,7 +256,8 @@ static bool watch_loop(struct attempts *attempts, struct attempt *attempt, const
     if (loop->count - loop->explained >= rule->count_min)
         loop->from_ms = r->now_ms;
     renew(attempts, loop, r->now_ms,
-          is_due(loop, r->now_ms) ? LOOP_HOLD_MS + (LOOP_HOLD_PERIODS * period_ms) : rule->gap_ms_max);
+          is_due(loop, r->now_ms) && rule->is_held ? LOOP_HOLD_MS + (LOOP_HOLD_PERIODS * period_ms)
+                                                   : rule->gap_ms_max);
     return is_due(loop, r->now_ms);
 }
 

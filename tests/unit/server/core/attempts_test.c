@@ -148,7 +148,7 @@ static void a_loop_is_reported_until_it_stops(void **state)
     assert_string_equal(reports(PEER_FOREIGN, "rsrsrsrskrsmr"), "......LLLLL..");
     assert_string_equal(reports(PEER_FOREIGN, "rmrmrmrmmmm"), "......LLLL.");
     assert_string_equal(reports(PEER_FOREIGN, "rsrsrwrmrmr"), "..........."); /* two reboots, twice */
-    assert_string_equal(reports(PEER_LEVEL, "rrrrrrrrrmrrrrrrrrrrm"), "...................L.");
+    assert_string_equal(reports(PEER_LEVEL, "rrrrrrrrrmrrrrrrrrrrsss"), "...................LLL.");
 }
 
 static void a_reboot_in_one_group_does_not_hide_a_loop_in_another(void **state)
