@@ -9,6 +9,7 @@
 #include "base/ignore.h"
 #include "base/text/ip_traffic.h"
 #include "base/version.h"
+#include "storage/group_setting.h"
 
 static json_t *raft_json(const struct api_health *health)
 {
@@ -50,7 +51,9 @@ static bool add_warnings(void *context, struct bytes key, struct bytes value)
     if (group == NULL)
         w->list = view_append(w->list, NULL);
     else if (group_record_decode(group, value) == E_OK)
-        w->list = view_warnings(w->list, &group->config, view_serves_routers(w->server, group));
+        w->list = view_warnings(
+            w->list, &group->config,
+            group_serves_routers(&group->config, api_health_group(w->server, group->id).has_third_party));
     free(group);
     return true;
 }

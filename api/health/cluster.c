@@ -107,7 +107,8 @@ void health_add_group(struct health *health, const struct group_record *record,
     }
     judge_key_sharing(health, group);
     paths_add_problems(health, group);
-    const bool serves_routers = view_serves_routers(&health->server, record);
+    const bool serves_routers =
+        group_serves_routers(&record->config, api_health_group(&health->server, record->id).has_third_party);
     health->warnings = view_warnings(health->warnings, &record->config, serves_routers);
     if (!terms->follows && serves_routers)
         note_long_tek(health, record, &terms->timeline);

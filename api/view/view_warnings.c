@@ -71,11 +71,6 @@ static json_t *add_router_timers(json_t *list, const struct group_config *config
     return view_append(list, warning_json(config->name, WARNING_ROUTER_TIMERS, text));
 }
 
-bool view_serves_routers(const struct api_health *server, const struct group_record *group)
-{
-    return group_serves_routers(&group->config, api_health_group(server, group->id).has_third_party);
-}
-
 json_t *view_warnings(json_t *list, const struct group_config *config, bool serves_routers)
 {
     if (config->suite.auth == AUTH_HMAC_SHA1)

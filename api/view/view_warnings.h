@@ -5,12 +5,10 @@
 
 #include <jansson.h>
 
-#include "api/server_status.h"
 #include "storage/record.h"
 
-/* group_serves_routers, with the members that the server has published. */
-bool view_serves_routers(const struct api_health *server, const struct group_record *group);
-/* Appends {group, code, text, local_acl?} objects to the array, which it consumes. NULL: out of memory. */
+/* Appends {group, code, text, local_acl?} objects to the array, which it consumes. NULL: out of memory.
+ * serves_routers is the result of group_serves_routers. */
 json_t *view_warnings(json_t *list, const struct group_config *config, bool serves_routers);
 
 #endif
