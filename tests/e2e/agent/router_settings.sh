@@ -57,8 +57,7 @@ check "a site without a member is reachable" netlab_wait 5 reaches 3
 check "the agent joins 232.1.1.1 for source 10.1.11.2" says '0xe8010101 0x0a010b02' netlab_in gm1 cat /proc/net/mcfilter
 check "the server flags SHA-1" says 'Legacy algorithms' netlab_ksctl 1 show crypto gdoi
 check "the agent flags SHA-1" says 'Legacy algorithms' agent 1 show crypto gdoi gm
-check "health shows the local ACL" says 'deny tcp any any eq 179' netlab_ksctl 1 show readyz
-check "so does a dry run" says 'deny tcp any any eq 179' edit '' --dry-run
+check "the routers profile shows the local ACL" says 'deny tcp any any eq 179' edit 's/name = "G1";/& profile = "routers";/' --dry-run
 check "explain shows the mode" explains 'mode is receive-only'
 
 check "the sites reach each other" netlab_wait 5 reaches 2

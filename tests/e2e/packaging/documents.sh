@@ -29,7 +29,8 @@ commands() {
 mkdir -p "$dir/files/imported"
 printf 'identity,groups\n10.1.13.2,G1\n' > "$dir/files/branches.csv"
 for name in ks1 ks2; do cp tests/unit/ios/samples/plain.cfg "$dir/files/$name.cfg"; done
-for name in FILE groups.conf imported/policy.conf; do echo 'groups = ();' > "$dir/files/$name"; done
+(umask 077; openssl rand -hex 24 > "$dir/files/router.psk")
+for name in FILE groups.conf routers.conf imported/policy.conf; do echo 'groups = ();' > "$dir/files/$name"; done
 ksctl_understands() {
     local words code
     read -ra words < <(sed -E 's/ (-s|--ca|--token-file|--cert|--key) [^ ]+//g; s/--out imported/--out new/; s/^ksctl //' <<< "$1") # never contact an example server

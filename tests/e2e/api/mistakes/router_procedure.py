@@ -110,10 +110,11 @@ def remove_branch() -> None:
     excluding = edit(policy, f'members = ( "{router.address}", "{sites[0].address}", "{sites[1].address}" );')
     dry_run = "curl -sS --unix-socket /run/ksd/ksd.sock -X DELETE 'http://localhost/v1/branches/{}?dry_run=true'"
     require("clear crypto gdoi" not in ksctl(dry_run.format(router.address)), "the removed router is asked to register again")
+    outputs = [preview(excluding)]  # A members list does not apply to a provisioned branch.
     server.api("/v1/policy", {"groups": {"G2": {"identity": 4444, "server_address": server.address, "policy": ACL}}})
     ksctl(f"ksctl branch add {address} --group G1 --credential enrolment")
     move = f"ksctl branch add {address} --group G2 --credential enrolment --replace --dry-run"
-    for output in preview(excluding), ksctl(move), ksctl(dry_run.format(address)), ksctl(f"ksctl branch remove {address}"):
+    for output in *outputs, ksctl(move), ksctl(dry_run.format(address)), ksctl(f"ksctl branch remove {address}"):
         require(re.search(named, output), f"the router is not named: {output}")
     eventually(60, lambda: require(router.address in server.api("/v1/evictions")["evictions"][0]["summary"], "the progress names no router"))
     router.must_register = True
