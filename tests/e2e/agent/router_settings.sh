@@ -12,6 +12,7 @@ issue() { # NAME SUBJECT EXTENSION
         openssl x509 -req -CA "$d/ca.pem" -CAkey "$d/ca.pk" -days 2 -extfile <(echo "$3") -out "$d/$1.pem"
 } 2> /dev/null
 says() { local text; text=$("${@:2}" 2>&1); grep -Eq -- "$1" <<< "$text"; }
+omits() { local text; text=$("${@:2}" 2>&1) && ! grep -Eq -- "$1" <<< "$text"; }
 agent() { "$NETLAB_BIN/gm-agent" -c "$d/gm$1.conf" "${@:2}"; }
 explains() { netlab_wait 20 says "$1" netlab_ksctl 1 explain gm 10.1.13.2; }
 edit() { netlab_ksctl 1 policy export | sed "$1" > "$d/edit.conf" && netlab_ksctl 1 policy apply "$d/edit.conf" "${@:2}"; }
@@ -57,7 +58,8 @@ check "a site without a member is reachable" netlab_wait 5 reaches 3
 check "the agent joins 232.1.1.1 for source 10.1.11.2" says '0xe8010101 0x0a010b02' netlab_in gm1 cat /proc/net/mcfilter
 check "the server flags SHA-1" says 'Legacy algorithms' netlab_ksctl 1 show crypto gdoi
 check "the agent flags SHA-1" says 'Legacy algorithms' agent 1 show crypto gdoi gm
-check "the routers profile shows the local ACL" says 'deny tcp any any eq 179' edit 's/name = "G1";/& profile = "routers";/' --dry-run
+check "health shows no local ACL to a group of agents" omits 'deny tcp' netlab_ksctl 1 show readyz
+check "nor does a dry run" omits 'deny tcp' edit '' --dry-run
 check "explain shows the mode" explains 'mode is receive-only'
 
 check "the sites reach each other" netlab_wait 5 reaches 2
@@ -66,6 +68,8 @@ check "passive mode is applied" edit 's/receive-only/passive/'
 check "both members report it" netlab_wait 30 modes_are passive passive
 check "they now encrypt" cut_off 3
 check "the routers profile is applied" edit 's/mode = /profile = "routers"; &/'
+check "health shows the local ACL" says 'deny tcp any any eq 179' netlab_ksctl 1 show readyz
+check "so does a dry run" says 'deny tcp any any eq 179' edit '' --dry-run
 check "its rekey arrives" netlab_wait 30 e2e_log_at_least gm1 SA_TEK_UPDATED 2
 check "the agent keeps its deny entry" says 'deny +tcp.*179' agent 1 show crypto gdoi gm acl
 check "and its mode" says 'Inbound Optional' agent 1 show crypto gdoi gm

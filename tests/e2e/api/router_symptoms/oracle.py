@@ -14,10 +14,13 @@ from dialect_wire import AES128_KEK, REJECTS_ACK_REQUEST
 from network import CRASH, SETUP_S, Failure, create_cluster, create_wan, eventually, require
 from remedies import parse_group_settings
 from scene import Scene
+from table import CREDENTIALS, PATH
 
 PAGE = "docs/cisco/routers.md"
 UNANSWERED, NO_ACKS, UNUSED, LOOP = "policy-unanswered", "no-acknowledgements", "rekeys-unused", "registration-loop"
 FALSE_BEFORE_ATTEMPT = {UNANSWERED: 1, NO_ACKS: 1, UNUSED: 3, LOOP: 4}  # A start and two reboots are three attempts.
+STATES = {UNANSWERED: "failed", NO_ACKS: "unknown", UNUSED: "degraded", LOOP: "degraded"}
+EXCLUDED = f"{PATH}|{CREDENTIALS}|certificate|gm-agent"  # The evidence rules these causes and remedies out.
 TEK_S, HOLD_S, REPORT_S, LOOP_S, EXPIRY_GRACE_S = 50, 40, 30, 120, 30
 DIALECTS = {"gdoid": {"long_sak_reserved", "lifetime_basic", "bare_signature", "kek_under_old_spi", AES128_KEK},
             "TrustCore": {"long_sak_id_length", "long_sat_id_length"}}
@@ -68,7 +71,9 @@ class Trial:
     def require_printed_symptom(self):
         diagnoses, _ = ask_servers(servers, self.router.address)
         for diagnosis in diagnoses:
-            require(self.symptom != NO_ACKS or diagnosis.state == "unknown", f"wrong state: {diagnosis}")
+            require(diagnosis.state == STATES[self.symptom], f"wrong state: {diagnosis}")
+            text = diagnosis.finding if diagnosis.is_shared else diagnosis.text
+            require(not re.search(EXCLUDED, text, re.IGNORECASE), f"the evidence excludes this: {diagnosis}")
             require(self.symptom == NO_ACKS or PAGE in diagnosis.text, f"no reference to {PAGE}: {diagnosis}")
             if self.symptom == LOOP:
                 require(match := re.search(r"registered (\d+) times in ((?:\d+ ?[ms]\w* ?)+)", diagnosis.text), f"no count or period: {diagnosis}")
