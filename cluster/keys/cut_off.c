@@ -54,10 +54,7 @@ static void add_absent(struct cut_off_facts facts, const struct ks_group *group,
 {
     const struct group_record *r = &group->record;
     const struct absence_record *absence;
-    uint64_t lifetime_s = r->config.tek_lifetime_s;
-    for (size_t i = 0; i < r->tek_count; i++)
-        lifetime_s = MAX(lifetime_s, r->teks[i].lifetime_s);
-    const uint64_t keys_ms = 1000 * lifetime_s + runway_ms(facts, r);
+    const uint64_t keys_ms = (1000 * (uint64_t)ks_group_longest_tek_s(r)) + runway_ms(facts, r);
     for (size_t at = 0; (absence = map_next(&group->absent, &at)) != NULL;)
         if (absence->contact_ms < before_ms && absence->registration.left_ms + keys_ms > facts.now_ms)
             add(list, &absence->registration.identity);

@@ -36,8 +36,8 @@ void cut_off_from_eviction(struct cut_off_facts facts, const struct ks_group *gr
 
 /* Finds the third-party routers, which may take an hour or more to notice a reset. Neither sets until_ms. */
 void cut_off_find_third_party(const struct ks_group *group, struct cut_off *out);
-void cut_off_find_third_party_behind(const struct ks_group *group,
-                                     struct cut_off *out); /* the latest reset */
+/* Finds only those that have not registered since the latest reset. */
+void cut_off_find_third_party_behind(const struct ks_group *group, struct cut_off *out);
 
 /* A deleted group does not renew its KEK, which can therefore expire or lose its signing key. Agents then learn
  * of a reset under their IKE SA, but third-party routers keep their TEKs. Returns when those TEKs end if such a

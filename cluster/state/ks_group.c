@@ -147,6 +147,14 @@ uint64_t ks_group_pseudotime_ms(const struct group_record *group, uint64_t clust
     return cluster_now_ms > group->pseudotime_base_ms ? cluster_now_ms - group->pseudotime_base_ms : 0;
 }
 
+uint32_t ks_group_longest_tek_s(const struct group_record *group)
+{
+    uint32_t lifetime_s = group->config.tek_lifetime_s;
+    for (size_t i = 0; i < group->tek_count; i++)
+        lifetime_s = MAX(lifetime_s, group->teks[i].lifetime_s);
+    return lifetime_s;
+}
+
 uint64_t ks_group_teks_end_ms(const struct group_record *group)
 {
     uint64_t end_ms = 0;

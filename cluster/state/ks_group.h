@@ -75,15 +75,17 @@ err_t ks_group_list_allows(const struct group_config *config, const struct ident
  * keys, and the name and the member list concern only registrations, so these are ignored. */
 bool ks_group_same_for_members(const struct group_config *a, const struct group_config *b);
 
-/* Returns the KEK that encrypts the latest rekey, and so sets its destination and whether it is acknowledged.
- * That is the previous KEK if the rekey carries a new one. */
+/* Returns the KEK that encrypts the latest rekey, and so sets its destination. That is the previous KEK if the rekey
+ * carries a new one. */
 const struct kek_record *ks_group_push_kek(const struct ks_group *group);
-bool ks_group_lists(const struct ks_group *group,
-                    const struct identity *identity); /* as a member, or as absent */
+/* Whether the identity is a member or is recorded as absent. */
+bool ks_group_lists(const struct ks_group *group, const struct identity *identity);
 /* Returns how members acknowledge the latest rekey: by the method of the latest KEK that they know (RFC 8263 7.2). */
 enum kek_ack ks_group_ack_method(const struct ks_group *group, uint32_t cluster_level);
 /* Returns GETVPN's pseudotime, which RFC 6407 lacks: the cluster time since the group was created. */
 uint64_t ks_group_pseudotime_ms(const struct group_record *group, uint64_t cluster_now_ms);
+/* Returns the longest lifetime among its current TEKs and the configured one. */
+uint32_t ks_group_longest_tek_s(const struct group_record *group);
 uint64_t ks_group_teks_end_ms(const struct group_record *group); /* when the last TEK expires, or 0 */
 uint64_t ks_group_keys_end_ms(const struct group_record *group); /* when members have dropped all its keys */
 

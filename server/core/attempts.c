@@ -267,13 +267,13 @@ static bool shows_unused_rekey(const struct repeat *r, uint64_t lifetime_ms)
 {
     const struct group_record *group = &r->group->record;
     const struct member_record *member = r->member;
+    if (r->previous_seq >= member->seq_base || r->previous_seq < r->group->keys.reset_seq ||
+        r->previous_seq < member->acked_seq[0] || r->gap_ms > lifetime_ms)
+        return false;
     const uint64_t soon_ms = member->last_ms + (lifetime_ms / 10) + POLICY_ANSWER_MS;
     bool had_lasting_tek = false;
     for (const struct tek_record *tek = group->teks; tek < group->teks + group->tek_count; tek++)
         had_lasting_tek |= tek->created_ms + r->gap_ms <= member->last_ms && tek_end_ms(tek) > soon_ms;
-    if (r->previous_seq >= member->seq_base || r->previous_seq < r->group->keys.reset_seq ||
-        r->previous_seq < member->acked_seq[0] || r->gap_ms > lifetime_ms)
-        return false;
     return r->previous_seq + 1 == member->seq_base || !had_lasting_tek;
 }
 
@@ -281,10 +281,7 @@ static void watch_rekeys(struct attempts *attempts, struct attempt *attempt, con
 {
     const struct group_record *group = &r->group->record;
     const uint64_t at_ms = r->member->last_ms;
-    uint64_t lifetime_s = group->config.tek_lifetime_s;
-    for (size_t i = 0; i < group->tek_count; i++)
-        lifetime_s = MAX(lifetime_s, group->teks[i].lifetime_s);
-    const uint64_t lifetime_ms = (1000 * lifetime_s) + POLICY_ANSWER_MS;
+    const uint64_t lifetime_ms = (1000 * (uint64_t)ks_group_longest_tek_s(group)) + POLICY_ANSWER_MS;
     const bool is_unused = shows_unused_rekey(r, lifetime_ms);
     struct symptom *rekeys = claim(attempt->rekeys, r, is_unused);
     if (rekeys == NULL)
