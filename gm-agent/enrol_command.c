@@ -17,6 +17,7 @@
 #include "gm-agent/host_check.h"
 #include "gm-agent/server_check.h"
 #include "gm-agent/show/status_socket.h"
+#include "gm-agent/state_file.h"
 
 enum { UNIT_NAME_MAX = sizeof("gm-agent@") + INSTANCE_NAME_MAX, POLL_US = 200000, GRACE_S = 30 };
 
@@ -133,7 +134,8 @@ static void print_start_steps(const struct enrol_job *job, const char *unit, con
     }
 }
 
-static void print_remaining_steps(const struct enrol_job *job, const char *unit, struct gm_config *config)
+static void print_remaining_steps(const struct enrol_job *job, const char *unit,
+                                  const struct gm_config *config)
 {
     puts("Remaining steps:");
     host_check_enrolled(config, job->acl, job->acl_count, "  - ");
@@ -204,7 +206,7 @@ static bool select_server(const struct enrol_job *job, const struct gm_config *c
 }
 
 /* "restart" also starts a stopped agent, and makes a running one read its new key without losing traffic. */
-static bool start(const struct enrol_job *job, const char *unit, struct gm_config *config)
+static bool start(const struct enrol_job *job, const char *unit, const struct gm_config *config)
 {
     /* A question would block automation that allocates a terminal. */
     if (host_check_enrolled(config, job->acl, job->acl_count, "Warning: ") && isatty(STDOUT_FILENO)) {
@@ -228,7 +230,7 @@ static bool finish(const struct enrol_job *job, const char *unit)
 {
     static struct gm_config config;
     struct conf_error error;
-    bool done = gm_config_load(&config, job->config_path, &error) == E_OK;
+    bool done = state_file_load_config(&config, job->config_path, &error) == E_OK;
     if (done) {
         /* A running agent recreates the file, and its successor discards it if the credentials have changed. */
         handover_file_remove(&config);

@@ -66,16 +66,17 @@ const char *host_check_obstacle(const struct gm_config *config)
     return backend_obstacle(datapath, backend_predict(datapath, GM_HISTORY_NONE, &no_interfaces).backend);
 }
 
-static void print_findings(const struct gm_config *config, enum gm_backend backend,
+static void print_findings(const struct gm_addresses *addresses, enum gm_backend backend,
                            const struct learned *learned, const struct topology *topology,
                            const struct lan_routes *routes, bool sends_cleartext, const char *prefix)
 {
+    const struct gm_config *config = addresses->config;
     struct router_report report = {0};
     const struct router_check check = {&config->datapath,
                                        topology,
                                        learned->acl,
                                        learned->acl_count,
-                                       config->servers[0],
+                                       addresses->servers[0],
                                        .backend = backend,
                                        .sends_cleartext = sends_cleartext,
                                        .out = &report,
@@ -137,33 +138,37 @@ static void print_networks(const struct gm_config *config, const struct selector
     print_site_addresses(&check, &networks, prefix);
 }
 
-void host_check_print_networks(struct gm_config *config, const struct selector *acl, size_t count)
+void host_check_print_networks(const struct gm_config *config, const struct selector *acl, size_t count)
 {
     static struct learned learned;
-    state_file_load(&learned, config);
+    struct gm_addresses addresses;
+    gm_addresses_init(&addresses, config);
+    state_file_load(&learned, &addresses);
     print_networks(config, count != 0 ? acl : learned.acl, count != 0 ? count : learned.acl_count,
                    "Warning: ");
 }
 
-bool host_check_enrolled(struct gm_config *config, const struct selector *acl, size_t count,
+bool host_check_enrolled(const struct gm_config *config, const struct selector *acl, size_t count,
                          const char *prefix)
 {
     static struct topology topology;
     static struct lan_routes routes;
     static struct learned learned;
-    state_file_load(&learned, config);
+    struct gm_addresses addresses;
+    gm_addresses_init(&addresses, config);
+    state_file_load(&learned, &addresses);
     router_read_routes(&topology, &routes, &config->datapath);
     const enum gm_backend backend =
         backend_predict(&config->datapath, state_file_history(config), &topology).backend;
     memcpy(learned.acl, acl, count * sizeof(*acl));
     learned.acl_count = count != 0 ? count : learned.acl_count;
-    print_findings(config, backend, &learned, &topology, &routes, false, prefix);
+    print_findings(&addresses, backend, &learned, &topology, &routes, false, prefix);
     if (config->datapath.backend == GM_BACKEND_NONE || status_answered(config->status_socket))
         return false;
     if (learned.acl_count == 0)
         puts("The group's ACL is not known yet, so this router's own connections were not checked against "
              "it.");
-    return upgrade_notices_print_first_start(config, backend, &learned, &topology, prefix);
+    return upgrade_notices_print_first_start(&addresses, backend, &learned, &topology, prefix);
 }
 
 void host_check_report(struct gm_config *config)
@@ -171,7 +176,9 @@ void host_check_report(struct gm_config *config)
     static struct topology topology;
     static struct lan_routes routes;
     static struct learned learned;
-    state_file_load(&learned, config);
+    struct gm_addresses addresses;
+    gm_addresses_init(&addresses, config);
+    state_file_load(&learned, &addresses);
     router_read_routes(&topology, &routes, &config->datapath);
     const struct backend_choice choice =
         backend_predict(&config->datapath, state_file_history(config), &topology);
@@ -179,12 +186,12 @@ void host_check_report(struct gm_config *config)
     bool sends_cleartext = false;
     const enum running_agent running = running_agent_read(config, &backend, &learned, &sends_cleartext);
     print_networks(config, learned.acl, learned.acl_count, "this router: ");
-    print_findings(config, backend, &learned, &topology, &routes, sends_cleartext, "this router: ");
+    print_findings(&addresses, backend, &learned, &topology, &routes, sends_cleartext, "this router: ");
     if (backend_is_kept(choice) && config->state_file[0] != '\0')
         printf("backend: this site keeps the user backend from before the upgrade. To switch to xfrm, add "
                "its firewall rules (network/firewall in the manual), run this command and restart the "
                "agent:\n    echo auto > %s" STATE_FILE_HISTORY_SUFFIX "\n",
                config->state_file);
     if (running == RUNNING_AGENT_OLDER || (running == RUNNING_AGENT_NONE && state_file_is_older(config)))
-        upgrade_notices_print(config, backend, &learned, &topology);
+        upgrade_notices_print(&addresses, backend, &learned, &topology);
 }

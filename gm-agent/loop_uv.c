@@ -153,8 +153,6 @@ void loop_step(struct gm_loop *loop, const struct agent_event *event)
         loop_state_save(loop);
         loop_health_check_soon(loop); /* The ACL may have changed. */
     }
-    if (!gm_phase_is_in_round(loop->agent.phase)) /* A round refers to servers by their position. */
-        learned_extend_servers(&loop->agent.learned, loop->config);
     loop_group_follow(loop, false);
     if (!loop->stopping)
         set_timer(loop);
@@ -219,7 +217,7 @@ static err_t fail(char *why, size_t why_size, const char *what, int number)
     return number == UV_EACCES || number == UV_EPERM ? E_PERMISSION : E_IO;
 }
 
-err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, const char *config_path,
+err_t gm_loop_open(struct gm_loop **out, const struct gm_config *config, const char *config_path,
                    struct event_ring *log, uint64_t previous_run_id, char *why, size_t why_size)
 {
     struct gm_loop *loop = calloc(1, sizeof(*loop));

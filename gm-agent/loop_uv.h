@@ -11,7 +11,7 @@ struct gm_loop;
 /* Opens the data path, binds local address:port and the status socket. Devices and addresses that are not there are waited for. config
  * and log (the last lines, for show; NULL: none are kept) outlive the loop, and its local address follows the machine's where it names none. E_IO, E_PERMISSION, E_NO_MEMORY; why names what and why (buffer of the caller).
  * previous_run_id is the result of handover_file_run_id before this agent opened its event traces. */
-err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, const char *config_path,
+err_t gm_loop_open(struct gm_loop **out, const struct gm_config *config, const char *config_path,
                    struct event_ring *log, uint64_t previous_run_id, char *why, size_t why_size) MUST_USE;
 
 struct gm_loop_end {

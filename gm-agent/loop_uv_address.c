@@ -60,10 +60,11 @@ static int open_socket(const struct gm_config *config, int *out)
 }
 
 /* Bound to our address, at that port. 0, or an errno. */
-static int bind_socket(const struct gm_config *config, uint16_t port, int *out)
+static int bind_socket(const struct gm_addresses *addresses, uint16_t port, int *out)
 {
     struct sockaddr_storage at;
-    struct endpoint local = {.addr = config->local.addr, .port = port};
+    struct endpoint local = {.addr = addresses->local.addr, .port = port};
+    const struct gm_config *config = addresses->config;
     socklen_t len = endpoint_to_sockaddr(&local, &at);
     int error = open_socket(config, out);
     if (error != 0)
@@ -79,14 +80,15 @@ static int bind_socket(const struct gm_config *config, uint16_t port, int *out)
 }
 
 /* The address that the machine would send from. False: there is no way to any key server now. */
-static bool find_address(const struct gm_config *config, struct addr *out)
+static bool find_address(const struct gm_addresses *addresses, struct addr *out)
 {
-    for (size_t i = 0; i < config->server_count; i++) {
-        if (!gm_config_knows_server(config, i))
+    const struct gm_config *config = addresses->config;
+    for (size_t i = 0; i < addresses->server_count; i++) {
+        if (!gm_addresses_knows_server(addresses, i))
             continue;
         struct sockaddr_storage at;
         int fd;
-        socklen_t len = endpoint_to_sockaddr(&config->servers[i], &at);
+        socklen_t len = endpoint_to_sockaddr(&addresses->servers[i], &at);
         if (open_socket(config, &fd) != 0)
             return false;
         bool found = connect(fd, (struct sockaddr *)&at, len) == 0; /* which sends nothing */
@@ -101,22 +103,13 @@ static bool find_address(const struct gm_config *config, struct addr *out)
     return false;
 }
 
-static bool is_known(const struct addr *addr)
-{
-    const struct addr none = {.family = addr->family};
-    return !addr_equal(addr, &none);
-}
-
 /* Is it another one now? Then the old socket goes, too. */
 static bool moves(struct gm_loop *loop)
 {
-    struct addr now, *ours = &loop->config->local.addr;
-    char from[ADDR_TEXT_MAX], to[ADDR_TEXT_MAX];
-    if (!loop->config->follows || !find_address(loop->config, &now) || addr_equal(&now, ours))
+    struct addr now;
+    if (!loop->config->follows || !find_address(&loop->agent.addresses, &now) ||
+        !gm_addresses_move(&loop->agent.addresses, &now))
         return false;
-    if (is_known(ours))
-        event(GM_ADDRESS, addr_format(&now, to), addr_format(ours, from));
-    *ours = now;
     loop_udp_close(loop->udp);
     loop->udp = NULL;
     return true;
@@ -130,8 +123,9 @@ static bool may_come(int error)
 /* Bound once, the socket goes on when the address comes back. */
 static int open_local(struct gm_loop *loop)
 {
-    int fd, error = bind_socket(loop->config, loop->udp == NULL ? loop->config->local.port : 0, &fd);
-    loop->away = error != 0 || !is_known(&loop->config->local.addr);
+    int fd, error = bind_socket(&loop->agent.addresses,
+                                loop->udp == NULL ? loop->agent.addresses.local.port : 0, &fd);
+    loop->away = error != 0 || !gm_addresses_knows_local(&loop->agent.addresses);
     if (error != 0)
         return error;
     if (loop->away) {
@@ -151,7 +145,8 @@ err_t loop_address_open(struct gm_loop *loop, char *why, size_t why_size)
     int error = open_local(loop);
     if (error == 0 || may_come(error))
         return E_OK;
-    snprintf(why, why_size, "local %s: %s", endpoint_format(&loop->config->local, text), strerror(error));
+    snprintf(why, why_size, "local %s: %s", endpoint_format(&loop->agent.addresses.local, text),
+             strerror(error));
     return error == EACCES || error == EPERM ? E_PERMISSION : E_IO;
 }
 
@@ -161,7 +156,7 @@ void loop_address_follow(struct gm_loop *loop)
     int error = open_local(loop);
     if (error != 0 && !may_come(error) && !was_away) {
         char text[ADDR_TEXT_MAX];
-        event(SOCKET_ERROR, "bind", endpoint_format(&loop->config->local, text), strerror(error));
+        event(SOCKET_ERROR, "bind", endpoint_format(&loop->agent.addresses.local, text), strerror(error));
     }
     if (moved || was_away != loop->away)
         loop_step(loop, &(struct agent_event){.kind = loop->away ? AGENT_EVENT_ADDRESS_LOST
@@ -173,7 +168,7 @@ void loop_address_follow(struct gm_loop *loop)
 bool loop_waits(const struct gm_loop *loop, char out[ROUTER_TEXT_MAX])
 {
     char text[ADDR_TEXT_MAX];
-    const char *name = loop_name_missing(loop);
+    const char *name = gm_addresses_missing_name(&loop->agent.addresses);
     if (name != NULL)
         snprintf(out, ROUTER_TEXT_MAX, "the address of key server %s", name);
     else if (loop->config->vrf[0] != '\0' && !router_has_device(loop->config->vrf))
@@ -181,7 +176,8 @@ bool loop_waits(const struct gm_loop *loop, char out[ROUTER_TEXT_MAX])
     else if (loop->away && loop->config->follows)
         snprintf(out, ROUTER_TEXT_MAX, "a route to the key servers");
     else if (loop->away)
-        snprintf(out, ROUTER_TEXT_MAX, "the local address %s", addr_format(&loop->config->local.addr, text));
+        snprintf(out, ROUTER_TEXT_MAX, "the local address %s",
+                 addr_format(&loop->agent.addresses.local.addr, text));
     else
         return router_lacks_device(&loop->config->datapath, loop_selected_backend(loop),
                                    reconciler_snapshot(loop->datapath.reconciler), out);

@@ -19,7 +19,7 @@ static bool is_source_specific(const struct addr *group)
 /* Any key server can become the primary, so all are sources. Index 0 is the announced source. */
 static const struct addr *source_at(const struct agent *agent, size_t i)
 {
-    return i == 0 ? &agent->keys.rekey_source : &agent->config->servers[i - 1].addr;
+    return i == 0 ? &agent->keys.rekey_source : &agent->addresses.servers[i - 1].addr;
 }
 
 static int join_source(int fd, const struct ip_mreqn *on, const struct addr *group, const struct addr *source)
@@ -40,7 +40,7 @@ static bool join_device(int fd, const struct ip_mreqn *on, const struct agent *a
     if (!is_source_specific(group))
         return setsockopt(fd, IPPROTO_IP, IP_ADD_MEMBERSHIP, on, sizeof(*on)) == 0;
     errno = EADDRNOTAVAIL;
-    for (size_t i = 0; i <= agent->config->server_count; i++)
+    for (size_t i = 0; i <= agent->addresses.server_count; i++)
         joined |= source_at(agent, i)->family == AF_INET && join_source(fd, on, group, source_at(agent, i)) == 0;
     return joined;
 }
@@ -49,7 +49,7 @@ static bool join_device(int fd, const struct ip_mreqn *on, const struct agent *a
 static bool update_sources(struct gm_loop *loop)
 {
     bool changed = false;
-    for (size_t i = 0; i <= loop->agent.config->server_count; i++) {
+    for (size_t i = 0; i <= loop->agent.addresses.server_count; i++) {
         changed |= !addr_equal(&loop->group.sources[i], source_at(&loop->agent, i));
         loop->group.sources[i] = *source_at(&loop->agent, i);
     }
@@ -65,7 +65,7 @@ static int join(int fd, const struct agent *agent, const struct addr *group)
     int joined = 0, error = ENODEV;
     memcpy(&on.imr_multiaddr, group->bytes, 4);
     if (datapath->backend == GM_BACKEND_NONE) {
-        memcpy(&on.imr_address, config->local.addr.bytes, 4);
+        memcpy(&on.imr_address, agent->addresses.local.addr.bytes, 4);
         return join_device(fd, &on, agent, group) ? 0 : errno;
     }
     for (size_t i = 0; i < 1 + datapath->more_wan_count; i++) {

@@ -23,7 +23,7 @@ struct router_check loop_router_check(const struct gm_loop *loop, struct router_
                                  .acl = stored ? agent->learned.acl : agent->keys.selectors,
                                  .acl_count = stored ? agent->learned.acl_count : agent->keys.selector_count,
                                  .server = agent->keys.registered ? agent->keys.registered_with
-                                                                  : loop->config->servers[0],
+                                                                  : agent->addresses.servers[0],
                                  .rekey_group = agent_rekey_group(agent).addr,
                                  .backend = loop_selected_backend(loop),
                                  .uses_cbc = !stored && agent->keys.sid_count == 0,

@@ -10,11 +10,11 @@ static void on_found(void *context, const struct host_addresses *found)
     struct loop_name *name = context;
     struct gm_loop *loop = name->loop;
     size_t at = (size_t)(name - loop->names);
-    struct addr *address = &loop->config->servers[at].addr;
+    struct addr *address = &loop->agent.addresses.servers[at].addr;
     bool changed = found->count > 0 && !loop->stopping && !addr_equal(&found->list[0], address);
     if (changed)
         *address = found->list[0];
-    if (gm_config_knows_server(loop->config, at))
+    if (gm_addresses_knows_server(&loop->agent.addresses, at))
         name->again_ms =
             clock_mono_ms(&clock_system) + (found->count > 0 ? LOOP_NAME_MS : LOOP_NAME_RETRY_MS);
     if (!changed)
@@ -45,12 +45,4 @@ void loop_names_close(struct gm_loop *loop)
 {
     for (size_t i = 0; i < GM_SERVER_MAX; i++)
         loop_lookup_cancel(loop->names[i].lookup);
-}
-
-const char *loop_name_missing(const struct gm_loop *loop)
-{
-    for (size_t i = 0; i < loop->config->server_count; i++)
-        if (gm_config_knows_server(loop->config, i))
-            return NULL;
-    return loop->config->server_hosts[0];
 }

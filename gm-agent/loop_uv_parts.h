@@ -115,7 +115,7 @@ struct gm_loop {
     struct loop_probe probe;
     struct site site; /* as the member knows it */
     struct loop_name names[GM_SERVER_MAX];
-    struct gm_config *config; /* its local address may change */
+    const struct gm_config *config;
     struct event_ring *log;   /* NULL: none */
     const char *config_path;
     struct loop_datapath datapath;
@@ -183,8 +183,6 @@ const struct datapath_counter *loop_counters(struct gm_loop *loop);
 /* loop_uv_name.c: key servers that the configuration names. Looks up what is due; the agent is told of what is new. */
 void loop_names_follow(struct gm_loop *loop);
 void loop_names_close(struct gm_loop *loop);
-/* The first, if none was ever found and no server has an address; else NULL. */
-const char *loop_name_missing(const struct gm_loop *loop);
 
 /* loop_uv_address.c */
 err_t loop_address_open(struct gm_loop *loop, char *why, size_t why_size) MUST_USE;

@@ -10,13 +10,13 @@
 
 void loop_state_load(struct gm_loop *loop)
 {
-    const char *why = state_file_load(&loop->agent.learned, loop->config);
+    const char *why = state_file_load(&loop->agent.learned, &loop->agent.addresses);
     if (why != NULL)
         event(GM_STATE_FILE, "read", loop->config->state_file, why);
     uint8_t boot[CLOCK_BOOT_LEN];
     clock_boot_id(boot);
     time_mark_set_boot(&loop->agent.learned.time, boot, clock_mono_ms(&clock_system));
-    exemptions_derive(&loop->agent.exemptions, loop->config, &loop->agent.learned);
+    exemptions_derive(&loop->agent.exemptions, &loop->agent.addresses, &loop->agent.learned);
 }
 
 void loop_handover_restore(struct gm_loop *loop, uint64_t previous_run_id)
@@ -54,7 +54,7 @@ void loop_state_inherit_acl(struct gm_loop *loop)
     if (loop->agent.learned.acl_count != 0 || !backend_traits(backend)->outlives_agent ||
         !datapath_xfrm_has_policy(config))
         return;
-    state_file_load_stale_acl(&loop->agent.learned, loop->config);
+    state_file_load_stale_acl(&loop->agent.learned, &loop->agent.addresses);
     loop->state.acl_inherited = true;
 }
 
@@ -89,7 +89,7 @@ void loop_state_save(struct gm_loop *loop)
         return;
     if (state->acl_inherited && loop->agent.stats.registrations == 0) /* It may not be these servers' ACL. */
         return;
-    learned_encode(&w, &loop->agent.learned, loop->config);
+    learned_encode(&w, &loop->agent.learned, &loop->agent.addresses);
     const enum gm_history history = reconciler_history(loop->datapath.reconciler);
     bool current = !state->failed && bytes_equal(writer_bytes(&w), (struct bytes){state->data, state->len});
     if ((current && state->history == history) || writer_end(&w) != E_OK)

@@ -56,14 +56,24 @@ static err_t save_text(const struct gm_config *config, const char *suffix, const
     return has_text(config, suffix, text) ? E_OK : file_save(path, bytes_of_text(text), NULL);
 }
 
-const char *state_file_load(struct learned *out, struct gm_config *config)
+err_t state_file_load_config(struct gm_config *out, const char *path, struct conf_error *error)
+{
+    uint8_t data[LEARNED_LEN_MAX];
+    size_t len = 0;
+    const err_t err = gm_config_load(out, path, error);
+    if (err == E_OK)
+        out->datapath.was_upgraded =
+            read_file(out, "", data, &len) == 0 && !has_text(out, SITE_SUFFIX, site_text);
+    return err;
+}
+
+const char *state_file_load(struct learned *out, struct gm_addresses *addresses)
 {
     uint8_t data[LEARNED_LEN_MAX];
     size_t len = 0;
     memset(out, 0, sizeof(*out));
-    const int error = read_file(config, "", data, &len);
-    config->datapath.was_upgraded = error == 0 && !has_text(config, SITE_SUFFIX, site_text);
-    if (error == 0 && learned_decode(out, config, (struct bytes){data, len}) == E_CORRUPT)
+    const int error = read_file(addresses->config, "", data, &len);
+    if (error == 0 && learned_decode(out, addresses, (struct bytes){data, len}) == E_CORRUPT)
         return "damaged or in an unknown format";
     return error == 0 || error == ENOENT ? NULL : strerror(error);
 }
@@ -78,12 +88,12 @@ enum gm_history state_file_history(const struct gm_config *config)
     return read_file(config, "", data, &len) == 0 ? GM_HISTORY_OLDER : GM_HISTORY_NONE;
 }
 
-void state_file_load_stale_acl(struct learned *out, struct gm_config *config)
+void state_file_load_stale_acl(struct learned *out, struct gm_addresses *addresses)
 {
     uint8_t data[LEARNED_LEN_MAX];
     size_t len = 0;
-    if (read_file(config, "", data, &len) == 0)
-        learned_decode_stale_acl(out, config, (struct bytes){data, len});
+    if (read_file(addresses->config, "", data, &len) == 0)
+        learned_decode_stale_acl(out, addresses, (struct bytes){data, len});
 }
 
 static bool read_stamp(const char *path, char out[STAMP_MAX])

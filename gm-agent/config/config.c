@@ -429,41 +429,9 @@ uint8_t gm_config_instance(const struct gm_datapath_config *config)
     return (uint8_t)(GM_INSTANCE_MAX + hash % (UINT8_MAX + 1 - GM_INSTANCE_MAX));
 }
 
-bool gm_config_knows_server(const struct gm_config *config, size_t at)
-{
-    const struct addr nowhere = {.family = config->servers[at].addr.family};
-    return !addr_equal(&config->servers[at].addr, &nowhere);
-}
-
 struct identity gm_config_identity(const struct gm_config *config)
 {
     return config->name.type != 0 ? config->name : identity_from_addr(&config->local.addr);
-}
-
-/* Whom the certificate of this server must name. */
-static struct identity name_of(const struct gm_config *config, const struct endpoint *server)
-{
-    for (size_t i = 0; i < config->server_count; i++)
-        if (endpoint_equal(&config->servers[i], server) && config->server_names[i].type != 0)
-            return config->server_names[i];
-    return identity_from_addr(&server->addr);
-}
-
-struct member_terms gm_config_terms(const struct gm_config *config, const struct endpoint *server)
-{
-    uint32_t threads = config->datapath.threads; /* each that sends wants a sender id */
-    return (struct member_terms){.ike = &config->ike,
-                                 .psk = secret_view(&config->psk),
-                                 .own = config->own,
-                                 .trust = config->trust,
-                                 .self = gm_config_identity(config),
-                                 .server = name_of(config, server),
-                                 .group = config->group,
-                                 .sender_ids = threads > 1 ? (uint16_t)threads : 1,
-                                 .any_dialect = config->accept_dialect,
-                                 .router_certificates = config->router_certificates,
-                                 .retransmit_ms = config->retransmit_ms,
-                                 .request_timeout_s = config->request_timeout_s};
 }
 
 struct backend_choice gm_config_backend(const struct gm_datapath_config *config)

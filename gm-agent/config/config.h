@@ -73,7 +73,7 @@ struct gm_datapath_config {
     size_t probe_count;
     struct site_address site_address[SITE_FAMILIES]; /* by site_family_index; bits is 0 unless it is given */
     struct addr agent_address; /* local.address; family 0 if it follows the routes */
-    bool was_upgraded;         /* The branch first ran 0.6.0 or older. state_file_load sets it. */
+    bool was_upgraded;         /* The branch first ran 0.6.0 or older. See state_file_load_config. */
     bool path_probes_off;
     enum gm_transit transit;
     bool copy_df; /* xfrm: ESP has DF as the packet in it; default: never, so that routers may fragment it */
@@ -104,10 +104,9 @@ struct gm_config {
     char server_hosts[GM_SERVER_MAX][GM_HOST_MAX]; /* to be looked up; empty: the configuration has an address */
     struct identity server_names[GM_SERVER_MAX];   /* in their certificates; type 0: their address */
     size_t server_count;
-    size_t learned_count; /* the last of those servers come from the cluster, not from the file */
     bool learn_servers;
-    struct endpoint local; /* the address may change while we run: follows */
-    bool follows; /* it is that at which the way to the key servers begins; zeros until there is one */
+    struct endpoint local;
+    bool follows; /* local.address is unset, so the member uses the source of its route to the key servers. */
     struct identity name;     /* what we call ourselves; type 0: our address */
     char vrf[GM_DEVICE_MAX];  /* the device that the registration socket is bound to; empty: none */
     struct secret psk;        /* empty: none */
@@ -136,14 +135,10 @@ struct gm_config {
 
 /* E_CONFIG with error filled; *out is then wiped. */
 err_t gm_config_load(struct gm_config *out, const char *path, struct conf_error *error) MUST_USE;
-/* False: its name was not found yet. */
-bool gm_config_knows_server(const struct gm_config *config, size_t at);
 /* True if the list "servers" accepts this DNS name. */
 bool gm_config_accepts_name(const char *name);
 /* What we call ourselves towards the key servers, if a certificate says nothing else. */
 struct identity gm_config_identity(const struct gm_config *config);
-/* As what to register with that key server; borrows the configuration. */
-struct member_terms gm_config_terms(const struct gm_config *config, const struct endpoint *server);
 /* Returns the configured backend. For "auto" it returns user, which applies until the kernel has been tested. */
 struct backend_choice gm_config_backend(const struct gm_datapath_config *config);
 /* The instance number, for marks, priorities and IDs: N for tun "gdoiN" below GM_INSTANCE_MAX, otherwise a

@@ -245,7 +245,7 @@ void explain_member(const struct explain_view *view, struct explain *out)
         }
         describe(&c, fails ? EXPLAIN_FAILS : MIN(agent_condition_table[held->id].verdict, EXPLAIN_ODD), "%s",
                  held->reason);
-        condition_remedy(held->id, agent->config, c.step->remedy);
+        condition_remedy(held->id, &agent->addresses, c.step->remedy);
     }
 }
 

@@ -76,13 +76,13 @@ size_t summary_text(const struct explain_view *view, char *out, size_t cap)
         const struct agent_condition_info *info = &agent_condition_table[held->id];
         fprintf(f, "\n%-8s %s (%s)\n%-8s %s\n",
                 info->state == AGENT_HEALTHY ? "note" : agent_state_name(info->state), held->reason,
-                info->name, "", condition_remedy(held->id, view->status->agent->config, remedy));
+                info->name, "", condition_remedy(held->id, &view->status->agent->addresses, remedy));
     }
     fclose(f);
     return strnlen(out, cap - 1);
 }
 
-static json_t *conditions_json(const struct condition_list *list, const struct gm_config *config)
+static json_t *conditions_json(const struct condition_list *list, const struct gm_addresses *addresses)
 {
     char remedy[CONDITION_REMEDY_MAX];
     json_t *array = json_array();
@@ -90,7 +90,7 @@ static json_t *conditions_json(const struct condition_list *list, const struct g
         const struct agent_condition_info *info = &agent_condition_table[held->id];
         json_array_append_new(array, json_pack("{s:s, s:s, s:s, s:s}", "cause", info->name, "state",
                                                agent_state_name(info->state), "reason", held->reason,
-                                               "remedy", condition_remedy(held->id, config, remedy)));
+                                               "remedy", condition_remedy(held->id, addresses, remedy)));
     }
     return array;
 }
@@ -124,8 +124,8 @@ size_t summary_json(const struct explain_view *view, char *out, size_t cap)
         "{s:s, s:s?, s:s?, s:s?, s:o, s:s, s:s?, s:s, s:s, s:s, s:o, s:o, s:o, s:s?}", "state",
         agent_state_name(state), "cause", info != NULL ? info->name : NULL, "reason",
         worst != NULL ? worst->reason : NULL, "remedy",
-        worst != NULL ? condition_remedy(worst->id, agent->config, remedy) : NULL, "conditions",
-        conditions_json(view->conditions, agent->config), "group", agent->config->group_name, "server",
+        worst != NULL ? condition_remedy(worst->id, &agent->addresses, remedy) : NULL, "conditions",
+        conditions_json(view->conditions, &agent->addresses), "group", agent->config->group_name, "server",
         agent->keys.registered ? addr_format(&agent->keys.registered_with.addr, address) : NULL, "protocol",
         agent->config->gikev2 ? "gikev2" : "gdoi", "backend", status->backend, "mode",
         gm_keys_mode_name(&agent->keys), "keys", keys, "networks", networks_json(view->networks),

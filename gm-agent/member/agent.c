@@ -14,7 +14,8 @@ void agent_init(struct agent *agent, const struct gm_config *config, const struc
     const struct gm_env *env = &agent->env;
     memset(agent, 0, sizeof(*agent));
     agent->config = config;
-    agent->env = (struct gm_env){config, rng, &agent->learned, .stats = &agent->stats};
+    gm_addresses_init(&agent->addresses, config);
+    agent->env = (struct gm_env){config, &agent->addresses, rng, &agent->learned, .stats = &agent->stats};
     agent->phase = GM_IDLE;
     agent->reports = (struct gm_reports){env, .due_ms = TIME_NEVER};
     agent->keys = (struct gm_keys){env, &agent->reports, .check = check};
@@ -188,7 +189,7 @@ static void on_apply_succeeded(struct agent *agent)
         trail(INFRA, EVENT, "POLICY_INSTALLED", &keys->registered_with.addr, group, "%zu keys, %zu entries",
               keys->teks.count, keys->selector_count);
         event(GM_INSTALL_POLICIES_SUCCESS, addr_format(&keys->registered_with.addr, server), group,
-              addr_format(&agent->config->local.addr, self));
+              addr_format(&agent->addresses.local.addr, self));
     }
     if (agent->rekey.ack_state == GM_ACK_AWAITS_DATAPATH)
         agent->rekey.ack_state = GM_ACK_AWAITS_TIME;
@@ -379,6 +380,8 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
         gm_paths_on_timer(&agent->paths);
     gm_reporter_watch_conditions(agent);
     if (out->apply)
-        exemptions_derive(&agent->exemptions, agent->config, &agent->learned);
+        exemptions_derive(&agent->exemptions, &agent->addresses, &agent->learned);
+    if (!gm_phase_is_in_round(agent->phase)) /* A round refers to servers by their position. */
+        learned_extend_servers(&agent->learned, &agent->addresses);
     out->wake_at_ms = wake_ms(agent);
 }

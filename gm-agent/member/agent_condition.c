@@ -60,9 +60,10 @@ enum agent_state condition_state(const struct condition_list *list)
     return list->count != 0 ? agent_condition_table[list->items[0].id].state : AGENT_HEALTHY;
 }
 
-const char *condition_remedy(enum agent_condition id, const struct gm_config *config,
+const char *condition_remedy(enum agent_condition id, const struct gm_addresses *addresses,
                              char out[CONDITION_REMEDY_MAX])
 {
+    const struct gm_config *config = addresses->config;
     char address[ADDR_TEXT_MAX];
     snprintf(out, CONDITION_REMEDY_MAX, "%s", agent_condition_table[id].remedy);
     char *end = strstr(out, "{credential}");
@@ -76,7 +77,7 @@ const char *condition_remedy(enum agent_condition id, const struct gm_config *co
         snprintf(end, left,
                  "enrol again: run ksctl enrol command %s %s on a key server, then run the printed command "
                  "here with --force",
-                 config->group_name, addr_format(&config->local.addr, address));
+                 config->group_name, addr_format(&addresses->local.addr, address));
     else
         snprintf(end, left,
                  "set psk or psk_file in gm-agent.conf to the key that the key servers have for this member, "

@@ -4,7 +4,7 @@
 #define GM_AGENT_MEMBER_AGENT_CONDITION_H
 
 #include "base/compiler.h"
-#include "gm-agent/config/config.h"
+#include "gm-agent/member/gm_addresses.h"
 #include "proto/group/member_report.h"
 
 enum {
@@ -76,7 +76,7 @@ const struct held_condition *condition_find(const struct condition_list *list, e
 const struct held_condition *condition_to_report(const struct condition_list *list);
 enum agent_state condition_state(const struct condition_list *list);
 /* Returns the remedy for a member with this configuration. */
-const char *condition_remedy(enum agent_condition id, const struct gm_config *config,
+const char *condition_remedy(enum agent_condition id, const struct gm_addresses *addresses,
                              char out[CONDITION_REMEDY_MAX]);
 const char *agent_state_name(enum agent_state state);
 

@@ -22,9 +22,9 @@ const char *agent_servers_text(const struct agent *agent, char out[AGENT_SERVERS
     char text[ADDR_TEXT_MAX];
     size_t len = 0;
     out[0] = '\0';
-    for (size_t i = 0; i < agent->config->server_count && len < AGENT_SERVERS_TEXT_MAX; i++)
+    for (size_t i = 0; i < agent->addresses.server_count && len < AGENT_SERVERS_TEXT_MAX; i++)
         len += (size_t)snprintf(out + len, AGENT_SERVERS_TEXT_MAX - len, "%s%s", i > 0 ? ", " : "",
-                                gm_server_format(&agent->config->servers[i], text));
+                                gm_server_format(&agent->addresses.servers[i], text));
     return out;
 }
 
@@ -32,12 +32,12 @@ const char *agent_servers_text(const struct agent *agent, char out[AGENT_SERVERS
 static bool find_replaced(const struct agent *agent, struct condition_list *out)
 {
     char server[ADDR_TEXT_MAX];
-    for (size_t i = 0; i < agent->config->server_count && agent->schedule.failed_rounds != 0; i++) {
+    for (size_t i = 0; i < agent->addresses.server_count && agent->schedule.failed_rounds != 0; i++) {
         if ((agent->servers.replaced >> i & 1) == 0)
             continue;
         condition_add(out, COND_REPLACED,
                       "refuses key server %s: a restored or recovered copy has replaced its cluster",
-                      gm_server_format(&agent->config->servers[i], server));
+                      gm_server_format(&agent->addresses.servers[i], server));
         return true;
     }
     return false;
@@ -87,7 +87,7 @@ static void find_obstacle(const struct agent *agent, struct condition_list *out)
         condition_add(
             out, COND_REFUSED,
             "the group does not exist, or this member is not authorized: %s rejects %s for group %s", server,
-            addr_format(&agent->config->local.addr, self), identity_format(&agent->config->group, group));
+            addr_format(&agent->addresses.local.addr, self), identity_format(&agent->config->group, group));
         break;
     case STUCK_UNABLE:
         condition_add(
@@ -106,13 +106,13 @@ static void find_obstacle(const struct agent *agent, struct condition_list *out)
 static bool find_not_accepted(const struct agent *agent, struct condition_list *out)
 {
     char server[ADDR_TEXT_MAX];
-    for (size_t i = 0; i < agent->config->server_count; i++) {
+    for (size_t i = 0; i < agent->addresses.server_count; i++) {
         const enum agent_stuck stuck = agent->servers.stuck[i];
         if (stuck != STUCK_SECRET && stuck != STUCK_PHASE1)
             continue;
         condition_add(out, COND_NOT_ACCEPTED,
                       "key server %s responds, but %s. The group may no longer use this member's keys",
-                      gm_server_format(&agent->config->servers[i], server),
+                      gm_server_format(&agent->addresses.servers[i], server),
                       stuck == STUCK_SECRET ? "authentication fails: the pre-shared keys differ"
                                             : "IKE negotiation or authentication fails");
         return true;

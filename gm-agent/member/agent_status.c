@@ -14,12 +14,12 @@ bool agent_is_denied(const struct agent *agent)
 {
     const struct gm_servers *servers = &agent->servers;
     size_t rejections = 0;
-    for (size_t i = 0; i < agent->config->server_count; i++)
+    for (size_t i = 0; i < agent->addresses.server_count; i++)
         if ((servers->distrusted >> i & 1) == 0)
             rejections += servers->stuck[i] == STUCK_SECRET || servers->stuck[i] == STUCK_PHASE1;
     /* A single server that fails to authenticate the member may have been reinstalled during an outage. */
     return (agent->schedule.failed_rounds != 0 || agent->reports.failed_rounds != 0) &&
-           (2 * rejections > agent->config->server_count || gm_servers_any_stuck(servers, STUCK_REFUSED));
+           (2 * rejections > agent->addresses.server_count || gm_servers_any_stuck(servers, STUCK_REFUSED));
 }
 
 static bool is_out_of_sids(const struct agent *agent)
@@ -50,8 +50,8 @@ uint64_t agent_traffic_stops_ms(const struct agent *agent, uint64_t now_ms)
 
 bool agent_waits_for_server(const struct agent *agent)
 {
-    for (size_t i = 0; i < agent->config->server_count; i++)
-        if (gm_config_knows_server(agent->config, i) && agent->servers.silent_ms[i] == 0)
+    for (size_t i = 0; i < agent->addresses.server_count; i++)
+        if (gm_addresses_knows_server(&agent->addresses, i) && agent->servers.silent_ms[i] == 0)
             return false;
     return !agent->keys.registered && agent->schedule.failed_rounds != 0;
 }

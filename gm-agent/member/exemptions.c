@@ -104,18 +104,20 @@ static void add_cluster(struct exemptions *out, const struct server_list *cluste
                 add_tcp(out, POLICY_OF_RAFT, cluster->replaced[i], peer->raft.addr);
 }
 
-void exemptions_derive(struct exemptions *out, const struct gm_config *config, const struct learned *learned)
+void exemptions_derive(struct exemptions *out, const struct gm_addresses *addresses,
+                       const struct learned *learned)
 {
+    const struct gm_config *config = addresses->config;
     out->count = out->fail_close_count = config->datapath.fail_close_allow_count;
     for (size_t i = 0; i < out->count; i++)
         out->entries[i] = (struct policy_entry){config->datapath.fail_close_allow[i], POLICY_CLEAR,
                                                 POLICY_OF_FAIL_CLOSE_ALLOW, .paths = POLICY_ANY_PATH};
-    add_local_udp(out, POLICY_OF_AGENT, config->local, any_peer);
-    if (config->local.addr.family == AF_INET) /* Even a static DHCP lease is renewed by unicast. */
-        add_local_udp(out, POLICY_OF_DHCP, (struct endpoint){config->local.addr, DHCP_CLIENT_PORT},
+    add_local_udp(out, POLICY_OF_AGENT, addresses->local, any_peer);
+    if (addresses->local.addr.family == AF_INET) /* Even a static DHCP lease is renewed by unicast. */
+        add_local_udp(out, POLICY_OF_DHCP, (struct endpoint){addresses->local.addr, DHCP_CLIENT_PORT},
                       (struct endpoint){.port = DHCP_SERVER_PORT});
-    for (size_t i = 0; i < config->server_count - config->learned_count; i++)
-        add_server(out, config->servers[i]);
+    for (size_t i = 0; i < config->server_count; i++)
+        add_server(out, addresses->servers[i]);
     for (size_t i = 0; i < LEARNED_CLUSTER_MAX; i++)
         add_cluster(out, &learned->clusters[i]);
 }

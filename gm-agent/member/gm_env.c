@@ -14,7 +14,7 @@ struct backend_choice gm_env_backend(const struct gm_env *env)
 
 struct member_terms gm_env_terms(const struct gm_env *env, const struct endpoint *server)
 {
-    struct member_terms terms = gm_config_terms(env->config, server);
+    struct member_terms terms = gm_addresses_terms(env->addresses, server);
     terms.ids_per_family = backend_traits(gm_env_backend(env).backend)->sids_per_family;
     return terms;
 }

@@ -53,7 +53,7 @@ struct agent_event {
     bool sids_lost; /* The data path has lost the sender IDs' counters, so the IDs must not be reused. */
     uint32_t spi;
     unsigned doubts; /* a set of TIME_DOUBT_BIT (time_watch.h) */
-    bool moved;      /* config->local has changed. */
+    bool moved;      /* The local address has changed. */
     bool hands_over; /* The data path outlasts the stop, for the next agent. */
     const struct held_condition *condition;
     struct covered_session covered;
@@ -114,6 +114,7 @@ struct agent_stats {
 
 struct gm_env {
     const struct gm_config *config;
+    const struct gm_addresses *addresses;
     const struct rng *rng;
     struct learned *learned;
     struct agent_stats *stats;

@@ -57,7 +57,7 @@ static const struct ike2_context *prepare_context(struct call *call, struct gm_i
                                           .message_max = IKE2_MESSAGE_MAX + X509_CHAIN_OCTETS_MAX,
                                           .rto_ms = settings->retransmit_ms,
                                           .timeout_ms = 1000 * settings->request_timeout_s,
-                                          .local = env->config->local,
+                                          .local = env->addresses->local,
                                           .peer = s->server,
                                           .psk = settings->psk,
                                           .own = settings->own,

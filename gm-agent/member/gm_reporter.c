@@ -66,7 +66,7 @@ static struct member_report make_report(struct agent *agent)
                                    .interval_s = (uint16_t)(gm_reports_interval_ms(reports) / 1000),
                                    .time = gm_time_for_report(&agent->time),
                                    .replay_formats = gm_keys_replay_formats(&agent->keys),
-                                   .servers = learned_server_tags(&agent->learned, agent->config),
+                                   .servers = learned_server_tags(&agent->learned, &agent->addresses),
                                    .covered = agent->health.covered,
                                    .wall_s = agent->env.wall_s};
     describe_keys(agent, &report);
@@ -188,13 +188,13 @@ static void learn_time_and_servers(struct agent *agent, const struct report_answ
     if (agent->config->own != NULL && answer->wall_s != 0 &&
         answer->wall_s / LEARNED_TIME_STEP_S != agent->learned.server_time_s / LEARNED_TIME_STEP_S)
         agent->learned.server_time_s = answer->wall_s;
-    struct server_tags before = learned_server_tags(&agent->learned, agent->config);
+    struct server_tags before = learned_server_tags(&agent->learned, &agent->addresses);
     struct server_list list = answer->cluster;
     if (answer->no_quorum)
-        learned_complete_list(&agent->learned, agent->config, &list);
-    if (!learned_set_cluster(&agent->learned, agent->config, &list))
+        learned_complete_list(&agent->learned, &agent->addresses, &list);
+    if (!learned_set_cluster(&agent->learned, &agent->addresses, &list))
         return;
-    struct server_tags after = learned_server_tags(&agent->learned, agent->config);
+    struct server_tags after = learned_server_tags(&agent->learned, &agent->addresses);
     if (!answer->no_quorum && !server_tags_equal(&before, &after)) /* The next report confirms the change. */
         gm_reports_expedite(&agent->reports, agent->env.now_ms + CONFIRM_LIST_MS);
     event(GM_SERVER_LIST, agent->config->group_name, addr_format(&agent->ike.server.addr, server),

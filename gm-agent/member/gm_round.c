@@ -38,7 +38,7 @@ static void record_failure(struct agent *agent, const struct gm_outcome *failure
 {
     char name[ADDR_TEXT_MAX], next_name[ADDR_TEXT_MAX];
     struct gm_servers *servers = &agent->servers;
-    const struct endpoint *server = &agent->config->servers[servers->current];
+    const struct endpoint *server = &agent->addresses.servers[servers->current];
     const char *group = agent->config->group_name;
     bool silent = failure->server_down;
     bool logged_before = (silent && servers->silent_ms[servers->current] != 0) ||
@@ -63,7 +63,7 @@ static void record_failure(struct agent *agent, const struct gm_outcome *failure
     if (silent) {
         size_t next = gm_servers_best(servers, servers->tried);
         next = next != GM_NO_SERVER ? next : gm_servers_best(servers, 0);
-        const struct endpoint *next_server = next != GM_NO_SERVER ? &agent->config->servers[next] : server;
+        const struct endpoint *next_server = next != GM_NO_SERVER ? &agent->addresses.servers[next] : server;
         event(GM_KS_DEAD, name, group, gm_server_format(next_server, next_name));
         return;
     }
@@ -123,7 +123,7 @@ static void start_attempt(struct agent *agent)
     while (gm_phase_is_in_round(agent->phase)) {
         trail(REGISTRATION, EVENT, agent->phase == GM_CONNECTING ? "SA_START" : "REG_START",
               &servers->address.addr, agent->config->group_name, "key server %zu of %zu",
-              servers->current + 1, agent->config->server_count);
+              servers->current + 1, agent->addresses.server_count);
         agent->stats.attempts += agent->phase == GM_REGISTERING;
         struct gm_outcome outcome = agent->ike.protocol->start(&agent->ike, &servers->address);
         if (outcome.kind != GM_OUTCOME_FAILED)
@@ -242,7 +242,7 @@ static void complete_registration(struct agent *agent, bool overtaken)
           "%zu keys, %zu entries, seq no %u%s", keys->teks.count, keys->selector_count, agent_last_seq(agent),
           overtaken ? ", superseded by a rekey" : "");
     event(GM_REGS_COMPL, addr_format(&keys->registered_with.addr, server), agent->config->group_name,
-          addr_format(&agent->config->local.addr, self));
+          addr_format(&agent->addresses.local.addr, self));
     agent->env.out->apply = true;
 }
 

@@ -15,16 +15,16 @@ static bool is_recent(const struct gm_servers *servers, uint64_t at_ms)
 
 size_t gm_servers_find(const struct gm_servers *servers, const struct endpoint *server)
 {
-    for (size_t i = 0; i < servers->env->config->server_count; i++)
-        if (endpoint_equal(&servers->env->config->servers[i], server))
+    for (size_t i = 0; i < servers->env->addresses->server_count; i++)
+        if (endpoint_equal(&servers->env->addresses->servers[i], server))
             return i;
     return GM_NO_SERVER;
 }
 
 size_t gm_servers_find_host(const struct gm_servers *servers, const struct addr *host)
 {
-    for (size_t i = 0; i < servers->env->config->server_count; i++)
-        if (addr_equal(&servers->env->config->servers[i].addr, host))
+    for (size_t i = 0; i < servers->env->addresses->server_count; i++)
+        if (addr_equal(&servers->env->addresses->servers[i].addr, host))
             return i;
     return GM_NO_SERVER;
 }
@@ -36,9 +36,9 @@ const char *gm_server_format(const struct endpoint *server, char out[ADDR_TEXT_M
 
 static bool is_host_silent(const struct gm_servers *servers, const struct addr *host)
 {
-    for (size_t i = 0; i < servers->env->config->server_count; i++)
+    for (size_t i = 0; i < servers->env->addresses->server_count; i++)
         if (is_recent(servers, servers->silent_ms[i]) &&
-            addr_equal(&servers->env->config->servers[i].addr, host))
+            addr_equal(&servers->env->addresses->servers[i].addr, host))
             return true;
     return false;
 }
@@ -47,9 +47,9 @@ static enum rank rank_of(const struct gm_servers *servers, size_t server, uint32
 {
     const struct agent_stats *stats = servers->env->stats;
     if (server == GM_NO_SERVER || (excluded & bit(server)) ||
-        !gm_config_knows_server(servers->env->config, server))
+        !gm_addresses_knows_server(servers->env->addresses, server))
         return UNAVAILABLE;
-    const struct endpoint *address = &servers->env->config->servers[server];
+    const struct endpoint *address = &servers->env->addresses->servers[server];
     bool silent = is_recent(servers, servers->silent_ms[server]), retrying = excluded != 0;
     /* A former port stays in the round, because a restored cluster may use it again. */
     if (!(servers->preferred & bit(server)) &&
@@ -76,7 +76,7 @@ static enum rank rank_of(const struct gm_servers *servers, size_t server, uint32
 size_t gm_servers_best(const struct gm_servers *servers, uint32_t excluded)
 {
     size_t best = GM_NO_SERVER;
-    for (size_t i = 0; i < servers->env->config->server_count; i++)
+    for (size_t i = 0; i < servers->env->addresses->server_count; i++)
         if (rank_of(servers, i, excluded) < rank_of(servers, best, excluded))
             best = i;
     return best;
@@ -84,7 +84,7 @@ size_t gm_servers_best(const struct gm_servers *servers, uint32_t excluded)
 
 bool gm_servers_any_stuck(const struct gm_servers *servers, enum agent_stuck stuck)
 {
-    for (size_t i = 0; i < servers->env->config->server_count; i++)
+    for (size_t i = 0; i < servers->env->addresses->server_count; i++)
         if (servers->stuck[i] == stuck)
             return true;
     return false;
@@ -93,7 +93,7 @@ bool gm_servers_any_stuck(const struct gm_servers *servers, enum agent_stuck stu
 static void select_server(struct gm_servers *servers, size_t server)
 {
     servers->current = server;
-    servers->address = servers->env->config->servers[server];
+    servers->address = servers->env->addresses->servers[server];
     servers->started_ms = servers->env->now_ms;
     servers->tried |= bit(server);
 }
@@ -110,7 +110,7 @@ bool gm_servers_advance(struct gm_servers *servers, enum gm_phase phase)
 {
     size_t next = gm_servers_best(servers, servers->tried);
     servers->preferred &= ~servers->tried;
-    servers->current = servers->env->config->server_count;
+    servers->current = servers->env->addresses->server_count;
     if (next == GM_NO_SERVER && servers->fallback == FALLBACK_KNOWN) {
         servers->fallback = FALLBACK_IN_USE;
         next = servers->fallback_server;
@@ -153,8 +153,8 @@ void gm_servers_end_search(struct gm_servers *servers, uint64_t next_search_ms)
 
 void gm_servers_note_silent(struct gm_servers *servers, const struct endpoint *server)
 {
-    for (size_t i = 0; i < servers->env->config->server_count; i++)
-        if (endpoint_equal(&servers->env->config->servers[i], server))
+    for (size_t i = 0; i < servers->env->addresses->server_count; i++)
+        if (endpoint_equal(&servers->env->addresses->servers[i], server))
             servers->silent_ms[i] = servers->env->now_ms;
 }
 
@@ -169,7 +169,7 @@ void gm_servers_allow_retry(struct gm_servers *servers, size_t server)
 void gm_servers_note_hint(struct gm_servers *servers, size_t server)
 {
     gm_servers_allow_retry(servers, server); /* The server may have started since this round tried it. */
-    servers->hint_from = servers->env->config->servers[server].addr;
+    servers->hint_from = servers->env->addresses->servers[server].addr;
     servers->hint_ms = servers->env->now_ms;
 }
 

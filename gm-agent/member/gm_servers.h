@@ -1,5 +1,5 @@
 /* gm_servers.h - which key server a round tries next. Servers are identified by their position in
- * config->servers, and sets have one bit for each.
+ * addresses->servers, and sets have one bit for each.
  *
  * A server without quorum may offer keys that the majority has deleted. A member that uses it therefore
  * searches for another server, and accepts an outdated offer only if the round finds no newer offer. */

@@ -50,7 +50,7 @@ static void send_query(const struct gm_succession *s, const struct endpoint *ser
 /* Each step queries one server, because a step sends only a few datagrams. */
 void gm_succession_on_timer(struct gm_succession *s, const struct endpoint *own_server, bool has_address)
 {
-    const struct gm_config *config = s->env->config;
+    const struct gm_addresses *addresses = s->env->addresses;
     if (s->env->now_ms < s->query_ms)
         return;
     if (s->next_server == 0) {
@@ -60,9 +60,10 @@ void gm_succession_on_timer(struct gm_succession *s, const struct endpoint *own_
     }
     size_t i = s->next_server++;
     s->sent_ms = s->env->now_ms;
-    if (has_address && gm_config_knows_server(config, i) && !endpoint_equal(&config->servers[i], own_server))
-        send_query(s, &config->servers[i]);
-    if (s->next_server < config->server_count - config->learned_count) {
+    if (has_address && gm_addresses_knows_server(addresses, i) &&
+        !endpoint_equal(&addresses->servers[i], own_server))
+        send_query(s, &addresses->servers[i]);
+    if (s->next_server < s->env->config->server_count) {
         s->query_ms = s->sent_ms + QUERY_PACE_MS;
         return;
     }

@@ -15,12 +15,13 @@ _Static_assert((int)GM_SERVER_MAX <= (int)SERVER_LIST_MAX, "configured servers a
 
 static const uint8_t magic[8] = {'q', 'g', 'm', 's', 't', 'a', 't', '1'};
 
-static void list_configured(const struct gm_config *config, struct server_list *out)
+static void list_configured(const struct gm_addresses *addresses, struct server_list *out)
 {
-    *out = (struct server_list){.count = config->server_count - config->learned_count};
+    *out = (struct server_list){.count = addresses->config->server_count};
     for (size_t i = 0; i < out->count; i++) {
-        out->servers[i].gdoi = config->servers[i];
-        snprintf(out->servers[i].name, sizeof(out->servers[i].name), "%s", config->server_hosts[i]);
+        out->servers[i].gdoi = addresses->servers[i];
+        snprintf(out->servers[i].name, sizeof(out->servers[i].name), "%s",
+                 addresses->config->server_hosts[i]);
     }
 }
 
@@ -32,7 +33,7 @@ static bool overlap(const struct server_list *a, const struct server_list *b)
     return false;
 }
 
-bool learned_set_cluster(struct learned *learned, const struct gm_config *config,
+bool learned_set_cluster(struct learned *learned, const struct gm_addresses *addresses,
                          const struct server_list *list)
 {
     struct server_list configured, clusters[LEARNED_CLUSTER_MAX] = {*list};
@@ -41,7 +42,7 @@ bool learned_set_cluster(struct learned *learned, const struct gm_config *config
     if (list->count == 0)
         return false;
     /* Failing over to another cluster must not remove the exemptions that the first needs to recover. */
-    list_configured(config, &configured);
+    list_configured(addresses, &configured);
     for (size_t i = 0; i < LEARNED_CLUSTER_MAX && count < LEARNED_CLUSTER_MAX; i++)
         if (!overlap(&learned->clusters[i], list) && overlap(&learned->clusters[i], &configured))
             clusters[count++] = learned->clusters[i];
@@ -51,12 +52,12 @@ bool learned_set_cluster(struct learned *learned, const struct gm_config *config
     return changed;
 }
 
-void learned_complete_list(const struct learned *learned, const struct gm_config *config,
+void learned_complete_list(const struct learned *learned, const struct gm_addresses *addresses,
                            struct server_list *list)
 {
     const struct server_list *known = &learned->clusters[0];
     struct server_list configured;
-    list_configured(config, &configured);
+    list_configured(addresses, &configured);
     if (list->count == 0 || (!overlap(known, list) && overlap(known, &configured)))
         return;
     for (size_t i = 0; i < known->count && list->count < SERVER_LIST_MAX; i++)
@@ -64,11 +65,12 @@ void learned_complete_list(const struct learned *learned, const struct gm_config
             list->servers[list->count++] = known->servers[i];
 }
 
-struct server_tags learned_server_tags(const struct learned *learned, const struct gm_config *config)
+struct server_tags learned_server_tags(const struct learned *learned, const struct gm_addresses *addresses)
 {
+    const struct gm_config *config = addresses->config;
     struct server_tags tags = {0};
     struct server_list configured;
-    list_configured(config, &configured);
+    list_configured(addresses, &configured);
     server_tags_add_list(&tags, &configured, config->local.addr.family);
     for (size_t i = 0; i < LEARNED_CLUSTER_MAX && config->learn_servers && config->state_file[0] != '\0'; i++)
         server_tags_add_list(&tags, &learned->clusters[i], config->local.addr.family);
@@ -125,29 +127,27 @@ bool learned_set_lineage(struct learned *learned, const struct group_policy *pol
     return true;
 }
 
-static void append_server(struct gm_config *config, const struct listed_server *server)
+static void append_server(struct gm_addresses *addresses, const struct listed_server *server)
 {
-    size_t at = config->server_count;
-    if (at == GM_SERVER_MAX || server->gdoi.addr.family != config->local.addr.family)
+    size_t at = addresses->server_count;
+    if (at == GM_SERVER_MAX || server->gdoi.addr.family != addresses->local.addr.family)
         return;
     for (size_t i = 0; i < at; i++)
-        if (endpoint_equal(&config->servers[i], &server->gdoi))
+        if (endpoint_equal(&addresses->servers[i], &server->gdoi))
             return;
-    config->servers[at] = server->gdoi;
+    addresses->servers[at] = server->gdoi;
     if (server->name[0] == '\0' ||
-        identity_from_text(&config->server_names[at], ID_FQDN, server->name) != E_OK)
-        config->server_names[at] = (struct identity){0};
-    config->server_count++;
-    config->learned_count++;
+        identity_from_text(&addresses->server_names[at], ID_FQDN, server->name) != E_OK)
+        addresses->server_names[at] = (struct identity){0};
+    addresses->server_count++;
 }
 
-void learned_extend_servers(const struct learned *learned, struct gm_config *config)
+void learned_extend_servers(const struct learned *learned, struct gm_addresses *addresses)
 {
-    config->server_count -= config->learned_count;
-    config->learned_count = 0;
-    for (size_t c = 0; c < LEARNED_CLUSTER_MAX && config->learn_servers; c++)
+    addresses->server_count = addresses->config->server_count;
+    for (size_t c = 0; c < LEARNED_CLUSTER_MAX && addresses->config->learn_servers; c++)
         for (size_t i = 0; i < learned->clusters[c].count; i++)
-            append_server(config, &learned->clusters[c].servers[i]);
+            append_server(addresses, &learned->clusters[c].servers[i]);
 }
 
 bool learned_is_former_port(const struct learned *learned, const struct gm_config *config,
@@ -192,10 +192,11 @@ static void read_succession(struct reader *r, struct learned *out)
         read_into(r, out->replaced[out->replaced_count++], LINEAGE_ID_LEN);
 }
 
-void learned_encode(struct writer *w, const struct learned *learned, const struct gm_config *config)
+void learned_encode(struct writer *w, const struct learned *learned, const struct gm_addresses *addresses)
 {
+    const struct gm_config *config = addresses->config;
     struct server_list configured;
-    list_configured(config, &configured);
+    list_configured(addresses, &configured);
     write_bytes(w, BYTES_OF(magic));
     write_u8(w, config->group.type);
     write_u8(w, config->group.len);
@@ -213,14 +214,14 @@ void learned_encode(struct writer *w, const struct learned *learned, const struc
 }
 
 /* Resolves configured names from the list. Returns true if the list has any of the configured servers. */
-static bool restore_addresses(struct gm_config *config, const struct server_list *list)
+static bool restore_addresses(struct gm_addresses *addresses, const struct server_list *list)
 {
     bool found = false;
-    for (size_t at = 0; at < config->server_count - config->learned_count; at++) {
-        struct endpoint *server = &config->servers[at];
-        for (size_t i = 0; i < list->count && !gm_config_knows_server(config, at); i++) {
+    for (size_t at = 0; at < addresses->config->server_count; at++) {
+        struct endpoint *server = &addresses->servers[at];
+        for (size_t i = 0; i < list->count && !gm_addresses_knows_server(addresses, at); i++) {
             const struct listed_server *stored = &list->servers[i];
-            if (strcasecmp(stored->name, config->server_hosts[at]) == 0 &&
+            if (strcasecmp(stored->name, addresses->config->server_hosts[at]) == 0 &&
                 stored->gdoi.addr.family == server->addr.family && stored->gdoi.port == server->port)
                 *server = stored->gdoi;
         }
@@ -229,8 +230,9 @@ static bool restore_addresses(struct gm_config *config, const struct server_list
     return found;
 }
 
-static err_t decode(struct learned *out, struct gm_config *config, struct bytes data)
+static err_t decode(struct learned *out, struct gm_addresses *addresses, struct bytes data)
 {
+    const struct gm_config *config = addresses->config;
     struct server_list configured;
     struct reader r = reader_over(data);
     reader_require(&r, bytes_equal(read_bytes(&r, sizeof(magic)), BYTES_OF(magic)));
@@ -251,27 +253,27 @@ static err_t decode(struct learned *out, struct gm_config *config, struct bytes 
     if (group_type != config->group.type ||
         !bytes_equal(group, (struct bytes){config->group.data, config->group.len}))
         return E_STALE;
-    bool related = restore_addresses(config, &configured);
+    bool related = restore_addresses(addresses, &configured);
     for (size_t i = 0; i < LEARNED_CLUSTER_MAX; i++)
-        related |= restore_addresses(config, &out->clusters[i]);
+        related |= restore_addresses(addresses, &out->clusters[i]);
     return related ? E_OK : E_STALE;
 }
 
-err_t learned_decode(struct learned *out, struct gm_config *config, struct bytes data)
+err_t learned_decode(struct learned *out, struct gm_addresses *addresses, struct bytes data)
 {
     memset(out, 0, sizeof(*out));
-    err_t err = decode(out, config, data);
+    err_t err = decode(out, addresses, data);
     if (err == E_OK)
-        learned_extend_servers(out, config);
+        learned_extend_servers(out, addresses);
     else
         memset(out, 0, sizeof(*out));
     return err;
 }
 
-void learned_decode_stale_acl(struct learned *out, struct gm_config *config, struct bytes data)
+void learned_decode_stale_acl(struct learned *out, struct gm_addresses *addresses, struct bytes data)
 {
     struct learned stored = {0};
-    if (decode(&stored, config, data) != E_STALE)
+    if (decode(&stored, addresses, data) != E_STALE)
         return;
     memcpy(out->acl, stored.acl, sizeof(out->acl));
     out->acl_count = stored.acl_count;

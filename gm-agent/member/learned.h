@@ -3,7 +3,7 @@
 #ifndef GM_AGENT_MEMBER_LEARNED_H
 #define GM_AGENT_MEMBER_LEARNED_H
 
-#include "gm-agent/config/config.h"
+#include "gm-agent/member/gm_addresses.h"
 #include "gm-agent/member/time_mark.h"
 #include "proto/group/lineage.h"
 #include "proto/group/server_list.h"
@@ -36,16 +36,16 @@ bool learned_set_lineage(struct learned *learned, const struct group_policy *pol
 bool learned_is_replaced(const struct learned *learned, const struct group_policy *policy);
 
 /* Records a cluster's current server list. Returns true if anything has changed. */
-bool learned_set_cluster(struct learned *learned, const struct gm_config *config,
+bool learned_set_cluster(struct learned *learned, const struct gm_addresses *addresses,
                          const struct server_list *list);
 /* The list of a server without a quorum may be outdated. This appends the servers that recording it would
  * otherwise drop. */
-void learned_complete_list(const struct learned *learned, const struct gm_config *config,
+void learned_complete_list(const struct learned *learned, const struct gm_addresses *addresses,
                            struct server_list *list);
 /* The servers with which the member can register, now and after a restart. */
-struct server_tags learned_server_tags(const struct learned *learned, const struct gm_config *config);
-/* Replaces the learned servers that follow the configured ones in config->servers. */
-void learned_extend_servers(const struct learned *learned, struct gm_config *config);
+struct server_tags learned_server_tags(const struct learned *learned, const struct gm_addresses *addresses);
+/* Replaces the learned servers that follow the configured ones in addresses->servers. */
+void learned_extend_servers(const struct learned *learned, struct gm_addresses *addresses);
 /* True if the cluster lists servers at this address, but none on this port, as after a server has moved away. */
 bool learned_is_former_port(const struct learned *learned, const struct gm_config *config,
                             const struct endpoint *server);
@@ -53,11 +53,11 @@ bool learned_is_former_port(const struct learned *learned, const struct gm_confi
 uint64_t learned_time_s(const struct learned *learned, const struct gm_config *config, uint64_t now_s);
 
 /* Encodes the learned state and the resolved addresses of the configured servers. */
-void learned_encode(struct writer *w, const struct learned *learned, const struct gm_config *config);
+void learned_encode(struct writer *w, const struct learned *learned, const struct gm_addresses *addresses);
 /* Decodes the state, restores those addresses and extends the server list. Returns E_CORRUPT, or E_STALE if
- * the data is for another group or other servers. After an error *out is empty and config is unchanged. */
-err_t learned_decode(struct learned *out, struct gm_config *config, struct bytes data) MUST_USE;
+ * the data is for another group or other servers. After an error *out is empty and addresses is unchanged. */
+err_t learned_decode(struct learned *out, struct gm_addresses *addresses, struct bytes data) MUST_USE;
 /* If learned_decode rejects data as belonging to another group or other servers, sets only the ACL of out. */
-void learned_decode_stale_acl(struct learned *out, struct gm_config *config, struct bytes data);
+void learned_decode_stale_acl(struct learned *out, struct gm_addresses *addresses, struct bytes data);
 
 #endif

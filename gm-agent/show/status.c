@@ -111,16 +111,17 @@ static void add_member(FILE *f, const struct status_view *view)
     const struct agent *agent = view->agent;
     const struct gm_config *config = agent->config;
     char self[ADDR_TEXT_MAX], ks[ADDR_TEXT_MAX], from[ADDR_TEXT_MAX];
-    const struct endpoint *remote = agent->keys.registered
-                                        ? &agent->keys.registered_with
-                                        : &config->servers[agent->servers.current % config->server_count];
-    status_addr(&config->local.addr, self);
+    const struct endpoint *remote =
+        agent->keys.registered
+            ? &agent->keys.registered_with
+            : &agent->addresses.servers[agent->servers.current % agent->addresses.server_count];
+    status_addr(&agent->addresses.local.addr, self);
     status_addr(&remote->addr, ks);
     fprintf(f, "Group Member Information For Group %s:\n", config->group_name);
     fprintf(f, "    IPSec SA Direction       : %s\n", direction(view->agent));
     fprintf(f, "    ACL Received From KS     : gdoi_group_%s_temp_acl\n\n", config->group_name);
     fprintf(f, "    Group member             : %-15s vrf: None\n", self);
-    fprintf(f, "       Local addr/port       : %s/%u\n", self, config->local.port);
+    fprintf(f, "       Local addr/port       : %s/%u\n", self, agent->addresses.local.port);
     fprintf(f, "       Remote addr/port      : %s/%u\n", ks, remote->port);
     fprintf(f, "       fvrf/ivrf             : None/None\n");
     fprintf(f, "       Version               : %s\n", QUORATE_VERSION);
@@ -230,22 +231,23 @@ static const char *crypto_path(const struct agent *agent)
 }
 
 /* Addresses alone, as on routers. Names, and what became of them, follow. */
-static void add_servers(FILE *f, const struct gm_config *config)
+static void add_servers(FILE *f, const struct gm_addresses *addresses)
 {
     char ks[ADDR_TEXT_MAX];
     const char *before = "     Group Server list       : ";
-    for (size_t i = 0; i < config->server_count; i++) {
-        if (!gm_config_knows_server(config, i))
+    for (size_t i = 0; i < addresses->server_count; i++) {
+        if (!gm_addresses_knows_server(addresses, i))
             continue;
-        fprintf(f, "%s%s\n", before, addr_format(&config->servers[i].addr, ks));
+        fprintf(f, "%s%s\n", before, addr_format(&addresses->servers[i].addr, ks));
         before = "                               ";
     }
     if (before[5] == 'G')
         fprintf(f, "%s0.0.0.0\n", before);
-    for (size_t i = 0; i < config->server_count; i++)
-        if (config->server_hosts[i][0] != '\0')
-            fprintf(f, "     Server name             : %s, %s\n", config->server_hosts[i],
-                    gm_config_knows_server(config, i) ? addr_format(&config->servers[i].addr, ks) : "not found");
+    for (size_t i = 0; i < addresses->server_count; i++)
+        if (addresses->config->server_hosts[i][0] != '\0')
+            fprintf(f, "     Server name             : %s, %s\n", addresses->config->server_hosts[i],
+                    gm_addresses_knows_server(addresses, i) ? addr_format(&addresses->servers[i].addr, ks)
+                                                            : "not found");
 }
 
 static void add_teks(FILE *f, const struct status_view *view)
@@ -266,15 +268,16 @@ static void add_group_of(FILE *f, const struct status_view *view)
     const struct agent *agent = view->agent;
     const struct gm_config *config = agent->config;
     char identity[ID_TEXT_MAX], self[ADDR_TEXT_MAX];
-    status_addr(&config->local.addr, self);
+    status_addr(&agent->addresses.local.addr, self);
     fprintf(f, "    Group Name               : %s\n", config->group_name);
     fprintf(f, "    Group Identity           : %s\n", identity_format(&config->group, identity));
     fprintf(f, "    Group Type               : %s\n", config->gikev2 ? "G-IKEv2 (experimental)" : "GDOI (ISAKMP)");
     fprintf(f, "    Crypto Path              : %s\n", crypto_path(agent));
-    fprintf(f, "    Key Management Path      : %s\n", config->local.addr.family == AF_INET6 ? "ipv6" : "ipv4");
+    fprintf(f, "    Key Management Path      : %s\n",
+            agent->addresses.local.addr.family == AF_INET6 ? "ipv6" : "ipv4");
     fprintf(f, "    Rekeys received          : %u\n", agent->stats.rekeys);
     fprintf(f, "    IPSec SA Direction       : %s\n\n", direction(view->agent));
-    add_servers(f, config);
+    add_servers(f, &agent->addresses);
     fprintf(f, "\n");
     add_member(f, view);
     status_acl_add(f, agent);

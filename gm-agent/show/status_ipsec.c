@@ -141,14 +141,14 @@ void status_ipsec(FILE *f, const struct status_view *view, bool detail)
     uint32_t spi = sends != NULL ? sends->tek.spi : 0;
     unsigned number = 0;
     char self[ADDR_TEXT_MAX];
-    status_addr(&agent->config->local.addr, self);
+    status_addr(&agent->addresses.local.addr, self);
     fprintf(f, "interface: %s\n    Crypto map tag: %s, local addr %s\n\n", wan, agent->config->group_name,
             self);
     for (size_t i = 1; i <= datapath->more_wan_count; i++)
         fprintf(f, "   Additional uplink: %s\n", gm_config_wan(datapath, i));
     add_flow(f, agent);
     fprintf(f, "   Group: %s\n   current_peer 0.0.0.0 port %u\n     PERMIT, flags={origin_is_acl,}\n",
-            agent->config->group_name, agent->config->local.port);
+            agent->config->group_name, agent->addresses.local.port);
     add_counters(f, view->counters);
     if (detail)
         add_each_error(f, view->counters);

@@ -113,8 +113,8 @@ static json_t *member(const struct status_view *view)
     const struct agent *agent = view->agent;
     char identity[ID_TEXT_MAX];
     json_t *servers = json_array();
-    for (size_t i = 0; i < agent->config->server_count; i++)
-        json_array_append_new(servers, text_of_addr(&agent->config->servers[i].addr));
+    for (size_t i = 0; i < agent->addresses.server_count; i++)
+        json_array_append_new(servers, text_of_addr(&agent->addresses.servers[i].addr));
     json_t *router = json_array();
     for (size_t i = 0; i < view->router_count; i++)
         json_array_append_new(router, json_string(view->router[i]));
@@ -125,8 +125,9 @@ static json_t *member(const struct status_view *view)
         datapath(agent), "last_failure", text_or_null(agent->stats.failure), "behind",
         text_or_null(agent->schedule.required_ms != 0 ? agent->schedule.why : ""), "group",
         agent->config->group_name, "identity", identity_format(&agent->config->group, identity), "backend",
-        view->backend, "servers", servers, "address", text_of_addr(&agent->config->local.addr), "registered",
-        agent->keys.registered, "registering", agent->phase == GM_REGISTERING, "registered_with",
+        view->backend, "servers", servers, "address", text_of_addr(&agent->addresses.local.addr),
+        "registered", agent->keys.registered, "registering", agent->phase == GM_REGISTERING,
+        "registered_with",
         agent->keys.registered ? text_of_addr(&agent->keys.registered_with.addr) : json_null(),
         "registrations", (json_int_t)agent->stats.registrations, "attempts",
         (json_int_t)agent->stats.attempts, "failures", (json_int_t)agent->stats.failures, "reregisters_in_s",

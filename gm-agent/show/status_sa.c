@@ -49,7 +49,7 @@ struct ends {
 static struct ends ends_of(const struct agent *agent)
 {
     struct ends ends;
-    status_addr(&agent->config->local.addr, ends.self);
+    status_addr(&agent->addresses.local.addr, ends.self);
     status_addr(&agent->keys.registered_with.addr, ends.server);
     return ends;
 }
@@ -71,8 +71,8 @@ static void add_kek(FILE *f, const struct status_view *view, const struct kek *k
     uint32_t last = agent->keys.listen.member.last_seq;
     fprintf(f, "\n  KEK POLICY (transport type : %s)\n",
             agent->keys.transport == REKEY_TRANSPORT_MULTICAST ? "Multicast" : "Unicast");
-    fprintf(f, "   Local addr/port : %s/%u\n   Remote addr/port : %s/%u\n", ends.self, config->local.port,
-            ends.server, agent->keys.registered_with.port);
+    fprintf(f, "   Local addr/port : %s/%u\n   Remote addr/port : %s/%u\n", ends.self,
+            view->agent->addresses.local.port, ends.server, agent->keys.registered_with.port);
     fprintf(f, "    spi : 0x");
     for (size_t i = 0; i < KEK_SPI_LEN; i++)
         fprintf(f, "%02X", kek->spi[i]);
@@ -148,7 +148,7 @@ void status_identifier(FILE *f, const struct status_view *view)
     const struct agent *agent = view->agent;
     char self[ADDR_TEXT_MAX];
     fprintf(f, "GM Sender ID (SID) Information for Group %s:\n\n", agent->config->group_name);
-    fprintf(f, "  Group Member: %-15s  vrf: None\n", status_addr(&agent->config->local.addr, self));
+    fprintf(f, "  Group Member: %-15s  vrf: None\n", status_addr(&agent->addresses.local.addr, self));
     fprintf(f, "    Transform Mode                  : %s\n",
             agent->keys.sid_bits != 0 ? "Counter (Suite-B)" : "Non-Counter (Non-Suite-B)");
     fprintf(f, "    # of SIDs Last Requested        : %zu\n\n    CURRENT SIDs: ", agent->keys.sid_count);
@@ -244,7 +244,7 @@ void status_isakmp(FILE *f, const struct status_view *view, bool detail)
     const struct agent *agent = view->agent;
     const struct gm_sa_summary sa = gm_ike_summary(&agent->ike, view->now_ms);
     char self[ADDR_TEXT_MAX], peer[ADDR_TEXT_MAX];
-    status_addr(&agent->config->local.addr, self);
+    status_addr(&agent->addresses.local.addr, self);
     status_addr(&agent->ike.server.addr, peer);
     struct isakmp_text text = {conn_id(sa.cookie),
                                detail ? self : peer,
@@ -279,7 +279,7 @@ void status_ikev2(FILE *f, const struct status_view *view)
 {
     const struct gm_sa_summary sa = gm_ike_summary(&view->agent->ike, view->now_ms);
     char peer[ADDR_TEXT_MAX], identity[ID_TEXT_MAX];
-    struct identity server = gm_config_terms(view->agent->config, &view->agent->ike.server).server;
+    struct identity server = gm_addresses_terms(&view->agent->addresses, &view->agent->ike.server).server;
     ikev2_text_head(f);
     if (sa.version == 2)
         ikev2_text_row(f, &(struct ikev2_text){endpoint_format(&view->agent->ike.server, peer), "READY",

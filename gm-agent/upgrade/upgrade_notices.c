@@ -222,9 +222,10 @@ static void print_diverted(const struct upgrade *upgrade)
 }
 
 /* The result refers to static storage. */
-static struct upgrade predict(const struct gm_config *config, enum gm_backend backend,
+static struct upgrade predict(const struct gm_addresses *addresses, enum gm_backend backend,
                               const struct learned *learned, const struct topology *topology)
 {
+    const struct gm_config *config = addresses->config;
     static struct exemptions exemptions;
     static struct policy_list rules;
     static struct datapath_state state;
@@ -234,27 +235,28 @@ static struct upgrade predict(const struct gm_config *config, enum gm_backend ba
                                     .selectors = learned->acl,
                                     .selector_count = learned->acl_count,
                                     .direction = config->datapath.direction};
-    exemptions_derive(&exemptions, config, learned);
+    exemptions_derive(&exemptions, addresses, learned);
     exemptions_fill_state(&exemptions, config, learned, &state);
     policy_build(&rules, &state, &config->datapath);
     return (struct upgrade){config, topology, &state, backend == GM_BACKEND_USER, NULL};
 }
 
-bool upgrade_notices_print_first_start(const struct gm_config *config, enum gm_backend backend,
+bool upgrade_notices_print_first_start(const struct gm_addresses *addresses, enum gm_backend backend,
                                        const struct learned *learned, const struct topology *topology,
                                        const char *prefix)
 {
-    struct upgrade upgrade = predict(config, backend, learned, topology);
+    struct upgrade upgrade = predict(addresses, backend, learned, topology);
     upgrade.first_start = prefix;
     return upgrade_print_own(&upgrade);
 }
 
-void upgrade_notices_print(const struct gm_config *config, enum gm_backend backend,
+void upgrade_notices_print(const struct gm_addresses *addresses, enum gm_backend backend,
                            const struct learned *learned, const struct topology *topology)
 {
+    const struct gm_config *config = addresses->config;
     if (backend == GM_BACKEND_NONE || learned->acl_count == 0)
         return;
-    const struct upgrade upgrade = predict(config, backend, learned, topology);
+    const struct upgrade upgrade = predict(addresses, backend, learned, topology);
     upgrade_print_own(&upgrade);
     for (size_t i = 0; i < topology->address_count; i++)
         print_address(&upgrade, &topology->addresses[i]);

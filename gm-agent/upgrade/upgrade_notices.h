@@ -9,10 +9,10 @@
 #include "gm-agent/member/learned.h"
 
 /* Compares the releases' behaviour with the rule list for learned->acl. Reads sockets, routes and the firewall. */
-void upgrade_notices_print(const struct gm_config *config, enum gm_backend backend,
+void upgrade_notices_print(const struct gm_addresses *addresses, enum gm_backend backend,
                            const struct learned *learned, const struct topology *topology);
 /* For enrolment: prints the router's own connections that the ACL will protect. Returns true if there are any. */
-bool upgrade_notices_print_first_start(const struct gm_config *config, enum gm_backend backend,
+bool upgrade_notices_print_first_start(const struct gm_addresses *addresses, enum gm_backend backend,
                                        const struct learned *learned, const struct topology *topology,
                                        const char *prefix);
 

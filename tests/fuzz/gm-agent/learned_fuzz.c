@@ -15,14 +15,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                 .server_count = 1,
                                 .local = {addr_v4(10, 1, 13, 2), 848},
                                 .learn_servers = true};
-    if (learned_decode(&learned, &config, (struct bytes){data, size}) != E_OK) {
+    struct gm_addresses addresses;
+    gm_addresses_init(&addresses, &config);
+    if (learned_decode(&learned, &addresses, (struct bytes){data, size}) != E_OK) {
         struct reader r = reader_over((struct bytes){data, size});
         server_list_read(&r, &learned.clusters[0]); /* A bare list has no checksum to get past. */
         if (r.err != E_OK)
             return 0;
-        learned_extend_servers(&learned, &config);
+        learned_extend_servers(&learned, &addresses);
     }
-    exemptions_derive(&exemptions, &config, &learned);
+    exemptions_derive(&exemptions, &addresses, &learned);
     for (size_t i = 0; i < exemptions.count; i++) {
         const struct selector *s = &exemptions.entries[i].match;
         if ((s->src.bits < 32 || s->src_port == 0) && (s->dst.bits < 32 || s->dst_port == 0))

@@ -197,7 +197,9 @@ static void registers(struct sim_member *m)
     const struct endpoint *server = &m->config.servers[r->server];
     r->job_id++;
     r->come_ms = UINT64_MAX;
-    const struct member_terms terms = gm_config_terms(&m->config, server);
+    struct gm_addresses addresses;
+    gm_addresses_init(&addresses, &m->config);
+    const struct member_terms terms = gm_addresses_terms(&addresses, server);
     registration_start(&r->reg, &terms, &m->rng, server, m->sim->now_ms, &r->effects);
     take(m);
 }

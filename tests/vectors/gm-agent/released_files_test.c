@@ -13,6 +13,7 @@
 enum { RECORDING_S_MAX = 120 }; /* how long the recording took, at most */
 
 static struct gm_config config;
+static struct gm_addresses addresses;
 static struct learned learned;
 
 /* Loads a state file for gm2, whose only configured server has a name that is not resolved yet. */
@@ -25,7 +26,8 @@ static void load(const char *path)
                                 .local = {addr_v4(10, 1, 14, 2), 848},
                                 .learn_servers = true};
     snprintf(config.state_file, sizeof(config.state_file), "%s", path);
-    assert_null(state_file_load(&learned, &config));
+    gm_addresses_init(&addresses, &config);
+    assert_null(state_file_load(&learned, &addresses));
 }
 
 static void assert_address(const struct addr *addr, const char *expected)
@@ -50,8 +52,8 @@ static void the_servers_are_known_without_dns(void **state)
 {
     (void)state;
     load("gm2.conf.state");
-    assert_address(&config.servers[0].addr, "10.1.11.2");
-    assert_int_equal(config.learned_count, 2);
+    assert_address(&addresses.servers[0].addr, "10.1.11.2");
+    assert_int_equal(addresses.server_count - config.server_count, 2);
     assert_learned_server("ks2.test", "10.1.12.2");
     assert_learned_server("ks3.test", "10.1.21.2");
 }
@@ -114,7 +116,7 @@ static void the_state_is_written_as_the_release_wrote_it(void **state)
         size_t len = fread(recorded, 1, sizeof(recorded), file);
         fclose(file);
         load(paths[i]);
-        learned_encode(&w, &learned, &config);
+        learned_encode(&w, &learned, &addresses);
         assert_int_equal(w.len, len);
         assert_memory_equal(written, recorded, len);
     }

@@ -17,7 +17,7 @@ static void save_history(const char *path, enum gm_history history)
     struct writer w = writer_over(buf, sizeof(buf));
     config.group = identity_from_number(3333);
     snprintf(config.state_file, sizeof(config.state_file), "%s", path);
-    learned_encode(&w, &learned, &config);
+    learned_encode(&w, &learned, &(struct gm_addresses){.config = &config});
     REQUIRE_OK(state_file_save(&config, writer_bytes(&w), history));
 }
 

@@ -118,7 +118,7 @@ void branches_stop(struct estate *e, unsigned set)
             keys_lose_power(b);
         if (b->host.agent.learned.acl_count != 0) {
             struct writer w = writer_over(b->state_file, sizeof(b->state_file));
-            learned_encode(&w, &b->host.agent.learned, &b->host.config);
+            learned_encode(&w, &b->host.agent.learned, &b->host.agent.addresses);
             EXPECT(e, "state file", writer_end(&w) == E_OK, "member %u cannot write it", i);
             b->state_len = w.len;
         }

@@ -163,8 +163,6 @@ void host_step(struct host *h, struct agent_event event)
         deliver(h, NULL,
                 (struct agent_event){.kind = AGENT_EVENT_JOB_DONE, .job = job, .job_id = effects->job_id});
     }
-    if (!gm_phase_is_in_round(h->agent.phase))
-        learned_extend_servers(&h->agent.learned, &h->config);
     h->ops->observe(h);
     struct probe_round *round = effects->probes;
     if (effects->apply) {
@@ -203,7 +201,7 @@ void host_start(struct host *h, struct bytes state_file)
     h->wake_ms = TIME_NEVER;
     agent_init(&h->agent, &h->config, &h->rng, datapath_user_check);
     if (state_file.len > 0) {
-        err_t err = learned_decode(&h->agent.learned, &h->config, state_file);
+        err_t err = learned_decode(&h->agent.learned, &h->agent.addresses, state_file);
         SIM_CHECK(h->sim, "state file", err == E_OK || (err == E_STALE && h->servers_replaced),
                   "an agent cannot read its own: %s", err_text(err));
         h->servers_replaced &= err != E_OK;
@@ -213,7 +211,7 @@ void host_start(struct host *h, struct bytes state_file)
         sim_trace(h->sim, "handover: %s",
                   err_text(handover_restore(&h->agent, h->handover, host_mono_ms(h))));
     h->handover = (struct bytes){0};
-    exemptions_derive(&h->agent.exemptions, &h->config, &h->agent.learned);
+    exemptions_derive(&h->agent.exemptions, &h->agent.addresses, &h->agent.learned);
     host_step(h, (struct agent_event){.kind = AGENT_EVENT_START});
     if (h->site.networks_len > 0)
         host_step(h, (struct agent_event){.kind = AGENT_EVENT_SITE, .site = &h->site});

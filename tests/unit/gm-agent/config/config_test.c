@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "gm-agent/config/config.h"
+#include "gm-agent/member/gm_addresses.h"
 #include "proto/wire/numbers.h"
 #include "tests/lib/test.h"
 
@@ -131,8 +132,10 @@ static void key_servers_may_have_names(void **state)
     assert_int_equal(c.servers[0].port, 848);
     assert_int_equal(c.servers[1].port, 8848);
     assert_int_equal(c.server_names[1].type, ID_FQDN);
-    assert_false(gm_config_knows_server(&c, 1));
-    assert_true(gm_config_knows_server(&c, 2));
+    struct gm_addresses addresses;
+    gm_addresses_init(&addresses, &c);
+    assert_false(gm_addresses_knows_server(&addresses, 1));
+    assert_true(gm_addresses_knows_server(&addresses, 2));
     gm_config_close(&c);
     assert_err(load(with("servers", "servers = ( \"ks1.example.net\", \"KS1.example.net\" );"), &c, &error), E_CONFIG);
 }

@@ -187,7 +187,7 @@ static struct world *open_world(const struct pki_cert *presented, const struct p
         w->ks[i].trust = pki_trust(i == 0 ? trusted : &root);
     }
     /* The second server uses the certificate for the first one's address, so the member expects that name. */
-    w->config.server_names[1] = identity_from_addr(&(struct addr){AF_INET, {10, 1, 11, 2}});
+    w->agent.addresses.server_names[1] = identity_from_addr(&(struct addr){AF_INET, {10, 1, 11, 2}});
     return w;
 }
 

@@ -51,7 +51,6 @@ static struct world *with_cluster(void)
         .count = 3};
     world_start(w);
     world_run(w, 2000);
-    learned_extend_servers(&w->agent.learned, &w->config);
     return w;
 }
 
@@ -59,7 +58,7 @@ static struct bytes stored_state(void)
 {
     struct world *w = with_cluster();
     struct writer writer = writer_over(stored, sizeof(stored));
-    learned_encode(&writer, &w->agent.learned, &w->config);
+    learned_encode(&writer, &w->agent.learned, &w->agent.addresses);
     assert_ok(writer_end(&writer));
     world_close(w);
     return writer_bytes(&writer);
@@ -92,12 +91,11 @@ static void a_removed_server_is_forgotten(void **state)
 {
     (void)state;
     struct world *w = with_cluster();
-    assert_int_equal(w->config.server_count, 2);
-    assert_int_equal(gm_config_terms(&w->config, &w->ks[1].address).server.type, ID_FQDN);
+    assert_int_equal(w->agent.addresses.server_count, 2);
+    assert_int_equal(gm_addresses_terms(&w->agent.addresses, &w->ks[1].address).server.type, ID_FQDN);
     w->cluster.count = 1;
     world_run(w, 2 * (uint64_t)REPORT_INTERVAL_MS);
-    learned_extend_servers(&w->agent.learned, &w->config);
-    assert_int_equal(w->config.server_count, 1);
+    assert_int_equal(w->agent.addresses.server_count, 1);
     assert_false(is_exempt(w, IPPROTO_UDP, "10.9.9.9:848", "10.1.12.2:848"));
     assert_false(is_exempt(w, IPPROTO_TCP, "10.1.11.2:4000", "10.1.12.2:8481"));
     world_close(w);
@@ -111,8 +109,7 @@ static void a_server_without_a_quorum_cannot_shorten_the_list(void **state)
     w->ks[0].no_quorum = true;
     w->ks[1].dead = true;
     world_run(w, 2 * (uint64_t)REPORT_INTERVAL_MS);
-    learned_extend_servers(&w->agent.learned, &w->config);
-    assert_int_equal(w->config.server_count, 2);
+    assert_int_equal(w->agent.addresses.server_count, 2);
     world_close(w);
 }
 
@@ -125,8 +122,8 @@ static void a_second_cluster_does_not_displace_the_first(void **state)
     assert_true(is_exempt(w, IPPROTO_UDP, "10.9.9.9:848", "10.2.0.1:848"));
     assert_true(is_exempt(w, IPPROTO_TCP, "10.1.11.2:4000", "10.1.12.2:8481"));
     w->config.learn_servers = false;
-    learned_extend_servers(&w->agent.learned, &w->config);
-    assert_int_equal(w->config.server_count, 1);
+    learned_extend_servers(&w->agent.learned, &w->agent.addresses);
+    assert_int_equal(w->agent.addresses.server_count, 1);
     world_close(w);
 }
 
@@ -134,9 +131,9 @@ static void only_servers_that_survive_a_restart_are_reported(void **state)
 {
     (void)state;
     struct world *w = with_cluster();
-    assert_int_equal(learned_server_tags(&w->agent.learned, &w->config).count, 1);
+    assert_int_equal(learned_server_tags(&w->agent.learned, &w->agent.addresses).count, 1);
     strcpy(w->config.state_file, "state");
-    assert_int_equal(learned_server_tags(&w->agent.learned, &w->config).count, 2);
+    assert_int_equal(learned_server_tags(&w->agent.learned, &w->agent.addresses).count, 2);
     world_close(w);
 }
 
@@ -147,11 +144,11 @@ static void a_restart_needs_neither_dns_nor_the_configured_server(void **state)
     struct world *w = world_open(2, 1);
     w->config.learn_servers = true;
     strcpy(w->config.server_hosts[0], "GDOI.example.net");
-    w->config.servers[0].addr = addr_v4(0, 0, 0, 0);
+    w->agent.addresses.servers[0].addr = addr_v4(0, 0, 0, 0);
     w->config.datapath.fail_close_allow[w->config.datapath.fail_close_allow_count++] =
         world_selector("10.8.0.0/16", "10.9.0.0/16");
-    assert_ok(learned_decode(&w->agent.learned, &w->config, stored_state()));
-    assert_true(endpoint_equal(&w->config.servers[0], &w->ks[0].address));
+    assert_ok(learned_decode(&w->agent.learned, &w->agent.addresses, stored_state()));
+    assert_true(endpoint_equal(&w->agent.addresses.servers[0], &w->ks[0].address));
     w->ks[0].dead = true;
     world_start(w);
     agent_datapath_state(&w->agent, &closed);
@@ -174,21 +171,21 @@ static void damaged_or_unrelated_state_is_not_used(void **state)
     struct world *w = world_open(2, 1);
     struct learned *learned = &w->agent.learned;
     for (size_t i = 0; i < data.len; i++) {
-        assert_int_equal(learned_decode(learned, &w->config, bytes_slice(data, 0, i)), E_CORRUPT);
+        assert_int_equal(learned_decode(learned, &w->agent.addresses, bytes_slice(data, 0, i)), E_CORRUPT);
         stored[i] ^= 1;
-        assert_int_equal(learned_decode(learned, &w->config, data), E_CORRUPT);
+        assert_int_equal(learned_decode(learned, &w->agent.addresses, data), E_CORRUPT);
         stored[i] ^= 1;
     }
-    w->config.servers[0] = endpoint_of("10.2.0.1:848");
-    assert_int_equal(learned_decode(learned, &w->config, data), E_STALE);
-    w->config.servers[0] = endpoint_of("10.1.12.2:848");
-    assert_ok(learned_decode(learned, &w->config, data));
+    w->agent.addresses.servers[0] = endpoint_of("10.2.0.1:848");
+    assert_int_equal(learned_decode(learned, &w->agent.addresses, data), E_STALE);
+    w->agent.addresses.servers[0] = endpoint_of("10.1.12.2:848");
+    assert_ok(learned_decode(learned, &w->agent.addresses, data));
     w->config.group = identity_from_number(4444);
-    assert_int_equal(learned_decode(learned, &w->config, data), E_STALE);
+    assert_int_equal(learned_decode(learned, &w->agent.addresses, data), E_STALE);
     assert_int_equal(learned->acl_count + learned->clusters[0].count, 0);
-    learned_decode_stale_acl(learned, &w->config, bytes_slice(data, 0, data.len - 1));
+    learned_decode_stale_acl(learned, &w->agent.addresses, bytes_slice(data, 0, data.len - 1));
     assert_int_equal(learned->acl_count, 0);
-    learned_decode_stale_acl(learned, &w->config, data);
+    learned_decode_stale_acl(learned, &w->agent.addresses, data);
     assert_int_not_equal(learned->acl_count, 0);
     assert_int_equal(learned->clusters[0].count, 0);
     world_close(w);

@@ -84,11 +84,11 @@ static void the_first_round_waits_until_a_server_name_is_resolved(void **state)
 {
     (void)state;
     struct world *w = world_open(2, 1);
-    w->config.servers[0].addr = addr_v4(0, 0, 0, 0);
+    w->agent.addresses.servers[0].addr = addr_v4(0, 0, 0, 0);
     world_start(w);
     world_run(w, 60000);
     assert_int_equal(w->sent_by_agent, 0);
-    w->config.servers[0] = w->ks[0].address;
+    w->agent.addresses.servers[0] = w->ks[0].address;
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_ADDRESS_READY});
     world_run(w, 100);
     assert_true(w->agent.keys.registered);

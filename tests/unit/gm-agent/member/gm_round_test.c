@@ -55,11 +55,11 @@ static struct world *world_after_move(size_t count, bool keeps_host)
     const struct addr host = keeps_host ? w->ks[0].address.addr : addr_v4(10, 9, 9, 9);
     for (size_t i = 0; i < 3; i++) {
         list.servers[i].gdoi = w->ks[i].address;
-        w->config.servers[i] = (struct endpoint){host, (const uint16_t[]){849, 848, 850}[i]};
+        w->agent.addresses.servers[i] = (struct endpoint){host, (const uint16_t[]){849, 848, 850}[i]};
     }
     w->config.learn_servers = true;
-    learned_set_cluster(&w->agent.learned, &w->config, &list);
-    learned_extend_servers(&w->agent.learned, &w->config);
+    learned_set_cluster(&w->agent.learned, &w->agent.addresses, &list);
+    learned_extend_servers(&w->agent.learned, &w->agent.addresses);
     return w;
 }
 

@@ -56,11 +56,11 @@ static void restart(struct world *w)
 {
     static uint8_t file[LEARNED_LEN_MAX];
     struct writer writer = writer_over(file, sizeof(file));
-    learned_encode(&writer, &w->agent.learned, &w->config);
+    learned_encode(&writer, &w->agent.learned, &w->agent.addresses);
     assert_ok(writer_end(&writer));
     agent_close(&w->agent);
     agent_init(&w->agent, &w->config, &w->rng, datapath_user_check);
-    assert_ok(learned_decode(&w->agent.learned, &w->config, writer_bytes(&writer)));
+    assert_ok(learned_decode(&w->agent.learned, &w->agent.addresses, writer_bytes(&writer)));
     world_start(w);
     world_run(w, ROUND_MS);
 }
@@ -251,15 +251,17 @@ struct schedule {
 /* Only servers 1 and 3 are queried: 0 is the member's own, 2 is unresolved and 4 was learned from the cluster. */
 static void check_schedule(const struct schedule *expected)
 {
-    static struct gm_config config = {.server_count = 5, .learned_count = 1};
+    static struct gm_config config = {.server_count = 4};
+    static struct gm_addresses addresses = {&config, .server_count = 5};
     static struct agent_effects out;
     static struct group_policy policy;
     static struct learned learned;
-    struct gm_env env = {.config = &config, .rng = &rng_system, .learned = &learned, .out = &out};
+    struct gm_env env = {
+        .config = &config, .addresses = &addresses, .rng = &rng_system, .learned = &learned, .out = &out};
     struct gm_succession succession = {.env = &env, .current.id = {9}};
     const unsigned *next_s = expected->queries_s;
     for (uint8_t i = 0; i < 5; i++)
-        config.servers[i] =
+        addresses.servers[i] =
             (struct endpoint){addr_v4(i == 2 ? 0 : 10 + i, 0, 0, 0), i == 3 ? IKE2_NAT_PORT : GDOI_PORT};
     policy.lineage.id[0] = expected->has_lineage;
     assert_false(gm_succession_is_reply(&succession, &(struct isakmp_header){0}));
@@ -270,12 +272,12 @@ static void check_schedule(const struct schedule *expected)
         if (s % expected->unknown_key_every_s == 0)
             gm_succession_on_unknown_key(&succession);
         for (; env.now_ms / 1000 == s; env.now_ms += 10)
-            gm_succession_on_timer(&succession, &config.servers[0], expected->has_address);
+            gm_succession_on_timer(&succession, &addresses.servers[0], expected->has_address);
         if (out.send_count != (s == *next_s ? 2 : 0))
             fail_msg("%zu queries in second %u; expected the next in second %u", out.send_count, s, *next_s);
         next_s += s == *next_s;
         for (size_t i = 0; i < out.send_count; i++) {
-            assert_true(endpoint_equal(&out.sends[i].to, &config.servers[1 + 2 * i]));
+            assert_true(endpoint_equal(&out.sends[i].to, &addresses.servers[1 + 2 * i]));
             check_query(succession, &out.sends[i]);
         }
     }

@@ -115,7 +115,7 @@ static void a_rekey_does_not_cancel_the_registration_from_a_new_address(void **s
     for (size_t i = 0; i < ARRAY_LEN(outages_ms); i++) {
         struct world *w = registered_for_multicast(4);
         struct tek next = world_tek(w, 0x1002, 3600);
-        w->config.local.addr = addr_v4(10, 1, 20, 3);
+        w->config.local.addr = w->agent.addresses.local.addr = addr_v4(10, 1, 20, 3);
         world_event(w, &(struct agent_event){.kind = AGENT_EVENT_ADDRESS_READY, .moved = true});
         w->ks[0].dead = true;
         if (outages_ms[i] != 0)

@@ -96,14 +96,14 @@ static void restart(struct network *n, struct test_site *site)
     bool keeps_state = index % 2 == 0 && site->agent.keys.registered;
     if (keeps_state) {
         step(n, site, (struct agent_event){.kind = AGENT_EVENT_STOP});
-        learned_encode(&w, &site->agent.learned, &site->config);
+        learned_encode(&w, &site->agent.learned, &site->agent.addresses);
     }
     agent_close(&site->agent);
     esp_path_close(&site->path);
     site->starts += !keeps_state;
     agent_init(&site->agent, &site->config, &n->rig->rng, datapath_user_check);
     if (keeps_state)
-        assert_ok(learned_decode(&site->agent.learned, &site->config, writer_bytes(&w)));
+        assert_ok(learned_decode(&site->agent.learned, &site->agent.addresses, writer_bytes(&w)));
     boot[1] = index == 2 ? (uint8_t)(site->agent.learned.time.boot[1] + 1) : 0;
     time_mark_set_boot(&site->agent.learned.time, boot, site->mono_ms);
     esp_path_init(&site->path, &n->rig->rng, &site->clock);

@@ -19,7 +19,7 @@ static struct network *network_with_other_port(bool gikev2, uint32_t retransmit_
 
 static void expire_mapping(struct network *n)
 {
-    n->sites[0].config.local.port = GDOI_PORT;
+    n->sites[0].config.local.port = n->sites[0].agent.addresses.local.port = GDOI_PORT;
 }
 
 /* run() fails if a member sends with a TEK that another one lacks. */

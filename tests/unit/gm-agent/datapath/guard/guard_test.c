@@ -385,7 +385,9 @@ static void draw_state(struct model_random *r, struct gm_config *member, struct 
         learned.acl_count = 0;
     out->selectors = learned.acl;
     out->selector_count = learned.acl_count;
-    exemptions_derive(&exemptions, member, &learned);
+    struct gm_addresses addresses;
+    gm_addresses_init(&addresses, member);
+    exemptions_derive(&exemptions, &addresses, &learned);
     exemptions_fill_state(&exemptions, member, &learned, out);
 }
 
