@@ -9,7 +9,7 @@
  *                                 ^              |
  *   host ------- snapshot --------+              +--------> backend
  *
- * The reconciler (gm-agent/reconciler.h) always passes the complete desired state, and the backend works out
+ * The reconciler (gm-agent/reconcile/reconciler.h) always passes the complete desired state, and the backend works out
  * what to change. The data path fails closed: the ACL stays installed while keys are missing, so protected
  * packets are then dropped and counted instead of leaving in cleartext.
  *

@@ -6,8 +6,8 @@
 #include "gm-agent/datapath/datapath.h"
 #include "gm-agent/datapath/user/send_store.h"
 #include "gm-agent/datapath/xfrm/replay_plan_file.h"
-#include "gm-agent/handover_file.h"
-#include "gm-agent/state_file.h"
+#include "gm-agent/daemon/handover_file.h"
+#include "gm-agent/daemon/state_file.h"
 #include "tests/vectors/archive.h"
 
 enum { RECORDING_S_MAX = 120 }; /* how long the recording took, at most */

@@ -1,0 +1,130 @@
+#include "gm-agent/daemon/state_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/file_read.h"
+#include "base/file_save.h"
+
+/* The mark and the backend history are separate files, because older agents reject a state file with additional
+ * fields. The mark holds the state file's modification time, so it becomes invalid when an older agent rewrites
+ * that file after a rollback. */
+#define MARK_SUFFIX ".upgraded"
+/* A state file without this one was created by 0.6.0 or older, whose choice of a site address is kept. */
+#define SITE_SUFFIX ".site"
+
+static const char site_text[] = "loopback\n";
+
+enum { STAMP_MAX = 48, PATH_LEN_MAX = CONF_TEXT_MAX + 16 };
+
+static const char *const history_texts[] = {[GM_HISTORY_NONE] = "auto\n",
+                                            [GM_HISTORY_KEEP_USER] = "user\n",
+                                            [GM_HISTORY_AUTO] = "auto\n",
+                                            [GM_HISTORY_XFRM] = "xfrm\n"};
+
+/* Returns 0 or an errno value. */
+static int read_file(const struct gm_config *config, const char *suffix, uint8_t data[LEARNED_LEN_MAX],
+                     size_t *len)
+{
+    char path[PATH_LEN_MAX];
+    snprintf(path, sizeof(path), "%s%s", config->state_file, config->state_file[0] != '\0' ? suffix : "");
+    /* At boot, root reads this from a directory that the agent's user owns. */
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    if (fd < 0)
+        return errno;
+    const int error = file_read(fd, data, LEARNED_LEN_MAX, len) == E_OK ? 0 : errno;
+    close(fd);
+    return error;
+}
+
+static bool has_text(const struct gm_config *config, const char *suffix, const char *text)
+{
+    uint8_t data[LEARNED_LEN_MAX];
+    size_t len = 0;
+    return read_file(config, suffix, data, &len) == 0 &&
+           bytes_equal((struct bytes){data, len}, bytes_of_text(text));
+}
+
+static err_t save_text(const struct gm_config *config, const char *suffix, const char *text)
+{
+    char path[PATH_LEN_MAX];
+    snprintf(path, sizeof(path), "%s%s", config->state_file, suffix);
+    return has_text(config, suffix, text) ? E_OK : file_save(path, bytes_of_text(text), NULL);
+}
+
+err_t state_file_load_config(struct gm_config *out, const char *path, struct conf_error *error)
+{
+    uint8_t data[LEARNED_LEN_MAX];
+    size_t len = 0;
+    const err_t err = gm_config_load(out, path, error);
+    if (err == E_OK)
+        out->datapath.was_upgraded =
+            read_file(out, "", data, &len) == 0 && !has_text(out, SITE_SUFFIX, site_text);
+    return err;
+}
+
+const char *state_file_load(struct learned *out, struct gm_addresses *addresses)
+{
+    uint8_t data[LEARNED_LEN_MAX];
+    size_t len = 0;
+    memset(out, 0, sizeof(*out));
+    const int error = read_file(addresses->config, "", data, &len);
+    if (error == 0 && learned_decode(out, addresses, (struct bytes){data, len}) == E_CORRUPT)
+        return "damaged or in an unknown format";
+    return error == 0 || error == ENOENT ? NULL : strerror(error);
+}
+
+enum gm_history state_file_history(const struct gm_config *config)
+{
+    uint8_t data[LEARNED_LEN_MAX];
+    size_t len = 0;
+    for (enum gm_history i = GM_HISTORY_KEEP_USER; i <= GM_HISTORY_XFRM; i++)
+        if (has_text(config, STATE_FILE_HISTORY_SUFFIX, history_texts[i]))
+            return i;
+    return read_file(config, "", data, &len) == 0 ? GM_HISTORY_OLDER : GM_HISTORY_NONE;
+}
+
+void state_file_load_stale_acl(struct learned *out, struct gm_addresses *addresses)
+{
+    uint8_t data[LEARNED_LEN_MAX];
+    size_t len = 0;
+    if (read_file(addresses->config, "", data, &len) == 0)
+        learned_decode_stale_acl(out, addresses, (struct bytes){data, len});
+}
+
+static bool read_stamp(const char *path, char out[STAMP_MAX])
+{
+    struct stat status;
+    if (stat(path, &status) != 0)
+        return false;
+    snprintf(out, STAMP_MAX, "%lld.%09ld\n", (long long)status.st_mtim.tv_sec, (long)status.st_mtim.tv_nsec);
+    return true;
+}
+
+err_t state_file_save(const struct gm_config *config, struct bytes content, enum gm_history history)
+{
+    char stamp[STAMP_MAX];
+    /* The history comes first, because a state file without one is taken for that of an older release.
+     * An operator's "auto" must last until the restart. */
+    const bool is_released =
+        history == GM_HISTORY_KEEP_USER && has_text(config, STATE_FILE_HISTORY_SUFFIX, "auto\n");
+    const char *text = is_released ? NULL : history_texts[history];
+    err_t err = text != NULL ? save_text(config, STATE_FILE_HISTORY_SUFFIX, text) : E_OK;
+    if (err == E_OK && !config->datapath.was_upgraded)
+        err = save_text(config, SITE_SUFFIX, site_text);
+    if (err == E_OK)
+        err = file_save(config->state_file, content, NULL);
+    if (err != E_OK)
+        return err;
+    return read_stamp(config->state_file, stamp) ? save_text(config, MARK_SUFFIX, stamp) : E_IO;
+}
+
+bool state_file_is_older(const struct gm_config *config)
+{
+    char stamp[STAMP_MAX];
+    return read_stamp(config->state_file, stamp) && !has_text(config, MARK_SUFFIX, stamp);
+}
