@@ -69,7 +69,7 @@ struct gm_datapath_config {
     size_t deny_count;
     struct selector fail_close_allow[GM_DENY_MAX]; /* passes in cleartext while there is no policy */
     size_t fail_close_allow_count;
-    struct addr probe[GM_PROBE_MAX]; /* hosts behind other members, IPv4 (path_probe.h) */
+    struct addr probe[GM_PROBE_MAX]; /* hosts behind other members, IPv4 (echo_probe.h) */
     size_t probe_count;
     struct site_address site_address[SITE_FAMILIES]; /* by site_family_index; bits is 0 unless it is given */
     struct addr agent_address; /* local.address; family 0 if it follows the routes */

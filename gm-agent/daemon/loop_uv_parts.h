@@ -8,7 +8,7 @@
 #include "gm-agent/daemon/handover_file.h"
 #include "gm-agent/health/host_health.h"
 #include "gm-agent/daemon/loop_uv.h"
-#include "gm-agent/member/path_probe.h"
+#include "gm-agent/member/echo_probe.h"
 #include "gm-agent/reconcile/reconciler.h"
 #include "gm-agent/router/router_networks.h"
 #include "gm-agent/show/status.h"
@@ -42,7 +42,7 @@ struct status_client {
 
 /* Echo requests against black holes. */
 struct loop_probe {
-    struct path_probe core;
+    struct echo_probe core;
     uint16_t id; /* of our echo requests */
     bool is_protected[GM_PROBE_MAX]; /* The ACL encrypts the requests to this host. */
     bool is_open;

@@ -142,9 +142,9 @@ static void go_on(struct gm_loop *loop)
     uint32_t len;
     uint16_t seq;
     uint64_t now_ms = clock_mono_ms(&clock_system);
-    while (path_probe_next(&loop->probe.core, now_ms, &target, &len, &seq))
+    while (echo_probe_next(&loop->probe.core, now_ms, &target, &len, &seq))
         send_echo(loop, target, len, seq);
-    uint64_t at = path_probe_wake_ms(&loop->probe.core);
+    uint64_t at = echo_probe_wake_ms(&loop->probe.core);
     uint64_t wait_ms = at > now_ms + LOOP_TIMER_MS_MIN ? at - now_ms : LOOP_TIMER_MS_MIN;
     uv_timer_start(&loop->probe.timer, on_probe_timer, wait_ms, 0);
 }
@@ -161,7 +161,7 @@ static void take(struct gm_loop *loop, struct bytes packet)
         return;
     for (size_t target = 0; target < loop->probe.core.count; target++)
         if (addr_equal(&ip.src, &loop->probe.core.targets[target].addr))
-            path_probe_answer(&loop->probe.core, target, (uint16_t)(echo[6] << 8 | echo[7]), len,
+            echo_probe_answer(&loop->probe.core, target, (uint16_t)(echo[6] << 8 | echo[7]), len,
                               clock_mono_ms(&clock_system));
 }
 
@@ -202,7 +202,7 @@ err_t loop_probe_open(struct gm_loop *loop, char *why, size_t why_size)
     const struct gm_datapath_config *config = &loop->config->datapath;
     if (config->probe_count == 0)
         return E_OK;
-    path_probe_init(&probe->core, config, clock_mono_ms(&clock_system));
+    echo_probe_init(&probe->core, config, clock_mono_ms(&clock_system));
     probe->core.get_known_mtu = fits;
     probe->core.context = loop;
     err_t err = rng_fill(&rng_system, (uint8_t *)&probe->id, sizeof(probe->id));
@@ -222,8 +222,8 @@ bool loop_probe_is_answered(const struct gm_loop *loop)
 {
     const struct loop_probe *probe = &loop->probe;
     for (size_t i = 0; i < probe->core.count; i++) {
-        const enum path_verdict verdict = probe->core.targets[i].verdict;
-        if (probe->is_protected[i] && (verdict == PATH_CLEAR || verdict == PATH_BLACK_HOLE))
+        const enum echo_verdict verdict = probe->core.targets[i].verdict;
+        if (probe->is_protected[i] && (verdict == ECHO_CLEAR || verdict == ECHO_BLACK_HOLE))
             return true;
     }
     return false;

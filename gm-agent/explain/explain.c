@@ -126,10 +126,10 @@ static void show_clock(const struct step_context *c)
 
 static void show_mtu(const struct step_context *c)
 {
-    const struct path_probe *probe = c->view->status->probe;
+    const struct echo_probe *probe = c->view->status->probe;
     bool measured = false;
     for (size_t i = 0; probe != NULL && i < probe->count; i++)
-        measured |= probe->targets[i].verdict == PATH_CLEAR;
+        measured |= probe->targets[i].verdict == ECHO_CLEAR;
     if (measured)
         describe(c, EXPLAIN_GOOD, "no black hole");
     else

@@ -92,12 +92,12 @@ static void find_conflicts(const struct host_evidence *evidence, struct conditio
 
 /* A round that ran before the member had keys proves nothing, and the next one is a minute later. */
 static bool is_silent(const struct host_sample *sample, const struct host_evidence *evidence,
-                      const struct path_target *target)
+                      const struct echo_target *target)
 {
-    const uint64_t round_ms = (uint64_t)PATH_PROBE_TRIES * PATH_PROBE_WAIT_MS;
-    return target->verdict == PATH_SILENT &&
+    const uint64_t round_ms = (uint64_t)ECHO_PROBE_TRIES * ECHO_PROBE_WAIT_MS;
+    return target->verdict == ECHO_SILENT &&
            (target->since_ms >= evidence->access_ms + (round_ms / 2) ||
-            sample->traffic.at_ms >= evidence->access_ms + PATH_PROBE_ROUND_MS + (2 * round_ms));
+            sample->traffic.at_ms >= evidence->access_ms + ECHO_PROBE_ROUND_MS + (2 * round_ms));
 }
 
 /* True if the key servers would report that this site's ESP is lost, and can tell which site is at fault. */
@@ -114,18 +114,18 @@ static void find_paths(const struct host_sample *sample, const struct host_evide
                        struct condition_list *out)
 {
     char host[ADDR_TEXT_MAX];
-    const struct path_probe *probe = sample->probe;
+    const struct echo_probe *probe = sample->probe;
     char silent[GM_PROBE_MAX * sizeof(", 255.255.255.255")] = "";
     size_t silent_count = 0;
     if (probe == NULL)
         return;
-    for (const struct path_target *target = probe->targets; target < probe->targets + probe->count;
+    for (const struct echo_target *target = probe->targets; target < probe->targets + probe->count;
          target++) {
         const size_t len = strlen(silent);
         if (is_silent(sample, evidence, target))
             snprintf(silent + len, sizeof(silent) - len, "%s%s", silent_count++ != 0 ? ", " : "",
                      addr_format(&target->addr, host));
-        if (target->verdict == PATH_BLACK_HOLE)
+        if (target->verdict == ECHO_BLACK_HOLE)
             condition_add(
                 out, COND_BLACK_HOLE,
                 "MTU black hole on the path to %s: %u-byte packets pass, %u-byte packets are silently "

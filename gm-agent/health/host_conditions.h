@@ -8,7 +8,7 @@
 
 #include "gm-agent/health/traffic.h"
 #include "gm-agent/member/agent.h"
-#include "gm-agent/member/path_probe.h"
+#include "gm-agent/member/echo_probe.h"
 #include "gm-agent/router/router_networks.h"
 
 /* The host at one moment. Pointers are borrowed, and each text is NULL if there is no such problem. */
@@ -21,7 +21,7 @@ struct host_sample {
     struct local_networks networks;
     char site_problem[ROUTER_TEXT_MAX]; /* See router_site_problem; empty if there is none. */
     uint64_t acl_digest;                /* It also changes when receive-only mode starts or ends. */
-    const struct path_probe *probe;     /* NULL if no host is probed */
+    const struct echo_probe *probe;     /* NULL if no host is probed */
     bool probe_answered;                /* A host has answered the latest round of encrypted probes. */
     uint64_t sequence_lead_us;          /* See struct datapath_replay. */
 

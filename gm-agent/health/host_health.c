@@ -11,7 +11,7 @@ enum {
     PERIODS_PER_INSPECTION = 8,
     INSPECTION_PAUSE = 50, /* times its CPU time, which a large blocklist can raise to seconds */
     CONFIRM_PERIODS = 2,   /* for traffic to disprove a finding */
-    RECENT_ESP_MS = PATH_PROBE_ROUND_MS + 5000, /* A reply to a probe is noticed only at the next step. */
+    RECENT_ESP_MS = ECHO_PROBE_ROUND_MS + 5000, /* A reply to a probe is noticed only at the next step. */
     SEEN_INBOUND = PASSAGE_BIT(PASSAGE_FORWARDED_IN),
     SEEN_OUTBOUND = PASSAGE_BIT(PASSAGE_FORWARDED_OUT) | PASSAGE_BIT(PASSAGE_ESP_OUT),
 };

@@ -15,7 +15,7 @@
  * A component's struct starts with pointers to the earlier components that it uses. Only the procedures,
  * handover and agent.c modify the agent as a whole. Each file calls only those listed before it:
  *
- *   helpers      key_times, time_mark, gm_addresses, learned, exemptions, path_probe, probe_burst,
+ *   helpers      key_times, time_mark, gm_addresses, learned, exemptions, echo_probe, probe_burst,
  *                agent_condition, gm_env
  *   components   gm_phase, gm_reports, gm_keys, gm_time, gm_ike*, gm_schedule, gm_servers, gm_succession,
  *                gm_path_check, gm_paths

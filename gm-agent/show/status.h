@@ -5,7 +5,7 @@
 
 #include "gm-agent/host/route_lookup.h"
 #include "gm-agent/member/agent.h"
-#include "gm-agent/member/path_probe.h"
+#include "gm-agent/member/echo_probe.h"
 
 enum {
     STATUS_ANSWER_MAX = 256 << 10, /* bytes with NUL of an answer */
@@ -69,7 +69,7 @@ struct status_view {
     struct dscp_table dscp;
     struct datapath_lane lanes[GM_THREAD_MAX];
     size_t lane_count;              /* 0: no threads of its own */
-    const struct path_probe *probe; /* NULL: no host is named */
+    const struct echo_probe *probe; /* NULL: no host is named */
     uint32_t wan_mtu;                 /* of the first uplink; 0: not known */
     uint32_t plaintext_mtu[2];        /* of IPv4 and IPv6; 0: nothing is encrypted */
     const struct ip_traffic *traffic; /* for "show ip traffic"; NULL: it cannot be read */

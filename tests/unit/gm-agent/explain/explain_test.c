@@ -7,7 +7,7 @@
 static uint8_t push_buffer[ISAKMP_MESSAGE_MAX];
 static struct traffic_sample earlier, later;
 static struct datapath_counter *const before = earlier.counters, *const now = later.counters;
-static const struct path_probe *probe;
+static const struct echo_probe *probe;
 static struct local_networks networks;
 static struct condition_list conditions;
 static struct explain explain;
@@ -102,7 +102,7 @@ static void has_no_condition(const struct world *w)
 static void a_step_is_good_only_on_evidence(void **state)
 {
     (void)state;
-    const struct path_probe untested = {.count = 1};
+    const struct echo_probe untested = {.count = 1};
     struct world *w = world_open(1, 1);
     probe = &untested;
     for (int registered = 0; registered <= 1; registered++) {
@@ -424,9 +424,9 @@ static void a_black_hole(void **state)
 {
     (void)state;
     struct world *w = world_registered(1);
-    struct path_probe holes = {.count = 1,
+    struct echo_probe holes = {.count = 1,
                                .targets = {{.addr = addr_v4(192, 168, 14, 10),
-                                            .verdict = PATH_BLACK_HOLE,
+                                            .verdict = ECHO_BLACK_HOLE,
                                             .known_mtu = 1422,
                                             .measured_mtu = 1300}}};
     probe = &holes;
@@ -438,10 +438,10 @@ static void probes_that_no_host_answers(void **state)
 {
     (void)state;
     struct world *w = world_registered(1);
-    struct path_probe silent = {.count = 2, .targets = {{.verdict = PATH_SILENT, .since_ms = w->now_ms}}};
+    struct echo_probe silent = {.count = 2, .targets = {{.verdict = ECHO_SILENT, .since_ms = w->now_ms}}};
     probe = &silent;
     silent.targets[0].addr = addr_v4(192, 168, 14, 10);
-    silent.targets[1].verdict = PATH_CLEAR;
+    silent.targets[1].verdict = ECHO_CLEAR;
     is(w, AGENT_UNKNOWN);
     warns_at(w, STEP_ESP, "do not answer: 192.168.14.10");
     silent.targets[1] = silent.targets[0];

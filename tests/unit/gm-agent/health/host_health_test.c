@@ -14,7 +14,7 @@ struct scenario {
     unsigned counters, display_only, drops; /* bits for the counters that keep growing */
     unsigned passages;
     enum finding_effect finding;
-    enum path_verdict path;
+    enum echo_verdict path;
     int certificate_days;
     const char *missing, *backend_fault, *state_file_error, *handover_problem, *limitation;
     bool has_finding, no_path, lan_down, lan_empty, outside_acl, local_deny, unguarded, join_failed,
@@ -45,9 +45,9 @@ static const struct scenario scenarios[] = {
     {COND_ROUTER_ADVICE, .has_finding = true, .finding = FINDING_BLOCKS_NEW},
     {COND_ROUTER_RISK, .has_finding = true, .finding = FINDING_RISK},
     {COND_MODEM_IN_ACL, .has_finding = true, .finding = FINDING_MODEM},
-    {COND_BLACK_HOLE, .path = PATH_BLACK_HOLE},
-    {COND_PROBES_SILENT, .path = PATH_SILENT},
-    {COND_PROBES_ONE_WAY, .path = PATH_SILENT, .counters = COUNTER(DECAPS)},
+    {COND_BLACK_HOLE, .path = ECHO_BLACK_HOLE},
+    {COND_PROBES_SILENT, .path = ECHO_SILENT},
+    {COND_PROBES_ONE_WAY, .path = ECHO_SILENT, .counters = COUNTER(DECAPS)},
     {COND_DROPS_ROUTE, .drops = DROP(ROUTE)},
     {COND_DROPS_NAT, .drops = DROP(NAT)},
     {COND_DROPS_SOURCE, .drops = DROP(SOURCE)},
@@ -69,7 +69,7 @@ static const struct scenario scenarios[] = {
     {COND_ROUTER_BLOCKS, .has_finding = true, .finding = FINDING_BLOCKS,
      .passages = ~0U}, /* only probes leave */
     {COND_UNPROTECTED, .outside_acl = true, .counters = COUNTER(ENCAPS) | COUNTER(DECAPS)},
-    {NO_CONDITION, .path = PATH_CLEAR, .counters = COUNTER(ENCAPS)},
+    {NO_CONDITION, .path = ECHO_CLEAR, .counters = COUNTER(ENCAPS)},
     {COND_DROPS_TRANSIT, .counters = COUNTER(DECRYPT), .display_only = COUNTER(NO_POLICY)},
     /* Otherwise, display-only counts neither raise nor clear a condition. */
     {NO_CONDITION, .display_only = ~0U},
@@ -96,7 +96,7 @@ static void count_traffic(struct traffic_sample *traffic, const struct scenario 
 static void take_sample(struct world *w, const struct scenario *s)
 {
     static const struct topology topology;
-    static struct path_probe probe = {.count = 1};
+    static struct echo_probe probe = {.count = 1};
     struct traffic_sample traffic = sample.traffic;
     traffic.at_ms = w->now_ms;
     count_traffic(&traffic, s);
@@ -111,8 +111,8 @@ static void take_sample(struct world *w, const struct scenario *s)
         .has_path = !s->no_path,
         .networks = {.count = 1, .denied_locally = s->local_deny},
         .acl_digest = 1,
-        .probe = s->path != PATH_UNKNOWN ? &probe : NULL,
-        .probe_answered = s->path >= PATH_CLEAR,
+        .probe = s->path != ECHO_UNKNOWN ? &probe : NULL,
+        .probe_answered = s->path >= ECHO_CLEAR,
         .sequence_lead_us = s->sequence_ahead ? UINT32_MAX : 0,
         .missing = s->missing,
         .backend_fault = s->backend_fault,
@@ -214,7 +214,7 @@ static void silence_is_left_to_the_key_servers_only_on_a_monitored_path(void **s
     for (int has_target = 0; has_target < 2; has_target++) {
         struct world *w = open_host();
         const struct scenario s = {.counters = COUNTER(ENCAPS),
-                                   .path = has_target ? PATH_SILENT : PATH_UNKNOWN};
+                                   .path = has_target ? ECHO_SILENT : ECHO_UNKNOWN};
         const enum agent_condition alone = has_target ? COND_PROBES_SILENT : COND_ONE_WAY;
         struct gm_neighbour *neighbour = &w->agent.paths.neighbours[0];
         assert_int_equal(run(w, &s, SETTLE_PERIODS), alone);

@@ -1,7 +1,7 @@
 /* Detecting path MTU black holes from echo replies and timeouts.
  *
  * A black hole is a path that drops large packets without reporting its MTU. */
-#include "gm-agent/member/path_probe.h"
+#include "gm-agent/member/echo_probe.h"
 
 #include <string.h>
 
@@ -12,7 +12,7 @@
 /* The path drops packets that are longer than actual_mtu. The router knows only known_mtu. */
 static uint32_t actual_mtu, known_mtu;
 static unsigned loss_percent;
-static struct path_probe probe;
+static struct echo_probe probe;
 static uint64_t now_ms;
 static unsigned sent;
 
@@ -30,7 +30,7 @@ static void start_probe(uint32_t mtu)
     known_mtu = 1400;
     loss_percent = 0;
     now_ms = 1000;
-    path_probe_init(&probe, &config, now_ms);
+    echo_probe_init(&probe, &config, now_ms);
     probe.get_known_mtu = get_known_mtu;
 }
 
@@ -41,12 +41,12 @@ static void run(uint64_t ms)
     uint32_t len;
     uint16_t seq;
     for (uint64_t end = now_ms + ms; now_ms < end; now_ms += 10)
-        while (path_probe_next(&probe, now_ms, &target, &len, &seq)) {
+        while (echo_probe_next(&probe, now_ms, &target, &len, &seq)) {
             assert_int_equal(target, 0);
             sent++;
             random = random * 1664525u + 1013904223u; /* This is a linear congruential generator. */
             if (len <= actual_mtu && (random >> 8) % 100 >= loss_percent)
-                path_probe_answer(&probe, target, seq, len, now_ms);
+                echo_probe_answer(&probe, target, seq, len, now_ms);
         }
 }
 
@@ -55,8 +55,8 @@ static void a_working_path_needs_two_packets_per_round(void **state)
     (void)state;
     start_probe(1500);
     sent = 0;
-    run(PATH_PROBE_ROUND_MS - 1000);
-    assert_int_equal(probe.targets[0].verdict, PATH_CLEAR);
+    run(ECHO_PROBE_ROUND_MS - 1000);
+    assert_int_equal(probe.targets[0].verdict, ECHO_CLEAR);
     assert_int_equal(sent, 2); /* One packet is short, and the other has the full size. */
     assert_int_equal(probe.targets[0].known_mtu, 1400);
 }
@@ -67,15 +67,15 @@ static void a_black_hole_is_measured_and_logged_once(void **state)
     for (uint32_t mtu = 100; mtu < 1400; mtu += 97) {
         start_probe(mtu);
         uint64_t before = event_count(EV_PATH_BLACK_HOLE);
-        run(3 * (uint64_t)PATH_PROBE_ROUND_MS);
-        assert_int_equal(probe.targets[0].verdict, PATH_BLACK_HOLE);
-        assert_in_range(probe.targets[0].measured_mtu, mtu - PATH_PROBE_STEP, mtu);
+        run(3 * (uint64_t)ECHO_PROBE_ROUND_MS);
+        assert_int_equal(probe.targets[0].verdict, ECHO_BLACK_HOLE);
+        assert_in_range(probe.targets[0].measured_mtu, mtu - ECHO_PROBE_STEP, mtu);
         assert_int_equal(event_count(EV_PATH_BLACK_HOLE), before + 1);
     }
     uint64_t gone = event_count(EV_PATH_BLACK_HOLE_GONE);
     actual_mtu = 1500;
-    run(3 * (uint64_t)PATH_PROBE_ROUND_MS);
-    assert_int_equal(probe.targets[0].verdict, PATH_CLEAR);
+    run(3 * (uint64_t)ECHO_PROBE_ROUND_MS);
+    assert_int_equal(probe.targets[0].verdict, ECHO_CLEAR);
     assert_int_equal(event_count(EV_PATH_BLACK_HOLE_GONE), gone + 1);
 }
 
@@ -85,15 +85,15 @@ static void a_silent_host_is_not_a_black_hole(void **state)
     start_probe(0);
     uint64_t before = event_count(EV_PATH_BLACK_HOLE);
     sent = 0;
-    run(2 * (uint64_t)PATH_PROBE_ROUND_MS);
-    assert_int_equal(probe.targets[0].verdict, PATH_SILENT);
-    assert_in_range(sent, PATH_PROBE_TRIES, 2 * PATH_PROBE_TRIES);
+    run(2 * (uint64_t)ECHO_PROBE_ROUND_MS);
+    assert_int_equal(probe.targets[0].verdict, ECHO_SILENT);
+    assert_in_range(sent, ECHO_PROBE_TRIES, 2 * ECHO_PROBE_TRIES);
     /* A host that fails during a probe does not indicate a black hole either. */
     start_probe(1300);
-    run(PATH_PROBE_STAGGER_MS + 100);
+    run(ECHO_PROBE_STAGGER_MS + 100);
     actual_mtu = 0;
-    run(PATH_PROBE_ROUND_MS / 2);
-    assert_int_equal(probe.targets[0].verdict, PATH_SILENT);
+    run(ECHO_PROBE_ROUND_MS / 2);
+    assert_int_equal(probe.targets[0].verdict, ECHO_SILENT);
     assert_int_equal(event_count(EV_PATH_BLACK_HOLE), before);
 }
 
@@ -101,10 +101,10 @@ static void an_mtu_that_routers_report_is_not_a_black_hole(void **state)
 {
     (void)state;
     start_probe(1200);
-    run(PATH_PROBE_STAGGER_MS + 6 * (uint64_t)PATH_PROBE_WAIT_MS); /* The full-size packet has timed out. */
+    run(ECHO_PROBE_STAGGER_MS + 6 * (uint64_t)ECHO_PROBE_WAIT_MS); /* The full-size packet has timed out. */
     known_mtu = 1196;
-    run(PATH_PROBE_ROUND_MS / 2);
-    assert_int_equal(probe.targets[0].verdict, PATH_CLEAR);
+    run(ECHO_PROBE_ROUND_MS / 2);
+    assert_int_equal(probe.targets[0].verdict, ECHO_CLEAR);
     assert_int_equal(probe.targets[0].known_mtu, 1196);
 }
 
@@ -114,9 +114,9 @@ static void random_loss_is_not_a_black_hole(void **state)
     start_probe(1500);
     loss_percent = 5;
     uint64_t before = event_count(EV_PATH_BLACK_HOLE);
-    run(100 * (uint64_t)PATH_PROBE_ROUND_MS);
+    run(100 * (uint64_t)ECHO_PROBE_ROUND_MS);
     assert_int_equal(event_count(EV_PATH_BLACK_HOLE), before);
-    assert_int_equal(probe.targets[0].verdict, PATH_CLEAR);
+    assert_int_equal(probe.targets[0].verdict, ECHO_CLEAR);
 }
 
 static void unrelated_replies_are_ignored(void **state)
@@ -126,15 +126,15 @@ static void unrelated_replies_are_ignored(void **state)
     uint16_t seq;
     (void)state;
     start_probe(0);
-    now_ms += PATH_PROBE_STAGGER_MS;
-    assert_true(path_probe_next(&probe, now_ms, &target, &len, &seq));
-    path_probe_answer(&probe, 0, (uint16_t)(seq + 1), len, now_ms);
-    path_probe_answer(&probe, 0, seq, len + 1, now_ms);
-    path_probe_answer(&probe, 1, seq, len, now_ms);
-    path_probe_answer(&probe, GM_PROBE_MAX, seq, len, now_ms);
-    assert_false(path_probe_next(&probe, now_ms, &target, &len, &seq));
+    now_ms += ECHO_PROBE_STAGGER_MS;
+    assert_true(echo_probe_next(&probe, now_ms, &target, &len, &seq));
+    echo_probe_answer(&probe, 0, (uint16_t)(seq + 1), len, now_ms);
+    echo_probe_answer(&probe, 0, seq, len + 1, now_ms);
+    echo_probe_answer(&probe, 1, seq, len, now_ms);
+    echo_probe_answer(&probe, GM_PROBE_MAX, seq, len, now_ms);
+    assert_false(echo_probe_next(&probe, now_ms, &target, &len, &seq));
     assert_int_equal(probe.targets[0].phase, PROBE_SHORT);
-    path_probe_answer(&probe, 0, seq, len, now_ms);
+    echo_probe_answer(&probe, 0, seq, len, now_ms);
     assert_int_equal(probe.targets[0].phase, PROBE_FULL);
 }
 
