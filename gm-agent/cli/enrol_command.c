@@ -10,14 +10,14 @@
 
 #include "base/clock.h"
 #include "base/service_manager.h"
-#include "gm-agent/config/enrol.h"
-#include "gm-agent/config/instance.h"
-#include "gm-agent/explain/summary.h"
-#include "gm-agent/daemon/handover_file.h"
 #include "gm-agent/cli/host_check.h"
 #include "gm-agent/cli/server_check.h"
-#include "gm-agent/daemon/status_client.h"
+#include "gm-agent/config/enrol.h"
+#include "gm-agent/config/instance.h"
+#include "gm-agent/daemon/handover_file.h"
 #include "gm-agent/daemon/state_file.h"
+#include "gm-agent/daemon/status_client.h"
+#include "gm-agent/explain/summary.h"
 
 enum { UNIT_NAME_MAX = sizeof("gm-agent@") + INSTANCE_NAME_MAX, POLL_US = 200000, GRACE_S = 30 };
 
@@ -251,14 +251,15 @@ static bool finish(const struct enrol_job *job, const char *unit)
     return done;
 }
 
-int enrol_command(const char *config_path, const char *instance, const struct command_arguments *arguments)
+int enrol_command(struct invocation *in)
 {
+    const char *instance = in->instance;
     struct enrol_job job;
     char unit[UNIT_NAME_MAX];
     snprintf(unit, sizeof(unit), "gm-agent%s%s", instance != NULL ? "@" : "",
              instance != NULL ? instance : "");
-    const bool enrolled = enrol_job_init(&job, config_path, instance, arguments) && check_host(&job, unit) &&
-                          enrol_job_run(&job);
+    const bool enrolled = enrol_job_init(&job, command_config_path(in), instance, &in->call.arguments) &&
+                          check_host(&job, unit) && enrol_job_run(&job);
     enrol_job_close(&job);
-    return enrolled && finish(&job, unit) ? EXIT_SUCCESS : EXIT_FAILURE;
+    return enrolled && finish(&job, unit) ? EXIT_DONE : EXIT_FAILED;
 }

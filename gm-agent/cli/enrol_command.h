@@ -1,10 +1,9 @@
-/* enrol_command.h - "gm-agent enrol": enrols this host, then starts the agent or lists the remaining steps. */
+/* enrol_command.h - "gm-agent enrol": checks the host, enrols it, and with --start also starts and checks the service. */
 #ifndef GM_AGENT_CLI_ENROL_COMMAND_H
 #define GM_AGENT_CLI_ENROL_COMMAND_H
 
-#include "base/text/command_options.h"
+#include "gm-agent/cli/command.h"
 
-/* instance is NULL for the default agent. Returns the exit status. */
-int enrol_command(const char *config_path, const char *instance, const struct command_arguments *arguments);
+int enrol_command(struct invocation *in);
 
 #endif

@@ -1,4 +1,4 @@
-/* state_file.h - reads the file that keeps learned.h across restarts. loop_uv_state.c writes it. */
+/* state_file.h - the file that keeps learned.h across restarts. state_store.h keeps it current. */
 #ifndef GM_AGENT_DAEMON_STATE_FILE_H
 #define GM_AGENT_DAEMON_STATE_FILE_H
 

@@ -1,4 +1,5 @@
-/* status_client.c - the client of the status socket. */
+#include "gm-agent/daemon/status_client.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +10,6 @@
 #include <unistd.h>
 
 #include "base/err_errno.h"
-#include "gm-agent/daemon/status_client.h"
 
 static err_t copy_answer(int fd, FILE *out)
 {
@@ -38,7 +38,7 @@ bool status_answered(const char *path)
     return answered;
 }
 
-err_t status_ask(const char *path, const char *command, FILE *out)
+static err_t status_ask(const char *path, const char *command, FILE *out)
 {
     struct sockaddr_un name = {.sun_family = AF_UNIX};
     struct timeval timeout = {.tv_sec = STATUS_CLIENT_TIMEOUT_MS / 1000};

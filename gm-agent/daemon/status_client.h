@@ -1,5 +1,4 @@
-/* status_client.h - the Unix socket (mode 0600) behind "gm-agent show ...": one line in, one answer out,
- * closed. */
+/* status_client.h - sends a command to a running agent through its status socket (status_server.h). Blocking. */
 #ifndef GM_AGENT_DAEMON_STATUS_CLIENT_H
 #define GM_AGENT_DAEMON_STATUS_CLIENT_H
 
@@ -10,21 +9,19 @@
 #include "base/err.h"
 
 enum {
-    STATUS_CLIENT_MAX = 8, /* at once; more are closed at the door */
+    STATUS_CLIENT_MAX = 8, /* Further connections are closed at once. */
     STATUS_CLIENT_TIMEOUT_MS = 5000,
 };
 
-#define STATUS_TRACES ".traces" /* behind the socket's path: the event traces, for whoever may open it */
+#define STATUS_TRACES ".traces" /* The event trace file has the socket's path and this suffix. */
 
-/* Client side: sends the command, writes the answer to out. E_NOT_FOUND (no agent there), E_PERMISSION,
- * E_IO, E_TIMEOUT. */
-err_t status_ask(const char *path, const char *command, FILE *out) MUST_USE;
-/* Like status_ask, but stores the answer in *out, which the caller frees. It is NULL after an error. */
+/* Stores the answer in *out, which the caller frees. After an error it is NULL: E_NOT_FOUND if no agent listens,
+ * E_PERMISSION, E_IO or E_TIMEOUT. */
 err_t status_fetch(const char *socket_path, const char *command, char **out) MUST_USE;
 /* Returns the answer, which the caller frees, or NULL. */
 char *status_query(const char *socket_path, const char *command);
 
-/* Does an agent run there? */
+/* True if an agent listens on the socket. */
 bool status_answered(const char *path);
 
 #endif

@@ -281,3 +281,12 @@ void gm_reporter_on_unknown_key(struct agent *agent, uint32_t spi, const char *w
         gm_schedule_request(&agent->schedule, GM_REASON_UNKNOWN_KEY, why);
     }
 }
+
+bool gm_reporter_suspects_new_server(const struct agent *agent, struct cleartext_watch *watch, uint64_t count,
+                                     uint64_t now_ms)
+{
+    if (agent->learned.clusters[0].count == 0 || now_ms < watch->next_ms || count == watch->count)
+        return false;
+    *watch = (struct cleartext_watch){count, now_ms + GM_UNKNOWN_KEY_REPORT_GAP_MS};
+    return true;
+}

@@ -13,6 +13,15 @@ enum {
     GM_UNKNOWN_KEY_GRACE_MS = 60000, /* after a registration, while older keys may still be in use */
 };
 
+struct cleartext_watch {
+    uint64_t count;   /* of the cleartext packets at the last report that they caused */
+    uint64_t next_ms; /* They cause no report before this time. */
+};
+
+/* Unexpected cleartext may be the Raft traffic of a new server that another member has learned of first. Returns
+ * true if the count of such packets warrants a report, whose answer lists the servers. */
+bool gm_reporter_suspects_new_server(const struct agent *agent, struct cleartext_watch *watch, uint64_t count,
+                                     uint64_t now_ms);
 void gm_reporter_on_timer(struct agent *agent);
 /* Requests a report if the worst condition has differed from the reported one for AGENT_SETTLE_MS. */
 void gm_reporter_watch_conditions(struct agent *agent);

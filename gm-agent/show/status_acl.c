@@ -3,7 +3,7 @@
 
 #include "gm-agent/datapath/packet/selector_text.h"
 #include "gm-agent/datapath/policy_build.h"
-#include "gm-agent/show/status_guide.h"
+#include "gm-agent/show/renderers.h"
 
 static const struct {
     const char *name, *reason;
@@ -83,20 +83,30 @@ void status_acl_add(FILE *f, const struct agent *agent)
                 selector_format(&agent->keys.selectors[i], entry));
 }
 
-void status_acl_text(FILE *f, const struct status_view *view, enum status_command command)
+static void add_local(FILE *f, const struct gm_datapath_config *config)
 {
     char entry[SELECTOR_TEXT_MAX];
-    const struct gm_config *config = view->agent->config;
-    fprintf(f, "Group Name: %s\n", config->group_name);
-    if (command != STATUS_SHOW_ACL_LOCAL)
-        status_acl_add(f, view->agent);
-    if (command == STATUS_SHOW_ACL_DOWNLOAD)
-        return;
     fprintf(f, " ACL Configured Locally:\n");
-    for (size_t i = 0; i < config->datapath.deny_count; i++)
-        fprintf(f, "   access-list   deny %s\n", selector_format(&config->datapath.deny[i], entry));
-    if (command == STATUS_SHOW_ACL_LOCAL)
-        return;
+    for (size_t i = 0; i < config->deny_count; i++)
+        fprintf(f, "   access-list   deny %s\n", selector_format(&config->deny[i], entry));
+}
+
+void status_acl_download_text(FILE *f, const struct status_view *view)
+{
+    fprintf(f, "Group Name: %s\n", view->agent->config->group_name);
+    status_acl_add(f, view->agent);
+}
+
+void status_acl_local_text(FILE *f, const struct status_view *view)
+{
+    fprintf(f, "Group Name: %s\n", view->agent->config->group_name);
+    add_local(f, &view->agent->config->datapath);
+}
+
+void status_acl_text(FILE *f, const struct status_view *view)
+{
+    status_acl_download_text(f, view);
+    add_local(f, &view->agent->config->datapath);
     struct datapath_state state;
     struct policy_list rules;
     status_acl_rules(view, &state, &rules);

@@ -1,8 +1,6 @@
-/* status_acl.h - "show crypto gdoi gm acl": which entries hold here, as an access list, in both forms. */
+/* status_acl.h - the parts of "show crypto gdoi gm acl" that other renderers use. */
 #ifndef GM_AGENT_SHOW_STATUS_ACL_H
 #define GM_AGENT_SHOW_STATUS_ACL_H
-
-#include <jansson.h>
 
 #include "gm-agent/show/status.h"
 
@@ -13,8 +11,5 @@ void status_acl_rules(const struct status_view *view, struct datapath_state *sta
                       struct policy_list *rules);
 /* Why an exemption exists. Static text. */
 const char *status_acl_reason(enum policy_origin origin);
-void status_acl_text(FILE *f, const struct status_view *view, enum status_command command);
-void status_acl_exempt_text(FILE *f, const struct status_view *view);
-json_t *status_acl_json(const struct status_view *view);
 
 #endif

@@ -1,9 +1,8 @@
 /* status_dataplane.c - what went through the group's keys, by DSCP and by lane. */
-#include "gm-agent/show/status_guide.h"
+#include "gm-agent/show/renderers.h"
 
 #include <inttypes.h>
 #include <stdio.h>
-
 
 static void put_classes(FILE *f, const struct dscp_table *t)
 {

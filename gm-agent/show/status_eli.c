@@ -1,8 +1,7 @@
 /* status_eli.c - abilities as text and as JSON. */
-#include "gm-agent/show/status_guide.h"
+#include "gm-agent/show/renderers.h"
 
 #include <stdio.h>
-
 
 static size_t working(const struct status_view *view)
 {
@@ -24,7 +23,7 @@ static void name_those_that_work(FILE *f, const struct status_view *view)
     fprintf(f, "%s\n", before[0] == '\0' ? "none" : "");
 }
 
-void status_eli_text(FILE *f, const struct status_view *view, bool detail)
+static void add_eli(FILE *f, const struct status_view *view, bool detail)
 {
     size_t good = working(view);
     fprintf(f, "Hardware Encryption : INACTIVE\n Number of hardware crypto engines = 0\n\n");
@@ -41,6 +40,16 @@ void status_eli_text(FILE *f, const struct status_view *view, bool detail)
         fprintf(f, "  %-32s %s%s\n", view->abilities[i].name,
                 fine ? "works" : "refused: ", fine ? "" : err_text(view->abilities[i].err));
     }
+}
+
+void status_eli_text(FILE *f, const struct status_view *view)
+{
+    add_eli(f, view, false);
+}
+
+void status_eli_detail_text(FILE *f, const struct status_view *view)
+{
+    add_eli(f, view, true);
 }
 
 json_t *status_eli_json(const struct status_view *view)

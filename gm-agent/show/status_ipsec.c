@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "gm-agent/show/status_guide.h"
+#include "gm-agent/show/renderers.h"
 
 static const char *ident(const struct prefix *prefix, uint8_t protocol, uint16_t port,
                          char out[2 * ADDR_TEXT_MAX])
@@ -132,7 +132,7 @@ static uint32_t plaintext_mtu(const struct status_view *view)
     return mtu != 0 ? mtu : view->wan_mtu;
 }
 
-void status_ipsec(FILE *f, const struct status_view *view, bool detail)
+static void add_ipsec(FILE *f, const struct status_view *view, bool detail)
 {
     const struct agent *agent = view->agent;
     const struct gm_datapath_config *datapath = &agent->config->datapath;
@@ -166,4 +166,14 @@ void status_ipsec(FILE *f, const struct status_view *view, bool detail)
     if (sends != NULL)
         add_sa(f, view, sends, ++number);
     fprintf(f, "     outbound ah sas:\n\n     outbound pcp sas:\n");
+}
+
+void status_ipsec(FILE *f, const struct status_view *view)
+{
+    add_ipsec(f, view, false);
+}
+
+void status_ipsec_detail(FILE *f, const struct status_view *view)
+{
+    add_ipsec(f, view, true);
 }

@@ -5,9 +5,9 @@
 
 #include "base/text/hex.h"
 #include "base/version.h"
+#include "gm-agent/show/renderers.h"
 #include "gm-agent/show/status.h"
 #include "gm-agent/show/status_acl.h"
-#include "gm-agent/show/status_guide.h"
 
 static json_t *text_of_addr(const struct addr *addr)
 {
@@ -39,13 +39,13 @@ static json_t *teks(const struct status_view *view)
         char spi[16], transform[64];
         snprintf(spi, sizeof(spi), "0x%08X", entry->tek.spi);
         bool sends = agent->keys.teks.has_out && agent->keys.teks.out_spi == entry->tek.spi;
-        json_array_append_new(list, json_pack("{s:s, s:s, s:I, s:b, s:I, s:{s:s, s:I}}", "spi", spi, "transform",
-                                              status_transform(&entry->tek.suite, transform), "remaining_s",
-                                              (json_int_t)status_left_s(entry->expires_ms, view->now_ms),
-                                              "sends", sends, "sends_in_s",
-                                              (json_int_t)status_left_s(entry->send_from_ms, view->now_ms), "replay",
-                                              "format", replay_format_name(entry->tek.replay.format), "window_ms",
-                                              (json_int_t)entry->tek.replay.window_ms));
+        json_array_append_new(
+            list, json_pack("{s:s, s:s, s:I, s:b, s:I, s:{s:s, s:I}}", "spi", spi, "transform",
+                            status_transform(&entry->tek.suite, transform), "remaining_s",
+                            (json_int_t)status_left_s(entry->expires_ms, view->now_ms), "sends", sends,
+                            "sends_in_s", (json_int_t)status_left_s(entry->send_from_ms, view->now_ms),
+                            "replay", "format", replay_format_name(entry->tek.replay.format), "window_ms",
+                            (json_int_t)entry->tek.replay.window_ms));
     }
     return list;
 }
@@ -153,7 +153,7 @@ static json_t *reject(const struct time_reject *r)
                      "window_ms", (json_int_t)r->window_ms);
 }
 
-static json_t *replay(const struct status_view *view)
+json_t *status_replay_json(const struct status_view *view)
 {
     json_t *peers = json_array(), *history = json_array();
     const struct time_check *time = view->has_replay ? view->replay.time : NULL;
@@ -162,7 +162,8 @@ static json_t *replay(const struct status_view *view)
     for (size_t i = 0; time != NULL && time_check_history(time, i) != NULL; i++)
         json_array_append_new(history, reject(time_check_history(time, i)));
     return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, s:o}", "window_ms",
-                     (json_int_t)view->agent->time.window_ms, "sequence_lead_us", (json_int_t)view->replay.lead_us, "key_lead_us",
+                     (json_int_t)view->agent->time.window_ms, "sequence_lead_us",
+                     (json_int_t)view->replay.lead_us, "key_lead_us",
                      (json_int_t)gm_time_lead_us(&view->agent->time), "pseudotime_us",
                      (json_int_t)group_clock_us(&view->agent->time.clock, view->now_ms), "accepted",
                      (json_int_t)(time != NULL ? time->accepted : 0), "rejected",
@@ -172,86 +173,33 @@ static json_t *replay(const struct status_view *view)
                      (json_int_t)view->replay.evicted, "peers", peers, "history", history);
 }
 
-static json_t *build(const struct status_view *view, enum status_command command)
+json_t *status_gdoi_json(const struct status_view *view)
 {
-    if (command == STATUS_SHOW_GROUP && !status_is_own_group(view))
-        return json_pack("{s:s+}", "error", "no such group; this member belongs to ", view->agent->config->group_name);
-    switch (command) {
-    case STATUS_SHOW_GDOI:
-    case STATUS_SHOW_GM:
-    case STATUS_SHOW_GROUP:
-    case STATUS_SHOW_REKEY_SA:
-    case STATUS_SHOW_REKEY_SA_DETAIL:
-    case STATUS_SHOW_GDOI_SA:
-    case STATUS_SHOW_PUBKEY:
-    case STATUS_SHOW_IDENTIFIER:
-    case STATUS_SHOW_IDENTIFIER_DETAIL:
-    case STATUS_SHOW_FEATURE:
-        return json_pack("{s:o, s:o, s:o, s:o, s:o}", "member", member(view), "rekeys", rekeys(view->agent),
-                         "kek", kek(view), "teks", teks(view), "selectors", selectors(view->agent));
-    case STATUS_SHOW_REKEY:
-    case STATUS_SHOW_REKEY_DETAIL:
-        return json_pack("{s:o}", "rekeys", rekeys(view->agent));
-    case STATUS_SHOW_IPSEC:
-    case STATUS_SHOW_IPSEC_DETAIL:
-        return json_pack("{s:o, s:o, s:o}", "teks", teks(view), "selectors", selectors(view->agent),
-                         "counters", counters(view));
-    case STATUS_SHOW_REPLAY:
-        return replay(view);
-    case STATUS_SHOW_PATH:
-        return status_path_json(view);
-    case STATUS_SHOW_ACL:
-    case STATUS_SHOW_ACL_DOWNLOAD:
-    case STATUS_SHOW_ACL_LOCAL:
-    case STATUS_SHOW_ACL_EXEMPT:
-        return status_acl_json(view);
-    case STATUS_SHOW_DATAPLANE:
-        return status_dataplane_json(view);
-    case STATUS_SHOW_ISAKMP:
-    case STATUS_SHOW_ISAKMP_DETAIL:
-        return status_isakmp_json(view);
-    case STATUS_SHOW_IKEV2:
-        return status_ikev2_json(view);
-    case STATUS_SHOW_LOGGING:
-        return status_logging_json(view);
-    case STATUS_SHOW_TRAFFIC:
-        return status_traffic_json(view);
-    case STATUS_CLEAR:
-        return json_pack("{s:b}", "cleared", 1);
-    case STATUS_SHOW_ELI:
-    case STATUS_SHOW_ELI_DETAIL:
-        return status_eli_json(view);
-    case STATUS_TRACE:
-        return status_trace_json(view);
-    case STATUS_EXPLAIN:
-    case STATUS_SUMMARY:
-    case STATUS_DEBUG:
-    case STATUS_UNKNOWN:
-        break;
-    }
-    return json_pack("{s:s}", "error", "unknown command");
+    return json_pack("{s:o, s:o, s:o, s:o, s:o}", "member", member(view), "rekeys", rekeys(view->agent),
+                     "kek", kek(view), "teks", teks(view), "selectors", selectors(view->agent));
 }
 
-size_t status_json(const struct status_view *view, enum status_command command, char *out, size_t cap)
+json_t *status_group_json(const struct status_view *view)
 {
-    json_t *root = build(view, command);
-    size_t len = 0;
-    if (root != NULL && cap > 1) {
-        len = json_dumpb(root, out, cap - 2, JSON_INDENT(2) | JSON_SORT_KEYS);
-        if (len > cap - 2)
-            len = 0; /* did not fit: nothing rather than half an object */
-        out[len++] = '\n';
-    }
-    if (cap != 0)
-        out[len < cap ? len : cap - 1] = '\0';
-    json_decref(root);
-    return len;
+    if (status_is_own_group(view))
+        return status_gdoi_json(view);
+    return json_pack("{s:s+}", "error", "no such group; this member belongs to ",
+                     view->agent->config->group_name);
 }
 
-bool status_is_error(const char *answer)
+json_t *status_rekey_json(const struct status_view *view)
 {
-    json_t *root = json_loads(answer, 0, NULL);
-    const bool is_error = (answer[0] == '%' && answer[1] == ' ') || json_object_get(root, "error") != NULL;
-    json_decref(root);
-    return is_error;
+    return json_pack("{s:o}", "rekeys", rekeys(view->agent));
+}
+
+json_t *status_ipsec_json(const struct status_view *view)
+{
+    return json_pack("{s:o, s:o, s:o}", "teks", teks(view), "selectors", selectors(view->agent), "counters",
+                     counters(view));
+}
+
+json_t *status_cleared_json(const struct status_view *view)
+{
+    (void)view;
+    return json_pack("{s:b}", "cleared", 1);
 }

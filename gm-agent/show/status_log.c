@@ -6,7 +6,7 @@
 #include "base/event.h"
 #include "base/text/ip_traffic.h"
 #include "base/text/time_text.h"
-#include "gm-agent/show/status_guide.h"
+#include "gm-agent/show/renderers.h"
 
 enum { LOG_SHOWN = 1024 }; /* as many as an answer has room for */
 

@@ -1,5 +1,5 @@
 /* status_path.c - "show crypto gdoi gm path": the ways to the hosts that are probed. */
-#include "gm-agent/show/status_guide.h"
+#include "gm-agent/show/renderers.h"
 
 #include <stdio.h>
 

@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "gm-agent/show/renderers.h"
 #include "gm-agent/show/status.h"
-#include "gm-agent/show/status_guide.h"
 
 /* One line as on IOS: "19:29:32.081 UTC Wed Nov 13 2013: src=192.168.13.2; my_pst=620051.84 secs;
  * peer_pst=619767.09 secs; win=4". */
@@ -80,5 +80,6 @@ void status_replay_text(FILE *f, const struct status_view *view)
         fprintf(f,
                 "\nCounter Replay:\nWindow : %u packets\nSenders known : %zu, forgotten : %" PRIu64
                 "\nInput Error Packets : %" PRIu64 "\n",
-                view->replay.window, view->replay.senders, view->replay.evicted, view->counters[DP_REPLAY].count);
+                view->replay.window, view->replay.senders, view->replay.evicted,
+                view->counters[DP_REPLAY].count);
 }

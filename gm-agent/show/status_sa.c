@@ -8,21 +8,7 @@
 #include "base/text/ip_protocol.h"
 #include "base/text/isakmp_text.h"
 #include "base/version.h"
-#include "gm-agent/show/status_guide.h"
-
-const char *status_addr(const struct addr *addr, char out[ADDR_TEXT_MAX])
-{
-    if (addr->family == 0)
-        snprintf(out, ADDR_TEXT_MAX, "0.0.0.0");
-    else
-        addr_format(addr, out);
-    return out;
-}
-
-uint32_t status_window(const struct status_view *view)
-{
-    return view->has_replay ? view->replay.window : 0;
-}
+#include "gm-agent/show/renderers.h"
 
 /* Routers number their SAs. Ours have cookies, of which this is the beginning: the same for as long as the SA lives. */
 static unsigned conn_id(const uint8_t *cookie)
@@ -239,7 +225,7 @@ void status_gdoi_ipsec_sa(FILE *f, const struct status_view *view)
     }
 }
 
-void status_isakmp(FILE *f, const struct status_view *view, bool detail)
+static void add_isakmp(FILE *f, const struct status_view *view, bool detail)
 {
     const struct agent *agent = view->agent;
     const struct gm_sa_summary sa = gm_ike_summary(&agent->ike, view->now_ms);
@@ -259,6 +245,16 @@ void status_isakmp(FILE *f, const struct status_view *view, bool detail)
             isakmp_text_row(f, &text, detail);
         fputc('\n', f);
     }
+}
+
+void status_isakmp(FILE *f, const struct status_view *view)
+{
+    add_isakmp(f, view, false);
+}
+
+void status_isakmp_detail(FILE *f, const struct status_view *view)
+{
+    add_isakmp(f, view, true);
 }
 
 json_t *status_isakmp_json(const struct status_view *view)

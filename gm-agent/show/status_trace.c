@@ -1,5 +1,5 @@
 /* status_trace.c - the steps of a packet, printed. */
-#include "gm-agent/show/status_guide.h"
+#include "gm-agent/show/renderers.h"
 
 #include <stdio.h>
 

@@ -247,7 +247,8 @@ static bool escapes_acl(const struct walk *w)
     const bool is_reply = packet->has_ports && packet->src_port < POLICY_EPHEMERAL_PORT_MIN &&
                           (packet->protocol == IPPROTO_TCP || packet->dst_port >= POLICY_EPHEMERAL_PORT_MIN);
     return w->topology != NULL && !is_reply && link_of(w, &packet->dst, true) == NULL &&
-           !w->agent->config->datapath.own_by_routes && own_traffic_is_escaping(&w->list, w->topology, packet);
+           !w->agent->config->datapath.own_by_routes &&
+           own_traffic_is_escaping(&w->list, w->topology, packet);
 }
 
 /* A closed member also blocks what the stored ACL does not mention, on the listed WANs. uplink may be NULL. */

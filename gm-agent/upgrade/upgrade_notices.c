@@ -253,7 +253,6 @@ bool upgrade_notices_print_first_start(const struct gm_addresses *addresses, enu
 void upgrade_notices_print(const struct gm_addresses *addresses, enum gm_backend backend,
                            const struct learned *learned, const struct topology *topology)
 {
-    const struct gm_config *config = addresses->config;
     if (backend == GM_BACKEND_NONE || learned->acl_count == 0)
         return;
     const struct upgrade upgrade = predict(addresses, backend, learned, topology);

@@ -10,8 +10,8 @@ openssl/       proto/crypto/* cluster/link/raft_transport* cluster/certs/certs*
 raft.h         cluster/raft/raft_node*
 raft/          cluster/raft/raft_node*
 lmdb.h         storage/store*
-uv.h           *loop_uv* server/daemon/* *crypto_pool* *raft_transport*
-uv/            *loop_uv* server/daemon/* *crypto_pool* *raft_transport*
+uv.h           *loop_uv* server/daemon/* gm-agent/daemon/* *crypto_pool* *raft_transport*
+uv/            *loop_uv* server/daemon/* gm-agent/daemon/* *crypto_pool* *raft_transport*
 microhttpd.h   api/http/http_server*
 zlib.h         api/http/gzip*
 gnutls/        api/http/http_server*
@@ -129,7 +129,7 @@ self_test() {
     accept gm-agent/datapath/user/x.c '#include "gm-agent/datapath/datapath.h"'
     accept proto/crypto/dh.c '#include <openssl/evp.h>'
     accept cluster/link/raft_transport_tls.c '#include <openssl/ssl.h>'
-    accept gm-agent/loop_uv_look.c '#include <uv.h>'
+    accept gm-agent/daemon/loop.c '#include <uv.h>'
     accept tools/ksctl/main.c '#include "api/routes.def"'
     rm -rf "$scratch/tree"
     mkdir -p "$scratch/tree/cluster/node"

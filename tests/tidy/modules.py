@@ -24,7 +24,10 @@ CYCLE_LIMITS = {
     "cluster/replication": 4,
     "cluster/services": 4,
     "cluster/driver": 4,
+    "gm-agent/cli": 1,
+    "gm-agent/daemon": 1,
     "gm-agent/member": 1,
+    "gm-agent/show": 1,
 }
 INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]*"([^"]*)"', re.M)
 

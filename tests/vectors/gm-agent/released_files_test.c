@@ -3,11 +3,11 @@
 #include <string.h>
 
 #include "gm-agent/config/enrol.h"
+#include "gm-agent/daemon/handover_file.h"
+#include "gm-agent/daemon/state_file.h"
 #include "gm-agent/datapath/datapath.h"
 #include "gm-agent/datapath/user/send_store.h"
 #include "gm-agent/datapath/xfrm/replay_plan_file.h"
-#include "gm-agent/daemon/handover_file.h"
-#include "gm-agent/daemon/state_file.h"
 #include "tests/vectors/archive.h"
 
 enum { RECORDING_S_MAX = 120 }; /* how long the recording took, at most */

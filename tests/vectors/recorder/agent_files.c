@@ -4,8 +4,8 @@
 
 #include <stdio.h>
 
-#include "gm-agent/datapath/xfrm/replay_plan_file.h"
 #include "gm-agent/daemon/state_file.h"
+#include "gm-agent/datapath/xfrm/replay_plan_file.h"
 #include "recorder.h"
 
 static struct gm_config config = {.datapath.rules_file = "agent/rules"};

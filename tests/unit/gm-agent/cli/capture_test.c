@@ -103,17 +103,17 @@ static void the_file_is_well_formed(void **state)
     static const uint8_t body[] = {0x45, 0, 0, 3, 5};
     static uint8_t longest[CAPTURE_SNAP_MAX];
     const char *names[] = {"a",
-                                             "bc",
-                                             "lan-of-15-chars",
-                                             "lan-of-15-char2",
-                                             "lan-of-15-ch3",
-                                             "lan-of-15-ch4",
-                                             "lan-of-15-ch5",
-                                             "lan-of-15-ch6",
-                                             "wan-of-15-chars",
-                                             "wan-of-15-char2",
-                                             "wan-of-15-ch3",
-                                             "wan-of-15-ch4"};
+                           "bc",
+                           "lan-of-15-chars",
+                           "lan-of-15-char2",
+                           "lan-of-15-ch3",
+                           "lan-of-15-ch4",
+                           "lan-of-15-ch5",
+                           "lan-of-15-ch6",
+                           "wan-of-15-chars",
+                           "wan-of-15-char2",
+                           "wan-of-15-ch3",
+                           "wan-of-15-ch4"};
     struct writer w = writer_over(file, CAPTURE_HEAD_MAX);
     capture_write_head(&w, names, ARRAY_LEN(names), 1500);
     assert_ok(writer_end(&w));

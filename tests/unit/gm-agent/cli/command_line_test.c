@@ -1,14 +1,14 @@
 /* What people type behind "gm-agent": the same freedom as with ksctl, and what is wrong is found here, not by a running agent. */
-#include "gm-agent/cli/command_line.h"
-
 #include <stdio.h>
 #include <string.h>
 
+#include "gm-agent/cli/command_table.h"
 #include "tests/lib/program.h"
 
-static struct trail_request traces;
+static struct invocation in;
 
-static enum command_line_kind read_line(const char *line, char command[STATUS_COMMAND_MAX])
+/* Returns the synopsis of the command, or NULL if its arguments are invalid. */
+static const char *read_line(const char *line)
 {
     static char copy[256];
     char *words[16];
@@ -17,20 +17,19 @@ static enum command_line_kind read_line(const char *line, char command[STATUS_CO
     for (char *rest = NULL, *word = strtok_r(copy, " ", &rest); word != NULL;
          word = strtok_r(NULL, " ", &rest))
         words[count++] = word;
-    static struct command_call call;
-    assert_int_equal(command_call_parse(&call, &command_line_help, "", words, count), COMMAND_FOUND);
-    return command_line_read(&call, command, &traces);
+    in.table = command_table;
+    assert_int_equal(command_call_parse(&in.call, &command_table_help, "", words, count), COMMAND_FOUND);
+    return command_prepare(&in) ? in.command->words : NULL;
 }
 
 static void traces_are_read_here(void **state)
 {
-    char command[STATUS_COMMAND_MAX];
     (void)state;
-    assert_int_equal(read_line("sh mon event gdoi rekey all", command), COMMAND_LINE_TRACES);
-    assert_int_equal(traces.kinds, 1 << TRAIL_REKEY);
-    assert_int_equal(read_line("show monitor event-trace gdoi", command), COMMAND_LINE_TRACES);
-    assert_int_equal(traces.kinds, TRAIL_ALL);
-    assert_int_equal(read_line("show monitor event-trace gdoi nonsense", command), COMMAND_LINE_WRONG);
+    assert_string_equal(read_line("sh mon event gdoi rekey all"), "show monitor event-trace gdoi ...");
+    assert_int_equal(in.traces.kinds, 1 << TRAIL_REKEY);
+    assert_string_equal(read_line("show monitor event-trace gdoi"), "show monitor event-trace gdoi ...");
+    assert_int_equal(in.traces.kinds, TRAIL_ALL);
+    assert_null(read_line("show monitor event-trace gdoi nonsense"));
 }
 
 static void a_running_agent_is_asked_in_full_words(void **state)
@@ -51,24 +50,22 @@ static void a_running_agent_is_asked_in_full_words(void **state)
         {"tr lan tcp 10.1.1.1 5 10.2.1.1 80 json", "trace lan tcp 10.1.1.1 5 10.2.1.1 80 json"},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        char command[STATUS_COMMAND_MAX];
-        bool json;
-        const bool is_debug = strstr(rows[i].command, "debug") != NULL;
-        assert_int_equal(read_line(rows[i].line, command), is_debug ? COMMAND_LINE_DEBUG : COMMAND_LINE_ASK);
-        assert_string_equal(command, rows[i].command);
-        assert_int_not_equal(status_parse(command, &json), STATUS_UNKNOWN);
+        assert_non_null(read_line(rows[i].line));
+        assert_string_equal(in.request, rows[i].command);
+        assert_int_equal(in.command->query.kind,
+                         strstr(in.request, "debug") != NULL ? QUERY_DEBUG : QUERY_RENDER);
+        assert_int_equal(command_table_find_query(in.request)->kind, in.command->query.kind);
     }
 }
 
 static void the_agent_s_own_commands_are_told_apart(void **state)
 {
     (void)state;
-    char command[STATUS_COMMAND_MAX];
-    assert_int_equal(read_line("capture /tmp/x.pcapng lan", command), COMMAND_LINE_CAPTURE);
-    assert_int_equal(read_line("clo", command), COMMAND_LINE_CLOSE);
-    assert_int_equal(read_line("open", command), COMMAND_LINE_OPEN);
-    assert_int_equal(read_line("enrol --server 10.1.11.2 --token -", command), COMMAND_LINE_ENROL);
-    assert_int_equal(read_line("Hel", command), COMMAND_LINE_HELP);
+    assert_string_equal(read_line("capture /tmp/x.pcapng lan"), "capture FILE ...");
+    assert_string_equal(read_line("clo"), "close [--restore]");
+    assert_string_equal(read_line("open"), "open [--revert-forwarding]");
+    assert_memory_equal(read_line("enrol --server 10.1.11.2 --token -"), "enrol ", strlen("enrol "));
+    assert_string_equal(read_line("Hel"), "help");
 }
 
 /* Whole: with its exit code. 0: it was answered; 1: it was not, or the command line is wrong. */

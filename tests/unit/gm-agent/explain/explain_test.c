@@ -2,6 +2,7 @@
 #include "gm-agent/explain/summary.h"
 #include "gm-agent/health/host_conditions.h"
 #include "gm-agent/health/suspicion.h"
+#include "tests/unit/gm-agent/show/renderer.h"
 #include "tests/unit/gm-agent/world.h"
 
 static uint8_t push_buffer[ISAKMP_MESSAGE_MAX];
@@ -213,7 +214,7 @@ static void a_revoked_member_that_still_holds_keys(void **state)
     char text[8192];
     status_text(
         &(struct status_view){.agent = &w->agent, .counters = now, .backend = "user", .now_ms = w->now_ms},
-        STATUS_SHOW_GM, text, sizeof(text));
+        renderer("show crypto gdoi gm"), text, sizeof(text));
     assert_non_null(strstr(text, "Registration status   : Not registered"));
     world_close(w);
 }

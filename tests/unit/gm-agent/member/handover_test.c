@@ -443,7 +443,7 @@ static void a_damaged_or_foreign_handover_is_ignored(void **state)
         stored[i] ^= 1;
     }
     uint8_t *const bound[] = {w->agent.learned.time.boot, w->config.group.data, w->config.psk.data,
-                              &w->config.name.type, (uint8_t *)&w->config.servers[0].port};
+                              &w->config.name.type, (uint8_t *)&w->agent.addresses.servers[0].port};
     for (size_t i = 0; i < ARRAY_LEN(bound); i++) {
         *bound[i] ^= 1;
         expect_ignored(w, data, E_STALE);

@@ -3,8 +3,9 @@
 #include <unistd.h>
 
 #include "base/event.h"
-#include "gm-agent/show/status_guide.h"
+#include "gm-agent/show/renderers.h"
 #include "tests/lib/policy_model.h"
+#include "tests/unit/gm-agent/show/renderer.h"
 #include "tests/unit/gm-agent/world.h"
 
 static char answer[STATUS_ANSWER_MAX];
@@ -59,11 +60,8 @@ static void write_answer(const char *life, const char *name)
 static void write_all(struct status_view *view, const char *life)
 {
     for (size_t i = 0; i < ARRAY_LEN(shown); i++) {
-        bool json;
-        enum status_command command = status_parse(shown[i].words, &json);
-        assert_int_not_equal(command, STATUS_UNKNOWN);
         view->line = shown[i].words;
-        assert_true(status_text(view, command, answer, sizeof(answer)) > 0);
+        assert_true(status_text(view, renderer(view->line), answer, sizeof(answer)) > 0);
         write_answer(life, shown[i].name);
     }
 }
@@ -95,12 +93,12 @@ static void a_member_that_is_registered(void **state)
     struct world *w = world_registered(1);
     struct status_view view = view_of(w);
     write_all(&view, "registered");
-    status_text(&view, STATUS_SHOW_ISAKMP, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto isakmp sa"), answer, sizeof(answer));
     assert_non_null(strstr(answer, "\n10.1.11.2       10.1.20.2       GDOI_IDLE "));
-    status_text(&view, STATUS_SHOW_REKEY_SA, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto gdoi rekey sa"), answer, sizeof(answer));
     assert_non_null(strstr(answer, "\n10.1.20.2       10.1.11.2       "));
     view.line = "show crypto gdoi group G2";
-    status_text(&view, STATUS_SHOW_GROUP, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto gdoi group G1"), answer, sizeof(answer));
     assert_string_equal(answer, "% no such group; this member belongs to G1\n");
     world_close(w);
 }
@@ -136,10 +134,10 @@ static void a_member_with_all_there_is(void **state)
     view.has_replay = true;
     view.replay = (struct datapath_replay){.time = &check, .window = 64, .senders = 3};
     write_all(&view, "rich");
-    status_text(&view, STATUS_SHOW_GM, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto gdoi gm"), answer, sizeof(answer));
     assert_non_null(
         strstr(answer, "       Last rekey from       : 10.1.11.2\n       Last rekey seq num    : 1\n"));
-    status_text(&view, STATUS_SHOW_IPSEC, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto ipsec sa"), answer, sizeof(answer));
     assert_non_null(
         strstr(answer, "   entry: (192.168.13.7/255.255.255.255/17/5060) to (0.0.0.0/0.0.0.0/17/0)\n"));
     world_close(w);
@@ -156,13 +154,13 @@ static void the_log_has_its_events_behind_much_debugging(void **state)
     for (int i = 0; i < 5000; i++)
         event(DEBUG, "more");
     event(STOPPED, "gm-agent", "behind all");
-    status_text(&view, STATUS_SHOW_LOGGING, answer, sizeof(answer));
+    status_text(&view, renderer("show logging"), answer, sizeof(answer));
     assert_non_null(strstr(answer, "Log Buffer (514 messages):")); /* both, and the last lines of debugging */
     assert_non_null(strstr(answer, "stopped: before all\n"));
     assert_non_null(strstr(answer, "stopped: behind all\n"));
     for (int i = 0; i < 900; i++)
         event(STOPPED, "gm-agent", "many");
-    status_text(&view, STATUS_SHOW_LOGGING, answer,
+    status_text(&view, renderer("show logging"), answer,
                 sizeof(answer)); /* as many as it has room for, the newest */
     assert_non_null(strstr(answer, "Log Buffer (1024 messages):"));
     assert_null(strstr(answer, "before all"));

@@ -1,11 +1,12 @@
 /* "show crypto eli": what works, and what was refused and why. */
-#include "gm-agent/show/status_guide.h"
+#include "gm-agent/show/renderers.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "gm-agent/datapath/datapath.h"
 #include "tests/lib/test.h"
+#include "tests/unit/gm-agent/show/renderer.h"
 
 static const struct datapath_ability abilities[] = {
     {"esp-aes 256 esp-sha256-hmac", E_OK}, {"esp-gcm 128 icv 16", E_UNSUPPORTED}, {"nftables", E_OK}};
@@ -21,7 +22,7 @@ static void assert_has(const char *text)
 static void the_short_form_names_what_works(void **state)
 {
     (void)state;
-    size_t len = status_text(&view, STATUS_SHOW_ELI, answer, sizeof(answer));
+    size_t len = status_text(&view, renderer("show crypto eli"), answer, sizeof(answer));
     assert_int_equal(len, strlen(answer));
     assert_has("CryptoEngine Software Crypto Engine details: state = Active\n");
     assert_has(" Data path     : xfrm\n Capability    : esp-aes 256 esp-sha256-hmac, nftables\n");
@@ -32,7 +33,7 @@ static void the_short_form_names_what_works(void **state)
 static void the_long_form_says_why_the_rest_does_not(void **state)
 {
     (void)state;
-    status_text(&view, STATUS_SHOW_ELI_DETAIL, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto eli detail"), answer, sizeof(answer));
     assert_has("  esp-aes 256 esp-sha256-hmac      works\n");
     assert_has(
         "  esp-gcm 128 icv 16               refused: not supported by this build, kernel or backend\n");
@@ -42,7 +43,7 @@ static void a_machine_that_can_do_nothing_is_failed(void **state)
 {
     static const struct status_view none = {.backend = "xfrm"};
     (void)state;
-    status_text(&none, STATUS_SHOW_ELI, answer, sizeof(answer));
+    status_text(&none, renderer("show crypto eli"), answer, sizeof(answer));
     assert_has("state = Failed\n");
     assert_has("Capability    : none\n");
 }
@@ -50,7 +51,7 @@ static void a_machine_that_can_do_nothing_is_failed(void **state)
 static void json_has_each_try(void **state)
 {
     (void)state;
-    status_json(&view, STATUS_SHOW_ELI, answer, sizeof(answer));
+    status_json(&view, renderer("show crypto eli"), answer, sizeof(answer));
     json_t *root = json_loads(answer, 0, NULL);
     assert_non_null(root);
     const json_t *list = json_object_get(root, "abilities");
@@ -63,17 +64,16 @@ static void a_short_buffer_cuts_the_answer(void **state)
 {
     (void)state;
     for (size_t cap = 1; cap < 64; cap++)
-        assert_true(status_text(&view, STATUS_SHOW_ELI_DETAIL, answer, cap) < cap);
-    assert_int_equal(status_text(&view, STATUS_SHOW_ELI_DETAIL, answer, 0), 0);
+        assert_true(status_text(&view, renderer("show crypto eli detail"), answer, cap) < cap);
+    assert_int_equal(status_text(&view, renderer("show crypto eli detail"), answer, 0), 0);
 }
 
 static void commands_are_read(void **state)
 {
-    bool json;
     (void)state;
-    assert_int_equal(status_parse("show crypto eli", &json), STATUS_SHOW_ELI);
-    assert_int_equal(status_parse("show crypto eli detail json", &json), STATUS_SHOW_ELI_DETAIL);
-    assert_true(json);
+    assert_true(renderer("show crypto eli")->text == status_eli_text);
+    assert_true(renderer("show crypto eli detail json")->text == status_eli_detail_text);
+    assert_true(wants_json("show crypto eli detail json"));
 }
 
 static void the_cipher_library_is_tried_where_the_back_end_has_no_tries(void **state)

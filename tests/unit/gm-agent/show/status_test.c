@@ -3,6 +3,7 @@
 
 #include "gm-agent/show/status.h"
 #include "tests/lib/policy_model.h"
+#include "tests/unit/gm-agent/show/renderer.h"
 #include "tests/unit/gm-agent/world.h"
 
 static char answer[STATUS_ANSWER_MAX];
@@ -27,23 +28,20 @@ static void assert_has(const char *text)
 static void commands_are_read_with_any_blanks_and_case(void **state)
 {
     (void)state;
-    bool json = true;
-    assert_int_equal(status_parse("show crypto gdoi", &json), STATUS_SHOW_GDOI);
-    assert_false(json);
-    assert_int_equal(status_parse("  Show   crypto gdoi\tgm  \r", &json), STATUS_SHOW_GM);
-    assert_int_equal(status_parse("show crypto gdoi gm rekey json", &json), STATUS_SHOW_REKEY);
-    assert_true(json);
-    assert_int_equal(status_parse("show crypto gdoi gm replay", &json), STATUS_SHOW_REPLAY);
-    assert_int_equal(status_parse("show crypto ipsec sa", &json), STATUS_SHOW_IPSEC);
-    assert_int_equal(status_parse("show crypto gdoi gm dataplane counters", &json), STATUS_SHOW_DATAPLANE);
-    assert_int_equal(status_parse("clear crypto gdoi", &json), STATUS_CLEAR);
-    assert_int_equal(status_parse("", &json), STATUS_UNKNOWN);
-    assert_int_equal(status_parse("json", &json), STATUS_UNKNOWN);
-    assert_int_equal(
-        status_parse("show crypto gdoi gm rekey and then some more words that are far too long for anybody "
-                     "to type them in earnest, are they not? I think that they are",
-                     &json),
-        STATUS_UNKNOWN);
+    assert_true(renderer("show crypto gdoi")->text == status_gdoi);
+    assert_false(wants_json("show crypto gdoi"));
+    assert_true(renderer("  Show   crypto gdoi\tgm  \r")->text == status_member);
+    assert_true(renderer("show crypto gdoi gm rekey json")->text == status_rekey);
+    assert_true(wants_json("show crypto gdoi gm rekey json"));
+    assert_true(renderer("show crypto gdoi gm replay")->text == status_replay_text);
+    assert_true(renderer("show crypto ipsec sa")->text == status_ipsec);
+    assert_true(renderer("show crypto gdoi gm dataplane counters")->text == status_dataplane_text);
+    assert_int_equal(command_table_find_query("clear crypto gdoi")->flags, QUERY_CLEARS_KEYS);
+    assert_null(command_table_find_query(""));
+    assert_null(command_table_find_query("json"));
+    assert_null(command_table_find_query(
+        "show crypto gdoi gm rekey and then some more words that are far too long for anybody "
+        "to type them in earnest, are they not? I think that they are"));
 }
 
 static void show_crypto_gdoi_has_the_labels_of_a_router(void **state)
@@ -51,7 +49,7 @@ static void show_crypto_gdoi_has_the_labels_of_a_router(void **state)
     (void)state;
     struct world *w = world_registered(1);
     struct status_view view = view_of(w);
-    status_text(&view, STATUS_SHOW_GDOI, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto gdoi"), answer, sizeof(answer));
     assert_has("GROUP INFORMATION\n\n    Group Name               : G1\n    Group Identity           : 3333\n"
                "    Group Type               : GDOI (ISAKMP)\n    Crypto Path              : ipv4\n");
     assert_has("     Group Server list       : 10.1.11.2\n");
@@ -75,22 +73,22 @@ static void a_data_path_that_failed_is_not_registered_and_well(void **state)
     (void)state;
     struct world *w = world_registered(5);
     struct status_view view = view_of(w);
-    status_text(&view, STATUS_SHOW_GM, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto gdoi gm"), answer, sizeof(answer));
     assert_has("       Data path             : works (user)\n       Last failure          : none\n");
     w->agent.reports.clock_known = true;
     w->agent.reports.ahead_s = -7325;
-    status_text(&view, STATUS_SHOW_GM, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto gdoi gm"), answer, sizeof(answer));
     assert_has("       Clock                 : 2:02 h behind the key server's\n");
-    status_json(&view, STATUS_SHOW_GM, answer, sizeof(answer));
+    status_json(&view, renderer("show crypto gdoi gm"), answer, sizeof(answer));
     assert_has("\"clock_ahead_s\": -7325");
     w->agent.reports.ahead_s = 0;
     w->apply_err = E_UNSUPPORTED;
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS});
-    status_text(&view, STATUS_SHOW_GM, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto gdoi gm"), answer, sizeof(answer));
     assert_has("       Registration status   : Incomplete\n");
     assert_has("       Data path             : failed (user): test\n       Last failure          : data "
                "path: test\n");
-    status_json(&view, STATUS_SHOW_GM, answer, sizeof(answer));
+    status_json(&view, renderer("show crypto gdoi gm"), answer, sizeof(answer));
     assert_has("\"state\": \"failed\"");
     assert_has("\"last_failure\": \"data path: test\"");
     world_close(w);
@@ -100,14 +98,12 @@ static void the_acl_has_permits_and_denies_in_order_and_local_ones_apart(void **
 {
     (void)state;
     struct world *w = world_registered(5);
-    bool json;
-    assert_int_equal(status_parse("show crypto gdoi gm acl", &json), STATUS_SHOW_ACL);
     w->agent.keys.selectors[1] = w->agent.keys.selectors[0];
     w->agent.keys.selectors[0] = entry_of("deny ospf 0.0.0.0/0 0.0.0.0/0");
     w->config.datapath.deny[0] = entry_of("permit tcp 192.168.13.7/32 0.0.0.0/0 0 22");
     w->config.datapath.deny_count = 1;
     struct status_view view = view_of(w);
-    status_text(&view, STATUS_SHOW_ACL, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto gdoi gm acl"), answer, sizeof(answer));
     assert_has("!  For registration and rekeys of a key server:\n!   pass udp any host 10.1.11.2 port = 848 "
                "(both)\n");
     *strchr(answer, '!') = '\0';
@@ -116,7 +112,7 @@ static void the_acl_has_permits_and_denies_in_order_and_local_ones_apart(void **
                                 "   access-list   permit ip 192.168.13.0 0.0.0.255 192.168.14.0 0.0.0.255\n"
                                 " ACL Configured Locally:\n"
                                 "   access-list   deny tcp host 192.168.13.7 any port = 22\n");
-    size_t len = status_json(&view, STATUS_SHOW_ACL, answer, sizeof(answer));
+    size_t len = status_json(&view, renderer("show crypto gdoi gm acl"), answer, sizeof(answer));
     json_t *root = json_loadb(answer, len, 0, NULL), *entries = json_object_get(root, "entries");
     assert_int_equal(json_array_size(entries), 2);
     assert_string_equal(json_string_value(json_object_get(json_array_get(entries, 0), "action")), "deny");
@@ -124,7 +120,7 @@ static void the_acl_has_permits_and_denies_in_order_and_local_ones_apart(void **
     assert_string_equal(json_string_value(json_object_get(exempt, "dst")), "224.0.0.0/24");
     assert_string_equal(json_string_value(json_object_get(exempt, "origin")), "link");
     json_decref(root);
-    len = status_json(&view, STATUS_SHOW_GM, answer, sizeof(answer));
+    len = status_json(&view, renderer("show crypto gdoi gm"), answer, sizeof(answer));
     root = json_loadb(answer, len, 0, NULL);
     assert_int_equal(json_array_size(json_object_get(root, "selectors")), 1); /* what is protected */
     json_decref(root);
@@ -139,10 +135,10 @@ static void rekeys_by_multicast_are_shown_with_their_group(void **state)
     world_start(w);
     world_run(w, 1000);
     struct status_view view = view_of(w);
-    status_text(&view, STATUS_SHOW_GDOI, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto gdoi"), answer, sizeof(answer));
     assert_has("    Rekey Transport Type     : Multicast\n    Rekey Multicast Address  : 239.1.1.1\n");
     assert_has("       Multicast rekey received: 0\n");
-    status_json(&view, STATUS_SHOW_GDOI, answer, sizeof(answer));
+    status_json(&view, renderer("show crypto gdoi"), answer, sizeof(answer));
     assert_has("\"239.1.1.1:848\"");
     world_close(w);
 }
@@ -152,11 +148,15 @@ static void show_before_any_registration_is_fine(void **state)
     (void)state;
     struct world *w = world_open(2, 3);
     struct status_view view = view_of(w);
-    for (int c = STATUS_UNKNOWN; c <= STATUS_CLEAR; c++) {
-        assert_true(status_text(&view, (enum status_command)c, answer, sizeof(answer)) > 0);
-        assert_true(status_json(&view, (enum status_command)c, answer, sizeof(answer)) > 0);
+    for (const struct command *c = command_table; c->words != NULL; c++) {
+        if (c->query.kind != QUERY_RENDER)
+            continue;
+        assert_true(status_text(&view, &c->query.renderer, answer, sizeof(answer)) > 0);
+        assert_true(status_json(&view, &c->query.renderer, answer, sizeof(answer)) > 0);
     }
-    status_text(&view, STATUS_SHOW_GM, answer, sizeof(answer));
+    assert_true(status_text(&view, &status_unknown, answer, sizeof(answer)) > 0 && status_is_error(answer));
+    assert_true(status_json(&view, &status_unknown, answer, sizeof(answer)) > 0 && status_is_error(answer));
+    status_text(&view, renderer("show crypto gdoi gm"), answer, sizeof(answer));
     assert_has("Registration status   : Not registered\n");
     world_close(w);
 }
@@ -166,7 +166,7 @@ static void ipsec_sa_shows_counters_with_their_peers(void **state)
     (void)state;
     struct world *w = world_registered(3);
     struct status_view view = view_of(w);
-    status_text(&view, STATUS_SHOW_IPSEC, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto ipsec sa"), answer, sizeof(answer));
     assert_has(
         "   local  ident (addr/mask/prot/port): (0.0.0.0/0.0.0.0/0/0)\n"); /* the counters are of all entries */
     assert_has("   entry: (192.168.13.0/255.255.255.0/0/0) to (192.168.14.0/255.255.255.0/0/0)\n");
@@ -174,15 +174,15 @@ static void ipsec_sa_shows_counters_with_their_peers(void **state)
     assert_has("invalid sa (rcv)            : 2 first 192.168.14.10 -> ");
     assert_has("     current outbound spi: 0x00001001(4097)\n");
     view.wan_mtu = 1500;
-    status_text(&view, STATUS_SHOW_IPSEC, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto ipsec sa"), answer, sizeof(answer));
     assert_has("\n     plaintext mtu 1500, path mtu 1500, ip mtu 1500, ip mtu idb "); /* no data path */
     view.plaintext_mtu[0] = 1438;
     view.plaintext_mtu[1] = 1406;
-    status_text(&view, STATUS_SHOW_IPSEC, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto ipsec sa"), answer, sizeof(answer));
     assert_has("\n     plaintext mtu 1438, path mtu 1500, ");
     for (size_t i = 0; i < w->agent.keys.selector_count; i++)
         w->agent.keys.selectors[i].src.addr.family = w->agent.keys.selectors[i].dst.addr.family = AF_INET6;
-    status_text(&view, STATUS_SHOW_IPSEC, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto ipsec sa"), answer, sizeof(answer));
     assert_has("\n     plaintext mtu 1406, path mtu 1500, ");
     world_close(w);
 }
@@ -192,7 +192,7 @@ static void json_says_the_same(void **state)
     (void)state;
     struct world *w = world_registered(4);
     struct status_view view = view_of(w);
-    size_t len = status_json(&view, STATUS_SHOW_GDOI, answer, sizeof(answer));
+    size_t len = status_json(&view, renderer("show crypto gdoi"), answer, sizeof(answer));
     json_t *root = json_loadb(answer, len, 0, NULL);
     assert_non_null(root);
     json_t *member = json_object_get(root, "member");
@@ -200,7 +200,7 @@ static void json_says_the_same(void **state)
     assert_string_equal(json_string_value(json_object_get(member, "registered_with")), "10.1.11.2");
     assert_int_equal(json_array_size(json_object_get(root, "teks")), 1);
     json_decref(root);
-    len = status_json(&view, STATUS_SHOW_IPSEC, answer, sizeof(answer));
+    len = status_json(&view, renderer("show crypto ipsec sa"), answer, sizeof(answer));
     root = json_loadb(answer, len, 0, NULL);
     json_t *counter = json_object_get(json_object_get(root, "counters"), "encaps");
     assert_int_equal(json_integer_value(json_object_get(counter, "count")), 7);
@@ -223,10 +223,12 @@ static void no_answer_holds_a_key(void **state)
     (void)state;
     struct world *w = world_registered(5);
     struct status_view view = view_of(w);
-    for (int c = STATUS_UNKNOWN; c <= STATUS_CLEAR; c++) {
+    for (const struct command *c = command_table; c->words != NULL; c++) {
+        if (c->query.kind != QUERY_RENDER)
+            continue;
         for (int json = 0; json < 2; json++) {
-            size_t len = json ? status_json(&view, (enum status_command)c, answer, sizeof(answer))
-                              : status_text(&view, (enum status_command)c, answer, sizeof(answer));
+            size_t len = json ? status_json(&view, &c->query.renderer, answer, sizeof(answer))
+                              : status_text(&view, &c->query.renderer, answer, sizeof(answer));
             assert_hides(&w->policy.teks[0].key, len);
             assert_hides(&w->policy.teks[0].integrity, len);
             assert_hides(&w->policy.kek.iv_key, len);
@@ -244,14 +246,15 @@ static void the_largest_policy_fits_and_a_small_buffer_is_not_overrun(void **sta
     w->agent.keys.selector_count = POLICY_SELECTOR_MAX;
     for (size_t i = 0; i < POLICY_SELECTOR_MAX; i++)
         w->agent.keys.selectors[i] = w->agent.keys.selectors[0];
-    size_t len = status_json(&view, STATUS_SHOW_GDOI, answer, sizeof(answer));
+    size_t len = status_json(&view, renderer("show crypto gdoi"), answer, sizeof(answer));
     assert_true(len > 1000 && len < sizeof(answer) / 2);
-    assert_true(status_text(&view, STATUS_SHOW_GDOI, answer, sizeof(answer)) < sizeof(answer) / 2);
+    assert_true(status_text(&view, renderer("show crypto gdoi"), answer, sizeof(answer)) <
+                sizeof(answer) / 2);
     for (size_t cap = 0; cap < 700; cap++) {
         char *small = malloc(cap != 0 ? cap : 1);
         assert_non_null(small);
-        assert_true(status_text(&view, STATUS_SHOW_GDOI, small, cap) <= cap);
-        assert_true(status_json(&view, STATUS_SHOW_REKEY, small, cap) <= cap);
+        assert_true(status_text(&view, renderer("show crypto gdoi"), small, cap) <= cap);
+        assert_true(status_json(&view, renderer("show crypto gdoi gm rekey"), small, cap) <= cap);
         free(small);
     }
     world_close(w);
@@ -264,7 +267,7 @@ static void show_replay_has_the_lines_of_a_router(void **state)
     static struct time_check check;
     const struct tek_replay terms = {REPLAY_IN_IV, .window_ms = 4000};
     struct status_view view = view_of(w);
-    status_text(&view, STATUS_SHOW_REPLAY, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto gdoi gm replay"), answer, sizeof(answer));
     assert_string_equal(answer, "Anti-replay Information For Group G1:\nTimebased Replay:\n"
                                 "         is not enabled\n");
     w->agent.time.window_ms = terms.window_ms;
@@ -279,7 +282,7 @@ static void show_replay_has_the_lines_of_a_router(void **state)
     bool sampled;
     assert_false(time_check_accept(&check, &terms, &old, w->now_ms, &sampled));
     assert_true(time_check_accept(&check, &terms, &good, w->now_ms, &sampled));
-    status_text(&view, STATUS_SHOW_REPLAY, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto gdoi gm replay"), answer, sizeof(answer));
     assert_has(
         "Replay Value : 620051.84 secs\nInput Packets : 1 Output Packets : 0\nInput Error Packets : 1 Output "
         "Error Packets : 0\nTime Sync Error : 0 Max time delta : 1.50 secs\nReplay Window : 4 secs\n\n"
@@ -289,7 +292,7 @@ static void show_replay_has_the_lines_of_a_router(void **state)
         "secs; win=4\n");
     assert_has("    sid 0x8 192.168.14.2: 1500.0, 1500.0, 1500.0; packets 1, errors 0\n");
     assert_has("Counter Replay:\nWindow : 64 packets\nSenders known : 3, forgotten : 1\n");
-    size_t len = status_json(&view, STATUS_SHOW_REPLAY, answer, sizeof(answer));
+    size_t len = status_json(&view, renderer("show crypto gdoi gm replay"), answer, sizeof(answer));
     json_t *root = json_loadb(answer, len, 0, NULL);
     assert_non_null(root);
     assert_int_equal(json_integer_value(json_object_get(root, "rejected")), 1);
@@ -304,21 +307,21 @@ static void dataplane_shows_the_classes_that_were_seen_and_the_threads(void **st
     (void)state;
     struct world *w = world_registered(1);
     struct status_view view = view_of(w);
-    status_text(&view, STATUS_SHOW_DATAPLANE, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto gdoi gm dataplane counters"), answer, sizeof(answer));
     assert_has("Data-plane statistics for group G1:\n    #pkts encrypt            : 0           #pkts "
                "decrypt            : 0\n");
     assert_has("\nData path : user\n#pkts encaps : 7, #pkts decaps : 0\n");
     assert_has("    not counted by this data path\n");
     assert_null(strstr(answer, "Threads"));
     view.has_dscp = true;
-    status_text(&view, STATUS_SHOW_DATAPLANE, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto gdoi gm dataplane counters"), answer, sizeof(answer));
     assert_has("    none seen\n");
     view.dscp.out[46] = (struct dscp_count){3, 300};
     view.dscp.in[0] = (struct dscp_count){4, 4000000000000};
     view.lane_count = 2;
     view.lanes[0] = (struct datapath_lane){5, 6, true};
     view.lanes[1] = (struct datapath_lane){0, 9, false};
-    status_text(&view, STATUS_SHOW_DATAPLANE, answer, sizeof(answer));
+    status_text(&view, renderer("show crypto gdoi gm dataplane counters"), answer, sizeof(answer));
     assert_has(
         "Classes (DSCP) of cleartext packets:\n"
         "    DF    ( 0): #pkts encaps 0, #bytes encaps 0, #pkts decaps 4, #bytes decaps 4000000000000\n"
@@ -327,7 +330,8 @@ static void dataplane_shows_the_classes_that_were_seen_and_the_threads(void **st
         "     1: #pkts encaps 5, #pkts decaps 6, sends and receives\n"
         "     2: #pkts encaps 0, #pkts decaps 9, receives\n"
         "Queue drops : outbound 21, inbound 22\n");
-    size_t len = status_json(&view, STATUS_SHOW_DATAPLANE, answer, sizeof(answer));
+    size_t len =
+        status_json(&view, renderer("show crypto gdoi gm dataplane counters"), answer, sizeof(answer));
     json_t *root = json_loadb(answer, len, 0, NULL);
     json_t *encaps = json_object_get(json_object_get(root, "dscp"), "encaps");
     assert_int_equal(json_array_size(encaps), 1);

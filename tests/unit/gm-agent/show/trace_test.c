@@ -7,6 +7,7 @@
 #include "tests/lib/policy_model.h"
 #include "tests/lib/with_rules.h"
 #include "tests/unit/gm-agent/datapath/user/esp_side.h"
+#include "tests/unit/gm-agent/show/renderer.h"
 #include "tests/unit/gm-agent/world.h"
 
 enum { RANDOM_PACKETS = 20000 };
@@ -343,19 +344,16 @@ static void the_answer_is_text_or_json_and_never_has_a_key(void **state)
     static const struct datapath_counter counters[DP_COUNTER_COUNT];
     struct status_view view = {
         .agent = &w->agent, .counters = counters, .backend = "user", .now_ms = w->now_ms};
-    bool json = true;
     view.line = " trace  lan icmp 192.168.13.9 192.168.14.7 ";
-    assert_int_equal(status_parse(view.line, &json), STATUS_TRACE);
-    assert_false(json);
-    status_text(&view, STATUS_TRACE, answer, sizeof(answer));
+    assert_false(wants_json(view.line));
+    status_text(&view, renderer(view.line), answer, sizeof(answer));
     assert_non_null(strstr(answer,
                            "Packet : icmp 192.168.13.9 -> 192.168.14.7, 100 bytes, clear, from the LAN\n"
                            "  1. registration : "));
     assert_non_null(strstr(answer, "Verdict: protected, leaves "));
     view.line = "trace wan icmp 192.168.14.7 192.168.13.9 json";
-    assert_int_equal(status_parse(view.line, &json), STATUS_TRACE);
-    assert_true(json);
-    status_json(&view, STATUS_TRACE, answer, sizeof(answer));
+    assert_true(wants_json(view.line));
+    status_json(&view, renderer(view.line), answer, sizeof(answer));
     json_t *root = json_loads(answer, 0, NULL);
     assert_non_null(root);
     assert_string_equal(json_string_value(json_object_get(root, "verdict")), "dropped");
@@ -364,7 +362,7 @@ static void the_answer_is_text_or_json_and_never_has_a_key(void **state)
     assert_true(json_array_size(json_object_get(root, "steps")) >= 3);
     json_decref(root);
     view.line = "trace wan icmp";
-    status_text(&view, STATUS_TRACE, answer, sizeof(answer));
+    status_text(&view, renderer(view.line), answer, sizeof(answer));
     assert_string_equal(answer, "% trace: expected source and destination addresses in the same family\n");
     world_close(w);
 }

@@ -1,0 +1,17 @@
+/* query_command.h - the commands that read the state of a running agent. */
+#ifndef GM_AGENT_CLI_QUERY_COMMAND_H
+#define GM_AGENT_CLI_QUERY_COMMAND_H
+
+#include "gm-agent/cli/command.h"
+
+/* Sends in->request, and prints the answer. */
+int query_command(struct invocation *in);
+/* Likewise, but the exit status is that of a monitoring plugin. */
+int status_command(struct invocation *in);
+bool trace_command_parse(struct invocation *in);
+bool event_trace_command_parse(struct invocation *in);
+/* Reads the trace file, so it also works after the agent has crashed. */
+int event_trace_command(struct invocation *in);
+int tech_command(struct invocation *in);
+
+#endif
