@@ -31,8 +31,9 @@ static const struct variant {
      "Its status reports arrive. Look for a filter on UDP 848 between the branch and the primary key "
      "server."},
     {CAUSE_MISSED_RESET, DETAIL_THIRD_PARTY,
-     "Make the router register again, as with clear crypto gdoi. Until then, it may still exchange traffic "
-     "with removed routers."},
+     "If the router reaches a key server, make it register again, as with clear crypto gdoi. Until then, it "
+     "may "
+     "still exchange traffic with removed routers."},
     {CAUSE_CLEARTEXT, DETAIL_FAILS_OPEN, "Run gm-agent explain on the branch."},
     {CAUSE_STOPPED, DETAIL_NO_QUORUM, "Run gm-agent status on the branch, and start its agent if necessary."},
     {CAUSE_NO_REPORT, DETAIL_NO_QUORUM, "Restore the quorum. Until then, run gm-agent status on the branch."},

@@ -16,6 +16,7 @@ enum {
 struct invocation {
     struct command_call call;
     const struct command *table, *command;
+    const char *version;
     const char *config_path, *socket_path, *instance; /* NULL if not given */
     char request[STATUS_COMMAND_MAX]; /* the line for the status socket, if the command has a query */
     struct trail_request traces;

@@ -87,7 +87,7 @@ const struct command command_table[] = {
      .query = RENDER(status_acl_local_text, status_acl_json, 0), .is_in_tech = true},
     {"show crypto gdoi gm acl exempt", "Show traffic that passes without keys",
      .query = RENDER(status_acl_exempt_text, status_acl_json, 0), .is_in_tech = true},
-    {"show crypto gdoi gm path", "Show path MTU probe results",
+    {"show crypto gdoi gm path", "Show the results of path probes and echo requests",
      .query = RENDER(status_path_text, status_path_json, 0), .is_in_tech = true},
     {"show crypto gdoi gm dataplane counters", "Show packet and byte counters by DSCP",
      .query = RENDER(status_dataplane_text, status_dataplane_json, 0), .is_in_tech = true},
@@ -117,8 +117,11 @@ const struct command command_table[] = {
      "Observes traffic for three seconds, stops at the first failed check and\n"
      "suggests a fix.",
      .query = {QUERY_EXPLAIN, .flags = QUERY_CHECKS_ROUTER}},
-    {"clear crypto gdoi", "Delete the keys and re-register",
-     .query = RENDER(status_cleared, status_cleared_json, QUERY_CLEARS_KEYS)},
+    {"clear crypto gdoi [--yes]",
+     "Delete the keys and re-register\n"
+     "Traffic stops until the member has registered. Unless a key server responds,\n"
+     "the command asks first at a terminal, and otherwise warns. --yes skips both.",
+     .query = RENDER(status_cleared, status_cleared_json, QUERY_CLEARS_KEYS), .run = clear_command},
     {"trace ...",
      "Show how a packet would be handled\n"
      "Arguments: {lan | wan | esp SPI} PROTOCOL SRC [PORT] DST [PORT] [size BYTES]\n"
@@ -134,7 +137,7 @@ const struct command command_table[] = {
      .example = "show monitor event-trace gdoi rekey back 10", .parse = event_trace_command_parse,
      .run = event_trace_command},
     {"show tech", "Collect diagnostics for support, without secrets", .run = tech_command},
-    {"show debug", "Show enabled debugs", .query.kind = QUERY_DEBUG},
+    {"show debug", "Show enabled debugs", .query.kind = QUERY_DEBUG, .is_in_tech = true},
     {"show crypto gdoi debug-condition", "Show active debug filters", .query.kind = QUERY_DEBUG},
     {"debug crypto gdoi ...",
      "Enable GDOI debug logging, or set a filter\n"
@@ -224,6 +227,11 @@ static bool matches(const char *synopsis, const char *line)
 const struct query *command_table_find_query(const char *line)
 {
     char words[STATUS_COMMAND_MAX];
+    static const struct query contact = {.kind = QUERY_CONTACT}, host = RENDER(status_host, NULL, 0);
+    if (strcmp(line, REQUEST_CONTACT) == 0)
+        return &contact;
+    if (strcmp(line, REQUEST_HOST) == 0)
+        return &host;
     status_normalize(line, words);
     for (const struct command *command = command_table; command->words != NULL; command++)
         if (command->query.kind != QUERY_NONE && matches(command->words, words))

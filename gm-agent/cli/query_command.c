@@ -2,28 +2,38 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/utsname.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/text/confirm.h"
 #include "gm-agent/daemon/status_client.h"
 #include "gm-agent/explain/summary.h"
+#include "gm-agent/show/renderers.h"
 #include "gm-agent/show/trace.h"
 
 enum { STATUS_EXIT_DEGRADED = 1, STATUS_EXIT_FAILED = 2, STATUS_EXIT_UNKNOWN = 3 };
 
-static int print_answer(const char *path, const char *command)
+/* Returns the answer, which the caller frees, or NULL after printing an error. */
+static char *fetch(const char *path, const char *request)
 {
     char *answer;
-    err_t err = status_fetch(path, command, &answer);
-    if (err == E_OK) {
-        const bool failed = fputs(answer, stdout) == EOF || fflush(stdout) != 0 || status_is_error(answer);
-        free(answer);
-        return failed ? EXIT_FAILED : EXIT_DONE;
-    }
-    fprintf(stderr, "gm-agent: %s: %s\n", path,
-            err == E_NOT_FOUND ? "no agent is running on this socket; run systemctl start gm-agent"
-                               : err_text(err));
-    return EXIT_FAILED;
+    const err_t err = status_fetch(path, request, &answer);
+    if (err != E_OK)
+        fprintf(stderr, "gm-agent: %s: %s\n", path,
+                err == E_NOT_FOUND ? "no agent is running on this socket; run systemctl start gm-agent"
+                                   : err_text(err));
+    return answer;
+}
+
+static int print_answer(const char *path, const char *request)
+{
+    char *answer = fetch(path, request);
+    const bool failed =
+        answer == NULL || fputs(answer, stdout) == EOF || fflush(stdout) != 0 || status_is_error(answer);
+    free(answer);
+    return failed ? EXIT_FAILED : EXIT_DONE;
 }
 
 int query_command(struct invocation *in)
@@ -56,6 +66,30 @@ int status_command(struct invocation *in)
     if (state == AGENT_FAILED)
         return STATUS_EXIT_FAILED;
     return state == AGENT_DEGRADED ? STATUS_EXIT_DEGRADED : EXIT_DONE;
+}
+
+static bool may_clear(const char *path)
+{
+    char *answer = fetch(path, REQUEST_CONTACT);
+    if (answer == NULL)
+        return false;
+    const char *warning = answer;
+    if (answer[0] == '\0' || status_is_error(answer)) /* An older agent is still running. */
+        warning = "the running agent cannot test whether a key server responds. Once the keys are deleted, "
+                  "this site's traffic stops until it has registered again";
+    const bool is_allowed = strcmp(answer, STATUS_CLEAR_SAFE) == 0 ||
+                            confirm_interruption("gm-agent", warning, confirm_is_interactive());
+    free(answer);
+    return is_allowed;
+}
+
+int clear_command(struct invocation *in)
+{
+    char path[GM_PATH_MAX];
+    const int code = command_find_socket(in, path);
+    if (code != EXIT_DONE)
+        return code;
+    return command_has_option(in, "--yes") || may_clear(path) ? print_answer(path, in->request) : EXIT_FAILED;
 }
 
 bool trace_command_parse(struct invocation *in)
@@ -122,19 +156,35 @@ static void print_heading(const char *words)
     printf("------------------ %s ------------------\n\n", words);
 }
 
+/* Returns false if the agent does not answer. An older agent's rejection is printed like any answer. */
+static bool print_section(const char *path, const char *heading, const char *request)
+{
+    print_heading(heading);
+    fflush(stdout);
+    char *answer = fetch(path, request);
+    const bool is_answered = answer != NULL;
+    printf("%s\n", is_answered ? answer : "The agent does not answer.\n");
+    free(answer);
+    return is_answered;
+}
+
+/* The versions and the event traces are printed even if the agent has crashed. */
 int tech_command(struct invocation *in)
 {
     char path[GM_PATH_MAX];
-    int code = command_find_socket(in, path);
-    for (const struct command *command = in->table; command->words != NULL && code == EXIT_DONE; command++) {
-        if (!command->is_in_tech)
-            continue;
-        print_heading(command->words);
-        code = print_answer(path, command->words);
-        putchar('\n');
-    }
+    struct utsname host = {0};
+    const int code = command_find_socket(in, path);
     if (code != EXIT_DONE)
         return code;
+    bool answers = print_section(path, "status", "status") && print_section(path, "explain", "explain");
+    print_heading("show version");
+    uname(&host);
+    printf("gm-agent %s\n%s %s %s\n\n", in->version, host.sysname, host.release, host.machine);
+    answers = answers && print_section(path, "host", REQUEST_HOST);
+    for (const struct command *command = in->table; command->words != NULL && answers; command++)
+        if (command->is_in_tech)
+            answers = print_section(path, command->words, command->words);
     print_heading("show monitor event-trace gdoi all detail");
-    return print_traces(path, &(struct trail_request){.kinds = (1U << TRAIL_KIND_COUNT) - 1, .detail = true});
+    const struct trail_request traces = {.kinds = (1U << TRAIL_KIND_COUNT) - 1, .detail = true};
+    return print_traces(path, &traces) == EXIT_DONE && answers ? EXIT_DONE : EXIT_FAILED;
 }

@@ -282,6 +282,8 @@ static void on_request(void *context, struct status_request *request)
     if (query != NULL &&
         query->kind == QUERY_EXPLAIN) /* The answer shows whether the member is up to date. */
         notify(loop, AGENT_EVENT_REPORT);
+    if (query != NULL && query->kind == QUERY_CONTACT)
+        notify(loop, AGENT_EVENT_CONTACT_CHECK);
 }
 
 static void on_stop(void *context, int signal)

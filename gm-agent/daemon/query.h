@@ -9,6 +9,7 @@ enum query_kind {
     QUERY_RENDER,  /* The query's renderer gives the answer. */
     QUERY_SUMMARY, /* explain/summary.h */
     QUERY_EXPLAIN, /* explain/explain.h, after the member has sent a report and the traffic was observed */
+    QUERY_CONTACT, /* status_clear_risk, once a key server has answered or the time is up */
     QUERY_DEBUG,   /* base/trail/debug.h; there is no JSON form */
 };
 

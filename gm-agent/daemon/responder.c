@@ -7,6 +7,9 @@
 #include "base/text/ip_traffic.h"
 #include "base/trail/debug.h"
 #include "gm-agent/explain/summary.h"
+#include "gm-agent/show/renderers.h"
+
+enum { CONTACT_WAIT_MS = 2000, CONTACT_POLL_MS = 20 };
 
 /* Returns 0 if there is no such interface. */
 static uint32_t read_mtu(const char *interface)
@@ -112,16 +115,30 @@ static void start_explain(struct health_monitor *monitor, struct status_request 
     status_server_defer(request, EXPLAIN_WATCH_MS, finish_explain, monitor);
 }
 
+static void await_contact(void *context, struct status_request *request)
+{
+    const struct health_monitor *monitor = context;
+    const struct agent *agent = monitor->sampler->datapath->agent;
+    const enum clear_risk risk = agent_clear_risk(agent, request->started_ms);
+    if (risk == CLEAR_NO_ANSWER && clock_mono_ms(&clock_system) < request->started_ms + CONTACT_WAIT_MS)
+        status_server_defer(request, CONTACT_POLL_MS, await_contact, context);
+    else
+        status_server_answer(request, status_clear_risk(agent, risk, request->answer, STATUS_ANSWER_MAX));
+}
+
 void responder_answer(struct health_monitor *monitor, const struct query *query,
                       struct status_request *request)
 {
     const struct query unknown = {QUERY_RENDER, .renderer = status_unknown};
     char words[STATUS_COMMAND_MAX];
     request->json = status_normalize(request->line, words);
+    request->started_ms = clock_mono_ms(&clock_system);
     if (query == NULL)
         query = &unknown;
     if (query->kind == QUERY_EXPLAIN)
         start_explain(monitor, request);
+    else if (query->kind == QUERY_CONTACT)
+        await_contact(monitor, request);
     else if (query->kind == QUERY_SUMMARY)
         status_server_answer(request, summarize(monitor, request));
     else if (query->kind == QUERY_DEBUG)

@@ -20,6 +20,7 @@ struct status_request {
 
     /* For the handler of the request. */
     bool json;
+    uint64_t started_ms;
     struct traffic_sample before;
     void (*resume)(void *context, struct status_request *request);
     void *context;
@@ -38,7 +39,7 @@ struct status_server {
 err_t status_server_open(struct status_server *server, const char *path, char *why, size_t why_size) MUST_USE;
 /* Sends the first len bytes of request->answer, and then frees the request. */
 void status_server_answer(struct status_request *request, size_t len);
-/* Calls resume after the delay. It must then answer. */
+/* Calls resume after the delay. It must then answer or defer again. */
 void status_server_defer(struct status_request *request, uint64_t delay_ms,
                          void (*resume)(void *context, struct status_request *request), void *context);
 

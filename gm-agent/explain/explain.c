@@ -7,6 +7,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "gm-agent/show/renderers.h"
+
 /* Each show_ function describes a step that has no condition. */
 struct step_context {
     struct explain_step *step;
@@ -124,17 +126,47 @@ static void show_clock(const struct step_context *c)
         describe(c, EXPLAIN_OPEN, "not tested: no ESP was received");
 }
 
+struct probe_tally {
+    size_t arriving, full_size;
+    const struct gm_neighbour *limited; /* one from which only short probes arrive, or NULL */
+};
+
+static struct probe_tally tally_probes(const struct gm_paths *paths)
+{
+    struct probe_tally tally = {0};
+    for (const struct gm_neighbour *n = paths->neighbours; n < paths->neighbours + paths->count; n++) {
+        if (n->seen.reception == RECEPTION_SHORT_ONLY)
+            tally.limited = n;
+        tally.arriving += n->seen.reception == RECEPTION_GOOD || n->seen.reception == RECEPTION_SHORT_ONLY;
+        tally.full_size += gm_paths_carries_full_size(n);
+    }
+    return tally;
+}
+
 static void show_mtu(const struct step_context *c)
 {
-    const struct echo_probe *probe = c->view->status->probe;
-    bool measured = false;
-    for (size_t i = 0; probe != NULL && i < probe->count; i++)
-        measured |= probe->targets[i].verdict == ECHO_CLEAR;
-    if (measured)
+    char lan[ADDR_TEXT_MAX];
+    const struct echo_probe *echo = c->view->status->probe;
+    const struct gm_paths *paths = &c->agent->paths;
+    const struct probe_tally tally = tally_probes(paths);
+    bool is_measured = false;
+    for (size_t i = 0; echo != NULL && i < echo->count; i++)
+        is_measured |= echo->targets[i].verdict == ECHO_CLEAR;
+    if (tally.limited != NULL) {
+        describe(c, EXPLAIN_ODD, "path probes from %s arrive, but none longer than %u bytes",
+                 prefix_format(&tally.limited->seen.lan, lan), tally.limited->seen.longest);
+        snprintf(c->step->remedy, sizeof(c->step->remedy), "run ksctl path list on a key server");
+    } else if (tally.full_size != 0) {
+        describe(c, good_if(tally.full_size == paths->count),
+                 "full-size path probes arrive from %zu of %zu neighbours", tally.full_size, paths->count);
+    } else if (is_measured) {
         describe(c, EXPLAIN_GOOD, "no black hole");
-    else
+    } else if (paths->count != 0) {
+        describe(c, EXPLAIN_OPEN, "not tested: no full-size path probe has arrived recently");
+    } else {
         describe(c, EXPLAIN_OPEN, "not tested: %s",
-                 probe != NULL ? "no probed host has answered" : "datapath.probe lists no hosts");
+                 echo != NULL ? "no probed host has answered" : status_why_no_path_probes(c->agent));
+    }
 }
 
 /* A path that drops all fragments causes no reassembly failure either. */
@@ -174,6 +206,9 @@ static void show_esp(const struct step_context *c)
     describe(c, EXPLAIN_OPEN,
              "no encrypted traffic in %d s: run gm-agent explain during a ping to another branch",
              EXPLAIN_WATCH_MS / 1000);
+    if (c->agent->paths.count != 0)
+        describe(c, EXPLAIN_OPEN, "; path probes arrive from %zu of %zu neighbours",
+                 tally_probes(&c->agent->paths).arriving, c->agent->paths.count);
     if (router_networks_text(c->view->networks, PROTECTS_NO_HOST, clear)[0] != '\0')
         describe(c, EXPLAIN_OPEN, "; traffic from %s leaves in cleartext", clear);
 }

@@ -313,6 +313,10 @@ static void dispatch(struct agent *agent, const struct agent_event *event)
     case AGENT_EVENT_PROBED:
         gm_paths_on_probed(&agent->paths);
         break;
+    case AGENT_EVENT_CONTACT_CHECK:
+        if (agent->reports.supported && agent->reports.awaited == 0)
+            gm_reports_expedite(&agent->reports, agent->env.now_ms);
+        break;
     case AGENT_EVENT_CLEAR:
         on_clear(agent);
         break;

@@ -41,6 +41,15 @@ enum {
     AGENT_SERVERS_TEXT_MAX = 160,
 };
 
+/* Why deleting the keys may interrupt traffic for longer than one registration. */
+enum clear_risk {
+    CLEAR_SAFE,
+    CLEAR_NO_ANSWER, /* It may yet arrive. */
+    CLEAR_NO_QUORUM,
+    CLEAR_CANNOT_REGISTER,
+    CLEAR_UNVERIFIABLE, /* The key server accepts no reports. */
+};
+
 /* The result of applying the keys and policy to the data path. */
 struct agent_datapath {
     bool failed;
@@ -99,6 +108,8 @@ bool agent_lost_counter(const struct agent *agent);
 uint64_t agent_traffic_stops_ms(const struct agent *agent, uint64_t now_ms);
 /* True if the member is not registered and no key server responds. */
 bool agent_waits_for_server(const struct agent *agent);
+/* Only an answer that has arrived since since_ms counts, so first send AGENT_EVENT_CONTACT_CHECK. */
+enum clear_risk agent_clear_risk(const struct agent *agent, uint64_t since_ms);
 /* True if rekeys arrive over the IKE SA. */
 bool agent_is_in_band(const struct agent *agent);
 /* True if the member has missed several rekeys in a row, or one recently. */

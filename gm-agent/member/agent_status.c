@@ -56,6 +56,21 @@ bool agent_waits_for_server(const struct agent *agent)
     return !agent->keys.registered && agent->schedule.failed_rounds != 0;
 }
 
+enum clear_risk agent_clear_risk(const struct agent *agent, uint64_t since_ms)
+{
+    const struct gm_reports *reports = &agent->reports;
+    const bool has_keys = agent->keys.registered || agent->keys.handover != GM_HANDOVER_NONE;
+    if (!has_keys || agent->config->datapath.backend == GM_BACKEND_NONE)
+        return CLEAR_SAFE;
+    if (agent->schedule.failed_rounds != 0 || !agent->keys.registered)
+        return CLEAR_CANNOT_REGISTER;
+    if (!reports->supported)
+        return CLEAR_UNVERIFIABLE;
+    if (reports->answered_ms < since_ms)
+        return CLEAR_NO_ANSWER;
+    return reports->lacks_quorum ? CLEAR_NO_QUORUM : CLEAR_SAFE;
+}
+
 bool agent_is_in_band(const struct agent *agent)
 {
     return agent->config->gikev2 && gm_ike_has_sa(&agent->ike) &&

@@ -32,6 +32,7 @@ enum agent_event_kind {
     AGENT_EVENT_KEY_EXHAUSTED, /* The sequence numbers that carry the time are used up (spi). */
     AGENT_EVENT_NEEDS_SIDS,    /* The data path will soon have used all its sender IDs (SIDs). */
     AGENT_EVENT_REPORT,        /* A status report is wanted now (why: a fault of this host, or NULL). */
+    AGENT_EVENT_CONTACT_CHECK, /* The operator is waiting for agent_clear_risk. */
     AGENT_EVENT_CLEAR,         /* The operator wants the member to drop its keys and register again. */
     AGENT_EVENT_STOP,
     AGENT_EVENT_HOST_CONDITION, /* The worst condition of the host has changed (condition or NULL, covered). */

@@ -237,6 +237,7 @@ static void count_listening_time(const struct gm_paths *paths, struct gm_neighbo
     if (!is_listening && seen->reception != RECEPTION_GOOD && seen->longest <= PROBE_LEN_MIN) {
         seen->reception = RECEPTION_PENDING;
         neighbour->without_any = neighbour->without_full = 0;
+        neighbour->had_full_size = false;
     }
 }
 
@@ -252,8 +253,10 @@ static void update_reception(const struct probe_round *round, struct gm_neighbou
         if (seen->reception == RECEPTION_PENDING &&
             neighbour->plan.is_limited) /* A restart cures no limit. */
             neighbour->without_full = (uint64_t)GM_PATHS_SHORT_ONLY_TICKS * TICK;
-        if (probe->is_full_size || seen->reception == RECEPTION_SILENT)
+        if (probe->is_full_size || seen->reception == RECEPTION_SILENT) {
             neighbour->without_full = 0;
+            neighbour->had_full_size = probe->is_full_size;
+        }
         seen->reception = neighbour->without_full / TICK >= GM_PATHS_SHORT_ONLY_TICKS ? RECEPTION_SHORT_ONLY
                                                                                       : RECEPTION_GOOD;
         seen->longest = MAX(seen->longest, probe->len);
@@ -265,6 +268,12 @@ static void update_reception(const struct probe_round *round, struct gm_neighbou
     seen->senders = neighbour->listened < SILENCE ? PATH_SENDERS_PARTIAL : 0;
     for (unsigned i = 0; i < PATH_SENDER_BITS; i++)
         seen->senders |= (uint16_t)((neighbour->listened < neighbour->sender_ends[i]) << i);
+}
+
+bool gm_paths_carries_full_size(const struct gm_neighbour *neighbour)
+{
+    return neighbour->seen.reception == RECEPTION_GOOD && neighbour->had_full_size &&
+           neighbour->without_full / TICK <= 2 * (uint64_t)GM_PATHS_FULL_SIZE_TICKS;
 }
 
 void gm_paths_on_probed(struct gm_paths *paths)

@@ -36,6 +36,7 @@ struct gm_neighbour {
     uint64_t without_any, without_full;
     /* In the same unit, all listening time, and its value at which each of the peer's routers counts as silent. */
     uint64_t listened, sender_ends[PATH_SENDER_BITS];
+    bool had_full_size;              /* A full-size probe has arrived since the peer was last silent. */
     const enum path_sending *result; /* of the routine probe in the current round, or NULL */
     unsigned sending_ticks;          /* in a row whose result differed from seen.sending */
 };
@@ -63,6 +64,8 @@ void gm_paths_drop_plan(struct gm_paths *paths);
 void gm_paths_on_timer(struct gm_paths *paths); /* may set effects.probes */
 void gm_paths_on_probed(struct gm_paths *paths);
 void gm_paths_describe(const struct gm_paths *paths, struct member_report *report);
+/* True if a full-size probe has arrived within the last two intervals. */
+bool gm_paths_carries_full_size(const struct gm_neighbour *neighbour);
 uint64_t gm_paths_wake_ms(const struct gm_paths *paths);
 
 #endif

@@ -63,6 +63,8 @@ void gm_reports_on_answer(struct gm_reports *reports, const struct report_answer
     const struct gm_env *env = reports->env;
     reports->clock_known = answer->wall_s != 0 && env->wall_s != 0;
     reports->ahead_s = reports->clock_known ? (int64_t)(env->wall_s - answer->wall_s) : 0;
+    reports->answered_ms = env->now_ms;
+    reports->lacks_quorum = answer->no_quorum;
     reports->awaited = reports->tries = reports->unknown_spi = 0;
     uint64_t interval_ms = gm_reports_interval_ms(reports);
     if (answer->report_soon)

@@ -22,6 +22,8 @@ struct gm_reports {
     bool status_changed;      /* since the latest report */
     bool is_urgent;           /* A key server is waiting for that change. */
     uint64_t due_ms, sent_ms; /* when the next report is due, and when the latest was sent or 0 */
+    uint64_t answered_ms;     /* when the latest answer arrived, or 0 */
+    bool lacks_quorum;        /* according to that answer */
     uint32_t awaited;         /* the number of the report whose answer is awaited, or 0 */
     unsigned tries;           /* unanswered reports in a row */
     unsigned failed_rounds;   /* consecutive rounds in GM_CONNECTING that found no server */

@@ -62,5 +62,13 @@ json_t *status_dataplane_json(const struct status_view *view);
 json_t *status_eli_json(const struct status_view *view);
 json_t *status_path_json(const struct status_view *view);
 json_t *status_trace_json(const struct status_view *view);
+/* Static text for a member that has no neighbours to probe. */
+const char *status_why_no_path_probes(const struct agent *agent);
+
+/* These two answer internal requests, only in text. The second returns the length of a warning, or of
+ * STATUS_CLEAR_SAFE. */
+#define STATUS_CLEAR_SAFE "safe"
+void status_host(FILE *f, const struct status_view *view);
+size_t status_clear_risk(const struct agent *agent, enum clear_risk risk, char *out, size_t cap);
 
 #endif

@@ -435,6 +435,30 @@ static void a_black_hole(void **state)
     world_close(w);
 }
 
+static void path_probes_test_the_mtu_without_any_setting(void **state)
+{
+    (void)state;
+    struct world *w = world_registered(1);
+    struct gm_neighbour *neighbour = &w->agent.paths.neighbours[0];
+    const struct explain_step *mtu = &explain.steps[STEP_MTU];
+    for (size_t count = 0; count <= 1; count++) {
+        w->agent.paths.count = count;
+        neighbour->seen =
+            (struct path_observation){{addr_v4(192, 168, 14, 0), 24}, .reception = RECEPTION_GOOD};
+        all_is_well(w);
+        assert_int_equal(mtu->verdict, EXPLAIN_OPEN);
+        assert_null(strstr(mtu->found, "datapath.probe"));
+    }
+    assert_non_null(strstr(explain.steps[STEP_ESP].found, "path probes arrive from 1 of 1 neighbours"));
+    neighbour->had_full_size = true;
+    all_is_well(w);
+    assert_int_equal(mtu->verdict, EXPLAIN_GOOD);
+    neighbour->seen.reception = RECEPTION_SHORT_ONLY;
+    neighbour->seen.longest = 1200;
+    warns_at(w, STEP_MTU, "192.168.14.0/24 arrive, but none longer than 1200 bytes");
+    world_close(w);
+}
+
 static void probes_that_no_host_answers(void **state)
 {
     (void)state;
@@ -707,6 +731,7 @@ int main(void)
         CASE(a_key_that_ended_at_one_member),
         CASE(a_rekey_that_somebody_replays),
         CASE(a_black_hole),
+        CASE(path_probes_test_the_mtu_without_any_setting),
         CASE(probes_that_no_host_answers),
         CASE(an_unknown_spi),
         CASE(esp_that_is_dropped),

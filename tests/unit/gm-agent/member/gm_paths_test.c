@@ -175,7 +175,9 @@ static void a_size_limit_is_measured_and_survives_a_restart(void **state)
     (void)state;
     a.limit = LIMIT;
     a.loss_percent = 5;
-    run(9 * 60);
+    run(6 * 60);
+    assert_false(gm_paths_carries_full_size(&b.paths.neighbours[0]));
+    run(3 * 60);
     assert_int_equal(confirm(true), RECEPTION_SHORT_ONLY);
     assert_int_equal(seen(&b).longest, BELOW_LIMIT);
     a.loss_percent = 0;
@@ -188,6 +190,7 @@ static void a_size_limit_is_measured_and_survives_a_restart(void **state)
     run(12 * TICK_S);
     assert_int_equal(seen(&b).reception, RECEPTION_GOOD);
     assert_int_equal(seen(&b).longest, 0);
+    assert_true(gm_paths_carries_full_size(&b.paths.neighbours[0]));
 }
 
 static void random_loss_confirms_no_fault(void **state)

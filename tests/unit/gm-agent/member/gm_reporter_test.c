@@ -9,6 +9,7 @@
 #include "tests/unit/gm-agent/world.h"
 
 #include "base/version.h"
+#include "gm-agent/member/gm_reporter.h"
 
 static uint8_t push_buffer[ISAKMP_MESSAGE_MAX];
 
@@ -405,6 +406,54 @@ static void without_reports_unknown_keys_cause_one_registration_in_ten_minutes(v
     world_close(w);
 }
 
+static enum clear_risk check_contact(struct world *w)
+{
+    const uint64_t since_ms = w->now_ms;
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_CONTACT_CHECK});
+    world_run(w, 500);
+    return agent_clear_risk(&w->agent, since_ms);
+}
+
+static void clearing_is_safe_only_if_a_server_with_a_quorum_responds_now(void **state)
+{
+    (void)state;
+    struct world *w = world_open(1, 1);
+    assert_int_equal(agent_clear_risk(&w->agent, w->now_ms), CLEAR_SAFE); /* There are no keys to lose. */
+    world_start(w);
+    world_run(w, 3000);
+    assert_int_equal(check_contact(w), CLEAR_SAFE);
+    assert_int_equal(check_contact(w), CLEAR_SAFE);
+    w->ks[0].no_quorum = true;
+    assert_int_equal(check_contact(w), CLEAR_NO_QUORUM);
+    w->ks[0].dead = true;
+    for (int i = 0; i < 100; i++) {
+        assert_int_not_equal(check_contact(w), CLEAR_SAFE);
+        world_run(w, 10000);
+    }
+    world_close(w);
+
+    w = world_open(1, 1);
+    w->ks[0].third_party = true;
+    world_start(w);
+    world_run(w, 3000);
+    assert_int_equal(check_contact(w), CLEAR_UNVERIFIABLE);
+    world_close(w);
+}
+
+static void new_cleartext_causes_a_report_at_a_limited_rate(void **state)
+{
+    (void)state;
+    static struct agent agent;
+    struct cleartext_watch watch = {0};
+    assert_false(
+        gm_reporter_suspects_new_server(&agent, &watch, 1, 0)); /* There is no server list to update. */
+    agent.learned.clusters[0].count = 1;
+    assert_true(gm_reporter_suspects_new_server(&agent, &watch, 1, 0));
+    assert_false(gm_reporter_suspects_new_server(&agent, &watch, 2, GM_UNKNOWN_KEY_REPORT_GAP_MS - 1));
+    assert_false(gm_reporter_suspects_new_server(&agent, &watch, 1, GM_UNKNOWN_KEY_REPORT_GAP_MS));
+    assert_true(gm_reporter_suspects_new_server(&agent, &watch, 2, GM_UNKNOWN_KEY_REPORT_GAP_MS));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -429,6 +478,8 @@ int main(void)
         cmocka_unit_test(a_rekey_under_an_unknown_kek_fetches_that_kek),
         cmocka_unit_test(the_policy_of_a_lost_rekey_is_fetched),
         cmocka_unit_test(without_reports_unknown_keys_cause_one_registration_in_ten_minutes),
+        cmocka_unit_test(clearing_is_safe_only_if_a_server_with_a_quorum_responds_now),
+        cmocka_unit_test(new_cleartext_causes_a_report_at_a_limited_rate),
     };
     world_trace();
     return cmocka_run_group_tests(tests, NULL, NULL);
