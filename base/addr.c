@@ -254,6 +254,13 @@ err_t prefix_parse(struct prefix *out, const char *text)
     return err;
 }
 
+bool prefix_is_network_like_host(const struct prefix *prefix)
+{
+    const uint8_t *bytes = prefix->addr.bytes;
+    return prefix->addr.family == AF_INET ? prefix->bits == 32 && bytes[3] == 0
+                                          : prefix->bits == 128 && bytes[14] == 0 && bytes[15] == 0;
+}
+
 const char *prefix_format(const struct prefix *prefix, char *out)
 {
     char text[ADDR_TEXT_MAX];

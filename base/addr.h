@@ -60,6 +60,8 @@ bool prefix_equal(const struct prefix *a, const struct prefix *b);
 bool prefix_covers(const struct prefix *wide, const struct prefix *narrow); /* has wide all addresses of narrow? */
 /* "10.1.0.0/16" or a bare address (full length). Host bits set: E_RANGE. */
 err_t prefix_parse(struct prefix *out, const char *text) MUST_USE;
+/* True for a single host whose address ends in a zero byte (IPv4) or group (IPv6), as a network's does. */
+bool prefix_is_network_like_host(const struct prefix *prefix);
 const char *prefix_format(const struct prefix *prefix, char *out);
 /* Address and netmask as ID_IPV4_ADDR_SUBNET / ID_IPV6_ADDR_SUBNET carry them (RFC 2407 4.6.2).
  * E_RANGE when the mask is not contiguous or host bits are set. */

@@ -36,6 +36,14 @@ static json_t *prefix_json(const struct prefix *prefix)
     return single ? view_addr(&prefix->addr) : json_string(prefix_format(prefix, text));
 }
 
+/* An ACL address that looks like a network keeps its length, so that applying the document causes no warning. */
+static json_t *acl_prefix_json(const struct prefix *prefix)
+{
+    char text[PREFIX_TEXT_MAX];
+    return prefix_is_network_like_host(prefix) ? json_string(prefix_format(prefix, text))
+                                               : prefix_json(prefix);
+}
+
 /* A group number is exported as a number, because a string would be a different identity. */
 static json_t *identity_json(const struct identity *identity)
 {
@@ -52,7 +60,7 @@ static json_t *entry_json(const struct selector *s)
     json_t *entry = json_object();
     if (s->deny)
         entry = with(entry, "action", json_string("deny"));
-    entry = with(with(entry, "src", prefix_json(&s->src)), "dst", prefix_json(&s->dst));
+    entry = with(with(entry, "src", acl_prefix_json(&s->src)), "dst", acl_prefix_json(&s->dst));
     if (s->protocol != 0)
         entry = with(entry, "protocol", json_string(ip_protocol_format(s->protocol, name)));
     if (s->src_port != 0)

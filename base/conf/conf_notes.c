@@ -1,5 +1,7 @@
 #include "base/conf/conf_notes.h"
 
+#include <string.h>
+
 #include "base/conf/saved_text.h"
 #include "base/event.h"
 
@@ -24,8 +26,38 @@ void conf_notes_key(struct conf_notes *notes, const struct conf_node *node, cons
                   what, odd);
 }
 
+void conf_notes_acl_entry(struct conf_notes *notes, const struct conf_node *list, size_t index,
+                          const char *list_name)
+{
+    static const char *const ends[] = {"src", "dst"};
+    const struct conf_node *entry = conf_item(list, index);
+    for (size_t i = 0; i < ARRAY_LEN(ends); i++) {
+        char text[CONF_TEXT_MAX] = "";
+        struct prefix host;
+        struct conf_error ignored;
+        if (conf_text(entry, ends[i], false, text, sizeof(text), &ignored) == E_OK &&
+            strchr(text, '/') == NULL && conf_prefix(entry, ends[i], true, &host, &ignored) == E_OK &&
+            prefix_is_network_like_host(&host))
+            conf_fail(
+                conf_at(entry, ends[i]), conf_notes_next(notes),
+                "%s: entry %zu: %s \"%s\" has no prefix length, so it matches one host and not a network; "
+                "add the network's length, or /%u for a host",
+                list_name, index + 1, ends[i], text, host.bits);
+    }
+}
+
+const char *conf_notes_message(const struct conf_notes *notes, size_t index)
+{
+    if (index >= notes->count || index > CONF_NOTE_MAX)
+        return NULL;
+    return index < CONF_NOTE_MAX ? notes->note[index].message
+                                 : "further warnings about this configuration are not shown";
+}
+
 void conf_notes_tell(const struct conf_notes *notes)
 {
-    for (size_t i = 0; i < notes->count && i < CONF_NOTE_MAX; i++)
-        event(CONFIG_ODD, notes->note[i].file, notes->note[i].line, notes->note[i].message);
+    for (size_t i = 0; conf_notes_message(notes, i) != NULL; i++) {
+        const struct conf_error *place = &notes->note[i < CONF_NOTE_MAX ? i : CONF_NOTE_MAX - 1];
+        event(CONFIG_ODD, place->file, place->line, conf_notes_message(notes, i));
+    }
 }

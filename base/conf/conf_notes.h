@@ -17,6 +17,11 @@ struct conf_error *conf_notes_next(struct conf_notes *notes);
 /* Of a key whose octets all count: if some of them are not what a person would expect. what: "psk.secret_file", and so on. */
 void conf_notes_key(struct conf_notes *notes, const struct conf_node *node, const char *what,
                     struct bytes key);
+/* Warns if src or dst of the ACL entry at this index looks like a network but has no prefix length. */
+void conf_notes_acl_entry(struct conf_notes *notes, const struct conf_node *list, size_t index,
+                          const char *list_name);
+/* Returns NULL after the last message. If there were too many notes, the last message says so. */
+const char *conf_notes_message(const struct conf_notes *notes, size_t index);
 void conf_notes_tell(const struct conf_notes *notes); /* as events */
 
 #endif

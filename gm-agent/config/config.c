@@ -377,7 +377,7 @@ static err_t read_all(const struct conf_node *root, struct gm_config *out, struc
         (err = read_timers(root, out, error)) != E_OK ||
         (err = log_config_read(root, &out->log, error)) != E_OK)
         return err;
-    config_check_mirrors(root, out);
+    config_check_entries(root, out);
     memcpy(out->datapath.vrf, out->vrf, sizeof(out->vrf));
     out->datapath.agent_address = out->follows ? (struct addr){0} : out->local.addr;
     err = conf_text(root, "status_socket", false, out->status_socket, sizeof(out->status_socket), error);

@@ -57,19 +57,24 @@ static struct selector reverse_of(const struct selector *entry)
     return selector_mirror(entry);
 }
 
-void config_check_mirrors(const struct conf_node *root, struct gm_config *config)
+void config_check_entries(const struct conf_node *root, struct gm_config *config)
 {
     const struct gm_datapath_config *datapath = &config->datapath;
+    const struct conf_node *section = conf_at(root, "datapath");
+    for (size_t i = 0; i < datapath->fail_close_allow_count; i++)
+        conf_notes_acl_entry(&config->notes, conf_at(section, "fail_close_allow"), i, "fail_close_allow");
     for (size_t i = 0; i < datapath->deny_count; i++) {
+        conf_notes_acl_entry(&config->notes, conf_at(section, "deny"), i, "deny");
         struct selector mirror = reverse_of(&datapath->deny[i]);
         bool covered = addr_is_multicast(&mirror.src.addr);
         for (size_t k = 0; k < datapath->deny_count; k++)
             covered = covered || selector_covers(&datapath->deny[k], &mirror);
         if (!covered)
-            conf_fail(conf_item(conf_at(conf_at(root, "datapath"), "deny"), i), conf_notes_next(&config->notes),
-                      "deny: entry %zu has no reverse entry, so cleartext replies may be dropped. Unlike IOS, "
-                      "gm-agent does not mirror local entries; add one with source and destination swapped",
-                      i + 1);
+            conf_fail(
+                conf_item(conf_at(section, "deny"), i), conf_notes_next(&config->notes),
+                "deny: entry %zu has no reverse entry, so cleartext replies may be dropped. Unlike IOS, "
+                "gm-agent does not mirror local entries; add one with source and destination swapped",
+                i + 1);
     }
 }
 

@@ -17,7 +17,7 @@ err_t config_read_lan(const struct conf_node *datapath, struct gm_datapath_confi
                       struct conf_error *error) MUST_USE;
 err_t config_read_deny(const struct conf_node *datapath, struct gm_datapath_config *out,
                        struct conf_error *error) MUST_USE;
-void config_check_mirrors(const struct conf_node *root, struct gm_config *config); /* adds warnings */
+void config_check_entries(const struct conf_node *root, struct gm_config *config); /* adds warnings */
 err_t config_read_traffic(const struct conf_node *datapath, struct gm_datapath_config *out,
                           struct conf_error *error) MUST_USE;
 /* Reads protocol and ppk, after the IKE proposals. */

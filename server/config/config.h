@@ -201,7 +201,7 @@ bool config_is_fqdn(const char *text); /* a name, and no address with a slip in 
 err_t config_group_read(const struct conf_node *node, enum sign_alg sign_alg, struct group_config *out,
                         struct conf_notes *notes, struct conf_error *error) MUST_USE;
 /* Its list 'policy'. */
-err_t config_entries_read(const struct conf_node *group, struct group_config *out,
+err_t config_entries_read(const struct conf_node *group, struct group_config *out, struct conf_notes *notes,
                           struct conf_error *error) MUST_USE;
 /* Its part 'upstream'; the rest was read before. */
 err_t config_upstream_read(const struct conf_node *group, const struct group_config *config,

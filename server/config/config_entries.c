@@ -1,5 +1,6 @@
 /* config_entries.c - the list 'policy' of a group: what is protected, and what of it passes in clear, the first entry that
  * matches decides. */
+#include <stdio.h>
 #include <string.h>
 
 #include "proto/group/policy_review.h"
@@ -97,8 +98,10 @@ static err_t check(const struct conf_node *list, const struct group_config *conf
     return E_OK;
 }
 
-err_t config_entries_read(const struct conf_node *group, struct group_config *out, struct conf_error *error)
+err_t config_entries_read(const struct conf_node *group, struct group_config *out, struct conf_notes *notes,
+                          struct conf_error *error)
 {
+    char name[CONF_PLACE_MAX];
     const struct conf_node *list = NULL;
     err_t err = conf_list(group, "policy", &list, error);
     size_t count = conf_count(list);
@@ -107,8 +110,11 @@ err_t config_entries_read(const struct conf_node *group, struct group_config *ou
     if (count < 1 || count > POLICY_SELECTOR_MAX)
         return conf_fail(list != NULL ? list : group, error, "policy: expected 1 to %d entries, found %zu",
                          POLICY_SELECTOR_MAX, count);
-    for (size_t i = 0; i < count && err == E_OK; i++)
+    snprintf(name, sizeof(name), "group %s: policy", out->name);
+    for (size_t i = 0; i < count && err == E_OK; i++) {
         err = read_entry(conf_item(list, i), &out->selectors[i], error);
+        conf_notes_acl_entry(notes, list, i, name);
+    }
     out->selector_count = count;
     if (err == E_OK)
         err = settle_families(list, out, error);

@@ -202,6 +202,8 @@ static json_t *render_reload(struct op *op)
     else if (core_policy_differs(op->core) > 0)
         json_array_append_new(notes, json_string("the cluster's policy differs from the file, because only "
                                                  "edits are applied; see ksctl policy diff file"));
+    for (size_t i = 0; conf_notes_message(&server->config->notes, i) != NULL; i++)
+        json_array_append_new(notes, json_string(conf_notes_message(&server->config->notes, i)));
     if (certificate_note(op->core)[0] != '\0')
         json_array_append_new(
             notes, json_sprintf("agents may reject ike.certificate: %s", certificate_note(op->core)));

@@ -163,8 +163,8 @@ static void add_findings(json_t *findings, const struct ksd_config *config)
         if (!config->psks[i].keep && config->psks[i].secret.len < POLICY_PSK_ADVISED_MIN)
             json_array_append_new(findings, json_sprintf("psk %s: " POLICY_PSK_SHORT,
                                                          prefix_format(&config->psks[i].peer, text)));
-    for (size_t i = 0; i < config->notes.count && i < CONF_NOTE_MAX; i++)
-        json_array_append_new(findings, json_string(config->notes.note[i].message));
+    for (size_t i = 0; conf_notes_message(&config->notes, i) != NULL; i++)
+        json_array_append_new(findings, json_string(conf_notes_message(&config->notes, i)));
     for (size_t i = 0; i < config->group_count; i++) {
         const struct group_config *group = &config->groups[i];
         size_t count = policy_review(group->selectors, group->selector_count, in_acl);

@@ -40,7 +40,7 @@ parses_like_python() {
 fails_with() { ! ("${@:2}") > said 2>&1 && grep -qF -- "$1" said; } # MESSAGE COMMAND...
 succeeds() { ("$@"); }
 check "prefixes are parsed as Python parses them" parses_like_python
-for prefix in 10.0.0.0 10.0.0.0/33 8 /8 10.0.0.0/ "10.0.0.0/8 11.0.0.0/8"; do
+for prefix in 10.0.0.0 0.0.0.0 2001:db8:: :: 10.0.0.0/33 8 /8 10.0.0.0/ "10.0.0.0/8 11.0.0.0/8"; do
     check "\"$prefix\" is rejected" fails_with "expected a prefix" check_prefixes "$prefix"
 done
 check "overlapping prefixes are rejected" fails_with "overlaps 10.1.0.0/16" check_prefixes 10.1.0.0/16 fd00::/8 10.0.0.0/8

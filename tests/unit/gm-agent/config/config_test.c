@@ -341,6 +341,22 @@ static void what_passes_and_what_is_checked_can_be_chosen(void **state)
     gm_config_close(&c);
 }
 
+static void a_network_without_a_length_causes_a_warning(void **state)
+{
+    (void)state;
+    struct gm_config config;
+    struct conf_error error;
+    assert_ok(
+        load(with("datapath", USER "fail_close_allow = ( { src = \"10.1.0.0/32\"; dst = \"0.0.0.0\"; } );\n"
+                                   "deny = ( { src = \"10.2.0.0\"; dst = \"10.2.0.0/32\"; } ); };"),
+             &config, &error));
+    assert_int_equal(config.notes.count, 2);
+    assert_non_null(
+        strstr(config.notes.note[0].message, "fail_close_allow: entry 1: dst \"0.0.0.0\" has no"));
+    assert_non_null(strstr(config.notes.note[1].message, "deny: entry 1: src \"10.2.0.0\" has no"));
+    gm_config_close(&config);
+}
+
 static int make_files(void **state)
 {
     (void)state;
@@ -375,6 +391,7 @@ int main(void)
         cmocka_unit_test(a_data_path_is_not_needed),
         cmocka_unit_test(the_kernel_can_move_the_packets),
         cmocka_unit_test(what_passes_and_what_is_checked_can_be_chosen),
+        cmocka_unit_test(a_network_without_a_length_causes_a_warning),
     };
     return cmocka_run_group_tests(tests, make_files, remove_files);
 }

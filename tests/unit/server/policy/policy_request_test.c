@@ -466,6 +466,28 @@ static void a_patch_of_a_long_key_list_leaves_the_other_keys_alone(void **state)
     rig_free(rig);
 }
 
+static void a_network_without_a_length_causes_a_warning_once(void **state)
+{
+    static const char *const none = "\"findings\": []";
+    const char *const rows[][2] = {
+        {"{'policy': [{'src': ' 0.0.0.0 ', 'dst': '10.0.0.0/8'}]}", "has no prefix length"},
+        {"{'policy': [{'src': '2001:db8::', 'dst': '2001:db8::'}]}", "/128 for a host"},
+        {"{'policy': [{'src': '::', 'dst': '::'}]}", "/128 for a host"},
+        {"{'policy': [{'src': '2001:db8::100', 'dst': '2001:db8::100'}]}", none},
+        {"{'policy': [{'src': '10.20.0.1', 'dst': '10.20.0.1'}]}", none},
+        {"{'policy': [{'src': '10.30.0.0/32', 'dst': '10.30.0.0/32'}]}", none},
+        {"{'policy': [{'src': '10.20.0.0', 'dst': '10.20.0.0'}]}",
+         "G1: policy: entry 1: dst \\\"10.20.0.0\\\" has no"},
+        {"{'tek': {'lifetime_s': 3600}}", none}, /* A patch parses the exported ACL again. */
+    };
+    (void)state;
+    struct rig *rig = bootstrap();
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++)
+        expect_reply(send_request(rig, POLICY_PATCH, "G1", rows[i][0]), 200, rows[i][1]);
+    expect_reply(send_request(rig, POLICY_SHOW, "", ""), 200, "10.20.0.0/32");
+    rig_free(rig);
+}
+
 static void eight_bit_sender_ids_cause_a_warning(void **state)
 {
     (void)state;
@@ -497,6 +519,7 @@ int main(void)
         cmocka_unit_test(the_reply_says_when_members_receive_the_change),
         cmocka_unit_test(a_member_name_without_a_credential_causes_a_warning),
         cmocka_unit_test(an_acl_change_warns_about_shared_teks),
+        cmocka_unit_test(a_network_without_a_length_causes_a_warning_once),
         cmocka_unit_test(eight_bit_sender_ids_cause_a_warning),
         cmocka_unit_test(a_server_without_quorum_suggests_the_others),
     };
