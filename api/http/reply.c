@@ -117,6 +117,9 @@ static enum problem problem_of(err_t err)
 
 void reply_error(struct reply *reply, err_t err, const char *what)
 {
-    reply_problem(reply, problem_of(err), "%s: %s", what, err_text(err));
+    if (err == E_NO_CLUSTER) /* The title states the cause. */
+        reply_problem(reply, problem_of(err), "Run 'ksctl show readyz' to see what it is waiting for");
+    else
+        reply_problem(reply, problem_of(err), "%s: %s", what, err_text(err));
     reply_add(reply, "error", json_string(err_name(err)));
 }

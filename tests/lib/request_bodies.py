@@ -245,7 +245,7 @@ class Server:
             connection.request(method, path, body, {"Content-Type": "application/json", **match, **(headers or {})})
             response = connection.getresponse()
             data = response.read()
-        return response.status, json.loads(data) if "json" in response.getheader("Content-Type", "") else data
+        return response.status, json.loads(data) if data and "json" in response.getheader("Content-Type", "") else data
 
     def send(self, route, body, dry_run=False, headers=None):
         return self.request(route.method, route.path + "?dry_run=true" * dry_run, body, headers)

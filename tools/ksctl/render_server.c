@@ -53,6 +53,8 @@ const char *node_version(const json_t *node)
 
 const char *server_role(const json_t *health)
 {
+    if (text_at(health, "raft.role")[0] == '\0')
+        return "None"; /* The server has no cluster yet. */
     return true_at(health, "primary") ? "Primary" : true_at(health, "witness") ? "Witness" : "Secondary";
 }
 

@@ -14,6 +14,8 @@ joins_by_word() { token=$(netlab_ksctl "$2" cluster token) && netlab_ksctl "$1" 
 teks_at() { netlab_api "$1" /v1/groups/G1/policy | jq -c '[.teks[].spi]'; }
 same_teks() { same_value "$(teks_at "$1")" "$(teks_at "$2")"; }
 node_of() { netlab_api 2 /v1/cluster | jq -r ".nodes[] | select(.address == \"$(netlab_ks_net "$1").2\") | .node_id"; }
+before_init() { PYTHONPATH=$root/tests/lib:$root/tests/e2e/api QUORATE_BIN=$NETLAB_BIN python3 -B "$root/tests/e2e/cluster/before_init.py" "$1" "$NETLAB_DIR"; }
+conf=$NETLAB_DIR/ksd1.conf
 
 netlab_up 2 3
 netlab_psk > /dev/null
@@ -28,7 +30,23 @@ check "it waits on" waits 1
 netlab_stop ksd1
 check "and ends in order" e2e_log_at_least ksd1 'STOPPED.*while waiting for a cluster' 1
 start 1
+require "it waits again" netlab_wait 30 waits 1
+netlab_stop ksd1 INT
+check "SIGINT also ends it in order" e2e_log_at_least ksd1 'STOPPED.*while waiting for a cluster' 2
+start 1
+require "it waits a third time" netlab_wait 30 waits 1
+check "every route works or names the missing cluster" before_init routes
+check "so does every command" before_init commands
+check "a server without a cluster has no role" says '^Role +: None' 1 show livez
+cp "$conf" "$conf.good"
+echo 'mistake' >> "$conf"
+check "a reload rejects a faulty file" refused 'ksd1.conf:[0-9]+' 1 reload
+sed 's|policy = (|& { src = "10.20.0.0"; dst = "10.20.0.0"; },|' "$conf.good" > "$conf"
+for signal in PIPE HUP; do kill -$signal "$(cat "$NETLAB_DIR/ksd1.pid")"; done
+check "SIGHUP reloads the file and logs its warnings" netlab_wait 10 e2e_log_at_least ksd1 'CONFIG_ODD.*no prefix length' 1
+check "ksctl reload prints them" says 'warning: .*no prefix length' 1 reload
 check "an operator founds the cluster" netlab_wait 30 netlab_ksctl 1 cluster init
+check "with the reloaded policy" netlab_wait 30 says '"10.20.0.0/32"' 1 policy show
 check "once" refused 'already belongs to a cluster' 1 cluster init
 check "it serves" netlab_wait 30 netlab_api 1 /readyz
 
