@@ -5,7 +5,14 @@ import { CsvError, decodeText, readRows, trim } from './csv.js';
 /** @typedef {{ branches: BranchInput[], rows: number[], skippedColumns: number[] }} BranchTable Rows and columns count from 1. */
 
 const COLUMN_MAX = 64, SEPARATORS = [',', ';', '\t', '|'], SPACES = ' \t\r\n\f\v\u00a0', IGNORED = '#';
-const HEADINGS = ['identity', 'credential', 'groups', 'site', 'secret'];
+/** Each pattern matches the aliases of a heading, in lowercase and without spaces and punctuation. */
+const ALIASES = {
+    identity: /^(branch|router|member)?(identity|(wan|public|external)?(ip(v[46])?|(ip(v[46])?)?addr(ess)?))$/,
+    credential: /^credentials?(type)?$/,
+    groups: /^(gdoi|getvpn|vpn)?groups?(names?)?$/,
+    site: /^site(name)?$/,
+    secret: /^(psk|presharedkey|(pre)?sharedsecret)$/,
+};
 
 /** @param {string} text */
 const lowerAscii = (text) => text.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
@@ -14,10 +21,26 @@ const headingOf = (cell) => lowerAscii(trim(cell, SPACES)).replace(/^group$/, 'g
 /** @param {number} row @param {number} index @param {string} reason */
 const cellError = (row, index, reason) => new CsvError(`row ${row}, column ${index + 1}: ${reason}`);
 
+/** @param {string} heading @param {RegExp} pattern */
+const isAlias = (heading, pattern) => pattern.test(heading.replace(/[ _.()/-]/g, ''));
+
+/**
+ * Renames the alias of each field. If a column has the field's exact name, its aliases remain unknown columns.
+ * @param {string[]} headings @param {number} row
+ */
+function resolveAliases(headings, row) {
+    for (const [name, pattern] of Object.entries(ALIASES).filter(([exact]) => !headings.includes(exact))) {
+        const [first, second] = [...headings.keys()].filter((i) => isAlias(headings[i], pattern));
+        if (second) throw cellError(row, second, `this heading and that of column ${first + 1} both mean "${name}"; give the right column that name`);
+        if (first !== undefined) headings[first] = name;
+    }
+    return headings;
+}
+
 /** @param {string[]} headings @param {number} row @param {BranchTable} table */
 const columnsOf = (headings, row, table) => headings.map((heading, i) => {
     if (heading === '') return heading;
-    if (!HEADINGS.includes(heading) && !heading.startsWith('label:')) {
+    if (!Object.hasOwn(ALIASES, heading) && !heading.startsWith('label:')) {
         if (!heading.startsWith(IGNORED)) table.skippedColumns.push(i + 1);
         return IGNORED;
     }
@@ -44,9 +67,9 @@ function branchOf(cells, columns, row) {
 
 /**
  * Returns null if no row has an identity heading with this separator. Rows above the header are titles.
- * @param {string} text @param {string} separator
+ * @param {string} text @param {string} separator @param {(heading: string) => boolean} isIdentity
  */
-function readTable(text, separator) {
+function readTable(text, separator, isIdentity) {
     /** @type {BranchTable} */
     const table = { branches: [], rows: [], skippedColumns: [] };
     let columns = null, row = 0;
@@ -60,9 +83,9 @@ function readTable(text, separator) {
                 table.rows.push(row);
             } else {
                 const headings = cells.slice(0, COLUMN_MAX).map(headingOf);
-                if (!headings.includes('identity')) continue;
+                if (!headings.some(isIdentity)) continue;
                 columns = headings; // From here on, errors concern the right separator.
-                columns = columnsOf(headings, row, table);
+                columns = columnsOf(resolveAliases(headings, row), row, table);
             }
         }
     } catch (error) {
@@ -80,8 +103,9 @@ const defaultCredential = ({ identity = '', secret }) => (secret ? 'psk' : /^(\d
  */
 export function readBranches(bytes) {
     const text = decodeText(bytes);
-    for (const separator of SEPARATORS) {
-        const table = readTable(text, separator);
+    // An exact "identity" heading is sought first, because a title above it may read "IP address".
+    for (const [exact, separator] of [true, false].flatMap((first) => SEPARATORS.map((each) => /** @type {const} */ ([first, each])))) {
+        const table = readTable(text, separator, (heading) => (exact ? heading === 'identity' : isAlias(heading, ALIASES.identity)));
         if (!table) continue;
         if (table.branches.length === 0) throw new CsvError('no branches found below the header row');
         for (const branch of table.branches) branch.credential ??= defaultCredential(branch);

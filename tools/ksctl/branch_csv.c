@@ -2,6 +2,7 @@
 
 #include <csv.h>
 #include <ctype.h>
+#include <regex.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,8 +11,23 @@
 
 enum { COLUMN_MAX = 64, COLUMN_NAME_MAX = 64, CELL_MAX = 4096 };
 
+/* Each pattern matches the aliases of a heading, in lowercase and without spaces and punctuation.
+ * api/web/branch_csv.js has the same table. */
+static const struct {
+    const char *name, *pattern;
+} fields[] = {
+    {"identity",
+     "^(branch|router|member)?(identity|(wan|public|external)?(ip(v[46])?|(ip(v[46])?)?addr(ess)?))$"},
+    {"credential", "^credentials?(type)?$"},
+    {"groups", "^(gdoi|getvpn|vpn)?groups?(names?)?$"},
+    {"site", "^site(name)?$"},
+    {"secret", "^(psk|presharedkey|(pre)?sharedsecret)$"},
+};
+
 struct parser {
     struct branch_table *out;
+    const regex_t *aliases;                    /* one for each field */
+    bool needs_exact_identity;                 /* An alias of "identity" does not mark the header. */
     char columns[COLUMN_MAX][COLUMN_NAME_MAX]; /* until the header is found, the cells of the current row */
     size_t column_count;                       /* 0: no header yet */
     size_t row, column;
@@ -101,21 +117,53 @@ static void on_cell(void *data, size_t len, void *context)
     p->column++;
 }
 
+static bool is_alias(const struct parser *p, const char *heading, size_t field)
+{
+    char name[COLUMN_NAME_MAX] = "";
+    for (size_t len = 0; *heading != '\0'; heading++)
+        if (strchr(" _-.()/", *heading) == NULL)
+            name[len++] = *heading;
+    return regexec(&p->aliases[field], name, 0, NULL, 0) == 0;
+}
+
+/* Renames the alias of a field. If a column has the field's exact name, its aliases remain unknown columns. */
+static void resolve_alias(struct parser *p, size_t field)
+{
+    char reason[128];
+    const char *name = fields[field].name;
+    size_t found = 0;
+    for (size_t i = 0; i < p->column_count; i++)
+        if (strcmp(p->columns[i], name) == 0)
+            return;
+    for (p->column = 0; p->column < p->column_count; p->column++) {
+        if (!is_alias(p, p->columns[p->column], field))
+            continue;
+        snprintf(reason, sizeof(reason),
+                 "this heading and that of column %zu both mean \"%s\"; give the right column that name",
+                 found, name);
+        if (found != 0)
+            fail(p, reason);
+        found = p->column + 1;
+        snprintf(p->columns[p->column], COLUMN_NAME_MAX, "%s", name);
+    }
+}
+
 /* The header is the first row with an identity column. */
 static void check_header(struct parser *p)
 {
-    static const char *const names[] = {"identity", "credential", "groups", "site", "secret"};
     size_t count = p->column < COLUMN_MAX ? p->column : COLUMN_MAX;
     for (size_t i = 0; i < count; i++)
-        if (strcmp(p->columns[i], "identity") == 0)
+        if (p->needs_exact_identity ? strcmp(p->columns[i], "identity") == 0 : is_alias(p, p->columns[i], 0))
             p->column_count = count;
+    for (size_t i = 0; i < ARRAY_LEN(fields); i++)
+        resolve_alias(p, i);
     for (p->column = 0; p->column < p->column_count; p->column++) {
         const char *column = p->columns[p->column];
         if (*column == '\0' || *column == '#')
             continue;
         bool known = label_key(column) != NULL;
-        for (size_t i = 0; i < ARRAY_LEN(names); i++)
-            known |= strcmp(column, names[i]) == 0;
+        for (size_t i = 0; i < ARRAY_LEN(fields); i++)
+            known |= strcmp(column, fields[i].name) == 0;
         if (!known) {
             p->out->unknown_columns |= UINT64_C(1) << p->column;
             p->columns[p->column][0] = '#';
@@ -147,9 +195,8 @@ static void on_row(int terminator, void *context)
 }
 
 /* Returns whether the text has a header with this separator. */
-static bool parse(struct branch_table *out, struct bytes text, char separator)
+static bool parse(struct parser p, struct bytes text, char separator)
 {
-    struct parser p = {.out = out, .row = 1};
     struct csv_parser csv;
     csv_init(&csv, CSV_REPALL_NL);
     csv_set_delim(&csv, (unsigned char)separator);
@@ -161,6 +208,24 @@ static bool parse(struct branch_table *out, struct bytes text, char separator)
     csv_free(&csv);
     json_decref(p.branch);
     return p.column_count > 0;
+}
+
+/* An exact "identity" heading is sought first, because a title above it may read "IP address". */
+static bool parse_any_form(struct branch_table *out, struct bytes text)
+{
+    regex_t aliases[ARRAY_LEN(fields)];
+    size_t count = 0;
+    bool found = false;
+    while (count < ARRAY_LEN(fields) &&
+           regcomp(&aliases[count], fields[count].pattern, REG_EXTENDED | REG_NOSUB) == 0)
+        count++;
+    for (int pass = 0; pass < 2 && count == ARRAY_LEN(fields); pass++)
+        for (const char *separator = ",;\t|"; *separator != '\0' && !found; separator++)
+            found = parse((struct parser){out, aliases, .needs_exact_identity = pass == 0, .row = 1}, text,
+                          *separator);
+    while (count > 0)
+        regfree(&aliases[--count]);
+    return found;
 }
 
 bool branch_csv_read(struct branch_table *out, struct bytes file)
@@ -177,7 +242,7 @@ bool branch_csv_read(struct branch_table *out, struct bytes file)
         return false;
     }
     struct bytes text = {buffer, saved_text(file, buffer)};
-    if (!parse(out, text, ',') && !parse(out, text, ';') && !parse(out, text, '\t') && !parse(out, text, '|'))
+    if (!parse_any_form(out, text))
         snprintf(out->error, sizeof(out->error),
                  "no header row found; expected one such as identity,groups,site");
     else if (out->error[0] == '\0' && json_array_size(out->branches) == 0)

@@ -21,12 +21,14 @@ const CELLS = {
     identity: ['10.1.13.2', '2001:db8::1', 'shop7.example.net'], Groups: ['G1', 'G1 G2', 'G1, G2;G3', ''], group: ['G2'],
     SITE: ['Leeds', 'Köln', '東京 😀', 'York, Market Street', 'a;b|c\td', '24" rack', '"Quoted" name', '=1+1', 'two\nlines', ''],
     credential: ['PSK', 'certificate', ''], secret: ['a long shared secret', ''], 'Label: Region': ['north', ''], 'label:__proto__': ['x'],
-    '#notes': ['opens in May'], owner: ['Finance'],
+    '#notes': ['opens in May'], owner: ['Finance'], 'LAN IP': ['192.168.1.1'], 'Site name': ['Hull'],
 };
 const ENCODINGS = [
     (text) => Buffer.from(text), (text) => Buffer.from(`\ufeff${text}`), (text) => Buffer.from(`${text}\x1a`), (text) => Buffer.from(text.replace(/[^\0-\x7f]/g, 'é'), 'latin1'),
     (text) => Buffer.from(`\ufeff${text}`, 'utf16le'), (text) => Buffer.from(`\ufeff${text}`, 'utf16le').swap16(), (text) => Buffer.from(text, 'utf16le'),
 ];
+
+const spell = (name) => (name === 'identity' ? pick([name, name, 'Address', 'WAN IP']) : name);
 
 function generate() {
     const separator = pick([',', ';', '\t', '|']), newline = pick(['\n', '\r\n', '\r']), columns = Object.keys(CELLS).filter((name) => name !== 'identity' && below(name === 'group' ? 8 : 2) === 0);
@@ -36,7 +38,7 @@ function generate() {
     const line = (cells) => cells.map((text) => pad() + quote(text) + pad()).join(separator);
     const rows = Array.from({ length: rarely('none') ? 0 : 1 + below(4) }, () =>
         (below(8) === 0 ? pick(['', separator.repeat(3)]) : line(columns.map((name) => pick(CELLS[name]))) + rarely(`${separator}surplus`) + rarely(`${separator}"open`)));
-    return pick(ENCODINGS)([...pick([[], [], ['Branch list, 2026', ''], [`sep=${separator}`]]), line(columns), ...rows].join(newline) + pick(['', newline]));
+    return pick(ENCODINGS)([...pick([[], [], ['Branch list, 2026', ''], [`sep=${separator}`]]), line(columns.map(spell)), ...rows].join(newline) + pick(['', newline]));
 }
 
 let request;
@@ -65,7 +67,15 @@ function readWithUi(bytes) {
     }
 }
 
-const files = [...['', 'PK\x03\x04', 'address,site\n10.1.13.2,Leeds\n'].map((text) => Buffer.from(text)), ...Array.from({ length: FILES }, generate)];
+// Each of these files has 10.1.13.2 as its identity.
+const ALIASED = [...['Address', 'WAN IP', 'IP Address', 'WAN address', 'wan_ip', 'IP-Addr.', 'Public IPv4'].map((name) => `LAN IP;${name}\n192.168.1.1;10.1.13.2`),
+    'Address,identity\n1 High Street,10.1.13.2', 'IP address\nidentity\n10.1.13.2', 'Branch;IP;Pre-shared key\nLeeds;10.1.13.2;a long shared secret'];
+const AMBIGUOUS = 'Address,WAN IP\nLeeds,10.1.13.2', NO_IDENTITY = 'LAN IP,site\n192.168.1.1,Leeds';
+for (const text of ALIASED) assert.deepEqual(readBranches(Buffer.from(text)).branches.map((branch) => branch.identity), ['10.1.13.2'], text);
+assert.match(readWithUi(Buffer.from(AMBIGUOUS)), /column 2: .* column 1 both mean "identity"/);
+assert.match(readWithUi(Buffer.from(NO_IDENTITY)), /no header row/);
+
+const files = [...['', 'PK\x03\x04', 'address,site\n10.1.13.2,Leeds\n', ...ALIASED, AMBIGUOUS, NO_IDENTITY].map((text) => Buffer.from(text)), ...Array.from({ length: FILES }, generate)];
 let accepted = 0;
 for (const bytes of files) {
     const expected = await readWithKsctl(bytes), actual = readWithUi(bytes);
@@ -75,7 +85,7 @@ for (const bytes of files) {
     accepted += typeof expected !== 'string';
 }
 recorder.close();
-assert.ok(accepted > FILES / 3 && accepted < FILES, `${accepted} of ${FILES} files were accepted`);
+assert.ok(accepted - ALIASED.length > FILES / 3 && accepted - ALIASED.length < FILES, `${accepted} of ${FILES} files were accepted`);
 
 const written = (text) => writeRows(['key', 'text'], [['k', text]]).replace('\ufeffkey,text\r\nk,', '');
 for (const text of ['=1+1', '+1', '-1', '@A1', ' =A1', '＝A1', '007', '1/2', 'Mar 1', 'SEPT2', 'TRUE']) assert.equal(written(text), `"'${text}"\r\n`);
