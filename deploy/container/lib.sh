@@ -17,11 +17,14 @@ retry() {
     [ -z "$output" ] || echo "$output"
 }
 
-# env_lines FILE: prints each line as NAME=VALUE, without quotes, comments, "export", padding, a carriage return or a byte order mark.
+# lf_line_ends [-i] FILE: converts CR and CRLF line ends to LF.
+lf_line_ends() { LC_ALL=C sed -E 's/\r+$//; s/\r/\n/g' "$@"; }
+
+# env_lines FILE: prints each line as NAME=VALUE, without quotes, comments, "export", padding or a byte order mark.
 env_lines() {
-    [ ! -e "$1" ] || LC_ALL=C sed -E 's/^\xef\xbb\xbf//; s/\xc2\xa0/ /g; s/\x00/?/g; s/^\s*(export\s+)?//; s/^[#;].*//
+    [ ! -e "$1" ] || lf_line_ends "$1" | LC_ALL=C sed -E 's/^\xef\xbb\xbf//; s/\xc2\xa0/ /g; s/\x00/?/g; s/^\s*(export\s+)?//; s/^[#;].*//
         /^\w+\s*=\s*["\x27]/ !s/\s+#.*//; s/\s+$//; s/^(\w+)\s*=\s*/\1=/
-        s/^(\w+=)("\s*([^"]*)"|\x27\s*([^\x27]*)\x27)\s*(#.*)?$/\1\3\4/; s/\s+$//' "$1"
+        s/^(\w+=)("\s*([^"]*)"|\x27\s*([^\x27]*)\x27)\s*(#.*)?$/\1\3\4/; s/\s+$//'
 }
 
 # timer_settings FILE: prints the settings for "docker run --env-file". Errors omit the value, which may contain a password.

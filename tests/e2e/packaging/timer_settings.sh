@@ -18,6 +18,8 @@ for text in 'BACKUP_KEEP=42' 'BACKUP_KEEP="42"\n' "BACKUP_KEEP='42' # it's a wee
     '\xef\xbb\xbfBACKUP_KEEP="42"\r\n\r\n' '  export BACKUP_KEEP = 42\n' '  # BACKUP_KEEP=1\nBACKUP_KEEP=7\nBACKUP_KEEP=42\xc2\xa0\n'; do
     check "reads $text" reads "$text" BACKUP_KEEP=42
 done
+check "reads CR line ends" reads '# Timers\rBACKUP_KEEP=7\rBACKUP_KEEP="42" # a week\r' BACKUP_KEEP=42
+check "and counts them as lines" grep -q "$file:3: " <(parse '# Timers\r\n\rBACKUP_KEEP=0\r')
 check "an empty value disables a timer" reads 'BACKUP_KEEP=1\nBACKUP_KEEP= # off\n' BACKUP_KEEP=
 urls='http://a.example/a.crl?x=1&y=$z#part http://b.example/b.crl'
 for quote in '' '"' "'"; do check "URLs are not interpreted within [$quote]" reads "CRL_URLS=$quote$urls$quote # both\n" "CRL_URLS=$urls"; done
