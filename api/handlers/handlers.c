@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "api/inventory/lookup.h"
+#include "api/view/conf_text.h"
 
 /* The tag names the cluster and the applied index: together they determine the rows. It is weak,
  * because replies also contain remaining lifetimes. */
@@ -134,13 +135,34 @@ static bool has_word(const char *words, const char *word)
     return false;
 }
 
+json_t *handler_json_object(const struct call *call, struct reply *reply)
+{
+    /* After each of these, Jansson's message quotes the input, which may be a secret. */
+    static const char *const quotations[] = {" near ", " 0x", " '\\u"};
+    json_error_t error;
+    json_t *body = json_loadb(call->body.len > 0 ? (const char *)call->body.data : "", call->body.len,
+                              JSON_REJECT_DUPLICATES, &error);
+    if (json_is_object(body))
+        return body;
+    for (size_t i = 0; body == NULL && i < ARRAY_LEN(quotations); i++) {
+        char *quotation = strstr(error.text, quotations[i]);
+        if (quotation != NULL)
+            *quotation = '\0';
+    }
+    if (body == NULL)
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "The body is not valid JSON: line %d, column %d: %s",
+                      error.line, error.column, error.text);
+    else
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "The body must be a JSON object");
+    json_wipe(body);
+    return NULL;
+}
+
 json_t *handler_body(struct call *call, struct reply *reply, const char *names)
 {
     const char *key;
     json_t *value;
-    json_t *body = call->body.len == 0 ? json_object()
-                                       : json_loadb((const char *)call->body.data, call->body.len,
-                                                    JSON_REJECT_DUPLICATES, NULL);
+    json_t *body = call->body.len == 0 ? json_object() : handler_json_object(call, reply);
     json_object_foreach(body, key, value)
     {
         if (has_word(names, key))
@@ -152,11 +174,9 @@ json_t *handler_body(struct call *call, struct reply *reply, const char *names)
         json_decref(body);
         return NULL;
     }
-    if (json_is_object(body))
-        return body;
-    reply_problem(reply, PROBLEM_BAD_REQUEST, "The body must be a JSON object");
-    json_decref(body);
-    return NULL;
+    if (body == NULL && !reply->is_problem)
+        reply_error(reply, E_NO_MEMORY, "Reading the body");
+    return body;
 }
 
 bool handler_flag(const struct call *call, struct reply *reply, const char *name)

@@ -21,6 +21,8 @@ err_t handler_group(struct call *call, struct reply *reply, struct group_record 
 void handler_group_name(struct call *call, struct reply *reply, char out[GROUP_NAME_MAX]);
 /* Finds the ID of a group, which is 0 if name is NULL. Returns false after putting a problem in the reply. */
 bool handler_group_id(struct call *call, struct reply *reply, const char *name, uint32_t *out);
+/* Parses the body. Returns NULL after putting a problem in the reply, which quotes nothing from the body. */
+json_t *handler_json_object(const struct call *call, struct reply *reply);
 /* The body as JSON object with no other members than these, a blank between their names; an empty one where
  * there is no body. NULL: refused. */
 json_t *handler_body(struct call *call, struct reply *reply, const char *names);

@@ -159,16 +159,31 @@ static bool scan_token(struct scan *s, bool is_string)
     return true;
 }
 
+/* Recognizes what a missing quotation mark, comma or bracket leads to. previous is the last byte that was not
+ * white space, or a quotation mark for a whole token. */
+static bool is_syntax_error(const struct scan *s, uint8_t previous, uint8_t c)
+{
+    const struct frame *frame = &s->frames[s->depth > 0 ? s->depth - 1 : 0];
+    if (c == '}' || c == ']')
+        return frame->is_object != (c == '}');
+    bool follows_value = previous == '"' || previous == '}' || previous == ']';
+    return c > ' ' && c != ',' && c != ':' && (follows_value || (frame->expects_name && c != '"'));
+}
+
 bool body_scan(struct bytes body, const struct body_limits *limits, struct reply *reply)
 {
     struct scan s = {.body = body, .limits = limits, .reply = reply};
-    bool good = true;
-    while (good && s.at < body.len) {
+    bool good = true, is_malformed = false;
+    uint8_t previous = 0;
+    while (good && !is_malformed && s.at < body.len) {
         uint8_t c = body.data[s.at];
+        is_malformed = is_syntax_error(&s, previous, c);
         if (c == '"' || !ends_bare_token(c)) {
             good = scan_token(&s, c == '"');
+            previous = '"';
             continue;
         }
+        previous = c > ' ' ? c : previous;
         s.at++;
         if (c == '{' || c == '[')
             good = open_container(&s, c == '{');

@@ -1,6 +1,6 @@
 /* body_scan.h - checks a JSON request body against the limits of its route before anything is built from it.
- * One pass, no allocation. Syntax errors are left to the JSON parser, which stops at the first one, so it never
- * builds more than the scan has counted. */
+ * One pass, no allocation. The scan ends at an evident syntax error, so that the JSON parser reports its line. The
+ * parser stops at the first error, so it never builds more than the scan has counted. */
 #ifndef API_HTTP_BODY_SCAN_H
 #define API_HTTP_BODY_SCAN_H
 

@@ -134,13 +134,13 @@ export function renewAll(changed) {
 }
 
 /**
- * Sends one request, and leaves the cached answers as they are.
+ * Sends one request, and leaves the cached answers as they are. A body that is a string is sent as written.
  * @param {string} method @param {string} path @param {unknown} [body] @param {Record<string, string>} [more] @returns {Promise<{ ok: boolean, body: any, tag?: string }>}
  */
 export async function send(method, path, body, more = {}) {
     const headers = body === undefined ? more : { 'Content-Type': 'application/json', ...more };
     try {
-        const response = await ask(path, { method, headers, body: body === undefined ? undefined : JSON.stringify(body) });
+        const response = await ask(path, { method, headers, body: body === undefined || typeof body === 'string' ? body : JSON.stringify(body) });
         return { ok: response.ok, body: await response.json(), tag: response.headers.get('ETag') ?? undefined };
     } catch {
         return { ok: false, body: { title: 'The key server did not respond', detail: 'The change may still have been applied. Check on another key server before you retry' } };

@@ -54,13 +54,12 @@ export class Draft {
         if (!reason && text !== this.original) this.timer = setTimeout(() => this.preview(), TYPING_PAUSE_MS);
     }
 
-    /** @param {string} query @param {string} text @param {number} base */
-    async send(query, text, base) {
-        try {
-            return await act('PUT', this.path + query, JSON.parse(text), { 'If-Match': `"${base}"` });
-        } catch (error) {
-            return { ok: false, body: { status: 0, title: 'Invalid JSON', detail: String(error) } };
-        }
+    /**
+     * The server parses the text, because not every browser reports the line of a syntax error.
+     * @param {string} query @param {string} text @param {number} base
+     */
+    send(query, text, base) {
+        return act('PUT', this.path + query, text, { 'If-Match': `"${base}"` });
     }
 
     async preview() {

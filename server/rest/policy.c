@@ -90,17 +90,6 @@ static void read_options(const struct call *call, struct reply *reply, struct po
         reply_problem(reply, PROBLEM_BAD_REQUEST, "act: expected 32 random hexadecimal digits");
 }
 
-static void read_body(const struct call *call, struct reply *reply, struct policy_input *input)
-{
-    json_error_t error;
-    input->body = json_loadb((const char *)call->body.data, call->body.len, JSON_REJECT_DUPLICATES, &error);
-    if (input->body == NULL)
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "The body is not valid JSON: line %d: %s", error.line,
-                      error.text);
-    else if (!json_is_object(input->body))
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "The body must be a JSON object");
-}
-
 static void parse_change(struct op *op, struct call *call)
 {
     struct policy_input *input = op->data;
@@ -111,7 +100,7 @@ static void parse_change(struct op *op, struct call *call)
         op->large_body = &input->body;
     read_options(call, &op->reply, input);
     if (call->json == NULL && !op->reply.is_problem)
-        read_body(call, &op->reply, input);
+        input->body = handler_json_object(call, &op->reply);
     if (input->dry_run)
         op->flags = (op->flags & ~(OP_QUORUM | OP_SERIAL)) | OP_BACKGROUND;
 }

@@ -80,13 +80,18 @@ static bool is_wanted(const json_t *line)
            !json_is_true(json_object_get(line, "sign_of_life"));
 }
 
-static err_t find_message(FILE *from, unsigned n, json_t **out)
+static err_t find_message(FILE *from, const char *which, unsigned n, json_t **out)
 {
     static char text[LINE_MAX_OCTETS];
-    while (fgets(text, sizeof(text), from) != NULL) {
-        json_t *line = json_loads(text, 0, NULL);
-        if (line == NULL)
+    for (size_t number = 1; fgets(text, sizeof(text), from) != NULL; number++) {
+        json_error_t error;
+        text[strcspn(text, "\n")] = '\0';
+        json_t *line = json_loads(text, 0, &error);
+        if (line == NULL) {
+            fprintf(stderr, "coop-learn: the %s transcript is not valid JSON: line %zu, column %d\n", which,
+                    number, error.column);
             return E_CORRUPT;
+        }
         if (is_wanted(line) && --n == 0) {
             *out = line;
             return E_OK;
@@ -134,9 +139,9 @@ err_t transcript_compare(FILE *a, FILE *b, unsigned n, FILE *out, bool *differs)
 {
     json_t *one = NULL, *two = NULL;
     *differs = false;
-    err_t err = find_message(a, n, &one);
+    err_t err = find_message(a, "first", n, &one);
     if (err == E_OK)
-        err = find_message(b, n, &two);
+        err = find_message(b, "second", n, &two);
     if (err == E_OK) {
         const json_t *in_one = json_object_get(one, "payloads"), *in_two = json_object_get(two, "payloads");
         size_t count = json_array_size(in_one) > json_array_size(in_two) ? json_array_size(in_one)

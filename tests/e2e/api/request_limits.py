@@ -35,6 +35,10 @@ def refusals():
                 expect(status in (400, 422) and names_limit, route, what, status, response)
             status, response = server.send(route, b"\xff" * size)
             expect(status in (400, 422), route, "not JSON", status, response)
+            for body in b'{\n"a": 1,}', b'{\n"a" "hunter2"}', b'{\n"a": "hunter2\\q"}':
+                status, response = server.send(route, body)
+                good = status == 400 and "line 2, column" in response["detail"] and "hunter2" not in str(response)
+                expect(good, route, "a syntax error", status, response)
 
 
 def file_references():

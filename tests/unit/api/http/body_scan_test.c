@@ -85,6 +85,18 @@ static void malformed_text_passes_or_is_refused(void **state)
     assert_in_range(passed, 1, ROUNDS - 1);
 }
 
+/* Otherwise a missing character would be reported as an exceeded limit, and without its line. */
+static void a_syntax_error_is_left_to_the_parser(void **state)
+{
+    static const char *const texts[] = {
+        "{\"list\": [{\"a: \"b\", \"c\": \"d\", \"e\": \"f\", \"g\": 1, \"h\": 2}]}",
+        "{\"list\": [{\"a\": 1, {\"b\": 2}, {\"c\": 3}, {\"d\": 4}]}",
+        "{\"list\": [{\"a\": [1}, {\"b\": 2}, {\"c\": 3}]}"};
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(texts); i++)
+        assert_true(passes(bytes_of_text(texts[i]), 4, 1, 9));
+}
+
 static void a_refusal_names_the_place_and_the_limit(void **state)
 {
     static const struct body_rule entry[] = {{.name = "*", .entries_max = 2}, {0}};
@@ -111,6 +123,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(every_limit_is_exact, seeded_setup),
         cmocka_unit_test_setup(malformed_text_passes_or_is_refused, seeded_setup),
+        cmocka_unit_test(a_syntax_error_is_left_to_the_parser),
         cmocka_unit_test(a_refusal_names_the_place_and_the_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
