@@ -1,4 +1,4 @@
-/* capture.c - words, filter and blocks of a capture (draft-ietf-opsawg-pcapng: SHB, IDB, EPB). */
+/* capture.c - argument parsing, packet filter and pcapng blocks (draft-ietf-opsawg-pcapng: SHB, IDB, EPB). */
 #include "gm-agent/cli/capture.h"
 
 #include <netinet/in.h>
@@ -18,32 +18,32 @@ enum {
     OPTION_IF_TSRESOL = 9,
     OPTION_EPB_FLAGS = 2,
     TSRESOL_NS = 9,
-    NUMBER_DIGITS = 9, /* of a word */
+    NUMBER_DIGITS_MAX = 9,
 };
 
-static bool take_number(struct words *w, uint32_t least, uint32_t most, uint32_t *out)
+static bool parse_number(struct words *w, uint32_t min, uint32_t max, uint32_t *out)
 {
-    return words_decimal(w, NUMBER_DIGITS, least, most, out);
+    return words_decimal(w, NUMBER_DIGITS_MAX, min, max, out);
 }
 
-static bool take_protocol(struct words *w, struct capture_filter *out)
+static bool parse_protocol(struct words *w, struct capture_filter *out)
 {
-    bool good = words_protocol(w, &out->protocol);
+    bool ok = words_protocol(w, &out->protocol);
     out->has_protocol = out->protocol != 0;
-    return good;
+    return ok;
 }
 
-static bool take_port(struct words *w, struct capture_filter *out)
+static bool parse_port(struct words *w, struct capture_filter *out)
 {
     uint32_t port = 0;
-    bool good = take_number(w, 1, UINT16_MAX, &port);
+    bool ok = parse_number(w, 1, UINT16_MAX, &port);
     out->port = (uint16_t)port;
-    return good;
+    return ok;
 }
 
-static bool take_option(struct words *w, struct capture_request *out, const char **why)
+static bool parse_option(struct words *w, struct capture_request *out, const char **why)
 {
-    const char *word = words_take(w);
+    const char *word = words_next(w);
     if (strcmp(word, "lan") == 0 || strcmp(word, "wan") == 0) {
         out->lan = word[0] == 'l';
         out->wan = !out->lan;
@@ -54,38 +54,38 @@ static bool take_option(struct words *w, struct capture_request *out, const char
         return out->filter.has_host = words_addr(w, &out->filter.host);
     *why = "proto: expected a name such as tcp, icmp or esp, or a number up to 255";
     if (strcmp(word, "proto") == 0)
-        return take_protocol(w, &out->filter);
+        return parse_protocol(w, &out->filter);
     *why = "port: expected a number from 1 to 65535";
     if (strcmp(word, "port") == 0)
-        return take_port(w, &out->filter);
+        return parse_port(w, &out->filter);
     *why = "count: expected a number from 1 to 1000000";
     if (strcmp(word, "count") == 0)
-        return take_number(w, 1, CAPTURE_COUNT_MAX, &out->count);
+        return parse_number(w, 1, CAPTURE_COUNT_MAX, &out->count);
     *why = "seconds: expected a number from 1 to 86400";
     if (strcmp(word, "seconds") == 0)
-        return take_number(w, 1, CAPTURE_SECONDS_MAX, &out->seconds);
+        return parse_number(w, 1, CAPTURE_SECONDS_MAX, &out->seconds);
     *why = "snap: expected a number from 64 to 65535";
     if (strcmp(word, "snap") == 0)
-        return take_number(w, CAPTURE_SNAP_MIN, CAPTURE_SNAP_MAX, &out->snap);
+        return parse_number(w, CAPTURE_SNAP_MIN, CAPTURE_SNAP_MAX, &out->snap);
     *why = "expected lan, wan, host, proto, port, count, seconds or snap";
     return false;
 }
 
-err_t capture_parse(char **word, size_t count, struct capture_request *out, const char **why)
+err_t capture_parse(char **words, size_t count, struct capture_request *out, const char **why)
 {
-    struct words w = {word, count, 0};
+    struct words w = {words, count, 0};
     *out = (struct capture_request){.lan = true,
                                     .wan = true,
                                     .count = CAPTURE_COUNT_DEFAULT,
                                     .seconds = CAPTURE_SECONDS_DEFAULT,
                                     .snap = CAPTURE_SNAP_MAX};
     *why = "expected the output file as the first argument";
-    const char *path = words_take(&w);
+    const char *path = words_next(&w);
     if (path[0] == '\0' || strlen(path) >= sizeof(out->path))
         return E_RANGE;
     memcpy(out->path, path, strlen(path));
     while (w.next < w.count)
-        if (!take_option(&w, out, why))
+        if (!parse_option(&w, out, why))
             return E_RANGE;
     return E_OK;
 }
@@ -104,7 +104,7 @@ bool capture_matches(const struct capture_filter *filter, struct bytes packet)
     return filter->port == 0 || (p.has_ports && (p.src_port == filter->port || p.dst_port == filter->port));
 }
 
-/* Blocks are of whole words, and say their length at both ends. */
+/* A block is padded to 32 bits, and has its total length at both ends. */
 static size_t block_begin(struct writer *w, uint32_t type)
 {
     size_t at = w->len;
@@ -140,7 +140,7 @@ void capture_write_head(struct writer *w, const char *const *devices, size_t cou
     write_u32(w, BYTE_ORDER_MAGIC);
     write_u16(w, 1);
     write_u16(w, 0);
-    write_u64(w, UINT64_MAX); /* length not told */
+    write_u64(w, UINT64_MAX); /* The section length is unspecified. */
     block_end(w, at);
     for (size_t i = 0; i < count; i++) {
         at = block_begin(w, BLOCK_INTERFACE);
@@ -155,16 +155,16 @@ void capture_write_head(struct writer *w, const char *const *devices, size_t cou
 }
 
 void capture_write_packet(struct writer *w, uint32_t device, uint64_t time_ns,
-                          enum capture_direction direction, struct bytes kept, uint32_t original)
+                          enum capture_direction direction, struct bytes captured, uint32_t original_len)
 {
     const uint8_t flags[] = {0, 0, 0, (uint8_t)direction};
     size_t at = block_begin(w, BLOCK_PACKET);
     write_u32(w, device);
     write_u64(w, time_ns);
-    write_u32(w, (uint32_t)kept.len);
-    write_u32(w, original);
-    write_bytes(w, kept);
-    pad(w, kept.len);
+    write_u32(w, (uint32_t)captured.len);
+    write_u32(w, original_len);
+    write_bytes(w, captured);
+    pad(w, captured.len);
     option(w, OPTION_EPB_FLAGS, BYTES_OF(flags));
     option(w, OPTION_END, (struct bytes){0});
     block_end(w, at);

@@ -1,4 +1,4 @@
-/* capture_run.c - packet sockets into a file. */
+/* capture_run.c - reads packet sockets and writes the capture file. */
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/if_ether.h>
@@ -24,7 +24,7 @@ struct capture {
     struct pollfd fds[CAPTURE_DEVICE_MAX];
     size_t count;
     FILE *file;
-    uint64_t taken[CAPTURE_DEVICE_MAX], dropped, total;
+    uint64_t captured[CAPTURE_DEVICE_MAX], dropped, total;
 };
 
 static volatile sig_atomic_t interrupted;
@@ -43,10 +43,10 @@ static void catch_signals(void)
     sigaction(SIGTERM, &action, NULL);
 }
 
-/* IP packets without their link header, both directions, with the kernel's time. */
+/* The socket receives packets in both directions, without link headers and with kernel timestamps. */
 static err_t open_device(struct capture *c, const char *name)
 {
-    int on = 1, room = RECEIVE_BUFFER;
+    int on = 1, buffer_size = RECEIVE_BUFFER;
     unsigned index = if_nametoindex(name);
     if (index == 0)
         return E_NOT_FOUND;
@@ -57,10 +57,10 @@ static err_t open_device(struct capture *c, const char *name)
     c->names[c->count++] = name;
     struct sockaddr_ll at = {
         .sll_family = AF_PACKET, .sll_protocol = htons(ETH_P_ALL), .sll_ifindex = (int)index};
-    IGNORE(setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &room, sizeof(room)));
-    bool good = setsockopt(fd, SOL_SOCKET, SO_TIMESTAMPNS, &on, sizeof(on)) == 0 &&
-                bind(fd, (struct sockaddr *)&at, sizeof(at)) == 0;
-    return good ? E_OK : E_IO;
+    IGNORE(setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &buffer_size, sizeof(buffer_size)));
+    bool ok = setsockopt(fd, SOL_SOCKET, SO_TIMESTAMPNS, &on, sizeof(on)) == 0 &&
+              bind(fd, (struct sockaddr *)&at, sizeof(at)) == 0;
+    return ok ? E_OK : E_IO;
 }
 
 static err_t open_devices(struct capture *c, const struct gm_datapath_config *config)
@@ -94,7 +94,8 @@ static err_t open_file(struct capture *c)
     struct writer w = writer_over(head, sizeof(head));
     capture_write_head(&w, c->names, c->count, c->request->snap);
     err_t err = write_out(c, &w);
-    return err == E_OK && fflush(c->file) != 0 ? E_IO : err; /* who watches the file sees that it began */
+    /* The flushed header shows other processes that the capture has started. */
+    return err == E_OK && fflush(c->file) != 0 ? E_IO : err;
 }
 
 static uint64_t time_of(struct msghdr *message)
@@ -110,8 +111,8 @@ static uint64_t time_of(struct msghdr *message)
     return clock_wall_ms(&clock_system) * 1000000u;
 }
 
-/* E_AGAIN: nothing is there any more. */
-static err_t take_packet(struct capture *c, size_t device)
+/* Returns E_AGAIN if no packet is available. */
+static err_t receive_packet(struct capture *c, size_t device)
 {
     static uint8_t packet[CAPTURE_SNAP_MAX], block[CAPTURE_BLOCK_MAX];
     _Alignas(struct cmsghdr) uint8_t control[CMSG_SPACE(sizeof(struct timespec)) + 64];
@@ -126,25 +127,25 @@ static err_t take_packet(struct capture *c, size_t device)
     ssize_t got = recvmsg(c->fds[device].fd, &message, MSG_TRUNC);
     if (got < 0)
         return errno == EAGAIN || errno == EINTR || errno == ENETDOWN ? E_AGAIN : E_IO;
-    size_t whole = (size_t)got, here = whole < sizeof(packet) ? whole : sizeof(packet);
+    size_t original_len = (size_t)got, len = original_len < sizeof(packet) ? original_len : sizeof(packet);
     if (from.sll_protocol != htons(ETH_P_IP) && from.sll_protocol != htons(ETH_P_IPV6))
         return E_OK;
-    if (!capture_matches(&c->request->filter, (struct bytes){packet, here}))
+    if (!capture_matches(&c->request->filter, (struct bytes){packet, len}))
         return E_OK;
     struct writer w = writer_over(block, sizeof(block));
     capture_write_packet(&w, (uint32_t)device, time_of(&message),
                          from.sll_pkttype == PACKET_OUTGOING ? CAPTURE_OUT : CAPTURE_IN,
-                         (struct bytes){packet, here < c->request->snap ? here : c->request->snap},
-                         (uint32_t)whole);
+                         (struct bytes){packet, len < c->request->snap ? len : c->request->snap},
+                         (uint32_t)original_len);
     err_t err = write_out(c, &w);
     if (err == E_OK) {
-        c->taken[device]++;
+        c->captured[device]++;
         c->total++;
     }
     return err;
 }
 
-static err_t take_packets(struct capture *c)
+static err_t receive_packets(struct capture *c)
 {
     uint64_t end_ms = clock_mono_ms(&clock_system) + c->request->seconds * 1000ull;
     err_t err = E_OK;
@@ -154,7 +155,7 @@ static err_t take_packets(struct capture *c)
         for (size_t i = 0; i < c->count; i++) {
             err = E_OK;
             for (unsigned n = 0; n < BATCH && err == E_OK && c->total < c->request->count; n++)
-                err = take_packet(c, i);
+                err = receive_packet(c, i);
             if (err != E_OK && err != E_AGAIN)
                 return err;
         }
@@ -172,15 +173,15 @@ static void count_dropped(struct capture *c)
     }
 }
 
-static void tell(const struct capture *c, FILE *to)
+static void print_summary(const struct capture *c, FILE *out)
 {
-    fprintf(to, "%s: %llu packets", c->request->path, (unsigned long long)c->total);
+    fprintf(out, "%s: %llu packets", c->request->path, (unsigned long long)c->total);
     for (size_t i = 0; i < c->count; i++)
-        fprintf(to, ", %s %llu", c->names[i], (unsigned long long)c->taken[i]);
-    fprintf(to, "; %llu dropped by the kernel\n", (unsigned long long)c->dropped);
+        fprintf(out, ", %s %llu", c->names[i], (unsigned long long)c->captured[i]);
+    fprintf(out, "; %llu dropped by the kernel\n", (unsigned long long)c->dropped);
 }
 
-err_t capture_run(const struct capture_request *request, const struct gm_datapath_config *config, FILE *to)
+err_t capture_run(const struct capture_request *request, const struct gm_datapath_config *config, FILE *out)
 {
     struct capture c = {.request = request};
     interrupted = 0;
@@ -189,7 +190,7 @@ err_t capture_run(const struct capture_request *request, const struct gm_datapat
         err = open_file(&c);
     if (err == E_OK) {
         catch_signals();
-        err = take_packets(&c);
+        err = receive_packets(&c);
         count_dropped(&c);
     }
     if (c.file != NULL && fclose(c.file) != 0 && err == E_OK)
@@ -197,6 +198,6 @@ err_t capture_run(const struct capture_request *request, const struct gm_datapat
     for (size_t i = 0; i < c.count; i++)
         close(c.fds[i].fd);
     if (err == E_OK)
-        tell(&c, to);
+        print_summary(&c, out);
     return err;
 }

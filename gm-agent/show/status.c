@@ -36,7 +36,7 @@ const char *status_words(const char *line, char out[STATUS_COMMAND_MAX])
 bool status_is_own_group(const struct status_view *view)
 {
     char words[STATUS_COMMAND_MAX];
-    const char *asked = status_words(view->line, words), *name = strstr(asked, "group ");
+    const char *command = status_words(view->line, words), *name = strstr(command, "group ");
     return name == NULL || strcmp(name + strlen("group "), view->agent->config->group_name) == 0;
 }
 

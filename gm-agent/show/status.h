@@ -11,38 +11,38 @@
 #include "gm-agent/member/echo_probe.h"
 
 enum {
-    STATUS_ANSWER_MAX = 256 << 10, /* bytes with NUL of an answer */
-    STATUS_COMMAND_MAX = 128,      /* bytes with NUL of a command */
+    STATUS_ANSWER_MAX = 256 << 10, /* bytes, including the NUL */
+    STATUS_COMMAND_MAX = 128,      /* bytes, including the NUL */
 };
 
 enum { STATUS_ROUTER_MAX = 24 };
 
 struct status_view {
     const struct agent *agent;
-    const struct datapath_counter *counters; /* DP_COUNTER_COUNT */
+    const struct datapath_counter *counters; /* DP_COUNTER_COUNT entries */
     const char *backend;
     uint64_t wall_ms;                                          /* Unix time at now_ms */
     bool inherited;                                            /* See struct datapath. */
-    const struct topology *topology;                           /* NULL: not known */
-    uint32_t (*route_lookup)(const struct route_query *query); /* NULL: routes are not known */
+    const struct topology *topology;                           /* NULL if unknown */
+    uint32_t (*route_lookup)(const struct route_query *query); /* NULL if routes are unavailable */
     uint64_t now_ms;                                           /* monotonic */
     const struct datapath_ability *abilities;                  /* for "show crypto eli" */
     size_t ability_count;
     struct datapath_engine engine;
-    bool has_replay; /* the back end can tell */
+    bool has_replay; /* The back end reports anti-replay state. */
     struct datapath_replay replay;
-    bool has_dscp; /* likewise */
+    bool has_dscp; /* The back end counts packets by DSCP. */
     struct dscp_table dscp;
     struct datapath_lane lanes[GM_THREAD_MAX];
-    size_t lane_count;                     /* 0: no threads of its own */
-    const struct echo_probe *probe;        /* NULL: no host is named */
-    uint32_t wan_mtu;                      /* of the first uplink; 0: not known */
-    uint32_t plaintext_mtu[2];             /* of IPv4 and IPv6; 0: nothing is encrypted */
-    const struct ip_traffic *traffic;      /* for "show ip traffic"; NULL: it cannot be read */
-    struct event_ring *log;                /* the last lines; NULL: none are kept */
-    const char *line;                      /* as it was asked; NULL: not known */
-    const char *waits;                     /* for what; NULL: for nothing of this machine */
-    const char *router[STATUS_ROUTER_MAX]; /* what is in the way on it */
+    size_t lane_count;                     /* 0 if the back end has no worker threads */
+    const struct echo_probe *probe;        /* NULL if datapath.probe lists no host */
+    uint32_t wan_mtu;                      /* of the first uplink; 0 if unknown */
+    uint32_t plaintext_mtu[2];             /* for IPv4 and IPv6; 0 if nothing is encrypted */
+    const struct ip_traffic *traffic;      /* for "show ip traffic"; NULL if unreadable */
+    struct event_ring *log;                /* recent log messages; may be NULL */
+    const char *line;                      /* the command as received; may be NULL */
+    const char *waits;                     /* what the agent is waiting for, or NULL */
+    const char *router[STATUS_ROUTER_MAX]; /* problems found in the router's configuration */
     size_t router_count;
 };
 

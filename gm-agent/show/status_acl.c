@@ -1,4 +1,4 @@
-/* status_acl.c - the entries of the group, and those of this member, which come first. */
+/* status_acl.c - "show crypto gdoi gm acl": the downloaded ACL, the local deny entries and the exemptions. */
 #include "gm-agent/show/status_acl.h"
 
 #include "gm-agent/datapath/packet/selector_text.h"

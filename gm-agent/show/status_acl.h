@@ -4,12 +4,12 @@
 
 #include "gm-agent/show/status.h"
 
-/* What the key server told, in its order; a part of "show crypto gdoi" as well. */
+/* Prints the ACL downloaded from the key server, in its original order. */
 void status_acl_add(FILE *f, const struct agent *agent);
 /* Builds the rule list that is in effect, and the state that it is derived from. */
 void status_acl_rules(const struct status_view *view, struct datapath_state *state,
                       struct policy_list *rules);
-/* Why an exemption exists. Static text. */
+/* Returns the reason for an exemption as a static string. */
 const char *status_acl_reason(enum policy_origin origin);
 
 #endif

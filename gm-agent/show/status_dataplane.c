@@ -1,10 +1,10 @@
-/* status_dataplane.c - what went through the group's keys, by DSCP and by lane. */
+/* status_dataplane.c - data plane counters: totals, per DSCP and per worker thread. */
 #include "gm-agent/show/renderers.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-static void put_classes(FILE *f, const struct dscp_table *t)
+static void add_classes(FILE *f, const struct dscp_table *t)
 {
     char name[DSCP_NAME_MAX];
     bool any = false;
@@ -22,7 +22,7 @@ static void put_classes(FILE *f, const struct dscp_table *t)
         fprintf(f, "    none seen\n");
 }
 
-static void put_lanes(FILE *f, const struct status_view *view)
+static void add_workers(FILE *f, const struct status_view *view)
 {
     fprintf(f, "Threads : %zu\n", view->lane_count);
     for (size_t i = 0; i < view->lane_count; i++)
@@ -33,12 +33,12 @@ static void put_lanes(FILE *f, const struct status_view *view)
             view->counters[DP_QUEUE_DROP_OUT].count, view->counters[DP_QUEUE_DROP_IN].count);
 }
 
-/* As on routers. What has no counter there is counted by nobody here: tags, and errors of the machine's own. */
-static void put_table(FILE *f, const struct datapath_counter *c)
+/* The table follows IOS. The agent does not count tagged packets or internal errors, so those rows show 0. */
+static void add_table(FILE *f, const struct datapath_counter *c)
 {
     static const struct {
         const char *send, *receive;
-        int sent, received; /* -1: none */
+        int sent, received; /* a counter ID, or -1 if there is no counter */
     } rows[] = {
         {"encrypt", "decrypt", DP_ENCRYPT, DP_DECRYPT},
         {"tagged (send)", "untagged (rcv)", -1, -1},
@@ -57,17 +57,17 @@ static void put_table(FILE *f, const struct datapath_counter *c)
 void status_dataplane_text(FILE *f, const struct status_view *view)
 {
     fprintf(f, "Data-plane statistics for group %s:\n", view->agent->config->group_name);
-    put_table(f, view->counters);
+    add_table(f, view->counters);
     fprintf(f, "Data path : %s\n", view->backend);
     fprintf(f, "#pkts encaps : %" PRIu64 ", #pkts decaps : %" PRIu64 "\n", view->counters[DP_ENCAPS].count,
             view->counters[DP_DECAPS].count);
     fprintf(f, "Classes (DSCP) of cleartext packets:\n");
     if (view->has_dscp)
-        put_classes(f, &view->dscp);
+        add_classes(f, &view->dscp);
     else
         fprintf(f, "    not counted by this data path\n");
     if (view->lane_count != 0)
-        put_lanes(f, view);
+        add_workers(f, view);
 }
 
 static json_t *direction(const struct dscp_count table[DSCP_COUNT])
@@ -85,13 +85,13 @@ static json_t *direction(const struct dscp_count table[DSCP_COUNT])
 
 json_t *status_dataplane_json(const struct status_view *view)
 {
-    json_t *lanes = json_array();
+    json_t *threads = json_array();
     for (size_t i = 0; i < view->lane_count; i++)
-        json_array_append_new(lanes,
+        json_array_append_new(threads,
                               json_pack("{s:I, s:I, s:b}", "encaps", (json_int_t)view->lanes[i].out, "decaps",
                                         (json_int_t)view->lanes[i].in, "sends", view->lanes[i].sends));
     json_t *dscp = view->has_dscp ? json_pack("{s:o, s:o}", "encaps", direction(view->dscp.out), "decaps",
                                               direction(view->dscp.in))
                                   : json_null();
-    return json_pack("{s:s, s:o, s:o}", "backend", view->backend, "dscp", dscp, "threads", lanes);
+    return json_pack("{s:s, s:o, s:o}", "backend", view->backend, "dscp", dscp, "threads", threads);
 }

@@ -1,9 +1,9 @@
-/* status_eli.c - abilities as text and as JSON. */
+/* status_eli.c - "show crypto eli": the crypto engine and the results of the data path's capability tests. */
 #include "gm-agent/show/renderers.h"
 
 #include <stdio.h>
 
-static size_t working(const struct status_view *view)
+static size_t count_working(const struct status_view *view)
 {
     size_t n = 0;
     for (size_t i = 0; i < view->ability_count; i++)
@@ -11,34 +11,35 @@ static size_t working(const struct status_view *view)
     return n;
 }
 
-static void name_those_that_work(FILE *f, const struct status_view *view)
+static void add_capabilities(FILE *f, const struct status_view *view)
 {
-    const char *before = "";
+    const char *separator = "";
     for (size_t i = 0; i < view->ability_count; i++) {
         if (view->abilities[i].err != E_OK)
             continue;
-        fprintf(f, "%s%s", before, view->abilities[i].name);
-        before = ", ";
+        fprintf(f, "%s%s", separator, view->abilities[i].name);
+        separator = ", ";
     }
-    fprintf(f, "%s\n", before[0] == '\0' ? "none" : "");
+    fprintf(f, "%s\n", separator[0] == '\0' ? "none" : "");
 }
 
 static void add_eli(FILE *f, const struct status_view *view, bool detail)
 {
-    size_t good = working(view);
+    size_t working = count_working(view);
     fprintf(f, "Hardware Encryption : INACTIVE\n Number of hardware crypto engines = 0\n\n");
-    fprintf(f, "CryptoEngine Software Crypto Engine details: state = %s\n", good != 0 ? "Active" : "Failed");
+    fprintf(f, "CryptoEngine Software Crypto Engine details: state = %s\n",
+            working != 0 ? "Active" : "Failed");
     fprintf(f, " Data path     : %s\n Capability    : ", view->backend);
-    name_those_that_work(f, view);
-    fprintf(f, " Tested        : %zu, working: %zu\n", view->ability_count, good);
+    add_capabilities(f, view);
+    fprintf(f, " Tested        : %zu, working: %zu\n", view->ability_count, working);
     if (view->engine.reason != NULL)
         fprintf(f, " Engine        : %s (%s)\n", view->engine.name, view->engine.reason);
     else if (view->engine.name != NULL)
         fprintf(f, " Engine        : %s\n", view->engine.name);
     for (size_t i = 0; i < view->ability_count && detail; i++) {
-        bool fine = view->abilities[i].err == E_OK;
+        bool works = view->abilities[i].err == E_OK;
         fprintf(f, "  %-32s %s%s\n", view->abilities[i].name,
-                fine ? "works" : "refused: ", fine ? "" : err_text(view->abilities[i].err));
+                works ? "works" : "refused: ", works ? "" : err_text(view->abilities[i].err));
     }
 }
 
@@ -56,9 +57,10 @@ json_t *status_eli_json(const struct status_view *view)
 {
     json_t *list = json_array();
     for (size_t i = 0; i < view->ability_count; i++) {
-        const struct datapath_ability *one = &view->abilities[i];
-        json_array_append_new(list, json_pack("{s:s, s:b, s:s}", "name", one->name, "works", one->err == E_OK,
-                                              "why", one->err == E_OK ? "" : err_text(one->err)));
+        const struct datapath_ability *ability = &view->abilities[i];
+        json_array_append_new(list, json_pack("{s:s, s:b, s:s}", "name", ability->name, "works",
+                                              ability->err == E_OK, "why",
+                                              ability->err == E_OK ? "" : err_text(ability->err)));
     }
     return json_pack("{s:s, s:o, s:s?, s:s?}", "backend", view->backend, "abilities", list, "engine",
                      view->engine.name, "engine_reason", view->engine.reason);

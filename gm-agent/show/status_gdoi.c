@@ -26,7 +26,7 @@ static const char *registration_status(const struct status_view *view)
 {
     const char *why;
     if (agent_datapath_report(view->agent, &why) == REPORT_DATAPATH_FAILED && view->agent->keys.registered)
-        return "Incomplete"; /* one word, as programs read it; why stands on a line of its own */
+        return "Incomplete"; /* Parsers expect one word. The "Data path" line gives the reason. */
     if (view->agent->phase == GM_REGISTERING)
         return view->agent->keys.registered ? "Re-registering" : "Registering";
     if (!view->agent->keys.registered || live_teks(view->agent, view->now_ms) == 0 ||
@@ -64,7 +64,7 @@ static void add_health(FILE *f, const struct status_view *view)
             "       Rekeys                : do not reach this member (missed seq %u); run gm-agent explain\n",
             agent->stats.missed_seq);
     int64_t ahead_min = agent->reports.ahead_s / 60;
-    if (ahead_min != 0) /* in the words of the key servers, who show it too */
+    if (ahead_min != 0) /* The key server shows the clock offset in the same format. */
         fprintf(f, "       Clock                 : %" PRId64 ":%02" PRId64 " h %s the key server's\n",
                 (ahead_min < 0 ? -ahead_min : ahead_min) / 60, (ahead_min < 0 ? -ahead_min : ahead_min) % 60,
                 ahead_min > 0 ? "ahead of" : "behind");
@@ -189,29 +189,29 @@ static void add_tek(FILE *f, const struct status_view *view, const struct tek_en
     fprintf(f, "        encaps: ENCAPS_TUNNEL\n\n");
 }
 
-/* The families that the policy protects; ipv4 before there is one. */
+/* Returns the address families that the policy protects, or "ipv4" if there is no policy yet. */
 static const char *crypto_path(const struct agent *agent)
 {
-    bool four = false, six = false;
+    bool has_ipv4 = false, has_ipv6 = false;
     for (size_t i = 0; i < agent->keys.selector_count; i++)
         if (!agent->keys.selectors[i].deny)
-            *(agent->keys.selectors[i].src.addr.family == AF_INET6 ? &six : &four) = true;
-    return !six ? "ipv4" : four ? "ipv4, ipv6" : "ipv6";
+            *(agent->keys.selectors[i].src.addr.family == AF_INET6 ? &has_ipv6 : &has_ipv4) = true;
+    return !has_ipv6 ? "ipv4" : has_ipv4 ? "ipv4, ipv6" : "ipv6";
 }
 
-/* Addresses alone, as on routers. Names, and what became of them, follow. */
+/* As on IOS, the server list has only addresses. Host names and their resolved addresses follow it. */
 static void add_servers(FILE *f, const struct gm_addresses *addresses)
 {
     char ks[ADDR_TEXT_MAX];
-    const char *before = "     Group Server list       : ";
+    const char *label = "     Group Server list       : ";
     for (size_t i = 0; i < addresses->server_count; i++) {
         if (!gm_addresses_knows_server(addresses, i))
             continue;
-        fprintf(f, "%s%s\n", before, addr_format(&addresses->servers[i].addr, ks));
-        before = "                               ";
+        fprintf(f, "%s%s\n", label, addr_format(&addresses->servers[i].addr, ks));
+        label = "                               ";
     }
-    if (before[5] == 'G')
-        fprintf(f, "%s0.0.0.0\n", before);
+    if (label[5] == 'G')
+        fprintf(f, "%s0.0.0.0\n", label);
     for (size_t i = 0; i < addresses->server_count; i++)
         if (addresses->config->server_hosts[i][0] != '\0')
             fprintf(f, "     Server name             : %s, %s\n", addresses->config->server_hosts[i],
@@ -232,7 +232,7 @@ static void add_teks(FILE *f, const struct status_view *view)
     }
 }
 
-static void add_group_of(FILE *f, const struct status_view *view)
+static void add_group(FILE *f, const struct status_view *view)
 {
     const struct agent *agent = view->agent;
     const struct gm_config *config = agent->config;
@@ -261,7 +261,7 @@ static void add_group_of(FILE *f, const struct status_view *view)
 void status_gdoi(FILE *f, const struct status_view *view)
 {
     fprintf(f, "GROUP INFORMATION\n\n");
-    add_group_of(f, view);
+    add_group(f, view);
 }
 
 void status_rekey(FILE *f, const struct status_view *view)
@@ -278,18 +278,17 @@ void status_rekey(FILE *f, const struct status_view *view)
     fprintf(f, "    Number of Rekeys under an unknown KEK        : %u\n", agent->stats.unknown_kek);
 }
 
-/* The router's lines; what is ours stands behind them, or the cookies do. */
 void status_rekey_detail(FILE *f, const struct status_view *view)
 {
     status_rekey(f, view);
     status_rekey_cookies(f, view);
 }
 
-/* Without the title. */
+/* Unlike status_gdoi, this omits the "GROUP INFORMATION" heading. */
 void status_group(FILE *f, const struct status_view *view)
 {
     if (status_is_own_group(view))
-        add_group_of(f, view);
+        add_group(f, view);
     else
         fprintf(f, "%% no such group; this member belongs to %s\n", view->agent->config->group_name);
 }

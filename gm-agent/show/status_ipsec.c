@@ -1,5 +1,5 @@
-/* status_ipsec.c - "show crypto ipsec sa [detail]". The counters are those of the whole policy, so there is one flow: that of its only entry, or
- * any to any where there are several; these are listed on lines of their own. */
+/* status_ipsec.c - "show crypto ipsec sa [detail]". The counters cover the whole policy, so one flow is shown: the only
+ * permit entry, or any to any if there are several. In that case, each entry is also listed on its own line. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -76,7 +76,7 @@ static void add_each_error(FILE *f, const struct datapath_counter *c)
     fprintf(f, "    #pkts internal err (send): 0, #pkts internal err (recv) 0\n");
 }
 
-/* Who it was: routers do not say. */
+/* Prints a counter with the addresses of its first and last packet, which IOS does not show. */
 static void add_peers(FILE *f, const char *label, const struct datapath_counter *c)
 {
     char from[2][ADDR_TEXT_MAX], to[2][ADDR_TEXT_MAX];
@@ -136,9 +136,9 @@ static void add_ipsec(FILE *f, const struct status_view *view, bool detail)
 {
     const struct agent *agent = view->agent;
     const struct gm_datapath_config *datapath = &agent->config->datapath;
-    const struct tek_entry *sends = tek_table_out(&agent->keys.teks);
+    const struct tek_entry *outbound = tek_table_out(&agent->keys.teks);
     const char *wan = datapath->wan[0] != '\0' ? datapath->wan : "none";
-    uint32_t spi = sends != NULL ? sends->tek.spi : 0;
+    uint32_t spi = outbound != NULL ? outbound->tek.spi : 0;
     unsigned number = 0;
     char self[ADDR_TEXT_MAX];
     status_addr(&agent->addresses.local.addr, self);
@@ -163,8 +163,8 @@ static void add_ipsec(FILE *f, const struct status_view *view, bool detail)
     for (size_t i = 0; i < agent->keys.teks.count; i++)
         add_sa(f, view, &agent->keys.teks.entries[i], ++number);
     fprintf(f, "     inbound ah sas:\n\n     inbound pcp sas:\n\n     outbound esp sas:\n");
-    if (sends != NULL)
-        add_sa(f, view, sends, ++number);
+    if (outbound != NULL)
+        add_sa(f, view, outbound, ++number);
     fprintf(f, "     outbound ah sas:\n\n     outbound pcp sas:\n");
 }
 

@@ -1,4 +1,4 @@
-/* status_json.c - the same answers as JSON. */
+/* status_json.c - JSON output for the group, rekey, IPsec SA and anti-replay commands. */
 #include <jansson.h>
 #include <stdio.h>
 #include <string.h>
@@ -21,7 +21,7 @@ static json_t *selectors(const struct agent *agent)
     for (size_t i = 0; i < agent->keys.selector_count; i++) {
         const struct selector *s = &agent->keys.selectors[i];
         if (s->deny)
-            continue; /* what is protected; "show crypto gdoi gm acl json" has all of them */
+            continue; /* Only "show crypto gdoi gm acl json" lists deny entries. */
         char src[PREFIX_TEXT_MAX], dst[PREFIX_TEXT_MAX];
         json_array_append_new(list, json_pack("{s:s, s:s, s:i, s:i, s:i}", "src", prefix_format(&s->src, src),
                                               "dst", prefix_format(&s->dst, dst), "protocol", s->protocol,

@@ -1,4 +1,4 @@
-/* status_log.c - "show logging": the last lines of the log; "show ip traffic": fragments above all. */
+/* status_log.c - "show logging" (recent log messages) and "show ip traffic" (the kernel's IP counters). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -8,11 +8,11 @@
 #include "base/text/time_text.h"
 #include "gm-agent/show/renderers.h"
 
-enum { LOG_SHOWN = 1024 }; /* as many as an answer has room for */
+enum { LOG_SHOWN = 1024 }; /* limited by STATUS_ANSWER_MAX */
 
-/* The newest ones, oldest first; the caller frees them. Numbers have gaps where lines of debugging were dropped, so how far back these reach is
- * found by halving. */
-static struct event_record *newest(const struct status_view *view, size_t *count)
+/* Returns the newest records, oldest first. The caller frees them. Discarded debug messages leave gaps in the
+ * sequence numbers, so a binary search finds the first record to show. */
+static struct event_record *read_newest(const struct status_view *view, size_t *count)
 {
     struct event_record *records = view->log != NULL ? malloc((LOG_SHOWN + 1) * sizeof(*records)) : NULL;
     uint64_t last = event_last_seq(), low = 0, high = last > LOG_SHOWN ? last - LOG_SHOWN : 0;
@@ -31,7 +31,7 @@ void status_logging(FILE *f, const struct status_view *view)
 {
     size_t count;
     char line[EVENT_LINE_MAX], clock[32] = "";
-    struct event_record *records = newest(view, &count);
+    struct event_record *records = read_newest(view, &count);
     fprintf(f, "Syslog logging: enabled\n    Buffer logging:  level debugging, %zu messages logged\n\n",
             count);
     fprintf(f, "Log Buffer (%zu messages):\n\n", count);
@@ -50,7 +50,7 @@ json_t *status_logging_json(const struct status_view *view)
 {
     size_t count;
     char line[EVENT_LINE_MAX], when[TIME_TEXT_MAX];
-    struct event_record *records = newest(view, &count);
+    struct event_record *records = read_newest(view, &count);
     json_t *events = json_array();
     for (size_t i = 0; i < count; i++)
         json_array_append_new(events, json_pack("{s:I, s:s, s:s}", "seq", (json_int_t)records[i].seq, "time",

@@ -1,4 +1,4 @@
-/* status_replay.c - "show crypto gdoi gm replay": the group's time here, and what was refused by it. */
+/* status_replay.c - "show crypto gdoi gm replay": the member's pseudotime and its anti-replay statistics. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <time.h>
@@ -6,16 +6,16 @@
 #include "gm-agent/show/renderers.h"
 #include "gm-agent/show/status.h"
 
-/* One line as on IOS: "19:29:32.081 UTC Wed Nov 13 2013: src=192.168.13.2; my_pst=620051.84 secs;
+/* Uses the IOS format: "19:29:32.081 UTC Wed Nov 13 2013: src=192.168.13.2; my_pst=620051.84 secs;
  * peer_pst=619767.09 secs; win=4". */
 static void add_reject(FILE *f, const struct time_reject *r)
 {
     char clock[16] = "", day[32] = "", mine[32], peer[32], window[32], src[ADDR_TEXT_MAX];
     time_t seconds = (time_t)(r->wall_ms / 1000);
-    struct tm broken;
-    if (gmtime_r(&seconds, &broken) != NULL) {
-        strftime(clock, sizeof(clock), "%H:%M:%S", &broken);
-        strftime(day, sizeof(day), "%a %b %d %Y", &broken);
+    struct tm utc;
+    if (gmtime_r(&seconds, &utc) != NULL) {
+        strftime(clock, sizeof(clock), "%H:%M:%S", &utc);
+        strftime(day, sizeof(day), "%a %b %d %Y", &utc);
     }
     time_check_format(r->mine_us, mine);
     time_check_format(r->peer_us, peer);
@@ -30,10 +30,11 @@ static void add_peers(FILE *f, const struct time_check *time)
     for (size_t i = 0; i < time->peer_count; i++) {
         const struct time_peer *p = &time->peers[i];
         char src[ADDR_TEXT_MAX];
-        double least = p->packets != 0 ? (double)p->min_us / 1000 : 0;
-        double most = p->packets != 0 ? (double)p->max_us / 1000 : 0;
+        double min_ms = p->packets != 0 ? (double)p->min_us / 1000 : 0;
+        double max_ms = p->packets != 0 ? (double)p->max_us / 1000 : 0;
         fprintf(f, "    sid 0x%X %s: %.1f, %.1f, %.1f; packets %" PRIu64 ", errors %" PRIu64 "\n", p->sid,
-                addr_format(&p->src, src), (double)p->last_us / 1000, least, most, p->packets, p->rejected);
+                addr_format(&p->src, src), (double)p->last_us / 1000, min_ms, max_ms, p->packets,
+                p->rejected);
     }
 }
 

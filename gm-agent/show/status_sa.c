@@ -1,4 +1,4 @@
-/* status_sa.c - the SAs of a member: phase 1, the Rekey SA, and what the group's traffic keys are for. */
+/* status_sa.c - the member's IKE, rekey and IPsec SAs, its sender IDs and the supported GDOI features. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -10,7 +10,7 @@
 #include "base/version.h"
 #include "gm-agent/show/renderers.h"
 
-/* Routers number their SAs. Ours have cookies, of which this is the beginning: the same for as long as the SA lives. */
+/* IOS numbers its SAs. The agent derives the number from the cookie, so it is stable for the SA's lifetime. */
 static unsigned conn_id(const uint8_t *cookie)
 {
     return 1u + ((unsigned)cookie[0] << 8 | cookie[1]);
@@ -21,44 +21,45 @@ static const struct kek *kek_of(const struct status_view *view)
     return view->agent->keys.listen.active ? &view->agent->keys.listen.member.kek : NULL;
 }
 
-/* Its two halves are cookies, as in the header of a rekey (RFC 6407 4.1). */
+/* The halves of a KEK's SPI are the cookies in the rekey header (RFC 6407 4.1). Returns the first 4 bytes of one. */
 static uint32_t cookie(const struct kek *kek, size_t half)
 {
     const uint8_t *at = kek->spi + half * KEK_SPI_LEN / 2;
     return (uint32_t)at[0] << 24 | (uint32_t)at[1] << 16 | (uint32_t)at[2] << 8 | at[3];
 }
 
-struct ends {
+struct endpoints {
     char self[ADDR_TEXT_MAX], server[ADDR_TEXT_MAX];
 };
 
-static struct ends ends_of(const struct agent *agent)
+static struct endpoints endpoints_of(const struct agent *agent)
 {
-    struct ends ends;
-    status_addr(&agent->addresses.local.addr, ends.self);
-    status_addr(&agent->keys.registered_with.addr, ends.server);
-    return ends;
+    struct endpoints endpoints;
+    status_addr(&agent->addresses.local.addr, endpoints.self);
+    status_addr(&agent->keys.registered_with.addr, endpoints.server);
+    return endpoints;
 }
 
 void status_rekey_sa(FILE *f, const struct status_view *view)
 {
-    struct ends ends = ends_of(view->agent);
+    struct endpoints endpoints = endpoints_of(view->agent);
     fprintf(f, "GETVPN REKEY SA\n%-15s %-15s %-15s %s\n", "dst", "src", "conn-id", "status");
     if (kek_of(view) != NULL)
-        fprintf(f, "%-15s %-15s %-15u ACTIVE\n", ends.self, ends.server, conn_id(kek_of(view)->spi));
+        fprintf(f, "%-15s %-15s %-15u ACTIVE\n", endpoints.self, endpoints.server,
+                conn_id(kek_of(view)->spi));
 }
 
 static void add_kek(FILE *f, const struct status_view *view, const struct kek *kek)
 {
     const struct agent *agent = view->agent;
     const struct gm_config *config = agent->config;
-    struct ends ends = ends_of(agent);
+    struct endpoints endpoints = endpoints_of(agent);
     bool is_rsa = kek->sig_alg == SIGN_RSA;
     uint32_t last = agent->keys.listen.member.last_seq;
     fprintf(f, "\n  KEK POLICY (transport type : %s)\n",
             agent->keys.transport == REKEY_TRANSPORT_MULTICAST ? "Multicast" : "Unicast");
-    fprintf(f, "   Local addr/port : %s/%u\n   Remote addr/port : %s/%u\n", ends.self,
-            view->agent->addresses.local.port, ends.server, agent->keys.registered_with.port);
+    fprintf(f, "   Local addr/port : %s/%u\n   Remote addr/port : %s/%u\n", endpoints.self,
+            view->agent->addresses.local.port, endpoints.server, agent->keys.registered_with.port);
     fprintf(f, "    spi : 0x");
     for (size_t i = 0; i < KEK_SPI_LEN; i++)
         fprintf(f, "%02X", kek->spi[i]);
@@ -102,13 +103,13 @@ void status_rekey_cookies(FILE *f, const struct status_view *view)
 {
     static const char none[] = "---             ---               ---    ---        ---\n";
     const struct kek *kek = kek_of(view);
-    struct ends ends = ends_of(view->agent);
+    struct endpoints endpoints = endpoints_of(view->agent);
     fprintf(f,
             "\nRekey (KEK) SA information :\n          dst             src             conn-id  my-cookie  "
             "his-cookie\n");
     if (kek != NULL)
-        fprintf(f, "New     : %-15s %-15s %7u   %08" PRIX32 "   %08" PRIX32 "\n", ends.self, ends.server,
-                conn_id(kek->spi), cookie(kek, 0), cookie(kek, 1));
+        fprintf(f, "New     : %-15s %-15s %7u   %08" PRIX32 "   %08" PRIX32 "\n", endpoints.self,
+                endpoints.server, conn_id(kek->spi), cookie(kek, 0), cookie(kek, 1));
     else
         fprintf(f, "New     : %s", none);
     fprintf(f, "Current : %sPrevious: %s", none, none);
@@ -117,11 +118,11 @@ void status_rekey_cookies(FILE *f, const struct status_view *view)
 void status_pubkey(FILE *f, const struct status_view *view)
 {
     const struct kek *kek = kek_of(view);
-    struct ends ends = ends_of(view->agent);
+    struct endpoints endpoints = endpoints_of(view->agent);
     fprintf(f, "  GDOI Group: %s\n", view->agent->config->group_name);
     if (kek == NULL)
         return;
-    fprintf(f, "    KS IP Address: %s\n", ends.server);
+    fprintf(f, "    KS IP Address: %s\n", endpoints.server);
     fprintf(f, "    conn-id: %u    my-cookie:%08" PRIX32 "    his-cookie:%08" PRIX32 "\n    Key Data:",
             conn_id(kek->spi), cookie(kek, 0), cookie(kek, 1));
     for (size_t i = 0; i < kek->public_len; i++)
@@ -164,7 +165,7 @@ static size_t count_words(const char *line)
     return count;
 }
 
-/* The key server told its build in phase 1, if it is one of ours. */
+/* A Quorate key server announces its version in a vendor ID during phase 1. */
 void status_feature(FILE *f, const struct status_view *view)
 {
     const struct agent *agent = view->agent;
@@ -176,16 +177,16 @@ void status_feature(FILE *f, const struct status_view *view)
         fprintf(f, "%% Unknown feature\n");
         return;
     }
-    struct ends ends = ends_of(agent);
-    bool ours = build.level != 0;
+    struct endpoints endpoints = endpoints_of(agent);
+    bool is_quorate = build.level != 0;
     if (feature != NULL)
         fprintf(f, "Feature: %s, %s\n\n", feature->name, feature->what);
     fprintf(f, "Group Name: %s\n    Key Server ID       Version   Feature Supported\n",
             agent->config->group_name);
-    fprintf(f, "        %-16s %u.%u.%-10u %s\n", ends.server, build.version[0], build.version[1],
-            build.version[2], gdoi_feature_is_supported(feature, ours) ? "Yes" : "No");
-    fprintf(f, "\n    Group Member ID     Version   Feature Supported\n        %-16s %-14s %s\n", ends.self,
-            QUORATE_VERSION, gdoi_feature_is_supported(feature, true) ? "Yes" : "No");
+    fprintf(f, "        %-16s %u.%u.%-10u %s\n", endpoints.server, build.version[0], build.version[1],
+            build.version[2], gdoi_feature_is_supported(feature, is_quorate) ? "Yes" : "No");
+    fprintf(f, "\n    Group Member ID     Version   Feature Supported\n        %-16s %-14s %s\n",
+            endpoints.self, QUORATE_VERSION, gdoi_feature_is_supported(feature, true) ? "Yes" : "No");
 }
 
 static void add_ident(FILE *f, const char *which, const struct prefix *prefix, uint16_t port)

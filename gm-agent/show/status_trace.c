@@ -1,4 +1,4 @@
-/* status_trace.c - the steps of a packet, printed. */
+/* status_trace.c - text and JSON output for "gm-agent trace". */
 #include "gm-agent/show/renderers.h"
 
 #include <stdio.h>
@@ -6,7 +6,7 @@
 #include "base/text/ip_protocol.h"
 #include "gm-agent/show/trace.h"
 
-static void put_packet(FILE *f, const struct trace_request *r)
+static void add_packet(FILE *f, const struct trace_request *r)
 {
     static const char *const from[] = {"clear, from the LAN", "clear, from the WAN", "ESP, from the WAN"};
     const struct ip_packet *p = &r->packet;
@@ -18,7 +18,7 @@ static void put_packet(FILE *f, const struct trace_request *r)
     fprintf(f, ", %u bytes, %s\n", r->size, from[r->from]);
 }
 
-static void put_result(FILE *f, const struct trace_result *result)
+static void add_result(FILE *f, const struct trace_result *result)
 {
     for (size_t i = 0; i < result->count; i++)
         fprintf(f, "  %zu. %-12s : %s\n", i + 1, result->steps[i].name, result->steps[i].text);
@@ -38,8 +38,8 @@ void status_trace_text(FILE *f, const struct status_view *view)
         fprintf(f, "%% trace: %s\n", why);
     } else {
         trace_run(view, &request, &result);
-        put_packet(f, &request);
-        put_result(f, &result);
+        add_packet(f, &request);
+        add_result(f, &result);
     }
 }
 

@@ -1,4 +1,4 @@
-/* trace.c - the steps of a packet, as both data paths take them. */
+/* trace.c - simulates the decisions that both data paths make for a packet. */
 #include "gm-agent/show/trace.h"
 
 #include <inttypes.h>
@@ -61,7 +61,7 @@ const char *trace_verdict_name(enum trace_verdict verdict)
     return names[verdict];
 }
 
-static void look_at_registration(struct walk *w)
+static void check_registration(struct walk *w)
 {
     char ks[ADDR_TEXT_MAX];
     const struct agent *agent = w->agent;
@@ -75,14 +75,14 @@ static void look_at_registration(struct walk *w)
              w->state.closed ? "closed (fail-close)" : "open (fail_close = false)");
 }
 
-/* As whoever wrote the entry counts: from 1, among those of its origin. */
-static size_t number_of(const struct policy_list *list, size_t entry, size_t *all)
+/* Returns the entry's position, from 1, among the entries of the same origin. Sets *total to their number. */
+static size_t number_of(const struct policy_list *list, size_t entry, size_t *total)
 {
     size_t number = 0;
-    *all = 0;
+    *total = 0;
     for (size_t i = 0; i < list->count; i++) {
         bool same = list->entries[i].origin == list->entries[entry].origin;
-        *all += same;
+        *total += same;
         number += same && i <= entry;
     }
     return number;
@@ -141,7 +141,7 @@ static struct policy_verdict matching_entry(const struct walk *w)
 }
 
 /* Returns true if a permit entry of the group matches. */
-static bool look_at_policy(struct walk *w)
+static bool check_policy(struct walk *w)
 {
     const struct policy_verdict match = matching_entry(w);
     w->policy = policy_interpret(&w->list, &w->request->packet, path_of(w));
@@ -151,7 +151,7 @@ static bool look_at_policy(struct walk *w)
     }
     const struct policy_entry *e = &w->list.entries[match.entry];
     char text[SELECTOR_TEXT_MAX];
-    size_t all, number = number_of(&w->list, match.entry, &all);
+    size_t total, number = number_of(&w->list, match.entry, &total);
     selector_format(&e->match, text);
     if (e->origin == POLICY_OF_CLOSED && w->view->inherited)
         step(w, "policy", "no known entry matches");
@@ -160,7 +160,7 @@ static bool look_at_policy(struct walk *w)
     else if (policy_is_exemption(e))
         step(w, "policy", "exempt for %s: %s", status_acl_reason(e->origin), text);
     else
-        step(w, "policy", "entry %zu of %zu of %s: %s %s", number, all,
+        step(w, "policy", "entry %zu of %zu of %s: %s %s", number, total,
              e->origin == POLICY_OF_LOCAL   ? "this member"
              : e->origin == POLICY_OF_GROUP ? "the group"
                                             : "the last known ACL",
@@ -168,7 +168,7 @@ static bool look_at_policy(struct walk *w)
     return match.action == POLICY_PROTECT;
 }
 
-static void look_at_direction(struct walk *w)
+static void check_direction(struct walk *w)
 {
     static const char *const words[] = {"both: sends encrypted, accepts only encrypted",
                                         "inbound-optional: sends encrypted, also accepts cleartext",
@@ -184,7 +184,7 @@ static const struct tek_entry *entry_of(const struct agent *agent, uint32_t spi)
     return NULL;
 }
 
-static void tell_key(struct walk *w, const struct tek_entry *entry)
+static void report_key(struct walk *w, const struct tek_entry *entry)
 {
     char transform[64];
     step(w, "key", "SPI 0x%08X, %s, %" PRIu64 " s left%s", entry->tek.spi,
@@ -200,7 +200,7 @@ static void protect(struct walk *w)
         drop(w, DP_NO_KEY, "the policy requires encryption, but no key is available");
         return;
     }
-    tell_key(w, tek_table_out(&w->agent->keys.teks));
+    report_key(w, tek_table_out(&w->agent->keys.teks));
     if (tek_is_counter_mode(tek) && w->state.sid_count == 0) {
         drop(w, DP_NO_KEY, "counter mode requires a sender ID, and the key server assigned none");
         return;
@@ -240,7 +240,7 @@ static bool stays_in_site(struct walk *w, const struct topology_link *egress)
     return true;
 }
 
-/* The guard's drop_source. A trace has no connection state, so the ports decide what is a reply. */
+/* Mirrors the guard's drop_source rule. A trace has no connection state, so the ports identify a reply. */
 static bool escapes_acl(const struct walk *w)
 {
     const struct ip_packet *packet = &w->request->packet;
@@ -266,9 +266,9 @@ static void from_lan(struct walk *w)
     const struct topology_link *egress = route_of(w, &w->request->packet.src, &w->request->packet.dst);
     if (stays_in_site(w, egress))
         return;
-    const bool permitted = look_at_policy(w);
+    const bool permitted = check_policy(w);
     if (permitted)
-        look_at_direction(w);
+        check_direction(w);
     if (w->policy.action == POLICY_BLOCK || is_closed_to(w, egress) ||
         (w->policy.action == POLICY_PROTECT && w->state.closed))
         drop(w, DP_NO_KEY, "this member is closed until it has a policy");
@@ -287,9 +287,9 @@ static void from_lan(struct walk *w)
 
 static void from_wan(struct walk *w)
 {
-    const bool permitted = look_at_policy(w);
+    const bool permitted = check_policy(w);
     if (permitted)
-        look_at_direction(w);
+        check_direction(w);
     if (w->policy.action == POLICY_PROTECT || w->policy.action == POLICY_BLOCK)
         drop(w, DP_NOT_IPSEC, "the policy requires encryption, but the packet is cleartext");
     else if (is_closed_to(w, route_of(w, &w->request->packet.dst, &w->request->packet.src)))
@@ -316,13 +316,13 @@ static bool group_protects(const struct walk *w)
 static void from_esp(struct walk *w)
 {
     const struct tek_entry *entry = entry_of(w->agent, w->request->spi);
-    look_at_policy(w);
+    check_policy(w);
     if (entry == NULL) {
         step(w, "key", "no key has SPI 0x%08X", w->request->spi);
         drop(w, DP_INVALID_SPI, "unknown SPI: the key has expired or has not been received yet");
         return;
     }
-    tell_key(w, entry);
+    report_key(w, entry);
     if (!group_protects(w))
         drop(w, DP_NO_POLICY, "the decrypted packet matches no permit entry of the group");
     else
@@ -330,7 +330,7 @@ static void from_esp(struct walk *w)
 }
 
 /* After a restart, the kernel has the previous run's policy and keys, which this agent does not know. */
-static void look_at_takeover(struct walk *w)
+static void check_takeover(struct walk *w)
 {
     const bool allowed = w->policy.action == POLICY_CLEAR &&
                          w->list.entries[w->policy.entry].origin == POLICY_OF_FAIL_CLOSE_ALLOW;
@@ -344,8 +344,8 @@ static void look_at_takeover(struct walk *w)
         decide(w, TRACE_UNKNOWN, "the previous run's policy decides until this member has registered");
 }
 
-/* What was found holds for a data path that does its work. */
-static void look_at_datapath(struct walk *w)
+/* The verdict is valid only if a data path exists and has not failed. */
+static void check_datapath(struct walk *w)
 {
     const char *why;
     enum report_datapath state = agent_datapath_report(w->agent, &why);
@@ -369,7 +369,7 @@ void trace_run(const struct status_view *view, const struct trace_request *reque
                      .out = out};
     *out = (struct trace_result){0};
     status_acl_rules(view, &w.state, &w.list);
-    look_at_registration(&w);
+    check_registration(&w);
     switch (request->from) {
     case TRACE_LAN:
         from_lan(&w);
@@ -381,6 +381,6 @@ void trace_run(const struct status_view *view, const struct trace_request *reque
         from_esp(&w);
         break;
     }
-    look_at_takeover(&w);
-    look_at_datapath(&w);
+    check_takeover(&w);
+    check_datapath(&w);
 }

@@ -1,11 +1,12 @@
-/* trace.h - "gm-agent trace ...": which way one packet would take here, step by step: what is known of the
- * group, the entry that decides, the direction of the member, the key, the size on the wire, the verdict.
+/* trace.h - "gm-agent trace ...": shows how this member would process a packet. The steps are the registration
+ * state, the matching ACL entry, the SA direction, the key and the size on the wire, followed by a verdict.
  * It reads the rule list (policy.h) and the topology. Nothing is sent or counted, and no key is shown.
  *
- *   trace lan tcp 10.1.0.10 1234 10.2.0.10 443 [size N]    a clear packet from the protected side
- *   trace wan icmp 10.2.0.10 10.1.0.10                     a clear packet from the WAN
- *   trace esp 0x1001 udp 10.2.0.10 53 10.1.0.10 4000       an ESP packet from the WAN, and what is in it
- * Protocols: as ip_protocol.h knows them; tcp, udp and sctp have ports. Either family. */
+ *   trace lan tcp 10.1.0.10 1234 10.2.0.10 443 [size N]    a cleartext packet from the LAN
+ *   trace wan icmp 10.2.0.10 10.1.0.10                     a cleartext packet from the WAN
+ *   trace esp 0x1001 udp 10.2.0.10 53 10.1.0.10 4000       an ESP packet from the WAN, and its inner packet
+ *
+ * ip_protocol.h defines the protocol names; tcp, udp and sctp require ports. Addresses are IPv4 or IPv6. */
 #ifndef GM_AGENT_SHOW_TRACE_H
 #define GM_AGENT_SHOW_TRACE_H
 
@@ -14,28 +15,28 @@
 
 enum {
     TRACE_STEP_MAX = 7,
-    TRACE_TEXT_MAX = 224,     /* bytes with NUL of a line */
-    TRACE_SIZE_DEFAULT = 100, /* octets of a clear packet, header included, when no size is given */
+    TRACE_TEXT_MAX = 224,     /* bytes, including the NUL */
+    TRACE_SIZE_DEFAULT = 100, /* bytes, including the IP header */
 };
 
 enum trace_from { TRACE_LAN, TRACE_WAN, TRACE_ESP };
 enum trace_verdict {
-    TRACE_PROTECT, /* leaves as ESP */
-    TRACE_OPEN,    /* ESP is opened, the packet goes to its host */
-    TRACE_CLEAR,   /* passes as it is */
+    TRACE_PROTECT, /* encrypted and sent as ESP */
+    TRACE_OPEN,    /* decrypted and forwarded */
+    TRACE_CLEAR,   /* passed in cleartext */
     TRACE_DROP,
-    TRACE_UNKNOWN, /* the data path is not as the policy wants it */
+    TRACE_UNKNOWN, /* The data path is absent, has failed or applies the previous run's policy. */
 };
 
 struct trace_request {
     enum trace_from from;
-    uint32_t spi;            /* TRACE_ESP */
-    uint32_t size;           /* octets of the clear packet, IP header included */
-    struct ip_packet packet; /* addresses, protocol, ports; whole is empty */
+    uint32_t spi;            /* only for TRACE_ESP */
+    uint32_t size;           /* bytes of the cleartext packet, including the IP header */
+    struct ip_packet packet; /* Has addresses, protocol and ports, but no packet data. */
 };
 
 struct trace_step {
-    const char *name; /* "registration", "policy", "direction", "key", "size": static */
+    const char *name; /* a static string, such as "policy" */
     char text[TRACE_TEXT_MAX];
 };
 
@@ -43,14 +44,13 @@ struct trace_result {
     struct trace_step steps[TRACE_STEP_MAX];
     size_t count;
     enum trace_verdict verdict;
-    enum datapath_counter_id counter; /* with TRACE_DROP: the counter that it would raise */
+    enum datapath_counter_id counter; /* for TRACE_DROP: the counter that the packet would increment */
     char why[TRACE_TEXT_MAX];
 };
 
-/* words: what follows "trace". E_RANGE with why (static text): a word is missing, unknown or wrong. */
-err_t trace_parse(const char *words, struct trace_request *out, const char **why) MUST_USE;
+/* Parses the arguments after "trace". If they are invalid, returns E_RANGE and sets *why to a static message. */
+err_t trace_parse(const char *line, struct trace_request *out, const char **why) MUST_USE;
 void trace_run(const struct status_view *view, const struct trace_request *request, struct trace_result *out);
-const char *
-trace_verdict_name(enum trace_verdict verdict); /* "protected", "opened", "clear", "dropped", "unknown" */
+const char *trace_verdict_name(enum trace_verdict verdict);
 
 #endif

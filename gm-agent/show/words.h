@@ -1,4 +1,4 @@
-/* words.h - the words of a command line, taken one after the other. Pure. */
+/* words.h - a cursor over command-line arguments. Each function consumes one argument. Pure. */
 #ifndef GM_AGENT_SHOW_WORDS_H
 #define GM_AGENT_SHOW_WORDS_H
 
@@ -13,9 +13,9 @@ struct words {
     size_t count, next;
 };
 
-const char *words_take(struct words *w); /* "" when none is left */
-bool words_decimal(struct words *w, size_t digits_max, uint32_t least, uint32_t most, uint32_t *out);
+const char *words_next(struct words *w); /* Returns "" after the last argument. */
+bool words_decimal(struct words *w, size_t digits_max, uint32_t min, uint32_t max, uint32_t *out);
 bool words_addr(struct words *w, struct addr *out);
-bool words_protocol(struct words *w, uint8_t *out); /* a name or a number, base/text/ip_protocol.h */
+bool words_protocol(struct words *w, uint8_t *out); /* Accepts a name or a number (ip_protocol.h). */
 
 #endif
