@@ -175,10 +175,6 @@ void handle_cluster_certs(struct call *call, struct reply *reply)
 {
     struct api_cluster cluster;
     struct ca_rollover rollover;
-    if (call->options->store == NULL) {
-        reply_error(reply, E_NO_CLUSTER, "Cluster");
-        return;
-    }
     json_t *certs = list_nodes(call, reply, cert_json, &cluster);
     if (certs == NULL)
         return;

@@ -17,8 +17,8 @@ PARAMETERS = {"g": "G1", "n": "1", "check": "1", "node": "1" * 32, "token": "noc
 QUERIES = {"audit_holders": "?group=G1", "health": "?address=192.0.2.1", "explain": "?group=G1", "policy_patch": "?dry_run=true"}
 # The routes and commands that have an answer without a cluster. All others must report that there is none.
 STATUSES = dict.fromkeys("livez health events event_traces debug_show debug cluster ip_traffic metrics explain user openapi".split(), 200)
-STATUSES |= {"readyz": 503, "reload": 202, "cluster_join": 409}
-ANSWERED = re.compile(r"status|reload|explain|(un)?debug|repeat|terminal|completion|policy import|cluster (status|join)|"
+STATUSES |= {"cluster_certs": 200, "readyz": 503, "reload": 202, "cluster_join": 409}
+ANSWERED = re.compile(r"status|reload|explain|(un)?debug|repeat|terminal|completion|policy import|cluster (status|join|certs$)|"
                       r"show (tech|logging|ip|events|readyz|voting|metrics|livez|user|monitor|debug|crypto gdoi debug-condition)")
 
 
