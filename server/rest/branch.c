@@ -31,7 +31,7 @@ struct branch_request {
     uint64_t version;             /* in If-Match, or 0 */
     /* The result of the latest evaluation: */
     json_t *changes, *findings, *skipped;
-    size_t evaluated, changed;
+    size_t evaluated, changed, withdrawals;
     const json_t *last_groups; /* the list that format_groups saw last, and its text */
     char *last_groups_text;
     struct writer parts[POLICY_PART_MAX];
@@ -211,7 +211,8 @@ static const char *format_groups(struct branch_request *r, const json_t *groups)
 }
 
 /* json_sprintf would format the line twice, which adds up in an import. */
-static json_t *change_line(const char *name, const struct branch_edit *edit, const char *groups)
+static json_t *change_line(const char *name, const struct branch_edit *edit, const char *groups,
+                           const json_t *drops)
 {
     const char *verb = edit->readmit                   ? " readmitted: "
                        : edit->branch.modified_ms == 0 ? " added: "
@@ -222,7 +223,8 @@ static json_t *change_line(const char *name, const struct branch_edit *edit, con
                            branch_credential_name(edit->branch.credential),
                            edit->psk.len != 0 ? " (new key)" : "",
                            ", groups ",
-                           groups};
+                           groups,
+                           drops != NULL ? json_string_value(drops) : ""};
     size_t len = 0;
     for (size_t i = 0; i < ARRAY_LEN(parts); i++)
         len += strlen(parts[i]);
@@ -234,6 +236,60 @@ static json_t *change_line(const char *name, const struct branch_edit *edit, con
     json_t *line = json_stringn(text, len);
     free(text);
     return line;
+}
+
+static void add_drop(json_t **text, const char *what, struct bytes value)
+{
+    json_t *longer = json_sprintf("%s%s%s%s%.*s", *text != NULL ? json_string_value(*text) : "",
+                                  *text != NULL ? ", " : "; drops ", what, value.len != 0 ? " " : "",
+                                  (int)value.len, value.len != 0 ? (const char *)value.data : "");
+    json_decref(*text);
+    *text = longer;
+}
+
+/* Removes the first label from *labels, and returns it without its line break. */
+static struct bytes take_label(struct bytes *labels)
+{
+    const uint8_t *end = memchr(labels->data, '\n', labels->len);
+    const struct bytes label = {labels->data, end != NULL ? (size_t)(end - labels->data) : labels->len};
+    *labels = (struct bytes){label.data + label.len + (end != NULL), labels->len - label.len - (end != NULL)};
+    return label;
+}
+
+static bool has_label(struct bytes labels, struct bytes label)
+{
+    while (labels.len > 0)
+        if (bytes_equal(take_label(&labels), label))
+            return true;
+    return false;
+}
+
+/* Returns what the edit takes from the branch, as the end of its line of changes, or NULL. Counts a loss of access. */
+static json_t *describe_drops(struct op *op, const struct branch_edit *edit)
+{
+    const struct ks_state *state = cluster_state(op->cluster);
+    struct branch_record old;
+    json_t *text = NULL;
+    if (edit->remove || edit->branch.modified_ms == 0 || !ks_branch_find(state, &edit->branch.identity, &old))
+        return NULL;
+    for (size_t i = 0; i < state->group_count; i++) {
+        const struct group_record *group = &state->groups[i]->record;
+        if (branch_has_group(&old, group->id) && !branch_has_group(&edit->branch, group->id))
+            add_drop(&text, "group", bytes_of_text(group->config.name));
+    }
+    if (old.credential != edit->branch.credential)
+        add_drop(&text, "credential", bytes_of_text(branch_credential_name(old.credential)));
+    ((struct branch_request *)op->data)->withdrawals += text != NULL;
+    if (branch_change_deletes_key(state, edit))
+        add_drop(&text, "its key", (struct bytes){0});
+    if (old.site.len != 0 && !bytes_equal(old.site, edit->branch.site))
+        add_drop(&text, "site", old.site);
+    while (old.labels.len > 0) {
+        const struct bytes label = take_label(&old.labels);
+        if (!has_label(edit->branch.labels, label))
+            add_drop(&text, "label", label);
+    }
+    return text;
 }
 
 static void describe(struct op *op, const struct branch_input *input, const struct branch_edit *edit)
@@ -253,9 +309,11 @@ static void describe(struct op *op, const struct branch_input *input, const stru
                                     branch->credential == BRANCH_CERTIFICATE,
                                     branch->credential == BRANCH_PSK && edit->psk.len == 0, r->findings);
     r->changed++;
+    json_t *drops = describe_drops(op, edit);
     json_array_append_new(r->changes, edit->remove
                                           ? json_sprintf("branch %s removed", name)
-                                          : change_line(name, edit, format_groups(r, input->groups)));
+                                          : change_line(name, edit, format_groups(r, input->groups), drops));
+    json_decref(drops);
 }
 
 static err_t append_edit(struct branch_request *r, const struct branch_edit *edit)
@@ -434,7 +492,7 @@ static void discard_evaluation(struct branch_request *r)
     json_decref(r->skipped);
     while (r->part_count > 0)
         free(r->parts[--r->part_count].buf);
-    r->evaluated = r->changed = 0;
+    r->evaluated = r->changed = r->withdrawals = 0;
     memset(r->is_previewed, 0, sizeof(r->is_previewed));
     r->command = (struct cmd_branch_change){0};
 }
@@ -443,9 +501,10 @@ static void discard_evaluation(struct branch_request *r)
 
 static json_t *result_json(const struct branch_request *r)
 {
-    return json_pack("{s:b, s:b, s:I, s:O, s:O, s:O*}", "changed", r->changed > 0 && !r->dry_run, "dry_run",
-                     r->dry_run, "count", (json_int_t)r->changed, "changes", r->changes, "findings",
-                     r->findings, "skipped", json_array_size(r->skipped) > 0 ? r->skipped : NULL);
+    return json_pack("{s:b, s:b, s:I, s:O, s:O, s:O*, s:o*}", "changed", r->changed > 0 && !r->dry_run,
+                     "dry_run", r->dry_run, "count", (json_int_t)r->changed, "changes", r->changes,
+                     "findings", r->findings, "skipped", json_array_size(r->skipped) > 0 ? r->skipped : NULL,
+                     "withdrawals", r->withdrawals > 0 ? json_integer((json_int_t)r->withdrawals) : NULL);
 }
 
 /* Takes result. */
