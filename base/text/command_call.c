@@ -3,6 +3,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/ignore.h"
+#include "base/text/command_next.h"
 #include "base/text/json_lines.h"
 
 enum { REPEAT_WORDS = 4 }; /* repeat N every SECONDS */
@@ -13,8 +15,10 @@ struct parser {
     const char *version;
     char *const *arguments;
     size_t count;
-    bool fits_table; /* Some command of the table begins with the first word. */
-    bool wants_help; /* The first word was "help". */
+    const char *summary; /* of the command that fits best */
+    bool needs_group;    /* [GROUP] may not be omitted. */
+    bool fits_table;     /* Some command of the table begins with the first word. */
+    bool wants_help;     /* The first word was "help". */
     char error[COMMAND_SAID_MAX];
 };
 
@@ -57,6 +61,52 @@ static void split_as(struct parser *p, const char *synopsis)
     p->wants_help = skip(call, "help");
 }
 
+/* Replaces count words, from the position at, by room for new_count words. */
+static bool splice(struct command_call *call, size_t at, size_t count, size_t new_count)
+{
+    if (call->words + call->word_count - count > call->arguments.words + COMMAND_ARGUMENT_MAX - new_count)
+        return false;
+    memmove(call->words + at + new_count, call->words + at + count,
+            (call->word_count - at - count) * sizeof(*call->words));
+    call->word_count = call->word_count - count + new_count;
+    return true;
+}
+
+static size_t count_words(const char *words, bool only_keywords)
+{
+    char word[COMMAND_WORD_MAX];
+    size_t count = 0;
+    while (command_word_at(words, count, word) && !(only_keywords && command_is_argument(word)))
+        count++;
+    return count;
+}
+
+static bool apply_alias(struct parser *p, const struct command_pair *alias, size_t first)
+{
+    struct command_call *call = p->call;
+    const size_t count = count_words(alias->words, false), new_count = count_words(alias->text, false);
+    if (command_fitting_words(alias->words, call->words + first, call->word_count - first) < count)
+        return false;
+    for (size_t i = 0; p->help->list->words(i) != NULL; i++)
+        if (command_fitting_words(p->help->list->words(i), call->words + first, count) == count)
+            return false;
+    if (new_count > COMMAND_ALIAS_WORDS_MAX ||
+        !splice(call, first, count_words(alias->words, true), new_count))
+        return false;
+    for (size_t i = 0; i < new_count && command_word_at(alias->text, i, call->alias_words[i]); i++)
+        call->words[first + i] = call->alias_words[i];
+    return true;
+}
+
+static void resolve_alias(struct parser *p)
+{
+    const struct command_pair *const tables[] = {command_common_aliases, p->help->aliases};
+    for (size_t i = 0; i < ARRAY_LEN(tables); i++)
+        for (const struct command_pair *alias = tables[i]; alias != NULL && alias->words != NULL; alias++)
+            if (apply_alias(p, alias, repeat_words(p->call)))
+                return;
+}
+
 /* Only the command knows whether an option has a value, and options may precede its name. So the line is split as
  * each command would split it, and the best fit wins. */
 static void split(struct parser *p)
@@ -67,14 +117,16 @@ static void split(struct parser *p)
     for (size_t i = 0; p->help->list->words(i) != NULL; i++) {
         const char *synopsis = p->help->list->words(i);
         split_as(p, synopsis);
+        resolve_alias(p);
         const size_t first = repeat_words(call), count = call->word_count - first;
         const size_t fitting = command_fitting_words(synopsis, call->words + first, count);
-        const bool is_valid = call->arguments.error[0] == '\0' || call->arguments.awaited[0] != '\0';
+        const bool is_valid = call->arguments.error[0] == '\0' || call->arguments.awaited.name[0] != '\0';
         const bool fits = is_valid && fitting > 0 && fitting + ends_with_json(call) >= count;
         const size_t score = 1 + is_valid + (2 * (fitting + (fits ? COMMAND_ARGUMENT_MAX : 0)));
         if (score > best_score) {
             best = synopsis;
             best_score = score;
+            p->summary = p->help->list->summary(i);
             p->fits_table = fitting > 0;
         }
     }
@@ -83,6 +135,16 @@ static void split(struct parser *p)
 
 /* ---- built-in commands ---- */
 
+static err_t print_next(struct parser *p)
+{
+    const struct command_call *call = p->call;
+    resolve_alias(p);
+    const size_t first = repeat_words(call);
+    const struct command_line line = {&call->arguments, call->words + first, call->word_count - first,
+                                      p->wants_help, p->summary};
+    return command_next_print(p->help, &line, stdout, p->error);
+}
+
 /* "completion next ARGUMENT...": the arguments are an unfinished command line. */
 static void complete(struct parser *p)
 {
@@ -90,11 +152,10 @@ static void complete(struct parser *p)
     for (bool found = false; !found; p->arguments++, p->count--)
         found = p->arguments[0] == call->words[1];
     split(p);
-    const size_t first = repeat_words(call);
-    if (call->arguments.awaited[0] != '\0')
-        puts(call->arguments.awaited);
+    if (call->arguments.awaited.name[0] != '\0')
+        puts(call->arguments.awaited.type);
     else
-        command_help_complete(p->help, call->words + first, call->word_count - first, stdout);
+        IGNORE(print_next(p));
 }
 
 static bool is_completion(const struct command_call *call, const char *subcommand)
@@ -103,31 +164,28 @@ static bool is_completion(const struct command_call *call, const char *subcomman
            strcasecmp(call->words[1], subcommand) == 0;
 }
 
-static bool is_question(const struct command_call *call)
+static bool is_version(const struct command_call *call)
 {
-    return call->arguments.literal_count == 0 && command_asks(call->words, call->word_count);
+    return has_option(call, "--version") ||
+           (starts_with(call, "version") && call->word_count == 1u + ends_with_json(call));
 }
 
 static bool is_builtin(const struct parser *p)
 {
     const struct command_call *call = p->call;
-    return p->wants_help || has_option(call, "--version") || is_question(call) ||
-           starts_with(call, "completion") || rounds_is_terminal(call->words, call->word_count);
+    return p->wants_help || is_version(call) || starts_with(call, "completion") ||
+           rounds_is_terminal(call->words, call->word_count);
 }
 
 static err_t run_builtin(struct parser *p)
 {
     const struct command_call *call = p->call;
-    const size_t first = repeat_words(call);
-    if (has_option(call, "--version")) {
+    if (call->arguments.question != NULL)
+        return print_next(p);
+    if (is_version(call) && !(p->wants_help && starts_with(call, "version"))) {
         printf("%s %s\n", p->help->program, p->version);
     } else if (p->wants_help) {
         return command_help_print(p->help, call->words, call->word_count, stdout, p->error);
-    } else if (call->word_count == 1 && starts_with(call, "?")) {
-        fputs(p->help->overview, stdout);
-    } else if (is_question(call)) {
-        return command_choices(p->help->list, call->words + first, call->word_count - first, stdout,
-                               p->error);
     } else if (rounds_is_terminal(call->words, call->word_count)) {
         rounds_print_terminal(stdout);
     } else if (call->word_count == 2 && is_completion(call, "bash")) {
@@ -172,21 +230,55 @@ static bool has_required_options(struct parser *p, const char *synopsis)
     return true;
 }
 
+static bool find_as_typed(struct parser *p, size_t count)
+{
+    return command_find(p->help->list, p->call->words, count, &p->call->index, p->error) == E_OK;
+}
+
+/* Tries the first count words with an omitted group. A keyword in the group's place must be typed in full, so that a
+ * mistyped group does not select another command. */
+static bool find_without_group(struct parser *p, size_t count)
+{
+    static char omitted[] = "";
+    struct command_call *call = p->call;
+    char word[COMMAND_WORD_MAX], error[COMMAND_SAID_MAX];
+    const char *synopsis;
+    for (size_t i = 0; !p->needs_group && (synopsis = p->help->list->words(i)) != NULL; i++) {
+        const size_t at = count_words(synopsis, true);
+        if (strstr(synopsis, COMMAND_OPTIONAL_GROUP) == NULL || count_words(synopsis, false) != count + 1 ||
+            (command_word_at(synopsis, at + 1, word) && !command_is_argument(word) &&
+             strcasecmp(word, call->words[at]) != 0) ||
+            !splice(call, at, 0, 1))
+            continue;
+        call->words[at] = omitted;
+        if (command_find(p->help->list, call->words, count + 1, &call->index, error) == E_OK &&
+            call->index == i) {
+            call->omitted_group = &call->words[at];
+            call->in_place_of_group = at + 1 < call->word_count ? call->words[at + 1] : "";
+            return true;
+        }
+        splice(call, at, 1, 0);
+    }
+    return false;
+}
+
 /* A final "json" is an argument only if the command is incomplete without it. */
 static bool find_words(struct parser *p)
 {
     struct command_call *call = p->call;
+    call->omitted_group = NULL;
     if (rounds_take(&call->rounds, &call->words, &call->word_count) != E_OK) {
         snprintf(p->error, sizeof(p->error), "repeat: expected repeat N every SECONDS show ...");
         return false;
     }
+    resolve_alias(p);
     if (ends_with_json(call) &&
-        command_find(p->help->list, call->words, call->word_count - 1, &call->index, p->error) == E_OK) {
+        (find_without_group(p, call->word_count - 1) || find_as_typed(p, call->word_count - 1))) {
         call->json = true;
         call->word_count--;
         return true;
     }
-    return command_find(p->help->list, call->words, call->word_count, &call->index, p->error) == E_OK;
+    return find_without_group(p, call->word_count) || find_as_typed(p, call->word_count);
 }
 
 /* The best fit may be a neighbor of the command that the words select, so the command's own synopsis has the last word. */
@@ -196,6 +288,10 @@ static bool find(struct parser *p)
         return false;
     const char *synopsis = p->help->list->words(p->call->index);
     split_as(p, synopsis);
+    if (p->call->arguments.question != NULL) {
+        snprintf(p->error, sizeof(p->error), "a question mark is literal only after --");
+        return false;
+    }
     return !has_option_error(p) && find_words(p) && has_required_options(p, synopsis);
 }
 
@@ -207,13 +303,20 @@ static enum command_outcome parse(struct parser *p)
         complete(p);
         return COMMAND_ANSWERED;
     }
+    if (call->arguments.question != NULL)
+        return has_option_error(p) ? COMMAND_INVALID : answer(p);
+    if (!starts_with(call, "repeat"))
+        resolve_alias(p);
     if (has_option(call, "--help"))
         return command_help_print(p->help, call->words, call->word_count - ends_with_json(call), stdout,
                                   p->error) == E_OK
                    ? COMMAND_ANSWERED
                    : COMMAND_INVALID;
-    if (!p->fits_table && (call->word_count == 0 || is_builtin(p)))
+    if (!p->fits_table && (call->word_count == 0 || is_builtin(p))) {
         split_as(p, "");
+        resolve_alias(p);
+    }
+    call->json |= is_version(call) && ends_with_json(call);
     if (has_option_error(p))
         return COMMAND_INVALID;
     if (call->word_count == 2 && is_completion(call, "groups"))
@@ -225,19 +328,37 @@ static enum command_outcome parse(struct parser *p)
     return find(p) ? COMMAND_FOUND : COMMAND_INVALID;
 }
 
-enum command_outcome command_call_parse(struct command_call *out, const struct command_help *help,
-                                        const char *version, char *const *arguments, size_t count)
+static enum command_outcome parse_and_explain(struct parser *p)
 {
-    struct parser p = {.call = out, .help = help, .version = version, .arguments = arguments, .count = count};
-    const enum command_outcome outcome = parse(&p);
+    const struct command_help *help = p->help;
+    const enum command_outcome outcome = parse(p);
     if (outcome != COMMAND_INVALID)
         return outcome;
-    fprintf(stderr, "%s: %s", help->program, p.error);
-    if (p.error[strlen(p.error) - 1] != '?') {
+    fprintf(stderr, "%s: %s", help->program, p->error);
+    if (p->error[strlen(p->error) - 1] != '?') {
         fprintf(stderr, "; see '%s ", help->program);
-        command_print_keywords(help->list, out->words, out->word_count, stderr);
+        command_print_keywords(help->list, p->call->words, p->call->word_count, stderr);
         fputs("--help'", stderr);
     }
     fputc('\n', stderr);
     return outcome;
+}
+
+enum command_outcome command_call_parse(struct command_call *out, const struct command_help *help,
+                                        const char *version, char *const *arguments, size_t count)
+{
+    out->typed = arguments;
+    out->typed_count = count;
+    return parse_and_explain(&(struct parser){
+        .call = out, .help = help, .version = version, .arguments = arguments, .count = count});
+}
+
+bool command_call_require_group(struct command_call *call, const struct command_help *help)
+{
+    struct parser p = {.call = call,
+                       .help = help,
+                       .arguments = call->typed,
+                       .count = call->typed_count,
+                       .needs_group = true};
+    return parse_and_explain(&p) == COMMAND_FOUND;
 }

@@ -4,7 +4,6 @@
 #include <strings.h>
 
 #include "base/compiler.h"
-#include "base/text/command_options.h"
 
 /* Commands that every program handles before it consults its own table. They cannot be abbreviated. */
 static const struct {
@@ -16,11 +15,15 @@ static const struct {
      "Timestamp all output in this shell\n"
      "Prints a variable assignment; pass it to the shell's eval.",
      NULL},
+    {"version", "Print the version", NULL},
     {"completion bash",
      "Print the bash completion script\n"
      "Load it with the shell's source command. The packages install it for you.",
      NULL},
 };
+
+const struct command_pair command_common_aliases[] = {
+    {"show status", "status"}, {"show version", "version"}, {0}};
 
 static const char *builtin_words(size_t index)
 {
@@ -37,7 +40,7 @@ static const char *builtin_example(size_t index)
     return builtins[index].example;
 }
 
-static const struct command_list builtin_list = {builtin_words, builtin_summary, NULL};
+const struct command_list command_builtins = {builtin_words, builtin_summary, NULL};
 
 static bool starts_with(char *const *typed, size_t count, const char *word)
 {
@@ -167,33 +170,6 @@ static const char bash_function[] =
     "    done\n"
     "}\n";
 
-static void print_next_words(const struct command_list *list, char *const *typed, size_t count, FILE *out)
-{
-    struct command_matches matches;
-    char word[COMMAND_WORD_MAX], error[COMMAND_SAID_MAX];
-    if (command_match(list, typed, count, &matches, error) != E_OK)
-        return;
-    for (size_t i = 0; i < matches.count; i++) {
-        const char *synopsis = list->words(matches.index[i]);
-        const bool has_word = command_word_at(synopsis, count, word);
-        if (has_word)
-            fprintf(out, "%s\n", word);
-        if (has_word && strcmp(word, "...") != 0)
-            continue;
-        for (struct command_option option; command_option_next(&synopsis, &option);)
-            fprintf(out, "%s\n", option.name);
-    }
-}
-
-void command_help_complete(const struct command_help *help, char *const *typed, size_t count, FILE *out)
-{
-    if (count == 0)
-        fputs("help\njson\n", out);
-    if (count == 0 || is_builtin(typed, count))
-        print_next_words(&builtin_list, typed, count, out);
-    print_next_words(help->list, typed, count, out);
-}
-
 void command_help_print_script(const struct command_help *help, FILE *out)
 {
     fprintf(out, "%scomplete -F _quorate_complete %s\n", bash_function, help->program);
@@ -208,13 +184,13 @@ err_t command_help_print(const struct command_help *help, char *const *typed, si
     }
     if (count == 1 && starts_with(typed, count, "all")) {
         list_all(help->list, out);
-        list_all(&builtin_list, out);
+        list_all(&command_builtins, out);
         fputs("\nEvery command accepts --help and --json. The word json before or after a\n"
               "command is the same as --json.\n",
               out);
         return E_OK;
     }
     struct command_help builtin = {
-        .program = help->program, .list = &builtin_list, .example = builtin_example};
+        .program = help->program, .list = &command_builtins, .example = builtin_example};
     return describe(is_builtin(typed, count) ? &builtin : help, typed, count, out, error);
 }

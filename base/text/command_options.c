@@ -41,7 +41,7 @@ bool command_option_next(const char **synopsis, struct command_option *out)
 /* Shows only the name, because a value may be a secret. */
 static void fail(struct splitter *s, const char *name, size_t len, const char *reason)
 {
-    if (s->out->error[0] == '\0')
+    if (s->out->error[0] == '\0' && s->out->question == NULL)
         snprintf(s->out->error, sizeof(s->out->error), "%.*s: %s",
                  len < NAME_SHOWN_MAX ? (int)len : NAME_SHOWN_MAX, name, reason);
 }
@@ -78,8 +78,29 @@ static bool look_up(struct splitter *s, const char *typed, size_t len, struct co
     return count == 1;
 }
 
+static bool ends_with(const char *text, const char *end)
+{
+    return strlen(text) >= strlen(end) && strcmp(text + strlen(text) - strlen(end), end) == 0;
+}
+
+/* Only the first question is answered. Returns true if text is one. */
+static bool asks(struct splitter *s, const char *text)
+{
+    if (ends_with(text, "?") && s->out->question == NULL)
+        s->out->question = text;
+    return ends_with(text, "?");
+}
+
+/* A sentence, or the value of a label, may end with a question mark. */
+static bool is_free_text(const char *value)
+{
+    return strpbrk(value, " =") != NULL && !ends_with(value, " ?") && !ends_with(value, "=?");
+}
+
 static void add(struct splitter *s, struct command_option *option, char *value)
 {
+    if (option->type[0] != '\0' && s->out->question == NULL && !is_free_text(value) && asks(s, value))
+        s->out->awaited = *option;
     option->value = value;
     if (s->out->option_count < COMMAND_ARGUMENT_MAX)
         s->out->options[s->out->option_count++] = *option;
@@ -95,8 +116,8 @@ static void add_with_next(struct splitter *s, struct command_option *option)
         add(s, option, s->arguments[s->next++]);
         return;
     }
-    if (s->next == s->count)
-        memcpy(s->out->awaited, option->type, sizeof(option->type));
+    if (s->next == s->count && s->out->question == NULL)
+        s->out->awaited = *option;
     snprintf(reason, sizeof(reason), "expected a value (%s)", option->type);
     fail(s, option->name, strlen(option->name), reason);
 }
@@ -105,7 +126,7 @@ static void read_long(struct splitter *s, char *argument)
 {
     struct command_option option;
     const size_t len = strcspn(argument, "=");
-    if (!look_up(s, argument, len, &option))
+    if ((argument[len] == '\0' && asks(s, argument)) || !look_up(s, argument, len, &option))
         return;
     if (option.type[0] == '\0' && argument[len] == '=')
         fail(s, argument, len, "this option takes no value");
@@ -123,7 +144,7 @@ static void read_short(struct splitter *s, char *argument)
     struct command_option option = {0};
     for (char *at = argument + 1; *at != '\0' && option.type[0] == '\0'; at++) {
         const char name[] = {'-', *at, '\0'};
-        if (!look_up(s, name, strlen(name), &option))
+        if ((*at == '?' && asks(s, "-?")) || !look_up(s, name, strlen(name), &option))
             return;
         if (option.type[0] == '\0')
             add(s, &option, argument);
@@ -146,13 +167,16 @@ void command_options_split(struct command_arguments *out, const char *command, c
     struct splitter s = {.out = out, .synopses = {command, program}, .arguments = arguments, .count = count};
     bool is_literal = false;
     out->word_count = out->literal_count = out->option_count = 0;
-    out->awaited[0] = out->error[0] = '\0';
+    out->awaited.name[0] = out->error[0] = '\0';
+    out->question = NULL;
     while (s.next < count) {
         char *argument = arguments[s.next++];
         if (!is_literal && strcmp(argument, "--") == 0) {
             is_literal = true;
         } else if (!is_literal && is_option(argument)) {
             (argument[1] == '-' ? read_long : read_short)(&s, argument);
+        } else if (out->question != NULL || (!is_literal && asks(&s, argument))) {
+            continue;
         } else if (out->word_count < COMMAND_ARGUMENT_MAX) {
             out->words[out->word_count++] = argument;
             out->literal_count += is_literal;

@@ -24,8 +24,10 @@ struct command_arguments {
     size_t literal_count; /* the last words, which followed "--" */
     struct command_option options[COMMAND_ARGUMENT_MAX];
     size_t option_count;
-    char awaited[COMMAND_WORD_MAX]; /* the type of the value that the last argument lacks, or empty */
-    char error[COMMAND_SAID_MAX];   /* the first error, or empty */
+    const char *question; /* the first word or value that ends with "?", or NULL; later words are dropped */
+    struct command_option
+        awaited; /* whose value is the question, or is missing at the end; else its name is empty */
+    char error[COMMAND_SAID_MAX]; /* the first error, or empty */
 };
 
 /* Reads the next option of a synopsis and advances it. Returns false after the last. */

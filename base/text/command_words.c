@@ -26,9 +26,14 @@ static bool is_open_end(const char *words)
     return strncmp(words, "...", strlen("...")) == 0;
 }
 
+static bool is_optional_group(const char *words)
+{
+    return strncmp(words, COMMAND_OPTIONAL_GROUP, strlen(COMMAND_OPTIONAL_GROUP)) == 0;
+}
+
 static bool is_option(const char *words)
 {
-    return *words == '-' || *words == '[';
+    return *words == '-' || (*words == '[' && !is_optional_group(words));
 }
 
 size_t command_words_len(const char *synopsis)
@@ -50,7 +55,8 @@ bool command_word_at(const char *words, size_t index, char out[COMMAND_WORD_MAX]
         if (is_option(++words))
             return false;
     }
-    size_t len = strcspn(words, " ");
+    words += is_optional_group(words);
+    size_t len = strcspn(words, " ]");
     if (len == 0 || len >= COMMAND_WORD_MAX)
         return false;
     memcpy(out, words, len);
@@ -75,6 +81,11 @@ static int fit(const char *typed, const char *word)
     if (strcasecmp(typed, word) == 0)
         return 3;
     return *typed != '\0' && strncasecmp(typed, word, strlen(typed)) == 0 ? 2 : 0;
+}
+
+bool command_word_fits(const char *typed, const char *word)
+{
+    return fit(typed, word) > 0;
 }
 
 size_t command_fitting_words(const char *synopsis, char *const *typed, size_t count)
@@ -261,34 +272,10 @@ void command_print_summary(const struct command_list *list, size_t index, FILE *
     enum { WIDTH = 37, SYNOPSIS_MAX = 56 };
     char shortened[COMMAND_SAID_MAX];
     const char *synopsis = list->words(index), *summary = list->summary(index);
-    const char *optional = strchr(synopsis, '[');
+    const char *optional = strchr(synopsis + command_words_len(synopsis), '[');
     if (strlen(synopsis) > SYNOPSIS_MAX && optional != NULL) {
         snprintf(shortened, sizeof(shortened), "%.*s[OPTIONS]", (int)(optional - synopsis), synopsis);
         synopsis = shortened;
     }
     fprintf(out, "  %-*s  %.*s\n", WIDTH - 1, synopsis, (int)strcspn(summary, "\n"), summary);
-}
-
-bool command_asks(char *const *typed, size_t count)
-{
-    return count > 0 && typed[count - 1][0] != '\0' && typed[count - 1][strlen(typed[count - 1]) - 1] == '?';
-}
-
-err_t command_choices(const struct command_list *list, char *const *typed, size_t count, FILE *out,
-                      char said[COMMAND_SAID_MAX])
-{
-    struct live live = all_of(list);
-    char word[COMMAND_WORD_MAX], begun[COMMAND_WORD_MAX] = "";
-    for (size_t i = 0; i + 1 < count; i++) {
-        err_t err = narrow(&live, i, typed[i], said);
-        if (err != E_OK)
-            return err;
-    }
-    size_t len = strlen(typed[count - 1]) - 1; /* without the question mark */
-    snprintf(begun, sizeof(begun), "%.*s", (int)len, typed[count - 1]);
-    for (size_t i = 0; i < live.count; i++)
-        if (live.is[i] &&
-            (begun[0] == '\0' || (command_word_at(list->words(i), count - 1, word) && fit(begun, word) > 0)))
-            command_print_summary(list, i, out);
-    return E_OK;
 }

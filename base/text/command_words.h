@@ -1,5 +1,5 @@
 /* command_words.h - a command line against a list of commands, as routers take it: words may be shortened while they are clear, in any letter
- * case; "?" lists what may come; a wrong word is named, with the nearest one. Pure, but for command_choices. */
+ * case; a wrong word is named, with the nearest one. */
 #ifndef BASE_TEXT_COMMAND_WORDS_H
 #define BASE_TEXT_COMMAND_WORDS_H
 
@@ -15,6 +15,9 @@ enum {
     COMMAND_SAID_MAX = 400, /* bytes with NUL */
 };
 
+/* The only optional word of a synopsis. These functions read it as GROUP; command_call.h handles its omission. */
+#define COMMAND_OPTIONAL_GROUP "[GROUP]"
+
 struct command_list {
     /* "show crypto gdoi ks members IP": a word in capitals stands for an argument; "..." at the end for any words, or none. Options
      * follow the words (command_options.h). NULL after the last. */
@@ -28,11 +31,6 @@ struct command_list {
 /* Which command it is. E_RANGE: none; said names the word, and what was expected. */
 err_t command_find(const struct command_list *list, char *const *typed, size_t count, size_t *index,
                    char said[COMMAND_SAID_MAX]) MUST_USE;
-/* Does the line ask for a list: "show ?", "show cry?", "?"? */
-bool command_asks(char *const *typed, size_t count);
-/* The commands that such a line may become, one a line; E_RANGE as command_find. */
-err_t command_choices(const struct command_list *list, char *const *typed, size_t count, FILE *out,
-                      char said[COMMAND_SAID_MAX]) MUST_USE;
 
 struct command_matches {
     size_t index[COMMAND_MAX];
@@ -46,6 +44,7 @@ void command_print_summary(const struct command_list *list, size_t index, FILE *
 /* Copies the index-th word of a command; false if the command is shorter. */
 bool command_word_at(const char *words, size_t index, char out[COMMAND_WORD_MAX]);
 bool command_is_argument(const char *word);
+bool command_word_fits(const char *typed, const char *word);
 /* The length of a synopsis without its options. */
 size_t command_words_len(const char *synopsis);
 /* How many of the typed words, from the first, the command could accept. */

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text/confirm.h"
 #include "tools/ksctl/command.h"
 
 char *option_of(const struct ksctl *k, const char *name)
@@ -42,6 +43,11 @@ bool number_parse(const char *text, json_int_t *out)
     errno = 0;
     *out = strtoll(text, &end, 10);
     return *text >= '0' && *text <= '9' && *end == '\0' && errno == 0;
+}
+
+bool may_ask(const struct ksctl *k)
+{
+    return option_of(k, "--yes") == NULL && confirm_is_interactive();
 }
 
 json_t *number_body(const char *key, const char *text)

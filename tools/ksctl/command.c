@@ -1,5 +1,7 @@
 #include "tools/ksctl/command.h"
 
+#include <string.h>
+
 enum exit_code command_send(struct ksctl *k, json_t *body, json_t **out)
 {
     const struct command *command = k->command;
@@ -11,26 +13,25 @@ enum exit_code command_send(struct ksctl *k, json_t *body, json_t **out)
     return code;
 }
 
-enum exit_code command_fetch_group(struct ksctl *k, json_t **out)
+/* NOLINTNEXTLINE(misc-no-recursion): the JSON parser bounds the depth. */
+static void abridge(struct abridgement *limit, const char *name, json_t *value)
 {
-    const char *name = argument_find(k, "GROUP") != NULL ? argument_of(k, "GROUP") : k->group;
-    json_t *response = NULL;
-    if (name != NULL)
-        return client_get(k->client, PATH_group, name, "", "", false, out);
-    enum exit_code code = client_get(k->client, PATH_groups, "", "", "", false, &response);
-    const json_t *groups = value_at(response, "groups");
-    *out = json_incref(json_array_get(groups, 0));
-    if (code == EXIT_DONE && *out == NULL)
-        code = refuse(k, "no-such-group", 404,
-                      json_string("there is no group; add one with ksctl policy apply"));
-    else if (code == EXIT_DONE && json_array_size(groups) > 1)
-        code = refuse(
-            k, "bad-request", 400,
-            json_sprintf("there are %zu groups (see ksctl show groups); name one, as in: ksctl %s %s %s %s",
-                         json_array_size(groups), k->words[0], k->words[1], text_at(*out, "name"),
-                         last_argument(k)));
-    json_decref(response);
-    return code;
+    const char *key;
+    json_t *child;
+    for (size_t i = 0; i < ARRAY_LEN(limit->lists) && limit->lists[i] != NULL; i++) {
+        if (!json_is_array(value) || strcmp(name, limit->lists[i]) != 0)
+            continue;
+        while (json_array_size(value) > limit->room)
+            limit->has_omitted |= json_array_remove(value, json_array_size(value) - 1) == 0;
+        limit->room -= json_array_size(value);
+    }
+    json_object_foreach(value, key, child)
+    {
+        if (strcmp(key, "config") != 0) /* A group's configuration has its own list of members. */
+            abridge(limit, key, child);
+    }
+    for (size_t i = 0; i < json_array_size(value); i++)
+        abridge(limit, "", json_array_get(value, i));
 }
 
 enum exit_code command_run(struct ksctl *k)
@@ -41,6 +42,8 @@ enum exit_code command_run(struct ksctl *k)
         command->run != NULL
             ? command->run(k, &response)
             : command_send(k, command->body != NULL ? json_loads(command->body, 0, NULL) : NULL, &response);
+    if (k->abridgement != NULL)
+        abridge(k->abridgement, "", response);
     if (!print_refusal(k) && (code == EXIT_DONE || (command->flags & IS_CHECK) != 0))
         print_response(k, response);
     json_decref(response);

@@ -22,9 +22,8 @@ enum name_kind {
 enum command_flag {
     USES_GROUP = 1 << 0,       /* -g has an effect. */
     ALL_GROUPS = 1 << 1,       /* The command revokes access to all groups, regardless of -g. */
-    IN_TECH = 1 << 2,          /* "show tech" includes the output. */
-    IS_CHECK = 1 << 3,         /* The response is printed even if the exit status is not 0. */
-    RUNS_UNREACHABLE = 1 << 4, /* An unreachable server is a result to report. */
+    IS_CHECK = 1 << 2,         /* The response is printed even if the exit status is not 0. */
+    RUNS_UNREACHABLE = 1 << 3, /* An unreachable server is a result to report. */
 };
 
 struct command {
@@ -68,9 +67,6 @@ enum exit_code command_run(struct ksctl *k);
 /* Sends the request of k->command. Releases body, which may be NULL. */
 enum exit_code command_send(struct ksctl *k, json_t *body, json_t **out);
 
-/* Fetches the group that the argument GROUP or -g names, or else the only group. The caller releases *out. */
-enum exit_code command_fetch_group(struct ksctl *k, json_t **out);
-
 /* arguments.c */
 /* Returns the last value of an option, or NULL if it was not given. */
 char *option_of(const struct ksctl *k, const char *name);
@@ -80,6 +76,8 @@ char **argument_find(const struct ksctl *k, const char *placeholder);
 const char *argument_of(const struct ksctl *k, const char *placeholder);
 const char *last_argument(const struct ksctl *k);
 bool number_parse(const char *text, json_int_t *out);
+/* Whether the command may ask before it interrupts traffic: on a terminal, and without --yes. */
+bool may_ask(const struct ksctl *k);
 /* Returns {key: NUMBER}. Any other text is sent as a string, so that the server states what it expects. */
 json_t *number_body(const char *key, const char *text);
 

@@ -213,8 +213,7 @@ static enum exit_code get_holders(struct ksctl *k, json_t **out)
 }
 
 const struct command access_commands[] = {
-    {"show user", "Show your API user name and role", .route = PATH_user, .render = render_user,
-     .flags = IN_TECH},
+    {"show user", "Show your API user name and role", .route = PATH_user, .render = render_user},
     {"cluster authority",
      "Print the cluster CA certificate\n"
      "Save it to a file and pass it with --ca on remote hosts.",
@@ -240,7 +239,7 @@ const struct command access_commands[] = {
      "The default is 400 days, up to 64 MiB; 'audit verify' shows the limits.",
      "audit retention 730 128", .route = PATH_audit_retention, .run = set_retention,
      .message = "Changes are retained for {DAYS} days, up to {MIB} MiB"},
-    {"audit holders GROUP", "List the members that hold a group's keys", "audit holders G1",
+    {"audit holders [GROUP]", "List the members that hold a group's keys", "audit holders G1",
      .run = get_holders, .render = render_holders},
     {"audit holders GROUP TIME", "List the members that held keys at a given time",
      "audit holders G1 2026-12-24T18:00:00Z", .run = get_holders, .render = render_holders},

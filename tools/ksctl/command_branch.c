@@ -4,10 +4,12 @@
 #include <string.h>
 
 #include "base/addr.h"
+#include "base/text/confirm.h"
 #include "tools/ksctl/branch_csv.h"
 #include "tools/ksctl/branch_enrol.h"
 #include "tools/ksctl/branch_wait.h"
 #include "tools/ksctl/command.h"
+#include "tools/ksctl/group_choice.h"
 #include "tools/ksctl/input_file.h"
 
 static void print_result(struct ksctl *k, const json_t *result)
@@ -88,11 +90,7 @@ static bool read_options(struct ksctl *k, const char *identity, struct add_optio
         fprintf(stderr, "ksctl: --append requires --enrol-commands FILE\n");
         return false;
     }
-    if (out->csv == NULL && k->group == NULL && !is_there(out->fields, "groups")) {
-        fprintf(stderr, "ksctl: name the branch's group with --group\n");
-        return false;
-    }
-    return k->group == NULL || is_there(out->fields, "groups") || branch_add_groups(out->fields, k->group);
+    return true;
 }
 
 static bool read_table(struct branch_table *table, const char *path)
@@ -161,6 +159,47 @@ static enum exit_code issue_commands(struct ksctl *k, struct command_file *file,
     return code;
 }
 
+/* A file that names groups in some rows is not given the only group for the others. */
+static enum exit_code add_default_group(struct ksctl *k, const struct add_options *options,
+                                        const json_t *branches)
+{
+    bool is_named = false;
+    if (is_there(options->fields, "groups"))
+        return EXIT_DONE;
+    for (size_t i = 0; i < json_array_size(branches); i++)
+        is_named |= is_there(json_array_get(branches, i), "groups");
+    const enum exit_code code =
+        is_named ? EXIT_DONE : group_choice_default(k, "name the branch's group with --group");
+    if (code != EXIT_DONE)
+        return code == EXIT_REFUSED && options->csv == NULL ? EXIT_USAGE : code;
+    return k->group == NULL || branch_add_groups(options->fields, k->group) ? EXIT_DONE : EXIT_USAGE;
+}
+
+static bool confirm_evictions(const json_t *result, bool is_asked)
+{
+    char text[160];
+    const long long count = (long long)number_at(result, "withdrawals");
+    snprintf(text, sizeof(text),
+             "%lld %s a group or credential; this evicts a registered router and replaces the group's keys",
+             count, count == 1 ? "branch loses" : "branches lose");
+    return count == 0 || confirm_interruption("ksctl", text, is_asked);
+}
+
+/* A refusal of the preview is left for the request itself to report. */
+static bool confirm_replacement(struct ksctl *k, const json_t *body)
+{
+    json_t *preview = NULL;
+    const struct client_request request = {PATH_branches_add, .query = "?replace=true&dry_run=true",
+                                           .body = body, .quiet = true};
+    if (client_send(k->client, request, &preview) == EXIT_DONE && is_there(preview, "withdrawals")) {
+        print_findings(preview);
+        render_strings(k->out, "", value_at(preview, "changes"));
+    }
+    const bool is_confirmed = confirm_evictions(preview, true);
+    json_decref(preview);
+    return is_confirmed;
+}
+
 /* file is NULL unless enrolment commands are to be written. */
 static enum exit_code submit(struct ksctl *k, const struct add_options *options,
                              const struct branch_table *table, struct command_file *file, json_t **out)
@@ -170,6 +209,11 @@ static enum exit_code submit(struct ksctl *k, const struct add_options *options,
     json_t *branch, *body = json_pack("{s:O, s:b}", "branches", table->branches, "readmit",
                                       options->readmit || options->csv == NULL);
     json_array_foreach(table->branches, i, branch) apply_defaults(branch, options->fields);
+    const bool asks = options->replace && !options->dry_run && may_ask(k);
+    if (asks && !confirm_replacement(k, body)) {
+        json_decref(body);
+        return EXIT_REFUSED;
+    }
     snprintf(query, sizeof(query), "?replace=%s&dry_run=%s", options->replace ? "true" : "false",
              options->dry_run ? "true" : "false");
     const struct client_request request = {PATH_branches_add, .query = query, .body = body, .quiet = true};
@@ -182,6 +226,8 @@ static enum exit_code submit(struct ksctl *k, const struct add_options *options,
         code = client_send(k->client, request, out);
     }
     json_decref(body);
+    if (!asks)
+        confirm_evictions(*out, false);
     if (code == EXIT_REFUSED)
         explain_rows(k, *out, table, options->csv);
     if (code == EXIT_DONE && file != NULL && !options->dry_run)
@@ -199,10 +245,12 @@ static enum exit_code add(struct ksctl *k, json_t **out)
     else if (valid)
         valid = read_table(&table, options.csv);
     struct command_file file = {.fd = -1};
-    if (valid && options.commands != NULL)
-        valid = command_file_open(&file, options.commands, options.append);
-    enum exit_code code =
-        valid ? submit(k, &options, &table, options.commands != NULL ? &file : NULL, out) : EXIT_USAGE;
+    enum exit_code code = valid ? add_default_group(k, &options, table.branches) : EXIT_USAGE;
+    if (code == EXIT_DONE && options.commands != NULL &&
+        !command_file_open(&file, options.commands, options.append))
+        code = EXIT_USAGE;
+    if (code == EXIT_DONE)
+        code = submit(k, &options, &table, options.commands != NULL ? &file : NULL, out);
     command_file_close(&file);
     json_decref(table.branches);
     json_decref(table.rows);
@@ -213,7 +261,7 @@ static enum exit_code add(struct ksctl *k, json_t **out)
 static enum exit_code enrol_command(struct ksctl *k, json_t **out)
 {
     json_t *group = NULL;
-    enum exit_code code = command_fetch_group(k, &group);
+    enum exit_code code = client_get(k->client, PATH_group, argument_of(k, "GROUP"), "", "", false, &group);
     const char *name = text_at(group, "name");
     if (code == EXIT_DONE)
         code = branch_enrol_request(k, name, last_argument(k), true, out);
@@ -403,36 +451,36 @@ static enum exit_code remove_branch(struct ksctl *k, json_t **out)
 const struct command branch_commands[] = {
     {"branch add ... [--csv FILE] [--group GROUP]... [--site TEXT] [--label KEY=VALUE]... [--credential "
      "TYPE] "
-     "[--secret-file FILE] [--replace] [--readmit] [--enrol-commands FILE] [--append] [--dry-run]",
+     "[--secret-file FILE] [--replace] [--readmit] [--enrol-commands FILE] [--append] [--dry-run] [--yes]",
      "Add a branch, or all branches in a CSV file\n"
      "Give an address or a name, or --csv FILE. Options:\n"
      "  --group GROUP        a group that the branch may join; repeatable\n"
-     "  --site TEXT, --label KEY=VALUE\n"
+     "  --site TEXT          the name of its site\n"
+     "  --label KEY=VALUE    a label; repeatable\n"
      "  --credential TYPE    enrolment, psk or certificate\n"
      "  --secret-file FILE   the branch's own pre-shared key\n"
-     "  --replace            overwrite branches that have other settings\n"
+     "  --replace            overwrite branches; settings not given are dropped\n"
      "  --readmit            with --csv, also add branches that were removed\n"
      "  --enrol-commands FILE  save each branch's enrolment command in a new CSV file\n"
      "  --append             complete that file after an interruption\n"
      "  --dry-run            check without changing anything\n"
+     "  --yes                do not ask before --replace evicts a router\n"
      "CSV columns: identity, groups, site, credential, secret, label:KEY.",
      "branch add 10.1.13.2 --group G1 --site Leeds", .run = add, .print = print_result, .name = NAME_NEW,
      .flags = USES_GROUP},
-    {"enrol command ADDRESS",
+    {"enrol command [GROUP] ADDRESS",
      "Print the command that enrols and starts a branch\n"
      "ADDRESS is the branch's WAN address. Run the command there, as root. It\n"
      "contains a new one-time token, which is valid for 24 hours.",
      "enrol command 10.1.13.2", .run = enrol_command, .message = "{command}", .name = NAME_ADDRESS,
      .flags = USES_GROUP},
-    {"enrol command GROUP ADDRESS", "Print the enrolment command for a given group",
-     "enrol command G1 10.1.13.2", .run = enrol_command, .message = "{command}", .name = NAME_ADDRESS},
     {"branch list [--state STATE] [--unverified] [--sort KEY] [--removed]",
      "List all routers and their health\n"
-     "  --state STATE  attention, or a list of healthy, inactive, unknown, degraded\n"
-     "                 and failed, separated by commas\n"
+     "  --state STATE  attention, healthy, inactive, unknown, degraded or failed\n"
+     "                 Separate several states, except attention, by commas.\n"
      "  --unverified   list only the sites whose paths are not verified, and why\n"
-     "  --sort KEY     identity, site, state, backend, version or last_contact;\n"
-     "                 -KEY reverses the order\n"
+     "  --sort KEY     identity, site, state, backend, version or last_contact\n"
+     "                 -KEY reverses the order.\n"
      "  --removed      list the removed routers instead",
      "branch list --state attention --sort site", .run = list, .print = print_list, .flags = USES_GROUP},
     {"branch list TEXT [--state STATE] [--unverified] [--sort KEY]",

@@ -318,21 +318,21 @@ static enum exit_code lead(struct ksctl *k, json_t **out)
 
 const struct command follow_commands[] = {
     {"show upstream", "Show the source of each group's traffic keys", .run = get_all, .render = render_all,
-     .flags = USES_GROUP | IN_TECH},
+     .flags = USES_GROUP},
     {"show upstream GROUP", "Show the source of one group's traffic keys", "show upstream G1",
      .route = PATH_upstream, .render = print_upstream},
-    {"upstream follow GROUP",
+    {"upstream follow [GROUP]",
      "Use the traffic keys of upstream key servers\n"
      "The servers are listed in the group's \"upstream\" setting in ksd.conf. See\n"
      "docs/cisco/migrate.md.",
      "upstream follow G1", .route = PATH_upstream_follow, .render = print_upstream},
-    {"upstream lead GROUP --left N [--list FILE]",
+    {"upstream lead [GROUP] --left N [--list FILE]",
      "Generate the traffic keys in this cluster again\n"
      "N confirms how many members remain upstream. From the next key on, they\n"
      "cannot exchange traffic with this cluster's members. With --list, refused\n"
      "unless exactly N members in FILE are registered only upstream.",
      "upstream lead G1 --left 0", .route = PATH_upstream_lead, .run = lead, .print = print_lead_effect},
-    {"upstream compare GROUP FILE",
+    {"upstream compare [GROUP] FILE",
      "Compare upstream and local member lists\n"
      "FILE holds the upstream server's \"show crypto gdoi ks members\" output.",
      "upstream compare G1 members.txt", .run = compare, .render = print_compared},

@@ -1,4 +1,8 @@
 /* command_keys.c - manual rekeys, group resets and signing key rotation. */
+#include <string.h>
+
+#include "base/ignore.h"
+#include "base/text/confirm.h"
 #include "tools/ksctl/command.h"
 
 static void render_schedule(FILE *out, const json_t *answer)
@@ -54,28 +58,97 @@ static void render_schedule_on_stderr(FILE *out, const json_t *answer)
     render_schedule(stderr, answer);
 }
 
+/* ---- questions ---- */
+
+static long long count_out_of_contact(struct ksctl *k, const char *group)
+{
+    static const char *const causes[] = {"silent", "unreachable", "absent", "no-report", "missed-reset"};
+    json_t *health = NULL;
+    long long count = 0;
+    IGNORE(client_get(k->client, PATH_health, "", "", "", true, &health));
+    for (size_t i = 0; i < json_array_size(value_at(health, "problems")); i++) {
+        const json_t *problem = json_array_get(value_at(health, "problems"), i);
+        for (size_t j = 0; j < ARRAY_LEN(causes); j++)
+            if (strcmp(text_at(problem, "cause"), causes[j]) == 0 &&
+                (*group == '\0' || strcmp(text_at(problem, "group"), group) == 0))
+                count += number_at(problem, "count");
+    }
+    json_decref(health);
+    return count;
+}
+
+/* Only agents report a version. */
+static long long count_third_party(struct ksctl *k, const char *group)
+{
+    json_t *response = NULL;
+    long long count = 0;
+    IGNORE(fetch_pages(k, (struct client_request){PATH_members, group, .query = "?limit=1000", .quiet = true},
+                       "members", &response));
+    for (size_t i = 0; i < json_array_size(value_at(response, "members")); i++)
+        count += !is_there(json_array_get(value_at(response, "members"), i), "version");
+    json_decref(response);
+    return count;
+}
+
+/* New keys interrupt only the routers that miss them. If nobody is asked, the server's response warns of those. */
+static enum exit_code change_keys(struct ksctl *k, json_t **out)
+{
+    char text[320] = "";
+    const char *group = argument_of(k, "GROUP");
+    const long long silent = may_ask(k) ? count_out_of_contact(k, group) : 0;
+    const long long routers = may_ask(k) && k->command->route == PATH_clear ? count_third_party(k, group) : 0;
+    if (silent > 0)
+        snprintf(text, sizeof(text),
+                 "branches that do not answer the key servers (%lld) miss the new keys, and lose contact "
+                 "with the other sites until they reach a server%s",
+                 silent, routers > 0 ? "; " : "");
+    if (routers > 0)
+        snprintf(text + strlen(text), sizeof(text) - strlen(text),
+                 "third-party routers (%lld) lose contact with the agents until they register again, which "
+                 "can take an hour",
+                 routers);
+    if (text[0] != '\0' && !confirm_interruption("ksctl", text, true))
+        return EXIT_REFUSED;
+    return command_send(k, k->command->body != NULL ? json_loads(k->command->body, 0, NULL) : NULL, out);
+}
+
+static enum exit_code clear_now(struct ksctl *k, json_t **out)
+{
+    char text[320];
+    snprintf(
+        text, sizeof(text),
+        "this deletes all keys of group %.64s; every site loses traffic until it has registered again, which "
+        "takes seconds for an agent that reaches a key server, and can take an hour for a third-party router",
+        argument_of(k, "GROUP"));
+    if (!confirm_interruption("ksctl", text, may_ask(k)))
+        return EXIT_REFUSED;
+    return command_send(k, json_pack("{s:b}", "now", true), out);
+}
+
 static const char rekey_message[] = "Rekey of group {GROUP} committed with seq # {seq}";
 
 const struct command keys_commands[] = {
-    {"rekey GROUP",
+    {"rekey [GROUP] [--yes]",
      "Generate new keys and send them to the members\n"
      "Members accept the old keys until they expire.",
-     "rekey G1", .route = PATH_rekey, .message = rekey_message, .render = render_schedule_on_stderr},
-    {"rekey GROUP replace-now",
+     "rekey G1", .route = PATH_rekey, .run = change_keys, .message = rekey_message,
+     .render = render_schedule_on_stderr},
+    {"rekey [GROUP] replace-now [--yes]",
      "Rekey, then delete the old keys\n"
      "The old keys are deleted as soon as the members have switched.",
-     "rekey G1 replace-now", .route = PATH_rekey, .body = "{\"replace\": true}", .message = rekey_message,
-     .render = render_schedule},
-    {"clear members GROUP",
+     "rekey G1 replace-now", .route = PATH_rekey, .run = change_keys, .body = "{\"replace\": true}",
+     .message = rekey_message, .render = render_schedule},
+    {"clear members [GROUP] [--yes]",
      "Make all members re-register for new keys\n"
      "The old keys stay in use meanwhile.",
-     "clear members G1", .route = PATH_clear,
+     "clear members G1", .route = PATH_clear, .run = change_keys,
      .message = "All {members} members of group {GROUP} will re-register and change keys",
      .render = render_schedule},
-    {"clear members GROUP now",
+    {"clear members [GROUP] now [--yes]",
      "Delete all keys immediately; interrupts traffic\n"
-     "Traffic stops for several seconds, until the members have re-registered.",
-     "clear members G1 now", .route = PATH_clear, .body = "{\"now\": true}",
+     "Traffic stops until the members have re-registered. On a terminal, the command\n"
+     "asks first, unless you add --yes.",
+     "clear members G1 now", .route = PATH_clear, .run = clear_now,
      .message = "All keys of group {GROUP} deleted. Traffic is interrupted until its {members} members have "
                 "re-registered"},
     {"show operation N",
@@ -83,12 +156,12 @@ const struct command keys_commands[] = {
      "N is the number printed by \"rekey\" or \"clear members\".",
      "show operation 7", .route = PATH_operation, .render = render_operation},
     {"show operations", "Show the last eight manual rekeys and clears", .route = PATH_operations,
-     .render = render_operations, .flags = IN_TECH},
-    {"signing-key rotate",
+     .render = render_operations},
+    {"signing-key rotate [--yes]",
      "Replace the key that signs rekeys\n"
      "A KEK rekey delivers the new public key to each group; members stay\n"
      "registered. Refused while the previous rotation is in progress.",
-     .route = PATH_signing_rotate,
+     .route = PATH_signing_rotate, .run = change_keys,
      .message = "Signing key version {signing_version} committed; a KEK rekey delivers it to each group"},
     {0},
 };

@@ -82,20 +82,20 @@ static void render_barred(FILE *out, const json_t *answer)
 }
 
 const struct command member_commands[] = {
-    {"members remove GROUP MEMBER",
+    {"members remove [GROUP] MEMBER",
      "Alternative to \"branch remove\" for one group\n"
      "Bars the member from registering in GROUP. MEMBER is an address, name or site.\n"
      "If it may hold the group's keys, the remaining members receive new keys\n"
      "before the old ones are deleted.",
      "members remove G1 10.1.13.2", .route = PATH_member_remove, .run = remove_member,
      .render = render_removal, .print = print_remaining_access, .name = NAME_BAR},
-    {"members admit GROUP MEMBER",
+    {"members admit [GROUP] MEMBER",
      "Allow a barred member to register again\n"
      "A removed branch is admitted to this group only. The address of a router that\n"
      "is barred by name releases only that address.",
      "members admit G1 10.1.13.2", .route = PATH_member_admit,
      .message = "{admitted} may register in group {group} again", .name = NAME_ADMISSION},
-    {"members barred GROUP", "List a group's barred members and the removed branches", "members barred G1",
+    {"members barred [GROUP]", "List a group's barred members and the removed branches", "members barred G1",
      .route = PATH_barred, .list = "barred", .render = render_barred},
     {0},
 };

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 #include <sys/random.h>
 #include <unistd.h>
 
@@ -11,6 +10,7 @@
 #include "base/conf/saved_text.h"
 #include "base/file_save.h"
 #include "base/secret.h"
+#include "base/text/confirm.h"
 #include "base/text/duration_text.h"
 #include "base/text/hex.h"
 #include "tools/ksctl/command.h"
@@ -248,7 +248,6 @@ static void render_notes(const json_t *list)
 
 static bool is_confirmed(const json_t *preview)
 {
-    char line[16] = "";
     bool loses = true_at(preview, "coverage.loses_protection");
     bool restores = json_array_size(value_at(preview, "restores")) > 0;
     bool unchecked = value_at(preview, "coverage") == NULL && number_at(preview, "count") > 0;
@@ -270,10 +269,7 @@ static bool is_confirmed(const json_t *preview)
     else
         fprintf(stderr, "This change %s%s%s", loses ? "reduces protection" : "",
                 loses && restores ? " and " : "", restores ? "restores access" : "");
-    fputs(". Apply it? [y/N] ", stderr);
-    if (fgets(line, sizeof(line), stdin) != NULL)
-        line[strcspn(line, "\r\n")] = '\0';
-    if (strcasecmp(line, "y") == 0 || strcasecmp(line, "yes") == 0)
+    if (confirm_ask(stderr, ". Apply it?"))
         return true;
     fputs("ksctl: not confirmed; nothing was changed\n", stderr);
     return false;
@@ -420,7 +416,7 @@ static enum exit_code set_mode(struct ksctl *k, json_t **out)
         fprintf(stderr, "ksctl: %s: expected receive-only, passive or encrypt\n", mode);
         return EXIT_USAGE;
     }
-    enum exit_code code = command_fetch_group(k, &group);
+    enum exit_code code = client_get(k->client, PATH_group, argument_of(k, "GROUP"), "", "", false, &group);
     if (code == EXIT_DONE && option_of(k, "--yes") == NULL)
         code = check_mode(k, text_at(group, "name"), mode);
     json_t *body = json_pack("{s:{s:{s:s}}}", "groups", text_at(group, "name"), "mode", mode);
@@ -519,13 +515,13 @@ static void render_history(FILE *out, const json_t *answer)
 
 #define APPROVAL_HELP                                                                                        \
     "  --dry-run   preview the change\n"                                                                     \
-    "  --yes       do not ask for confirmation, which is required on a terminal if\n"                        \
-    "              the change reduces protection, restores access, disconnects\n"                            \
-    "              a branch or moves one to the user backend"
+    "  --yes       do not ask for confirmation\n"                                                            \
+    "On a terminal, the command asks if the change reduces protection, restores\n"                           \
+    "access, disconnects a branch or moves one to the user backend."
 
 const struct command policy_commands[] = {
     {"policy show", "Show the cluster policy in ksd.conf syntax", .run = show, .render = render_lines,
-     .flags = USES_GROUP | IN_TECH},
+     .flags = USES_GROUP},
     {"policy show N", "Show policy revision N", "policy show 3", .run = show, .render = render_lines},
     {"policy apply FILE [--over N] [--dry-run] [--yes]",
      "Apply a policy file to the cluster\n"
@@ -533,19 +529,17 @@ const struct command policy_commands[] = {
      "Refused if it conflicts with a newer revision.\n"
      "  --over N    override revision N, which must be the current one\n" APPROVAL_HELP,
      "policy apply groups.conf --dry-run", .run = apply, .print = render_outcome},
-    {"policy reserve GROUP DURATION [--dry-run] [--yes]",
+    {"policy reserve [GROUP] DURATION [--dry-run] [--yes]",
      "Set how long traffic outlasts the key servers\n"
      "Also sets the TEK lifetime to twice and the KEK lifetime to four times DURATION.\n" APPROVAL_HELP,
      "policy reserve G1 12h --dry-run", .run = set_reserve, .print = render_outcome},
-    {"policy mode MODE [--dry-run] [--yes]",
+    {"policy mode [GROUP] MODE [--dry-run] [--yes]",
      "Turn encryption on or off, one step at a time\n"
      "MODE is receive-only, passive or encrypt; 'ksctl status' names the next step.\n"
      "A step that could lose traffic is refused.\n"
      "  --dry-run   preview the change\n"
      "  --yes       skip that check, and do not ask for confirmation",
      "policy mode passive", .run = set_mode, .print = render_outcome, .flags = USES_GROUP},
-    {"policy mode GROUP MODE [--dry-run] [--yes]", "Set the rollout mode of a given group",
-     "policy mode G1 passive", .run = set_mode, .print = render_outcome},
     {"policy diff", "Show the changes in the latest revision", .route = PATH_policy_diff,
      .render = render_diff},
     {"policy diff N", "Show the changes since revision N", "policy diff 3", .run = diff,
@@ -555,7 +549,7 @@ const struct command policy_commands[] = {
     {"policy diff file", "Compare the policy with the server's ksd.conf", .route = PATH_policy_diff,
      .query = "?to=file", .render = render_file_diff},
     {"policy history", "List policy revisions with authors and changes", .route = PATH_policy_revisions,
-     .render = render_history, .flags = IN_TECH},
+     .render = render_history},
     {"policy rollback N [--dry-run] [--yes]", "Restore revision N as a new revision\n" APPROVAL_HELP,
      "policy rollback 3", .route = PATH_policy_rollback, .run = reverse, .print = render_outcome},
     {"policy undo N [--dry-run] [--yes]",
@@ -571,7 +565,7 @@ const struct command policy_commands[] = {
      "--address is that of a Quorate key server.\n"
      "Exits with status 1 while decisions are open, and 2 on errors.",
      "policy import ks1.cfg --out imported --address 192.0.2.10", .run = policy_import, .flags = USES_GROUP},
-    {"policy router-config GROUP --member ADDRESS --interface NAME [--for OS] [--ike PROPOSAL] "
+    {"policy router-config [GROUP] --member ADDRESS --interface NAME [--for OS] [--ike PROPOSAL] "
      "[--fail-close]",
      "Print the IOS configuration of a member\n"
      "OS is ios, the default. PROPOSAL is an IKE proposal, as in ksd.conf.",

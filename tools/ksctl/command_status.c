@@ -4,7 +4,7 @@
 #include "base/text/duration_text.h"
 #include "tools/ksctl/command.h"
 
-enum { GROUPS_SHOWN = 4, LINES_SHOWN = 11 };
+enum { GROUPS_SHOWN = 4, LINES_SHOWN = 11, LINES_IN_TECH = 1000 };
 
 /* An older server sends no names. */
 static const char *subject_of(const json_t *example)
@@ -169,13 +169,15 @@ static void render_mode(FILE *out, const json_t *groups, const char *mode, const
 }
 
 /* Every problem gets a line. The most serious also get their reason and remedy, as far as the screen allows. */
-static void render_status(FILE *out, const json_t *health)
+static void print_status(struct ksctl *k, const json_t *health)
 {
+    FILE *out = k->out;
+    const size_t lines = k->abridgement != NULL ? LINES_IN_TECH : LINES_SHOWN;
     const json_t *problems = value_at(health, "problems"), *warnings = value_at(health, "warnings");
     const json_t *inactive = value_at(health, "inactive");
     const size_t count = json_array_size(problems);
     /* Inactive entries get only the lines that the problems leave. */
-    const size_t spare = 3 * count < LINES_SHOWN ? LINES_SHOWN - (3 * count) : 0;
+    const size_t spare = 3 * count < lines ? lines - (3 * count) : 0;
     const size_t inactive_shown = json_array_size(inactive) < spare ? json_array_size(inactive) : spare;
     fprintf(out, "Status: %s", text_at(health, "state"));
     if (is_there(health, "extent"))
@@ -187,16 +189,16 @@ static void render_status(FILE *out, const json_t *health)
             true_at(health, "servers.quorum") ? "with quorum" : "no quorum");
     render_servers(out, value_at(health, "servers.list"));
     render_branch_summary(out, value_at(health, "branches"));
-    if (count <= LINES_SHOWN) {
+    if (count <= lines) {
         render_verified_sites(out, value_at(health, "paths"));
         render_redundancy(out, value_at(health, "servers"));
     }
     render_traffic_stop(out, health);
-    if (count <= LINES_SHOWN)
+    if (count <= lines)
         render_group_table(out, value_at(health, "groups"));
-    fputs(count <= LINES_SHOWN && count + inactive_shown + json_array_size(warnings) > 0 ? "\n" : "", out);
+    fputs(count <= lines && count + inactive_shown + json_array_size(warnings) > 0 ? "\n" : "", out);
     for (size_t i = 0; i < count; i++)
-        render_problem(out, json_array_get(problems, i), count + 2 * (i + 1) <= LINES_SHOWN);
+        render_problem(out, json_array_get(problems, i), count + 2 * (i + 1) <= lines);
     for (size_t i = 0; i < inactive_shown; i++)
         render_problem(out, json_array_get(inactive, i), false);
     if (number_at(health, "omitted") > 0)
@@ -223,6 +225,6 @@ const struct command status_commands[] = {
      "Show the health of key servers, groups and routers\n"
      "'ksctl branch list --state attention' lists the routers that need attention.\n"
      "Exit status: 0 healthy, 1 degraded, 2 failed, 3 unknown.",
-     .route = PATH_health, .run = status, .render = render_status, .flags = IS_CHECK},
+     .route = PATH_health, .run = status, .print = print_status, .flags = IS_CHECK},
     {0},
 };

@@ -96,10 +96,10 @@ const struct command trace_commands[] = {
      "Arguments: [KIND] [RANGE] [detail], or parameters for the buffer sizes.\n"
      "KIND: coop, infra, registration, rekey, exit or merged.\n"
      "RANGE: all, latest, back MINUTES, clock HH:MM or from-boot SECONDS.",
-     "show monitor event-trace gdoi rekey back 10", .run = show_traces, .flags = IN_TECH},
-    {"show debug", "Show enabled debugs", .route = PATH_debug_show, .render = render_lines, .flags = IN_TECH},
+     "show monitor event-trace gdoi rekey back 10", .run = show_traces},
+    {"show debug", "Show enabled debugs", .route = PATH_debug_show, .render = render_lines},
     {"show crypto gdoi debug-condition", "Show active debug filters", .route = PATH_debug_show,
-     .query = "?conditions=true", .render = render_lines, .flags = IN_TECH},
+     .query = "?conditions=true", .render = render_lines},
     {"debug crypto gdoi ...",
      "Enable GDOI debug logging, or set a filter\n"
      "Enable: ks [FEATURE] [LEVEL] [for MINUTES]. Debugging stops automatically.\n"

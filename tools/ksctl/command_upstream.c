@@ -249,7 +249,7 @@ static enum exit_code show_result(struct ksctl *k, json_t **out)
 }
 
 const struct command upstream_commands[] = {
-    {"upstream probe GROUP SERVER [--identity N] [--wait SECONDS] [--wait-kek SECONDS] [--report FILE]",
+    {"upstream probe [GROUP] SERVER [--identity N] [--wait SECONDS] [--wait-kek SECONDS] [--report FILE]",
      "Show another key server's policy and dialect\n"
      "Registers with SERVER as a member, and prints the settings that imitate it.\n"
      "--identity is the group's number on SERVER, if it differs.\n"
@@ -257,7 +257,7 @@ const struct command upstream_commands[] = {
      "--report saves the structure of the messages, without secrets.",
      "upstream probe G1 10.1.10.2 --wait 600", .route = PATH_upstream_probe, .run = probe,
      .render = render_result},
-    {"upstream result GROUP [--report FILE]",
+    {"upstream result [GROUP] [--report FILE]",
      "Show the result of this server's latest probe\n"
      "A probe keeps waiting after 'ksctl upstream probe' is interrupted.",
      "upstream result G1 --report probe.json", .route = PATH_upstream_probe_result, .run = show_result,

@@ -42,7 +42,8 @@ enum exit_code fetch_pages(struct ksctl *k, struct client_request request, const
             json_decref(page);
             return no_memory();
         }
-        bool more = *next != '\0';
+        bool more = *next != '\0' &&
+                    (k->abridgement == NULL || json_array_size(value_at(*out, list)) <= k->abridgement->room);
         int len = snprintf(query, sizeof(query), "%s%ccursor=%s", first, *first != '\0' ? '&' : '?', next);
         request.query = query;
         free(next);

@@ -37,6 +37,13 @@ struct profile {
 /* Fills unset fields from the named profile. NULL selects that of the environment, or "default". */
 enum exit_code profile_complete(struct profile *profile, const char *name);
 
+/* Shortens a response for "show tech". */
+struct abridgement {
+    const char *lists[2]; /* the names of the arrays to shorten, at any depth */
+    size_t room;          /* for the elements of all of them */
+    bool has_omitted;
+};
+
 struct ksctl {
     struct profile profile;
     const char *group; /* only this one; NULL: all */
@@ -48,6 +55,8 @@ struct ksctl {
     char **words; /* of the command, without its options */
     size_t word_count;
     struct command_arguments *arguments;
+    struct abridgement *abridgement; /* NULL unless the command is a section of "show tech" */
+    json_t *groups;                  /* the server's list, once group_choice.h has needed it */
     json_t *named; /* the API's object for the router or key server that the command names; NULL: none */
     char address[ADDR_TEXT_MAX]; /* replaces an argument of the form ADDRESS:PORT */
 };

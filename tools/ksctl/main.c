@@ -4,6 +4,7 @@
 #include "base/secret.h"
 #include "base/version.h"
 #include "tools/ksctl/command.h"
+#include "tools/ksctl/group_choice.h"
 #include "tools/ksctl/names.h"
 
 static enum exit_code complete_groups(struct ksctl *k)
@@ -33,18 +34,22 @@ static void warn_of_unused_group(const struct ksctl *k)
               stderr);
 }
 
-static enum exit_code run_once(struct ksctl *k, const struct command_call *call)
+static enum exit_code run_once(struct ksctl *k, struct command_call *call)
 {
     char *words[COMMAND_ARGUMENT_MAX]; /* Each round of "repeat" resolves the names that were typed. */
     enum exit_code code = client_open(&k->client, &k->profile);
     if (code != EXIT_DONE)
         return code;
+    k->has_printed = false;
+    k->command = command_at(call->index);
+    code = group_choice_complete(k, call, &ksctl_help);
+    k->json = call->json;
     for (k->word_count = 0; k->word_count < call->word_count; k->word_count++)
         words[k->word_count] = call->words[k->word_count];
     k->words = words;
     k->command = command_at(call->index);
-    k->has_printed = false;
-    code = names_resolve(k);
+    if (code == EXIT_DONE)
+        code = names_resolve(k);
     if (code == EXIT_DONE)
         warn_of_unused_group(k);
     if (code == EXIT_DONE || (code == EXIT_UNREACHABLE && (k->command->flags & RUNS_UNREACHABLE) != 0))
@@ -53,12 +58,14 @@ static enum exit_code run_once(struct ksctl *k, const struct command_call *call)
         print_refusal(k);
     client_free(k->client);
     json_decref(k->named);
-    k->named = NULL;
+    json_decref(k->groups);
+    k->named = k->groups = NULL;
+    k->group = option_of(k, "-g");
     k->words = NULL;
     return code;
 }
 
-static enum exit_code run(struct ksctl *k, const struct command_call *call)
+static enum exit_code run(struct ksctl *k, struct command_call *call)
 {
     enum exit_code code = EXIT_DONE;
     for (unsigned i = 0; i < call->rounds.count && code == EXIT_DONE; i++) {

@@ -27,8 +27,8 @@ ROOT = Path(__file__).resolve().parents[3]
 VECTORS = sorted(ROOT.glob("tests/vectors/*-commands.tsv"))
 SHUFFLES = 3  # of a command that has options of its own; the others get one
 OPTIONS_OF_OTHERS = {"ksctl": ("--dry-run", "--removed"), "gm-agent": ("--force", "--revert-forwarding")}
-# command_line.sh checks -g with the revocations. The other two commands only print shell code.
-WITHOUT_GROUP_CHECK = ("branch remove", "enrol revoke", "terminal", "completion")
+# command_line.sh checks -g with the revocations. The other commands contact no server.
+WITHOUT_GROUP_CHECK = ("branch remove", "enrol revoke", "terminal", "completion", "version")
 
 # Sample values: by "FIRST_WORD PLACEHOLDER", by option, or by placeholder.
 VALUES = {
@@ -132,7 +132,7 @@ class Program:
 
     def forms(self):
         """The first column of "help all". A summary begins with a capital letter and a lowercase one."""
-        return re.findall(r"(?m)^  (\S.*?) +[A-Z][a-z]", self.run(["help", "all"]).stdout)
+        return re.findall(r"(?m)^  (\S.*?) +[A-Z][a-z]", self.run(["help", "all"]).stdout.replace("[GROUP]", "GROUP"))
 
 
 def require(condition, arguments, *details):
@@ -190,7 +190,7 @@ def declared_options(program, dice, form, positional, words):
     result = program.run(arguments, replay=True)
     require(result.status == 0 and not result.requests and result.stdout.startswith(f"usage: {program.name} "), arguments, result)
     if form.endswith("[OPTIONS]"):
-        form = re.search(rf"usage: \S+ ({re.escape(positional)} .*(\n {{8}}.*)*)", result.stdout)[1]
+        form = re.search(rf"usage: \S+ ({re.escape(positional)} .*(\n {{8}}.*)*)", result.stdout.replace("[GROUP]", "GROUP"))[1]
     return re.findall(r"(--[a-z-]+)(?: ([A-Z]+))?", form)
 
 

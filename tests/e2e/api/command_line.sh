@@ -71,6 +71,13 @@ check "but names that router" refuses 'warning.*10.1.20.2, site leeds.example' b
 check "which can still be shown by that name" gives '.identity == "10.1.20.2"' branch show leeds.example
 check "a removal says what the name stands for" says '"Leeds" is router 10.1.19.2.*branch 10.1.19.2 removed' branch remove Leeds
 
+check "the only group need not be named" says 'branch 10.1.21.2 added.*G1' branch add 10.1.21.2 --site Hull --label a=b --label 'c=Is it new?'
+check "--replace says what it drops" says 'drops site Hull, label c=Is it new\?.Dry run' branch add 10.1.21.2 --label a=b --replace --dry-run
+printf 'identity,credential\n10.1.21.2,certificate\n' > "$dir/replace.csv"
+check "also for a file" says 'loses a group or credential.*drops credential enrolment, site Hull' branch add --csv "$dir/replace.csv" --replace --dry-run
+check "an alias takes options" gives '[.branches[].site] == ["Hull"]' show branches Hull --sort site
+check "explain needs no gm" gives '.fails' explain Hull
+
 with_one_group=$(netlab_api 1 /v1/policy | jq .revision)
 ksctl policy export | sed 's|^groups = (|& { name = "G2"; identity = 2; server_address = "10.1.11.2"; members = [ "10.1.30.0/24" ]; \
     policy = ( { src = "172.16.0.0/12"; dst = "172.16.0.0/12"; } ); },|' > "$dir/two.conf"
@@ -85,6 +92,13 @@ check "explain claims nothing about the groups that -g hides" says 'not in group
 check "nor does show" refuses 'not registered in group G2' -g G2 show crypto gdoi ks members 10.1.13.2
 check "-g does not override a group argument" says '-g G2 has no effect' -g G2 members barred G1
 check "or filter the removed routers" says '-g G2 has no effect' -g G2 branch list --removed
+check "with several groups, an error names them" refuses '2 groups \(G1, G2\).*clear members G1 now' clear members now
+check "and -g selects one" says 'warning: this deletes all keys of group G2.*All keys of group G2 deleted' -g G2 clear members now
+ksctl policy export | sed 's|^groups = (|& { name = "now"; identity = 3; server_address = "10.1.11.2"; members = [ "10.1.40.0/24" ]; \
+    policy = ( { src = "10.40.0.0/16"; dst = "10.40.0.0/16"; } ); },|' > "$dir/three.conf"
+check "a group is named like a keyword" says 'now added' policy apply "$dir/three.conf"
+check "and takes precedence over it" netlab_wait 10 says 'members of group now will re-register' -g G2 clear members now
+check "that group is removed" says 'now removed' policy rollback $((with_one_group + 1)) --yes
 
 ksctl branch add shop.example --group G1 --site Shop > /dev/null 2>&1
 check "--replace does not turn a site into an identity" refuses 'is a site.*shop.example' branch add shop --group G1 --site Shop2 --replace

@@ -66,6 +66,7 @@ check "p still means policy" offers "ksctl p sho" show
 check "completion continues after an argument" offers "ksctl token create noc " "--expires --role"
 check "completion continues after an option" offers "ksctl token --role viewer cr" create
 check "completion continues after repeat" offers "gm-agent repeat 3 every 1 show lo" logging
+check "completion knows the arguments of debug" offers "gm-agent debug crypto gdoi gm re" "registration rekey replay"
 check "an invalid command has no completions" offers "ksctl show frob " ""
 check "an option's value is not a command" offers "gm-agent -c " ""
 

@@ -228,6 +228,7 @@ static void tech_has_what_the_others_say(void **state)
     struct run run = ksctl(*state, "show tech"), one = ksctl(*state, "show crypto gdoi ks policy");
     assert_int_equal(run.code, 0);
     assert_non_null(strstr(run.out, one.out));
+    assert_ptr_equal(strstr(run.out, "------------------ status ------------------\n"), run.out);
     assert_non_null(strstr(run.out, "------------------ show crypto gdoi ks coop detail ------------------\n\nCrypto Gdoi Group Name"));
     assert_non_null(strstr(run.out, "------------------ show monitor event-trace gdoi ... ------------------\n"));
     assert_non_null(strstr(run.out, "------------------ policy show ------------------\n"));
@@ -304,7 +305,8 @@ static void the_wrong_word_is_named_and_a_question_answered(void **state)
         int code;
         const char *said;
     } rows[] = {
-        {"cluster backup --dry-run", 2, "--dry-run: unknown option for this command; see 'ksctl cluster backup --help'"},
+        {"cluster backup --dry-run", 2,
+         "--dry-run: unknown option for this command; see 'ksctl cluster backup --help'"},
         {"upstream result G1 --report --json", 2, "--report: expected a value (FILE)"},
         {"show groups --json=yes", 2, "--json: this option takes no value"},
         {"show groups --c x", 2, "--c: ambiguous option"},
@@ -314,8 +316,12 @@ static void the_wrong_word_is_named_and_a_question_answered(void **state)
         {"show groups now", 2, "\"now\": unexpected argument"},
         {"SHOW Groups", 0, "G1"},
         {"show groups json", 0, "\"members\""},
-        {"rekey ?", 0, "rekey GROUP replace-now"},
-        {"?", 0, "usage: ksctl"},
+        {"rekey G1 ?", 0, "  replace-now  "},
+        {"?", 0, "  signing-key  "},
+        {"rekey", 2, "there are 2 groups (G1, vpn 2/\xc3\xa9); name one, as in: ksctl rekey G1"},
+        {"-g G1 members barred", 0, ""},
+        {"members remove G1", 2, "incomplete command: expected MEMBER"},
+        {"show version", 0, "ksctl "},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct run run = ksctl(*state, rows[i].line);
@@ -508,7 +514,7 @@ static void help_names_every_command(void **state)
     struct run run = ksctl(*state, "help all");
     assert_int_equal(run.code, 0);
     assert_non_null(strstr(run.out, "show crypto gdoi ks policy"));
-    assert_non_null(strstr(run.out, "rekey GROUP"));
+    assert_non_null(strstr(run.out, "rekey [GROUP]"));
     run_close(&run);
     run = ksctl(*state, "completion groups");
     assert_int_equal(run.code, 0);

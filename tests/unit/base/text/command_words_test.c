@@ -100,29 +100,6 @@ static void the_wrong_word_is_named(void **state)
     }
 }
 
-static void a_question_mark_lists_what_may_come(void **state)
-{
-    (void)state;
-    static const struct {
-        const char *line, *first, *missing;
-    } rows[] = {{"show ?", "  show crypto gdoi ", "rekey"},
-                {"show g?", "  show groups ", "crypto"},
-                {"?", "  show crypto gdoi ", "frob"}};
-    char said[COMMAND_SAID_MAX], copy[LINE_MAX_OCTETS], *words[WORDS_MAX], *text;
-    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        size_t len, count = split(rows[i].line, copy, words);
-        FILE *out = open_memstream(&text, &len);
-        assert_true(command_asks(words, count));
-        assert_ok(command_choices(&list, words, count, out, said));
-        fclose(out);
-        assert_int_equal(strncmp(text, rows[i].first, strlen(rows[i].first)), 0);
-        assert_null(strstr(text, rows[i].missing));
-        free(text);
-    }
-    assert_false(command_asks(words, split("show groups", copy, words)));
-    assert_err(command_choices(&list, words, split("frob ?", copy, words), stdout, said), E_RANGE);
-}
-
 /* Any command, each word shortened and spelt at random, is that command or is told to be ambiguous; with a letter changed it is never another
  * command without a word. */
 static void random_lines_are_understood_or_explained(void **state)
@@ -157,7 +134,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(words_are_shortened_in_any_letter_case),
         cmocka_unit_test(the_wrong_word_is_named),
-        cmocka_unit_test(a_question_mark_lists_what_may_come),
         cmocka_unit_test(random_lines_are_understood_or_explained),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
