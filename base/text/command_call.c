@@ -120,7 +120,8 @@ static void split(struct parser *p)
         resolve_alias(p);
         const size_t first = repeat_words(call), count = call->word_count - first;
         const size_t fitting = command_fitting_words(synopsis, call->words + first, count);
-        const bool is_valid = call->arguments.error[0] == '\0' || call->arguments.awaited.name[0] != '\0';
+        const bool is_valid = call->arguments.error[0] == '\0' ||
+                              (call->arguments.awaited.name[0] != '\0' && call->arguments.question == NULL);
         const bool fits = is_valid && fitting > 0 && fitting + ends_with_json(call) >= count;
         const size_t score = 1 + is_valid + (2 * (fitting + (fits ? COMMAND_ARGUMENT_MAX : 0)));
         if (score > best_score) {
@@ -303,8 +304,10 @@ static enum command_outcome parse(struct parser *p)
         complete(p);
         return COMMAND_ANSWERED;
     }
-    if (call->arguments.question != NULL)
+    if (call->arguments.question != NULL) {
+        call->json = has_option(call, "--json"); /* "json ?" asks what follows that word. */
         return has_option_error(p) ? COMMAND_INVALID : answer(p);
+    }
     if (!starts_with(call, "repeat"))
         resolve_alias(p);
     if (has_option(call, "--help"))

@@ -202,8 +202,11 @@ static err_t collect(struct listing *l, char error[COMMAND_SAID_MAX])
 
 static void print_choice(const char *word, const char *text, FILE *out)
 {
-    enum { WIDTH = 19 };
-    fprintf(out, "  %-*s%.*s\n", *text != '\0' ? WIDTH + 1 : 0, word, (int)strcspn(text, "\n"), text);
+    enum { WIDTH = 18 };
+    if (*text == '\0')
+        fprintf(out, "  %s\n", word);
+    else
+        fprintf(out, "  %-*s  %.*s\n", WIDTH, word, (int)strcspn(text, "\n"), text);
 }
 
 err_t command_next_print(const struct command_help *help, const struct command_line *line, FILE *out,

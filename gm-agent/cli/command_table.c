@@ -3,6 +3,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/trail/trail_grammar.h"
 #include "gm-agent/cli/capture_command.h"
 #include "gm-agent/cli/close_command.h"
 #include "gm-agent/cli/enrol_command.h"
@@ -28,7 +29,7 @@ static const char overview[] =
     "Control       clear           Delete the keys and re-register\n"
     "              close           Block LAN-WAN traffic until the agent starts\n"
     "              open            Unblock a stopped member; traffic is unencrypted\n"
-    "Shell         repeat, terminal, completion\n"
+    "Shell         repeat, terminal, completion, version\n"
     "\n"
     "  -c FILE        configuration (default /etc/quorate/gm-agent.conf)\n"
     "  -i NAME        instance: use /etc/quorate/gm-agent-NAME.conf\n"
@@ -37,7 +38,7 @@ static const char overview[] =
     "  --json         print JSON; -V or --version prints the version\n"
     "\n"
     "'gm-agent COMMAND --help' shows an example; 'gm-agent help all' lists commands.\n"
-    "Keywords can be abbreviated (sh cry gd); a trailing ? lists what can follow.\n"
+    "Keywords can be abbreviated (sh cry gd); a trailing ? lists the next words.\n"
     "Exit status: 0 success, 1 failure or usage error, 2 invalid configuration.\n";
 
 static const char options[] = "[-c FILE] [-i NAME] [-s SOCKET] [-t] " COMMAND_COMMON_OPTIONS;
@@ -209,7 +210,41 @@ static const char *example_at(size_t index)
 
 static const struct command_list list = {words_at, summary_at, NULL};
 
-const struct command_help command_table_help = {"gm-agent", overview, options, &list, example_at};
+static const struct command_pair grammars[] = {
+    TRAIL_GRAMMARS("gm", ""),
+    {"trace ...",
+     "{lan | wan | esp SPI} {{tcp | udp | sctp} SRC PORT DST PORT | PROTOCOL SRC DST} [size BYTES]"},
+    {"capture FILE ...",
+     "[lan | wan | host ADDRESS | proto PROTOCOL | port PORT | count N | seconds N | snap BYTES]..."},
+    {0},
+};
+
+static const char glossary[] = "gm  This group member\n"
+                               "ipsec  IPsec SAs\n"
+                               "lan  Packets on the LAN side\n"
+                               "wan  Packets on the WAN side\n"
+                               "esp  An encrypted packet from the WAN\n"
+                               "tcp  TCP, with ports\n"
+                               "udp  UDP, with ports\n"
+                               "sctp  SCTP, with ports\n"
+                               "size  Set the packet's size\n"
+                               "host  Filter by address\n"
+                               "proto  Filter by protocol\n"
+                               "port  Filter by port\n"
+                               "count  Stop after a number of packets\n"
+                               "seconds  Stop after a time\n"
+                               "snap  Limit the bytes saved per packet\n"
+                               "SPI  Security parameter index\n"
+                               "PROTOCOL  Protocol name or number\n"
+                               "SRC  Source address\n"
+                               "DST  Destination address\n"
+                               "PORT  Port number\n"
+                               "BYTES  Number of bytes\n"
+                               "--restore  Close only the instances that were closed before\n"
+                               "--revert-forwarding  First undo datapath.enable_forwarding\n" TRAIL_GLOSSARY;
+
+const struct command_help command_table_help = {"gm-agent", overview, options,  &list,
+                                                example_at, NULL,     grammars, glossary};
 
 /* Keywords are not abbreviated on the socket. An open-ended command parses everything after its first word itself. */
 static bool matches(const char *synopsis, const char *line)

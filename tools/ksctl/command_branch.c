@@ -226,7 +226,7 @@ static enum exit_code submit(struct ksctl *k, const struct add_options *options,
         code = client_send(k->client, request, out);
     }
     json_decref(body);
-    if (!asks)
+    if (!asks && option_of(k, "--yes") == NULL)
         confirm_evictions(*out, false);
     if (code == EXIT_REFUSED)
         explain_rows(k, *out, table, options->csv);

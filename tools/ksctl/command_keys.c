@@ -120,7 +120,7 @@ static enum exit_code clear_now(struct ksctl *k, json_t **out)
         "this deletes all keys of group %.64s; every site loses traffic until it has registered again, which "
         "takes seconds for an agent that reaches a key server, and can take an hour for a third-party router",
         argument_of(k, "GROUP"));
-    if (!confirm_interruption("ksctl", text, may_ask(k)))
+    if (option_of(k, "--yes") == NULL && !confirm_interruption("ksctl", text, may_ask(k)))
         return EXIT_REFUSED;
     return command_send(k, json_pack("{s:b}", "now", true), out);
 }

@@ -10,22 +10,6 @@ PATH=$NETLAB_BIN:$PATH
 NETLAB_CROWD=10.1.16.0/20
 cd "$dir" || exit 1
 
-# drive.py TERMINALS ANSWER COMMAND...: attaches the named streams to a pseudo-terminal, types ANSWER at the prompt, and prints the screen.
-cat > drive.py <<'PY'
-import contextlib, os, subprocess, sys
-terminals, answer, *command = sys.argv[1:]
-master, slave = os.openpty()
-child = subprocess.Popen(command, **{f"std{name}": slave for name in terminals.split(",") if name != "none"})
-os.close(slave)
-screen = b""
-with contextlib.suppress(OSError):
-    while data := os.read(master, 4096):
-        screen += data
-        if screen.endswith(b"[y/N] "):
-            os.write(master, {"enter": b"\n", "eof": b"\x04"}.get(answer, answer.encode() + b"\n"))
-sys.stdout.buffer.write(screen)
-sys.exit(child.wait())
-PY
 agent() { netlab_in "gm$1" gm-agent -c "gm$1.conf" "${@:2}"; }
 reaches() { netlab_in "h$1" ping -c 1 -W "${2:-2}" 192.168.13.10 > /dev/null; }
 all_reach() { for n in {2..7}; do reaches "$n" 0.2 || return 1; done; }
@@ -44,7 +28,7 @@ block() { ip -n "$(netlab_ns wan)" rule add from "$1" to "$2" blackhole; }
 behaves() {
     local before status message=none
     before=$($state "$1")
-    netlab_in "${namespace/\%/$1}" timeout 30 python3 drive.py "$2" "$3" "${command[@]/\%/$1}" "${@:6}" < /dev/null > out 2> err
+    netlab_in "${namespace/\%/$1}" timeout 30 python3 "$root/tests/lib/terminal.py" "$2" "$3" "${command[@]/\%/$1}" "${@:6}" < /dev/null > out 2> err
     status=$?
     ! grep -q warning: err || message=warning
     ! grep -qF '[y/N]' out err || message=unexplained-question
@@ -66,6 +50,14 @@ question() {
     check "so does redirected input" behaves 6 out n warning 0
     check "and a script" behaves 7 none n warning 0
 }
+# also_asks STATE COMMAND...: a shorter form for the key server's conditional questions.
+also_asks() {
+    namespace=ks1 state=$1 effect=true command=("${@:2}")
+    check "${*:2}: n declines" behaves 2 in,out,err n question 1
+    check "y confirms" behaves 2 in,out,err y question 0
+}
+inventory() { netlab_ksctl 1 branch show 10.1.20.2 --json | json_test -c '[.. | .credential? // empty]'; }
+signing_key() { netlab_ksctl 1 audit | grep -c signing; }
 is_silent() { # SITE TERMINALS
     local namespace=gm% state=agent_keys effect=true command=(gm-agent -c gm%.conf clear crypto gdoi)
     behaves "$1" "$2" n none 0
@@ -90,6 +82,16 @@ check "traffic resumes" netlab_wait 30 all_reach
 check "with a key server, clear crypto gdoi does not ask" is_silent 3 in,out
 check "or warn" is_silent 4 none
 check "and traffic resumes" netlab_wait 30 all_reach
+
+check "the key server misses a branch" netlab_wait 30 output_has 'silent|unreachable|missed-reset' netlab_ksctl 1 status --json
+also_asks server_keys ksctl rekey
+check "a script gets a warning" behaves 2 none n warning 0
+also_asks server_keys ksctl rekey replace-now
+also_asks signing_key ksctl signing-key rotate
+also_asks server_keys ksctl clear members
+netlab_ksctl 1 branch add 10.1.20.2 --credential enrolment > /dev/null 2>&1
+also_asks inventory ksctl branch add 10.1.20.2 --credential certificate --replace
+check "traffic continues" netlab_wait 30 all_reach
 
 netlab_stop ksd1
 check "the agent has not noticed yet that the key server stopped" output_lacks no-contact agent 2 status

@@ -99,7 +99,7 @@ def add_cases(cases, synopsis, words):
             cases[(*words[:index - 1], f"{before}=?")] = set()
         elif word.startswith("--"):
             expected.add(word)
-        elif re.fullmatch(KEYWORD, word) and (word in own_words or " ..." in synopsis and word not in ARGUMENT_VALUES):
+        elif re.fullmatch(KEYWORD, word) and (word in own_words and word != before or " ..." in synopsis and word not in ARGUMENT_VALUES):
             expected.add(word)
             cases.setdefault((*words[:index], f"{word[:2]}?"), set()).add(word)
     return cases.setdefault((*words, "?"), set())

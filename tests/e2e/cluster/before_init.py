@@ -18,7 +18,7 @@ QUERIES = {"audit_holders": "?group=G1", "health": "?address=192.0.2.1", "explai
 # The routes and commands that have an answer without a cluster. All others must report that there is none.
 STATUSES = dict.fromkeys("livez health events event_traces debug_show debug cluster ip_traffic metrics explain user openapi".split(), 200)
 STATUSES |= {"cluster_certs": 200, "readyz": 503, "reload": 202, "cluster_join": 409}
-ANSWERED = re.compile(r"status|reload|explain|(un)?debug|repeat|terminal|completion|policy import|cluster (status|join|certs$)|"
+ANSWERED = re.compile(r"status|reload|explain|(un)?debug|repeat|terminal|completion|policy import|version|cluster (status|join)|"
                       r"show (tech|logging|ip|events|readyz|voting|metrics|livez|user|monitor|debug|crypto gdoi debug-condition)")
 
 
@@ -43,8 +43,10 @@ def commands():
             continue
         words = fill(re.split(r" \[|(?<=import FILE \.\.\.) ", form)[0], TAILS | {"branch add": "192.0.2.1 -g G1", "policy import FILE": "--out new"})
         result = ksctl.run([*flatten(ksctl.options), *words])
-        is_refused = result.status == 1 and re.search("not in a cluster yet.*show readyz", result.stderr)
-        if not (result.stdout or "token" in result.stderr if ANSWERED.match(form) else is_refused):
+        is_expected = result.status == 1 and re.search("not in a cluster yet.*show readyz", result.stderr)
+        if form == "cluster certs":  # Its list is empty.
+            is_expected = result.status == 0 and not result.stdout
+        if not (result.stdout or "token" in result.stderr if ANSWERED.match(form) else is_expected):
             yield f"{form}: {result}"
 
 

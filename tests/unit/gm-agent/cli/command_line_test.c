@@ -41,6 +41,7 @@ static void a_running_agent_is_asked_in_full_words(void **state)
         {"show crypto gdoi", "show crypto gdoi"},
         {"SH cry gd GM rek", "show crypto gdoi gm rekey"},
         {"sh cry ips sa json", "show crypto ipsec sa json"},
+        {"show status", "status"},
         {"json sh cry gdoi", "show crypto gdoi json"},
         {"cle cry gdoi", "clear crypto gdoi"},
         {"trace lan icmp 10.1.1.1 10.2.1.1", "trace lan icmp 10.1.1.1 10.2.1.1"},
@@ -80,7 +81,7 @@ static void exit_codes_are_true(void **state)
         {{"shwo", "crypto", "gdoi"}, 1, "\"shwo\": did you mean \"show\"?"},
         {{"show", "crypto"}, 1, "incomplete command: expected gdoi, ipsec, isakmp, ikev2 or eli"},
         {{"trace", "lan", "tcp", "10.1.1.1"}, 1, "expected SRC PORT DST PORT"},
-        {{"show", "?"}, 0, "show crypto ipsec sa"},
+        {{"show", "crypto", "?"}, 0, "  ipsec  "},
         {{"help"}, 0, "usage: gm-agent"},
         {{"-s", "/nowhere", "show", "crypto", "gdoi"}, 1, "/nowhere: "},
     };
