@@ -189,7 +189,7 @@ static err_t collect(struct listing *l, char error[COMMAND_SAID_MAX])
     if ((line->count == 0 || err != E_OK) && walk_list(l, &command_builtins, ignored) == E_OK)
         err = E_OK;
     l->summary = "";
-    if (line->count == 0)
+    if (line->count == 0 && (line->wants_help || line->words == line->arguments->words))
         walk(l, &first, false, 1);
     if (l->begun[0] == '-')
         offer_options(l, l->help->options);

@@ -56,6 +56,7 @@ also_asks() {
     check "${*:2}: n declines" behaves 2 in,out,err n question 1
     check "y confirms" behaves 2 in,out,err y question 0
 }
+misses_branch() { netlab_ksctl 1 status --json | grep -E '"(silent|unreachable|missed-reset)"'; }
 inventory() { netlab_ksctl 1 branch show 10.1.20.2 --json | json_test -c '[.. | .credential? // empty]'; }
 signing_key() { netlab_ksctl 1 audit | grep -c signing; }
 is_silent() { # SITE TERMINALS
@@ -83,13 +84,13 @@ check "with a key server, clear crypto gdoi does not ask" is_silent 3 in,out
 check "or warn" is_silent 4 none
 check "and traffic resumes" netlab_wait 30 all_reach
 
-check "the key server misses a branch" netlab_wait 30 output_has 'silent|unreachable|missed-reset' netlab_ksctl 1 status --json
+check "the key server misses a branch" netlab_wait 30 misses_branch
 also_asks server_keys ksctl rekey
 check "a script gets a warning" behaves 2 none n warning 0
 also_asks server_keys ksctl rekey replace-now
 also_asks signing_key ksctl signing-key rotate
 also_asks server_keys ksctl clear members
-netlab_ksctl 1 branch add 10.1.20.2 --credential enrolment > /dev/null 2>&1
+netlab_ksctl 1 branch add 10.1.20.2 --credential psk > /dev/null 2>&1
 also_asks inventory ksctl branch add 10.1.20.2 --credential certificate --replace
 check "traffic continues" netlab_wait 30 all_reach
 
