@@ -96,7 +96,9 @@ class ModulesTest(unittest.TestCase):
             "server/group": "proto/ike/x.h proto/gdoi/x.h server/gdoi/x.h server/core/core.h api/http/x.h api/route.h",
             "server": "gm-agent/member/x.h tests/lib/test.h",
             "gm-agent/datapath/user": "gm-agent/datapath/xfrm/x.h",
-            "gm-agent": "server/core/core.h cluster/command/x.h",
+            "gm-agent/show": "gm-agent/daemon/x.h gm-agent/cli/x.h",
+            "gm-agent/daemon": "gm-agent/cli/x.h",
+            "gm-agent/cli": "server/core/core.h cluster/command/x.h",
             "tools/ksctl": "storage/x.h",
         }.items():
             for header in headers.split():

@@ -90,12 +90,14 @@ static long long count_third_party(struct ksctl *k, const char *group)
     return count;
 }
 
-/* New keys interrupt only the routers that miss them. If nobody is asked, the server's response warns of those. */
+/* New keys interrupt only the routers that miss them. If nobody is asked, the server's response warns of those,
+ * except for a signing key. */
 static enum exit_code change_keys(struct ksctl *k, json_t **out)
 {
     char text[320] = "";
     const char *group = argument_of(k, "GROUP");
-    const long long silent = may_ask(k) ? count_out_of_contact(k, group) : 0;
+    const bool must_warn = k->command->route == PATH_signing_rotate && option_of(k, "--yes") == NULL;
+    const long long silent = may_ask(k) || must_warn ? count_out_of_contact(k, group) : 0;
     const long long routers = may_ask(k) && k->command->route == PATH_clear ? count_third_party(k, group) : 0;
     if (silent > 0)
         snprintf(text, sizeof(text),
@@ -107,7 +109,7 @@ static enum exit_code change_keys(struct ksctl *k, json_t **out)
                  "third-party routers (%lld) lose contact with the agents until they register again, which "
                  "can take an hour",
                  routers);
-    if (text[0] != '\0' && !confirm_interruption("ksctl", text, true))
+    if (text[0] != '\0' && !confirm_interruption("ksctl", text, may_ask(k)))
         return EXIT_REFUSED;
     return command_send(k, k->command->body != NULL ? json_loads(k->command->body, 0, NULL) : NULL, out);
 }

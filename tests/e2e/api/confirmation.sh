@@ -56,8 +56,10 @@ also_asks() {
     check "${*:2}: n declines" behaves 2 in,out,err n question 1
     check "y confirms" behaves 2 in,out,err y question 0
 }
+warns_script() { check "a script gets a warning" behaves 2 none n warning 0; }
 misses_branch() { netlab_ksctl 1 status --json | grep -E '"(silent|unreachable|missed-reset)"'; }
 inventory() { netlab_ksctl 1 branch show 10.1.20.2 --json | json_test -c '[.. | .credential? // empty]'; }
+rotation_warns() { netlab_ksctl 1 signing-key rotate 2>&1 | grep warning:; } # The previous rotation may still block it.
 signing_key() { netlab_ksctl 1 audit | grep -c signing; }
 is_silent() { # SITE TERMINALS
     local namespace=gm% state=agent_keys effect=true command=(gm-agent -c gm%.conf clear crypto gdoi)
@@ -86,10 +88,12 @@ check "and traffic resumes" netlab_wait 30 all_reach
 
 check "the key server misses a branch" netlab_wait 30 misses_branch
 also_asks server_keys ksctl rekey
-check "a script gets a warning" behaves 2 none n warning 0
+warns_script
 also_asks server_keys ksctl rekey replace-now
 also_asks signing_key ksctl signing-key rotate
+check "a script gets a warning" rotation_warns
 also_asks server_keys ksctl clear members
+warns_script
 netlab_ksctl 1 branch add 10.1.20.2 --credential psk > /dev/null 2>&1
 also_asks inventory ksctl branch add 10.1.20.2 --credential certificate --replace
 check "traffic continues" netlab_wait 30 all_reach

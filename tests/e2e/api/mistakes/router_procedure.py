@@ -95,6 +95,8 @@ def admit_router() -> None:
     require("cannot reach" not in output, output)
     eventually(90, lambda: require(len(router.policies) > 1 and router.reaches(sites[0]), f"the router does not use the new TEK: {router.log()}"))
     require(router.registrations == 1, "the router has registered again")
+    output = ksctl(f"python3 {ROOT}/tests/lib/terminal.py in,out n ksctl clear members", check=False)
+    require(re.search(r"(?s)third-party routers \(1\).*\[y/N\].*not confirmed", output), f"clear members does not ask: {output}")
     require(not {"router-timers", "short-reserve"} & notes(), "status advises against the procedure")
 
 
