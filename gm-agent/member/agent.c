@@ -237,6 +237,14 @@ static void on_address_ready(struct agent *agent, bool moved)
     on_network_change(agent);
 }
 
+static void on_start(struct agent *agent)
+{
+    agent->time.clock = agent->learned.time.clock;
+    agent->time.key_times = agent->learned.time.keys;
+    agent->env.out->apply = true; /* The data path fails closed until there is a policy. */
+    gm_round_register(agent);
+}
+
 static void on_clear(struct agent *agent)
 {
     event(GM_CLEAR_REGISTER, agent->config->group_name);
@@ -256,10 +264,7 @@ static void dispatch(struct agent *agent, const struct agent_event *event)
 {
     switch (event->kind) {
     case AGENT_EVENT_START:
-        agent->time.clock = agent->learned.time.clock;
-        agent->time.key_times = agent->learned.time.keys;
-        agent->env.out->apply = true; /* The data path fails closed until there is a policy. */
-        gm_round_register(agent);
+        on_start(agent);
         break;
     case AGENT_EVENT_TIMER:
         on_timer(agent, event);
@@ -314,8 +319,7 @@ static void dispatch(struct agent *agent, const struct agent_event *event)
         gm_paths_on_probed(&agent->paths);
         break;
     case AGENT_EVENT_CONTACT_CHECK:
-        if (agent->reports.supported && agent->reports.awaited == 0)
-            gm_reports_expedite(&agent->reports, agent->env.now_ms);
+        gm_reports_on_contact_check(&agent->reports);
         break;
     case AGENT_EVENT_CLEAR:
         on_clear(agent);

@@ -40,6 +40,13 @@ void gm_reports_on_server_request(struct gm_reports *reports)
         gm_reports_expedite(reports, MAX(reports->env->now_ms, reports->sent_ms + GM_REPORT_RUSH_MS));
 }
 
+/* Only a local operator can ask, so no gap applies. An answer that is still awaited serves as well. */
+void gm_reports_on_contact_check(struct gm_reports *reports)
+{
+    if (reports->supported && reports->awaited == 0)
+        gm_reports_expedite(reports, reports->env->now_ms);
+}
+
 /* Anybody can forge a hint, so it shortens neither the wait for an answer nor a back-off. */
 void gm_reports_on_hint(struct gm_reports *reports)
 {

@@ -42,6 +42,7 @@ void gm_reports_expedite(struct gm_reports *reports, uint64_t at_ms);
 void gm_reports_on_status_change(struct gm_reports *reports);
 void gm_reports_on_urgent_change(struct gm_reports *reports);
 void gm_reports_on_server_request(struct gm_reports *reports); /* see proto/group/report_request.h */
+void gm_reports_on_contact_check(struct gm_reports *reports);
 void gm_reports_on_hint(struct gm_reports *reports);           /* see rekey_report_hint */
 void gm_reports_on_new_sa(struct gm_reports *reports, uint8_t server_level);
 void gm_reports_on_answer(struct gm_reports *reports, const struct report_answer *answer);

@@ -272,7 +272,7 @@ def requested_change(program, form):
     arguments = [*flatten(program.options), *fill(form, RELEASED_TAILS)]
     result = program.run(arguments)
     require(not is_usage_error(result), arguments, result)
-    return next((request for request in result.requests if not request.startswith("GET ")), "-")
+    return next((request for request in result.requests if not request.startswith(("GET ", "check contact"))), "-")
 
 
 def variants(program, form):
