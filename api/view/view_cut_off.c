@@ -10,6 +10,8 @@
 
 enum { NAMED_MAX = 5 };
 
+#define IF_REACHABLE ", provided that the router reaches a key server"
+
 static json_t *names_text(const struct cut_off *list, size_t named_max)
 {
     const size_t size = (named_max * (ID_TEXT_MAX + 2)) + 32;
@@ -35,7 +37,8 @@ void view_add_third_party(json_t *findings, const struct ks_group *group, const 
             findings,
             json_sprintf(
                 "group %s: third-party routers accept the old keys, and lose contact with the agents, "
-                "until they register again; once the log shows KS_GROUP_RESET, run 'clear crypto gdoi' on %s",
+                "until they register again; once the log shows KS_GROUP_RESET, run 'clear crypto gdoi' on "
+                "%s" IF_REACHABLE,
                 group->record.config.name, json_string_value(names)));
     json_decref(names);
 }
@@ -45,8 +48,8 @@ json_t *view_with_third_party(json_t *summary, const struct cut_off *routers)
     json_t *names = summary != NULL && routers->count != 0 ? names_text(routers, NAMED_MAX) : NULL;
     if (names == NULL)
         return summary;
-    json_t *text = json_sprintf("%s; now run 'clear crypto gdoi' on %s", json_string_value(summary),
-                                json_string_value(names));
+    json_t *text = json_sprintf("%s; now run 'clear crypto gdoi' on %s" IF_REACHABLE,
+                                json_string_value(summary), json_string_value(names));
     json_decref(names);
     json_decref(summary);
     return text;

@@ -12,7 +12,7 @@
 int query_command(struct invocation *in);
 /* Likewise, but the exit status is that of a monitoring plugin. */
 int status_command(struct invocation *in);
-/* Asks or warns first, unless a key server responds. */
+/* Asks or warns first, unless a key server accepts the member. */
 int clear_command(struct invocation *in);
 bool trace_command_parse(struct invocation *in);
 bool event_trace_command_parse(struct invocation *in);

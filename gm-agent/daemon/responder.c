@@ -9,7 +9,7 @@
 #include "gm-agent/explain/summary.h"
 #include "gm-agent/show/renderers.h"
 
-enum { CONTACT_WAIT_MS = 2000, CONTACT_POLL_MS = 20 };
+enum { CONTACT_WAIT_MS = 3000, CONTACT_POLL_MS = 20 };
 
 /* Returns 0 if there is no such interface. */
 static uint32_t read_mtu(const char *interface)

@@ -319,7 +319,7 @@ static void dispatch(struct agent *agent, const struct agent_event *event)
         gm_paths_on_probed(&agent->paths);
         break;
     case AGENT_EVENT_CONTACT_CHECK:
-        gm_reports_on_contact_check(&agent->reports);
+        gm_reporter_on_contact_check(agent);
         break;
     case AGENT_EVENT_CLEAR:
         on_clear(agent);

@@ -108,7 +108,7 @@ bool agent_lost_counter(const struct agent *agent);
 uint64_t agent_traffic_stops_ms(const struct agent *agent, uint64_t now_ms);
 /* True if the member is not registered and no key server responds. */
 bool agent_waits_for_server(const struct agent *agent);
-/* Only an answer that has arrived since since_ms counts, so first send AGENT_EVENT_CONTACT_CHECK. */
+/* Only an IKE SA and an answer since since_ms count, so first send AGENT_EVENT_CONTACT_CHECK. */
 enum clear_risk agent_clear_risk(const struct agent *agent, uint64_t since_ms);
 /* True if rekeys arrive over the IKE SA. */
 bool agent_is_in_band(const struct agent *agent);

@@ -66,7 +66,8 @@ enum clear_risk agent_clear_risk(const struct agent *agent, uint64_t since_ms)
         return CLEAR_CANNOT_REGISTER;
     if (!reports->supported)
         return CLEAR_UNVERIFIABLE;
-    if (reports->answered_ms < since_ms)
+    if (reports->answered_ms < MAX(since_ms, reports->sa_ms) ||
+        (!agent->config->gikev2 && reports->sa_ms < since_ms))
         return CLEAR_NO_ANSWER;
     return reports->lacks_quorum ? CLEAR_NO_QUORUM : CLEAR_SAFE;
 }

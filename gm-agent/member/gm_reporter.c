@@ -149,6 +149,21 @@ void gm_reporter_on_timer(struct agent *agent)
         reconnect(agent);
 }
 
+/* The current IKE SA would outlast a change of the credentials or proposals, so only a new one proves that the member
+ * could register. In G-IKEv2, that would itself be a registration. */
+void gm_reporter_on_contact_check(struct agent *agent)
+{
+    struct gm_reports *reports = &agent->reports;
+    if (agent_clear_risk(agent, TIME_NEVER) != CLEAR_NO_ANSWER)
+        return;
+    reports->is_checking = !agent->config->gikev2;
+    if (agent->config->gikev2 && reports->awaited == 0)
+        gm_reports_expedite(reports, agent->env.now_ms);
+    else if (!agent->config->gikev2 && agent->phase == GM_IDLE &&
+             gm_servers_best(&agent->servers, 0) != GM_NO_SERVER)
+        gm_round_connect(agent, 0);
+}
+
 /* A new IKE SA starts with a report. A change opens one if the last has ended, but must not shorten a back-off. */
 static bool can_report(const struct agent *agent)
 {

@@ -40,13 +40,6 @@ void gm_reports_on_server_request(struct gm_reports *reports)
         gm_reports_expedite(reports, MAX(reports->env->now_ms, reports->sent_ms + GM_REPORT_RUSH_MS));
 }
 
-/* Only a local operator can ask, so no gap applies. An answer that is still awaited serves as well. */
-void gm_reports_on_contact_check(struct gm_reports *reports)
-{
-    if (reports->supported && reports->awaited == 0)
-        gm_reports_expedite(reports, reports->env->now_ms);
-}
-
 /* Anybody can forge a hint, so it shortens neither the wait for an answer nor a back-off. */
 void gm_reports_on_hint(struct gm_reports *reports)
 {
@@ -63,6 +56,10 @@ void gm_reports_on_new_sa(struct gm_reports *reports, uint8_t server_level)
     /* A data path blocks the Raft traffic of servers behind it until the first answer has listed them. */
     if (reports->supported && env->config->datapath.wan[0] != '\0' && env->learned->clusters[0].count == 0)
         reports->due_ms = env->now_ms;
+    if (reports->supported && reports->is_checking)
+        reports->due_ms = env->now_ms;
+    reports->is_checking = false;
+    reports->sa_ms = env->now_ms;
 }
 
 void gm_reports_on_answer(struct gm_reports *reports, const struct report_answer *answer)
@@ -72,6 +69,8 @@ void gm_reports_on_answer(struct gm_reports *reports, const struct report_answer
     reports->ahead_s = reports->clock_known ? (int64_t)(env->wall_s - answer->wall_s) : 0;
     reports->answered_ms = env->now_ms;
     reports->lacks_quorum = answer->no_quorum;
+    if (!answer->no_quorum) /* The IKE SA has outlasted the rounds that tried to replace it. */
+        reports->failed_rounds = 0;
     reports->awaited = reports->tries = reports->unknown_spi = 0;
     uint64_t interval_ms = gm_reports_interval_ms(reports);
     if (answer->report_soon)

@@ -22,6 +22,8 @@ struct gm_reports {
     bool status_changed;      /* since the latest report */
     bool is_urgent;           /* A key server is waiting for that change. */
     uint64_t due_ms, sent_ms; /* when the next report is due, and when the latest was sent or 0 */
+    bool is_checking;         /* An operator awaits a new IKE SA and the answer to its first report. */
+    uint64_t sa_ms;           /* when the latest IKE SA was adopted */
     uint64_t answered_ms;     /* when the latest answer arrived, or 0 */
     bool lacks_quorum;        /* according to that answer */
     uint32_t awaited;         /* the number of the report whose answer is awaited, or 0 */
@@ -42,7 +44,6 @@ void gm_reports_expedite(struct gm_reports *reports, uint64_t at_ms);
 void gm_reports_on_status_change(struct gm_reports *reports);
 void gm_reports_on_urgent_change(struct gm_reports *reports);
 void gm_reports_on_server_request(struct gm_reports *reports); /* see proto/group/report_request.h */
-void gm_reports_on_contact_check(struct gm_reports *reports);
 void gm_reports_on_hint(struct gm_reports *reports);           /* see rekey_report_hint */
 void gm_reports_on_new_sa(struct gm_reports *reports, uint8_t server_level);
 void gm_reports_on_answer(struct gm_reports *reports, const struct report_answer *answer);

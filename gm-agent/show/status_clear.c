@@ -4,7 +4,7 @@
 size_t status_clear_risk(const struct agent *agent, enum clear_risk risk, char *out, size_t cap)
 {
     static const char *const causes[] = {
-        [CLEAR_NO_ANSWER] = "the key server does not respond",
+        [CLEAR_NO_ANSWER] = "no key server responds and accepts this member",
         [CLEAR_NO_QUORUM] = "the key server has no quorum",
         [CLEAR_CANNOT_REGISTER] = "this member has been unable to register",
         [CLEAR_UNVERIFIABLE] = "the agent cannot test whether a third-party key server responds",

@@ -97,9 +97,14 @@ warns_script
 netlab_ksctl 1 branch add 10.1.20.2 --credential psk > /dev/null 2>&1
 also_asks inventory ksctl branch add 10.1.20.2 --credential certificate --replace
 check "traffic continues" netlab_wait 30 all_reach
+netlab_ksctl 1 branch add 10.1.14.2 --credential psk > /dev/null 2>&1
+echo 'a key that site 2 does not have yet' > new.psk
+check "a branch is given a new key" netlab_ksctl 1 branch add 10.1.14.2 --credential psk --secret-file new.psk --replace
+namespace=gm% state=agent_keys command=(gm-agent -c gm%.conf clear crypto gdoi)
+check "clear crypto gdoi asks there, although the key server responds" behaves 2 in,out,err n question 1
 
 netlab_stop ksd1
-check "the agent has not noticed yet that the key server stopped" output_lacks no-contact agent 2 status
+check "the agent has not noticed yet that the key server stopped" output_lacks no-contact agent 3 status
 question gm% agent_keys site_is_down gm-agent -c gm%.conf clear crypto gdoi
 
 check "a branch with outdated keys reports no contact" netlab_wait 60 reports 9 no-contact

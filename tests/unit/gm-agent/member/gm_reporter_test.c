@@ -414,7 +414,7 @@ static enum clear_risk check_contact(struct world *w)
     return agent_clear_risk(&w->agent, since_ms);
 }
 
-static void clearing_is_safe_only_if_a_server_with_a_quorum_responds_now(void **state)
+static void clearing_is_safe_only_if_a_server_with_a_quorum_accepts_the_member_now(void **state)
 {
     (void)state;
     struct world *w = world_open(1, 1);
@@ -423,6 +423,19 @@ static void clearing_is_safe_only_if_a_server_with_a_quorum_responds_now(void **
     world_run(w, 3000);
     assert_int_equal(check_contact(w), CLEAR_SAFE);
     assert_int_equal(check_contact(w), CLEAR_SAFE);
+    bool *const faults[] = {&w->ks[0].wrong_psk, &w->ks[0].dead};
+    for (size_t i = 0; i < ARRAY_LEN(faults); i++) { /* A failed check leaves no lasting alarm. */
+        struct condition_list conditions = {0};
+        *faults[i] = true;
+        assert_int_equal(check_contact(w), CLEAR_NO_ANSWER);
+        world_run(w, 10500);
+        *faults[i] = false;
+        world_run(w, 30000);
+        agent_conditions(&w->agent, w->now_ms, &conditions);
+        assert_int_equal(conditions.count, 0);
+        assert_int_equal(check_contact(w), CLEAR_SAFE);
+    }
+    assert_int_equal(w->agent.stats.registrations, 1);
     w->ks[0].no_quorum = true;
     assert_int_equal(check_contact(w), CLEAR_NO_QUORUM);
     w->ks[0].dead = true;
@@ -478,7 +491,7 @@ int main(void)
         cmocka_unit_test(a_rekey_under_an_unknown_kek_fetches_that_kek),
         cmocka_unit_test(the_policy_of_a_lost_rekey_is_fetched),
         cmocka_unit_test(without_reports_unknown_keys_cause_one_registration_in_ten_minutes),
-        cmocka_unit_test(clearing_is_safe_only_if_a_server_with_a_quorum_responds_now),
+        cmocka_unit_test(clearing_is_safe_only_if_a_server_with_a_quorum_accepts_the_member_now),
         cmocka_unit_test(new_cleartext_causes_a_report_at_a_limited_rate),
     };
     world_trace();
