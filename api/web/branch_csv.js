@@ -5,13 +5,12 @@ import { CsvError, decodeText, readRows, trim } from './csv.js';
 /** @typedef {{ branches: BranchInput[], rows: number[], skippedColumns: number[] }} BranchTable Rows and columns count from 1. */
 
 const COLUMN_MAX = 64, SEPARATORS = [',', ';', '\t', '|'], SPACES = ' \t\r\n\f\v\u00a0', IGNORED = '#';
-/** Each pattern matches the aliases of a heading, in lowercase and without spaces and punctuation. */
+const HEADINGS = ['identity', 'credential', 'groups', 'site', 'secret'], IP_ADDRESS = /^(\d+(\.\d+){3}|[\da-f]*:[\da-f:.]+)$/i;
+/** The aliases of each heading, in lowercase and without spaces and punctuation. They apply only to a file without an "identity" heading. */
 const ALIASES = {
-    identity: /^(branch|router|member)?(identity|(wan|public|external)?(ip(v[46])?|(ip(v[46])?)?addr(ess)?))$/,
-    credential: /^credentials?(type)?$/,
+    identity: /^(wan|(wan|public|external)?(ip(v[46])?|(ip(v[46])?)?addr(ess)?))$/,
     groups: /^(gdoi|getvpn|vpn)?groups?(names?)?$/,
     site: /^site(name)?$/,
-    secret: /^(psk|presharedkey|(pre)?sharedsecret)$/,
 };
 
 /** @param {string} text */
@@ -22,7 +21,7 @@ const headingOf = (cell) => lowerAscii(trim(cell, SPACES)).replace(/^group$/, 'g
 const cellError = (row, index, reason) => new CsvError(`row ${row}, column ${index + 1}: ${reason}`);
 
 /** @param {string} heading @param {RegExp} pattern */
-const isAlias = (heading, pattern) => pattern.test(heading.replace(/[ _.()/-]/g, ''));
+const isAlias = (heading, pattern) => pattern.test(heading.replace(/[^a-z\d#:]/g, ''));
 
 /**
  * Renames the alias of each field. If a column has the field's exact name, its aliases remain unknown columns.
@@ -40,7 +39,7 @@ function resolveAliases(headings, row) {
 /** @param {string[]} headings @param {number} row @param {BranchTable} table */
 const columnsOf = (headings, row, table) => headings.map((heading, i) => {
     if (heading === '') return heading;
-    if (!Object.hasOwn(ALIASES, heading) && !heading.startsWith('label:')) {
+    if (!HEADINGS.includes(heading) && !heading.startsWith('label:')) {
         if (!heading.startsWith(IGNORED)) table.skippedColumns.push(i + 1);
         return IGNORED;
     }
@@ -48,14 +47,17 @@ const columnsOf = (headings, row, table) => headings.map((heading, i) => {
     return heading;
 });
 
-/** @param {string[]} cells @param {string[]} columns @param {number} row */
-function branchOf(cells, columns, row) {
+/** @param {string[]} cells @param {string[]} columns @param {number} row @param {boolean} exact */
+function branchOf(cells, columns, row, exact) {
     /** @type {BranchInput} */
     const branch = {};
     cells.forEach((cell, i) => {
         const text = trim(cell, SPACES), column = columns[i];
         if (text === '' || column === IGNORED) return;
         if (!column) throw cellError(row, i, 'the column has no heading; quote a cell that contains the separator');
+        if (!exact && column === 'identity' && !IP_ADDRESS.test(text)) {
+            throw cellError(row, i, 'expected an IP address; name the column with the WAN addresses or certificate names "identity"');
+        }
         if (column === 'secret' && text !== cell) throw cellError(row, i, 'the secret begins or ends with a space');
         if ((column + text).includes('\ufffd')) throw cellError(row, i, 'the text is not UTF-8; save the file as "CSV UTF-8"');
         if (column.startsWith('label:')) branch.labels = { ...branch.labels, [column.slice('label:'.length)]: text };
@@ -67,9 +69,9 @@ function branchOf(cells, columns, row) {
 
 /**
  * Returns null if no row has an identity heading with this separator. Rows above the header are titles.
- * @param {string} text @param {string} separator @param {(heading: string) => boolean} isIdentity
+ * @param {string} text @param {string} separator @param {boolean} exact No aliases apply.
  */
-function readTable(text, separator, isIdentity) {
+function readTable(text, separator, exact) {
     /** @type {BranchTable} */
     const table = { branches: [], rows: [], skippedColumns: [] };
     let columns = null, row = 0;
@@ -77,15 +79,15 @@ function readTable(text, separator, isIdentity) {
         for (const cells of readRows(text, separator)) {
             row++;
             if (columns) {
-                const branch = branchOf(cells, columns, row);
+                const branch = branchOf(cells, columns, row, exact);
                 if (Object.keys(branch).length === 0) continue;
                 table.branches.push(branch);
                 table.rows.push(row);
             } else {
                 const headings = cells.slice(0, COLUMN_MAX).map(headingOf);
-                if (!headings.some(isIdentity)) continue;
+                if (!headings.some((heading) => (exact ? heading === 'identity' : isAlias(heading, ALIASES.identity)))) continue;
                 columns = headings; // From here on, errors concern the right separator.
-                columns = columnsOf(resolveAliases(headings, row), row, table);
+                columns = columnsOf(exact ? headings : resolveAliases(headings, row), row, table);
             }
         }
     } catch (error) {
@@ -95,7 +97,7 @@ function readTable(text, separator, isIdentity) {
 }
 
 /** @param {BranchInput} branch */
-const defaultCredential = ({ identity = '', secret }) => (secret ? 'psk' : /^(\d+(\.\d+){3}|[\da-f]*:[\da-f:.]+)$/i.test(identity) ? 'enrolment' : 'certificate');
+const defaultCredential = ({ identity = '', secret }) => (secret ? 'psk' : IP_ADDRESS.test(identity) ? 'enrolment' : 'certificate');
 
 /**
  * Throws a CsvError that names the place of the first fault.
@@ -104,8 +106,9 @@ const defaultCredential = ({ identity = '', secret }) => (secret ? 'psk' : /^(\d
 export function readBranches(bytes) {
     const text = decodeText(bytes);
     // An exact "identity" heading is sought first, because a title above it may read "IP address".
-    for (const [exact, separator] of [true, false].flatMap((first) => SEPARATORS.map((each) => /** @type {const} */ ([first, each])))) {
-        const table = readTable(text, separator, (heading) => (exact ? heading === 'identity' : isAlias(heading, ALIASES.identity)));
+    // Aliases are sought with the comma last, because another heading may list "address" between commas.
+    for (const [attempt, separator] of [...SEPARATORS, ...[...SEPARATORS].reverse()].entries()) {
+        const table = readTable(text, separator, attempt < SEPARATORS.length);
         if (!table) continue;
         if (table.branches.length === 0) throw new CsvError('no branches found below the header row');
         for (const branch of table.branches) branch.credential ??= defaultCredential(branch);

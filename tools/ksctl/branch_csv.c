@@ -6,28 +6,26 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/addr.h"
 #include "base/conf/saved_text.h"
 #include "base/secret.h"
 
 enum { COLUMN_MAX = 64, COLUMN_NAME_MAX = 64, CELL_MAX = 4096 };
 
 /* Each pattern matches the aliases of a heading, in lowercase and without spaces and punctuation.
- * api/web/branch_csv.js has the same table. */
+ * Aliases apply only to a file without an "identity" heading. api/web/branch_csv.js has the same table. */
 static const struct {
     const char *name, *pattern;
 } fields[] = {
-    {"identity",
-     "^(branch|router|member)?(identity|(wan|public|external)?(ip(v[46])?|(ip(v[46])?)?addr(ess)?))$"},
-    {"credential", "^credentials?(type)?$"},
+    {"identity", "^(wan|(wan|public|external)?(ip(v[46])?|(ip(v[46])?)?addr(ess)?))$"},
     {"groups", "^(gdoi|getvpn|vpn)?groups?(names?)?$"},
     {"site", "^site(name)?$"},
-    {"secret", "^(psk|presharedkey|(pre)?sharedsecret)$"},
 };
 
 struct parser {
     struct branch_table *out;
     const regex_t *aliases;                    /* one for each field */
-    bool needs_exact_identity;                 /* An alias of "identity" does not mark the header. */
+    bool needs_exact_identity;                 /* No aliases apply. */
     char columns[COLUMN_MAX][COLUMN_NAME_MAX]; /* until the header is found, the cells of the current row */
     size_t column_count;                       /* 0: no header yet */
     size_t row, column;
@@ -83,6 +81,10 @@ static void store_cell(struct parser *p, char *text)
         p->branch = json_object();
     if (*column == '\0')
         fail(p, "the column has no heading; quote a cell that contains the separator");
+    else if (!p->needs_exact_identity && strcmp(column, "identity") == 0 &&
+             addr_parse(&(struct addr){0}, text) != E_OK)
+        fail(p, "expected an IP address; name the column with the WAN addresses or certificate names "
+                "\"identity\"");
     else if (label_key(column) != NULL)
         stored = branch_add_label(p->branch, label_key(column), text);
     else if (strcmp(column, "groups") == 0)
@@ -121,7 +123,7 @@ static bool is_alias(const struct parser *p, const char *heading, size_t field)
 {
     char name[COLUMN_NAME_MAX] = "";
     for (size_t len = 0; *heading != '\0'; heading++)
-        if (strchr(" _-.()/", *heading) == NULL)
+        if (isalnum((unsigned char)*heading) || *heading == '#' || *heading == ':')
             name[len++] = *heading;
     return regexec(&p->aliases[field], name, 0, NULL, 0) == 0;
 }
@@ -151,19 +153,20 @@ static void resolve_alias(struct parser *p, size_t field)
 /* The header is the first row with an identity column. */
 static void check_header(struct parser *p)
 {
+    static const char *const names[] = {"identity", "credential", "groups", "site", "secret"};
     size_t count = p->column < COLUMN_MAX ? p->column : COLUMN_MAX;
     for (size_t i = 0; i < count; i++)
         if (p->needs_exact_identity ? strcmp(p->columns[i], "identity") == 0 : is_alias(p, p->columns[i], 0))
             p->column_count = count;
-    for (size_t i = 0; i < ARRAY_LEN(fields); i++)
+    for (size_t i = 0; i < ARRAY_LEN(fields) && !p->needs_exact_identity; i++)
         resolve_alias(p, i);
     for (p->column = 0; p->column < p->column_count; p->column++) {
         const char *column = p->columns[p->column];
         if (*column == '\0' || *column == '#')
             continue;
         bool known = label_key(column) != NULL;
-        for (size_t i = 0; i < ARRAY_LEN(fields); i++)
-            known |= strcmp(column, fields[i].name) == 0;
+        for (size_t i = 0; i < ARRAY_LEN(names); i++)
+            known |= strcmp(column, names[i]) == 0;
         if (!known) {
             p->out->unknown_columns |= UINT64_C(1) << p->column;
             p->columns[p->column][0] = '#';
@@ -210,7 +213,8 @@ static bool parse(struct parser p, struct bytes text, char separator)
     return p.column_count > 0;
 }
 
-/* An exact "identity" heading is sought first, because a title above it may read "IP address". */
+/* An exact "identity" heading is sought first, because a title above it may read "IP address". Aliases
+ * are sought with the comma last, because another heading may list "address" between commas. */
 static bool parse_any_form(struct branch_table *out, struct bytes text)
 {
     regex_t aliases[ARRAY_LEN(fields)];
@@ -220,7 +224,7 @@ static bool parse_any_form(struct branch_table *out, struct bytes text)
            regcomp(&aliases[count], fields[count].pattern, REG_EXTENDED | REG_NOSUB) == 0)
         count++;
     for (int pass = 0; pass < 2 && count == ARRAY_LEN(fields); pass++)
-        for (const char *separator = ",;\t|"; *separator != '\0' && !found; separator++)
+        for (const char *separator = pass == 0 ? ",;\t|" : "|\t;,"; *separator != '\0' && !found; separator++)
             found = parse((struct parser){out, aliases, .needs_exact_identity = pass == 0, .row = 1}, text,
                           *separator);
     while (count > 0)

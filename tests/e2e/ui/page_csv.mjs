@@ -43,8 +43,8 @@ function generate() {
 
 let request;
 const recorder = createServer(async (incoming, reply) => {
-    request = JSON.parse(Buffer.concat(await incoming.toArray()));
-    reply.setHeader('Content-Type', 'application/json').end('{"count": 0, "changes": [], "findings": []}');
+    if (incoming.method !== 'GET') request = JSON.parse(Buffer.concat(await incoming.toArray()));
+    reply.setHeader('Content-Type', 'application/json').end('{"count": 0, "changes": [], "findings": [], "groups": [{"name": "only"}]}');
 }).listen(`${directory}/csv.sock`);
 
 async function readWithKsctl(bytes) {
@@ -54,6 +54,8 @@ async function readWithKsctl(bytes) {
     const messages = await new Promise((resolve) =>
         execFile(ksctl, ['-s', recorder.address(), 'branch', 'add', '--csv', file, '--dry-run'], (_, __, stderr) => resolve(stderr)));
     if (!request) return messages.trim().split('\n').at(-1).replace(`ksctl: ${file}: `, '');
+    // ksctl supplies the only group to a file that names none. The web UI has a separate field for that.
+    for (const branch of request.branches) if (branch.groups?.[0] === 'only') delete branch.groups;
     return { branches: request.branches, skippedColumns: [...messages.matchAll(/column (\d+) is skipped/g)].map((match) => Number(match[1])) };
 }
 
@@ -69,13 +71,18 @@ function readWithUi(bytes) {
 
 // Each of these files has 10.1.13.2 as its identity.
 const ALIASED = [...['Address', 'WAN IP', 'IP Address', 'WAN address', 'wan_ip', 'IP-Addr.', 'Public IPv4'].map((name) => `LAN IP;${name}\n192.168.1.1;10.1.13.2`),
-    'Address,identity\n1 High Street,10.1.13.2', 'IP address\nidentity\n10.1.13.2', 'Branch;IP;Pre-shared key\nLeeds;10.1.13.2;a long shared secret'];
-const AMBIGUOUS = 'Address,WAN IP\nLeeds,10.1.13.2', NO_IDENTITY = 'LAN IP,site\n192.168.1.1,Leeds';
-for (const text of ALIASED) assert.deepEqual(readBranches(Buffer.from(text)).branches.map((branch) => branch.identity), ['10.1.13.2'], text);
+    'Address,identity\n1 High Street,10.1.13.2', 'IP address\nidentity\n10.1.13.2', 'Branch;IP;Pre-shared key\nLeeds;10.1.13.2;see the vault',
+    'identity,PSK,Group Name,Credentials\n10.1.13.2,see the vault,Retail,none', 'Site;WAN\u00a0IP;Notes (name, address, phone)\nLeeds;10.1.13.2;none'];
+const AMBIGUOUS = 'Address,WAN IP\nLeeds,10.1.13.2', NO_IDENTITY = 'Router IP,LAN IP\n192.168.1.1,192.168.1.1', POSTAL = 'Address\nLeeds.West';
+for (const text of ALIASED) {
+    const read = readBranches(Buffer.from(text)).branches.map(({ identity, credential, groups }) => [identity, credential, groups]);
+    assert.deepEqual(read, [['10.1.13.2', 'enrolment', undefined]], text);
+}
+assert.match(readWithUi(Buffer.from(POSTAL)), /expected an IP address/);
 assert.match(readWithUi(Buffer.from(AMBIGUOUS)), /column 2: .* column 1 both mean "identity"/);
 assert.match(readWithUi(Buffer.from(NO_IDENTITY)), /no header row/);
 
-const files = [...['', 'PK\x03\x04', 'address,site\n10.1.13.2,Leeds\n', ...ALIASED, AMBIGUOUS, NO_IDENTITY].map((text) => Buffer.from(text)), ...Array.from({ length: FILES }, generate)];
+const files = [...['', 'PK\x03\x04', 'address,site\n10.1.13.2,Leeds\n', ...ALIASED, AMBIGUOUS, NO_IDENTITY, POSTAL].map((text) => Buffer.from(text)), ...Array.from({ length: FILES }, generate)];
 let accepted = 0;
 for (const bytes of files) {
     const expected = await readWithKsctl(bytes), actual = readWithUi(bytes);
