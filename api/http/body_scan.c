@@ -166,8 +166,10 @@ static bool is_syntax_error(const struct scan *s, uint8_t previous, uint8_t c)
     const struct frame *frame = &s->frames[s->depth > 0 ? s->depth - 1 : 0];
     if (c == '}' || c == ']')
         return frame->is_object != (c == '}');
+    if (c == ':')
+        return !frame->is_object;
     bool follows_value = previous == '"' || previous == '}' || previous == ']';
-    return c > ' ' && c != ',' && c != ':' && (follows_value || (frame->expects_name && c != '"'));
+    return c > ' ' && c != ',' && (follows_value || (frame->expects_name && c != '"'));
 }
 
 bool body_scan(struct bytes body, const struct body_limits *limits, struct reply *reply)

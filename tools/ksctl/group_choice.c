@@ -1,6 +1,7 @@
 #include "tools/ksctl/group_choice.h"
 
 #include <string.h>
+#include <strings.h>
 
 #include "tools/ksctl/command.h"
 
@@ -53,7 +54,7 @@ enum exit_code group_choice_complete(struct ksctl *k, struct command_call *call,
     const bool was_optional = (k->command->flags & USES_GROUP) != 0;
     /* "clear members now" may name a group, and "members remove G1" must not bar a member G1. */
     for (size_t i = 0; *name_at(k, i) != '\0' && !was_optional; i++)
-        if (strcmp(name_at(k, i), call->in_place_of_group) == 0)
+        if (strcasecmp(name_at(k, i), call->in_place_of_group) == 0)
             return command_call_require_group(call, help) ? EXIT_DONE : EXIT_USAGE;
     for (char **word = call->words; word < call->words + call->word_count; word++)
         append(remedy, " ", word == call->omitted_group ? name_at(k, 0) : *word);

@@ -44,6 +44,7 @@ static enum exit_code run_once(struct ksctl *k, struct command_call *call)
     k->command = command_at(call->index);
     code = group_choice_complete(k, call, &ksctl_help);
     k->json = call->json;
+    k->is_group_omitted = call->omitted_group != NULL;
     for (k->word_count = 0; k->word_count < call->word_count; k->word_count++)
         words[k->word_count] = call->words[k->word_count];
     k->words = words;

@@ -210,10 +210,17 @@ static enum exit_code resolve_router(struct ksctl *k, enum name_kind kind, char 
         k->named = json_incref(json_array_get(others, 0));
         router_note_selected(*name, k->named);
     }
-    if (has_match && (k->command->name == NAME_ADDRESS_OPTION || !client_resolves_names(k->client)))
+    /* The word may be a mistyped group on an incomplete line, and must then not be barred. */
+    if (code == EXIT_DONE && !has_match && k->command->name == NAME_BAR && k->is_group_omitted &&
+        !is_address(*name)) {
+        fprintf(stderr, "ksctl: no router is named \"%s\"; to bar that name anyway, also give the group\n",
+                *name);
+        code = EXIT_USAGE;
+    } else if (has_match && (k->command->name == NAME_ADDRESS_OPTION || !client_resolves_names(k->client))) {
         code = select_router(k, kind, name, others);
-    else if (k->named == NULL)
+    } else if (k->named == NULL) {
         client_pass_name(k->client, has_match);
+    }
     json_decref(response);
     return code;
 }

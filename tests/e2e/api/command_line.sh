@@ -75,6 +75,7 @@ check "the only group need not be named" says 'branch 10.1.21.2 added.*G1' branc
 check "--replace says what it drops" says 'drops site Hull, label c=Is it new\?.Dry run' branch add 10.1.21.2 --label a=b --replace --dry-run
 printf 'identity,credential\n10.1.21.2,certificate\n' > "$dir/replace.csv"
 check "also for a file" says 'loses a group or credential.*drops credential enrolment, site Hull' branch add --csv "$dir/replace.csv" --replace --dry-run
+check "a mistyped group is not barred as a member" refuses 'no router is named "G7"' members remove G7
 check "an alias takes options" gives '[.branches[].site] == ["Hull"]' show branches Hull --sort site
 check "explain needs no gm" gives '.fails' explain Hull
 

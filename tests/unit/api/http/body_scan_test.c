@@ -75,9 +75,13 @@ static void malformed_text_passes_or_is_refused(void **state)
     size_t passed = 0;
     (void)state;
     for (size_t round = 0; round < ROUNDS; round++) {
-        size_t len = 1 + seeded_below(60);
-        uint8_t *text = malloc(len);
-        for (size_t i = 0; i < len; i++)
+        json_t *json = random_value(LEVELS);
+        const size_t len = 1 + seeded_below(json_dumpb(json, NULL, 0, JSON_COMPACT));
+        uint8_t *text = calloc(1, len);
+        json_dumpb(json, (char *)text, len, JSON_COMPACT);
+        json_decref(json);
+        /* The scan ends at the first evident error, so the damage starts at a random place. */
+        for (size_t i = seeded_below(len); i < len; i++)
             text[i] = (uint8_t)alphabet[seeded_below(sizeof(alphabet))];
         passed += passes((struct bytes){text, len}, 2, 4, 30);
         free(text);
@@ -91,7 +95,7 @@ static void a_syntax_error_is_left_to_the_parser(void **state)
     static const char *const texts[] = {
         "{\"list\": [{\"a: \"b\", \"c\": \"d\", \"e\": \"f\", \"g\": 1, \"h\": 2}]}",
         "{\"list\": [{\"a\": 1, {\"b\": 2}, {\"c\": 3}, {\"d\": 4}]}",
-        "{\"list\": [{\"a\": [1}, {\"b\": 2}, {\"c\": 3}]}"};
+        "{\"list\": [1, \"b\": [2, 3, 4, 5, 6]}", "{\"list\": [{\"a\": [1}, {\"b\": 2}, {\"c\": 3}]}"};
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(texts); i++)
         assert_true(passes(bytes_of_text(texts[i]), 4, 1, 9));
