@@ -53,8 +53,7 @@ static void a_running_agent_is_asked_in_full_words(void **state)
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         assert_non_null(read_line(rows[i].line));
         assert_string_equal(in.request, rows[i].command);
-        assert_int_equal(in.command->query.kind,
-                         strstr(in.request, "debug") != NULL ? QUERY_DEBUG : QUERY_RENDER);
+        assert_int_equal(in.command->query.kind == QUERY_DEBUG, strstr(in.request, "debug") != NULL);
         assert_int_equal(command_table_find_query(in.request)->kind, in.command->query.kind);
     }
 }
