@@ -46,7 +46,7 @@ struct abridgement {
 
 struct ksctl {
     struct profile profile;
-    const char *group; /* only this one; NULL: all */
+    const char *group;     /* only this one; NULL: all */
     bool is_group_omitted; /* The command line has no word for [GROUP]. */
     bool json;
     struct client *client;
