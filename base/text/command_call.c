@@ -72,26 +72,17 @@ static bool splice(struct command_call *call, size_t at, size_t count, size_t ne
     return true;
 }
 
-static size_t count_words(const char *words, bool only_keywords)
-{
-    char word[COMMAND_WORD_MAX];
-    size_t count = 0;
-    while (command_word_at(words, count, word) && !(only_keywords && command_is_argument(word)))
-        count++;
-    return count;
-}
-
 static bool apply_alias(struct parser *p, const struct command_pair *alias, size_t first)
 {
     struct command_call *call = p->call;
-    const size_t count = count_words(alias->words, false), new_count = count_words(alias->text, false);
+    const size_t count = command_word_count(alias->words), new_count = command_word_count(alias->text);
     if (command_fitting_words(alias->words, call->words + first, call->word_count - first) < count)
         return false;
     for (size_t i = 0; p->help->list->words(i) != NULL; i++)
         if (command_fitting_words(p->help->list->words(i), call->words + first, count) == count)
             return false;
     if (new_count > COMMAND_ALIAS_WORDS_MAX ||
-        !splice(call, first, count_words(alias->words, true), new_count))
+        !splice(call, first, command_keyword_count(alias->words), new_count))
         return false;
     for (size_t i = 0; i < new_count && command_word_at(alias->text, i, call->alias_words[i]); i++)
         call->words[first + i] = call->alias_words[i];
@@ -245,8 +236,8 @@ static bool find_without_group(struct parser *p, size_t count)
     char word[COMMAND_WORD_MAX], error[COMMAND_SAID_MAX];
     const char *synopsis;
     for (size_t i = 0; !p->needs_group && (synopsis = p->help->list->words(i)) != NULL; i++) {
-        const size_t at = count_words(synopsis, true);
-        if (strstr(synopsis, COMMAND_OPTIONAL_GROUP) == NULL || count_words(synopsis, false) != count + 1 ||
+        const size_t at = command_keyword_count(synopsis);
+        if (strstr(synopsis, COMMAND_OPTIONAL_GROUP) == NULL || command_word_count(synopsis) != count + 1 ||
             (command_word_at(synopsis, at + 1, word) && !command_is_argument(word) &&
              strcasecmp(word, call->words[at]) != 0) ||
             !splice(call, at, 0, 1))

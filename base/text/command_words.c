@@ -69,6 +69,25 @@ bool command_is_argument(const char *word)
     return (*word >= 'A' && *word <= 'Z') || is_open_end(word);
 }
 
+static size_t count_words(const char *synopsis, bool only_keywords)
+{
+    char word[COMMAND_WORD_MAX];
+    size_t count = 0;
+    while (command_word_at(synopsis, count, word) && !(only_keywords && command_is_argument(word)))
+        count++;
+    return count;
+}
+
+size_t command_word_count(const char *synopsis)
+{
+    return count_words(synopsis, false);
+}
+
+size_t command_keyword_count(const char *synopsis)
+{
+    return count_words(synopsis, true);
+}
+
 /* How well does what was typed fit the word: 0 not, 1 an argument, 2 shortened, 3 exactly. Newer routers say gkm for gdoi. */
 static int fit(const char *typed, const char *word)
 {

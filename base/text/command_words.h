@@ -45,6 +45,9 @@ void command_print_summary(const struct command_list *list, size_t index, FILE *
 bool command_word_at(const char *words, size_t index, char out[COMMAND_WORD_MAX]);
 bool command_is_argument(const char *word);
 bool command_word_fits(const char *typed, const char *word);
+size_t command_word_count(const char *synopsis);
+/* The number of words before the first argument. */
+size_t command_keyword_count(const char *synopsis);
 /* The length of a synopsis without its options. */
 size_t command_words_len(const char *synopsis);
 /* How many of the typed words, from the first, the command could accept. */

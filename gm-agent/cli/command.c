@@ -11,15 +11,6 @@
 #define DEFAULT_SOCKET "/run/quorate/gm-agent.sock"
 #define DEFAULT_SOCKETS "/run/quorate/gm-*.sock"
 
-size_t command_keyword_count(const struct command *command)
-{
-    char word[COMMAND_WORD_MAX];
-    size_t count = 0;
-    while (command_word_at(command->words, count, word) && !command_is_argument(word))
-        count++;
-    return count;
-}
-
 static bool append(char line[STATUS_COMMAND_MAX], const char *word)
 {
     const size_t len = strlen(line), left = STATUS_COMMAND_MAX - len;
@@ -30,7 +21,7 @@ static bool append(char line[STATUS_COMMAND_MAX], const char *word)
 static bool build_request(struct invocation *in)
 {
     const struct command *command = in->command;
-    const size_t keywords = command_keyword_count(command);
+    const size_t keywords = command_keyword_count(command->words);
     char keyword[COMMAND_WORD_MAX];
     in->request[0] = '\0';
     for (size_t i = 0; i < in->call.word_count; i++)

@@ -35,8 +35,6 @@ struct command {
 
 /* Selects the command that in->call names, and parses its arguments. Returns false after printing an error. */
 bool command_prepare(struct invocation *in);
-/* Returns the number of keywords before the command's first argument. */
-size_t command_keyword_count(const struct command *command);
 bool command_has_option(const struct invocation *in, const char *name);
 const char *command_config_path(const struct invocation *in);
 /* Returns false after printing an error. */

@@ -138,12 +138,19 @@ static void print_networks(const struct gm_config *config, const struct selector
     print_site_addresses(&check, &networks, prefix);
 }
 
+/* Reads the state file, and returns the addresses with which an agent would start. */
+static struct gm_addresses load_stored(struct learned *out, const struct gm_config *config)
+{
+    struct gm_addresses addresses;
+    gm_addresses_init(&addresses, config);
+    state_file_load(out, &addresses);
+    return addresses;
+}
+
 void host_check_print_networks(const struct gm_config *config, const struct selector *acl, size_t count)
 {
     static struct learned learned;
-    struct gm_addresses addresses;
-    gm_addresses_init(&addresses, config);
-    state_file_load(&learned, &addresses);
+    load_stored(&learned, config);
     print_networks(config, count != 0 ? acl : learned.acl, count != 0 ? count : learned.acl_count,
                    "Warning: ");
 }
@@ -154,9 +161,7 @@ bool host_check_enrolled(const struct gm_config *config, const struct selector *
     static struct topology topology;
     static struct lan_routes routes;
     static struct learned learned;
-    struct gm_addresses addresses;
-    gm_addresses_init(&addresses, config);
-    state_file_load(&learned, &addresses);
+    const struct gm_addresses addresses = load_stored(&learned, config);
     router_read_routes(&topology, &routes, &config->datapath);
     const enum gm_backend backend =
         backend_predict(&config->datapath, state_file_history(config), &topology).backend;
@@ -176,9 +181,7 @@ void host_check_report(struct gm_config *config)
     static struct topology topology;
     static struct lan_routes routes;
     static struct learned learned;
-    struct gm_addresses addresses;
-    gm_addresses_init(&addresses, config);
-    state_file_load(&learned, &addresses);
+    const struct gm_addresses addresses = load_stored(&learned, config);
     router_read_routes(&topology, &routes, &config->datapath);
     const struct backend_choice choice =
         backend_predict(&config->datapath, state_file_history(config), &topology);

@@ -106,7 +106,7 @@ bool trace_command_parse(struct invocation *in)
 bool event_trace_command_parse(struct invocation *in)
 {
     char error[TRAIL_SAID_MAX];
-    const size_t first = command_keyword_count(in->command);
+    const size_t first = command_keyword_count(in->command->words);
     if (trail_request_parse(&in->traces, in->call.words + first, in->call.word_count - first,
                             clock_wall_ms(&clock_system), error) == E_OK)
         return true;

@@ -54,9 +54,8 @@ void gm_reports_on_new_sa(struct gm_reports *reports, uint8_t server_level)
     reports->awaited = reports->tries = reports->failed_rounds = 0;
     reports->due_ms = reports->supported ? env->now_ms + gm_env_random(env, GM_REPORT_SPREAD_MS) : TIME_NEVER;
     /* A data path blocks the Raft traffic of servers behind it until the first answer has listed them. */
-    if (reports->supported && env->config->datapath.wan[0] != '\0' && env->learned->clusters[0].count == 0)
-        reports->due_ms = env->now_ms;
-    if (reports->supported && reports->is_checking)
+    const bool needs_list = env->config->datapath.wan[0] != '\0' && env->learned->clusters[0].count == 0;
+    if (reports->supported && (needs_list || reports->is_checking))
         reports->due_ms = env->now_ms;
     reports->is_checking = false;
     reports->sa_ms = env->now_ms;
