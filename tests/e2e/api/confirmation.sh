@@ -50,11 +50,17 @@ question() {
     check "so does redirected input" behaves 6 out n warning 0
     check "and a script" behaves 7 none n warning 0
 }
-# also_asks STATE COMMAND...: a shorter form for the key server's conditional questions.
+# also_asks ANSWER STATE COMMAND...: a shorter form for the key server's conditional questions.
 also_asks() {
-    namespace=ks1 state=$1 effect=true command=("${@:2}")
-    check "${*:2}: n declines" behaves 2 in,out,err n question 1
-    check "y confirms" behaves 2 in,out,err y question 0
+    namespace=ks1 state=$2 effect=true command=("${@:3}")
+    if [ "$1" = n ]; then check "${*:3}: n declines" behaves 2 in,out,err n question 1
+    else check "${*:3}: y confirms" behaves 2 in,out,err y question 0; fi
+}
+# The key server defers a reset that closely follows another, and agents keep replaced keys for a while. Either would change the keys
+# during a check that nothing changes.
+keys_are_settled() {
+    netlab_ksctl 1 show operations --json | json_test 'all(.operations[]; .state == "done")' > /dev/null && all_reach &&
+        agent 2 show crypto gdoi --json | json_test '.teks | length == 1' > /dev/null
 }
 warns_script() { check "a script gets a warning" behaves 2 none n warning 0; }
 misses_branch() { netlab_ksctl 1 status --json | grep -E '"(silent|unreachable|missed-reset)"'; }
@@ -87,16 +93,19 @@ check "or warn" is_silent 4 none
 check "and traffic resumes" netlab_wait 30 all_reach
 
 check "the key server misses a branch" netlab_wait 30 misses_branch
-also_asks server_keys ksctl rekey
-warns_script
-also_asks server_keys ksctl rekey replace-now
-also_asks signing_key ksctl signing-key rotate
-check "a script gets a warning" rotation_warns
-also_asks server_keys ksctl clear members
-warns_script
 netlab_ksctl 1 branch add 10.1.20.2 --credential psk > /dev/null 2>&1
-also_asks inventory ksctl branch add 10.1.20.2 --credential certificate --replace
-check "traffic continues" netlab_wait 30 all_reach
+require "no key change is pending" netlab_wait 60 keys_are_settled
+for answer in n y; do
+    also_asks $answer server_keys ksctl rekey
+    [ $answer = n ] || warns_script
+    also_asks $answer server_keys ksctl rekey replace-now
+    also_asks $answer signing_key ksctl signing-key rotate
+    [ $answer = n ] || check "a script gets a warning" rotation_warns
+    also_asks $answer inventory ksctl branch add 10.1.20.2 --credential certificate --replace
+    also_asks $answer server_keys ksctl clear members
+    [ $answer = n ] || warns_script
+done
+require "the key changes complete, and traffic continues" netlab_wait 60 keys_are_settled
 netlab_ksctl 1 branch add 10.1.14.2 --credential psk > /dev/null 2>&1
 echo 'a key that site 2 does not have yet' > new.psk
 check "a branch is given a new key" netlab_ksctl 1 branch add 10.1.14.2 --credential psk --secret-file new.psk --replace
