@@ -15,6 +15,16 @@ bool bytes_equal(struct bytes a, struct bytes b)
     return a.len == b.len && (a.len == 0 || memcmp(a.data, b.data, a.len) == 0);
 }
 
+bool bytes_split(struct bytes *rest, char separator, struct bytes *out)
+{
+    const uint8_t *end = rest->len != 0 ? memchr(rest->data, separator, rest->len) : NULL;
+    if (end == NULL)
+        return false;
+    *out = (struct bytes){rest->data, (size_t)(end - rest->data)};
+    *rest = (struct bytes){end + 1, rest->len - out->len - 1};
+    return true;
+}
+
 struct bytes bytes_slice(struct bytes b, size_t offset, size_t len)
 {
     if (offset >= b.len)

@@ -22,6 +22,8 @@ struct bytes {
 struct bytes bytes_of_text(const char *text);
 /* Equal length and content; not constant-time, never for secrets or MACs (see base/secret.h). */
 bool bytes_equal(struct bytes a, struct bytes b);
+/* Moves the bytes before the first separator to *out, and leaves those after it in *rest. False if there is none. */
+bool bytes_split(struct bytes *rest, char separator, struct bytes *out);
 /* data + offset .. len of them, cut to what is there. */
 struct bytes bytes_slice(struct bytes b, size_t offset, size_t len);
 

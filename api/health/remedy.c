@@ -32,8 +32,7 @@ static const struct variant {
      "server."},
     {CAUSE_MISSED_RESET, DETAIL_THIRD_PARTY,
      "If the router reaches a key server, make it register again, as with clear crypto gdoi. Until then, it "
-     "may "
-     "still exchange traffic with removed routers."},
+     "may still exchange traffic with removed routers."},
     {CAUSE_CLEARTEXT, DETAIL_FAILS_OPEN, "Run gm-agent explain on the branch."},
     {CAUSE_STOPPED, DETAIL_NO_QUORUM, "Run gm-agent status on the branch, and start its agent if necessary."},
     {CAUSE_NO_REPORT, DETAIL_NO_QUORUM, "Restore the quorum. Until then, run gm-agent status on the branch."},

@@ -12,21 +12,10 @@ static struct bytes labels_of(const struct router *router)
     return router_read_branch(router, &branch) ? branch.labels : (struct bytes){0};
 }
 
-/* Removes the text up to the separator from *rest. */
-static bool split(struct bytes *rest, char separator, struct bytes *out)
-{
-    const uint8_t *end = rest->len != 0 ? memchr(rest->data, separator, rest->len) : NULL;
-    if (end == NULL)
-        return false;
-    *out = (struct bytes){rest->data, (size_t)(end - rest->data)};
-    *rest = (struct bytes){end + 1, rest->len - out->len - 1};
-    return true;
-}
-
 struct bytes router_label(const struct router *router, struct bytes key)
 {
     struct bytes rest = labels_of(router), name, value;
-    while (split(&rest, '=', &name) && split(&rest, '\n', &value))
+    while (bytes_split(&rest, '=', &name) && bytes_split(&rest, '\n', &value))
         if (bytes_equal(name, key))
             return value;
     return bytes_of_text("");
@@ -51,7 +40,7 @@ void router_labels_find_keys(const struct router_set *routers, struct label_keys
     *out = (struct label_keys){.best = bytes_of_text("")};
     for (size_t i = 0; i < routers->count; i++) {
         struct bytes rest = labels_of(routers->all[i]), key, value;
-        while (split(&rest, '=', &key) && split(&rest, '\n', &value)) {
+        while (bytes_split(&rest, '=', &key) && bytes_split(&rest, '\n', &value)) {
             const size_t at = find_or_add(out->keys, &out->count, LABEL_KEY_MAX, key);
             if (at == LABEL_KEY_MAX || value_counts[at] == VALUE_MAX)
                 continue;

@@ -247,19 +247,10 @@ static void add_drop(json_t **text, const char *what, struct bytes value)
     *text = longer;
 }
 
-/* Removes the first label from *labels, and returns it without its line break. */
-static struct bytes take_label(struct bytes *labels)
-{
-    const uint8_t *end = memchr(labels->data, '\n', labels->len);
-    const struct bytes label = {labels->data, end != NULL ? (size_t)(end - labels->data) : labels->len};
-    *labels = (struct bytes){label.data + label.len + (end != NULL), labels->len - label.len - (end != NULL)};
-    return label;
-}
-
 static bool has_label(struct bytes labels, struct bytes label)
 {
-    while (labels.len > 0)
-        if (bytes_equal(take_label(&labels), label))
+    for (struct bytes other; bytes_split(&labels, '\n', &other);)
+        if (bytes_equal(other, label))
             return true;
     return false;
 }
@@ -284,11 +275,9 @@ static json_t *describe_drops(struct op *op, const struct branch_edit *edit)
         add_drop(&text, "its key", (struct bytes){0});
     if (old.site.len != 0 && !bytes_equal(old.site, edit->branch.site))
         add_drop(&text, "site", old.site);
-    while (old.labels.len > 0) {
-        const struct bytes label = take_label(&old.labels);
+    for (struct bytes label; bytes_split(&old.labels, '\n', &label);)
         if (!has_label(edit->branch.labels, label))
             add_drop(&text, "label", label);
-    }
     return text;
 }
 

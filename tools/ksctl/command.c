@@ -13,6 +13,11 @@ enum exit_code command_send(struct ksctl *k, json_t *body, json_t **out)
     return code;
 }
 
+enum exit_code command_send_fixed(struct ksctl *k, json_t **out)
+{
+    return command_send(k, k->command->body != NULL ? json_loads(k->command->body, 0, NULL) : NULL, out);
+}
+
 /* NOLINTNEXTLINE(misc-no-recursion): the JSON parser bounds the depth. */
 static void abridge(struct abridgement *limit, const char *name, json_t *value)
 {
@@ -39,9 +44,7 @@ enum exit_code command_run(struct ksctl *k)
     const struct command *command = k->command;
     json_t *response = NULL;
     const enum exit_code code =
-        command->run != NULL
-            ? command->run(k, &response)
-            : command_send(k, command->body != NULL ? json_loads(command->body, 0, NULL) : NULL, &response);
+        command->run != NULL ? command->run(k, &response) : command_send_fixed(k, &response);
     if (k->abridgement != NULL)
         abridge(k->abridgement, "", response);
     if (!print_refusal(k) && (code == EXIT_DONE || (command->flags & IS_CHECK) != 0))

@@ -66,6 +66,8 @@ const struct command *command_at(size_t index); /* NULL after the last command *
 enum exit_code command_run(struct ksctl *k);
 /* Sends the request of k->command. Releases body, which may be NULL. */
 enum exit_code command_send(struct ksctl *k, json_t *body, json_t **out);
+/* Likewise, with the body in the command's row, if it has one. */
+enum exit_code command_send_fixed(struct ksctl *k, json_t **out);
 
 /* arguments.c */
 /* Returns the last value of an option, or NULL if it was not given. */

@@ -111,7 +111,7 @@ static enum exit_code change_keys(struct ksctl *k, json_t **out)
                  routers);
     if (text[0] != '\0' && !confirm_interruption("ksctl", text, may_ask(k)))
         return EXIT_REFUSED;
-    return command_send(k, k->command->body != NULL ? json_loads(k->command->body, 0, NULL) : NULL, out);
+    return command_send_fixed(k, out);
 }
 
 static enum exit_code clear_now(struct ksctl *k, json_t **out)
@@ -124,7 +124,7 @@ static enum exit_code clear_now(struct ksctl *k, json_t **out)
         argument_of(k, "GROUP"));
     if (option_of(k, "--yes") == NULL && !confirm_interruption("ksctl", text, may_ask(k)))
         return EXIT_REFUSED;
-    return command_send(k, json_pack("{s:b}", "now", true), out);
+    return command_send_fixed(k, out);
 }
 
 static const char rekey_message[] = "Rekey of group {GROUP} committed with seq # {seq}";
@@ -150,7 +150,7 @@ const struct command keys_commands[] = {
      "Delete all keys immediately; interrupts traffic\n"
      "Traffic stops until the members have re-registered. On a terminal, the command\n"
      "asks first, unless you add --yes.",
-     "clear members G1 now", .route = PATH_clear, .run = clear_now,
+     "clear members G1 now", .route = PATH_clear, .run = clear_now, .body = "{\"now\": true}",
      .message = "All keys of group {GROUP} deleted. Traffic is interrupted until its {members} members have "
                 "re-registered"},
     {"show operation N",
