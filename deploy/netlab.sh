@@ -82,7 +82,7 @@ netlab_start() {
     local name=$1 ns
     ns=$(netlab_ns "$2")
     shift 2
-    ip netns exec "$ns" "$@" >> "$NETLAB_DIR/$name.log" 2>&1 < /dev/null &
+    { ip netns exec "$ns" "$@" < /dev/null & } >> "$NETLAB_DIR/$name.log" 2>&1 # The log exists on return.
     echo $! > "$NETLAB_DIR/$name.pid"
 }
 

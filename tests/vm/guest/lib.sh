@@ -45,7 +45,7 @@ mkfifo "/tmp/idle.$$" && exec {idle}<> "/tmp/idle.$$"
 sleep() { read -rt "$1" -u "$idle" || true; }
 netlab_in() { netns_exec "q-$1" "${@:2}"; }
 netlab_start() {
-    netns_exec "q-$2" "${@:3}" >> "$NETLAB_DIR/$1.log" 2>&1 < /dev/null &
+    { netns_exec "q-$2" "${@:3}" < /dev/null & } >> "$NETLAB_DIR/$1.log" 2>&1 # The log exists on return.
     echo $! > "$NETLAB_DIR/$1.pid"
 }
 netlab_namespace() {
