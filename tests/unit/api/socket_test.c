@@ -89,6 +89,9 @@ enum { STRANGER = 65534 };
 /* The sockets of this thread are that user's. false: only root can pose as another. */
 static bool pose_as(uid_t uid)
 {
+    /* Load both descriptions first, because the source tree may be closed to that user. */
+    described("shapes", "");
+    described_schema("");
     setfsuid(uid);
     return (uid_t)setfsuid(uid) == uid;
 }
