@@ -69,17 +69,17 @@ path_works() { run ks1 "$(readme "ksctl path")" && show ks1 && [ "$(grep -c -- '
 # wan_carries FILTER: the sites exchange packets in both directions, and all of them match.
 wan_carries() {
     local file=$dir/wire.pcap status=0
-    netlab_capture wire wan gm1 && netlab_in h1 ping -q -c 5 -i 0.2 -w 20 192.168.14.10 > /dev/null || status=1
+    netlab_capture wire wan gm1 && netlab_in h1 ping -q -c 5 -i 0.2 -w 20 "$lans.14.10" > /dev/null || status=1
     netlab_stop wire INT
-    [[ $status = 0 && $(netlab_count "$file" 'src 192.168.13.10') -ge 5 && $(netlab_count "$file" 'src 192.168.14.10') -ge 5 &&
-        $(netlab_count "$file" "net 192.168.0.0/16 and not ($1)") = 0 ]]
+    [[ $status = 0 && $(netlab_count "$file" "src $lans.13.10") -ge 5 && $(netlab_count "$file" "src $lans.14.10") -ge 5 &&
+        $(netlab_count "$file" "net $lans.0.0/16 and not ($1)") = 0 ]]
 }
 
 # One continuous ping between the LANs. Each measurement covers the requests since the previous one, so no loss goes unnoticed.
 traffic_start() {
     traffic_measured=0
     : > "$dir/traffic.log"
-    netlab_start traffic h1 ping -n -D -i 0.02 -c 720000 192.168.14.10
+    netlab_start traffic h1 ping -n -D -i 0.02 -c 720000 "$lans.14.10"
     netlab_wait 10 e2e_answers traffic 1
 }
 

@@ -4,6 +4,7 @@
 . "$root/tests/lib/debian_boot.sh"
 dir=$NETLAB_DIR
 declare -A machine_pid machine_cgroup
+declare -A machine_shell # The command that runs a script on a machine that has moved elsewhere; see vm_router.sh.
 
 # The minimal system with what any installed Debian has: systemd, iproute2 and package lists.
 machine_template() { # [SUITE], default Debian 13: later machines are copies of it
@@ -50,18 +51,19 @@ machine_boot() { # NAME
 
 machine_halt() { # NAME
     local boot_pid=${machine_pid[$1]:-} boot_cgroup=${machine_cgroup[$1]:-}
-    [ -z "$boot_pid" ] || on "$1" "journalctl --no-hostname -u ksd -u gm-agent" >> "$dir/$1.log"
+    [ -z "$boot_pid${machine_shell[$1]:-}" ] || on "$1" "journalctl --no-hostname -u ksd -u gm-agent" >> "$dir/$1.log"
     debian_halt
-    unset "machine_pid[$1]" "machine_cgroup[$1]"
+    unset "machine_pid[$1]" "machine_cgroup[$1]" "machine_shell[$1]"
 }
 
 machine_stop() { machine_halt "$1"; rm -rf --one-file-system "${dir:?}/$1"; }
 machines_stop() {
     local name
-    for name in "${!machine_pid[@]}"; do machine_stop "$name"; done
+    for name in "${!machine_pid[@]}" "${!machine_shell[@]}"; do machine_stop "$name"; done
 }
 
 on() { # NAME SCRIPT
+    [ -z "${machine_shell[$1]:-}" ] || { ${machine_shell[$1]} "$2"; return; }
     local boot_pid=${machine_pid[$1]}
     booted env HOME=/root PATH=/usr/local/bin:/usr/sbin:/usr/bin bash -e -o pipefail -c "$2" < /dev/null
 }

@@ -39,15 +39,16 @@ portable_build() {
     "$root/deploy/install-deps" --portable && "$root/deploy/portable/build" --work "$roots/portable-work" "$1" > /dev/null
 }
 
-pings() { netlab_in h1 ping -q -c 1 -W 1 192.168.14.10; }
+lans=192.168 # The LAN of site N is $lans.(12 + N).0/24.
+pings() { netlab_in h1 ping -q -c 1 -W 1 "$lans.14.10"; }
 
 # watch_wan N: sends a steady stream from site N to the other site, and records what leaves branch N.
 # With a deadline instead of a count, ping would end at the first ICMP error.
 watch_wan() {
-    netlab_capture "wire$1" wan "gm$1" && netlab_start "stream$1" "h$1" ping -n -q -i 0.01 -c 90000 "192.168.$((15 - $1)).10"
+    netlab_capture "wire$1" wan "gm$1" && netlab_start "stream$1" "h$1" ping -n -q -i 0.01 -c 90000 "$lans.$((15 - $1)).10"
 }
-cleartext_count() { netlab_count "$NETLAB_DIR/wire$1.pcap" "src 192.168.$((12 + $1)).10 and not esp"; } # N
-esp_count() { netlab_count "$NETLAB_DIR/wire$1.pcap" "src 192.168.$((12 + $1)).10 and esp"; }           # N
+cleartext_count() { netlab_count "$NETLAB_DIR/wire$1.pcap" "src $lans.$((12 + $1)).10 and not esp"; } # N
+esp_count() { netlab_count "$NETLAB_DIR/wire$1.pcap" "src $lans.$((12 + $1)).10 and esp"; }           # N
 has_more_esp() { [ "$(esp_count "$1")" -gt "$2" ]; }                                                    # N COUNT
 sees_cleartext() { [ "$(cleartext_count "$1")" -gt 0 ]; }                                               # N
 

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# tests/long/first_branch.sh [live] [new] - runs the commands of the README's Deploy section on fresh Debian 13 machines; default: both steps.
+# tests/long/first_branch.sh [live] [new] [bgp] - runs the commands of the README's Deploy section on fresh Debian 13 machines; default: all steps.
 #   live   enrols two sites that already exchange traffic, turns on encryption, and measures what a continuous ping loses
 #   new    does the same with "--network new", which encrypts at once
+#   bgp    is like "live", with xfrm routers that learn every route by BGP, and with "--protect 10.0.0.0/8", which covers the WAN's links
 # The host clones HEAD. Docker's build cache is kept in $QUORATE_ROOTS, and DEB_BUILD_OPTIONS=noopt compiles faster.
 # shellcheck disable=SC2016,SC2317 # Scripts are expanded on the machines, and functions are called through "check".
 set -u
@@ -12,7 +13,9 @@ command -v debootstrap > /dev/null || skip "debootstrap is not installed"
 . "$root/tests/lib/machines.sh"
 . "$root/tests/lib/release.sh"
 . "$root/tests/lib/deployment.sh"
+. "$root/tests/lib/vm_router.sh"
 readonly ENROLMENT_MS=2000
+readonly HOLD_S=9
 readonly REMOVAL_WATCH_S=90 # Long enough for several registration attempts, reports and path probes.
 
 clone() {
@@ -134,4 +137,66 @@ step_new() {
     for n in 1 2; do check "branch $n never sent cleartext" encrypts_without_leak $n; done
 }
 
-run_steps "live new" "$@"
+# ---- bgp ----
+
+bgp_conf() { # ROUTER_ID OWN_AS NEIGHBOUR_AS NEIGHBOUR...: announces the connected networks, and installs the learned routes.
+    local neighbour
+    echo "router id $1; log stderr all; debug protocols { states }; protocol device {} protocol direct { ipv4; }
+        protocol kernel { ipv4 { export where source = RTS_BGP; }; }"
+    for neighbour in "${@:4}"; do
+        echo "protocol bgp { local as $2; neighbor $neighbour $3; hold time $HOLD_S; graceful restart off; ipv4 { import all; export all; }; }"
+    done
+}
+
+renumber_lan() { # N: the provider no longer has a route to it.
+    local net=$lans.$((12 + $1))
+    netlab_in wan ip route del "192.168.$((12 + $1)).0/24" &&
+        netlab_in "gm$1" ip -batch - <<< "address flush lan0"$'\n'"address add $net.1/24 dev lan0" &&
+        netlab_in "h$1" ip -batch - <<< "address flush eth0"$'\n'"address add $net.10/24 dev eth0"$'\n'"route add default via $net.1"
+}
+
+start_bgp_router() { # N
+    local link=10.1.$((12 + $1))
+    renumber_lan "$1" && start_router "$1" && run "gm$1" "apt-get install --no-install-recommends bird2" &&
+        bgp_conf "$link.2" $((65000 + $1)) external "$link.1" > "$dir/gm$1/etc/bird/bird.conf" && move_to_vm "$1"
+}
+
+sessions_are_unbroken() {
+    same_value "$(grep -c 'bgp[0-9]*: State changed to up' "$dir/provider.log")" 2 &&
+        ! grep -E 'bgp[0-9]+: State changed to (stop|flush|down)' "$dir/provider.log"
+}
+routes_only_by_bgp() { on "gm$1" "ip -4 route" | tee "$dir/routes.out" | grep -q 'proto bird' && ! grep -Ev 'proto (bird|kernel)' "$dir/routes.out"; } # N
+uses_xfrm() { on "gm$1" "gm-agent status --json" | json_test '.backend == "xfrm" and .state == "healthy"'; }                                      # N
+
+step_bgp() {
+    local n lans=10.168
+    start_host "$(readme "deploy/container/quorate up" | sed -E 's|--protect [^ ]+|--protect 10.0.0.0/8|')"
+    for n in 1 2; do require "router $n boots" start_bgp_router $n; done
+    for n in 1 2; do require "its virtual machine has started" netlab_wait 120 on gm$n "systemctl is-system-running --wait; uname -r"; done
+    bgp_conf 10.0.0.1 65000 external 10.1.1{3,4}.2 > "$dir/provider.conf"
+    netlab_start provider wan bird -f -c "$dir/provider.conf" -s "$dir/provider.ctl"
+    require "the sites learn each other's routes" netlab_wait 30 pings
+    for n in 1 2; do check "router $n has no static route" routes_only_by_bgp $n; done
+    require "a continuous ping crosses the WAN" traffic_start
+
+    for n in 1 2; do
+        if [ $n = 1 ]; then add_branch 1 "$(printed up "gm-agent enrol")"; else add_branch 2; fi
+        check "the enrolment reports no failure" output_lacks FAILS cat "$dir/gm$n.out"
+        check "enrolment $n interrupts the ping for less than the hold time" interrupted_at_most $((HOLD_S * 1000))
+        check "no BGP session has dropped" sessions_are_unbroken
+    done
+
+    require "README: status leads to passive mode" take_step passive
+    require "README: status leads to encrypt mode" take_step encrypt
+    for n in 1 2; do require "the WAN of branch $n is recorded" netlab_capture wire$n wan gm$n; done
+    check_network
+    check "the network stays healthy for several hold times" stays_healthy 2 $((4 * HOLD_S))
+    check "the steps to full encryption lost no packet" lost_nothing
+    for n in 1 2; do
+        check "branch $n uses xfrm" uses_xfrm $n
+        check "it has sent no cleartext since the last step" encrypts_without_leak $n
+    done
+    check "no BGP session has dropped" sessions_are_unbroken
+}
+
+run_steps "live new bgp" "$@"

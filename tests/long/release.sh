@@ -2,8 +2,8 @@
 # tests/long/release.sh [STEP...] - follows the release and upgrade guides on fresh Debian 13 machines; default: all steps.
 #   build       runs deploy/release in a source archive of HEAD, and verifies the signatures and checksums
 #   deploy      starts the key servers from the image, adds a branch from the repository, and moves one there from the copied package
-#   upgrade     upgrades a cluster and its branches from the packages of 0.5.0, through the repository and under traffic
-#   containers  upgrades the containers of 0.5.0 with "quorate up", and the branches with the copied package, under traffic
+#   upgrade     upgrades a cluster and its branches from the packages of 0.6.0, through the repository and under traffic
+#   containers  upgrades the containers of 0.6.0 with "quorate up", and the branches with the copied package, under traffic
 # "deploy" and "upgrade" use the release that the last "build" left in $QUORATE_ROOTS, which also keeps the old packages and Docker's
 # build cache. DEB_BUILD_OPTIONS=noopt compiles faster.
 # shellcheck disable=SC2016,SC2317 # Scripts are expanded on the machines, and functions are called through "check".
@@ -15,7 +15,7 @@ command -v debootstrap > /dev/null || skip "debootstrap is not installed"
 . "$root/tests/lib/machines.sh"
 . "$root/tests/lib/release.sh"
 . "$root/tests/lib/deployment.sh"
-readonly PREVIOUS=80276ad2 PREVIOUS_VERSION=0.5.0 PREVIOUS_LEVEL=5 LEVEL=6
+readonly PREVIOUS=e5e6998d PREVIOUS_VERSION=0.6.0 PREVIOUS_LEVEL=6 LEVEL=7
 # The user backend blocks traffic while the agent restarts. This allows for a busy machine, but not for a registration that times out.
 readonly RESTART_MS=5000
 www=$roots/release-www
@@ -229,6 +229,8 @@ step_upgrade() {
         check "ks$n lists both member versions" netlab_wait 30 members_are ks$n 1 1
         check "its metrics have the version" has_version_metric $n "$version"
     done
+    for n in 1 2 3; do check "ks$n takes backups" run ks$n "systemctl is-active quorate-backup.timer; systemctl start quorate-backup
+        ksd --check \$(ls /var/lib/quorate-timers/backup/*.backup | tail -n 1) | grep verified"; done
     after_servers
 
     require "branch 2 is upgraded from the repository" upgrade gm2 quorate-gm-agent
@@ -245,7 +247,7 @@ step_containers() {
     require "a Docker host boots" machine_start ks1
     require "it has Docker, Compose and a base image" install_builder release docker.io docker-cli docker-compose curl
     require "it has the source of $PREVIOUS_VERSION" unpack ks1 $PREVIOUS
-    require "the old key servers start" in_source ks1 "deploy/container/quorate up --protect 192.168.0.0/16"
+    require "the old key servers start" in_source ks1 "deploy/container/quorate up --network new --protect 192.168.0.0/16"
     curl=$(printed ks1 "curl ")
     on ks1 "mkdir /root/client; cp /etc/quorate-docker/{ca.pem,viewer.token} /root/client"
     before_upgrade
@@ -256,6 +258,7 @@ step_containers() {
     check "three servers of version $version are connected" netlab_wait 30 servers_are ks1 0 3
     check "they are named ks1 to ks3" netlab_wait 30 cluster_is ks1 '[.nodes[].name] | sort == ["ks1", "ks2", "ks3"]'
     check "an API client keeps its access" curl_shows "${curl//\/etc\/quorate-docker//root/client}" ".cluster_id == $cluster_id"
+    check "the host takes backups" netlab_wait 60 on ks1 'ksd --check $(ls /etc/quorate-docker/timers/backup/*.backup | tail -n 1) | grep verified'
     after_servers
 
     for n in 1 2; do
