@@ -69,7 +69,7 @@ struct cluster_options {
 
     bool needs_ca; /* Even a standalone server creates a cluster CA, for cluster_web_certificate. */
     /* Creates a cluster if the data directory is empty. Without it, a server that has a port for peers gets
-     * E_NO_CLUSTER, because it may have lost its disk (docs/design/decisions/0018). */
+     * E_NO_CLUSTER, because it may have lost its disk (docs/design/decisions/bootstrap.md). */
     bool create;
     bool offline; /* Only loads existing data, for recovery. The cluster cannot be started. */
     const struct secret *bootstrap_secret; /* for join/bootstrap.h; borrowed; may be empty or NULL */

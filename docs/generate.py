@@ -199,7 +199,7 @@ These support GET, PUT and DELETE. Sending a GET response back with PUT changes 
   request has no `readmit` field and only that branch, it is rejected with 422.
 - DELETE lists the groups that are replacing keys in `evictions`. Access has ended when `GET /v1/evictions` shows each of them with the
   state `done` and at least the same `request` number. Deleting a removed branch again returns 404, also with `evictions`.
-  A [deleted group](../design/decisions/0055-key-holders.md#deleted-groups) can be `expiring` until its traffic keys expire at `ends`. An entry's `cut_off` names the branches that the
+  A [deleted group](../design/decisions/key-holders.md#deleted-groups) can be `expiring` until its traffic keys expire at `ends`. An entry's `cut_off` names the branches that the
   replacement does not reach; they may accept the removed router until `keys_expire`.
 - Access has not ended while the router has a [second credential](../policy/certificates.md#second-credentials).
 - An invalid branch returns 422 (`bad-branch`). `errors` lists up to 100 causes, each with the branch's `index` in the request.

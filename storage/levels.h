@@ -1,5 +1,5 @@
 /* levels.h - the cluster levels that this build supports. A level identifies a set of commands, stored formats
- * and apply rules (docs/design/decisions/0012-cluster-level.md). */
+ * and apply rules (docs/design/decisions/cluster-level.md). */
 #ifndef STORAGE_LEVELS_H
 #define STORAGE_LEVELS_H
 

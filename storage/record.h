@@ -229,7 +229,7 @@ struct key_replacement {
     uint64_t done_ms;   /* likewise: when every reachable member does, even without confirmations */
 };
 
-/* The key schedule of a group (decision 0019). */
+/* The key schedule of a group (docs/design/decisions/key-rollover.md). */
 struct keys_record {
     uint32_t group_id;
     struct tek_schedule schedules[GROUP_TEK_MAX];

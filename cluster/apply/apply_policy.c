@@ -1,4 +1,4 @@
-/* apply_policy.c - turns a policy change into a revision (docs/design/decisions/0020-revisions.md).
+/* apply_policy.c - turns a policy change into a revision (docs/design/decisions/revisions.md).
  *
  * The proposer (cluster/policy) encodes the change as commands, stages them with POLICY_PART (ks_staging.h),
  * and then proposes POLICY_COMMIT. Every server handles that command in these steps:

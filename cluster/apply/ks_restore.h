@@ -1,4 +1,5 @@
-/* ks_restore.h - converts the state in a backup into that of a new cluster (docs/design/decisions/0009).
+/* ks_restore.h - converts the state in a backup into that of a new cluster
+ * (docs/design/decisions/restore.md).
  *
  * Groups, members, credentials and the keys in use are kept, and wrapped again for the new cluster's ID and
  * data key. Key servers, the CA, tokens, the history, the runway and unfinished rekeys are discarded. Nothing

@@ -1,5 +1,5 @@
 /* rollback_guard.h - prevents the reuse of numbers and keys that the servers may have issued before their
- * disks were rolled back (docs/design/decisions/0022-single-server-rollback.md).
+ * disks were rolled back (docs/design/decisions/majority-rollback.md).
  *
  * Two members with one sender ID would send the same nonces under one key. IDs are assigned in sequence, so
  * more are skipped than the server could have assigned in the unrecorded period. If too few remain, they are

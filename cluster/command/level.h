@@ -2,7 +2,7 @@
  *
  * Builds are mixed during a rolling upgrade. Each server reports the level of its build in its heartbeats, and
  * the leader raises the cluster level once all support a higher one. Until then, newer commands are refused.
- * The cluster level never decreases (docs/design/decisions/0012-cluster-level.md). */
+ * The cluster level never decreases (docs/design/decisions/cluster-level.md). */
 #ifndef CLUSTER_COMMAND_LEVEL_H
 #define CLUSTER_COMMAND_LEVEL_H
 

@@ -1,6 +1,6 @@
 /* tek_runway.h - the runway: a group's next TEKs, which the primary commits in advance. A server that loses
  * its quorum can then keep answering registrations, and both sides of a partition switch to the same keys at
- * the same times (docs/design/decisions/0006-key-runway.md).
+ * the same times (docs/design/decisions/key-runway.md).
  *
  *   current TEK   |-------------------------------|
  *   runway[0]                         |-------------------------------|

@@ -2,7 +2,7 @@
  *
  * A member receives with every TEK that it holds and sends with one. To change keys without losing packets,
  * a TEK is therefore distributed first, activated when every member can have it, and dropped only when no
- * member sends with it (docs/design/decisions/0019-key-rollover.md):
+ * member sends with it (docs/design/decisions/key-rollover.md):
  *
  *        distributed         activate_ms         a newer TEK is activated          expire_ms
  *   ---------------> PENDING -----------> ACTIVE ------------------------> RETIRING --------> EXPIRED

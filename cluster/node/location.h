@@ -1,4 +1,5 @@
-/* location.h - a peer counts towards a quorum only at its committed address (docs/design/decisions/0023).
+/* location.h - a peer counts towards a quorum only at its committed address
+ * (docs/design/decisions/disk-rollback.md).
  *
  * A clone has its original's certificate, and behind NAT it cannot tell that it runs elsewhere. The committed
  * address or name, however, leads to only one of the two. A connection is verified if this server dialed that

@@ -3,7 +3,7 @@
  * A policy has four sections: groups, pre-shared keys, trust anchors and the signing key type. A document
  * holds the policy of a file, of a request, or of the cluster at one revision. An absent section changes
  * nothing, but a section that omits an item removes it. An edited document becomes a revision in five steps
- * (docs/design/decisions/0020-revisions.md), which server/policy drives:
+ * (docs/design/decisions/revisions.md), which server/policy drives:
  *
  *   1. policy_make builds the proposed document and the cluster's current one.
  *   2. If the cluster has changed since the author read the policy, policy_merge combines both changes, and

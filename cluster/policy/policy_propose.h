@@ -1,5 +1,5 @@
 /* policy_propose.h - commits a policy change as one atomic revision. Any server may propose one, from cluster
- * level 2 (docs/design/decisions/0020-revisions.md).
+ * level 2 (docs/design/decisions/revisions.md).
  *
  * A change can be larger than one command. POLICY_PART commands therefore stage it, one after the other, and
  * POLICY_COMMIT validates and applies all parts. The change names its base revision, and is rejected if that

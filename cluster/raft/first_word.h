@@ -1,6 +1,6 @@
 /* first_word.h - the first word is the others'. A server that was just started may have an older disk than it had, and a vote that it forgot is
  * remembered by whoever counted it, who says so with his first sign of life. So it neither votes nor stands before all others have spoken.
- * Pure. docs/design/decisions/0023. */
+ * Pure. docs/design/decisions/disk-rollback.md. */
 #ifndef CLUSTER_RAFT_FIRST_WORD_H
 #define CLUSTER_RAFT_FIRST_WORD_H
 

@@ -1,5 +1,5 @@
 /* promise.h - what a server gave its word for, as others remember it. Raft is safe while nobody forgets that; a disk that is put back does.
- * Pure. docs/design/decisions/0023. */
+ * Pure. docs/design/decisions/disk-rollback.md. */
 #ifndef CLUSTER_RAFT_PROMISE_H
 #define CLUSTER_RAFT_PROMISE_H
 

@@ -3,7 +3,7 @@
  * Start reading cluster/recovery here. recovery.c reads the old state, has restore.c write a new cluster from
  * it as from a backup, and has data_swap.c replace the old data with it. A signed notice then fences the old
  * servers: it stops them permanently (cluster/join/fence.h). All functions block, and need the directory's
- * lock. See docs/design/decisions/0009. */
+ * lock. See docs/design/decisions/restore.md. */
 #ifndef CLUSTER_RECOVERY_RECOVERY_H
 #define CLUSTER_RECOVERY_RECOVERY_H
 

@@ -1,5 +1,5 @@
 /* history.h - decides whether the log can lack commands that were once committed, as it does after all
- * servers start from disk snapshots (docs/design/decisions/0022-single-server-rollback.md).
+ * servers start from disk snapshots (docs/design/decisions/majority-rollback.md).
  *
  * A server is intact if it cannot have forgotten an entry: it has been ready since it started, or its log has
  * the entry that its mark (log_mark.h) names. Every commit reached a majority, so half of the voters, if they

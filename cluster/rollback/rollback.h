@@ -1,5 +1,5 @@
 /* rollback.h - protects Raft and the keys from a data directory that was rolled back or cloned, as happens
- * when a virtual machine is reverted or copied (docs/design/decisions/0022 and 0023). Start reading here.
+ * when a virtual machine is reverted or copied (docs/design/decisions/disk-rollback.md). Start reading here.
  *
  * Each file calls only those listed before it:
  *

@@ -109,14 +109,21 @@ struct datapath_state {
     struct lost_lans lost_lans; /* These are never transit destinations. */
 };
 
-/* Why the egress guard dropped a packet. Inbound drops also count as DP_NOT_IPSEC, the others as DP_NO_KEY. */
+/* Why the egress guard dropped a packet. Inbound drops also count as DP_NOT_IPSEC, the others as DP_NO_KEY.
+ * docs/generate.sh copies the comments to the manual. */
 enum guard_drop {
-    GUARD_DROP_CLOSED,  /* The member has no policy. */
-    GUARD_DROP_ROUTE,   /* It was routed to an uplink without passing the backend. */
-    GUARD_DROP_NAT,     /* Source NAT took it out of the ACL. */
-    GUARD_DROP_SOURCE,  /* The router sent it without a LAN source address. */
-    GUARD_DROP_QUOTED,  /* It is an ICMP error that quotes a protected packet. */
-    GUARD_DROP_INBOUND, /* It arrived from outside in cleartext. */
+    /* The branch has not registered. */
+    GUARD_DROP_CLOSED,
+    /* A route bypasses encryption, or a decrypted packet has no LAN route. */
+    GUARD_DROP_ROUTE,
+    /* Source NAT took the packet out of the ACL. */
+    GUARD_DROP_NAT,
+    /* The router sent from an uplink's address. */
+    GUARD_DROP_SOURCE,
+    /* A cleartext ICMP error would quote a protected packet. */
+    GUARD_DROP_QUOTED,
+    /* Protected traffic arrived from outside in cleartext. */
+    GUARD_DROP_INBOUND,
     GUARD_DROP_COUNT,
 };
 

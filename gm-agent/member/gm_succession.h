@@ -1,4 +1,5 @@
-/* gm_succession.h - keeps a member on the newest cluster after a restore or recovery (decision 0009).
+/* gm_succession.h - keeps a member on the newest cluster after a restore or recovery
+ * (docs/design/decisions/restore.md).
  *
  * A member refuses every cluster that it knows to be replaced (learned.h). If it missed the replacement and
  * registered with an old server that came back, it finds the successor by querying its other key servers. */

@@ -1,4 +1,4 @@
-/* key_times.h - the pseudotime of each TEK (docs/design/decisions/0058-pseudotime.md).
+/* key_times.h - the pseudotime of each TEK (docs/design/decisions/pseudotime.md).
  * The group clock follows the key server in both directions, but the time under a TEK never runs backwards.
  * When the group clock steps back, every TEK that may have been used keeps the difference as its lead. */
 #ifndef GM_AGENT_MEMBER_KEY_TIMES_H

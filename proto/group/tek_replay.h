@@ -1,4 +1,4 @@
-/* tek_replay.h - a TEK's time-based anti-replay terms (docs/design/decisions/0064-sequence-time.md). Pure.
+/* tek_replay.h - a TEK's time-based anti-replay terms (docs/design/decisions/sequence-time.md). Pure.
  *
  * With REPLAY_IN_SEQUENCE, the key's life is divided into slots, and each slot owns a block of ESP sequence
  * numbers. A sender never uses a number below the block of the current slot. A receiver drops the numbers

@@ -15,10 +15,10 @@
  * return to its previous phase, as the arrow "join failed" shows.
  *
  * An empty server never creates a cluster unasked, because it may have lost its disk while its cluster is
- * still running (docs/design/decisions/0018). DO_CREATE therefore needs "ksd --init" or "ksctl cluster init"
- * on a server whose configuration names no other servers, or a bootstrap in which every peer has pledged to
- * join only this server's cluster (bootstrap.h). A standalone server has no cluster port and no peers to
- * diverge from, so DO_OPEN initializes it. */
+ * still running (docs/design/decisions/bootstrap.md). DO_CREATE therefore needs "ksd --init" or
+ * "ksctl cluster init" on a server whose configuration names no other servers, or a bootstrap in which every
+ * peer has pledged to join only this server's cluster (bootstrap.h). A standalone server has no cluster port
+ * and no peers to diverge from, so DO_OPEN initializes it. */
 #ifndef SERVER_DAEMON_STARTUP_H
 #define SERVER_DAEMON_STARTUP_H
 

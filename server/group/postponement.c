@@ -1,5 +1,5 @@
 /* postponement.c - decides whether a precautionary group reset must wait, because it would delete the keys of
- * members that cannot register again (docs/design/decisions/0055-key-holders.md).
+ * members that cannot register again (docs/design/decisions/key-holders.md).
  *
  * The only evidence is what key servers report about themselves. Anybody can cause failed registrations or
  * make a server unreachable, so neither delays a reset that excludes a known credential.

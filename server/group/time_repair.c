@@ -1,5 +1,5 @@
 /* time_repair.c - replaces a TEK whose pseudotime differs between members
- * (docs/design/decisions/0058-pseudotime.md). Reports never change the server's own time. */
+ * (docs/design/decisions/pseudotime.md). Reports never change the server's own time. */
 #include "base/event.h"
 #include "cluster/keys/anti_replay.h"
 #include "cluster/keys/member_index.h"

@@ -1,4 +1,5 @@
-/* succession.h - what a restored or recovered cluster does about the clusters that it replaced (decision 0009).
+/* succession.h - what a restored or recovered cluster does about the clusters that it replaced
+ * (docs/design/decisions/restore.md).
  *
  * It tells members its lineage, and probes the join ports of the old servers (cluster/join/fence.h). A restored
  * cluster may be a rehearsal, so it stays passive if it finds the old cluster running before any member has moved,

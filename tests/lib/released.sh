@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # tests/lib/released.sh [COMMIT] - builds the programs of a release once and prints their directory. Upgrade tests start from them.
-# docs/maintain/upgrade.md lists the commits; the default is the first release. Fails in a clone that lacks the commit.
+# CONTRIBUTING.md lists the commits; the default is the first release. Fails in a clone that lacks the commit.
 set -euo pipefail
 released=${1:-0a90337}
 root=$(cd "$(dirname "$0")/../.." && pwd)

@@ -4,7 +4,7 @@ set -euo pipefail
 export LC_ALL=C
 here=$(cd "$(dirname "$0")" && pwd)
 root=${1:-$(cd "$here/../.." && pwd)}
-pages='reference/log-messages.md reference/api.md monitor/causes.md openapi.json man/ksd.conf.5 reference/settings.md reference/commands.md reference/man'
+pages='reference/log-messages.md reference/api.md reference/drop-counters.md monitor/causes.md openapi.json man/ksd.conf.5 reference/settings.md reference/commands.md reference/man'
 
 # differ DOCS MADE: names each page that is not as made; true if there is one.
 differ() {
@@ -35,7 +35,7 @@ rejects() {
 }
 
 self_test() {
-    local tree=$scratch/tree section
+    local tree=$scratch/tree datapath=$scratch/tree/gm-agent/datapath section
     mkdir -p "$tree/api/http" "$tree/base" "$tree/proto/wire" "$tree/tests/unit" "$scratch/one" "$scratch/two"
     cat >"$tree/base/event.def" <<'DEF'
 /* The head: EVENT(X, Y, 1, "no row") */
@@ -69,6 +69,13 @@ AGENT_CONDITION(KEY, "key", HEALTHY, NONE, PHASE1, ODD,
                 "if it is "
                 "rejected, {credential}")
 DEF
+    mkdir -p "$datapath"/{packet,guard} "$tree/gm-agent/show"
+    printf '%s\n' 'enum datapath_counter_id {' '    DP_SENT, /* no row */' '    /* "lost (rcv)": On two' '     * lines. */' '    DP_LOST,' \
+        > "$datapath/packet/counters.h"
+    echo '[DP_SENT] = "sent", [DP_LOST] = "lost", [DP_NEW] = "new"' > "$datapath/packet/counters.c"
+    echo '"#pkts lost (rcv) %u"' > "$tree/gm-agent/show/x.c"
+    printf '%s\n' 'enum guard_drop {' '    /* It is closed. */' '    CLOSED,' '};' > "$datapath/datapath.h"
+    echo '[CLOSED] = "drop_closed"' > "$datapath/guard/guard_table.c"
     printf '%s\n' '.Dt TOOL 1' '.Sh NAME' '.Nm tool' '.Nd do things' '.Sh COMMANDS' '.Bl -tag -width Ds' \
         '.It Cm add Ar file Oo Fl -role Ns = Ns Ar role Oc Op Fl y' 'Adds *.crl; see' '.Xr tool 1 .' '.El' > "$tree/docs/man/tool.1"
     "$root/docs/generate.sh" "$scratch/one" "$tree"
@@ -88,6 +95,8 @@ DEF
     expect "$scratch/one/monitor/causes.md" '| `old` | It uses a \| b. |'
     expect "$scratch/one/monitor/causes.md" '### Notes'
     expect "$scratch/one/monitor/causes.md" '| `key` | If it is rejected, correct the key or certificate'
+    expect "$scratch/one/reference/drop-counters.md" '| `lost (rcv)` | `lost` | On two lines. |'
+    expect "$scratch/one/reference/drop-counters.md" '| `drop_closed` | It is closed. |'
     "$root/docs/rfc_map.py" "$tree" >"$scratch/rfc-map"
     expect "$scratch/rfc-map" '| 5.2 | proto/wire/x.c | tests/unit/x_test.c |'
     for section in 5.3 5.4.1 'Appendix B' 4.2; do expect "$scratch/rfc-map" "| $section | proto/wire/x.c |  |"; done
@@ -106,11 +115,14 @@ DEF
         echo "self-test: a changed event is not noticed"
         exit 1
     fi
+    rejects gm-agent/datapath/packet/counters.h '    DP_NEW,' 'no comment or no name for DP_NEW'
     rejects docs/man/tool.1 '.Lk https://example.net' 'does not support the macro Lk'
     rejects base/event.def 'EVENT(BROKEN, GDOI, 5, "no more"' 'not understood'
     rejects api/health/cause.def 'CAUSE(BROKEN, "broken")' 'not understood'
     rejects api/health/cause.def 'CAUSE(X, "x", REGION, FAILED, NONE, "X", "X.")' 'no heading for REGION'
     rejects gm-agent/member/agent_condition.def 'AGENT_CONDITION(X, "x", FAILED, NONE, ESP, ODD, "{new}")' 'add the placeholder'
+    echo '    /* "renamed": No command prints this label. */' >> "$datapath/packet/counters.h"
+    rejects gm-agent/datapath/packet/counters.h '    DP_NEW,' 'does not begin with a label'
 }
 
 scratch=$(mktemp -d)

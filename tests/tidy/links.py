@@ -17,7 +17,7 @@ LINK = re.compile(r"\]\((?![a-z]+:)([^)\s]+)\)")
 # A path and its anchor. It may contain shell wildcards and lists in braces, and ends before a sentence's full stop.
 TARGET = r"(?P<target>(?:[\w/*-]|\.(?=[\w{])|\{[\w./-]+,[\w,./-]+\})+(?:#[\w-]+)?)"
 # Each form of reference, and the folder that it is relative to. REVISION:docs/... names a file of an older release.
-PATHS = ((re.compile(r"(?<![\w-])(?<![\w}]:)docs/(?![\w/]*decisions/\d{4}(?!-))" + TARGET), "docs"),
+PATHS = ((re.compile(r"(?<![\w-])(?<![\w}]:)docs/" + TARGET), "docs"),
          (re.compile(r"(?<![\w/-])(?P<target>[A-Z][A-Z-]+\.md\b(?:#[\w-]+)?)"), "."),
          (re.compile(r"(?<![\w/-])(?=[\w-]+/)" + TARGET + r"\s+(?:in|of)\s+the\s+manual"), "docs"),
          (re.compile(r"share/doc/quorate/(?!docs/|examples\b|copyright\b)" + TARGET), "."),
@@ -31,7 +31,6 @@ STRING_GAP = re.compile(r"""(?<!\\)(["'`])[\s\\]*(?:\s|\+\s*)\1""")
 # For each folder, the pages that list it. Every other page belongs in docs/README.md.
 INDEXES = {"docs/design/decisions": ("docs/design/decisions/README.md",),
            "docs/reference/man": ("docs/reference/settings.md", "docs/reference/commands.md")}
-DECISION = re.compile(r"\b(docs/[\w/]*)?decisions/(\d{4})")
 
 
 def prose(text: str) -> str:
@@ -93,8 +92,6 @@ def broken_in(root: Path, source: Path) -> Iterator[re.Match[str]]:
             yield from (m for m in pattern.finditer(text) if not exists(root / folder, m["target"]))
         yield from (m for m in HEADING.finditer(text) if not exists(root, f"{m['page']}#{slug(m['heading'])}"))
         yield from WRONG_PACKAGE.finditer(text)
-    if "decisions/" in text:
-        yield from (m for m in DECISION.finditer(text) if not any(root.glob(f"{m[1] or 'docs/design/'}decisions/{m[2]}-*.md")))
 
 
 def broken(root: Path) -> Iterator[str]:
@@ -150,9 +147,9 @@ def self_test() -> None:
         root = Path(folder)
         (root / "docs").mkdir()
         (root / "docs/a.md").write_text("# A `b.c`\n```\n# code\n```\n[x](#a-bc) [x](../x.c) [x](https://example.net) [x](#code) [x](b.md)")
-        (root / "x.c").write_text('"docs/a.md#a-bc", "docs/a.md#z" /* docs/c.md OLD.md decisions/0001 */')
+        (root / "x.c").write_text('"docs/a.md#a-bc", "docs/a.md#z" /* docs/c.md OLD.md */')
         found = {report.split()[-1] for report in broken(root)}
-        if found != {"#code", "b.md", "docs/a.md#z", "docs/c.md", "OLD.md", "decisions/0001"}:
+        if found != {"#code", "b.md", "docs/a.md#z", "docs/c.md", "OLD.md"}:
             sys.exit(f"links: self-test failed: {sorted(found)}")
         (root / "docs/design/decisions").mkdir(parents=True)
         for name, text in {"README": "[x](a.md#a-bc) [x](design/decisions/README.md)", "new": "[x](new.md)",

@@ -4,23 +4,38 @@
 
 #include "base/addr.h"
 
+/* A comment above a counter marks a drop. docs/generate.sh copies its label and its meaning to the manual. */
 enum datapath_counter_id {
-    DP_ENCAPS,         /* The packet was encapsulated in ESP and passed to the WAN. */
-    DP_ENCRYPT,        /* It was encrypted without an error. */
-    DP_DECAPS,         /* It was decapsulated and passed to the LAN. */
-    DP_DECRYPT,        /* It was authenticated and decrypted. */
-    DP_VERIFY_ERROR,   /* Its ICV did not match. */
-    DP_INVALID_SPI,    /* No key has its SPI. */
-    DP_REPLAY,         /* Its sequence number is a duplicate, or older than the window. */
-    DP_NO_POLICY,      /* After decryption, it matched no ACL entry or differed from its outer addresses. */
-    DP_NOT_IPSEC,      /* It arrived from the WAN in cleartext, although the ACL protects it. */
-    DP_NO_KEY,         /* The ACL protects it, but there was no outbound key or sender ID. */
-    DP_MALFORMED,      /* It could not be parsed. */
-    DP_BYPASS,         /* It matched an entry's prefixes but not its ports, and passed in cleartext. */
-    DP_SEND_ERROR,     /* It could not be sent. */
-    DP_TIME_REPLAY,    /* Its pseudotime is outside the window. */
-    DP_QUEUE_DROP_OUT, /* It was dropped before encryption, because the worker was overloaded. */
-    DP_QUEUE_DROP_IN,  /* It was dropped before decryption for the same reason. */
+    DP_ENCAPS,  /* The packet was encapsulated in ESP and passed to the WAN. */
+    DP_ENCRYPT, /* It was encrypted without an error. */
+    DP_DECAPS,  /* It was decapsulated and passed to the LAN. */
+    DP_DECRYPT, /* It was authenticated and decrypted. */
+    /* "verify failed": The integrity check failed, because the packet was forged or modified, as by NAT.
+     * With xfrm, its sender is unknown. */
+    DP_VERIFY_ERROR,
+    /* "invalid sa (rcv)": No key has the packet's SPI. This branch or the sender may have missed a rekey. */
+    DP_INVALID_SPI,
+    /* "replay failed (rcv)": The sequence number is a duplicate, or older than datapath.replay_window. */
+    DP_REPLAY,
+    /* "invalid identity (recv)": The decrypted packet matched no ACL entry, or had other addresses than its
+     * outer header. */
+    DP_NO_POLICY,
+    /* "invalid prot (recv)": A packet that the ACL protects arrived from the WAN in cleartext. */
+    DP_NOT_IPSEC,
+    /* "no sa (send)": There was no outbound key or sender ID, or the egress guard dropped the packet. With
+     * xfrm, this includes the drops of other IPsec tunnels. */
+    DP_NO_KEY,
+    /* "decaps failed (rcv)": The packet could not be parsed. */
+    DP_MALFORMED,
+    DP_BYPASS, /* It matched an entry's prefixes but not its ports, and passed in cleartext. */
+    /* "encaps failed (send)": The packet could not be sent. */
+    DP_SEND_ERROR,
+    /* "replay failed (rcv)": The packet's time is outside the group's anti-replay window. */
+    DP_TIME_REPLAY,
+    /* "Queue drops": The user backend was overloaded, and dropped the packet before encryption. */
+    DP_QUEUE_DROP_OUT,
+    /* "Queue drops": The user backend was overloaded, and dropped the packet before decryption. */
+    DP_QUEUE_DROP_IN,
     DP_COUNTER_COUNT,
 };
 

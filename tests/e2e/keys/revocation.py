@@ -4,7 +4,6 @@ Run by revocation.sh. Each row proves that its credential works, withdraws it, a
 open sessions and group traffic in each direction end. Sites 1 and 2 stay authorized and exchange traffic throughout.
 """
 import http.client
-import itertools
 import json
 import os
 import re
@@ -521,35 +520,35 @@ class Row:
 
 # Deadlines in seconds for new authentication, open sessions and group traffic.
 MATRIX = [Row(*row) for row in [
-    ("Member certificate", "Expiry, then `clear members`", 2, None, 120, Member.expire, "root"),
-    ("Member certificate", "CRL of the trust anchor", 2, 3, 120, Member.revoke_at_root, "root"),
-    ("Member certificate", "Intermediate CA revoked", 2, 3, 120, Member.revoke_issuer, "regional"),
-    ("Member certificate", "Trust anchor removed", 2, 3, 120, Member.remove_anchor, "partner"),
-    ("Member certificate", "`members remove`", 2, 3, 120, Member.bar, "root"),
-    ("Member certificate", "Deleted from `members`", 2, 3, 120, Member.unlist, "issuing"),
-    ("Member certificate", "CRL of an intermediate CA", 2, 3, 120, Member.revoke_at_intermediate, "issuing"),
-    ("Listed PSK", "Deleted from `psk`", 2, 3, 120, Member.delete_psk, "psk"),
-    ("Listed PSK", "Secret replaced, then `clear members`", 2, None, 120, Member.rotate_psk, "psk"),
-    ("Listed PSK", "`members remove`", 2, 3, 120, Member.bar, "psk"),
-    ("Listed PSK", "Deleted from `members`", 2, 3, 120, Member.unlist, "psk"),
+    ("Branch certificate", "expiry and `clear members`", 2, None, 120, Member.expire, "root"),
+    ("Branch certificate", "the anchor's CRL", 2, 3, 120, Member.revoke_at_root, "root"),
+    ("Branch certificate", "revocation of that CA", 2, 3, 120, Member.revoke_issuer, "regional"),
+    ("Branch certificate", "removal of the anchor", 2, 3, 120, Member.remove_anchor, "partner"),
+    ("Branch certificate", "a bar", 2, 3, 120, Member.bar, "root"),
+    ("Branch certificate", "deletion from `members`", 2, 3, 120, Member.unlist, "issuing"),
+    ("Branch certificate", "an intermediate CA's CRL", 2, 3, 120, Member.revoke_at_intermediate, "issuing"),
+    ("PSK in the policy", "deletion from `psk`", 2, 3, 120, Member.delete_psk, "psk"),
+    ("PSK in the policy", "a new secret and `clear members`", 2, None, 120, Member.rotate_psk, "psk"),
+    ("PSK in the policy", "a bar", 2, 3, 120, Member.bar, "psk"),
+    ("PSK in the policy", "deletion from `members`", 2, 3, 120, Member.unlist, "psk"),
     ("Enrolled key", "`enrol revoke`", 2, 3, 120, Member.revoke_enrolment, "enrolled"),
-    ("Enrolled key", "Enrolled again, then `clear members`", 2, None, 120, Member.enrol_again, "enrolled"),
-    ("Enrolled key", "`members remove`", 2, 3, 120, Member.bar, "enrolled"),
-    ("Enrolled key", "Deleted from `members`", 2, 3, 120, Member.unlist, "enrolled"),
+    ("Enrolled key", "a new enrolment and `clear members`", 2, None, 120, Member.enrol_again, "enrolled"),
+    ("Enrolled key", "a bar", 2, 3, 120, Member.bar, "enrolled"),
+    ("Enrolled key", "deletion from `members`", 2, 3, 120, Member.unlist, "enrolled"),
     ("Enrolment token", "`enrol revoke`", 2, None, None, EnrolmentToken.revoke),
-    ("Enrolment token", "New token for the same address", 2, None, None, EnrolmentToken.replace),
-    ("Enrolment token", "Used", 2, None, None, EnrolmentToken.use),
-    ("Join token", "Used", 2, None, None, JoinToken.use),
-    ("Join token", "`cluster remove` of any server", 2, None, None, JoinToken.remove_server),
-    ("Node certificate", "`cluster certs renew`", 2, None, None, Node.renew),
-    ("Node certificate", "`cluster remove`", 2, 3, None, Node.remove),
-    ("API token", "`token revoke`", 2, 3, None, User.revoke, "token"),
-    ("API token", "Expiry", 2, 3, None, User.expire, "brief token"),
-    ("API token", "`token revoke`, on a partitioned server", 40, 40, None, User.revoke_in_partition, "partitioned"),
-    ("Client certificate", "`token revoke`", 2, 3, None, User.revoke, "certificate"),
-    ("Client certificate", "Expiry of its token", 2, 3, None, User.expire, "brief certificate"),
-    ("Client certificate", "Expiry", 2, 3, None, User.expire_certificate, "certificate"),
-    ("Client certificate", "Client CA replaced and reloaded", 2, 3, None, User.replace_ca, "certificate"),
+    ("Enrolment token", "a new token", 2, None, None, EnrolmentToken.replace),
+    ("Enrolment token", "its use", 2, None, None, EnrolmentToken.use),
+    ("Join token", "its use", 2, None, None, JoinToken.use),
+    ("Join token", "removal of any server", 2, None, None, JoinToken.remove_server),
+    ("Node certificate", "renewal", 2, None, None, Node.renew),
+    ("Node certificate", "removal of its server", 2, 3, None, Node.remove),
+    ("API token", "revocation", 2, 3, None, User.revoke, "token"),
+    ("API token", "expiry", 2, 3, None, User.expire, "brief token"),
+    ("API token", "revocation while the server is partitioned", 40, 40, None, User.revoke_in_partition, "partitioned"),
+    ("Client certificate", "revocation of its token", 2, 3, None, User.revoke, "certificate"),
+    ("Client certificate", "expiry of its token", 2, 3, None, User.expire, "brief certificate"),
+    ("Client certificate", "expiry", 2, 3, None, User.expire_certificate, "certificate"),
+    ("Client certificate", "a new client CA", 2, 3, None, User.replace_ca, "certificate"),
 ]]
 MEMBER_ROWS = [row for row in MATRIX if row.holder_type is Member]
 
@@ -561,8 +560,9 @@ def site_count():
 def check_document():
     text = (Path(__file__).resolve().parents[3] / "docs/security/model.md").read_text()
     table = text[text.index("| Credential | Withdrawal |"):].split("\n\n")[0].splitlines()[2:]
-    # A row stands for every combination of the alternatives in its cells.
-    cases = {case for line in table for case in itertools.product(*(cell.strip().split("; ") for cell in line.split("|")[1:-1]))}
+    rows = [[cell.strip() for cell in line.split("|")[1:-1]] for line in table]
+    cases = {(credential, withdrawal, *deadlines) for credential, withdrawals, *deadlines in rows
+             for withdrawal in re.split(", or |, ", withdrawals[0].lower() + withdrawals[1:])}
     for case in sorted(cases ^ {tuple(row.cells) for row in MATRIX}):
         report(False, f"only in the {'document' if case in cases else 'test'}: {' | '.join(case)}")
 

@@ -59,7 +59,7 @@ attempt() { # MACHINE COMMAND EXPECTED; explain exits with 1 when it finds a fau
 step() { # PROMPT_LINE EXPECTED: queries are polled, changes run once
     local command=${1#*# } retry=() status
     command=${command/q[je]1.../$token}
-    command=${command/0123456789ABCDEF0123456789ABCDEF/$node_id}
+    command=${command/BC6987170B0EEE7696EB1B8EA2391F70/$node_id}
     [[ ! $command =~ \ (show|status|explain) ]] || retry=(netlab_wait 15)
     "${retry[@]}" attempt "${1%%#*}" "$command" "$2"
     status=$?
@@ -109,6 +109,7 @@ follow branches/add-remove 'Add a branch with a token' "$any_servers"
 follow branches/add-remove 'Add a branch with a token' "$any_servers; s/^gm1#/gm2#/; s/10.1.13/10.1.14/"
 require "the branches reach each other" connected
 follow monitor/monitoring 'Check members'
+follow monitor/troubleshooting 'Trace a lost rekey'
 
 follow policy/change 'Change the ACL' '1!d'
 ACL=$(blocks conf policy/change 'Change the ACL') perl -0pi -e 's/\bpolicy = \(.*?\);/$ENV{ACL}/s' "$dir/ks1/groups.conf"
@@ -171,5 +172,5 @@ follow branches/replace 'Change the LAN'
 netlab_in h1 ip address add 192.168.23.10/24 dev eth0
 check "the other branch reaches the new LAN" netlab_wait 20 netlab_in h2 ping -c 1 -W 1 192.168.23.10
 
-follow policy/change 'Rotate the signing key'
+follow policy/change 'The signing key'
 e2e_end

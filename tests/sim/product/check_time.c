@@ -5,7 +5,7 @@
  * Where all who elect have lost their power, a new time begins (an era) by a wall clock. A server that was
  * alone meanwhile goes on with the time of before, and when they meet, one side's time becomes the other's:
  * then, and only from one era to another, what a server tells may be less than before
- * (docs/design/decisions/0006). */
+ * (docs/design/decisions/key-runway.md). */
 #include "tests/sim/product/sim.h"
 
 /* A server that comes back takes the leader's time within CLOCK_STEP_MS and makes up the rest slowly; a

@@ -1,6 +1,6 @@
 /* split.c - a run with a split and nothing else: both sides have members, nothing is lost and nobody dies. So
- * what docs/design/decisions/0006 promises can be asked for at every moment: each member can read what each other
- * one sends, during the split and behind it.
+ * what docs/design/decisions/key-runway.md promises can be asked for at every moment: each member can read
+ * what each other one sends, during the split and behind it.
  *
  * Not promised, and not asked: a split that begins between a push, or the second before one in which nobody
  * has noticed it, and the key's activation; rekeys ahead of their time (KEK, policy, operator) in a split,

@@ -1,4 +1,5 @@
-/* A restored or recovered cluster follows decision 0009. The test plays the old servers and the members.
+/* A restored or recovered cluster follows docs/design/decisions/restore.md. The test plays the old servers
+ * and the members.
  *
  * The replaced cluster n has the ID {n} and one server, at 10.9.0.n. ks holds the replicated state of the new
  * cluster (apply/ks_fixture.h), whose time also serves as the monotonic clock. */
