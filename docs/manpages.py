@@ -196,13 +196,23 @@ def convert(source: Path, known: set[str]) -> Page:
     return page
 
 
-def index(title: str, introduction: str, pages: list[Page], separator: str) -> str:
+def keywords(tag: str) -> str:
+    """Returns a command or setting without its arguments and options."""
+    while (shorter := re.sub(r" \[[^][]*\]", "", tag)) != tag:
+        tag = shorter
+    return re.sub(r" (\| )?(--|[A-Z])[^,`]*", "", tag)
+
+
+def index(title: str, introduction: str, pages: list[Page]) -> str:
     out = [MADE, f"# {title}", "", introduction]
     for page in pages:
         path = f"man/{page.name}.md"
         out += ["", f"## {page.name}", "", f"{page.summary}. See the [full description]({path})."]
         for section, entries in page.entries.items():
-            links = separator.join(f"[{tag}]({path}#{anchor})" for tag, anchor in entries)
+            anchors: dict[str, str] = {}
+            for tag, anchor in entries:
+                anchors.setdefault(keywords(tag), anchor)
+            links = ",\n".join(f"[{words}]({path}#{anchor})" for words, anchor in anchors.items())
             out += ["", f"### {section}", "", links or f"See [{section}]({path}#{slug(section)})."]
     return "\n".join(out) + "\n"
 
@@ -215,9 +225,9 @@ def main() -> None:
     pages = [convert(source, {path.stem for path in sources}) for source in sources]
     files = {f"man/{page.name}.md": page.markdown() for page in pages}
     files["settings.md"] = index("Settings", "Each link gives the setting's type, default and meaning. Each page says when changes take effect.",
-                                 [page for page in pages if page.name.endswith(".conf")], ",\n")
-    files["commands.md"] = index("Commands", "These pages are also installed as man pages. Upper case marks a value that you supply.",
-                                 [page for page in pages if not page.name.endswith(".conf")], "\\\n")
+                                 [page for page in pages if page.name.endswith(".conf")])
+    files["commands.md"] = index("Commands", "These pages are also installed as man pages.",
+                                 [page for page in pages if not page.name.endswith(".conf")])
     (out / "reference/man").mkdir(parents=True, exist_ok=True)
     for old in out.glob("reference/man/*.md"):
         old.unlink()

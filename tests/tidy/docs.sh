@@ -82,7 +82,7 @@ DEF
     expect "$scratch/one/reference/man/tool.md" '### `add FILE [--role=ROLE] [-y]`'
     expect "$scratch/one/reference/man/tool.md" 'Adds \*.crl; see'
     expect "$scratch/one/reference/man/tool.md" '[tool(1)](tool.md).'
-    expect "$scratch/one/reference/commands.md" '(man/tool.md#add-file---rolerole--y)'
+    expect "$scratch/one/reference/commands.md" '[`add`](man/tool.md#add-file---rolerole--y)'
     expect "$scratch/one/reference/api.md" '| `GET /v1/things/{t}` | One thing, or \| none | viewer |'
     expect "$scratch/one/reference/api.md" '| 404 | `urn:quorate:problem:lost` | It is gone |'
     expect "$scratch/one/reference/log-messages.md" '## First things'
