@@ -258,12 +258,12 @@ An invalid policy returns 422 (`bad-policy`) with the location in `place`, such 
 ## Problems
 
 Errors are `application/problem+json` (RFC 9457) with `type`, `title`, `status`, `detail` and, where available, the internal
-error name in `error`. Match on `type`; the wording of `title` and `detail` can change.
+error name in `error`. Match on `type`, because the wording of the others can change.
 
 Malformed HTTP can instead return 400, 413 or 505 with an HTML body. A URI or headers above 16 kB return 414 or 431 in the same way.
 
-| Status | Type | Title |
-|---|---|---|"""
+Each type begins with `urn:quorate:problem:`, and has one status:
+"""
 
 
 def api(root):
@@ -272,8 +272,10 @@ def api(root):
         purpose = re.split(r"[:;.] ", summary)[0]
         out.append("| `%s %s` | %s | %s |" % (method, path, cell(purpose), role.lower().replace("_", "-")))
     out.append(API_GUIDE)
-    for _, status, slug, title in table_rows(root, "api/http/problem.def", "PROBLEM", "wwtt"):
-        out.append("| %s | `urn:quorate:problem:%s` | %s |" % (status, slug, cell(title)))
+    slugs: dict[str, list[str]] = {}
+    for _, status, slug, _ in table_rows(root, "api/http/problem.def", "PROBLEM", "wwtt"):
+        slugs.setdefault(status, []).append(f"`{slug}`")
+    out += [f"- {status}: {', '.join(names)}" for status, names in slugs.items()]
     return "\n".join(out) + "\n"
 
 

@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
-# docs.sh [ROOT] - checks that the generated pages in docs/ are up to date. It first tests the generators on a small source tree.
+# docs.sh [ROOT] - checks that the generated pages in docs/ are up to date, and that the manual is within its size limit.
+# It first tests the generators on a small source tree.
 set -euo pipefail
 export LC_ALL=C
 here=$(cd "$(dirname "$0")" && pwd)
 root=${1:-$(cd "$here/../.." && pwd)}
+readonly WORDS_MAX=80000
 pages='reference/log-messages.md reference/api.md reference/drop-counters.md monitor/causes.md openapi.json man/ksd.conf.5 reference/settings.md reference/commands.md reference/man'
 
 # differ DOCS MADE: names each page that is not as made; true if there is one.
@@ -84,7 +86,7 @@ DEF
     expect "$scratch/one/reference/man/tool.md" '[tool(1)](tool.md).'
     expect "$scratch/one/reference/commands.md" '[`add`](man/tool.md#add-file---rolerole--y)'
     expect "$scratch/one/reference/api.md" '| `GET /v1/things/{t}` | One thing, or \| none | viewer |'
-    expect "$scratch/one/reference/api.md" '| 404 | `urn:quorate:problem:lost` | It is gone |'
+    expect "$scratch/one/reference/api.md" '- 404: `lost`'
     expect "$scratch/one/reference/log-messages.md" '## First things'
     expect "$scratch/one/reference/log-messages.md" '- `%GDOI-5-ONE`: It happened "once".'
     expect "$scratch/one/reference/log-messages.md" '- `%GDOI-6-NOTE`: It was noted. No action is needed if expected.'
@@ -133,4 +135,7 @@ mkdir "$scratch/made"
 if differ "$root/docs" "$scratch/made"; then
     exit 1
 fi
-echo "docs: up to date"
+# Markup, such as the bars of a table, has no letter or digit and is not a word.
+words=$(find "$root/docs" -name '*.md' -exec cat {} + | tr -s ' \n' '\n' | grep -c '[[:alnum:]]')
+[ "$words" -lt $WORDS_MAX ] || { echo "the manual has $words words; keep it under $WORDS_MAX"; exit 1; }
+echo "docs: up to date, $words words"

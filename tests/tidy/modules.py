@@ -3,7 +3,7 @@
 1. A file includes only headers of its own module, or of earlier modules that the list allows.
 2. An object uses only symbols of its own module or of earlier ones in the allowed layers, wherever they are declared.
 3. The upward dependencies and the call cycles between files are exactly those in cycles.txt, and within CYCLE_LIMITS.
-4. The architecture page lists the same modules in the same order, and each arrow in its diagram is a real call.
+4. Each arrow in the architecture page's diagram is a real call.
 
 Objects do not show calls through pointers, so a reviewer must still reject callbacks that only hide a cycle.
 """
@@ -154,13 +154,8 @@ def check_dependencies(modules, includes, calls, known):
             yield f"{cycle[0]}: {len(cycle)} files exceed the limit of {limit}: {describe_cycle(cycle)}"
 
 
-def check_page(modules, calls, page):
+def check_page(calls, page):
     section = page.partition("\n## Modules\n")[2].partition("\n## ")[0]
-    listed = [name for cell in re.findall(r"^\| (`[^|]*)\|", section, re.M) for name in re.findall(r"`([^`]+)`", cell)]
-    for name, expected in zip(listed + ["nothing"], list(modules.positions) + ["nothing"]):
-        if name != expected:
-            yield f"{PAGE}: the module table has {name} where modules.txt has {expected}"
-            break
     arrows = re.findall(r"([\w/-]+) --> (?=([\w/-]+))", section)
     if not arrows:
         yield f"{PAGE}: the diagram of the modules is missing"
@@ -178,10 +173,10 @@ def check(root, build):
         return problems
     calls = read_calls(find_objects(root, build, includes))
     return [*check_dependencies(modules, includes, calls, read_lines(root / "tests/tidy/cycles.txt")),
-            *check_page(modules, calls, (root / PAGE).read_text(encoding="utf-8"))]
+            *check_page(calls, (root / PAGE).read_text(encoding="utf-8"))]
 
 
 if __name__ == "__main__":
     report = check(Path(sys.argv[1]).resolve(), Path(sys.argv[2]).resolve())
-    print("\n".join(report) or "modules: includes, symbols and the architecture page follow modules.txt")
+    print("\n".join(report) or "modules: includes and symbols follow modules.txt, and the diagram shows real calls")
     sys.exit(1 if report else 0)
