@@ -11,7 +11,7 @@ KNOWN = "tests/tidy/cycles.txt"
 TREE = {
     "tests/tidy/modules.txt": "cluster/state:\ncluster/apply: cluster\ngm-agent:\n",
     KNOWN: "",
-    modules.PAGE: "\n## Modules\ncluster/apply --> cluster/state\n| `cluster/state`, `cluster/apply` | |\n| `gm-agent` | |\n",
+    modules.PAGE: "\n## Modules\ncluster/apply --> cluster/state\n",
     "cluster/state/state.h": "void state(void);\nvoid apply(void);\n",
     "cluster/state/state.c": "void state(void) {}\n",
     "cluster/apply/apply.h": "",
@@ -77,7 +77,6 @@ class ModulesTest(unittest.TestCase):
 
     def test_the_page_must_be_true(self):
         page = TREE[modules.PAGE]
-        self.expect({modules.PAGE: page.replace("`cluster/state`, ", "")}, "has cluster/apply where modules.txt has cluster/state")
         self.expect({modules.PAGE: page + "cluster/state --> cluster/apply\n"}, "cluster/state does not call cluster/apply")
 
     def test_the_real_list_keeps_these_apart(self):

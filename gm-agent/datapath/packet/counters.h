@@ -10,15 +10,15 @@ enum datapath_counter_id {
     DP_ENCRYPT, /* It was encrypted without an error. */
     DP_DECAPS,  /* It was decapsulated and passed to the LAN. */
     DP_DECRYPT, /* It was authenticated and decrypted. */
-    /* "verify failed": The integrity check failed, because the packet was forged or modified, as by NAT.
-     * With xfrm, its sender is unknown. */
+    /* "verify failed": The integrity check failed, because the packet was forged or damaged. With xfrm, its
+     * sender is unknown. */
     DP_VERIFY_ERROR,
     /* "invalid sa (rcv)": No key has the packet's SPI. This branch or the sender may have missed a rekey. */
     DP_INVALID_SPI,
     /* "replay failed (rcv)": The sequence number is a duplicate, or older than datapath.replay_window. */
     DP_REPLAY,
     /* "invalid identity (recv)": The decrypted packet matched no ACL entry, or had other addresses than its
-     * outer header. */
+     * outer header, as after NAT. */
     DP_NO_POLICY,
     /* "invalid prot (recv)": A packet that the ACL protects arrived from the WAN in cleartext. */
     DP_NOT_IPSEC,

@@ -536,7 +536,7 @@ MATRIX = [Row(*row) for row in [
     ("Enrolled key", "a bar", 2, 3, 120, Member.bar, "enrolled"),
     ("Enrolled key", "deletion from `members`", 2, 3, 120, Member.unlist, "enrolled"),
     ("Enrolment token", "`enrol revoke`", 2, None, None, EnrolmentToken.revoke),
-    ("Enrolment token", "a new token", 2, None, None, EnrolmentToken.replace),
+    ("Enrolment token", "a new token for that address", 2, None, None, EnrolmentToken.replace),
     ("Enrolment token", "its use", 2, None, None, EnrolmentToken.use),
     ("Join token", "its use", 2, None, None, JoinToken.use),
     ("Join token", "removal of any server", 2, None, None, JoinToken.remove_server),
@@ -548,7 +548,7 @@ MATRIX = [Row(*row) for row in [
     ("Client certificate", "revocation of its token", 2, 3, None, User.revoke, "certificate"),
     ("Client certificate", "expiry of its token", 2, 3, None, User.expire, "brief certificate"),
     ("Client certificate", "expiry", 2, 3, None, User.expire_certificate, "certificate"),
-    ("Client certificate", "a new client CA", 2, 3, None, User.replace_ca, "certificate"),
+    ("Client certificate", "a reload with another client CA", 2, 3, None, User.replace_ca, "certificate"),
 ]]
 MEMBER_ROWS = [row for row in MATRIX if row.holder_type is Member]
 
