@@ -1,10 +1,8 @@
 #include "gm-agent/cli/run_command.h"
 
 #include <signal.h>
-#include <sys/prctl.h>
 
 #include "base/clock.h"
-#include "base/ignore.h"
 #include "base/sandbox.h"
 #include "base/trail/log_send.h"
 #include "base/version.h"
@@ -53,8 +51,6 @@ static int run(const struct gm_config *config, const char *path)
     struct gm_loop *loop = NULL;
     signal(SIGPIPE, SIG_IGN);
     directories_create(config);
-    /* Queues and thread stacks are mostly unused, and a huge page would lock 2 MB for each touched part. */
-    IGNORE(prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0));
     const bool is_locked = secret_harden_process() == E_OK;
     if (!is_locked)
         event(MEMORY_NOT_LOCKED, "mlockall or setting the core dump limit failed");
