@@ -35,7 +35,13 @@ netlab_ksd_conf() {
 }
 check "three key servers form one cluster" netlab_cluster 3 12 60
 check "the first is primary" netlab_wait 10 netlab_is_primary 1
-netlab_members_of_three
+netlab_gm_conf 1 10.1.11.2 10.1.12.2 10.1.21.2
+netlab_gm_conf 2 10.1.12.2 10.1.21.2 10.1.11.2
+for n in 1 2; do
+    # A policy change can delay a rekey until 5 s before these short keys expire, and an agent would register up to 5 s before.
+    echo 'reregister_before_s = 3;' >> "$NETLAB_DIR/gm$n.conf"
+    netlab_start_gm $n
+done
 check "gm1 registers at the primary" netlab_wait 30 netlab_registered 1
 require "gm2 registers at a secondary" netlab_wait 30 netlab_registered 2
 check "gm1 joins the group towards the WAN" netlab_wait 5 has_joined 1
