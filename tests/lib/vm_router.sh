@@ -22,11 +22,11 @@ run_over_ssh() { # N ADDRESS SCRIPT
 move_to_vm() { # N
     local name=gm$1 tree=$dir/gm$1 wan lan
     wan=$(address_of "$name" wan0) lan=$(address_of "$name" lan0)
-    run "$name" "apt-get install --no-install-recommends linux-image-cloud-amd64 ifupdown procps; apt-get clean" || return
+    run "$name" "apt-get install --no-install-recommends linux-image-cloud-amd64 systemd-sysv ifupdown procps; apt-get clean" || return
     machine_halt "$name"
     printf 'auto %s\niface %s inet static\n    address %s\n' eth0 eth0 "$wan" eth1 eth1 "$lan" >> "$tree/etc/network/interfaces"
     echo 'net.ipv4.ip_forward = 1' > "$tree/etc/sysctl.d/router.conf"
-    mkfs.ext4 -q -d "$tree" "$tree.disk" 2G && attach_tap "$name" wan0 && attach_tap "$name" lan0 || return
+    truncate -s 2G "$tree.disk" && mkfs.ext4 -q -d "$tree" "$tree.disk" && attach_tap "$name" wan0 && attach_tap "$name" lan0 || return
     # The machine's clock must keep pace with the other parties', so it does not count instructions.
     # shellcheck disable=SC2016
     QUORATE_VM_ICOUNT='' netlab_start "console$1" "$name" bash -c '. "$0"; vm_boot "$@"' "$root/tests/vm/qemu.sh" "$VM_ROUTER_CPU_LIMIT_S" \

@@ -31,7 +31,8 @@ start_host() { # UP_COMMAND
     require "README: install Docker and git" install_builder first-branch "$(deploy_section | grep -oP '`apt install \Kdocker[^`]+')"
     require "README: clone" clone
     require "README: $1" up "$1"
-    check "three containers run" same_value "$(on ks1 'docker ps --format "{{.Names}}" | sort | xargs')" "quorate-ks1 quorate-ks2 quorate-ks3"
+    check "three key servers and the backup timer run" same_value "$(on ks1 'docker ps --format "{{.Names}}" | sort | xargs')" \
+        "quorate-backup quorate-ks1 quorate-ks2 quorate-ks3"
     check "the host needed no compiler, GnuPG, Python or jq" on ks1 '! command -v cc gcc cmake gpg python3 jq'
     check "the printed command creates a token for the web UI" run ks1 "$(printed up "ksctl token create")"
     require "the user has an SSH key" run ks1 "apt-get install --no-install-recommends openssh-client
@@ -172,7 +173,7 @@ step_bgp() {
     local n lans=10.168
     start_host "$(readme "deploy/container/quorate up" | sed -E 's|--protect [^ ]+|--protect 10.0.0.0/8|')"
     for n in 1 2; do require "router $n boots" start_bgp_router $n; done
-    for n in 1 2; do require "its virtual machine has started" netlab_wait 120 on gm$n "systemctl is-system-running --wait; uname -r"; done
+    for n in 1 2; do require "its virtual machine has started" netlab_wait 60 on gm$n "systemctl is-active bird"; done
     bgp_conf 10.0.0.1 65000 external 10.1.1{3,4}.2 > "$dir/provider.conf"
     netlab_start provider wan bird -f -c "$dir/provider.conf" -s "$dir/provider.ctl"
     require "the sites learn each other's routes" netlab_wait 30 pings
