@@ -50,6 +50,8 @@ static size_t current_push(const struct sim *sim)
 static bool is_rekeyed(const struct sim *sim)
 {
     const struct sim_push *newest = &sim->pushes[sim->push_count - 1];
+    while (newest > sim->pushes && newest->tek_spi == 0) /* It only deleted keys, or renewed the KEK. */
+        newest--;
     if (sim->pushes[current_push(sim)].at_ms >= sim->healed_ms)
         return true;
     for (size_t i = 0; i < sim->spi_count; i++)
