@@ -88,6 +88,8 @@ static void write_done(struct server *s)
     uint64_t now_ms = s->sim->now_ms;
     memmove(s->writes, s->writes + 1, --s->write_count * sizeof(s->writes[0]));
     write_one(s, &write);
+    if (s->outgrown_ms == 0)
+        s->outgrown_ms = now_ms;
     err_t err;
     if (write.install) {
         s->state = write.state;

@@ -15,6 +15,8 @@ _Noreturn void sim_fail(const struct sim *sim, const char *what)
     printf("seed %" PRIu64 "%s%s: %s at %" PRIu64 " ms\n", sim->seed,
            sim->plant != PLANT_NONE ? " with planted " : "",
            sim->plant != PLANT_NONE ? plants[sim->plant] : "", what, sim->now_ms);
+    printf("  %u servers; changed: %s\n", sim->count,
+           sim->lost_unannounced ? "rollback=last-heartbeat" : "none");
     if (sim->plant == PLANT_NONE)
         exit(3);
     longjmp(found, 1);

@@ -98,6 +98,7 @@ struct server {
     bool left, flawed; /* flawed: a sync failed, and its disk lacks what can be read */
     bool up, rolled_back, has_copy;
     uint64_t copied_ms, up_ms, back_ms, sign_ms, keep_ms;
+    uint64_t outgrown_ms; /* when the first write after the copy completed, or 0 */
     struct raft_node *raft;
     struct state state;
     struct kept disk, copy, lacking;
@@ -128,6 +129,7 @@ struct sim {
     bool calm, traced;
     struct server *patient;                /* the server to roll back once the cluster is quiet, or NULL */
     uint64_t strike_ms;                    /* if not 0, the time of that rollback, quiet or not */
+    bool lost_unannounced; /* A leader was rolled back by only the writes of its last heartbeat interval. */
     struct server servers[SERVER_MAX + 1]; /* the last slot is for the clone */
     uint64_t quiet_ms, clone_ms;           /* no faults until then; when the clone stops */
     struct letter letters[LETTER_MAX];

@@ -270,6 +270,7 @@ static void roll_back(struct sim *sim)
     }
     uint64_t way = sim->strike_ms != 0 ? 1 : sim_below(sim, 3);
     sim->strike_ms = 0;
+    sim->lost_unannounced |= s->up && raft_node_is_leader(s->raft) && s->outgrown_ms + SIGN_MS >= sim->now_ms;
     server_crash(s, false);
     kept_copy(&s->disk, &s->copy);
     sim_tell(s, "is put back: term %llu, last entry %llu", (unsigned long long)s->disk.term,
@@ -316,6 +317,7 @@ static void fault(struct sim *sim)
         if (s->up && !s->has_copy && !s->rolled_back) {
             kept_copy(&s->copy, &s->disk);
             s->copied_ms = sim->now_ms;
+            s->outgrown_ms = 0;
             s->has_copy = true;
         }
         return;
