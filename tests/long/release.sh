@@ -248,7 +248,7 @@ step_containers() {
     require "it has Docker, Compose and a base image" install_builder release docker.io docker-cli docker-compose curl
     require "it has the source of $PREVIOUS_VERSION" unpack ks1 $PREVIOUS
     require "the old key servers start" in_source ks1 "deploy/container/quorate up --network new --protect 192.168.0.0/16"
-    curl=$(printed ks1 "curl ")
+    curl=$(printed ks1 "curl " | sed 's|/v1/health|/v1/cluster|')
     on ks1 "mkdir /root/client; cp /etc/quorate-docker/{ca.pem,viewer.token} /root/client"
     before_upgrade
 
