@@ -4,7 +4,7 @@
 # SIZES count the members that remain: two routers with a data path, and agents without one (tests/torture/agent_crowd.c).
 # The last case is the baseline of the ratios. In "offline" one more member is unreachable, so the timers pace the reset.
 # Prints figures and asserts nothing about time. Needs root.
-# Times start at "members remove". The agents' keys are sampled every 100 ms. The manual's figures come from a busy machine.
+# Times start at "members remove". The agents' keys are sampled every 100 ms.
 set -eu
 cd "$(dirname "$(readlink -f "$0")")/../.."
 sizes=${1:-2 1000} cases=${2:-gdoi gcm multicast gikev2 offline}
