@@ -17,6 +17,7 @@ struct firewall {
     bool reported[FIREWALL_RULE_MAX];
     uint8_t suggested[FIREWALL_RULE_MAX]; /* The number of rules suggested directly before each rule. */
     size_t rule_count;
+    uint64_t identities[FIREWALL_RULE_MAX]; /* Digests of the chains or rules in the current dump. */
     struct firewall_set {
         struct nftnl_set *elements;
         size_t count; /* Above FIREWALL_SET_MAX if they are not known. */

@@ -1,16 +1,38 @@
 /* firewall_read.c - chains, rules and sets as the kernel has them. */
 #include <libmnl/libmnl.h>
 #include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nfnetlink.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "gm-agent/host/digest.h"
 #include "gm-agent/host/nft_table.h"
 #include "gm-agent/router/firewall_parts.h"
+
+/* The kernel resumes a dump at an index. A transaction that is not committed yet can shift the entries without
+ * interrupting the dump, so that some arrive twice. count is the number of entries that have been taken. */
+static bool is_repeated(struct firewall *f, size_t count, const struct nlmsghdr *message,
+                        uint16_t handle_type)
+{
+    const struct nfgenmsg *header = mnl_nlmsg_get_payload(message);
+    const struct nlattr *handle = nft_attribute(message, handle_type);
+    const char *table = nft_table_of(message);
+    if (handle == NULL || count == ARRAY_LEN(f->identities))
+        return false;
+    uint64_t identity = digest_add(DIGEST_START, &header->nfgen_family, sizeof(header->nfgen_family));
+    identity = digest_add(identity, table, strlen(table) + 1);
+    f->identities[count] =
+        digest_add(identity, mnl_attr_get_payload(handle), mnl_attr_get_payload_len(handle));
+    for (size_t i = 0; i < count; i++)
+        if (f->identities[i] == f->identities[count])
+            return true;
+    return false;
+}
 
 static bool take_chain(const struct nlmsghdr *message, void *context)
 {
     struct firewall *f = context;
-    if (nft_is_agents(message))
+    if (nft_is_agents(message) || is_repeated(f, f->chain_count, message, NFTA_CHAIN_HANDLE))
         return true;
     struct nftnl_chain *chain = nftnl_chain_alloc();
     if (chain == NULL || f->chain_count == FIREWALL_CHAIN_MAX ||
@@ -27,7 +49,7 @@ static bool take_chain(const struct nlmsghdr *message, void *context)
 static bool take_rule(const struct nlmsghdr *message, void *context)
 {
     struct firewall *f = context;
-    if (nft_is_agents(message))
+    if (nft_is_agents(message) || is_repeated(f, f->rule_count, message, NFTA_RULE_HANDLE))
         return true;
     struct nftnl_rule *rule = nftnl_rule_alloc();
     if (rule == NULL || f->rule_count == FIREWALL_RULE_MAX || nftnl_rule_nlmsg_parse(message, rule) < 0) {
