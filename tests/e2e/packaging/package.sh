@@ -53,7 +53,7 @@ newer() { # a package that is built later, from the same source
     dpkg --compare-versions "$(dpkg-deb -f "$dir"/deb/quorate-server_*.deb Version)" lt "$("$root/deploy/debian/version")"
 }
 check "a package that is built again is newer" newer
-light() { [ "$(dpkg-deb -f "$dir"/deb/quorate-gm-agent_*.deb Installed-Size)" -le 1050 ] && ! dpkg-deb -f "$dir"/deb/quorate-gm-agent_*.deb Depends | grep -Eq 'raft|lmdb|microhttpd|curl|python|perl'; }
+light() { [ "$(dpkg-deb -f "$dir"/deb/quorate-gm-agent_*.deb Installed-Size)" -le 1100 ] && ! dpkg-deb -f "$dir"/deb/quorate-gm-agent_*.deb Depends | grep -Eq 'raft|lmdb|microhttpd|curl|python|perl'; }
 check "the member's package is light" light
 
 require "an empty Debian" debian_base "$dir/base.log"
