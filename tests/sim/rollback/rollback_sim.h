@@ -127,9 +127,9 @@ struct sim {
     enum plant plant;
     unsigned count;
     bool calm, traced;
-    struct server *patient;                /* the server to roll back once the cluster is quiet, or NULL */
-    uint64_t strike_ms;                    /* if not 0, the time of that rollback, quiet or not */
-    bool lost_unannounced; /* A leader was rolled back by only the writes of its last heartbeat interval. */
+    struct server *patient; /* the server to roll back once the cluster is quiet, or NULL */
+    uint64_t strike_ms;     /* if not 0, the time of that rollback, quiet or not */
+    bool lost_unannounced;  /* A leader was rolled back by only the writes of its last heartbeat interval. */
     struct server servers[SERVER_MAX + 1]; /* the last slot is for the clone */
     uint64_t quiet_ms, clone_ms;           /* no faults until then; when the clone stops */
     struct letter letters[LETTER_MAX];
