@@ -14,7 +14,7 @@
 #include "cluster/log/disk.h"
 
 enum { MAGIC_LEN = 8, PAGE_LEN = 4096 };
-static const char magic[MAGIC_LEN] = "QKSMARK1";
+static const char magic[] = "QKSMARK1";
 
 /* The file never leaves this machine, so it uses host byte order. */
 struct log_mark {

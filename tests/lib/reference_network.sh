@@ -144,7 +144,7 @@ refnet_build() {
     umask 077
     cd "$NETLAB_DIR" || return
     FLOWS=$PWD/flows
-    gcc -std=gnu11 -O1 "$root/tests/vm/flows.c" -o flows && gcc -std=gnu11 -O1 -shared -fPIC "$root/tests/lib/wall_offset.c" -o wall_offset.so &&
+    gcc -O1 "$root/tests/vm/flows.c" -o flows && gcc -O1 -shared -fPIC "$root/tests/lib/wall_offset.c" -o wall_offset.so &&
         wan_compile slow_disk slow_disk.so -shared -fPIC && build_sites && write_service_files && write_server_files || return
     wan_sync_ms ks3 250
     set_clock world 0

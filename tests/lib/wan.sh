@@ -3,7 +3,7 @@
 
 wan_compile() { # NAME OUTPUT [FLAG...]
     [ -e "$NETLAB_DIR/$2" ] ||
-        gcc -std=gnu11 -D_GNU_SOURCE -O1 -Wall -Werror "${@:3}" "$(dirname "${BASH_SOURCE[0]}")/wan/$1.c" -o "$NETLAB_DIR/$2"
+        gcc -D_GNU_SOURCE -O1 -Wall -Werror "${@:3}" "$(dirname "${BASH_SOURCE[0]}")/wan/$1.c" -o "$NETLAB_DIR/$2"
 }
 
 # wan_start NAME NAMESPACE COMMAND...: netlab_start on a disk that wan_sync_ms controls.

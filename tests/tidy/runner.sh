@@ -9,7 +9,7 @@ trap 'rm -rf "$project"' EXIT
 cp --parents tests/{run,register.cmake,lib/{run_test,check,health/validate}.sh} deploy/lib/build.sh CMakePresets.json "$project" && cd "$project" || exit
 ln -s /bin/true deploy/install-deps
 cat > CMakeLists.txt << 'END'
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(runner NONE)
 enable_testing()
 file(MAKE_DIRECTORY ${PROJECT_BINARY_DIR}/tests)

@@ -19,6 +19,7 @@ modules=(drbg jitterentropy_rng hmac sha256_generic sha512_generic aes_generic a
 
 mkdir -p "$root"/{bin,sbin,usr/bin,usr/sbin,proc,sys,dev,run,tmp,etc,root,suite,var/run}
 cp "$(command -v busybox)" "$root/bin/busybox"
+cp /etc/ld.so.cache "$root/etc/" # Libraries keep their paths, and a compiler may have put libgcc_s elsewhere.
 program() {
     local file lib
     file=$(readlink -f "$(command -v "$1")")

@@ -62,9 +62,9 @@ build_tools() {
     for tool in tests/vm/*.c; do
         static=()
         [ "$tool" != tests/vm/netns_exec.c ] || static=(-static)
-        gcc -std=gnu11 -O1 -Wall -Werror "${static[@]}" "$tool" -o "$work/tools/$(basename "$tool" .c)" || return
+        gcc -O1 -Wall -Werror "${static[@]}" "$tool" -o "$work/tools/$(basename "$tool" .c)" || return
     done
-    gcc -std=gnu11 -O1 -Wall -Werror -shared -fPIC tests/vm/preload/clock_pause.c -o "$work/tools/clock_pause.so" || return
+    gcc -O1 -Wall -Werror -shared -fPIC tests/vm/preload/clock_pause.c -o "$work/tools/clock_pause.so" || return
     [ -z "${QUORATE_BASELINE:-}" ] || cp "$QUORATE_BASELINE" "$work/tools/gm-agent-baseline"
 }
 

@@ -4,7 +4,7 @@
 #   2. commit.txt, which "git archive" fills in
 #   3. git
 #   4. HEAD and the references in .git, for builds without git, such as the container image
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 get_filename_component(source "${CMAKE_CURRENT_LIST_DIR}/../.." ABSOLUTE)
 set(git "${source}/.git")
 

@@ -37,7 +37,7 @@ own4=own4,$NETLAB-router,-,192.168.1.1,192.168.203.10,7000,1440
 promised=("$host4" "$host6" "$second4" "$own4")
 
 FLOWS=$NETLAB_DIR/flows
-require "the traffic tool compiles" gcc -std=gnu11 -O1 "$root/tests/vm/flows.c" -o "$FLOWS"
+require "the traffic tool compiles" gcc -O1 "$root/tests/vm/flows.c" -o "$FLOWS"
 require "the key server and the remote sites are ready" start_sites
 
 new_router any

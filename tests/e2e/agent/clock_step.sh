@@ -7,7 +7,7 @@ set -u
 E2E=qcs
 . "$(dirname "$0")/../../lib/e2e.sh"
 
-gcc -std=gnu11 -shared -fPIC -O1 -Wall -Werror "$root/tests/lib/wall_offset.c" -o "$NETLAB_DIR/wall_offset.so" || exit 1
+gcc -shared -fPIC -O1 -Wall -Werror "$root/tests/lib/wall_offset.c" -o "$NETLAB_DIR/wall_offset.so" || exit 1
 # step WHO SECONDS: how far the wall clock of ks1, gm1 or gm2 is off.
 step() { python3 -c 'import struct, sys; open(sys.argv[1], "r+b").write(struct.pack("=q", int(sys.argv[2])))' "$NETLAB_DIR/$1.offset" "$2"; }
 # start NAME WHO PROGRAM...: with that machine's clock. A sanitizer wants to be first among libraries, and need not be.

@@ -6,7 +6,7 @@ E2E=qmc
 . "$(dirname "$0")/../../lib/e2e.sh"
 [ -e /proc/net/ip_mr_vif ] || skip "this kernel routes no multicast (CONFIG_IP_MROUTE)"
 
-gcc -std=gnu11 -O1 -Wall -Werror "$root/tests/vm/mroute.c" -o "$NETLAB_DIR/mroute" || exit 1
+gcc -O1 -Wall -Werror "$root/tests/vm/mroute.c" -o "$NETLAB_DIR/mroute" || exit 1
 ask() { "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" "$@"; }
 route() { # NODE IN OUT: where the multicast of h1 goes, from now on
     netlab_stop "mroute-$1" 2> /dev/null

@@ -38,7 +38,7 @@ collect_lab() { # NUMBER
 }
 
 DIFFERENTIAL=$NETLAB_DIR/differential
-require "the traffic tool compiles" gcc -std=gnu11 -O1 "$root/tests/vm/differential.c" -o "$DIFFERENTIAL"
+require "the traffic tool compiles" gcc -O1 "$root/tests/vm/differential.c" -o "$DIFFERENTIAL"
 rounds=${ROUNDS:-$((${QUORATE_LONG:-0} == 1 ? 440 : setups_on_host))}
 mapfile -t seeds < <(seq $((${SEED:-1} + rounds - 1)) -1 "${SEED:-1}") # The last pinned setups wait longest.
 ((labs <= ${#seeds[@]})) || labs=${#seeds[@]}

@@ -6,7 +6,7 @@ set -u
 E2E=qck
 . "$(dirname "$0")/../../lib/e2e.sh"
 
-gcc -std=gnu11 -shared -fPIC -O1 -Wall -Werror "$root/tests/lib/wall_offset.c" -o "$NETLAB_DIR/wall_offset.so" || exit 1
+gcc -shared -fPIC -O1 -Wall -Werror "$root/tests/lib/wall_offset.c" -o "$NETLAB_DIR/wall_offset.so" || exit 1
 step() { python3 -c 'import struct, sys; open(sys.argv[1], "r+b").write(struct.pack("=q", int(sys.argv[2])))' "$NETLAB_DIR/ks$1.offset" "$2"; }
 start() { # N ARGUMENT...: with that machine's clock
     local n=$1

@@ -239,7 +239,7 @@ has_acknowledged() { grep -q GM_RECV_REKEY gm20.log || { netlab_registered 20 &&
 rekey_until_absent() { netlab_ksctl 1 rekey G1; rest_names 10.1.64.20 absent dropped; }
 
 promtool=$("$root/tests/lib/promtool.sh") || exit 1
-gcc -std=gnu11 -shared -fPIC -O1 "$root/tests/lib/wall_offset.c" -o wall_offset.so || exit 1
+gcc -shared -fPIC -O1 "$root/tests/lib/wall_offset.c" -o wall_offset.so || exit 1
 require "a browser can be driven" npm_tools
 netlab_psk > /dev/null
 build_network

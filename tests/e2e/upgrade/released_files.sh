@@ -7,7 +7,7 @@ set -u
 require "the files are unpacked" tar -xzf "$root/tests/vectors/${1:-99b79a41}-files.tar.gz"
 
 # The programs run shortly after the recording, when its keys and certificates were valid.
-gcc -std=gnu11 -shared -fPIC -O1 "$root/tests/lib/wall_offset.c" -o wall_offset.so || exit 1
+gcc -shared -fPIC -O1 "$root/tests/lib/wall_offset.c" -o wall_offset.so || exit 1
 python3 -c 'import struct, sys; sys.stdout.buffer.write(struct.pack("q", int(sys.argv[1])))' \
     $(($(cat expected/time_s) + 10 - $(date +%s))) > offset
 environment=("WALL_OFFSET=$PWD/offset" "LD_PRELOAD=$PWD/wall_offset.so"

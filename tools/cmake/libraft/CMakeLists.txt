@@ -1,5 +1,5 @@
 # Builds a static libraft from its source archive, either as part of Quorate or on its own for deploy/install-libraft.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(raft LANGUAGES C)
 include(source.cmake)
 
