@@ -22,7 +22,7 @@ static void clear_record(void *out, size_t size)
 }
 
 #define CLEAR(out)                                                                                           \
-    _Generic(out, struct group_record * : clear_group_record, default : clear_record)(out, sizeof(*(out)))
+    _Generic(out, struct group_record *: clear_group_record, default: clear_record)(out, sizeof(*(out)))
 
 #define RECORD(name, tag, level)                                                                             \
     void name##_encode(struct writer *w, const struct tag *value)                                            \

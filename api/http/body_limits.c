@@ -19,14 +19,8 @@ enum {
 };
 
 #define RULES(...) ((const struct body_rule[]){__VA_ARGS__, {0}})
-#define RULE(member, max, rules)                                                                             \
-    {                                                                                                        \
-        .name = (member), .entries_max = (max), .children = (rules)                                          \
-    }
-#define LONG_STRINGS(member, max)                                                                            \
-    {                                                                                                        \
-        .name = (member), .entries_max = (max), .has_long_strings = true                                     \
-    }
+#define RULE(member, max, rules) {.name = (member), .entries_max = (max), .children = (rules)}
+#define LONG_STRINGS(member, max) {.name = (member), .entries_max = (max), .has_long_strings = true}
 #define LIST(member, max, entry_max, rules) RULE(member, max, RULES(RULE("*", entry_max, rules)))
 
 #define ACL(member) LIST(member, POLICY_SELECTOR_MAX, FIELDS_MAX, NULL)
@@ -39,9 +33,7 @@ enum {
         RULE("status", BRANCH_LIST_MAX, NULL)
 
 #define LARGE(refusal, ...)                                                                                  \
-    {                                                                                                        \
-        HTTP_POLICY_MAX, CONTAINERS_MAX, refusal, RULE("", SETTINGS_MAX, RULES(__VA_ARGS__))                 \
-    }
+    {HTTP_POLICY_MAX, CONTAINERS_MAX, refusal, RULE("", SETTINGS_MAX, RULES(__VA_ARGS__))}
 
 static const struct body_limits small = {HTTP_BODY_MAX, CONTAINERS_MAX, PROBLEM_BAD_REQUEST,
                                          RULE("", SETTINGS_MAX, NULL)};

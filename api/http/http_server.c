@@ -37,7 +37,7 @@ static err_t start_daemon(struct http_door *door, int fd, unsigned flags, const 
     struct http_server *server = door->server;
     struct MHD_OptionItem secure[] = {
         {MHD_OPTION_HTTPS_CERT_CALLBACK2, 0, (void *)(uintptr_t)http_tls_certificate},
-        {MHD_OPTION_HTTPS_PRIORITIES, 0, (void *)(uintptr_t) "SECURE128:-VERS-ALL:+VERS-TLS1.3"},
+        {MHD_OPTION_HTTPS_PRIORITIES, 0, (void *)(uintptr_t)"SECURE128:-VERS-ALL:+VERS-TLS1.3"},
         {MHD_OPTION_END, 0, NULL},
     };
     if (tls == NULL)

@@ -210,8 +210,8 @@ static void check_repeat(struct exchange *x)
 /* Everything that can be refused before the body comes. */
 static void begin(struct exchange *x, const char *method, const char *version)
 {
-    static void (*const checks[])(struct exchange * x) = {check_headers,   http_find_user, check_target,
-                                                          http_check_role, check_repeat,   check_body};
+    static void (*const checks[])(struct exchange *x) = {check_headers,   http_find_user, check_target,
+                                                         http_check_role, check_repeat,   check_body};
     x->method = method_of(method);
     http_find_client(x);
     check_origin(x, version);

@@ -17,11 +17,9 @@
         {"debug crypto isakmp ...", TRAIL_GRAMMAR_LEVEL "[for MINUTES] | " TRAIL_GRAMMAR_CONDITION},         \
         {"undebug crypto ...",                                                                               \
          "gdoi {" TRAIL_GRAMMAR_GDOI(side, coop, "") "} | isakmp" TRAIL_GRAMMAR_LEVEL},                      \
-    {                                                                                                        \
-        "show monitor event-trace gdoi ...",                                                                 \
-            "[" coop "infra | registration | rekey | exit | merged] "                                        \
-            "{[all | latest | back MINUTES | clock HH:MM | from-boot [SECONDS]] [detail] | parameters}"      \
-    }
+        {"show monitor event-trace gdoi ...",                                                                \
+         "[" coop "infra | registration | rekey | exit | merged] "                                           \
+         "{[all | latest | back MINUTES | clock HH:MM | from-boot [SECONDS]] [detail] | parameters}"}
 
 #define TRAIL_GLOSSARY                                                                                       \
     "gdoi  Group key management\n"                                                                           \

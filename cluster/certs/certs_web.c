@@ -70,7 +70,7 @@ err_t cert_key_pem(const struct cert_key *key, char *out, size_t cap)
 static bool has_key(X509 *x509, const char *pem)
 {
     BIO *bio = BIO_new_mem_buf(pem, -1);
-    EVP_PKEY *key = bio != NULL ? PEM_read_bio_PrivateKey(bio, NULL, NULL, (void *)(uintptr_t) "") : NULL;
+    EVP_PKEY *key = bio != NULL ? PEM_read_bio_PrivateKey(bio, NULL, NULL, (void *)(uintptr_t)"") : NULL;
     bool has = key != NULL && X509_check_private_key(x509, key) == 1;
     EVP_PKEY_free(key);
     BIO_free(bio);

@@ -10,10 +10,7 @@
 #include "gm-agent/cli/query_command.h"
 #include "gm-agent/show/renderers.h"
 
-#define RENDER(text, json, flags)                                                                            \
-    {                                                                                                        \
-        QUERY_RENDER, {text, json}, flags                                                                    \
-    }
+#define RENDER(text, json, flags) {QUERY_RENDER, {text, json}, flags}
 
 static const char overview[] =
     "usage: gm-agent [-c FILE] [-t]                         run the group member\n"

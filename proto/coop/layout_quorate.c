@@ -3,46 +3,17 @@
 #include "proto/wire/numbers.h"
 
 #define NUMBER_IN(name, n, least, most)                                                                      \
-    {                                                                                                        \
-        .form = FORM_NUMBER, .field = FIELD_##name, .octets = (n), .low = (least), .high = (most)            \
-    }
+    {.form = FORM_NUMBER, .field = FIELD_##name, .octets = (n), .low = (least), .high = (most)}
 #define NUMBER(name, n) NUMBER_IN(name, n, 0, UINT64_MAX)
-#define FLAGS(name, n)                                                                                       \
-    {                                                                                                        \
-        .form = FORM_FLAGS, .field = FIELD_##name, .octets = (n), .high = UINT64_MAX                         \
-    }
-#define ADDRESS(name, n)                                                                                     \
-    {                                                                                                        \
-        .form = FORM_ADDRESS, .field = FIELD_##name, .octets = (n)                                           \
-    }
-#define BYTES(name)                                                                                          \
-    {                                                                                                        \
-        .form = FORM_BYTES, .field = FIELD_##name                                                            \
-    }
-#define LENGTH(n)                                                                                            \
-    {                                                                                                        \
-        .form = FORM_LENGTH, .octets = (n)                                                                   \
-    }
-#define SIZE(n, unit)                                                                                        \
-    {                                                                                                        \
-        .form = FORM_SIZE, .octets = (n), .low = (unit)                                                      \
-    }
-#define FIXED(n, value)                                                                                      \
-    {                                                                                                        \
-        .form = FORM_FIXED, .octets = (n), .low = (value)                                                    \
-    }
-#define ZERO(n)                                                                                              \
-    {                                                                                                        \
-        .form = FORM_ZERO, .octets = (n)                                                                     \
-    }
-#define COUNT(name, n, most)                                                                                 \
-    {                                                                                                        \
-        .form = FORM_COUNT, .field = FIELD_##name, .octets = (n), .high = (most)                             \
-    }
-#define RECORDS(name, unit)                                                                                  \
-    {                                                                                                        \
-        .form = FORM_RECORDS, .field = FIELD_##name, .record = (unit)                                        \
-    }
+#define FLAGS(name, n) {.form = FORM_FLAGS, .field = FIELD_##name, .octets = (n), .high = UINT64_MAX}
+#define ADDRESS(name, n) {.form = FORM_ADDRESS, .field = FIELD_##name, .octets = (n)}
+#define BYTES(name) {.form = FORM_BYTES, .field = FIELD_##name}
+#define LENGTH(n) {.form = FORM_LENGTH, .octets = (n)}
+#define SIZE(n, unit) {.form = FORM_SIZE, .octets = (n), .low = (unit)}
+#define FIXED(n, value) {.form = FORM_FIXED, .octets = (n), .low = (value)}
+#define ZERO(n) {.form = FORM_ZERO, .octets = (n)}
+#define COUNT(name, n, most) {.form = FORM_COUNT, .field = FIELD_##name, .octets = (n), .high = (most)}
+#define RECORDS(name, unit) {.form = FORM_RECORDS, .field = FIELD_##name, .record = (unit)}
 
 static const struct coop_row part[] = {
     FIXED(4, 0x51414e4e), /* "QANN" */
@@ -154,10 +125,7 @@ static const struct coop_section_kind sections[] = {
     {COOP_BARRED, 11, 1, COOP_SKIPPED}, {COOP_RUNWAY, 12, 1, COOP_SKIPPED},
 };
 
-#define ROWS(list)                                                                                           \
-    {                                                                                                        \
-        (list), ARRAY_LEN(list)                                                                              \
-    }
+#define ROWS(list) {(list), ARRAY_LEN(list)}
 const struct coop_layout coop_layout_quorate = {
     .name = "quorate",
     .notify = NOTIFY_ANNOUNCEMENT,

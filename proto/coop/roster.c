@@ -199,7 +199,7 @@ err_t roster_renew(struct roster *own, struct roster *next, uint64_t from)
     out.floor = own->number == 0 ? number : own->floor;
     while (next_of(&both, &old, &new)) {
         struct roster_row row = new != NULL ? *new : *old;
-        bool same = new != NULL ? old != NULL &&is_alike(old, new) : (old->flags & COOP_MEMBER_GONE) != 0;
+        bool same = new != NULL ? old != NULL && is_alike(old, new) : (old->flags & COOP_MEMBER_GONE) != 0;
         if (new == NULL)
             row.flags |= COOP_MEMBER_GONE;
         row.number = same ? old->number : ++number;

@@ -57,7 +57,7 @@ err_t prefix_from_range(struct prefix *out, struct bytes first, struct bytes las
     if (first.len != last.len || first.len > sizeof(mask))
         return E_BAD_LENGTH;
     for (size_t i = 0; i < first.len; i++)
-        mask[i] = (uint8_t) ~(first.data[i] ^ last.data[i]);
+        mask[i] = (uint8_t)~(first.data[i] ^ last.data[i]);
     err_t err = prefix_from_mask(out, first, (struct bytes){mask, first.len});
     return err == E_RANGE ? E_UNSUPPORTED : err;
 }

@@ -3,13 +3,8 @@
 #include "proto/wire/ike2_numbers.h"
 
 #define RSA_WITH(last)                                                                                       \
-    {                                                                                                        \
-        0x30, 0x0d, 0x06, 0x09, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, (last), 0x05, 0x00           \
-    }
-#define ECDSA_WITH(last)                                                                                     \
-    {                                                                                                        \
-        0x30, 0x0a, 0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x04, 0x03, (last)                             \
-    }
+    {0x30, 0x0d, 0x06, 0x09, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, (last), 0x05, 0x00}
+#define ECDSA_WITH(last) {0x30, 0x0a, 0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x04, 0x03, (last)}
 
 /* SHA-256, SHA-384 and SHA-512 (RFC 7427 A.1, A.3). */
 static const uint8_t rsa[][15] = {RSA_WITH(0x0b), RSA_WITH(0x0c), RSA_WITH(0x0d)};

@@ -14,9 +14,7 @@ static const struct row {
     size_t at, size;
 } rows[] = {
 #define ROW(name, kind, field)                                                                               \
-    {                                                                                                        \
-        name, kind, offsetof(struct ksd_config, field), sizeof(((struct ksd_config *)0)->field)              \
-    }
+    {name, kind, offsetof(struct ksd_config, field), sizeof(((struct ksd_config *)0)->field)}
     ROW("node.listen", ENDPOINT, listen),
     ROW("node.data_dir", TEXT, data_dir),
     ROW("node.node_key_file", TEXT, node_key_file),

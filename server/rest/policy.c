@@ -217,7 +217,7 @@ static void close_input(struct op *op)
 #define POLICY .subject = "Policy", .size = sizeof(struct policy_input), .run = run, .close = close_input
 #define CHANGE                                                                                               \
     POLICY, .flags = OP_QUORUM | OP_RETRYABLE | OP_DEDUPLICATES | OP_SECRET_BODY | OP_SERIAL | OP_SLOW,      \
-            .query = change_names
+        .query = change_names
 
 const struct op_def op_policy_show = {POLICY, .query = show_names, .parse = parse_show};
 const struct op_def op_policy_group = {POLICY, .query = show_names, .parse = parse_group};

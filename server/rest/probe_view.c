@@ -147,10 +147,7 @@ struct choice {
     const char *subject, *standard, *variant;
 };
 
-#define CHOICE(field, ...)                                                                                   \
-    {                                                                                                        \
-#field, offsetof(struct gdoi_dialect, field), __VA_ARGS__                                            \
-    }
+#define CHOICE(field, ...) {#field, offsetof(struct gdoi_dialect, field), __VA_ARGS__}
 static const struct choice choices[] = {
     CHOICE(long_sak_id_length, "ID lengths in SAK", "1 octet", "2 octets"),
     CHOICE(long_sat_id_length, "ID lengths in SAT", "1 octet", "2 octets"),

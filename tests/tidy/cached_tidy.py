@@ -18,7 +18,7 @@ from pathlib import Path
 BATCH_MAX = 40  # Starting clang costs as much as parsing a file.
 UNUSED_DAYS_MAX = 30
 CACHE = Path(os.environ['QUORATE_CACHE']) / 'clang-tidy'
-TIDY = Path(shutil.which('clang-tidy') or sys.exit('clang-tidy is missing; run deploy/install-deps')).resolve()
+TIDY = Path(shutil.which('clang-tidy-22') or sys.exit('clang-tidy-22 is missing; run deploy/install-deps')).resolve()
 
 
 @functools.cache

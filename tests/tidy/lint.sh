@@ -16,7 +16,7 @@ run() { # NAME COMMAND... < FILES
     command -v "$1" > /dev/null || { echo "lint: $1 is not installed"; wrong=1; return; }
     "$@" "${files[@]}" || { echo "lint: $name finds fault with the above"; wrong=1; }
 }
-run clang-format clang-format --dry-run -Werror < <(added '*.c' '*.h')
+run clang-format clang-format-22 --dry-run -Werror < <(added '*.c' '*.h')
 # Scripts of tests/e2e source their library, which reads what they set.
 run shellcheck shellcheck -S warning -e SC1090,SC1091,SC2034,SC2154 < <(added '*.sh' .ci/run deploy/{lab,install-deps,install-libraft,packages,quorate-timer,debian/keyring,portable/{build,check-binary,install,sysroot}} tests/run)
 run flake8 flake8 --max-line-length 150 < <(added '*.py')

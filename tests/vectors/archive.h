@@ -32,7 +32,7 @@ static inline int archive_enter(const char *name)
 static const struct files_release {
     const char *archive;
     uint32_t level;
-} * files_release;
+} *files_release;
 
 static inline int archive_enter_files(void **state)
 {

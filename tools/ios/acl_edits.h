@@ -15,7 +15,7 @@ struct ios_acl_edits {
         bool is_removed;
         struct ios_acl_edit *equal; /* Another entry that matches the same packets. */
         struct ios_acl_edit *older; /* All allocations form a list. */
-    } * *sorted, *newest;           /* sorted has the remaining entries, by sequence number. */
+    } **sorted, *newest;            /* sorted has the remaining entries, by sequence number. */
     size_t count;
     void *by_content; /* A tsearch tree. */
 };

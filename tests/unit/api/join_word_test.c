@@ -14,12 +14,12 @@ static void ask(const char *word, const char *input, struct listed *listed)
     snprintf(at, sizeof(at), "%s/ksd.sock", dir);
     mute_server_open_at(&server, at);
     char token[] = TOKEN;
-    char *words[] = {(char *)(uintptr_t) "ksctl",
-                     (char *)(uintptr_t) "-s",
+    char *words[] = {(char *)(uintptr_t)"ksctl",
+                     (char *)(uintptr_t)"-s",
                      at,
-                     (char *)(uintptr_t) "cluster",
-                     (char *)(uintptr_t) "join",
-                     (char *)(uintptr_t) "10.1.11.2",
+                     (char *)(uintptr_t)"cluster",
+                     (char *)(uintptr_t)"join",
+                     (char *)(uintptr_t)"10.1.11.2",
                      word != NULL ? (char *)(uintptr_t)word : token,
                      NULL};
     list_while_asking(&server, "ksctl", words, input, "\"" TOKEN "\"", listed);

@@ -46,7 +46,7 @@ static void scene_open(struct scene *s)
 /* input: what it reads. */
 static void assert_hidden(const struct scene *s, const char *option, const char *value, const char *input)
 {
-    char *words[] = {(char *)(uintptr_t) "ksd", (char *)(uintptr_t) "-c", (char *)(uintptr_t)s->config,
+    char *words[] = {(char *)(uintptr_t)"ksd",  (char *)(uintptr_t)"-c",  (char *)(uintptr_t)s->config,
                      (char *)(uintptr_t)option, (char *)(uintptr_t)value, NULL};
     struct listed listed;
     list_while_asking(&s->server, "ksd", words, input, "", &listed);

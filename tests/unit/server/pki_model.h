@@ -15,7 +15,7 @@ enum { PATH_VALID = 1, PATH_REVOKED = 2, PATH_EXPIRED = 4 };
 #define ONE(n) (1U << (n))
 #define EACH(n, set)                                                                                         \
     for (int n = 0; (n) < CERTS; (n)++)                                                                      \
-        if (((set)&ONE(n)) != 0)
+        if (((set) & ONE(n)) != 0)
 
 struct model_cert {
     int key, signer, serial;

@@ -374,7 +374,7 @@ static inline bool recode_row(void *context, struct bytes key, struct bytes row)
     static uint8_t buf[RECORD_LEN_MAX];
     enum store_table table = *(enum store_table *)context;
     struct writer w = writer_over(buf, sizeof(buf));
-    void (*recode)(struct writer * w, struct bytes row) =
+    void (*recode)(struct writer *w, struct bytes row) =
         memcmp(key.data, zeros, key.len) == 0 ? row_formats[table].zero_key : row_formats[table].other_keys;
     coverage.tables[table] = true;
     if (recode != NULL) {

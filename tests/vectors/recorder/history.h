@@ -24,10 +24,7 @@ enum {
 enum { MINUTE_MS = 60000, HOUR_MS = 60 * MINUTE_MS, EXTRA_KEY_MAX = 3 };
 enum { SHARED_KEY, HOST_KEY, WIDE_KEY }; /* positions in extra_keys */
 
-#define NODE(n)                                                                                              \
-    {                                                                                                        \
-        n, 0xa1, 0xa2, 0xa3, 0xa4, 0xa5, 0xa6, 0xa7, 0xa8, 0xa9, 0xaa, 0xab, 0xac, 0xad, 0xae, 0xaf          \
-    }
+#define NODE(n) {n, 0xa1, 0xa2, 0xa3, 0xa4, 0xa5, 0xa6, 0xa7, 0xa8, 0xa9, 0xaa, 0xab, 0xac, 0xad, 0xae, 0xaf}
 
 /* A pre-shared key in addition to those that every revision has. */
 struct extra_key {

@@ -530,10 +530,7 @@ static const struct scenario {
     void (*play)(struct network *n);
     unsigned share;
 } scenarios[] = {
-#define SCENARIO(name, share)                                                                                \
-    {                                                                                                        \
-#name, name, share                                                                                   \
-    }
+#define SCENARIO(name, share) {#name, name, share}
     SCENARIO(one_fault, 5),
     SCENARIO(faulty_neighbours, 1),
     SCENARIO(new_neighbours, 1),
@@ -599,8 +596,8 @@ static void on_answered(struct rest_call *call)
 
 int paths_seeds(const struct promise_options *options)
 {
-    static const struct op_def *const operations[ROW_COUNT] = {
-        [ROW_policy_patch] = &op_policy_patch, [ROW_rekey] = &op_rekey};
+    static const struct op_def *const operations[ROW_COUNT] = {[ROW_policy_patch] = &op_policy_patch,
+                                                               [ROW_rekey] = &op_rekey};
     static const struct sim_promise promise = {.option = "--paths",
                                                .operations = operations,
                                                .run = run_seed,

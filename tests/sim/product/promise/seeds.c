@@ -21,7 +21,7 @@ static struct tallies {
         char name[TALLY_NAME_MAX];
         unsigned long count;
     } rows[TALLY_MAX];
-} * tallies;
+} *tallies;
 
 static struct tally *find_tally(const char *what, const char *detail)
 {

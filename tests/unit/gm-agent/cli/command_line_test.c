@@ -85,7 +85,7 @@ static void exit_codes_are_true(void **state)
         {{"-s", "/nowhere", "show", "crypto", "gdoi"}, 1, "/nowhere: "},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        char *words[8] = {(char *)(uintptr_t) "gm-agent"};
+        char *words[8] = {(char *)(uintptr_t)"gm-agent"};
         for (size_t j = 0; j < 6 && rows[i].words[j] != NULL; j++)
             words[j + 1] = (char *)(uintptr_t)rows[i].words[j];
         struct program_run run = program_run(words);

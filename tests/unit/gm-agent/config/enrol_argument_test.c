@@ -15,15 +15,15 @@ static void assert_hidden(const char *option, const char *token)
     mute_server_open(&server);
     snprintf(at, sizeof(at), "127.0.0.1:%u", server.port);
     snprintf(given, sizeof(given), "%s%s", option, token);
-    char *words[] = {(char *)(uintptr_t) "gm-agent",
-                     (char *)(uintptr_t) "-c",
+    char *words[] = {(char *)(uintptr_t)"gm-agent",
+                     (char *)(uintptr_t)"-c",
                      path,
-                     (char *)(uintptr_t) "enrol",
-                     (char *)(uintptr_t) "--backend",
-                     (char *)(uintptr_t) "none",
-                     (char *)(uintptr_t) "--server",
+                     (char *)(uintptr_t)"enrol",
+                     (char *)(uintptr_t)"--backend",
+                     (char *)(uintptr_t)"none",
+                     (char *)(uintptr_t)"--server",
                      at,
-                     (char *)(uintptr_t) "--token",
+                     (char *)(uintptr_t)"--token",
                      given,
                      NULL};
     if (*option != '\0') { /* one word: --token=TOKEN */

@@ -22,8 +22,8 @@ static void judge(struct scene *s, const char *what, const struct saved_form *fo
 {
     static struct gm_config config;
     struct conf_error error = {0};
-    char *words[] = {(char *)(uintptr_t) "gm-agent", (char *)(uintptr_t) "-c", s->conf,
-                     (char *)(uintptr_t) "-t", NULL};
+    char *words[] = {(char *)(uintptr_t)"gm-agent", (char *)(uintptr_t)"-c", s->conf, (char *)(uintptr_t)"-t",
+                     NULL};
     struct program_run run = program_run(words);
     err_t err = gm_config_load(&config, s->conf, &error);
     if (strcmp(form->name, "clean") == 0) {

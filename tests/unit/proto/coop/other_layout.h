@@ -6,14 +6,8 @@
 #include "base/compiler.h"
 #include "proto/coop/layout.h"
 
-#define N(name, n, most)                                                                                     \
-    {                                                                                                        \
-        .form = FORM_NUMBER, .field = FIELD_##name, .octets = (n), .high = (most)                            \
-    }
-#define A(name, n)                                                                                           \
-    {                                                                                                        \
-        .form = FORM_ADDRESS, .field = FIELD_##name, .octets = (n)                                           \
-    }
+#define N(name, n, most) {.form = FORM_NUMBER, .field = FIELD_##name, .octets = (n), .high = (most)}
+#define A(name, n) {.form = FORM_ADDRESS, .field = FIELD_##name, .octets = (n)}
 
 static const struct coop_row other_part[] = {
     N(OFFSET, 4, UINT32_MAX),
@@ -49,10 +43,7 @@ static const struct coop_row other_rekey[] = {N(TEK_LIFETIME, 4, UINT32_MAX), N(
 static const struct coop_section_kind other_sections[] = {{COOP_MEMBERS, 9, 0, COOP_SKIPPED},
                                                           {COOP_REKEY, 200, 0, COOP_CRITICAL}};
 
-#define OTHER_ROWS(list)                                                                                     \
-    {                                                                                                        \
-        (list), ARRAY_LEN(list)                                                                              \
-    }
+#define OTHER_ROWS(list) {(list), ARRAY_LEN(list)}
 static const struct coop_layout other_layout = {
     .name = "made up",
     .little = true,

@@ -57,7 +57,7 @@ static void judge(struct scene *s, const char *what, const struct saved_form *fo
 {
     struct ksd_config *config = NULL;
     struct conf_error error = {0};
-    char *words[] = {(char *)(uintptr_t) "ksd", (char *)(uintptr_t) "-c", s->conf, (char *)(uintptr_t) "-t",
+    char *words[] = {(char *)(uintptr_t)"ksd", (char *)(uintptr_t)"-c", s->conf, (char *)(uintptr_t)"-t",
                      NULL};
     struct program_run run = program_run(words);
     err_t err = config_read(&config, s->conf, &error);
