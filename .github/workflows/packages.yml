@@ -10,9 +10,9 @@ jobs:
     container: debian:13
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: deploy/packages --tag "$GITHUB_REF_NAME" build/packages
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: quorate-${{ github.ref_name }}
           path: build/packages

@@ -13,5 +13,5 @@ jobs:
       options: --init # Reaps the daemons that the tests stop.
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: tests/run

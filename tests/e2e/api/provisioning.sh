@@ -125,7 +125,7 @@ generate_client() {
     npm_tools && ln -s "$npm_home/node_modules" . && cp "$root/tests/e2e/api/provisioning/client.mts" . && api GET /v1/openapi.json > api.json &&
         "$npm_bin/openapi-typescript" api.json -o api.d.ts && ! grep -F 'unknown[]' api.d.ts &&
         echo '{"files": ["client.mts"], "compilerOptions": {"strict": true, "skipLibCheck": true, "module": "nodenext", "types": []}}' > tsconfig.json &&
-        "$npm_bin/tsc" >&2
+        "$npm_home/node_modules/typescript-7/bin/tsc" >&2
 }
 provision() { NODE_EXTRA_CA_CERTS=proxy.pem netlab_in gm3 node client.mjs $proxy "$(cat admin.token)" "$@" | tee -a client.log; }
 batch() { api GET '/v1/branches?q=batch=one&limit=1000'; }
