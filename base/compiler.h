@@ -2,7 +2,6 @@
 #ifndef BASE_COMPILER_H
 #define BASE_COMPILER_H
 
-#define MUST_USE __attribute__((warn_unused_result))
 #define PRINTF_LIKE(text, first) __attribute__((format(printf, text, first)))
 #define UNUSED __attribute__((unused))
 

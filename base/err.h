@@ -6,7 +6,8 @@
 
 #include "base/compiler.h"
 
-typedef enum err {
+/* The compiler rejects a call that drops this result. IGNORE (base/ignore.h) marks the exceptions. */
+typedef enum [[nodiscard]] err {
     E_OK = 0,
 #define ERR(name, text) E_##name,
 #include "base/err.def"

@@ -5,8 +5,8 @@
 #include "base/err.h"
 
 /* Of something that failed: never E_OK. What has no better name is E_IO. */
-err_t err_of_errno(int number) MUST_USE;
+err_t err_of_errno(int number);
 /* Of a file that was to be written: without a directory for it, E_IO, as nothing was looked for. */
-err_t err_of_write(int number) MUST_USE;
+err_t err_of_write(int number);
 
 #endif

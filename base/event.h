@@ -68,7 +68,7 @@ uint64_t event_last_seq(void);
 
 /* A sink takes each record under the event lock: it must not write events itself. */
 typedef void (*event_sink_fn)(void *context, const struct event_record *record);
-err_t event_add_sink(event_sink_fn sink, void *context) MUST_USE; /* E_FULL after EVENT_SINK_MAX */
+err_t event_add_sink(event_sink_fn sink, void *context); /* E_FULL after EVENT_SINK_MAX */
 /* Once this returns the sink is not running and will not be called again; unknown ones are ignored. */
 void event_remove_sink(event_sink_fn sink, void *context);
 
@@ -83,7 +83,7 @@ const char *event_priority(uint8_t severity);
 
 /* The last records, for the API and traces. Capacity 1..EVENT_RING_MAX, else E_RANGE; E_NO_MEMORY. */
 struct event_ring;
-err_t event_ring_open(struct event_ring **out, size_t capacity) MUST_USE;
+err_t event_ring_open(struct event_ring **out, size_t capacity);
 void event_ring_free(struct event_ring *ring); /* after event_remove_sink; NULL is fine */
 void event_ring_sink(void *context, const struct event_record *record); /* context: the ring */
 /* Copies up to max records with seq > after, oldest first; returns how many. Thread-safe. */

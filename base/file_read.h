@@ -9,6 +9,6 @@
 #include "base/err.h"
 
 /* *len: how many there were, also after an error. E_IO, with errno. */
-err_t file_read(int fd, uint8_t *out, size_t cap, size_t *len) MUST_USE;
+err_t file_read(int fd, uint8_t *out, size_t cap, size_t *len);
 
 #endif

@@ -16,12 +16,12 @@ enum { FILE_SAVE_PATH_MAX = 4096 }; /* bytes with NUL, of PATH.new */
  * 0640; NULL: mode 0600. After an error path is as it was, and PATH.new, which an interrupted run may have
  * left, is gone; but if only the directory could not be synced, path has the new content, which may not last.
  */
-err_t file_save(const char *path, struct bytes content, const gid_t *readers) MUST_USE;
+err_t file_save(const char *path, struct bytes content, const gid_t *readers);
 
 /* The same in two steps, for who looks at the new file first. Its name is then in beside; an unlink takes it
  * back. */
 err_t file_save_beside(const char *path, struct bytes content, const gid_t *readers,
-                       char beside[FILE_SAVE_PATH_MAX]) MUST_USE;
-err_t file_save_rename(const char *beside, const char *path) MUST_USE;
+                       char beside[FILE_SAVE_PATH_MAX]);
+err_t file_save_rename(const char *beside, const char *path);
 
 #endif

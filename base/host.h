@@ -19,9 +19,9 @@ struct host_port {
 /* True for a well-formed DNS name. False for an address, including a mistyped one such as "10.1.2". */
 bool host_is_name(const char *text);
 /* Stores the canonical form of a name or an address. E_RANGE. */
-err_t host_parse(char out[HOST_TEXT_MAX], const char *text) MUST_USE;
+err_t host_parse(char out[HOST_TEXT_MAX], const char *text);
 /* Accepts "host", "host:port" and "[IPv6]:port". With default_port 0 the port is required. E_RANGE. */
-err_t host_port_parse(struct host_port *out, const char *text, uint16_t default_port) MUST_USE;
+err_t host_port_parse(struct host_port *out, const char *text, uint16_t default_port);
 const char *host_port_format(const struct host_port *at, char out[HOST_PORT_TEXT_MAX]); /* returns out */
 int host_port_compare(const struct host_port *a, const struct host_port *b);
 

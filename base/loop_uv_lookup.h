@@ -47,8 +47,8 @@ static inline void loop_lookup_wake(void *async)
 
 /* Stores the lookup in *slot, and resets *slot to NULL when it ends. Unless it is canceled, done runs exactly
  * once, after this function has returned. E_NO_MEMORY. */
-MUST_USE static inline err_t loop_lookup_start(struct loop_lookup **slot, uv_loop_t *loop, const char *host,
-                                               int family, loop_lookup_fn done, void *context)
+static inline err_t loop_lookup_start(struct loop_lookup **slot, uv_loop_t *loop, const char *host,
+                                      int family, loop_lookup_fn done, void *context)
 {
     struct loop_lookup *lookup = calloc(1, sizeof(*lookup));
     if (lookup == NULL || uv_async_init(loop, &lookup->async, loop_lookup_on_result) != 0) {

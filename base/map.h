@@ -30,7 +30,7 @@ void map_init(struct map *map, size_t max, const uint64_t seed[2]);
 void map_close(struct map *map);                         /* frees the slots, not the values */
 void *map_find(const struct map *map, struct bytes key); /* or NULL */
 /* value is not NULL. E_EXISTS, E_FULL (max reached) or E_NO_MEMORY; the map is unchanged then. */
-err_t map_insert(struct map *map, struct bytes key, void *value) MUST_USE;
+err_t map_insert(struct map *map, struct bytes key, void *value);
 void *map_remove(struct map *map, struct bytes key); /* the value, or NULL */
 /* Iterate: size_t at = 0; while ((v = map_next(map, &at))) ... ; removing the current one is allowed. */
 void *map_next(const struct map *map, size_t *at);

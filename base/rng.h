@@ -16,7 +16,7 @@ struct rng {
 /* getrandom(2). */
 extern const struct rng rng_system;
 
-static inline err_t MUST_USE rng_fill(const struct rng *rng, uint8_t *out, size_t len)
+static inline err_t rng_fill(const struct rng *rng, uint8_t *out, size_t len)
 {
     return rng->fill(rng->context, out, len);
 }

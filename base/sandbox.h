@@ -29,13 +29,13 @@ void sandbox_prepare(void);
 
 /* capabilities, then system calls. E_PERMISSION: capabilities could not be dropped, and nothing else was
  * done; E_UNSUPPORTED: the kernel takes no filter. */
-err_t sandbox_enter(enum sandbox_role role) MUST_USE;
+err_t sandbox_enter(enum sandbox_role role);
 
 /* Of a joiner: the port is bound, or will never be by this thread. It, and threads that it makes later, lose the last capability. */
 void sandbox_bound(void);
 
 /* sandbox_syscall.c: the filter alone. E_UNSUPPORTED, E_NO_MEMORY. */
-err_t sandbox_filter(enum sandbox_role role) MUST_USE;
+err_t sandbox_filter(enum sandbox_role role);
 
 /* sandbox_denial.c: installs the SIGSYS handler that sandbox_filter relies on. */
 void sandbox_report_denials(void);

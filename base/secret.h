@@ -22,7 +22,7 @@ struct secret {
 };
 
 /* Copies the bytes; E_BAD_KEY if there are more than SECRET_LEN_MAX. */
-err_t secret_set(struct secret *out, struct bytes from) MUST_USE;
+err_t secret_set(struct secret *out, struct bytes from);
 void secret_copy(struct secret *out, const struct secret *from);
 /* A borrowed view; valid until the secret is changed or closed. */
 struct bytes secret_view(const struct secret *secret);
@@ -36,6 +36,6 @@ void secret_wipe(void *data, size_t len);
 /* Lock present and future memory (mlockall), no core dumps, not ptraceable by others of the same user.
  * Returns E_PERMISSION if memory cannot be locked (the rest is done all the same).
  * Under AddressSanitizer and ThreadSanitizer only the core-dump part is done. */
-err_t secret_harden_process(void) MUST_USE;
+err_t secret_harden_process(void);
 
 #endif

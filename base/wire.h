@@ -50,7 +50,7 @@ size_t reader_left(const struct reader *r);
 void reader_require(struct reader *r, bool condition);
 void reader_fail(struct reader *r, err_t err);
 /* The sticky error, or E_TRAILING if bytes are left, else E_OK. */
-err_t reader_end(const struct reader *r) MUST_USE;
+err_t reader_end(const struct reader *r);
 
 struct writer {
     uint8_t *buf;
@@ -74,6 +74,6 @@ void writer_patch_u32(struct writer *w, size_t offset, uint32_t v);
 void writer_fail(struct writer *w, err_t err);
 /* What has been written so far (empty after an error). */
 struct bytes writer_bytes(const struct writer *w);
-err_t writer_end(const struct writer *w) MUST_USE;
+err_t writer_end(const struct writer *w);
 
 #endif

@@ -96,8 +96,8 @@ struct cluster_options {
  *   E_CORRUPT      The log, a snapshot or a key file is damaged.
  *   E_NO_CLUSTER   The directory is empty. Set options.create, or join a cluster (services/joiner.h).
  *   E_OLD_BUILD    The data has a cluster level that this build does not support. */
-err_t cluster_open(struct cluster **out, const struct cluster_options *options) MUST_USE;
-err_t cluster_start(struct cluster *cluster) MUST_USE;
+err_t cluster_open(struct cluster **out, const struct cluster_options *options);
+err_t cluster_start(struct cluster *cluster);
 /* Completes the writes in progress and cancels the remaining requests, then calls done unless it is NULL. */
 void cluster_stop(struct cluster *cluster, void (*done)(void *context), void *context);
 void cluster_free(struct cluster *cluster); /* syncs and closes the store; accepts NULL */

@@ -31,7 +31,7 @@ typedef void (*cluster_done_fn)(void *context, const struct apply_result *result
  * If the outcome is unknown, result->group and result->member are NULL, and the command may still take effect
  * later. cluster_options.on_applied reports it like any other, unless it arrives within a snapshot. */
 err_t cluster_propose(struct cluster *cluster, const struct command *command, cluster_done_fn done,
-                      void *context) MUST_USE;
+                      void *context);
 
 const struct ks_state *cluster_state(const struct cluster *cluster);
 const struct wrap_key *cluster_wrap_key(const struct cluster *cluster); /* wraps the secrets in the state */

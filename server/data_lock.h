@@ -7,6 +7,6 @@
 
 /* Made if absent. The lock is that of the open directory: it ends with the process, however that ends. *fd: to close; -1: none was taken.
  * E_EXISTS: another process has it. What else goes wrong here is told by whoever writes there. */
-err_t data_lock(const char *dir, int *fd) MUST_USE;
+err_t data_lock(const char *dir, int *fd);
 
 #endif

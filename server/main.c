@@ -235,7 +235,7 @@ static void resolve_advertised_name(struct ksd_config *config, bool serves)
 {
     const char *why = config_advertise_resolve(config, serves ? resolve_unless_stopped : host_resolve);
     if (why != NULL)
-        conf_fail(NULL, conf_notes_next(&config->notes), "node.advertise: cannot resolve %s: %s",
+        conf_notes_add(&config->notes, NULL, "node.advertise: cannot resolve %s: %s",
                   config->member_endpoint.host, why);
 }
 

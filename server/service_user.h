@@ -21,18 +21,18 @@ struct service_user {
 
 void service_user_find(struct service_user *out, const char *config_path);
 /* Effective ids, until leave. Nothing happens where is_other is false. E_PERMISSION. */
-err_t service_user_enter(const struct service_user *user) MUST_USE;
+err_t service_user_enter(const struct service_user *user);
 /* Stays root if only root can read the node key; data_owner_give then corrects the ownership of new files. */
 err_t service_user_enter_with_key(const struct service_user *user, const char *node_key_file,
-                                  bool may_create) MUST_USE;
+                                  bool may_create);
 void service_user_leave(const struct service_user *user);
 
 /* What the service needs of the node key, if its file is there and the configuration names it. Within enter and leave. E_CONFIG, with
  * error filled. */
 err_t service_user_check_key(const struct service_user *user, const struct ksd_config *config,
-                             struct conf_error *error) MUST_USE;
+                             struct conf_error *error);
 
 /* Transfers a data directory that root created, with its contents, to the service user. */
-err_t service_user_claim_dir(const struct service_user *user, const char *dir) MUST_USE;
+err_t service_user_claim_dir(const struct service_user *user, const char *dir);
 
 #endif

@@ -25,13 +25,13 @@ struct audit_archive {
 };
 
 void audit_archive_encode(struct writer *w, const struct audit_archive *archive);
-err_t audit_archive_decode(struct audit_archive *out, struct bytes row) MUST_USE;
+err_t audit_archive_decode(struct audit_archive *out, struct bytes row);
 /* Yields an empty archive with the default limits if row 0 does not exist. */
-err_t audit_archive_read(struct store_txn *txn, struct audit_archive *out) MUST_USE;
-err_t audit_archive_seal(const struct audit_archive *archive, uint8_t out[ACCESS_HASH_LEN]) MUST_USE;
+err_t audit_archive_read(struct store_txn *txn, struct audit_archive *out);
+err_t audit_archive_seal(const struct audit_archive *archive, uint8_t out[ACCESS_HASH_LEN]);
 
-err_t audit_row_hash(struct bytes row, uint8_t out[ACCESS_HASH_LEN]) MUST_USE;
-err_t audit_digest_extend(uint8_t digest[ACCESS_HASH_LEN], const uint8_t row_hash[ACCESS_HASH_LEN]) MUST_USE;
+err_t audit_row_hash(struct bytes row, uint8_t out[ACCESS_HASH_LEN]);
+err_t audit_digest_extend(uint8_t digest[ACCESS_HASH_LEN], const uint8_t row_hash[ACCESS_HASH_LEN]);
 
 struct audit_report {
     uint64_t count, first, last; /* the records checked */
@@ -42,6 +42,6 @@ struct audit_report {
     struct audit_archive archive;
 };
 
-err_t audit_chain_verify(struct store_txn *txn, struct audit_report *out) MUST_USE;
+err_t audit_chain_verify(struct store_txn *txn, struct audit_report *out);
 
 #endif

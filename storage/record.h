@@ -509,44 +509,44 @@ struct cluster_record {
 /* An encode function writes one row. A decode function accepts exactly one, or fails with E_BAD_VERSION,
  * E_TRUNCATED, E_TRAILING or E_RANGE; *out must not be used then. */
 void group_record_encode(struct writer *w, const struct group_record *r);
-err_t group_record_decode(struct group_record *out, struct bytes row) MUST_USE;
+err_t group_record_decode(struct group_record *out, struct bytes row);
 void keys_record_encode(struct writer *w, const struct keys_record *r);
-err_t keys_record_decode(struct keys_record *out, struct bytes row) MUST_USE;
+err_t keys_record_decode(struct keys_record *out, struct bytes row);
 void member_record_encode(struct writer *w, const struct member_record *r);
-err_t member_record_decode(struct member_record *out, struct bytes row) MUST_USE; /* leaves out->path NULL */
+err_t member_record_decode(struct member_record *out, struct bytes row); /* leaves out->path NULL */
 /* If the row has a certificate path, it is decoded into *path, which out then borrows. */
-err_t member_record_decode_path(struct member_record *out, struct x509_path *path, struct bytes row) MUST_USE;
+err_t member_record_decode_path(struct member_record *out, struct x509_path *path, struct bytes row);
 void barred_record_encode(struct writer *w, const struct barred_record *r);
-err_t barred_record_decode(struct barred_record *out, struct bytes row) MUST_USE;
+err_t barred_record_decode(struct barred_record *out, struct bytes row);
 void former_group_encode(struct writer *w, const struct former_group *r);
-err_t former_group_decode(struct former_group *out, struct bytes row) MUST_USE;
+err_t former_group_decode(struct former_group *out, struct bytes row);
 void status_record_encode(struct writer *w, const struct status_record *r);
 void status_row_encode(struct writer *w, uint32_t group_id, const struct identity *identity,
                        const struct member_status *status);
-err_t status_record_decode(struct status_record *out, struct bytes row) MUST_USE;
+err_t status_record_decode(struct status_record *out, struct bytes row);
 void rekey_record_encode(struct writer *w, const struct rekey_record *r);
-err_t rekey_record_decode(struct rekey_record *out, struct bytes row) MUST_USE;
+err_t rekey_record_decode(struct rekey_record *out, struct bytes row);
 void psk_record_encode(struct writer *w, const struct psk_record *r);
-err_t psk_record_decode(struct psk_record *out, struct bytes row) MUST_USE;
+err_t psk_record_decode(struct psk_record *out, struct bytes row);
 void signing_record_encode(struct writer *w, const struct signing_record *r);
-err_t signing_record_decode(struct signing_record *out, struct bytes row) MUST_USE;
+err_t signing_record_decode(struct signing_record *out, struct bytes row);
 void cluster_record_encode(struct writer *w, const struct cluster_record *r);
-err_t cluster_record_decode(struct cluster_record *out, struct bytes row) MUST_USE;
+err_t cluster_record_decode(struct cluster_record *out, struct bytes row);
 void node_record_encode(struct writer *w, const struct node_record *r);
-err_t node_record_decode(struct node_record *out, struct bytes row) MUST_USE;
+err_t node_record_decode(struct node_record *out, struct bytes row);
 void ca_record_encode(struct writer *w, const struct ca_record *r);
-err_t ca_record_decode(struct ca_record *out, struct bytes row) MUST_USE;
+err_t ca_record_decode(struct ca_record *out, struct bytes row);
 void anchor_record_encode(struct writer *w, const struct anchor_record *r);
-err_t anchor_record_decode(struct anchor_record *out, struct bytes row) MUST_USE;
+err_t anchor_record_decode(struct anchor_record *out, struct bytes row);
 /* The cluster level has a row without a version, whose format never changes, so that any build can tell
  * whether it is too old for the other rows. Without this row, the level is 1. */
 void level_record_encode(struct writer *w, uint32_t level);
-err_t level_record_decode(uint32_t *out, struct bytes row) MUST_USE; /* E_RANGE: 0 */
+err_t level_record_decode(uint32_t *out, struct bytes row); /* E_RANGE: 0 */
 
 /* These clear the fields that a cluster of this level does not store, so that a proposer can compare the
  * value with the committed one. They fail if the value is invalid. */
-err_t member_status_restrict(struct member_status *status, uint32_t level) MUST_USE;
-err_t node_record_restrict(struct node_record *node, uint32_t level) MUST_USE;
+err_t member_status_restrict(struct member_status *status, uint32_t level);
+err_t node_record_restrict(struct node_record *node, uint32_t level);
 
 /* Parts of rows, for lists and digests. */
 void member_status_encode(struct writer *w, const struct member_status *status); /* without since_ms */
@@ -575,7 +575,7 @@ struct row_key group_row_key(uint32_t group_id);
 struct row_key member_row_key(uint32_t group_id, const struct identity *identity);
 struct row_key rekey_row_key(uint32_t group_id, uint32_t seq);
 struct row_key psk_row_key(const struct prefix *peer);
-err_t psk_row_key_decode(struct prefix *out, struct bytes key) MUST_USE;
+err_t psk_row_key_decode(struct prefix *out, struct bytes key);
 struct row_key node_row_key(const uint8_t node_id[NODE_ID_LEN]);
 struct row_key anchor_row_key(const char *name);
 struct row_key level_row_key(void);

@@ -17,9 +17,8 @@ struct absence_record {
     struct holder_record registration;
 };
 void absence_record_encode(struct writer *w, const struct absence_record *r);
-err_t absence_record_decode(struct absence_record *out, struct bytes row) MUST_USE; /* leaves the path NULL */
+err_t absence_record_decode(struct absence_record *out, struct bytes row); /* leaves the path NULL */
 /* If the row has a certificate path, it is decoded into *path, which out then borrows. */
-err_t absence_record_decode_path(struct absence_record *out, struct x509_path *path,
-                                 struct bytes row) MUST_USE;
+err_t absence_record_decode_path(struct absence_record *out, struct x509_path *path, struct bytes row);
 
 #endif

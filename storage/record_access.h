@@ -36,7 +36,7 @@ struct access_token {
     char by[ACCESS_NAME_MAX]; /* the user who created it */
 };
 void access_record_encode(struct writer *w, const struct access_token *t);
-err_t access_record_decode(struct access_token *out, struct bytes row) MUST_USE;
+err_t access_record_decode(struct access_token *out, struct bytes row);
 
 enum audit_kind {
     AUDIT_ASKED = 1, /* a request for a change, recorded before it begins */
@@ -64,7 +64,7 @@ struct audit_record {
     uint8_t seal[ACCESS_HASH_LEN]; /* audit_archive_seal() when the record was written */
 };
 void audit_record_encode(struct writer *w, const struct audit_record *a);
-err_t audit_record_decode(struct audit_record *out, struct bytes row) MUST_USE;
+err_t audit_record_decode(struct audit_record *out, struct bytes row);
 struct row_key audit_row_key(uint64_t number);
 
 #endif

@@ -47,7 +47,7 @@ bool branch_same_access(const struct branch_record *a, const struct branch_recor
 bool branch_host(const struct branch_record *branch, struct prefix *out);
 
 void branch_record_encode(struct writer *w, const struct branch_record *branch);
-err_t branch_record_decode(struct branch_record *out, struct bytes row) MUST_USE;
+err_t branch_record_decode(struct branch_record *out, struct bytes row);
 void branch_edit_encode(struct writer *w, const struct branch_edit *edit);
 void branch_edit_decode(struct reader *r, struct branch_edit *out);
 

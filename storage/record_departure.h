@@ -20,10 +20,10 @@ struct departure_record {
     uint64_t from_ms;           /* Another row covers the time before this; 0: there is none. */
 };
 void departure_record_encode(struct writer *w, const struct departure_record *r);
-err_t departure_record_decode(struct departure_record *out, struct bytes row) MUST_USE;
+err_t departure_record_decode(struct departure_record *out, struct bytes row);
 
 /* Row 0 holds the time from which the history is complete. */
 void departure_since_encode(struct writer *w, uint64_t since_ms);
-err_t departure_since_decode(uint64_t *out, struct bytes row) MUST_USE;
+err_t departure_since_decode(uint64_t *out, struct bytes row);
 
 #endif

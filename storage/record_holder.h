@@ -27,9 +27,9 @@ struct holder_record {
     struct identity identity; /* last, so that the state can allocate only its used bytes */
 };
 void holder_record_encode(struct writer *w, const struct holder_record *r);
-err_t holder_record_decode(struct holder_record *out, struct bytes row) MUST_USE; /* leaves out->path NULL */
+err_t holder_record_decode(struct holder_record *out, struct bytes row); /* leaves out->path NULL */
 /* If the row has a certificate path, it is decoded into *path, which out then borrows. */
-err_t holder_record_decode_path(struct holder_record *out, struct x509_path *path, struct bytes row) MUST_USE;
+err_t holder_record_decode_path(struct holder_record *out, struct x509_path *path, struct bytes row);
 struct row_key holder_row_key(const struct holder_record *r);
 
 enum credential_age { CREDENTIAL_CURRENT, CREDENTIAL_REPLACED, CREDENTIAL_EXPIRED };
@@ -46,6 +46,6 @@ struct holders_record {
     bool only_suspected;   /* They are unknown, but nothing shows that an unrecorded party has the KEK. */
 };
 void holders_record_encode(struct writer *w, const struct holders_record *r);
-err_t holders_record_decode(struct holders_record *out, struct bytes row) MUST_USE;
+err_t holders_record_decode(struct holders_record *out, struct bytes row);
 
 #endif

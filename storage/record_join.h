@@ -22,12 +22,11 @@ struct join_record {
 };
 
 void join_record_encode(struct writer *w, const struct join_record *record);
-err_t join_record_decode(struct join_record *out, struct bytes encoded) MUST_USE;
+err_t join_record_decode(struct join_record *out, struct bytes encoded);
 /* E_EXISTS: this same request has used it. E_REPLAY: another request has. E_EXPIRED. */
 err_t join_record_may_use(const struct join_record *record, const uint8_t request_mac[JOIN_MAC_LEN],
-                          uint64_t now_ms) MUST_USE;
+                          uint64_t now_ms);
 /* Marks the token as used. A repetition of the same request succeeds. E_REPLAY, E_EXPIRED. */
-err_t join_record_use(struct join_record *record, const uint8_t request_mac[JOIN_MAC_LEN],
-                      uint64_t now_ms) MUST_USE;
+err_t join_record_use(struct join_record *record, const uint8_t request_mac[JOIN_MAC_LEN], uint64_t now_ms);
 
 #endif

@@ -37,6 +37,6 @@ struct operation {
     uint8_t answer[OPERATION_ANSWER_MAX];
 };
 void operation_record_encode(struct writer *w, const struct operation *o);
-err_t operation_record_decode(struct operation *out, struct bytes row) MUST_USE;
+err_t operation_record_decode(struct operation *out, struct bytes row);
 
 #endif

@@ -43,6 +43,6 @@ struct path_check {
 };
 
 void path_check_encode(struct writer *w, const struct path_check *r);
-err_t path_check_decode(struct path_check *out, struct bytes row) MUST_USE;
+err_t path_check_decode(struct path_check *out, struct bytes row);
 
 #endif

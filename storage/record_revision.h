@@ -71,9 +71,9 @@ struct policy_file {
 };
 
 void revision_record_encode(struct writer *w, const struct revision_record *r);
-err_t revision_record_decode(struct revision_record *out, struct bytes row) MUST_USE;
+err_t revision_record_decode(struct revision_record *out, struct bytes row);
 void policy_file_record_encode(struct writer *w, const struct policy_file *f);
-err_t policy_file_record_decode(struct policy_file *out, struct bytes row) MUST_USE;
+err_t policy_file_record_decode(struct policy_file *out, struct bytes row);
 
 struct row_key revision_row_key(uint64_t number); /* Row 0 holds the revision counter. */
 struct row_key policy_part_row_key(const uint8_t change_id[POLICY_CHANGE_ID_LEN], uint16_t index);

@@ -25,8 +25,8 @@ struct ca_rollover {
 
 bool ca_rollover_is_confirmed(const struct ca_rollover *rollover, const uint8_t node_id[NODE_ID_LEN]);
 void ca_rollover_encode(struct writer *w, const struct ca_rollover *rollover);
-err_t ca_rollover_decode(struct ca_rollover *out, struct bytes row) MUST_USE;
+err_t ca_rollover_decode(struct ca_rollover *out, struct bytes row);
 struct store_txn;
-err_t ca_rollover_get(struct store_txn *txn, struct ca_rollover *out) MUST_USE; /* zeros without a row */
+err_t ca_rollover_get(struct store_txn *txn, struct ca_rollover *out); /* zeros without a row */
 
 #endif

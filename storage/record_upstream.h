@@ -67,7 +67,7 @@ struct upstream_record {
 };
 
 void upstream_record_encode(struct writer *w, const struct upstream_record *r);
-err_t upstream_record_decode(struct upstream_record *out, struct bytes row) MUST_USE;
+err_t upstream_record_decode(struct upstream_record *out, struct bytes row);
 bool upstream_source_equal(const struct upstream_source *a, const struct upstream_source *b);
 bool coop_config_equal(const struct coop_config *a, const struct coop_config *b);
 bool coop_peer_has(const struct coop_peer_config *peer, const struct addr *addr);

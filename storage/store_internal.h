@@ -30,15 +30,15 @@ struct store_txn {
 };
 
 err_t store_err(int rc); /* an LMDB or errno code as ours */
-err_t store_path(const struct store *store, const char *name, char out[STORE_PATH_MAX]) MUST_USE;
+err_t store_path(const struct store *store, const char *name, char out[STORE_PATH_MAX]);
 
 /* store_trust.c. Why the files there must not be read, or NULL. */
 const char *store_distrusted(const struct store *store);
 err_t store_trust_begin(
-    const struct store *store) MUST_USE;   /* from now on until store_was_read nobody trusts them */
+    const struct store *store);   /* from now on until store_was_read nobody trusts them */
 void store_trust_end(struct store *store); /* they are closed */
 /* Opens the tables and checks the schema; on E_CORRUPT the files are to be made anew. */
-err_t store_open_tables(struct store *store) MUST_USE;
+err_t store_open_tables(struct store *store);
 
 /* Rows of ours in TABLE_META beside the cluster record. */
 struct bytes store_applied_key(void);

@@ -21,6 +21,6 @@ typedef json_t *(*branch_page_fn)(struct survey *survey, const struct branch_que
                                   const struct branch_page *page);
 /* Selects a page in the call's transaction, and renders it. The errors are those of survey_init. */
 err_t branch_listings_page(const struct call *call, const struct branch_query *query, branch_page_fn render,
-                           json_t **out) MUST_USE;
+                           json_t **out);
 
 #endif

@@ -49,8 +49,7 @@ struct branch_page {
 /* Returns false after putting a problem in the reply. *out must not be moved. */
 bool branch_query_read(struct branch_query *out, struct call *call, struct reply *reply);
 /* The caller frees out->places, even after an error. The errors are those of survey_init. */
-err_t branch_query_run(const struct branch_query *query, struct survey *survey,
-                       struct branch_page *out) MUST_USE;
+err_t branch_query_run(const struct branch_query *query, struct survey *survey, struct branch_page *out);
 /* The cursor of the page that begins at this place. */
 json_t *branch_query_cursor(const struct branch_query *query, const struct branch_place *place);
 

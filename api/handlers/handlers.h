@@ -12,11 +12,11 @@
 
 /* What handlers share (handlers.c). */
 /* Opens the call's read transaction and sets the reply's index and tag, unless it is open already. */
-err_t call_read(struct call *call, struct reply *reply) MUST_USE;
+err_t call_read(struct call *call, struct reply *reply);
 /* Refuses parameters outside the NULL-ended list (NULL: none at all) with 400; true if it did. */
 bool handler_refuses_query(const struct call *call, struct reply *reply, const char *const *names);
 /* Begins to read and finds the group {g}; the caller frees it. On an error the reply is complete. */
-err_t handler_group(struct call *call, struct reply *reply, struct group_record **out) MUST_USE;
+err_t handler_group(struct call *call, struct reply *reply, struct group_record **out);
 /* The same, for callers that need only the name. */
 void handler_group_name(struct call *call, struct reply *reply, char out[GROUP_NAME_MAX]);
 /* Finds the ID of a group, which is 0 if name is NULL. Returns false after putting a problem in the reply. */

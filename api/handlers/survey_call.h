@@ -7,7 +7,7 @@
 
 /* The reply loses its entity tag, because evidence ages without any change to the
  * store. Call survey_call_close even after an error. The errors are those of call_read and survey_init. */
-err_t survey_call_init(struct survey *out, struct call *call, struct reply *reply) MUST_USE;
+err_t survey_call_init(struct survey *out, struct call *call, struct reply *reply);
 void survey_call_close(struct survey *survey);
 
 #endif

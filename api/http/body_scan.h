@@ -30,6 +30,6 @@ struct body_limits {
 };
 
 /* Returns false, with the problem in the reply, if the body exceeds a limit. */
-bool body_scan(struct bytes body, const struct body_limits *limits, struct reply *reply) MUST_USE;
+[[nodiscard]] bool body_scan(struct bytes body, const struct body_limits *limits, struct reply *reply);
 
 #endif

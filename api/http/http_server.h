@@ -77,16 +77,15 @@ struct http_server;
 /* Returns E_CONFIG if listen is not a loopback address, E_IO if it cannot be bound, or E_NO_MEMORY. If the
  * Unix socket cannot be created, the server runs without it (see http_server_has_socket), and writes on the
  * port remain restricted. */
-err_t http_server_open(struct http_server **out, const struct api_options *options) MUST_USE;
+err_t http_server_open(struct http_server **out, const struct api_options *options);
 /* Adds a TLS 1.3 listener that requires authentication. Call it on the loop thread. Returns E_FULL, E_CERT, or
  * E_IO if the address is not local or the port is in use. */
-err_t http_server_add(struct http_server *server, const struct endpoint *at,
-                      const struct api_tls *tls) MUST_USE;
+err_t http_server_add(struct http_server *server, const struct endpoint *at, const struct api_tls *tls);
 /* Replaces the credentials that every TLS listener presents to new connections. Returns E_NO_MEMORY. */
-err_t http_server_show(const struct api_tls *tls) MUST_USE;
+err_t http_server_show(const struct api_tls *tls);
 /* Replaces the CAs that authenticate clients, for open connections too. NULL trusts none, and so does any
  * error: E_CERT, E_NO_MEMORY. */
-err_t http_server_trust_clients(struct http_server *server, const char *pem) MUST_USE;
+err_t http_server_trust_clients(struct http_server *server, const char *pem);
 /* Returns the endpoint of the TLS listener that was added last. */
 struct endpoint http_server_remote(const struct http_server *server);
 /* Returns the endpoint of the plain HTTP port, with the assigned port number if 0 was requested. */

@@ -120,7 +120,7 @@ void http_find_user(struct exchange *x);
 void http_check_role(struct exchange *x); /* once the path is known */
 /* Checks that the request's token or certificate, if any, is valid now. E_NOT_FOUND: revoked, expired or no
  * longer trusted. E_NO_QUORUM: this server cannot tell. */
-err_t http_credential_status(struct exchange *x) MUST_USE;
+err_t http_credential_status(struct exchange *x);
 void http_check_credential(struct exchange *x); /* puts that error in the reply */
 /* http_server_tls.c: libgnutls asks for what it shows. */
 gnutls_certificate_retrieve_function3 http_tls_certificate;

@@ -32,14 +32,14 @@ struct request {
  * left to the Host header). "/a%2Fb" is one part. E_RANGE: malformed, bad percent-encoding, control
  * characters, not UTF-8, an empty part; E_LIMIT: too long, too many parts; E_DUPLICATE: a parameter twice.
  * Pointers go into *out: do not copy it. */
-err_t request_parse(struct request *out, const char *target) MUST_USE;
+err_t request_parse(struct request *out, const char *target);
 /* Value of a parameter; NULL if it is absent. */
 const char *request_parameter(const struct request *request, const char *name);
 /* Refuses parameters that are not in the NULL-ended list: E_UNEXPECTED, *name is the first one. */
-err_t request_only(const struct request *request, const char *const *names, const char **name) MUST_USE;
+err_t request_only(const struct request *request, const char *const *names, const char **name);
 /* A decimal parameter within min..max; *out keeps its value if it is absent. E_RANGE. */
 err_t request_number(const struct request *request, const char *name, uint64_t min, uint64_t max,
-                     uint64_t *out) MUST_USE;
+                     uint64_t *out);
 
 /* UTF-8 without control characters, nor those that turn text around: may stand in JSON, a log line or a terminal. */
 bool text_is_plain(const char *text, size_t len);
@@ -56,6 +56,6 @@ bool tag_matches(const char *if_none_match, const char *tag);
 bool media_is_json(const char *content_type);
 bool media_is(const char *content_type, const char *type);
 /* Content-Length: digits alone, within uint64_t. E_RANGE. */
-err_t content_length_parse(const char *text, uint64_t *out) MUST_USE;
+err_t content_length_parse(const char *text, uint64_t *out);
 
 #endif

@@ -9,8 +9,7 @@
 struct known_cas;
 
 /* Reads the trust anchors once for a report. The caller frees *out with free(), also after an error. */
-err_t member_certificates_read_cas(struct known_cas **out, struct store_txn *txn,
-                                   struct health *health) MUST_USE;
+err_t member_certificates_read_cas(struct known_cas **out, struct store_txn *txn, struct health *health);
 /* The member must have a path. */
 void member_certificates_check(struct known_cas *cas, size_t group, const struct member_record *member);
 

@@ -19,6 +19,6 @@ typedef void (*router_entry_fn)(void *context, const struct router_entry *entry)
 /* Visits the rows of one of those tables that apply to a group, or all rows if group_id is 0. Returns E_CORRUPT
  * and the errors of store.h. */
 err_t router_entries_each(struct store_txn *txn, enum store_table table, uint32_t group_id,
-                          router_entry_fn visit, void *context) MUST_USE;
+                          router_entry_fn visit, void *context);
 
 #endif

@@ -16,11 +16,10 @@ struct router_history {
 };
 
 /* Reads all members, key holders and departures. */
-err_t router_history_read(struct store_txn *txn, const struct identity *identity,
-                          struct router_history *out) MUST_USE;
+err_t router_history_read(struct store_txn *txn, const struct identity *identity, struct router_history *out);
 bool router_history_has_group(const struct router_history *history, uint32_t group_id);
 /* Finds the group's member with this identity, or else the latest one that it covers. E_NOT_FOUND. */
 err_t router_history_find_member(struct store_txn *txn, uint32_t group_id, const struct identity *identity,
-                                 struct member_record *out) MUST_USE;
+                                 struct member_record *out);
 
 #endif

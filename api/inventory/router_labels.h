@@ -32,7 +32,7 @@ struct areas {
 struct bytes router_label(const struct router *router, struct bytes key);
 void router_labels_find_keys(const struct router_set *routers, struct label_keys *out);
 /* E_NO_MEMORY */
-err_t router_labels_divide(const struct router_set *routers, struct bytes key, struct areas *out) MUST_USE;
+err_t router_labels_divide(const struct router_set *routers, struct bytes key, struct areas *out);
 size_t router_labels_find_area(const struct areas *areas, const struct router *router);
 
 #endif

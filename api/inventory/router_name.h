@@ -25,7 +25,7 @@ void router_name_init(struct router_name *name, const char *text);
 bool router_name_is(const struct router_name *name, const struct identity *identity);
 enum name_kind router_name_match(const struct router_name *name, const struct ks_claim *claim);
 /* Sets name_kind in each router that has this name. E_CORRUPT, and the errors of store.h. */
-err_t router_name_mark(const struct router_name *name, struct survey *survey) MUST_USE;
+err_t router_name_mark(const struct router_name *name, struct survey *survey);
 
 /* Iterates over the names that a peer's credential proves besides its identity. *at starts at 0. */
 bool router_name_next_alias(const struct ks_claim *claim, size_t *at, struct identity *out);

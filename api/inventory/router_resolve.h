@@ -49,7 +49,7 @@ struct router_match {
 /* The identity of a branch or member is found by its key, without looking for others. Any other name costs a
  * survey. Call router_match_close even after an error. The errors are those of survey_init. */
 err_t router_resolve(struct router_match *out, const struct api_options *server, struct store_txn *txn,
-                     struct router_query query) MUST_USE;
+                     struct router_query query);
 /* Frees the survey and match->router. The other fields stay valid. */
 void router_match_close(struct router_match *match);
 

@@ -56,7 +56,7 @@ void router_set_close(struct router_set *set);
 /* key is a branch_row_key. The router must be new, and searches find it only after router_set_sort. Returns
  * NULL if there is no memory. */
 struct router *router_set_add(struct router_set *set, struct bytes key, struct bytes branch_row);
-err_t router_set_sort(struct router_set *set) MUST_USE; /* E_NO_MEMORY */
+err_t router_set_sort(struct router_set *set); /* E_NO_MEMORY */
 
 struct router *router_set_find(struct router_set *set, const struct identity *identity);
 struct router *router_set_find_address(struct router_set *set, const struct addr *identity);

@@ -34,10 +34,10 @@ struct host_routers {
 /* Finds the routers that report the longest prefix that contains the host, preferring those whose probe address is on
  * that network. group_id 0 searches all groups. */
 err_t router_sites_find_host(struct survey *survey, const struct addr *host, uint32_t group_id,
-                             struct host_routers *out) MUST_USE;
+                             struct host_routers *out);
 /* Sets is_site_match in each router whose host name contains the text, or that has a network that overlaps the
  * address or prefix in the text. Shorter prefixes match too, so that no report can hide another router. */
-err_t router_sites_mark(struct survey *survey, const char *text) MUST_USE;
+err_t router_sites_mark(struct survey *survey, const char *text);
 
 /* Returns the router that a member represents. NULL if the member is gone or superseded. */
 struct router *router_sites_owner(struct survey *survey, uint32_t group_id, const struct identity *member);

@@ -22,11 +22,11 @@ struct stale_holders {
 };
 
 err_t stale_holders_init(struct stale_holders *out, struct store_txn *txn, const struct group_record *group,
-                         uint64_t calendar_ms) MUST_USE;
+                         uint64_t calendar_ms);
 void stale_holders_add_member(struct stale_holders *s, const struct member_record *member,
                               struct health *health);
 /* Reads the former members, and adds a warning to the report if any holder is stale. Also reports a
  * postponed reset. */
-err_t stale_holders_report(struct stale_holders *s, struct health *health) MUST_USE;
+err_t stale_holders_report(struct stale_holders *s, struct health *health);
 
 #endif

@@ -28,9 +28,9 @@ struct survey {
  * set has at most the router with that identity, and the report is incomplete. Call survey_close even after
  * an error. E_NO_MEMORY, E_CORRUPT, and the errors of store.h. */
 err_t survey_init(struct survey *survey, struct store_txn *txn, struct health *health,
-                  const struct identity *only) MUST_USE;
+                  const struct identity *only);
 /* The same, but reads only the groups and leaves the set of routers empty. */
-err_t survey_init_groups(struct survey *survey, struct store_txn *txn, struct health *health) MUST_USE;
+err_t survey_init_groups(struct survey *survey, struct store_txn *txn, struct health *health);
 void survey_close(struct survey *survey);
 
 enum router_origin { ORIGIN_PROVISIONED, ORIGIN_ENROLLED, ORIGIN_POLICY };

@@ -46,10 +46,10 @@ void standing_name_successor(struct survey *s, const struct router *router, cons
                              uint64_t contact_ms, struct health_verdict *verdict);
 
 /* The steps, in their order. */
-err_t survey_add_group(struct survey *s, size_t at, const struct identity *only) MUST_USE;
-err_t survey_add_quiet_members(struct survey *s, const struct identity *only) MUST_USE;
-err_t survey_add_absences(struct survey *s, const struct identity *only) MUST_USE;
-err_t survey_add_departures(struct survey *s) MUST_USE;
+err_t survey_add_group(struct survey *s, size_t at, const struct identity *only);
+err_t survey_add_quiet_members(struct survey *s, const struct identity *only);
+err_t survey_add_absences(struct survey *s, const struct identity *only);
+err_t survey_add_departures(struct survey *s);
 
 bool survey_is_superseded(const struct survey *s, const struct member_record *member);
 /* Returns false if the row does not describe a member. */

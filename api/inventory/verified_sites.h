@@ -10,9 +10,9 @@
 
 /* Adds a router's membership of the group at this position. status is NULL if it has no report. E_NO_MEMORY. */
 err_t verified_sites_add(struct survey *survey, struct router *router, size_t group,
-                         const struct member_status *status, const struct health_verdict *verdict) MUST_USE;
+                         const struct member_status *status, const struct health_verdict *verdict);
 /* Sets verification in every router, and adds the sites to the health report. E_NO_MEMORY. */
-err_t verified_sites_finish(struct survey *survey) MUST_USE;
+err_t verified_sites_finish(struct survey *survey);
 /* Returns why the router's site is not verified, or NULL if it is or the router has no site. */
 const char *verified_sites_reason(const struct router *router);
 

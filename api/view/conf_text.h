@@ -17,7 +17,7 @@ struct conf_text {
 
 /* The members of the object, one after the other. E_RANGE: something in it has no place in such a file (null, a
  * name with a blank, a fraction, too deep); why says what and where. E_NO_MEMORY. */
-err_t conf_text_write(struct conf_text *out, const json_t *object, char why[CONF_TEXT_WHY_MAX]) MUST_USE;
+err_t conf_text_write(struct conf_text *out, const json_t *object, char why[CONF_TEXT_WHY_MAX]);
 void conf_text_close(struct conf_text *text); /* wipes: it may hold secrets */
 /* The same for JSON: all strings are wiped, then the reference is given back. NULL is fine. */
 void json_wipe(json_t *json);

@@ -49,8 +49,8 @@ json_t *view_selector(const struct selector *selector); /* whom it matches, and 
 json_t *view_policy(const struct group_record *group, const struct signing_record *signing, uint64_t pause_ms,
                     uint64_t now_ms);
 /* view_trust.c: certificates as DER. E_CERT; E_NO_MEMORY. */
-err_t view_cert(struct bytes cert, json_t **out) MUST_USE;
-err_t view_anchor(const struct anchor_record *anchor, json_t **out) MUST_USE;
+err_t view_cert(struct bytes cert, json_t **out);
+err_t view_anchor(const struct anchor_record *anchor, json_t **out);
 /* view_member.c */
 /* told: what it said of itself; NULL: nothing. */
 json_t *view_member(const struct member_record *member, const struct member_status *told,

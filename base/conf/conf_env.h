@@ -17,6 +17,6 @@ struct conf_env {
 
 bool conf_env_is_set(const struct conf_env *env);
 /* E_CONFIG with error filled; E_NO_MEMORY. */
-err_t conf_env_apply(struct conf_file *file, const struct conf_env *env, struct conf_error *error) MUST_USE;
+err_t conf_env_apply(struct conf_file *file, const struct conf_env *env, struct conf_error *error);
 
 #endif

@@ -1,29 +1,36 @@
 #include "base/conf/conf_notes.h"
 
+#include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/conf/saved_text.h"
 #include "base/event.h"
+#include "base/ignore.h"
 
-struct conf_error *conf_notes_next(struct conf_notes *notes)
+void conf_notes_add(struct conf_notes *notes, const struct conf_node *node, const char *format, ...)
 {
-    size_t at = notes->count++;
-    return &notes->note[at < CONF_NOTE_MAX ? at : CONF_NOTE_MAX];
+    const size_t at = notes->count++;
+    if (at >= CONF_NOTE_MAX)
+        return; /* Finding the place of a node costs a search of its list. */
+    char message[sizeof(notes->note[at].message)];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(message, sizeof(message), format, args);
+    va_end(args);
+    IGNORE(conf_fail(node, &notes->note[at], "%s", message)); /* It always returns E_CONFIG. */
 }
 
 void conf_notes_key(struct conf_notes *notes, const struct conf_node *node, const char *what,
                     struct bytes key)
 {
     char odd[SAVED_ODD_MAX];
-    if (saved_key_odd(key, odd) == NULL)
-        return;
-    if (notes->count >= CONF_NOTE_MAX)
-        notes->count++; /* Finding the place of a key costs a search of its list. */
-    else
-        conf_fail(node, conf_notes_next(notes),
-                  "%s: the key %s; it is used as is, so the peer's key must match exactly. If you correct "
-                  "it, change both ends",
-                  what, odd);
+    if (saved_key_odd(key, odd) != NULL)
+        conf_notes_add(
+            notes, node,
+            "%s: the key %s; it is used as is, so the peer's key must match exactly. If you correct "
+            "it, change both ends",
+            what, odd);
 }
 
 void conf_notes_acl_entry(struct conf_notes *notes, const struct conf_node *list, size_t index,
@@ -38,8 +45,8 @@ void conf_notes_acl_entry(struct conf_notes *notes, const struct conf_node *list
         if (conf_text(entry, ends[i], false, text, sizeof(text), &ignored) == E_OK &&
             strchr(text, '/') == NULL && conf_prefix(entry, ends[i], true, &host, &ignored) == E_OK &&
             prefix_is_network_like_host(&host))
-            conf_fail(
-                conf_at(entry, ends[i]), conf_notes_next(notes),
+            conf_notes_add(
+                notes, conf_at(entry, ends[i]),
                 "%s: entry %zu: %s \"%s\" has no prefix length, so it matches one host and not a network; "
                 "add the network's length, or /%u for a host",
                 list_name, index + 1, ends[i], text, host.bits);

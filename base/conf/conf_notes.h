@@ -9,11 +9,12 @@ enum { CONF_NOTE_MAX = 8 };
 
 struct conf_notes {
     size_t count; /* all that there were; the first CONF_NOTE_MAX are kept */
-    struct conf_error note[CONF_NOTE_MAX + 1];
+    struct conf_error note[CONF_NOTE_MAX];
 };
 
-/* Where conf_fail may write the next one. */
-struct conf_error *conf_notes_next(struct conf_notes *notes);
+/* Adds a note with the file and line of the node, which may be NULL. */
+void conf_notes_add(struct conf_notes *notes, const struct conf_node *node, const char *format, ...)
+    PRINTF_LIKE(3, 4);
 /* Of a key whose octets all count: if some of them are not what a person would expect. what: "psk.secret_file", and so on. */
 void conf_notes_key(struct conf_notes *notes, const struct conf_node *node, const char *what,
                     struct bytes key);

@@ -52,6 +52,6 @@ struct conf_scan {
     size_t comma;                       /* where the last one stands in out */
 };
 
-err_t conf_scan(struct conf_scan *scan) MUST_USE;
+err_t conf_scan(struct conf_scan *scan);
 
 #endif

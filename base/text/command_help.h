@@ -30,7 +30,7 @@ extern const struct command_pair command_common_aliases[];
 /* Prints the overview if there are no words, every command for "all", and otherwise the commands that begin with
  * the words. Returns E_RANGE with a message in error if there is none. */
 err_t command_help_print(const struct command_help *help, char *const *typed, size_t count, FILE *out,
-                         char error[COMMAND_SAID_MAX]) MUST_USE;
+                         char error[COMMAND_SAID_MAX]);
 /* Prints the bash completion script. */
 void command_help_print_script(const struct command_help *help, FILE *out);
 

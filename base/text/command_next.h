@@ -21,6 +21,6 @@ struct command_line {
 
 /* Prints one word per line, with a description if the line has a question. E_RANGE: nothing fits, as error explains. */
 err_t command_next_print(const struct command_help *help, const struct command_line *line, FILE *out,
-                         char error[COMMAND_SAID_MAX]) MUST_USE;
+                         char error[COMMAND_SAID_MAX]);
 
 #endif

@@ -30,7 +30,7 @@ struct command_list {
 
 /* Which command it is. E_RANGE: none; said names the word, and what was expected. */
 err_t command_find(const struct command_list *list, char *const *typed, size_t count, size_t *index,
-                   char said[COMMAND_SAID_MAX]) MUST_USE;
+                   char said[COMMAND_SAID_MAX]);
 
 struct command_matches {
     size_t index[COMMAND_MAX];
@@ -38,7 +38,7 @@ struct command_matches {
 };
 /* Finds every command that begins with the typed words; E_RANGE as command_find. */
 err_t command_match(const struct command_list *list, char *const *typed, size_t count,
-                    struct command_matches *out, char said[COMMAND_SAID_MAX]) MUST_USE;
+                    struct command_matches *out, char said[COMMAND_SAID_MAX]);
 /* Prints a command and the first line of its summary. */
 void command_print_summary(const struct command_list *list, size_t index, FILE *out);
 /* Copies the index-th word of a command; false if the command is shorter. */

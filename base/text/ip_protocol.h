@@ -13,7 +13,7 @@ enum { IP_PROTOCOL_TEXT_MAX = 16 }; /* bytes with NUL of a name or a number */
 
 /* "ospf", "OSPF", "89". 0, "ip" and "any" are any protocol. E_RANGE: neither a known name nor a number up to
  * 255. */
-err_t ip_protocol_parse(uint8_t *out, const char *text) MUST_USE;
+err_t ip_protocol_parse(uint8_t *out, const char *text);
 /* As access lists of routers have it: "ospf", and the number where there is no name. Returns out. */
 const char *ip_protocol_format(uint8_t protocol, char out[IP_PROTOCOL_TEXT_MAX]);
 /* Those whose ports an entry can name: TCP, UDP, SCTP. */

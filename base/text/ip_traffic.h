@@ -34,9 +34,9 @@ struct ip_traffic {
 };
 
 /* snmp: the text of that file. E_NOT_FOUND, E_TRUNCATED: a counter is not in it. */
-err_t ip_traffic_parse(struct ip_traffic *out, const char *snmp) MUST_USE;
+err_t ip_traffic_parse(struct ip_traffic *out, const char *snmp);
 /* Of the network that this process is in. E_IO, and as above. */
-err_t ip_traffic_read(struct ip_traffic *out) MUST_USE;
+err_t ip_traffic_read(struct ip_traffic *out);
 /* As "show ip traffic". The kernel counts a reassembly that timed out as failed too; here it is one or the other, as on routers. */
 void ip_traffic_print(FILE *out, const struct ip_traffic *traffic);
 

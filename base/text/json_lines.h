@@ -12,7 +12,7 @@ struct json_lines {
     int stdout_fd;
 };
 
-err_t json_lines_begin(struct json_lines *lines) MUST_USE;
+err_t json_lines_begin(struct json_lines *lines);
 /* Restores standard output and prints the object. */
 void json_lines_end(struct json_lines *lines);
 

@@ -20,7 +20,7 @@ struct rounds {
 };
 
 /* Takes "repeat N every S" from the front of the words, if it stands there. E_RANGE: it is not complete. */
-err_t rounds_take(struct rounds *out, char ***words, size_t *count) MUST_USE;
+err_t rounds_take(struct rounds *out, char ***words, size_t *count);
 /* True for "terminal exec prompt timestamp". */
 bool rounds_is_terminal(char *const *words, size_t count);
 /* Prints the assignment that a shell evaluates for that command. */

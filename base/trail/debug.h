@@ -24,8 +24,7 @@ enum debug_side { DEBUG_KS, DEBUG_GM };
  *   undebug ... (the same), undebug all
  *   show debug, show crypto gdoi debug-condition
  * Words may be shortened. E_RANGE: said names what was expected. */
-err_t debug_command(enum debug_side side, const char *line, uint64_t now_ms,
-                    char said[DEBUG_SAID_MAX]) MUST_USE;
+err_t debug_command(enum debug_side side, const char *line, uint64_t now_ms, char said[DEBUG_SAID_MAX]);
 /* From trail_write: the text of a trace that somebody wants, or once wanted. */
 void debug_say(const struct trail_point *point, const char *text);
 /* Would it be told? Asked before a text is made for the log alone; one that is meant and has no room any more is counted, a packet as one. */

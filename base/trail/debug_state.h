@@ -19,7 +19,7 @@ struct debug_state {
 
 /* Words become a change, or said what was expected. Pure. *minutes: how long it is on. */
 err_t debug_words(struct debug_state *state, enum debug_side side, const char *line, unsigned *minutes,
-                  char said[DEBUG_SAID_MAX]) MUST_USE;
+                  char said[DEBUG_SAID_MAX]);
 bool debug_is_on(const struct debug_state *state);
 /* "registration (Event, Terse, Error), ..."; empty: off. */
 void debug_text(const struct debug_state *state, enum debug_side side, char *out, size_t size);

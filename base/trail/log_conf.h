@@ -15,7 +15,6 @@ struct log_config {
 };
 
 /* Absent: the defaults. */
-err_t log_config_read(const struct conf_node *root, struct log_config *out,
-                      struct conf_error *error) MUST_USE;
+err_t log_config_read(const struct conf_node *root, struct log_config *out, struct conf_error *error);
 
 #endif

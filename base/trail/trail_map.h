@@ -39,9 +39,9 @@ struct trail_map;
 /* Makes the file, or goes on in one with rings of these sizes. path NULL: in memory alone. If the file cannot be used the traces are in
  * memory as well, and *why says so (E_OK: they are in the file). E_NO_MEMORY. */
 err_t trail_map_open(struct trail_map **out, const char *path, const uint32_t entries[TRAIL_KIND_COUNT],
-                     uint64_t now_ms, err_t *why) MUST_USE;
+                     uint64_t now_ms, err_t *why);
 /* That of another process. E_NOT_FOUND, E_PERMISSION, E_CORRUPT. */
-err_t trail_map_look(struct trail_map **out, const char *path) MUST_USE;
+err_t trail_map_look(struct trail_map **out, const char *path);
 void trail_map_free(struct trail_map *map); /* NULL is fine */
 
 /* Gives it its number. kinds: one bit for each ring that it goes to. */

@@ -14,11 +14,11 @@ void anchor_facts_derive(struct anchor_record *anchor, uint8_t *buffer);
 /* Makes anchor borrow the CRLs of 'from', which has the same CA. Call anchor_facts_derive afterwards. */
 void anchor_facts_copy_crls(struct anchor_record *anchor, const struct anchor_record *from);
 /* Sets the relations of a complete set of anchors, which have their facts. E_NO_MEMORY. */
-err_t anchor_facts_relate(struct anchor_record *anchors, size_t count) MUST_USE;
+err_t anchor_facts_relate(struct anchor_record *anchors, size_t count);
 
 /* Opens the CRLs of an anchor, with every issuer that is known. */
-err_t anchor_facts_open_crls(struct crl_index *index, const struct anchor_record *anchor) MUST_USE;
+err_t anchor_facts_open_crls(struct crl_index *index, const struct anchor_record *anchor);
 /* Adds an anchor with its chain and CRLs to a trust store. After an error, the anchor is not trusted. */
-err_t anchor_facts_add_to_trust(struct x509_trust *trust, const struct anchor_record *anchor) MUST_USE;
+err_t anchor_facts_add_to_trust(struct x509_trust *trust, const struct anchor_record *anchor);
 
 #endif

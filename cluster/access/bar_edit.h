@@ -19,12 +19,12 @@ void bar_edit_report(struct ks_apply *a, struct ks_group *group, const struct ba
 /* Adds a bar without evicting the member. An existing bar stays, but a mirrored one becomes local. E_FULL,
  * E_NO_MEMORY. */
 err_t bar_edit_add_member(struct ks_apply *a, const struct ks_group *group,
-                          const struct cmd_member_barred *c) MUST_USE;
+                          const struct cmd_member_barred *c);
 /* Deletes one group's bar on exactly this identity, and fills in the result. E_NOT_FOUND. */
-err_t bar_edit_lift(struct ks_apply *a, uint32_t group_id, const struct identity *identity) MUST_USE;
+err_t bar_edit_lift(struct ks_apply *a, uint32_t group_id, const struct identity *identity);
 
-err_t ks_apply_member_barred(struct ks_apply *a, const struct cmd_member_barred *c) MUST_USE;
+err_t ks_apply_member_barred(struct ks_apply *a, const struct cmd_member_barred *c);
 /* Adds or lifts a mirrored bar. The peer in this name is the cluster that announced the bar. */
-err_t ks_apply_peer_barred(struct ks_apply *a, const struct cmd_peer_barred *c) MUST_USE;
+err_t ks_apply_peer_barred(struct ks_apply *a, const struct cmd_peer_barred *c);
 
 #endif

@@ -39,6 +39,6 @@ bool bar_lineage_is_full(const struct ks_state *state);
 /* Records the group's name and identity as former ones. Call it on deletion, and before a renaming. */
 void bar_lineage_leave(struct ks_apply *a, const struct ks_group *group);
 /* Gives the groups their inherited bars and calls revoke_report(), once all groups are set. E_NO_MEMORY. */
-err_t bar_lineage_enter(struct ks_apply *a, struct bar_lineage *lineages, size_t count) MUST_USE;
+err_t bar_lineage_enter(struct ks_apply *a, struct bar_lineage *lineages, size_t count);
 
 #endif

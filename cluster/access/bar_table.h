@@ -27,7 +27,7 @@ struct bar_search {
 bool bar_table_search(const struct ks_state *state, struct bar_search *search, struct barred_record *out);
 
 /* Adds or replaces a row. E_FULL, E_NO_MEMORY. */
-err_t bar_table_put(const struct ks_apply *a, const struct barred_record *record) MUST_USE;
+err_t bar_table_put(const struct ks_apply *a, const struct barred_record *record);
 /* Returns false if there is no such row. */
 bool bar_table_delete(const struct ks_apply *a, uint32_t group_id, const struct identity *identity);
 

@@ -20,13 +20,13 @@ bool removals_find_or_init(const struct ks_state *state, const struct identity *
  * address is also kept out if a removed branch was registered from it. Always false below REMOVALS_LEVEL. */
 bool removals_cover(const struct ks_state *state, const struct identity *identity);
 /* Records the removal of a branch. Must follow the deletion of the branch's row and pre-shared key. */
-err_t removals_add(struct ks_apply *a, const struct identity *identity) MUST_USE;
+err_t removals_add(struct ks_apply *a, const struct identity *identity);
 /* Ends the removal of a branch, if there is one. E_NO_MEMORY. */
-err_t removals_end(struct ks_apply *a, const struct identity *identity) MUST_USE;
+err_t removals_end(struct ks_apply *a, const struct identity *identity);
 /* Adds or deletes the exemption of an existing group in *removal, which the caller must then store. */
 void removals_set_exempt(const struct ks_state *state, struct barred_record *removal, uint32_t group_id,
                          bool is_exempt);
 
-err_t ks_apply_member_readmitted(struct ks_apply *a, const struct cmd_member_readmitted *c) MUST_USE;
+err_t ks_apply_member_readmitted(struct ks_apply *a, const struct cmd_member_readmitted *c);
 
 #endif

@@ -37,6 +37,6 @@ void revoke_count(struct eviction_counts *counts, const struct ks_group *group, 
                   enum denial denial);
 
 /* Marks the holders as unknown, and resets each group that has had a withdrawal since c->since_ms. */
-err_t ks_apply_holders_unknown(struct ks_apply *a, const struct cmd_holders_unknown *c) MUST_USE;
+err_t ks_apply_holders_unknown(struct ks_apply *a, const struct cmd_holders_unknown *c);
 
 #endif

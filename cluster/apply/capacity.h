@@ -19,7 +19,7 @@ struct capacity_grant {
 /* Allocates the sender IDs, but changes no member. If capacity is lacking, sets a->result->refusal and
  * returns the error that denial.h lists for it. E_STALE: no IDs can be assigned until the next rekey. */
 err_t capacity_allocate(struct ks_apply *a, struct ks_group *group, const struct cmd_member_admitted *c,
-                        struct capacity_grant *out) MUST_USE;
+                        struct capacity_grant *out);
 /* Must follow every change of a member's address or credential. */
 void capacity_member_changed(const struct ks_state *state, struct ks_group *group,
                              const struct ks_member *member);

@@ -5,31 +5,31 @@
 #include "cluster/state/ks_write.h"
 
 /* apply_registration.c */
-err_t ks_apply_member_registered(struct ks_apply *a, const struct cmd_member_registered *c) MUST_USE;
-err_t ks_apply_member_admitted(struct ks_apply *a, const struct cmd_member_admitted *c) MUST_USE;
-err_t ks_apply_member_served(struct ks_apply *a, const struct cmd_member_served *c) MUST_USE;
+err_t ks_apply_member_registered(struct ks_apply *a, const struct cmd_member_registered *c);
+err_t ks_apply_member_admitted(struct ks_apply *a, const struct cmd_member_admitted *c);
+err_t ks_apply_member_served(struct ks_apply *a, const struct cmd_member_served *c);
 /* apply_member.c */
-err_t ks_apply_member_report(struct ks_apply *a, const struct cmd_member_report *c) MUST_USE;
-err_t ks_apply_member_quarantined(struct ks_apply *a, const struct cmd_member_quarantined *c) MUST_USE;
-err_t ks_apply_member_removed(struct ks_apply *a, const struct cmd_member_removed *c) MUST_USE;
-err_t ks_apply_member_revoked(struct ks_apply *a, const struct cmd_member_revoked *c) MUST_USE;
+err_t ks_apply_member_report(struct ks_apply *a, const struct cmd_member_report *c);
+err_t ks_apply_member_quarantined(struct ks_apply *a, const struct cmd_member_quarantined *c);
+err_t ks_apply_member_removed(struct ks_apply *a, const struct cmd_member_removed *c);
+err_t ks_apply_member_revoked(struct ks_apply *a, const struct cmd_member_revoked *c);
 /* apply_credential.c */
-err_t ks_apply_psk_set(struct ks_apply *a, const struct cmd_psk_set *c) MUST_USE;
-err_t ks_apply_psk_delete(struct ks_apply *a, const struct cmd_psk_delete *c) MUST_USE;
-err_t ks_apply_anchor_set(struct ks_apply *a, const struct cmd_anchor_set *c) MUST_USE;
-err_t ks_apply_anchor_facts(struct ks_apply *a, const struct cmd_anchor_facts *c) MUST_USE;
-err_t ks_apply_anchor_delete(struct ks_apply *a, const struct cmd_anchor_delete *c) MUST_USE;
+err_t ks_apply_psk_set(struct ks_apply *a, const struct cmd_psk_set *c);
+err_t ks_apply_psk_delete(struct ks_apply *a, const struct cmd_psk_delete *c);
+err_t ks_apply_anchor_set(struct ks_apply *a, const struct cmd_anchor_set *c);
+err_t ks_apply_anchor_facts(struct ks_apply *a, const struct cmd_anchor_facts *c);
+err_t ks_apply_anchor_delete(struct ks_apply *a, const struct cmd_anchor_delete *c);
 /* apply_enrolment.c */
-err_t ks_apply_enrol_set(struct ks_apply *a, const struct cmd_enrol_set *c) MUST_USE;
-err_t ks_apply_enrol_used(struct ks_apply *a, const struct cmd_enrol_used *c) MUST_USE;
+err_t ks_apply_enrol_set(struct ks_apply *a, const struct cmd_enrol_set *c);
+err_t ks_apply_enrol_used(struct ks_apply *a, const struct cmd_enrol_used *c);
 /* apply_policy.c */
-err_t ks_apply_policy_commit(struct ks_apply *a, const struct cmd_policy_commit *c) MUST_USE;
+err_t ks_apply_policy_commit(struct ks_apply *a, const struct cmd_policy_commit *c);
 /* apply_cluster.c */
-err_t ks_apply_cluster_init(struct ks_apply *a, const struct cmd_cluster_init *c) MUST_USE;
-err_t ks_apply_calendar_set(struct ks_apply *a, const struct cmd_calendar_set *c) MUST_USE;
-err_t ks_apply_state_mark(struct ks_apply *a, const struct cmd_state_mark *c) MUST_USE;
-err_t ks_apply_elect(struct ks_apply *a, const struct cmd_elect *c) MUST_USE;
-err_t ks_apply_node_remove(struct ks_apply *a, const struct cmd_node_remove *c) MUST_USE;
-err_t ks_apply_cluster_level_set(struct ks_apply *a, const struct cmd_cluster_level_set *c) MUST_USE;
+err_t ks_apply_cluster_init(struct ks_apply *a, const struct cmd_cluster_init *c);
+err_t ks_apply_calendar_set(struct ks_apply *a, const struct cmd_calendar_set *c);
+err_t ks_apply_state_mark(struct ks_apply *a, const struct cmd_state_mark *c);
+err_t ks_apply_elect(struct ks_apply *a, const struct cmd_elect *c);
+err_t ks_apply_node_remove(struct ks_apply *a, const struct cmd_node_remove *c);
+err_t ks_apply_cluster_level_set(struct ks_apply *a, const struct cmd_cluster_level_set *c);
 
 #endif

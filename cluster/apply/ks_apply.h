@@ -34,7 +34,7 @@
  * If this returns an error, the server must stop: E_NO_MEMORY, E_CORRUPT, or E_OLD_BUILD if the command has
  * raised the cluster level above that of the build. */
 err_t ks_apply_command(struct ks_state *state, const struct command *command, struct store_txn *txn,
-                       struct apply_result *result, ks_member_fn removed, void *context) MUST_USE;
+                       struct apply_result *result, ks_member_fn removed, void *context);
 
 /* Calls 'applied', unless it is NULL, with an equivalent command for each group and trust anchor that the
  * latest revision changed, so that listeners need not understand revisions. Each is reported only once. */

@@ -9,9 +9,9 @@
 #include "cluster/state/ks_state.h"
 
 /* Fills a newly initialized state. E_CORRUPT, E_NO_MEMORY. E_OLD_BUILD: state->level exceeds the build's. */
-err_t ks_load_state(struct ks_state *state, struct store_txn *txn) MUST_USE;
+err_t ks_load_state(struct ks_state *state, struct store_txn *txn);
 /* Replaces a loaded or zeroed state in the same way, with a new hash seed and its own transaction. */
 err_t ks_load_store(struct ks_state *state, struct store *store, const struct level_build *build,
-                    const struct rng *rng) MUST_USE;
+                    const struct rng *rng);
 
 #endif

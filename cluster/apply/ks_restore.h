@@ -24,7 +24,7 @@ enum {
 /* Unwraps the secrets with old_key and wraps them with new_key. Fails like keywrap_open, or with E_LIMIT if
  * earlier restores have used up the sequence numbers of a group. The state is unusable after an error. */
 err_t ks_restore(struct ks_state *state, const struct wrap_key *old_key, const struct wrap_key *new_key,
-                 const struct rng *rng) MUST_USE;
+                 const struct rng *rng);
 /* Advances the sequence numbers of a restored state by an amount that follows the wall clock, so that a
  * second restore of the same data does not repeat the numbers of the first. */
 void ks_restore_stagger(struct ks_state *state, uint64_t wall_s);

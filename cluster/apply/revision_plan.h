@@ -22,7 +22,7 @@ struct revision_plan {
 
 /* Returns the reason for rejecting the change, if any. *out must be zeroed. */
 err_t revision_plan_check(const struct ks_state *state, const struct cmd_policy_commit *c,
-                          struct revision_plan *out) MUST_USE;
+                          struct revision_plan *out);
 bool revision_plan_sets_group(const struct revision_plan *plan, const struct identity *identity);
 
 #endif

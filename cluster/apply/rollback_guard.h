@@ -19,9 +19,9 @@ enum {
  * once. The caller writes the group's rows. */
 void rollback_guard_replace_keys(const struct ks_state *state, struct ks_group *group);
 
-err_t ks_apply_rollback_suspected(struct ks_apply *a, const struct cmd_rollback_suspected *c) MUST_USE;
+err_t ks_apply_rollback_suspected(struct ks_apply *a, const struct cmd_rollback_suspected *c);
 /* Requests a group reset, which reunites the members. The reset ends the suspicion, so a member that lies can
  * cause only one. */
-err_t ks_apply_rekey_forgotten(struct ks_apply *a, const struct cmd_rekey_forgotten *c) MUST_USE;
+err_t ks_apply_rekey_forgotten(struct ks_apply *a, const struct cmd_rekey_forgotten *c);
 
 #endif

@@ -180,8 +180,10 @@ int64_t cert_seconds_left(const struct cert *cert, uint64_t now_s)
     int days = 0, seconds = 0;
     bool good = now != NULL && ASN1_TIME_diff(&days, &seconds, now, X509_get0_notAfter(cert->x509)) == 1;
     ASN1_TIME_free(now);
-    if (!good)
-        return cert_refused(E_OK), INT64_MIN;
+    if (!good) {
+        ERR_clear_error();
+        return INT64_MIN;
+    }
     return (int64_t)days * 86400 + seconds;
 }
 

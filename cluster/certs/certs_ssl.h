@@ -25,9 +25,9 @@ err_t cert_refused(err_t err);
 int cert_judge_time(int good, X509_STORE_CTX *context);
 bool cert_key_is_p256(EVP_PKEY *pkey);
 /* Takes the certificate, also when it fails. */
-err_t cert_wrap(X509 *x509, struct cert **out) MUST_USE;
-err_t cert_x509_name(X509 *x509, struct cert_name *out) MUST_USE;
+err_t cert_wrap(X509 *x509, struct cert **out);
+err_t cert_x509_name(X509 *x509, struct cert_name *out);
 /* Of the one URI of ours among these names, which may be NULL. */
-err_t cert_names_find(const STACK_OF(GENERAL_NAME) * names, struct cert_name *out) MUST_USE;
+err_t cert_names_find(const STACK_OF(GENERAL_NAME) * names, struct cert_name *out);
 
 #endif

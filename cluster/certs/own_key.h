@@ -18,10 +18,9 @@ struct own_key_place {
 };
 
 /* DIR/NAME, sealed. The errors of node_key_open; E_CRYPTO. */
-err_t own_key_store(const struct own_key_place *place, const char *name, const struct cert_key *key) MUST_USE;
+err_t own_key_store(const struct own_key_place *place, const char *name, const struct cert_key *key);
 /* In either form. E_NOT_FOUND; E_BAD_KEY: damaged, or sealed for another server or by another node key; the errors of node_key_open and
  * cert_key_load. */
-err_t own_key_load(const struct own_key_place *place, const char *name, struct cert_key **out,
-                   bool *sealed) MUST_USE;
+err_t own_key_load(const struct own_key_place *place, const char *name, struct cert_key **out, bool *sealed);
 
 #endif

@@ -40,16 +40,16 @@ const char *command_name(enum command_type type);
 /* Writes type (u8), time (u64), length (u32) and the fields, in a form that every server of a cluster at this
  * level can parse. Proposers therefore fill in all fields. Newer fields are omitted where that is safe;
  * otherwise, and for a newer command, the result is E_UNSUPPORTED. */
-err_t command_encode(struct writer *w, const struct command *command, uint32_t level) MUST_USE;
+err_t command_encode(struct writer *w, const struct command *command, uint32_t level);
 /* If command_encode refuses the command at this level, returns the level that it needs; otherwise 0. */
 uint32_t command_missing_level(const struct command *command, uint32_t level);
 /* Reads one command from a batch, whose bytes it borrows. After E_OK, call command_close.
  * E_CORRUPT, E_NO_MEMORY  *out has type 0, and r has failed.
  * E_UNSUPPORTED           The type is from a newer build. *out has type and time, and r has skipped it. */
-err_t command_decode(struct reader *r, struct command *out) MUST_USE;
+err_t command_decode(struct reader *r, struct command *out);
 void command_close(struct command *command); /* frees what command_decode allocated */
 /* Decodes and visits commands that are known to be valid, until the first error. */
 err_t command_each(struct bytes commands, err_t (*visit)(void *context, const struct command *command),
-                   void *context) MUST_USE;
+                   void *context);
 
 #endif

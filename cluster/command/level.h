@@ -23,6 +23,6 @@ uint32_t level_of_command(const struct level_build *build, unsigned number);
 bool level_knows(const struct level_build *build, unsigned number);
 /* E_UNSUPPORTED if the command is above the cluster level. Every build that supports the cluster level gives
  * the same answer, even one that does not know the command. */
-err_t level_allows(const struct level_build *build, uint32_t cluster_level, unsigned number) MUST_USE;
+err_t level_allows(const struct level_build *build, uint32_t cluster_level, unsigned number);
 
 #endif

@@ -7,6 +7,6 @@
 
 void applier_run(struct cluster *c);
 /* For offline recovery: applies the rest of the log, committed or not, and runs no side effects. */
-err_t applier_replay_log(struct cluster *c, struct store_txn *txn) MUST_USE;
+err_t applier_replay_log(struct cluster *c, struct store_txn *txn);
 
 #endif

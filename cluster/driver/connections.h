@@ -4,7 +4,7 @@
 
 #include "cluster/cluster.h"
 
-err_t connections_open(struct cluster *c) MUST_USE; /* The certificate, its key and the CA must be on disk. */
+err_t connections_open(struct cluster *c); /* The certificate, its key and the CA must be on disk. */
 /* Treats progress on a long message from the leader as a heartbeat, because heartbeats queue behind it. */
 void connections_watch_leader(struct cluster *c);
 

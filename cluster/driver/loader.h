@@ -7,6 +7,6 @@
 
 #include "cluster/cluster.h"
 
-err_t loader_load(struct cluster *c) MUST_USE; /* initializes an empty directory, unless offline */
+err_t loader_load(struct cluster *c); /* initializes an empty directory, unless offline */
 
 #endif

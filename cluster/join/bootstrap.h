@@ -55,14 +55,14 @@ struct bootstrap_message {
 bool bootstrap_is_message(struct bytes encoded);
 /* With a NULL or empty secret the message is not authenticated. */
 err_t bootstrap_message_encode(const struct bootstrap_message *message, const struct secret *secret,
-                               uint8_t out[BOOTSTRAP_MESSAGE_LEN]) MUST_USE;
+                               uint8_t out[BOOTSTRAP_MESSAGE_LEN]);
 /* E_AUTH: well-formed and decoded, but not authenticated by this secret. Other errors: malformed. */
 err_t bootstrap_message_decode(struct bootstrap_message *out, const struct secret *secret,
-                               struct bytes encoded) MUST_USE;
+                               struct bytes encoded);
 /* The token that authenticates the join exchange of reserved nodes. It is never stored in the cluster. */
 err_t bootstrap_token(struct join_token *out, const struct secret *secret,
                       const uint8_t cluster_id[CLUSTER_ID_LEN],
-                      const uint8_t ca_fingerprint[CERT_FINGERPRINT_LEN]) MUST_USE;
+                      const uint8_t ca_fingerprint[CERT_FINGERPRINT_LEN]);
 
 /* ---- a server without a cluster ---- */
 
@@ -108,20 +108,20 @@ enum bootstrap_action {
     BOOTSTRAP_JOIN,   /* join through the peer whose status is PEER_ADMITS */
 };
 
-err_t bootstrap_init(struct bootstrap *b) MUST_USE;
+err_t bootstrap_init(struct bootstrap *b);
 void bootstrap_close(struct bootstrap *b);
 /* A server that has pledged must not join another cluster with an operator's token (B3). */
 bool bootstrap_has_pledged(const struct bootstrap *b);
 
 /* Every other peer is PEER_UNREACHABLE until its reply arrives. */
-err_t bootstrap_round_begin(struct bootstrap *b, const struct rng *rng) MUST_USE;
-err_t bootstrap_query(const struct bootstrap *b, size_t peer, uint8_t out[BOOTSTRAP_MESSAGE_LEN]) MUST_USE;
+err_t bootstrap_round_begin(struct bootstrap *b, const struct rng *rng);
+err_t bootstrap_query(const struct bootstrap *b, size_t peer, uint8_t out[BOOTSTRAP_MESSAGE_LEN]);
 void bootstrap_receive(struct bootstrap *b, size_t peer, struct bytes reply);
 void bootstrap_unresolved(struct bootstrap *b, size_t peer);
 /* Sets *peer to the entry with the highest status: the one to join through, or the main obstacle. */
 enum bootstrap_action bootstrap_round_end(struct bootstrap *b, size_t *peer);
 /* Replies to a peer's query, and pledges if it asks for that. On error there is no reply. */
-err_t bootstrap_reply(struct bootstrap *b, struct bytes query, uint8_t out[BOOTSTRAP_MESSAGE_LEN]) MUST_USE;
+err_t bootstrap_reply(struct bootstrap *b, struct bytes query, uint8_t out[BOOTSTRAP_MESSAGE_LEN]);
 
 /* ---- a cluster member ---- */
 
@@ -134,6 +134,6 @@ struct bootstrap_member {
 };
 
 err_t bootstrap_member_reply(const struct bootstrap_member *member, struct bytes query,
-                             uint8_t out[BOOTSTRAP_MESSAGE_LEN]) MUST_USE;
+                             uint8_t out[BOOTSTRAP_MESSAGE_LEN]);
 
 #endif

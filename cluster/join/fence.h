@@ -62,8 +62,8 @@ bool fence_is_message(struct bytes message);
 /* Fills the notice of a record. Without a key it is unsigned. */
 err_t fence_notice_make(struct fence_record *out, const uint8_t old_id[CLUSTER_ID_LEN],
                         const uint8_t new_id[CLUSTER_ID_LEN], const struct cert *cert,
-                        const struct cert_key *key) MUST_USE;
-err_t fence_notice_decode(struct fence_notice *out, struct bytes message) MUST_USE;
+                        const struct cert_key *key);
+err_t fence_notice_decode(struct fence_notice *out, struct bytes message);
 /* True if one of the nodes signed it with its registered certificate. */
 bool fence_notice_is_authentic(const struct fence_notice *notice, const struct node_record *nodes,
                                size_t count);
@@ -72,17 +72,17 @@ struct fence_reply fence_reply_decode(struct bytes reply);
 
 /* Wraps a permit into a record that has its notice. E_LIMIT, E_CRYPTO. */
 err_t fence_permit_seal(struct fence_record *record, const struct wrap_key *key, const struct rng *rng,
-                        struct bytes permit) MUST_USE;
+                        struct bytes permit);
 /* The caller wipes out. */
 err_t fence_permit_open(const struct fence_record *record, const struct wrap_key *key,
-                        uint8_t out[FENCE_NOTICE_MAX], size_t *out_len) MUST_USE;
+                        uint8_t out[FENCE_NOTICE_MAX], size_t *out_len);
 
 void fence_record_set_targets(struct fence_record *record, const struct node_record *nodes, size_t count);
 /* Ignores a duplicate or a wildcard address. Port 0 is the standard port. */
 void fence_record_add_service(struct fence_record *record, const struct addr *addr, uint16_t port);
-err_t fence_record_decode(struct fence_record *out, struct bytes row) MUST_USE;
+err_t fence_record_decode(struct fence_record *out, struct bytes row);
 /* Index 0 is the most recently replaced cluster. E_NOT_FOUND. */
-err_t fence_record_get(struct store_txn *txn, size_t index, struct fence_record *out) MUST_USE;
+err_t fence_record_get(struct store_txn *txn, size_t index, struct fence_record *out);
 /* Stores it at index 0, and rewraps the permits of the earlier records. Errors stick to the transaction. */
 void fence_record_push(struct store_txn *txn, const struct fence_record *record,
                        const struct wrap_key *old_key, const struct wrap_key *new_key, const struct rng *rng);

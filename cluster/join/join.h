@@ -35,14 +35,14 @@ struct join_token {
     struct secret secret; /* JOIN_SECRET_LEN */
 };
 
-err_t join_token_make(struct join_token *out, const struct cert *ca, const struct rng *rng) MUST_USE;
+err_t join_token_make(struct join_token *out, const struct cert *ca, const struct rng *rng);
 void join_token_close(struct join_token *token);
 /* The caller wipes out. */
 void join_token_format(const struct join_token *token, char out[JOIN_TOKEN_TEXT_MAX]);
-err_t join_token_parse(struct join_token *out, struct bytes text) MUST_USE; /* E_RANGE */
+err_t join_token_parse(struct join_token *out, struct bytes text); /* E_RANGE */
 
 err_t join_record_make(struct join_record *out, const struct join_token *token, enum join_role role,
-                       uint64_t expires_ms, const struct wrap_key *wrap_key, const struct rng *rng) MUST_USE;
+                       uint64_t expires_ms, const struct wrap_key *wrap_key, const struct rng *rng);
 
 /* A decoded request: views into it, nothing proven yet. */
 struct join_request {
@@ -60,16 +60,16 @@ bool join_request_uses_token(const struct join_request *request, const struct jo
 /* key: the new node's own; level: of its build (level.h). E_RANGE for host or port. */
 err_t join_request_make(const struct join_token *token, const struct cert_key *key,
                         const struct transport_peer *self, uint32_t level, const struct rng *rng,
-                        uint8_t out[JOIN_REQUEST_MAX], size_t *out_len) MUST_USE;
+                        uint8_t out[JOIN_REQUEST_MAX], size_t *out_len);
 /* E_TRUNCATED, E_TRAILING, E_RANGE, E_BAD_VERSION. */
-err_t join_request_decode(struct join_request *out, struct bytes encoded) MUST_USE;
+err_t join_request_decode(struct join_request *out, struct bytes encoded);
 /* May it have a certificate? record is that of its token id. E_AUTH: not made with this token; E_EXPIRED;
  * E_REPLAY: the token was used by another request; E_BAD_ID, E_BAD_SIGNATURE, E_BAD_KEY, E_CORRUPT: of the
  * certificate request. E_EXISTS: this very request was granted before, so the caller answers again and
  * consumes nothing. */
 err_t join_request_check(const struct join_request *request, const struct join_record *record,
                          const uint8_t cluster_id[CLUSTER_ID_LEN], const struct wrap_key *wrap_key,
-                         uint64_t now_ms) MUST_USE;
+                         uint64_t now_ms);
 struct join_grant {
     uint64_t epoch;
     enum join_role role;
@@ -80,10 +80,10 @@ struct join_grant {
 };
 err_t join_answer_make(const struct join_request *request, const struct join_record *record,
                        const struct wrap_key *wrap_key, const struct join_grant *grant,
-                       uint8_t out[JOIN_ANSWER_MAX], size_t *out_len) MUST_USE;
+                       uint8_t out[JOIN_ANSWER_MAX], size_t *out_len);
 /* A refusal is not authenticated: whoever asks with a wrong token shares no key. reason is one of the errors
  * above. */
-err_t join_refusal_make(err_t reason, uint8_t out[JOIN_ANSWER_MAX], size_t *out_len) MUST_USE;
+err_t join_refusal_make(err_t reason, uint8_t out[JOIN_ANSWER_MAX], size_t *out_len);
 
 struct join_result {
     uint64_t epoch;
@@ -98,7 +98,7 @@ struct join_result {
  * E_AUTH (not of this token, or another authority), E_BAD_ID, E_BAD_KEY (a certificate for another),
  * and those of decoding. */
 err_t join_answer_open(struct join_result *out, const struct join_token *token, const struct cert_key *key,
-                       struct bytes request, struct bytes answer, uint64_t now_s, err_t *reason) MUST_USE;
+                       struct bytes request, struct bytes answer, uint64_t now_s, err_t *reason);
 void join_result_close(struct join_result *result);
 /* Why a join came to nothing, for who gave the token: static. */
 const char *join_why(err_t err);

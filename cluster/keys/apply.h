@@ -6,17 +6,17 @@
 
 #include "cluster/state/ks_write.h"
 
-err_t ks_apply_rekey(struct ks_apply *a, const struct cmd_rekey *c) MUST_USE; /* level 1, in compat/ */
-err_t ks_apply_keys_asked(struct ks_apply *a, const struct cmd_keys_asked *c) MUST_USE;
-err_t ks_apply_reset_postponed(struct ks_apply *a, const struct cmd_reset_postponed *c) MUST_USE;
-err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c) MUST_USE;
-err_t ks_apply_keys_confirmed(struct ks_apply *a, const struct cmd_keys_confirmed *c) MUST_USE;
-err_t ks_apply_push_tally(struct ks_apply *a, const struct cmd_push_tally *c) MUST_USE;
-err_t ks_apply_push_done(struct ks_apply *a, const struct cmd_push_done *c) MUST_USE;
-err_t ks_apply_runway_set(struct ks_apply *a, const struct cmd_runway_set *c) MUST_USE;
-err_t ks_apply_group_leader(struct ks_apply *a, const struct cmd_group_leader *c) MUST_USE;
-err_t ks_apply_coop_set(struct ks_apply *a, const struct cmd_coop_set *c) MUST_USE;
-err_t ks_apply_keys_taken(struct ks_apply *a, const struct cmd_keys_taken *c) MUST_USE;
+err_t ks_apply_rekey(struct ks_apply *a, const struct cmd_rekey *c); /* level 1, in compat/ */
+err_t ks_apply_keys_asked(struct ks_apply *a, const struct cmd_keys_asked *c);
+err_t ks_apply_reset_postponed(struct ks_apply *a, const struct cmd_reset_postponed *c);
+err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c);
+err_t ks_apply_keys_confirmed(struct ks_apply *a, const struct cmd_keys_confirmed *c);
+err_t ks_apply_push_tally(struct ks_apply *a, const struct cmd_push_tally *c);
+err_t ks_apply_push_done(struct ks_apply *a, const struct cmd_push_done *c);
+err_t ks_apply_runway_set(struct ks_apply *a, const struct cmd_runway_set *c);
+err_t ks_apply_group_leader(struct ks_apply *a, const struct cmd_group_leader *c);
+err_t ks_apply_coop_set(struct ks_apply *a, const struct cmd_coop_set *c);
+err_t ks_apply_keys_taken(struct ks_apply *a, const struct cmd_keys_taken *c);
 
 /* ---- apply.c ---- */
 
@@ -59,7 +59,7 @@ void apply_replacement_deleted(struct ks_apply *a, struct ks_group *group, const
 /* ---- apply_push.c: PUSH_TALLY and PUSH_DONE. A push is the sending of one rekey message. ---- */
 
 /* Starts to send a copy of c->push. E_NO_MEMORY. */
-err_t apply_push_start(struct ks_apply *a, struct ks_group *group, const struct cmd_rekey *c) MUST_USE;
+err_t apply_push_start(struct ks_apply *a, struct ks_group *group, const struct cmd_rekey *c);
 /* Ends the current push without counting acknowledgements. */
 void apply_push_abandon(struct ks_apply *a, struct ks_group *group);
 /* Adds a rekey that has no push to the history. */

@@ -44,6 +44,6 @@ bool holders_are_stale(const struct ks_state *state, const struct ks_group *grou
 /* Starts the record when the cluster reaches HOLDERS_LEVEL. */
 void holders_upgrade(struct ks_apply *a, struct ks_group *group);
 /* Adds a former member in memory, without writing its row. */
-err_t holders_load(struct ks_group *group, const struct holder_record *record) MUST_USE;
+err_t holders_load(struct ks_group *group, const struct holder_record *record);
 
 #endif

@@ -31,6 +31,6 @@ bool inband_is_due(const struct ks_group *group, const struct inband_held *held,
 /* Builds the next message and advances *held. The caller closes out->policy. */
 err_t inband_next(const struct ks_state *state, const struct ks_group *group, const struct wrap_key *wrap,
                   enum ks_contact contact, uint64_t now_ms, struct inband_held *held,
-                  struct inband_update *out) MUST_USE;
+                  struct inband_update *out);
 
 #endif

@@ -15,6 +15,6 @@ bool key_download_needs_quorum(const struct group_config *config, const struct t
  * E_STATE: the group has no keys yet; E_EXPIRED: they have expired; E_NO_QUORUM: sender IDs need a commit. */
 err_t key_download_build(const struct ks_state *state, const struct ks_group *group,
                          const struct wrap_key *wrap, const struct ks_member *member, uint8_t peer_level,
-                         enum ks_contact contact, uint64_t now_ms, struct group_policy *out) MUST_USE;
+                         enum ks_contact contact, uint64_t now_ms, struct group_policy *out);
 
 #endif

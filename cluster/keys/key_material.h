@@ -10,21 +10,21 @@
  * plaintext. Its SPI is unused, and its created_ms and generation are 0. E_CRYPTO, E_UNSUPPORTED. */
 err_t key_material_new_tek(const struct ks_state *state, const struct ks_group *group, bool bridge,
                            const struct wrap_key *wrap, const struct rng *rng, struct tek_record *record,
-                           struct tek *clear) MUST_USE;
+                           struct tek *clear);
 /* Generates a KEK for the group's configuration. The record's generation is 0. */
 err_t key_material_new_kek(const struct ks_state *state, const struct ks_group *group,
                            const struct wrap_key *wrap, const struct rng *rng, uint64_t now_ms,
-                           struct kek_record *record, struct kek *clear) MUST_USE;
+                           struct kek_record *record, struct kek *clear);
 /* Wraps the keys of a plaintext TEK into the record, bound to the group and the SPI. */
 err_t key_material_wrap_tek(const struct ks_state *state, uint32_t group_id, const struct wrap_key *wrap,
-                            const struct rng *rng, const struct tek *tek, struct tek_record *record) MUST_USE;
+                            const struct rng *rng, const struct tek *tek, struct tek_record *record);
 /* Unwrap a record and set its remaining lifetime. If wrap is NULL, they fill in everything but the keys. */
 err_t key_material_open_tek(const struct ks_state *state, const struct ks_group *group,
                             const struct tek_record *record, const struct wrap_key *wrap, uint64_t now_ms,
-                            struct tek *out) MUST_USE;
+                            struct tek *out);
 err_t key_material_open_kek(const struct ks_state *state, const struct ks_group *group,
                             const struct kek_record *record, const struct wrap_key *wrap, uint64_t now_ms,
-                            struct kek *out) MUST_USE;
+                            struct kek *out);
 
 /* True if any group has a TEK with that SPI. Removed groups count, because members may still hold it. */
 bool key_material_spi_is_used(const struct ks_state *state, uint32_t spi);

@@ -5,8 +5,7 @@
 #include "cluster/state/ks_state.h"
 
 /* Adds a ks_member_new() to the group and to its index. *out is invalid after E_FULL or E_NO_MEMORY. */
-err_t member_index_insert(struct ks_group *group, const struct member_record *record,
-                          struct ks_member **out) MUST_USE;
+err_t member_index_insert(struct ks_group *group, const struct member_record *record, struct ks_member **out);
 /* A member must be removed before its level, credential or sender IDs change, and added again afterwards. */
 void member_index_add(struct ks_group *group, struct ks_member *member);
 void member_index_remove(struct ks_group *group, struct ks_member *member);

@@ -38,12 +38,12 @@ struct draft_input {
 };
 
 /* Generates a KEK and adds it to the command and the policy. */
-err_t rekey_draft_add_kek(struct rekey_draft *draft, const struct draft_input *in) MUST_USE;
+err_t rekey_draft_add_kek(struct rekey_draft *draft, const struct draft_input *in);
 /* Adds a committed TEK from the runway or from upstream. Its lifetime starts at created_ms. */
 err_t rekey_draft_add_committed_tek(struct rekey_draft *draft, const struct draft_input *in,
-                                    const struct tek_record *tek, uint64_t created_ms) MUST_USE;
+                                    const struct tek_record *tek, uint64_t created_ms);
 /* Generates a TEK, or a bridge key, and adds it. */
-err_t rekey_draft_add_new_tek(struct rekey_draft *draft, const struct draft_input *in, bool bridge) MUST_USE;
+err_t rekey_draft_add_new_tek(struct rekey_draft *draft, const struct draft_input *in, bool bridge);
 /* Encodes, signs and encrypts the messages. It touches only its arguments, so a worker thread may call it. */
 void rekey_draft_seal(struct rekey_draft *draft, const struct sign_key *key);
 /* Fills in the command, which borrows the draft's bytes. */

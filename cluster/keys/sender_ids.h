@@ -60,10 +60,10 @@ uint16_t sender_ids_grant_count(const struct ks_group *group, uint16_t requested
 /* Keeps one member from using up the IDs of the others. member is NULL for a new one; registrations counts
  * its earlier ones since the last group reset. E_AGAIN: the remaining IDs are reserved. */
 err_t sender_ids_check_share(const struct ks_group *group, const struct ks_member *member,
-                             uint16_t registrations, uint16_t count, uint64_t now_ms) MUST_USE;
+                             uint16_t registrations, uint16_t count, uint64_t now_ms);
 /* For apply: allocates consecutive IDs. The caller writes the group's row. E_FULL: too few are free;
  * E_LIMIT: count is too high; E_STALE: the IDs are being replaced, and the member retries. */
-err_t sender_ids_allocate(struct ks_group *group, uint16_t count, uint32_t *first) MUST_USE;
+err_t sender_ids_allocate(struct ks_group *group, uint16_t count, uint32_t *first);
 /* For apply, after the TEKs changed: adopts the ID length of the live TEKs and frees unusable IDs. */
 void sender_ids_reclaim(struct ks_group *group, uint64_t now_ms);
 

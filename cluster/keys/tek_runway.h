@@ -41,6 +41,6 @@ const struct tek_record *tek_runway_next(const struct group_record *record, uint
 /* Builds the RUNWAY_SET command, which keeps the usable keys and adds new ones. E_UNKNOWN_GROUP, E_STATE
  * (nothing to do), E_CRYPTO, E_UNSUPPORTED. */
 err_t tek_runway_refill(const struct ks_state *state, uint32_t group_id, const struct wrap_key *wrap,
-                        const struct rng *rng, uint64_t now_ms, struct command *out) MUST_USE;
+                        const struct rng *rng, uint64_t now_ms, struct command *out);
 
 #endif

@@ -79,12 +79,12 @@ void frame_chunk_head_encode(struct writer *w, const struct frame_chunk *chunk);
 
 /* Bodies. E_TRUNCATED, E_TRAILING, E_RANGE. A HELLO of another version decodes to its version alone, with
  * E_BAD_VERSION. */
-err_t frame_hello_decode(struct frame_hello *out, struct bytes body) MUST_USE;
-err_t frame_mark_decode(uint64_t *out, struct bytes body) MUST_USE;
-err_t frame_goodbye_decode(uint8_t *out, struct bytes body) MUST_USE;
-err_t frame_begin_decode(struct frame_begin *out, struct bytes body) MUST_USE;
+err_t frame_hello_decode(struct frame_hello *out, struct bytes body);
+err_t frame_mark_decode(uint64_t *out, struct bytes body);
+err_t frame_goodbye_decode(uint8_t *out, struct bytes body);
+err_t frame_begin_decode(struct frame_begin *out, struct bytes body);
 /* E_CORRUPT: the CRC is wrong. */
-err_t frame_chunk_decode(struct frame_chunk *out, struct bytes body) MUST_USE;
+err_t frame_chunk_decode(struct frame_chunk *out, struct bytes body);
 
 /* Reassembly of frames from a stream. Zeroed is empty; body_max must be set. */
 struct frame_reader {
@@ -97,11 +97,11 @@ struct frame_reader {
 
 /* Room for at least one octet; what is written there counts after frame_reader_added. Invalidates frames
  * handed out. E_NO_MEMORY. */
-err_t frame_reader_room(struct frame_reader *reader, uint8_t **out, size_t *out_len) MUST_USE;
+err_t frame_reader_room(struct frame_reader *reader, uint8_t **out, size_t *out_len);
 void frame_reader_added(struct frame_reader *reader, size_t len);
 /* The next whole frame, borrowed until frame_reader_room. E_AGAIN: not there yet; E_LIMIT: longer than
  * body_max; E_BAD_LENGTH: not even a kind. After an error other than E_AGAIN the stream is lost. */
-err_t frame_reader_next(struct frame_reader *reader, struct frame *out) MUST_USE;
+err_t frame_reader_next(struct frame_reader *reader, struct frame *out);
 void frame_reader_close(struct frame_reader *reader);
 
 /* A snapshot that arrives in chunks. Zeroed is idle; total_max must be set. */
@@ -118,10 +118,10 @@ struct snapshot_assembly {
 };
 
 /* Starts over, whatever was there. E_LIMIT beyond total_max, E_NO_MEMORY. */
-err_t snapshot_assembly_begin(struct snapshot_assembly *assembly, const struct frame_begin *begin) MUST_USE;
+err_t snapshot_assembly_begin(struct snapshot_assembly *assembly, const struct frame_begin *begin);
 /* The next chunk. E_UNEXPECTED: not the one that must come now; E_NO_MEMORY. Memory grows with what has come,
  * not with what was announced. */
-err_t snapshot_assembly_add(struct snapshot_assembly *assembly, const struct frame_chunk *chunk) MUST_USE;
+err_t snapshot_assembly_add(struct snapshot_assembly *assembly, const struct frame_chunk *chunk);
 bool snapshot_assembly_complete(const struct snapshot_assembly *assembly);
 /* Forgets it; ready for the next. */
 void snapshot_assembly_close(struct snapshot_assembly *assembly);

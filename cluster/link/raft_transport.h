@@ -49,11 +49,11 @@ const char *transport_reason_text(enum transport_reason reason); /* static; "?" 
  * E_MISSING, E_BAD_ID, E_NO_MEMORY. */
 struct transport_tls;
 err_t transport_tls_open(struct transport_tls **out, const struct cert *cert, const struct cert_key *key,
-                         const struct cert *const *cas, size_t ca_count) MUST_USE;
+                         const struct cert *const *cas, size_t ca_count);
 /* Adds a certificate for the same key from a CA that a rotation has replaced, oldest first. It is presented to
  * a client that trusts that CA and not ours, and such a client is always refused as an unknown node. The CA
  * itself is not trusted. E_LIMIT. */
-err_t transport_tls_add_retired(struct transport_tls *tls, const struct cert *cert) MUST_USE;
+err_t transport_tls_add_retired(struct transport_tls *tls, const struct cert *cert);
 void transport_tls_free(struct transport_tls *tls); /* connections made with it go on */
 
 struct transport_peer {
@@ -123,7 +123,7 @@ struct raft_transport_options {
 
 struct raft_transport;
 /* Binds and listens. E_IO, E_EXISTS (address in use), E_PERMISSION, E_NO_MEMORY. */
-err_t raft_transport_open(struct raft_transport **out, const struct raft_transport_options *options) MUST_USE;
+err_t raft_transport_open(struct raft_transport **out, const struct raft_transport_options *options);
 /* Says goodbye and closes everything; 'done' comes from the loop, then raft_transport_free. */
 void raft_transport_stop(struct raft_transport *transport, void (*done)(void *context), void *context);
 void raft_transport_free(struct raft_transport *transport);
@@ -135,7 +135,7 @@ raft_transport_listening(const struct raft_transport *transport); /* the port th
  * address takes effect with the next dial. Our own id in it is skipped. E_LIMIT beyond TRANSPORT_PEER_MAX,
  * E_DUPLICATE, E_RANGE (no host or port); nothing is changed then. */
 err_t raft_transport_set_peers(struct raft_transport *transport, const struct transport_peer *peers,
-                               size_t count) MUST_USE;
+                               size_t count);
 /* Checks the provisionally accepted connections again, and closes those with an untrusted certificate. */
 void raft_transport_recheck_peers(struct raft_transport *transport);
 /* Dials a connected peer at its listed host. If the peer is the side that dials, the process that answers gets
@@ -145,12 +145,12 @@ void raft_transport_call_back(struct raft_transport *transport, const uint8_t id
 void raft_transport_leave(struct raft_transport *transport);
 /* New connections present this certificate; those that live go on. Taken, also on error. E_BAD_ID: of another
  * node or cluster. */
-err_t raft_transport_renew(struct raft_transport *transport, struct transport_tls *tls) MUST_USE;
+err_t raft_transport_renew(struct raft_transport *transport, struct transport_tls *tls);
 
 /* One message, copied. E_AGAIN: not connected (nothing is kept); E_LIMIT: beyond FRAME_BODY_MAX; E_RANGE:
  * kind; E_NOT_FOUND: no peer; E_NO_MEMORY. E_OK is no promise: see above. */
 err_t raft_transport_send(struct raft_transport *transport, const uint8_t id[NODE_ID_LEN], uint8_t kind,
-                          struct bytes body) MUST_USE;
+                          struct bytes body);
 
 /* Where a snapshot is read from, chunk by chunk, as fast as the peer takes it. read must fill out; close runs
  * once, when it was sent or given up, before on_snapshot_sent. */
@@ -164,7 +164,7 @@ struct snapshot_source {
  * newer one is on its way already; a newer one replaces it. On error the source is not closed. */
 err_t raft_transport_send_snapshot(struct raft_transport *transport, const uint8_t id[NODE_ID_LEN],
                                    uint64_t index, struct bytes message,
-                                   const struct snapshot_source *source) MUST_USE;
+                                   const struct snapshot_source *source);
 
 struct transport_peer_stats {
     bool connected;
@@ -193,9 +193,9 @@ struct transport_stats {
 };
 /* Where the other end of its open connection is. E_NOT_FOUND: there is none. */
 err_t raft_transport_peer_at(const struct raft_transport *transport, const uint8_t id[NODE_ID_LEN],
-                             struct addr *out) MUST_USE;
+                             struct addr *out);
 err_t raft_transport_peer_stats(const struct raft_transport *transport, const uint8_t id[NODE_ID_LEN],
-                                struct transport_peer_stats *out) MUST_USE; /* E_NOT_FOUND */
+                                struct transport_peer_stats *out); /* E_NOT_FOUND */
 void raft_transport_stats(const struct raft_transport *transport, struct transport_stats *out);
 
 #endif

@@ -89,25 +89,25 @@ struct hub {
     bool stopping;
 };
 
-err_t hub_peer_at(const struct hub *hub, const uint8_t id[NODE_ID_LEN], struct addr *out) MUST_USE;
+err_t hub_peer_at(const struct hub *hub, const uint8_t id[NODE_ID_LEN], struct addr *out);
 void hub_notice_twin(const struct hub *hub, struct hub_peer *peer, const struct hub_slot *later);
 /* tls is taken, also on error. E_NO_MEMORY, E_CRYPTO (rng). */
-err_t hub_open(struct hub **out, const struct raft_transport_options *options, uint64_t now_ms) MUST_USE;
+err_t hub_open(struct hub **out, const struct raft_transport_options *options, uint64_t now_ms);
 void hub_free(struct hub *hub);
 /* Closes everything; what is left to send leaves as usual. */
 void hub_stop(struct hub *hub, uint64_t now_ms);
 bool hub_is_idle(const struct hub *hub); /* all slots free */
 
 err_t hub_set_peers(struct hub *hub, uint64_t now_ms, const struct transport_peer *peers,
-                    size_t count) MUST_USE;
+                    size_t count);
 void hub_judge_again(struct hub *hub, uint64_t now_ms);
 void hub_call_back(struct hub *hub, uint64_t now_ms, const uint8_t id[NODE_ID_LEN]);
-err_t hub_renew(struct hub *hub, struct transport_tls *tls) MUST_USE;
-err_t hub_send(struct hub *hub, const uint8_t id[NODE_ID_LEN], uint8_t kind, struct bytes body) MUST_USE;
+err_t hub_renew(struct hub *hub, struct transport_tls *tls);
+err_t hub_send(struct hub *hub, const uint8_t id[NODE_ID_LEN], uint8_t kind, struct bytes body);
 err_t hub_send_snapshot(struct hub *hub, const uint8_t id[NODE_ID_LEN], uint64_t index, struct bytes message,
-                        const struct snapshot_source *source) MUST_USE;
+                        const struct snapshot_source *source);
 err_t hub_peer_stats(const struct hub *hub, const uint8_t id[NODE_ID_LEN],
-                     struct transport_peer_stats *out) MUST_USE;
+                     struct transport_peer_stats *out);
 void hub_stats(const struct hub *hub, struct transport_stats *out);
 
 /* A socket was accepted: its slot, or -1 (close it). */

@@ -71,11 +71,11 @@ struct link_options {
     struct transport_limits limits; /* complete */
 };
 err_t transport_link_make(struct transport_link **out, const struct link_options *options,
-                          uint64_t now_ms) MUST_USE;
+                          uint64_t now_ms);
 void transport_link_free(struct transport_link *link); /* NULL is fine */
 
 /* Ciphertext from the socket; then take the events until LINK_NOTHING. E_NO_MEMORY. */
-err_t transport_link_input(struct transport_link *link, uint64_t now_ms, struct bytes ciphertext) MUST_USE;
+err_t transport_link_input(struct transport_link *link, uint64_t now_ms, struct bytes ciphertext);
 
 enum link_event_kind {
     LINK_NOTHING,
@@ -104,9 +104,9 @@ void transport_link_open(struct transport_link *link, uint64_t now_ms);
 void transport_link_close(struct transport_link *link, enum transport_reason reason);
 
 /* Errors of raft_transport_send and _send_snapshot. */
-err_t transport_link_send(struct transport_link *link, uint8_t kind, struct bytes body) MUST_USE;
+err_t transport_link_send(struct transport_link *link, uint8_t kind, struct bytes body);
 err_t transport_link_send_snapshot(struct transport_link *link, uint64_t index, struct bytes message,
-                                   const struct snapshot_source *source) MUST_USE;
+                                   const struct snapshot_source *source);
 
 /* Moves ciphertext for the socket to out and returns how much; transport_link_written when it has left. */
 size_t transport_link_output(struct transport_link *link, uint64_t now_ms, uint8_t *out, size_t cap);

@@ -19,7 +19,7 @@ struct send_queue {
 };
 
 /* Head and body as one frame on the heap. E_LIMIT, E_NO_MEMORY. */
-err_t queued_frame_make(struct queued_frame **out, uint8_t kind, struct bytes body) MUST_USE;
+err_t queued_frame_make(struct queued_frame **out, uint8_t kind, struct bytes body);
 /* Takes the frame. One that is longer than the bound alone is dropped itself. */
 void send_queue_push(struct send_queue *queue, struct queued_frame *frame);
 struct queued_frame *send_queue_pop(struct send_queue *queue); /* the caller frees; NULL when empty */

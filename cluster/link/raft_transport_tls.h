@@ -26,7 +26,7 @@ struct transport_tls {
 };
 
 /* One side of a connection. E_NO_MEMORY, E_CRYPTO. */
-err_t transport_tls_session(const struct transport_tls *tls, bool dialed, SSL **out) MUST_USE;
+err_t transport_tls_session(const struct transport_tls *tls, bool dialed, SSL **out);
 /* Why the handshake or a read failed; empties OpenSSL's error queue. */
 enum transport_reason transport_tls_reason(SSL *ssl);
 /* After the handshake: whom the verified certificate names, and which it is. REASON_NONE or why not. */

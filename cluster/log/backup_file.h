@@ -52,14 +52,14 @@ size_t backup_head_len(const struct backup_head *head); /* at most BACKUP_HEAD_L
  * BACKUP_FILE_MAX. */
 err_t backup_seal(struct backup_head *head, const struct secret *key, const struct wrap_key *data_key,
                   struct backup_content content, const struct rng *rng, uint8_t **out,
-                  size_t *out_len) MUST_USE;
+                  size_t *out_len);
 /* Whole and undamaged, as far as can be said without the key? E_CORRUPT: no backup, or damaged;
  * E_BAD_VERSION; E_TRUNCATED; E_TRAILING; E_RANGE: a cost that would not be paid. */
-err_t backup_check(struct bytes file, struct backup_head *out) MUST_USE;
+err_t backup_check(struct bytes file, struct backup_head *out);
 /* Errors of backup_check; E_AUTH: another key, or a forged file. *plain is heap, of *plain_len octets, for
  * the caller to wipe and free; *content points into it. */
 err_t backup_open(struct bytes file, const struct secret *key, struct backup_head *head,
                   struct wrap_key *data_key, uint8_t **plain, size_t *plain_len,
-                  struct backup_content *content) MUST_USE;
+                  struct backup_content *content);
 
 #endif

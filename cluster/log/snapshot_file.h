@@ -18,13 +18,13 @@ struct snapshot_meta {
 
 /* Writes DIR/snapshot-INDEX with the output of store_dump. */
 err_t snapshot_save(const char *dir, const struct disk *disk, const struct snapshot_meta *meta,
-                    struct bytes dump) MUST_USE;
+                    struct bytes dump);
 
 /* The newest snapshot; *data is heap, the stream is data[*offset ..]. E_NOT_FOUND: none. E_CORRUPT: file
  * (DISK_PATH_MAX, set whenever there is one) is damaged. Leftovers of an unfinished write are removed. */
 err_t snapshot_load(const char *dir, struct snapshot_meta *meta, uint8_t **data, struct bytes *stream,
-                    char file[DISK_PATH_MAX]) MUST_USE;
+                    char file[DISK_PATH_MAX]);
 /* Removes those older than index. */
-err_t snapshot_prune(const char *dir, uint64_t index) MUST_USE;
+err_t snapshot_prune(const char *dir, uint64_t index);
 
 #endif

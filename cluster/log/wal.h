@@ -38,10 +38,10 @@ struct wal_batch {
 void wal_batch_init(struct wal_batch *batch);
 void wal_batch_close(struct wal_batch *batch);
 /* E_FULL: write this batch first. E_LIMIT: longer than WAL_ENTRY_MAX. E_NO_MEMORY. */
-err_t wal_batch_add(struct wal_batch *batch, const struct wal_entry *entry) MUST_USE;
+err_t wal_batch_add(struct wal_batch *batch, const struct wal_entry *entry);
 /* The log is empty from here on, the next entry has that index (a snapshot replaces what was there). E_FULL,
  * E_NO_MEMORY. */
-err_t wal_batch_reset(struct wal_batch *batch, uint64_t next_index) MUST_USE;
+err_t wal_batch_reset(struct wal_batch *batch, uint64_t next_index);
 
 /* What open found; file and reason are for the event. */
 struct wal_report {
@@ -70,14 +70,14 @@ struct wal_options {
 struct wal;
 /* With options->first, nothing is replayed, and reader may be NULL. */
 err_t wal_open(struct wal **out, const struct wal_options *options, const struct wal_reader *reader,
-               struct wal_report *report) MUST_USE;
+               struct wal_report *report);
 /* On disk when this returns E_OK. After an error the log refuses everything with the same error: what a
  * failed sync left on disk is unknown. The batch is emptied in any case. An empty batch is fine. */
-err_t wal_append(struct wal *wal, struct wal_batch *batch) MUST_USE;
+err_t wal_append(struct wal *wal, struct wal_batch *batch);
 /* Removes segments that hold only entries up to that index. */
-err_t wal_prune(struct wal *wal, uint64_t index) MUST_USE;
+err_t wal_prune(struct wal *wal, uint64_t index);
 /* Is there any segment in the directory? */
-err_t wal_found(const char *dir, bool *out) MUST_USE;
+err_t wal_found(const char *dir, bool *out);
 uint64_t wal_bytes(const struct wal *wal); /* octets of all segments */
 void wal_close(struct wal *wal);
 
@@ -88,8 +88,8 @@ struct wal_meta {
     bool bootstrapped; /* the log was begun: from then on it must be there */
 };
 /* DIR/raft.meta. E_NOT_FOUND before the first write; E_CORRUPT. */
-err_t wal_meta_read(const char *dir, const uint8_t node_id[NODE_ID_LEN], struct wal_meta *out) MUST_USE;
+err_t wal_meta_read(const char *dir, const uint8_t node_id[NODE_ID_LEN], struct wal_meta *out);
 err_t wal_meta_write(const char *dir, const struct disk *disk, const uint8_t node_id[NODE_ID_LEN],
-                     const struct wal_meta *meta) MUST_USE;
+                     const struct wal_meta *meta);
 
 #endif

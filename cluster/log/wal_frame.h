@@ -31,11 +31,11 @@ struct wal_frame {
 size_t wal_frame_seal(uint8_t *buf, size_t records_end, uint32_t count, uint32_t previous_crc,
                       uint64_t number, uint32_t *body_crc);
 /* The frame at the beginning of data. E_CORRUPT. */
-err_t wal_frame_open(struct wal_frame *out, struct bytes data) MUST_USE;
+err_t wal_frame_open(struct wal_frame *out, struct bytes data);
 /* Hands the records to the reader, in order. E_CORRUPT, or what the reader gave. max_index: raised to the
  * highest entry index. */
 err_t wal_frame_read(const struct wal_frame *frame, const struct wal_reader *reader,
-                     uint64_t *max_index) MUST_USE;
+                     uint64_t *max_index);
 
 /* What stands where no valid frame does. */
 enum wal_tail {

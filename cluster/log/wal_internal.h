@@ -26,16 +26,16 @@ struct wal {
     err_t failed; /* of the first write or sync that failed */
 };
 
-err_t wal_segment_path(const struct wal *wal, uint64_t number, char out[DISK_PATH_MAX]) MUST_USE;
+err_t wal_segment_path(const struct wal *wal, uint64_t number, char out[DISK_PATH_MAX]);
 /* A file of len octets under the segment's name, synced, beginning with content. What had the name goes, only then. */
 err_t wal_segment_put(const struct wal *wal, uint64_t number, uint64_t len, struct bytes content,
-                      int *fd) MUST_USE;
+                      int *fd);
 /* Makes the segment with that number, synced under its name, and writes to it from now on. */
-err_t wal_segment_make(struct wal *wal, uint64_t number, uint64_t len) MUST_USE;
+err_t wal_segment_make(struct wal *wal, uint64_t number, uint64_t len);
 /* Reads and checks every segment that is there, into wal and reader; opens the last for writing. E_NOT_FOUND:
  * there is none. */
-err_t wal_recover(struct wal *wal, const struct wal_reader *reader, struct wal_report *report) MUST_USE;
+err_t wal_recover(struct wal *wal, const struct wal_reader *reader, struct wal_report *report);
 /* Removes every segment: of a first start that did not finish. */
-err_t wal_remove_all(const struct wal *wal) MUST_USE;
+err_t wal_remove_all(const struct wal *wal);
 
 #endif

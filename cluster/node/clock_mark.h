@@ -25,6 +25,6 @@ bool clock_mark_is_outdated(const struct clock_mark *mark, const struct clock_ma
 uint64_t clock_mark_resume_ms(uint64_t committed_ms, const struct clock_mark *mark,
                               const struct clock_mark *now);
 void clock_mark_encode(struct writer *w, const struct clock_mark *mark);
-err_t clock_mark_decode(struct clock_mark *out, struct bytes data) MUST_USE;
+err_t clock_mark_decode(struct clock_mark *out, struct bytes data);
 
 #endif

@@ -19,8 +19,8 @@ enum cluster_worker { DISK_WORKER_LOG, DISK_WORKER_SNAPSHOT, DISK_WORKER_FILES, 
 
 /* All callbacks receive c. on_iteration runs before the loop sleeps, and after it has handled I/O. */
 err_t cluster_loop_open(struct cluster_loop **out, struct uv_loop_s *loop, struct cluster *c,
-                        cluster_loop_fn on_iteration, cluster_loop_fn on_timer) MUST_USE;
-err_t cluster_loop_start(struct cluster_loop *loop) MUST_USE;
+                        cluster_loop_fn on_iteration, cluster_loop_fn on_timer);
+err_t cluster_loop_start(struct cluster_loop *loop);
 void cluster_loop_arm(struct cluster_loop *loop, uint64_t delay_ms); /* replaces the timer's deadline */
 /* Runs work on an idle worker's thread, and then done on the loop. The worker is busy until done starts. */
 void cluster_loop_run(struct cluster_loop *loop, enum cluster_worker worker, cluster_loop_fn work,

@@ -39,11 +39,11 @@ struct file_queue {
 
 /* Starts a batch. disk_replace on the returned disk only adds a copy of the content to that batch. */
 const struct disk *files_begin(struct cluster *c);
-err_t files_remove(struct cluster *c, const char *name) MUST_USE; /* adds a removal to that batch */
+err_t files_remove(struct cluster *c, const char *name); /* adds a removal to that batch */
 /* Queues the batch, or discards it and returns err if that is an error. After E_OK, done (if not NULL) runs
  * when the batch is durable or has failed. It supersedes a waiting batch with the same files and callback, so
  * that a stalled disk does not fill the queue (E_FULL). An empty batch is dropped without a callback. */
-err_t files_commit(struct cluster *c, err_t err, cluster_saved_fn done) MUST_USE;
+err_t files_commit(struct cluster *c, err_t err, cluster_saved_fn done);
 bool files_is_pending(const struct cluster *c, const char *name);
 void files_close(struct cluster *c);
 

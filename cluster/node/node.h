@@ -104,6 +104,6 @@ bool node_is_settled_leader(const struct cluster *c); /* It has checked the hist
  * is committed, its commit index may predate the election, and a follower would serve outdated keys. */
 bool node_is_established_leader(const struct cluster *c);
 /* Every proposal passes this check. E_UNSUPPORTED: the command needs a higher cluster level. */
-err_t node_check_level(struct cluster *c, const struct command *command) MUST_USE;
+err_t node_check_level(struct cluster *c, const struct command *command);
 
 #endif

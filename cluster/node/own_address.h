@@ -20,7 +20,7 @@ struct endpoint own_address_endpoint(const struct cluster *c); /* as configured 
 void own_address_open(struct cluster *c);
 void own_address_save(struct cluster *c); /* if the committed address or name has changed */
 /* Gives a recovered directory the last address of the old one, so that it too can start without DNS. */
-err_t own_address_copy(const struct disk *disk, const char *from_dir, const char *to_dir) MUST_USE;
+err_t own_address_copy(const struct disk *disk, const char *from_dir, const char *to_dir);
 /* True if this server is configured with another host or port than the committed one. */
 bool own_address_is_moving(const struct cluster *c);
 /* True if this server could be a clone, and must not vote. Without a DNS name, that is when its address has

@@ -7,7 +7,7 @@
 #include "cluster/link/raft_transport.h"
 
 err_t peers_file_write(const char *dir, const struct disk *disk, const struct transport_peer *peers,
-                       size_t count) MUST_USE;
-err_t peers_file_read(struct cluster *c) MUST_USE; /* fills the empty peer table; E_NOT_FOUND, E_CORRUPT */
+                       size_t count);
+err_t peers_file_read(struct cluster *c); /* fills the empty peer table; E_NOT_FOUND, E_CORRUPT */
 
 #endif

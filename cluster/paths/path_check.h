@@ -33,11 +33,11 @@ struct path_check_order path_check_order_for(const struct ks_state *state, const
 /* Sets result->revision to the ID of the new check, or of an identical one that is running.
  * E_EXISTS  A router is busy with the check result->revision.
  * E_LIMIT   The rate limit allows the next check in result->revision milliseconds. */
-err_t ks_apply_path_check(struct ks_apply *a, const struct cmd_path_check *c) MUST_USE;
+err_t ks_apply_path_check(struct ks_apply *a, const struct cmd_path_check *c);
 /* Copies the result from the member's new report into the check that it belongs to. */
 void path_check_record_report(const struct ks_apply *a, const struct ks_member *member);
 bool path_accept_matches(const struct cmd_path_accept *c, const struct prefix *from, const struct prefix *to);
-err_t ks_apply_path_accept(struct ks_apply *a, const struct cmd_path_accept *c) MUST_USE;
-err_t path_check_load(const struct ks_apply *a, const struct path_check *check) MUST_USE;
+err_t ks_apply_path_accept(struct ks_apply *a, const struct cmd_path_accept *c);
+err_t path_check_load(const struct ks_apply *a, const struct path_check *check);
 
 #endif

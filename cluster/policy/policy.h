@@ -106,14 +106,14 @@ void policy_add(struct policy *policy, enum policy_part section, union policy_it
 struct policy *policy_of_anchors(const struct anchor_record *anchors, size_t count);
 /* Copies policy.der again, after the caller has pointed anchors at other certificates or CRLs. After
  * E_NO_MEMORY, the document can only be freed. */
-err_t policy_own_anchors(struct policy *policy) MUST_USE;
+err_t policy_own_anchors(struct policy *policy);
 /* Returns the document without its CRLs. The result borrows from both arguments. */
 struct policy policy_without_crls(const struct policy *policy, struct anchor_record anchors[ANCHOR_MAX]);
 /* Sorts a new document. If err is not E_OK, or if a key or an anchor occurs twice (E_DUPLICATE), it frees the
  * document, sets it to NULL and returns the error. */
-err_t policy_finish(struct policy **policy, err_t err) MUST_USE;
-err_t policy_append_keys(struct policy *to, const struct policy *from) MUST_USE; /* E_DUPLICATE */
-void policy_free(struct policy *policy);                                         /* accepts NULL */
+err_t policy_finish(struct policy **policy, err_t err);
+err_t policy_append_keys(struct policy *to, const struct policy *from); /* E_DUPLICATE */
+void policy_free(struct policy *policy);                                /* accepts NULL */
 /* Returns the document with its absent sections taken from 'current'. The result borrows from both. */
 struct policy policy_complete(const struct policy *policy, const struct policy *current);
 

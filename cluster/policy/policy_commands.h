@@ -20,7 +20,7 @@ struct policy_audit {
 /* node_id is the proposing server. Close the result after an error too.
  * E_UNSUPPORTED: a value needs a higher cluster level. E_LIMIT: the change is too large. E_NO_MEMORY. */
 err_t policy_commands_encode(const struct policy_diff *diff, struct policy_audit audit, uint32_t level,
-                             const uint8_t node_id[NODE_ID_LEN], struct policy_commands *out) MUST_USE;
+                             const uint8_t node_id[NODE_ID_LEN], struct policy_commands *out);
 void policy_commands_close(struct policy_commands *commands);
 
 #endif

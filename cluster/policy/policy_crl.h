@@ -11,11 +11,9 @@
 enum { POLICY_CRL_TOTAL_MAX = 4 << 20 }; /* bytes of stored CRLs in all trust anchors */
 
 /* Checks that 'to' has each committed CRL or a newer one, and that the cluster can store its CRLs. */
-err_t policy_crl_check(const struct ks_state *state, const struct policy *to,
-                       char why[POLICY_TEXT_MAX]) MUST_USE;
+err_t policy_crl_check(const struct ks_state *state, const struct policy *to, char why[POLICY_TEXT_MAX]);
 /* Gives the anchor the committed CRLs of its CA, borrowed from the state. E_NOT_FOUND if there are none. */
-err_t policy_crl_keep(const struct ks_state *state, struct anchor_record *anchor,
-                      char why[POLICY_TEXT_MAX]) MUST_USE;
+err_t policy_crl_keep(const struct ks_state *state, struct anchor_record *anchor, char why[POLICY_TEXT_MAX]);
 /* Whether two anchors have the same subject and key, as after a renewal. */
 bool policy_crl_same_ca(const struct anchor_record *a, const struct anchor_record *b);
 /* Whether 'source' has CRLs that are valid for the anchor too. */

@@ -18,22 +18,20 @@ struct crl_notes {
 
 /* Adds the CRLs of 'offer' that are newer than the document's. */
 err_t policy_crl_merge_offer(struct policy *policy, const struct anchor_record *offer,
-                             struct crl_notes *notes) MUST_USE;
+                             struct crl_notes *notes);
 /* Keeps the CRLs of 'committed' unless the document's are newer. */
 err_t policy_crl_merge_committed(struct policy *policy, const struct anchor_record *committed,
-                                 struct crl_notes *notes) MUST_USE;
+                                 struct crl_notes *notes);
 /* The same for all anchors of the current policy. */
-err_t policy_crl_merge_current(struct policy *policy, const struct policy *current,
-                               struct crl_notes *notes) MUST_USE;
+err_t policy_crl_merge_current(struct policy *policy, const struct policy *current, struct crl_notes *notes);
 /* Passes each CRL of a removed anchor to the anchors that still trust its issuer, such as a renewed root. */
-err_t policy_crl_merge_removed(struct policy *policy, const struct policy *current,
-                               struct crl_notes *notes) MUST_USE;
+err_t policy_crl_merge_removed(struct policy *policy, const struct policy *current, struct crl_notes *notes);
 /* As policy_merge, for a base that was fingerprinted without CRLs. An anchor that both sides have keeps its
  * local CRLs, so call policy_crl_merge_current on the result. */
 err_t policy_crl_merge_edits(struct bytes base, const struct policy *local, const struct policy *cluster,
-                             struct policy **out, struct policy_text **conflicts) MUST_USE;
+                             struct policy **out, struct policy_text **conflicts);
 /* As policy_text_compare, but a CRL is a difference only if crl_replaces applies to it. */
 err_t policy_crl_merge_compare(const struct policy *current, const struct policy *policy, size_t max,
-                               struct policy_text **out) MUST_USE;
+                               struct policy_text **out);
 
 #endif

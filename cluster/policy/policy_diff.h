@@ -34,7 +34,7 @@ struct policy_diff {
 };
 
 /* Lists what changes if a cluster that has 'from' is given 'to'. Close the list after E_NO_MEMORY too. */
-err_t policy_diff_init(struct policy_diff *out, const struct policy *from, const struct policy *to) MUST_USE;
+err_t policy_diff_init(struct policy_diff *out, const struct policy *from, const struct policy *to);
 void policy_diff_close(struct policy_diff *diff);
 /* Appends one edit as it is. */
 void policy_diff_append(struct policy_diff *diff, struct policy_edit edit);

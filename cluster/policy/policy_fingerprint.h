@@ -18,7 +18,7 @@ struct fingerprint_scratch {
 };
 
 /* The caller frees *out. E_LIMIT: the document has more than POLICY_FINGERPRINT_MAX items. E_NO_MEMORY. */
-err_t policy_fingerprint(const struct policy *policy, uint8_t **out, size_t *len) MUST_USE;
+err_t policy_fingerprint(const struct policy *policy, uint8_t **out, size_t *len);
 /* Hashes an item's value. For a detail of a group, 'group' is that group; otherwise it is ignored. For
  * POLICY_ACL and POLICY_MEMBER_LIST, the item is the group too. */
 uint64_t policy_fingerprint_hash(struct fingerprint_scratch *scratch, enum policy_part part,

@@ -36,7 +36,7 @@ struct policy_grants {
 };
 
 /* Lists the grants of keys first, then those of anchors and of groups. E_NO_MEMORY. */
-err_t policy_grants_list(const struct policy_diff *diff, struct policy_grants *out) MUST_USE;
+err_t policy_grants_list(const struct policy_diff *diff, struct policy_grants *out);
 /* Whether a change of a group lifts this restriction. kind is GRANT_UNLISTED or a later one. */
 bool policy_grants_lifts_restriction(enum grant_kind kind, const struct group_config *from,
                                      const struct group_config *to);

@@ -22,14 +22,14 @@ struct policy_history {
 
 struct policy_history policy_history_of(const struct policy_maker *maker, const struct policy *current);
 /* Reads the stored record of a revision, which borrows from the transaction. E_NOT_FOUND, E_CORRUPT. */
-err_t policy_history_record(struct store_txn *txn, uint64_t revision, struct revision_record *out) MUST_USE;
+err_t policy_history_record(struct store_txn *txn, uint64_t revision, struct revision_record *out);
 /* Builds the policy of a revision, which the caller frees. To roll back, propose it with POLICY_BY_ROLLBACK.
  * E_NOT_FOUND: the revision is not in the history. */
 err_t policy_history_at(const struct policy_history *history, struct store_txn *txn, uint64_t revision,
-                        struct policy **out) MUST_USE;
+                        struct policy **out);
 /* The same for a caller that does not have the current policy. */
 err_t policy_history_read(const struct policy_maker *maker, struct store_txn *txn, uint64_t revision,
-                          struct policy **out) MUST_USE;
+                          struct policy **out);
 
 /* The policy at one revision. It points to its items, so a step copies only those that the revision replaced.
  * Keys from the history have no MAC, which saves decrypting them. Anchors borrow from the transaction. */
@@ -45,8 +45,8 @@ struct policy_cursor {
 };
 
 /* 'start' is the policy at that revision. Close the cursor after E_NO_MEMORY too. */
-err_t policy_history_begin(struct policy_cursor *out, const struct policy *start, uint64_t revision) MUST_USE;
-err_t policy_history_step_back(struct policy_cursor *cursor, struct store_txn *txn) MUST_USE;
+err_t policy_history_begin(struct policy_cursor *out, const struct policy *start, uint64_t revision);
+err_t policy_history_step_back(struct policy_cursor *cursor, struct store_txn *txn);
 void policy_history_close(struct policy_cursor *cursor);
 /* Returns the cursor's version of the item, or NULL. *index is where it is, or where it would be inserted. */
 union policy_item policy_history_find(const struct policy_cursor *cursor, enum policy_part section,

@@ -33,22 +33,21 @@ struct policy_spec {
 };
 
 /* Copies the specification. E_LIMIT: it has too many items. E_DUPLICATE: a key or an anchor occurs twice. */
-err_t policy_make(const struct policy_maker *maker, const struct policy_spec *spec,
-                  struct policy **out) MUST_USE;
+err_t policy_make(const struct policy_maker *maker, const struct policy_spec *spec, struct policy **out);
 /* Builds the cluster's committed policy, with all sections. */
-err_t policy_make_current(const struct policy_maker *maker, struct policy **out) MUST_USE;
+err_t policy_make_current(const struct policy_maker *maker, struct policy **out);
 /* The same, but with only the pre-shared keys for these prefixes and for the prefixes that enclose them.
  * Comparing it with an edited copy gives the same edits as comparing the whole documents. */
 err_t policy_make_excerpt(const struct policy_maker *maker, const struct prefix *peers, size_t peer_count,
-                          struct policy **out) MUST_USE;
+                          struct policy **out);
 /* Decrypts the key, and computes the MAC that its secret would have as the key for 'peer'. */
 err_t policy_make_psk_mac(const struct policy_maker *maker, const struct policy_psk *psk,
-                          const struct prefix *peer, uint8_t out[POLICY_MAC_LEN]) MUST_USE;
+                          const struct prefix *peer, uint8_t out[POLICY_MAC_LEN]);
 /* Caches the MACs of up to 'count' committed keys for policy_make_current. Returns true if more remain. */
 bool policy_make_psk_macs(const struct policy_maker *maker, size_t count);
 /* Computes a keyed digest, which identifies a document across restarts without revealing its content. It
  * covers which sections are absent, and named_revision, so that changing only that counts as an edit. */
 err_t policy_make_digest(const struct policy_maker *maker, const struct policy *policy,
-                         uint8_t out[POLICY_MAC_LEN]) MUST_USE;
+                         uint8_t out[POLICY_MAC_LEN]);
 
 #endif

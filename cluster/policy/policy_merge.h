@@ -10,6 +10,6 @@
  * one side has is kept, and any other difference is a conflict. The caller frees both results and must verify
  * *out, because two valid changes can combine into an invalid policy. E_NO_MEMORY. */
 err_t policy_merge(struct bytes base, const struct policy *local, const struct policy *cluster,
-                   struct policy **out, struct policy_text **conflicts) MUST_USE;
+                   struct policy **out, struct policy_text **conflicts);
 
 #endif

@@ -11,6 +11,6 @@ typedef bool (*policy_name_fn)(void *context, const struct group_config *group, 
 /* Reports the names in the order of the policy. 'current' supplies absent sections. other_names is a
  * space-separated list of further authorized names, or NULL. E_NO_MEMORY. */
 err_t policy_names_find_unauthorized(const struct policy *policy, const struct policy *current,
-                                     const char *other_names, policy_name_fn report, void *context) MUST_USE;
+                                     const char *other_names, policy_name_fn report, void *context);
 
 #endif

@@ -11,9 +11,9 @@
  * the history, this can run on another thread. */
 err_t policy_outdated_check(const struct policy_history *history, struct store *store,
                             const struct policy *proposed, struct policy_seen seen,
-                            char why[POLICY_TEXT_MAX]) MUST_USE;
+                            char why[POLICY_TEXT_MAX]);
 /* Merges into each CA that the document trusts again its last CRLs from the history. */
 err_t policy_outdated_merge_crls(const struct ks_state *state, struct store *store, struct policy *proposed,
-                                 struct crl_notes *notes) MUST_USE;
+                                 struct crl_notes *notes);
 
 #endif

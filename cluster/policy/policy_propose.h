@@ -42,6 +42,6 @@ typedef void (*policy_done_fn)(void *context, const struct policy_result *result
  * whichever is first. done is called once, except after E_NO_MEMORY. */
 err_t policy_propose(const struct policy_port *port, const struct policy_diff *diff,
                      struct policy_audit audit, const struct cmd_policy_commit *commit, policy_done_fn done,
-                     void *context) MUST_USE;
+                     void *context);
 
 #endif

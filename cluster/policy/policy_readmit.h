@@ -26,6 +26,6 @@ struct policy_seen {
  * E_CONFIG: a peer is readmitted, or the search needs too many comparisons. why names the cause. */
 err_t policy_readmit_check(const struct policy_history *history, struct store_txn *txn,
                            struct policy_seen seen, const struct policy_diff *diff,
-                           const struct policy_grants *grants, char why[POLICY_TEXT_MAX]) MUST_USE;
+                           const struct policy_grants *grants, char why[POLICY_TEXT_MAX]);
 
 #endif

@@ -17,13 +17,12 @@ struct policy_text {
 struct policy_text *policy_text_new(size_t capacity); /* NULL if memory is short */
 void PRINTF_LIKE(2, 3) policy_text_add(struct policy_text *text, const char *format, ...);
 /* Describes the first max_lines changes, and counts all of them. E_NO_MEMORY. */
-err_t policy_text_changes(const struct policy_diff *diff, size_t max_lines,
-                          struct policy_text **out) MUST_USE;
+err_t policy_text_changes(const struct policy_diff *diff, size_t max_lines, struct policy_text **out);
 /* The same for a caller that only displays the difference between two documents. */
 err_t policy_text_compare(const struct policy *from, const struct policy *to, size_t max_lines,
-                          struct policy_text **out) MUST_USE;
+                          struct policy_text **out);
 /* Describes every grant as access that is restored, as in "deleted group blue". E_NO_MEMORY. */
-err_t policy_text_grants(const struct policy_diff *diff, struct policy_text **out) MUST_USE;
+err_t policy_text_grants(const struct policy_diff *diff, struct policy_text **out);
 void policy_text_grant(const struct policy_grant *grant, char out[POLICY_TEXT_MAX]);
 /* Returns "rsa 2048" or the like. Stored fingerprints depend on this spelling. */
 const char *policy_text_signing(const struct signing_kind *kind, char out[ID_TEXT_MAX]);

@@ -10,6 +10,6 @@
  * E_NOT_FOUND: the revision or its predecessor is not in the history.
  * E_CONFIG: a later revision changed the same item, or the result is invalid. why names the cause. */
 err_t policy_undo_revision(const struct policy_history *history, struct store_txn *txn, uint64_t revision,
-                           struct policy **out, char why[POLICY_TEXT_MAX]) MUST_USE;
+                           struct policy **out, char why[POLICY_TEXT_MAX]);
 
 #endif

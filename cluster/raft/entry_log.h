@@ -16,7 +16,7 @@ void entry_log_init(struct entry_log *log);
 void entry_log_close(struct entry_log *log);
 /* Copies. An index inside replaces that entry and drops those behind it; one beyond the end + 1 is E_CORRUPT,
  * unless the log is empty and was never given a place (first 0). E_NO_MEMORY. */
-err_t entry_log_put(struct entry_log *log, uint64_t index, const struct raft_node_entry *entry) MUST_USE;
+err_t entry_log_put(struct entry_log *log, uint64_t index, const struct raft_node_entry *entry);
 void entry_log_truncate(struct entry_log *log, uint64_t index);   /* drops index and all behind */
 void entry_log_discard(struct entry_log *log, uint64_t index);    /* drops up to index */
 void entry_log_reset(struct entry_log *log, uint64_t next_index); /* empties */

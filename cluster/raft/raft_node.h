@@ -68,45 +68,45 @@ struct raft_node_options {
 };
 
 struct raft_node;
-err_t raft_node_open(struct raft_node **out, const struct raft_node_options *options) MUST_USE;
+err_t raft_node_open(struct raft_node **out, const struct raft_node_options *options);
 void raft_node_free(struct raft_node *node);
 
 /* The first entry of a new cluster: these voters. Heap, *out_len a multiple of 8; the caller frees. */
-err_t raft_node_bootstrap(const uint64_t *voters, size_t count, uint8_t **out, size_t *out_len) MUST_USE;
+err_t raft_node_bootstrap(const uint64_t *voters, size_t count, uint8_t **out, size_t *out_len);
 
 /* What was found on disk, entry after entry (copied); then start. The reader of a log calls load for each
  * entry, reset and truncate as written. An entry below the first one replaces all. E_CORRUPT: a gap. */
-err_t raft_node_load(struct raft_node *node, uint64_t index, const struct raft_node_entry *entry) MUST_USE;
-err_t raft_node_load_reset(struct raft_node *node, uint64_t next_index) MUST_USE;
-err_t raft_node_load_truncate(struct raft_node *node, uint64_t index) MUST_USE;
+err_t raft_node_load(struct raft_node *node, uint64_t index, const struct raft_node_entry *entry);
+err_t raft_node_load_reset(struct raft_node *node, uint64_t next_index);
+err_t raft_node_load_truncate(struct raft_node *node, uint64_t index);
 /* snapshot: the newest on disk, or NULL. *dropped: the log on disk must be reset to snapshot->index + 1
  * before anything is appended. E_CORRUPT: log and snapshot leave a gap, or the first entry is no
  * configuration. */
 err_t raft_node_start(struct raft_node *node, uint64_t now_ms, uint64_t term, uint64_t vote,
                       const struct snapshot_meta *snapshot, bool *dropped,
-                      struct raft_node_update *update) MUST_USE;
+                      struct raft_node_update *update);
 
 /* One entry, copied. E_NOT_PRIMARY when not leader, E_LIMIT (length, pending writes), E_AGAIN (leadership is being
  * handed over). */
 err_t raft_node_submit(struct raft_node *node, uint64_t now_ms, enum raft_entry_kind kind, struct bytes data,
-                       struct raft_node_update *update) MUST_USE;
-err_t raft_node_persisted(struct raft_node *node, uint64_t now_ms, struct raft_node_update *update) MUST_USE;
-err_t raft_node_installed(struct raft_node *node, uint64_t now_ms, struct raft_node_update *update) MUST_USE;
-err_t raft_node_timeout(struct raft_node *node, uint64_t now_ms, struct raft_node_update *update) MUST_USE;
+                       struct raft_node_update *update);
+err_t raft_node_persisted(struct raft_node *node, uint64_t now_ms, struct raft_node_update *update);
+err_t raft_node_installed(struct raft_node *node, uint64_t now_ms, struct raft_node_update *update);
+err_t raft_node_timeout(struct raft_node *node, uint64_t now_ms, struct raft_node_update *update);
 /* A message of a peer; snapshot: the stream that came with it, empty if none (copied). A malformed one is
  * E_CORRUPT and changes nothing. So does E_STALE: the leader lacks an entry that is committed here. */
 err_t raft_node_receive(struct raft_node *node, uint64_t now_ms, uint64_t from, struct bytes body,
-                        struct bytes snapshot, struct raft_node_update *update) MUST_USE;
+                        struct bytes snapshot, struct raft_node_update *update);
 /* The configuration entry at index was applied. */
 err_t raft_node_applied(struct raft_node *node, uint64_t now_ms, uint64_t index,
-                        struct raft_node_update *update) MUST_USE;
+                        struct raft_node_update *update);
 /* What a snapshot of the state after entry 'applied' stands for. E_STATE: not now (installing, not stored,
  * nothing new). */
 err_t raft_node_snapshot_meta(const struct raft_node *node, uint64_t applied,
-                              struct snapshot_meta *out) MUST_USE;
+                              struct snapshot_meta *out);
 /* It is on disk: entries up to index - trailing leave memory. */
 err_t raft_node_snapshot_done(struct raft_node *node, uint64_t now_ms, const struct snapshot_meta *meta,
-                              unsigned trailing, struct raft_node_update *update) MUST_USE;
+                              unsigned trailing, struct raft_node_update *update);
 
 enum raft_member { MEMBER_NONE, MEMBER_STANDBY, MEMBER_VOTER };
 /* The configuration that counts now, committed or not. */
@@ -124,13 +124,13 @@ bool raft_node_is_changing(const struct raft_node *node); /* is it not committed
  * on, or there is nothing to change, or the last voter would go; E_LIMIT: RAFT_VOTER_MAX, RAFT_MEMBER_MAX;
  * E_AGAIN: this leader has yet to commit an entry of its own term. */
 err_t raft_node_change(struct raft_node *node, uint64_t now_ms, uint64_t id, enum raft_member role,
-                       struct raft_node_update *update) MUST_USE;
+                       struct raft_node_update *update);
 
 /* Hands leadership to that voter, which is asked to stand for election once it has all entries. Until that is over,
  * at the latest after an election time-out, raft_node_submit gives E_AGAIN. E_NOT_PRIMARY; E_NOT_FOUND: no voter
  * but this server has that id; E_STATE: one is going on. */
 err_t raft_node_transfer(struct raft_node *node, uint64_t now_ms, uint64_t id,
-                         struct raft_node_update *update) MUST_USE;
+                         struct raft_node_update *update);
 uint64_t raft_node_transferee(const struct raft_node *node); /* 0: none */
 /* While it is silent this server takes no part: it sends, takes and times out nothing, and leads nobody. Also before raft_node_start. */
 void raft_node_silence(struct raft_node *node, bool silent);
@@ -155,7 +155,7 @@ void raft_node_set_timing(struct raft_node *node, const struct raft_node_timing 
 /* The election timer is suspended while term and vote are being saved. */
 void raft_node_saving_term(struct raft_node *node, uint64_t now_ms, bool saving);
 /* Part of a long message has arrived from the leader. It counts as a heartbeat, since those are queued behind it. */
-err_t raft_node_receiving(struct raft_node *node, uint64_t now_ms, struct raft_node_update *update) MUST_USE;
+err_t raft_node_receiving(struct raft_node *node, uint64_t now_ms, struct raft_node_update *update);
 
 /* The transport has started or stopped sending that snapshot (index 0: any). It is not repeated in between. */
 void raft_node_snapshot_in_transit(struct raft_node *node, uint64_t id, uint64_t index, bool in_transit);

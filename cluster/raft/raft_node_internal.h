@@ -87,22 +87,22 @@ struct raft_node {
 err_t raft_node_err(int rc);
 /* One raft_step with everything behind it: entries into the log, messages encoded. */
 err_t raft_node_step(struct raft_node *node, uint64_t now_ms, struct raft_event *event,
-                     struct raft_node_update *update) MUST_USE;
+                     struct raft_node_update *update);
 void raft_node_drop_messages(struct raft_node *node); /* of the event before */
 const char *raft_node_address(uint64_t id, char out[RAFT_ADDRESS_MAX]);
 /* After each step: libraft's configurations are what the log says. changed: the step brought one or took one away. */
-err_t raft_node_settle(struct raft_node *node, bool changed) MUST_USE;
+err_t raft_node_settle(struct raft_node *node, bool changed);
 /* The present configuration with the one server changed. The caller closes it, also on error. */
 err_t raft_conf_change(const struct raft_node *node, uint64_t id, enum raft_member role,
-                       struct raft_configuration *out) MUST_USE;
-err_t raft_conf_decode(struct bytes conf, struct raft_configuration *out) MUST_USE;
+                       struct raft_configuration *out);
+err_t raft_conf_decode(struct bytes conf, struct raft_configuration *out);
 /* Into the meta data of a snapshot. E_LIMIT: longer than SNAPSHOT_CONF_MAX; E_NO_MEMORY. */
-err_t raft_conf_encode(const struct raft_configuration *conf, struct snapshot_meta *out) MUST_USE;
+err_t raft_conf_encode(const struct raft_configuration *conf, struct snapshot_meta *out);
 
 /* Adds a message to the current update. */
-err_t raft_node_emit(struct raft_node *node, const struct raft_message *message) MUST_USE;
+err_t raft_node_emit(struct raft_node *node, const struct raft_message *message);
 /* A follower that hears its leader replies once per heartbeat interval, even if it has nothing to acknowledge yet. */
-err_t raft_node_keep_alive(struct raft_node *node, uint64_t now_ms) MUST_USE;
+err_t raft_node_keep_alive(struct raft_node *node, uint64_t now_ms);
 /* True if the leader of the current term is known. After a follower has voted in a leadership transfer, libraft
  * still names the previous leader. */
 bool raft_node_term_has_leader(const struct raft_node *node);
@@ -114,15 +114,15 @@ void raft_flow_result(struct raft_node *node, uint64_t now_ms, uint64_t from,
                       struct raft_append_entries_result *result);
 /* Returns true if this message from libraft must not be sent. */
 bool raft_flow_intercept(struct raft_node *node, const struct raft_message *message);
-err_t raft_flow_send(struct raft_node *node) MUST_USE;
+err_t raft_flow_send(struct raft_node *node);
 
 /* A message of libraft as bytes (heap), entries taken from the node's log. E_NOT_FOUND: they are gone; the
  * message is dropped, which Raft allows. */
 err_t raft_message_encode(const struct raft_node *node, const struct raft_message *message,
-                          struct raft_node_message *out) MUST_USE;
+                          struct raft_node_message *out);
 /* The other way. Entries and their one batch, configuration and stream are made with raft_malloc, as libraft
  * wants to free them. */
-err_t raft_message_decode(struct raft_message *out, struct bytes body, struct bytes snapshot) MUST_USE;
+err_t raft_message_decode(struct raft_message *out, struct bytes body, struct bytes snapshot);
 /* Frees what decode made, of a message that libraft did not take. */
 void raft_message_close(struct raft_message *message);
 

@@ -8,12 +8,12 @@
 #include "cluster/log/disk.h"
 
 /* Returns the path in which to build the new contents, after deleting an abandoned attempt. */
-err_t data_swap_begin(const char *dir, char staging[DISK_PATH_MAX]) MUST_USE;
+err_t data_swap_begin(const char *dir, char staging[DISK_PATH_MAX]);
 void data_swap_abort(const char *dir);
-err_t data_swap_commit(const char *dir) MUST_USE; /* After this, the swap cannot be aborted. */
+err_t data_swap_commit(const char *dir); /* After this, the swap cannot be aborted. */
 /* True from the commit until the swap has finished. No server may use the directory meanwhile. */
 bool data_swap_is_pending(const char *dir);
 /* keep lists the files that stay in place, and ends with NULL. archive receives the old contents' path. */
-err_t data_swap_finish(const char *dir, const char *const *keep, char archive[DISK_PATH_MAX]) MUST_USE;
+err_t data_swap_finish(const char *dir, const char *const *keep, char archive[DISK_PATH_MAX]);
 
 #endif

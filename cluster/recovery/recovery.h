@@ -24,10 +24,10 @@ struct recovery_summary {
  * servers. Changes no more than a normal start does. The options are borrowed, and need a clock.
  * E_NO_CLUSTER: the directory holds no cluster state. Other errors are those of cluster_open. */
 err_t recovery_open(struct recovery **out, const struct restore_options *options,
-                    struct recovery_summary *summary) MUST_USE;
+                    struct recovery_summary *summary);
 /* Writes the new cluster and makes the switch final. Call recovery_free and then data_swap_finish.
  * The errors are those of cluster_restore. */
-err_t recovery_commit(struct recovery *recovery, struct restore_report *report) MUST_USE;
+err_t recovery_commit(struct recovery *recovery, struct restore_report *report);
 void recovery_free(struct recovery *recovery);
 
 #endif

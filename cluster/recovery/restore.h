@@ -40,7 +40,7 @@ struct restore_report {
 };
 
 /* Creates a data directory if necessary. E_EXISTS if it is not empty. */
-err_t restore_require_empty(const char *path) MUST_USE;
+err_t restore_require_empty(const char *path);
 /* Verifies the backup first, and removes what it wrote after an error. Besides the errors of backup_open,
  * ks_restore, the disk and the store, it returns:
  *   E_EXISTS      The directory is not empty.
@@ -48,9 +48,9 @@ err_t restore_require_empty(const char *path) MUST_USE;
  *   E_STATE       An old server is running, so members would receive rekeys from two clusters.
  *   E_OLD_BUILD   This build does not support the backup's cluster level. */
 err_t cluster_restore(const struct restore_options *options, struct bytes file, const struct secret *key,
-                      struct restore_report *out) MUST_USE;
+                      struct restore_report *out);
 /* Does the same from a decrypted state. The caller fills in report->head. */
 err_t cluster_restore_from(const struct restore_options *options, const struct restore_source *source,
-                           struct restore_report *report) MUST_USE;
+                           struct restore_report *report);
 
 #endif

@@ -10,7 +10,7 @@
 
 /* The arguments and errors are those of cluster_propose. */
 err_t forwarding_submit(struct cluster *c, const struct command *command, cluster_done_fn done,
-                        void *context) MUST_USE;
+                        void *context);
 /* Restarts the command's timer, and sends it again if the leader is a connected peer. */
 void forwarding_retransmit(struct cluster *c, struct forward *forward, uint64_t now_ms);
 void forwarding_on_new_leader(struct cluster *c); /* makes the retransmission due (driver/forwarded.h) */

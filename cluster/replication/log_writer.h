@@ -28,6 +28,6 @@ struct log_writer {
 void log_writer_step(struct cluster *c); /* starts a job if there is work and the worker is idle */
 void log_writer_prune(struct cluster *c, uint64_t index); /* The next job deletes entries up to index. */
 /* Empties the log, which then continues after that snapshot. Blocking: for startup and the log worker. */
-err_t log_writer_reset(struct cluster *c, uint64_t snapshot_index) MUST_USE;
+err_t log_writer_reset(struct cluster *c, uint64_t snapshot_index);
 
 #endif

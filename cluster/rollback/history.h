@@ -23,7 +23,7 @@ struct history {
     bool rolled_back;                        /* This process has committed it for a certain rollback. */
 };
 
-err_t history_open(struct cluster *c) MUST_USE; /* once the log, the state and the clock are loaded */
+err_t history_open(struct cluster *c); /* once the log, the state and the clock are loaded */
 /* Updates the mark, and accepts the history or proposes ROLLBACK_SUSPECTED. */
 void history_step(struct cluster *c);
 bool history_is_intact(const struct cluster *c);

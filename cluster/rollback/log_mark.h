@@ -17,7 +17,7 @@ struct log_mark;
 /* Opens or creates DIR/quorate-ID.mark. *marked is the position that this server stored during this boot.
  * E_PERMISSION: another user owns the file. E_STATE: the boot ID is unknown (zeros). E_FULL, E_IO. */
 err_t log_mark_open(struct log_mark **out, const char *dir, const uint8_t node_id[NODE_ID_LEN],
-                    const uint8_t boot[CLOCK_BOOT_LEN], struct log_position *marked) MUST_USE;
+                    const uint8_t boot[CLOCK_BOOT_LEN], struct log_position *marked);
 void log_mark_set(struct log_mark *mark, struct log_position position);
 /* Records until the next log_mark_set that the log lacked the marked entry, even if the log grows again. */
 void log_mark_set_lost(struct log_mark *mark);

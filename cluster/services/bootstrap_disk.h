@@ -16,10 +16,10 @@ struct bootstrap_roster {
  * certificate key and derives the node ID from it. E_EXISTS: the directory holds remains of a cluster, so
  * this server must not report that it has no cluster. */
 err_t bootstrap_disk_open(struct bootstrap *bootstrap, const char *dir, const char *node_key_file,
-                          const struct rng *rng) MUST_USE;
-err_t bootstrap_disk_store_pledge(const char *dir, const uint8_t initiator[NODE_ID_LEN]) MUST_USE;
-err_t bootstrap_disk_store_roster(const char *dir, const struct bootstrap_roster *roster) MUST_USE;
+                          const struct rng *rng);
+err_t bootstrap_disk_store_pledge(const char *dir, const uint8_t initiator[NODE_ID_LEN]);
+err_t bootstrap_disk_store_roster(const char *dir, const struct bootstrap_roster *roster);
 /* The roster is empty if this server was not the initiator of a symmetric bootstrap. */
-err_t bootstrap_disk_load_roster(const char *dir, struct bootstrap_roster *out) MUST_USE;
+err_t bootstrap_disk_load_roster(const char *dir, struct bootstrap_roster *out);
 
 #endif

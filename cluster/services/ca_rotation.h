@@ -15,7 +15,7 @@ struct ca_rotation {
     uint32_t validity_step;
 };
 
-err_t ca_rotation_make_ca(struct cluster *c, bool same_key, struct ca_record *out) MUST_USE;
+err_t ca_rotation_make_ca(struct cluster *c, bool same_key, struct ca_record *out);
 void ca_rotation_step(struct cluster *c); /* does this server's part of a phase, or renews an aging CA */
 void ca_rotation_log(const struct cluster *c, const struct command *applied);
 

@@ -14,7 +14,7 @@ typedef void (*join_port_handler)(void *owner, struct bytes request, const char 
                                   join_port_reply_fn reply, void *context);
 
 err_t join_port_listen(struct join_port **out, struct uv_loop_s *loop, const struct endpoint *at,
-                       join_port_handler handler, void *owner) MUST_USE;
+                       join_port_handler handler, void *owner);
 /* Stops listening and calling the handler at once. Frees the port later, and then calls done unless NULL. */
 void join_port_stop(struct join_port *port, void (*done)(void *context), void *context);
 

@@ -24,9 +24,8 @@ struct joiner {
 /* If reserved is true, the request uses the stored key, whose node ID a symmetric bootstrap has reserved. The
  * caller closes the joiner even after an error. join_why explains the errors of these functions. */
 err_t joiner_init(struct joiner *joiner, const struct cluster_options *options, const char *token,
-                  bool reserved) MUST_USE;
-err_t joiner_receive(struct joiner *joiner, const struct cluster_options *options,
-                     struct bytes reply) MUST_USE;
+                  bool reserved);
+err_t joiner_receive(struct joiner *joiner, const struct cluster_options *options, struct bytes reply);
 /* True if the cluster is electing a leader, and the caller should wait JOIN_PAUSE_MS and repeat the request.
  * It must be the same request, because the cluster may have consumed the token for it. */
 bool joiner_should_retry(const struct joiner *joiner, err_t err);

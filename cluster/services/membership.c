@@ -368,7 +368,7 @@ static void add_or_promote_peer(struct cluster *c)
         enum raft_member role = raft_node_member(c->raft, peer->raft_id);
         enum raft_member next = next_role(c, peer, role);
         if (next != role) {
-            change_role(c, peer->raft_id, next);
+            IGNORE(change_role(c, peer->raft_id, next)); /* The next step tries again. */
             return;
         }
     }
@@ -383,7 +383,7 @@ void membership_step(struct cluster *c)
     uint64_t without_row = find_member_without_row(c);
     enqueue_rejoined(c);
     if (without_row != 0)
-        change_role(c, without_row, MEMBER_NONE);
+        IGNORE(change_role(c, without_row, MEMBER_NONE)); /* The next step tries again. */
     else if (c->services->membership.count > 0)
         advance_removal(c);
     else

@@ -46,10 +46,10 @@ bool membership_keeps_quorum(const struct cluster *c, uint64_t raft_id, enum raf
 /* True if a server that is not connected has the same cluster address and port as this row, which may be NULL. */
 bool membership_has_predecessor(const struct cluster *c, const struct node_record *row);
 /* E_NOT_FOUND: there is no such server. E_STATE: the server is the primary or the leader. */
-err_t membership_check_removal(const struct cluster *c, const uint8_t id[NODE_ID_LEN]) MUST_USE;
+err_t membership_check_removal(const struct cluster *c, const uint8_t id[NODE_ID_LEN]);
 unsigned membership_probe_ms(const struct cluster *c); /* how long the voters have to answer a probe */
 /* Passes an operator's request to the leader, which must be known and may be this server. */
-err_t membership_submit_removal(struct cluster *c, const uint8_t id[NODE_ID_LEN], uint64_t number) MUST_USE;
+err_t membership_submit_removal(struct cluster *c, const uint8_t id[NODE_ID_LEN], uint64_t number);
 void membership_on_message(struct cluster *c, const struct peer *from, struct bytes body); /* MSG_REMOVAL */
 /* Returns true if the leader must not append this forwarded command: it was dropped, or queued here. */
 bool membership_intercept(struct cluster *c, const uint8_t from[NODE_ID_LEN], uint64_t request,

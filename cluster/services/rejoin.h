@@ -25,7 +25,7 @@ struct rejoin {
 
 void rejoin_on_token(struct cluster *c, const struct peer *peer, struct bytes body);
 void rejoin_on_request(struct cluster *c, const struct peer *peer);
-err_t rejoin_open(struct cluster *c) MUST_USE; /* before anything else reads the data directory */
+err_t rejoin_open(struct cluster *c); /* before anything else reads the data directory */
 void rejoin_tick(struct cluster *c, uint64_t now_ms);
 
 #endif

@@ -17,7 +17,7 @@ void removed_on_rejected(struct cluster *c, const struct peer *peer, enum transp
 bool removed_still_holds(struct cluster *c);
 /* Marks a stopped server's directory as fenced. Blocking. */
 err_t removed_fence_directory(const struct disk *disk, const char *dir,
-                              const uint8_t successor[CLUSTER_ID_LEN]) MUST_USE;
+                              const uint8_t successor[CLUSTER_ID_LEN]);
 void removed_on_fence_request(struct cluster *c, struct bytes request, join_port_reply_fn send_reply,
                               void *context);
 

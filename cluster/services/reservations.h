@@ -15,7 +15,6 @@ bool reservations_propose(struct cluster *c);
 void reservations_on_query(struct cluster *c, struct bytes query, join_port_reply_fn send_reply,
                            void *context);
 /* Returns E_AUTH unless the request is from a reserved server. out is the token that protects the reply. */
-err_t reservations_admit(struct cluster *c, const struct join_request *request,
-                         struct join_record *out) MUST_USE;
+err_t reservations_admit(struct cluster *c, const struct join_request *request, struct join_record *out);
 
 #endif

@@ -29,6 +29,6 @@ void ks_absence_clear(const struct ks_apply *a, struct ks_group *group);
 void ks_absence_prune(const struct ks_apply *a, struct ks_group *group);
 
 /* Adds an entry in memory, without writing its row. */
-err_t ks_absence_load(struct ks_group *group, const struct absence_record *record) MUST_USE;
+err_t ks_absence_load(struct ks_group *group, const struct absence_record *record);
 
 #endif

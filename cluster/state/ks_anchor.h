@@ -11,7 +11,7 @@ bool ks_anchor_same_certificates(const struct anchor_record *a, const struct anc
 /* Compares the name, the certificates and the CRL. */
 bool ks_anchor_equal(const struct anchor_record *a, const struct anchor_record *b);
 /* Adds a copy of the record, or replaces the anchor of that name. E_FULL, E_NO_MEMORY. */
-err_t ks_anchor_put(const struct ks_apply *a, const struct anchor_record *record) MUST_USE;
-err_t ks_anchor_delete(const struct ks_apply *a, const char *name) MUST_USE; /* or E_NOT_FOUND */
+err_t ks_anchor_put(const struct ks_apply *a, const struct anchor_record *record);
+err_t ks_anchor_delete(const struct ks_apply *a, const char *name); /* or E_NOT_FOUND */
 
 #endif

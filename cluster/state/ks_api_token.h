@@ -4,7 +4,7 @@
 
 #include "cluster/state/ks_write.h"
 
-err_t ks_apply_access_token_set(struct ks_apply *a, const struct cmd_access_token_set *c) MUST_USE;
-err_t ks_apply_access_token_drop(struct ks_apply *a, const struct cmd_access_token_drop *c) MUST_USE;
+err_t ks_apply_access_token_set(struct ks_apply *a, const struct cmd_access_token_set *c);
+err_t ks_apply_access_token_drop(struct ks_apply *a, const struct cmd_access_token_drop *c);
 
 #endif

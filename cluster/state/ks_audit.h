@@ -10,11 +10,11 @@
 
 #include "cluster/state/ks_write.h"
 
-err_t ks_audit_load(struct ks_state *state, struct bytes key, struct bytes value) MUST_USE;
+err_t ks_audit_load(struct ks_state *state, struct bytes key, struct bytes value);
 
-err_t ks_apply_audit(struct ks_apply *a, const struct cmd_audit *c) MUST_USE;
+err_t ks_apply_audit(struct ks_apply *a, const struct cmd_audit *c);
 /* Like ks_apply_audit, but the command also says whether the record is a change, which is kept longer. */
-err_t ks_apply_audit_classified(struct ks_apply *a, const struct cmd_audit_classified *c) MUST_USE;
-err_t ks_apply_audit_retention(struct ks_apply *a, const struct cmd_audit_retention *c) MUST_USE;
+err_t ks_apply_audit_classified(struct ks_apply *a, const struct cmd_audit_classified *c);
+err_t ks_apply_audit_retention(struct ks_apply *a, const struct cmd_audit_retention *c);
 
 #endif

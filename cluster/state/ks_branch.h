@@ -28,8 +28,8 @@ bool ks_branch_has_own_key(const struct ks_state *state, const struct prefix *pe
 /* Counts the branches that list the group. Reads the whole table. */
 size_t ks_branch_count(const struct ks_state *state, uint32_t group_id);
 
-err_t ks_branch_put(const struct ks_apply *a, const struct branch_record *record) MUST_USE; /* may replace */
+err_t ks_branch_put(const struct ks_apply *a, const struct branch_record *record); /* may replace */
 void ks_branch_delete(const struct ks_apply *a, const struct identity *identity);
-err_t ks_branch_load(struct ks_state *state, struct bytes key, struct bytes row) MUST_USE;
+err_t ks_branch_load(struct ks_state *state, struct bytes key, struct bytes row);
 
 #endif

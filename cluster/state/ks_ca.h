@@ -11,12 +11,12 @@
 
 /* These wrap and unwrap the CA's PKCS#8 key, which the caller wipes. E_LIMIT: too long. E_STATE: no CA. */
 err_t ks_ca_seal(const struct ks_state *state, const struct wrap_key *wrap, const struct rng *rng,
-                 struct bytes cert, struct bytes pkcs8, struct ca_record *out) MUST_USE;
+                 struct bytes cert, struct bytes pkcs8, struct ca_record *out);
 err_t ks_ca_open(const struct ks_state *state, const struct wrap_key *wrap, const struct ca_record *ca,
-                 uint8_t out[CA_KEY_MAX], size_t *out_len) MUST_USE;
+                 uint8_t out[CA_KEY_MAX], size_t *out_len);
 
-err_t ks_apply_ca_set(struct ks_apply *a, const struct cmd_ca_set *c) MUST_USE;
-err_t ks_apply_ca_replace(struct ks_apply *a, const struct cmd_ca_replace *c) MUST_USE;
-err_t ks_apply_ca_confirm(struct ks_apply *a, const struct cmd_ca_confirm *c) MUST_USE;
+err_t ks_apply_ca_set(struct ks_apply *a, const struct cmd_ca_set *c);
+err_t ks_apply_ca_replace(struct ks_apply *a, const struct cmd_ca_replace *c);
+err_t ks_apply_ca_confirm(struct ks_apply *a, const struct cmd_ca_confirm *c);
 
 #endif

@@ -12,6 +12,6 @@ void ks_departure_add_member(struct ks_apply *a, const struct ks_group *group,
 void ks_departure_add_holder(struct ks_apply *a, const struct ks_group *group,
                              const struct holder_record *holder);
 void ks_departure_set_complete_since(struct ks_apply *a, uint64_t since_ms);
-err_t ks_departure_load(struct ks_state *state, struct bytes key, struct bytes value) MUST_USE;
+err_t ks_departure_load(struct ks_state *state, struct bytes key, struct bytes value);
 
 #endif

@@ -62,15 +62,15 @@ struct ks_group *ks_group_new(size_t member_max, const uint64_t map_seed[2]); /*
 void ks_group_free(struct ks_group *group);
 void ks_group_free_holder(struct ks_holder *holder);
 void ks_group_free_absence(struct absence_record *absence);
-err_t ks_group_set_push(struct ks_group *group, struct bytes push) MUST_USE; /* copies push; sets pushing */
-void ks_group_free_push(struct ks_group *group);                             /* also clears pushing */
+err_t ks_group_set_push(struct ks_group *group, struct bytes push); /* copies push; sets pushing */
+void ks_group_free_push(struct ks_group *group);                    /* also clears pushing */
 
 const struct ks_member *ks_group_member(const struct ks_group *group, const struct identity *identity);
 struct ks_member *ks_group_mutable_member(struct ks_group *group, const struct identity *identity);
 /* Checks a peer against the member list only; cluster/access has the whole decision. cert may be NULL. If no
  * entry matches, returns E_NOT_AUTHORIZED for a list that has prefixes, and otherwise E_BAD_ID. */
 err_t ks_group_list_allows(const struct group_config *config, const struct identity *identity,
-                           const struct x509_path *cert, const struct addr *peer) MUST_USE;
+                           const struct x509_path *cert, const struct addr *peer);
 /* Whether members need no rekey when one configuration replaces the other. Lifetimes arrive with the next
  * keys, and the name and the member list concern only registrations, so these are ignored. */
 bool ks_group_same_for_members(const struct group_config *a, const struct group_config *b);

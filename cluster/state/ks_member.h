@@ -29,10 +29,10 @@ struct bytes ks_member_key(const struct ks_member *member);               /* bor
 struct identity ks_member_copy_identity(const struct identity *identity); /* reads only the used bytes */
 
 /* The setters copy their argument, and change nothing on E_NO_MEMORY. */
-err_t ks_member_set_path(struct ks_member *member, const struct x509_path *path) MUST_USE;
-err_t ks_member_set_report(struct ks_member *member, const struct member_status *report) MUST_USE;
+err_t ks_member_set_path(struct ks_member *member, const struct x509_path *path);
+err_t ks_member_set_report(struct ks_member *member, const struct member_status *report);
 /* A quarantine records that the member does not support the group's policy. */
-err_t ks_member_quarantine(struct ks_member *member, uint64_t since_ms, const char *reason) MUST_USE;
+err_t ks_member_quarantine(struct ks_member *member, uint64_t since_ms, const char *reason);
 void ks_member_end_quarantine(struct ks_member *member);
 
 #endif

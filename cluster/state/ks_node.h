@@ -14,13 +14,13 @@ void ks_node_withdraw_join_tokens(struct ks_apply *a); /* deletes the unused one
 bool ks_node_accept_request(struct ks_state *state, struct store_txn *txn, const uint8_t node_id[NODE_ID_LEN],
                             uint64_t request);
 /* E_NOT_FOUND. E_STATE: the server is the primary. E_MISSING: it is the last that can serve members. */
-err_t ks_node_remove(struct ks_apply *a, const uint8_t id[NODE_ID_LEN]) MUST_USE;
+err_t ks_node_remove(struct ks_apply *a, const uint8_t id[NODE_ID_LEN]);
 
-err_t ks_apply_node_set(struct ks_apply *a, const struct cmd_node_set *c) MUST_USE;
-err_t ks_apply_node_priority(struct ks_apply *a, const struct cmd_node_priority *c) MUST_USE;
-err_t ks_apply_node_cert(struct ks_apply *a, const struct cmd_node_cert *c) MUST_USE;
-err_t ks_apply_node_cert_issued(struct ks_apply *a, const struct cmd_node_cert_issued *c) MUST_USE;
-err_t ks_apply_join_token_set(struct ks_apply *a, const struct cmd_join_token_set *c) MUST_USE;
-err_t ks_apply_join_token_used(struct ks_apply *a, const struct cmd_join_token_used *c) MUST_USE;
+err_t ks_apply_node_set(struct ks_apply *a, const struct cmd_node_set *c);
+err_t ks_apply_node_priority(struct ks_apply *a, const struct cmd_node_priority *c);
+err_t ks_apply_node_cert(struct ks_apply *a, const struct cmd_node_cert *c);
+err_t ks_apply_node_cert_issued(struct ks_apply *a, const struct cmd_node_cert_issued *c);
+err_t ks_apply_join_token_set(struct ks_apply *a, const struct cmd_join_token_set *c);
+err_t ks_apply_join_token_used(struct ks_apply *a, const struct cmd_join_token_used *c);
 
 #endif

@@ -9,7 +9,7 @@ struct prefix ks_psk_prefix(const struct addr *addr, unsigned bits); /* clears t
 /* Returns the entry for exactly this prefix, even if it has only a token. */
 struct ks_psk *ks_psk_find(const struct ks_state *state, const struct prefix *peer);
 /* Likewise, but adds an entry without a key if there is none. E_FULL, E_NO_MEMORY. */
-err_t ks_psk_find_or_add(struct ks_state *state, const struct prefix *peer, struct ks_psk **out) MUST_USE;
+err_t ks_psk_find_or_add(struct ks_state *state, const struct prefix *peer, struct ks_psk **out);
 /* Returns the key that authenticates the address, which is the one with the longest prefix. */
 const struct psk_record *ks_psk_for_peer(const struct ks_state *state, const struct addr *peer);
 /* Iterates over psk_record.names, the host names that a key authorizes. Returns false at the end. */
@@ -26,12 +26,12 @@ size_t ks_psk_count_sharers(const struct ks_state *state, const struct ks_group 
 const struct psk_record *ks_psk_enrolled(const struct ks_state *state, const struct addr *member);
 /* E_EXISTS: this request has already used the token. E_REPLAY: another request has. E_EXPIRED. */
 err_t ks_psk_check_token(const struct enrolment *token, const uint8_t request_mac[ENROL_MAC_LEN],
-                         uint64_t now_ms) MUST_USE;
+                         uint64_t now_ms);
 
 /* These wrap and unwrap a key with the data key. The caller wipes the unwrapped key. */
 err_t ks_psk_seal(const struct ks_state *state, const struct wrap_key *wrap, const struct rng *rng,
-                  const struct prefix *peer, struct bytes psk, struct psk_record *out) MUST_USE;
+                  const struct prefix *peer, struct bytes psk, struct psk_record *out);
 err_t ks_psk_open(const struct ks_state *state, const struct wrap_key *wrap, const struct psk_record *record,
-                  struct secret *out) MUST_USE;
+                  struct secret *out);
 
 #endif

@@ -28,11 +28,11 @@ uint64_t ks_report_time_contact_ms(const struct ks_state *state, const struct ks
 
 /* Records status->heard_ms and sets status->time_slot. 'before' is the member's previous report, or NULL. */
 err_t ks_report_time_assign(const struct ks_apply *a, const struct member_status *before,
-                            struct member_status *status) MUST_USE;
+                            struct member_status *status);
 void ks_report_time_release(const struct ks_apply *a, const struct member_status *status); /* accepts NULL */
-err_t ks_apply_report_times(struct ks_apply *a, const struct cmd_report_times *c) MUST_USE;
+err_t ks_apply_report_times(struct ks_apply *a, const struct cmd_report_times *c);
 
-err_t ks_report_time_load(struct ks_state *state, struct bytes key, struct bytes value) MUST_USE;
+err_t ks_report_time_load(struct ks_state *state, struct bytes key, struct bytes value);
 void ks_report_time_write_all(const struct ks_apply *a);
 
 #endif

@@ -19,22 +19,22 @@ bool ks_revision_is_current(const struct ks_state *state, uint64_t number);
 const struct ks_revision *ks_revision_of_change(const struct ks_state *state,
                                                 const uint8_t change_id[POLICY_CHANGE_ID_LEN]);
 /* Gives the record the next number, stores it and expires old revisions. E_NO_MEMORY. */
-err_t ks_revision_add(struct ks_apply *a, struct revision_record *record) MUST_USE;
+err_t ks_revision_add(struct ks_apply *a, struct revision_record *record);
 /* Updates expired_withdrawal before the oldest 'count' revisions are discarded. */
 void ks_revision_note_expiry(struct ks_state *state, size_t count);
 /* The head row holds the latest number, the first sequence number of new groups, the signing key type and
  * expired_withdrawal. */
 void ks_revision_head_encode(struct writer *w, const struct ks_policy *policy);
 void ks_revision_write_head(const struct ks_apply *a);
-err_t ks_revision_load(struct ks_state *state, struct bytes key, struct bytes value) MUST_USE;
+err_t ks_revision_load(struct ks_state *state, struct bytes key, struct bytes value);
 
 /* Returns the record of a server's file, which distinguishes an edit of that file from a change in the
  * cluster. It is replicated, so it survives a restart and the loss of that server's disk. */
 const struct policy_file *ks_revision_file_of(const struct ks_state *state,
                                               const uint8_t node_id[NODE_ID_LEN]);
 /* Stores a copy of such a record. E_FULL, E_NO_MEMORY. */
-err_t ks_revision_put_file(const struct ks_apply *a, const struct policy_file *file) MUST_USE;
+err_t ks_revision_put_file(const struct ks_apply *a, const struct policy_file *file);
 
-err_t ks_apply_policy_file(struct ks_apply *a, const struct cmd_policy_file *c) MUST_USE;
+err_t ks_apply_policy_file(struct ks_apply *a, const struct cmd_policy_file *c);
 
 #endif

@@ -32,8 +32,7 @@ bool ks_rows_next(struct ks_rows *rows);
 bool ks_rows_check(struct ks_rows *rows, err_t decoded);
 
 /* Reads one row, or returns E_NOT_FOUND. out may be NULL. */
-err_t ks_rows_get(struct store_txn *txn, enum store_table table, struct row_key key,
-                  struct bytes *out) MUST_USE;
+err_t ks_rows_get(struct store_txn *txn, enum store_table table, struct row_key key, struct bytes *out);
 
 /* ks_rows_next_NAME() and ks_rows_get_NAME() also decode the row, in the format NAME of records.def. */
 #define RECORD(name, tag, level)                                                                             \
@@ -41,8 +40,8 @@ err_t ks_rows_get(struct store_txn *txn, enum store_table table, struct row_key 
     {                                                                                                        \
         return ks_rows_next(rows) && ks_rows_check(rows, name##_decode(out, rows->value));                   \
     }                                                                                                        \
-    MUST_USE static inline err_t ks_rows_get_##name(struct store_txn *txn, enum store_table table,           \
-                                                    struct row_key key, struct tag *out)                     \
+    static inline err_t ks_rows_get_##name(struct store_txn *txn, enum store_table table,                    \
+                                           struct row_key key, struct tag *out)                              \
     {                                                                                                        \
         struct bytes value;                                                                                  \
         err_t err = ks_rows_get(txn, table, key, &value);                                                    \

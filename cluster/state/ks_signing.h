@@ -18,13 +18,13 @@ void ks_signing_prune(struct ks_apply *a);
 /* Wraps the next version of the key. priv is PKCS#8 and pub is SPKI. E_LIMIT: either is too long. */
 err_t ks_signing_seal(const struct ks_state *state, const struct wrap_key *wrap, const struct rng *rng,
                       enum sign_alg alg, uint16_t bits, struct bytes priv, struct bytes pub,
-                      struct signing_record *out) MUST_USE;
+                      struct signing_record *out);
 /* Unwraps a PKCS#8 key, which the caller wipes. E_STATE: there is no key of that version. */
 err_t ks_signing_open(const struct ks_state *state, const struct wrap_key *wrap, uint32_t version,
-                      uint8_t out[SIGN_PRIVATE_MAX], size_t *out_len) MUST_USE;
+                      uint8_t out[SIGN_PRIVATE_MAX], size_t *out_len);
 
-err_t ks_apply_signing_key(struct ks_apply *a, const struct cmd_signing_key *c) MUST_USE;
+err_t ks_apply_signing_key(struct ks_apply *a, const struct cmd_signing_key *c);
 /* Sets the key type in memory only. It is valid only within a policy change, which then writes the row. */
-err_t ks_apply_signing_kind(struct ks_apply *a, const struct cmd_signing_kind *c) MUST_USE;
+err_t ks_apply_signing_kind(struct ks_apply *a, const struct cmd_signing_kind *c);
 
 #endif

@@ -14,12 +14,12 @@ enum {
 uint64_t ks_staging_digest(uint64_t before, struct bytes blob);
 /* Finds the first part of a change. E_MISSING unless all 'count' parts are staged and have that digest. */
 err_t ks_staging_find(const struct ks_state *state, const uint8_t change_id[POLICY_CHANGE_ID_LEN],
-                      uint16_t count, uint64_t digest, const struct ks_part **first) MUST_USE;
+                      uint16_t count, uint64_t digest, const struct ks_part **first);
 /* Concatenates the parts, because a command may span them. Returns a heap buffer, or NULL without memory. */
 uint8_t *ks_staging_join(const struct ks_part *first, uint16_t count, size_t *len);
 void ks_staging_drop(struct ks_apply *a, const uint8_t change_id[POLICY_CHANGE_ID_LEN]);
-err_t ks_staging_load(struct ks_state *state, struct bytes key, struct bytes value) MUST_USE;
+err_t ks_staging_load(struct ks_state *state, struct bytes key, struct bytes value);
 
-err_t ks_apply_policy_part(struct ks_apply *a, const struct cmd_policy_part *c) MUST_USE;
+err_t ks_apply_policy_part(struct ks_apply *a, const struct cmd_policy_part *c);
 
 #endif

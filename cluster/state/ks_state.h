@@ -293,9 +293,9 @@ struct bytes ks_state_numbered_context(const struct ks_state *state, uint32_t gr
                                        uint8_t out[WRAP_CONTEXT_MAX]);
 
 /* SHA-256 over all rows in order. Equal states have equal hashes. */
-err_t ks_state_hash(const struct ks_state *state, uint8_t out[32]) MUST_USE;
+err_t ks_state_hash(const struct ks_state *state, uint8_t out[32]);
 /* The hash that servers compare. From LARGE_GROUP_LEVEL on, it uses the running sums of the large tables, so
  * its cost does not depend on their size. Below that level it equals ks_state_hash. */
-err_t ks_state_digest(const struct ks_state *state, uint8_t out[32]) MUST_USE;
+err_t ks_state_digest(const struct ks_state *state, uint8_t out[32]);
 
 #endif

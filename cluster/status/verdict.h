@@ -81,6 +81,6 @@ void verdict_encode(struct writer *w, const struct verdict *verdict, const struc
 /* Texts are made printable, and trailing fields of a later build are ignored. *has_observations says whether
  * observations was filled. After an error the outputs must not be used. */
 err_t verdict_decode(struct verdict *out, struct observations *observations, bool *has_observations,
-                     struct bytes body) MUST_USE;
+                     struct bytes body);
 
 #endif

@@ -12,7 +12,7 @@
 /* Replaces an existing table unless a running agent maintains it; agent_answers says that its status socket is
  * open. Does nothing with fail_close = false or without a data path. Returns the errors of guard_apply. */
 err_t boot_close(const struct gm_datapath_config *config, const struct datapath_state *closed,
-                 bool agent_answers) MUST_USE;
+                 bool agent_answers);
 /* True if the kernel has the instance's guard, or cannot be queried. */
 bool boot_close_is_in_force(const struct gm_datapath_config *config);
 

@@ -41,7 +41,7 @@ struct capture_request {
 };
 
 /* Parses the arguments after "capture". If they are invalid, returns E_RANGE and sets *why to a static message. */
-err_t capture_parse(char **words, size_t count, struct capture_request *out, const char **why) MUST_USE;
+err_t capture_parse(char **words, size_t count, struct capture_request *out, const char **why);
 /* A malformed packet matches only an empty filter. */
 bool capture_matches(const struct capture_filter *filter, struct bytes packet);
 /* Writes the section header and the interface descriptions. */
@@ -54,7 +54,6 @@ void capture_write_packet(struct writer *w, uint32_t device, uint64_t time_ns,
  * and prints the numbers of captured and dropped packets to out. Returns E_EXISTS if the file exists, E_NOT_FOUND if
  * a device is missing, E_UNSUPPORTED if none is configured, E_PERMISSION without CAP_NET_RAW or write access to the
  * directory, E_NO_MEMORY or E_IO. */
-err_t capture_run(const struct capture_request *request, const struct gm_datapath_config *config,
-                  FILE *out) MUST_USE;
+err_t capture_run(const struct capture_request *request, const struct gm_datapath_config *config, FILE *out);
 
 #endif

@@ -134,7 +134,7 @@ struct gm_config {
 };
 
 /* E_CONFIG with error filled; *out is then wiped. */
-err_t gm_config_load(struct gm_config *out, const char *path, struct conf_error *error) MUST_USE;
+err_t gm_config_load(struct gm_config *out, const char *path, struct conf_error *error);
 /* True if the list "servers" accepts this DNS name. */
 bool gm_config_accepts_name(const char *name);
 /* What we call ourselves towards the key servers, if a certificate says nothing else. */

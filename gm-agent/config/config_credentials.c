@@ -193,7 +193,7 @@ static err_t read_anchors(const struct conf_node *root, struct credential *c, st
         if (err == E_OK)
             err = take_file(root, "trust_anchors", path, take_anchor, c, error);
         if (err == E_OK && c->ambiguous[0] != '\0')
-            conf_fail(root, conf_notes_next(&out->notes),
+            conf_notes_add(&out->notes, root,
                       "trust_anchors: %s: cannot tell which CA the CRL of %.80s applies to; put the "
                       "certificates of all keys of that CA in one file",
                       path, c->ambiguous);

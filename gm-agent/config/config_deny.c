@@ -70,8 +70,7 @@ void config_check_entries(const struct conf_node *root, struct gm_config *config
         for (size_t k = 0; k < datapath->deny_count; k++)
             covered = covered || selector_covers(&datapath->deny[k], &mirror);
         if (!covered)
-            conf_fail(
-                conf_item(conf_at(section, "deny"), i), conf_notes_next(&config->notes),
+            conf_notes_add(&config->notes, conf_item(conf_at(section, "deny"), i),
                 "deny: entry %zu has no reverse entry, so cleartext replies may be dropped. Unlike IOS, "
                 "gm-agent does not mirror local entries; add one with source and destination swapped",
                 i + 1);

@@ -48,24 +48,24 @@ struct enrol_job {
 };
 
 /* Reads the options and detects the interfaces. Call enrol_job_close in any case. */
-bool enrol_job_init(struct enrol_job *job, const char *config_path, const char *instance,
-                    const struct command_arguments *arguments) MUST_USE;
+[[nodiscard]] bool enrol_job_init(struct enrol_job *job, const char *config_path, const char *instance,
+                    const struct command_arguments *arguments);
 /* Uses the token and writes the files. If the job is_enrolled, only checks that its options match the file. */
-bool enrol_job_run(struct enrol_job *job) MUST_USE;
+[[nodiscard]] bool enrol_job_run(struct enrol_job *job);
 /* Wipes the token. */
 void enrol_job_close(struct enrol_job *job);
 
 /* The text of gm-agent.conf. E_UNSUPPORTED: the group's identity has no place in the file; E_FULL. */
 err_t enrol_config_text(const struct enrol_site *site, const struct enrol_grant *grant,
-                        char out[ENROL_CONFIG_MAX]) MUST_USE;
+                        char out[ENROL_CONFIG_MAX]);
 /* Both files (base/file_save.h; the group quorate-gm may read them, where there is one); the configuration is
  * loaded before it takes its place, error says what is wrong with it. */
 err_t enrol_install(const struct enrol_site *site, const struct enrol_grant *grant, const char *config_path,
-                    struct conf_error *error) MUST_USE;
+                    struct conf_error *error);
 /* Writes, loads and deletes temporary files with a placeholder key, which shows that enrol_install can
  * succeed. On success the caller closes *out. */
 err_t enrol_rehearse(const struct enrol_site *site, const char *config_path, struct gm_config *out,
-                     struct conf_error *error) MUST_USE;
+                     struct conf_error *error);
 /* Moves the server at a position above 0 to the front. Fails unless the list has the form that enrolment writes. */
 bool enrol_move_server_first(const char *config_path, size_t at);
 /* True if the file was written with the site's token. */

@@ -31,7 +31,7 @@ struct datapath_driver {
     struct datapath_counter counters[DP_COUNTER_COUNT];
 };
 
-err_t datapath_driver_open(struct datapath_driver *d, char *why, size_t why_size) MUST_USE;
+err_t datapath_driver_open(struct datapath_driver *d, char *why, size_t why_size);
 /* Runs a pass, and returns its outcome as an event for the member. */
 struct agent_event datapath_driver_apply(struct datapath_driver *d);
 /* True if the outcome differs from the one that the member knows. */

@@ -19,7 +19,7 @@ struct echo_socket {
 };
 
 /* Does nothing if no host is configured. */
-err_t echo_socket_open(struct echo_socket *s, char *why, size_t why_size) MUST_USE;
+err_t echo_socket_open(struct echo_socket *s, char *why, size_t why_size);
 /* True if a host has answered the latest round of encrypted requests. */
 bool echo_socket_is_answered(const struct echo_socket *s);
 /* Call it after the loop's handles are closed. */

@@ -14,7 +14,7 @@ struct ike_socket {
 };
 
 /* A missing address or VRF is not an error. Returns E_PERMISSION or E_IO, and the cause in why. */
-err_t ike_socket_open(struct ike_socket *s, char *why, size_t why_size) MUST_USE;
+err_t ike_socket_open(struct ike_socket *s, char *why, size_t why_size);
 /* Checks the address again. Returns true, and an event for the member, if it has appeared, changed or disappeared. */
 bool ike_socket_follow(struct ike_socket *s, struct agent_event *out);
 void ike_socket_send(struct ike_socket *s, struct agent_effects *effects);

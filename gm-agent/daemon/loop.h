@@ -32,8 +32,7 @@ struct gm_loop;
 
 /* Opens the data path and the sockets. Missing interfaces and addresses are not errors: the agent waits for them.
  * Returns E_IO, E_PERMISSION or E_NO_MEMORY, and the cause in why. */
-err_t gm_loop_open(struct gm_loop **out, const struct gm_loop_settings *settings, char *why,
-                   size_t why_size) MUST_USE;
+err_t gm_loop_open(struct gm_loop **out, const struct gm_loop_settings *settings, char *why, size_t why_size);
 /* Runs until a signal stops the agent. weakness is as in struct sampler. */
 struct gm_loop_end gm_loop_run(struct gm_loop *loop, const char *weakness);
 /* Also removes the data path, unless the agent hands over or has never run. Accepts NULL. */

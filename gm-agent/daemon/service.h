@@ -18,7 +18,7 @@ struct service {
     bool has_failed;        /* likewise */
 };
 
-err_t service_open(struct service *service, char *why, size_t why_size) MUST_USE;
+err_t service_open(struct service *service, char *why, size_t why_size);
 /* Reports that the agent is ready, and starts to feed the watchdog. */
 void service_start(struct service *service);
 /* Updates the status line after a registration, or if the data path has failed or recovered. */

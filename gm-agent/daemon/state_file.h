@@ -7,7 +7,7 @@
 #define STATE_FILE_HISTORY_SUFFIX ".backend"
 
 /* Like gm_config_load, but also sets datapath.was_upgraded, which only the stored files show. */
-err_t state_file_load_config(struct gm_config *out, const char *path, struct conf_error *error) MUST_USE;
+err_t state_file_load_config(struct gm_config *out, const char *path, struct conf_error *error);
 /* See learned_decode. A missing file, or one for another configuration, gives empty state. Returns NULL, or
  * the reason why the file cannot be used; the state is then empty too. */
 const char *state_file_load(struct learned *out, struct gm_addresses *addresses);
@@ -16,7 +16,7 @@ enum gm_history state_file_history(const struct gm_config *config);
 /* See learned_decode_stale_acl. */
 void state_file_load_stale_acl(struct learned *out, struct gm_addresses *addresses);
 /* Blocks. Errors are those of file_save, with errno. */
-err_t state_file_save(const struct gm_config *config, struct bytes content, enum gm_history history) MUST_USE;
+err_t state_file_save(const struct gm_config *config, struct bytes content, enum gm_history history);
 /* True if the file exists and release f5960a88 was the last to write it. */
 bool state_file_is_older(const struct gm_config *config);
 

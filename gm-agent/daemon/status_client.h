@@ -17,7 +17,7 @@ enum {
 
 /* Stores the answer in *out, which the caller frees. After an error it is NULL: E_NOT_FOUND if no agent listens,
  * E_PERMISSION, E_IO or E_TIMEOUT. */
-err_t status_fetch(const char *socket_path, const char *command, char **out) MUST_USE;
+err_t status_fetch(const char *socket_path, const char *command, char **out);
 /* Returns the answer, which the caller frees, or NULL. */
 char *status_query(const char *socket_path, const char *command);
 

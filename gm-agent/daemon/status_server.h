@@ -36,7 +36,7 @@ struct status_server {
 };
 
 /* Does nothing if the path is empty. Returns E_PERMISSION or E_IO, and the cause in why. */
-err_t status_server_open(struct status_server *server, const char *path, char *why, size_t why_size) MUST_USE;
+err_t status_server_open(struct status_server *server, const char *path, char *why, size_t why_size);
 /* Sends the first len bytes of request->answer, and then frees the request. */
 void status_server_answer(struct status_request *request, size_t len);
 /* Calls resume after the delay. It must then answer or defer again. */

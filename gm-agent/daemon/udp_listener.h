@@ -23,8 +23,8 @@ struct udp_listener {
 };
 
 /* Takes ownership of fd, even after an error. Returns 0 or a libuv error. */
-int udp_listener_open(struct udp_listener **out, struct udp_receiver *receiver, int fd,
-                      struct addr group) MUST_USE;
+[[nodiscard]] int udp_listener_open(struct udp_listener **out, struct udp_receiver *receiver, int fd,
+                                    struct addr group);
 /* Accepts NULL. The memory is released when the loop next runs. */
 void udp_listener_free(struct udp_listener *listener);
 

@@ -15,7 +15,7 @@ struct backend_facts {
 
 /* Tests the kernel with temporary SAs and rules. E_PERMISSION without CAP_NET_ADMIN. */
 err_t backend_facts_read(struct backend_facts *out, const struct gm_datapath_config *config,
-                         enum gm_history history) MUST_USE;
+                         enum gm_history history);
 /* Updates what can change while the agent runs, and settles GM_HISTORY_OLDER. */
 void backend_facts_update(struct backend_facts *facts, const struct datapath_state *state);
 /* state is NULL before the first policy. Pure. */

@@ -243,22 +243,22 @@ struct datapath {
 /* Opens a backend. That requires CAP_NET_ADMIN, and for "user" also CAP_NET_RAW. Fails with E_PERMISSION,
  * E_NOT_FOUND for a missing interface, E_IO or E_NO_MEMORY, and sets *why to static text or NULL. */
 err_t datapath_open(const struct gm_datapath_config *config, enum gm_backend backend,
-                    const struct topology *topology, struct datapath **out, const char **why) MUST_USE;
+                    const struct topology *topology, struct datapath **out, const char **why);
 /* Runs the backend's feature tests. If it has none or datapath is NULL, tests the cipher library instead. */
 size_t datapath_abilities(struct datapath *datapath, struct datapath_ability out[DATAPATH_ABILITY_MAX]);
 /* The name is "none" if datapath is NULL or handles no packets. */
 struct datapath_engine datapath_engine(const struct datapath *datapath);
 /* Removes everything that this instance has left in the kernel, including the guard. The configured interfaces
  * need not exist. Fails with E_PERMISSION or E_IO. */
-err_t datapath_sweep(const struct gm_datapath_config *config, enum gm_backend backend) MUST_USE;
+err_t datapath_sweep(const struct gm_datapath_config *config, enum gm_backend backend);
 
 /* Each backend implements its part of datapath_open and datapath_sweep. */
 err_t datapath_user_open(const struct gm_datapath_config *config, const struct topology *topology,
-                         struct datapath **out, const char **why) MUST_USE;
+                         struct datapath **out, const char **why);
 err_t datapath_xfrm_open(const struct gm_datapath_config *config, const struct topology *topology,
-                         struct datapath **out, const char **why) MUST_USE;
-err_t datapath_user_sweep(const struct gm_datapath_config *config) MUST_USE;
-err_t datapath_xfrm_sweep(const struct gm_datapath_config *config) MUST_USE;
+                         struct datapath **out, const char **why);
+err_t datapath_user_sweep(const struct gm_datapath_config *config);
+err_t datapath_xfrm_sweep(const struct gm_datapath_config *config);
 /* True if the kernel still has SAs that this instance installed for a group policy. */
 bool datapath_xfrm_has_policy(const struct gm_datapath_config *config);
 /* True if an earlier run of this instance has left kernel state that the backend's sweep would remove. */

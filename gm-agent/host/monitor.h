@@ -18,7 +18,7 @@ enum host_change {
 struct host_monitor;
 
 /* config must outlive the monitor. The snapshot is empty until the first refresh. */
-err_t host_monitor_open(const struct gm_datapath_config *config, struct host_monitor **out) MUST_USE;
+err_t host_monitor_open(const struct gm_datapath_config *config, struct host_monitor **out);
 /* Accepts NULL. */
 void host_monitor_free(struct host_monitor *monitor);
 /* Returns the number of descriptors to poll for reading. */
@@ -26,8 +26,7 @@ size_t host_monitor_fds(const struct host_monitor *monitor, int out[HOST_MONITOR
 /* Consumes a bounded number of notifications and returns a mask of enum host_change. */
 unsigned host_monitor_drain(struct host_monitor *monitor);
 /* Reads a new snapshot. This dumps all routes, so the caller limits the rate. An error keeps the old one. */
-err_t host_monitor_refresh(struct host_monitor *monitor, const struct topology_peers *peers,
-                           bool *changed) MUST_USE;
+err_t host_monitor_refresh(struct host_monitor *monitor, const struct topology_peers *peers, bool *changed);
 /* Unchanged and valid until the next refresh. */
 const struct topology *host_snapshot(const struct host_monitor *monitor);
 const struct lan_routes *host_lan_routes(const struct host_monitor *monitor);

@@ -25,7 +25,7 @@ typedef bool (*netlink_dump_fn)(const struct nlmsghdr *message, void *context);
 
 /* groups is a bit mask of multicast groups, or 0 for a request socket. Routing dumps are filtered by the
  * kernel. E_UNSUPPORTED: the kernel lacks the family. */
-err_t netlink_socket_open(struct netlink_socket **out, int family, uint32_t groups) MUST_USE;
+err_t netlink_socket_open(struct netlink_socket **out, int family, uint32_t groups);
 /* Wipes what was received. Accepts NULL. */
 void netlink_socket_close(struct netlink_socket *s);
 int netlink_socket_fd(const struct netlink_socket *s);
@@ -36,17 +36,17 @@ uint32_t netlink_socket_next_seq(struct netlink_socket *s);
 struct nlmsghdr *netlink_begin(uint8_t buffer[NETLINK_REQUEST_MAX], uint16_t type, uint16_t flags,
                                const void *header, size_t header_len);
 /* Numbers the message, sends it and returns the kernel's verdict. */
-err_t netlink_socket_request(struct netlink_socket *s, struct nlmsghdr *message) MUST_USE;
+err_t netlink_socket_request(struct netlink_socket *s, struct nlmsghdr *message);
 /* The same for a request that has an answer. */
 err_t netlink_socket_query(struct netlink_socket *s, struct nlmsghdr *message, netlink_dump_fn take,
-                           void *context) MUST_USE;
+                           void *context);
 /* A dump that a concurrent change interrupts is read to its end and repeated, after a call of restart (which
  * may be NULL). E_STALE: every try was interrupted, and the last one may have missed or repeated entries. */
 err_t netlink_socket_dump(struct netlink_socket *s, struct nlmsghdr *request, netlink_dump_fn take,
-                          void (*restart)(void *context), void *context) MUST_USE;
+                          void (*restart)(void *context), void *context);
 /* Commits an nftables batch atomically. last_seq numbers its last message with NLM_F_ACK. E_LIMIT: the batch
  * exceeds the send buffer. */
-err_t netlink_socket_batch(struct netlink_socket *s, struct bytes batch, uint32_t last_seq) MUST_USE;
+err_t netlink_socket_batch(struct netlink_socket *s, struct bytes batch, uint32_t last_seq);
 /* Reads a bounded number of notifications, except those that own_port caused (0: skips none). Returns false if
  * more are waiting. Sets *lost if the kernel dropped some. */
 bool netlink_socket_drain(struct netlink_socket *s, uint32_t own_port, netlink_dump_fn take, void *context,
@@ -77,7 +77,7 @@ struct addr netlink_address(const struct nlattr *attribute);
 void netlink_reply_walk(struct netlink_reply *reply, struct bytes datagram);
 
 /* For a long dump that is read in steps, on a socket of its own. Each receive handles one datagram. */
-err_t netlink_socket_send(struct netlink_socket *s, const struct nlmsghdr *request) MUST_USE;
-err_t netlink_socket_receive(struct netlink_socket *s, struct netlink_reply *reply) MUST_USE;
+err_t netlink_socket_send(struct netlink_socket *s, const struct nlmsghdr *request);
+err_t netlink_socket_receive(struct netlink_socket *s, struct netlink_reply *reply);
 
 #endif

@@ -42,17 +42,17 @@ void nft_table_adopt(struct nft_table *table, struct netlink_socket *nft);
  * A batch that exceeds the send buffer fails with E_LIMIT unless it recreates the table. It is then sent in
  * pieces, while a complete copy of the new table under another name filters the packets. */
 err_t nft_table_commit(struct nft_table *table, struct netlink_socket *nft, struct bytes batch,
-                       uint32_t last_seq, bool recreates) MUST_USE;
+                       uint32_t last_seq, bool recreates);
 /* The same for a table that no other program can change, so that nothing needs to be read back. */
-err_t nft_table_commit_in_pieces(struct netlink_socket *nft, const char *name, struct bytes batch) MUST_USE;
+err_t nft_table_commit_in_pieces(struct netlink_socket *nft, const char *name, struct bytes batch);
 /* Deletes the copy that an interrupted nft_table_commit has left. */
 void nft_table_delete_copy(struct netlink_socket *nft, const char *name);
 
 /* E_NOT_FOUND: no family has the table. E_IO or E_UNSUPPORTED: the kernel has no nftables. */
-err_t nft_table_digest(struct netlink_socket *nft, const char *name, struct nft_digest *out) MUST_USE;
+err_t nft_table_digest(struct netlink_socket *nft, const char *name, struct nft_digest *out);
 /* Sets one bit, by NFPROTO number, for each family that has the table. */
-err_t nft_table_families(struct netlink_socket *nft, const char *name, uint32_t *out) MUST_USE;
-err_t nft_generation(struct netlink_socket *nft, uint32_t *out) MUST_USE;
+err_t nft_table_families(struct netlink_socket *nft, const char *name, uint32_t *out);
+err_t nft_generation(struct netlink_socket *nft, uint32_t *out);
 /* Objects of one type (NFT_MSG_GET...). The other fields are optional, and the kernel may ignore table. */
 struct nft_query {
     uint16_t type, family;
@@ -61,7 +61,7 @@ struct nft_query {
 struct nlmsghdr *nft_dump_request(uint8_t buffer[NETLINK_REQUEST_MAX], struct nft_query query);
 /* netlink_socket_dump for a query. If nft is NULL, it uses a socket of its own. */
 err_t nft_dump(struct netlink_socket *nft, struct nft_query query, netlink_dump_fn take,
-               void (*restart)(void *context), void *context) MUST_USE;
+               void (*restart)(void *context), void *context);
 /* True if the message is about a table of any instance, or about its temporary copy. */
 bool nft_is_agents(const struct nlmsghdr *message);
 /* netlink_attribute for a netfilter message. */

@@ -24,8 +24,7 @@ struct route_query {
 const struct nlattr *netlink_route_attribute(const struct nlmsghdr *message, uint16_t type);
 struct table_route route_parse(const struct nlmsghdr *message);
 /* An IPv4 route through an IPv6 next hop has the gateway "::". */
-err_t route_get(struct netlink_socket *netlink, const struct route_query *query,
-                struct table_route *out) MUST_USE;
+err_t route_get(struct netlink_socket *netlink, const struct route_query *query, struct table_route *out);
 /* Returns the interface index, or 0 if there is no route or no answer. */
 uint32_t route_lookup(const struct route_query *query);
 

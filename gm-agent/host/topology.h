@@ -115,11 +115,11 @@ struct netlink_socket;
 
 /* route is a request socket; peers may be NULL. Errors leave *out unchanged. */
 err_t topology_read(struct topology *out, const struct gm_datapath_config *config,
-                    struct netlink_socket *route, const struct topology_peers *peers) MUST_USE;
+                    struct netlink_socket *route, const struct topology_peers *peers);
 /* The same, and also fills *lan_routes unless that is NULL. */
 err_t topology_read_with_routes(struct topology *out, struct lan_routes *lan_routes,
                                 const struct gm_datapath_config *config, struct netlink_socket *route,
-                                const struct topology_peers *peers) MUST_USE;
+                                const struct topology_peers *peers);
 /* Keeps an unlisted uplink from turning into a local network while its routing session is down. */
 void topology_keep_uplinks(struct topology *topology, const struct topology *previous);
 const struct topology_link *topology_find(const struct topology *topology, const char *name);

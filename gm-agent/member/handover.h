@@ -33,6 +33,6 @@ void handover_encode(struct writer *w, const struct agent *agent, uint64_t now_m
  *   E_CORRUPT, E_BAD_VERSION
  *   E_STALE        The keys have expired, or the boot, group, credentials or key servers differ.
  *   E_UNSUPPORTED  The configuration no longer supports the policy. */
-err_t handover_restore(struct agent *agent, struct bytes data, uint64_t now_ms) MUST_USE;
+err_t handover_restore(struct agent *agent, struct bytes data, uint64_t now_ms);
 
 #endif

@@ -56,7 +56,7 @@ uint64_t learned_time_s(const struct learned *learned, const struct gm_config *c
 void learned_encode(struct writer *w, const struct learned *learned, const struct gm_addresses *addresses);
 /* Decodes the state, restores those addresses and extends the server list. Returns E_CORRUPT, or E_STALE if
  * the data is for another group or other servers. After an error *out is empty and addresses is unchanged. */
-err_t learned_decode(struct learned *out, struct gm_addresses *addresses, struct bytes data) MUST_USE;
+err_t learned_decode(struct learned *out, struct gm_addresses *addresses, struct bytes data);
 /* If learned_decode rejects data as belonging to another group or other servers, sets only the ACL of out. */
 void learned_decode_stale_acl(struct learned *out, struct gm_addresses *addresses, struct bytes data);
 

@@ -60,8 +60,8 @@ static err_t switch_off(const struct family *family)
     static const char redirects[] = "/proc/sys/net/ipv4/conf/all/accept_redirects";
     const bool ignored = sysctl_is_off(redirects);
     const err_t err = sysctl_set(family->setting, '0');
-    if (ignored)
-        sysctl_set(redirects, '0');
+    if (ignored) /* If /proc/sys is read-only, nothing has changed, and err reports that. */
+        IGNORE(sysctl_set(redirects, '0'));
     return err == E_NOT_FOUND && family == ipv6 ? E_OK : err;
 }
 
@@ -367,9 +367,10 @@ static void spare_containers(struct netlink_socket *route, const struct gm_datap
     for (size_t i = 0; known && i < topology->link_count; i++) {
         if (!is_container_bridge(&topology->links[i]))
             continue;
-        sysctl_set(path_of(path, ipv4, topology->links[i].name, "forwarding"), '1');
+        /* The global switch was just written, so these fail only for an interface that has disappeared. */
+        IGNORE(sysctl_set(path_of(path, ipv4, topology->links[i].name, "forwarding"), '1'));
         if (if_indextoname(topology->default_route[0].index, uplink) != NULL)
-            sysctl_set(path_of(path, ipv4, uplink, "forwarding"), '1');
+            IGNORE(sysctl_set(path_of(path, ipv4, uplink, "forwarding"), '1'));
     }
     free(topology);
 }

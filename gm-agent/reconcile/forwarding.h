@@ -17,14 +17,14 @@
     "removes them"
 
 /* Disables forwarding globally and on every interface. E_PERMISSION, E_NOT_FOUND, E_IO. */
-err_t forwarding_disable(const char *config_path) MUST_USE;
+err_t forwarding_disable(const char *config_path);
 /* Deletes this instance's record, and enables what was enabled before unless another instance has one too.
  * Returns true if it has enabled forwarding. */
 bool forwarding_restore(const char *config_path);
 /* Undoes what enable_forwarding has changed, for all instances. *changed says whether forwarding was
  * disabled. After an error, the guard must stay. E_EXISTS: another instance is running, which needs
  * forwarding and would enable it again. */
-err_t forwarding_revert(const struct gm_datapath_config *config, bool *changed) MUST_USE;
+err_t forwarding_revert(const struct gm_datapath_config *config, bool *changed);
 /* Prints each disabled setting that the LANs need, with the command that enables it. */
 void forwarding_print_disabled(const struct topology *topology);
 /* Applies enable_forwarding if the guard is installed, and enables forwarding on the TUN device if a LAN

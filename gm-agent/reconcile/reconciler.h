@@ -31,7 +31,7 @@ struct reconciler;
  * opened yet is opened by a later pass. on_close is called before the descriptors of a backend are closed. */
 err_t reconciler_open(const struct gm_datapath_config *config, enum gm_history history,
                       void (*on_close)(void *context), void *context, struct reconciler **out,
-                      const char **why) MUST_USE;
+                      const char **why);
 /* Enters a final phase. No pass may follow. */
 void reconciler_stop(struct reconciler *r, bool hands_over);
 /* Removes as much kernel state as the phase allows, which is none without reconciler_stop. Accepts NULL. */
@@ -64,6 +64,6 @@ const char *reconciler_limitation(const struct reconciler *r);
 void reconciler_counters(struct reconciler *r, struct datapath_counter out[DP_COUNTER_COUNT],
                          struct guard_drops *drops);
 /* Starts or stops the guard's meter. Returns true if it runs; guard_poll_meter then describes *out. */
-bool reconciler_meter(struct reconciler *r, bool wanted, unsigned *out) MUST_USE;
+[[nodiscard]] bool reconciler_meter(struct reconciler *r, bool wanted, unsigned *out);
 
 #endif

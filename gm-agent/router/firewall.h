@@ -56,14 +56,14 @@ struct firewall_place {
 
 /* vrf names the VRF of the packets' interfaces, or is empty, and must outlive the result.
  * E_PERMISSION, E_UNSUPPORTED (no nftables), E_LIMIT, E_NO_MEMORY, E_IO. */
-err_t firewall_read(const char *vrf, struct firewall **out) MUST_USE;
+err_t firewall_read(const char *vrf, struct firewall **out);
 void firewall_free(struct firewall *firewall); /* NULL is fine */
 /* hook: NF_INET_LOCAL_IN ... Surely dropped there? */
-bool firewall_drops(struct firewall *firewall, unsigned hook, const struct firewall_packet *packet,
-                    struct firewall_place *where) MUST_USE;
+[[nodiscard]] bool firewall_drops(struct firewall *firewall, unsigned hook,
+                                  const struct firewall_packet *packet, struct firewall_place *where);
 /* Does its source surely become another one behind routing? */
-bool firewall_masquerades(struct firewall *firewall, const struct firewall_packet *packet,
-                          struct firewall_place *where) MUST_USE;
+[[nodiscard]] bool firewall_masquerades(struct firewall *firewall, const struct firewall_packet *packet,
+                                        struct firewall_place *where);
 /* A digest of the forward and postrouting chains, and of those that their rules jump to. It omits counters, set
  * elements and the options of iptables extensions. */
 uint64_t firewall_forwarding_digest(const struct firewall *f);

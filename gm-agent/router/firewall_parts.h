@@ -51,6 +51,6 @@ void firewall_fit(struct firewall *firewall, struct nftnl_rule *rule, struct fir
 /* firewall_read.c: the elements of a set, which the firewall owns; NULL: they are not known. */
 struct nftnl_set *firewall_set(struct firewall *firewall, struct nftnl_rule *rule, const char *name);
 /* firewall_legacy.c: adds the chains and rules of iptables-legacy, in tables whose names begin with this. */
-err_t firewall_read_legacy(struct firewall *firewall) MUST_USE;
+err_t firewall_read_legacy(struct firewall *firewall);
 
 #endif

@@ -49,7 +49,7 @@ struct trace_result {
 };
 
 /* Parses the arguments after "trace". If they are invalid, returns E_RANGE and sets *why to a static message. */
-err_t trace_parse(const char *line, struct trace_request *out, const char **why) MUST_USE;
+err_t trace_parse(const char *line, struct trace_request *out, const char **why);
 void trace_run(const struct status_view *view, const struct trace_request *request, struct trace_result *out);
 const char *trace_verdict_name(enum trace_verdict verdict);
 

@@ -7,12 +7,12 @@
 
 /* A part without what stands in it: its body is a view. Errors: E_BAD_VERSION (not such a part, or of another version), E_TRUNCATED,
  * E_RANGE. */
-err_t coop_part_decode(const struct coop_layout *layout, struct coop_part *out, struct bytes data) MUST_USE;
+err_t coop_part_decode(const struct coop_layout *layout, struct coop_part *out, struct bytes data);
 void coop_part_encode(const struct coop_layout *layout, struct writer *w, const struct coop_part *part);
 
 /* A whole announcement with all its records looked at. E_UNKNOWN_CRITICAL, E_DUPLICATE, E_LIMIT, E_RANGE, E_TRUNCATED, E_TRAILING,
  * E_BAD_LENGTH. */
-err_t coop_decode(const struct coop_layout *layout, struct announcement *out, struct bytes data) MUST_USE;
+err_t coop_decode(const struct coop_layout *layout, struct announcement *out, struct bytes data);
 /* The sections of announcement->sections that the layout has. */
 void coop_encode(const struct coop_layout *layout, struct writer *w, const struct announcement *announcement);
 

@@ -32,7 +32,7 @@ void lists_heard(struct lists *l, uint64_t has);
 void lists_new_sender(struct lists *l);
 /* MEMBERS beside LISTS, under any sequence. *say: it is to be told at once what we have. */
 err_t lists_take(struct lists *l, const struct coop_layout *layout, const struct announcement *a,
-                 uint64_t now_ms, uint64_t wall_ms, bool *say) MUST_USE;
+                 uint64_t now_ms, uint64_t wall_ms, bool *say);
 /* number: of our list. LISTS_TELL: with what roster_tell gives for l->has; then lists_told. LISTS_AGAIN: the same octets. */
 enum lists_act lists_step(struct lists *l, uint64_t number, uint64_t now_ms);
 void lists_told(struct lists *l, const struct roster_told *told);

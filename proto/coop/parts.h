@@ -32,7 +32,7 @@ struct piles {
 /* whole: the announcement, if this was the part that was missing (a view of the part, or valid until the next call), else empty.
  * E_RANGE: it does not fit the others of its announcement, which is dropped with it. E_NO_MEMORY. */
 err_t piles_add(struct piles *piles, uint64_t peer, const struct coop_part *part, uint64_t now_ms,
-                struct bytes *whole) MUST_USE;
+                struct bytes *whole);
 /* That peer's SA is gone. */
 void piles_forget(struct piles *piles, uint64_t peer);
 void piles_close(struct piles *piles);

@@ -42,11 +42,11 @@ struct roster_told {
 };
 
 /* An empty list with room for so many members, and so many octets of names. E_NO_MEMORY. */
-err_t roster_open(struct roster *list, size_t members, size_t names) MUST_USE;
+err_t roster_open(struct roster *list, size_t members, size_t names);
 void roster_close(struct roster *list); /* fine on a zeroed one */
 /* E_FULL; E_BAD_LENGTH: the identity has no room in a record, and the member is left out. Behind the last one: roster_sort. */
-err_t roster_add(struct roster *list, const struct coop_member *member, uint64_t registered_ms) MUST_USE;
-err_t roster_sort(struct roster *list) MUST_USE; /* E_DUPLICATE: an identity stands twice */
+err_t roster_add(struct roster *list, const struct coop_member *member, uint64_t registered_ms);
+err_t roster_sort(struct roster *list); /* E_DUPLICATE: an identity stands twice */
 const struct roster_row *roster_find(const struct roster *list, uint8_t type,
                                      struct bytes identity); /* or NULL */
 /* The first one behind that identity; type 0: the first one. NULL: there is none. */
@@ -56,13 +56,13 @@ struct bytes roster_identity(const struct roster_row *row);
 
 /* The own list is like next now, which is closed. What differs gets numbers behind the last one, and not below 'from'. E_NO_MEMORY: it is as
  * it was. */
-err_t roster_renew(struct roster *own, struct roster *next, uint64_t from) MUST_USE;
+err_t roster_renew(struct roster *own, struct roster *next, uint64_t from);
 /* Section MEMBERS for who has the list of that number; records go to w. */
 struct roster_told roster_tell(const struct roster *own, const struct coop_layout *layout, uint64_t since,
                                uint64_t now_ms, struct writer *w, struct announcement *out);
 /* What a peer's section MEMBERS makes of its list. All of it, or an error and nothing: E_STALE (it has been taken, or builds on another
  * list), E_DUPLICATE, E_LIMIT, E_NO_MEMORY. */
 err_t roster_take(struct roster *theirs, const struct coop_layout *layout, const struct announcement *a,
-                  uint64_t now_ms) MUST_USE;
+                  uint64_t now_ms);
 
 #endif

@@ -5,8 +5,8 @@
 #include "base/secret.h"
 
 /* Appends the wrapped key. E_BAD_KEY unless kwk has 16, 24 or 32 bytes and key has 1 to SECRET_LEN_MAX. */
-err_t aes_wrap(struct bytes kwk, struct bytes key, struct writer *w) MUST_USE;
+err_t aes_wrap(struct bytes kwk, struct bytes key, struct writer *w);
 /* E_BAD_KEY: an invalid length, or the integrity check failed. */
-err_t aes_unwrap(struct bytes kwk, struct bytes wrapped, struct secret *out) MUST_USE;
+err_t aes_unwrap(struct bytes kwk, struct bytes wrapped, struct secret *out);
 
 #endif

@@ -20,16 +20,16 @@ enum cipher_alg cipher_aes_cbc(size_t key_len); /* CIPHER_NONE unless it is 16, 
 /* In place, no padding: data.len must be a multiple of the block (else E_BAD_LENGTH). iv is read, then set to
  * the last ciphertext block, which is how phase-1 messages chain (RFC 2409 appendix B). */
 err_t cipher_encrypt(enum cipher_alg alg, struct bytes key, uint8_t iv[CIPHER_BLOCK_MAX], uint8_t *data,
-                     size_t len) MUST_USE;
+                     size_t len);
 err_t cipher_decrypt(enum cipher_alg alg, struct bytes key, uint8_t iv[CIPHER_BLOCK_MAX], uint8_t *data,
-                     size_t len) MUST_USE;
+                     size_t len);
 
 /* AES-GCM, 12-octet nonce, 16-octet tag behind the ciphertext: out has room for plain.len + 16 and may be
  * where plain is. E_BAD_KEY unless the key has 16, 24 or 32 octets. */
 err_t aead_seal(struct bytes key, const uint8_t nonce[AEAD_NONCE_LEN], struct bytes aad, struct bytes plain,
-                uint8_t *out) MUST_USE;
+                uint8_t *out);
 /* out has room for sealed.len - 16; E_CORRUPT if the tag is wrong (out is then zeroed). */
 err_t aead_open(struct bytes key, const uint8_t nonce[AEAD_NONCE_LEN], struct bytes aad, struct bytes sealed,
-                uint8_t *out) MUST_USE;
+                uint8_t *out);
 
 #endif

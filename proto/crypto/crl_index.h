@@ -53,7 +53,7 @@ struct crl_issuers {
 bool crl_is_index(struct bytes stored);
 /* Opens what a trust anchor stores: nothing, an index, or one DER CRL issued by the anchor. The index is empty
  * after an error: E_CERT, or one of crl_index_add. */
-err_t crl_index_init(struct crl_index *index, struct bytes anchor, struct bytes stored) MUST_USE;
+err_t crl_index_init(struct crl_index *index, struct bytes anchor, struct bytes stored);
 void crl_index_close(struct crl_index *index);
 size_t crl_index_entries(const struct crl_index *index);
 
@@ -62,12 +62,12 @@ size_t crl_index_entries(const struct crl_index *index);
  * that chains to it. E_BAD_SIGNATURE. E_CERT_USE: a delta or indirect CRL, an unknown critical extension, or
  * an issuer without cRLSign. E_LIMIT. */
 err_t crl_index_add(struct crl_index *index, const struct crl_issuers *issuers, struct bytes der,
-                    char issuer[X509_TEXT_MAX]) MUST_USE;
+                    char issuer[X509_TEXT_MAX]);
 /* The same for a CRL that has been verified. The summary is copied. */
-err_t crl_index_put(struct crl_index *index, const struct crl_summary *crl, uint64_t issuer) MUST_USE;
+err_t crl_index_put(struct crl_index *index, const struct crl_summary *crl, uint64_t issuer);
 /* Sets *out to the position of the first certificate that is not a CA with a path to the anchor, or to the
  * count. Validity periods are ignored. */
-err_t crl_issuers_find_unrelated(const struct crl_issuers *issuers, size_t *out) MUST_USE;
+err_t crl_issuers_find_unrelated(const struct crl_issuers *issuers, size_t *out);
 
 /* The CRL of the same series as like, or NULL. */
 const struct crl_summary *crl_index_find(const struct crl_index *index, const struct crl_summary *like);
@@ -91,12 +91,11 @@ bool crl_marks_contain(struct bytes marks, struct bytes wanted); /* all of them 
 /* Sets to ca_id the unknown issuers of those CRLs whose series shows that they are complete CRLs of that CA. */
 void crl_stored_find_issuer(struct bytes stored, uint64_t ca_id, uint64_t issuers[CRL_INDEX_CRL_MAX]);
 /* The series of the CRLs of a CA. scope is the issuingDistributionPoint extension, or empty. */
-err_t crl_series(uint64_t ca_id, struct bytes scope, uint8_t out[X509_PRINT_LEN]) MUST_USE;
+err_t crl_series(uint64_t ca_id, struct bytes scope, uint8_t out[X509_PRINT_LEN]);
 /* Writes the sorted marks of a DER CRL of that CA, without verifying it, to an empty writer. E_CERT: malformed. */
-err_t crl_der_marks(struct bytes ca, struct bytes der, struct writer *out) MUST_USE;
+err_t crl_der_marks(struct bytes ca, struct bytes der, struct writer *out);
 
 /* Makes the trust store reject every certificate in the index of that anchor. Linear in its size. */
-err_t x509_trust_add_index(struct x509_trust *trust, uint64_t anchor_id,
-                           const struct crl_index *index) MUST_USE;
+err_t x509_trust_add_index(struct x509_trust *trust, uint64_t anchor_id, const struct crl_index *index);
 
 #endif

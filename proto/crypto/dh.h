@@ -27,13 +27,13 @@ struct dh_key; /* a private key, owned by who made it */
 bool dh_group_known(uint16_t group);
 size_t dh_public_len(uint16_t group); /* octets on the wire, 0 if unknown */
 /* Fresh key pair. E_BAD_GROUP_MODE, E_CRYPTO, E_NO_MEMORY. Thread-safe: may run in the pool. */
-err_t dh_generate(uint16_t group, struct dh_key **out, struct dh_public *out_public) MUST_USE;
+err_t dh_generate(uint16_t group, struct dh_key **out, struct dh_public *out_public);
 /* E_BAD_KE for a public value of the wrong length or one that must be refused. */
-err_t dh_derive(const struct dh_key *key, struct bytes peer_public, struct dh_shared *out) MUST_USE;
+err_t dh_derive(const struct dh_key *key, struct bytes peer_public, struct dh_shared *out);
 void dh_key_free(struct dh_key *key);
 void dh_shared_close(struct dh_shared *shared);
 /* For known-answer tests: a key from its private octets. */
 err_t dh_key_from_private(uint16_t group, struct bytes private_octets, struct dh_key **out,
-                          struct dh_public *out_public) MUST_USE;
+                          struct dh_public *out_public);
 
 #endif

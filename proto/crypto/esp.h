@@ -47,7 +47,7 @@ struct esp_context;
 
 /* E_BAD_KEY (lengths), E_UNSUPPORTED (suite or engine), E_NO_MEMORY, E_CRYPTO. */
 err_t esp_context_open(enum esp_engine engine, const struct esp_suite *suite, struct bytes key,
-                       struct bytes integrity, struct esp_context **out) MUST_USE;
+                       struct bytes integrity, struct esp_context **out);
 /* Wipes the keys and their expanded forms. Accepts NULL. */
 void esp_context_free(struct esp_context *context);
 

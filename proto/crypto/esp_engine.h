@@ -37,7 +37,7 @@ static inline size_t esp_text_offset(const struct esp_layout *layout)
 
 struct esp_openssl;
 err_t esp_openssl_open(const struct esp_layout *layout, struct bytes key, struct bytes integrity,
-                       struct esp_openssl **out) MUST_USE;
+                       struct esp_openssl **out);
 void esp_openssl_free(struct esp_openssl *engine);
 void esp_openssl_run(struct esp_openssl *engine, bool encrypt, struct esp_job *jobs, size_t count);
 
@@ -45,9 +45,10 @@ struct esp_ipsec_mb;
 /* Loads the library on the first call. Returns NULL if it can be used, or else the reason. */
 const char *esp_ipsec_mb_load(void);
 err_t esp_ipsec_mb_open(const struct esp_layout *layout, struct bytes key, struct bytes integrity,
-                        struct esp_ipsec_mb **out) MUST_USE;
+                        struct esp_ipsec_mb **out);
 void esp_ipsec_mb_free(struct esp_ipsec_mb *engine);
 /* Returns false, having done nothing, if OpenSSL should process this batch. */
-bool esp_ipsec_mb_run(struct esp_ipsec_mb *engine, bool encrypt, struct esp_job *jobs, size_t count) MUST_USE;
+[[nodiscard]] bool esp_ipsec_mb_run(struct esp_ipsec_mb *engine, bool encrypt, struct esp_job *jobs,
+                                    size_t count);
 
 #endif

@@ -11,7 +11,7 @@ enum { ESP_SALT_IV_LEN = 16 };
 
 struct esp_salt_key; /* One per SA and thread. */
 
-err_t esp_salt_key_open(struct bytes cipher_key, struct esp_salt_key **out) MUST_USE;
+err_t esp_salt_key_open(struct bytes cipher_key, struct esp_salt_key **out);
 void esp_salt_key_free(struct esp_salt_key *key);
 /* Returns the low bits of the salt if a little-endian kernel generated the IV. For any other IV the result
  * is random, or 0. */

@@ -18,9 +18,9 @@ struct esp_stamp {
 
 struct esp_stamp_key; /* One per SA and thread. */
 
-err_t esp_stamp_key_open(struct bytes integrity, struct esp_stamp_key **out) MUST_USE;
+err_t esp_stamp_key_open(struct bytes integrity, struct esp_stamp_key **out);
 void esp_stamp_key_free(struct esp_stamp_key *key);
-err_t esp_stamp_encode(struct esp_stamp_key *key, struct esp_stamp stamp, uint8_t iv[ESP_STAMP_LEN]) MUST_USE;
+err_t esp_stamp_encode(struct esp_stamp_key *key, struct esp_stamp stamp, uint8_t iv[ESP_STAMP_LEN]);
 /* Returns zeros if the IV is not a stamp for this sequence number. */
 struct esp_stamp esp_stamp_decode(struct esp_stamp_key *key, const uint8_t iv[ESP_STAMP_LEN], uint32_t seq);
 

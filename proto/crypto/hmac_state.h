@@ -28,6 +28,6 @@ bool hmac_state_init(struct hmac_state *state, enum hash_alg alg, struct bytes k
 /* Wipes. Accepts a zeroed struct, and one whose init failed. */
 void hmac_state_close(struct hmac_state *state);
 /* out has room for HASH_LEN_MAX octets and gets hash_len. */
-bool hmac_state_mac(const struct hmac_state *state, struct bytes data, uint8_t *out) MUST_USE;
+[[nodiscard]] bool hmac_state_mac(const struct hmac_state *state, struct bytes data, uint8_t *out);
 
 #endif

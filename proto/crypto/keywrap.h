@@ -27,15 +27,15 @@ struct wrap_key {
 };
 
 err_t keywrap_seal(const struct wrap_key *key, const struct rng *rng, struct bytes context,
-                   struct bytes plain, struct wrapped *out) MUST_USE;
+                   struct bytes plain, struct wrapped *out);
 /* E_CORRUPT (tag), E_BAD_KEY (other version), E_TRUNCATED. */
 err_t keywrap_open(const struct wrap_key *key, struct bytes context, const struct wrapped *wrapped,
-                   struct secret *out) MUST_USE;
+                   struct secret *out);
 /* The same for longer plaintexts (a private key): out has room for plain.len + KEYWRAP_OVERHEAD. */
 err_t keywrap_seal_bytes(const struct wrap_key *key, const struct rng *rng, struct bytes context,
-                         struct bytes plain, uint8_t *out, size_t *out_len) MUST_USE;
+                         struct bytes plain, uint8_t *out, size_t *out_len);
 /* out has room for sealed.len - KEYWRAP_OVERHEAD; the caller wipes it. */
 err_t keywrap_open_bytes(const struct wrap_key *key, struct bytes context, struct bytes sealed, uint8_t *out,
-                         size_t *out_len) MUST_USE;
+                         size_t *out_len);
 
 #endif

@@ -19,6 +19,6 @@ enum {
 uint8_t passphrase_cost(void);
 bool passphrase_cost_is_valid(unsigned cost);
 /* E_RANGE: invalid cost; E_UNSUPPORTED: OpenSSL provides no scrypt; E_CRYPTO, E_NO_MEMORY. The caller closes out. */
-err_t passphrase_key(struct bytes passphrase, struct bytes salt, unsigned cost, struct secret *out) MUST_USE;
+err_t passphrase_key(struct bytes passphrase, struct bytes salt, unsigned cost, struct secret *out);
 
 #endif

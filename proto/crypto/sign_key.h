@@ -32,8 +32,8 @@ struct verify_key {
 
 /* verify_key_open for a key that is decoded already, which takes OpenSSL ten times as long as a verification.
  * Takes the key, also when it refuses it. */
-err_t verify_key_adopt(EVP_PKEY *public_key, struct verify_key **out) MUST_USE;
+err_t verify_key_adopt(EVP_PKEY *public_key, struct verify_key **out);
 /* As PKCS #8 DER. E_FULL, E_CRYPTO. */
-err_t sign_key_encode(EVP_PKEY *key, uint8_t out[SIGN_PRIVATE_MAX], size_t *out_len) MUST_USE;
+err_t sign_key_encode(EVP_PKEY *key, uint8_t out[SIGN_PRIVATE_MAX], size_t *out_len);
 
 #endif

@@ -28,15 +28,15 @@ struct x509_trust;
 struct x509_own;
 
 /* Empty: nobody is trusted. */
-err_t x509_trust_open(struct x509_trust **out) MUST_USE;
+err_t x509_trust_open(struct x509_trust **out);
 /* One more anchor, a CA certificate as DER; it need not be self-signed. One that is there already counts
  * once. E_CERT: damaged or too long. E_CERT_USE: not a CA. E_FULL. */
-err_t x509_trust_add(struct x509_trust *trust, struct bytes cert) MUST_USE;
+err_t x509_trust_add(struct x509_trust *trust, struct bytes cert);
 /* The same for an anchor from the file with this number, which is not 0. */
-err_t x509_trust_add_from(struct x509_trust *trust, struct bytes cert, size_t file) MUST_USE;
+err_t x509_trust_add_from(struct x509_trust *trust, struct bytes cert, size_t file);
 /* Adds an anchor with its chain: concatenated DER certificates of its intermediate CAs and of its other keys.
  * They complete paths, but no path ends at them. After an error, the anchor is not trusted. */
-err_t x509_trust_add_chain(struct x509_trust *trust, struct bytes anchor, struct bytes chain) MUST_USE;
+err_t x509_trust_add_chain(struct x509_trust *trust, struct bytes anchor, struct bytes chain);
 /* Lists the anchor and then the certificates of its chain. Returns their number. */
 size_t x509_chain_split(struct bytes anchor, struct bytes chain, struct bytes out[X509_FILE_CA_MAX]);
 
@@ -54,7 +54,7 @@ bool x509_trust_revokes_anchor(const struct x509_trust *trust, struct bytes anch
  * signer is not configured, it applies to the certificates of that key or, if the store has only one PKI, of
  * that name. E_CERT: malformed or too long. E_BAD_SIGNATURE: it has a configured CA's name, is not signed by
  * that CA and names no other key. E_CERT_USE: as for crl_index_add. */
-err_t x509_trust_add_crl(struct x509_trust *trust, struct bytes crl) MUST_USE;
+err_t x509_trust_add_crl(struct x509_trust *trust, struct bytes crl);
 /* Whether the signer of the CRL that was added last is not configured, or shares its name with a CA of
  * another PKI. issuer then receives that name. */
 bool x509_trust_crl_is_ambiguous(const struct x509_trust *trust, char issuer[X509_TEXT_MAX]);
@@ -84,7 +84,7 @@ struct x509_claim {
  * usage, CA flag, path length, a critical extension that we do not know), E_BAD_KEY (not RSA, P-256 or
  * P-384). */
 err_t x509_verify(const struct x509_trust *trust, const struct x509_claim *claim, uint64_t now_s,
-                  struct verify_key **out) MUST_USE;
+                  struct verify_key **out);
 struct x509_expiry {
     uint64_t until_s; /* 0: unknown */
     uint64_t warn_s;
@@ -134,7 +134,7 @@ struct x509_seen {
 size_t x509_seen_size(const struct x509_seen *seen); /* without the unused bytes at its end */
 /* The same as x509_verify, and tells that. */
 err_t x509_verify_seen(const struct x509_trust *trust, const struct x509_claim *claim, uint64_t now_s,
-                       struct verify_key **out, struct x509_seen *seen) MUST_USE;
+                       struct verify_key **out, struct x509_seen *seen);
 /* The x509_path.cas[].id of a CA certificate; 0 if it cannot be parsed. */
 uint64_t x509_ca_id_of(struct bytes der);
 
@@ -142,7 +142,7 @@ uint64_t x509_ca_id_of(struct bytes der);
  * longer than a message holds), E_BAD_KEY (not RSA of 2048 to 4096 bits, P-256 or P-384), E_CERT_KEY (the key
  * of another certificate), E_CERT_USE (it may not sign). */
 err_t x509_own_open(const struct bytes *chain, size_t count, struct bytes pkcs8,
-                    struct x509_own **out) MUST_USE;
+                    struct x509_own **out);
 struct x509_own *x509_own_hold(struct x509_own *own);
 void x509_own_free(struct x509_own *own); /* the last one wipes the key */
 size_t x509_own_count(const struct x509_own *own);
@@ -156,11 +156,11 @@ const char *x509_own_problem(err_t err); /* explains an error of x509_own_open *
 /* Validates our chain as a peer with this trust store would. Errors are those of x509_verify.
  * until_s, unless it is NULL, receives x509_path.until_s. */
 err_t x509_verify_own(const struct x509_trust *trust, const struct x509_own *own, uint64_t now_s,
-                      uint64_t *until_s, char reason[X509_REASON_MAX]) MUST_USE;
+                      uint64_t *until_s, char reason[X509_REASON_MAX]);
 /* Who we are by our certificate: 'wanted' if it stands there, else the first FQDN, USER_FQDN or address, else
  * the subject. E_CERT_ID: none of them, or longer than an identity. */
 err_t x509_own_identity(const struct x509_own *own, const struct identity *wanted,
-                        struct identity *out) MUST_USE;
+                        struct identity *out);
 
 /* What an operator wants to know of a certificate. Times are seconds since 1970, 0 for anything before. */
 struct x509_facts {
@@ -172,7 +172,7 @@ struct x509_facts {
     bool is_ca;
     uint8_t fingerprint[X509_PRINT_LEN];
 };
-err_t x509_look(struct bytes cert, struct x509_facts *out) MUST_USE; /* E_CERT */
+err_t x509_look(struct bytes cert, struct x509_facts *out); /* E_CERT */
 /* Two certificates of one authority, before and behind its renewal: what the old one signed is good under the new one only with the same key
  * and name. False also if that cannot be told. */
 bool x509_other_authority(struct bytes old, struct bytes renewed);
@@ -184,7 +184,7 @@ struct x509_crl_facts {
     size_t revoked;
 };
 /* E_CERT (either is damaged), E_BAD_SIGNATURE (not of this CA). */
-err_t x509_crl_look(struct bytes ca, struct bytes crl, struct x509_crl_facts *out) MUST_USE;
+err_t x509_crl_look(struct bytes ca, struct bytes crl, struct x509_crl_facts *out);
 
 /* What stands in a file: PEM blocks with any text between them, in any form that saved_text knows, or one certificate, revocation list or key
  * as DER.
@@ -193,7 +193,7 @@ err_t x509_crl_look(struct bytes ca, struct bytes crl, struct x509_crl_facts *ou
  * a passphrase. Else what take returns. */
 enum x509_kind { X509_KIND_CERT, X509_KIND_CRL, X509_KIND_KEY };
 typedef err_t (*x509_take)(void *context, enum x509_kind kind, struct bytes der);
-err_t x509_read(struct bytes file, x509_take take, void *context) MUST_USE;
+err_t x509_read(struct bytes file, x509_take take, void *context);
 /* Of a file in which the wanted was not: what it is instead, as "is a PKCS #7 bundle". Borrows out, or is static. */
 enum { X509_HINT_MAX = 120 };
 const char *x509_file_hint(struct bytes file, char out[X509_HINT_MAX]);

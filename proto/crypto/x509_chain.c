@@ -1,5 +1,6 @@
 /* x509_chain.c - builds and validates certification paths. A CA that has renewed its certificate or its key
  * has several paths, and OpenSSL tries only one. This file searches them, and OpenSSL validates each. */
+#include <openssl/err.h>
 #include <time.h>
 
 #include "proto/crypto/provider.h"
@@ -87,7 +88,7 @@ bool x509_trust_revokes_anchor(const struct x509_trust *trust, struct bytes anch
     bool is_revoked =
         cert != NULL && is_revoked_anchor(trust, cert, x509_trust_pki(trust, x509_ca_id(cert)), &issuer);
     X509_free(cert);
-    provider_refused(E_OK);
+    ERR_clear_error();
     return is_revoked;
 }
 
@@ -248,6 +249,6 @@ bool x509_trust_reaches(const struct x509_trust *trust, uint64_t ca_id)
     bool reaches = false;
     for (size_t i = 0; i < trust->ca_count && !reaches; i++)
         reaches = trust->cas[i].id == ca_id && x509_chain_exists(trust, &trust->cas[i]);
-    provider_refused(E_OK);
+    ERR_clear_error();
     return reaches;
 }

@@ -1,4 +1,5 @@
 /* x509_look.c - certificates and lists for people's eyes. */
+#include <openssl/err.h>
 #include <string.h>
 #include <time.h>
 
@@ -83,7 +84,7 @@ bool x509_other_authority(struct bytes old, struct bytes renewed)
                   EVP_PKEY_eq(X509_get0_pubkey(a), X509_get0_pubkey(b)) != 1);
     X509_free(a);
     X509_free(b);
-    provider_refused(E_OK);
+    ERR_clear_error();
     return other;
 }
 

@@ -37,11 +37,11 @@ bool x509_trust_lists(const struct x509_trust *trust, uint64_t pki, const X509 *
 struct x509_serial x509_serial_of(const X509 *cert, const X509 *ca);
 /* Finds the configured CA that signed a CRL, and checks that the CRL is supported. E_CERT_UNKNOWN_CA,
  * E_BAD_SIGNATURE, E_CERT_USE. */
-err_t x509_trust_verify_crl(const struct x509_trust *trust, X509_CRL *crl, X509 **signer) MUST_USE;
+err_t x509_trust_verify_crl(const struct x509_trust *trust, X509_CRL *crl, X509 **signer);
 void x509_trust_free_crls(struct x509_trust *trust);
 /* Adds a CA certificate, and takes its own reference. It joins ca.pki unless that is 0.
  * E_CERT_USE: not a CA. E_FULL. */
-err_t x509_trust_put(struct x509_trust *trust, struct x509_ca ca) MUST_USE;
+err_t x509_trust_put(struct x509_trust *trust, struct x509_ca ca);
 /* Compares names and key identifiers, but does not verify the signature. */
 bool x509_may_have_issued(X509 *issuer, X509 *cert);
 bool x509_has_issued(X509 *issuer, X509 *cert);
@@ -55,7 +55,7 @@ struct x509_chain {
 };
 /* Finds a valid path that no CRL revokes, through the presented and the configured CAs. */
 err_t x509_chain_find(const struct x509_trust *trust, X509 *cert, STACK_OF(X509) * presented, uint64_t now_s,
-                      struct x509_chain *out) MUST_USE;
+                      struct x509_chain *out);
 /* Whether a configured CA has a path to an anchor. Dates and strength are ignored. */
 bool x509_chain_exists(const struct x509_trust *trust, const struct x509_ca *ca);
 
@@ -63,7 +63,7 @@ bool x509_chain_exists(const struct x509_trust *trust, const struct x509_ca *ca)
 X509 *x509_decode(struct bytes der);
 X509_CRL *x509_decode_crl(struct bytes der);
 
-err_t x509_name_text(const X509_NAME *name, char out[X509_TEXT_MAX]) MUST_USE;
+err_t x509_name_text(const X509_NAME *name, char out[X509_TEXT_MAX]);
 uint64_t x509_time_s(const ASN1_TIME *time); /* since 1970; 0 for anything before */
 
 /* Does the identity stand in the certificate (RFC 4945 3.1)? Names of hosts and mailboxes in either case of

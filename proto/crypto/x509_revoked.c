@@ -1,5 +1,6 @@
 /* x509_revoked.c - the CRLs of a trust store. A CRL applies to the certificates of its issuer's name within
  * one PKI (x509_trust_pki). OpenSSL uses only one CRL for each certificate, so it is not given any. */
+#include <openssl/err.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -45,7 +46,7 @@ uint64_t x509_ca_id_of(struct bytes der)
     X509 *ca = x509_decode(der);
     uint64_t id = ca != NULL ? x509_ca_id(ca) : 0;
     X509_free(ca);
-    provider_refused(E_OK);
+    ERR_clear_error();
     return id;
 }
 

@@ -1,4 +1,5 @@
 /* x509_trust.c - the configured CA certificates, and the PKIs that they form. */
+#include <openssl/err.h>
 #include <stdlib.h>
 
 #include "proto/crypto/provider.h"
@@ -138,7 +139,7 @@ size_t x509_chain_split(struct bytes anchor, struct bytes chain, struct bytes ou
         out[count++] = (struct bytes){chain.data, len};
         chain = (struct bytes){chain.data + len, chain.len - len};
     }
-    provider_refused(E_OK);
+    ERR_clear_error();
     return count;
 }
 

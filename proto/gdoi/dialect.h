@@ -58,7 +58,7 @@ void gdoi_notes_explain(struct gdoi_notes *notes, const char *format, ...) PRINT
 /* Forgets the last message, but keeps the observations and the list of unsupported items. */
 void gdoi_notes_reset(struct gdoi_notes *notes);
 /* unsupported_skip at the current place. An explanation takes precedence over reason. */
-err_t gdoi_notes_skip(struct gdoi_notes *notes, err_t err, const char *reason) MUST_USE;
+err_t gdoi_notes_skip(struct gdoi_notes *notes, err_t err, const char *reason);
 /* Sets the place to the field of the ISAKMP header that causes this error. */
 void gdoi_notes_blame_header(struct gdoi_notes *notes, err_t err);
 /* Records that the message has a deviation that only any_dialect accepts. */

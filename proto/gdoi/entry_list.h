@@ -15,6 +15,6 @@ enum {
 void entry_list_encode(struct writer *w, const struct selector *entries, size_t count);
 /* As strict as SATs are read: E_RANGE (lengths, host bits, ports without a protocol that has them, unknown flags, no entry at all),
  * E_LIMIT, E_TRUNCATED, E_TRAILING. */
-err_t entry_list_decode(struct selector out[POLICY_SELECTOR_MAX], size_t *count, struct bytes list) MUST_USE;
+err_t entry_list_decode(struct selector out[POLICY_SELECTOR_MAX], size_t *count, struct bytes list);
 
 #endif

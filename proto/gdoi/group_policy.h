@@ -18,12 +18,12 @@ bool kek_spi_usable(const uint8_t spi[KEK_SPI_LEN]);
  * tunnel mode, Address Preservation 4, key length for AES. E_LIMIT, E_FULL; E_MISSING: no entry permits.
  * dialect may be NULL. */
 err_t group_policy_encode_sa(const struct group_policy *policy, const struct gdoi_dialect *dialect,
-                             struct writer *w) MUST_USE;
+                             struct writer *w);
 /* KD payload body: KEK packet (if has_kek), TEK packets, SID packet (if sid_count). kek_spi: SPI that the KEK
  * packet carries (policy->kek.spi, or the old one for the dialect). E_BAD_KEY: a key that does not fit its
  * suite. */
 err_t group_policy_encode_kd(const struct group_policy *policy, const uint8_t kek_spi[KEK_SPI_LEN],
-                             struct writer *w) MUST_USE;
+                             struct writer *w);
 
 /* How many keys one message has room for, with these entries: POLICY_TEK_MAX at most, and one always. peer_level: enum peer_level of the
  * member that it is for; in a push the lowest of the group's. */
@@ -42,13 +42,13 @@ bool policy_fits(const struct selector *entries, size_t count, uint8_t peer_leve
  * implementation's, and no data path of ours), a KEK without lifetime, and selectors in host order. An AES
  * key length of 0 stays open until the KD shows it. Both functions add to notes. */
 err_t group_policy_from_sa(struct group_policy *out, struct bytes sa_body, bool any_dialect,
-                           struct gdoi_notes *notes) MUST_USE;
+                           struct gdoi_notes *notes);
 /* Every TEK of the SA needs exactly one key packet of the right lengths (E_MISSING, E_BAD_KEY); key packets
  * for unknown SPIs are E_UNKNOWN_SPI. old_kek_spi: NULL in a PULL, where the public key must be there; in a
  * PUSH also take a KEK packet under it. Whether SIDs must or must not be there is the caller's to check. All
  * or nothing. */
 err_t group_policy_add_kd(struct group_policy *policy, struct bytes kd_body,
-                          const uint8_t old_kek_spi[KEK_SPI_LEN], struct gdoi_notes *notes) MUST_USE;
+                          const uint8_t old_kek_spi[KEK_SPI_LEN], struct gdoi_notes *notes);
 
 enum cipher_alg kek_cipher(uint16_t algorithm, uint16_t key_bits); /* CIPHER_NONE if unknown */
 enum hash_alg sig_hash_alg(uint16_t sig_hash);                     /* HASH_NONE if unknown */

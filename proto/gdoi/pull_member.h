@@ -31,14 +31,14 @@ struct pull_member {
 /* Message 1 into w. *pull is zeroed (but for what the comments above allow). message_id is drawn (non-zero);
  * that no other exchange of this SA has it is for the caller to see to: call again with a fresh struct. */
 err_t pull_member_start(struct pull_member *pull, const struct isakmp_sa *sa, const struct rng *rng,
-                        const struct identity *group, uint16_t sid_request, struct writer *w) MUST_USE;
+                        const struct identity *group, uint16_t sid_request, struct writer *w);
 /* Message 2 or 4. After 2, message 3 is in w. After 4, state is PULL_M_DONE. plain: scratch of datagram.len,
  * wiped on return. Errors change nothing: the shell drops the datagram and waits for a good one until its
  * timer ends the try. A repeat of message 2 (our message 3 was lost) is E_BAD_HASH or E_BAD_PADDING here:
  * send message 3 again, best by an answer cache. If notes.is_authentic is set
  * after an error, the server sent something that this member cannot use, and a new try will not help. */
 err_t pull_member_step(struct pull_member *pull, const struct isakmp_sa *sa, struct bytes datagram,
-                       uint8_t *plain, struct writer *w) MUST_USE;
+                       uint8_t *plain, struct writer *w);
 /* Names the message that the member is waiting for. */
 const char *pull_member_awaited(const struct pull_member *pull);
 void pull_member_close(struct pull_member *pull);

@@ -34,20 +34,20 @@ struct pull_server {
 /* Message 1. *pull is zeroed. plain: scratch of datagram.len, wiped by the callee on return. E_BAD_HASH and
  * other errors change nothing. */
 err_t pull_server_request(struct pull_server *pull, const struct isakmp_sa *sa, struct bytes datagram,
-                          uint8_t *plain) MUST_USE;
+                          uint8_t *plain);
 /* Message 2 into w, with a fresh Nr. policy as told (keys are not sent here). E_MISSING: no TEK in it. Errors
  * change nothing but w. */
 err_t pull_server_offer(struct pull_server *pull, const struct isakmp_sa *sa, const struct rng *rng,
                         const struct group_policy *policy, const struct gdoi_dialect *dialect,
-                        struct writer *w) MUST_USE;
+                        struct writer *w);
 /* Message 3. Errors change nothing. */
 err_t pull_server_confirm(struct pull_server *pull, const struct isakmp_sa *sa, struct bytes datagram,
-                          uint8_t *plain) MUST_USE;
+                          uint8_t *plain);
 /* Message 4: SEQ (if the policy has a KEK) and KD. seq: most recently used value, 0 before the first push.
  * E_STALE: the policy has other SPIs than the one that was offered (a rekey came between): drop the exchange,
  * the member starts anew. E_MISSING: a counter-mode TEK without a SID (RFC 6407 5.6.4.4). */
 err_t pull_server_deliver(struct pull_server *pull, const struct isakmp_sa *sa,
-                          const struct group_policy *policy, uint32_t seq, struct writer *w) MUST_USE;
+                          const struct group_policy *policy, uint32_t seq, struct writer *w);
 void pull_server_close(struct pull_server *pull);
 
 #endif

@@ -36,7 +36,7 @@ struct push_content {
  * and never SIDs (E_UNEXPECTED: they are one member's, RFC 6407 5.6.4.4). E_BAD_KEY: the signing key is not
  * of kek's kind. E_MISSING: nothing to say. E_LIMIT, E_FULL when it would pass ISAKMP_MESSAGE_MAX. */
 err_t push_build(const struct kek *kek, const struct sign_key *key, const struct gdoi_dialect *dialect,
-                 const struct push_content *content, struct writer *w) MUST_USE;
+                 const struct push_content *content, struct writer *w);
 
 struct push_received {
     uint32_t seq;
@@ -63,7 +63,7 @@ struct push_member {
 
 /* A copy of the KEK, the public key opened. seq: from PULL message 4 (0 if none). E_BAD_KEY. */
 err_t push_member_open(struct push_member *member, const struct kek *kek, uint32_t seq,
-                       bool any_dialect) MUST_USE;
+                       bool any_dialect);
 /* Returns why that KEK's signing key is accepted only with any_dialect, or NULL. */
 const char *push_member_weakness(const struct kek *kek);
 void push_member_close(struct push_member *member);
@@ -75,13 +75,13 @@ void push_member_close(struct push_member *member);
  * bytes: answer it from an answer cache, also when it brought a new KEK and is therefore E_UNKNOWN_SPI now.
  * *out must be zeroed and is closed by push_received_close. plain: scratch of datagram.len, wiped. */
 err_t push_member_open_message(const struct push_member *member, struct bytes datagram, uint8_t *plain,
-                               struct push_received *out) MUST_USE;
+                               struct push_received *out);
 /* Was a push before this one missed? Numbers go up by one; the first under a new KEK goes on from the one
  * that brought it, as routers count, or is 1 (RFC 6407 5.7). */
 bool push_member_missed(const struct push_member *member, uint32_t seq);
 /* The message was installed: last_seq moves on, and to the new KEK if one came (its public key kept from the
  * old one when the push carries none). */
-err_t push_member_accept(struct push_member *member, const struct push_received *message) MUST_USE;
+err_t push_member_accept(struct push_member *member, const struct push_received *message);
 void push_received_close(struct push_received *message);
 /* Do the Delete payloads of a push name this key, itself or as one of all (RFC 6407 5.9)? */
 bool push_deletes_tek(const struct push_received *message, uint32_t spi);

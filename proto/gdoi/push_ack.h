@@ -15,13 +15,13 @@ struct push_ack_key {
 };
 
 /* E_UNSUPPORTED for LKH modes and KEK_ACK_NONE. */
-err_t push_ack_key_derive(struct push_ack_key *out, const struct kek *kek) MUST_USE;
+err_t push_ack_key_derive(struct push_ack_key *out, const struct kek *kek);
 void push_ack_key_close(struct push_ack_key *key);
 
 /* Member side: the acknowledgement of seq; member is the address of the latest PULL. short_length: use L =
  * 256/512. */
 err_t push_ack_build(const struct push_ack_key *key, uint32_t seq, const struct addr *member,
-                     bool short_length, struct writer *w) MUST_USE;
+                     bool short_length, struct writer *w);
 
 struct push_ack {
     uint8_t spi[KEK_SPI_LEN];
@@ -30,7 +30,7 @@ struct push_ack {
 };
 
 /* Server side, in two steps: decode tells which KEK and member it claims; verify proves it. E_BAD_HASH. */
-err_t push_ack_decode(struct push_ack *out, struct bytes datagram) MUST_USE;
-err_t push_ack_verify(const struct push_ack_key *key, struct bytes datagram) MUST_USE;
+err_t push_ack_decode(struct push_ack *out, struct bytes datagram);
+err_t push_ack_verify(const struct push_ack_key *key, struct bytes datagram);
 
 #endif

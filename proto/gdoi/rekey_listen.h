@@ -41,7 +41,7 @@ struct rekey_listen {
 /* A new Rekey SA from a registration. seq: highest number in use there. When the same KEK is told again the
  * number does not go back. E_BAD_KEY and others: the old one is kept. */
 err_t rekey_listen_open(struct rekey_listen *listen, const struct kek *kek, uint32_t seq, bool any_dialect,
-                        uint64_t now_ms) MUST_USE;
+                        uint64_t now_ms);
 /* Does the answer to a registration that began at since_ms not know of a push that was taken? It was made at
  * sequence number seq, with that Rekey SA. Then it is older than what we have, and its keys and policy must
  * not undo it. */
@@ -58,8 +58,7 @@ enum rekey_verdict rekey_listen_look(struct rekey_listen *listen, struct bytes d
  * the latest KEK asked for one that we can give (RFC 8263 7.2). member: our address in the latest PULL. After
  * an error (the new KEK cannot be used) all is as before. */
 err_t rekey_listen_accept(struct rekey_listen *listen, struct bytes datagram,
-                          const struct push_received *message, const struct addr *member,
-                          uint64_t now_ms) MUST_USE;
+                          const struct push_received *message, const struct addr *member, uint64_t now_ms);
 /* What a REKEY_SAME says is installed: last_ack is for it. */
 void rekey_listen_acknowledge(struct rekey_listen *listen, struct bytes datagram,
                               const struct push_received *message, const struct addr *member);

@@ -19,7 +19,7 @@ struct gsa_request {
 };
 /* Writes a body (see ike2_body_begin). */
 void gsa_request_encode(struct writer *w, const struct gsa_request *request);
-err_t gsa_request_decode(struct gsa_request *out, const struct payload_list *payloads) MUST_USE;
+err_t gsa_request_decode(struct gsa_request *out, const struct payload_list *payloads);
 
 /* The vendor ID with which Quorate peers announce their build. */
 void gsa_build_put(struct payload_chain *chain);
@@ -27,12 +27,12 @@ struct vendor_build gsa_build_of(const struct payload_list *payloads); /* zeroed
 
 /* Appends GSA, KD, N(GROUP_TERMS) and Delete payloads. */
 err_t gsa_content_put(struct payload_chain *chain, const struct push_content *content, struct bytes wrap_key,
-                      bool is_rekey) MUST_USE;
+                      bool is_rekey);
 /* *out must be zeroed, and is closed with push_received_close. Without N(GROUP_TERMS), out->seq is 0. */
 err_t gsa_content_decode(struct push_received *out, const struct payload_list *payloads,
-                         struct bytes wrap_key, bool is_rekey) MUST_USE;
+                         struct bytes wrap_key, bool is_rekey);
 /* The same under an IKE SA. */
 err_t gsa_content_receive(struct push_received *out, const struct ike2_sa *sa,
-                          const struct ike2_message *message) MUST_USE;
+                          const struct ike2_message *message);
 
 #endif

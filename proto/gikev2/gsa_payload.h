@@ -8,16 +8,16 @@ enum { GSA_LIFETIME_DEFAULT_S = 86400 }; /* of an SA without GSA_KEY_LIFETIME */
 
 /* Writes one ESP policy for each key and permit entry or, in POLICY_FORM_LIST, for each key. A rekey does not
  * repeat the authentication method of the Rekey SA. */
-err_t gsa_encode(const struct group_policy *policy, bool is_rekey, struct writer *w) MUST_USE;
+err_t gsa_encode(const struct group_policy *policy, bool is_rekey, struct writer *w);
 /* *out must be zeroed. kek.sig_hash stays HASH_NONE if the Rekey SA has no authentication method. With
  * E_UNSUPPORTED, *refusal may be set to a static explanation. */
-err_t gsa_decode(struct group_policy *out, struct bytes content, const char **refusal) MUST_USE;
+err_t gsa_decode(struct group_policy *out, struct bytes content, const char **refusal);
 
 /* wrap_key is the GSK_w of the SA that carries the message. */
-err_t kd_encode(const struct group_policy *policy, struct bytes wrap_key, struct writer *w) MUST_USE;
+err_t kd_encode(const struct group_policy *policy, struct bytes wrap_key, struct writer *w);
 /* Adds the keys to a decoded policy. Every SA needs exactly one. */
 err_t kd_decode(struct group_policy *policy, struct bytes content, struct bytes wrap_key,
-                const char **refusal) MUST_USE;
+                const char **refusal);
 
 /* The length of a Rekey SA's keying material: GSK_e, GSK_a and GSK_w. */
 size_t gsa_keymat_len(const struct kek *kek);

@@ -8,13 +8,13 @@
 enum { GSA_BAD_SIGNATURES_PER_S = 8 }; /* Any member can forge the rest of a rekey. */
 
 /* Turns a GDOI KEK into the Rekey SA with the same SPI and lifetime, and with independent keys. */
-err_t gsa_rekey_sa_derive(struct kek *kek) MUST_USE;
+err_t gsa_rekey_sa_derive(struct kek *kek);
 
 /* Appends the datagrams of one rekey, with the Message ID kek->gsa.next_message_id. kek and any KEK in the
  * content are in their GDOI form. The deletion of a KEK is sent with an SPI of zero, which tells members to
  * register again. The IVs count up from iv, which must be random. */
 err_t gsa_rekey_build(const struct kek *kek, const struct sign_key *key, const struct push_content *content,
-                      uint64_t iv, struct writer *w) MUST_USE;
+                      uint64_t iv, struct writer *w);
 
 /* What a member needs beside its struct rekey_listen. Zero it to open it. */
 struct gsa_receiver {

@@ -48,10 +48,10 @@ struct valid_teks {
 };
 enum { VALID_TEKS_LEN_MAX = 4 + 1 + 4 * KEY_STATUS_SPI_MAX };
 void valid_teks_encode(struct writer *w, const struct valid_teks *valid);
-err_t valid_teks_decode(struct valid_teks *out, struct bytes data) MUST_USE;
+err_t valid_teks_decode(struct valid_teks *out, struct bytes data);
 
 /* Sets the proven SPI and the proof. E_CRYPTO, E_NO_MEMORY. */
-err_t key_status_prove(struct key_status *status, const struct tek *tek) MUST_USE;
+err_t key_status_prove(struct key_status *status, const struct tek *tek);
 bool key_status_proves(const struct key_status *status, const struct tek *tek);
 
 /* Errors are left in the writer or reader. */

@@ -116,8 +116,8 @@ struct report_answer {
 /* What is not printable becomes '?', what is too long is cut. */
 void member_report_encode(struct writer *w, const struct member_report *report);
 /* E_UNSUPPORTED: not such a word. E_TRUNCATED, E_BAD_LENGTH, E_RANGE. */
-err_t member_report_decode(struct member_report *out, struct bytes data) MUST_USE;
+err_t member_report_decode(struct member_report *out, struct bytes data);
 void report_answer_encode(struct writer *w, const struct report_answer *answer);
-err_t report_answer_decode(struct report_answer *out, struct bytes data) MUST_USE;
+err_t report_answer_decode(struct report_answer *out, struct bytes data);
 
 #endif

@@ -117,8 +117,7 @@ struct group_policy {
 void group_policy_close(struct group_policy *policy);
 /* For decoders: records that a key, still without its keying material, protects a selector. E_RANGE if the SPI
  * is known with other parameters; E_DUPLICATE, E_LIMIT. Call group_policy_settle after the last one. */
-err_t group_policy_add(struct group_policy *policy, const struct tek *tek,
-                       const struct selector *selector) MUST_USE;
+err_t group_policy_add(struct group_policy *policy, const struct tek *tek, const struct selector *selector);
 void group_policy_settle(struct group_policy *policy);
 /* For decoders: reads the anti-replay terms of the TEK with that SPI. Errors are the reader's. */
 void group_policy_read_replay(struct group_policy *policy, uint32_t spi, struct reader *r);

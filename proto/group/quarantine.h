@@ -21,7 +21,7 @@ struct quarantine {
 /* What is not printable becomes '?', what is too long is cut. */
 void quarantine_encode(struct writer *w, const struct identity *group, const char *reason);
 /* E_UNSUPPORTED: not such a word. E_TRUNCATED, E_BAD_LENGTH, E_RANGE (octets that are no text). */
-err_t quarantine_decode(struct quarantine *out, struct bytes data) MUST_USE;
+err_t quarantine_decode(struct quarantine *out, struct bytes data);
 /* Is it text as quarantine_decode gives it? */
 bool quarantine_reason_ok(const char *reason);
 

@@ -29,7 +29,7 @@ struct selector selector_intersection(const struct selector *a, const struct sel
 /* The same entry for the return traffic. */
 struct selector selector_mirror(const struct selector *entry);
 /* Converts a range of IPv4 or IPv6 addresses. E_UNSUPPORTED unless it is a prefix. */
-err_t prefix_from_range(struct prefix *out, struct bytes first, struct bytes last) MUST_USE;
+err_t prefix_from_range(struct prefix *out, struct bytes first, struct bytes last);
 /* The encoding of an ACL in a member's state file and in an enrolment answer. Reading returns the count. */
 void selector_list_write(struct writer *w, const struct selector *entries, size_t count);
 size_t selector_list_read(struct reader *r, struct selector *out, size_t max);

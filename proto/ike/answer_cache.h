@@ -38,7 +38,7 @@ void answer_cache_begin(struct answer_cache *cache, struct bytes request);
 /* Keep the answer to a request that was begun, or was not (copied; E_NO_MEMORY: forgotten, the peer's repeat
  * is worked again; E_LIMIT: longer than ISAKMP_MESSAGE_MAX). The answer before it in the same exchange (M-ID)
  * goes: the peer had it, or it could not have asked on. */
-err_t answer_cache_put(struct answer_cache *cache, struct bytes request, struct bytes reply) MUST_USE;
+err_t answer_cache_put(struct answer_cache *cache, struct bytes request, struct bytes reply);
 /* Forget a request that failed, so that a repeat is looked at again. */
 void answer_cache_forget(struct answer_cache *cache, struct bytes request);
 void answer_cache_close(struct answer_cache *cache); /* wipes and frees */

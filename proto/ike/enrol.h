@@ -56,14 +56,14 @@ struct enrol_token {
     struct secret secret; /* ENROL_SECRET_LEN */
 };
 
-err_t enrol_token_make(struct enrol_token *out, const struct addr *member, const struct rng *rng) MUST_USE;
+err_t enrol_token_make(struct enrol_token *out, const struct addr *member, const struct rng *rng);
 void enrol_token_close(struct enrol_token *token);
 /* The caller wipes out. */
 void enrol_token_format(const struct enrol_token *token, char out[ENROL_TOKEN_TEXT_MAX]);
 err_t enrol_token_parse(struct enrol_token *out,
-                        struct bytes text) MUST_USE; /* E_RANGE; a line end may follow */
+                        struct bytes text); /* E_RANGE; a line end may follow */
 /* What the cluster keeps: the key of the token, and the name it goes by. */
-err_t enrol_token_key(const struct enrol_token *token, struct secret *key, uint8_t id[ENROL_ID_LEN]) MUST_USE;
+err_t enrol_token_key(const struct enrol_token *token, struct secret *key, uint8_t id[ENROL_ID_LEN]);
 
 /* Is it for us at all, rather than a request to join? */
 bool enrol_is_request(struct bytes encoded);
@@ -80,10 +80,10 @@ struct enrol_request {
 
 /* *dh is the caller's, for the answer. */
 err_t enrol_request_make(const struct enrol_token *token, const struct rng *rng, struct dh_key **dh,
-                         uint8_t out[ENROL_REQUEST_MAX], size_t *out_len) MUST_USE;
-err_t enrol_request_decode(struct enrol_request *out, struct bytes encoded) MUST_USE; /* those of decoding */
+                         uint8_t out[ENROL_REQUEST_MAX], size_t *out_len);
+err_t enrol_request_decode(struct enrol_request *out, struct bytes encoded); /* those of decoding */
 err_t enrol_request_check(const struct enrol_request *request,
-                          const struct secret *key) MUST_USE; /* E_AUTH */
+                          const struct secret *key); /* E_AUTH */
 
 struct enrol_grant {
     struct secret psk;
@@ -100,12 +100,12 @@ void enrol_grant_close(struct enrol_grant *grant);
 /* request has been checked. E_BAD_KE: its DH value; E_LIMIT: the grant is too long. */
 err_t enrol_answer_make(const struct enrol_request *request, const struct secret *key,
                         const struct enrol_grant *grant, uint8_t out[ENROL_ANSWER_MAX],
-                        size_t *out_len) MUST_USE;
+                        size_t *out_len);
 /* Not authenticated, as whoever asks with a wrong token shares no key. */
-err_t enrol_refusal_make(err_t reason, uint8_t out[ENROL_ANSWER_MAX], size_t *out_len) MUST_USE;
+err_t enrol_refusal_make(err_t reason, uint8_t out[ENROL_ANSWER_MAX], size_t *out_len);
 /* request: what enrol_request_make gave. E_REFUSED (*reason says why, if the other side told the truth),
  * E_AUTH (not of this token), and those of decoding. */
 err_t enrol_answer_open(struct enrol_grant *out, const struct enrol_token *token, const struct dh_key *dh,
-                        struct bytes request, struct bytes answer, err_t *reason) MUST_USE;
+                        struct bytes request, struct bytes answer, err_t *reason);
 
 #endif

@@ -46,7 +46,7 @@ void ike_policy_default(struct ike_policy *out);
  * modp1536, modp2048, modp3072, modp4096, ecp256, ecp384, ecp521). E_RANGE for an unknown word,
  * E_NOT_AUTHORIZED for a weak one without legacy, E_FULL. A suite that stands in the list already is not
  * added again. */
-err_t ike_policy_add(struct ike_policy *policy, const char *text) MUST_USE;
+err_t ike_policy_add(struct ike_policy *policy, const char *text);
 /* The words that ike_policy_add takes, "?" for a number that has none. Returns out. */
 const char *ike_suite_format(const struct ike_suite *suite, char out[IKE_SUITE_TEXT_MAX]);
 bool ike_suite_equal(const struct ike_suite *a, const struct ike_suite *b);
@@ -59,7 +59,7 @@ bool ike_suite_from_transform(struct ike_suite *out, const struct ike_transform 
  * the peer's transform, to be echoed. E_NO_PROPOSAL. */
 err_t ike_policy_choose(const struct ike_policy *policy, const struct ike_auths *auths,
                         const struct ike_offer *offer, struct ike_suite *out_suite,
-                        struct ike_transform *chosen) MUST_USE;
+                        struct ike_transform *chosen);
 /* After E_NO_PROPOSAL: names the offered transform that is easiest to accept, and the setting for it. */
 void ike_policy_refusal(const struct ike_policy *policy, const struct ike_auths *auths,
                         const struct ike_offer *offer, char out[IKE_REFUSAL_MAX]);

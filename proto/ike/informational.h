@@ -27,17 +27,17 @@ struct informational {
  * required, else E_BAD_HASH / E_UNEXPECTED and nothing is believed. sa NULL: a clear message; protected is
  * false. plain: scratch of body.len. */
 err_t informational_open(const struct isakmp_sa *sa, const struct isakmp_header *header, struct bytes body,
-                         uint8_t *plain, struct informational *out) MUST_USE;
+                         uint8_t *plain, struct informational *out);
 
 /* Build: message_id must be fresh, non-zero and random. Notify with spi = both cookies and PROTO_ISAKMP. */
 err_t informational_notify(const struct isakmp_sa *sa, uint32_t message_id, uint16_t type, struct bytes data,
-                           struct writer *w) MUST_USE;
-err_t informational_delete_sa(const struct isakmp_sa *sa, uint32_t message_id, struct writer *w) MUST_USE;
+                           struct writer *w);
+err_t informational_delete_sa(const struct isakmp_sa *sa, uint32_t message_id, struct writer *w);
 err_t informational_dpd(const struct isakmp_sa *sa, uint32_t message_id, bool ack, uint32_t seq,
-                        struct writer *w) MUST_USE;
+                        struct writer *w);
 /* A clear notify before keys exist (no proposal, aggressive mode refused ...), answering the given header. */
 err_t informational_clear_notify(const struct isakmp_header *request, uint32_t doi, uint16_t type,
-                                 struct writer *w) MUST_USE;
+                                 struct writer *w);
 bool err_is_certificate(err_t err);
 /* Which notify answers an error; 0: none, stay silent. */
 uint16_t notify_for_error(err_t err);

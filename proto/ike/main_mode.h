@@ -144,10 +144,10 @@ struct main_mode {
 };
 
 /* Responder: message 1 comes as the first DATAGRAM event. Draws the responder cookie. */
-err_t main_mode_responder_init(struct main_mode *mm, const struct mm_params *params) MUST_USE;
-err_t main_mode_initiator_init(struct main_mode *mm, const struct mm_params *params) MUST_USE;
+err_t main_mode_responder_init(struct main_mode *mm, const struct mm_params *params);
+err_t main_mode_initiator_init(struct main_mode *mm, const struct mm_params *params);
 /* Returns an initiator that awaits message 2 to its start, with a new cookie and another DOI. */
-err_t main_mode_restart(struct main_mode *mm, uint32_t doi) MUST_USE;
+err_t main_mode_restart(struct main_mode *mm, uint32_t doi);
 void main_mode_close(struct main_mode *mm);
 /* Returns the bytes that a responder would allocate for the offer in this message 1: 0 for an ordinary one. */
 size_t main_mode_long_offer_len(struct bytes datagram);
@@ -158,7 +158,7 @@ size_t main_mode_long_offer_len(struct bytes datagram);
  * certificate or signature as the error of the job's step (x509.h, E_BAD_SIGNATURE): the exchange stays, so
  * that a forged message cannot kill it; the shell lets it time out and reports it. */
 err_t main_mode_step(struct main_mode *mm, const struct mm_event *event, struct writer *reply,
-                     struct mm_effects *out) MUST_USE;
+                     struct mm_effects *out);
 
 /* Take the SA out of an established exchange (moved; mm is closed afterwards). */
 void main_mode_take_sa(struct main_mode *mm, struct isakmp_sa *out);

@@ -56,13 +56,13 @@ struct ike2_handshake {
 };
 
 /* ike2_handshake.c */
-err_t ike2_handshake_open(struct ike2_session *s, const struct ike2_context *c, enum ike2_side side) MUST_USE;
+err_t ike2_handshake_open(struct ike2_session *s, const struct ike2_context *c, enum ike2_side side);
 void ike2_handshake_close(struct ike2_session *s);
 /* Hands the handshake to a task. */
 void ike2_handshake_compute(struct ike2_session *s, unsigned work, struct ike2_effects *out);
 /* Reads the KE and Nonce payloads of a message. */
 err_t ike2_key_share_decode(const struct payload_list *payloads, uint16_t *group, struct bytes *key_exchange,
-                            struct bytes *nonce) MUST_USE;
+                            struct bytes *nonce);
 /* Accepts the peer's proposal and key share, whose lengths ike2_key_share_decode has checked. */
 void ike2_handshake_agree(struct ike2_handshake *h, const struct ike2_choice *choice,
                           struct bytes key_exchange, struct bytes nonce);
@@ -76,12 +76,12 @@ void ike2_init_receive(struct ike2_session *s, const struct ike2_context *c, str
 void ike2_init_resume(struct ike2_session *s, const struct ike2_context *c, struct ike2_effects *out);
 
 /* ike2_auth.c */
-err_t ike2_auth_verify(struct ike2_handshake *h) MUST_USE; /* in a task */
-err_t ike2_auth_prove(struct ike2_handshake *h) MUST_USE;  /* likewise */
-err_t ike2_auth_prepare(struct ike2_handshake *h, const struct ike2_context *c, bool by_certificate) MUST_USE;
+err_t ike2_auth_verify(struct ike2_handshake *h); /* in a task */
+err_t ike2_auth_prove(struct ike2_handshake *h);  /* likewise */
+err_t ike2_auth_prepare(struct ike2_handshake *h, const struct ike2_context *c, bool by_certificate);
 void ike2_certificate_request_put(struct payload_chain *chain, const struct x509_trust *trust);
 /* Seals our authentication message, which ends with body. */
-err_t ike2_auth_send(struct ike2_session *s, const struct ike2_context *c, struct bytes body) MUST_USE;
+err_t ike2_auth_send(struct ike2_session *s, const struct ike2_context *c, struct bytes body);
 void ike2_auth_receive(struct ike2_session *s, const struct ike2_context *c, struct ike2_effects *out);
 void ike2_auth_resume(struct ike2_session *s, const struct ike2_context *c, struct ike2_effects *out);
 
@@ -99,6 +99,6 @@ void ike2_request_hint(struct ike2_session *s, const struct ike2_context *c, uin
 /* Answers the current request with an error notification. */
 void ike2_refuse(struct ike2_sa *sa, const struct ike2_context *c, uint16_t notify, struct bytes data,
                  struct ike2_effects *out);
-err_t ike2_delete_request(struct ike2_sa *sa, const struct rng *rng, uint16_t notify) MUST_USE;
+err_t ike2_delete_request(struct ike2_sa *sa, const struct rng *rng, uint16_t notify);
 
 #endif

@@ -41,7 +41,7 @@ size_t ike2_sealed_max(const struct ike2_sealer *sealer, size_t body_len);
 /* Appends one datagram or, for a fragmented message, several (see rekey_bundle_next). An empty body is
  * allowed. E_FULL, E_LIMIT, E_CRYPTO. */
 err_t ike2_seal(const struct ike2_sealer *sealer, const struct isakmp_header *header, struct bytes body,
-                struct writer *w) MUST_USE;
+                struct writer *w);
 
 /* A decrypted message, or a fragment of one. */
 struct ike2_part {
@@ -51,14 +51,14 @@ struct ike2_part {
 };
 /* plain has room for datagram.len bytes. E_BAD_HASH if the integrity check fails. */
 err_t ike2_open(const struct ike2_key *key, const struct isakmp_header *header, struct bytes datagram,
-                uint8_t *plain, struct ike2_part *out) MUST_USE;
+                uint8_t *plain, struct ike2_part *out);
 
 /* Collects the fragments of one message at a time. */
 struct ike2_reassembly;
 /* Adds an authenticated fragment; *reassembly is created as needed. With E_OK, *part is replaced by the whole
  * message, which lives in *reassembly. E_AGAIN: fragments are missing. E_LIMIT: it exceeds len_max. */
 err_t ike2_reassemble(struct ike2_reassembly **reassembly, const struct isakmp_header *header,
-                      struct ike2_part *part, size_t len_max, uint64_t now_ms) MUST_USE;
+                      struct ike2_part *part, size_t len_max, uint64_t now_ms);
 /* Frees it if its message is complete or overdue. Accepts NULL in *reassembly, as does close. */
 void ike2_reassembly_expire(struct ike2_reassembly **reassembly, uint64_t now_ms);
 void ike2_reassembly_close(struct ike2_reassembly **reassembly);

@@ -12,7 +12,7 @@ struct ike2_blob {
     uint8_t *data;
     size_t len;
 };
-err_t ike2_blob_set(struct ike2_blob *blob, struct bytes from) MUST_USE;
+err_t ike2_blob_set(struct ike2_blob *blob, struct bytes from);
 struct bytes ike2_blob_view(const struct ike2_blob *blob);
 void ike2_blob_close(struct ike2_blob *blob);
 
@@ -41,19 +41,17 @@ struct ike2_message {
 void ike2_sa_close(struct ike2_sa *sa);
 bool ike2_sa_owns(const struct ike2_sa *sa, const struct isakmp_header *header);
 /* These seal a body into sa->request or sa->response. */
-err_t ike2_sa_request(struct ike2_sa *sa, const struct rng *rng, uint8_t exchange,
-                      struct bytes body) MUST_USE;
-err_t ike2_sa_respond(struct ike2_sa *sa, const struct rng *rng, uint8_t exchange,
-                      struct bytes body) MUST_USE;
+err_t ike2_sa_request(struct ike2_sa *sa, const struct rng *rng, uint8_t exchange, struct bytes body);
+err_t ike2_sa_respond(struct ike2_sa *sa, const struct rng *rng, uint8_t exchange, struct bytes body);
 
 /* Accepts the next request of the peer, or the response to ours. The caller has decoded out->header. The rest of
  * *out borrows plain or the SA until the next call.
  * E_AGAIN: a fragment, or a request that is being answered. E_DUPLICATE: send sa->response again. Any other
  * error: the datagram was dropped. */
 err_t ike2_sa_receive(struct ike2_sa *sa, struct bytes datagram, uint8_t *plain, size_t len_max,
-                      uint64_t now_ms, struct ike2_message *out) MUST_USE;
+                      uint64_t now_ms, struct ike2_message *out);
 
 /* Derives GSK_w, which wraps group keys (RFC 9838 3.1.1). E_BAD_KEY if no key wrap algorithm was negotiated. */
-err_t ike2_sa_wrap_key(const struct ike2_sa *sa, struct secret *out) MUST_USE;
+err_t ike2_sa_wrap_key(const struct ike2_sa *sa, struct secret *out);
 
 #endif

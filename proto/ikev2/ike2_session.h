@@ -115,7 +115,7 @@ struct ike2_init {
 };
 /* Decodes a request and selects a proposal. On an error, *refusal is a response in the scratch space, or empty. */
 err_t ike2_init_examine(struct ike2_init *out, const struct ike2_context *c, struct bytes datagram,
-                        struct bytes *refusal) MUST_USE;
+                        struct bytes *refusal);
 /* Returns true if the request has a valid cookie (RFC 7296 2.6). Otherwise *demand is a response with one. */
 bool ike2_init_has_cookie(const struct ike2_init *init, const struct ike2_context *c, struct bytes secret,
                           struct bytes *demand);
@@ -136,17 +136,17 @@ uint64_t ike2_session_wake_ms(const struct ike2_session *s); /* UINT64_MAX: no r
 
 /* Answers the current request. Afterwards, the message of the event is invalid. */
 err_t ike2_session_reply(struct ike2_session *s, const struct ike2_context *c, struct bytes body,
-                         struct bytes *send) MUST_USE;
+                         struct bytes *send);
 /* Leaves the current request unanswered. Its retransmission raises the event again. */
 void ike2_session_defer(struct ike2_session *s);
 
 bool ike2_session_can_request(const struct ike2_session *s);
 /* E_AGAIN unless ike2_session_can_request. An empty INFORMATIONAL request is a liveness check. */
 err_t ike2_session_request(struct ike2_session *s, const struct ike2_context *c, uint8_t exchange,
-                           struct bytes body, struct bytes *send) MUST_USE;
+                           struct bytes body, struct bytes *send);
 /* Requests the deletion of the IKE SA, with a status notification unless that is 0. */
 err_t ike2_session_delete(struct ike2_session *s, const struct ike2_context *c, uint16_t notify,
-                          struct bytes *send) MUST_USE;
+                          struct bytes *send);
 /* Replaces the IKE SA. Requires ike2_session_can_request. */
 void ike2_session_rekey(struct ike2_session *s, const struct ike2_context *c, struct ike2_effects *out);
 void ike2_session_close(struct ike2_session *s); /* wipes; accepts a zeroed session */

@@ -15,6 +15,6 @@ enum hash_alg ike2_algorithm_hash(enum sign_alg key, struct bytes algorithm);
 /* Writes the content of an AUTH payload up to its signature. */
 void ike2_signature_begin(struct writer *w, struct bytes algorithm);
 /* Splits the content of an AUTH payload. E_AUTH if it has another method. */
-err_t ike2_signature_decode(struct bytes content, struct bytes *algorithm, struct bytes *signature) MUST_USE;
+err_t ike2_signature_decode(struct bytes content, struct bytes *algorithm, struct bytes *signature);
 
 #endif

@@ -29,7 +29,7 @@ void ike2_offer_write(struct writer *w, const struct ike_policy *policy, bool ke
 void ike2_choice_write(struct writer *w, const struct ike2_choice *choice);
 /* Prefers the given group, which saves a round trip. E_NO_PROPOSAL, or a decoding error. */
 err_t ike2_choose(const struct ike_policy *policy, struct bytes sa, uint16_t group, bool key_wrap,
-                  struct ike2_choice *out) MUST_USE;
+                  struct ike2_choice *out);
 /* "aes256gcm16-prfsha256-ecp256" or "aes256-sha256-ecp256". Returns out. */
 const char *ike2_suite_format(const struct ike2_suite *suite, char out[IKE_SUITE_TEXT_MAX]);
 

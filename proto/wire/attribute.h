@@ -18,7 +18,7 @@ struct attribute {
 /* Reads the next attribute; false when the reader is at its end or has failed. */
 bool attribute_next(struct reader *r, struct attribute *out);
 /* An unsigned number of 1..4 octets (leading zeros allowed) from TV or TLV; E_BAD_LENGTH else. */
-err_t attribute_u32(const struct attribute *attribute, uint32_t *out) MUST_USE;
+err_t attribute_u32(const struct attribute *attribute, uint32_t *out);
 
 /* A list in which every class stands once, as in a transform, SAK, GAP, SAT or key packet: a type below 64
  * that comes again fails the reader with E_DUPLICATE unless its bit is in repeatable, the 33rd attribute with

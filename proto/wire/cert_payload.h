@@ -12,7 +12,7 @@ struct cert_payload {
 };
 
 /* Any encoding, any data. E_TRUNCATED: without the octet that says which. */
-err_t cert_payload_decode(struct cert_payload *out, struct bytes body) MUST_USE;
+err_t cert_payload_decode(struct cert_payload *out, struct bytes body);
 void cert_payload_encode(struct writer *w, const struct cert_payload *cert);
 
 #endif

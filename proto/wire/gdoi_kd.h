@@ -44,13 +44,13 @@ struct gdoi_kd {
  * (a packet without its key, SID bits without SIDs), E_BAD_LENGTH (SPI size, empty key, key as TV),
  * E_TRUNCATED, E_TRAILING, E_LIMIT, E_RANGE (SID bits, or a SID that does not fit them). After an error only
  * out->place is valid. */
-err_t gdoi_kd_decode(struct gdoi_kd *out, struct bytes body) MUST_USE;
+err_t gdoi_kd_decode(struct gdoi_kd *out, struct bytes body);
 /* The same, but with a list it fails only where the layout is unknown (unsupported.h). */
-err_t gdoi_kd_inspect(struct gdoi_kd *out, struct bytes body, struct unsupported_list *unsupported) MUST_USE;
+err_t gdoi_kd_inspect(struct gdoi_kd *out, struct bytes body, struct unsupported_list *unsupported);
 /* KEK, TEKs, SIDs in this order. Fails the writer on SIDs that decode would refuse. */
 void gdoi_kd_encode(struct writer *w, const struct gdoi_kd *kd);
 
-err_t gdoi_seq_decode(uint32_t *out, struct bytes body) MUST_USE; /* exactly 4 octets */
+err_t gdoi_seq_decode(uint32_t *out, struct bytes body); /* exactly 4 octets */
 void gdoi_seq_encode(struct writer *w, uint32_t seq);
 
 #endif

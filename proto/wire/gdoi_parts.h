@@ -14,10 +14,10 @@ void gdoi_id_write(struct writer *w, const struct gdoi_id *id, bool is_long);
 /* Skips a SAK's RESERVED2 field. Returns true if it had six octets. */
 bool gdoi_sak_skip_reserved(struct reader *r);
 
-err_t gdoi_sak_decode(struct gdoi_sak *out, struct bytes body, struct wire_place *place) MUST_USE;
+err_t gdoi_sak_decode(struct gdoi_sak *out, struct bytes body, struct wire_place *place);
 void gdoi_sak_encode(struct writer *w, const struct gdoi_sak *sak);
-err_t gdoi_gap_decode_at(struct gdoi_gap *out, struct bytes body, struct wire_place *place) MUST_USE;
-err_t gdoi_sat_decode(struct gdoi_sat *out, struct bytes body, struct wire_place *place) MUST_USE;
+err_t gdoi_gap_decode_at(struct gdoi_gap *out, struct bytes body, struct wire_place *place);
+err_t gdoi_sat_decode(struct gdoi_sat *out, struct bytes body, struct wire_place *place);
 void gdoi_sat_encode(struct writer *w, const struct gdoi_sat *sat);
 
 /* A basic attribute that is left out when zero. */

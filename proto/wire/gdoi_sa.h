@@ -112,15 +112,15 @@ struct gdoi_sa {
  * E_UNKNOWN_CRITICAL (unknown SAK or GAP attribute, unknown inner payload), E_LIMIT, E_TRUNCATED, E_TRAILING,
  * E_BAD_LENGTH. SATs of other protocols than ESP and AH are E_UNSUPPORTED. After an error only out->place is
  * valid. The struct is some 40 KB: keep it off deep stacks. */
-err_t gdoi_sa_decode(struct gdoi_sa *out, struct bytes body) MUST_USE;
+err_t gdoi_sa_decode(struct gdoi_sa *out, struct bytes body);
 /* The same, but with a list it fails only where the layout is unknown (unsupported.h). */
-err_t gdoi_sa_inspect(struct gdoi_sa *out, struct bytes body, struct unsupported_list *unsupported) MUST_USE;
+err_t gdoi_sa_inspect(struct gdoi_sa *out, struct bytes body, struct unsupported_list *unsupported);
 /* Zero fields are left out, as absent. Writes the body; the caller has begun the SA payload (payload_begin)
  * and ends it. */
 void gdoi_sa_encode(struct writer *w, const struct gdoi_sa *sa);
 
 /* A GAP payload of its own (PULL message 3): body codec. */
-err_t gdoi_gap_decode(struct gdoi_gap *out, struct bytes body) MUST_USE;
+err_t gdoi_gap_decode(struct gdoi_gap *out, struct bytes body);
 void gdoi_gap_encode(struct writer *w, const struct gdoi_gap *gap);
 
 #endif

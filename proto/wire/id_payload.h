@@ -30,16 +30,16 @@ size_t id_type_data_len(uint8_t type);
 /* Body of an ID payload. Checks the data length of address types, non-empty for others; protocol and port are
  * given as received (RFC 2407: 0/0 or UDP/500; 848 is seen too). E_TRUNCATED, E_BAD_LENGTH, E_RANGE (no such
  * type). */
-err_t id_payload_decode(struct id_payload *out, struct bytes body) MUST_USE;
+err_t id_payload_decode(struct id_payload *out, struct bytes body);
 void id_payload_encode(struct writer *w, const struct id_payload *id);
 
-err_t identity_from_payload(struct identity *out, const struct id_payload *id) MUST_USE;
+err_t identity_from_payload(struct identity *out, const struct id_payload *id);
 struct id_payload identity_as_payload(const struct identity *identity); /* borrows; protocol and port 0 */
 struct identity identity_from_addr(const struct addr *addr);
 /* A group number as ID_KEY_ID of 4 octets, big-endian (as the reference implementation has it). */
 struct identity identity_from_number(uint32_t number);
 err_t identity_from_text(struct identity *out, uint8_t type,
-                         const char *text) MUST_USE; /* FQDN, USER_FQDN, KEY_ID bytes */
+                         const char *text); /* FQDN, USER_FQDN, KEY_ID bytes */
 bool identity_equal(const struct identity *a, const struct identity *b);
 /* The same, with names in any letter case, as the DNS has them. */
 bool identity_alike(const struct identity *a, const struct identity *b);
@@ -49,7 +49,7 @@ bool name_equal(struct bytes a, struct bytes b);
 /* Is it that name? "*.example.net" stands for every name below example.net. */
 bool name_covers(struct bytes pattern, struct bytes name);
 /* The address in an IPv4/IPv6 identity; E_BAD_ID for other types. */
-err_t identity_addr(const struct identity *identity, struct addr *out) MUST_USE;
+err_t identity_addr(const struct identity *identity, struct addr *out);
 /* "10.1.13.2", "branch7.example.net", "3333" (4-octet KEY_ID), "CN=branch 7,O=Example" (a subject), "0x0a0b..." else; control bytes are
  * escaped. Returns out. */
 const char *identity_format(const struct identity *identity, char out[ID_TEXT_MAX]);

@@ -16,7 +16,7 @@ enum {
 
 bool ike2_is_version(struct bytes datagram);
 /* E_TRUNCATED, E_BAD_VERSION, or E_BAD_LENGTH unless the length field matches the datagram. */
-err_t ike2_header_decode(struct isakmp_header *out, struct bytes datagram) MUST_USE;
+err_t ike2_header_decode(struct isakmp_header *out, struct bytes datagram);
 struct isakmp_header ike2_header(const uint8_t spis[IKE2_SPIS_LEN], uint8_t exchange, uint8_t flags,
                                  uint32_t message_id);
 
@@ -25,7 +25,7 @@ struct payload_chain ike2_body_begin(struct writer *w);
 /* Ends a chain with the payloads of a body. */
 void ike2_body_append(struct payload_chain *chain, struct bytes body);
 /* As payload_list_decode, and E_TRAILING or E_UNKNOWN_CRITICAL. */
-err_t ike2_payloads_decode(struct payload_list *out, uint8_t first, struct bytes payloads) MUST_USE;
+err_t ike2_payloads_decode(struct payload_list *out, uint8_t first, struct bytes payloads);
 /* Returns the type of the first unknown critical payload, or 0. */
 uint8_t ike2_unknown_critical(const struct payload_list *list);
 /* Returns the content of the only payload of a type; empty if there is none or more than one. */
@@ -47,7 +47,7 @@ struct ike2_delete {
     uint16_t count;
     struct bytes spis;
 };
-err_t ike2_delete_decode(struct ike2_delete *out, struct bytes content) MUST_USE;
+err_t ike2_delete_decode(struct ike2_delete *out, struct bytes content);
 void ike2_delete_put(struct payload_chain *chain, uint8_t protocol, struct bytes spi);
 
 #endif

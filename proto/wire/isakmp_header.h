@@ -31,7 +31,7 @@ struct isakmp_header {
  * E_TRUNCATED: shorter than a header or than its length field. E_BAD_VERSION: major version not 1.
  * E_BAD_LENGTH: length < 28 or > ISAKMP_MESSAGE_MAX. Bytes after length are dropped (E_OK), as padding of a
  * sloppy peer. */
-err_t isakmp_header_decode(struct isakmp_header *out, struct bytes *body, struct bytes datagram) MUST_USE;
+err_t isakmp_header_decode(struct isakmp_header *out, struct bytes *body, struct bytes datagram);
 /* Reads the fields without checking them. IKEv2 has the same layout. */
 void isakmp_header_read(struct reader *r, struct isakmp_header *out);
 /* Writes 28 octets; length is patched later by isakmp_message_end. */

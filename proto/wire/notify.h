@@ -15,7 +15,7 @@ struct notify_payload {
 
 /* The DOI is given as received and not checked: reference members send DOI 1 under a DOI-2 SA.
  * E_TRUNCATED (also for a SPI that is longer than the payload). */
-err_t notify_decode(struct notify_payload *out, struct bytes body) MUST_USE;
+err_t notify_decode(struct notify_payload *out, struct bytes body);
 void notify_encode(struct writer *w, const struct notify_payload *notify);
 
 enum { DELETE_SPI_MAX = 64 }; /* SPIs in one Delete payload; E_LIMIT beyond */
@@ -29,7 +29,7 @@ struct delete_payload {
 };
 
 /* E_BAD_LENGTH unless spis fill the body exactly, E_LIMIT, E_RANGE (spi_len 0 or > 16, count 0). */
-err_t delete_decode(struct delete_payload *out, struct bytes body) MUST_USE;
+err_t delete_decode(struct delete_payload *out, struct bytes body);
 void delete_encode(struct writer *w, const struct delete_payload *del);
 
 #endif

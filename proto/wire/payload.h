@@ -35,7 +35,7 @@ struct payload payload_read(struct reader *r, uint8_t type, uint8_t *next);
  * (encryption padding) are allowed and not counted in consumed. Reserved octets are ignored (RFC 2408: must
  * be zero, peers err). E_TRUNCATED, E_BAD_LENGTH (payload length < 4), E_LIMIT; the list is empty then. first
  * = PAYLOAD_NONE gives an empty list. */
-err_t payload_list_decode(struct payload_list *out, uint8_t first, struct bytes body) MUST_USE;
+err_t payload_list_decode(struct payload_list *out, uint8_t first, struct bytes body);
 /* The n-th payload of a type (n from 0), or NULL. */
 const struct payload *payload_find(const struct payload_list *list, uint8_t type, size_t n);
 size_t payload_count(const struct payload_list *list, uint8_t type);
@@ -49,15 +49,15 @@ struct payload_rule {
     uint64_t many; /* may stand more than once */
 };
 /* E_MISSING, E_UNEXPECTED (type not in need/may), E_DUPLICATE. */
-err_t payload_rule_check(const struct payload_rule *rule, const struct payload_list *list) MUST_USE;
+err_t payload_rule_check(const struct payload_rule *rule, const struct payload_list *list);
 /* Finds the first payload of a chain that is damaged, breaks the rule or is missing. Returns false if none does. */
 bool payload_find_fault(const struct payload_rule *rule, uint8_t first, struct bytes body, struct wire_place *out);
 
 /* unsupported_skip for a whole payload. */
-err_t payload_skip(struct wire_place *place, const struct payload *payload, err_t err) MUST_USE;
+err_t payload_skip(struct wire_place *place, const struct payload *payload, err_t err);
 /* Removes the payloads that the rule does not allow, as far as payload_skip permits. Then payload_rule_check. */
 err_t payload_rule_enforce(const struct payload_rule *rule, struct payload_list *list,
-                           struct wire_place *place) MUST_USE;
+                           struct wire_place *place);
 
 /* Encoding: payload_begin patches the previous next-payload octet and writes the generic header;
  * payload_end fills its length. The chain remembers where the octet to patch is. */

@@ -39,7 +39,7 @@ struct ike_offer {
 /* Body of an SA payload (after the generic header). Proposals of other protocols than ISAKMP are skipped.
  * E_BAD_DOI, E_RANGE (situation, a payload of another kind in the chain), E_TRUNCATED, E_TRAILING,
  * E_BAD_LENGTH (also a wrong number of transforms), E_LIMIT, E_DUPLICATE (an attribute twice). */
-err_t ike_offer_decode(struct ike_offer *out, struct bytes body) MUST_USE;
+err_t ike_offer_decode(struct ike_offer *out, struct bytes body);
 /* Write the body of an SA payload with every transform of the offer that is not unknown, in one proposal
  * (number of the first) without SPI. Fails the writer with E_MISSING when there is none, E_LIMIT when there
  * are more than the 255 that a proposal can count. */

@@ -36,7 +36,7 @@ struct unsupported_list {
 };
 
 /* Returns err, or E_OK if the place has a list. place may be NULL. A NULL reason selects the error's text. */
-err_t unsupported_skip(const struct wire_place *place, err_t err, const char *reason) MUST_USE;
+err_t unsupported_skip(const struct wire_place *place, err_t err, const char *reason);
 /* Records something that members skip too. */
 void unsupported_ignore(const struct wire_place *place, const char *reason);
 /* Records the transform of a TEK that is not supported. list may be NULL. */

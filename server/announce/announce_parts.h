@@ -161,12 +161,12 @@ void sync_propose(struct core *core, const struct command *command);
 /* bars.c */
 void bars_update(const struct core *core, struct concert *c); /* recomputes the tags */
 void bars_add(const struct core *core, const struct concert *c, struct announcement *a, struct writer *w);
-err_t bars_receive(struct core *core, struct concert *c, size_t peer, const struct announcement *a) MUST_USE;
+err_t bars_receive(struct core *core, struct concert *c, size_t peer, const struct announcement *a);
 
 /* runway.c */
 void runway_add(const struct core *core, const struct ks_group *group, struct announcement *a,
                 struct writer *w);
-err_t runway_receive(struct core *core, const struct ks_group *group, const struct announcement *a) MUST_USE;
+err_t runway_receive(struct core *core, const struct ks_group *group, const struct announcement *a);
 
 /* hear.c */
 /* theirs: the SA, if they began it (ike_table.h), else 0. */

@@ -3,6 +3,8 @@
 
 #include "server/announce/announce_parts.h"
 
+#include "base/ignore.h"
+
 struct link *link_find(struct announcer *a, const struct addr *addr)
 {
     for (size_t i = 0; i < a->link_count; i++)
@@ -91,7 +93,7 @@ static void step(struct core *core, struct link *link)
     if (g->effects.send)
         gdoi_send(core, &path, g->effects.datagram);
     if (g->effects.compute)
-        gdoi_compute(core, g->id, &g->effects.job, on_computed); /* A timer handles failure. */
+        IGNORE(gdoi_compute(core, g->id, &g->effects.job, on_computed)); /* A timer handles failure. */
     if (!g->effects.done && !g->effects.failed)
         return;
     bool up = g->effects.done;

@@ -16,7 +16,6 @@ struct level1_policy {
 
 void level1_policy_request(struct level1_policy *sync, struct core *core);
 void level1_policy_tick(struct level1_policy *sync);
-err_t level1_rekey(struct core *core, const struct ks_group *group, core_rekey_fn done,
-                   void *context) MUST_USE;
+err_t level1_rekey(struct core *core, const struct ks_group *group, core_rekey_fn done, void *context);
 
 #endif

@@ -144,17 +144,15 @@ struct ksd_config {
 #define CONFIG_PATH_DEFAULT "/etc/quorate/ksd.conf"
 
 /* Parses the file and applies the KSD_* environment variables. If any is set, the default file is optional. */
-err_t config_open(struct conf_file **out, const char *path, struct conf_error *error) MUST_USE;
+err_t config_open(struct conf_file **out, const char *path, struct conf_error *error);
 /* Reads only node.backup_key_file, so that the rest need not be valid or readable. out is empty if it is not set. */
-err_t config_read_backup_key_file(char out[CONFIG_PATH_MAX], const char *path,
-                                  struct conf_error *error) MUST_USE;
+err_t config_read_backup_key_file(char out[CONFIG_PATH_MAX], const char *path, struct conf_error *error);
 /* E_CONFIG with error filled; E_NO_MEMORY. */
-err_t config_read(struct ksd_config **out, const char *path, struct conf_error *error) MUST_USE;
+err_t config_read(struct ksd_config **out, const char *path, struct conf_error *error);
 /* The same, except that a server that has run before keeps the committed CRLs in place of any that it must reject. */
-err_t config_read_at_start(struct ksd_config **out, const char *path, struct conf_error *error) MUST_USE;
+err_t config_read_at_start(struct ksd_config **out, const char *path, struct conf_error *error);
 /* Reads ike.ppk. */
-err_t config_ppks_read(const struct conf_node *ike, struct ksd_config *config,
-                       struct conf_error *error) MUST_USE;
+err_t config_ppks_read(const struct conf_node *ike, struct ksd_config *config, struct conf_error *error);
 void config_free(struct ksd_config *config); /* NULL is fine */
 
 enum { CONFIG_LATER_MAX = 256 };
@@ -172,25 +170,21 @@ struct config_text {
     enum sign_alg sign_alg; /* of the cluster */
 };
 /* Of it the policy alone: the other sections of a ksd.conf may be there and are not looked at. As config_read. */
-err_t config_policy_read(struct ksd_config **out, const struct config_text *text,
-                         struct conf_error *error) MUST_USE;
+err_t config_policy_read(struct ksd_config **out, const struct config_text *text, struct conf_error *error);
 /* 'signing' and the lists 'psk', 'trust_anchors' and 'groups'. */
-err_t config_sections_read(const struct conf_node *root, struct ksd_config *config,
-                           struct conf_error *error) MUST_USE;
+err_t config_sections_read(const struct conf_node *root, struct ksd_config *config, struct conf_error *error);
 extern const char *const config_root_names[];
 
 /* Reads advertise, join, peers and the bootstrap secret of the section 'cluster', after listen and port. */
-err_t config_peers_read(const struct conf_node *node, struct ksd_config *config,
-                        struct conf_error *error) MUST_USE;
-err_t config_api_read(const struct conf_node *root, struct config_api *api,
-                      struct conf_error *error) MUST_USE;
+err_t config_peers_read(const struct conf_node *node, struct ksd_config *config, struct conf_error *error);
+err_t config_api_read(const struct conf_node *root, struct config_api *api, struct conf_error *error);
 
 /* Reads node.advertise, after node.listen and node.port. */
 err_t config_advertise_read(const struct conf_node *node, struct ksd_config *config,
-                            struct conf_error *error) MUST_USE;
+                            struct conf_error *error);
 /* Derives the defaults of node.advertise and cluster.advertise, after both were read. */
 err_t config_advertise_complete(const struct conf_node *cluster, struct ksd_config *config,
-                                struct conf_error *error) MUST_USE;
+                                struct conf_error *error);
 /* Sets member_address if node.advertise is a name other than cluster.advertise. Returns NULL, or the reason why
  * the name has no address. resolve has the contract of host_resolve. */
 const char *config_advertise_resolve(struct ksd_config *config,
@@ -199,25 +193,22 @@ const char *config_advertise_resolve(struct ksd_config *config,
 bool config_is_fqdn(const char *text); /* a name, and no address with a slip in it */
 /* One entry of the list 'groups'. sign_alg: RFC 4754 ties the hash to the curve. */
 err_t config_group_read(const struct conf_node *node, enum sign_alg sign_alg, struct group_config *out,
-                        struct conf_notes *notes, struct conf_error *error) MUST_USE;
+                        struct conf_notes *notes, struct conf_error *error);
 /* Its list 'policy'. */
 err_t config_entries_read(const struct conf_node *group, struct group_config *out, struct conf_notes *notes,
-                          struct conf_error *error) MUST_USE;
+                          struct conf_error *error);
 /* Its part 'upstream'; the rest was read before. */
 err_t config_upstream_read(const struct conf_node *group, const struct group_config *config,
-                           struct upstream_source *out, struct conf_error *error) MUST_USE;
+                           struct upstream_source *out, struct conf_error *error);
 /* Its part 'coop', likewise. */
 err_t config_coop_read(const struct conf_node *group, const struct group_config *config,
-                       struct coop_config *out, struct conf_error *error) MUST_USE;
+                       struct coop_config *out, struct conf_error *error);
 /* The list 'psk' into config. */
-err_t config_psks_read(const struct conf_node *root, struct ksd_config *config,
-                       struct conf_error *error) MUST_USE;
+err_t config_psks_read(const struct conf_node *root, struct ksd_config *config, struct conf_error *error);
 /* The list 'trust_anchors', and certificate and private_key of the group 'ike'; config_free closes them. */
-err_t config_anchors_read(const struct conf_node *root, struct ksd_config *config,
-                          struct conf_error *error) MUST_USE;
+err_t config_anchors_read(const struct conf_node *root, struct ksd_config *config, struct conf_error *error);
 bool config_has_chains(const struct ksd_config *config); /* in any trust anchor */
-err_t config_own_read(const struct conf_node *ike, struct ksd_config *config,
-                      struct conf_error *error) MUST_USE;
+err_t config_own_read(const struct conf_node *ike, struct ksd_config *config, struct conf_error *error);
 #define CONFIG_CRL_KEY "trust_anchors.crl_file" /* begins every error about a CRL */
 const char *config_crl_problem(err_t err);      /* explains an error of crl_index_add */
 /* One small CRL issued by the anchor is stored as DER, which every cluster level supports,
@@ -226,6 +217,6 @@ bool config_crl_stays_der(struct bytes anchor, struct bytes crl, size_t marks);
 void config_trust_close(struct ksd_config *config);
 /* Of groups and anchors: letters, digits, '-', '_' and '.'. key begins the error. */
 err_t config_name_check(const struct conf_node *node, const char *key, const char *name,
-                        struct conf_error *error) MUST_USE;
+                        struct conf_error *error);
 
 #endif

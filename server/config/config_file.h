@@ -22,6 +22,6 @@ struct config_file {
  * was sent (is_sent): what was sent with it, never a file of this machine. E_CONFIG with error filled; E_NO_MEMORY. */
 err_t config_file_read(struct ksd_config *config, const struct conf_node *node,
                        const struct config_file *kind, const char *path, uint8_t **out, size_t *len,
-                       struct conf_error *error) MUST_USE;
+                       struct conf_error *error);
 
 #endif

@@ -74,9 +74,9 @@ static err_t read_groups(const struct conf_node *root, struct ksd_config *config
         if (err == E_OK)
             err = config_coop_read(node, group, &config->coops[config->group_count], error);
         if (err == E_OK && config->is_sent && (conf_has(node, "coop") || conf_has(node, "upstream")))
-            conf_fail(node, conf_notes_next(&config->notes),
-                      "group %s: coop and upstream were not applied; set them in ksd.conf and reload",
-                      group->name);
+            conf_notes_add(&config->notes, node,
+                           "group %s: coop and upstream were not applied; set them in ksd.conf and reload",
+                           group->name);
         if (err == E_OK)
             err = check_twins(node, config, group, error);
     }

@@ -322,8 +322,8 @@ static err_t index_crls(struct anchor_files *f, size_t bundled)
             f->stored = f->crls.der[i];
             added++;
         } else if (i < bundled && (err == E_CERT_UNKNOWN_CA || err == E_BAD_SIGNATURE)) {
-            conf_fail(
-                f->item, conf_notes_next(&f->config->notes),
+            conf_notes_add(
+                &f->config->notes, f->item,
                 "trust_anchors \"%.120s\": the CRL in this file was issued by a different CA and is ignored",
                 f->path);
         } else if (err == E_NO_MEMORY) {

@@ -111,9 +111,9 @@ bool core_is_ready(const struct core *core);          /* ready, bootstrapped and
 void core_wake(struct core *core);                    /* requests an immediate tick */
 void core_wake_at(struct core *core, uint64_t at_ms); /* or one by that time */
 /* Submits a job to the pool. On failure the job is freed. */
-err_t core_compute(struct core *core, struct job *job) MUST_USE;
+err_t core_compute(struct core *core, struct job *job);
 /* Unwraps the pre-shared key for an address. E_NOT_FOUND if there is none. */
-err_t core_psk(const struct core *core, const struct addr *peer, struct secret *out) MUST_USE;
+err_t core_psk(const struct core *core, const struct addr *peer, struct secret *out);
 /* Returns the upstream key servers that the configuration lists for a group, or NULL. */
 const struct upstream_source *configured_upstream(const struct ksd_config *config, const char *name);
 struct policy_port policy_port_of(struct core *core);

@@ -19,7 +19,7 @@ struct core_options {
 };
 
 /* E_NO_MEMORY, E_CRYPTO. */
-err_t core_open(struct core **out, const struct core_options *options) MUST_USE;
+err_t core_open(struct core **out, const struct core_options *options);
 /* Call after the cluster and the pool have run their last callbacks. Accepts NULL. */
 void core_free(struct core *core);
 
@@ -38,7 +38,7 @@ void core_configure(struct core *core, const struct ksd_config *config);
 
 /* Requests a rekey at any cluster level. done receives its sequence number. It does not run if this returns
  * E_NOT_FOUND, E_STATE (no keys yet) or, at level 1, E_NOT_PRIMARY or E_AGAIN (a rekey is in progress). */
-err_t core_rekey(struct core *core, const char *group, core_rekey_fn done, void *context) MUST_USE;
+err_t core_rekey(struct core *core, const char *group, core_rekey_fn done, void *context);
 /* Returns the number of differences between ksd.conf and the cluster's policy. */
 size_t core_policy_differs(const struct core *core);
 /* Counts datagrams that the socket dropped. */

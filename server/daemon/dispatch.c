@@ -112,20 +112,20 @@ static void send_reply(struct op *op)
         queue_reply(op);
 }
 
-err_t op_finish(struct op *op, err_t err)
+void op_finish(struct op *op, err_t err)
 {
     struct server *server = op->server;
     struct dispatcher *d = &server->dispatcher;
     struct cluster_status status = {0};
     if (op_is_abandoned(op)) {
         op_free(op);
-        return E_OK;
+        return;
     }
     if ((op->flags & OP_QUORUM) != 0 && (err == E_STATE || err == E_NOT_PRIMARY) &&
         !cluster_ready(op->cluster))
         err = E_NO_QUORUM;
     if ((op->flags & OP_RETRYABLE) != 0 && retry(op, err))
-        return E_OK;
+        return;
     if (err == E_NO_QUORUM && op->reply.is_problem)
         err = E_OK; /* The operation has described the failure itself. */
     if (d->serial == op) {
@@ -138,7 +138,6 @@ err_t op_finish(struct op *op, err_t err)
     }
     op_render(op, err, status.applied_index);
     server_audit_end(server, op, err, send_reply);
-    return E_OK;
 }
 
 bool op_yield(struct op *op, core_task_fn next)

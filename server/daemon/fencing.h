@@ -17,8 +17,7 @@ struct fencing {
 };
 
 /* Implements core_ports.probe; the context is the server. */
-err_t fencing_probe(void *context, size_t probe, const struct host_port *target,
-                    struct bytes notice) MUST_USE;
+err_t fencing_probe(void *context, size_t probe, const struct host_port *target, struct bytes notice);
 void fencing_close(struct fencing *fencing);
 
 #endif

@@ -35,8 +35,7 @@ struct join_call;
 
 /* Stores the call in *slot, and resets *slot to NULL when the call ends. Unless the call is canceled, done
  * runs exactly once, after this function has returned. E_NO_MEMORY. */
-err_t join_call_start(struct join_call **slot, uv_loop_t *loop,
-                      const struct join_call_options *options) MUST_USE;
+err_t join_call_start(struct join_call **slot, uv_loop_t *loop, const struct join_call_options *options);
 /* Accepts NULL. A canceled call frees itself when the loop next runs. */
 void join_call_cancel(struct join_call *call);
 

@@ -19,9 +19,9 @@ struct server_options {
 struct server;
 /* Binds the GDOI port if possible, and enters the sandbox. Every thread must have blocked the signals of
  * signals.h. Errors are logged. */
-err_t server_open(struct server **out, const struct server_options *options) MUST_USE;
+err_t server_open(struct server **out, const struct server_options *options);
 /* Starts up and serves until SIGTERM, SIGINT or a fatal error. Returns E_OK after a signal. */
-err_t server_run(struct server *server) MUST_USE;
+err_t server_run(struct server *server);
 void server_free(struct server *server); /* accepts NULL */
 /* Ends the process's worker threads, after its last server. They must release their OpenSSL state before OpenSSL's
  * exit handler runs. */

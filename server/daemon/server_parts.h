@@ -233,11 +233,11 @@ void server_reload_link_socket(const struct server *server);       /* before ent
 void server_own_show(struct server *server, struct x509_own *own); /* holds a reference; own may be NULL */
 
 /* ports.c */
-err_t server_core_open(struct server *server) MUST_USE;
+err_t server_core_open(struct server *server);
 struct cluster_options server_cluster_options(struct server *server); /* valid until the next reload */
 
 /* offload.c: implements core_ports.offload; context is the server. With NULL as work, it only defers done. */
-err_t server_offload(void *context, core_task_fn work, core_task_fn done, void *argument) MUST_USE;
+err_t server_offload(void *context, core_task_fn work, core_task_fn done, void *argument);
 bool server_offload_is_busy(const struct server *server); /* OP_BACKGROUND operations then wait */
 
 /* disk_space.c */
@@ -269,7 +269,7 @@ void server_join_close(struct server *server);     /* cancels a join and wipes i
 /* Sets join.server and raises the event. */
 void server_join_through(struct server *server, const struct endpoint *at, enum startup_event cause);
 /* Reads the token of --join or cluster.token_file, which is empty if there is none. The caller wipes it. */
-err_t server_token_read(const struct server *server, char out[JOIN_TOKEN_TEXT_MAX]) MUST_USE;
+err_t server_token_read(const struct server *server, char out[JOIN_TOKEN_TEXT_MAX]);
 void server_log_storage_error(const struct server *server, err_t err);
 
 /* commands.c */
@@ -286,9 +286,9 @@ const char *server_bootstrap_obstacle(const struct server *server);
 bool server_bootstrap_has_pledged(const struct server *server);
 
 /* ike.c. Errors are logged. */
-err_t server_ike_bind(struct server *server) MUST_USE;
-err_t server_ike_look(struct server *server) MUST_USE; /* binds once the role is known and needs it */
-void server_role_check(struct server *server);         /* the same, and stops the server on an error */
+err_t server_ike_bind(struct server *server);
+err_t server_ike_look(struct server *server);  /* binds once the role is known and needs it */
+void server_role_check(struct server *server); /* the same, and stops the server on an error */
 void server_ike_flush(struct server *server);
 void server_ike_watch(struct server *server);
 void server_ike_unwatch(struct server *server);
@@ -297,7 +297,7 @@ bool server_is_witness(const struct server *server);
 
 /* api.c */
 /* May be repeated, and attaches the store once it is open. */
-err_t server_api_open(struct server *server) MUST_USE;
+err_t server_api_open(struct server *server);
 void server_api_close(struct server *server);
 condition_set server_conditions(const struct server *server); /* of all components, once a cluster is open */
 void server_judge(void *server, struct verdict *verdict, struct observations *observations);
@@ -311,13 +311,13 @@ void server_web_look(struct server *server);
 void server_web_load_client_cas(struct server *server);
 
 /* dispatch.c */
-err_t server_api_bind(struct server *server) MUST_USE; /* opens the mailbox */
-void server_dispatch_resume(struct server *server);    /* continues or fails the held operations */
-void server_dispatch_flush(struct server *server);     /* sends the replies of this loop iteration */
+err_t server_api_bind(struct server *server);       /* opens the mailbox */
+void server_dispatch_resume(struct server *server); /* continues or fails the held operations */
+void server_dispatch_flush(struct server *server);  /* sends the replies of this loop iteration */
 void server_dispatch_close(struct server *server);
 
 /* audit.c: proposes the record of a request, and calls done with op as the context. */
-err_t server_audit_begin(struct server *server, struct op *op, cluster_done_fn done) MUST_USE;
+err_t server_audit_begin(struct server *server, struct op *op, cluster_done_fn done);
 /* Records the outcome and calls done, in a later turn if the list of changes is long. */
 void server_audit_end(struct server *server, struct op *op, err_t err, void (*done)(struct op *op));
 void server_audit_post(void *server, const struct audit_record *record, bool excess); /* api_options.audit */

@@ -26,7 +26,7 @@ struct gdoi_server {
     uint8_t reply[ISAKMP_MESSAGE_MAX], plain[ISAKMP_MESSAGE_MAX]; /* scratch space for one event */
 };
 
-err_t gdoi_open(struct core *core, const uint64_t seed[2], gdoi_peer_fn on_peer) MUST_USE;
+err_t gdoi_open(struct core *core, const uint64_t seed[2], gdoi_peer_fn on_peer);
 void gdoi_close(struct core *core);
 void gdoi_tick(struct core *core);
 void gdoi_datagram(struct core *core, const struct ike_path *path, const struct isakmp_header *header,
@@ -38,14 +38,14 @@ bool gdoi_count_unreadable_ack(struct core *core, struct bytes datagram);
 void gdoi_refuse_disabled(struct core *core, const struct ike_path *path, const struct isakmp_header *header);
 /* Verifies and records an acknowledgement. *key caches the derived key. E_NOT_FOUND, E_DUPLICATE, E_BAD_HASH. */
 err_t gdoi_ack(struct delivery *run, struct push_ack_key *key, const struct endpoint *from,
-               const struct push_ack *ack, struct bytes datagram, uint64_t now_ms) MUST_USE;
+               const struct push_ack *ack, struct bytes datagram, uint64_t now_ms);
 
 void gdoi_send(struct core *core, const struct ike_path *path, struct bytes datagram);
 void gdoi_malformed(struct core *core, const struct ike_path *path, err_t err); /* counts and logs */
-err_t gdoi_message_id(const struct core *core, uint32_t *out) MUST_USE;         /* random and non-zero */
+err_t gdoi_message_id(const struct core *core, uint32_t *out);                  /* random and non-zero */
 /* Builds an encrypted notification. *out points into the reply buffer. */
 err_t gdoi_notify(struct core *core, const struct isakmp_sa *sa, uint16_t type, struct bytes data,
-                  struct bytes *out) MUST_USE;
+                  struct bytes *out);
 void gdoi_wake(struct core *core, const struct addr *local,
                const struct ks_member *member); /* group_wake_fn */
 /* Runs a main mode computation in the pool, taking ownership of *work. done finds its exchange by id. */
@@ -54,7 +54,7 @@ err_t gdoi_compute(struct core *core, uint64_t id, struct mm_job *work, gdoi_com
 
 /* Lists phase 1 SAs, half-open and newest first, for one peer or all (family 0). The caller frees *out. */
 err_t core_isakmp_sas(const struct core *core, const struct addr *peer, size_t max, struct isakmp_row **out,
-                      size_t *count) MUST_USE;
+                      size_t *count);
 size_t core_sa_count(const struct core *core);
 size_t core_half_open(const struct core *core);
 

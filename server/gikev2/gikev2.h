@@ -6,7 +6,7 @@
 #include "server/group/group.h"
 #include "server/ike/ike_table.h"
 
-err_t gikev2_open(struct core *core) MUST_USE;
+err_t gikev2_open(struct core *core);
 void gikev2_close(struct core *core);
 /* Returns false if the datagram is not IKEv2, or no group allows G-IKEv2. */
 bool gikev2_datagram(struct core *core, const struct ike_path *path, struct bytes datagram);

@@ -68,7 +68,7 @@ void session_free(struct core *core, struct session *s);
 struct session_ref session_ref_of(const struct session *s);
 struct session *session_find(const struct core *core, const struct session_ref *ref);
 uint16_t *session_half_open_at(const struct core *core, const struct addr *addr);
-err_t session_set_peer(struct core *core, struct session *s, const struct ike2_peer *peer) MUST_USE;
+err_t session_set_peer(struct core *core, struct session *s, const struct ike2_peer *peer);
 void session_get_peer(const struct core *core, const struct session *s, struct group_peer *out);
 /* Without credentials. */
 struct ike2_context session_context(struct core *core, const struct ike_path *path);

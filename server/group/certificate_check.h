@@ -20,8 +20,7 @@ enum {
 /* Returns which of usage and name the certificate misses, and says so in why. Without one, it returns 0. */
 uint8_t certificate_check_missing(const struct ksd_config *config, char why[X509_REASON_MAX]);
 /* Validates the certificate against the trust anchors in the same file. Errors as x509_verify_own. */
-err_t certificate_check_path(const struct ksd_config *config, uint64_t now_s,
-                             char why[X509_REASON_MAX]) MUST_USE;
+err_t certificate_check_path(const struct ksd_config *config, uint64_t now_s, char why[X509_REASON_MAX]);
 
 struct certificate_change {
     const struct ksd_config *from, *to;

@@ -116,11 +116,11 @@ size_t delivery_to_standard_port(const struct delivery_sink *sink, const struct 
 /* Starts delivering the group's committed rekey to the members that lack it. under is the KEK that
  * protects it, or NULL if that is unavailable. E_NO_MEMORY, E_STATE (no rekey is in progress). */
 err_t delivery_open(struct delivery **out, const struct ks_group *group, const struct kek *under,
-                    const uint64_t seed[2], uint64_t now_ms) MUST_USE;
+                    const uint64_t seed[2], uint64_t now_ms);
 void delivery_free(struct delivery *run); /* NULL is fine */
 
 /* Updates the targets after a registration, which may or may not have included this rekey's keys. */
-err_t delivery_member(struct delivery *run, const struct ks_member *member, uint64_t now_ms) MUST_USE;
+err_t delivery_member(struct delivery *run, const struct ks_member *member, uint64_t now_ms);
 void delivery_member_gone(struct delivery *run, const struct identity *identity);
 
 /* Sends what is due. Call again at next_ms; once phase is PUSH_OVER, propose PUSH_DONE. */
@@ -148,6 +148,6 @@ uint32_t delivery_measured_kbps(const struct delivery *run);
 /* Sets the outcome and the retries of the member that entry->identity names. */
 void delivery_result(struct delivery *run, struct tally_entry *entry);
 /* Lists the members that have not acknowledged. The caller frees *out. */
-err_t delivery_silent(const struct delivery *run, struct identity **out, size_t *count) MUST_USE;
+err_t delivery_silent(const struct delivery *run, struct identity **out, size_t *count);
 
 #endif

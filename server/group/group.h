@@ -12,7 +12,7 @@
 
 /* Requests a report under the GDOI member's newest IKE SA with this server, if there is one. */
 typedef void (*group_wake_fn)(struct core *core, const struct addr *local, const struct ks_member *member);
-err_t group_manager_open(struct core *core, group_wake_fn wake_gdoi) MUST_USE;
+err_t group_manager_open(struct core *core, group_wake_fn wake_gdoi);
 void group_manager_close(struct core *core);
 void group_manager_reloaded(struct core *core);
 void group_manager_tick(struct core *core, uint64_t *next_ms);
@@ -61,18 +61,18 @@ typedef void (*core_rekey_fn)(void *context, err_t err, uint32_t seq);
 /* Replicates a rekey request, so it works on any server and survives a failover. E_NOT_FOUND, E_STATE (not
  * ready, or no keys yet), E_FULL, E_UNSUPPORTED (cluster level 1). */
 err_t core_ask_keys(struct core *core, const char *group, const struct core_key_request *wanted,
-                    core_keys_fn done, void *context) MUST_USE;
+                    core_keys_fn done, void *context);
 /* The same for a known group. Both callbacks are optional. */
 err_t rekey_request_submit(struct core *core, const struct ks_group *group,
                            const struct core_key_request *wanted, core_rekey_fn rekeyed, core_keys_fn done,
-                           void *context) MUST_USE;
+                           void *context);
 /* Starts an unscheduled rekey on the primary. E_AGAIN while the group is generating keys. */
-err_t rekey_start(struct core *core, const struct rekey_due *due, core_rekey_fn done, void *context) MUST_USE;
+err_t rekey_start(struct core *core, const struct rekey_due *due, core_rekey_fn done, void *context);
 /* Returns the size of the rekey that would distribute a configuration, or 0. Signs on the loop. */
 size_t rekey_preview_len(struct core *core, const struct ks_group *group, const struct group_config *config);
 /* Generates a signing key; done receives its version. E_NO_QUORUM, E_AGAIN (one is being generated), E_STATE
  * (the last one has not reached every group). */
-err_t core_signing_rotate(struct core *core, core_rekey_fn done, void *context) MUST_USE;
+err_t core_signing_rotate(struct core *core, core_rekey_fn done, void *context);
 
 /* ---- Status ---- */
 
@@ -85,8 +85,7 @@ enum push_look {
     PUSH_LOOK_ANSWERED = 'a'
 };
 /* Returns one enum push_look per recipient, ordered by identity. The caller frees *out. */
-err_t core_push_look(const struct core *core, const char *group, char **out, size_t *count,
-                     uint32_t *seq) MUST_USE;
+err_t core_push_look(const struct core *core, const char *group, char **out, size_t *count, uint32_t *seq);
 condition_set core_conditions(const struct core *core); /* the group manager's share of condition.def */
 /* The part of that which concerns certificates. detail, unless NULL, has READINESS_TEXT_MAX bytes. */
 condition_set certificate_conditions(const struct core *core, char *detail);

@@ -15,9 +15,9 @@ struct crypto_pool;
 void crypto_pool_threads(void);
 /* done runs on the loop thread and takes the job. E_NO_MEMORY. */
 err_t crypto_pool_open(struct crypto_pool **out, struct uv_loop_s *loop,
-                       void (*done)(void *context, struct job *job), void *context) MUST_USE;
+                       void (*done)(void *context, struct job *job), void *context);
 err_t crypto_pool_submit(struct crypto_pool *pool,
-                         struct job *job) MUST_USE; /* takes the job unless E_FULL */
+                         struct job *job); /* takes the job unless E_FULL */
 /* Drops what waits, and gives no job back any more; running ones end with the loop. */
 void crypto_pool_stop(struct crypto_pool *pool);
 /* After the loop has run out. NULL is fine. */

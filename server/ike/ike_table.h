@@ -44,7 +44,7 @@ struct ike_request {
     struct ike_path path;
 };
 err_t ike_request_set(struct ike_request *request, const struct ike_path *path,
-                      struct bytes datagram) MUST_USE;
+                      struct bytes datagram);
 struct bytes ike_request_view(const struct ike_request *request);
 void ike_request_close(struct ike_request *request);
 
@@ -137,14 +137,14 @@ void ike_table_close(struct ike_table *table);
 /* A responder's half-open SA. E_FULL, E_NO_MEMORY, or what main_mode_responder_init says. */
 err_t ike_table_begin(struct ike_table *table, const uint8_t cookie_i[COOKIE_LEN],
                       const struct endpoint *peer, const struct mm_params *params, uint64_t now_ms,
-                      struct ike_sa **out) MUST_USE;
+                      struct ike_sa **out);
 /* Charges a new half-open SA for its long offer. The caller has checked that LONG_OFFER_BYTES_MAX allows it. */
 void ike_table_add_long_offer(struct ike_table *table, struct ike_sa *sa, size_t len);
 /* The oldest negotiation with a long offer that is still at message 1, from that peer or, with NULL, from any. */
 struct ike_sa *ike_table_unverified_long_offer(const struct ike_table *table, const struct addr *peer);
 size_t ike_table_unverified_long_bytes(const struct ike_table *table, const struct addr *peer);
 /* The main mode of sa is done: pack its SA, forget the negotiation. On an error the SA is gone. */
-err_t ike_table_establish(struct ike_table *table, struct ike_sa *sa, uint64_t now_ms) MUST_USE;
+err_t ike_table_establish(struct ike_table *table, struct ike_sa *sa, uint64_t now_ms);
 void ike_table_remove(struct ike_table *table, struct ike_sa *sa);
 /* A half-open SA's peer answered with our cookie: what it sends is from its address. */
 void ike_table_proven(struct ike_table *table, struct ike_sa *sa);
@@ -165,7 +165,7 @@ struct ike_work *ike_table_use(struct ike_table *table, struct ike_sa *sa, uint6
 struct ike_pull *ike_work_pull(const struct ike_work *work, uint32_t message_id);
 /* Keeps a copy of a new pull. Without a free place that of the one that was quiet longest: one that waits for its commit stays,
  * unless all do. E_NO_MEMORY: nothing is changed. */
-err_t ike_work_keep(struct ike_work *work, const struct ike_pull *fresh) MUST_USE;
+err_t ike_work_keep(struct ike_work *work, const struct ike_pull *fresh);
 /* It is over: wiped and freed. */
 void ike_work_end(struct ike_work *work, const struct ike_pull *pull);
 /* Established SA in its full form; the caller closes it. */

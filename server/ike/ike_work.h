@@ -9,7 +9,7 @@ struct ike_keys *ike_keys_pack(const struct isakmp_sa *sa); /* NULL: out of memo
 void ike_keys_free(struct ike_keys *keys);                  /* NULL is fine */
 
 err_t ike_crowd_enter(struct ike_table *table,
-                      struct ike_sa *sa) MUST_USE; /* it leaves by ike_table_proven */
+                      struct ike_sa *sa); /* it leaves by ike_table_proven */
 
 void ike_long_offer_release(struct ike_table *table, struct ike_sa *sa); /* fine for an ordinary offer */
 

@@ -20,7 +20,7 @@ enum {
 
 struct udp;
 /* E_IO with errno set, E_NO_MEMORY. */
-err_t udp_open(struct udp **out, const struct endpoint *listen) MUST_USE;
+err_t udp_open(struct udp **out, const struct endpoint *listen);
 void udp_free(struct udp *udp); /* NULL is fine */
 int udp_fd(const struct udp *udp);
 struct endpoint

@@ -23,6 +23,6 @@ const char *crl_scan_rejection(const struct crl_scan *scan);
 bool crl_scan_differs(const struct crl_scan *scan, const struct anchor_record *anchor);
 /* Merges those CRLs into the document. One that exceeds a limit is only noted. E_NO_MEMORY. */
 err_t crl_scan_merge(const struct crl_scan *scan, const struct anchor_record *anchor, struct policy *policy,
-                     struct crl_notes *notes) MUST_USE;
+                     struct crl_notes *notes);
 
 #endif

@@ -8,7 +8,7 @@
 
 #include "server/core/context.h"
 
-err_t crl_update_open(struct core *core) MUST_USE;
+err_t crl_update_open(struct core *core);
 void crl_update_close(struct core *core);
 void crl_update_reloaded(struct core *core);
 void crl_update_tick(struct core *core);

@@ -19,7 +19,7 @@ void file_cache_clear(struct file_cache *cache);
 bool file_cache_prepare(struct file_cache *cache, struct core *core);
 /* Hands over the document, building it if necessary, and sets cache->digest. Errors as policy_load_config. */
 err_t file_cache_take(struct file_cache *cache, struct core *core, struct policy **out,
-                      char why[POLICY_TEXT_MAX]) MUST_USE;
+                      char why[POLICY_TEXT_MAX]);
 /* Takes that document back from the draft, if the next comparison can reuse it. */
 void file_cache_return(struct file_cache *cache, struct policy_draft *draft);
 /* Whether a recorded digest identifies the file that was last taken from the cache. */

@@ -62,7 +62,7 @@ struct file_policy {
 
 enum file_action file_policy_decide(const struct file_facts *facts);
 
-err_t file_policy_open(struct core *core) MUST_USE;
+err_t file_policy_open(struct core *core);
 void file_policy_close(struct core *core);
 void file_policy_request_evaluation(struct core *core, bool is_reload);
 void file_policy_cluster_changed(struct core *core);

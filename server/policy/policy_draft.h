@@ -83,7 +83,7 @@ struct policy_draft {
 /* Takes a snapshot of the current policy. Unless peers is NULL, it is an excerpt with only the pre-shared
  * keys for these peers. The caller frees *out, also after E_NO_MEMORY or E_CRYPTO. */
 err_t policy_draft_open(struct policy_draft **out, struct core *core, const struct prefix *peers,
-                        size_t peer_count) MUST_USE;
+                        size_t peer_count);
 void policy_draft_free(struct policy_draft *draft); /* Accepts NULL. */
 /* Makes this server the author, with a name such as "reload at 10.1.11.2". */
 void policy_draft_set_server_author(struct policy_draft *draft, enum revision_origin origin,

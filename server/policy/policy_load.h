@@ -8,11 +8,11 @@ enum { KEYS_PER_TURN = 2000 }; /* pre-shared keys to encrypt or decrypt in one t
 
 struct policy_maker policy_load_maker(struct core *core);
 /* Revision 0 means the current one. E_NOT_FOUND if it is not in the history. *out is NULL after an error. */
-err_t policy_load_revision(struct core *core, uint64_t revision, struct policy **out) MUST_USE;
+err_t policy_load_revision(struct core *core, uint64_t revision, struct policy **out);
 /* Encrypts up to key_limit further pre-shared keys per call. *out starts as NULL, and is complete when it has
  * all of them. E_NOT_FOUND if the configuration keeps a key or a CRL that the cluster does not have;
  * otherwise as policy_make. why explains any error. The caller frees *out, also after an error. */
 err_t policy_load_config(struct core *core, const struct ksd_config *config, size_t key_limit,
-                         struct policy **out, char why[POLICY_TEXT_MAX]) MUST_USE;
+                         struct policy **out, char why[POLICY_TEXT_MAX]);
 
 #endif

@@ -11,6 +11,6 @@
 /* document is in the form of view_doc, has every list that the patch names, and shares values with the patch
  * afterwards. E_RANGE: the patch has an unknown section, or a section or entry that is not an object.
  * E_NO_MEMORY. */
-err_t policy_patch_apply(json_t *document, json_t *patch) MUST_USE;
+err_t policy_patch_apply(json_t *document, json_t *patch);
 
 #endif

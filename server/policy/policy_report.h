@@ -16,7 +16,7 @@
 
 enum { POLICY_REPORT_FILE_TEXT_MAX = 360 }; /* bytes for the changes in a log message about ksd.conf */
 
-err_t policy_report_open(struct core *core) MUST_USE;
+err_t policy_report_open(struct core *core);
 void policy_report_close(struct core *core);
 /* Reports changes of unknown outcome that have turned out to be committed. */
 void policy_report_tick(struct core *core);
@@ -27,11 +27,11 @@ void policy_report_tick(struct core *core);
 void policy_report_find_shared_teks(struct policy_draft *draft);
 /* Puts the difference into words. For a request, it also completes the findings and sets the description.
  * It can run on any thread. E_NO_MEMORY. */
-err_t policy_report_describe(struct policy_draft *draft) MUST_USE;
+err_t policy_report_describe(struct policy_draft *draft);
 /* For ksd.conf, logs the names in member lists that no credential authorizes. */
 void policy_report_unusable_names(const struct policy_draft *draft);
 /* Sets draft->audit. E_NO_MEMORY. */
-err_t policy_report_prepare_audit(struct policy_draft *draft) MUST_USE;
+err_t policy_report_prepare_audit(struct policy_draft *draft);
 void policy_report_outcome(const struct policy_draft *draft);
 
 #endif

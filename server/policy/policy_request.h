@@ -16,6 +16,6 @@ typedef void (*policy_request_fn)(void *context, enum policy_retry retry);
  * An unknown outcome is recorded in input, so that running it again cannot apply the change twice.
  * The cluster must be bootstrapped. After E_NO_MEMORY or E_CRYPTO, done is not called. */
 err_t policy_request_run(struct core *core, struct policy_input *input, struct reply *reply,
-                         policy_request_fn done, void *context) MUST_USE;
+                         policy_request_fn done, void *context);
 
 #endif

@@ -552,7 +552,7 @@ static void propose_next(void *context, const struct apply_result *previous)
 static void resume(void *argument);
 
 /* The state can change between two turns, as it can before the commit, which checks every edit again. */
-static err_t evaluate_rest(struct op *op)
+static void evaluate_rest(struct op *op)
 {
     struct branch_request *r = op->data;
     err_t err = E_OK;
@@ -560,21 +560,23 @@ static err_t evaluate_rest(struct op *op)
         const struct branch_input *input = &r->inputs[r->evaluated++];
         err = r->remove ? evaluate_removal(op, input) : evaluate(op, input);
         if (err == E_OK && r->evaluated % BRANCHES_PER_TURN == 0 && op_yield(op, resume))
-            return E_OK;
+            return;
     }
     if (err == E_OK && !r->remove && r->changed > 0 && !op->reply.is_problem)
         branch_members_check(cluster_state(op->cluster), r->inputs, r->count, reject_disconnecting, op);
     if (cluster_state(op->cluster)->level < BRANCH_LEVEL)
         reply_problem(&op->reply, PROBLEM_CLUSTER_LEVEL,
                       "Branches require cluster level %d; upgrade all key servers first", BRANCH_LEVEL);
-    if (err != E_OK || op->reply.is_problem)
-        return op_finish(op, err);
+    if (err != E_OK || op->reply.is_problem) {
+        op_finish(op, err);
+        return;
+    }
     if (r->changed == 0 || r->dry_run) {
         reply_result(op, r->uncertain != NULL ? json_incref(r->uncertain) : result_json(r));
-        return op_finish(op, E_OK);
+        op_finish(op, E_OK);
+        return;
     }
     propose_next(op, &(struct apply_result){0});
-    return E_OK;
 }
 
 static void resume(void *argument)
@@ -594,7 +596,9 @@ static err_t run(struct op *op)
     r->findings = json_array();
     r->skipped = json_array();
     err_t err = rng_fill(&rng_system, r->command.id, sizeof(r->command.id));
-    return err == E_OK ? evaluate_rest(op) : err;
+    if (err == E_OK)
+        evaluate_rest(op);
+    return err;
 }
 
 static void close_request(struct op *op)

@@ -240,7 +240,7 @@ static err_t run_renew(struct op *op)
     err_t err = cluster_cert_renew(op->cluster, ((struct node_request *)op->data)->id);
     if (err == E_AGAIN)
         op_cause(op, "this server is not connected to that key server");
-    return op_finish(op, err);
+    return op_finish_now(op, err);
 }
 
 static json_t *render_renew(struct op *op)

@@ -175,7 +175,7 @@ static err_t run_list(struct op *op)
     reply_json(
         &op->reply, 200,
         json_pack("{s:o, s:o}", "evictions", list, "findings", view_second_credentials(json_array(), state)));
-    return op_finish(op, E_OK);
+    return op_finish_now(op, E_OK);
 }
 
 const struct op_def op_evictions = {.subject = "Cluster", .run = run_list};

@@ -11,7 +11,7 @@
 #include "cluster/cluster.h"
 
 /* Replaces the request's hash with a keyed one, so that the log cannot be used to guess secrets in the body. */
-err_t idempotency_blind(const struct cluster *cluster, struct operation_mark *mark) MUST_USE;
+err_t idempotency_blind(const struct cluster *cluster, struct operation_mark *mark);
 /* Encrypts op->reply for replication. Returns 0 if the request had no key or the reply is too long. */
 size_t idempotency_seal(const struct op *op, uint8_t out[OPERATION_ANSWER_MAX]);
 /* Answers a request whose audit record was rejected because its key is known. False: it still has to run. */

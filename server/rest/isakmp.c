@@ -45,7 +45,7 @@ static err_t run(struct op *op)
             err = E_NO_MEMORY;
     free(rows);
     reply_json(&op->reply, 200, json_pack("{s:I, s:o}", "count", (json_int_t)all, "sas", list));
-    return op_finish(op, err);
+    return op_finish_now(op, err);
 }
 
 const struct op_def op_isakmp_sas = {
@@ -82,7 +82,7 @@ static err_t run_ikev2(struct op *op)
     free(rows);
     reply_json(&op->reply, 200,
                json_pack("{s:I, s:o}", "count", (json_int_t)core_ikev2_sa_count(op->core), "sas", list));
-    return op_finish(op, err);
+    return op_finish_now(op, err);
 }
 
 const struct op_def op_ikev2_sas = {

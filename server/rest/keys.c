@@ -191,7 +191,7 @@ static err_t run_push(struct op *op)
                          seq != 0 ? json_integer(seq) : json_null(), "members", (json_int_t)count, "answered",
                          answered, "states", count != 0 ? states : "", count));
     free(states);
-    return op_finish(op, E_OK);
+    return op_finish_now(op, E_OK);
 }
 
 const struct op_def op_push = {

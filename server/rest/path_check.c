@@ -7,7 +7,7 @@
 #include "api/view/view_path_check.h"
 #include "server/rest/rest.h"
 
-static err_t finish_with_check(struct op *op, unsigned status, uint64_t id)
+static void finish_with_check(struct op *op, unsigned status, uint64_t id)
 {
     const struct ks_state *state = cluster_state(op->cluster);
     const struct path_check *check = path_check_find(state, id);
@@ -18,7 +18,7 @@ static err_t finish_with_check(struct op *op, unsigned status, uint64_t id)
     else
         reply_json(&op->reply, status,
                    view_path_check(check, group->record.config.name, cluster_now_ms(op->cluster)));
-    return op_finish(op, E_OK);
+    op_finish(op, E_OK);
 }
 
 static void parse_start(struct op *op, struct call *call)
@@ -74,7 +74,10 @@ static void parse_id(struct op *op, struct call *call)
 /* A server without a quorum may lack the agents' answers, and would blame them for that. */
 static err_t run_result(struct op *op)
 {
-    return cluster_ready(op->cluster) ? finish_with_check(op, 200, *(uint64_t *)op->data) : E_NO_QUORUM;
+    if (!cluster_ready(op->cluster))
+        return E_NO_QUORUM;
+    finish_with_check(op, 200, *(uint64_t *)op->data);
+    return E_OK;
 }
 
 const struct op_def op_path_check_result = {
@@ -124,7 +127,7 @@ static err_t run_accept(struct op *op)
         return E_NOT_FOUND;
     }
     reply_json(&op->reply, 200, json_pack("{s:I}", "accepted", (json_int_t)request->wanted.faulty_paths));
-    return op_finish(op, E_OK);
+    return op_finish_now(op, E_OK);
 }
 
 const struct op_def op_path_accept = {

@@ -204,7 +204,7 @@ static err_t run(struct op *op)
         policy_query_history(op->core, input, &op->reply);
     else
         return policy_request_run(op->core, input, &op->reply, on_done, op);
-    return op_finish(op, E_OK);
+    return op_finish_now(op, E_OK);
 }
 
 static void close_input(struct op *op)

@@ -84,7 +84,7 @@ static err_t refuse_second_probe(struct op *op)
         "A probe of group %s is still waiting for rekeys. Use another key server, or end it by probing "
         "that group again without waiting",
         group != NULL ? group->record.config.name : "(deleted)");
-    return op_finish(op, E_OK);
+    return op_finish_now(op, E_OK);
 }
 
 static err_t run_probe(struct op *op)
@@ -121,7 +121,7 @@ static err_t run_result(struct op *op)
     const struct probe_result *result = core_probe_result(op->core);
     const struct ks_group *group = find_group(op);
     if (group == NULL)
-        return op_finish(op, E_OK);
+        return op_finish_now(op, E_OK);
     if (result == NULL || result->request.group_id != group->record.id)
         reply_problem(
             &op->reply, PROBLEM_NO_SUCH_OPERATION,
@@ -131,7 +131,7 @@ static err_t run_result(struct op *op)
         reply_json(&op->reply, 200, probe_view_report(result));
     else
         reply_json(&op->reply, 200, probe_view(result, &group->record.config));
-    return op_finish(op, E_OK);
+    return op_finish_now(op, E_OK);
 }
 
 const struct op_def op_upstream_probe_result = {

@@ -156,7 +156,7 @@ static err_t run_list(struct op *op)
             json_array_append_new(
                 list, view(state->operations[i - 1], op->core, state, cluster_now_ms(op->cluster)));
     reply_json(&op->reply, 200, json_pack("{s:o}", "operations", list));
-    return op_finish(op, E_OK);
+    return op_finish_now(op, E_OK);
 }
 
 const struct op_def op_operations = {.subject = "Cluster", .run = run_list};
@@ -180,7 +180,7 @@ static err_t run_show(struct op *op)
                       OPERATION_MAX);
     else
         reply_json(&op->reply, 200, view(o, op->core, state, cluster_now_ms(op->cluster)));
-    return op_finish(op, E_OK);
+    return op_finish_now(op, E_OK);
 }
 
 const struct op_def op_operation = {

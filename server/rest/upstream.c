@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "api/handlers/paging.h"
+#include "base/ignore.h"
 #include "base/text/hex.h"
 #include "cluster/keys/tek_follow.h"
 #include "proto/coop/election.h"
@@ -193,7 +194,7 @@ static err_t run_status(struct op *op)
     const struct ks_group *group = find_group(op, ((struct upstream_request *)op->data)->group);
     if (group != NULL)
         reply_json(&op->reply, 200, view(op->core, cluster_state(op->cluster), group));
-    return op_finish(op, E_OK);
+    return op_finish_now(op, E_OK);
 }
 
 const struct op_def op_upstream = {
@@ -228,7 +229,7 @@ static err_t run_elsewhere(struct op *op)
     const struct ks_group *group = find_group(op, ((struct upstream_request *)op->data)->group);
     if (group != NULL)
         reply_json(&op->reply, 200, elsewhere(op, group));
-    return op_finish(op, E_OK);
+    return op_finish_now(op, E_OK);
 }
 
 const struct op_def op_elsewhere = {
@@ -245,7 +246,7 @@ static void on_switched(void *context, err_t err, const char *why)
     struct op *op = context;
     const struct upstream_request *request = op->data;
     if (err == E_OK || err == E_UNKNOWN_GROUP) {
-        run_status(op);
+        IGNORE(run_status(op)); /* It finishes the operation itself. */
         return;
     }
     reply_problem(&op->reply, err == E_NO_QUORUM ? PROBLEM_NO_QUORUM : PROBLEM_CONFLICT, "Group %s: %s",

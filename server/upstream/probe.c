@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/ignore.h"
 #include "proto/ike/packet_trail.h"
 #include "server/upstream/upstream_internal.h"
 
@@ -66,7 +67,7 @@ static void step(struct core *core)
     if (effects->send)
         gdoi_send(core, &path, effects->datagram);
     if (effects->compute)
-        gdoi_compute(core, probe->id, &effects->job, on_computed); /* A timer handles failure. */
+        IGNORE(gdoi_compute(core, probe->id, &effects->job, on_computed)); /* A timer handles failure. */
     if (!effects->done && !effects->failed)
         return;
     if (effects->done)

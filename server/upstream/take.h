@@ -16,8 +16,7 @@ struct taken {
  * names a key that we have as another one. */
 err_t upstream_take(const struct ks_state *state, const struct ks_group *group,
                     const struct group_policy *told, const struct push_received *push,
-                    const struct wrap_key *wrap, const struct rng *rng, uint64_t now_ms,
-                    struct taken *out) MUST_USE;
+                    const struct wrap_key *wrap, const struct rng *rng, uint64_t now_ms, struct taken *out);
 /* The first group here that has another key under the SPI of one that is told; NULL: none has. */
 const struct ks_group *upstream_collides(const struct ks_state *state, const struct ks_group *group,
                                          const struct group_policy *told, const struct wrap_key *wrap,

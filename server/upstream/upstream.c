@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/ignore.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/keys/timing.h"
 #include "server/upstream/adopt.h"
@@ -252,7 +253,7 @@ static void run_effects(struct core *core, struct upstream_work *w, const struct
     if (effects->reg != NULL && effects->reg->send)
         gdoi_send(core, &path, effects->reg->datagram);
     if (effects->reg != NULL && effects->reg->compute)
-        gdoi_compute(core, w->id, &w->reg.job, on_computed); /* A timer handles failure. */
+        IGNORE(gdoi_compute(core, w->id, &w->reg.job, on_computed)); /* A timer handles failure. */
     if (effects->reg != NULL && effects->reg->done)
         upstream_delete_sa(core, &w->follow.reg);
     if (effects->ack.len != 0)

@@ -7,7 +7,7 @@
 #include "server/upstream/follow.h"
 #include "server/upstream/probe_result.h"
 
-err_t upstream_open(struct core *core) MUST_USE;
+err_t upstream_open(struct core *core);
 void upstream_close(struct core *core);
 void upstream_tick(struct core *core, uint64_t *next_ms);
 /* Returns true if the datagram belongs to this module. */
@@ -19,21 +19,20 @@ void upstream_reloaded(const struct core *core, const struct ksd_config *before)
 /* Selects the credentials for another key server. *out borrows ike and psk. E_NOT_AUTHORIZED: there are none. */
 err_t upstream_terms(struct core *core, const struct endpoint *server, const struct identity *group,
                      const struct ike_policy *ike, struct secret *psk, struct addr *self,
-                     struct member_terms *out) MUST_USE;
+                     struct member_terms *out);
 
 /* Registers once. reg holds the policy and keys, or the reason for failure, and is wiped after done.
  * E_AGAIN (a probe is registering), E_EXISTS (a probe of another group is waiting for rekeys), E_NOT_AUTHORIZED. */
 typedef void (*core_probe_fn)(void *context, const struct registration *reg);
-err_t core_probe(struct core *core, const struct probe_request *request, core_probe_fn done,
-                 void *context) MUST_USE;
+err_t core_probe(struct core *core, const struct probe_request *request, core_probe_fn done, void *context);
 /* The result of the latest core_probe, which grows while that waits for rekeys. NULL if there was none. */
 const struct probe_result *core_probe_result(const struct core *core);
 
 /* Switch a group's key source to the configured upstream servers, after probing them, or back to this
  * cluster. E_NO_QUORUM, E_UNKNOWN_GROUP, E_UNSUPPORTED (level 1), E_MISSING (no upstream configured). */
 typedef void (*core_upstream_fn)(void *context, err_t err, const char *why);
-err_t core_follow(struct core *core, const char *group, core_upstream_fn done, void *context) MUST_USE;
-err_t core_lead(struct core *core, const char *group, core_upstream_fn done, void *context) MUST_USE;
+err_t core_follow(struct core *core, const char *group, core_upstream_fn done, void *context);
+err_t core_lead(struct core *core, const char *group, core_upstream_fn done, void *context);
 
 /* The status of this server's upstream registration. */
 struct core_upstream {

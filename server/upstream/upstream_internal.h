@@ -17,7 +17,7 @@ struct upstream {
 
 /* Like core_probe, without a result, and with the time limit divided by parts. */
 err_t probe_begin(struct core *core, const struct endpoint *server, const struct identity *group,
-                  size_t parts, core_probe_fn done, void *context) MUST_USE;
+                  size_t parts, core_probe_fn done, void *context);
 bool probe_datagram(struct core *core, const struct ike_path *path, const struct isakmp_header *header,
                     struct bytes datagram);
 void probe_tick(struct core *core, uint64_t *next_ms);

@@ -49,12 +49,12 @@ struct learn_seen {
 };
 
 struct learn;
-err_t learn_open(struct learn **out, const struct learn_terms *terms) MUST_USE;
+err_t learn_open(struct learn **out, const struct learn_terms *terms);
 void learn_free(struct learn *learn);
 /* E_NOT_AUTHORIZED: from a stranger, who gets nothing. Else *seen tells of it; what it views, and reply, live until the next call. reply is
  * empty if there is no answer. */
 err_t learn_datagram(struct learn *learn, const struct addr *from, struct bytes datagram, uint64_t now_ms,
-                     struct learn_seen *seen, struct bytes *reply) MUST_USE;
+                     struct learn_seen *seen, struct bytes *reply);
 /* What is due without a datagram: phase 1 begun, or its last message again. False: nothing more for now. */
 bool learn_tick(struct learn *learn, uint64_t now_ms, size_t *peer, struct bytes *datagram);
 

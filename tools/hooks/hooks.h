@@ -44,7 +44,7 @@ struct hooks {
 };
 
 /* E_CONFIG with error filled. */
-err_t hooks_config_read(struct hooks *out, const char *path, struct conf_error *error) MUST_USE;
+err_t hooks_config_read(struct hooks *out, const char *path, struct conf_error *error);
 void hooks_close(struct hooks *hooks);
 
 /* One line of RFC 5424, taken apart. */
@@ -53,7 +53,7 @@ struct hook_line {
     unsigned severity;
     const char *text; /* "%GDOI-5-GM_REGS_COMPL: Registration ...", borrowed */
 };
-err_t hook_line_read(struct hook_line *out, const char *message) MUST_USE; /* E_RANGE: it is none */
+err_t hook_line_read(struct hook_line *out, const char *message); /* E_RANGE: it is none */
 
 /* Is the hook to run for that line, now? Notes that it does, or that it was held back. */
 bool hook_wants(struct hook *hook, const struct hook_line *line, uint64_t now_ms);

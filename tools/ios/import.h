@@ -80,7 +80,7 @@ struct ios_result {
 };
 
 /* Fails only with E_NO_MEMORY; problems in the input are findings. The caller closes *out in every case. */
-err_t ios_import(const struct ios_request *request, struct ios_result *out) MUST_USE;
+err_t ios_import(const struct ios_request *request, struct ios_result *out);
 void ios_result_print(const struct ios_result *result, const struct ios_request *request, FILE *out);
 void ios_result_close(struct ios_result *result);
 

@@ -12,6 +12,6 @@
 enum { IOS_LINE_MAX = 250000 };
 
 /* E_RANGE: the file is not text. E_LIMIT: it has too many lines. The caller closes *out in every case. */
-err_t ios_parse(struct ios_config *out, const char *name, struct bytes file) MUST_USE;
+err_t ios_parse(struct ios_config *out, const char *name, struct bytes file);
 
 #endif

@@ -60,7 +60,7 @@ struct ios_config {
 };
 
 /* Prepares the lookups, once all statements are known. */
-err_t ios_config_index(struct ios_config *config) MUST_USE;
+err_t ios_config_index(struct ios_config *config);
 void ios_config_close(struct ios_config *config);
 
 /* Returns the first statement of a kind in a block, or NULL. block may be NULL. ISAKMP policies and SAs are in

@@ -20,9 +20,9 @@ void level3_branch_end(const struct level3_branches *effects, struct ks_apply *a
 /* Returns a static text if there is no room for the bars of a removal, and otherwise NULL. */
 const char *level3_branch_removal_conflict(const struct ks_state *state);
 /* Bars a removed branch where necessary. Must follow the deletion of its row and pre-shared key. */
-err_t level3_branch_remove(struct ks_apply *a, const struct branch_record *old) MUST_USE;
+err_t level3_branch_remove(struct ks_apply *a, const struct branch_record *old);
 void level3_branch_readmit(struct ks_apply *a, const struct identity *identity);
 /* Converts the bars of removed branches to removals when the cluster reaches REMOVALS_LEVEL. E_NO_MEMORY. */
-err_t level3_branch_upgrade(struct ks_apply *a) MUST_USE;
+err_t level3_branch_upgrade(struct ks_apply *a);
 
 #endif

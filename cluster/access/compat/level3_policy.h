@@ -20,7 +20,7 @@ struct level3_policy {
 
 /* Call these during a policy change; they do nothing from HOLDERS_LEVEL on. credentials holds the change's
  * encoded commands for pre-shared keys and trust anchors, which must have been checked. */
-err_t level3_policy_begin(struct level3_policy *p, struct ks_apply *a, struct bytes credentials) MUST_USE;
+err_t level3_policy_begin(struct level3_policy *p, struct ks_apply *a, struct bytes credentials);
 /* Precedes the change of a group, which is NULL if the change creates it or brings it back. */
 void level3_policy_set_group(struct level3_policy *p, const struct ks_group *group,
                              const struct group_config *config, uint32_t group_id);

@@ -16,10 +16,9 @@ enum { LATE_MARGIN_MAX_S = 10 };
 uint64_t level1_plan(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms,
                      struct rekey_due *due);
 /* Generates the keys of a REKEY command. E_STALE while a rekey is being sent. */
-err_t level1_draft_fill(const struct draft_input *in, const struct rekey_due *due,
-                        struct rekey_draft *draft) MUST_USE;
+err_t level1_draft_fill(const struct draft_input *in, const struct rekey_due *due, struct rekey_draft *draft);
 /* Works like sender_ids_allocate. The IDs are unique within the sender ID epoch (RFC 6054 4). */
-err_t level1_sid_draw(struct group_record *record, uint16_t wanted, uint32_t *first) MUST_USE;
+err_t level1_sid_draw(struct group_record *record, uint16_t wanted, uint32_t *first);
 /* True if the next rekey must reset the sender IDs, because the newest TEK has an old ID length or epoch. */
 bool level1_resets_sids(const struct group_record *record);
 /* A new TEK's activation delay. In a partition it lasts almost until the old TEK expires at old_end_ms. */

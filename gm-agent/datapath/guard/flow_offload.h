@@ -12,7 +12,7 @@
 enum { FLOW_OFFLOAD_PRIORITY = -400 }; /* In the forward hook, ahead of any firewall. */
 
 /* Sets *out if a table that no agent owns has a flowtable. An error leaves it unchanged. */
-err_t flow_offload_detect(struct netlink_socket *nft, bool *out) MUST_USE;
+err_t flow_offload_detect(struct netlink_socket *nft, bool *out);
 /* Adds the claiming chains to the guard's table. They use its sets of interfaces. Pure. */
 void flow_offload_rules(struct nft_batch *b, const struct guard_policy *policy);
 
@@ -30,7 +30,7 @@ struct flow_sweep {
 void flow_sweep_request(struct flow_sweep *sweep, const struct guard_policy *policy, bool interrupted);
 /* Does a bounded amount of work. E_AGAIN: there is more. After any other error, the next call starts again.
  * Each connection is replaced by a copy with the same NAT, mark and labels, so a stateful firewall still passes it. */
-err_t flow_sweep_step(struct flow_sweep *sweep) MUST_USE;
+err_t flow_sweep_step(struct flow_sweep *sweep);
 /* Abandons the sweep. */
 void flow_sweep_close(struct flow_sweep *sweep);
 

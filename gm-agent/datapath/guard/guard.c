@@ -78,7 +78,8 @@ static err_t open_nftables(struct guard *guard, bool kernel_has_policy)
         guard->nft = NULL;
         return E_OK;
     }
-    guard_table_read_set(guard->nft, NFPROTO_IPV4, name, GUARD_SET_INSIDE, set_flag, &exists);
+    /* A table that cannot be read is treated as absent, and is installed again. */
+    IGNORE(guard_table_read_set(guard->nft, NFPROTO_IPV4, name, GUARD_SET_INSIDE, set_flag, &exists));
     managed_table_init(&guard->table, &table_type, guard->nft, name);
     guard_backup_init(&guard->backup, guard->config, guard->nft);
     guard_meter_init(&guard->meter, guard->config, guard->nft);

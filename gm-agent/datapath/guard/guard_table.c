@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/ignore.h"
 #include "gm-agent/host/nft_table.h"
 
 void guard_table_name(const struct gm_datapath_config *config, char out[NFT_NAME_MAX])
@@ -71,8 +72,9 @@ static err_t read_set(struct netlink_socket *nft, uint8_t family, const char *ta
 void guard_table_read_keys(struct netlink_socket *nft, const char *table, const char *set, guard_key_fn take,
                            void *context)
 {
-    read_set(nft, NFPROTO_IPV4, table, set, &(struct key_reader){take, context});
-    read_set(nft, NFPROTO_IPV6, table, set, &(struct key_reader){take, context});
+    /* Either table may be absent. The sets hold diagnostics, which callers read again at their next poll. */
+    IGNORE(read_set(nft, NFPROTO_IPV4, table, set, &(struct key_reader){take, context}));
+    IGNORE(read_set(nft, NFPROTO_IPV6, table, set, &(struct key_reader){take, context}));
 }
 
 struct name_reader {

@@ -37,9 +37,9 @@ err_t guard_table_read_peers(struct netlink_socket *nft, const struct gm_datapat
 /* Lists the interfaces on which packets were dropped recently. */
 void guard_table_read_interfaces(struct netlink_socket *nft, const char *table, struct guard_drops *out);
 /* Finishes the batch and commits it. */
-err_t guard_table_send(struct netlink_socket *nft, struct nft_batch *b) MUST_USE;
+err_t guard_table_send(struct netlink_socket *nft, struct nft_batch *b);
 /* Deletes a table in both families. A missing table or family is not an error. */
-err_t guard_table_delete(struct netlink_socket *nft, const char *table) MUST_USE;
+err_t guard_table_delete(struct netlink_socket *nft, const char *table);
 /* True if another instance is running, as its owned tables show since Linux 5.13, or on an error. */
 bool guard_table_finds_other_agent(const struct gm_datapath_config *config);
 /* True if any table has a NAT chain, or if the chains cannot be read. */

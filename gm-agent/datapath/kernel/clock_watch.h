@@ -6,7 +6,7 @@
 #include "base/err.h"
 
 /* fd is -1 on an error: E_IO. Whoever opens it closes it. */
-err_t clock_watch_open(int *fd) MUST_USE;
+err_t clock_watch_open(int *fd);
 /* It was readable: wait for the next time. */
 void clock_watch_again(int fd);
 

@@ -22,17 +22,17 @@ bool conntrack_refuses_bridged(const struct topology *topology);
  * source before NAT. */
 struct bytes conntrack_describe(uint8_t buffer[CONNTRACK_DESCRIPTION_MAX], const struct ip_packet *packet,
                                 const struct conntrack_source *before_nat);
-err_t conntrack_delete(struct netlink_socket *netfilter, uint8_t family, struct bytes connection) MUST_USE;
+err_t conntrack_delete(struct netlink_socket *netfilter, uint8_t family, struct bytes connection);
 /* Creates an entry with the NAT, zone, mark and labels that the ctnetlink attributes in connection describe.
  * family is AF_INET or AF_INET6, and netfilter a request socket. */
-err_t conntrack_create(struct netlink_socket *netfilter, uint8_t family, struct bytes connection) MUST_USE;
+err_t conntrack_create(struct netlink_socket *netfilter, uint8_t family, struct bytes connection);
 /* The same for a queued packet, unless its connection is recorded already. The kernel records one only when its
  * first packet leaves the last hook, so the replies to a dropped packet would not be translated or recognized.
  * E_EXISTS: the packet is translated, and another entry was recorded while it was queued. */
-err_t conntrack_confirm(struct netlink_socket *netfilter, uint8_t family, struct bytes connection) MUST_USE;
+err_t conntrack_confirm(struct netlink_socket *netfilter, uint8_t family, struct bytes connection);
 /* After E_EXISTS, gives the packet the source that was recorded for its connection, because NAT chooses one
  * for each packet until then. *packet then refers to copy. After an error, it must be dropped. */
 err_t conntrack_translate(struct netlink_socket *netfilter, struct bytes connection, struct ip_packet *packet,
-                          uint8_t copy[IP_PACKET_MAX]) MUST_USE;
+                          uint8_t copy[IP_PACKET_MAX]);
 
 #endif

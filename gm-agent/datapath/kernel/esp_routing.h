@@ -39,9 +39,9 @@ struct esp_routing {
 };
 
 /* route is a request socket. */
-err_t esp_routing_read(struct esp_routing *out, struct netlink_socket *route) MUST_USE;
+err_t esp_routing_read(struct esp_routing *out, struct netlink_socket *route);
 /* Makes the kernel's copies equal to the wanted ones, or removes them all if wanted is NULL. The agents of a
  * router share the copies, and each restores those that another one removes. */
-err_t esp_routing_apply(const struct esp_routing *wanted, struct netlink_socket *route) MUST_USE;
+err_t esp_routing_apply(const struct esp_routing *wanted, struct netlink_socket *route);
 
 #endif

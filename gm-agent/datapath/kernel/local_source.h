@@ -43,14 +43,13 @@ struct local_source {
 
 /* Compares the rules, the routes and the LANs' link groups with the kernel's, and corrects them. Sets *repaired
  * if rules had been deleted since the last call. */
-err_t local_source_apply(struct local_source *way, const struct datapath_state *state,
-                         bool *repaired) MUST_USE;
+err_t local_source_apply(struct local_source *way, const struct datapath_state *state, bool *repaired);
 /* The same while the previous run's policy is in force. Without a stored ACL, it can only keep that run's rules.
  * If these give a LAN address to packets for any destination, exempt DNS and NTP queries get an uplink's address. */
-err_t local_source_take_over(struct local_source *way, const struct datapath_state *state) MUST_USE;
+err_t local_source_take_over(struct local_source *way, const struct datapath_state *state);
 /* Moves the listed LANs into or out of the link group by which routing rules recognize them. */
 err_t local_source_group_lans(struct netlink_socket *netlink, const struct gm_datapath_config *config,
-                              bool join) MUST_USE;
+                              bool join);
 /* Removes all of it. */
 void local_source_close(struct local_source *way);
 
@@ -65,7 +64,7 @@ struct local_source_position {
 
 /* Reads the rules of other programs. Uses only the topology and the selectors of the state. */
 err_t local_source_find_position(struct netlink_socket *netlink, const struct datapath_state *state,
-                                 uint8_t family, struct local_source_position *out) MUST_USE;
+                                 uint8_t family, struct local_source_position *out);
 
 /* Pure. The rules have their default priorities. */
 size_t local_source_rules(const struct local_source *way, const struct datapath_state *state,

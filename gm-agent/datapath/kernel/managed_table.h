@@ -47,12 +47,12 @@ void managed_table_init(struct managed_table *table, const struct managed_table_
 /* False if the table was never committed or adopted, or if another program has changed it since. */
 bool managed_table_is_intact(struct managed_table *table);
 /* Passes context to type->build, once or twice. */
-err_t managed_table_commit(struct managed_table *table, void *context) MUST_USE;
+err_t managed_table_commit(struct managed_table *table, void *context);
 /* Updates table->packets with the sum of all address families. Returns false, and keeps the totals, if the kernel
  * does not answer or the counters cannot be trusted. The totals never decrease. */
 bool managed_table_read_counters(struct managed_table *table);
 /* Call after deleting the table. Keeps the totals, and makes the next commit create it. */
 void managed_table_forget(struct managed_table *table);
-err_t managed_batch_finish(struct nft_batch *b, uint64_t layout, struct managed_batch *out) MUST_USE;
+err_t managed_batch_finish(struct nft_batch *b, uint64_t layout, struct managed_batch *out);
 
 #endif

@@ -63,40 +63,39 @@ struct route_rule {
 enum route_change { ROUTE_DELETE, ROUTE_CREATE = NLM_F_CREATE, ROUTE_REPLACE = NLM_F_CREATE | NLM_F_REPLACE };
 
 /* All return E_OK, E_PERMISSION, E_NOT_FOUND (no such device or entry), E_EXISTS, E_TIMEOUT or E_IO. */
-err_t netlink_link_info(struct netlink_socket *netlink, const char *name, struct link_info *out) MUST_USE;
-err_t netlink_link_by_index(struct netlink_socket *netlink, uint32_t index, struct link_info *out) MUST_USE;
-err_t netlink_link_set(struct netlink_socket *netlink, uint32_t index, uint32_t mtu, bool up) MUST_USE;
+err_t netlink_link_info(struct netlink_socket *netlink, const char *name, struct link_info *out);
+err_t netlink_link_by_index(struct netlink_socket *netlink, uint32_t index, struct link_info *out);
+err_t netlink_link_set(struct netlink_socket *netlink, uint32_t index, uint32_t mtu, bool up);
 /* Makes a device of the kind "dummy". */
-err_t netlink_link_dummy(struct netlink_socket *netlink, const char *name) MUST_USE;
-err_t netlink_link_delete(struct netlink_socket *netlink, uint32_t index) MUST_USE;
-err_t netlink_link_group(struct netlink_socket *netlink, uint32_t index, uint32_t group) MUST_USE;
+err_t netlink_link_dummy(struct netlink_socket *netlink, const char *name);
+err_t netlink_link_delete(struct netlink_socket *netlink, uint32_t index);
+err_t netlink_link_group(struct netlink_socket *netlink, uint32_t index, uint32_t group);
 /* Adds an IPv4 address with host scope, which the kernel never chooses as a source. It may exist already. */
-err_t netlink_link_host_address(struct netlink_socket *netlink, uint32_t index,
-                                const struct addr *address) MUST_USE;
+err_t netlink_link_host_address(struct netlink_socket *netlink, uint32_t index, const struct addr *address);
 /* master 0 releases the device. */
-err_t netlink_link_master(struct netlink_socket *netlink, uint32_t index, uint32_t master) MUST_USE;
+err_t netlink_link_master(struct netlink_socket *netlink, uint32_t index, uint32_t master);
 /* IPv4 frames that one device receives appear as received by the other. */
-err_t netlink_link_redirect(struct netlink_socket *netlink, uint32_t from, uint32_t to) MUST_USE;
+err_t netlink_link_redirect(struct netlink_socket *netlink, uint32_t from, uint32_t to);
 /* The tables of IPv4 and IPv6 are two, with one number: family is AF_INET or AF_INET6. */
 /* The last route of a table: what no other one takes is refused. It stays when a device, and the route
  * through it, are gone: a member that was killed does not open the way for clear packets. */
-err_t netlink_table_stop(struct netlink_socket *netlink, uint8_t family, uint32_t table) MUST_USE;
+err_t netlink_table_stop(struct netlink_socket *netlink, uint8_t family, uint32_t table);
 /* In a deletion, fields that are 0 match any route. */
 err_t netlink_route_change(struct netlink_socket *netlink, uint32_t table, const struct table_route *route,
-                           enum route_change change) MUST_USE;
+                           enum route_change change);
 /* All routes of a table, filtered by the kernel. E_LIMIT: there are more than max, of which out has the first. */
 err_t netlink_table_dump(struct netlink_socket *netlink, uint8_t family, uint32_t table,
-                         struct table_route *out, size_t max, size_t *count) MUST_USE;
+                         struct table_route *out, size_t max, size_t *count);
 /* Makes a table hold exactly these routes, which have no gateway. New ones are added first. */
 err_t netlink_table_sync(struct netlink_socket *netlink, uint8_t family, uint32_t table,
-                         const struct table_route *wanted, size_t count) MUST_USE;
-err_t netlink_table_flush(struct netlink_socket *netlink, uint8_t family, uint32_t table) MUST_USE;
+                         const struct table_route *wanted, size_t count);
+err_t netlink_table_flush(struct netlink_socket *netlink, uint8_t family, uint32_t table);
 /* Is there a route of IPv4 by this device? index 0: by any. */
 bool netlink_table_leads_by(struct netlink_socket *netlink, uint32_t table, uint32_t index);
-err_t netlink_rule_add(struct netlink_socket *netlink, const struct route_rule *rule) MUST_USE;
+err_t netlink_rule_add(struct netlink_socket *netlink, const struct route_rule *rule);
 /* Adds it after the other rules of its priority, even if a similar one exists. */
-err_t netlink_rule_append(struct netlink_socket *netlink, const struct route_rule *rule) MUST_USE;
-err_t netlink_rule_delete(struct netlink_socket *netlink, const struct route_rule *rule) MUST_USE;
+err_t netlink_rule_append(struct netlink_socket *netlink, const struct route_rule *rule);
+err_t netlink_rule_delete(struct netlink_socket *netlink, const struct route_rule *rule);
 /* Our rules, whoever left them: those with a table of first..last, and with a priority of "inside" (0: none), as ROUTE_RULE_INSIDE
  * looks into none of ours. At most max. With owner NULL, the rules of all programs. */
 struct rule_owner {
@@ -105,10 +104,9 @@ struct rule_owner {
     uint32_t mark; /* or those with this mark, whatever its last four bits are; 0: none */
 };
 err_t netlink_rules_find(struct netlink_socket *netlink, uint8_t family, const struct rule_owner *owner,
-                         struct route_rule *out, size_t max, size_t *count) MUST_USE;
+                         struct route_rule *out, size_t max, size_t *count);
 /* Deletes ours. */
-err_t netlink_rules_flush(struct netlink_socket *netlink, uint8_t family,
-                          const struct rule_owner *owner) MUST_USE;
+err_t netlink_rules_flush(struct netlink_socket *netlink, uint8_t family, const struct rule_owner *owner);
 bool route_rule_equal(const struct route_rule *a, const struct route_rule *b);
 
 /* Rules that are wanted, each once. */
@@ -124,6 +122,6 @@ void rule_list_add_halves(struct rule_list *list, struct route_rule rule);
 size_t rule_list_repair(struct netlink_socket *netlink, const struct route_rule *rules, size_t count);
 /* New ones first, then the old ones that are not wanted any more go. After an error the old ones stand. */
 err_t rule_list_swap(struct netlink_socket *netlink, const struct route_rule *old, size_t old_count,
-                     const struct route_rule *wanted, size_t count) MUST_USE;
+                     const struct route_rule *wanted, size_t count);
 
 #endif

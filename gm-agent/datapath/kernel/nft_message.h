@@ -49,9 +49,9 @@ struct nft_hook {
 /* cap at least NFT_BATCH_MIN. seq: the number of the first message. */
 void nft_batch_begin(struct nft_batch *b, uint8_t *data, size_t cap, uint32_t seq);
 /* Asks for the acknowledgement of the last change and closes the batch. Nothing to be freed afterwards. */
-err_t nft_batch_end(struct nft_batch *b) MUST_USE;
+err_t nft_batch_end(struct nft_batch *b);
 /* The same; *out is the batch, borrowed, *last_seq the number of the message to be acknowledged. */
-err_t nft_batch_finish(struct nft_batch *b, struct bytes *out, uint32_t *last_seq) MUST_USE;
+err_t nft_batch_finish(struct nft_batch *b, struct bytes *out, uint32_t *last_seq);
 
 /* What follows is about this table. name outlives the batch. */
 void nft_table_use(struct nft_batch *b, uint8_t family, const char *name);
@@ -153,9 +153,9 @@ struct nft_counter {
     uint64_t packets, octets;
 };
 /* Of one message of a dump. E_UNEXPECTED: something else; E_TRUNCATED, E_BAD_LENGTH. */
-err_t nft_parse_counter(struct nft_counter *out, const struct nlmsghdr *message) MUST_USE;
+err_t nft_parse_counter(struct nft_counter *out, const struct nlmsghdr *message);
 /* Is it one of nf_tables, of this type (NFT_MSG_...), with whole attributes? E_UNEXPECTED: of another; E_TRUNCATED, E_BAD_LENGTH. */
-err_t nft_check_message(const struct nlmsghdr *message, uint16_t type) MUST_USE;
+err_t nft_check_message(const struct nlmsghdr *message, uint16_t type);
 /* Values that the counter lacks are 0. */
 void nft_read_counter(const struct nlattr *nest, uint64_t *packets, uint64_t *octets);
 

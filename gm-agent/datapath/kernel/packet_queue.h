@@ -33,7 +33,7 @@ typedef struct queue_verdict (*packet_queue_fn)(const struct queued_packet *pack
 struct packet_queue;
 
 /* E_UNSUPPORTED: the kernel has no NFQUEUE. E_PERMISSION: another program uses this number. */
-err_t packet_queue_open(uint16_t number, enum packet_queue_kind kind, struct packet_queue **out) MUST_USE;
+err_t packet_queue_open(uint16_t number, enum packet_queue_kind kind, struct packet_queue **out);
 /* Accepts NULL. */
 void packet_queue_close(struct packet_queue *queue);
 int packet_queue_fd(const struct packet_queue *queue);

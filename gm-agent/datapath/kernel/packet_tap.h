@@ -19,12 +19,12 @@ enum packet_tap {
 
 /* Hears nothing yet. buffer: octets. Non-blocking; needs CAP_NET_RAW and CAP_NET_ADMIN. E_PERMISSION, E_IO.
  */
-err_t packet_tap_open(enum packet_tap kind, int buffer, int *out) MUST_USE;
+err_t packet_tap_open(enum packet_tap kind, int buffer, int *out);
 /* The device accepts all multicast frames while fd is open. */
-err_t packet_tap_all_multicast(int fd, uint32_t device_index) MUST_USE;
+err_t packet_tap_all_multicast(int fd, uint32_t device_index);
 /* From now on, reads return packets from the IP header on. For the TOO_BIG kinds, device_index 0 selects all
  * devices. A packet is then returned once for each stacked device that it passes. */
-err_t packet_tap_listen(enum packet_tap kind, int fd, uint32_t device_index) MUST_USE;
+err_t packet_tap_listen(enum packet_tap kind, int fd, uint32_t device_index);
 
 /* A batch of complaints (TAP_TOO_BIG) that quote ESP. False: nothing is left. */
 struct path_mtu_hint;

@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/ignore.h"
 #include "gm-agent/host/sysctl.h"
 
 #ifndef TUN_F_USO4 /* headers before 6.2 */
@@ -74,16 +75,18 @@ bool tun_filters_reverse_path(void)
     return sysctl_is_on("/proc/sys/net/ipv4/conf/all/rp_filter");
 }
 
+/* A container may not write these settings, and the host may lack IPv6. The device is then used as it is;
+ * callers that need IPv6 ask tun_ipv6_is_on. */
 void tun_relax(const char *name)
 {
     char path[128];
     /* The kernel takes the larger of "all" and the device's: 1 strict, 2 loose. */
     snprintf(path, sizeof(path), "/proc/sys/net/ipv4/conf/%s/rp_filter", name);
-    sysctl_set(path, tun_filters_reverse_path() ? '2' : '0');
+    IGNORE(sysctl_set(path, tun_filters_reverse_path() ? '2' : '0'));
     snprintf(path, sizeof(path), "/proc/sys/net/ipv6/conf/%s/addr_gen_mode", name);
-    sysctl_set(path, '1'); /* none */
+    IGNORE(sysctl_set(path, '1')); /* none */
     snprintf(path, sizeof(path), "/proc/sys/net/ipv6/conf/%s/disable_ipv6", name);
-    sysctl_set(path, '0');
+    IGNORE(sysctl_set(path, '0'));
 }
 
 bool tun_routes_multicast(const char *name)

@@ -9,15 +9,15 @@
 
 /* A non-blocking descriptor without packet information. The device goes when it is closed. E_PERMISSION,
  * E_EXISTS (in use), E_UNSUPPORTED (no TUN in this kernel), E_IO. */
-err_t tun_open(const char *name, int *out) MUST_USE;
+err_t tun_open(const char *name, int *out);
 /* The same for Ethernet frames: a TAP device. */
-err_t tun_open_ethernet(const char *name, int *out) MUST_USE;
+err_t tun_open_ethernet(const char *name, int *out);
 /* A TUN device with a struct virtio_net_hdr in front of each packet. */
-err_t tun_open_framed(const char *name, int *out) MUST_USE;
+err_t tun_open_framed(const char *name, int *out);
 /* And one of several queues of the device: to be opened by that name several times. */
-err_t tun_open_queue(const char *name, int *out) MUST_USE;
+err_t tun_open_queue(const char *name, int *out);
 /* Whether the kernel gives packets to that queue; it may be written to either way. A new one gets them. */
-err_t tun_queue_attach(int fd, bool attach) MUST_USE;
+err_t tun_queue_attach(int fd, bool attach);
 /* Asks a framed one for packets of up to 64 kB that we cut, and for leave to write such. What this kernel
  * does not do for TCP or UDP stays false. */
 void tun_offload(int fd, bool *tcp, bool *udp);

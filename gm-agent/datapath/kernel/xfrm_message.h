@@ -88,9 +88,9 @@ struct nlmsghdr *xfrm_build_dump(uint8_t buffer[XFRM_MESSAGE_MAX], uint16_t type
 /* E_UNEXPECTED: another kind of message, or not an ESP tunnel (policy: not IP, or more than one
  * template); E_TRUNCATED; E_BAD_LENGTH: an attribute that does not hold what it says. */
 err_t xfrm_parse_sa(struct xfrm_sa *out, struct xfrm_sa_usage *usage,
-                    const struct nlmsghdr *message) MUST_USE;
-err_t xfrm_parse_policy(struct xfrm_policy *out, const struct nlmsghdr *message) MUST_USE;
-err_t xfrm_parse_sequence(uint32_t *out, const struct nlmsghdr *message) MUST_USE; /* the answer to a query */
+                    const struct nlmsghdr *message);
+err_t xfrm_parse_policy(struct xfrm_policy *out, const struct nlmsghdr *message);
+err_t xfrm_parse_sequence(uint32_t *out, const struct nlmsghdr *message); /* the answer to a query */
 
 void xfrm_sa_close(struct xfrm_sa *sa); /* wipes */
 /* The same in all that we set but the lifetime, which can change in place. */

@@ -47,7 +47,7 @@ struct ip_packet {
 
 /* E_TRUNCATED, E_BAD_VERSION, E_BAD_LENGTH (header or total length). Octets behind the total length are
  * dropped. The checksum is not looked at: the kernel has, or an ICV covers it. */
-err_t ip_packet_decode(struct ip_packet *out, struct bytes raw) MUST_USE;
+err_t ip_packet_decode(struct ip_packet *out, struct bytes raw);
 /* Of a link alone, never forwarded: IPv6 link-local and interface- or link-scope multicast addresses, which
  * neighbour discovery uses (RFC 4291 2.5.6, 2.7), and those of no host at all. */
 bool ip_packet_is_of_link(const struct ip_packet *packet);

@@ -30,10 +30,10 @@ struct user_lane {
 
 /* The lanes behind the first, config->threads - 1 of them; none is fine. Threads begin with the first state:
  * what they may do is what the process may do then. E_NO_MEMORY, E_PERMISSION, E_IO ... */
-err_t user_lanes_open(struct user_datapath *dp) MUST_USE;
+err_t user_lanes_open(struct user_datapath *dp);
 /* The state to all lanes at one moment. On an error of esp_path_apply no lane but the first sends.
  * E_NO_MEMORY: a thread cannot be started. */
-err_t user_lanes_apply(struct user_datapath *dp, const struct datapath_state *state) MUST_USE;
+err_t user_lanes_apply(struct user_datapath *dp, const struct datapath_state *state);
 /* Of all lanes together. */
 struct datapath_counter *user_lanes_counters(struct user_datapath *dp);
 void user_lanes_dscp(const struct datapath *datapath, struct dscp_table *out);

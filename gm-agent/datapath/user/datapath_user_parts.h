@@ -111,18 +111,18 @@ struct user_datapath {
 void user_serve(struct user_datapath *dp, int fd);
 
 /* Brings the routing rules and routes up to date with the latest apply and the learned MTUs. */
-err_t user_steer(struct user_datapath *dp) MUST_USE;
+err_t user_steer(struct user_datapath *dp);
 
 /* datapath_user_open.c: the first lane's path with its ledger, then all devices and sockets. After an error why (static
  * text, or NULL) says what could not be opened; what is open then is left to user_close. */
-err_t user_open_path(struct user_datapath *dp, const char **why) MUST_USE;
-err_t user_open_devices(struct user_datapath *dp, const char **why) MUST_USE;
-err_t user_open_raw(struct user_datapath *dp) MUST_USE; /* wan_in, wan_out and backlog, of each lane */
-err_t user_esp_socket(int family, int *out) MUST_USE;
+err_t user_open_path(struct user_datapath *dp, const char **why);
+err_t user_open_devices(struct user_datapath *dp, const char **why);
+err_t user_open_raw(struct user_datapath *dp); /* wan_in, wan_out and backlog, of each lane */
+err_t user_esp_socket(int family, int *out);
 /* Restores the settings of both TUN devices. E_NOT_FOUND: one was deleted or renamed. */
-err_t user_devices_sync(const struct user_datapath *dp) MUST_USE;
+err_t user_devices_sync(const struct user_datapath *dp);
 /* Deletes the nftables table of the xfrm back end or of an earlier release. nft may be NULL. */
-err_t user_delete_old_table(struct netlink_socket *nft, const struct gm_datapath_config *config) MUST_USE;
+err_t user_delete_old_table(struct netlink_socket *nft, const struct gm_datapath_config *config);
 void user_fds_none(struct user_datapath *dp);
 void user_fds_close(struct user_datapath *dp);
 
@@ -130,7 +130,7 @@ void user_fds_close(struct user_datapath *dp);
 void user_count(struct user_datapath *dp, enum datapath_counter_id id, const uint8_t *packet);
 
 /* datapath_user_backlog.c. Call close after an error too. */
-err_t user_backlog_open(struct user_datapath *dp) MUST_USE;
+err_t user_backlog_open(struct user_datapath *dp);
 void user_backlog_close(struct user_backlog *backlog);
 /* Brings the descriptor up to date with the queues. */
 void user_backlog_signal(struct user_backlog *backlog);
@@ -162,23 +162,23 @@ void user_log_note(struct user_datapath *dp, const struct esp_note *note);
 
 /* datapath_user_six.c: IPv6 sockets: each lane sends and receives by its own, the first hears complaints as
  * well. Where the kernel has no IPv6, none, and ipv6 is false. */
-err_t user_six_open_in(struct user_datapath *dp) MUST_USE;
-err_t user_six_open(struct user_datapath *dp) MUST_USE;
+err_t user_six_open_in(struct user_datapath *dp);
+err_t user_six_open(struct user_datapath *dp);
 /* After the devices were made: ipv6 becomes false where IPv6 is off on this machine and cannot be switched on for the TUN, as in
  * a container with a /proc/sys that is read only. E_PERMISSION, with why: it is on for others, whose packets would pass by. */
-err_t user_six_settle(struct user_datapath *dp, const char *guard, const char **why) MUST_USE;
+err_t user_six_settle(struct user_datapath *dp, const char *guard, const char **why);
 /* Does the group protect IPv6? */
 bool user_six_wanted(const struct datapath_state *state);
 /* E_UNSUPPORTED, with why (static text): the group does, and the kernel has none. Says once in the log when
  * the kernel forwards none. */
-err_t user_six_check(struct user_datapath *dp, const struct datapath_state *state, const char **why) MUST_USE;
+err_t user_six_check(struct user_datapath *dp, const struct datapath_state *state, const char **why);
 /* Reads ESP into dp->batch, restores the IPv6 headers that the kernel removed, and returns the number of packets.
  * more: the socket may hold others. */
 size_t user_six_batch(struct user_datapath *dp, bool *more);
 
 /* datapath_user_wan.c: binds the sockets of all lanes to the current uplinks. E_NOT_FOUND: there is none.
  * why is set to static text after an error. */
-err_t user_wan_follow(struct user_datapath *dp, const char **why) MUST_USE;
+err_t user_wan_follow(struct user_datapath *dp, const char **why);
 /* False if a received message did not arrive on one of this instance's uplinks. */
 bool user_wan_accepts(const struct user_datapath *dp, struct msghdr *message);
 /* The route of a packet from the TUN device. */
@@ -195,6 +195,6 @@ size_t user_mtu_via(const struct user_datapath *dp, uint32_t uplink, const struc
 /* The MTUs of routes and of learned paths, after forgetting the old ones. */
 void user_mtu_limits(struct user_datapath *dp, struct steering_limits *out);
 /* The TUN's own MTU, with IPv6 in the policy or without. E_UNSUPPORTED: the WAN is too narrow for IPv6. */
-err_t user_mtu_choose(struct user_datapath *dp, bool six) MUST_USE;
+err_t user_mtu_choose(struct user_datapath *dp, bool six);
 
 #endif

@@ -16,7 +16,7 @@ struct dhcp_mirror {
     uint32_t uplink; /* The interface for which the TAP device was last set up, successfully or not. */
 };
 
-err_t dhcp_mirror_open(struct dhcp_mirror *mirror, uint32_t tun_index) MUST_USE;
+err_t dhcp_mirror_open(struct dhcp_mirror *mirror, uint32_t tun_index);
 /* Handles a bounded batch of replies. */
 void dhcp_mirror_serve(struct dhcp_mirror *mirror, struct netlink_socket *netlink,
                        const struct topology *topology, const char *tun, uint32_t uplink);

@@ -108,15 +108,15 @@ void esp_path_share(struct esp_path *path, struct esp_path *with);
 void esp_path_mute(struct esp_path *path);
 void esp_path_tick(struct esp_path *path); /* looks at the clock */
 /* Per-sender windows of so many packets (replay_table.h); 0: off. E_NO_MEMORY. */
-err_t esp_path_set_replay(struct esp_path *path, uint32_t window) MUST_USE;
+err_t esp_path_set_replay(struct esp_path *path, uint32_t window);
 /* New policy and keys; contexts of keys that stay are kept. On an error nothing has changed. E_NO_MEMORY,
  * E_BAD_KEY ... */
-err_t esp_path_apply(struct esp_path *path, const struct datapath_state *state) MUST_USE;
+err_t esp_path_apply(struct esp_path *path, const struct datapath_state *state);
 /* Up to ESP_BATCH_MAX packets from the protected side. Each out needs in.len + IP_OUTER_MAX + ESP_OVERHEAD_MAX bytes. */
 void esp_path_encapsulate_batch(struct esp_path *path, struct esp_packet *packets, size_t count);
 /* Encrypts a path probe into packet->out and sets packet->len, without counting it. */
 err_t esp_path_seal_probe(struct esp_path *path, const struct ip_packet *probe,
-                          struct esp_packet *packet) MUST_USE;
+                          struct esp_packet *packet);
 /* Up to ESP_BATCH_MAX packets from the WAN with protocol 50. Each out needs in.len bytes. ESP_PASS is the verdict on
  * the hosts' own ESP, if the policy denies it. */
 void esp_path_decapsulate_batch(struct esp_path *path, struct esp_packet *packets, size_t count);

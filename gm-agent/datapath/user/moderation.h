@@ -20,7 +20,7 @@ struct moderation {
 #define MODERATION_NONE ((struct moderation){.ready_fd = -1, .timer_fd = -1, .socket_fd = -1})
 
 /* Call moderation_close after an error too. */
-err_t moderation_init(struct moderation *moderation, int socket_fd) MUST_USE;
+err_t moderation_init(struct moderation *moderation, int socket_fd);
 /* Call after each wakeup, to choose whether the next one is deferred. */
 void moderation_rearm(struct moderation *moderation, bool defer);
 /* Also accepts MODERATION_NONE. */

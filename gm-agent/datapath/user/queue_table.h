@@ -29,13 +29,13 @@ bool queue_table_was_refused(const struct gm_datapath_config *config, const char
 
 /* config must outlive the table. has_connections: see packet_queue.h. */
 err_t queue_table_open(const struct gm_datapath_config *config, bool has_connections,
-                       struct queue_table **out) MUST_USE;
+                       struct queue_table **out);
 /* Accepts NULL. */
 void queue_table_close(struct queue_table *table);
 /* Call when the topology has changed. */
 void queue_table_invalidate(struct queue_table *table);
 /* Replaces the rules if they are outdated. *forwarded says whether forwarded traffic can be left to them. */
 err_t queue_table_apply(struct queue_table *table, const struct datapath_state *state, bool ipv6,
-                        bool *forwarded) MUST_USE;
+                        bool *forwarded);
 
 #endif

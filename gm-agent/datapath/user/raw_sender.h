@@ -29,7 +29,7 @@ struct raw_sender {
 #define RAW_SENDER_CLOSED ((struct raw_sender){{{.fd = -1}, {.fd = -1}}})
 
 /* Succeeds on a kernel without IPv6. */
-err_t raw_sender_open(struct raw_sender *sender) MUST_USE;
+err_t raw_sender_open(struct raw_sender *sender);
 void raw_sender_close(struct raw_sender *sender);
 bool raw_sender_has_ipv6(const struct raw_sender *sender);
 /* Sends leading packets that share a route, at most RAW_SEND_MAX. Returns how many; 0: the first was refused. */

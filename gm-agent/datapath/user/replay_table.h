@@ -44,7 +44,7 @@ struct replay_table {
 };
 
 /* window: 0, or REPLAY_WINDOW_MIN..MAX in steps of 64; another one keeps what is known. E_NO_MEMORY. */
-err_t replay_table_open(struct replay_table *table, uint32_t window) MUST_USE;
+err_t replay_table_open(struct replay_table *table, uint32_t window);
 void replay_table_close(struct replay_table *table);
 /* False: seen before, or older than the window, or 0. Marks it as seen. Always true when off. */
 bool replay_table_accept(struct replay_table *table, uint32_t spi, struct replay_id sender, uint32_t seq);

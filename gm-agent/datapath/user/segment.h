@@ -31,7 +31,7 @@ struct segment {
 
 /* A frame as it was read. E_TRUNCATED, E_BAD_LENGTH (headers that do not fit), E_UNSUPPORTED (a kind that we
  * did not ask the kernel for). */
-err_t segment_open(struct segment *segment, uint8_t *frame, size_t len) MUST_USE;
+err_t segment_open(struct segment *segment, uint8_t *frame, size_t len);
 /* The next packet, which is built within the frame and is valid until the next call. room has cap bytes, and
  * keeps the original headers between calls. False: there are no more, or the packet is longer than cap. */
 bool segment_next(struct segment *segment, uint8_t *room, size_t cap, struct bytes *out);

@@ -45,18 +45,18 @@ size_t send_ledger_find(struct send_ledger *ledger, uint32_t spi, uint32_t sid, 
 /* The same for whoever sends by it: nothing makes room of it until it is released. E_EXISTS: another one
  * does. */
 err_t send_ledger_hold(struct send_ledger *ledger, uint32_t spi, uint32_t sid, uint16_t sid_bits,
-                       size_t *out) MUST_USE;
+                       size_t *out);
 void send_ledger_release(struct send_ledger *ledger, size_t at);
 /* The next SSIV, at least floor_us. E_AGAIN: beyond the reservation, reserve first; E_LIMIT: used up (or the
  * sender id does not fit its width). */
-err_t send_counter_next_ssiv(struct send_counter *counter, uint64_t floor_us, uint64_t *out) MUST_USE;
+err_t send_counter_next_ssiv(struct send_counter *counter, uint64_t floor_us, uint64_t *out);
 /* The next sequence number. It wraps when wraps is true: nobody in a group checks it then (RFC 4303 3.3.3);
  * else E_LIMIT at its end. E_AGAIN as above. */
-err_t send_counter_next_seq(struct send_counter *counter, bool wraps, uint32_t *out) MUST_USE;
+err_t send_counter_next_seq(struct send_counter *counter, bool wraps, uint32_t *out);
 /* Reserves for this counter; to be written down before it is used. */
 void send_counter_reserve(struct send_counter *counter, uint64_t floor_us);
 /* What a restart needs. decode makes counters that stand at their reservations; E_BAD_VERSION, E_RANGE ... */
 void send_ledger_encode(struct writer *w, const struct send_ledger *ledger);
-err_t send_ledger_decode(struct send_ledger *out, struct bytes data) MUST_USE;
+err_t send_ledger_decode(struct send_ledger *out, struct bytes data);
 
 #endif

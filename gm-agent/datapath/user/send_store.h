@@ -15,9 +15,9 @@ struct send_store {
 
 /* Fills *ledger from the file; none yet is a first start. E_EXISTS: another agent has it; E_CORRUPT, E_IO,
  * E_PERMISSION, E_RANGE (path too long). */
-err_t send_store_open(struct send_store *store, const char *path, struct send_ledger *ledger) MUST_USE;
+err_t send_store_open(struct send_store *store, const char *path, struct send_ledger *ledger);
 /* On disk when it returns E_OK. */
-err_t send_store_write(struct send_store *store, const struct send_ledger *ledger) MUST_USE;
+err_t send_store_write(struct send_store *store, const struct send_ledger *ledger);
 void send_store_close(struct send_store *store);
 
 #endif

@@ -23,6 +23,6 @@ struct shard {
 };
 
 /* fd: a raw socket for ESP of that family (AF_INET, AF_INET6). Replaces the filter before. E_RANGE, E_IO. */
-err_t shard_attach(int fd, int family, const struct shard *shard) MUST_USE;
+err_t shard_attach(int fd, int family, const struct shard *shard);
 
 #endif

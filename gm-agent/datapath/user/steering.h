@@ -12,12 +12,12 @@ struct steering;
 
 /* netlink and config must outlive the result. The rules of an earlier run stay until the first steering_apply. */
 err_t steering_open(struct netlink_socket *netlink, const struct gm_datapath_config *config,
-                    struct steering **out) MUST_USE;
+                    struct steering **out);
 /* Compares the kernel's rules and routes with the plan, and changes only what differs. */
-err_t steering_apply(struct steering *steering, const struct steering_input *input) MUST_USE;
+err_t steering_apply(struct steering *steering, const struct steering_input *input);
 /* With keep, everything stays in the kernel. Accepts NULL. */
 void steering_free(struct steering *steering, bool keep);
 /* Deletes what any agent with this configuration has left. */
-err_t steering_sweep(struct netlink_socket *netlink, const struct gm_datapath_config *config) MUST_USE;
+err_t steering_sweep(struct netlink_socket *netlink, const struct gm_datapath_config *config);
 
 #endif

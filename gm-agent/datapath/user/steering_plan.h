@@ -62,7 +62,7 @@ bool steering_plan_is_diverted(const struct steering_input *input, const struct 
 bool steering_plan_is_hidden_from_esp(const struct route_rule *rule);
 /* later holds the kernel's rules that will follow the block. E_LIMIT: more than STEERING_RULE_MAX rules. */
 err_t steering_plan_rules(const struct steering_input *input, uint8_t family, const struct rule_list *later,
-                          struct route_rule out[STEERING_RULE_MAX], size_t *count) MUST_USE;
+                          struct route_rule out[STEERING_RULE_MAX], size_t *count);
 /* Returns the number of routes. */
 size_t steering_plan_routes(const struct steering_input *input, uint8_t family, enum steer_table table,
                             struct table_route out[STEERING_ROUTE_MAX]);

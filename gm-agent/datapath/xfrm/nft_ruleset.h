@@ -38,10 +38,9 @@ void nft_ruleset_table(const struct xfrm_site *site, char out[NFT_NAME_MAX]);
  * replaces only the rules and SPIs, and the kernel rejects it if a table is missing. seq numbers the first
  * message, and *last_seq the one that the kernel acknowledges. Fails with E_FULL or E_NO_MEMORY. */
 err_t nft_ruleset_build(const struct xfrm_site *site, const struct datapath_state *state, bool recreate,
-                        uint32_t seq, uint8_t *buffer, size_t cap, struct bytes *out,
-                        uint32_t *last_seq) MUST_USE;
+                        uint32_t seq, uint8_t *buffer, size_t cap, struct bytes *out, uint32_t *last_seq);
 /* Builds a batch that deletes the tables. The kernel accepts it even if they do not exist. */
 err_t nft_ruleset_remove(const struct xfrm_site *site, uint32_t seq, uint8_t *buffer, size_t cap,
-                         struct bytes *out, uint32_t *last_seq) MUST_USE;
+                         struct bytes *out, uint32_t *last_seq);
 
 #endif

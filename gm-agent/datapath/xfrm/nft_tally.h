@@ -24,6 +24,6 @@ void nft_tally_add_default(struct dscp_table *sum, const struct nft_counter *cou
 const char *nft_tally_set(bool outbound);
 /* Adds the counters in one message of a set dump to sum. Returns E_UNEXPECTED for another message type, table
  * or set, and E_TRUNCATED or E_BAD_LENGTH for a malformed message. */
-err_t nft_tally_parse(struct dscp_table *sum, const char *table, const struct nlmsghdr *message) MUST_USE;
+err_t nft_tally_parse(struct dscp_table *sum, const char *table, const struct nlmsghdr *message);
 
 #endif

@@ -36,6 +36,6 @@ const struct replay_key *replay_plan_find(const struct replay_plan *plan, uint32
 uint64_t replay_key_time_us(const struct replay_key *key, uint64_t now_ms);
 /* Tags and horizons are not stored. If decoding fails, out is an empty plan. */
 void replay_plan_encode(struct writer *w, const struct replay_plan *plan);
-err_t replay_plan_decode(struct replay_plan *out, struct bytes data) MUST_USE;
+err_t replay_plan_decode(struct replay_plan *out, struct bytes data);
 
 #endif

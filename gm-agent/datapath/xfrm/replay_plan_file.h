@@ -8,8 +8,8 @@
 #include "gm-agent/datapath/xfrm/replay_plan.h"
 
 /* An empty plan removes the file. */
-err_t replay_plan_save(const struct replay_plan *plan, const struct gm_datapath_config *config) MUST_USE;
+err_t replay_plan_save(const struct replay_plan *plan, const struct gm_datapath_config *config);
 /* Succeeds without changing out if there is no file. */
-err_t replay_plan_load(struct replay_plan *out, const struct gm_datapath_config *config) MUST_USE;
+err_t replay_plan_load(struct replay_plan *out, const struct gm_datapath_config *config);
 
 #endif

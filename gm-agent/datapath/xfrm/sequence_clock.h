@@ -17,7 +17,7 @@ struct sequence_status {
     bool failed; /* A counter could not be read or set. */
 };
 
-err_t sequence_clock_open(const struct xfrm_site *site, struct sequence_clock **out) MUST_USE;
+err_t sequence_clock_open(const struct xfrm_site *site, struct sequence_clock **out);
 /* Copies the plan, and makes the thread raise the counters now. Call it again when an outbound SA
  * was added. */
 void sequence_clock_set(struct sequence_clock *clock, const struct replay_plan *plan);

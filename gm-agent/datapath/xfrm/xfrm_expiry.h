@@ -9,8 +9,8 @@
 enum { XFRM_EXPIRY_HANDOVER_S = 30 };
 
 /* Reads the snapshot again, and makes all SAs expire within XFRM_EXPIRY_HANDOVER_S. */
-err_t xfrm_expiry_shorten(struct xfrm_kernel *kernel, const struct xfrm_host *host) MUST_USE;
+err_t xfrm_expiry_shorten(struct xfrm_kernel *kernel, const struct xfrm_host *host);
 /* Gives the SAs in the snapshot their original lifetimes. */
-err_t xfrm_expiry_restore(struct xfrm_kernel *kernel, const struct xfrm_host *host) MUST_USE;
+err_t xfrm_expiry_restore(struct xfrm_kernel *kernel, const struct xfrm_host *host);
 
 #endif

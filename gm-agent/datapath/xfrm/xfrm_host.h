@@ -13,13 +13,12 @@ struct xfrm_host {
 };
 
 /* Opens the sockets. Call xfrm_host_close afterwards, even on failure. */
-err_t xfrm_host_init(struct xfrm_host *host, const struct gm_datapath_config *config,
-                     const char **why) MUST_USE;
+err_t xfrm_host_init(struct xfrm_host *host, const struct gm_datapath_config *config, const char **why);
 void xfrm_host_close(struct xfrm_host *host);
 /* Derives the site from the configuration and the snapshot, except for its kernel features, routing rules and
  * learned MTU. Returns E_NOT_FOUND if no uplink exists or none has an address, and E_UNSUPPORTED if they are
  * in different VRFs. Even then, out identifies the instance and its uplinks. */
 err_t xfrm_host_read_site(const struct xfrm_host *host, const struct topology *topology,
-                          struct xfrm_site *out, const char **why) MUST_USE;
+                          struct xfrm_site *out, const char **why);
 
 #endif

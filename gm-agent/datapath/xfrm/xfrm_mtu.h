@@ -23,11 +23,11 @@ struct xfrm_mtu {
 
 void xfrm_mtu_init(struct xfrm_mtu *mtu, const struct xfrm_host *host, const struct xfrm_plan *plan);
 /* With df = "copy", starts discovery and deletes the rules and routes of a previous run. */
-err_t xfrm_mtu_start(struct xfrm_mtu *mtu, const char **why) MUST_USE;
+err_t xfrm_mtu_start(struct xfrm_mtu *mtu, const char **why);
 /* Deletes the rules and routes unless keep is set. */
 void xfrm_mtu_close(struct xfrm_mtu *mtu, bool keep);
 /* Adjusts the taps, rules and routes to the current site and plan. */
-err_t xfrm_mtu_apply(struct xfrm_mtu *mtu, const char **why) MUST_USE;
+err_t xfrm_mtu_apply(struct xfrm_mtu *mtu, const char **why);
 size_t xfrm_mtu_fds(const struct xfrm_mtu *mtu, int out[XFRM_MTU_FD_MAX]);
 /* Handles a readable descriptor. Returns false if it belongs to another component. */
 bool xfrm_mtu_ready(struct xfrm_mtu *mtu, int fd);

@@ -20,10 +20,10 @@ struct xfrm_mtu6 {
 };
 
 err_t xfrm_mtu6_init(struct xfrm_mtu6 *mtu, const struct xfrm_host *host, const struct xfrm_plan *plan,
-                     struct xfrm_routes *routes, const char **why) MUST_USE;
+                     struct xfrm_routes *routes, const char **why);
 void xfrm_mtu6_close(struct xfrm_mtu6 *mtu); /* Accepts a zeroed struct. */
 /* Subscribes to the messages, unless it already has. */
-err_t xfrm_mtu6_listen(struct xfrm_mtu6 *mtu, const char **why) MUST_USE;
+err_t xfrm_mtu6_listen(struct xfrm_mtu6 *mtu, const char **why);
 /* Returns true if the learned MTU has changed. The backend then needs an apply to update the MSS. */
 bool xfrm_mtu6_ready(struct xfrm_mtu6 *mtu);
 /* Forgets a learned MTU that is too old. Call it before making a plan. */

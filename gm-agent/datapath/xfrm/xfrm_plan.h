@@ -105,11 +105,11 @@ bool xfrm_plan_owns_policy(const struct xfrm_site *site, const struct xfrm_polic
 
 /* Overwrites out, which the caller must close. Fails with E_NO_MEMORY. */
 err_t xfrm_plan_build(struct xfrm_plan *out, const struct xfrm_site *site,
-                      const struct datapath_state *state) MUST_USE;
+                      const struct datapath_state *state);
 /* Builds the plan that applies until registration. It has no SAs, and keeps the previous run's policies,
  * preceded by the fail-close exemptions for SSH, DNS and NTP. Fails with E_NO_MEMORY or E_LIMIT. */
 err_t xfrm_plan_take_over(struct xfrm_plan *out, const struct xfrm_site *site,
-                          const struct policy_list *rules, const struct xfrm_kernel *kernel) MUST_USE;
+                          const struct policy_list *rules, const struct xfrm_kernel *kernel);
 void xfrm_plan_close(struct xfrm_plan *plan); /* Wipes the keys. Accepts a zeroed struct. */
 /* Chooses priorities for the rule list's policies so that no step of the update leaks traffic
  * (xfrm_plan_order.c). Call it before xfrm_plan_diff. */

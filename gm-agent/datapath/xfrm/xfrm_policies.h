@@ -17,9 +17,9 @@ struct xfrm_policies {
 
 /* Installs new and changed policies before it deletes obsolete ones, so that a protected packet always
  * matches one. Stops at the first error. */
-err_t xfrm_policies_update(const struct xfrm_policies *policies, const struct xfrm_diff *diff) MUST_USE;
+err_t xfrm_policies_update(const struct xfrm_policies *policies, const struct xfrm_diff *diff);
 /* After a failed update, installs the policies that the snapshot lacks. Those that would encrypt drop
  * instead, so that nothing leaves in cleartext. Tries all of them and returns the first error. */
-err_t xfrm_policies_fail_closed(const struct xfrm_policies *policies) MUST_USE;
+err_t xfrm_policies_fail_closed(const struct xfrm_policies *policies);
 
 #endif

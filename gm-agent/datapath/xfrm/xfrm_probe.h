@@ -40,7 +40,7 @@ bool xfrm_probe_read(struct bytes packet, uint32_t spi, uint16_t sid_bits, uint3
 
 bool xfrm_ledger_has(const struct xfrm_ledger *ledger, uint32_t spi, uint32_t sid);
 /* Records a sender ID as used. After E_FULL, the SA must not carry traffic. */
-err_t xfrm_ledger_add(struct xfrm_ledger *ledger, uint32_t spi, uint32_t sid) MUST_USE;
+err_t xfrm_ledger_add(struct xfrm_ledger *ledger, uint32_t spi, uint32_t sid);
 /* Removes the records of keys that are no longer in the state. */
 void xfrm_ledger_prune(struct xfrm_ledger *ledger, const struct datapath_state *state);
 /* Returns how many of these sender IDs have not been used with this key. */

@@ -33,17 +33,17 @@ struct xfrm_replay {
 
 void xfrm_replay_init(struct xfrm_replay *replay, const struct xfrm_host *host, struct datapath *backend);
 /* If the snapshot has SAs of a previous run, loads that run's plan and continues their counters. */
-err_t xfrm_replay_start(struct xfrm_replay *replay, const struct xfrm_kernel *kernel) MUST_USE;
+err_t xfrm_replay_start(struct xfrm_replay *replay, const struct xfrm_kernel *kernel);
 /* With keep, prepares the counters and the rules for the time without an agent. It never deletes the table. */
 void xfrm_replay_close(struct xfrm_replay *replay, bool keep);
 /* Deletes the table, whichever run created it. */
-err_t xfrm_replay_remove(const struct xfrm_host *host) MUST_USE;
+err_t xfrm_replay_remove(const struct xfrm_host *host);
 
 /* Updates the plan and the rules. Call it before new SAs are added, and xfrm_replay_raise afterwards. */
 err_t xfrm_replay_apply(struct xfrm_replay *replay, const struct datapath_state *state,
-                        const struct xfrm_kernel *kernel, bool ipv6) MUST_USE;
+                        const struct xfrm_kernel *kernel, bool ipv6);
 /* Maintains the rules for the previous run's plan. If there is none, it leaves that run's rules alone. */
-err_t xfrm_replay_take_over(struct xfrm_replay *replay, const struct datapath_state *state) MUST_USE;
+err_t xfrm_replay_take_over(struct xfrm_replay *replay, const struct datapath_state *state);
 void xfrm_replay_raise(struct xfrm_replay *replay); /* Raises the outbound counters now. */
 void xfrm_replay_on_timer(struct xfrm_replay *replay);
 /* The kernel reports a resume as a change of the clock, and set elements do not age during a suspend. */

@@ -24,11 +24,11 @@ struct xfrm_routes {
 
 /* Installs or repairs the routes through the listed uplinks, the dummy interface and the first unlisted
  * uplink. Interfaces that are down get none. */
-err_t xfrm_routes_apply(struct xfrm_routes *routes, struct xfrm_route_options options) MUST_USE;
+err_t xfrm_routes_apply(struct xfrm_routes *routes, struct xfrm_route_options options);
 /* Repeats the last xfrm_routes_apply with another IPv6 MTU. */
-err_t xfrm_routes_set_mtu6(struct xfrm_routes *routes, uint32_t mtu6) MUST_USE;
+err_t xfrm_routes_set_mtu6(struct xfrm_routes *routes, uint32_t mtu6);
 /* Adds routes through the probe interface (xfrm_sids.h). They disappear with it. */
-err_t xfrm_routes_add_probe(const struct xfrm_host *host, uint8_t family, uint32_t index) MUST_USE;
+err_t xfrm_routes_add_probe(const struct xfrm_host *host, uint8_t family, uint32_t index);
 /* Deletes the routes through the uplinks, whichever run installed them. */
 void xfrm_routes_remove(const struct xfrm_host *host);
 

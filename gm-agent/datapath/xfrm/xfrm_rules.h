@@ -32,17 +32,17 @@ struct xfrm_rules {
 };
 
 /* The host must have its site. Changes nothing in the kernel. */
-err_t xfrm_rules_init(struct xfrm_rules *rules, const struct xfrm_host *host) MUST_USE;
+err_t xfrm_rules_init(struct xfrm_rules *rules, const struct xfrm_host *host);
 void xfrm_rules_close(struct xfrm_rules *rules); /* Keeps the table. Accepts a zeroed struct. */
 /* Prepares the batches for the state and the current site. */
-err_t xfrm_rules_build(struct xfrm_rules *rules, const struct datapath_state *state) MUST_USE;
+err_t xfrm_rules_build(struct xfrm_rules *rules, const struct datapath_state *state);
 /* Commits the batches, unless there are none or the kernel has exactly those rules. */
-err_t xfrm_rules_commit(struct xfrm_rules *rules) MUST_USE;
+err_t xfrm_rules_commit(struct xfrm_rules *rules);
 /* Deletes the table, whichever run created it. */
-err_t xfrm_rules_remove(const struct xfrm_host *host) MUST_USE;
+err_t xfrm_rules_remove(const struct xfrm_host *host);
 
 /* Reads the previous run's batches and adopts its table. */
-err_t xfrm_rules_load(struct xfrm_rules *rules) MUST_USE;
+err_t xfrm_rules_load(struct xfrm_rules *rules);
 /* Saves the committed rules if they have changed, or if xfrm_rules_mark_unsaved was called. */
 void xfrm_rules_save(struct xfrm_rules *rules);
 void xfrm_rules_mark_unsaved(struct xfrm_rules *rules);

@@ -25,10 +25,10 @@ struct xfrm_sas {
 };
 
 /* Deletes conflicting SAs, corrects lifetimes and adds the inbound SAs. */
-err_t xfrm_sas_prepare(struct xfrm_sas *sas, const struct xfrm_diff *diff, const char **why) MUST_USE;
+err_t xfrm_sas_prepare(struct xfrm_sas *sas, const struct xfrm_diff *diff, const char **why);
 err_t xfrm_sas_add_outbound(struct xfrm_sas *sas, const struct xfrm_diff *diff, struct xfrm_sids *sids,
-                            const struct replay_plan *replay, const char **why) MUST_USE;
-err_t xfrm_sas_delete_obsolete(struct xfrm_sas *sas, const struct xfrm_diff *diff, const char **why) MUST_USE;
+                            const struct replay_plan *replay, const char **why);
+err_t xfrm_sas_delete_obsolete(struct xfrm_sas *sas, const struct xfrm_diff *diff, const char **why);
 /* Returns the sums over the snapshot and all SAs that this component has deleted. */
 struct xfrm_sa_totals xfrm_sas_totals(const struct xfrm_sas *sas);
 /* Logs each SA in the snapshot that has had an integrity failure since the last call. */

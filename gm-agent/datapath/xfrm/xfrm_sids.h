@@ -27,10 +27,10 @@ void xfrm_sids_set(struct xfrm_sids *sids, const struct datapath_state *state);
 size_t xfrm_sids_unused(const struct xfrm_sids *sids, uint32_t spi);
 /* Adds the SA with an unused sender ID, or succeeds without adding it if none is left. An SA whose ID is wrong
  * or unknown is deleted again. */
-err_t xfrm_sids_add_sa(struct xfrm_sids *sids, const struct xfrm_sa *sa, const char **why) MUST_USE;
+err_t xfrm_sids_add_sa(struct xfrm_sids *sids, const struct xfrm_sa *sa, const char **why);
 /* Records the sender IDs with which a previous run's SAs are sending, deletes its other outbound AES-GCM SAs
  * and updates the snapshot. Does nothing once it has succeeded. */
-err_t xfrm_sids_adopt(struct xfrm_sids *sids, struct xfrm_kernel *kernel) MUST_USE;
+err_t xfrm_sids_adopt(struct xfrm_sids *sids, struct xfrm_kernel *kernel);
 /* Returns an SA of the snapshot that is running out of sequence numbers and needs a new sender ID, or NULL. */
 const struct xfrm_sa *xfrm_sids_find_worn(const struct xfrm_sids *sids, const struct xfrm_kernel *kernel);
 

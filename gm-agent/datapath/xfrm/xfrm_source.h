@@ -19,9 +19,9 @@ void xfrm_source_prepare(struct xfrm_source *source);
 /* Routes traffic to the dummy interface. Its XFRM policies must already be installed, and with ipv6, the
  * nftables rules that route IPv6 packets again. */
 err_t xfrm_source_apply(struct xfrm_source *source, const struct datapath_state *state, bool ipv6,
-                        const char **why) MUST_USE;
+                        const char **why);
 /* Maintains the previous run's routing rules and adds the exemptions that registration needs. */
-err_t xfrm_source_take_over(struct xfrm_source *source, const struct datapath_state *state) MUST_USE;
+err_t xfrm_source_take_over(struct xfrm_source *source, const struct datapath_state *state);
 /* Removes the routing rules, the routes and the dummy interface. Accepts a zeroed struct. */
 void xfrm_source_remove(struct xfrm_source *source);
 

@@ -21,16 +21,16 @@ void xfrm_try_name(const struct esp_suite *suite, char out[DATAPATH_ABILITY_NAME
 /* Builds a trial SA without installing it. It belongs to the instance and expires, so a crash
  * leaves nothing. */
 err_t xfrm_try_sa(const struct xfrm_site *site, uint8_t family, const struct esp_suite *suite,
-                  struct xfrm_sa *out) MUST_USE;
+                  struct xfrm_sa *out);
 /* Returns E_OK if the kernel accepts an SA with this suite. Otherwise returns the kernel's error, such as
  * E_UNSUPPORTED, E_NOT_FOUND (no such cipher) or E_PERMISSION. */
 err_t xfrm_try(struct netlink_socket *xfrm, const struct xfrm_site *site, uint8_t family,
-               const struct esp_suite *suite) MUST_USE;
+               const struct esp_suite *suite);
 /* An instance whose trial SAs and rules neither affect traffic nor belong to a running agent. */
 struct xfrm_site xfrm_try_site(const struct gm_datapath_config *config);
 /* Installs and removes the rules of that instance, and sets the fields of struct xfrm_features in site to
  * what worked. */
-err_t xfrm_try_rules(struct netlink_socket *nft, struct xfrm_site *site, uint8_t family) MUST_USE;
+err_t xfrm_try_rules(struct netlink_socket *nft, struct xfrm_site *site, uint8_t family);
 
 /* True if the family's module esp4_offload or esp6_offload is loaded, which makes AES-GCM unsafe.
  *

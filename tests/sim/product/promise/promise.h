@@ -173,6 +173,6 @@ void resets_expect_logged(const struct host *host); /* once for each reset */
 
 /* ---- backup.c ---- */
 void backup_key_install(struct sim_server *server);
-err_t backup_restore(struct sim_server *server, struct bytes file) MUST_USE; /* into its empty directory */
+err_t backup_restore(struct sim_server *server, struct bytes file); /* into its empty directory */
 
 #endif

@@ -45,11 +45,11 @@ static void answer(struct rest_call *call, const struct reply *reply)
     call->server->sim->promise->answered(call);
 }
 
-err_t op_finish(struct op *op, err_t err)
+void op_finish(struct op *op, err_t err)
 {
     if (op_is_abandoned(op)) {
         op_free(op);
-        return E_OK;
+        return;
     }
     op_render(op, err, op->cluster->applied_index);
     answer(call_of(op), &op->reply);
@@ -57,7 +57,6 @@ err_t op_finish(struct op *op, err_t err)
         if (call_of(op)->server->sim->promise->operations[i] == op->def)
             tally("route", routes[i].name);
     op_free(op);
-    return E_OK;
 }
 
 static void run(struct sim *sim, void *arg, bool live)

@@ -2,6 +2,7 @@
  *
  * A peer has the address 10.2.2.1. It presents that address, another one, a host name or a subject with that
  * host name, and its certificate may list a second name. Each of the three may be a branch. */
+#include "base/ignore.h"
 #include "cluster/access/access.h"
 #include "cluster/state/ks_branch.h"
 #include "tests/lib/seeded.h"
@@ -48,7 +49,9 @@ static void draw_branch(struct ks *ks, enum name name)
     branch_edit_encode(&w, &edit);
     assert_ok(
         apply(ks, &(struct command){.type = CMD_BRANCH_CHANGE, .u.branch_change.edits = writer_bytes(&w)}));
-    apply(ks, &(struct command){.type = CMD_MEMBER_READMITTED, .u.member_readmitted = {1, names[name]}});
+    /* It may not be barred. */
+    IGNORE(
+        apply(ks, &(struct command){.type = CMD_MEMBER_READMITTED, .u.member_readmitted = {1, names[name]}}));
     branches[name] = next;
 }
 

@@ -1,4 +1,5 @@
 /* Bars and removals last until they are lifted explicitly, whatever happens to their groups. */
+#include "base/ignore.h"
 #include "cluster/access/access.h"
 #include "cluster/access/bars.h"
 #include "cluster/state/ks_branch.h"
@@ -599,10 +600,11 @@ static void a_bar_belongs_to_its_first_operator_and_a_peer_lifts_only_its_own(vo
         struct barred_record record = {0};
         snprintf(c.by, sizeof(c.by), "%s", authors[author]);
         if (is_peer)
-            apply(ks,
-                  &(struct command){.type = CMD_PEER_BARRED, .u.peer_barred = {.bar = c, .lifts = lifts}});
+            /* The model checks the effect. */
+            IGNORE(apply(
+                ks, &(struct command){.type = CMD_PEER_BARRED, .u.peer_barred = {.bar = c, .lifts = lifts}}));
         else if (lifts)
-            readmit(ks, "blue", "10.2.2.1");
+            IGNORE(readmit(ks, "blue", "10.2.2.1")); /* It may not be barred. */
         else
             assert_ok(apply(ks, &(struct command){.type = CMD_MEMBER_BARRED, .u.member_barred = c}));
         if (lifts && (!is_peer || owner == author))

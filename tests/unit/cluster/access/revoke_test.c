@@ -10,6 +10,7 @@
  *
  * register_member(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h).
  * compare_with_rows() asserts that reloading the store reproduces the state. */
+#include "base/ignore.h"
 #include "cluster/access/access.h"
 #include "cluster/access/revoke.h"
 #include "cluster/state/ks_branch.h"
@@ -341,7 +342,9 @@ static void edit_branch(unsigned site)
     }
     edit.readmit = !edit.remove;
     branch_edit_encode(&w, &edit);
-    apply(model.ks, &(struct command){.type = CMD_BRANCH_CHANGE, .u.branch_change.edits = writer_bytes(&w)});
+    /* A random edit may be refused. */
+    IGNORE(apply(model.ks,
+                 &(struct command){.type = CMD_BRANCH_CHANGE, .u.branch_change.edits = writer_bytes(&w)}));
 }
 
 static void make_keys(const struct rekey_due *due)
@@ -398,13 +401,16 @@ static void step(void)
         return;
     }
     if (action == 1)
-        apply(model.ks, &(struct command){.type = CMD_MEMBER_REMOVED, .u.member_removed = {1, identity}});
+        /* It may not be a member. */
+        IGNORE(apply(model.ks,
+                     &(struct command){.type = CMD_MEMBER_REMOVED, .u.member_removed = {1, identity}}));
     else if (action == 2 && draw_below(&model.d, 3) == 0)
         assert_ok(apply(model.ks,
                         &(struct command){.type = CMD_MEMBER_BARRED, .u.member_barred = {1, identity, ""}}));
     else if (action == 2)
-        apply(model.ks,
-              &(struct command){.type = CMD_MEMBER_READMITTED, .u.member_readmitted = {1, identity}});
+        /* It may not be barred. */
+        IGNORE(apply(model.ks,
+                     &(struct command){.type = CMD_MEMBER_READMITTED, .u.member_readmitted = {1, identity}}));
     else if (action == 3)
         edit_branch(site);
     else if (action < 8)

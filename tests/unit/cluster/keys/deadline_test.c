@@ -1,6 +1,7 @@
 /* A member is removed at a random point of a random series of key operations. Another member confirms nothing and
  * misses most rekeys. Every TEK that the removed member can obtain must be deleted
  * early enough for the others to reject it within the deadline. */
+#include "base/ignore.h"
 #include "cluster/keys/inband.h"
 #include "cluster/keys/timing.h"
 #include "cluster/state/ks_claim.h"
@@ -88,8 +89,8 @@ static void operate(struct run *run, unsigned per_minute, bool after_removal)
         assert_ok(request_keys(ks, REQUEST_REPLACE));
         break;
     case 2:
-        set_signing_key(ks, ks->state.signing.version +
-                                1); /* It is refused while a group uses the previous one. */
+        /* It is refused while a group uses the previous one. */
+        IGNORE(set_signing_key(ks, ks->state.signing.version + 1));
         break;
     case 3:
         run->config.selectors[0].dst.addr.bytes[0]++;

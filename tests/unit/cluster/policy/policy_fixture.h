@@ -2,6 +2,7 @@
 #ifndef TESTS_UNIT_CLUSTER_POLICY_POLICY_FIXTURE_H
 #define TESTS_UNIT_CLUSTER_POLICY_POLICY_FIXTURE_H
 
+#include "base/ignore.h"
 #include "cluster/policy/policy_preview.h"
 #include "cluster/policy/policy_text.h"
 #include "cluster/state/ks_psk.h"
@@ -14,7 +15,7 @@ static inline err_t port_propose(void *context, const struct command *command, c
 {
     struct ks *ks = context;
     struct command copy = *command;
-    apply(ks, &copy);
+    IGNORE(apply(ks, &copy)); /* ks->result has the error. */
     struct apply_result result = ks->result;
     done(done_context, &result);
     return E_OK;

@@ -2,6 +2,7 @@
  * routers that were dropped and are still expected are recorded as absent.
  *
  * Router n has the address 10.2.2.n. apply() asserts that reloading the store reproduces the state. */
+#include "base/ignore.h"
 #include "cluster/apply/ks_restore.h"
 #include "cluster/state/ks_absence.h"
 #include "cluster/state/ks_branch.h"
@@ -140,7 +141,8 @@ static void withdraw(uint8_t n)
 
 static void readmit(uint8_t n)
 {
-    apply(ks, &(struct command){CMD_MEMBER_READMITTED, .u.member_readmitted = {1, member_id(n)}});
+    /* It may not be barred. */
+    IGNORE(apply(ks, &(struct command){CMD_MEMBER_READMITTED, .u.member_readmitted = {1, member_id(n)}}));
     routers[n].is_barred = false;
 }
 

@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "base/event.h"
+#include "base/ignore.h"
 #include "proto/wire/vendor_id.h"
 #include "server/ike/ike_table.h"
 #include "tests/lib/seeded.h"
@@ -154,8 +155,9 @@ static void the_permit_is_sent_only_after_most_members_have_moved(UNUSED void **
         struct fence_reply reply = {.verdict = seeded_below(2) ? FENCE_REJECTED : seeded_below(4),
                                     .members = (uint32_t)seeded_below(MEMBERS + 3)};
         for (unsigned n = 0; n < 2 * MEMBERS; n++)
-            apply(ks, &(struct command){.type = CMD_MEMBER_REMOVED,
-                                        .u.member_removed = {1, member_id((uint8_t)n)}});
+            /* It may not be a member. */
+            IGNORE(apply(ks, &(struct command){.type = CMD_MEMBER_REMOVED,
+                                               .u.member_removed = {1, member_id((uint8_t)n)}}));
         register_members(0, listed);
         replace(1, origin);
         register_members(0, moved);
