@@ -101,10 +101,12 @@ static inline struct api_group api_health_group(const struct api_health *server,
  * Only the primary exchanges announcements with it. */
 struct api_announced {
     char group[GROUP_NAME_MAX];
-    uint8_t own_priority, own_role; /* of this cluster in the group; roles are enum coop_role */
-    struct addr address;            /* the peer's first configured address */
-    uint8_t priority, role;
-    uint8_t status;    /* enum coop_status; 0: not reported yet */
+    uint8_t own_priority; /* of this cluster in the group */
+    enum coop_role own_role;
+    struct addr address; /* the peer's first configured address */
+    uint8_t priority;
+    enum coop_role role;
+    enum coop_status status; /* 0: not reported yet */
     bool afar;         /* This server is not in contact with the peer, and knows only the committed state. */
     bool ike;          /* A phase 1 SA exists. */
     bool makes_keys;   /* This cluster's members receive the peer's keys. */

@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <endian.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -109,17 +110,16 @@ static struct map_slot *vacant_slot(struct map_slot *slots, size_t cap, uint64_t
 static err_t rehash(struct map *map)
 {
     size_t cap = map->cap != 0 ? map->cap : MAP_CAP_MIN;
-    while (map->count + 1 > cap / 2) {
-        if (cap > SIZE_MAX / 2 / sizeof(struct map_slot))
+    while (map->count + 1 > cap / 2)
+        if (ckd_mul(&cap, cap, 2))
             return E_NO_MEMORY;
-        cap *= 2;
-    }
-    struct map_slot *slots = malloc(cap * sizeof(*slots));
+    size_t size;
+    struct map_slot *slots = ckd_mul(&size, cap, sizeof(*slots)) ? NULL : malloc(size);
     if (slots == NULL)
         return E_NO_MEMORY;
     /* A fresh page from calloc would fault twice, because it is read before it is written. The compiler turns
      * malloc and memset into calloc. */
-    explicit_bzero(slots, cap * sizeof(*slots));
+    explicit_bzero(slots, size);
     for (size_t i = 0; i < map->cap; i++) {
         if (map->slots[i].value != NULL)
             *vacant_slot(slots, cap, map->slots[i].hash) = map->slots[i];

@@ -73,7 +73,8 @@ struct member_rule {
     struct identity identity;
     struct x509_pattern dn; /* parsed from an identity of type MEMBER_RULE_DN */
 };
-enum { MEMBER_RULE_DN = 249 }; /* a private identity type that holds text such as "dn:OU=Branches" */
+/* A private identity type that holds text such as "dn:OU=Branches". */
+constexpr enum id_type MEMBER_RULE_DN = 249;
 bool member_rule_is_dn(const struct member_rule *rule);
 const char *member_rule_format(const struct member_rule *rule, char out[ID_TEXT_MAX]);
 
@@ -309,7 +310,7 @@ struct member_record {
     uint64_t proof_mark;             /* identifies its certificate in a CRL; 0: none */
     uint64_t cert_until_s;           /* path->until_s, or 0; set even if the path was not decoded */
     const struct x509_path *path;    /* of that certificate, or NULL. A ks_member owns it. */
-    uint8_t peer_level;              /* enum peer_level, or higher; stored only if proof is known */
+    enum peer_level peer_level;      /* may be higher than ours; stored only if proof is known */
     uint16_t draws;                  /* registrations since the latest group reset; stored like peer_level */
     struct endpoint endpoint;        /* the source of its registration, and the destination of rekeys */
     uint8_t key_server[NODE_ID_LEN]; /* that registered it */

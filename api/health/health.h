@@ -15,7 +15,7 @@
 #include "storage/record_upstream.h"
 
 /* From best to worst. */
-enum health_state {
+enum health_state : uint8_t {
     HEALTH_HEALTHY,
     HEALTH_INACTIVE, /* A router is not protected, as the operator intends. It raises no alarm. */
     HEALTH_UNKNOWN,
@@ -24,7 +24,7 @@ enum health_state {
     HEALTH_STATE_COUNT
 };
 
-enum health_cause {
+enum health_cause : uint8_t {
 #define CAUSE(id, ...) CAUSE_##id,
 #include "api/health/cause.def"
 #undef CAUSE
@@ -174,7 +174,7 @@ bool health_count_site(struct health *health, const struct addr *address, bool i
 /* Adds a holder of the group's keys whose certificate is on a CRL of that trust anchor. */
 void health_add_listed(struct health *health, const struct health_subject *subject, const char *anchor);
 /* Adds a problem with a router's credential, which leaves the router's own verdict unchanged. */
-#define HEALTH_NO_GROUP SIZE_MAX
+constexpr size_t HEALTH_NO_GROUP = SIZE_MAX;
 void health_add_credential(struct health *health, size_t group, const struct health_subject *subject,
                            enum health_cause cause, const char *reason);
 /* Whether the next such problem needs a reason. Most of a large fleet is only counted. */

@@ -9,7 +9,7 @@
 #include "cluster/certs/certs.h"
 #include "cluster/state/ks_rows.h"
 
-#define DAY_MS UINT64_C(86400000)
+constexpr uint64_t DAY_MS = 86400000;
 
 enum {
     AUDIT_LEVEL = 2,      /* A cluster at a lower level has no audit log. */

@@ -1,5 +1,6 @@
 #include "api/http/request.h"
 
+#include <stdckdint.h>
 #include <string.h>
 #include <strings.h>
 
@@ -184,10 +185,8 @@ static err_t parse_u64(const char *text, uint64_t *out)
     for (; *text != '\0'; text++) {
         if (*text < '0' || *text > '9')
             return E_RANGE;
-        uint64_t digit = (uint64_t)(*text - '0');
-        if (value > (UINT64_MAX - digit) / 10)
+        if (ckd_mul(&value, value, 10) || ckd_add(&value, value, *text - '0'))
             return E_RANGE;
-        value = value * 10 + digit;
     }
     *out = value;
     return E_OK;

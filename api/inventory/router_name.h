@@ -5,7 +5,7 @@
 #include "api/inventory/survey.h"
 
 /* From the weakest match to the strongest. */
-enum name_kind {
+enum name_kind : uint8_t {
     NAME_NONE,
     NAME_LOCATION,   /* the site or the source address, to which a bar does not apply */
     NAME_CREDENTIAL, /* a name in the certificate, or a name or the address of the pre-shared key */

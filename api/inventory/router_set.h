@@ -12,7 +12,9 @@
 #include "storage/record_branch.h"
 
 /* The table of the row on which a router's verdict rests. */
-enum router_source { SOURCE_NONE, SOURCE_MEMBER, SOURCE_ABSENCE, SOURCE_DEPARTURE };
+enum router_source : uint8_t { SOURCE_NONE, SOURCE_MEMBER, SOURCE_ABSENCE, SOURCE_DEPARTURE };
+
+enum name_kind : uint8_t; /* router_name.h lists its values. */
 
 struct router {
     struct bytes branch;         /* its row in TABLE_BRANCH; empty if it is not provisioned */
@@ -23,12 +25,12 @@ struct router {
     /* These describe the group in which its verdict is worst. */
     struct bytes row_key, row;
     struct addr address; /* family 0: unknown */
-    uint8_t source;      /* enum router_source */
-    uint8_t state;       /* enum health_state */
-    uint8_t cause;       /* enum health_cause */
+    enum router_source source;
+    enum health_state state;
+    enum health_cause cause;
     uint8_t version[3];
     char backend[REPORT_BACKEND_MAX]; /* empty if it has sent no report */
-    uint8_t name_kind;                /* enum name_kind; see router_name_mark */
+    enum name_kind name_kind;         /* see router_name_mark */
     bool is_site_match;               /* see router_sites_mark */
     /* See verified_sites.h. */
     uint8_t verification;

@@ -11,7 +11,7 @@ enum {
 }; /* Reports come at most 1.5 intervals apart, and take half of one to reach every server. */
 
 /* A site has the highest value that applies to it, so more fundamental reasons come later. */
-enum verification {
+enum verification : uint8_t {
     NO_SITE,
     VERIFIED,
     FAULTY_PATH,
@@ -35,8 +35,8 @@ struct site_lan {
     uint32_t group_id;
     uint32_t first; /* the index of the first entry with this group and position */
     struct addr address;
-    uint8_t obstacle; /* enum verification: VERIFIED if the probes of its site count for it */
-    uint8_t measured; /* enum verification: the path map's result */
+    enum verification obstacle; /* VERIFIED if the probes of its site count for it */
+    enum verification measured; /* the path map's result */
 };
 
 const char *verified_sites_reason(const struct router *router)

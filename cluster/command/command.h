@@ -20,7 +20,7 @@ enum {
     BATCH_LEN_MAX = 256 * 1024, /* bytes of one entry */
 };
 
-enum command_type {
+enum command_type : uint8_t {
 #define COMMAND(name, field, number, level, text) CMD_##name = number,
 #include "cluster/command/command.def"
 #undef COMMAND

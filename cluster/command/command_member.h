@@ -18,8 +18,8 @@ struct cmd_member_admitted {
     struct cmd_member_registered registered;
     enum member_proof proof;
     uint64_t proof_tag;
-    uint64_t proof_mark; /* of its certificate; 0: none */
-    uint8_t peer_level;  /* enum peer_level, or higher */
+    uint64_t proof_mark;        /* of its certificate; 0: none */
+    enum peer_level peer_level; /* may be higher than ours */
     struct x509_path path;
     struct member_protocol protocol;
 };
@@ -62,7 +62,7 @@ struct cmd_member_served {
     struct x509_path path;
     struct member_protocol protocol;
     bool has_peer_level;
-    uint8_t peer_level; /* enum peer_level, or higher */
+    enum peer_level peer_level; /* may be higher than ours */
 };
 /* Resets each group that has seen a withdrawal since that time. The others are reset at their next one. */
 struct cmd_holders_unknown {

@@ -48,7 +48,7 @@
 
 #include "cluster/state/ks_write.h"
 
-#define NEVER UINT64_MAX /* as a cluster time */
+constexpr uint64_t NEVER = UINT64_MAX; /* as a cluster time */
 
 enum {
     KEYS_SETTLE_MS = 2000,   /* pause after an activation or a reset deadline, before the next step */

@@ -9,9 +9,10 @@
 #include "cluster/cluster.h"
 
 #define CLUSTER_IS(c, name) (((c)->conditions & CONDITION_BIT(name)) != 0)
-#define RAFT_SUSPENDED (CONDITION_BIT(ROLLED_BACK) | CONDITION_BIT(CLONED))
-#define EXCLUDED (CONDITION_BIT(FENCED) | CONDITION_BIT(REMOVED) | RAFT_SUSPENDED | CONDITION_BIT(DIVERGED))
-#define MUST_REJOIN (CONDITION_BIT(ROLLED_BACK) | CONDITION_BIT(REMOVED))
+constexpr condition_set RAFT_SUSPENDED = CONDITION_BIT(ROLLED_BACK) | CONDITION_BIT(CLONED);
+constexpr condition_set EXCLUDED =
+    CONDITION_BIT(FENCED) | CONDITION_BIT(REMOVED) | RAFT_SUSPENDED | CONDITION_BIT(DIVERGED);
+constexpr condition_set MUST_REJOIN = CONDITION_BIT(ROLLED_BACK) | CONDITION_BIT(REMOVED);
 
 /* Sets the conditions if hold is true, or clears them. A change of readiness runs options.on_ready. */
 void conditions_set(struct cluster *c, condition_set conditions, bool hold);

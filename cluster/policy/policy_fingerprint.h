@@ -9,7 +9,7 @@
 
 #include "cluster/policy/policy.h"
 
-#define FINGERPRINT_ABSENT UINT64_MAX /* the hash of an item that does not exist */
+constexpr uint64_t FINGERPRINT_ABSENT = UINT64_MAX; /* the hash of an item that does not exist */
 
 /* Space for encoding groups, which is too large for the stack. */
 struct fingerprint_scratch {

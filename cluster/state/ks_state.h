@@ -113,7 +113,7 @@ struct ks_part {
 
 /* A change that a revision made to a group or a trust anchor, for ks_apply_report_effects(). */
 struct ks_effect {
-    uint8_t type; /* enum command_type: GROUP_SET, GROUP_DELETE, ANCHOR_SET or ANCHOR_DELETE */
+    enum command_type type; /* GROUP_SET, GROUP_DELETE, ANCHOR_SET or ANCHOR_DELETE */
     bool created;
     uint32_t group_id;
     char name[GROUP_NAME_MAX];

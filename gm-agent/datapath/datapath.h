@@ -44,7 +44,7 @@ enum {
 
 /* A sender ID is replaced after three quarters of its sequence numbers. At 10 million packets per second, the
  * rest lasts 107 seconds. */
-#define DATAPATH_SEQUENCE_WORN UINT32_C(0xc0000000)
+constexpr uint32_t DATAPATH_SEQUENCE_WORN = 0xc0000000;
 
 enum { LOST_LAN_MAX = 8 };
 

@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define DIGEST_START UINT64_C(0xcbf29ce484222325)
+constexpr uint64_t DIGEST_START = 0xcbf29ce484222325;
 
 static inline uint64_t digest_add(uint64_t digest, const void *data, size_t len)
 {

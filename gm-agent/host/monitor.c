@@ -12,7 +12,7 @@
 #include "gm-agent/host/nft_table.h"
 
 #define GROUP(number) (UINT32_C(1) << ((number) - 1))
-#define LINK_GROUPS (RTMGRP_LINK | RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR)
+constexpr uint32_t LINK_GROUPS = RTMGRP_LINK | RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR;
 #define ROUTING_GROUPS                                                                                       \
     (RTMGRP_IPV4_ROUTE | RTMGRP_IPV6_ROUTE | GROUP(RTNLGRP_IPV4_RULE) | GROUP(RTNLGRP_IPV6_RULE) |           \
      GROUP(RTNLGRP_IPV4_NETCONF) | GROUP(RTNLGRP_IPV6_NETCONF) | GROUP(RTNLGRP_NEXTHOP))

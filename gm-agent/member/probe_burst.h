@@ -19,8 +19,8 @@ struct probe_burst {
     bool is_ladder;
     struct addr peer;
     uint16_t check_id;
-    uint16_t full_len; /* of a ladder, known after its first round */
-    uint8_t sending;   /* enum path_sending: SENDING_YES only if every probe was sent */
+    uint16_t full_len;         /* of a ladder, known after its first round */
+    enum path_sending sending; /* SENDING_YES only if every probe was sent */
     uint8_t step;
     uint64_t due_ms;
 };

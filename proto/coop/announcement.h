@@ -17,9 +17,9 @@ enum {
     COOP_RECORD_MAX = 255, /* octets */
 };
 
-enum coop_role { COOP_PRIMARY = 1, COOP_SECONDARY, COOP_UNKNOWN };
+enum coop_role : uint8_t { COOP_PRIMARY = 1, COOP_SECONDARY, COOP_UNKNOWN };
 enum coop_why { COOP_REFRESH, COOP_CHANGE, COOP_ANSWER, COOP_SEARCH, COOP_TAKES_OVER, COOP_GIVES_AWAY };
-enum coop_status { COOP_ALIVE = 1, COOP_DEAD, COOP_UNHEARD };
+enum coop_status : uint8_t { COOP_ALIVE = 1, COOP_DEAD, COOP_UNHEARD };
 enum coop_mode { COOP_ALL_MEMBERS = 1, COOP_CHANGED_MEMBERS };
 enum coop_sync_flag { COOP_EVICTING = 1, COOP_BARS_PARTIAL = 2 };
 enum { COOP_BARS_EMPTY = 1 }; /* the tag of an empty list of barred members */

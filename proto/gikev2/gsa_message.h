@@ -13,9 +13,9 @@ enum { GSA_REQUEST_MAX = 64 + ID_DATA_MAX + 64 };
 /* The group part of a GSA_AUTH or GSA_REGISTRATION request. */
 struct gsa_request {
     struct identity group;
-    uint16_t sender_ids; /* 0: the member only receives */
-    uint8_t level;       /* decoded: enum peer_level */
-    bool leaves;         /* decoded */
+    uint16_t sender_ids;   /* 0: the member only receives */
+    enum peer_level level; /* decoded */
+    bool leaves;           /* decoded */
 };
 /* Writes a body (see ike2_body_begin). */
 void gsa_request_encode(struct writer *w, const struct gsa_request *request);

@@ -8,10 +8,10 @@
 enum { COVERED_SESSION_LEN_MAX = 18, COVERED_SESSION_TEXT_MAX = 32 + ADDR_TEXT_MAX };
 
 /* The values are sent and stored. Unknown ones are kept. */
-enum routing_protocol { ROUTING_NONE, ROUTING_BGP, ROUTING_OSPF, ROUTING_BFD };
+enum routing_protocol : uint8_t { ROUTING_NONE, ROUTING_BGP, ROUTING_OSPF, ROUTING_BFD };
 
 struct covered_session {
-    uint8_t protocol; /* enum routing_protocol */
+    enum routing_protocol protocol;
     struct addr addr; /* the BGP neighbour; for other protocols, the member's own address */
 };
 

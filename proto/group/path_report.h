@@ -20,7 +20,7 @@ enum {
 };
 
 /* What a member receives from another site. */
-enum path_reception {
+enum path_reception : uint8_t {
     RECEPTION_PENDING, /* It has not listened for long enough. */
     RECEPTION_GOOD,
     RECEPTION_SHORT_ONLY, /* Probes arrive, but no full-size ones. */
@@ -28,7 +28,7 @@ enum path_reception {
 };
 
 /* Whether a member sends probes to another site. */
-enum path_sending {
+enum path_sending : uint8_t {
     SENDING_YES,         /* Also if it has no route, or its own firewall drops them: that path is broken. */
     SENDING_UNPROTECTED, /* Its ACL or mode would not encrypt them. */
     SENDING_NO_UPLINK,   /* The route leads through a LAN, as on a standby router. */
@@ -52,8 +52,8 @@ struct path_peer {
 
 struct path_observation {
     struct prefix lan; /* of the peer */
-    uint8_t reception; /* enum path_reception */
-    uint8_t sending;   /* enum path_sending */
+    enum path_reception reception;
+    enum path_sending sending;
     uint16_t longest;  /* With RECEPTION_SHORT_ONLY, the longest probe since that began; otherwise 0. */
     uint32_t burst_id; /* of the latest burst that it has completed, or found that it cannot send */
     uint32_t query_id; /* of the latest query. The reception was determined after the query arrived. */
@@ -71,8 +71,8 @@ struct path_check_order {
 };
 
 struct path_check_result {
-    uint16_t id;      /* of the latest check whose burst it has completed; 0: none */
-    uint8_t sending;  /* enum path_sending */
+    uint16_t id; /* of the latest check whose burst it has completed; 0: none */
+    enum path_sending sending;
     uint16_t sent;    /* the length of its full-size probe */
     uint32_t spi;     /* the TEK that it sent with, or 0 */
     bool is_answered; /* The remaining fields answer the query. */

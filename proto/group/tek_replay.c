@@ -9,7 +9,7 @@ enum {
     LATE_END_S =
         60, /* Members count a lifetime from the receipt of a rekey, which may be a retransmission. */
 };
-#define ORIGIN_US_MAX (UINT64_C(1) << 62) /* No time that is derived from it overflows. */
+constexpr uint64_t ORIGIN_US_MAX = UINT64_C(1) << 62; /* No time that is derived from it overflows. */
 
 static bool has_window(enum replay_format format)
 {

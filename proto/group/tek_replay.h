@@ -26,7 +26,7 @@ enum {
     REPLAY_SLOT_BITS_MIN = 12,
     TEK_REPLAY_LEN = 1 + 4 + 8 + 4 + 1,
 };
-#define REPLAY_SEQUENCE_END UINT32_C(0xe0000000) /* the first number that belongs to no slot */
+constexpr uint32_t REPLAY_SEQUENCE_END = 0xe0000000; /* the first number that belongs to no slot */
 
 struct tek_replay {
     enum replay_format format;

@@ -21,13 +21,13 @@ enum {
 struct ike_suite {
     enum cipher_alg cipher;
     enum hash_alg hash;
-    uint16_t group; /* enum ike_group */
-    uint16_t auth;  /* enum ike_auth; 0 in a policy: it follows from our credentials */
+    enum ike_group group;
+    enum ike_auth auth; /* 0 in a policy: it follows from our credentials */
 };
 
 /* Ways to authenticate that our credentials allow, the preferred one first. */
 struct ike_auths {
-    uint16_t of[IKE_AUTH_WAYS_MAX]; /* enum ike_auth */
+    enum ike_auth of[IKE_AUTH_WAYS_MAX];
     size_t count;
 };
 

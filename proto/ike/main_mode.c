@@ -23,7 +23,7 @@ struct mm_row {
 
 /* What may stand anywhere, as often as it likes (RFC 2408 3.10, 3.16). NAT-D: messages 3 and 4 (RFC
  * 3947 3.2). */
-#define ANYWHERE (P(VENDOR) | P(CERTREQ))
+constexpr uint64_t ANYWHERE = P(VENDOR) | P(CERTREQ);
 #define CLEAR(need, extra)                                                                                   \
     {                                                                                                        \
         (need), ANYWHERE | (extra), ANYWHERE | (extra)                                                       \

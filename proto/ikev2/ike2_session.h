@@ -86,10 +86,10 @@ static inline const char *ike2_reason_text(const struct ike2_effects *effects)
     return effects->unknown_ca[0] != '\0' ? effects->unknown_ca : err_text(effects->reason);
 }
 
-enum ike2_state { IKE2_IDLE, IKE2_INITIALIZING, IKE2_AUTHENTICATING, IKE2_ESTABLISHED };
+enum ike2_state : uint8_t { IKE2_IDLE, IKE2_INITIALIZING, IKE2_AUTHENTICATING, IKE2_ESTABLISHED };
 
 struct ike2_session {
-    uint8_t state; /* enum ike2_state */
+    enum ike2_state state;
     bool computing, rekeying, has_ppk, behind_nat;
     bool started_here; /* Unlike sa.initiator, it survives a rekey by the peer. */
     uint8_t resends, reply_exchange;

@@ -6,7 +6,7 @@
 #include "proto/wire/numbers.h"
 
 struct cert_payload {
-    uint8_t encoding; /* enum cert_encoding */
+    enum cert_encoding encoding;
     struct bytes
         data; /* borrowed. CERT: the certificate; CERTREQ: an authority's name as DER, empty for any */
 };

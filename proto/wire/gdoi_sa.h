@@ -33,11 +33,11 @@ struct gdoi_sak {
     struct gdoi_id src;
     struct gdoi_id dst;
     uint8_t spi[KEK_SPI_LEN];
-    uint16_t algorithm; /* enum kek_algorithm */
+    enum kek_algorithm algorithm;
     uint16_t key_bits;  /* 0 if absent (fixed-size cipher) */
     uint32_t lifetime_s;
     bool lifetime_basic; /* as TV, if it fits */
-    uint16_t sig_hash;   /* enum sig_hash */
+    enum sig_hash sig_hash;
     uint16_t sig_algorithm;
     uint16_t sig_key_bits; /* shown, never used to size anything */
     uint16_t ack;          /* enum kek_ack; 0: none requested */
@@ -76,12 +76,12 @@ struct gdoi_sat {
     uint8_t ip_protocol; /* selector, 0 any */
     struct gdoi_id src;
     struct gdoi_id dst;
-    uint8_t transform; /* enum esp_transform */
+    enum esp_transform transform;
     uint32_t spi;
     uint32_t lifetime_s;
     uint32_t lifetime_kb;
     uint16_t encapsulation;
-    uint16_t auth;         /* enum auth_algorithm, 0 absent */
+    enum auth_algorithm auth; /* 0: absent */
     uint16_t key_bits;     /* 0 absent */
     uint16_t preservation; /* 0 absent = PRESERVE_BOTH */
     uint16_t direction;    /* 0 absent = DIRECTION_SYMMETRIC */

@@ -13,7 +13,7 @@ enum {
 
 /* An owned identity: comparable and storable. */
 struct identity {
-    uint8_t type; /* enum id_type */
+    enum id_type type;
     uint8_t len;
     uint8_t data[ID_DATA_MAX];
 };

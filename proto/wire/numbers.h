@@ -57,7 +57,7 @@ enum payload_type {
     PAYLOAD_FRAGMENT = 132,
 };
 
-enum id_type {
+enum id_type : uint8_t {
     ID_IPV4_ADDR = 1,
     ID_FQDN = 2,
     ID_USER_FQDN = 3,
@@ -74,7 +74,7 @@ enum id_type {
 };
 
 /* Of CERT and CERTREQ payloads, RFC 2408 3.9: X.509 certificates for signatures, as DER. */
-enum cert_encoding { CERT_ENCODING_X509_SIGNATURE = 4 };
+enum cert_encoding : uint8_t { CERT_ENCODING_X509_SIGNATURE = 4 };
 
 /* Phase-1 attributes, RFC 2409 appendix A. */
 enum ike_attribute {
@@ -95,8 +95,8 @@ enum ike_hash {
     IKE_HASH_SHA384 = 5,
     IKE_HASH_SHA512 = 6
 };
-enum ike_auth { IKE_AUTH_PSK = 1, IKE_AUTH_RSA_SIG = 3, IKE_AUTH_ECDSA_256 = 9, IKE_AUTH_ECDSA_384 = 10 };
-enum ike_group {
+enum ike_auth : uint16_t { IKE_AUTH_PSK = 1, IKE_AUTH_RSA_SIG = 3, IKE_AUTH_ECDSA_256 = 9, IKE_AUTH_ECDSA_384 = 10 };
+enum ike_group : uint16_t {
     IKE_GROUP_MODP1024 = 2,
     IKE_GROUP_MODP1536 = 5,
     IKE_GROUP_MODP2048 = 14,
@@ -119,8 +119,8 @@ enum kek_attribute {
     KEK_ATTR_SIG_KEY_LENGTH = 7,
     KEK_ATTR_ACK_REQUESTED = 9, /* RFC 8263 3 */
 };
-enum kek_algorithm { KEK_ALG_DES = 1, KEK_ALG_3DES = 2, KEK_ALG_AES = 3 };
-enum sig_hash {
+enum kek_algorithm : uint16_t { KEK_ALG_DES = 1, KEK_ALG_3DES = 2, KEK_ALG_AES = 3 };
+enum sig_hash : uint16_t {
     SIG_HASH_MD5 = 1,
     SIG_HASH_SHA1 = 2,
     SIG_HASH_SHA256 = 3,
@@ -153,7 +153,7 @@ enum {
     SAT_ATTR_TEK_REPLAY = 32308, /* likewise */
 };
 enum sat_protocol { SAT_ESP = 1, SAT_AH = 2 };
-enum esp_transform {
+enum esp_transform : uint8_t {
     ESP_DES = 2,
     ESP_3DES = 3,
     ESP_AES_CBC = 12,
@@ -175,7 +175,7 @@ enum sat_attribute {
     SAT_ATTR_DIRECTION = 15,
 };
 enum { ENCAP_TUNNEL = 1, ENCAP_TRANSPORT = 2 };
-enum auth_algorithm {
+enum auth_algorithm : uint16_t {
     AUTH_NONE = 0,
     AUTH_HMAC_MD5 = 1,
     AUTH_HMAC_SHA1 = 2,

@@ -18,7 +18,7 @@ enum vendor_id {
 };
 
 /* What a peer can do beyond RFC 6407, as one number that only grows: who has a level has all below it. */
-enum peer_level {
+enum peer_level : uint8_t {
     PEER_FOREIGN = 0,  /* nothing that we know of */
     PEER_FIRST = 1,    /* Quorate before builds told their level */
     PEER_REPORTS = 2,  /* tells its version and its state (gdoi/member_report.h) */
@@ -38,7 +38,7 @@ static inline bool peer_level_is_iv_only(uint8_t level)
 }
 
 struct vendor_build {
-    uint8_t level;      /* enum peer_level, or higher: a newer build */
+    enum peer_level level; /* higher than ours from a newer build */
     uint8_t version[3]; /* major, minor, patch; all 0: not told */
 };
 

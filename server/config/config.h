@@ -36,7 +36,8 @@ enum {
     SECRET_FILE_MAX = 1024,   /* octets of a secret_file, line end included */
 };
 
-#define MINORITY_SERVE_DEFAULT UINT32_MAX /* minority_serve_s: two TEK lifetimes of each group */
+/* minority_serve_s: two TEK lifetimes of each group */
+constexpr uint32_t MINORITY_SERVE_DEFAULT = UINT32_MAX;
 
 struct config_psk {
     struct prefix peer;

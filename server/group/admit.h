@@ -13,7 +13,7 @@ struct group_peer {
     enum member_proof proof;
     uint64_t proof_tag; /* ks_claim_tag when authentication began */
     struct x509_seen certificate;
-    uint8_t level; /* enum peer_level */
+    enum peer_level level;
     struct member_protocol protocol;
 };
 

@@ -16,10 +16,10 @@ enum {
         5, /* For each address family. Consecutive rules with the same action share a bit. */
 };
 
-#define ESP_ROUTING_TAG UINT32_C(0xa0000000)
-#define ESP_ROUTING_TAG_MASK UINT32_C(0xe0000000)
-#define ESP_ROUTING_FIRST_BIT UINT32_C(0x01000000)
-#define ESP_ROUTING_MARK_MASK UINT32_C(0x00ffffff) /* The bits that keep the mark of the cleartext. */
+constexpr uint32_t ESP_ROUTING_TAG = 0xa0000000;
+constexpr uint32_t ESP_ROUTING_TAG_MASK = 0xe0000000;
+constexpr uint32_t ESP_ROUTING_FIRST_BIT = 0x01000000;
+constexpr uint32_t ESP_ROUTING_MARK_MASK = 0x00ffffff; /* The bits that keep the mark of the cleartext. */
 
 /* The conditions of a rule that ESP does not show. Zero matches anything. */
 struct esp_condition {

@@ -24,7 +24,7 @@ struct link_info {
     bool up;
 };
 
-enum route_rule_action {
+enum route_rule_action : uint8_t {
     ROUTE_RULE_LOOKUP, /* look into table */
     ROUTE_RULE_INSIDE, /* the same, but neither default routes count nor those by devices of group 0, where all are at first */
     ROUTE_RULE_OUTSIDE, /* A lookup that ignores the routes through interfaces of LOCAL_SOURCE_GROUP. */
@@ -46,7 +46,7 @@ struct route_rule {
     struct prefix dst;
     uint8_t ip_protocol; /* 0: any */
     uint8_t tos;         /* 0: any */
-    uint8_t action;      /* enum route_rule_action */
+    enum route_rule_action action;
     uint32_t priority;
     uint32_t table; /* also of a jump, which it marks as ours */
     uint32_t to;

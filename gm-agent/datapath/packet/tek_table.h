@@ -19,8 +19,8 @@ enum {
     TEK_DELETED_KEEP_S = 60,
     TEK_DELETED_KEEP_S_MIN = 25,
 };
-#define TEK_SEQ_UNKNOWN UINT32_MAX
-#define TIME_NEVER UINT64_MAX
+constexpr uint32_t TEK_SEQ_UNKNOWN = UINT32_MAX;
+constexpr uint64_t TIME_NEVER = UINT64_MAX;
 
 /* Whether a counter-mode key may have been used with the member's current sender IDs. */
 enum tek_counter {
