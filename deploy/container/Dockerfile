@@ -8,6 +8,10 @@ ARG BASE=debian:trixie-slim
 FROM ${BASE} AS build
 COPY deploy/install-deps /src/deploy/install-deps
 RUN /src/deploy/install-deps --compile
+COPY deploy/lib/private_apt.sh /src/deploy/lib/private_apt.sh
+COPY deploy/toolchain /src/deploy/toolchain
+RUN /src/deploy/toolchain > /dev/null
+ENV PATH=/src/build/toolchain/bin:$PATH CC=gcc
 COPY . /src
 ARG OPTIMIZATION=-O2
 RUN cmake -S /src -B /build -G Ninja -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS_RELEASE="$OPTIMIZATION -DNDEBUG" \

@@ -17,6 +17,7 @@ build_progress() {
 }
 
 # build_preset PRESET [TARGET...]: keeps the whole output in build/PRESET/build.log, and prints the errors.
+# It leaves the toolchain on PATH for the caller.
 build_preset() {
     local preset=$1 log=build/$1/build.log as=() fresh=()
     # Under sudo, build as the owner of the checkout, who could otherwise not build again.
@@ -26,11 +27,13 @@ build_preset() {
     fi
     "${as[@]}" mkdir -p "build/$preset" && "${as[@]}" touch "$log" ||
         { echo "Cannot write to $PWD/build. If another user created it, delete it or change its owner." >&2; return 1; }
+    PATH=$(deploy/toolchain) || return
     (
         set -o pipefail
         flock -n 9 || { echo "Waiting for another build in build/$preset."; flock 9; }
-        # CMake rejects the cache of a checkout that was moved.
+        # CMake rejects the cache of a checkout that was moved, and forgets the preset's settings when the compiler changes.
         [ "$(sed -n 's/^CMAKE_HOME_DIRECTORY:INTERNAL=//p' "build/$preset/CMakeCache.txt" 2> /dev/null)" -ef . ] || fresh=(--fresh)
+        grep -qsF "CMAKE_C_COMPILER \"$(command -v gcc)\"" "build/$preset"/CMakeFiles/*/CMakeCCompiler.cmake || fresh=(--fresh)
         "${as[@]}" cmake "${fresh[@]}" --preset "$preset" > "$log" 2>&1 || { grep -v '^-- ' "$log" | tail -n 30 >&2; exit 1; }
         NINJA_STATUS='[%f/%t] ' "${as[@]}" cmake --build --preset "$preset" -- -k 20 "${@:2}" 2>&1 | tee -a "$log" | build_progress ||
             { echo; grep -E 'error:|undefined reference|^FAILED' "$log" | head -n 40 >&2; exit 1; }

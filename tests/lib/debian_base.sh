@@ -27,6 +27,18 @@ debian_base() { # LOG: this machine's release, as $root/build/test-base.tar
     debian_tar "$(debian_suite)" "$root/build/test-base.tar" > "$1" 2>&1
 }
 
+# debian_toolchain SOURCE [ARCH...]: gives a source tree in another system a copy of the toolchain, which is downloaded once, on this machine.
+debian_toolchain() {
+    "$root/deploy/toolchain" --force "${@:2}" > /dev/null && rm -rf "$1/build/toolchain" && mkdir -p "$1/build" &&
+        flock "$root/build" cp -dR "$root/build/toolchain" "$1/build/"
+}
+
+# debian_toolchain_image SOURCE: makes the Dockerfiles of a source tree copy the toolchain from the image "test-toolchain". Only the
+# build stage gets it, so the final images show that they need nothing from it.
+debian_toolchain_image() {
+    sed -i '\|^RUN /src/deploy/toolchain|i COPY --from=test-toolchain / /src/build/toolchain' "$1"/deploy/{container,portable}/Dockerfile
+}
+
 # debian_apt DIR SUITE ARCH TOOL ARGUMENT...: apt-get or apt-cache for another release or architecture, with
 # all state in DIR. It is for downloads only and leaves this machine's packages and sources alone.
 debian_apt() {

@@ -6,7 +6,7 @@
 # has changed. Delete that directory to start from a fresh system.
 . "$root/tests/lib/debian_base.sh"
 
-debian_root() { # SUITE TREE: creates TREE unless it exists, and updates its clone
+debian_root() { # SUITE TREE [ARCH...]: creates TREE unless it exists, and updates its clone and its toolchain
     local tree=$2
     if [ ! -d "$tree/src" ]; then
         debian_tar "$1" "$roots/$1.tar" && mkdir -p "$tree" && tar -C "$tree" -xf "$roots/$1.tar" || return
@@ -14,7 +14,7 @@ debian_root() { # SUITE TREE: creates TREE unless it exists, and updates its clo
         git clone -q "$root" "$tree/src" || return
     fi
     cp /etc/resolv.conf /etc/hosts "$tree/etc/"
-    git -C "$tree/src" fetch -q "$root" HEAD && git -C "$tree/src" checkout -q -f FETCH_HEAD
+    git -C "$tree/src" fetch -q "$root" HEAD && git -C "$tree/src" checkout -q -f FETCH_HEAD && debian_toolchain "$tree/src" "${@:3}"
 }
 
 # in_root TREE COMMAND...: runs COMMAND in the clone. Its mounts and processes end with it.

@@ -8,7 +8,10 @@ build_options="export DEB_BUILD_OPTIONS='${DEB_BUILD_OPTIONS:-}'
 
 show() { sed 's/^/# /' "$dir/$1.out"; }                  # MACHINE: the output of its last "run"
 in_source() { run "$1" "cd /quorate; $build_options; $2"; } # MACHINE SCRIPT
-unpack() { rm -rf "${dir:?}/$1/quorate" && git -C "$root" archive --prefix=quorate/ "$2" | tar -x -C "$dir/$1"; } # MACHINE COMMIT
+unpack() { # MACHINE COMMIT
+    rm -rf "${dir:?}/$1/quorate" && git -C "$root" archive --prefix=quorate/ "$2" | tar -x -C "$dir/$1" || return
+    [ ! -e "$dir/$1/quorate/deploy/toolchain" ] || { debian_toolchain "$dir/$1/quorate" && debian_toolchain_image "$dir/$1/quorate"; }
+}
 
 # sh_lines: prints the commands of the "sh" blocks on standard input.
 sh_lines() { awk '/^ *```/ { code = $1 == "```sh"; next } code && NF { sub(/^ +/, ""); sub(/ +# .*/, ""); print }'; }
@@ -23,12 +26,14 @@ printed() { sed 's/^ *//' "$dir/$1.out" | starting_with "$2"; }                 
 docker_cache=''
 install_docker() { run ks1 "apt-get install --no-install-recommends $*; systemctl start docker"; } # PACKAGE...
 
-# install_builder CACHE PACKAGE...: Docker with a base image, and with the build cache that an earlier run left in $roots under that name.
+# install_builder CACHE PACKAGE...: Docker with a base image and the toolchain, and with the build cache that an earlier run left in $roots under that name.
 install_builder() {
     docker_cache=$roots/docker-$1
     [ ! -d "$docker_cache" ] || mv "$docker_cache" "$dir/ks1/var/lib/docker" || return
     install_docker docker-buildx "${@:2}" && cp "$roots/trixie.tar" "$dir/ks1/base.tar" &&
-        run ks1 "docker image inspect debian:trixie-slim || docker import /base.tar debian:trixie-slim"
+        run ks1 "docker image inspect debian:trixie-slim || docker import /base.tar debian:trixie-slim" &&
+        "$root/deploy/toolchain" --force > /dev/null && tar -C "$root/build/toolchain" -cf "$dir/ks1/toolchain.tar" . &&
+        run ks1 "docker image inspect test-toolchain || docker import /toolchain.tar test-toolchain"
 }
 
 keep_build_cache() {

@@ -53,10 +53,12 @@ docker_proxy() {
     netlab_start "port$1" "ks$1" python3 "$root/tests/lib/apt_proxy.py" port "$dir/proxy.sock"
 }
 
-# docker_base N: provides the Dockerfile's base image, a minimal Debian 13, and the proxy.
+# docker_base N: provides the Dockerfile's base image, a minimal Debian 13, the toolchain and the proxy.
 docker_base() {
     docker_proxy "$1"
-    debian_tar trixie "$roots/trixie.tar" > "$dir/base.log" 2>&1 && on "$1" docker import "$roots/trixie.tar" debian:trixie-slim > /dev/null
+    debian_tar trixie "$roots/trixie.tar" > "$dir/base.log" 2>&1 && on "$1" docker import "$roots/trixie.tar" debian:trixie-slim > /dev/null &&
+        "$root/deploy/toolchain" --force >> "$dir/base.log" 2>&1 && debian_toolchain_image "$clone" &&
+        tar -C "$root/build/toolchain" -c . | on "$1" docker import - test-toolchain > /dev/null
 }
 
 # docker_prebuilt_base N: provides the base image for docker_prebuilt, which is this machine's Debian release.

@@ -20,10 +20,10 @@ BATCH_MAX = 40
 COMPILATION = re.compile(r'(.*) -MD -MT \S+ -MF \S+ -o (\S+) -c (.+)')
 COMMENT_OR_STRING = re.compile(r'/\*.*?\*/|"(?:\\.|[^"\\\n])*"', re.S)
 DEFINITIONS = [re.compile(pattern, re.M) for pattern in (
-    r'^(?:static|typedef|extern|})[^=(;{]*?(\w+)\s*[=(;\[,]',  # variables, functions and types
+    r'^(?:static|constexpr|typedef|extern|})[^=(;{]*?(\w+)\s*[=(;\[,]',  # variables, functions and types
     r'^\w[^=(;{\n]*?(\w+)\(',                                  # functions
     r'^typedef[^;(]*\(\*(\w+)\)',
-    r'^(?:static |const )*(?:struct|union|enum) (\w+) {',
+    r'^(?:static |const )*(?:struct|union|enum) (\w+)(?: : \w+)? {',
     r'^#\s*define (\w+)')]
 ENUM_BODY = re.compile(r'^enum[^{;(]*{([^}]*)}', re.M)
 

@@ -14,7 +14,7 @@ build_package() {
     local built=$cross/built-$arch commit
     commit=$(git -C "$root" rev-parse HEAD)
     grep -qsx "$commit" "$built" && return
-    debian_root "$suite" "$cross" && in_root "$cross" deploy/install-deps --agent-package "$arch" &&
+    debian_root "$suite" "$cross" arm64 armhf && in_root "$cross" deploy/install-deps --agent-package "$arch" &&
         in_root "$cross" deploy/debian/build --arch "$arch" && echo "$commit" > "$built"
 }
 

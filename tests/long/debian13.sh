@@ -22,6 +22,7 @@ step_lab() {
 step_unit() {
     check "the unit tests compile and pass" run unit '
         deploy/install-deps --build
+        PATH=$(deploy/toolchain)
         cmake --preset dev -DQUORATE_SANITIZE= -DCMAKE_C_FLAGS_DEBUG="-O0 -Wno-format-truncation -Wno-restrict"
         ctest --preset dev -N 2> /dev/null | grep -oP "#\d+: \K(unit|vectors)_.*" |
             xargs ninja -C build/dev -j "$(nproc)" -k 0 ksd ksctl gm-agent quorate-hooks coop-learn
@@ -29,7 +30,10 @@ step_unit() {
     sed -n '/tests passed/s/^/# /p' "$roots/debian13-unit.log"
 }
 step_packages() {
-    check "all test dependencies install" run dependencies deploy/install-deps
+    # Without a set, install-deps would also require Node.js, which these tests do not use.
+    check "all test dependencies install" run dependencies '
+        deploy/install-deps --package
+        DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $(deploy/install-deps --list)'
     mkdir -p "$tree/src/build" && ln -f "$roots/trixie.tar" "$tree/src/build/test-base.tar"
     check "the packages build, install, run and upgrade" run packages 'QUORATE_LONG=1 tests/e2e/packaging/package.sh'
     check "no package test was skipped" bash -c "! grep SKIPPED '$roots/debian13-packages.log'"

@@ -21,7 +21,7 @@ readonly REMOVAL_WATCH_S=90 # Long enough for several registration attempts, rep
 clone() {
     local origin=$dir/ks1/srv/quorate.git
     git init -q --bare -b main "$origin" && git -C "$origin" fetch -q --depth 1 "$root" "$commit:refs/heads/main" &&
-        run ks1 "cd /; $(readme "git clone" | sed -E 's|clone [^ ]+|clone /srv/quorate.git|')"
+        run ks1 "cd /; $(readme "git clone" | sed -E 's|clone [^ ]+|clone /srv/quorate.git|')" && debian_toolchain_image "$dir/ks1/quorate"
 }
 
 up() { in_source ks1 "$1" && cp "$dir/ks1.out" "$dir/up.out" && show up; } # COMMAND

@@ -23,6 +23,7 @@ create_system() { # SUITE ACCOUNT
     confined) git clone -q --depth 1 "file://$root" "$tree/src" ;;
     user) git -C "$root" archive HEAD | tar -x -C "$tree/src" && in_root "$tree" useradd -m user ;;
     esac || return
+    debian_toolchain "$tree/src" || return
     [ ! -d "$caches/$1" ] || cp -aT "$caches/$1" "$cache" || return
     [ "$2" != user ] || in_root "$tree" sh -c 'chown -R user: /src ~user'
 }
@@ -40,7 +41,7 @@ measure() { # COMMAND...
 }
 
 follow_readme() { # SUITE-ACCOUNT
-    local as=(env) expected='A ping crossed the WAN'
+    local preset as=(env) expected='A ping crossed the WAN'
     case $1 in
     *-confined) as=(setpriv --bounding-set '-net_admin,-sys_admin') ;;
     *-user) as=(runuser -u user -- env PATH=/usr/bin) ;;
@@ -53,6 +54,9 @@ follow_readme() { # SUITE-ACCOUNT
     measure deploy/lab up
     grep -q "$expected" /run/output
     measure tests/run
+    for preset in release check; do
+        [ "$(readelf --debug-dump=info build/$preset/bin/ksd | grep -oP 'GNU C23 \K\d+' | sort -un | head -n 1)" -ge 16 ]
+    done
     "${as[@]}" deploy/lab ksctl status # The tests have not disturbed the lab.
     "${as[@]}" deploy/lab down
 }

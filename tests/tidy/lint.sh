@@ -18,7 +18,7 @@ run() { # NAME COMMAND... < FILES
 }
 run clang-format clang-format-22 --dry-run -Werror < <(added '*.c' '*.h')
 # Scripts of tests/e2e source their library, which reads what they set.
-run shellcheck shellcheck -S warning -e SC1090,SC1091,SC2034,SC2154 < <(added '*.sh' .ci/run deploy/{lab,install-deps,install-libraft,packages,quorate-timer,debian/keyring,portable/{build,check-binary,install,sysroot}} tests/run)
+run shellcheck shellcheck -S warning -e SC1090,SC1091,SC2034,SC2154 < <(added '*.sh' .ci/run deploy/{lab,install-deps,install-libraft,packages,quorate-timer,toolchain,debian/keyring,portable/{build,check-binary,install,sysroot}} tests/run)
 run flake8 flake8 --max-line-length 150 < <(added '*.py')
 [ "$wrong" = 1 ] || echo "lint: nothing found"
 exit $wrong

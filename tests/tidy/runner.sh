@@ -6,7 +6,7 @@ cd "$(dirname "$0")/../.." || exit
 export KSCTL=$PWD/build/check/bin/ksctl
 project=$(mktemp -d)
 trap 'rm -rf "$project"' EXIT
-cp --parents tests/{run,register.cmake,lib/{run_test,check,health/validate}.sh} deploy/lib/build.sh CMakePresets.json "$project" && cd "$project" || exit
+cp --parents tests/{run,register.cmake,lib/{run_test,check,health/validate}.sh} deploy/{toolchain,lib/{build,private_apt}.sh} CMakePresets.json "$project" && cd "$project" || exit
 ln -s /bin/true deploy/install-deps
 cat > CMakeLists.txt << 'END'
 cmake_minimum_required(VERSION 4.4)
@@ -41,6 +41,16 @@ check "the first log is kept" grep -q 'NOT OK - it answers' build/check/test-log
 check "the second result counts" fails_twice
 check "four failures are not repeated" fails_at_once default true true true true
 check "quick repeats nothing" fails_at_once quick true
+# builds_with_first_cmake PYTHON_COMMAND...: CMake comes first on PATH, followed by the python3 that the command creates.
+# The directory of its interpreter has a broken CMake.
+builds_with_first_cmake() {
+    rm -rf first && mkdir -p first/python && "$@" && ln -s "$(command -v cmake)" "$(command -v ctest)" first/ &&
+        PATH=$project/first:$project/first/python:$PATH passes_when_repeated true
+}
+mkdir python && ln -s "$(python3 -c 'import sys; print(sys.executable)')" python/python3 && ln -s /bin/false python/cmake && ln -s /bin/false python/ctest
+check "the directory of python3 does not hide the tools that precede it" builds_with_first_cmake cp -P python/* first/python
+printf '%s\n' '#!/bin/sh' "exec $project/python/python3 \"\$@\"" > wrapper
+check "nor does that of the interpreter behind a wrapper" builds_with_first_cmake install wrapper first/python/python3
 cat > crash.py << 'END'
 """ksctl crashes while it waits for an answer. The test takes no notice."""
 import os, signal, socket, subprocess

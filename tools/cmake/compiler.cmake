@@ -12,6 +12,11 @@ set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 add_compile_definitions(_GNU_SOURCE)
 if(CMAKE_SIZEOF_VOID_P EQUAL 4)
     add_compile_definitions(_FILE_OFFSET_BITS=64)
+    # On armhf, Debian's GCC 16 defaults to a 64-bit time_t, but the libraries of Debian 12 use 32 bits.
+    cmake_host_system_information(RESULT codename QUERY DISTRIB_VERSION_CODENAME)
+    if(codename STREQUAL "bookworm")
+        add_compile_options(-U_TIME_BITS)
+    endif()
 endif()
 include_directories(${PROJECT_SOURCE_DIR})
 add_compile_options(-Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wformat=2 -Wvla

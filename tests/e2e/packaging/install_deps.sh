@@ -75,13 +75,14 @@ create_root() {
     package docker-cli 'Conflicts: docker-ce-cli'
     package docker-ce 'Depends: docker-ce-cli' && add_service docker-ce docker
     package docker-ce-cli && install -D /bin/true source/docker-ce-cli/usr/bin/docker && install -D /bin/true source/docker-ce/usr/bin/dockerd
-    package user-tool 'Conflicts: cmake'
+    package user-tool 'Conflicts: ninja-build'
     for name in bird2 keepalived user-daemon; do package $name && add_service $name $name; done
     for name in source/*; do dpkg-deb -Znone -b "$name" "$tree/repo" > /dev/null || return; done
     (cd "$tree/repo" && dpkg-scanpackages . > Packages 2> /dev/null) || return
     echo 'deb [trusted=yes] file:/repo ./' > "$tree/etc/apt/sources.list"
     # Record what the user has seen when dpkg first runs. apt's own package list does not count as a plan.
     echo 'DPkg::Pre-Invoke { "[ -e /tmp/plan ] || sed /^Reading.package/Q /tmp/output > /tmp/plan"; };' > "$tree/etc/apt/apt.conf.d/plan"
+    for name in node npm; do install /dev/stdin "$tree/usr/bin/$name" <<< $'#!/bin/sh\necho v26.0.0'; done
     # invoke-rc.d starts services only if there is an init system with a runlevel.
     for name in init runlevel; do install /dev/stdin "$tree/usr/sbin/$name" <<< $'#!/bin/sh\necho N 2'; done
     inside sh -c 'apt-get update && apt-get install -y user-daemon' > "$out" 2>&1 || show || return
@@ -129,12 +130,16 @@ fresh && rm "$tree/etc/os-release"
 printf '%s\n' ID=example 'ID_LIKE="ubuntu debian"' VERSION_CODENAME=example > "$tree/etc/os-release"
 check "a Debian derivative is supported" installs --build
 
-too_old() { fails "$@" && grep -q 'CMake 3.25 .* 3.22.1' "$out" && grep -q Docker "$out" && diff packages.before <(packages); }
-fresh && remember
-sed -i 's/^Version:.*/Version: 3.22.1-1/' source/cmake/DEBIAN/control
-(cd "$tree/repo" && rm cmake_* && dpkg-deb -Znone -b /run/source/cmake . > /dev/null && dpkg-scanpackages . > Packages 2> /dev/null)
-check "if apt offers too old a CMake, nothing is installed" too_old --lab
-user=65534 check "a user without root is not told to install it" too_old --build
-install /dev/stdin "$tree/usr/sbin/cmake" <<< $'#!/bin/sh\necho cmake version 3.25.0'
-check "a newer CMake on PATH is accepted" installs --lab
+check "Debian's compiler, CMake and Node.js are not installed as substitutes" output_lacks '^(gcc|cmake|nodejs|npm)$' list
+
+too_old() { fails "${@:2}" && grep -q "$1" "$out" && diff packages.before <(packages); } # MESSAGE [SET]
+fresh && remember && sed -i s/v26/v25/ "$tree/usr/bin/node"
+check "with too old a Node.js, nothing is installed" too_old 'Node.js 26'
+sed -i 's/^Version:.*/Version: 1.1.1-1/' source/libssl-dev/DEBIAN/control
+(cd "$tree/repo" && rm libssl-dev_* && dpkg-deb -Znone -b /run/source/libssl-dev . > /dev/null && dpkg-scanpackages . > Packages 2> /dev/null)
+check "if apt offers too old an OpenSSL, nothing is installed" too_old 'OpenSSL 3.0 .* 1.1.1' --lab
+check "and Docker is suggested" grep -q Docker "$out"
+user=65534 check "a user without root is not told to install it" too_old 'OpenSSL 3.0 .* 1.1.1' --build
+install /dev/stdin "$tree/usr/sbin/pkg-config" <<< $'#!/bin/sh\necho 8.0.0'
+check "a newer OpenSSL from another source is accepted" installs --lab
 finish

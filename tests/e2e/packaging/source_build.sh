@@ -105,12 +105,14 @@ on_fedora() { # without package tools in PATH, any attempt to install would fail
 }
 lists_only() { on_fedora && grep -q 'Fedora Linux is not Debian' listed && grep -q liblmdb-dev listed; }
 check "on another distribution install-deps only lists the dependencies" lists_only
-minimum() { grep -ohP "$1\K[0-9.]+" "$root"/{CMakeLists.txt,tools/cmake/dependencies.cmake}; } # PRECEDING_TEXT
+minimum() { grep -ohP "$1\K[0-9.]+" "$root"/{CMakeLists.txt,tools/cmake/{compiler,dependencies}.cmake}; } # PRECEDING_TEXT
 install /dev/stdin tools/cmake <<< $'#!/bin/sh\necho cmake version 3.9.1'
+install /dev/stdin tools/gcc <<< $'#!/bin/sh\necho 15.2.0'
 sed -i 's/^Version:.*/Version: 1.1.1/' pc/lib{crypto,curl}.pc
 on_fedora
 check "it fails there if versions are too old" [ $? = 1 ]
-for required in "CMake $(minimum 'required\(VERSION ')" "OpenSSL $(minimum 'libcrypto>=')" "libcurl $(minimum 'libcurl>=')"; do
+for required in "GCC $(minimum 'requires GCC ')" "CMake $(minimum 'required\(VERSION ')" "OpenSSL $(minimum 'libcrypto>=')" \
+    "libcurl $(minimum 'libcurl>=')"; do
     check "it requires $required, as the build does" grep -qF "$required or later is required" listed
 done
 "$root/deploy/install-deps" --typo 2> /dev/null
