@@ -40,6 +40,7 @@ static bool stays_in_place(DIR *dir, const char *name, const char *const *keep)
     if (name[0] == '.' || strcmp(name, "lost+found") == 0 || strstr(name, DATA_SWAP_ARCHIVE_PREFIX) == name)
         return true;
     for (; *keep != NULL; keep++)
+        /* NOLINTNEXTLINE(clang-analyzer-unix.StdCLibraryFunctions): the directory is open. */
         if (fstatat(dirfd(dir), name, &entry, 0) == 0 && stat(*keep, &kept) == 0 &&
             entry.st_dev == kept.st_dev && entry.st_ino == kept.st_ino)
             return true;

@@ -59,7 +59,7 @@ err_t log_mark_open(struct log_mark **out, const char *dir, const uint8_t node_i
         err = err_of_errno(errno);
     if (fd >= 0)
         close(fd);
-    if (err != E_OK)
+    if (page == MAP_FAILED)
         return err;
     struct log_mark *mark = page;
     if (memcmp(mark->magic, magic, MAGIC_LEN) == 0 && memcmp(mark->boot, boot, CLOCK_BOOT_LEN) == 0 &&

@@ -19,4 +19,14 @@ printf '%s\n' "$@" | jq -R --arg root "$PWD/" 'select(endswith(".c")) | $root + 
     | .command |= gsub(" (--param=|-fno-(forward-prop|dse|if-conv|shrink-wrap|cprop|move-loop|compare-elim))[^ ]*"; ""))' \
     > "$database/compile_commands.json" || exit
 
-tests/tidy/cached_tidy.py "$database/compile_commands.json" "$(< .clang-tidy)" "${added[@]}" "$@"
+# analyse IS_TEST CONFIGURATION: the sources in tests/, or the others.
+analyse() {
+    mkdir "$database/$1"
+    jq --arg tests "$PWD/tests/" "map(select(.file | startswith(\$tests) == $1))" "$database/compile_commands.json" > "$database/$1/compile_commands.json" &&
+        tests/tidy/cached_tidy.py "$database/$1/compile_commands.json" "$2" "${reported[@]}"
+}
+reported=("${added[@]}" "$@") status=0
+analyse false "$(< .clang-tidy)" || status=1
+# The analyzer does not know that a failed assertion ends a test, and would report every later use of a checked descriptor or stream.
+analyse true "$(sed '/^  clang-analyzer-\*,$/a \  -clang-analyzer-unix.Stream, -clang-analyzer-unix.StdCLibraryFunctions,' .clang-tidy)" || status=1
+exit $status

@@ -36,6 +36,7 @@ static void remove_sequence(struct ios_report *report, struct ios_acl_edits *edi
                             const struct ios_statement *by)
 {
     size_t at = position_of(edits, sequence);
+    /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): without entries, at and count are 0. */
     if (at == edits->count || edits->sorted[at]->entry.sequence != sequence)
         return;
     ios_note(report, edits->sorted[at]->entry.source, IOS_CHANGED, "removed by line %u", by->line.number);

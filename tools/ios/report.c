@@ -22,11 +22,12 @@ void *ios_append(struct ios_report *report, void *array, size_t *count, size_t s
     char *elements;
     memcpy(&elements, array, sizeof(elements));
     if ((*count & (*count - 1)) == 0) { /* The capacity doubles at each power of two. */
-        elements = realloc(elements, (*count > 0 ? 2 * *count : 1) * size);
-        if (elements == NULL) {
+        char *grown = realloc(elements, (*count > 0 ? 2 * *count : 1) * size);
+        if (grown == NULL) {
             report->out_of_memory = true;
             return NULL;
         }
+        elements = grown;
         memcpy(array, &elements, sizeof(elements));
     }
     return memset(elements + (*count)++ * size, 0, size);

@@ -78,6 +78,7 @@ static void add_inbound(struct table *t, uint32_t index)
 static const struct table_route *longest_match(const struct table *t, const struct prefix *dst)
 {
     const struct table_route *best = NULL;
+    /* NOLINTNEXTLINE(clang-analyzer-core.NullPointerArithm): without routes, count is 0. */
     for (const struct table_route *route = t->routes; route < t->routes + t->count; route++)
         if (prefix_covers(&route->dst, dst) && (best == NULL || route->dst.bits > best->dst.bits))
             best = route;
@@ -117,6 +118,7 @@ static void add_limits(struct table *t)
         narrower.dst = limit->dst;
         add(t, narrower);
     }
+    /* NOLINTNEXTLINE(clang-analyzer-core.NullPointerArithm): without routes, count is 0. */
     for (struct table_route *route = t->routes; route < t->routes + t->count; route++)
         for (const struct steering_limit *limit = first; limit < end && route->type == RTN_UNICAST; limit++)
             if (prefix_covers(&limit->dst, &route->dst) && (route->mtu == 0 || limit->mtu < route->mtu))

@@ -37,6 +37,7 @@ static void remember(struct sim *sim, const struct sim_datagram *datagram)
     struct sim_gikev2 *g = &sim->gikev2;
     if (g->count == g->capacity) {
         g->capacity = 2 * g->capacity + 64;
+        /* NOLINTNEXTLINE(bugprone-suspicious-realloc-usage): a failure aborts. */
         g->datagrams = realloc(g->datagrams, g->capacity * sizeof(*g->datagrams));
         if (g->datagrams == NULL)
             abort();

@@ -437,6 +437,7 @@ static void authorize_pool(struct ks *ks, const char *router, enum authorization
 
 static bool is_listed_as_evicted(const struct apply_result *result, const char *router)
 {
+    /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): a failed setup ends the test. */
     for (size_t i = 0; i < result->evicted_count; i++)
         if (identity_is(&result->evicted[i].identity, router))
             return true;

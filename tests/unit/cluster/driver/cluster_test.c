@@ -141,6 +141,7 @@ static unsigned count_log_files(const struct node *node, const char *prefix)
     snprintf(path, sizeof(path), "%s/wal", node->dir);
     DIR *dir = opendir(path);
     assert_non_null(dir);
+    /* NOLINTNEXTLINE(clang-analyzer-core.NonNullParamChecker): the assertion ends the test. */
     for (struct dirent *entry; (entry = readdir(dir)) != NULL;)
         count += strncmp(entry->d_name, prefix, strlen(prefix)) == 0;
     closedir(dir);

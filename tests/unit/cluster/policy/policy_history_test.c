@@ -359,6 +359,7 @@ static void a_change_that_is_staged_in_a_snapshot_commits_identically(void **sta
     assert_ok(command_encode(&w, &set_blue, CLUSTER_LEVEL));
     part.u.policy_part = (struct cmd_policy_part){.change_id = {5}, .blob = writer_bytes(&w)};
     assert_ok(apply(original, &part));
+    /* NOLINTNEXTLINE(clang-analyzer-core.CallAndMessage): a failed setup ends the test. */
     copy_by_snapshot(original, copy);
     struct command commit = {.type = CMD_POLICY_COMMIT,
                              .u.policy_commit = {.change_id = {5},

@@ -97,10 +97,10 @@ static void ignored_items_cannot_hide_a_refusal(void **state)
     (void)state;
     struct wire_place place = {.payload = PAYLOAD_SAT, .field = "attribute", .unsupported = &list};
     list.count = 0;
-    for (; place.attribute < 2 * UNSUPPORTED_MAX; place.attribute++)
+    for (; place.attribute < (uint16_t)(2 * UNSUPPORTED_MAX); place.attribute++)
         unsupported_ignore(&place, "unknown attribute");
     assert_false(inspect_has_refusal(&list));
-    for (; place.attribute < 4 * UNSUPPORTED_MAX; place.attribute++)
+    for (; place.attribute < (uint16_t)(4 * UNSUPPORTED_MAX); place.attribute++)
         assert_ok(unsupported_skip(&place, E_RANGE, NULL));
     assert_true(inspect_has_refusal(&list));
     assert_int_equal(list.count, UNSUPPORTED_MAX);

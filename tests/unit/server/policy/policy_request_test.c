@@ -322,6 +322,7 @@ static uint64_t rekey_time_ms(struct rig *rig, const char *body)
     const json_t *first = json_array_get(json_object_get(reply->body, "arrives"), 0);
     const char *time = json_string_value(json_object_get(first, "told"));
     assert_non_null(time);
+    /* NOLINTNEXTLINE(bugprone-unchecked-string-to-number-conversion): no field can overflow. */
     assert_int_equal(sscanf(strchr(time, 'T'), "T%u:%u:%u.%uZ", &hours, &minutes, &seconds, &ms), 4);
     reply_free(reply);
     return (((uint64_t)hours * 60 + minutes) * 60 + seconds) * 1000 + ms;
