@@ -166,7 +166,7 @@ const char *key_file_why(const char *file, err_t err, char out[KEY_FILE_WHY_MAX]
                       text[] = "expected a line of 16 to 128 bytes";
     struct key_text key;
     const char *wanted = err == E_BAD_KEY ? hex : text;
-    IGNORE(key_text_read(file, &key)); /* After a failure the text is empty, and err has the cause. */
+    IGNORE(key_text_read(file, &key)); /* After a failure the word is empty, and err has the cause. */
     const char *kind = saved_kind(key.saved);
     size_t len = key.word.len, digits = 0;
     while (digits < len && nibble(key.word.data[digits]) >= 0)

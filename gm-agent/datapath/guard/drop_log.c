@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/event.h"
+#include "base/ignore.h"
 #include "gm-agent/datapath/guard/guard_table.h"
 #include "gm-agent/datapath/kernel/nft_senders.h"
 #include "gm-agent/host/nft_table.h"
@@ -65,7 +66,8 @@ static void poll_table(struct datapath_counter *seen, const char *table, enum da
     if (count == seen->count)
         return;
     seen->count = count;
-    guard_table_read_keys(NULL, table, NFT_SENDERS_SET, on_sender, &senders);
+    /* The drops are counted elsewhere; a failure only leaves their sender unnamed. */
+    IGNORE(guard_table_read_keys(NULL, table, NFT_SENDERS_SET, on_sender, &senders));
     if (senders.latest_ms != 0)
         drop_log_write(reason, &senders.latest, clock_mono_ms(&clock_system));
 }

@@ -69,12 +69,14 @@ static err_t read_set(struct netlink_socket *nft, uint8_t family, const char *ta
                     reader);
 }
 
-void guard_table_read_keys(struct netlink_socket *nft, const char *table, const char *set, guard_key_fn take,
-                           void *context)
+err_t guard_table_read_keys(struct netlink_socket *nft, const char *table, const char *set, guard_key_fn take,
+                            void *context)
 {
-    /* Either table may be absent. The sets hold diagnostics, which callers read again at their next poll. */
-    IGNORE(read_set(nft, NFPROTO_IPV4, table, set, &(struct key_reader){take, context}));
-    IGNORE(read_set(nft, NFPROTO_IPV6, table, set, &(struct key_reader){take, context}));
+    const err_t err = read_set(nft, NFPROTO_IPV4, table, set, &(struct key_reader){take, context});
+    const err_t err6 = read_set(nft, NFPROTO_IPV6, table, set, &(struct key_reader){take, context});
+    if (err != E_OK && err != E_NOT_FOUND)
+        return err;
+    return err6 == E_NOT_FOUND ? E_OK : err6;
 }
 
 struct name_reader {
@@ -199,8 +201,9 @@ static void on_blocked(const char *name, void *context)
 
 static void read_names(struct netlink_socket *nft, const char *table, const char *set, char *out)
 {
-    guard_table_read_keys(nft, table, set, on_name,
-                          &(struct name_reader){.take = on_blocked, .context = out});
+    /* The drops are counted elsewhere; a failure only leaves their interface unnamed. */
+    IGNORE(guard_table_read_keys(nft, table, set, on_name,
+                                 &(struct name_reader){.take = on_blocked, .context = out}));
 }
 
 void guard_table_read_interfaces(struct netlink_socket *nft, const char *table, struct guard_drops *out)

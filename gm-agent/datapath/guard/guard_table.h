@@ -28,9 +28,9 @@ void guard_table_begin(struct nft_batch *b, bool ipv6, bool recreate);
 /* Calls take for each interface name in a set. E_NOT_FOUND: there is no such table or set. */
 err_t guard_table_read_set(struct netlink_socket *nft, uint8_t family, const char *table, const char *set,
                            guard_name_fn take, void *context);
-/* Calls take for each element that can be read of a set in both families, with the time until it expires. */
-void guard_table_read_keys(struct netlink_socket *nft, const char *table, const char *set, guard_key_fn take,
-                           void *context);
+/* Calls take for each element of a set in both families, with the time until it expires. An absent set is empty. */
+err_t guard_table_read_keys(struct netlink_socket *nft, const char *table, const char *set, guard_key_fn take,
+                            void *context);
 /* Reads the inside interfaces of all other instances, in sorted order. */
 err_t guard_table_read_peers(struct netlink_socket *nft, const struct gm_datapath_config *config,
                              struct topology_peers *out);

@@ -94,7 +94,8 @@ static void on_element(struct bytes key, uint64_t expires_ms, void *context)
 void xfrm_paths_collect(const struct xfrm_rules *rules, uint64_t since_ms, struct probe_record *out)
 {
     struct collector collector = {out, since_ms, 0};
-    guard_table_read_keys(rules->host->nft, rules->table.kernel.name, nft_probe_set, on_element, &collector);
+    const err_t err = guard_table_read_keys(rules->host->nft, rules->table.kernel.name, nft_probe_set,
+                                            on_element, &collector);
     /* Expired elements are not listed, but occupy the set until the kernel removes them. */
-    out->incomplete |= collector.element_count >= NFT_PROBE_SET_SIZE / 2;
+    out->incomplete |= err != E_OK || collector.element_count >= NFT_PROBE_SET_SIZE / 2;
 }

@@ -100,8 +100,10 @@ static void read_drops(struct xfrm_replay *replay)
     replay->check.rejected += dropped;
     replay->drops.count = replay->check.rejected;
     if (dropped != 0)
-        guard_table_read_keys(replay->host->nft, replay->table.kernel.name, NFT_SENDERS_SET, on_sample,
-                              &(struct samples){replay, clock_mono_ms(&clock_system), replay->sampled_ms});
+        /* The drops are counted elsewhere; a failure only leaves their sender unnamed. */
+        IGNORE(guard_table_read_keys(
+            replay->host->nft, replay->table.kernel.name, NFT_SENDERS_SET, on_sample,
+            &(struct samples){replay, clock_mono_ms(&clock_system), replay->sampled_ms}));
 }
 
 struct datapath_counter xfrm_replay_count(struct xfrm_replay *replay, uint64_t accepted)
