@@ -11,7 +11,7 @@ RUN /src/deploy/install-deps --compile
 COPY deploy/lib/private_apt.sh /src/deploy/lib/private_apt.sh
 COPY deploy/toolchain /src/deploy/toolchain
 RUN /src/deploy/toolchain > /dev/null
-ENV PATH=/src/build/toolchain/bin:$PATH CC=gcc
+ENV PATH=/src/build/toolchain/bin:$PATH
 COPY . /src
 ARG OPTIMIZATION=-O2
 RUN cmake -S /src -B /build -G Ninja -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS_RELEASE="$OPTIMIZATION -DNDEBUG" \

@@ -5,6 +5,7 @@
 set -eu
 cd "$(dirname "$(readlink -f "$0")")/../.."
 members=${1:-10000} runs=${2:-5}
+PATH=$(deploy/toolchain)
 cmake --preset bench > /dev/null
 ninja -C build/bench ksd registration_bench > /dev/null
 INTEROP=qlist

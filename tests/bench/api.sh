@@ -9,6 +9,7 @@ set -eu
 cd "$(dirname "$(readlink -f "$0")")/../.."
 members=${1:-10000} parts=${2:-clients reads}
 if [ -z "${QUORATE_BIN:-}" ]; then
+    PATH=$(deploy/toolchain)
     cmake --preset bench > /dev/null
     ninja -C build/bench ksd ksctl gdoi_load > /dev/null
     export QUORATE_BIN=$PWD/build/bench/bin

@@ -8,6 +8,7 @@ set -eu
 cd "$(dirname "$(readlink -f "$0")")/../.."
 members=${1:-10000} parts=${2:-commits registrations crowd}
 if [ -z "${QUORATE_BIN:-}" ]; then
+    PATH=$(deploy/toolchain)
     cmake --preset bench > /dev/null
     ninja -C build/bench ksd ksctl gdoi_load commit_bench bare_push_bench > /dev/null
     export QUORATE_BIN=$PWD/build/bench/bin

@@ -15,6 +15,7 @@ done
 [[ $fault =~ ^(kill|stop|cut)$ ]] || { echo "unknown fault '$fault'; expected kill, stop or cut" >&2; exit 2; }
 cd "$(dirname "$(readlink -f "$0")")/../.."
 if [ -z "${QUORATE_BIN:-}" ]; then
+    PATH=$(deploy/toolchain)
     cmake --preset bench > /dev/null
     ninja -C build/bench ksd ksctl gdoi_load commit_bench > /dev/null
     export QUORATE_BIN=$PWD/build/bench/bin

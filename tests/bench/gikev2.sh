@@ -8,6 +8,7 @@ set -eu
 cd "$(dirname "$(readlink -f "$0")")/../.."
 members=${1:-10000} parts=${2:-charon memory registrations rekeys}
 if [ -z "${QUORATE_BIN:-}" ]; then
+    PATH=$(deploy/toolchain)
     cmake --preset bench > /dev/null
     ninja -C build/bench ksd ksctl gdoi_load interop_ike2_peer > /dev/null
     export QUORATE_BIN=$PWD/build/bench/bin IKE2_PEER=$PWD/build/bench/tests/interop_ike2_peer

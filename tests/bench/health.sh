@@ -8,6 +8,7 @@ set -eu
 baseline=$(readlink -f "${1:?usage: tests/bench/health.sh BASELINE [SIZE]}")
 cd "$(dirname "$(readlink -f "$0")")/../.."
 if [ -z "${QUORATE_BIN:-}" ]; then
+    PATH=$(deploy/toolchain)
     cmake --preset bench > /dev/null
     ninja -C build/bench ksd ksctl agent_crowd > /dev/null
     export QUORATE_BIN=$PWD/build/bench/bin

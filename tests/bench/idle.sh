@@ -14,6 +14,7 @@ set -eu
 cd "$(dirname "$(readlink -f "$0")")/../.."
 part=${1:?writes, paths, refusal or churn}
 if [ -z "${QUORATE_BIN:-}" ]; then
+    PATH=$(deploy/toolchain)
     cmake --preset bench > /dev/null
     ninja -C build/bench ksd ksctl gdoi_load agent_crowd > /dev/null
     export QUORATE_BIN=$PWD/build/bench/bin

@@ -4,6 +4,7 @@
 set -eu
 cd "$(dirname "$(readlink -f "$0")")/../.."
 if [ -z "${QUORATE_BIN:-}" ]; then
+    PATH=$(deploy/toolchain)
     cmake --preset bench > /dev/null
     ninja -C build/bench ksd ksctl > /dev/null
     export QUORATE_BIN=$PWD/build/bench/bin

@@ -7,6 +7,7 @@ cd "$(dirname "$(readlink -f "$0")")/../.."
 count=${1:-400}
 export AT_ONCE=${2:-1}
 deploy/install-deps
+PATH=$(deploy/toolchain)
 cmake --preset bench >/dev/null
 ninja -C build/bench ksd ksctl registration_bench crypto_bench > /dev/null
 INTEROP=qbench

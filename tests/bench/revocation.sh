@@ -9,6 +9,7 @@ set -eu
 cd "$(dirname "$(readlink -f "$0")")/../.."
 sizes=${1:-2 1000} cases=${2:-gdoi gcm multicast gikev2 offline}
 if [ -z "${QUORATE_BIN:-}" ]; then
+    PATH=$(deploy/toolchain)
     cmake --preset bench > /dev/null
     ninja -C build/bench ksd ksctl gm-agent agent_crowd > /dev/null
     export QUORATE_BIN=$PWD/build/bench/bin

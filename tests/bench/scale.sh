@@ -8,6 +8,7 @@ set -eu
 cd "$(dirname "$(readlink -f "$0")")/../.."
 sizes=${1-10000 100000} listed=${2:-10000}
 if [ -z "${QUORATE_BIN:-}" ]; then
+    PATH=$(deploy/toolchain)
     cmake --preset bench > /dev/null
     ninja -C build/bench ksd ksctl gdoi_load > /dev/null
     export QUORATE_BIN=$PWD/build/bench/bin

@@ -7,6 +7,7 @@ set -eu
 cd "$(dirname "$(readlink -f "$0")")/../.."
 rounds=${1:-10} seed=${2:-$(date +%s)}
 if [ -z "${QUORATE_BIN:-}" ]; then
+    PATH=$(deploy/toolchain)
     cmake --preset bench > /dev/null
     ninja -C build/bench ksd ksctl gdoi_load > /dev/null
     export QUORATE_BIN=$PWD/build/bench/bin

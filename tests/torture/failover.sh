@@ -8,6 +8,7 @@ set -eu
 cd "$(dirname "$(readlink -f "$0")")/../.."
 runs=${1:-20} faults=${2:-kill stop cut} systems=${3:-quorate etcd}
 if [ -z "${QUORATE_BIN:-}" ]; then
+    PATH=$(deploy/toolchain)
     cmake --preset bench > /dev/null
     ninja -C build/bench ksd ksctl gdoi_load > /dev/null
     export QUORATE_BIN=$PWD/build/bench/bin

@@ -9,6 +9,7 @@ set -eu
 here=$(dirname "$(readlink -f "$0")")
 cd "$here/../.."
 if [ -z "${QUORATE_BIN:-}" ]; then
+    PATH=$(deploy/toolchain)
     cmake --preset release > /dev/null
     cmake --build --preset release --target ksd ksctl gm-agent > /dev/null
     export QUORATE_BIN=$PWD/build/release/bin

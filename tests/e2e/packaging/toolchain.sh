@@ -29,7 +29,9 @@ check "it leaves nothing behind" test -z "$(ls -A "$clone/build")"
 check "the owner of the clone can still build" test "$(stat -c %U "$clone/build")" = nobody
 
 require "the toolchain downloads" debian_toolchain "$clone"
-check "with an old compiler, a copy from elsewhere is used" provides
+is_interrupted() { ! (ulimit -c 0 -f 10000 && toolchain "$old_path") > /dev/null; } # The compiler is larger than that.
+check "a full disk interrupts the set-up of a copy" is_interrupted
+check "with an old compiler, the next run completes it" provides
 only_old cmake 'cmake version 4.3.9'
 check "and with an old CMake" provides
 as=(setpriv --reuid nobody --regid nogroup --clear-groups)
@@ -51,6 +53,8 @@ printf '%s\n' 'cmake_minimum_required(VERSION 4.4)' 'project(program C)' 'add_ex
 require "it builds a C23 program" with_it sh -c 'cmake -S work -B work/build -G Ninja && cmake --build work/build'
 finds_fault() { with_it gcc -fsanitize=address,undefined work/program.c -o work/sanitized && work/sanitized fault 2>&1 | grep heap-use-after-free; }
 check "its sanitizers work" finds_fault
+truncate -s 1M "$clone"/build/toolchain/usr/libexec/gcc/*/*/cc1
+check "a damaged compiler is reported" refuses 'damaged; delete it'
 rm -r "$clone"
 check "the program runs without the toolchain" work/build/program
 check "and does not name it" output_lacks 'toolchain|RPATH|RUNPATH' readelf --dynamic --program-headers work/build/program
@@ -60,4 +64,7 @@ install /dev/stdin old/gcc-15 <<< $'#!/bin/sh\n'"exec $(command -v gcc) -w -U__G
 CC=$dir/old/gcc-15 cmake -S "$root" -B configured > configure.log 2>&1
 check "CMake refuses an old compiler with one message" same_value "$(grep -c 'CMake Error' configure.log)" 1
 check "which names the required version" grep -q 'requires GCC 16' configure.log
+mv old/gcc-15 old/cc && rm old/cmake
+check "an old cc does not hide a current gcc" \
+    env -u CC "PATH=$dir/old:$PATH" cmake --log-level=ERROR --fresh -S "$root" -B configured -DQUORATE_AGENT_ONLY=ON
 finish
