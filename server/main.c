@@ -236,7 +236,7 @@ static void resolve_advertised_name(struct ksd_config *config, bool serves)
     const char *why = config_advertise_resolve(config, serves ? resolve_unless_stopped : host_resolve);
     if (why != NULL)
         conf_notes_add(&config->notes, NULL, "node.advertise: cannot resolve %s: %s",
-                  config->member_endpoint.host, why);
+                       config->member_endpoint.host, why);
 }
 
 static int serve(struct arguments *arguments, struct ksd_config *config, err_t locked)

@@ -1,17 +1,14 @@
 // page_csv.mjs KSCTL DIRECTORY - the web UI and ksctl read generated CSV files alike: both produce the same request, or report the same fault.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
+
+import { readBranches } from '../../../api/web/branch_csv.js';
+import { CsvError, writeRows } from '../../../api/web/csv.js';
 
 const [, , ksctl, directory] = process.argv, FILES = Number(process.env.FILES ?? 80);
 let seed = Number(process.env.SEED ?? 1);
-
-// Node.js takes the sources for CommonJS, so they are loaded as data.
-const source = (name) => readFileSync(new URL(`../../../api/web/${name}`, import.meta.url), 'utf8');
-const asModule = (text) => `data:text/javascript;base64,${Buffer.from(text).toString('base64')}`;
-const { CsvError, writeRows } = await import(asModule(source('csv.js')));
-const { readBranches } = await import(asModule(source('branch_csv.js').replace('./csv.js', asModule(source('csv.js')))));
 
 const below = (n) => (seed = seed * 48271 % 2147483647) % n;
 const pick = (list) => list[below(list.length)];

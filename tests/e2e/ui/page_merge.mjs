@@ -1,9 +1,8 @@
 // page_merge.mjs - examples and a seeded property test of the web UI's three-way merge.
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 
-const source = readFileSync(new URL('../../../api/web/merge.js', import.meta.url), 'base64'); // Older Node.js reads a .js file as CommonJS.
-const { merge } = await import(`data:text/javascript;base64,${source}`);
+import { merge } from '../../../api/web/merge.js';
+
 const letters = (base, mine, theirs) => merge([...base], [...mine], [...theirs], (c) => [`(${c.mine.join('')}|${c.theirs.join('')})`]).join('');
 
 assert.equal(letters('abc', 'abcd', 'ac'), 'acd');
