@@ -98,6 +98,7 @@ static enum standing by_group(const struct model *model, const struct credential
 /* Removing one name of a certificate may also keep out other credentials for its other name. */
 static enum standing by_other_name(const struct model *model, const struct credential *c, int group)
 {
+    /* NOLINTNEXTLINE(clang-analyzer-core.BitwiseShift): sites are numbered from 0. */
     unsigned site = 1U << c->site | 1U << (SITES + c->site);
     return ((model->removed[group] | model->barred[group]) & model->linked & site) != 0 ? UNSPECIFIED
                                                                                         : AUTHORIZED;
