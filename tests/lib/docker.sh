@@ -76,7 +76,6 @@ docker_prebuilt() {
     install "$1"/{ksd,ksctl,gm-agent} "$out/build/bin" # A test may have built them with umask 077.
     cp -L "${tools[@]}" "$out/usr/local/bin"
     ldd "$out"/build/bin/* "${tools[@]}" | awk '$2 == "=>" { print $3 }' | sort -u | xargs cp -L -t "$out/usr/lib"
-    ldd "$out"/build/bin/* | awk '$1 ~ /san\.so$/ { print $1 }' | sort -u | xargs -r cp --parents -t "$out" # See deploy/toolchain.
     ln -sf /bin/true "$out/usr/local/bin/apt-get"
     sed -i -e '/ AS build$/,/^$/c FROM prebuilt-base AS build\nCOPY deploy/prebuilt /\nENV ASAN_OPTIONS=detect_leaks=0' \
         -e 's/^FROM ${BASE}/FROM build/' "$tree/deploy/container/Dockerfile"

@@ -29,15 +29,19 @@ check "it leaves nothing behind" test -z "$(ls -A "$clone/build")"
 check "the owner of the clone can still build" test "$(stat -c %U "$clone/build")" = nobody
 
 require "the toolchain downloads" debian_toolchain "$clone"
-is_interrupted() { ! (ulimit -c 0 -f 10000 && toolchain "$old_path") > /dev/null; } # The compiler is larger than that.
+is_interrupted() { ! (ulimit -c 0 -f 0 && toolchain "$old_path") > /dev/null; }
 check "a full disk interrupts the set-up of a copy" is_interrupted
 check "with an old compiler, the next run completes it" provides
 only_old cmake 'cmake version 4.3.9'
 check "and with an old CMake" provides
 as=(setpriv --reuid nobody --regid nogroup --clear-groups)
-mv "$clone" moved && clone=$dir/moved
+mv "$clone" "Zoë's" && clone=$dir/Zoë\'s
 : > said && chmod 666 said && install -d -o nobody work
 check "after the clone has moved, its owner needs neither root nor a download" provides
+
+# The tests copy the toolchain into other systems. That stands for a download there only while no local tool edits its programs.
+check "its programs still name the standard loader" output_lacks "interpreter: (?!/lib)" \
+    find "$clone/build/toolchain" -name '*.elf' -exec readelf --program-headers {} +
 
 cat > work/program.c << 'END'
 #include <stdlib.h>
@@ -53,7 +57,7 @@ printf '%s\n' 'cmake_minimum_required(VERSION 4.4)' 'project(program C)' 'add_ex
 require "it builds a C23 program" with_it sh -c 'cmake -S work -B work/build -G Ninja && cmake --build work/build'
 finds_fault() { with_it gcc -fsanitize=address,undefined work/program.c -o work/sanitized && work/sanitized fault 2>&1 | grep heap-use-after-free; }
 check "its sanitizers work" finds_fault
-truncate -s 1M "$clone"/build/toolchain/usr/libexec/gcc/*/*/cc1
+truncate -s 1M "$clone"/build/toolchain/usr/libexec/gcc/*/*/cc1.elf
 check "a damaged compiler is reported" refuses 'damaged; delete it'
 rm -r "$clone"
 check "the program runs without the toolchain" work/build/program
