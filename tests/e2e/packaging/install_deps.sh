@@ -133,13 +133,13 @@ check "a Debian derivative is supported" installs --build
 check "Debian's compiler, CMake and Node.js are not installed as substitutes" output_lacks '^(gcc|cmake|nodejs|npm)$' list
 
 too_old() { fails "${@:2}" && grep -q "$1" "$out" && diff packages.before <(packages); } # MESSAGE [SET]
+old_openssl() { too_old 'OpenSSL 3.0 .* 1.1.1' "$1" && grep -q Docker "$out"; } # SET
 fresh && remember && sed -i s/v26/v25/ "$tree/usr/bin/node"
 check "with too old a Node.js, nothing is installed" too_old 'Node.js 26'
 sed -i 's/^Version:.*/Version: 1.1.1-1/' source/libssl-dev/DEBIAN/control
 (cd "$tree/repo" && rm libssl-dev_* && dpkg-deb -Znone -b /run/source/libssl-dev . > /dev/null && dpkg-scanpackages . > Packages 2> /dev/null)
-check "if apt offers too old an OpenSSL, nothing is installed" too_old 'OpenSSL 3.0 .* 1.1.1' --lab
-check "and Docker is suggested" grep -q Docker "$out"
-user=65534 check "a user without root is not told to install it" too_old 'OpenSSL 3.0 .* 1.1.1' --build
+check "if apt offers too old an OpenSSL, nothing is installed" old_openssl --lab
+user=65534 check "a user without root is not told to install it" old_openssl --build
 install /dev/stdin "$tree/usr/sbin/pkg-config" <<< $'#!/bin/sh\necho 8.0.0'
 check "a newer OpenSSL from another source is accepted" installs --lab
 finish
